@@ -106,10 +106,10 @@ linters:
             - github.com/cqrsflow/cqrsflow/domain/accounts/throttle
             - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1
             - google.golang.org/protobuf
-            - github.com/cqrsflow/cqrsflow/schemas/accounts
-            - github.com/cqrsflow/cqrsflow/schemas/bench/v1
-            - github.com/cqrsflow/cqrsflow/schemas/experiment/v1
-            - github.com/cqrsflow/cqrsflow/schemas/user/v1
+            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts
+            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1
+            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1
+            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1
         3-examples:
           list-mode: strict
           files: ["**/examples/shop/**/*.go"]

@@ -24,7 +24,8 @@ type Config struct {
 	Settings map[string]string
 	// Authenticate returns who sends a request to the App's handler, or an error, which refuses the request. The ID of the
 	// principal must be valid as a stream ID, so it cannot be a mail address. If Authenticate is nil, the settings determine
-	// whose access tokens are valid.
+	// whose access tokens are valid. Being authenticated permits nothing yet: what no policy permits is denied (see [Policies]),
+	// unless the setting policy.mode is off.
 	Authenticate func(*http.Request) (principal.Principal, error)
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
@@ -86,7 +87,8 @@ func (a *App) Get(ctx context.Context, path string, after event.Position, into a
 }
 
 // Client returns a client that sends commands to an aggregate type of the App. They are sent as the principal in their
-// context (principal.NewContext), or, without one, as the service "app". If the App has not started yet, they wait.
+// context (principal.NewContext), or, without one, as the service "app". If the App has not started yet, they wait. Policies apply
+// as over HTTP: a result has no state that the principal may not read.
 func Client[D proto.Message, E, S any](a *App, s decider.Spec[D, E, S]) (*producer.Client[D, S], error) {
 	return producer.NewClient(a.hosted, s)
 }

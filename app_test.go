@@ -26,7 +26,7 @@ import (
 // login is the login of a program: whoever names themselves.
 func login(r *http.Request) (principal.Principal, error) {
 	if name, _, ok := r.BasicAuth(); ok {
-		return principal.Principal{Kind: principal.User, ID: name}, nil
+		return principal.Principal{Kind: principal.User, ID: name, Roles: []string{"customer"}}, nil
 	}
 	return principal.Principal{}, errors.New("who are you?")
 }
@@ -78,7 +78,7 @@ func TestApps(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	orders := run(t, cqrsflow.Aggregate(order.Spec, cqrsflow.List("status"), cqrsflow.Search("lines.name")))
+	orders := run(t, cqrsflow.Aggregate(order.Spec, cqrsflow.List("status"), cqrsflow.Search("lines.name")), cqrsflow.Policies(order.Policies))
 	customers := run(t, cqrsflow.Aggregate(customer.Spec, cqrsflow.List("orders")))
 	shop, err := cqrsflow.Client(orders, order.Spec)
 	if err != nil {

@@ -2,8 +2,14 @@ package cqrsflow
 
 import (
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -15,5 +21,25 @@ func TestBadSpecIsReported(t *testing.T) {
 	part := Aggregate(decider.Spec[int, int, int]{Name: "Ticket"}, List("closed"))
 	if _, err := program.New(program.Built{}, part.part); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), `aggregate "Ticket"`) {
 		t.Error(err)
+	}
+}
+
+// A program that imports cqrsflow serves no profiles by accident, and can have proto files of any name but ours.
+func TestImportLeavesGlobalsAlone(t *testing.T) {
+	if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequest(http.MethodGet, "/debug/pprof/", nil)); pattern != "" {
+		t.Errorf("http.DefaultServeMux has %s", pattern)
+	}
+	ours := 0
+	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
+		options, _ := f.Options().(*descriptorpb.FileOptions)
+		if strings.HasPrefix(options.GetGoPackage(), "github.com/cqrsflow/cqrsflow/schemas/") {
+			if ours++; !strings.HasPrefix(f.Path(), "cqrsflow/") || !strings.HasPrefix(string(f.Package()), "cqrsflow.") {
+				t.Errorf("the file %s, of package %s, could clash with one of the program", f.Path(), f.Package())
+			}
+		}
+		return true
+	})
+	if ours == 0 {
+		t.Error("none of our proto files is registered")
 	}
 }

@@ -1,6 +1,7 @@
 package cqrsflow_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -44,6 +45,9 @@ func summary(s *program.Set) map[string][]string {
 	}
 	for _, q := range s.Queries {
 		out["queries"] = append(out["queries"], q.Path)
+	}
+	for _, c := range s.Composites {
+		out["composite routes"] = append(out["composite routes"], fmt.Sprint(c))
 	}
 	for _, i := range s.Imports {
 		out["imports"] = append(out["imports"], i.Name)

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/account"
 	benchschema "github.com/cqrsflow/cqrsflow/schemas/bench"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 // Memory stays within its limit, however many streams there are. Streams that were moved out of memory come back

@@ -31,7 +31,7 @@ const startWithin = 3 * time.Minute
 type System struct {
 	// App has all parts, and is running.
 	App *cqrsflow.App
-	// URL is the base URL of the HTTP API. It lets everybody in.
+	// URL is the base URL of the HTTP API. Every request counts as one of the program itself, which may do everything.
 	URL string
 
 	server *httptest.Server
@@ -90,9 +90,11 @@ func start(parts []cqrsflow.Part) (*System, error) {
 	}
 	const free = "127.0.0.1:0"
 	app, err := cqrsflow.New(cqrsflow.Config{
-		Settings:     map[string]string{"data": dir, "ops.addr": free, "dev.kafka": free, "partitions": "2"},
-		Authenticate: func(*http.Request) (principal.Principal, error) { return principal.Principal{}, nil },
-		Logger:       slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
+		Settings: map[string]string{"data": dir, "ops.addr": free, "dev.kafka": free, "partitions": "2"},
+		Authenticate: func(*http.Request) (principal.Principal, error) {
+			return principal.Principal{Kind: principal.Service, ID: "app"}, nil
+		},
+		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
 	}, parts...)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))

@@ -22,7 +22,7 @@ type Codec interface {
 	ValidateCommand(body any) []event.FieldError
 	// EncodeEvent appends the encoded body to buf and returns its type and content type.
 	EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error)
-	// DecodeEvent returns the body in its current type, upcasting old ones. It fails with event.ErrUnknownType or
+	// DecodeEvent returns the body in its current type, upcasting old ones; nil for a retired event. It fails with event.ErrUnknownType or
 	// event.ErrUndecodable.
 	DecodeEvent(e *event.Envelope) (any, error)
 	// EncodeState appends the encoded state to buf.
@@ -156,7 +156,12 @@ func NewType[D, E, S any](s Spec[D, E, S]) (*Type, error) {
 	t := &Type{
 		Name: s.Name, Plural: s.Plural, Fingerprint: s.Fingerprint, Codec: s.Codec, Commands: s.Commands, Events: s.Events, AnyFirst: s.AnyFirst,
 		ownedByID: s.OwnedByID, initial: func() any { return d.Initial() },
-		evolve:   func(state, e any) any { return d.Evolve(state.(S), e.(E)) },
+		evolve: func(state, e any) any {
+			if e == nil {
+				return state
+			}
+			return d.Evolve(state.(S), e.(E))
+		},
 		variants: variants,
 	}
 	if s.Attributes != nil {
@@ -204,7 +209,7 @@ func known(codec Codec, commands []CommandType, events []string) error {
 // Initial returns the state before any event.
 func (t *Type) Initial() any { return t.initial() }
 
-// Evolve returns the state after an event. It panics if either is not of this aggregate.
+// Evolve returns the state after an event; for nil, a retired event, the same one. It panics if either is not of this aggregate.
 func (t *Type) Evolve(state, e any) any { return t.evolve(state, e) }
 
 // Decide returns the events that a command causes, as decided by the default variant. A rejection is an

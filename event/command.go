@@ -27,11 +27,17 @@ type Command struct {
 	// ExpectedVersion is the version that the stream must have: nil for any, 0 if the aggregate must not exist.
 	ExpectedVersion *Version
 	// CausationID is the ID of what caused it, CorrelationID that of the whole conversation. Both are optional. The
-	// default correlation ID is the ID of the command that began the conversation (but see producer.Publisher.Await).
+	// default correlation ID is the ID of the command that began the conversation.
 	CausationID   string
 	CorrelationID string
 	// Reactions is how many reactors in a row led to the command: 0 for a request, 1 for a reaction to its events.
 	Reactions int
+	// Origin is set in the commands of reactors. It is the event with which the chain of reactions began, as
+	// "<aggregate>/<stream>/<version>". Unlike the correlation ID, no caller can choose it: the signature covers it, and the
+	// processor ignores it unless a reactor has signed.
+	Origin string
+	// Cause is set in the commands of reactors, so that they can be parked and sent again.
+	Cause Cause
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
 	// Principal is the user or service that sent the command; empty if anonymous. The processor takes it from Auth.
@@ -49,6 +55,18 @@ type Command struct {
 	Awaited bool
 	// Version is the stream's version before this command; set when it is decided.
 	Version Version
+}
+
+// Reactors is the service that signs the commands of reactors: "service:react".
+const Reactors = "react"
+
+// Cause tells which reactor has sent a command, and for which event. The zero value means that none has.
+type Cause struct {
+	Reactor string
+	// Event is the event's place in the events topic of its aggregate type.
+	Event Position
+	// Failures is how often the command was parked before.
+	Failures int
 }
 
 // CheckCommandID returns an error that wraps ErrInvalid if id is not a valid command ID.

@@ -20,7 +20,8 @@ type Envelope struct {
 	// CausationID is the ID of the command that caused it.
 	CausationID   string
 	CorrelationID string
-	// Reactions and Awaited are those of the command.
+	// Reactions, Origin and Awaited are those of the command.
+	Origin      string
 	Reactions   int
 	Awaited     bool
 	TraceParent string
@@ -48,6 +49,17 @@ func (e *Envelope) ID() string { return EventID(e.Stream, e.Version) }
 func (e *Envelope) Position() Position {
 	return Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.CommandOffset}
 }
+
+// Began returns the event with which the chain of reactions that led to this one began: Origin, or else the event itself.
+func (e *Envelope) Began() string {
+	if e.Origin != "" {
+		return e.Origin
+	}
+	return OriginOf(e.Aggregate, e.Stream, e.Version)
+}
+
+// OriginOf returns the Command.Origin of what follows from an event that a caller's command has appended.
+func OriginOf(aggregate string, s StreamID, v Version) string { return aggregate + "/" + EventID(s, v) }
 
 // EventID returns the ID of the event at version v of stream s.
 func EventID(s StreamID, v Version) string {

@@ -30,6 +30,12 @@ type Ref struct {
 	Version Version
 }
 
+// Body is the encoded body of an event.
+type Body struct {
+	ContentType string
+	Data        []byte
+}
+
 // Outcome is the durable answer to a command.
 type Outcome struct {
 	Aggregate string
@@ -44,6 +50,9 @@ type Outcome struct {
 	Version Version
 	// Events are the events that the command appended; empty if there was nothing to do.
 	Events []Ref
+	// Bodies are those of Events, if the command was awaited (Command.Awaited). They are nil for a repeated command, and if they
+	// are too large for the outcome.
+	Bodies []Body
 	// Position is that of the partition's last command, up to and including this one, that appended events. A query
 	// that waits for it sees this command's effect.
 	Position Position
@@ -58,6 +67,14 @@ type Outcome struct {
 	Digest []byte
 	// Command is the command's type if it appended no events. Otherwise the events identify it.
 	Command string
+	// Signature is a hash of the signature of a command that was not accepted, by which the processor recognises copies of its
+	// record.
+	Signature []byte
+	// Parked marks a reactor's command that has failed for another reason than the aggregate's own rejection. It will be sent again,
+	// so this is not its last outcome.
+	Parked bool
+	// Origin is that of the command.
+	Origin string
 
 	CorrelationID string
 	TraceParent   string
@@ -71,4 +88,20 @@ type Outcome struct {
 	CommandOffset int64
 	// Offset is the outcome's own offset in its topic.
 	Offset int64
+}
+
+// Origins returns the values of Origin that the outcomes have which follow from this one's events.
+func (o *Outcome) Origins() []string {
+	out := make([]string, len(o.Events))
+	for i, e := range o.Events {
+		out[i] = OriginOf(o.Aggregate, o.Stream, e.Version)
+	}
+	return out
+}
+
+// Envelope returns what the outcome knows about its i-th event, which is enough to decode it. It panics unless i is an index of
+// Bodies.
+func (o *Outcome) Envelope(i int) *Envelope {
+	return &Envelope{Aggregate: o.Aggregate, Stream: o.Stream, Version: o.Events[i].Version, Type: o.Events[i].Type, Time: o.RecordedTime, RecordedTime: o.RecordedTime,
+		ContentType: o.Bodies[i].ContentType, Data: o.Bodies[i].Data}
 }

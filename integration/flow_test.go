@@ -29,6 +29,7 @@ func TestFlow(t *testing.T) {
 		f.refused()
 		f.pastStates()
 		f.everywhere()
+		f.overview()
 		f.byTools()
 	})
 }
@@ -334,6 +335,20 @@ func (f *flow) everywhere() {
 	f.get("/v1/sales/daily?from=1997-01-01&to=2020-12-31", &sales)
 	if len(sales.Items) != 2 || sales.Orders() != 2 {
 		f.t.Errorf("daily sales: %+v", sales)
+	}
+}
+
+// overview asks for the response that the shop composes of four others.
+func (f *flow) overview() {
+	var got struct {
+		Order, Customer struct{ ID string }
+		Events, Latest  struct{ Items []struct{ ID string } }
+		Errors          map[string]any
+	}
+	f.get("/v1/orders/http-1/overview", &got)
+	f.equal("overview", []any{"http-1", "ada", 3, 4, 0}, []any{got.Order.ID, got.Customer.ID, len(got.Events.Items), len(got.Latest.Items), len(got.Errors)})
+	if a := f.Do(f.t, "GET", "/v1/orders/nothing/overview", ""); a.Status != 404 || a.Code() != "not_found" {
+		f.t.Errorf("without the required part: %v", a)
 	}
 }
 

@@ -61,7 +61,7 @@ func (g *guarded) counted(id string) (n int) {
 		g.t.Fatal(err)
 	}
 	defer sql.Close(g.t.Context())
-	const failures = `SELECT coalesce((state#>>'{password,failures}')::int, 0) + coalesce(jsonb_array_length(state#>'{password,open}'), 0) FROM accounts.users WHERE id = $1`
+	const failures = `SELECT coalesce((state#>>'{password,failures}')::int, 0) + coalesce(jsonb_array_length(state#>'{password,open}'), 0) FROM users WHERE id = $1`
 	if err := sql.QueryRow(g.t.Context(), failures, id).Scan(&n); err != nil {
 		g.t.Fatal(err)
 	}

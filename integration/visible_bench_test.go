@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/containers"
 	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
@@ -33,7 +34,7 @@ func BenchmarkVisible(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer pool.Close()
-	waiter, err := query.NewWaiter(query.WaiterConfig{Pool: pool})
+	waiter, err := query.NewWaiter(query.WaiterConfig{Pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: s.Prefix}}})
 	if err != nil {
 		b.Fatal(err)
 	}

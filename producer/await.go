@@ -1,7 +1,6 @@
 package producer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,15 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // Until is what the caller of Publisher.Await waits for.
 type Until struct {
 	// Events are types of events, such as "ticket.v1.Closed". The first one that follows from the command, in whatever
-	// stream, ends the wait. So does a command that follows from it and is refused. Required.
+	// stream, ends the wait. So does a command that follows from it and that its aggregate rejects. One that is parked
+	// does not, because it is sent again. Required.
 	Events []string
 	// Sees reports whether the caller may know of an outcome; the wait goes on after others. If nil, all count. It may
 	// block.
@@ -27,36 +25,42 @@ type Until struct {
 	Past func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error)
 }
 
-// ends reports whether an outcome ends the wait for what follows from c.
-func (u *Until) ends(ctx context.Context, c *event.Command, o event.Outcome) bool {
-	if o.Kind == event.Accepted && !slices.ContainsFunc(o.Events, func(r event.Ref) bool { return slices.Contains(u.Events, r.Type) }) {
-		return false
+// wants reports whether an outcome has one of the events.
+func (u *Until) wants(o event.Outcome) bool {
+	return slices.ContainsFunc(o.Events, func(r event.Ref) bool { return slices.Contains(u.Events, r.Type) })
+}
+
+// ends returns the first of some outcomes that ends the wait for what follows from the events of first.
+func (u *Until) ends(ctx context.Context, first event.Outcome, outcomes []event.Outcome) (event.Outcome, bool) {
+	origins := first.Origins()
+	for _, o := range outcomes {
+		follows := slices.Contains(origins, o.Origin) && (u.wants(o) || o.Kind != event.Accepted && !o.Parked)
+		if follows && (u.Sees == nil || u.Sees(ctx, o)) {
+			return o, true
+		}
 	}
-	if o.Kind != event.Accepted && o.CommandID == c.ID { // an earlier attempt
-		return false
-	}
-	return u.Sees == nil || u.Sees(ctx, o)
+	return event.Outcome{}, false
 }
 
 // Await is Do, but if the command is accepted, it goes on waiting for one of the events that u names. It returns the
-// outcomes of the command and of the one that ended the wait, which can be the same. What belongs together is found by
-// the correlation ID: that of the command, or else its ID. Other streams can have commands with the same ID, so one that is no
-// UUID becomes "<aggregate>/<stream>/<ID>". If ctx ends after the command was accepted, the error is
-// event.ErrOutcomeUnknown, and first is set: the same command can be sent again to wait on.
+// outcomes of the command and of the one that ended the wait, which can be the same. What follows from the command is what
+// reactors have done because of its events (event.Command.Origin), whatever IDs other callers use. If ctx ends after the command
+// was accepted, the error is event.ErrOutcomeUnknown, and first is set: the same command can be sent again to wait on.
 func (p *Publisher) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u Until) (first, last event.Outcome, err error) {
 	if c.ID == "" {
 		c.ID = NewCommandID()
 	}
 	c.Awaited = true
-	if c.CorrelationID == "" && uuid.Validate(c.ID) != nil {
-		c.CorrelationID = aggregate + "/" + string(c.Stream) + "/" + c.ID
-	}
-	correlation := cmp.Or(c.CorrelationID, c.ID)
-	f := p.wait.follow(correlation)
-	defer p.wait.leave(correlation, f)
+	// What follows can arrive before the command's own outcome, which has the versions of its events.
+	stream := aggregate + "/" + string(c.Stream)
+	f := p.wait.follow(stream)
+	defer p.wait.leave(stream, f)
 	first, err = p.Do(ctx, c, aggregate, contentType, body)
 	if err != nil || first.Kind != event.Accepted {
 		return first, last, err
+	}
+	if u.wants(first) && (u.Sees == nil || u.Sees(ctx, first)) {
+		return first, first, nil
 	}
 	look := &time.Timer{}
 	if first.Replayed && u.Past != nil {
@@ -65,21 +69,12 @@ func (p *Publisher) Await(ctx context.Context, c event.Command, aggregate, conte
 	}
 	var unread error
 	for {
+		var outcomes []event.Outcome
 		select {
 		case <-f.more:
-			for _, o := range p.wait.take(f) {
-				if u.ends(ctx, &c, o) {
-					return first, o, nil
-				}
-			}
+			outcomes = p.wait.take(f)
 		case <-look.C:
-			var past []event.Outcome
-			past, unread = u.Past(ctx, first, u.Events)
-			for _, o := range past {
-				if u.ends(ctx, &c, o) {
-					return first, o, nil
-				}
-			}
+			outcomes, unread = u.Past(ctx, first, u.Events)
 			look.Reset(lookEvery)
 		case <-ctx.Done():
 			return first, last, fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w", event.ErrOutcomeUnknown, c.ID, strings.Join(u.Events, " or "),
@@ -87,13 +82,16 @@ func (p *Publisher) Await(ctx context.Context, c event.Command, aggregate, conte
 		case <-p.open.Done():
 			return first, last, fmt.Errorf("%w: command %s was accepted: %w", event.ErrOutcomeUnknown, c.ID, context.Cause(p.open))
 		}
+		if o, ended := u.ends(ctx, first, outcomes); ended {
+			return first, o, nil
+		}
 	}
 }
 
 // lookEvery is how often Await looks for what followed before, because read models can be behind.
 const lookEvery = 250 * time.Millisecond
 
-// follower gets all outcomes with a correlation ID.
+// follower gets all outcomes whose origin is an event of one stream.
 type follower struct {
 	outcomes []event.Outcome // guarded by waiters.mu
 	// more has a value if there are outcomes.
@@ -108,20 +106,20 @@ func (f *follower) add(o event.Outcome) {
 	}
 }
 
-func (ws *waiters) follow(correlation string) *follower {
+func (ws *waiters) follow(stream string) *follower {
 	f := &follower{more: make(chan struct{}, 1)}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.mu.followers[correlation] = append(ws.mu.followers[correlation], f)
+	ws.mu.followers[stream] = append(ws.mu.followers[stream], f)
 	return f
 }
 
-func (ws *waiters) leave(correlation string, f *follower) {
+func (ws *waiters) leave(stream string, f *follower) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	rest := slices.DeleteFunc(ws.mu.followers[correlation], func(other *follower) bool { return other == f })
-	if ws.mu.followers[correlation] = rest; len(rest) == 0 {
-		delete(ws.mu.followers, correlation)
+	rest := slices.DeleteFunc(ws.mu.followers[stream], func(other *follower) bool { return other == f })
+	if ws.mu.followers[stream] = rest; len(rest) == 0 {
+		delete(ws.mu.followers, stream)
 	}
 }
 

@@ -1,70 +1,59 @@
 package producer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 )
 
-// An account's deposit is followed by a command to another account, which has the same correlation ID.
+// An account's deposit is followed by a reactor's command to another account.
 func TestAwait(t *testing.T) {
-	l := newLab(t, 2)
-	l.process()
+	l, keys := newLab(t, 2), principal.Unkeyed()
+	l.process(func(c *Config) { c.Principals = keys })
 	// As in a system with several processes, another publisher sends what follows.
-	p, reactor := l.publisher(), l.publisher()
+	p, other := l.publisher(), l.publisher()
 	until := Until{Events: []string{"account.v1.Changed"}}
-	await := func(id string, follow event.Command, correlation string, u Until) (first, last event.Outcome, err error) {
+	// await sends a deposit, whose own event does not count, and calls follow with the origin of what follows from it.
+	await := func(id string, follow func(origin string)) (first, last event.Outcome, err error) {
 		ctx, cancel := context.WithCancel(l.context(30 * time.Second))
 		defer cancel()
-		u.Sees = func(ctx context.Context, o event.Outcome) bool {
-			if o.Stream != "from" {
-				return true
-			}
-			if follow.Stream == "" { // nothing follows
+		u := until
+		u.Sees = func(_ context.Context, o event.Outcome) bool {
+			if o.Stream == "from" && follow == nil {
 				cancel()
-			} else if _, err := reactor.Publish(ctx, follow, "account", record.JSON, amount(5)); err != nil {
-				t.Error(err)
+			} else if o.Stream == "from" {
+				follow(o.Origins()[0])
 			}
-			return false
+			return o.Stream != "from"
 		}
 		c := command("from", "deposit")
-		c.ID, c.CorrelationID = id, correlation
+		c.ID, c.CorrelationID = id, "shared"
 		return p.Await(ctx, c, "account", record.JSON, amount(1), u)
 	}
-	follow := command("to", "deposit")
-	follow.CorrelationID = NewCommandID() // as reactors do: the ID of the first command
-	first, last, err := await(follow.CorrelationID, follow, "", until)
-	if err != nil || first.Stream != "from" || last.Stream != "to" || last.Kind != event.Accepted || state(t, last).Balance != 5 {
+	send := func(who principal.Principal, stream, op, origin string) {
+		c := command(stream, op)
+		c.Origin, c.CorrelationID, c.Awaited, c.Cause = origin, "shared", true, event.Cause{Reactor: "r", Event: event.Position{Aggregate: "account"}}
+		l.do(other, signed(t, keys, who, time.Now(), c, amount(5)), amount(5))
+	}
+	first, last, err := await("c-1", func(origin string) {
+		send(reactors, "theirs", "deposit", "account/from/99") // the same correlation ID, but another cause
+		send(ada, "forged", "deposit", origin)
+		send(reactors, "broken", "panic", origin) // it is parked, and so not final
+		send(reactors, "to", "deposit", origin)
+	})
+	if err != nil || first.Stream != "from" || last.Stream != "to" || state(t, last).Balance != 5 || string(last.Bodies[0].Data) != `{"delta":5}` {
 		t.Errorf("followed by %+v, %+v, %v", first, last, err)
 	}
-	// What follows from a command with the same ID to another stream does not count.
-	same := command("from", "deposit")
-	same.ID = "c-1"
-	mixed := Until{Events: until.Events, Sees: func(_ context.Context, o event.Outcome) bool {
-		if o.Stream != "from" {
-			return true
-		}
-		for _, next := range []struct{ stream, correlation string }{{"theirs", same.ID}, {"ours", cmp.Or(o.CorrelationID, o.CommandID)}} {
-			c := command(next.stream, "deposit")
-			c.CorrelationID = next.correlation
-			l.do(p, c, amount(1))
-		}
-		return false
-	}}
-	if _, last, err = p.Await(l.context(30*time.Second), same, "account", record.JSON, amount(1), mixed); err != nil || last.Stream != "ours" {
-		t.Errorf("followed by %+v, %v", last, err)
-	}
-	follow = command("poor", "withdraw")
-	follow.CorrelationID = "request-2"
-	if first, last, err = await("c-2", follow, "request-2", until); err != nil || first.Kind != event.Accepted || last.Kind != event.Rejected || last.Code != "insufficient_funds" {
+	first, last, err = await("c-2", func(origin string) { send(reactors, "poor", "withdraw", origin) })
+	if err != nil || first.Kind != event.Accepted || last.Kind != event.Rejected || last.Code != "insufficient_funds" {
 		t.Errorf("a refusal: %+v, %+v, %v", first, last, err)
 	}
-	if first, last, err = await("c-3", event.Command{}, "", until); !errors.Is(err, event.ErrOutcomeUnknown) || first.Kind != event.Accepted || last.Kind != 0 {
+	if first, last, err = await("c-3", nil); !errors.Is(err, event.ErrOutcomeUnknown) || first.Kind != event.Accepted || last.Kind != 0 {
 		t.Errorf("nothing follows: %+v, %+v, %v", first, last, err)
 	}
 
@@ -74,12 +63,10 @@ func TestAwait(t *testing.T) {
 		if asked++; asked == 1 {
 			return nil, event.ErrUnavailable
 		}
-		return []event.Outcome{{Stream: "early", Kind: event.Rejected, CommandID: "c-3"}, {Stream: event.StreamID(repeat.CommandID), Kind: event.Accepted, Events: []event.Ref{{Type: "account.v1.Changed", Version: 1}}}}, nil
+		return []event.Outcome{{Stream: "early", Kind: event.Rejected, CommandID: "c-3"},
+			{Stream: "past", Kind: event.Accepted, Origin: repeat.Origins()[0], Events: []event.Ref{{Type: "account.v1.Changed", Version: 1}}}}, nil
 	}
-	again := command("from", "deposit")
-	again.ID = "c-3"
-	until.Sees = func(_ context.Context, o event.Outcome) bool { return o.Stream != "from" }
-	if first, last, err = p.Await(l.context(30*time.Second), again, "account", record.JSON, amount(1), until); err != nil || !first.Replayed || last.Stream != "c-3" {
+	if first, last, err = await("c-3", func(string) {}); err != nil || !first.Replayed || last.Stream != "past" {
 		t.Errorf("repeated: %+v, %+v, %v", first, last, err)
 	}
 

@@ -18,6 +18,8 @@ type loaded struct {
 	inlined bool
 	// bytes estimates the memory: the encoded size of the state and of the events folded onto it.
 	bytes int
+	// encoded is the state, if the current transaction has changed and encoded it.
+	encoded []byte
 }
 
 // budget is the memory that the caches of all open partitions share equally. It is safe for concurrent use.

@@ -51,7 +51,7 @@ type Result[S any] struct {
 	event.Outcome
 	// State is the aggregate's state after the command. If the command was rejected or had a conflict, it is the state
 	// that caused that; if the stream does not exist, the decider's Initial. It is the zero value for other kinds of
-	// outcomes, if the stream cannot be read, and if the state is too large for the outcome (see event.Outcome.State).
+	// outcomes, if the stream or the state cannot be read, if the sender may not read it, and if the state is too large for the outcome (see event.Outcome.State).
 	State S
 }
 
@@ -77,8 +77,8 @@ func (c *Client[D, S]) Do(ctx context.Context, stream event.StreamID, body D, op
 }
 
 // Await is Do, but goes on waiting until one of the given types of events, such as "loan.v1.Granted", has followed from the
-// command, in whatever stream. It returns that event's outcome, too, whose state the client of its aggregate type decodes
-// (State). If a command that followed was refused, the outcome is that one, and the error its *event.Rejection. If ctx ends
+// command, in whatever stream. It returns that event's outcome, too, whose state and events the client of its aggregate type decodes
+// (State, Events). If a command that followed was refused, the outcome is that one, and the error its *event.Rejection. If ctx ends
 // after the command was accepted, the error is event.ErrOutcomeUnknown: repeat the command with the same ID to wait on.
 //
 // A client of the App, or of a test, also finds what followed before a repeated command. With a Publisher of its own, the
@@ -103,6 +103,22 @@ func (c *Client[D, S]) State(o event.Outcome) (s S, err error) {
 	return s, err
 }
 
+// Events returns the bodies of the events in an outcome of Await that is of this client's aggregate type. It returns nil if the
+// outcome has none: see event.Outcome.Bodies.
+func (c *Client[D, S]) Events(o event.Outcome) (bodies []any, err error) {
+	if o.Aggregate != c.typ.Name {
+		return nil, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s", event.ErrInvalid, o.Aggregate, o.Stream, c.typ.Plural)
+	}
+	for i := range o.Bodies {
+		body, err := c.typ.Codec.DecodeEvent(o.Envelope(i))
+		if err != nil {
+			return nil, err
+		}
+		bodies = append(bodies, body)
+	}
+	return bodies, nil
+}
+
 func (c *Client[D, S]) send(ctx context.Context, stream event.StreamID, body D, events []string, options []CommandOption) (r Result[S], last event.Outcome, err error) {
 	typ := schemas.Name(body)
 	doing := func(err error) error { return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, err) }
@@ -125,17 +141,14 @@ func (c *Client[D, S]) send(ctx context.Context, stream event.StreamID, body D, 
 		return r, last, doing(err)
 	}
 	r.Outcome = o
-	state, serr := c.State(o)
-	r.State = state
+	r.State, _ = c.State(o) // an error would make an accepted command look like a failed one
 	switch {
-	case serr != nil:
-		return r, last, doing(serr)
 	case o.Kind != event.Accepted:
 		return r, last, doing(rejection(o))
 	case err != nil:
 		return r, last, doing(err)
 	case events != nil && last.Kind != event.Accepted:
-		return r, last, doing(fmt.Errorf("it was accepted, but command %s of %s/%s followed: %w", last.CommandID, last.Aggregate, last.Stream, rejection(last)))
+		return r, last, doing(fmt.Errorf("it was accepted, but not a command that followed: %w", rejection(last)))
 	}
 	return r, last, nil
 }

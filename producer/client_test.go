@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/domain/account"
 	"github.com/cqrsflow/cqrsflow/event"
 	benchschema "github.com/cqrsflow/cqrsflow/schemas/bench"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 // A client uses the spec's own types: bodies go in, states come out, and refusals are errors with the state that caused

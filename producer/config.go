@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -75,6 +76,9 @@ type Config struct {
 	Authorize Authorizer
 	// Principals verify the signatures of commands. If nil, every command is anonymous.
 	Principals *principal.Keyring
+	// Reject names commands that are rejected without calling the aggregate, because they make it loop or crash: by position
+	// ("order/3@17", with the offset in the commands topic), by stream ("order/o-1") or by type ("order.v1.PayOrder").
+	Reject []string
 	// Format is what events and outcomes have in addition to the default. Optional.
 	Format *record.Format
 	// Tracer creates a span for every command whose trace is sampled. Optional.
@@ -183,6 +187,11 @@ func (c Config) withDefaults() (Config, error) {
 		return bad("SessionTimeout", c.SessionTimeout, "1s to 30m")
 	case c.TransactionTimeout < time.Second || c.TransactionTimeout > 15*time.Minute:
 		return bad("TransactionTimeout", c.TransactionTimeout, "1s to 15m")
+	}
+	for _, name := range c.Reject {
+		if !rejectable(c.Types, name) {
+			return bad("Reject (processor.reject)", strconv.Quote(name), "a position (order/3@17), a stream (order/o-1) or the type of a command (order.v1.PayOrder) of this program's aggregates")
+		}
 	}
 	return c, nil
 }

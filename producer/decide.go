@@ -31,6 +31,8 @@ const (
 	CodePrincipalInvalid  = "principal_invalid"
 	// The signature had expired when the command reached the log. The same command can be sent again.
 	CodePrincipalExpired = "principal_expired"
+	// An operator has named the command in Config.Reject.
+	CodeRejectedByOperator = "rejected_by_operator"
 )
 
 // step decides commands one by one. It lives as long as its worker.
@@ -45,6 +47,8 @@ type step struct {
 	failed func(p *partition, c *event.Command, variant string, err error)
 	// who verifies principals and their permissions.
 	who gate
+	// reject are the commands that an operator has rejected.
+	reject rejected
 	// signed reports whether a signature covers the command's variant. If nil, none does.
 	signed func(c *event.Command) bool
 	// assigned reports the result for each command that names a variant: one of the variant constants.
@@ -63,6 +67,8 @@ type scratch struct {
 	refs    []event.Ref
 	// meaning is what the digest is made of.
 	meaning []byte
+	// sender is what is known about who sent the command.
+	sender sender
 	// denial is why the command was denied, if it was.
 	denial Denial
 	// single has the type lists of commands that append one event, by type.
@@ -99,9 +105,14 @@ func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcom
 	span := s.traces.begin(c, p, r)
 	*o = event.Outcome{Aggregate: p.typ.Name, Stream: c.Stream, CommandID: c.ID, Partition: r.Partition, CommandOffset: r.Offset,
 		CorrelationID: c.CorrelationID, TraceParent: c.TraceParent, RecordedTime: recorded(now, time.Time{})}
+	if err := s.identify(p, r, c, content, now); err != nil {
+		return *o, err
+	}
+	o.Principal, o.Origin = c.Principal, c.Origin
 	if err := s.decide(p, r, c, content, perr, now, o); err != nil {
 		return *o, err
 	}
+	s.spend(p, r, o)
 	if p.over.lastAppend >= 0 {
 		o.Position = event.Position{Aggregate: p.typ.Name, Partition: p.number, Offset: p.over.lastAppend}
 	}
@@ -110,7 +121,13 @@ func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcom
 		size += len(o.Events[i].Type) + refSize
 	}
 	if size > p.limits.eventBytes {
-		o.State = nil
+		size, o.State = size-len(o.State), nil
+	}
+	for i := range o.Bodies {
+		size += len(o.Bodies[i].ContentType) + len(o.Bodies[i].Data) + refSize
+	}
+	if size > p.limits.eventBytes {
+		o.Bodies = nil
 	}
 	o.Message = clipped(o.Message)
 	if len(o.Events) == 0 {
@@ -122,6 +139,7 @@ func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcom
 	if s.traces.tracer != nil {
 		span.Set(attribute.String("cqrsflow.outcome", o.Kind.String()), attribute.String("cqrsflow.code", o.Code))
 	}
+	s.park(p, c, o)
 	rec := s.enc.Outcome(o, p.topics.Outcomes)
 	s.emit(rec)
 	p.over.outcomes = append(p.over.outcomes, rec)
@@ -140,6 +158,10 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 	}
 	if want := topology.PartitionOf(c.Stream, p.count); want != p.number {
 		return invalid(CodeWrongPartition, fmt.Sprintf("the key %s belongs on partition %d of %d (murmur2), not on %d", c.Stream, want, p.count, p.number), nil)
+	}
+	if s.reject.has(p, c, r.Offset) { // before any function of the aggregate is called
+		o.Kind, o.Code, o.Message = event.Rejected, CodeRejectedByOperator, "an operator has rejected the command"
+		return nil
 	}
 	body, fields, err := s.read(p, c, content, r.Value)
 	switch {
@@ -167,12 +189,11 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 
 	// 3. Check permission. This comes before the lookup, because a repeated command must not be answered to a caller
 	// who has lost the permission.
-	if !s.permitted(p, r, c, content, body, l, now) {
+	if !s.permitted(p, r, c, body, l) {
 		d := &s.scratch.denial
-		o.Principal, o.Kind, o.Code, o.Message = c.Principal, event.Denied, d.Code, d.message()
+		o.Kind, o.Code, o.Message = event.Denied, d.Code, d.message()
 		return nil
 	}
-	o.Principal = c.Principal
 
 	// 4. Look for a repeated command.
 	key := knownKeyOf(c.Stream, c.Principal, c.ID)
@@ -217,6 +238,9 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 		s.emit(rec)
 		p.over.events = append(p.over.events, appended{env: *env, record: rec})
 		o.Events = append(o.Events, event.Ref{Type: env.Type, Version: env.Version})
+		if c.Awaited {
+			o.Bodies = append(o.Bodies, event.Body{ContentType: env.ContentType, Data: env.Data})
+		}
 	}
 	s.scratch.refs = o.Events
 	if len(events) > 0 {
@@ -282,7 +306,7 @@ func (s *step) run(p *partition, c *event.Command, v decider.Deciding, used, tri
 	next, events = &n, s.scratch.events[:0]
 	for _, b := range bodies {
 		env := event.Envelope{Aggregate: p.typ.Name, Stream: c.Stream, Version: next.Version + 1, Time: c.Time, RecordedTime: c.RecordedTime,
-			CausationID: c.ID, CorrelationID: c.CorrelationID, Reactions: c.Reactions, Awaited: c.Awaited, TraceParent: c.TraceParent, Principal: c.Principal, Variant: used}
+			CausationID: c.ID, CorrelationID: c.CorrelationID, Reactions: c.Reactions, Origin: c.Origin, Awaited: c.Awaited, TraceParent: c.TraceParent, Principal: c.Principal, Variant: used}
 		env.Data, err = s.enc.Body(bodySize, func(buf []byte) (data []byte, err error) {
 			env.Type, env.ContentType, data, err = p.typ.Codec.EncodeEvent(buf, b)
 			return data, err
@@ -305,6 +329,14 @@ func (s *step) run(p *partition, c *event.Command, v decider.Deciding, used, tri
 		events = append(events, env)
 	}
 	s.scratch.events = events
+	if len(events) > 0 {
+		if err := p.checkState(next, c.ReturnState); err != nil {
+			if s.failed != nil {
+				s.failed(p, c, trial, fmt.Errorf("the state that Evolve returns: %w", err))
+			}
+			return nil, nil, event.Reject(CodeInternal, "the resulting state could not be encoded")
+		}
+	}
 	next.RecordedTime = c.RecordedTime
 	next.head.Version = next.Version
 	next.head.RecordedTime = c.RecordedTime.UnixNano()
@@ -327,12 +359,7 @@ func (s *step) withState(p *partition, c *event.Command, l *loaded, o *event.Out
 	if !c.ReturnState || l.Version == 0 {
 		return nil
 	}
-	if state, err := p.encodeState(l.State); err == nil {
-		o.State = state
-		if state == nil { // zero bytes are a state, too
-			o.State = []byte{}
-		}
-	}
+	o.State, _ = p.encoded(l) // the outcome stands without it
 	return nil
 }
 

@@ -90,6 +90,9 @@ func (l *loader) outcome(o *event.Outcome) error {
 	if !ofLost {
 		l.cp.NextCommand = max(l.cp.NextCommand, o.CommandOffset+1)
 	}
+	if len(o.Signature) == len(commandKey{}) {
+		return l.remember(commandKey(o.Signature), &acceptedCommand{Offset: o.CommandOffset, Recorded: o.RecordedTime.UnixNano()})
+	}
 	if ofLost && l.p.ofLost(o.CommandID, o.CommandOffset) || o.Kind != event.Accepted || o.Replayed || len(o.Events) > 0 {
 		return nil
 	}

@@ -11,9 +11,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -201,6 +203,40 @@ func (p *partition) encodeState(state any) (data []byte, err error) {
 	return p.typ.Codec.EncodeState(nil, state)
 }
 
+// encoded returns the encoded state of a stream. Without an error it is not nil, even if it has zero bytes.
+func (p *partition) encoded(l *loaded) ([]byte, error) {
+	if l.encoded != nil {
+		return l.encoded, nil
+	}
+	data, err := p.encodeState(l.State)
+	if err != nil {
+		return nil, err
+	}
+	if data == nil {
+		data = []byte{}
+	}
+	return data, nil
+}
+
+// small reports whether a state may be small enough to be stored in its head.
+func (p *partition) small(l *loaded) bool { return l.bytes <= 8*p.limits.inline }
+
+// checkState returns an error if a new state could not be stored or shown, such as one with a text that is not UTF-8. It looks only
+// if the state must be encoded anyway, for its head or because it is wanted in the outcome. To encode a large state for
+// every command would take longer than to decide it.
+func (p *partition) checkState(l *loaded, wanted bool) (err error) {
+	if l.encoded = nil; !wanted && !p.small(l) {
+		return nil
+	}
+	if m, ok := l.State.(proto.Message); ok {
+		if err := schemas.Check(m); err != nil {
+			return err
+		}
+	}
+	l.encoded, err = p.encoded(l)
+	return err
+}
+
 // lookup finds an accepted command in the overlay or the window.
 func (p *partition) lookup(key commandKey) (*acceptedCommand, error) {
 	if i, ok := p.over.index[key]; ok {
@@ -290,7 +326,7 @@ func (p *partition) commit() (err error) {
 		if err := b.Set(append([]byte{kHead}, id...), scratch, nil); err != nil {
 			return err
 		}
-		l.head.Inline = nil // the cache has the decoded state
+		l.head.Inline, l.encoded = nil, nil // the cache has the decoded state
 	}
 	cp.NextCommand, cp.LastAppend = p.over.nextCommand, p.over.lastAppend
 	if n := len(p.over.outcomes); n > 0 {
@@ -323,15 +359,12 @@ func putEvent(b *pebble.Batch, e *event.Envelope) error {
 
 // inline moves a small state into its head, and deletes the snapshot and the events that it replaces.
 func (p *partition) inline(b *pebble.Batch, id event.StreamID, l *loaded) error {
-	if l.bytes > 8*p.limits.inline { // too large to be worth encoding
+	if !p.small(l) {
 		return nil
 	}
-	data, err := p.encodeState(l.State)
+	data, err := p.encoded(l)
 	if err != nil || len(data) > p.limits.inline {
 		return nil //nolint:nilerr // without an encoded state, its events are kept
-	}
-	if data == nil {
-		data = []byte{}
 	}
 	if !l.inlined {
 		if err := b.Delete(append([]byte{kSnapshot}, id...), nil); err != nil {

@@ -78,19 +78,62 @@ type gate struct {
 	authorize Authorizer
 }
 
-// permitted verifies the principal, sets it in the command, and reports whether the command is allowed. If not, scratch
-// has the denial.
-func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, content string, body any, l *loaded, now time.Time) bool {
-	var who principal.Principal
-	var unproven error
-	if s.who.keys != nil {
+// sender is the result of verifying a command's signature.
+type sender struct {
+	who principal.Principal
+	// unproven is why the signature proves nothing; who is anonymous then.
+	unproven error
+	// signature identifies a valid signature in the window, if signed is true.
+	signature commandKey
+	signed    bool
+	// reactor reports whether a reactor has sent the command, or anybody may claim so because there are no keys.
+	reactor bool
+}
+
+// errCopy is why a record proves nothing that is a copy of a refused command. The state may have changed since, but whoever signed
+// it was told that it has no effect. If they repeat the command, it has a new signature.
+var errCopy = errors.New("the record is a copy of a command that was not accepted; sign the command again to repeat it")
+
+// identify verifies who sent a command, and sets its principal. An error means that the store has failed.
+func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content string, now time.Time) error {
+	from := &s.scratch.sender
+	*from = sender{reactor: s.who.keys == nil}
+	if s.who.keys != nil && c.Auth != "" {
 		m := principal.MessageOf(c, content, r.Value)
-		who, unproven = s.who.keys.Verify([]byte(c.Auth), &m, taken(r, now))
+		from.who, from.unproven = s.who.keys.Verify([]byte(c.Auth), &m, taken(r, now))
+	}
+	if from.who.Kind != principal.Anonymous {
+		from.signature, from.signed = signatureKey(c.Auth), true
+		spent, err := p.lookup(from.signature)
+		if err != nil {
+			return err
+		}
+		if spent != nil && spent.Offset != r.Offset {
+			*from = sender{unproven: errCopy}
+		}
 	}
 	c.Auth, c.Principal = "", ""
-	if who.Kind != principal.Anonymous {
-		c.Principal = who.String()
+	if from.signed {
+		c.Principal = from.who.String()
+		from.reactor = from.who.Kind == principal.Service && from.who.ID == event.Reactors
 	}
+	if !from.reactor {
+		c.Origin = ""
+	}
+	return nil
+}
+
+// spend remembers the signature of a command that was not accepted. An accepted one is remembered by its ID.
+func (s *step) spend(p *partition, r *kgo.Record, o *event.Outcome) {
+	if from := &s.scratch.sender; from.signed && o.Kind != event.Accepted {
+		o.Signature = from.signature[:]
+		p.remember(from.signature, acceptedCommand{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano()})
+	}
+}
+
+// permitted reports whether the command's sender is proven and allowed to send it. If not, scratch has the denial.
+func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any, l *loaded) bool {
+	who, unproven := s.scratch.sender.who, s.scratch.sender.unproven
 	denied := func(code, policy, reason string) bool {
 		s.scratch.denial = Denial{Principal: who.String(), Aggregate: p.typ.Name, Stream: c.Stream, Command: c.Type, CommandID: c.ID,
 			Code: code, Policy: policy, Reason: reason, Partition: r.Partition, Offset: r.Offset}

@@ -421,7 +421,11 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 		r := &kgo.Record{Value: body, Timestamp: tc.at, Attrs: kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: tc.stamped})}
 		cmd := c
 		l := &loaded{Snapshot: typ.Begin()}
-		if got := s.permitted(&partition{typ: typ}, r, &cmd, record.JSON, accountCommand{}, l, tc.now); got != tc.accepted {
+		p := &partition{typ: typ, filter: &filter{}}
+		if err := s.identify(p, r, &cmd, record.JSON, tc.now); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.permitted(p, r, &cmd, accountCommand{}, l); got != tc.accepted {
 			t.Errorf("%s: %v, %+v", name, got, s.scratch.denial)
 		}
 		if cmd.Auth != "" || (cmd.Principal != "") != tc.accepted {

@@ -90,7 +90,8 @@ func (p *Processor) Run(ctx context.Context) error {
 type Partition struct {
 	Aggregate string
 	Number    int32
-	// State is "restoring", "serving" or "stopped". Err is why it stopped, or why restoring has to be retried.
+	// State is "restoring", "serving" or "stopped". Err is why it stopped, or why restoring has to be retried. A partition with a
+	// command that the aggregate does not finish deciding is listed a second time, as "stuck".
 	State string
 	Err   error
 }
@@ -104,6 +105,10 @@ func (p *Processor) Status() (parts []Partition, joined bool, why error) {
 		parts, joined = append(parts, ps...), joined && ok
 		if out != nil {
 			why = out
+		}
+		if r := w.stuck.Load(); r != nil && r == w.deciding.Load() {
+			parts = append(parts, Partition{Aggregate: p.types[r.Topic].Name, Number: r.Partition, State: "stuck",
+				Err: fmt.Errorf("deciding %s for the stream %s does not end; %s", typeOf(r), r.Key, w.remedy(r))})
 		}
 	}
 	return parts, joined, why

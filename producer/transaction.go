@@ -176,7 +176,9 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 			return fmt.Errorf("command %s/%d@%d was read again after %d", f.Topic, f.Partition, r.Offset, o.reached-1)
 		}
 		w.deciding.Store(r)
+		w.trail.enter(r)
 		out, err := w.step.command(o.part, r, t.now)
+		w.trail.leave()
 		if err != nil {
 			return fmt.Errorf("decide %s/%d@%d: %w", f.Topic, f.Partition, r.Offset, err)
 		}

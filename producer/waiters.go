@@ -1,7 +1,7 @@
 package producer
 
 import (
-	"cmp"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +17,7 @@ type waiters struct {
 	mu    struct {
 		sync.Mutex
 		byID map[waitKey][]*waiter
-		// followers are by correlation ID.
+		// followers are by "<aggregate>/<stream>".
 		followers map[string][]*follower
 	}
 }
@@ -94,8 +94,8 @@ func (ws *waiters) placed(w *waiter, offset int64) {
 func (ws *waiters) arrived(o event.Outcome) {
 	var found *waiter
 	ws.mu.Lock()
-	if len(ws.mu.followers) > 0 {
-		for _, f := range ws.mu.followers[cmp.Or(o.CorrelationID, o.CommandID)] {
+	if end := strings.LastIndexByte(o.Origin, '/'); end > 0 {
+		for _, f := range ws.mu.followers[o.Origin[:end]] {
 			f.add(o)
 		}
 	}

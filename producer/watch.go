@@ -33,8 +33,9 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 		case <-tick.C:
 		}
 		if r := w.deciding.Load(); slow.look(r, time.Now(), w.p.cfg.TransactionTimeout) {
-			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the partitions of this worker wait",
-				"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key))
+			w.stuck.Store(r)
+			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the partitions of this worker wait; "+w.remedy(r),
+				"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key), "command", typeOf(r))
 		}
 		if err := w.hanging().End(life, offsets); err != nil && life.Err() == nil {
 			level := slog.LevelDebug

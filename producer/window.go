@@ -9,12 +9,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // The window remembers accepted commands, so that a repeated command gets the first answer again. It covers the
 // commands of the last 24 hours, up to 1,000,000 per partition. As long as a signature is valid, its command is
-// remembered, however many follow: nobody can repeat it with a copy of the record.
+// remembered, however many follow: nobody can repeat it with a copy of the record. For the same reason, the window also has the signatures
+// of commands that were not accepted.
 
 // acceptedCommand is an accepted command.
 type acceptedCommand struct {
@@ -98,6 +100,14 @@ func knownKeyOf(stream event.StreamID, principal, id string) commandKey {
 	b = append(append(b, 0), id...)
 	b = append(append(b, 0), principal...)
 	sum := sha256.Sum256(b)
+	return commandKey(sum[:16])
+}
+
+// signatureKey returns the key of a refused command's signature. It differs from all keys of commands, whose texts contain zero
+// bytes.
+func signatureKey(auth string) commandKey {
+	var buf [principal.MaxHeader]byte
+	sum := sha256.Sum256(append(buf[:0], auth...))
 	return commandKey(sum[:16])
 }
 

@@ -34,6 +34,9 @@ type worker struct {
 	unexplained int
 	// deciding is the command that is being decided, for watch.
 	deciding atomic.Pointer[kgo.Record]
+	// stuck is the last command that watch has found to take too long. trail has the command for the next start.
+	stuck atomic.Pointer[kgo.Record]
+	trail trail
 
 	mu struct {
 		sync.Mutex
@@ -79,6 +82,7 @@ func newWorker(p *Processor, n int) *worker {
 		blame(part, c, variant, "failed", "error", err)
 	}
 	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
+	w.step.reject = p.cfg.Reject
 	w.step.who = gate{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
@@ -92,6 +96,7 @@ func newWorker(p *Processor, n int) *worker {
 }
 
 func (w *worker) run(ctx context.Context) {
+	defer w.openTrail()()
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		began := time.Now()
 		err := w.session(ctx)

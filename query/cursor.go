@@ -13,6 +13,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -185,7 +187,30 @@ type Page[T any] struct {
 	Cursor string
 }
 
-// page returns the page for the rows of a query with a limit of limit+1.
+// PageBytes is about how large the items of a page may be together, in bytes. A page ends before the item that would exceed that,
+// whatever its limit, but it has at least one. So only the absence of a cursor tells that a page is the last.
+const PageBytes = 1 << 20
+
+// collect reads a page from the rows of a query with a limit of limit+1, and reports whether there are more. size returns the bytes of an item.
+func collect[T any](rows pgx.Rows, limit int, scan pgx.RowToFunc[T], size func(*T) int) (items []T, more bool, err error) {
+	defer rows.Close()
+	for bytes := 0; rows.Next(); {
+		if len(items) == limit {
+			return items, true, nil
+		}
+		item, err := scan(rows)
+		if err != nil {
+			return nil, false, err
+		}
+		if bytes += size(&item); bytes > PageBytes && len(items) > 0 {
+			return items, true, nil
+		}
+		items = append(items, item)
+	}
+	return items, false, rows.Err()
+}
+
+// page returns a page with the first limit rows, and a cursor if there are more.
 func page[T any](rows []T, limit int, query uint32, last func(T) (key, id string)) Page[T] {
 	if len(rows) <= limit {
 		return Page[T]{Items: rows}

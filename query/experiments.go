@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // ExperimentsModel is the read model of Experiments. To wait for it, use ExperimentsOf, which has the aggregate types.
@@ -38,10 +38,10 @@ type Experiment struct {
 }
 
 // Experiments reads the read model experiments.
-type Experiments struct{ pool *pgxpool.Pool }
+type Experiments struct{ pool pgschema.DB }
 
 // NewExperiments returns an Experiments that reads through the pool.
-func NewExperiments(pool *pgxpool.Pool) *Experiments { return &Experiments{pool: pool} }
+func NewExperiments(pool pgschema.DB) *Experiments { return &Experiments{pool: pool} }
 
 // ExperimentFilter selects the experiments to list.
 type ExperimentFilter struct {
@@ -52,7 +52,7 @@ type ExperimentFilter struct {
 }
 
 var experimentsSelect = "SELECT e.id, e.version, e.document::text, e.defined_at, " +
-	fmt.Sprintf(parkedIn, "'experiments'", "e.id", "'experiment'") + " FROM experiments e "
+	fmt.Sprintf(parkedIn, "'experiments'", "e.id", "'experiment'") + " FROM {views}.experiments e "
 
 // Get returns an experiment, or event.ErrNotFound.
 func (q *Experiments) Get(ctx context.Context, id event.StreamID) (Experiment, error) {

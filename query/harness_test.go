@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -31,7 +31,7 @@ func purchase(order string, units int32, money *typev1.Money, at time.Time) *cus
 	return &customerv1.RecordPurchase{Order: order, Total: money, Units: units, PurchasedAt: timestamppb.New(at)}
 }
 
-func side(t *testing.T) (*readtest.Side, *pgxpool.Pool) {
+func side(t *testing.T) (*readtest.Side, pgschema.DB) {
 	t.Helper()
 	s := readtest.New(t)
 	return s, s.Pool()
@@ -40,7 +40,7 @@ func side(t *testing.T) (*readtest.Side, *pgxpool.Pool) {
 // ordersModel is the read model of the shop's orders.
 var ordersModel = query.Model{Name: "orders", Aggregates: []string{"order"}}
 
-func ordersOf(t *testing.T, pool *pgxpool.Pool) *query.States {
+func ordersOf(t *testing.T, pool pgschema.DB) *query.States {
 	t.Helper()
 	return query.NewStates(pool, readtest.Collection(t, "order"), nil)
 }

@@ -6,10 +6,10 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // HistoryModel is the read model of History; it reads every aggregate type.
@@ -17,13 +17,13 @@ var HistoryModel = Model{Name: "history"}
 
 // History reads events and outcomes of streams from the projection history.
 type History struct {
-	pool  *pgxpool.Pool
+	pool  pgschema.DB
 	types map[string]*decider.Type
 	folds folds
 }
 
 // NewHistory returns a History that reads the streams of these aggregate types through the pool.
-func NewHistory(pool *pgxpool.Pool, types ...*decider.Type) *History {
+func NewHistory(pool pgschema.DB, types ...*decider.Type) *History {
 	h := &History{pool: pool, types: make(map[string]*decider.Type, len(types))}
 	for _, t := range types {
 		h.types[t.Name] = t
@@ -31,7 +31,7 @@ func NewHistory(pool *pgxpool.Pool, types ...*decider.Type) *History {
 	return h
 }
 
-// Event is an event of a stream. Exactly one of Body and Err is set. If this version of the program cannot read the
+// Event is an event of a stream. Neither Body nor Err is set if its type is retired. If this version of the program cannot read the
 // event, Err wraps event.ErrUndecodable or event.ErrUnknownType.
 type Event struct {
 	event.Recorded
@@ -40,17 +40,17 @@ type Event struct {
 
 const eventSelect = `
 SELECT aggregate, stream, version, type, time, recorded_time, content_type, data, coalesce(causation_id, ''), coalesce(correlation_id, ''),
-       coalesce(traceparent, ''), coalesce(principal, ''), command_offset, last_of_command, partition, event_offset, coalesce(variant, '')
-FROM history_events `
+       coalesce(traceparent, ''), coalesce(principal, ''), command_offset, last_of_command, partition, event_offset, coalesce(variant, ''), coalesce(origin, '')
+FROM {views}.history_events `
 
-// Events returns at most limit events of a stream after a version, oldest first, and whether there are more. For a
+// Events returns at most limit events of a stream after a version, oldest first and within PageBytes, and whether there are more. For a
 // stream without events, the error is event.ErrNotFound.
 func (h *History) Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) (events []Event, more bool, err error) {
 	if _, err := h.typ(aggregate); err != nil {
 		return nil, false, err
 	}
 	rows, _ := h.pool.Query(ctx, eventSelect+`WHERE aggregate = $1 AND stream = $2 AND version > $3 ORDER BY version LIMIT $4`, aggregate, string(stream), int64(after), limit+1)
-	events, err = pgx.CollectRows(rows, h.scanEvent)
+	events, more, err = collect(rows, limit, h.scanEvent, eventBytes)
 	if err != nil {
 		return nil, false, storeError(ctx, fmt.Sprintf("events of %s/%s", aggregate, stream), err)
 	}
@@ -59,11 +59,10 @@ func (h *History) Events(ctx context.Context, aggregate string, stream event.Str
 	} else if len(events) == 0 {
 		err = fmt.Errorf("stream %s/%s: %w", aggregate, stream, event.ErrNotFound)
 	}
-	if more = len(events) > limit; more {
-		events = events[:limit]
-	}
 	return events, more, err
 }
+
+func eventBytes(e *Event) int { return len(e.Data) }
 
 func (h *History) scanEvent(row pgx.CollectableRow) (e Event, err error) {
 	if err := scanEnvelope(row, &e.Envelope); err != nil {
@@ -79,7 +78,7 @@ func (h *History) scanEvent(row pgx.CollectableRow) (e Event, err error) {
 
 func scanEnvelope(row pgx.CollectableRow, e *event.Envelope) error {
 	err := row.Scan(&e.Aggregate, &e.Stream, &e.Version, &e.Type, &e.Time, &e.RecordedTime, &e.ContentType, &e.Data, &e.CausationID, &e.CorrelationID,
-		&e.TraceParent, &e.Principal, &e.CommandOffset, &e.LastOfCommand, &e.Partition, &e.Offset, &e.Variant)
+		&e.TraceParent, &e.Principal, &e.CommandOffset, &e.LastOfCommand, &e.Partition, &e.Offset, &e.Variant, &e.Origin)
 	e.Time, e.RecordedTime = e.Time.UTC(), e.RecordedTime.UTC()
 	return err
 }
@@ -93,7 +92,7 @@ func (h *History) typ(aggregate string) (*decider.Type, error) {
 
 func (h *History) exists(ctx context.Context, aggregate string, stream event.StreamID) error {
 	var found bool
-	err := h.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM history_events WHERE aggregate = $1 AND stream = $2)`, aggregate, string(stream)).Scan(&found)
+	err := h.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM {views}.history_events WHERE aggregate = $1 AND stream = $2)`, aggregate, string(stream)).Scan(&found)
 	switch {
 	case err != nil:
 		return storeError(ctx, fmt.Sprintf("look for stream %s/%s", aggregate, stream), err)
@@ -134,7 +133,7 @@ func scanOutcome(row pgx.CollectableRow) (o event.Outcome, err error) {
 	var position string
 	var fields, events []byte
 	err = row.Scan(&o.Aggregate, &o.Stream, &o.CommandID, &kind, &o.Code, &o.Message, &fields, &o.Version, &events, &position, &o.Replayed,
-		&o.CorrelationID, &o.Principal, &o.RecordedTime, &o.Partition, &o.CommandOffset, &o.Variant, &o.Command)
+		&o.CorrelationID, &o.Principal, &o.RecordedTime, &o.Partition, &o.CommandOffset, &o.Variant, &o.Command, &o.Origin, &o.Parked)
 	if err != nil {
 		return o, err
 	}

@@ -57,8 +57,8 @@ func TestEvents(t *testing.T) {
 		t.Errorf("an unknown aggregate: %v", err)
 	}
 
-	s.Exec(`UPDATE history_v1.events SET type = 'order.v9.OrderForgotten' WHERE aggregate = 'order' AND version = 2`)
-	s.Exec(`UPDATE history_v1.events SET data = '\xff' WHERE aggregate = 'order' AND version = 3`)
+	s.Exec(`UPDATE cqrsflow_history_v1.events SET type = 'order.v9.OrderForgotten' WHERE aggregate = 'order' AND version = 2`)
+	s.Exec(`UPDATE cqrsflow_history_v1.events SET data = '\xff' WHERE aggregate = 'order' AND version = 3`)
 	events, _, err := h.Events(t.Context(), "order", "o1", 0, 9)
 	if err != nil || len(events) != 5 || events[0].Err != nil || !errors.Is(events[1].Err, event.ErrUnknownType) || !errors.Is(events[2].Err, event.ErrUndecodable) {
 		t.Errorf("events that cannot be read: %v %v", events, err)
@@ -70,7 +70,7 @@ func TestEvents(t *testing.T) {
 	if _, err := h.State(t.Context(), "order", "o1", query.At{Version: 1}); err != nil {
 		t.Errorf("the state before them: %v", err)
 	}
-	s.Exec(`DELETE FROM history_v1.events WHERE aggregate = 'order' AND version = 2`)
+	s.Exec(`DELETE FROM cqrsflow_history_v1.events WHERE aggregate = 'order' AND version = 2`)
 	if _, err := h.State(t.Context(), "order", "o1", query.At{}); !errors.Is(err, event.ErrCorrupt) {
 		t.Errorf("a gap: %v", err)
 	}

@@ -18,7 +18,7 @@ func (q *Experiments) Results(ctx context.Context, id event.StreamID) (*experime
 	// All queries use one snapshot, so that a new unit is in all numbers or in none.
 	err := pgx.BeginTxFunc(ctx, q.pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
 		var document string
-		if err := tx.QueryRow(ctx, `SELECT document::text FROM experiments WHERE id = $1`, string(id)).Scan(&document); err != nil {
+		if err := tx.QueryRow(ctx, q.pool.SQL(`SELECT document::text FROM {views}.experiments WHERE id = $1`), string(id)).Scan(&document); err != nil {
 			return err
 		}
 		s, err := experiment.ParseState([]byte(document))
@@ -28,7 +28,7 @@ func (q *Experiments) Results(ctx context.Context, id event.StreamID) (*experime
 		var crossed int64
 		var measured [][2]experiment.Sample
 		for _, m := range s.Plan.Metrics() {
-			both, others, err := samples(ctx, tx, id, &s.Plan, m)
+			both, others, err := q.samples(ctx, tx, id, &s.Plan, m)
 			if err != nil {
 				return fmt.Errorf("metric %s: %w", m.Name, err)
 			}
@@ -54,8 +54,8 @@ const measuredUnits = `SELECT variant, count(*), count(total), avg(value)::float
 		SELECT CASE WHEN min(variant) = max(variant) THEN min(variant) ELSE '' END AS variant, sum(total) AS total,
 			CASE WHEN $4 THEN (coalesce(sum(total), 0) > 0)::integer ELSE greatest(least(coalesce(sum(total), 0), $5), -$5) END AS value
 		FROM (
-			SELECT unit, variant, NULL::numeric AS total FROM experiment_units WHERE experiment = $1
-			UNION ALL SELECT unit, NULL, total FROM experiment_measures WHERE experiment = $1 AND source = $2 AND field = $3
+			SELECT unit, variant, NULL::numeric AS total FROM {views}.experiment_units WHERE experiment = $1
+			UNION ALL SELECT unit, NULL, total FROM {views}.experiment_measures WHERE experiment = $1 AND source = $2 AND field = $3
 		) AS parts
 		GROUP BY unit HAVING count(variant) > 0
 	) AS units
@@ -63,12 +63,12 @@ const measuredUnits = `SELECT variant, count(*), count(total), avg(value)::float
 
 // samples returns the samples of the control and the candidate, and the number of units that were seen in both or in
 // another variant.
-func samples(ctx context.Context, tx pgx.Tx, id event.StreamID, p *experiment.Plan, m experiment.Metric) (both [2]experiment.Sample, crossed int64, err error) {
+func (q *Experiments) samples(ctx context.Context, tx pgx.Tx, id event.StreamID, p *experiment.Plan, m experiment.Metric) (both [2]experiment.Sample, crossed int64, err error) {
 	field := m.Field
 	if m.Event == "" {
 		field = m.Name
 	}
-	rows, _ := tx.Query(ctx, measuredUnits, string(id), m.Event, field, m.Kind == experiment.Conversion, int64(experiment.MaxValue)) // its error comes back from ForEachRow
+	rows, _ := tx.Query(ctx, q.pool.SQL(measuredUnits), string(id), m.Event, field, m.Kind == experiment.Conversion, int64(experiment.MaxValue)) // its error comes back from ForEachRow
 	var variant string
 	var s experiment.Sample
 	_, err = pgx.ForEachRow(rows, []any{&variant, &s.Units, &s.Measured, &s.Mean, &s.Variance, &s.TooLarge}, func() error {

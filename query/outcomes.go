@@ -4,15 +4,14 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
 const outcomeSelect = `
 SELECT aggregate, stream, command_id, kind, coalesce(code, ''), coalesce(message, ''), fields, version, events, coalesce(position, ''), replayed,
-       coalesce(correlation_id, ''), coalesce(principal, ''), recorded_time, partition, command_offset, coalesce(variant, ''), coalesce(command, '')
-FROM history_outcomes `
+       coalesce(correlation_id, ''), coalesce(principal, ''), recorded_time, partition, command_offset, coalesce(variant, ''), coalesce(command, ''),
+       coalesce(origin, ''), parked
+FROM {views}.history_outcomes `
 
 const outcomesSQL = outcomeSelect + `WHERE aggregate = $1 AND stream = $2 AND ($3::smallint[] IS NULL OR kind = ANY ($3)) AND command_offset < $4
 ORDER BY command_offset DESC LIMIT $5`
@@ -30,12 +29,20 @@ func (h *History) Outcomes(ctx context.Context, aggregate string, stream event.S
 		only = append(only, int16(k))
 	}
 	rows, _ := h.pool.Query(ctx, outcomesSQL, aggregate, string(stream), only, before, limit+1)
-	out, err = pgx.CollectRows(rows, scanOutcome)
+	out, more, err = collect(rows, limit, scanOutcome, outcomeBytes)
 	if err != nil {
 		return nil, false, storeError(ctx, fmt.Sprintf("outcomes of %s/%s", aggregate, stream), err)
 	}
-	if more = len(out) > limit; more {
-		out = out[:limit]
-	}
 	return out, more, nil
+}
+
+func outcomeBytes(o *event.Outcome) int {
+	n := len(o.Message)
+	for _, f := range o.Fields {
+		n += len(f.Field) + len(f.Message)
+	}
+	for _, e := range o.Events {
+		n += len(e.Type)
+	}
+	return n
 }

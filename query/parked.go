@@ -9,8 +9,8 @@ import (
 
 // parkedIn is true if the active version of a projection has parked a stream.
 const parkedIn = `EXISTS (
-	SELECT FROM cqrsflow.parked k
-	JOIN cqrsflow.projections a ON a.projection = k.projection AND a.active_version = k.version
+	SELECT FROM {meta}.parked k
+	JOIN {meta}.projections a ON a.projection = k.projection AND a.active_version = k.version
 	WHERE k.projection = %s AND k.stream = %s AND k.aggregate = %s)`
 
 var parkedStreamSQL = "SELECT " + fmt.Sprintf(parkedIn, "$1", "$2", "$3")

@@ -1,11 +1,9 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -47,16 +45,16 @@ func (h *History) Related(ctx context.Context, correlation string, aggregates []
 		}
 	}
 	rows, _ := h.pool.Query(ctx, relatedSQL, correlation, aggregates, after.Time, after.Aggregate, after.Stream, int64(after.Version), limit+1)
-	events, err := pgx.CollectRows(rows, h.scanEvent)
+	events, more, err := collect(rows, limit, h.scanEvent, eventBytes)
 	if err != nil {
 		return Page[Event]{}, storeError(ctx, fmt.Sprintf("events related by %q", correlation), err)
 	}
-	if len(events) <= limit {
+	if !more {
 		return Page[Event]{Items: events}, nil
 	}
-	last := &events[limit-1]
+	last := &events[len(events)-1]
 	next := relatedCursor{Query: query, Time: last.RecordedTime, Aggregate: last.Aggregate, Stream: string(last.Stream), Version: last.Version}
-	return Page[Event]{Items: events[:limit], Cursor: next.String()}, nil
+	return Page[Event]{Items: events, Cursor: next.String()}, nil
 }
 
 // The planner leaves out the outcomes of accepted commands, because their kind is 1.
@@ -66,45 +64,33 @@ const refusedCommandsSQL = outcomeSelect + `WHERE (command_id = $1 OR correlatio
 // aggregate types, in the order of recording and without State. There are 100 at most.
 func (h *History) RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error) {
 	rows, _ := h.pool.Query(ctx, refusedCommandsSQL, id, aggregates, maxFollowed)
-	all, err := pgx.CollectRows(rows, scanOutcome)
+	all, _, err := collect(rows, maxFollowed, scanOutcome, outcomeBytes)
 	return all, storeError(ctx, fmt.Sprintf("refused commands with the ID %q", id), err)
 }
 
-const followedSQL = eventSelect + `
-WHERE (correlation_id = $1 OR correlation_id IS NULL AND causation_id = $1) AND type = ANY ($2)
-ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
+const followedSQL = eventSelect + `WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
-// The collation is that of the index.
-const refusedSQL = outcomeSelect + `WHERE correlation_id COLLATE "C" = $1 AND kind > 1 ORDER BY recorded_time LIMIT $2`
+const refusedSQL = outcomeSelect + `WHERE origin = ANY ($1) AND kind > 1 AND NOT parked ORDER BY recorded_time LIMIT $2`
 
 // maxFollowed limits the events, and the refused commands, that Followed returns.
 const maxFollowed = 100
 
-const correlationSQL = `SELECT coalesce(correlation_id, causation_id) FROM history_events WHERE (aggregate, stream, version) = ($1, $2, $3)`
-
-// Followed returns what has followed from an accepted command: the outcomes that appended events of these types, with no other
-// events, and those of refused commands, in the order of recording and without State. The correlation ID is that of the
-// command's events, because a repeat can have another: proxies give each request its own.
+// Followed returns what reactors have done because of the events of an accepted command: the outcomes that appended events of these
+// types, with no other events, and those of rejected commands, in the order of recording and without State.
 func (h *History) Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error) {
-	correlation := cmp.Or(o.CorrelationID, o.CommandID)
-	if len(o.Events) > 0 {
-		err := h.pool.QueryRow(ctx, correlationSQL, o.Aggregate, string(o.Stream), int64(o.Events[0].Version)).Scan(&correlation)
-		if err != nil && !errors.Is(err, pgx.ErrNoRows) { // the history can be behind
-			return nil, storeError(ctx, fmt.Sprintf("the correlation ID of command %q", o.CommandID), err)
-		}
-	}
-	doing := fmt.Sprintf("what followed with correlation ID %q", correlation)
-	rows, _ := h.pool.Query(ctx, followedSQL, correlation, events, maxFollowed)
+	doing := fmt.Sprintf("what followed from command %q", o.CommandID)
+	rows, _ := h.pool.Query(ctx, followedSQL, o.Origins(), events, maxFollowed)
 	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (event.Outcome, error) {
 		var e event.Envelope
 		err := scanEnvelope(row, &e)
-		return event.Outcome{Aggregate: e.Aggregate, Stream: e.Stream, CommandID: e.CausationID, Kind: event.Accepted, Version: e.Version, Events: []event.Ref{{Type: e.Type, Version: e.Version}},
+		return event.Outcome{Aggregate: e.Aggregate, Stream: e.Stream, CommandID: e.CausationID, Kind: event.Accepted, Version: e.Version,
+			Events: []event.Ref{{Type: e.Type, Version: e.Version}}, Bodies: []event.Body{{ContentType: e.ContentType, Data: e.Data}}, Origin: e.Origin,
 			Position: e.Position(), CorrelationID: e.CorrelationID, Principal: e.Principal, RecordedTime: e.RecordedTime, Partition: e.Partition, CommandOffset: e.CommandOffset}, err
 	})
 	if err != nil {
 		return nil, storeError(ctx, doing, err)
 	}
-	rows, _ = h.pool.Query(ctx, refusedSQL, correlation, maxFollowed)
+	rows, _ = h.pool.Query(ctx, refusedSQL, o.Origins(), maxFollowed)
 	refused, err := pgx.CollectRows(rows, scanOutcome)
 	if err != nil {
 		return nil, storeError(ctx, doing, err)

@@ -28,7 +28,7 @@ func TestRelated(t *testing.T) {
 	add("o3", 1, "first", "third")
 	add("o4", 2, "other", "first") // its command has the ID
 	bought, _ := s.Decide("customer", "c1", purchase("o1", 1, usd("1"), day(5)), day(5), day(5))
-	bought[0].CorrelationID = "first"
+	bought[0].CorrelationID, bought[0].Origin = "first", "order/o1/1"
 	s.Apply("history", bought...)
 
 	related := func(limit int, aggregates ...string) []string {
@@ -64,10 +64,10 @@ func TestRelated(t *testing.T) {
 	}
 
 	// With more events, the query uses the indexes.
-	s.Exec(`INSERT INTO history_v1.events (aggregate, stream, version, type, time, recorded_time, content_type, data, causation_id, correlation_id,
+	s.Exec(`INSERT INTO cqrsflow_history_v1.events (aggregate, stream, version, type, time, recorded_time, content_type, data, causation_id, correlation_id,
 			command_offset, last_of_command, partition, event_offset)
 		SELECT 'order', 'more-' || n, 1, '', now(), now(), '', '', 'command-' || n, CASE WHEN n % 2 = 0 THEN 'request-' || n END, n, true, 0, n FROM generate_series(1000, 9999) AS n`)
-	s.Exec(`ANALYZE history_v1.events`)
+	s.Exec(`ANALYZE cqrsflow_history_v1.events`)
 	var plan string
 	err = pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+query.RelatedSQL, "first", []string{"order"}, day(0), "", "", 0, 9).Scan(&plan)
 	if err != nil || !strings.Contains(plan, "events_correlation") || !strings.Contains(plan, "events_causation") {
@@ -83,11 +83,12 @@ func TestFollowed(t *testing.T) {
 	placed[0].CausationID = "first"
 	s.Apply("history", placed...)
 	bought, _ := s.Decide("customer", "c1", purchase("o1", 1, usd("1"), day(1)), day(1), day(3))
-	bought[0].CorrelationID = "first"
+	bought[0].CorrelationID, bought[0].Origin = "first", "order/o1/1"
 	s.Apply("history", bought...)
 	for correlation, recorded := range map[string]int{"first": 2, "other": 1} {
 		_, refused := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(recorded))
 		refused.CommandID, refused.CorrelationID = "no-"+correlation, correlation
+		refused.Origin, refused.Parked = "order/o1/1", correlation == "other"
 		s.ApplyOutcome(refused)
 	}
 	for id, want := range map[string]int{"first": 1, "no-first": 1, "no-other": 1, "nobody": 0} {
@@ -110,15 +111,16 @@ func TestFollowed(t *testing.T) {
 	if got, want := followed("customer.v1.PurchaseRecorded"), []string{"order/o1 rejected order_already_placed []", "customer/c1 accepted  [{customer.v1.PurchaseRecorded 1}]"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got := followed("order.v1.OrderPlaced"); len(got) != 2 || !strings.HasPrefix(got[0], "order/o1 accepted") {
-		t.Errorf("events of the command itself, which has no correlation ID: %q", got)
+	same := event.Outcome{Aggregate: "order", Stream: "o2", CommandID: "first", CorrelationID: "first", Events: []event.Ref{{Version: 1}}}
+	if got, err := h.Followed(t.Context(), same, []string{"customer.v1.PurchaseRecorded"}); len(got) > 0 || err != nil {
+		t.Errorf("another caller's command with the same IDs: %+v, %v", got, err)
 	}
 
-	s.Exec(`INSERT INTO history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, correlation_id, recorded_time, partition, command_offset, outcome_offset)
-		SELECT 'order', 'more-' || n, 'c', 2, 1, false, 'request-' || n, now(), 0, n, n FROM generate_series(1000, 9999) AS n`)
-	s.Exec(`ANALYZE history_v1.eventless`)
+	s.Exec(`INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, correlation_id, recorded_time, partition, command_offset, outcome_offset, origin, parked)
+		SELECT 'order', 'more-' || n, 'c', 2, 1, false, 'request-' || n, now(), 0, n, n, 'order/o/' || n, false FROM generate_series(1000, 9999) AS n`)
+	s.Exec(`ANALYZE cqrsflow_history_v1.eventless`)
 	var plan string
-	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+query.RefusedSQL, "first", 9).Scan(&plan); err != nil || !strings.Contains(plan, "eventless_refused") {
+	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+query.RefusedSQL, []string{"order/o1/1"}, 9).Scan(&plan); err != nil || !strings.Contains(plan, "eventless_origin") {
 		t.Errorf("%v, %s", err, plan)
 	}
 	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+query.RefusedCommandsSQL, "first", []string{"order"}, 9).Scan(&plan); err != nil || !strings.Contains(plan, "eventless_refused") || !strings.Contains(plan, "eventless_id") {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -81,29 +82,30 @@ func (s *States) search(ctx context.Context, f StateFilter) (Found, error) {
 	}
 	out := Found{Total: min(a.Hits.Total.Value, MaxTotal), More: a.Hits.Total.Value > MaxTotal, Facets: s.facets(f, a)}
 	hits := a.Hits.Hits
-	if len(hits) > f.Limit {
-		hits = hits[:f.Limit]
-		last := hits[f.Limit-1]
-		key, err := json.Marshal(last.Sort)
-		if err != nil {
-			return Found{}, err
-		}
-		out.Cursor = cursor{Query: hash, Key: string(key), ID: last.ID}.String()
-	}
-	ids := make([]string, len(hits))
-	for i, h := range hits {
-		ids[i] = h.ID
+	ids := make([]string, min(len(hits), f.Limit))
+	for i := range ids {
+		ids[i] = hits[i].ID
 	}
 	// The row may have another owner since it was indexed.
 	rows, err := s.read(ctx, sortKey{}, `WHERE id = ANY($1) AND ($2 = '' OR owner = $2) ORDER BY array_position($1, id)`, ids, f.Owner)
 	if err != nil {
 		return Found{}, s.failed(err)
 	}
+	if n := fitting(rows, len(rows)); n < len(rows) {
+		rows, ids = rows[:n], ids[:slices.Index(ids, rows[n-1].ID)+1]
+	}
+	if len(ids) < len(hits) {
+		last := hits[len(ids)-1]
+		key, err := json.Marshal(last.Sort)
+		if err != nil {
+			return Found{}, err
+		}
+		out.Cursor = cursor{Query: hash, Key: string(key), ID: last.ID}.String()
+	}
 	for _, r := range rows {
 		out.Items = append(out.Items, r.State)
 	}
-	s.highlight(out.Items, f.Words)
-	return out, nil
+	return out, s.highlight(ctx, out.Items, f.Words)
 }
 
 // ask sends the search to the index of the active version.
@@ -135,7 +137,7 @@ func (s *States) request(f StateFilter, after []json.RawMessage) ([]byte, error)
 		filters = append(filters, object{"term": object{elastic.Owner: f.Owner}})
 	}
 	for _, c := range f.Where {
-		value := elastic.Value(c.Field.Kind, c.Value)
+		value := elastic.Value(c.Field, c.Value)
 		if c.Field.Kind == collection.Time { // unset times sort before all others
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"gt": ""}}})
 		}
@@ -172,7 +174,7 @@ func (s *States) request(f StateFilter, after []json.RawMessage) ([]byte, error)
 		for _, field := range f.Facets {
 			// Each shard counts more values than are needed, so that the sums are right for all but the rarest.
 			terms := object{"field": elastic.Field(field), "size": MaxFacet, "shard_size": 100 * MaxFacet, "order": []object{{"_count": "desc"}, {"_key": "asc"}}}
-			if field.Textual() {
+			if field.Kind == collection.Text {
 				terms["include"] = ".{1," + collection.Prefix + "}"
 			}
 			counts[field.Column] = object{"terms": terms}
@@ -234,7 +236,15 @@ func (s *States) facets(f StateFilter, a answer) map[string][]Facet {
 			if json.Unmarshal(b.Key, &text) != nil { // a number or a bool
 				text = cmp.Or(b.Text, string(b.Key))
 			}
-			out[field.Name] = append(out[field.Name], Facet{Value: text, Count: b.Count})
+			if field.Kind == collection.Enum {
+				text = field.Word(text)
+			}
+			if text != "" {
+				out[field.Name] = append(out[field.Name], Facet{Value: text, Count: b.Count})
+			}
+		}
+		if field.Kind == collection.Enum { // equal counts in the order of the words, as in PostgreSQL
+			slices.SortFunc(out[field.Name], func(a, b Facet) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value)) })
 		}
 	}
 	return out

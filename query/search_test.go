@@ -93,10 +93,10 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 		what        string
 		break_, fix func()
 	}{
-		{"it is far behind", set(`UPDATE cqrsflow.checkpoints SET next_offset = next_offset + 20000 WHERE projection = 'lab_tests'`),
-			set(`UPDATE cqrsflow.checkpoints SET next_offset = next_offset - 20000 WHERE projection = 'lab_tests'`)},
-		{"it has documents of other rows", set(`UPDATE cqrsflow.versions SET shape = shape + 1 WHERE projection = 'lab_tests'`),
-			set(`UPDATE cqrsflow.versions SET shape = shape - 1 WHERE projection = 'lab_tests'`)},
+		{"it is far behind", set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE projection = 'lab_tests'`)},
+		{"it has documents of other rows", set(`UPDATE cqrsflow_meta.versions SET shape = shape + 1 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.versions SET shape = shape - 1 WHERE projection = 'lab_tests'`)},
 		{"a part of it does not answer", func() { server.Search(func(string) string { return `{"_shards":{"failed":1}}` }) }, func() {}},
 		{"it was deleted", func() { must(t, s.Index.Client.Delete(t.Context(), server.Names()[0])) }, func() {}},
 		{"nothing answers", server.Stop, func() {}},
@@ -148,7 +148,7 @@ func TestIndexComesBackAfterTheWait(t *testing.T) {
 	}
 	set := func(column string) {
 		t.Helper()
-		_, err := s.Store.Pool().Exec(t.Context(), `UPDATE lab_tests_search SET `+column)
+		_, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.lab_tests_search SET `+column)
 		must(t, err)
 	}
 	const byRows, byIndex = "a b c", "b a" // see twoHits

@@ -7,11 +7,11 @@ import (
 	"reflect"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // Spec is a query over HTTP: a GET on a path of its own, answered from a read model with a T as JSON.
@@ -36,7 +36,8 @@ type Spec[T any] struct {
 
 // Request is a request to a Spec.
 type Request struct {
-	// Tx is a read-only transaction. All its statements see the read models as they were at one moment.
+	// Tx is a read-only transaction. All its statements see the read models as they were at one moment. Their views
+	// come first in its search path, so they need no schema.
 	Tx pgx.Tx
 	// Principal is the caller.
 	Principal principal.Principal
@@ -72,8 +73,9 @@ func (s Spec[T]) Operation() Operation {
 func (o Operation) Answers() bool { return o.answer != nil }
 
 // Run sets the request's Tx and answers it.
-func (o Operation) Run(ctx context.Context, pool *pgxpool.Pool, r *Request) (answer any, err error) {
-	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *Request) (answer any, err error) {
+	begin := pool.SQL(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT set_config('search_path', concat_ws(', ', '{views}', nullif(current_setting('search_path'), '')), true)`)
+	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		r.Tx = tx
 		answer, err = o.answer(ctx, r)
 		return err

@@ -8,15 +8,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/words"
 )
 
@@ -50,7 +51,7 @@ type StateFilter struct {
 	// Count counts all streams that match, and Facets the values of fields, for the first page.
 	Count  bool
 	Facets []collection.Field
-	// Limit is the maximum number of rows to return. It must be positive.
+	// Limit is the maximum number of rows to return; large ones are fewer (PageBytes). It must be positive.
 	Limit int
 	// Cursor is that of the previous page, with the same filters and order; empty for the first page.
 	Cursor string
@@ -94,7 +95,7 @@ const (
 
 // States reads the read model of a list. It is safe for concurrent use.
 type States struct {
-	pool *pgxpool.Pool
+	pool pgschema.DB
 	of   *collection.Collection
 	// index is nil if PostgreSQL finds the words.
 	index  *elastic.Client
@@ -106,11 +107,11 @@ type States struct {
 
 // NewStates returns a States that reads through the pool. If there is an index, it finds the words, unless it is far behind
 // or does not answer.
-func NewStates(pool *pgxpool.Pool, l *collection.Collection, index *elastic.Client) *States {
+func NewStates(pool pgschema.DB, l *collection.Collection, index *elastic.Client) *States {
 	if len(l.Texts) == 0 {
 		index = nil
 	}
-	s := &States{pool: pool, of: l, index: index, from: " FROM " + pgx.Identifier{l.Name()}.Sanitize() + " ",
+	s := &States{pool: pool, of: l, index: index, from: " FROM " + pgx.Identifier{pool.Views(), l.Name()}.Sanitize() + " ",
 		keys:   map[string]sortKey{"id": {column: "id"}, collection.CreatedAt: {"created_at", "timestamptz"}, collection.UpdatedAt: {"updated_at", "timestamptz"}},
 		parked: fmt.Sprintf(parkedIn, "'"+l.Name()+"'", pgx.Identifier{l.Name(), "id"}.Sanitize(), "'"+l.Type.Name+"'")} // names are checked when they are registered
 	for _, f := range l.Fields {
@@ -179,22 +180,25 @@ func (s *States) List(ctx context.Context, f StateFilter) (Found, error) {
 	if err != nil {
 		return Found{}, s.failed(err)
 	}
-	keyed := page(rows, f.Limit, hash, func(r stateRow) (string, string) { return r.key, r.ID })
+	keyed := page(rows, fitting(rows, f.Limit), hash, func(r stateRow) (string, string) { return r.key, r.ID })
 	out.Items, out.Cursor = make([]State, len(keyed.Items)), keyed.Cursor
 	for i, r := range keyed.Items {
 		out.Items[i] = r.State
 	}
-	s.highlight(out.Items, f.Words)
-	return out, nil
+	return out, s.highlight(ctx, out.Items, f.Words)
 }
 
-func (s *States) highlight(rows []State, asked []words.Word) {
+func (s *States) highlight(ctx context.Context, rows []State, asked []words.Word) error {
 	if len(asked) == 0 {
-		return
+		return nil
 	}
 	for i, r := range rows {
+		if err := ctx.Err(); err != nil {
+			return s.failed(err)
+		}
 		rows[i].Highlights = s.of.Highlights(event.StreamID(r.ID), r.JSON, asked)
 	}
+	return nil
 }
 
 // conditions returns the conditions of a filter, and what identifies them in a cursor.
@@ -220,7 +224,7 @@ func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found)
 	var q pgx.Batch
 	for _, field := range f.Facets {
 		value, _ := field.SQL()
-		if field.Textual() {
+		if field.Kind == collection.Text || field.Kind == collection.Enum {
 			value = field.Whole()
 		}
 		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM (SELECT (%s)::text AS value%s%s LIMIT %d) AS found WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT %d",
@@ -261,7 +265,10 @@ func (c Condition) add(w *where) {
 	if t, ok := value.(time.Time); ok {
 		value = collection.Instant(t)
 	}
-	if c.Field.Textual() {
+	if c.Field.Kind == collection.Enum {
+		value = c.Field.Number(fmt.Sprint(value))
+	}
+	if c.Field.Kind == collection.Text {
 		w.add(column+" = left(?, "+collection.Prefix+")", value)
 		column = c.Field.Whole()
 	}
@@ -277,12 +284,23 @@ type stateRow struct {
 	key string
 }
 
+// fitting returns how many of the rows that read has returned belong on a page of at most limit.
+func fitting(rows []stateRow, limit int) int {
+	if i := slices.IndexFunc(rows, func(r stateRow) bool { return r.JSON == nil }); i >= 0 {
+		return min(i, limit)
+	}
+	return limit
+}
+
+// read returns rows. Those beyond PageBytes have no JSON: the server does not even read their states.
 func (s *States) read(ctx context.Context, by sortKey, rest string, args ...any) ([]stateRow, error) {
 	key := "''"
 	if by.cast != "" && by.cast != "timestamptz" {
 		key = "(" + by.column + ")::text"
 	}
-	rows, _ := s.pool.Query(ctx, "SELECT id, version, state, created_at, updated_at, "+key+", "+s.parked+s.from+rest, args...) // CollectRows returns its error
+	rows, _ := s.pool.Query(ctx, `SELECT id, version, CASE WHEN sum(bytes) OVER so_far <= `+strconv.Itoa(PageBytes)+` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked
+		FROM (SELECT id, version, state, bytes, created_at, updated_at, `+key+" AS key, "+s.parked+" AS parked"+s.from+rest+`) AS found
+		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`, args...) // CollectRows returns its error
 	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
 		var r stateRow
 		err := row.Scan(&r.ID, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.Parked)

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // Channel is the Postgres notification channel on which the SQL sink reports that a checkpoint has moved.
@@ -37,7 +37,7 @@ func (m Model) reads(aggregate string) bool {
 // WaiterConfig configures a Waiter.
 type WaiterConfig struct {
 	// Pool reads the checkpoints. Required. The Waiter opens one more connection, with the pool's settings.
-	Pool *pgxpool.Pool
+	Pool pgschema.DB
 	// Recheck is the interval at which the checkpoints are read while callers wait, because notifications can be lost. The
 	// default is 250 ms, the minimum 1 ms.
 	Recheck time.Duration
@@ -54,7 +54,7 @@ func (c *WaiterConfig) validate() error {
 		c.Logger = slog.Default()
 	}
 	switch {
-	case c.Pool == nil:
+	case c.Pool.Pool == nil:
 		return fmt.Errorf("%w: waiter: Pool is missing", event.ErrConfig)
 	case c.Recheck < time.Millisecond:
 		return fmt.Errorf("%w: waiter: Recheck is %v; it must be at least 1ms", event.ErrConfig, c.Recheck)
@@ -179,8 +179,8 @@ func (w *Waiter) follow(ctx context.Context) {
 
 const checkpointsSQL = `
 SELECT c.projection, c.aggregate, c.partition, c.command_offset
-FROM cqrsflow.checkpoints c
-JOIN cqrsflow.projections p ON p.projection = c.projection AND p.active_version = c.version
+FROM {meta}.checkpoints c
+JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
 WHERE c.source = 'events'
 ORDER BY c.projection, c.aggregate, c.partition`
 

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -101,7 +102,7 @@ func TestLostNotification(t *testing.T) {
 		_, err := w.Wait(within(t, soon), ordersModel, []event.Position{o.Position})
 		got <- err
 	}()
-	s.Exec(`UPDATE cqrsflow.checkpoints SET command_offset = $1 WHERE projection = 'orders' AND aggregate = 'order'`, o.Position.Offset)
+	s.Exec(`UPDATE cqrsflow_meta.checkpoints SET command_offset = $1 WHERE projection = 'orders' AND aggregate = 'order'`, o.Position.Offset)
 	if err := <-got; err != nil {
 		t.Error(err)
 	}
@@ -111,13 +112,13 @@ func TestLostNotification(t *testing.T) {
 func TestInactiveVersionDoesNotCount(t *testing.T) {
 	s, pool := side(t)
 	w := waiter(t, query.WaiterConfig{Pool: pool, Recheck: time.Millisecond})
-	s.Exec(`INSERT INTO cqrsflow.checkpoints (projection, version, aggregate, source, partition, topic_id, next_offset, command_offset)
+	s.Exec(`INSERT INTO cqrsflow_meta.checkpoints (projection, version, aggregate, source, partition, topic_id, next_offset, command_offset)
 		VALUES ('orders', 2, 'order', 'events', 3, gen_random_uuid(), 100, 50), ('orders', 1, 'order', 'outcomes', 3, gen_random_uuid(), 100, 50)`)
 	after := []event.Position{{Aggregate: "order", Partition: 3, Offset: 50}}
 	if _, err := w.Wait(within(t, 100*time.Millisecond), ordersModel, after); !errors.Is(err, query.ErrBehind) {
 		t.Errorf("version 2 is not active: %v", err)
 	}
-	s.Exec(`UPDATE cqrsflow.projections SET active_version = 2 WHERE projection = 'orders'`)
+	s.Exec(`UPDATE cqrsflow_meta.projections SET active_version = 2 WHERE projection = 'orders'`)
 	if _, err := w.Wait(within(t, soon), ordersModel, after); err != nil {
 		t.Errorf("version 2 is active: %v", err)
 	}
@@ -206,7 +207,7 @@ func TestPostgresGoesAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	w := waiter(t, query.WaiterConfig{Pool: pool, Recheck: 10 * time.Millisecond, IdleRecheck: 20 * time.Millisecond})
+	w := waiter(t, query.WaiterConfig{Pool: pgschema.DB{Pool: pool}, Recheck: 10 * time.Millisecond, IdleRecheck: 20 * time.Millisecond})
 	o := s.Command("order", "o1", place("c1", "1.00"), day(0))
 	if _, err := w.Wait(within(t, soon), ordersModel, []event.Position{o.Position}); err != nil {
 		t.Fatal(err)
@@ -222,7 +223,7 @@ func TestPostgresGoesAway(t *testing.T) {
 	if !errors.Is(got, event.ErrUnavailable) {
 		t.Errorf("while Postgres is away: %v", got)
 	}
-	if _, err := ordersOf(t, pool).Get(t.Context(), "o1", ""); !errors.Is(err, event.ErrUnavailable) {
+	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("a query while Postgres is away: %v", err)
 	}
 	p.set(false)
@@ -243,7 +244,7 @@ func TestNoDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	if _, err := ordersOf(t, pool).Get(t.Context(), "o1", ""); !errors.Is(err, event.ErrUnavailable) {
+	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("a query without a database: %v", err)
 	}
 }

@@ -65,7 +65,7 @@ func (c *Codec) ValidateCommand(body any) []event.FieldError {
 }
 
 // EncodeEvent appends the encoded event to buf. It fails with event.ErrUnknownType if the event's type is not
-// registered, because no reader could decode it.
+// registered, because no reader could decode it, and with event.ErrInvalid if Check objects to it.
 func (c *Codec) EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error) {
 	m, err := asMessage(body)
 	if err != nil {
@@ -75,15 +75,18 @@ func (c *Codec) EncodeEvent(buf []byte, body any) (typ, contentType string, data
 	if e, ok := c.events.entries[typ]; !ok || e.upcast != nil {
 		return "", "", nil, fmt.Errorf("%w: %s is not a current event type", event.ErrUnknownType, typ)
 	}
+	if err := Check(m); err != nil {
+		return "", "", nil, err
+	}
 	data, err = AppendMarshal(buf, m)
 	return typ, ContentTypeProtobuf, data, err
 }
 
-// DecodeEvent returns an event as a proto.Message of its current type. Errors wrap event.ErrUnknownType or
+// DecodeEvent returns an event as a proto.Message of its current type, or nil if it is retired. Errors wrap event.ErrUnknownType or
 // event.ErrUndecodable.
 func (c *Codec) DecodeEvent(e *event.Envelope) (any, error) {
 	m, err := c.events.DecodeAt(e.Type, e.ContentType, e.Data, e.Time)
-	if err != nil {
+	if err != nil || m == nil {
 		return nil, err
 	}
 	return m, nil

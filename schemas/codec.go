@@ -21,7 +21,8 @@ const (
 
 // Unmarshal resets m and decodes data into it. The content type is application/protobuf or application/json; empty
 // means JSON, and parameters such as charset are ignored. Zero bytes decode to an empty message. Unknown and repeated
-// fields are errors in JSON; in protobuf, unknown fields are kept. Text must be valid UTF-8. Errors wrap
+// fields are errors in JSON; in protobuf, unknown fields are kept. Text must be valid UTF-8. In JSON, an enum
+// value can be its word (see Word) as well as its name or number. Errors wrap
 // event.ErrMalformed and describe the mistake and its location in the caller's terms.
 func Unmarshal(contentType string, data []byte, m proto.Message) error {
 	if err := unmarshal(contentType, data, m); err != nil {
@@ -40,7 +41,12 @@ func unmarshal(contentType string, data []byte, m proto.Message) error {
 		proto.Reset(m)
 		return nil
 	case json:
-		err = protojson.Unmarshal(data, m)
+		// Looking for words only after an error keeps that work from messages without enums.
+		if err = protojson.Unmarshal(data, m); err != nil && strings.Contains(err.Error(), "enum") {
+			if named := withNames(data, m.ProtoReflect().Descriptor()); named != nil {
+				err = protojson.Unmarshal(named, m)
+			}
+		}
 	default:
 		err = proto.Unmarshal(data, m)
 	}

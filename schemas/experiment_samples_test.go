@@ -3,7 +3,7 @@ package schemas_test
 import (
 	"google.golang.org/protobuf/proto"
 
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 // experimentSamples returns samples of the messages of experiments.

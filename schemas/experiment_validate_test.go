@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/schemas"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 // sampleOf returns the sample of M after applying a change.

@@ -23,8 +23,11 @@ import (
 // JSON renders m for readers: as protobuf JSON without spaces, with the fields in the order of the schema, and without
 // unset fields. There are two differences from protobuf JSON: enum values are words ("placed" for ORDER_STATUS_PLACED), and
 // a field with the option jstype = JS_NUMBER is a number. Other 64-bit integers are strings, because JavaScript and jq
-// would round them. Equal messages always produce equal bytes. Text that is not valid UTF-8 and times outside the years 1 to 9999 fail with event.ErrInvalid.
+// would round them. Equal messages always produce equal bytes. Text that is not valid UTF-8 and whatever Check objects to fail with event.ErrInvalid.
 func JSON(m proto.Message) ([]byte, error) {
+	if f := unfit(m.ProtoReflect(), MaxDepth); f != nil && f.Message == tooDeep { // Go and PostgreSQL have limits, too
+		return nil, Check(m)
+	}
 	out, err := appendMessage(nil, m.ProtoReflect())
 	if err != nil {
 		return nil, fmt.Errorf("%w: render %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(), err)
@@ -184,25 +187,7 @@ func appendEnum(buf []byte, enum protoreflect.EnumDescriptor, number protoreflec
 	if enum.Values().ByNumber(number) == nil {
 		return strconv.AppendInt(buf, int64(number), 10), nil
 	}
-	return appendString(buf, word(enum, number))
-}
-
-// Word returns an enum value as in JSON, such as "placed" for ORDER_STATUS_PLACED. Use it for attributes, so that
-// policies compare the words that callers see. A value that the schema does not define becomes its number.
-func Word(value protoreflect.Enum) string { return word(value.Descriptor(), value.Number()) }
-
-// word returns the value's name in lower case, without the prefix that the schemas' lint rules require of all values.
-func word(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) string {
-	value := enum.Values().ByNumber(number)
-	if value == nil {
-		return strconv.Itoa(int(number))
-	}
-	name := string(value.Name())
-	if zero := enum.Values().ByNumber(0); zero != nil {
-		prefix := strings.TrimSuffix(string(zero.Name()), "UNSPECIFIED")
-		name = strings.TrimPrefix(name, prefix)
-	}
-	return strings.ToLower(name)
+	return appendString(buf, WordOf(enum, number))
 }
 
 func appendFloat(buf []byte, v float64, bits int) []byte {

@@ -13,8 +13,8 @@ import (
 )
 
 // Upcaster converts a message of an old type to the next one. at is the time at which the event happened, or zero if
-// unknown. It may modify m. It must be pure, because the event is upcast on every read. An error makes the event
-// undecodable.
+// unknown. It may modify m. It must be pure, because the event is upcast on every read. An error or a panic makes the event
+// undecodable. To retire the event, return nil, nil: it keeps its version, but no function gets it any more.
 type Upcaster func(m proto.Message, at time.Time) (proto.Message, error)
 
 // Entry is one message type of a Registry. Create it with Current or Old.
@@ -32,6 +32,12 @@ func Current(m proto.Message) Entry {
 // type of the same registry, it is upcast in turn.
 func Old(m proto.Message, upcast Upcaster) Entry {
 	return Entry{message: m.ProtoReflect().Type(), upcast: upcast}
+}
+
+// Retired registers the type of m as one whose events mean nothing any more. They stay in the log and keep their versions, but
+// Evolve, read models, reactors and subscribers do not get them.
+func Retired(m proto.Message) Entry {
+	return Old(m, func(proto.Message, time.Time) (proto.Message, error) { return nil, nil })
 }
 
 // Name returns the wire name of a message's type.
@@ -86,7 +92,7 @@ func (r *Registry) Decode(typ, contentType string, data []byte) (proto.Message, 
 }
 
 // DecodeAt decodes a message like Unmarshal, and upcasts it to its current type. at is the time at which it happened.
-// If the type is not registered, the error is event.ErrUnknownType, otherwise event.ErrUndecodable.
+// If the type is not registered, the error is event.ErrUnknownType, otherwise event.ErrUndecodable. A retired event is nil.
 func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) (proto.Message, error) {
 	m, err := r.New(typ)
 	if err != nil {
@@ -97,13 +103,28 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 	}
 	// Each step leaves one type behind, so more steps than types mean a cycle.
 	for range len(r.entries) {
-		e := r.entries[Name(m)]
+		e, registered := r.entries[Name(m)]
+		if !registered {
+			return nil, fmt.Errorf("%w: upcast %s: the result, %s, is not registered", event.ErrUndecodable, typ, Name(m))
+		}
 		if e.upcast == nil {
 			return m, nil
 		}
-		if m, err = e.upcast(m, at); err != nil {
+		if m, err = e.upcast.call(m, at); err != nil {
 			return nil, fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err)
+		}
+		if m == nil || !m.ProtoReflect().IsValid() { // also a nil pointer of a generated type
+			return nil, nil
 		}
 	}
 	return nil, fmt.Errorf("%w: upcast %s: the upcasters form a cycle", event.ErrUndecodable, typ)
+}
+
+func (u Upcaster) call(m proto.Message, at time.Time) (next proto.Message, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			next, err = nil, fmt.Errorf("the upcaster panicked: %v", reason)
+		}
+	}()
+	return u(m, at)
 }

@@ -9,11 +9,11 @@ import (
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
+	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/sample/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/user/v1"
 )
 
 var noon = time.Date(1997, 3, 14, 12, 0, 0, 0, time.UTC)
@@ -44,7 +44,9 @@ func samples() []proto.Message {
 			Kind: cqrsflowv1.Outcome_KIND_REJECTED, Code: "order_already_shipped", Message: "it is on its way",
 			Errors: []*cqrsflowv1.FieldError{field}, Version: 8, Events: []*cqrsflowv1.EventRef{ref},
 			Position: "order/3@1024", Replayed: true, State: []byte{0x08, 0x01}, Digest: []byte{0xde, 0xad, 0xbe, 0xef}, Command: "order.v1.ShipOrder",
+			Bodies: []*cqrsflowv1.EventBody{{ContentType: "application/json", Data: []byte("{}")}}, Signature: []byte{0xca, 0xfe}, Parked: true,
 		},
+		&cqrsflowv1.EventBody{ContentType: "application/json", Data: []byte("{}")},
 		&cqrsflowv1.Snapshot{
 			Version: 100, EventOffset: 123_456, CodecVersion: 1, Fingerprint: 2, State: []byte{0x08, 0x01},
 			RecordedTimeUnixNano: noon.UnixNano(), EffectiveTimeMaxUnixNano: noon.UnixNano() + 1, Generation: 1795536000000,

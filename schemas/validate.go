@@ -24,10 +24,14 @@ const (
 // validator is shared, because it caches compiled rules for the lifetime of the program.
 var validator = sync.OnceValues(func() (protovalidate.Validator, error) { return protovalidate.New() })
 
-// Validate applies the rules in the schema of m. It returns at most 100 errors, in the order of the schema, or nil if
+// Validate applies the rules in the schema of m, and those of Check with MaxCommandDepth.
+// It returns at most 100 errors, in the order of the schema, or nil if
 // there are none. An error's Field is a JSON path such as "lines[0].total.amount", or empty if the rule concerns the
 // whole message.
 func Validate(m proto.Message) []event.FieldError {
+	if f := unfit(m.ProtoReflect(), MaxCommandDepth); f != nil {
+		return []event.FieldError{*f}
+	}
 	v, err := validator()
 	if err != nil {
 		return broken(err)

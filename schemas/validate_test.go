@@ -16,7 +16,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/schemas/bench"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 

@@ -15,7 +15,7 @@ type Topics struct {
 	Outcomes string
 	// Snapshots holds the states of streams, and checkpoint markers. It is compacted.
 	Snapshots string
-	// Parked holds pointers to the events that reactors have parked, and operators' marks. It is compacted.
+	// Parked holds pointers to the events that reactors have parked, operators' marks, and reactors' commands that have failed. It is compacted.
 	Parked string
 }
 

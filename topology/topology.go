@@ -3,13 +3,10 @@ package topology
 import (
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -70,8 +67,8 @@ type Actual struct {
 // Check returns the existing topics by aggregate type. Every role calls it when it starts.
 //
 // It returns event.ErrConfig if an operator has to change something first: topics are missing (ErrNotApplied),
-// partition counts differ between topics or from the recorded one, commands do not get the broker's time, or the brokers
-// are too old. It returns
+// partition counts differ between topics or from the recorded one, commands do not get the broker's time, Kafka would
+// delete what must be kept (see Expiring), or the brokers are too old. It returns
 // event.ErrCorrupt if a topic was deleted, or deleted and recreated, because its log is then lost. It returns
 // event.ErrUnavailable if Kafka does not answer. Check does not look at other settings; Verify does.
 func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
@@ -79,18 +76,9 @@ func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 	if err != nil {
 		return nil, err
 	}
-	commands := map[string]observedTopic{}
-	for _, a := range t.aggregates {
-		name := TopicsOf(t.cfg.Prefix, a).Commands
-		if found, ok := seen.topics[name]; ok {
-			commands[name] = found
-		}
+	if err := t.knownSettings(ctx, seen.topics); err != nil {
+		return nil, err
 	}
-	// Without the permission to describe settings, nothing is known, and `topology verify` has to check them.
-	if err := t.settings(ctx, commands); err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return nil, t.wrap("describe topics", err)
-	}
-	maps.Copy(seen.topics, commands)
 	return seen.check(t.cfg.Prefix, t.aggregates)
 }
 
@@ -144,6 +132,9 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 		if got, known := o.topics[topics.Commands].settings[timestampType]; known && got != appendTime {
 			return nil, fmt.Errorf("%w: %s of topic %s is %s: without the broker's time, it is unknown whether a command's signature had expired; run `cqrsflow topology apply`",
 				event.ErrConfig, timestampType, topics.Commands, got)
+		}
+		if found := o.expiring(a, topics); len(found) > 0 {
+			return nil, fmt.Errorf("%w: %s", event.ErrConfig, found[0].Message)
 		}
 		actual := Actual{Topics: topics, Partitions: n, TopicIDs: map[string][16]byte{}}
 		for _, name := range topics.All() {

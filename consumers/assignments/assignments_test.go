@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/assignments"
 	"github.com/cqrsflow/cqrsflow/consumers/internal/logtest"
 	"github.com/cqrsflow/cqrsflow/event"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -213,7 +213,7 @@ func TestFaultsAreTold(t *testing.T) {
 	if !strings.Contains(said(), "not registered") || !strings.Contains(said(), "v9") {
 		t.Errorf("the unregistered variant is not logged:\n%s", said())
 	}
-	l.Append(t, "experiment", logtest.Raw("ship", "experiment.v1.ExperimentStopped", []byte("\xff\xff")),
+	l.Append(t, "experiment", logtest.Raw("ship", "cqrsflow.experiment.v1.ExperimentStopped", []byte("\xff\xff")),
 		logtest.One("fine", &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{StartedAt: logtest.At(2)}))
 	logtest.Until(t, "the other one is known", func() bool { return strings.HasPrefix(f.Assign("order", of("ada")), "fine=") })
 	if !strings.Contains(said(), "counts as stopped") {

@@ -162,7 +162,7 @@ func (f *Follower) ends(ctx context.Context, admin *kadm.Client) (map[int32]int6
 }
 
 // outcomeRecorded is an event that may be frequent and does not affect assignments.
-const outcomeRecorded = "experiment.v1.OutcomeRecorded"
+const outcomeRecorded = "cqrsflow.experiment.v1.OutcomeRecorded"
 
 // apply applies a record, and reports whether assignments may have changed.
 func (f *Follower) apply(r *kgo.Record) bool {

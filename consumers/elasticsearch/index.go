@@ -68,3 +68,6 @@ func (x Index) Views() map[string]string { return map[string]string{x.Name(): "d
 func (x Index) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
 func (x Index) named(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
+
+// Parallel implements postgres.Parallel: it changes no rows.
+func (Index) Parallel() {}

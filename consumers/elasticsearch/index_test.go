@@ -136,7 +136,7 @@ func TestRowsComeFirst(t *testing.T) {
 	}
 	shape := func(change string) {
 		t.Helper()
-		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow.versions SET shape = shape `+change+` WHERE projection = 'lab_tests'`); err != nil {
+		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.versions SET shape = shape `+change+` WHERE projection = 'lab_tests'`); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -163,7 +163,7 @@ func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
 		if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, old, s.Event("a", 2, blue("bea")))); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE lab_tests_search SET filled = $1`, filled); err != nil {
+		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.lab_tests_search SET filled = $1`, filled); err != nil {
 			t.Fatal(err)
 		}
 		if !applied(t, s, old) || ids(documents(t, server)) != want {

@@ -96,8 +96,8 @@ func (s session) refuse(ctx context.Context, b *runner.Batch) error {
 // parkedRows returns which of the streams are parked in the rows, and from which offset.
 func (s session) parkedRows(ctx context.Context, streams []string) (map[event.StreamID]int64, error) {
 	out := map[event.StreamID]int64{}
-	rows, _ := s.store.Pool().Query(ctx, `SELECT k.stream, min(k."offset") FROM cqrsflow.parked k
-		JOIN cqrsflow.projections p ON p.projection = k.projection AND p.active_version = k.version
+	rows, _ := s.store.Pool().Query(ctx, `SELECT k.stream, min(k."offset") FROM {meta}.parked k
+		JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
 		WHERE k.projection = $1 AND k.aggregate = $2 AND k.source = 'events' AND k.partition = $3 AND k.stream = ANY($4) GROUP BY k.stream`,
 		s.index.Collection.Name(), s.p.Aggregate, s.p.Number, streams)
 	var stream event.StreamID
@@ -131,13 +131,13 @@ func (s session) Apply(ctx context.Context, b *runner.Batch) error {
 func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err error) {
 	rows := states.Model{Collection: s.index.Collection}
 	var there, parked bool
-	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM cqrsflow.checkpoints c
-			JOIN cqrsflow.projections p ON p.projection = c.projection AND p.active_version = c.version
-			JOIN cqrsflow.versions v ON v.projection = c.projection AND v.version = c.version
+	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
+			JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
+			JOIN {meta}.versions v ON v.projection = c.projection AND v.version = c.version
 			WHERE c.projection = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3 AND c.topic_id = $4 AND c.next_offset > $5 AND v.shape >= $6)
-		AND NOT EXISTS (SELECT FROM cqrsflow.versions v JOIN cqrsflow.versions x ON x.state = v.state
+		AND NOT EXISTS (SELECT FROM {meta}.versions v JOIN {meta}.versions x ON x.state = v.state
 			WHERE v.state = 'building' AND v.projection = $1 AND x.projection = $7 AND x.version = $8),
-		EXISTS (SELECT FROM cqrsflow.parked WHERE projection = $1 AND partition = $3),
+		EXISTS (SELECT FROM {meta}.parked WHERE projection = $1 AND partition = $3),
 		EXISTS (SELECT FROM `+s.table+` WHERE filled)`,
 		rows.Name(), b.Partition.Aggregate, b.Partition.Number, b.To.TopicID, b.Events[len(b.Events)-1].Offset, rows.Shape(), s.index.Name(), s.version).Scan(&there, &parked, &searched)
 	switch {
@@ -194,7 +194,7 @@ func (s session) rows(ctx context.Context, ids []string) (map[event.StreamID]ela
 	out := make(map[event.StreamID]elastic.Row, len(ids))
 	var q pgx.Batch                                             // one transaction
 	q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`) // a plan made for a nearly empty table would stay for a while
-	q.Queue(`SELECT id, version, owner, state, created_at, updated_at FROM public.`+pgx.Identifier{s.index.Collection.Name()}.Sanitize()+` WHERE id = ANY($1)`, ids).
+	q.Queue(`SELECT id, version, owner, state, created_at, updated_at FROM `+pgx.Identifier{s.store.Views(), s.index.Collection.Name()}.Sanitize()+` WHERE id = ANY($1)`, ids).
 		Query(func(rows pgx.Rows) error {
 			var r elastic.Row
 			_, err := pgx.ForEachRow(rows, []any{(*string)(&r.ID), (*int64)(&r.Version), &r.Owner, &r.State, &r.Created, &r.Updated}, func() error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -53,7 +52,11 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 	if err != nil {
 		return nil, err
 	}
-	suffix, _, _ := strings.Cut(uuid.NewString(), "-")
+	owner, err := v.owner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	suffix := owner + "-" + uuid.NewString()[:8]
 	if _, err := v.store.Pool().Exec(ctx, `INSERT INTO `+v.table(version)+` (suffix) VALUES ($1) ON CONFLICT DO NOTHING`, suffix); err != nil {
 		return nil, fmt.Errorf("PostgreSQL: name the search index of %s: %w", v.index.Name(), err)
 	}
@@ -123,7 +126,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 func (v *Versions) complete(ctx context.Context, version int, name string) error {
 	pool := v.store.Pool()
 	rows, index := map[int32]int64{}, map[int32]int64{}
-	found, _ := pool.Query(ctx, `SELECT c.projection = $1, c.partition, c.command_offset FROM cqrsflow.checkpoints c JOIN cqrsflow.projections p USING (projection)
+	found, _ := pool.Query(ctx, `SELECT c.projection = $1, c.partition, c.command_offset FROM {meta}.checkpoints c JOIN {meta}.projections p USING (projection)
 		WHERE c.source = 'events' AND (c.projection = $1 AND c.version = p.active_version OR c.projection = $2 AND c.version = $3)`,
 		v.index.Collection.Name(), v.index.Name(), version)
 	var ofRows bool
@@ -174,7 +177,7 @@ func (v *Versions) failed(doing string, err error) error {
 }
 
 func (v *Versions) table(version int) string {
-	return pgx.Identifier{postgres.SchemaOf(v.index.Name(), version), "documents"}.Sanitize()
+	return pgx.Identifier{v.store.Version(v.index.Name(), version), "documents"}.Sanitize()
 }
 
 // indexOf returns the name and the UUID of a version's index, and whether searches use it. Name and UUID are empty if there is
@@ -190,6 +193,13 @@ func (v *Versions) indexOf(ctx context.Context, version int) (name, uuid string,
 	return v.index.named(name), uuid, filled, nil
 }
 
+// owner returns what the names of this projection's indexes have in common. Those of another system have something else, even
+// if it has the same prefix.
+func (v *Versions) owner(ctx context.Context) (id string, err error) {
+	err = v.store.Pool().QueryRow(ctx, `SELECT left(id::text, 8) FROM {meta}.projections WHERE projection = $1`, v.index.Name()).Scan(&id)
+	return id, v.failed("identify", err)
+}
+
 // between is how often indexes of former versions are looked for.
 const between = 10 * time.Minute
 
@@ -201,7 +211,11 @@ func (v *Versions) sweep(ctx context.Context) {
 	if time.Since(v.looked) < between {
 		return
 	}
-	there, err := v.index.Client.List(ctx, v.index.Name()+"-")
+	owner, err := v.owner(ctx)
+	if err != nil {
+		return
+	}
+	there, err := v.index.Client.List(ctx, v.index.Name()+"-"+owner+"-")
 	if err != nil {
 		return
 	}

@@ -3,6 +3,7 @@ package elasticsearch_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
@@ -86,7 +87,7 @@ func TestFilled(t *testing.T) {
 		t.Helper()
 		active(t, s.Versions)
 		active(t, s.Versions)
-		if err := s.Store.Pool().QueryRow(t.Context(), "SELECT filled FROM lab_tests_search").Scan(&is); err != nil {
+		if err := s.Store.Pool().QueryRow(t.Context(), "SELECT filled FROM cqrsflow_views.lab_tests_search").Scan(&is); err != nil {
 			t.Fatal(err)
 		}
 		return is
@@ -122,13 +123,15 @@ func TestUnusedIndexes(t *testing.T) {
 	s, server := open(t)
 	s.Put("a", blue("ada"))
 	used := server.Names()
-	for _, name := range []string{s.Index.Name() + "-old", "other"} {
+	owner := strings.TrimPrefix(used[0][:strings.LastIndexByte(used[0], '-')], "cqrsflow-")
+	// The second is that of another system with the same prefix.
+	for _, name := range []string{owner + "-old", s.Index.Name() + "-ffffffff-theirs", "other"} {
 		if _, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name(name), s.Collection); err != nil {
 			t.Fatal(err)
 		}
 	}
 	active(t, s.Versions)
-	if want := append(used, "cqrsflow-other"); !slices.Equal(want, server.Names()) {
+	if want := append(used, "cqrsflow-lab_tests_search-ffffffff-theirs", "cqrsflow-other"); !slices.Equal(want, server.Names()) {
 		t.Errorf("%v are left, not %v", server.Names(), want)
 	}
 }

@@ -34,8 +34,8 @@ func Projection() postgres.Projection {
 // Name returns "history".
 func (Model) Name() string { return "history" }
 
-// Shape returns 4.
-func (Model) Shape() int { return 4 }
+// Shape returns 5.
+func (Model) Shape() int { return 5 }
 
 // Migrations returns the migrations that create the tables.
 func (Model) Migrations() fs.FS {
@@ -52,11 +52,13 @@ func (Model) Views() map[string]string {
 }
 
 // Indexes returns those that find the events of a command, those with a correlation ID, and the other outcomes by command
-// and, if it was refused, by its ID alone and by correlation ID.
+// and, if it was refused, by its ID alone and by correlation ID. Both are found by origin, too.
 func (Model) Indexes() map[string]string {
 	return map[string]string{
 		"events_causation":   "events (causation_id)",
 		"events_correlation": "events (correlation_id) WHERE correlation_id IS NOT NULL",
+		"events_origin":      "events (origin) WHERE origin IS NOT NULL",
+		"eventless_origin":   "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
 		"eventless_command":  "eventless (aggregate, stream, command_id)",
 		"eventless_id":       "eventless (command_id) WHERE kind > 1",
 		"eventless_refused":  "eventless (correlation_id COLLATE \"C\") WHERE kind > 1 AND correlation_id IS NOT NULL",
@@ -133,7 +135,7 @@ func appendRows(ctx context.Context, tx pgx.Tx, table string, columns []string, 
 }
 
 var eventColumns = []string{"aggregate", "stream", "version", "type", "time", "recorded_time", "content_type", "data", "causation_id",
-	"correlation_id", "traceparent", "principal", "command_offset", "last_of_command", "partition", "event_offset", "variant"}
+	"correlation_id", "traceparent", "principal", "command_offset", "last_of_command", "partition", "event_offset", "variant", "origin"}
 
 func eventRow(e *event.Envelope, row []any) {
 	data := e.Data
@@ -144,11 +146,11 @@ func eventRow(e *event.Envelope, row []any) {
 	row[4], row[5], row[6], row[7] = e.Time, e.RecordedTime, postgres.Text(e.ContentType), data
 	row[8], row[9], row[10], row[11] = text(e.CausationID), text(e.CorrelationID), text(e.TraceParent), text(e.Principal)
 	row[12], row[13], row[14], row[15] = e.CommandOffset, e.LastOfCommand, e.Partition, e.Offset
-	row[16] = text(e.Variant)
+	row[16], row[17] = text(e.Variant), text(e.Origin)
 }
 
 var outcomeColumns = []string{"aggregate", "stream", "command_id", "kind", "code", "message", "fields", "version", "events", "position",
-	"replayed", "correlation_id", "principal", "recorded_time", "partition", "command_offset", "outcome_offset", "variant", "command"}
+	"replayed", "correlation_id", "principal", "recorded_time", "partition", "command_offset", "outcome_offset", "variant", "command", "origin", "parked"}
 
 func outcomeRow(o *event.Outcome, row []any) error {
 	type ref struct {
@@ -182,7 +184,7 @@ func outcomeRow(o *event.Outcome, row []any) error {
 	row[4], row[5], row[6], row[7], row[8] = text(o.Code), text(o.Message), fields, int64(o.Version), events
 	row[9], row[10], row[11], row[12] = text(o.Position.String()), o.Replayed, text(o.CorrelationID), text(o.Principal)
 	row[13], row[14], row[15], row[16] = o.RecordedTime, o.Partition, o.CommandOffset, o.Offset
-	row[17], row[18] = text(o.Variant), text(o.Command)
+	row[17], row[18], row[19], row[20] = text(o.Variant), text(o.Command), text(o.Origin), o.Parked
 	return nil
 }
 
@@ -193,3 +195,6 @@ func text(s string) any {
 	}
 	return postgres.Text(s)
 }
+
+// Parallel implements postgres.Parallel: it only appends.
+func (Model) Parallel() {}

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 func migrated(t *testing.T) *postgres.Store {
 	t.Helper()
 	url := pgtest.URL(t)
-	if err := postgres.Migrate(t.Context(), url, postgres.Models(history.Projection())...); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, postgres.Models(history.Projection())...); err != nil {
 		t.Fatal(err)
 	}
 	store, err := postgres.Open(t.Context(), postgres.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
@@ -73,7 +73,7 @@ func TestEventsAndOutcomesAreKeptAsTheyAre(t *testing.T) {
 	project(t, log, store) // again, from its checkpoints: nothing more
 
 	r, _ := store.Pool().Query(t.Context(), `SELECT aggregate, stream, version, type, time, recorded_time, content_type, data, coalesce(causation_id, ''),
-		command_offset, last_of_command, partition, event_offset FROM history_events WHERE aggregate = 'order' ORDER BY version`)
+		command_offset, last_of_command, partition, event_offset FROM cqrsflow_views.history_events WHERE aggregate = 'order' ORDER BY version`)
 	got, err := pgx.CollectRows(r, func(row pgx.CollectableRow) (event.Envelope, error) {
 		var e event.Envelope
 		err := row.Scan(&e.Aggregate, &e.Stream, &e.Version, &e.Type, &e.Time, &e.RecordedTime, &e.ContentType, &e.Data, &e.CausationID,
@@ -92,18 +92,18 @@ func TestEventsAndOutcomesAreKeptAsTheyAre(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	if n := count(t, store, "SELECT count(*) FROM history_events WHERE aggregate = 'customer' AND length(data) = 0"); n != 1 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.history_events WHERE aggregate = 'customer' AND length(data) = 0"); n != 1 {
 		t.Errorf("%d events of customers", n)
 	}
-	if n := count(t, store, `SELECT count(*) FROM history_outcomes WHERE stream = 'o-1' AND command_id = 'cmd-1' AND kind = 1 AND version = 2
+	if n := count(t, store, `SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE stream = 'o-1' AND command_id = 'cmd-1' AND kind = 1 AND version = 2
 		AND events = '[{"type": "order.v1.OrderPlaced", "sequence": 1}, {"type": "order.v1.OrderShipped", "sequence": 2}]'
 		AND fields IS NULL AND code IS NULL AND position LIKE 'order/%@0' AND NOT replayed`); n != 1 {
 		t.Errorf("the outcome is not as it was written: %d", n)
 	}
-	if n := count(t, store, "SELECT count(*) FROM history_outcomes"); n != 2 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.history_outcomes"); n != 2 {
 		t.Errorf("%d outcomes, want 2", n)
 	}
-	if n := count(t, store, "SELECT count(DISTINCT source) FROM cqrsflow.checkpoints WHERE projection = 'history'"); n != 2 {
+	if n := count(t, store, "SELECT count(DISTINCT source) FROM cqrsflow_meta.checkpoints WHERE projection = 'history'"); n != 2 {
 		t.Errorf("checkpoints of %d sources, want 2", n)
 	}
 }
@@ -158,7 +158,7 @@ func TestForeignBytesInHeadersAreMadeFitForText(t *testing.T) {
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
-	if n := count(t, store, `SELECT count(*) FROM history_outcomes WHERE message = 'a�b�' AND fields->0->>'message' = '�'`); n != 1 {
+	if n := count(t, store, `SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE message = 'a�b�' AND fields->0->>'message' = '�'`); n != 1 {
 		t.Errorf("%d rows", n)
 	}
 }

@@ -86,10 +86,10 @@ func (s *session) rehearse(ctx context.Context, b *runner.Batch, choose func(eve
 		}
 	}
 	err := pgx.BeginFunc(ctx, s.sink.store.pool, func(tx pgx.Tx) error {
-		if err := began(tx.QueryRow(ctx, begin, s.sink.model.Name(), s.sink.version, "off")); err != nil {
+		if err := began(tx.QueryRow(ctx, begin, s.sink.store.Of(s.sink.model.Name()), s.sink.version, "off")); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, inside, SchemaOf(s.sink.model.Name(), s.sink.version)); err != nil {
+		if _, err := tx.Exec(ctx, inside, s.sink.store.Version(s.sink.model.Name(), s.sink.version)); err != nil {
 			return err
 		}
 		if err := s.change(ctx, tx, &part); err != nil {

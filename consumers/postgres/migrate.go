@@ -16,13 +16,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 //go:embed migrations/*.sql
 var migrations embed.FS
-
-// Schema is the schema for the sinks' own tables: checkpoints, pointers and versions.
-const Schema = "cqrsflow"
 
 // migrationLock is the key of the advisory lock that lets one process migrate at a time.
 const migrationLock = 0x6371727366 // "cqrsf"
@@ -31,9 +29,9 @@ const migrationLock = 0x6371727366 // "cqrsf"
 // another process is migrating, Migrate waits for it. A projection's first version is active immediately. If the
 // active version's shape is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
 // until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be
-// reached.
-func Migrate(ctx context.Context, url string, models ...ReadModel) error {
-	pool, err := parseURL(url)
+// reached, and event.ErrConfig if a schema or view that is needed belongs to somebody else.
+func Migrate(ctx context.Context, cfg Config, models ...ReadModel) error {
+	pool, err := parseURL(cfg.URL)
 	if err != nil {
 		return err
 	}
@@ -42,20 +40,23 @@ func Migrate(ctx context.Context, url string, models ...ReadModel) error {
 			return err
 		}
 	}
-	return migrate(ctx, pool.ConnConfig, models...)
+	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, pool.ConnConfig, models...)
 }
 
-func migrate(ctx context.Context, cfg *pgx.ConnConfig, models ...ReadModel) error {
+func (s catalog) migrate(ctx context.Context, cfg *pgx.ConnConfig, models ...ReadModel) error {
 	return migrating(ctx, cfg, func(conn *pgx.Conn) error {
 		sub, err := fs.Sub(migrations, "migrations")
 		if err != nil {
 			return err
 		}
-		if _, err := pgmigrate.Apply(ctx, conn, cfg, Schema, sub); err != nil {
+		if err := s.Create(ctx, conn, s.Views()); err != nil {
+			return err
+		}
+		if _, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, s.Meta(), sub); err != nil {
 			return err
 		}
 		for _, m := range models {
-			if err := migrateModel(ctx, conn, cfg, m); err != nil {
+			if err := s.migrateModel(ctx, conn, cfg, m); err != nil {
 				return err
 			}
 		}
@@ -78,8 +79,8 @@ func migrating(ctx context.Context, cfg *pgx.ConnConfig, f func(*pgx.Conn) error
 
 // migrateModel updates the tables and views of the active version, if it has this program's shape. For a version that
 // is being built, Versions.Prepare does so.
-func migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, m ReadModel) error {
-	versions, err := register(ctx, conn, m)
+func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, m ReadModel) error {
+	versions, err := s.register(ctx, conn, m)
 	if err != nil {
 		return fmt.Errorf("versions of %s: %w", m.Name(), err)
 	}
@@ -87,14 +88,14 @@ func migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, m Re
 		if v.Shape != m.Shape() || v.State != rebuild.Active {
 			continue
 		}
-		changed, err := makeTables(ctx, conn, cfg, m, v.Number)
+		changed, err := s.makeTables(ctx, conn, cfg, m, v.Number)
 		if err == nil {
-			err = unchanged(ctx, conn, m, v.Number)
+			err = s.unchanged(ctx, conn, m, v.Number)
 		}
 		if err != nil {
 			return err
 		}
-		if err := publish(ctx, conn, m, v.Number, changed); err != nil {
+		if err := s.publish(ctx, conn, m, v.Number, changed); err != nil {
 			return fmt.Errorf("views of %s: %w", m.Name(), err)
 		}
 	}
@@ -102,7 +103,7 @@ func migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, m Re
 }
 
 // prepare creates the tables of a requested version.
-func prepare(ctx context.Context, cfg *pgx.ConnConfig, m ReadModel, version int) error {
+func (s catalog) prepare(ctx context.Context, cfg *pgx.ConnConfig, m ReadModel, version int) error {
 	return migrating(ctx, cfg, func(conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
 		tx, err := conn.Begin(ctx)
@@ -111,7 +112,7 @@ func prepare(ctx context.Context, cfg *pgx.ConnConfig, m ReadModel, version int)
 		}
 		defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
 		var there bool
-		err = tx.QueryRow(ctx, `SELECT true FROM cqrsflow.versions WHERE projection = $1 AND version = $2 FOR SHARE`, m.Name(), version).Scan(&there)
+		err = tx.QueryRow(ctx, s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`), m.Name(), version).Scan(&there)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, m.Name())
 		}
@@ -123,16 +124,16 @@ func prepare(ctx context.Context, cfg *pgx.ConnConfig, m ReadModel, version int)
 			return unreachable(cfg, err)
 		}
 		defer func() { _ = inside.Close(context.WithoutCancel(ctx)) }()
-		if _, err = makeTables(ctx, inside, cfg, m, version); err != nil {
+		if _, err = s.makeTables(ctx, inside, cfg, m, version); err != nil {
 			return err
 		}
-		return unchanged(ctx, inside, m, version)
+		return s.unchanged(ctx, inside, m, version)
 	})
 }
 
 // index creates the missing indexes of a version. Meanwhile, the version's writers wait, but its readers do not.
-func index(ctx context.Context, conn *pgx.Conn, m Indexed, version int) error {
-	schema := SchemaOf(m.Name(), version)
+func (s catalog) index(ctx context.Context, conn *pgx.Conn, m Indexed, version int) error {
+	schema := s.Version(m.Name(), version)
 	rows, _ := conn.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
 	there, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
@@ -159,23 +160,23 @@ func index(ctx context.Context, conn *pgx.Conn, m Indexed, version int) error {
 
 // register records a projection's first version as the active one. If this program has a later shape, register
 // requests a version of that shape, and drops one of an earlier shape that is still being built.
-func register(ctx context.Context, conn *pgx.Conn, m ReadModel) (versions []rebuild.Version, err error) {
+func (s catalog) register(ctx context.Context, conn *pgx.Conn, m ReadModel) (versions []rebuild.Version, err error) {
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		tag, err := tx.Exec(ctx, `INSERT INTO cqrsflow.projections (projection, active_version, last_version) VALUES ($1, 1, 1)
-			ON CONFLICT (projection) DO NOTHING`, m.Name())
+		tag, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.projections (projection, active_version, last_version) VALUES ($1, 1, 1)
+			ON CONFLICT (projection) DO NOTHING`), m.Name())
 		if err != nil {
 			return err
 		}
 		if tag.RowsAffected() > 0 {
-			if _, err := tx.Exec(ctx, `INSERT INTO cqrsflow.versions (projection, version, shape, state, switched_at)
-				VALUES ($1, 1, $2, 'active', now())`, m.Name(), m.Shape()); err != nil {
+			if _, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.versions (projection, version, shape, state, switched_at)
+				VALUES ($1, 1, $2, 'active', now())`), m.Name(), m.Shape()); err != nil {
 				return err
 			}
-			if err := dropSchema(ctx, tx, m.Name(), 1); err != nil {
+			if err := s.Names.Drop(ctx, tx, s.Version(m.Name(), 1)); err != nil {
 				return err
 			}
 		}
-		if versions, err = (&Versions{model: m}).lock(ctx, tx, dropTimeout); err != nil {
+		if versions, err = s.lock(ctx, tx, m, dropTimeout); err != nil {
 			return err
 		}
 		active, _ := rebuild.Of(versions, rebuild.Active)
@@ -184,45 +185,53 @@ func register(ctx context.Context, conn *pgx.Conn, m ReadModel) (versions []rebu
 			return nil
 		}
 		if there {
-			if err := drop(ctx, tx, m.Name(), building.Number); err != nil {
+			if err := s.drop(ctx, tx, m.Name(), building.Number); err != nil {
 				return err
 			}
 		}
-		if _, err := begun(ctx, tx, m.Name(), m.Shape(), rebuild.Building); err != nil {
+		if _, err := s.begun(ctx, tx, m.Name(), m.Shape(), rebuild.Building); err != nil {
 			return err
 		}
-		versions, err = versionsOf(ctx, tx, m)
+		versions, err = s.versionsOf(ctx, tx, m)
 		return err
 	})
 	return versions, err
 }
 
-// publish creates the views of the active version if one is missing or the tables have changed.
-func publish(ctx context.Context, conn *pgx.Conn, m ReadModel, version int, changed bool) error {
+// publish creates the views of the active version if one is missing or withdrawn, or the tables have changed.
+func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m ReadModel, version int, changed bool) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		if !changed {
-			missing, err := missingViews(ctx, tx, m)
+		back, err := tx.Exec(ctx, s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), m.Name())
+		if err != nil {
+			return err
+		}
+		if !changed && back.RowsAffected() == 0 {
+			missing, err := s.missingViews(ctx, tx, m)
 			if err != nil || !missing {
 				return err
 			}
 		}
-		return showPatiently(ctx, tx, m, version)
+		return s.showPatiently(ctx, tx, m, version)
 	})
 }
 
-// missingViews reports whether a view does not exist, or has other computed columns than this program's.
-func missingViews(ctx context.Context, tx pgx.Tx, m ReadModel) (bool, error) {
+// missingViews reports whether a view does not exist, is not the read model's, or has other computed columns than this program's.
+func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m ReadModel) (bool, error) {
 	names := viewNames(m)
 	columns := []string{}
 	for _, c := range computed(m) {
 		columns = append(columns, c[strings.LastIndexByte(c, ' ')+1:])
 	}
 	var whole bool
-	err := tx.QueryRow(ctx, `SELECT (SELECT count(*) FROM pg_views WHERE schemaname = 'public' AND viewname = ANY($1)) = cardinality($1)
+	err := tx.QueryRow(ctx, `SELECT (SELECT count(*) FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($3)) AND relname = ANY($1)
+			AND obj_description(oid, 'pg_class') = $4) = cardinality($1)
 		AND NOT EXISTS (SELECT FROM unnest($1) AS v, unnest($2::text[]) AS c WHERE NOT EXISTS (
-			SELECT FROM information_schema.columns WHERE table_schema = 'public' AND table_name = v AND column_name = c))`, names, columns).Scan(&whole)
+			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`, names, columns, s.Views(), s.markOf(m.Name())).Scan(&whole)
 	return !whole, err
 }
+
+// markOf returns the comment on the views of a read model.
+func (s catalog) markOf(projection string) string { return s.Mark() + " " + projection }
 
 func viewNames(m ReadModel) []string {
 	names := []string{} // nil would be NULL in a query

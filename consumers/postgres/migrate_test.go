@@ -16,20 +16,20 @@ func TestMigrateFromSeveralProcessesAtOnceAndAgain(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 6 {
 		wg.Go(func() {
-			if err := postgres.Migrate(t.Context(), url, words{}); err != nil {
+			if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, words{}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	wg.Wait()
-	if err := postgres.Migrate(t.Context(), url, words{}); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
 	store, _ := connect(t, url, words{})
-	if n := count(t, store, "SELECT count(*) FROM words_v1.migrations WHERE version_id > 0"); n != 1 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
 		t.Errorf("the migration ran %d times", n)
 	}
-	if n := count(t, store, "SELECT active_version FROM cqrsflow.projections WHERE projection = 'words'"); n != 1 {
+	if n := count(t, store, "SELECT active_version FROM cqrsflow_meta.projections WHERE projection = 'words'"); n != 1 {
 		t.Errorf("active version %d", n)
 	}
 }
@@ -42,10 +42,10 @@ func TestResetEmptiesAProjection(t *testing.T) {
 	if err := store.Reset(t.Context(), words{}, 1); err != nil {
 		t.Fatal(err)
 	}
-	if n := count(t, store, "SELECT count(*) FROM words") + count(t, store, "SELECT count(*) FROM cqrsflow.checkpoints"); n != 0 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words") + count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
 		t.Errorf("%d rows are left", n)
 	}
-	if n := count(t, store, "SELECT count(*) FROM words_v1.migrations WHERE version_id > 0"); n != 1 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
 		t.Error("the record of migrations was emptied, too")
 	}
 	if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one"))); err != nil {
@@ -56,7 +56,7 @@ func TestResetEmptiesAProjection(t *testing.T) {
 func TestServerThatIsNotThereIsNamed(t *testing.T) {
 	const url = "postgres://user:secret@127.0.0.1:1/shop"
 	for _, err := range []error{
-		postgres.Migrate(t.Context(), url),
+		postgres.Migrate(t.Context(), postgres.Config{URL: url}),
 		func() error { _, err := postgres.Open(t.Context(), postgres.Config{URL: url}); return err }(),
 	} {
 		if !errors.Is(err, event.ErrUnavailable) {

@@ -13,8 +13,8 @@ import (
 )
 
 // ReadModel defines the tables of a read model, and how events change them. Each of its versions (package rebuild)
-// has its own schema, which is the search path when the model's methods run. A ReadModel must be safe for concurrent
-// use, because batches of different partitions are applied concurrently.
+// has its own schema, which is the search path when the model's methods run. The batches of a version take turns, unless
+// the model is Parallel. It must still be safe for concurrent use, because two versions can be filled at the same time.
 type ReadModel interface {
 	// Name returns the projection's name, such as "orders".
 	Name() string
@@ -23,7 +23,7 @@ type ReadModel interface {
 	Shape() int
 	// Migrations returns numbered SQL files in goose's format, which create the tables.
 	Migrations() fs.FS
-	// Views returns the views through which readers see the active version in the schema public, by name, and the
+	// Views returns the views through which readers see the active version in the schema <prefix>_views, by name, and the
 	// table or view of the model that each one shows.
 	Views() map[string]string
 	// Apply applies a batch to the tables, which it names without a schema. It must use tx, and neither commit it nor
@@ -32,6 +32,13 @@ type ReadModel interface {
 	// caused by an event's data, or Apply panics, the caller finds the event by calling Apply again with parts of the
 	// batch.
 	Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
+}
+
+// Parallel is a ReadModel whose batches of different partitions may be applied concurrently: each of its rows is changed by
+// one stream only, or it locks shared rows in a fixed order.
+type Parallel interface {
+	ReadModel
+	Parallel()
 }
 
 // Indexed is a ReadModel with indexes beside its primary keys. They are created once a version has caught up with the
@@ -79,9 +86,6 @@ type Lasting interface {
 // Mirror is the end of the name of a read model that mirrors the rows of another one: orders_search mirrors orders. When
 // another version of the rows becomes active, a new one of the mirror is requested.
 const Mirror = "_search"
-
-// SchemaOf returns the name of a version's schema, such as "orders_v1".
-func SchemaOf(name string, version int) string { return fmt.Sprintf("%s_v%d", name, version) }
 
 var identifier = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 

@@ -64,7 +64,7 @@ func (w words) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 func open(t *testing.T, m words) (*postgres.Store, *postgres.Sink) {
 	t.Helper()
 	url := pgtest.URL(t)
-	if err := postgres.Migrate(t.Context(), url, m); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, m); err != nil {
 		t.Fatal(err)
 	}
 	return connect(t, url, m)

@@ -37,7 +37,7 @@ func (s Selection) args() []any {
 // Parked returns parked events, including those that wait behind a refused one, ordered by stream and offset.
 func (s *Store) Parked(ctx context.Context, sel Selection) ([]ParkedEvent, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT projection, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, parked_at
-		FROM cqrsflow.parked`+selected+` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`, sel.args()...)
+		FROM {meta}.parked`+selected+` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`, sel.args()...)
 	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (ParkedEvent, error) {
 		var p ParkedEvent
 		err := row.Scan(&p.Projection, &p.Version, &p.Aggregate, &p.Source, &p.Partition, &p.Stream, &p.Offset, &p.Reason, &p.Attempts, &p.Retry, &p.ParkedAt)
@@ -52,7 +52,7 @@ func (s *Store) Parked(ctx context.Context, sel Selection) ([]ParkedEvent, error
 // Retry marks parked events, so that the workers of their partitions retry them in order. It returns the number of
 // marked events.
 func (s *Store) Retry(ctx context.Context, sel Selection) (int, error) {
-	tag, err := s.pool.Exec(ctx, `UPDATE cqrsflow.parked SET retry = true`+selected, sel.args()...)
+	tag, err := s.pool.Exec(ctx, `UPDATE {meta}.parked SET retry = true`+selected, sel.args()...)
 	if err != nil {
 		return 0, s.failed("mark parked events", err)
 	}
@@ -68,23 +68,23 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 	}
 	var dropped int
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		tag, err := tx.Exec(ctx, `WITH first AS (
+		tag, err := tx.Exec(ctx, s.SQL(`WITH first AS (
 				SELECT DISTINCT ON (projection, version, aggregate, source, partition, stream) *
-				FROM cqrsflow.parked`+selected+`
+				FROM {meta}.parked`+selected+`
 				ORDER BY projection, version, aggregate, source, partition, stream, "offset"
 			), gone AS (
-				DELETE FROM cqrsflow.parked p USING first f
+				DELETE FROM {meta}.parked p USING first f
 				WHERE (p.projection, p.version, p.aggregate, p.source, p.partition, p."offset")
 					= (f.projection, f.version, f.aggregate, f.source, f.partition, f."offset")
 				RETURNING p.*
 			)
-			INSERT INTO cqrsflow.dropped (projection, version, aggregate, source, partition, "offset", stream, reason, attempts)
-			SELECT projection, version, aggregate, source, partition, "offset", stream, reason, attempts FROM gone`, sel.args()...)
+			INSERT INTO {meta}.dropped (projection, version, aggregate, source, partition, "offset", stream, reason, attempts)
+			SELECT projection, version, aggregate, source, partition, "offset", stream, reason, attempts FROM gone`), sel.args()...)
 		if err != nil {
 			return err
 		}
 		dropped = int(tag.RowsAffected())
-		_, err = tx.Exec(ctx, `UPDATE cqrsflow.parked SET retry = true`+selected, sel.args()...)
+		_, err = tx.Exec(ctx, s.SQL(`UPDATE {meta}.parked SET retry = true`+selected), sel.args()...)
 		return err
 	})
 	if err != nil {

@@ -12,11 +12,11 @@ import (
 // again from the log's start.
 func (s *Store) Reset(ctx context.Context, m ReadModel, version int) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		if err := forget(ctx, tx, m.Name(), version); err != nil {
+		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
 			return err
 		}
 		rows, _ := tx.Query(ctx, `SELECT quote_ident(schemaname) || '.' || quote_ident(tablename) FROM pg_tables
-			WHERE schemaname = $1 AND tablename <> 'migrations'`, SchemaOf(m.Name(), version))
+			WHERE schemaname = $1 AND tablename <> 'migrations'`, s.Version(m.Name(), version))
 		tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		if err != nil || len(tables) == 0 {
 			return err

@@ -22,6 +22,8 @@ type Sink struct {
 	store   *Store
 	model   ReadModel
 	version int
+	// turn is nil for a Parallel model.
+	turn turn
 }
 
 var _ runner.Sink = (*Sink)(nil)
@@ -31,7 +33,7 @@ func (s *Store) Sink(m ReadModel, version int) (*Sink, error) {
 	if err := CheckModel(m); err != nil {
 		return nil, err
 	}
-	return &Sink{store: s, model: m, version: version}, nil
+	return &Sink{store: s, model: m, version: version, turn: turnOf(m)}, nil
 }
 
 // Open takes over a partition by reading its checkpoint. If the version was retired or dropped, the error wraps
@@ -42,7 +44,7 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	var topic *[16]byte
 	var next, command *int64
 	err := s.store.pool.QueryRow(ctx, `SELECT v.state, c.topic_id, c.next_offset, c.command_offset
-		FROM cqrsflow.versions v LEFT JOIN cqrsflow.checkpoints c ON c.projection = v.projection AND c.version = v.version
+		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.projection = v.projection AND c.version = v.version
 			AND c.aggregate = $3 AND c.source = $4 AND c.partition = $5
 		WHERE v.projection = $1 AND v.version = $2`, session.key()...).Scan(&state, &topic, &next, &command)
 	switch {
@@ -92,10 +94,10 @@ func (s *session) Close() error { return nil }
 // Parked returns the partition's pointers, including those of dropped events.
 func (s *session) Parked(ctx context.Context) ([]runner.Pointer, error) {
 	rows, _ := s.sink.store.pool.Query(ctx, `
-		SELECT stream, "offset", reason, attempts, parked_at, retry, false FROM cqrsflow.parked
+		SELECT stream, "offset", reason, attempts, parked_at, retry, false FROM {meta}.parked
 		WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 		UNION ALL
-		SELECT stream, "offset", reason, attempts, dropped_at, false, true FROM cqrsflow.dropped
+		SELECT stream, "offset", reason, attempts, dropped_at, false, true FROM {meta}.dropped
 		WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 		ORDER BY 2`, s.key()...)
 	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.Pointer, error) {
@@ -114,6 +116,12 @@ const collisions = 10
 
 // Apply commits the batch's changes, its pointers and the checkpoint in one transaction.
 func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
+	if len(b.Events)+len(b.Outcomes) > 0 {
+		if err := s.sink.turn.take(ctx); err != nil {
+			return err
+		}
+		defer s.sink.turn.give()
+	}
 	for attempt := 0; ; attempt++ {
 		err := s.transact(ctx, b)
 		var p *runner.Poison
@@ -158,6 +166,9 @@ func (s *session) change(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err e
 	if len(b.Events)+len(b.Outcomes) == 0 {
 		return nil
 	}
+	if err := s.sink.turn.lock(ctx, tx, s.sink.store.Version(s.sink.model.Name(), s.sink.version)); err != nil {
+		return err
+	}
 	defer func() {
 		if v := recover(); v != nil {
 			s.sink.store.log.Error("the read model panicked", "projection", s.sink.model.Name(), "panic", v, "stack", string(debug.Stack()))
@@ -176,10 +187,10 @@ const begin = `SELECT pg_try_advisory_xact_lock_shared(hashtext($1::text), $2::i
 
 // inside sets the search path to the version's schema, for the read model. It comes after the sink's own statements,
 // so that they always have the same search path. Otherwise, PostgreSQL would plan them again.
-const inside = `SELECT set_config('search_path', $1::text, true)`
+const inside = `SELECT set_config('search_path', quote_ident($1), true)`
 
 // live is the condition that the version exists and is not retired.
-const live = `EXISTS (SELECT FROM cqrsflow.versions v WHERE v.projection = $1 AND v.version = $2 AND v.state <> 'retired')`
+const live = `EXISTS (SELECT FROM {meta}.versions v WHERE v.projection = $1 AND v.version = $2 AND v.state <> 'retired')`
 
 // advance updates the checkpoint and the pointers, if they still are as the batch expects.
 func (s *session) advance(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
@@ -189,31 +200,31 @@ func (s *session) advance(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 		commit = "on"
 	}
 	var q pgx.Batch
-	q.Queue(begin, s.sink.model.Name(), s.sink.version, commit)
+	q.Queue(begin, s.sink.store.Of(s.sink.model.Name()), s.sink.version, commit)
 	key := s.key()
 	if s.found {
-		q.Queue(`UPDATE cqrsflow.checkpoints SET next_offset = $6, command_offset = $7, topic_id = $8, updated_at = now()
+		q.Queue(s.sink.store.SQL(`UPDATE {meta}.checkpoints SET next_offset = $6, command_offset = $7, topic_id = $8, updated_at = now()
 			WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
-			AND next_offset = $9 AND command_offset = $10 AND `+live,
+			AND next_offset = $9 AND command_offset = $10 AND `+live),
 			append(key, b.To.Next, b.To.CommandOffset, b.To.TopicID, b.From.Next, b.From.CommandOffset)...)
 	} else {
-		q.Queue(`INSERT INTO cqrsflow.checkpoints (projection, version, aggregate, source, partition, next_offset, command_offset, topic_id)
-			SELECT $1, $2, $3, $4, $5, $6, $7, $8 WHERE `+live+` ON CONFLICT DO NOTHING`,
+		q.Queue(s.sink.store.SQL(`INSERT INTO {meta}.checkpoints (projection, version, aggregate, source, partition, next_offset, command_offset, topic_id)
+			SELECT $1, $2, $3, $4, $5, $6, $7, $8 WHERE `+live+` ON CONFLICT DO NOTHING`),
 			append(key, b.To.Next, b.To.CommandOffset, b.To.TopicID)...)
 	}
 	if len(b.Unpark) > 0 {
-		q.Queue(`WITH p AS (DELETE FROM cqrsflow.parked
+		q.Queue(s.sink.store.SQL(`WITH p AS (DELETE FROM {meta}.parked
 				WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
 				RETURNING 1),
-			d AS (DELETE FROM cqrsflow.dropped
+			d AS (DELETE FROM {meta}.dropped
 				WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
 				RETURNING 1)
-			SELECT 1 FROM p UNION ALL SELECT 1 FROM d`, append(s.key(), b.Unpark)...)
+			SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(s.key(), b.Unpark)...)
 	}
 	if len(b.Park) > 0 {
-		queuePark(&q, s.key(), b.Park)
+		s.sink.store.queuePark(&q, s.key(), b.Park)
 	}
-	q.Queue(inside, SchemaOf(s.sink.model.Name(), s.sink.version))
+	q.Queue(inside, s.sink.store.Version(s.sink.model.Name(), s.sink.version))
 	results := tx.SendBatch(ctx, &q)
 	defer func() { _ = results.Close() }()
 	if err := began(results.QueryRow()); err != nil {
@@ -256,7 +267,7 @@ func began(row pgx.Row) error {
 	return nil
 }
 
-func queuePark(q *pgx.Batch, key []any, pointers []runner.Pointer) {
+func (s catalog) queuePark(q *pgx.Batch, key []any, pointers []runner.Pointer) {
 	n := len(pointers)
 	offsets, streams, reasons := make([]int64, n), make([]string, n), make([]string, n)
 	attempts, retries, times := make([]int32, n), make([]bool, n), make([]time.Time, n)
@@ -264,9 +275,9 @@ func queuePark(q *pgx.Batch, key []any, pointers []runner.Pointer) {
 		offsets[i], streams[i], reasons[i] = p.Offset, Text(string(p.Stream)), Text(p.Reason)
 		attempts[i], retries[i], times[i] = int32(p.Attempts), p.Retry, p.ParkedAt
 	}
-	q.Queue(`INSERT INTO cqrsflow.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, parked_at)
+	q.Queue(s.SQL(`INSERT INTO {meta}.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, parked_at)
 		SELECT $1, $2, $3, $4, $5, u.* FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[]) AS u
 		ON CONFLICT (projection, version, aggregate, source, partition, "offset") DO UPDATE SET
-			reason = excluded.reason, attempts = excluded.attempts, retry = excluded.retry, parked_at = excluded.parked_at`,
+			reason = excluded.reason, attempts = excluded.attempts, retry = excluded.retry, parked_at = excluded.parked_at`),
 		append(key, offsets, streams, reasons, attempts, retries, times)...)
 }

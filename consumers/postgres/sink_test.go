@@ -37,7 +37,7 @@ func TestChangesAndCheckpointCommitTogether(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" || !found {
 		t.Errorf("found %v: %s", found, diff)
 	}
-	if n := count(t, store, "SELECT count(*) FROM words"); n != 3 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 3 {
 		t.Errorf("%d rows, want 3", n)
 	}
 }
@@ -55,7 +55,7 @@ func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 	}}
 	for parameter, want := range map[string][3]string{"": {"off", "on", "on"}, "&synchronous_commit=local": {"local", "local", "local"}} {
 		url := pgtest.URL(t)
-		if err := postgres.Migrate(t.Context(), url, m); err != nil {
+		if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, m); err != nil {
 			t.Fatal(err)
 		}
 		store, _ := connect(t, url+parameter, m)
@@ -90,12 +90,12 @@ func TestZombiesBatchFailsWhole(t *testing.T) {
 		if err := owner.Apply(t.Context(), batch(at, at+3, ev("a", 1, "one"))); err != nil {
 			t.Fatal(err)
 		}
-		before := count(t, store, "SELECT count(*) FROM words")
+		before := count(t, store, "SELECT count(*) FROM cqrsflow_views.words")
 		err := zombie.Apply(t.Context(), batch(at, at+2, ev("b", 1, "one")))
 		if !errors.Is(err, event.ErrFenced) {
 			t.Errorf("first batch %v: %v, want fenced", first, err)
 		}
-		if n := count(t, store, "SELECT count(*) FROM words"); n != before {
+		if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != before {
 			t.Errorf("the zombie left %d rows", n-before)
 		}
 	}
@@ -120,7 +120,7 @@ func TestZombiesDrainFailsWhole(t *testing.T) {
 	if err := zombie.Apply(t.Context(), again); !errors.Is(err, event.ErrFenced) {
 		t.Errorf("%v, want fenced", err)
 	}
-	if n := count(t, store, "SELECT count(*) FROM words"); n != 1 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 1 {
 		t.Errorf("%d rows, want 1", n)
 	}
 }
@@ -176,10 +176,10 @@ func TestRefusedDataIsFoundAndBlamed(t *testing.T) {
 			if p.Stream != "d" || p.Offset != 300+int64('d') {
 				t.Errorf("blamed %s at %d", p.Stream, p.Offset)
 			}
-			if n := count(t, store, "SELECT count(*) FROM words"); n != 0 {
+			if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 0 {
 				t.Errorf("%d rows were left behind", n)
 			}
-			if n := count(t, store, "SELECT count(*) FROM cqrsflow.checkpoints"); n != 0 {
+			if n := count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
 				t.Error("the checkpoint moved")
 			}
 		})
@@ -201,7 +201,7 @@ func TestCollisionsRunTheWholeBatchAgain(t *testing.T) {
 	if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one"))); err != nil {
 		t.Fatal(err)
 	}
-	if attempts.Load() != 3 || count(t, store, "SELECT count(*) FROM words") != 1 {
+	if attempts.Load() != 3 || count(t, store, "SELECT count(*) FROM cqrsflow_views.words") != 1 {
 		t.Errorf("%d attempts", attempts.Load())
 	}
 }
@@ -241,7 +241,7 @@ func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatalf("the second attempt: %v", err)
 	}
-	if n := count(t, store, "SELECT count(*) FROM words"); n != 1 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 1 {
 		t.Errorf("%d rows", n)
 	}
 }
@@ -263,7 +263,7 @@ func TestAbandonedBatchEndsWithItsContext(t *testing.T) {
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
-	if n := count(t, store, "SELECT count(*) FROM cqrsflow.checkpoints"); n != 0 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
 		t.Error("an abandoned batch moved the checkpoint")
 	}
 }
@@ -295,7 +295,7 @@ func TestReadersAreToldAfterTheCommit(t *testing.T) {
 		if n.Payload != "words" {
 			t.Errorf("payload %q", n.Payload)
 		}
-		if got := count(t, store, "SELECT next_offset FROM cqrsflow.checkpoints"); int64(got) <= i {
+		if got := count(t, store, "SELECT next_offset FROM cqrsflow_meta.checkpoints"); int64(got) <= i {
 			t.Errorf("told before the commit: %d", got)
 		}
 	}

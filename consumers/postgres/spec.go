@@ -35,8 +35,8 @@ type Handler struct {
 // On returns a Handler that queues SQL statements for every event with the body E. E must be the current type of the
 // event, because old ones are upcast. The statements for a batch of events are sent together, in order, and are
 // committed with the checkpoint, so each event counts exactly once. If a statement fails because of an event's data,
-// or the function panics, the event and the later events of its stream are parked. Streams in different partitions
-// are applied concurrently, so a row that all of them change is slow.
+// or the function panics, the event and the later events of its stream are parked. Batches take turns, so any
+// number of streams can change the same row, such as a counter.
 func On[E proto.Message](queue func(q *pgx.Batch, e *event.Recorded, body E)) Handler {
 	return Handler{Event: schemas.NameOf[E](), queue: func(q *pgx.Batch, e *event.Recorded) { queue(q, e, e.Body.(E)) }}
 }

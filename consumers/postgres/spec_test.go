@@ -37,7 +37,7 @@ var waiting = postgres.Spec{
 
 func TestSpec(t *testing.T) {
 	url := pgtest.URL(t)
-	if err := postgres.Migrate(t.Context(), url, waiting.Model()); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, waiting.Model()); err != nil {
 		t.Fatal(err)
 	}
 	store, err := postgres.Open(t.Context(), postgres.Config{URL: url})
@@ -58,7 +58,7 @@ func TestSpec(t *testing.T) {
 	if err := s.Apply(t.Context(), batch(0, 5, of("a", 1, &orderv1.OrderPlaced{Customer: "ada\x00"}), of("a", 2, &orderv1.OrderShipped{}), of("a", 3, &orderv1.OrderPaid{}))); err != nil {
 		t.Fatal(err)
 	}
-	if n := count(t, store, "SELECT events FROM waiting WHERE id = 'a' AND customer = $1", "ada\uFFFD"); n != 2 {
+	if n := count(t, store, "SELECT events FROM cqrsflow_views.waiting WHERE id = 'a' AND customer = $1", "ada\uFFFD"); n != 2 {
 		t.Errorf("%d events count, want 2", n)
 	}
 	for customer, why := range map[string]string{"bad": "waiting_customer_check", "panic": "nobody thought of", "large": "greater than maximum value for int4"} {
@@ -72,7 +72,7 @@ func TestSpec(t *testing.T) {
 			t.Errorf("%s: %v", customer, err)
 		}
 	}
-	if n := count(t, store, "SELECT sum(events) FROM waiting"); n != 2 {
+	if n := count(t, store, "SELECT sum(events) FROM cqrsflow_views.waiting"); n != 2 {
 		t.Errorf("a batch that failed left %d events", n-2)
 	}
 }
@@ -88,7 +88,7 @@ func TestSpecsTablesHaveChanged(t *testing.T) {
 			of[fmt.Sprintf("%05d_waiting.sql", i+1)] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + text)}
 		}
 		m.Shape, m.Migrations = shape, of
-		return postgres.Migrate(t.Context(), url, m.Model())
+		return postgres.Migrate(t.Context(), postgres.Config{URL: url}, m.Model())
 	}
 	const table, index = "CREATE TABLE waiting (id text);", "CREATE INDEX ON waiting (id);"
 	for _, tc := range []struct {
@@ -124,7 +124,7 @@ func TestJSON(t *testing.T) {
 // BenchmarkSpec queues a statement per event. Compare it with BenchmarkOrdersSink of package shop in the same run.
 func BenchmarkSpec(b *testing.B) {
 	url := pgtest.URL(b)
-	if err := postgres.Migrate(b.Context(), url, waiting.Model()); err != nil {
+	if err := postgres.Migrate(b.Context(), postgres.Config{URL: url}, waiting.Model()); err != nil {
 		b.Fatal(err)
 	}
 	store, err := postgres.Open(b.Context(), postgres.Config{URL: url})

@@ -26,7 +26,7 @@ type Standing struct {
 // Standing returns the progress of all projections, in the versions that are active or being built.
 func (s *Store) Standing(ctx context.Context) ([]Standing, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT v.projection, v.version, v.state, coalesce(c.aggregate, ''), coalesce(c.source, ''), coalesce(c.partition, 0), coalesce(c.next_offset, 0)
-		FROM cqrsflow.versions v LEFT JOIN cqrsflow.checkpoints c ON c.projection = v.projection AND c.version = v.version
+		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.projection = v.projection AND c.version = v.version
 		WHERE v.state IN ('active', 'building')`)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Standing])
 	if err != nil {
@@ -54,7 +54,7 @@ func (s *Store) ParkedStreams(ctx context.Context, limit int) ([]ParkedStream, e
 	rows, _ := s.pool.Query(ctx, `SELECT projection, aggregate, stream, events, reason, since, retry, of FROM (
 			SELECT *, count(*) OVER (PARTITION BY projection) AS of, row_number() OVER (PARTITION BY projection ORDER BY since, stream) AS place FROM (
 				SELECT k.projection, k.aggregate, k.stream, count(*) AS events, (array_agg(k.reason ORDER BY k."offset"))[1] AS reason, min(k.parked_at) AS since, bool_or(k.retry) AS retry
-				FROM cqrsflow.parked k JOIN cqrsflow.projections p ON p.projection = k.projection AND p.active_version = k.version
+				FROM {meta}.parked k JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
 				GROUP BY k.projection, k.aggregate, k.stream
 			) streams
 		) placed WHERE place <= $1 ORDER BY projection, place`, limit)

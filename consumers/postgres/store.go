@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // Config configures a Store. URL is required.
@@ -20,13 +21,16 @@ type Config struct {
 	// connections, and so of batches that are applied concurrently. If it has synchronous_commit, that also counts for
 	// batches (see Durable).
 	URL string
+	// Prefix begins the names of all schemas; default "cqrsflow". Systems with different prefixes can share a database.
+	Prefix string
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
 
 // Store is a database with read models. It is safe for concurrent use.
 type Store struct {
-	pool   *pgxpool.Pool
+	catalog
+	pool   pgschema.DB
 	cfg    *pgx.ConnConfig
 	notify *notifier
 	log    *slog.Logger
@@ -34,6 +38,9 @@ type Store struct {
 	// server, each with a connection.
 	making sync.Mutex
 }
+
+// catalog creates, finds and removes the schemas, views and records of versions of one system.
+type catalog struct{ pgschema.Names }
 
 // stuck is how long a transaction may be idle before the server ends it.
 const stuck = 20 * time.Second
@@ -75,7 +82,8 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		pool.Close()
 		return nil, unreachable(pc.ConnConfig, err)
 	}
-	return &Store{pool: pool, cfg: pc.ConnConfig.Copy(), log: log, notify: newNotifier(pc.ConnConfig, log)}, nil
+	names := pgschema.Names{Prefix: cfg.Prefix}
+	return &Store{catalog: catalog{names}, pool: pgschema.DB{Pool: pool, Names: names}, cfg: pc.ConnConfig.Copy(), log: log, notify: newNotifier(pc.ConnConfig, log)}, nil
 }
 
 // Run notifies waiting readers of new checkpoints until ctx ends. The sinks work without it, but then readers only
@@ -83,7 +91,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 func (s *Store) Run(ctx context.Context) error { return s.notify.run(ctx) }
 
 // Pool returns the pool of connections.
-func (s *Store) Pool() *pgxpool.Pool { return s.pool }
+func (s *Store) Pool() pgschema.DB { return s.pool }
 
 // Close waits for the current transactions to end, and closes the connections.
 func (s *Store) Close() { s.pool.Close() }

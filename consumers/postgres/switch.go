@@ -28,7 +28,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
 		// Another process that is switching already holds the old version still. Give up soon, because holding it
 		// again right afterwards would not let its writers continue in between.
-		all, err := v.lock(ctx, tx, viewTimeout)
+		all, err := v.store.lock(ctx, tx, v.model, viewTimeout)
 		if err != nil {
 			return err
 		}
@@ -41,10 +41,10 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 		if err := lockTimeout(ctx, tx, rebuild.Patience); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, still, v.model.Name(), old.Number); err != nil {
+		if _, err := tx.Exec(ctx, still, v.store.Of(v.model.Name()), old.Number); err != nil {
 			return err
 		}
-		checkpoints, err := checkpointsOf(ctx, tx, v.model.Name(), old.Number)
+		checkpoints, err := v.store.checkpointsOf(ctx, tx, v.model.Name(), old.Number)
 		if err != nil {
 			return err
 		}
@@ -95,10 +95,10 @@ func (v *Versions) near(ctx context.Context, version int, ends rebuild.Ends) (ne
 }
 
 func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m Lasting, old, version int) error {
-	if _, err := tx.Exec(ctx, inside, SchemaOf(m.Name(), version)); err != nil {
+	if _, err := tx.Exec(ctx, inside, v.store.Version(m.Name(), version)); err != nil {
 		return err
 	}
-	return m.Inherit(ctx, tx, SchemaOf(m.Name(), old))
+	return m.Inherit(ctx, tx, v.store.Version(m.Name(), old))
 }
 
 func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) error {
@@ -106,18 +106,18 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 		sql  string
 		args []any
 	}{
-		{`UPDATE cqrsflow.versions SET state = 'retired' WHERE projection = $1 AND version = $2`, []any{v.model.Name(), old}},
-		{`UPDATE cqrsflow.versions SET state = 'active', switched_at = now() WHERE projection = $1 AND version = $2`, []any{v.model.Name(), version}},
-		{`UPDATE cqrsflow.projections SET active_version = $2 WHERE projection = $1`, []any{v.model.Name(), version}},
+		{`UPDATE {meta}.versions SET state = 'retired' WHERE projection = $1 AND version = $2`, []any{v.model.Name(), old}},
+		{`UPDATE {meta}.versions SET state = 'active', switched_at = now() WHERE projection = $1 AND version = $2`, []any{v.model.Name(), version}},
+		{`UPDATE {meta}.projections SET active_version = $2 WHERE projection = $1`, []any{v.model.Name(), version}},
 	} {
-		if _, err := tx.Exec(ctx, s.sql, s.args...); err != nil {
+		if _, err := tx.Exec(ctx, v.store.SQL(s.sql), s.args...); err != nil {
 			return err
 		}
 	}
 	if err := v.renewMirror(ctx, tx, old, version); err != nil {
 		return err
 	}
-	return showPatiently(ctx, tx, v.model, version)
+	return v.store.showPatiently(ctx, tx, v.model, version)
 }
 
 // renewMirror requests a new version of the read model that mirrors this one, if there is one. One that is being built
@@ -125,11 +125,11 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int) error {
 	mirror := v.model.Name() + Mirror
 	var shape int // changes with that of the rows
-	err := tx.QueryRow(ctx, `SELECT m.shape - o.shape + n.shape FROM cqrsflow.projections p
-		JOIN cqrsflow.versions m ON m.projection = p.projection AND m.version = p.active_version
-		JOIN cqrsflow.versions o ON o.projection = $2 AND o.version = $3
-		JOIN cqrsflow.versions n ON n.projection = $2 AND n.version = $4
-		WHERE p.projection = $1 FOR UPDATE OF p`, mirror, v.model.Name(), old, version).Scan(&shape)
+	err := tx.QueryRow(ctx, v.store.SQL(`SELECT m.shape - o.shape + n.shape FROM {meta}.projections p
+		JOIN {meta}.versions m ON m.projection = p.projection AND m.version = p.active_version
+		JOIN {meta}.versions o ON o.projection = $2 AND o.version = $3
+		JOIN {meta}.versions n ON n.projection = $2 AND n.version = $4
+		WHERE p.projection = $1 FOR UPDATE OF p`), mirror, v.model.Name(), old, version).Scan(&shape)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	}
@@ -140,18 +140,18 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 		Version int
 		Waited  bool
 	}
-	rows, _ := tx.Query(ctx, `SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at FROM cqrsflow.versions m, cqrsflow.versions n
-		WHERE m.projection = $1 AND m.state IN ('building', 'retired') AND n.projection = $2 AND n.version = $3`, mirror, v.model.Name(), version)
+	rows, _ := tx.Query(ctx, v.store.SQL(`SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at FROM {meta}.versions m, {meta}.versions n
+		WHERE m.projection = $1 AND m.state IN ('building', 'retired') AND n.projection = $2 AND n.version = $3`), mirror, v.model.Name(), version)
 	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[other])
 	if err != nil || slices.ContainsFunc(others, func(o other) bool { return o.Waited }) {
 		return err
 	}
 	for _, o := range others {
-		if err := drop(ctx, tx, mirror, o.Version); err != nil {
+		if err := v.store.drop(ctx, tx, mirror, o.Version); err != nil {
 			return err
 		}
 	}
-	_, err = begun(ctx, tx, mirror, shape, rebuild.Building)
+	_, err = v.store.begun(ctx, tx, mirror, shape, rebuild.Building)
 	return err
 }
 
@@ -163,12 +163,12 @@ const (
 	viewTimeout  = 100 * time.Millisecond
 )
 
-func showPatiently(ctx context.Context, tx pgx.Tx, m ReadModel, version int) error {
+func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m ReadModel, version int) error {
 	if err := lockTimeout(ctx, tx, viewTimeout); err != nil {
 		return err
 	}
 	for attempt := 1; ; attempt++ {
-		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return show(ctx, tx, m, version) }) // a savepoint
+		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return s.show(ctx, tx, m, version) }) // a savepoint
 		if !timedOut(err) || attempt == viewAttempts {
 			return err
 		}
@@ -181,18 +181,30 @@ func showPatiently(ctx context.Context, tx pgx.Tx, m ReadModel, version int) err
 // show creates the model's views, or replaces those of another version. It all happens in one transaction, so readers
 // see one version or the other. If the columns are the same, views are replaced in place, which keeps the privileges
 // granted on them, and views based on them. If the columns change, the views are dropped and created again.
-func show(ctx context.Context, tx pgx.Tx, m ReadModel, version int) error {
-	schema, columns := quote(SchemaOf(m.Name(), version)), append([]string{"*"}, computed(m)...)
+func (s catalog) show(ctx context.Context, tx pgx.Tx, m ReadModel, version int) error {
+	schema, columns := quote(s.Version(m.Name(), version)), append([]string{"*"}, computed(m)...)
 	for _, view := range viewNames(m) {
-		of := fmt.Sprintf("VIEW public.%s AS SELECT %s FROM %s.%s", quote(view), strings.Join(columns, ", "), schema, quote(m.Views()[view]))
-		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
+		name := pgx.Identifier{s.Views(), view}.Sanitize()
+		var foreign bool
+		err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`, name, s.Mark()).Scan(&foreign)
+		if err != nil {
+			return fmt.Errorf("view %s: %w", view, err)
+		}
+		if foreign {
+			return s.Clash("the table or view " + s.Views() + "." + view)
+		}
+		of := fmt.Sprintf("VIEW %s AS SELECT %s FROM %s.%s", name, strings.Join(columns, ", "), schema, quote(m.Views()[view]))
+		err = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, "CREATE OR REPLACE "+of)
 			return err
 		})
 		if pgfault.Code(err) == "42P16" { // invalid_table_definition
-			if _, err = tx.Exec(ctx, "DROP VIEW public."+quote(view)); err == nil {
+			if _, err = tx.Exec(ctx, "DROP VIEW "+name); err == nil {
 				_, err = tx.Exec(ctx, "CREATE "+of)
 			}
+		}
+		if err == nil {
+			_, err = tx.Exec(ctx, s.Comment("VIEW "+name, m.Name()))
 		}
 		if err != nil {
 			return fmt.Errorf("view %s: %w", view, err)

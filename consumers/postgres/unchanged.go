@@ -18,15 +18,15 @@ import (
 // created with it. The
 // file is not run again, so the change would silently have no effect. The files' checksums are stored in the comment
 // on the version's schema.
-func unchanged(ctx context.Context, conn *pgx.Conn, m ReadModel, version int) error {
+func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m ReadModel, version int) error {
 	declared, declares := m.(Declared)
 	if _, ok := m.(specified); !ok && !declares {
 		return nil
 	}
-	schema := SchemaOf(m.Name(), version)
-	var comment string
-	if err := conn.QueryRow(ctx, `SELECT coalesce(obj_description(oid, 'pg_namespace'), '') FROM pg_namespace WHERE nspname = $1`, schema).Scan(&comment); err != nil {
-		return fmt.Errorf("comment on schema %s: %w", schema, err)
+	schema := s.Version(m.Name(), version)
+	comment, _, err := s.Note(ctx, conn, schema)
+	if err != nil {
+		return err
 	}
 	made := map[string]string{}
 	for _, word := range strings.Fields(comment) {
@@ -58,7 +58,7 @@ func unchanged(ctx context.Context, conn *pgx.Conn, m ReadModel, version int) er
 		words = append(words, number+"="+now[number].sum)
 	}
 	if text := strings.Join(words, " "); text != comment && len(now) >= len(made) { // a program with fewer is an older one
-		if _, err := conn.Exec(ctx, fmt.Sprintf("COMMENT ON SCHEMA %s IS '%s'", quote(schema), text)); err != nil {
+		if _, err := conn.Exec(ctx, s.Comment("SCHEMA "+quote(schema), text)); err != nil {
 			return fmt.Errorf("comment on schema %s: %w", schema, err)
 		}
 	}

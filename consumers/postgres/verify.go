@@ -20,8 +20,9 @@ import (
 // Comparison is the result of Verify.
 type Comparison struct {
 	Projection string `json:"projection"`
-	// Rows is the number of rows that the log results in.
+	// Rows is the number of rows that the log results in, Seen the number that readers see.
 	Rows int64 `json:"rows"`
+	Seen int64 `json:"seen"`
 	// Drift is the number of rows that differ. Differences has the first MaxListed.
 	Drift       int64        `json:"drift"`
 	Differences []Difference `json:"differences"`
@@ -66,7 +67,7 @@ func (s *Store) Verify(ctx context.Context, p Projection, base runner.Config, pr
 	if err != nil {
 		return out, s.failed("verify "+out.Projection, err)
 	}
-	all, err := versionsOf(ctx, now, p.Model)
+	all, err := s.versionsOf(ctx, now, p.Model)
 	if err != nil {
 		return out, s.failed("list the versions of "+out.Projection, err)
 	}
@@ -74,7 +75,7 @@ func (s *Store) Verify(ctx context.Context, p Projection, base runner.Config, pr
 	if active.Shape != p.Model.Shape() {
 		return out, fmt.Errorf("%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it", event.ErrInvalid, active.Number, out.Projection)
 	}
-	ends, err := checkpointsOf(ctx, now, out.Projection, active.Number)
+	ends, err := s.checkpointsOf(ctx, now, out.Projection, active.Number)
 	if err != nil {
 		return out, s.failed("read the checkpoints of "+out.Projection, err)
 	}
@@ -86,7 +87,7 @@ func (s *Store) Verify(ctx context.Context, p Projection, base runner.Config, pr
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return drop(ctx, tx, out.Projection, version) }) // the next one tries again
+		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, out.Projection, version) }) // the next one tries again
 	}()
 	if err := v.fill(ctx, p, base, version, ends, progress); err != nil {
 		return out, err
@@ -97,16 +98,16 @@ func (s *Store) Verify(ctx context.Context, p Projection, base runner.Config, pr
 // beginVerifying creates a version for Verify, and removes one that an earlier call may have left.
 func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) {
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.lock(ctx, tx, dropTimeout)
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
 		if old, ok := rebuild.Of(all, rebuild.Verifying); ok {
-			if err := drop(ctx, tx, v.model.Name(), old.Number); err != nil {
+			if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 				return err
 			}
 		}
-		next, err := begun(ctx, tx, v.model.Name(), v.model.Shape(), rebuild.Verifying)
+		next, err := v.store.begun(ctx, tx, v.model.Name(), v.model.Shape(), rebuild.Verifying)
 		version = next.Number
 		return err
 	})
@@ -176,10 +177,10 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m ReadMo
 	if l, ok := m.(Lasting); ok {
 		without = append(without, l.Lasts()...)
 	}
-	one, other := SchemaOf(c.Projection, active), SchemaOf(c.Projection, built)
+	one, other := s.Version(c.Projection, active), s.Version(c.Projection, built)
 	found, _ := now.Query(ctx, `SELECT t.relname, coalesce((SELECT array_agg(quote_ident(a.attname) ORDER BY array_position(i.indkey::int2[], a.attnum))
 			FROM pg_index i JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY(i.indkey) WHERE i.indrelid = t.oid AND i.indisprimary), '{}')
-		FROM pg_class t WHERE t.relnamespace = to_regnamespace($1) AND t.relkind IN ('r', 'p') AND t.relname <> ALL($2) ORDER BY 1`, one, without)
+		FROM pg_class t WHERE t.relnamespace = to_regnamespace(quote_ident($1)) AND t.relkind IN ('r', 'p') AND t.relname <> ALL($2) ORDER BY 1`, one, without)
 	type table struct {
 		Name string
 		Key  []string
@@ -235,6 +236,7 @@ func (c *Comparison) merge(table string, seen, expected *cursor) error {
 	for err == nil && (seen.more || expected.more) {
 		switch {
 		case !expected.more || seen.more && seen.key < expected.key:
+			c.Seen++
 			c.differ(table, seen.key, "the log has no such row")
 			err = seen.next()
 		case !seen.more || expected.key < seen.key:
@@ -243,6 +245,7 @@ func (c *Comparison) merge(table string, seen, expected *cursor) error {
 			err = expected.next()
 		default:
 			c.Rows++
+			c.Seen++
 			if seen.row != expected.row {
 				c.differ(table, seen.key, columns(seen.row, expected.row))
 			}

@@ -31,12 +31,12 @@ func (s *Store) Versions(m ReadModel) (*Versions, error) {
 }
 
 const versionColumns = `version, shape, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
-	CASE WHEN EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(v.projection || '_v' || v.version || '.' || t) IS NULL) THEN ''
-		ELSE to_regnamespace(v.projection || '_v' || v.version)::oid::text END`
+	CASE WHEN (SELECT withdrawn FROM {meta}.projections p WHERE p.projection = v.projection) OR EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL) THEN ''
+		ELSE to_regnamespace(quote_ident($3 || '_v' || v.version))::oid::text END`
 
 // Versions implements rebuild.Store.
 func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
-	out, err := versionsOf(ctx, v.store.pool, v.model)
+	out, err := v.store.versionsOf(ctx, v.store.pool, v.model)
 	if pgfault.Missing(pgfault.Code(err)) {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
 	}
@@ -58,25 +58,25 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // this releases the lock
 	// Other processes that want to create them wait. Migrations have another lock, because this can take long.
-	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock(hashtext($1), $2)", m.Name(), int32(-version)); err != nil {
+	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock(hashtext($1), $2)", v.store.Of(m.Name()), int32(-version)); err != nil {
 		return fmt.Errorf("wait for another process to create the indexes of %s: %w", m.Name(), err)
 	}
-	return index(ctx, conn, m, version)
+	return v.store.index(ctx, conn, m, version)
 }
 
 type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
-func versionsOf(ctx context.Context, q querier, m ReadModel) ([]rebuild.Version, error) {
-	rows, _ := q.Query(ctx, `SELECT `+versionColumns+` FROM cqrsflow.versions v WHERE v.projection = $1 ORDER BY v.version`, m.Name(), tables(m))
+func (s catalog) versionsOf(ctx context.Context, q querier, m ReadModel) ([]rebuild.Version, error) {
+	rows, _ := q.Query(ctx, s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.projection = $1 ORDER BY v.version`), m.Name(), tables(m), s.Of(m.Name()))
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Version])
 }
 
 // Begin implements rebuild.Store.
 func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bool, err error) {
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.lock(ctx, tx, dropTimeout)
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
@@ -86,13 +86,13 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		}
 		for _, old := range all {
 			if old.State == rebuild.Retired {
-				if err := drop(ctx, tx, v.model.Name(), old.Number); err != nil {
+				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 					return err
 				}
 			}
 		}
 		began = true
-		version, err = begun(ctx, tx, v.model.Name(), v.model.Shape(), rebuild.Building)
+		version, err = v.store.begun(ctx, tx, v.model.Name(), v.model.Shape(), rebuild.Building)
 		return err
 	})
 	if err != nil {
@@ -102,29 +102,24 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 }
 
 // begun records the request for a version. The projection's row must be locked.
-func begun(ctx context.Context, tx pgx.Tx, projection string, shape int, as rebuild.State) (rebuild.Version, error) {
+func (s catalog) begun(ctx context.Context, tx pgx.Tx, projection string, shape int, as rebuild.State) (rebuild.Version, error) {
 	version := rebuild.Version{Shape: shape, State: as}
-	err := tx.QueryRow(ctx, `WITH next AS (
-			UPDATE cqrsflow.projections SET last_version = last_version + 1 WHERE projection = $1 RETURNING last_version
+	err := tx.QueryRow(ctx, s.SQL(`WITH next AS (
+			UPDATE {meta}.projections SET last_version = last_version + 1 WHERE projection = $1 RETURNING last_version
 		)
-		INSERT INTO cqrsflow.versions (projection, version, shape, state) SELECT $1, last_version, $2, $3 FROM next
-		RETURNING version, began_at`, projection, shape, string(as)).Scan(&version.Number, &version.Began)
+		INSERT INTO {meta}.versions (projection, version, shape, state) SELECT $1, last_version, $2, $3 FROM next
+		RETURNING version, began_at`), projection, shape, string(as)).Scan(&version.Number, &version.Began)
 	if err != nil {
 		return version, err
 	}
-	return version, dropSchema(ctx, tx, projection, version.Number)
-}
-
-// dropSchema drops a version's tables. Even a new version can have some, if only the record of versions was lost.
-func dropSchema(ctx context.Context, tx pgx.Tx, projection string, version int) error {
-	_, err := tx.Exec(ctx, "DROP SCHEMA IF EXISTS "+quote(SchemaOf(projection, version))+" CASCADE")
-	return err
+	// Even a new version can have tables, if only the record of versions was lost.
+	return version, s.Names.Drop(ctx, tx, s.Version(projection, version.Number))
 }
 
 // Cancel implements rebuild.Store.
 func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.lock(ctx, tx, dropTimeout)
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
@@ -133,7 +128,10 @@ func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 			return fmt.Errorf("%w: no version of %s is being built", event.ErrNotFound, v.model.Name())
 		}
 		version = building.Number
-		return drop(ctx, tx, v.model.Name(), version)
+		if !building.Switched.IsZero() { // a rollback: the version is worth keeping
+			return v.setState(ctx, tx, version, rebuild.Retired)
+		}
+		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
 	if err != nil {
 		return 0, v.failed("cancel a version", err)
@@ -144,14 +142,14 @@ func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 // Drop implements rebuild.Store.
 func (v *Versions) Drop(ctx context.Context, version int) error {
 	err := pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.lock(ctx, tx, dropTimeout)
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
 		if err := rebuild.Droppable(all, v.model.Name(), version); err != nil {
 			return err
 		}
-		return drop(ctx, tx, v.model.Name(), version)
+		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
 	if err != nil {
 		return v.failed("drop a version", err)
@@ -164,19 +162,19 @@ const dropTimeout = 10 * time.Second
 
 // lock locks the projection's row, so that only one transaction at a time changes its versions, and returns them. It
 // waits at most that long for the lock.
-func (v *Versions) lock(ctx context.Context, tx pgx.Tx, wait time.Duration) ([]rebuild.Version, error) {
+func (s catalog) lock(ctx context.Context, tx pgx.Tx, m ReadModel, wait time.Duration) ([]rebuild.Version, error) {
 	if err := lockTimeout(ctx, tx, wait); err != nil {
 		return nil, err
 	}
 	var active int
-	err := tx.QueryRow(ctx, `SELECT active_version FROM cqrsflow.projections WHERE projection = $1 FOR UPDATE`, v.model.Name()).Scan(&active)
+	err := tx.QueryRow(ctx, s.SQL(`SELECT active_version FROM {meta}.projections WHERE projection = $1 FOR UPDATE`), m.Name()).Scan(&active)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, fmt.Errorf("%w: there is no projection %s in this database", event.ErrNotFound, v.model.Name())
+		return nil, fmt.Errorf("%w: there is no projection %s in this database", event.ErrNotFound, m.Name())
 	}
 	if err != nil {
 		return nil, err
 	}
-	return versionsOf(ctx, tx, v.model)
+	return s.versionsOf(ctx, tx, m)
 }
 
 func lockTimeout(ctx context.Context, tx pgx.Tx, d time.Duration) error {
@@ -190,23 +188,23 @@ const still = `SELECT pg_advisory_xact_lock(hashtext($1::text), $2::int)`
 // drop removes a version: its tables, checkpoints and pointers. It locks the version's row first, as prepare
 // does. In another order, they could deadlock, and PostgreSQL would not detect it, because prepare uses two
 // connections.
-func drop(ctx context.Context, tx pgx.Tx, projection string, version int) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM cqrsflow.versions WHERE projection = $1 AND version = $2`, projection, version); err != nil {
+func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if _, err := tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.versions WHERE projection = $1 AND version = $2`), projection, version); err != nil {
 		return err
 	}
-	if err := forget(ctx, tx, projection, version); err != nil {
+	if err := s.forget(ctx, tx, projection, version); err != nil {
 		return err
 	}
-	return dropSchema(ctx, tx, projection, version)
+	return s.Names.Drop(ctx, tx, s.Version(projection, version))
 }
 
 // forget deletes a version's checkpoints and pointers, and blocks its writers until the transaction ends.
-func forget(ctx context.Context, tx pgx.Tx, projection string, version int) error {
-	if _, err := tx.Exec(ctx, still, projection, version); err != nil {
+func (s catalog) forget(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if _, err := tx.Exec(ctx, still, s.Of(projection), version); err != nil {
 		return err
 	}
 	for _, table := range []string{"checkpoints", "parked", "dropped"} {
-		if _, err := tx.Exec(ctx, "DELETE FROM cqrsflow."+table+" WHERE projection = $1 AND version = $2", projection, version); err != nil {
+		if _, err := tx.Exec(ctx, s.SQL("DELETE FROM {meta}."+table+" WHERE projection = $1 AND version = $2"), projection, version); err != nil {
 			return err
 		}
 	}
@@ -217,7 +215,7 @@ func forget(ctx context.Context, tx pgx.Tx, projection string, version int) erro
 func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error) {
 	v.store.making.Lock()
 	defer v.store.making.Unlock()
-	if err := prepare(ctx, v.store.cfg, v.model, version); err != nil {
+	if err := v.store.prepare(ctx, v.store.cfg, v.model, version); err != nil {
 		return nil, err
 	}
 	return v.store.Sink(v.model, version)
@@ -225,22 +223,22 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 
 // Checkpoints implements rebuild.Store.
 func (v *Versions) Checkpoints(ctx context.Context, version int) ([]rebuild.Checkpoint, error) {
-	out, err := checkpointsOf(ctx, v.store.pool, v.model.Name(), version)
+	out, err := v.store.checkpointsOf(ctx, v.store.pool, v.model.Name(), version)
 	if err != nil {
 		return nil, v.store.failed("read the checkpoints of "+v.model.Name(), err)
 	}
 	return out, nil
 }
 
-func checkpointsOf(ctx context.Context, q querier, projection string, version int) ([]rebuild.Checkpoint, error) {
-	rows, _ := q.Query(ctx, `SELECT aggregate, source, partition, topic_id, next_offset FROM cqrsflow.checkpoints
-		WHERE projection = $1 AND version = $2`, projection, version)
+func (s catalog) checkpointsOf(ctx context.Context, q querier, projection string, version int) ([]rebuild.Checkpoint, error) {
+	rows, _ := q.Query(ctx, s.SQL(`SELECT aggregate, source, partition, topic_id, next_offset FROM {meta}.checkpoints
+		WHERE projection = $1 AND version = $2`), projection, version)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
 }
 
-// failed wraps an error, except for event.ErrNotFound and event.ErrInvalid, which concern the request.
+// failed wraps an error, except for those of the categories that concern the request.
 func (v *Versions) failed(doing string, err error) error {
-	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) {
+	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrConfig) {
 		return err
 	}
 	return v.store.failed(doing+" of "+v.model.Name(), err)

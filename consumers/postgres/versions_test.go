@@ -100,7 +100,7 @@ func TestVersionIsFilledBesideAndSwitchedToWhenItHasCaughtUp(t *testing.T) {
 	if switchTo(t, v, n, 2500) {
 		t.Error("switched one record before it has caught up")
 	}
-	if got := count(t, store, "SELECT count(*) FROM words"); got != 1 {
+	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 1 {
 		t.Errorf("readers see %d rows of the old version, want 1", got)
 	}
 	apply(t, s, batch(1999, 2000))
@@ -110,7 +110,7 @@ func TestVersionIsFilledBesideAndSwitchedToWhenItHasCaughtUp(t *testing.T) {
 	if !switchTo(t, v, n, 2500) {
 		t.Error("switching again does not say that it is active")
 	}
-	if got := count(t, store, "SELECT count(*) FROM words"); got != 2 {
+	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 2 {
 		t.Errorf("readers see %d rows of the new version, want 2", got)
 	}
 	if got := states(t, v); got != "1 retired, 2 active" {
@@ -227,7 +227,7 @@ func TestOldVersionWaitsWhileItIsCompared(t *testing.T) {
 func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 	plain := pgtest.URL(t)
 	url := plain + "&pool_max_conns=3"
-	if err := postgres.Migrate(t.Context(), url, words{}); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
 	store, err := postgres.Open(t.Context(), postgres.Config{URL: url})
@@ -311,7 +311,7 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 			for ctx.Err() == nil {
 				var n int
 				// Twice in one query: both must be of the same version.
-				err := store.Pool().QueryRow(t.Context(), `SELECT count(*) FROM words w JOIN words x USING (stream, version)`).Scan(&n)
+				err := store.Pool().QueryRow(t.Context(), `SELECT count(*) FROM cqrsflow_views.words w JOIN cqrsflow_views.words x USING (stream, version)`).Scan(&n)
 				if err != nil || n != len(all) {
 					t.Errorf("a reader sees %d rows: %v", n, err)
 					return
@@ -335,7 +335,7 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 	if got := states(t, v); got != "5 retired, 6 active" {
 		t.Errorf("%s: the next rebuild drops what is retired", got)
 	}
-	if n := count(t, store, `SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'words\_v%'`); n != 2 {
+	if n := count(t, store, `SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'cqrsflow\_words\_v%'`); n != 2 {
 		t.Errorf("%d schemas", n)
 	}
 }
@@ -345,7 +345,7 @@ func TestGrantsOnViewsStay(t *testing.T) {
 	store, _ := open(t, words{})
 	v := versions(t, store, words{})
 	if _, err := store.Pool().Exec(t.Context(), `DO $$ BEGIN CREATE ROLE words_reader; EXCEPTION WHEN duplicate_object THEN NULL; END $$;
-		GRANT SELECT ON words TO words_reader; CREATE VIEW mine AS SELECT word FROM words`); err != nil {
+		GRANT SELECT ON cqrsflow_views.words TO words_reader; CREATE VIEW mine AS SELECT word FROM cqrsflow_views.words`); err != nil {
 		t.Fatal(err)
 	}
 	n, s := begin(t, v)
@@ -353,7 +353,7 @@ func TestGrantsOnViewsStay(t *testing.T) {
 	if !switchTo(t, v, n, 5) {
 		t.Fatal("not switched")
 	}
-	if n := count(t, store, `SELECT count(*) FROM mine WHERE has_table_privilege('words_reader', 'words', 'SELECT')`); n != 1 {
+	if n := count(t, store, `SELECT count(*) FROM mine WHERE has_table_privilege('words_reader', 'cqrsflow_views.words', 'SELECT')`); n != 1 {
 		t.Error("the grant, or the view, is gone")
 	}
 }
@@ -383,7 +383,7 @@ func TestCancelAndDrop(t *testing.T) {
 	if _, err := v.Prepare(t.Context(), n); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("a cancelled version was prepared: %v", err)
 	}
-	if got := count(t, store, `SELECT (SELECT count(*) FROM cqrsflow.checkpoints) + (SELECT count(*) FROM pg_namespace WHERE nspname = 'words_v2')`); got != 0 {
+	if got := count(t, store, `SELECT (SELECT count(*) FROM cqrsflow_meta.checkpoints) + (SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_words_v2')`); got != 0 {
 		t.Error("something of the cancelled version is left")
 	}
 	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one")))
@@ -401,7 +401,7 @@ func TestCancelAndDrop(t *testing.T) {
 	if got := states(t, v); got != "3 active" {
 		t.Error(got)
 	}
-	if got := count(t, store, "SELECT count(*) FROM words"); got != 1 {
+	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 1 {
 		t.Errorf("%d rows are left of the active version", got)
 	}
 }
@@ -417,7 +417,7 @@ func TestCancelWhileTablesAreMade(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = making.Rollback(context.WithoutCancel(t.Context())) }()
-	if _, err := making.Exec(t.Context(), `SELECT FROM cqrsflow.versions WHERE projection = 'words' AND version = $1 FOR SHARE`, n); err != nil {
+	if _, err := making.Exec(t.Context(), `SELECT FROM cqrsflow_meta.versions WHERE projection = 'words' AND version = $1 FOR SHARE`, n); err != nil {
 		t.Fatal(err)
 	}
 	cancelled := make(chan error, 1)
@@ -468,7 +468,7 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := postgres.Migrate(t.Context(), url, reshaped{}); err != nil {
+		if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, reshaped{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -476,14 +476,14 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	if err != nil || len(all) != 2 || all[1].Number != 3 || all[1].Shape != 2 || all[1].State != rebuild.Building {
 		t.Fatalf("%+v, %v", all, err)
 	}
-	if err := postgres.Migrate(t.Context(), url, words{}); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := states(t, v); got != "1 active, 3 building" {
 		t.Errorf("after the old program has started again: %s", got)
 	}
 	apply(t, session(t, sink), batch(5, 6, ev("a", 2, "two")))
-	if n := count(t, store, "SELECT count(version) FROM words"); n != 2 {
+	if n := count(t, store, "SELECT count(version) FROM cqrsflow_views.words"); n != 2 {
 		t.Errorf("readers see %d rows of the old shape", n)
 	}
 	next, err := store.Versions(reshaped{})
@@ -502,40 +502,16 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	if ok, err := next.Switch(t.Context(), 3, upTo(6)); err != nil || !ok {
 		t.Fatalf("%v, %v", ok, err)
 	}
-	if n := count(t, store, "SELECT count(*) FROM words"); n != 3 {
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 3 {
 		t.Errorf("readers see %d rows of the new shape", n)
 	}
-	if n := count(t, store, `SELECT count(*) FROM information_schema.columns WHERE table_schema = 'public' AND table_name = 'words'`); n != 1 {
+	if n := count(t, store, `SELECT count(*) FROM information_schema.columns WHERE table_schema = 'cqrsflow_views' AND table_name = 'words'`); n != 1 {
 		t.Errorf("the view has %d columns", n)
 	}
-	if err := postgres.Migrate(t.Context(), url, words{}); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := states(t, v); got != "1 retired, 3 active" {
 		t.Errorf("the old program, started after the switch: %s", got)
-	}
-}
-
-// Databases of programs without versions are migrated.
-func TestMigrateFromBeforeVersions(t *testing.T) {
-	url := pgtest.URL(t)
-	conn, err := pgx.Connect(t.Context(), url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close(t.Context())
-	if err := postgres.Migrate(t.Context(), url, words{}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := conn.Exec(t.Context(), `DROP TABLE cqrsflow.versions; ALTER TABLE cqrsflow.projections DROP COLUMN last_version;
-		DELETE FROM cqrsflow.migrations WHERE version_id >= 2`); err != nil {
-		t.Fatal(err)
-	}
-	if err := postgres.Migrate(t.Context(), url, words{}); err != nil {
-		t.Fatal(err)
-	}
-	store, _ := connect(t, url, words{})
-	if got := states(t, versions(t, store, words{})); got != "1 active" {
-		t.Error(got)
 	}
 }

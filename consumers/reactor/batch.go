@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -115,7 +116,7 @@ func (t *transactor) event(s *step, st *stand, rec *kgo.Record) error {
 		s.parked++
 		return nil
 	}
-	recs, err := t.commands(st, &e)
+	recs, err := t.commands(&e)
 	if err != nil {
 		c.fresh[e.Stream] = e.Offset
 		c.put = append(c.put, refused(e.Stream, e.Offset, e.Version, err, 1))
@@ -148,21 +149,42 @@ func (t *transactor) wanted(st *stand, rec *kgo.Record, e *event.Recorded) (bool
 	return t.r.wants[st.aggregate][e.Type], nil
 }
 
+// outgoing is a signed command with its body.
+type outgoing struct {
+	event.Command
+	body Command
+}
+
+// record returns the command's record. partitions has the number of partitions of each target.
+func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[string]int32) *kgo.Record {
+	return enc.Command(&o.Command, topology.TopicsOf(prefix, o.body.Aggregate).Commands,
+		topology.PartitionOf(o.Stream, partitions[o.body.Aggregate]), o.body.ContentType, o.body.Data)
+}
+
 // commands returns the records of the commands that an event causes.
-func (t *transactor) commands(st *stand, e *event.Recorded) ([]*kgo.Record, error) {
-	caused, err := t.react(st, e)
+func (t *transactor) commands(e *event.Recorded) ([]*kgo.Record, error) {
+	caused, err := t.r.caused(e)
+	out := make([]*kgo.Record, len(caused))
+	for i := range caused {
+		out[i] = caused[i].record(&t.enc, t.r.cfg.Prefix, t.r.partitions)
+	}
+	return out, err
+}
+
+// caused returns the commands that an event causes.
+func (r *Reactor) caused(e *event.Recorded) ([]outgoing, error) {
+	caused, err := r.react(e)
 	if err != nil {
 		return nil, err
 	}
-	if len(caused) > 0 && e.Reactions >= t.r.cfg.MaxReactions {
+	if len(caused) > 0 && e.Reactions >= r.cfg.MaxReactions {
 		return nil, fmt.Errorf("%w: %d reactors in a row led to event %s: they probably trigger each other in a loop. If they do not, raise MaxReactions",
 			event.ErrInvalid, e.Reactions, e.ID())
 	}
-	out := make([]*kgo.Record, 0, len(caused))
+	out := make([]outgoing, 0, len(caused))
 	for i, c := range caused {
-		n, ok := t.r.partitions[c.Aggregate]
 		switch {
-		case !ok:
+		case !slices.Contains(r.cfg.Targets, c.Aggregate):
 			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets", event.ErrConfig, c.Aggregate)
 		case len(c.Data) > maxCommand:
 			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed", event.ErrInvalid, c.Type, len(c.Data), maxCommand)
@@ -170,32 +192,38 @@ func (t *transactor) commands(st *stand, e *event.Recorded) ([]*kgo.Record, erro
 		if err := event.CheckStreamID(c.Stream); err != nil {
 			return nil, fmt.Errorf("it caused a %s: %w", c.Type, err)
 		}
-		cmd := event.Command{ID: CommandID(t.r.cfg.Name, &e.Envelope, i), Type: c.Type, Stream: c.Stream, Time: e.Time,
+		cmd := event.Command{ID: CommandID(r.cfg.Name, &e.Envelope, i), Type: c.Type, Stream: c.Stream, Time: e.Time,
 			CausationID: e.ID(), CorrelationID: cmp.Or(e.CorrelationID, e.CausationID),
-			Reactions: e.Reactions + 1, Awaited: e.Awaited, ReturnState: e.Awaited, TraceParent: e.TraceParent}
-		if t.r.cfg.Sign != nil {
-			if err := t.r.cfg.Sign(&cmd, c.ContentType, c.Data); err != nil {
+			Reactions: e.Reactions + 1, Awaited: e.Awaited, ReturnState: e.Awaited, TraceParent: e.TraceParent, Origin: e.Began(),
+			Cause: event.Cause{Reactor: r.cfg.Name, Event: event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}}}
+		if r.cfg.Sign != nil {
+			if err := r.cfg.Sign(&cmd, c.ContentType, c.Data); err != nil {
 				return nil, fmt.Errorf("it caused a %s: %w", c.Type, err)
 			}
 		}
-		out = append(out, t.enc.Command(&cmd, topology.TopicsOf(t.r.cfg.Prefix, c.Aggregate).Commands,
-			topology.PartitionOf(c.Stream, n), c.ContentType, c.Data))
+		out = append(out, outgoing{cmd, c})
 	}
 	return out, nil
 }
 
 // react decodes the event and calls the reaction. If either panics, it returns an error.
-func (t *transactor) react(st *stand, e *event.Recorded) (caused []Command, err error) {
+func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
+	aggregate, stream, version, typ := e.Aggregate, e.Stream, e.Version, e.Type
+	defer time.AfterFunc(transactionTimeout, func() {
+		why := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait", event.OriginOf(aggregate, stream, version), typ)
+		r.cfg.Logger.Error(why)
+		r.fail(why)
+	}).Stop()
 	defer func() {
 		if why := recover(); why != nil {
 			caused, err = nil, fmt.Errorf("the reaction panicked: %v", why)
-			t.r.cfg.Logger.Error("the reaction panicked", "event", e.ID(), "type", e.Type, "panic", fmt.Sprint(why), "stack", string(debug.Stack()))
+			r.cfg.Logger.Error("the reaction panicked", "event", e.ID(), "type", e.Type, "panic", fmt.Sprint(why), "stack", string(debug.Stack()))
 		}
 	}()
-	if e.Body, err = t.r.cfg.Aggregates[st.aggregate].Codec.DecodeEvent(&e.Envelope); err != nil {
+	if e.Body, err = r.cfg.Aggregates[e.Aggregate].Codec.DecodeEvent(&e.Envelope); err != nil || e.Body == nil { // nil: it is retired
 		return nil, err
 	}
-	return t.r.cfg.React(e)
+	return r.cfg.React(e)
 }
 
 // send produces the commands of an event.

@@ -18,7 +18,7 @@ import (
 )
 
 // ServiceName identifies reactors as the principal "service:react" in signed commands.
-const ServiceName = "react"
+const ServiceName = event.Reactors
 
 // Command is a command that an event causes.
 type Command struct {
@@ -84,6 +84,9 @@ type Config struct {
 	// ParkedEvery (default 1 s) is how often the reactor looks for operators' marks while any event is parked.
 	ParkedEvery time.Duration
 
+	// ResendAfter (default 5 s) is how long a parked command waits for its first retry, and how often the reactor looks for such
+	// commands. The pause doubles with each of the ten retries; after these, an operator must ask for more.
+	ResendAfter time.Duration
 	// Sign, if set, signs each command by setting its Auth, as principal.Signer does for ServiceName. If it fails,
 	// the event is parked. Without it, commands are unsigned.
 	Sign func(c *event.Command, contentType string, body []byte) error
@@ -101,6 +104,7 @@ func (c Config) withDefaults() Config {
 	c.RetryMin = cmp.Or(c.RetryMin, 100*time.Millisecond)
 	c.RetryMax = cmp.Or(c.RetryMax, 10*time.Second)
 	c.ParkedEvery = cmp.Or(c.ParkedEvery, time.Second)
+	c.ResendAfter = cmp.Or(c.ResendAfter, 5*time.Second)
 	c.UnreadyAfter = cmp.Or(c.UnreadyAfter, 30*time.Second)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
@@ -132,6 +136,8 @@ func (c Config) validate() error {
 		return bad("MaxReactions", c.MaxReactions, "1 or more")
 	case c.BatchRecords < 1:
 		return bad("BatchRecords", c.BatchRecords, "1 or more")
+	case c.ResendAfter < 0:
+		return bad("ResendAfter", c.ResendAfter, "more than 0")
 	case c.ParkedEvery < 0:
 		return bad("ParkedEvery", c.ParkedEvery, "more than 0")
 	}

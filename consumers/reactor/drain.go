@@ -131,7 +131,7 @@ func (t *transactor) again(st *stand, ptr *pointer, rec *kgo.Record, lost error)
 	case !t.r.wants[st.aggregate][e.Type]:
 		return nil, nil
 	}
-	return t.commands(st, &e)
+	return t.commands(&e)
 }
 
 // carry removes the operator's mark from a stream that was retried up to an offset. If the stream has more parked

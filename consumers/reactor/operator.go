@@ -14,13 +14,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// ParkedEvent is an event that the reactor has parked.
+// ParkedEvent is an event that the reactor has parked, or one of its commands that the processor has.
 type ParkedEvent struct {
 	Aggregate string
 	Partition int32
+	// Source is runner.Events, or Commands. The aggregate, stream and offset of a command are its own, not its event's.
+	Source runner.Source
 	// Pointer has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
 	// processed the mark yet.
 	runner.Pointer
@@ -36,9 +39,18 @@ func (r *Reactor) Parked(ctx context.Context) ([]ParkedEvent, error) {
 	var out []ParkedEvent
 	err := r.read(ctx, func(aggregate string, place topicPartition, p *parking) {
 		for _, ptr := range p.list() {
-			out = append(out, ParkedEvent{aggregate, place.partition, ptr.Pointer})
+			out = append(out, ParkedEvent{aggregate, place.partition, runner.Events, ptr.Pointer})
 		}
 	})
+	if err == nil {
+		err = r.withCommands(ctx, "", "", func(_ *kgo.Client, all []record.ParkedCommand) error {
+			for _, c := range all {
+				out = append(out, ParkedEvent{c.Aggregate, c.Partition, Commands, runner.Pointer{Stream: c.Stream, Offset: c.Offset, Attempts: c.Cause.Failures,
+					Reason: c.Command + ": " + c.Reason, ParkedAt: c.ParkedAt}})
+			}
+			return nil
+		})
+	}
 	slices.SortFunc(out, func(a, b ParkedEvent) int {
 		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 	})
@@ -47,18 +59,38 @@ func (r *Reactor) Parked(ctx context.Context) ([]ParkedEvent, error) {
 
 // Retry marks the parked events of a stream, or of all streams if aggregate and stream are empty. The owner of their
 // partition then retries them in order. It returns the number of events to be retried, without dropped ones.
+// It also sends the parked commands to the stream again, and counts them.
 func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.StreamID) (int, error) {
-	return r.mark(ctx, retry, aggregate, stream)
+	n, err := r.mark(ctx, retry, aggregate, stream)
+	if err != nil {
+		return n, err
+	}
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.ParkedCommand) error {
+		n += len(all)
+		return r.resend(ctx, cl, all)
+	})
+	return n, err
 }
 
 // Drop skips the first parked event of a stream for good, and marks the events behind it to be retried. It returns
 // the number of dropped events: 1, or 0 if the stream is not parked. If several operators drop the same event, only
-// that one is dropped.
+// that one is dropped. If the stream has no parked event, Drop drops the first parked command to it.
 func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.StreamID) (int, error) {
 	if aggregate == "" || stream == "" {
 		return 0, fmt.Errorf("%w: dropping a parked event needs an aggregate type and a stream", event.ErrInvalid)
 	}
-	return r.mark(ctx, drop, aggregate, stream)
+	n, err := r.mark(ctx, drop, aggregate, stream)
+	if err != nil || n > 0 {
+		return n, err
+	}
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.ParkedCommand) error {
+		if len(all) == 0 {
+			return nil
+		}
+		n = 1
+		return r.write(ctx, cl, all[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).Parked))
+	})
+	return n, err
 }
 
 // mark writes marks, outside any transaction. Only the partition's owner changes pointers.
@@ -96,15 +128,31 @@ func (r *Reactor) mark(ctx context.Context, a action, aggregate string, stream e
 	if len(recs) == 0 {
 		return n, nil
 	}
-	cl, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	cl, err := r.writer()
 	if err != nil {
-		return 0, fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+		return 0, err
 	}
 	defer cl.Close()
-	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
-		return 0, fmt.Errorf("%w: reactor %s: mark parked events: %w", event.ErrUnavailable, r.cfg.Name, err)
+	if err := r.write(ctx, cl, recs...); err != nil {
+		return 0, err
 	}
 	return n, nil
+}
+
+// writer returns a client that writes outside transactions.
+func (r *Reactor) writer() (*kgo.Client, error) {
+	cl, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		return nil, fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+	}
+	return cl, nil
+}
+
+func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record) error {
+	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
+		return fmt.Errorf("%w: reactor %s: retry or drop what is parked: %w", event.ErrUnavailable, r.cfg.Name, err)
+	}
+	return nil
 }
 
 // read reads the committed records of the parked topics, and calls f with the parked events of each partition.

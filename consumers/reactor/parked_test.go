@@ -499,6 +499,11 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 // writeCommitted writes a record to partition 0 of the parked topic in a transaction, as the owner of a partition does.
 func writeCommitted(t *testing.T, log *logtest.Log, key, value string) {
 	t.Helper()
+	commit(t, log, &kgo.Record{Topic: topology.TopicsOf("", "order").Parked, Key: []byte(key), Value: []byte(value)})
+}
+
+func commit(t *testing.T, log *logtest.Log, rec *kgo.Record) {
+	t.Helper()
 	cl, err := kgo.NewClient(append(log.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("owner"))...)
 	if err != nil {
 		t.Fatal(err)
@@ -507,7 +512,6 @@ func writeCommitted(t *testing.T, log *logtest.Log, key, value string) {
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
-	rec := &kgo.Record{Topic: topology.TopicsOf("", "order").Parked, Key: []byte(key), Value: []byte(value)}
 	if err := cl.ProduceSync(t.Context(), rec).FirstErr(); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -38,6 +39,8 @@ type Reactor struct {
 		failing time.Time
 	}
 	stands stands
+	// failed counts the parked commands for events of the assigned partitions.
+	failed atomic.Int64
 }
 
 // Status is the status of a reactor in this process.
@@ -50,7 +53,7 @@ type Status struct {
 	Events, Commands, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
-	// Parked counts the parked streams of the assigned partitions. SetAside counts the events parked since the start.
+	// Parked counts the parked streams and commands of the assigned partitions. SetAside counts the events parked since the start.
 	Parked   int
 	SetAside int64
 	// Reason is the last error, and Failing the time since which the reactor has been failing. They are empty and
@@ -89,6 +92,11 @@ func (r *Reactor) Run(ctx context.Context) error {
 	if r.cfg.Instance == "" {
 		return fmt.Errorf("%w: reactor %q: Instance is empty", event.ErrConfig, r.cfg.Name)
 	}
+	var retrying sync.WaitGroup
+	defer retrying.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	retrying.Go(func() { r.retryCommands(ctx) })
 	began := false
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		started := time.Now()
@@ -116,14 +124,19 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	r.fail(err.Error())
+	r.cfg.Logger.Log(ctx, topology.LevelOf(err), "the reactor failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
+	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
+}
+
+// fail records why the reactor does not work.
+func (r *Reactor) fail(why string) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	if r.mu.failing.IsZero() {
 		r.mu.failing = time.Now()
 	}
-	r.mu.status.Reason = err.Error()
-	r.mu.Unlock()
-	r.cfg.Logger.Log(ctx, topology.LevelOf(err), "the reactor failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
-	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
+	r.mu.status.Reason = why
 }
 
 // prepare finds the targets' partition counts, and ensures that every partition has a valid committed offset, from
@@ -229,7 +242,7 @@ func (r *Reactor) Status() Status {
 	defer r.mu.Unlock()
 	s := r.mu.status
 	s.Failing = r.mu.failing
-	s.Parked = r.stands.parked()
+	s.Parked = r.stands.parked() + int(r.failed.Load())
 	return s
 }
 

@@ -149,7 +149,8 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := event.Command{ID: reactor.CommandID("purchases", &events[1], 0), Type: "customer.v1.RecordPurchase", Stream: "c-9", Time: when,
-		CausationID: "o-1/2", Reactions: 1}
+		CausationID: "o-1/2", Reactions: 1, Origin: "order/o-1/2",
+		Cause: event.Cause{Reactor: "purchases", Event: event.Position{Aggregate: "order", Partition: events[1].Partition, Offset: events[1].Offset}}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

@@ -58,7 +58,7 @@ func projections(t testing.TB) []postgres.Projection {
 func newBed(t *testing.T) *bed {
 	t.Helper()
 	b := &bed{t: t, log: logtest.New(t, partitions, "order", "customer"), url: pgtest.URL(t), every: 20 * time.Millisecond}
-	if err := postgres.Migrate(t.Context(), b.url, postgres.Models(projections(t)...)...); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: b.url}, postgres.Models(projections(t)...)...); err != nil {
 		t.Fatal(err)
 	}
 	b.store = b.connect()
@@ -234,7 +234,7 @@ func TestIndexesOfFilledVersions(t *testing.T) {
 	b := newBed(t)
 	b.sell(30)
 	indexes := func(version int) int64 {
-		return b.ints(fmt.Sprintf(`SELECT count(*) FROM pg_indexes WHERE schemaname = 'orders_v%d' AND tablename = 'states' AND indexname <> 'states_pkey'`, version), 1)[0]
+		return b.ints(fmt.Sprintf(`SELECT count(*) FROM pg_indexes WHERE schemaname = 'cqrsflow_orders_v%d' AND tablename = 'states' AND indexname <> 'states_pkey'`, version), 1)[0]
 	}
 	want := int64(len(states.Model{Collection: readtest.Collection(t, "order")}.Indexes()))
 	if n := indexes(1); n != 0 {
@@ -249,9 +249,9 @@ func TestIndexesOfFilledVersions(t *testing.T) {
 }
 
 // totals queries all read models. Each must count every order once.
-const totals = `SELECT (SELECT count(*) FROM orders), (SELECT count(*) FROM orders WHERE status = 'paid'), (SELECT coalesce(sum(version), 0) FROM orders),
-	(SELECT coalesce(sum(orders), 0)::bigint FROM customers), (SELECT coalesce(sum(orders), 0)::bigint FROM daily_sales),
-	(SELECT count(*) FROM history_events WHERE aggregate = 'order'), (SELECT count(*) FROM history_outcomes)`
+const totals = `SELECT (SELECT count(*) FROM cqrsflow_views.orders), (SELECT count(*) FROM cqrsflow_views.orders WHERE status = 'paid'), (SELECT coalesce(sum(version), 0) FROM cqrsflow_views.orders),
+	(SELECT coalesce(sum(orders), 0)::bigint FROM cqrsflow_views.customers), (SELECT coalesce(sum(orders), 0)::bigint FROM cqrsflow_views.daily_sales),
+	(SELECT count(*) FROM cqrsflow_views.history_events WHERE aggregate = 'order'), (SELECT count(*) FROM cqrsflow_views.history_outcomes)`
 
 func (b *bed) exact(when string) {
 	b.t.Helper()
@@ -346,11 +346,11 @@ func TestRebuildRepairsAStoppedProjection(t *testing.T) {
 		b.log.Abort(t, "customer", logtest.One(fmt.Sprint("c-", i), &customerv1.PurchaseRecorded{}))
 	}
 	for _, damage := range []string{"next_offset = next_offset + 1000", "topic_id = '00000000-0000-0000-0000-000000000001'"} {
-		if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow.checkpoints c SET `+damage+` FROM cqrsflow.projections p
+		if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.checkpoints c SET `+damage+` FROM cqrsflow_meta.projections p
 			WHERE p.projection = c.projection AND p.active_version = c.version`); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM orders`); err != nil {
+		if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_views.orders`); err != nil {
 			t.Fatal(err)
 		}
 		p := b.process()
@@ -379,7 +379,7 @@ func TestCancelledWhileItRuns(t *testing.T) {
 	v := b.versions("orders")
 	// The new version cannot catch up, because its tables cannot be created.
 	if _, err := b.store.Pool().Exec(t.Context(), `CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
-			IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE schema_name = 'orders_v2') THEN RAISE 'no tables here'; END IF;
+			IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE schema_name = 'cqrsflow_orders_v2') THEN RAISE 'no tables here'; END IF;
 		END $$;
 		CREATE EVENT TRIGGER refuse ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION refuse()`); err != nil {
 		t.Fatal(err)
@@ -389,7 +389,7 @@ func TestCancelledWhileItRuns(t *testing.T) {
 	}
 	logtest.Until(t, "the driver has tried", func() bool {
 		p.drivers["orders"].Wake()
-		return b.ints(`SELECT count(*) FROM pg_namespace WHERE nspname = 'orders_v2'`, 1)[0] > 0
+		return b.ints(`SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_orders_v2'`, 1)[0] > 0
 	})
 	if _, err := v.Cancel(t.Context()); err != nil {
 		t.Fatal(err)
@@ -427,9 +427,9 @@ func TestVerify(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	}
-	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE orders_v1.states SET version = 9, state = jsonb_set(state, '{lines,0,quantity}', '2') WHERE id = 'o-1'; DELETE FROM orders_v1.states WHERE id = 'o-2';
-		INSERT INTO orders_v1.states SELECT 'o-nobody', version, owner, state, created_at, updated_at, snapshot, words FROM orders_v1.states WHERE id = 'o-5';
-		UPDATE history_v1.events SET data = '\x00' WHERE stream = 'o-4' AND version = 2`); err != nil {
+	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_orders_v1.states SET version = 9, state = jsonb_set(state, '{lines,0,quantity}', '2') WHERE id = 'o-1'; DELETE FROM cqrsflow_orders_v1.states WHERE id = 'o-2';
+		INSERT INTO cqrsflow_orders_v1.states SELECT 'o-nobody', version, owner, state, created_at, updated_at, snapshot, bytes, words FROM cqrsflow_orders_v1.states WHERE id = 'o-5';
+		UPDATE cqrsflow_history_v1.events SET data = '\x00' WHERE stream = 'o-4' AND version = 2`); err != nil {
 		t.Fatal(err)
 	}
 	got := verify(projections(t)[0])
@@ -442,18 +442,18 @@ func TestVerify(t *testing.T) {
 	}
 	// One that cannot end says so, instead of waiting for ever.
 	p.stop()
-	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow.checkpoints SET next_offset = next_offset + 1000 WHERE projection = 'orders' AND partition = 0`); err != nil {
+	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 1000 WHERE projection = 'orders' AND partition = 0`); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := b.store.Verify(t.Context(), projections(t)[0], runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(t, "order"), SessionTimeout: 6 * time.Second,
 		Logger: slog.New(slog.DiscardHandler)}, func(int64, int64) {
-		if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow.versions WHERE state = 'verifying'`); err != nil {
+		if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_meta.versions WHERE state = 'verifying'`); err != nil {
 			t.Error(err)
 		}
 	}); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("another verification has begun: %v", err)
 	}
-	if n := b.ints(`SELECT count(*), (SELECT count(*) FROM cqrsflow.versions), (SELECT count(*) FROM pg_namespace WHERE nspname ~ '_v[0-9]+$') FROM cqrsflow.projections`, 3); n[0] != n[1] || n[0] != n[2] {
+	if n := b.ints(`SELECT count(*), (SELECT count(*) FROM cqrsflow_meta.versions), (SELECT count(*) FROM pg_namespace WHERE nspname ~ '_v[0-9]+$') FROM cqrsflow_meta.projections`, 3); n[0] != n[1] || n[0] != n[2] {
 		t.Errorf("there are %d projections, %d versions and %d schemas", n[0], n[1], n[2])
 	}
 }
@@ -467,13 +467,13 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 		On: []postgres.Handler{postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
 			q.Queue(`INSERT INTO numbers VALUES ($1, 9223372036854775807, '-0', '[9223372036854775807, -0.0]')`, string(e.Stream))
 		})}}.Model()}
-	if err := postgres.Migrate(t.Context(), b.url, numbers.Model); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: b.url}, numbers.Model); err != nil {
 		t.Fatal(err)
 	}
 	b.program(numbers).await(t)
-	logtest.Until(t, "there are three rows", func() bool { return b.ints(`SELECT count(*) FROM numbers`, 1)[0] == 3 })
-	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE numbers SET large = large - 1 WHERE id = 'o-1';
-		UPDATE numbers SET state = '[9223372036854775806, -0.0]' WHERE id = 'o-2'`); err != nil {
+	logtest.Until(t, "there are three rows", func() bool { return b.ints(`SELECT count(*) FROM cqrsflow_views.numbers`, 1)[0] == 3 })
+	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.numbers SET large = large - 1 WHERE id = 'o-1';
+		UPDATE cqrsflow_views.numbers SET state = '[9223372036854775806, -0.0]' WHERE id = 'o-2'`); err != nil {
 		t.Fatal(err)
 	}
 	got, err := b.store.Verify(t.Context(), numbers, runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(t, "order"),
@@ -490,8 +490,8 @@ func TestOldOutcomesAreKept(t *testing.T) {
 	b.sell(3)
 	p := b.process()
 	p.await(t)
-	if _, err := b.store.Pool().Exec(t.Context(), `INSERT INTO history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, recorded_time, partition, command_offset, outcome_offset)
-		VALUES ('order', 'o-0', 'old', 2, 0, false, now(), 99, 1, 1)`); err != nil {
+	if _, err := b.store.Pool().Exec(t.Context(), `INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, recorded_time, partition, command_offset, outcome_offset, parked)
+		VALUES ('order', 'o-0', 'old', 2, 0, false, now(), 99, 1, 1, false)`); err != nil {
 		t.Fatal(err)
 	}
 	got, err := b.store.Verify(t.Context(), projections(t)[3], runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(t, "order", "customer"),
@@ -500,7 +500,7 @@ func TestOldOutcomesAreKept(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	b.rebuild("history")()
-	if n := b.ints(`SELECT count(*) FROM history_outcomes WHERE command_id = 'old'`, 1)[0]; n != 1 {
+	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE command_id = 'old'`, 1)[0]; n != 1 {
 		t.Errorf("%d old outcomes are left", n)
 	}
 }
@@ -528,7 +528,7 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 	before.await(t)
 	projection := projections(t)[0]
 	projection.Model = later{projection.Model.(states.Model)}
-	if err := postgres.Migrate(t.Context(), b.url, projection.Model); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: b.url}, projection.Model); err != nil {
 		t.Fatal(err)
 	}
 	b.sell(5)
@@ -536,7 +536,7 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 	after := b.program(projection)
 	after.await(t)
 	b.exact("after the switch")
-	if n := b.ints(`SELECT count(*) FROM orders WHERE state->>'cancelReason' IS DISTINCT FROM 'later'`, 1)[0]; n != 0 {
+	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' IS DISTINCT FROM 'later'`, 1)[0]; n != 0 {
 		t.Errorf("%d rows are of the old shape", n)
 	}
 	logtest.Until(t, "the old program has noticed", func() bool {
@@ -555,7 +555,7 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 	b.rebuild("orders")() // requested by the old program
 	before.await(t)
 	b.exact("fed by the old program")
-	if n := b.ints(`SELECT count(*) FROM orders WHERE state->>'cancelReason' = 'later'`, 1)[0]; n != 0 {
+	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' = 'later'`, 1)[0]; n != 0 {
 		t.Errorf("%d rows are of the later shape", n)
 	}
 }
@@ -587,7 +587,7 @@ func TestQueriesFollowASwitch(t *testing.T) {
 		}
 		return ok
 	}
-	if _, err := b.store.Pool().Exec(t.Context(), `INSERT INTO cqrsflow.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, parked_at)
+	if _, err := b.store.Pool().Exec(t.Context(), `INSERT INTO cqrsflow_meta.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, parked_at)
 		VALUES ('orders', 1, 'order', 'events', 9, 1, 'o-1', 'no', 1, now())`); err != nil {
 		t.Fatal(err)
 	}
@@ -606,7 +606,7 @@ func TestQueriesFollowASwitch(t *testing.T) {
 	if err != nil || len(through) == 0 {
 		t.Errorf("%v, %v", through, err)
 	}
-	if v := b.ints(`SELECT version FROM orders WHERE id = 'o-1'`, 1)[0]; v != 3 {
+	if v := b.ints(`SELECT version FROM cqrsflow_views.orders WHERE id = 'o-1'`, 1)[0]; v != 3 {
 		t.Errorf("the order is at version %d", v)
 	}
 }

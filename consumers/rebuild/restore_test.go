@@ -18,11 +18,11 @@ func TestWhatWasDeletedIsMadeAnew(t *testing.T) {
 	b.exact("before")
 	b.rebuild("orders")() // version 2 must be restored like version 1
 	for _, damage := range []struct{ what, sql string }{
-		{"tables of one read model", `DROP SCHEMA orders_v2 CASCADE`},
-		{"a table of several", `DROP TABLE history_v1.eventless CASCADE`},
-		{"a table beneath a view", `DROP TABLE daily_sales_v1.partition_sales CASCADE`},
-		{"what readers read by", `DROP VIEW public.customers; DROP SCHEMA customers_v1 CASCADE`},
-		{"checkpoints, and not what they are of", `DROP SCHEMA cqrsflow CASCADE`},
+		{"tables of one read model", `DROP SCHEMA cqrsflow_orders_v2 CASCADE`},
+		{"a table of several", `DROP TABLE cqrsflow_history_v1.eventless CASCADE`},
+		{"a table beneath a view", `DROP TABLE cqrsflow_daily_sales_v1.partition_sales CASCADE`},
+		{"what readers read by", `DROP VIEW cqrsflow_views.customers; DROP SCHEMA cqrsflow_customers_v1 CASCADE`},
+		{"checkpoints, and not what they are of", `DROP SCHEMA cqrsflow_meta CASCADE`},
 		{"everything", `DO $$ DECLARE s text; BEGIN
 			FOR s IN SELECT nspname FROM pg_namespace WHERE nspname = 'cqrsflow' OR nspname ~ '_v[0-9]+$' LOOP EXECUTE 'DROP SCHEMA ' || s || ' CASCADE'; END LOOP;
 		END $$`},
@@ -32,8 +32,8 @@ func TestWhatWasDeletedIsMadeAnew(t *testing.T) {
 		}
 		logtest.Until(t, damage.what+" is there again", func() bool {
 			var n, followed int64
-			err := b.store.Pool().QueryRow(t.Context(), `SELECT (SELECT count(DISTINCT projection) FROM cqrsflow.checkpoints), least((SELECT count(*) FROM orders), (SELECT sum(orders) FROM customers), (SELECT sum(orders) FROM daily_sales),
-				(SELECT count(*) FROM history_events WHERE aggregate = 'order') / 2, (SELECT count(*) FROM history_outcomes))::bigint`).Scan(&followed, &n)
+			err := b.store.Pool().QueryRow(t.Context(), `SELECT (SELECT count(DISTINCT projection) FROM cqrsflow_meta.checkpoints), least((SELECT count(*) FROM cqrsflow_views.orders), (SELECT sum(orders) FROM cqrsflow_views.customers), (SELECT sum(orders) FROM cqrsflow_views.daily_sales),
+				(SELECT count(*) FROM cqrsflow_views.history_events WHERE aggregate = 'order') / 2, (SELECT count(*) FROM cqrsflow_views.history_outcomes))::bigint`).Scan(&followed, &n)
 			return err == nil && n == int64(b.n) && followed == int64(len(everything))
 		})
 		one.await(t)
@@ -53,7 +53,7 @@ func TestMadeAnewByAnother(t *testing.T) {
 	p := b.process()
 	p.await(t)
 	b.exact("before")
-	if _, err := b.store.Pool().Exec(t.Context(), `DROP SCHEMA orders_v1 CASCADE`); err != nil {
+	if _, err := b.store.Pool().Exec(t.Context(), `DROP SCHEMA cqrsflow_orders_v1 CASCADE`); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.versions("orders").Restore(t.Context()); err != nil {

@@ -19,7 +19,7 @@ const (
 	// Active means that readers see the version.
 	Active State = "active"
 	// Retired means that another version has replaced it. It is no longer fed, and remains until it is dropped or the
-	// next rebuild begins.
+	// next rebuild begins. Until then, Store.Rollback brings it back.
 	Retired State = "retired"
 	// Verifying means that the version is only filled to be compared with the active one, by whoever compares them.
 	Verifying State = "verifying"
@@ -71,7 +71,11 @@ type Store interface {
 	// Begin requests a new version of this code's shape, and drops the retired ones. If a version is being built
 	// already, Begin returns that one and false.
 	Begin(ctx context.Context) (v Version, began bool, err error)
-	// Cancel drops the version that is being built. The error wraps event.ErrNotFound if there is none.
+	// Rollback requests that readers see the version again that the active one has replaced. It counts as being built until it
+	// has caught up. The error wraps event.ErrNotFound if there is none, and event.ErrInvalid if it has another shape than this
+	// code's, or a new version is being built.
+	Rollback(ctx context.Context) (version int, err error)
+	// Cancel drops the version that is being built, or retires that of a rollback again. The error wraps event.ErrNotFound if there is none.
 	Cancel(ctx context.Context) (version int, err error)
 	// Drop removes a retired version. The error wraps event.ErrNotFound if it does not exist, and event.ErrInvalid if
 	// it is not retired.

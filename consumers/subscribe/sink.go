@@ -1,17 +1,21 @@
 package subscribe
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -19,6 +23,10 @@ const (
 	atOnce = 16
 	// BatchRecords is how many events are handled before the progress is stored.
 	BatchRecords = 100
+	// defaultTimeout is that of a call.
+	defaultTimeout = 30 * time.Second
+	// grace is the longest time that a function has to return once its context has ended.
+	grace = 3 * time.Second
 )
 
 // sink calls the functions, and then stores the progress in another sink.
@@ -89,7 +97,7 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 		if ctx.Err() != nil { // the partition is being given up
 			return ctx.Err()
 		}
-		err := call(ctx, h, e)
+		err := callWithin(ctx, cmp.Or(s.spec.Timeout, defaultTimeout), h, e)
 		var no *refused
 		switch {
 		case errors.As(err, &no):
@@ -102,6 +110,36 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 	defer s.mu.Unlock()
 	s.done[e.Offset] = true
 	return nil
+}
+
+// callWithin calls a function with a timeout. If it ignores that, the event is refused: to call it again would leave one more goroutine
+// behind each time, and the other streams of the partition would wait for good.
+func callWithin(ctx context.Context, timeout time.Duration, h Handler, e *event.Recorded) error {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	own := *e // the batch's memory is reused, and the function may outlive it
+	own.Data = bytes.Clone(e.Data)
+	done := make(chan error, 1)
+	go func() { done <- call(limited, h, &own) }()
+	select {
+	case err := <-done:
+		return err
+	case <-limited.Done():
+	}
+	late := time.NewTimer(min(grace, timeout))
+	defer late.Stop()
+	select {
+	case err := <-done:
+		if err != nil && ctx.Err() == nil {
+			err = fmt.Errorf("it took longer than its timeout of %v: %w", timeout, err)
+		}
+		return err
+	case <-late.C:
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return Refuse(fmt.Errorf("the function did not return after its timeout of %v; it must end when its context does", timeout))
 }
 
 // call calls a function. A panic refuses the event.

@@ -7,6 +7,7 @@ package subscribe
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -21,6 +22,9 @@ type Spec struct {
 	// FromStart makes a subscriber that has never run start with the first event of the log. By default, it gets what
 	// happens from then on.
 	FromStart bool
+	// Timeout limits each call of a function; default 30 s. Then its context ends, and the call counts as failed. If the function
+	// does not return within a few more seconds, it is left behind, and its stream is parked.
+	Timeout time.Duration
 	// On are the functions for event types. Events of other types are ignored.
 	On []Handler
 }
@@ -37,8 +41,8 @@ type Handler struct {
 //
 // If f fails, it is called again after a pause, until it succeeds; meanwhile, the other events of the partition wait. An
 // event that can never be handled must be refused (Refuse). f can be called more than once for an event, for example when
-// the process is killed, so pass on something by which the receiver recognises a repetition, such as e.ID(). ctx ends when
-// the process must stop.
+// the process is killed, so pass on something by which the receiver recognises a repetition, such as e.ID(). ctx ends after
+// Spec.Timeout, and when the process must stop.
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
 	return Handler{Event: schemas.NameOf[E](), call: func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) }}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,9 +33,17 @@ type world struct {
 	told []string
 	// fails returns the error for a stream's event, if there is one.
 	fails func(id string) error
+	// hangs is called first, if it is set.
+	hangs   func(ctx context.Context, id string) error
+	timeout time.Duration
 }
 
-func (w *world) tell(_ context.Context, e *event.Recorded, _ *orderv1.OrderShipped) error {
+func (w *world) tell(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShipped) error {
+	if w.hangs != nil {
+		if err := w.hangs(ctx, e.ID()); err != nil {
+			return err
+		}
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.fails != nil {
@@ -66,7 +75,7 @@ type bed struct {
 func newBed(t *testing.T) *bed {
 	t.Helper()
 	b := &bed{t: t, log: logtest.New(t, 2, "order"), url: pgtest.URL(t)}
-	if err := postgres.Migrate(t.Context(), b.url, subscribe.Spec{Name: "mails"}.Model()); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: b.url}, subscribe.Spec{Name: "mails"}.Model()); err != nil {
 		t.Fatal(err)
 	}
 	store, err := postgres.Open(t.Context(), postgres.Config{URL: b.url, Logger: slog.New(slog.DiscardHandler)})
@@ -89,7 +98,7 @@ func (b *bed) ship(ids ...string) {
 // run runs a subscriber until stop is called, and returns when it is ready.
 func (b *bed) run(w *world, fromStart bool) (stop func()) {
 	b.t.Helper()
-	spec := subscribe.Spec{Name: "mails", FromStart: fromStart, On: []subscribe.Handler{subscribe.On(w.tell)}}
+	spec := subscribe.Spec{Name: "mails", FromStart: fromStart, Timeout: w.timeout, On: []subscribe.Handler{subscribe.On(w.tell)}}
 	versions, err := b.store.Versions(spec.Model())
 	if err != nil {
 		b.t.Fatal(err)
@@ -143,7 +152,7 @@ func TestLostProgress(t *testing.T) {
 	logtest.Until(t, "all are told", w.has("a/1", "b/1", "c/1"))
 	stop() // commits the offsets to the group
 	b.ship("d")
-	if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow.checkpoints`); err != nil {
+	if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_meta.checkpoints`); err != nil {
 		t.Fatal(err)
 	}
 	b.run(w, true)
@@ -237,4 +246,24 @@ func TestNoRebuild(t *testing.T) {
 	if _, _, err := subscribe.NewVersions(versions, subscribe.Spec{Name: "mails"}).Begin(t.Context()); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("a rebuild: %v", err)
 	}
+}
+
+// A call that hangs ends with its timeout, and is repeated. One that ignores the timeout holds up only its own stream.
+func TestCallsThatHang(t *testing.T) {
+	b := newBed(t)
+	var tried atomic.Bool
+	w := &world{timeout: 200 * time.Millisecond, hangs: func(ctx context.Context, id string) error {
+		switch {
+		case id == "deaf/1":
+			<-t.Context().Done()
+			return errors.New("the test has ended")
+		case id == "slow/1" && !tried.Swap(true):
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		return nil
+	}}
+	b.ship("deaf", "slow", "a", "b", "c", "d")
+	b.run(w, true)
+	logtest.Until(t, "the others are told", w.has("a/1", "b/1", "c/1", "d/1", "slow/1"))
 }

@@ -68,3 +68,6 @@ func (v Versions) Prepare(ctx context.Context, version int) (runner.Sink, error)
 func (v Versions) Begin(context.Context) (rebuild.Version, bool, error) {
 	return rebuild.Version{}, false, fmt.Errorf("%w: %s is a subscriber, not a read model: it has nothing to rebuild", event.ErrInvalid, v.spec.Name)
 }
+
+// Parallel implements postgres.Parallel: it has no rows.
+func (progress) Parallel() {}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 // Name is the aggregate type.
@@ -36,8 +36,8 @@ var padding [StateSize]byte
 func Spec(codec decider.Codec) decider.Spec[*benchv1.Deposit, *benchv1.Deposited, *benchv1.AccountState] {
 	return decider.Spec[*benchv1.Deposit, *benchv1.Deposited, *benchv1.AccountState]{
 		Name: Name, Plural: "accounts", Fingerprint: Fingerprint, Decider: Decider, Codec: codec,
-		Commands: []decider.CommandType{{Type: "bench.v1.Deposit", Name: "deposit", Summary: "Make a deposit."}},
-		Events:   []string{"bench.v1.Deposited"},
+		Commands: []decider.CommandType{{Type: "cqrsflow.bench.v1.Deposit", Name: "deposit", Summary: "Make a deposit."}},
+		Events:   []string{"cqrsflow.bench.v1.Deposited"},
 	}
 }
 

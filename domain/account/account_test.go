@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/account"
 	"github.com/cqrsflow/cqrsflow/event"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 var update = flag.Bool("update", false, "write golden files")

@@ -3,7 +3,7 @@ package experiment
 import (
 	"google.golang.org/protobuf/proto"
 
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 // Evolve returns the state after an event. It shares nothing mutable with the state before. Unknown events leave the

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 // Name is the aggregate type.
@@ -35,7 +35,7 @@ const (
 	CodeMetricUnknown = "metric_unknown"
 )
 
-// Decider is the aggregate. Bodies of commands and events are messages of experiment.v1. Decisions use the recorded
+// Decider is the aggregate. Bodies of commands and events are messages of cqrsflow.experiment.v1. Decisions use the recorded
 // time, so that a client cannot choose when an experiment began.
 var Decider = decider.Decider[proto.Message, proto.Message, *experimentv1.ExperimentState]{
 	Initial: func() *experimentv1.ExperimentState { return &experimentv1.ExperimentState{} },
@@ -48,11 +48,11 @@ func Spec(codec decider.Codec) decider.Spec[proto.Message, proto.Message, *exper
 	return decider.Spec[proto.Message, proto.Message, *experimentv1.ExperimentState]{
 		Name: Name, Plural: "experiments", Fingerprint: Fingerprint, Decider: Decider, Codec: codec,
 		Commands: []decider.CommandType{
-			{Type: "experiment.v1.DefineExperiment", Name: "define", Public: true, Summary: "Define an experiment, or replace its plan before the start.", Example: example},
-			{Type: "experiment.v1.StartExperiment", Name: "start", Public: true, Summary: "Start to assign units by the plan. From then on, only its coverage can be increased."},
-			{Type: "experiment.v1.WidenExperiment", Name: "widen", Public: true, Summary: "Increase the share of units that take part. Units keep their variants.", Example: `{"coverage": 5000}`},
-			{Type: "experiment.v1.StopExperiment", Name: "stop", Public: true, Summary: "Stop assigning units, so that all get the default variant."},
-			{Type: "experiment.v1.RecordOutcome", Name: "outcomes", Public: true, Summary: "Post a measured value of a unit."},
+			{Type: "cqrsflow.experiment.v1.DefineExperiment", Name: "define", Public: true, Summary: "Define an experiment, or replace its plan before the start.", Example: example},
+			{Type: "cqrsflow.experiment.v1.StartExperiment", Name: "start", Public: true, Summary: "Start to assign units by the plan. From then on, only its coverage can be increased."},
+			{Type: "cqrsflow.experiment.v1.WidenExperiment", Name: "widen", Public: true, Summary: "Increase the share of units that take part. Units keep their variants.", Example: `{"coverage": 5000}`},
+			{Type: "cqrsflow.experiment.v1.StopExperiment", Name: "stop", Public: true, Summary: "Stop assigning units, so that all get the default variant."},
+			{Type: "cqrsflow.experiment.v1.RecordOutcome", Name: "outcomes", Public: true, Summary: "Post a measured value of a unit."},
 		},
 		Attributes: func(s *experimentv1.ExperimentState) map[string]any {
 			return map[string]any{"status": word(s.GetStatus())}

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/experiment"
 	"github.com/cqrsflow/cqrsflow/event"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 	experimentschema "github.com/cqrsflow/cqrsflow/schemas/experiment"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
 )
 
 var update = flag.Bool("update", false, "write golden files")

@@ -20,7 +20,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
 // Name is the aggregate type.
@@ -35,7 +35,7 @@ const (
 	erased     = userv1.UserStatus_USER_STATUS_ERASED
 )
 
-// Decider is the aggregate. Bodies of commands and events are messages of user.v1.
+// Decider is the aggregate. Bodies of commands and events are messages of cqrsflow.user.v1.
 var Decider = decider.Decider[proto.Message, proto.Message, *userv1.UserState]{
 	Initial: func() *userv1.UserState { return &userv1.UserState{} },
 	Decide:  Decide,
@@ -46,7 +46,7 @@ var Decider = decider.Decider[proto.Message, proto.Message, *userv1.UserState]{
 func Spec(codec decider.Codec) decider.Spec[proto.Message, proto.Message, *userv1.UserState] {
 	return decider.Spec[proto.Message, proto.Message, *userv1.UserState]{
 		Name: Name, Plural: "users", Fingerprint: Fingerprint, Decider: Decider, Codec: codec,
-		Commands: []decider.CommandType{{Type: "user.v1.RecordUser", Name: "record", Summary: "Record the current state of an account."}},
+		Commands: []decider.CommandType{{Type: "cqrsflow.user.v1.RecordUser", Name: "record", Summary: "Record the current state of an account."}},
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/user"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
 var update = flag.Bool("update", false, "write golden files")

@@ -12,13 +12,13 @@ import (
 
 // header is the value of cqrs-auth:
 //
-//	v1;key=2026a;user=u-1;roles=auditor,clerk;session=s-1;expires=1790000000;mac=<base64url>
+//	v1;key=2026a;user=u-1;roles=auditor,clerk;session=s-1;expires=1790000000123456;mac=<base64url>
 //
 // It is readable in kcat. No value can contain a separator.
 type header struct {
 	keyID     string
 	principal Principal
-	expires   int64 // seconds since 1970
+	expires   int64 // microseconds since 1970, so that a repeat has another signature than the first attempt
 	mac       []byte
 }
 
@@ -71,7 +71,7 @@ func parse(value []byte) (header, error) {
 	}
 	var err error
 	if h.expires, err = strconv.ParseInt(parts[5], 10, 64); err != nil || h.expires <= 0 {
-		return bad("expires is not a number of seconds")
+		return bad("expires is not a number of microseconds")
 	}
 	if h.mac, err = base64.RawURLEncoding.DecodeString(parts[6]); err != nil || len(h.mac) != 32 {
 		return bad("mac is not 32 bytes in base64url")

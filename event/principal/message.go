@@ -23,6 +23,8 @@ type Message struct {
 	ExpectedVersion *event.Version
 	// Variant is the variant of an experiment; empty for none.
 	Variant string
+	// Origin is that of a reactor's command; empty for others.
+	Origin string
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte
 }
@@ -34,7 +36,7 @@ func MessageOf(c *event.Command, contentType string, body []byte) Message {
 		contentType = "application/json"
 	}
 	return Message{CommandID: c.ID, Type: c.Type, Stream: c.Stream, ContentType: contentType, Time: c.Time,
-		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Body: body}
+		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Body: body}
 }
 
 // signedFor is the prefix of what is signed. It keeps other uses of the same key from signing the same bytes.
@@ -60,6 +62,7 @@ func appendSigned(b []byte, m *Message, p *Principal, keyID string, expires int6
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(expected))
 	b = appendText(b, m.Variant)
+	b = appendText(b, m.Origin)
 	return append(b, body[:]...)
 }
 

@@ -72,15 +72,15 @@ func TestWhatIsSignedIsVerified(t *testing.T) {
 // side. The expected values were computed by another program, from docs/format/principal.md.
 func TestGoldenBytes(t *testing.T) {
 	k, m := keyring(t, "a"), place()
-	const want = "v1;key=a;user=u-1;roles=auditor,clerk;session=s-1;expires=1777636860;mac=2NWHVxkFvHTH1IWdov-nG-0fWgxMQuHodGXGcxJW1nA"
+	const want = "v1;key=a;user=u-1;roles=auditor,clerk;session=s-1;expires=1777636860000000;mac=HgRnOoeUoaLhT_adbMlie4z4lbfI0uifM7LKEOoEoSo"
 	if got := string(sign(t, k, ada, m)); got != want {
 		t.Errorf("the header is\n%s, want\n%s", got, want)
 	}
-	const signed = "63717273666c6f77207072696e636970616c2076310a00000001610000000069f495fc000000047573657200000003752d3100000003732d31000000" +
+	const signed = "63717273666c6f77207072696e636970616c2076310a0000000161000650c055947700000000047573657200000003752d3100000003732d31000000" +
 		"020000000761756469746f7200000005636c65726b00000003632d31000000136f726465722e76312e506c6163654f72646572000000036f2d310000" +
-		"00106170706c69636174696f6e2f6a736f6e010000000069f495c00000000000000000000000030000000162478781d32cd0bfce77964b2ee8759e7a" +
-		"0cbcfb17454a9c4870422c3e17b4e04a"
-	if got := fmt.Sprintf("%x", appendSigned(nil, &m, &ada, "a", expires.Unix())); got != signed {
+		"00106170706c69636174696f6e2f6a736f6e010000000069f495c0000000000000000000000003000000016200000000478781d32cd0bfce77964b2e" +
+		"e8759e7a0cbcfb17454a9c4870422c3e17b4e04a"
+	if got := fmt.Sprintf("%x", appendSigned(nil, &m, &ada, "a", expires.UnixMicro())); got != signed {
 		t.Errorf("signed are\n%s, want\n%s", got, signed)
 	}
 }
@@ -264,7 +264,7 @@ func TestTheLongestHeader(t *testing.T) {
 		p.Roles = append(p.Roles, fmt.Sprintf("%0*d", MaxRole, i))
 	}
 	k, m := keyring(t, strings.Repeat("k", secret.MaxKeyID)), place()
-	h, err := k.Sign(p, &m, time.Unix(1<<62, 0))
+	h, err := k.Sign(p, &m, time.UnixMicro(1<<62))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ const RequestHeader = "Cqrs-Principal"
 const signedRequest = "cqrsflow request v1\n"
 
 // SignRequest returns the value of RequestHeader for a request by p for method and target. The target is a path with
-// its query as in the request line. The signature is valid until expires, in whole seconds. Roles are sorted and
+// its query as in the request line. The signature is valid until expires, to the microsecond. Roles are sorted and
 // deduplicated. Errors wrap event.ErrInvalid.
 func (k *Keyring) SignRequest(p Principal, method, target string, expires time.Time) (string, error) {
 	p.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))
@@ -29,7 +29,7 @@ func (k *Keyring) SignRequest(p Principal, method, target string, expires time.T
 		return "", fmt.Errorf("sign a request: %w: it needs an expiry time", event.ErrInvalid)
 	}
 	id, key := k.keys.Current()
-	h := header{keyID: id, principal: p, expires: expires.Unix()}
+	h := header{keyID: id, principal: p, expires: expires.UnixMicro()}
 	h.mac = requestMAC(key, method, target, &h)
 	return string(h.append(nil)), nil
 }
@@ -50,7 +50,7 @@ func (k *Keyring) VerifyRequest(value, method, target string, now time.Time) (Pr
 		return Principal{}, ErrUnknownKey
 	case !hmac.Equal(h.mac, requestMAC(key, method, target, &h)): // in constant time
 		return Principal{}, ErrSignature
-	case now.Unix() > h.expires:
+	case now.UnixMicro() > h.expires:
 		return Principal{}, ErrExpired
 	}
 	return h.principal, nil

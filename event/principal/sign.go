@@ -3,6 +3,7 @@ package principal
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"sync"
@@ -37,6 +38,16 @@ func NewKeyring(keys secret.Keys) (*Keyring, error) {
 	return &Keyring{keys: keys.Derive("principal")}, nil
 }
 
+// Unkeyed returns a Keyring whose key is no secret, for systems that enforce no policies and have no keys. It records who has
+// sent a command, but proves nothing.
+func Unkeyed() *Keyring {
+	k, err := ParseKeyring("none:" + base64.StdEncoding.EncodeToString([]byte("this key is public and proves nothing")))
+	if err != nil {
+		panic(err) // the key is a constant
+	}
+	return k
+}
+
 // ParseKeyring returns the Keyring for the setting principal.keys, such as "2026-12:BASE64,2026-06:BASE64". The command
 // `cqrsflow keys` generates a key. Errors wrap event.ErrConfig and never contain a key.
 func ParseKeyring(text string) (*Keyring, error) {
@@ -47,7 +58,7 @@ func ParseKeyring(text string) (*Keyring, error) {
 	return NewKeyring(keys)
 }
 
-// Sign returns the value of cqrs-auth for a command m by p. The signature is valid until expires, in whole seconds.
+// Sign returns the value of cqrs-auth for a command m by p. The signature is valid until expires, to the microsecond.
 // Roles are sorted and deduplicated. Errors wrap event.ErrInvalid.
 func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, error) {
 	p.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))
@@ -58,7 +69,7 @@ func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, erro
 		return nil, fmt.Errorf("sign a principal: %w: it needs an expiry time", event.ErrInvalid)
 	}
 	id, key := k.keys.Current()
-	h := header{keyID: id, principal: p, expires: expires.Unix()}
+	h := header{keyID: id, principal: p, expires: expires.UnixMicro()}
 	h.mac = mac(key, m, &h)
 	return h.append(nil), nil
 }
@@ -84,7 +95,7 @@ func (k *Keyring) Verify(value []byte, m *Message, now time.Time) (Principal, er
 		return Principal{}, ErrUnknownKey
 	case !hmac.Equal(h.mac, mac(key, m, &h)): // in constant time
 		return Principal{}, ErrSignature
-	case now.Unix() > h.expires:
+	case now.UnixMicro() > h.expires:
 		return Principal{}, ErrExpired
 	}
 	return h.principal, nil

@@ -23,6 +23,7 @@ func Parts() []cqrsflow.Part {
 		cqrsflow.Reactor(purchases.Reactor),
 		cqrsflow.ReadModel(sales.Daily),
 		cqrsflow.Query(sales.ByDay),
+		cqrsflow.Compose(overview),
 		cqrsflow.Import(cdnow.Import),
 	}
 }

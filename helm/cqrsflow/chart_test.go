@@ -201,7 +201,7 @@ func TestPolicies(t *testing.T) {
 					continue
 				}
 				policy, _ := settings(t, objects, p.of.name)["policy"].(map[string]any)
-				if (policy["mode"] == "auto") != asks || (policy["dir"] == "/etc/cqrsflow/policies") != (i >= 0) {
+				if (policy["mode"] == "enforce") != asks || (policy["dir"] == "/etc/cqrsflow/policies") != (i >= 0) {
 					t.Errorf("%s has the policy settings %v", p.of, policy)
 				}
 				if strings.HasSuffix(name, "files") {

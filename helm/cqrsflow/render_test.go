@@ -26,6 +26,7 @@ kafka: {brokers: ["kafka-0:9092", "kafka-1:9093"]}
 postgres: {existingSecret: pg}
 elasticsearch: {urls: ["http://es:9200"]}
 ops: {existingSecret: operator}
+principals: {existingSecret: principals}
 `
 
 // object is a rendered object, decoded strictly into its type.

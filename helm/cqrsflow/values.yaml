@@ -74,17 +74,16 @@ elasticsearch:
   caKey: ca.crt
 
 principals:
-  # Secret with the keys that prove who sent a command (docs/policies.md). If empty, callers cannot be told apart, and
-  # anyone who has a token may do everything.
+  # Secret with the keys that prove who sent a command (docs/policies.md). Required unless policies.mode is off.
   existingSecret: ""
   # Name under which that Secret has the keys.
   keysKey: keys
 
 # Who may do what: docs/policies.md.
 policies:
-  # Whether policies are enforced for commands and queries: enforce, off, or auto, which enforces them if
-  # principals.existingSecret is set. If they are not enforced, anyone who has a token may do everything.
-  mode: auto
+  # Whether policies are enforced for commands and queries: enforce or off. With off, anyone who has a token may do
+  # everything.
+  mode: enforce
   # Cedar policies by file name, such as --set-file 'policies.files.shop\.cedar=shop.cedar'. They replace the built-in
   # ones. Changes take effect without a restart.
   files: {}

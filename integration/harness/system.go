@@ -39,7 +39,7 @@ func NewSystem(t testing.TB, servers Servers, settings ...string) *System {
 	name := fmt.Sprintf("t%08x", rand.Uint32())
 	s := &System{Servers: servers, http: FreeAddr(t), dir: t.TempDir()}
 	s.Target = Target{API: "http://" + s.http, Brokers: servers.Brokers, Prefix: name}
-	s.settings = []string{"CQRSFLOW_PREFIX=" + name, "CQRSFLOW_KAFKA_BROKERS=" + servers.Brokers, "CQRSFLOW_TOKEN=" + Token}
+	s.settings = []string{"CQRSFLOW_PREFIX=" + name, "CQRSFLOW_KAFKA_BROKERS=" + servers.Brokers, "CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_MODE=off"}
 	if servers.Postgres != "" {
 		s.Postgres = Database(t, servers.Postgres, name)
 		s.settings = append(s.settings, "CQRSFLOW_POSTGRES_URL="+s.Postgres)

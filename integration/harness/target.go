@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // Target has the addresses of a running cqrsflow, on any kind of servers.
@@ -79,11 +80,21 @@ func (g Target) Kafka(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 // Topic returns the full name of a topic, such as "order.events".
 func (g Target) Topic(name string) string { return g.Prefix + "." + name }
 
-// SQL connects to Postgres. The caller closes the connection.
+// SearchPath returns that with which the views, and the tables of checkpoints and accounts, need no schema.
+func (g Target) SearchPath() string {
+	return pgschema.Names{Prefix: g.Prefix}.SQL("{views}, {meta}, {accounts}")
+}
+
+// SQL connects to Postgres, with SearchPath. The caller closes the connection.
 func (g Target) SQL(ctx context.Context) (*pgx.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	return pgx.Connect(ctx, g.Postgres)
+	cfg, err := pgx.ParseConfig(g.Postgres)
+	if err != nil {
+		return nil, err
+	}
+	cfg.RuntimeParams["search_path"] = g.SearchPath()
+	return pgx.ConnectConfig(ctx, cfg)
 }
 
 // Query builds a path with a query string.

@@ -47,13 +47,13 @@ func TestRebuildUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := held.Exec(ctx, `SELECT FROM cqrsflow.versions WHERE projection = 'orders' FOR SHARE`); err != nil {
+	if _, err := held.Exec(ctx, `SELECT FROM versions WHERE projection = 'orders' FOR SHARE`); err != nil {
 		t.Fatal(err)
 	}
 	first := harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
-	const building = `SELECT count(*) FROM cqrsflow.versions WHERE state = 'building' AND projection = 'orders'`
+	const building = `SELECT count(*) FROM versions WHERE state = 'building' AND projection = 'orders'`
 	harness.Eventually(t, harness.Patience, "the new version is being filled", func() error {
-		n := number(`SELECT coalesce(sum(c.next_offset), 0)::bigint FROM cqrsflow.checkpoints c JOIN cqrsflow.versions v USING (projection, version)
+		n := number(`SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c JOIN versions v USING (projection, version)
 			WHERE v.state = 'building' AND projection = 'orders'`)
 		if n == 0 {
 			return fmt.Errorf("version 2 has applied nothing yet: %s", first.Stderr.String())

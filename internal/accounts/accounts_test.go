@@ -22,9 +22,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/accounts"
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/session/v1"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/source/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -39,13 +39,13 @@ func must(t testing.TB, err error) {
 func opened(t *testing.T, clock func() time.Time) (*accounts.Store, *pgxpool.Pool) {
 	t.Helper()
 	url := pgtest.URL(t)
-	must(t, accounts.Migrate(t.Context(), url))
+	must(t, accounts.Migrate(t.Context(), url, ""))
 	cfg, err := accounts.PoolConfig(url)
 	must(t, err)
 	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 	must(t, err)
 	t.Cleanup(pool.Close)
-	return accounts.New(pool, clock), pool
+	return accounts.New(pool, "", clock), pool
 }
 
 func register(email string) *userv1.RegisterUser {
@@ -97,7 +97,7 @@ func TestLockedRowsDoNotHoldUp(t *testing.T) {
 	must(t, err)
 	tx, err := pool.Begin(t.Context())
 	must(t, err)
-	_, err = tx.Exec(t.Context(), "SELECT FROM accounts.users WHERE id = 'u-1' FOR UPDATE")
+	_, err = tx.Exec(t.Context(), "SELECT FROM cqrsflow_accounts.users WHERE id = 'u-1' FOR UPDATE")
 	must(t, err)
 	if _, err := s.Users.Do(t.Context(), "u-1", &userv1.LockUser{Reason: "lost"}); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("%v", err)
@@ -123,10 +123,10 @@ func TestTimeDoesNotGoBack(t *testing.T) {
 	}
 
 	// The server's own clock, by a command that has waited for the lock.
-	s = accounts.New(pool, nil)
+	s = accounts.New(pool, "", nil)
 	tx, err := pool.Begin(t.Context())
 	must(t, err)
-	_, err = tx.Exec(t.Context(), "SELECT FROM accounts.users FOR UPDATE")
+	_, err = tx.Exec(t.Context(), "SELECT FROM cqrsflow_accounts.users FOR UPDATE")
 	must(t, err)
 	at := make(chan time.Time)
 	go func() {
@@ -177,7 +177,7 @@ func TestAddressesAreUnique(t *testing.T) {
 		t.Errorf("erased at %v, %v", at, err)
 	}
 	var left string
-	must(t, pool.QueryRow(t.Context(), "SELECT concat((SELECT jsonb_agg(a) FROM accounts.audit a), (SELECT jsonb_agg(o) FROM accounts.outbox o), (SELECT jsonb_agg(s) FROM accounts.sessions s))").Scan(&left))
+	must(t, pool.QueryRow(t.Context(), "SELECT concat((SELECT jsonb_agg(a) FROM cqrsflow_accounts.audit a), (SELECT jsonb_agg(o) FROM cqrsflow_accounts.outbox o), (SELECT jsonb_agg(s) FROM cqrsflow_accounts.sessions s))").Scan(&left))
 	if !strings.Contains(left, row.ID) || strings.Contains(left, "Ada") || strings.Contains(left, "example.org") {
 		t.Errorf("what is left is %s", left)
 	}
@@ -194,7 +194,7 @@ func TestWhatIsRecorded(t *testing.T) {
 		_, err := s.Users.Do(accounts.By(t.Context(), "operator"), "u-1", command)
 		must(t, err)
 	}
-	rows, _ := pool.Query(t.Context(), "SELECT changed_by || ' ' || event FROM accounts.audit ORDER BY at")
+	rows, _ := pool.Query(t.Context(), "SELECT changed_by || ' ' || event FROM cqrsflow_accounts.audit ORDER BY at")
 	audit, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if want := []string{"operator UserRegistered", "operator RolesSet"}; err != nil || !slices.Equal(audit, want) {
 		t.Errorf("the audit has %q, %v, want %q", audit, err, want)
@@ -226,7 +226,7 @@ func TestTidy(t *testing.T) {
 	_, err = s.Sources.Do(t.Context(), "source", &sourcev1.BeginAttempt{Attempt: "a"})
 	must(t, err)
 	count := func() (n int) {
-		must(t, pool.QueryRow(t.Context(), "SELECT (SELECT count(*) FROM accounts.users) + (SELECT count(*) FROM accounts.sessions) + (SELECT count(*) FROM accounts.sources)").Scan(&n))
+		must(t, pool.QueryRow(t.Context(), "SELECT (SELECT count(*) FROM cqrsflow_accounts.users) + (SELECT count(*) FROM cqrsflow_accounts.sessions) + (SELECT count(*) FROM cqrsflow_accounts.sources)").Scan(&n))
 		return n
 	}
 	now = now.Add(23 * time.Hour)
@@ -241,7 +241,7 @@ func TestTidy(t *testing.T) {
 	}
 	for _, want := range []string{"SessionStarted UserRegistered", "UserRegistered"} {
 		var audit string
-		must(t, pool.QueryRow(t.Context(), "SELECT string_agg(event, ' ' ORDER BY event) FROM accounts.audit").Scan(&audit))
+		must(t, pool.QueryRow(t.Context(), "SELECT string_agg(event, ' ' ORDER BY event) FROM cqrsflow_accounts.audit").Scan(&audit))
 		if audit != want {
 			t.Errorf("the audit has %s, want %s", audit, want)
 		}
@@ -257,8 +257,8 @@ func TestManySessions(t *testing.T) {
 	must(t, err)
 	_, err = s.Sessions.Do(t.Context(), "s-1", start("u-1"))
 	must(t, err)
-	_, err = pool.Exec(t.Context(), `INSERT INTO accounts.sessions (id, version, changed_at, state)
-		SELECT 's-1-' || n, 1, changed_at, state FROM accounts.sessions, generate_series(1, 1500) n`)
+	_, err = pool.Exec(t.Context(), `INSERT INTO cqrsflow_accounts.sessions (id, version, changed_at, state)
+		SELECT 's-1-' || n, 1, changed_at, state FROM cqrsflow_accounts.sessions, generate_series(1, 1500) n`)
 	must(t, err)
 	u, err := s.Users.Get(t.Context(), "u-1")
 	must(t, err)
@@ -273,7 +273,7 @@ func TestManySessions(t *testing.T) {
 		t.Errorf("a session that was ended: %v", err)
 	}
 	var audited int
-	must(t, pool.QueryRow(t.Context(), "SELECT count(*) FROM accounts.audit WHERE event = 'SessionRevoked' AND user_id = 'u-1' AND changed_by = 'u-1'").Scan(&audited))
+	must(t, pool.QueryRow(t.Context(), "SELECT count(*) FROM cqrsflow_accounts.audit WHERE event = 'SessionRevoked' AND user_id = 'u-1' AND changed_by = 'u-1'").Scan(&audited))
 	if audited != 1500 {
 		t.Errorf("the audit has the end of %d sessions", audited)
 	}
@@ -292,7 +292,7 @@ func TestSilentServer(t *testing.T) {
 		must(t, err)
 		defer pool.Close()
 		began := time.Now()
-		if _, err := accounts.New(pool, nil).Roles(t.Context(), "u-1", "s-1"); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) > 5*time.Second {
+		if _, err := accounts.New(pool, "", nil).Roles(t.Context(), "u-1", "s-1"); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) > 5*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
@@ -313,7 +313,7 @@ func TestRowsKeepTheirMeaning(t *testing.T) {
 	const ada = `{"status": "USER_STATUS_ACTIVE", "email": "ada@example.org", "name": "Ada", "roles": ["clerk"], "mfaRequired": true, "registeredAt": "2026-05-01T12:00:00Z",
 		"credential": "$argon2id$", "credentialVersion": "3", "totp": {"seed": "k.x", "active": true, "lastStep": "58"}, "recoveryCodes": ["AAEC"],
 		"password": {"failures": 2}, "devices": [{"device": "AAEC", "label": "Firefox"}], "sessionKept": "s-1", "later": 1}`
-	_, err := pool.Exec(t.Context(), "INSERT INTO accounts.users (id, version, changed_at, state) VALUES ('u-1', 7, now(), $1)", ada)
+	_, err := pool.Exec(t.Context(), "INSERT INTO cqrsflow_accounts.users (id, version, changed_at, state) VALUES ('u-1', 7, now(), $1)", ada)
 	must(t, err)
 	row, err := s.Users.Get(t.Context(), "u-1")
 	want := &userv1.UserState{Status: userv1.UserStatus_USER_STATUS_ACTIVE, Email: "ada@example.org", Name: "Ada", Roles: []string{"clerk"}, MfaRequired: true,

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/domain/accounts/session"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/session/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // ByEmail returns the user with a normalised address. The Version is 0 if there is none.
@@ -44,8 +44,8 @@ func (s *Store) SessionsOf(ctx context.Context, id string, u *userv1.UserState) 
 func (s *Store) EndOtherSessions(ctx context.Context, id, except string) error {
 	by, _ := ctx.Value(changedBy{}).(string)
 	_, err := s.pool.Exec(ctx, `WITH ended AS (
-			DELETE FROM accounts.sessions WHERE user_id = $1 AND id <> $2 AND state->>'status' = 'SESSION_STATUS_ACTIVE' RETURNING id, user_id)
-		INSERT INTO accounts.audit (at, user_id, session_id, event, changed_by) SELECT clock_timestamp(), user_id, id, 'SessionRevoked', $3::text FROM ended`,
+			DELETE FROM {accounts}.sessions WHERE user_id = $1 AND id <> $2 AND state->>'status' = 'SESSION_STATUS_ACTIVE' RETURNING id, user_id)
+		INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by) SELECT clock_timestamp(), user_id, id, 'SessionRevoked', $3::text FROM ended`,
 		id, except, by)
 	return fault(err)
 }
@@ -60,7 +60,7 @@ func (s *Store) Caller(ctx context.Context, id, in string) (*userv1.UserState, *
 	defer cancel()
 	u, state := &userv1.UserState{}, &sessionv1.SessionState{}
 	var now time.Time
-	rows, _ := s.pool.Query(ctx, `SELECT u.state, s.state, clock_timestamp() FROM accounts.sessions s JOIN accounts.users u ON u.id = s.user_id
+	rows, _ := s.pool.Query(ctx, `SELECT u.state, s.state, clock_timestamp() FROM {accounts}.sessions s JOIN {accounts}.users u ON u.id = s.user_id
 		WHERE s.id = $1 AND s.user_id = $2`, in, id) // ForEachRow returns its error
 	var ofUser, ofSession []byte
 	_, err := pgx.ForEachRow(rows, []any{&ofUser, &ofSession, &now}, func() error {

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/session/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 type changedBy struct{}
@@ -29,7 +29,7 @@ func record(ctx context.Context, b *pgx.Batch, id string, version int64, at time
 		switch e := e.(type) {
 		case *userv1.UserRegistered, *userv1.RolesSet, *userv1.UserErased:
 			_, erased := e.(*userv1.UserErased)
-			b.Queue(`INSERT INTO accounts.outbox (user_id, version, roles, erased) VALUES ($1, $2, $3, $4)
+			b.Queue(`INSERT INTO {accounts}.outbox (user_id, version, roles, erased) VALUES ($1, $2, $3, $4)
 				ON CONFLICT (user_id) DO UPDATE SET version = excluded.version, roles = excluded.roles, erased = excluded.erased`,
 				id, version, append([]string{}, state.(*userv1.UserState).GetRoles()...), erased)
 		case *userv1.PasswordRehashed, *userv1.PasswordChanged, *userv1.PasswordResetRequested, *userv1.PasswordReset, *userv1.TotpEnrolmentBegun,
@@ -42,7 +42,7 @@ func record(ctx context.Context, b *pgx.Batch, id string, version int64, at time
 		default:
 			continue
 		}
-		b.Queue(`INSERT INTO accounts.audit (at, user_id, session_id, event, changed_by) VALUES ($1, $2, nullif($3, ''), $4, $5)`,
+		b.Queue(`INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by) VALUES ($1, $2, nullif($3, ''), $4, $5)`,
 			at, userID, session, string(e.ProtoReflect().Descriptor().Name()), by)
 	}
 }
@@ -57,20 +57,20 @@ type Change struct {
 
 // Pending returns at most 100 changes that Kafka does not know yet, of one user or, if the ID is empty, of all.
 func (s *Store) Pending(ctx context.Context, id string) ([]Change, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT user_id, version, roles, erased FROM accounts.outbox WHERE $1 IN ('', user_id) LIMIT 100`, id) // CollectRows returns its error
+	rows, _ := s.pool.Query(ctx, `SELECT user_id, version, roles, erased FROM {accounts}.outbox WHERE $1 IN ('', user_id) LIMIT 100`, id) // CollectRows returns its error
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Change])
 	return out, fault(err)
 }
 
 // Sent removes a change that Kafka knows, unless there has been another one since.
 func (s *Store) Sent(ctx context.Context, c Change) error {
-	_, err := s.pool.Exec(ctx, `DELETE FROM accounts.outbox WHERE user_id = $1 AND version = $2`, c.User, c.Version)
+	_, err := s.pool.Exec(ctx, `DELETE FROM {accounts}.outbox WHERE user_id = $1 AND version = $2`, c.User, c.Version)
 	return fault(err)
 }
 
 // ErasedAt returns when a user was erased, or event.ErrNotFound.
 func (s *Store) ErasedAt(ctx context.Context, id string) (at time.Time, err error) {
-	rows, _ := s.pool.Query(ctx, `SELECT at FROM accounts.audit WHERE user_id = $1 AND event = 'UserErased'`, id) // CollectRows returns its error
+	rows, _ := s.pool.Query(ctx, `SELECT at FROM {accounts}.audit WHERE user_id = $1 AND event = 'UserErased'`, id) // CollectRows returns its error
 	found, err := pgx.CollectRows(rows, pgx.RowTo[time.Time])
 	switch {
 	case err != nil:

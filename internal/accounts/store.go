@@ -15,9 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/session/v1"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/source/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 //go:embed migrations/*.sql
@@ -26,10 +27,11 @@ var migrations embed.FS
 // migrationLock is the key of the advisory lock that lets one process migrate at a time.
 const migrationLock = 0x6371727361 // "cqrsa"
 
-// Migrate creates or updates the tables, in the schema accounts. If another process is migrating, it waits. Errors wrap
+// Migrate creates or updates the tables, in the schema <prefix>_accounts. If another process is migrating, it waits. Errors wrap
 // event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
-func Migrate(ctx context.Context, url string) error {
-	return pgmigrate.Schema{Name: "accounts", For: "the accounts", Lock: migrationLock, Files: migrations}.Up(ctx, url)
+func Migrate(ctx context.Context, url, prefix string) error {
+	names := pgschema.Names{Prefix: prefix}
+	return pgmigrate.Schema{Names: names, Name: names.Accounts(), For: "the accounts", Lock: migrationLock, Files: migrations}.Up(ctx, url)
 }
 
 // Store has the tables. It is safe for concurrent use.
@@ -41,7 +43,7 @@ type Store struct {
 	Sources Table[*sourcev1.SourceState]
 	Unknown Table[*userv1.UserState]
 
-	pool  *pgxpool.Pool
+	pool  pgschema.DB
 	clock func() time.Time
 }
 
@@ -78,8 +80,8 @@ func PoolConfig(url string) (*pgxpool.Config, error) {
 
 // New returns a store that uses the pool, on a database that Migrate was called on. A clock replaces that of the database,
 // for tests; it is otherwise nil.
-func New(pool *pgxpool.Pool, clock func() time.Time) *Store {
-	s := &Store{pool: pool, clock: clock}
+func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
+	s := &Store{pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: prefix}}, clock: clock}
 	s.Users = Table[*userv1.UserState]{s, "users", user.Decider}
 	s.Unknown = Table[*userv1.UserState]{s, "unknown", user.Decider}
 	s.Sessions = Table[*sessionv1.SessionState]{s, "sessions", session.Decider}

@@ -72,7 +72,7 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	}()
 	var read pgx.Batch
 	read.Queue("BEGIN")
-	read.Queue("SELECT version, changed_at, state FROM accounts."+t.name+" WHERE id = $1 FOR NO KEY UPDATE", id).Query(func(rows pgx.Rows) error {
+	read.Queue(t.store.pool.SQL("SELECT version, changed_at, state FROM {accounts}."+t.name+" WHERE id = $1 FOR NO KEY UPDATE"), id).Query(func(rows pgx.Rows) error {
 		var state []byte
 		_, err := pgx.ForEachRow(rows, []any{&row.Version, &row.At, &state}, func() error { return decode(state, row.State) })
 		return err
@@ -98,6 +98,9 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 		return row, err
 	}
 	write.Queue("COMMIT")
+	for _, q := range write.QueuedQueries {
+		q.SQL = t.store.pool.SQL(q.SQL)
+	}
 	if err := conn.SendBatch(ctx, &write).Close(); err != nil {
 		return row, fault(err)
 	}
@@ -111,11 +114,11 @@ func (t *Table[S]) queue(ctx context.Context, b *pgx.Batch, row Row[S], events [
 	case err != nil:
 		return fmt.Errorf("%w: the state of %s: %w", event.ErrInvalid, t.name, err)
 	case proto.Size(row.State) == 0:
-		b.Queue("DELETE FROM accounts."+t.name+" WHERE id = $1", row.ID)
+		b.Queue("DELETE FROM {accounts}."+t.name+" WHERE id = $1", row.ID)
 	case row.Version == 1:
-		b.Queue("INSERT INTO accounts."+t.name+" (id, version, changed_at, state) VALUES ($1, 1, $2, $3)", row.ID, row.At, state)
+		b.Queue("INSERT INTO {accounts}."+t.name+" (id, version, changed_at, state) VALUES ($1, 1, $2, $3)", row.ID, row.At, state)
 	default:
-		b.Queue("UPDATE accounts."+t.name+" SET version = $2, changed_at = $3, state = $4 WHERE id = $1", row.ID, row.Version, row.At, state)
+		b.Queue("UPDATE {accounts}."+t.name+" SET version = $2, changed_at = $3, state = $4 WHERE id = $1", row.ID, row.Version, row.At, state)
 	}
 	record(ctx, b, row.ID, row.Version, row.At, row.State, events)
 	return nil
@@ -135,7 +138,7 @@ func (t *Table[S]) first(ctx context.Context, id, where string, args ...any) (Ro
 }
 
 func (t *Table[S]) rows(ctx context.Context, where string, args ...any) ([]Row[S], error) {
-	found, _ := t.store.pool.Query(ctx, "SELECT id, version, state, clock_timestamp() FROM accounts."+t.name+" "+where, args...) // CollectRows returns its error
+	found, _ := t.store.pool.Query(ctx, "SELECT id, version, state, clock_timestamp() FROM {accounts}."+t.name+" "+where, args...) // CollectRows returns its error
 	rows, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (Row[S], error) {
 		row := Row[S]{State: t.decider.Initial()}
 		var state []byte

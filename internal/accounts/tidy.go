@@ -23,14 +23,14 @@ const (
 func (s *Store) Tidy(ctx context.Context) error {
 	now := s.at(time.Now(), time.Time{})
 	for _, table := range []string{"sessions", "sources"} {
-		if _, err := s.pool.Exec(ctx, "DELETE FROM accounts."+table+" WHERE changed_at < $1", now.Add(-kept)); err != nil {
+		if _, err := s.pool.Exec(ctx, "DELETE FROM {accounts}."+table+" WHERE changed_at < $1", now.Add(-kept)); err != nil {
 			return fault(err)
 		}
 	}
-	if _, err := s.pool.Exec(ctx, "DELETE FROM accounts.audit WHERE session_id IS NOT NULL AND at < $1", now.Add(-sessionsAudited)); err != nil {
+	if _, err := s.pool.Exec(ctx, "DELETE FROM {accounts}.audit WHERE session_id IS NOT NULL AND at < $1", now.Add(-sessionsAudited)); err != nil {
 		return fault(err)
 	}
-	_, err := s.pool.Exec(ctx, `DELETE FROM accounts.unknown WHERE id IN (SELECT id FROM accounts.unknown ORDER BY changed_at DESC OFFSET $1)`, mostUnknown)
+	_, err := s.pool.Exec(ctx, `DELETE FROM {accounts}.unknown WHERE id IN (SELECT id FROM {accounts}.unknown ORDER BY changed_at DESC OFFSET $1)`, mostUnknown)
 	return fault(err)
 }
 
@@ -38,7 +38,7 @@ func (s *Store) Tidy(ctx context.Context) error {
 // Afterwards, no user needs another key. reseal gets a user's ID and seed; an empty result leaves it as it is.
 func (s *Store) Reseal(ctx context.Context, current string, reseal func(id, seed string) string) (replaced int, err error) {
 	type seed struct{ ID, Seed string }
-	rows, _ := s.pool.Query(ctx, `SELECT id, state#>>'{totp,seed}' FROM accounts.users WHERE NOT starts_with(state#>>'{totp,seed}', $1)`, current+".") // CollectRows returns its error
+	rows, _ := s.pool.Query(ctx, `SELECT id, state#>>'{totp,seed}' FROM {accounts}.users WHERE NOT starts_with(state#>>'{totp,seed}', $1)`, current+".") // CollectRows returns its error
 	old, err := pgx.CollectRows(rows, pgx.RowToStructByPos[seed])
 	if err != nil {
 		return 0, fault(err)
@@ -49,7 +49,7 @@ func (s *Store) Reseal(ctx context.Context, current string, reseal func(id, seed
 			continue
 		}
 		// If the factor has been replaced since, nothing is updated.
-		tag, err := s.pool.Exec(ctx, `UPDATE accounts.users SET state = jsonb_set(state, '{totp,seed}', to_jsonb($3::text)) WHERE id = $1 AND state#>>'{totp,seed}' = $2`, o.ID, o.Seed, next)
+		tag, err := s.pool.Exec(ctx, `UPDATE {accounts}.users SET state = jsonb_set(state, '{totp,seed}', to_jsonb($3::text)) WHERE id = $1 AND state#>>'{totp,seed}' = $2`, o.ID, o.Seed, next)
 		if err != nil {
 			return replaced, fault(err)
 		}

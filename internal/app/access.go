@@ -63,7 +63,7 @@ func (p *process) openAccounts(ctx context.Context) error {
 		return fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
 	p.group.OnClose("PostgreSQL connections for accounts", func() error { pool.Close(); return nil })
-	p.accounts = accounts.New(pool, nil)
+	p.accounts = accounts.New(pool, p.cfg.General.Prefix, nil)
 	return nil
 }
 

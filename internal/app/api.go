@@ -8,8 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/cqrsflow/cqrsflow/consumers/assignments"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/experiments"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
@@ -17,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/services/api"
 	"github.com/cqrsflow/cqrsflow/services/gateway"
@@ -138,7 +137,7 @@ func (p *process) startAPI(_ context.Context, port *publicPort) error {
 
 // keepDeadlines sends the commands of deadlines. It is part of the role api because that has the lists, a publisher
 // and the keys.
-func (p *process) keepDeadlines(pool *pgxpool.Pool) {
+func (p *process) keepDeadlines(pool pgschema.DB) {
 	for _, d := range p.program.Deadlines {
 		k := &deadline.Keeper{Deadline: d, States: query.NewStates(pool, d.List, nil), Do: p.as(reactor.ServiceName).Do, Logger: p.log}
 		p.group.Go(lifecycle.Drain, "deadline "+d.Name(), k.Run)

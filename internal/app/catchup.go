@@ -46,19 +46,23 @@ func commandGroup(cfg *config.Settings) string {
 	return cfg.General.Prefix + ".processor"
 }
 
-// ofProjection reports whether a consumer group is that of a projection or subscriber.
-func ofProjection(s *program.Set, prefix, id string) bool {
-	var names []string
+// projectionNames returns the names of all projections and subscribers that the program can have.
+func projectionNames(s *program.Set) (names []string) {
 	for _, x := range s.Subscribers {
 		names = append(names, x.Name)
 	}
 	for _, c := range searched(s) {
 		names = append(names, c.Name()+postgres.Mirror)
 	}
-	for _, p := range sqlProjections(s) {
+	for _, p := range sqlProjections(s, "") {
 		names = append(names, p.Model.Name())
 	}
-	for _, name := range names {
+	return names
+}
+
+// ofProjection reports whether a consumer group is that of a projection or subscriber.
+func ofProjection(s *program.Set, prefix, id string) bool {
+	for _, name := range projectionNames(s) {
 		if digits, ok := strings.CutPrefix(id, strings.TrimSuffix(runner.GroupID(prefix, name, 1), "1")); ok {
 			if _, err := strconv.Atoi(digits); err == nil {
 				return true

@@ -46,7 +46,7 @@ func TestChartNamesTheGroups(t *testing.T) {
 	for _, c := range searched(program) {
 		want = append(want, c.Name()+postgres.Mirror+".v1 "+c.Type.Name+".events")
 	}
-	for _, s := range sqlProjections(program) {
+	for _, s := range sqlProjections(program, "") {
 		sources := s.Sources
 		if len(sources) == 0 {
 			sources = []runner.Source{runner.Events}

@@ -51,7 +51,7 @@ func (d *dev) roles() []string {
 	return all
 }
 
-// Names in the data directory. Only these are ever deleted.
+// Names in the data directory. Only these are ever emptied, and only if they are marked (folderMark).
 const (
 	kafkaDir    = "kafka"
 	postgresDir = "postgres"
@@ -139,6 +139,9 @@ func stopServers(servers *lifecycle.Group, err error) error {
 
 // startServers starts PostgreSQL and Kafka at the same time, because both take about equally long.
 func (d *dev) startServers(ctx context.Context, servers *lifecycle.Group) error {
+	if err := claimFolders(d.cfg.General.Data, kafkaDir, postgresDir); err != nil {
+		return err
+	}
 	var sql *postgres.Server
 	var broker *kafka.Server
 	var starting errgroup.Group
@@ -316,7 +319,7 @@ func (d *dev) importAll(ctx context.Context, p *process) (*imports.Report, error
 // reset deletes the data of dev, but no other files in the directory.
 func (d *dev) reset(ctx context.Context) error {
 	sql := filepath.Join(d.cfg.General.Data, postgresDir)
-	if _, err := os.Stat(sql); err == nil {
+	if found, _ := contents(sql); len(found) > 0 { // emptyFolders reports the error
 		// A PostgreSQL that outlived its dev still has the files open. Start finds and ends it.
 		s, err := postgres.Start(ctx, postgres.Config{DataDir: sql, Logger: d.log})
 		if err == nil {
@@ -326,12 +329,7 @@ func (d *dev) reset(ctx context.Context) error {
 			d.log.Warn("PostgreSQL could not be stopped before its data is deleted", "error", err)
 		}
 	}
-	for _, name := range []string{kafkaDir, postgresDir, storesDir, instancesDir, identityDir, outboxDir, devfile.Name} {
-		if err := os.RemoveAll(filepath.Join(d.cfg.General.Data, name)); err != nil {
-			return fmt.Errorf("reset: %w", err)
-		}
-	}
-	return nil
+	return emptyFolders(d.cfg.General.Data, kafkaDir, postgresDir, storesDir, instancesDir, identityDir, outboxDir)
 }
 
 // baseURL returns the URL of a listening address for clients on this machine.

@@ -24,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/services/api"
 	"github.com/cqrsflow/cqrsflow/services/httpproblem"
+	"github.com/cqrsflow/cqrsflow/services/policy"
 	"github.com/cqrsflow/cqrsflow/services/trace"
 )
 
@@ -55,9 +56,6 @@ func NewHosted(settings map[string]string, environ []string, s *program.Set, log
 	}
 	if err != nil {
 		return nil, err
-	}
-	if cfg.Source("policy.mode") == config.FromDefault {
-		cfg.Policies.Mode = "auto" // with or without servers of its own
 	}
 	if len(cfg.Roles.Roles) == 0 {
 		cfg.Roles.Roles = hostedRoles
@@ -121,6 +119,9 @@ func (h *Hosted) serve(ctx context.Context) error {
 	servers := lifecycle.New(lifecycle.Config{Logger: h.log})
 	d := &dev{cfg: h.cfg, log: h.log, ports: ports}
 	if err := d.startServers(ctx, servers); err != nil {
+		return stopServers(servers, err)
+	}
+	if err := makeKey(h.cfg, secretOf{&h.cfg.Principals.Keys, principalFile, "dev:"}); err != nil {
 		return stopServers(servers, err)
 	}
 	if err := devfile.Write(h.cfg.General.Data, d.file("", time.Now())); err != nil {
@@ -198,10 +199,11 @@ func (h *Hosted) Do(ctx context.Context, c event.Command, aggregate, contentType
 	if err != nil {
 		return event.Outcome{}, err
 	}
-	return as.Do(ctx, c, aggregate, contentType, body)
+	o, err := as.Do(ctx, c, aggregate, contentType, body)
+	return h.shown(ctx, o), err
 }
 
-// Await implements producer.Commands, like Do. An event type that nothing appends is event.ErrUnknownType.
+// Await implements producer.Commands, like Do. It passes over streams that the principal may not read. An event type that nothing appends is event.ErrUnknownType.
 func (h *Hosted) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
 	for _, name := range u.Events {
 		if _, err := decider.Appends(h.program.Types, name); err != nil {
@@ -215,7 +217,48 @@ func (h *Hosted) Await(ctx context.Context, c event.Command, aggregate, contentT
 	if h.process.store != nil {
 		u.Past = query.NewHistory(h.process.store.Pool(), h.program.Types...).Followed
 	}
-	return as.Await(ctx, c, aggregate, contentType, body, u)
+	u.Sees = func(ctx context.Context, o event.Outcome) bool {
+		return o.Kind != event.Accepted || h.sees(ctx, o, "read")
+	}
+	first, last, err = as.Await(ctx, c, aggregate, contentType, body, u)
+	if last.Kind > event.Accepted && !h.sees(ctx, last, "read") {
+		last = event.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was refused"}
+	}
+	return h.shown(ctx, first), h.shown(ctx, last), err
+}
+
+// shown returns an outcome without what the principal in ctx may not see, as the HTTP API does.
+func (h *Hosted) shown(ctx context.Context, o event.Outcome) event.Outcome {
+	if o.Bodies != nil && !h.sees(ctx, o, "history") {
+		o.Bodies = nil
+	}
+	if o.State != nil && !h.sees(ctx, o, "read") {
+		o.State = nil
+	}
+	return o
+}
+
+// sees reports whether the principal in ctx may see the stream of an outcome: what is "read", or "history" for its events.
+func (h *Hosted) sees(ctx context.Context, o event.Outcome, what string) bool {
+	t, known := h.program.Lookup(o.Aggregate)
+	who, given := principal.Lookup(ctx)
+	if !known || !given || h.process.policies == nil {
+		return known
+	}
+	scope := h.process.policies.Scope(who, t.Plural+"."+what)
+	if scope != policy.Own || who.ID == "" {
+		return scope == policy.All
+	}
+	state, err := t.Initial(), error(nil)
+	switch {
+	case o.State != nil:
+		state, err = t.Codec.DecodeState(o.State)
+	case o.Version > 0 && h.process.store != nil: // it is large, or from before a repeat
+		var past decider.Snapshot
+		past, err = query.NewHistory(h.process.store.Pool(), t).State(ctx, t.Name, o.Stream, query.At{})
+		state = past.State
+	}
+	return err == nil && t.OwnerOf(o.Stream, state) == who.ID
 }
 
 // as returns what publishes as the caller.

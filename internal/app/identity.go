@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -109,11 +108,23 @@ type secretOf struct {
 	name, head string
 }
 
+// makeKey fills the setting of a secret, if it is empty, from its file in the data directory, which it creates if necessary.
+func makeKey(cfg *config.Settings, s secretOf) (err error) {
+	if *s.value != "" {
+		return nil
+	}
+	if err := claimFolders(cfg.General.Data, identityDir); err != nil {
+		return err
+	}
+	*s.value, err = ensureSecret(filepath.Join(cfg.General.Data, identityDir, s.name), s.head)
+	return err
+}
+
 // makeSecrets fills missing settings of secrets for dev. It creates keys and, if there are accounts, a folder for mails in
 // the data directory.
 func makeSecrets(cfg *config.Settings, server string, accounts bool) error {
 	c, dir := &cfg.Identity, filepath.Join(cfg.General.Data, identityDir)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := claimFolders(cfg.General.Data, identityDir); err != nil {
 		return err
 	}
 	all := []secretOf{{&cfg.Principals.Keys, principalFile, "dev:"}, {&cfg.Client.Token, "token", ""}}
@@ -130,11 +141,7 @@ func makeSecrets(cfg *config.Settings, server string, accounts bool) error {
 		}
 	}
 	for _, s := range all {
-		if *s.value != "" {
-			continue
-		}
-		var err error
-		if *s.value, err = ensureSecret(filepath.Join(dir, s.name), s.head); err != nil {
+		if err := makeKey(cfg, s); err != nil {
 			return err
 		}
 	}
@@ -146,6 +153,7 @@ func makeSecrets(cfg *config.Settings, server string, accounts bool) error {
 	}
 	if c.Outbox == "" && c.SMTPAddr == "" {
 		c.Outbox = filepath.Join(cfg.General.Data, outboxDir)
+		return claimFolders(cfg.General.Data, outboxDir)
 	}
 	return nil
 }

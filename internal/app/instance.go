@@ -19,6 +19,9 @@ import (
 // Without processor.instance, takeInstance sets it to <host>-<hash of the data directory>-<number>, with the first
 // number that is free. A process that restarts thus ends the transactions that it had left open.
 func takeInstance(cfg *config.Settings) (lock *dirlock.Lock, err error) {
+	if err := claimFolders(cfg.General.Data, instancesDir, storesDir); err != nil {
+		return nil, err
+	}
 	name := &cfg.Processor.Instance
 	if *name != "" {
 		if lock, err = lockDir(filepath.Join(cfg.General.Data, instancesDir), *name); errors.Is(err, dirlock.ErrLocked) {
@@ -51,7 +54,7 @@ func lockDir(dir, name string) (*dirlock.Lock, error) {
 		lock, err = dirlock.Acquire(dir, name)
 	}
 	if err != nil && !errors.Is(err, dirlock.ErrLocked) {
-		err = fmt.Errorf("%w: the data directory is not writable: %w; choose another with %s", event.ErrConfig, err, config.Name("data"))
+		err = unwritable(err)
 	}
 	return lock, err
 }

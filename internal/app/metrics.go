@@ -37,6 +37,7 @@ type metrics struct {
 	unanswered   *prometheus.CounterVec
 	attempts     *prometheus.CounterVec
 	requests     *prometheus.HistogramVec
+	expiring     *prometheus.GaugeVec
 
 	mu struct {
 		sync.Mutex
@@ -85,7 +86,9 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		Help: "Commands that had no outcome when their caller stopped waiting, after at least 5 s."}, []string{"aggregate"})
 	m.requests = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_gateway_request_seconds",
 		Help: "Duration of requests at the gateway, by route, method and status.", Buckets: seconds}, []string{"route", "method", "status"})
-	r.MustRegister(m.requests, m.commands, m.unanswered, m.outcomes, m.transactions, m.batch, m.loads, m.restores, m.restored, m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply, m.attempts, standing{m})
+	m.expiring = prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "cqrsflow_topic_expiring",
+		Help: "1 for each setting by which Kafka would delete events, or other records that must be kept."}, []string{"topic", "setting"})
+	r.MustRegister(m.expiring, m.requests, m.commands, m.unanswered, m.outcomes, m.transactions, m.batch, m.loads, m.restores, m.restored, m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply, m.attempts, standing{m})
 	return m
 }
 

@@ -71,7 +71,7 @@ func reply(w http.ResponseWriter, body any, err error) {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(body)
-	case errors.Is(err, event.ErrMalformed), errors.Is(err, event.ErrInvalid):
+	case errors.Is(err, event.ErrMalformed), errors.Is(err, event.ErrInvalid), errors.Is(err, event.ErrConfig):
 		ops.Problem(w, http.StatusBadRequest, "malformed_request", err.Error())
 	case errors.Is(err, event.ErrNotFound):
 		ops.Problem(w, http.StatusNotFound, "not_found", err.Error())
@@ -100,7 +100,7 @@ func (p *process) parked(ctx context.Context) ([]Parked, error) {
 		}
 		for _, row := range rows {
 			if !row.Dropped {
-				out = append(out, parkedOf(r.Name(), 1, row.Aggregate, runner.Events, row.Partition, row.Pointer))
+				out = append(out, parkedOf(r.Name(), 1, row.Aggregate, row.Source, row.Partition, row.Pointer))
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -88,9 +89,10 @@ func (p *process) readPolicies() (err error) {
 		return err
 	}
 	c := &p.cfg.Policies
-	if c.Mode == "off" || c.Mode == "auto" && p.keys == nil {
+	if p.commandKeys = p.keys; c.Mode == "off" {
+		p.commandKeys = cmp.Or(p.keys, principal.Unkeyed())
 		if slices.ContainsFunc(p.cfg.Roles.Roles, isPublic) {
-			p.log.Warn("no policies are enforced: anyone who has a token may do and see everything", "settings", config.Name("policy.mode")+"; "+config.Name("principal.keys"))
+			p.log.Warn("no policies are enforced: anyone who has a token may do and see everything", "setting", config.Name("policy.mode"))
 		}
 		return nil
 	}
@@ -108,9 +110,6 @@ func (p *process) authorizer() producer.Authorizer {
 	if p.policies == nil {
 		return nil
 	}
-	if p.keys == nil {
-		p.log.Warn("policies are enforced, but there are no keys to verify principals: every command is anonymous", "setting", config.Name("principal.keys"))
-	}
 	return Authorizer{p.policies}
 }
 
@@ -124,23 +123,15 @@ func (a Authorizer) Authorize(q *producer.Asked) producer.Answer {
 	return producer.Answer{Allowed: d.Allowed, Policy: d.Policy}
 }
 
-// signReactions returns the function that signs reactors' commands, or nil if there are no keys.
-func (p *process) signReactions() func(*event.Command, string, []byte) error {
-	if p.keys == nil {
-		return nil
-	}
-	return p.signer(reactor.ServiceName).Sign
-}
-
 // devValid is how long signatures are valid in dev. Its Kafka keeps no time, so a command would expire while dev is off.
 const devValid = 24 * time.Hour
 
-// signer returns what signs as a service, or nil if there are no keys.
+// signer returns what signs as a service, or nil if there are no keys, in a role that needs none.
 func (p *process) signer(service string) *principal.Signer {
-	if p.keys == nil {
+	if p.commandKeys == nil {
 		return nil
 	}
-	s := &principal.Signer{Keys: p.keys, As: principal.Principal{Kind: principal.Service, ID: service}, Clock: kafkaclient.Now}
+	s := &principal.Signer{Keys: p.commandKeys, As: principal.Principal{Kind: principal.Service, ID: service}, Clock: kafkaclient.Now}
 	if p.dev {
 		s.Valid = devValid
 	}

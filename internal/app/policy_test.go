@@ -11,13 +11,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/services/policy"
 )
 
-// With principal keys, policies are enforced unless they are turned off. If they are not enforced, there is a warning.
-func TestPoliciesAreEnforcedWithKeys(t *testing.T) {
+// Policies are enforced unless they are turned off, which is a warning. Even then, and without keys, commands have their senders.
+func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 	const keys = "a:MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 	for _, tc := range []struct {
 		mode, keys string
 		enforced   bool
-	}{{"auto", keys, true}, {"auto", "", false}, {"off", keys, false}, {"enforce", keys, true}, {"enforce", "", true}} {
+	}{{"off", "", false}, {"off", keys, false}, {"enforce", keys, true}, {"enforce", "", true}} {
 		var log strings.Builder
 		p := &process{cfg: &config.Settings{}, program: whole(t), log: slog.New(slog.NewTextHandler(&log, nil)), metrics: newMetrics(prometheus.NewRegistry())}
 		p.cfg.Roles.Roles = []string{config.RoleGateway}
@@ -27,6 +27,9 @@ func TestPoliciesAreEnforcedWithKeys(t *testing.T) {
 		}
 		if (p.policies != nil) != tc.enforced || strings.Contains(log.String(), "level=WARN") == tc.enforced {
 			t.Errorf("%+v: enforced is %v\n%s", tc, p.policies != nil, log.String())
+		}
+		if tc.mode == "off" && p.signer("cli") == nil || tc.keys == "" && p.keys != nil {
+			t.Errorf("%+v: the signer is %v, and the keys for requests are %v", tc, p.signer("cli"), p.keys)
 		}
 	}
 }

@@ -45,6 +45,8 @@ type process struct {
 	program *program.Set
 
 	metrics *metrics
+	// roles are those that start was called with.
+	roles []string
 	// flow measures the pipeline for the role api.
 	flow *pipeline
 	// tracer creates spans; nil if there is no collector.
@@ -72,6 +74,8 @@ type process struct {
 	// keys verify and sign principals; nil if there are none. policies is nil if policies are off.
 	keys     *principal.Keyring
 	policies *policy.Engine
+	// commandKeys are those for commands: keys, or principal.Unkeyed.
+	commandKeys *principal.Keyring
 	// tokenKeys are the keys for access tokens; nil if there is no folder of them.
 	tokenKeys *token.Folder
 	// providers are those of OpenID Connect whose tokens are accepted, too.
@@ -150,11 +154,15 @@ func (p *process) checkTopics(ctx context.Context) error {
 	if err == nil {
 		p.topicIDs, err = t.Recorded(ctx)
 	}
+	if err == nil && slices.Contains(p.roles, config.RoleCommand) {
+		p.group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error { return p.watchRetention(ctx, t, retentionEvery) })
+	}
 	return err
 }
 
 // start starts roles. The caller must wait for the group, even after an error.
 func (p *process) start(ctx context.Context, roles []string, http *publicPort) error {
+	p.roles = roles
 	has := func(role string) bool { return slices.Contains(roles, role) }
 	if has(config.RoleIdentity) && !p.program.Accounts {
 		return fmt.Errorf("%w: the role identity needs accounts: add cqrsflow.Accounts() to this program", event.ErrConfig)
@@ -167,7 +175,9 @@ func (p *process) start(ctx context.Context, roles []string, http *publicPort) e
 		{has(config.RoleIdentity) || (has(config.RoleAPI) || has(config.RoleGateway)) && p.cfg.Identity.TokenKeys != "", p.openKeys},
 		{has(config.RoleIdentity), p.prepareIdentity},
 		{slices.ContainsFunc(roles, func(role string) bool { return role != config.RoleGateway }), p.checkTopics},
-		{p.program.Accounts && (has(config.RoleProject) || has(config.RoleAPI) || has(config.RoleIdentity)), func(ctx context.Context) error { return accounts.Migrate(ctx, p.cfg.Postgres.URL) }},
+		{p.program.Accounts && (has(config.RoleProject) || has(config.RoleAPI) || has(config.RoleIdentity)), func(ctx context.Context) error {
+			return accounts.Migrate(ctx, p.cfg.Postgres.URL, p.cfg.General.Prefix)
+		}},
 		{has(config.RoleProject) || has(config.RoleAPI), p.openStore},
 		{true, p.startPolicies},
 		{p.program.Accounts && (has(config.RoleAPI) || has(config.RoleGateway) || has(config.RoleIdentity)), p.openAccounts},
@@ -210,7 +220,7 @@ func (p *process) startProcessor(ctx context.Context) error {
 		Instance: c.Instance, SessionTimeout: c.SessionTimeout,
 		Workers: c.Workers, BatchRecords: c.BatchRecords, WindowCount: c.WindowCount, WindowAge: c.WindowAge, EventBytes: int(c.EventBytes),
 		RoundEvents: c.RoundEvents, CacheBytes: int(c.CacheBytes / 2), StoreCacheBytes: int64(c.CacheBytes / 2),
-		Authorize: p.authorizer(), Principals: p.keys, Format: format,
+		Authorize: p.authorizer(), Principals: p.commandKeys, Reject: c.Reject, Format: format,
 		Tracer: p.tracer, Logger: p.log, Hooks: p.metrics.hooks(p.program.Names()),
 	}
 	proc, err := producer.NewProcessor(cfg)

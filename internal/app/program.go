@@ -6,11 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/elastic"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/program"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/services/api"
@@ -29,7 +28,7 @@ func Program(parts ...program.Part) (*program.Set, error) {
 	if own.Experiments {
 		own.Types = append(own.Types, aggregates.Experiment)
 	}
-	b := program.Built{Types: own.Types, Projections: builtInProjections(&own), Others: []string{"processor"}, Accounts: own.Accounts, Experiments: own.Experiments}
+	b := program.Built{Types: own.Types, Projections: builtInProjections(&own, ""), Others: []string{"processor"}, Accounts: own.Accounts, Experiments: own.Experiments}
 	for _, rt := range routes(&own).Routes {
 		b.Paths = append(b.Paths, rt.Path)
 	}
@@ -44,8 +43,8 @@ func Program(parts ...program.Part) (*program.Set, error) {
 }
 
 // addOwn adds the lists and queries of the program to the API. index is nil without Elasticsearch.
-func addOwn(c *api.Config, all *program.Set, pool *pgxpool.Pool, index *elastic.Client) {
-	c.Models, c.Comments = all.Models(), all.Comments
+func addOwn(c *api.Config, all *program.Set, pool pgschema.DB, index *elastic.Client) {
+	c.Models, c.Comments, c.Composites = all.Models(), all.Comments, all.Composites
 	for _, l := range all.Lists {
 		c.Lists = append(c.Lists, api.Listed{Collection: l, States: query.NewStates(pool, l, index)})
 	}
@@ -61,17 +60,5 @@ func routes(s *program.Set) gateway.Table {
 	t.Routes = slices.DeleteFunc(t.Routes, func(rt gateway.Route) bool {
 		return !s.Accounts && rt.Backend == "identity" || !s.Experiments && strings.HasPrefix(rt.Path, "/v1/experiments")
 	})
-	return t.WithQueries(ownPaths(s)...)
-}
-
-// ownPaths returns the paths that the program adds to the API.
-func ownPaths(s *program.Set) []string {
-	var out []string
-	for _, l := range s.Lists {
-		out = append(out, "/v1/"+l.Type.Plural, "/v1/"+l.Type.Plural+"/{id}")
-	}
-	for _, q := range s.Queries {
-		out = append(out, q.Path)
-	}
-	return out
+	return t.WithQueries(s.Paths()...).WithComposites(s.Composites...)
 }

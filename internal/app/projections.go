@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
@@ -16,24 +17,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/program"
 )
 
 // sqlProjections returns all projections into PostgreSQL.
-func sqlProjections(s *program.Set) []postgres.Projection {
-	return append(builtInProjections(s), s.ReadModels()...)
+func sqlProjections(s *program.Set, prefix string) []postgres.Projection {
+	return append(builtInProjections(s, prefix), s.ReadModels()...)
 }
 
 // Verifiable returns the projections whose rows depend on nothing but the events, so that they can be compared with the log.
 func Verifiable(s *program.Set) []postgres.Projection {
-	return slices.DeleteFunc(sqlProjections(s), func(p postgres.Projection) bool { return p.Model.Name() == erasures.Name })
+	return slices.DeleteFunc(sqlProjections(s, ""), func(p postgres.Projection) bool { return p.Model.Name() == erasures.Name })
 }
 
 // builtInProjections returns those that the program does not add.
-func builtInProjections(s *program.Set) []postgres.Projection {
+func builtInProjections(s *program.Set, prefix string) []postgres.Projection {
 	var out []postgres.Projection
 	if s.Accounts {
-		out = append(out, erasures.Projection())
+		out = append(out, erasures.Projection(pgschema.Names{Prefix: prefix}))
 	}
 	if s.Experiments {
 		out = append(out, experimentsProjection(s))
@@ -72,22 +74,31 @@ func (x *projection) subscriber() bool {
 	return is
 }
 
+// StoreConfig returns the settings of the database with the read models.
+func StoreConfig(c *config.Settings, log *slog.Logger) postgres.Config {
+	return postgres.Config{URL: c.Postgres.URL, Prefix: c.General.Prefix, Logger: log}
+}
+
 // openStore connects to PostgreSQL and migrates its tables, also those with the progress of subscribers and of the indexes in
 // Elasticsearch. Several processes can do that at the same time.
 func (p *process) openStore(ctx context.Context) error {
 	if err := p.openSearch(); err != nil {
 		return err
 	}
-	url, sql, mirrors := p.cfg.Postgres.URL, sqlProjections(p.program), indexes(p.program, p.index)
+	db, sql, mirrors := StoreConfig(p.cfg, p.log), sqlProjections(p.program, p.cfg.General.Prefix), indexes(p.program, p.index)
 	models := postgres.Models(slices.Concat(sql, mirrors)...)
 	for _, s := range p.program.Subscribers {
 		models = append(models, s.Projection.Model)
 	}
-	if err := postgres.Migrate(ctx, url, models...); err != nil {
+	if err := postgres.Migrate(ctx, db, models...); err != nil {
 		return err
 	}
-	store, err := postgres.Open(ctx, postgres.Config{URL: url, Logger: p.log})
+	store, err := postgres.Open(ctx, db)
 	if err != nil {
+		return err
+	}
+	if err := p.ownDatabase(ctx, store); err != nil {
+		store.Close()
 		return err
 	}
 	p.store, p.projections = store, nil // an attempt may have failed half-way
@@ -148,6 +159,7 @@ func (p *process) startProjections(context.Context) error {
 			p.ops.Register(config.RoleProject+"/"+d.Name(), d.Ready)
 		}
 	}
+	p.group.Task(lifecycle.Intake, "removed read models", p.withdrawRemoved)
 	return nil
 }
 
@@ -163,7 +175,7 @@ func (p *process) runnerConfig() runner.Config {
 func (p *process) openReactors(context.Context) error {
 	base := reactor.Config{Prefix: p.cfg.General.Prefix, Client: p.kafka, Instance: p.cfg.Processor.Instance,
 		Aggregates: p.program.ByName(), From: reactor.From(p.cfg.Roles.From), SessionTimeout: p.cfg.Processor.SessionTimeout,
-		Sign: p.signReactions(), Logger: p.log}
+		Sign: p.signer(reactor.ServiceName).Sign, Logger: p.log}
 	for _, x := range p.program.Reactors {
 		c := x.Configure(base)
 		if p.dev && c.First == reactor.Refuse {

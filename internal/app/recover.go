@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -38,7 +37,7 @@ func Recover(ctx context.Context, cfg *config.Settings, s *program.Set, client *
 // function that stops it. If the settings name brokers, or the data directory has no Kafka, it does nothing.
 func StoppedKafka(ctx context.Context, cfg *config.Settings, log *slog.Logger) (stop func() error, err error) {
 	dir := filepath.Join(cfg.General.Data, kafkaDir)
-	if _, err := os.Stat(dir); len(cfg.Kafka.Brokers) > 0 || err != nil {
+	if found, _ := contents(dir); len(cfg.Kafka.Brokers) > 0 || len(found) == 0 {
 		return func() error { return nil }, nil
 	}
 	port, err := net.Listen("tcp", "127.0.0.1:0")
@@ -85,11 +84,11 @@ func (r *Recovered) emptySQL(ctx context.Context, cfg *config.Settings, s *progr
 	if index != nil {
 		defer index.Close()
 	}
-	all := append(sqlProjections(s), indexes(s, index)...)
-	if err := postgres.Migrate(ctx, cfg.Postgres.URL, postgres.Models(all...)...); err != nil {
+	all := append(sqlProjections(s, cfg.General.Prefix), indexes(s, index)...)
+	if err := postgres.Migrate(ctx, StoreConfig(cfg, log), postgres.Models(all...)...); err != nil {
 		return err
 	}
-	store, err := postgres.Open(ctx, postgres.Config{URL: cfg.Postgres.URL, Logger: log})
+	store, err := postgres.Open(ctx, StoreConfig(cfg, log))
 	if err != nil {
 		return err
 	}

@@ -4,15 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/members"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // describe describes a consumer group. On a new broker it retries for a few seconds, until there is a coordinator.
@@ -51,6 +54,27 @@ func (p *process) ownPrefix(ctx context.Context) error {
 			return fmt.Errorf("%w: the prefix %s belongs to the running system %s: choose another with %s, or, if this process is part of that system, set %s",
 				event.ErrUnavailable, p.cfg.General.Prefix, other.System, config.Name("prefix"), config.Name("system"))
 		}
+	}
+	return nil
+}
+
+// ownDatabase returns an error if the read models in the database were made from other topics than this system's: a second system
+// with the same prefix, on another Kafka, would serve the first one's rows. After a recovery of the log, they are known to differ.
+func (p *process) ownDatabase(ctx context.Context, store *postgres.Store) error {
+	made, err := store.Topics(ctx)
+	if err != nil {
+		return err
+	}
+	for aggregate, ids := range made {
+		topic := topology.TopicsOf(p.cfg.General.Prefix, aggregate).Events
+		if own, ok := p.topicIDs[topic]; !ok || slices.Contains(ids, own) {
+			continue
+		}
+		if recoveries, err := topology.ReadRecoveries(ctx, p.client, p.kafka, p.cfg.General.Prefix); err != nil || len(recoveries) > 0 {
+			return err
+		}
+		return fmt.Errorf("%w: the read models in the PostgreSQL schemas %s were made from a topic %s in another Kafka: if they are another system's, choose another %s or %s; "+
+			"if this Kafka replaces that one, run `cqrsflow recover --copied`", event.ErrConfig, store.Of("*"), topic, config.Name("prefix"), config.Name("postgres.url"))
 	}
 	return nil
 }

@@ -3,8 +3,10 @@ package app
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/schemaregistry"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
@@ -66,4 +68,24 @@ func recordFormat(ctx context.Context, c *config.Settings, types []*decider.Type
 	}
 	schemas, err := r.Schemas(ctx)
 	return &record.Format{Source: strings.TrimSuffix(c.General.Source, "/"), Schemas: schemas, Framed: c.Schemas.ID == "body"}, err
+}
+
+// retentionEvery is how often the settings of the topics are checked after the start.
+const retentionEvery = 30 * time.Second
+
+// watchRetention raises the alarm while a topic has a setting by which Kafka would delete the log. The process goes on, because to
+// stop would save nothing.
+func (p *process) watchRetention(ctx context.Context, t *topology.Topology, every time.Duration) error {
+	for backoff.Sleep(ctx, every) == nil {
+		found, err := t.Expiring(ctx)
+		if err != nil { // others report that Kafka is away
+			continue
+		}
+		p.metrics.expiring.Reset()
+		for _, f := range found {
+			p.metrics.expiring.WithLabelValues(f.Topic, f.Setting).Set(1)
+			p.log.Error(f.Message, "topic", f.Topic, "setting", f.Setting)
+		}
+	}
+	return nil
 }

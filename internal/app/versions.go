@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -37,9 +38,11 @@ type ProjectionVersion struct {
 	Switched   *time.Time `json:"switchedAt,omitempty"`
 	// Subscriber is true for a subscriber, which cannot be rebuilt.
 	Subscriber bool `json:"subscriber,omitempty"`
+	// Removed is true if the program no longer has the projection. Then only its name, version and state are set.
+	Removed bool `json:"removed,omitempty"`
 }
 
-// VersionRequest names a projection, and the version to drop.
+// VersionRequest names a projection, and the version to drop. One that the program no longer has is dropped as a whole.
 type VersionRequest struct {
 	Projection string `json:"projection"`
 	Version    int    `json:"version,omitempty"`
@@ -60,6 +63,8 @@ func (p *process) handleVersions() {
 		reply(w, list, err)
 	}))
 	handle(p, "POST /projections/rebuild", p.beginVersion)
+	handle(p, "POST /projections/rollback", p.rollBack)
+	handle(p, "POST /projections/count", p.countRows)
 	handle(p, "POST /projections/cancel", p.cancelVersion)
 	handle(p, "POST /projections/drop", p.dropVersion)
 }
@@ -138,7 +143,31 @@ func (p *process) projectionVersions(ctx context.Context) ([]ProjectionVersion, 
 		}
 		out[i].GroupState, out[i].Members = cmp.Or(g.State, "Dead"), len(g.Members)
 	}
-	return out, nil
+	if p.store == nil {
+		return out, nil
+	}
+	removed, err := p.store.Others(ctx, projectionNames(p.program))
+	for _, v := range removed {
+		out = append(out, ProjectionVersion{Projection: v.Projection, Version: v.Version, State: v.State, Removed: true})
+	}
+	return out, err
+}
+
+func (p *process) rollBack(ctx context.Context, r VersionRequest) (VersionResult, error) {
+	x, err := p.find(r.Projection)
+	if err != nil {
+		return VersionResult{}, err
+	}
+	n, err := x.store.Rollback(ctx)
+	p.wake(r.Projection)
+	return VersionResult{r.Projection, n, true}, err
+}
+
+func (p *process) countRows(ctx context.Context, r VersionRequest) ([]postgres.Count, error) {
+	if x, err := p.find(r.Projection); err != nil || x.optional { // the table of a search index only has its name
+		return nil, err
+	}
+	return p.store.Counts(ctx, r.Projection)
 }
 
 func (p *process) beginVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
@@ -163,18 +192,30 @@ func (p *process) cancelVersion(ctx context.Context, r VersionRequest) (VersionR
 
 func (p *process) dropVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
 	x, err := p.find(r.Projection)
+	if err != nil && r.Version == 0 {
+		if found, err := p.dropRemoved(ctx, r.Projection); found || err != nil {
+			return VersionResult{Projection: r.Projection}, err
+		}
+	}
 	if err != nil {
-		return VersionResult{}, err
+		return VersionResult{}, fmt.Errorf("%w; one that was removed from the program is dropped without --version", err)
+	}
+	if r.Version == 0 {
+		return VersionResult{}, fmt.Errorf("%w: %s is part of the program, so only a retired version can be dropped: name it with --version", event.ErrInvalid, r.Projection)
 	}
 	if err := x.store.Drop(ctx, r.Version); err != nil {
 		return VersionResult{}, err
 	}
-	// The version's group is no longer needed. If it cannot be deleted, Kafka removes it after a while.
-	group := runner.GroupID(x.runner.Prefix, x.runner.Name, r.Version)
+	p.deleteGroup(ctx, r.Projection, r.Version)
+	return VersionResult{Projection: r.Projection, Version: r.Version}, nil
+}
+
+// deleteGroup deletes the consumer group of a dropped version. If that fails, Kafka removes it after a while.
+func (p *process) deleteGroup(ctx context.Context, projection string, version int) {
+	group := runner.GroupID(p.cfg.General.Prefix, projection, version)
 	if _, err := p.admin.DeleteGroup(ctx, group); err != nil {
 		p.log.Debug("the consumer group of a dropped version is left", "group", group, "error", err)
 	}
-	return VersionResult{Projection: r.Projection, Version: r.Version}, nil
 }
 
 // wake makes this process's driver check for requests immediately. Other processes check periodically.

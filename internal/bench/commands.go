@@ -194,12 +194,12 @@ func (t *traffic) next() (c event.Command, body []byte, err error) {
 	t.published++
 	order := t.orders
 	if len(t.unpaid) <= min(waiting, t.published/10) {
-		c.Type = "bench.order.v1.PlaceOrder"
+		c.Type = "cqrsflow.bench.order.v1.PlaceOrder"
 		body, err = proto.Marshal(t.customers.place())
 		t.unpaid = append(t.unpaid, order)
 		t.orders++
 	} else {
-		c.Type = "bench.order.v1.PayOrder"
+		c.Type = "cqrsflow.bench.order.v1.PayOrder"
 		i, last := t.customers.IntN(len(t.unpaid)), len(t.unpaid)-1
 		order, t.unpaid[i], t.unpaid = t.unpaid[i], t.unpaid[last], t.unpaid[:last]
 	}

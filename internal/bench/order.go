@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	orderv1 "github.com/cqrsflow/cqrsflow/schemas/bench/order/v1"
+	orderv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/order/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -25,8 +25,8 @@ var orderType = aggregates.MustType(decider.Spec[proto.Message, proto.Message, *
 	Codec: schemas.NewCodec(1, schemas.NewRegistry(schemas.Current(&orderv1.PlaceOrder{}), schemas.Current(&orderv1.PayOrder{})),
 		schemas.NewRegistry(schemas.Current(&orderv1.OrderPlaced{}), schemas.Current(&orderv1.OrderPaid{})), &orderv1.OrderState{}),
 	Commands: []decider.CommandType{
-		{Type: "bench.order.v1.PlaceOrder", Name: "place", Summary: "Place an order."},
-		{Type: "bench.order.v1.PayOrder", Name: "pay", Summary: "Mark a placed order as paid."},
+		{Type: "cqrsflow.bench.order.v1.PlaceOrder", Name: "place", Summary: "Place an order."},
+		{Type: "cqrsflow.bench.order.v1.PayOrder", Name: "pay", Summary: "Mark a placed order as paid."},
 	},
 	Decider: decider.Decider[proto.Message, proto.Message, *orderv1.OrderState]{
 		Initial: func() *orderv1.OrderState { return &orderv1.OrderState{} },

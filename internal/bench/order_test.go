@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protodesc"
 
 	shopv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	orderv1 "github.com/cqrsflow/cqrsflow/schemas/bench/order/v1"
+	orderv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/order/v1"
 )
 
 // The benchmarks' commands have the fields and rules of the sample shop's. Otherwise their figures would say little about
@@ -21,7 +21,7 @@ func TestOrdersAreThoseOfTheSampleShop(t *testing.T) {
 		for i, m := range pair {
 			schemas[i] = prototext.Format(protodesc.ToDescriptorProto(m.ProtoReflect().Descriptor()))
 		}
-		if diff := cmp.Diff(schemas[0], strings.ReplaceAll(schemas[1], ".bench.order.v1.", ".order.v1.")); diff != "" {
+		if diff := cmp.Diff(schemas[0], strings.ReplaceAll(schemas[1], ".cqrsflow.bench.order.v1.", ".order.v1.")); diff != "" {
 			t.Errorf("the sample shop's schema (-) and the benchmarks' (+) differ:\n%s", diff)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	orderv1 "github.com/cqrsflow/cqrsflow/schemas/bench/order/v1"
+	orderv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/order/v1"
 )
 
 // Orders configures the log of orders that the benchmarks of read models use. Zero values mean the defaults, which are

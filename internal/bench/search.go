@@ -62,7 +62,7 @@ func RunSearch(ctx context.Context, c Search) (*Report, error) {
 		return nil, err
 	}
 	index := elasticsearch.Index{Collection: d.orders, Client: client}
-	if err := postgres.Migrate(ctx, d.url, index); err != nil {
+	if err := postgres.Migrate(ctx, postgres.Config{URL: d.url}, index); err != nil {
 		return nil, err
 	}
 	versions, err := elasticsearch.NewVersions(d.store, index, c.Logger)

@@ -64,7 +64,7 @@ func (d *database) throughput(ctx context.Context, c SQL, log [][]batch) (*Repor
 	if err != nil {
 		return nil, err
 	}
-	if _, err := d.store.Pool().Exec(ctx, `CREATE SCHEMA bare; CREATE TABLE bare.states (LIKE orders_v1.states INCLUDING ALL)`); err != nil {
+	if _, err := d.store.Pool().Exec(ctx, `CREATE SCHEMA bare; CREATE TABLE bare.states (LIKE cqrsflow_orders_v1.states INCLUDING ALL)`); err != nil {
 		return nil, fmt.Errorf("create the bare loop's table: %w", err)
 	}
 	ours := &side{name: "projection", run: func(ctx context.Context) (time.Duration, error) {
@@ -133,7 +133,7 @@ func openDatabase(ctx context.Context, run Run, at string) (d *database, err err
 	d.name = database
 	u.Path = "/" + database
 	d.url = u.String()
-	if err := postgres.Migrate(ctx, d.url, states.Model{Collection: d.orders}); err != nil {
+	if err := postgres.Migrate(ctx, postgres.Config{URL: d.url}, states.Model{Collection: d.orders}); err != nil {
 		d.close()
 		return nil, err
 	}
@@ -165,12 +165,12 @@ func (d *database) close() {
 func (d *database) settle(ctx context.Context) { _, _ = d.store.Pool().Exec(ctx, "CHECKPOINT") }
 
 // bareUpsert writes the rows of a batch, given as one array per column.
-const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_at, updated_at, snapshot, words)
-	SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector
+const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes)
+	SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector, octet_length(state)
 	FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[], $7::bytea[], $8::text[])
 		AS u (id, version, owner, state, created_at, updated_at, snapshot, words)
 	ON CONFLICT (id) DO UPDATE SET version = excluded.version, owner = excluded.owner, state = excluded.state,
-		updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words`
+		updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes`
 
 // columnsOf returns what the read model stores of the rows, as one array per column.
 func columnsOf(of *collection.Collection, rows []row) ([]any, error) {

@@ -64,7 +64,7 @@ func TestBothSidesLeaveTheSameRows(t *testing.T) {
 	}
 	var n, different int
 	err = d.store.Pool().QueryRow(t.Context(), `SELECT (SELECT count(*) FROM bare.states),
-		(SELECT count(*) FROM ((TABLE orders_v1.states EXCEPT TABLE bare.states) UNION ALL (TABLE bare.states EXCEPT TABLE orders_v1.states)) d)`).Scan(&n, &different)
+		(SELECT count(*) FROM ((TABLE cqrsflow_orders_v1.states EXCEPT TABLE bare.states) UNION ALL (TABLE bare.states EXCEPT TABLE cqrsflow_orders_v1.states)) d)`).Scan(&n, &different)
 	if err != nil || n != 300 || different != 0 {
 		t.Errorf("%d rows, %d of them different, %v", n, different, err)
 	}

@@ -78,7 +78,7 @@ func TestUsage(t *testing.T) {
 		"serve, no such role": {args: []string{"serve", "--roles", "comand"}, code: 2, err: "did you mean command?"},
 		"serve, no servers": {args: []string{"serve", "--roles", "command,project,api"}, code: 2,
 			err: "the roles project, api need postgres.url (--postgres-url or CQRSFLOW_POSTGRES_URL)"},
-		"serve, no broker": {args: []string{"serve", "--roles", "command", "--ops", "127.0.0.1:0", "--kafka-brokers", "127.0.0.1:1", "--data", nowhere},
+		"serve, no broker": {args: []string{"serve", "--policy-mode", "off", "--roles", "command", "--ops", "127.0.0.1:0", "--kafka-brokers", "127.0.0.1:1", "--data", nowhere},
 			code: 1, err: "CQRSFLOW_KAFKA_BROKERS"},
 		"await without waiting": {args: []string{"publish", "order/o-1", "pay", "--await", "order.v1.OrderPaid", "--wait", "0"}, code: 2, err: "--await needs a --wait"},
 		"bad command ID":        {args: []string{"publish", "order/o-1", "pay", "--id", "é"}, code: 2, err: "printable ASCII"},

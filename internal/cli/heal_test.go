@@ -22,7 +22,7 @@ func rebuildAndHeal(t *testing.T, d *running) {
 		t.Fatal(err)
 	}
 	defer sql.Close(t.Context())
-	if _, err := sql.Exec(t.Context(), `UPDATE orders SET state = state || '{"customer": "eve"}'; DELETE FROM history_events; INSERT INTO daily_sales_v1.partition_sales VALUES ('2000-01-01', 'USD', 0, 1, 1, 1)`); err != nil {
+	if _, err := sql.Exec(t.Context(), `UPDATE cqrsflow_views.orders SET state = state || '{"customer": "eve"}'; DELETE FROM cqrsflow_views.history_events; INSERT INTO cqrsflow_daily_sales_v1.partition_sales VALUES ('2000-01-01', 'USD', 0, 1, 1, 1)`); err != nil {
 		t.Fatal(err)
 	}
 	if out := d.client(1, "projection", "verify", "orders"); !strings.Contains(out, `orders: states o-1: state is`) {

@@ -51,7 +51,7 @@ func TestServeIdentitySaysWhatItLacks(t *testing.T) {
 		"not a URL":         {[]string{"IDENTITY_PUBLIC_URL", "shop.example"}, "CQRSFLOW_IDENTITY_PUBLIC_URL"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, _, errs := cqrsflow(t, "", given(c.change...), "serve", "--roles", "identity", "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0")
+			code, _, errs := cqrsflow(t, "", given(c.change...), "serve", "--policy-mode", "off", "--roles", "identity", "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0")
 			if code == 0 || !strings.Contains(errs, c.want) || strings.Contains(errs, key) || strings.Contains(errs, "c2hvcnQ") {
 				t.Errorf("%d, want %q: %s", code, c.want, errs)
 			}

@@ -102,7 +102,7 @@ func TestOwnAggregate(t *testing.T) {
 	}
 	defer pool.Close()
 	var subject string
-	if err := pool.QueryRow(t.Context(), `SELECT state->>'subject' FROM tickets WHERE id = 't-1' AND customer = 'ada' AND closed`).Scan(&subject); err != nil || subject != "fire" {
+	if err := pool.QueryRow(t.Context(), `SELECT state->>'subject' FROM cqrsflow_views.tickets WHERE id = 't-1' AND customer = 'ada' AND closed`).Scan(&subject); err != nil || subject != "fire" {
 		t.Errorf("in SQL the subject is %q, %v", subject, err)
 	}
 	d.stop()

@@ -186,7 +186,7 @@ func TestServeRefusesWrongPolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	args := []string{"serve", "--roles", "command", "--ops", "127.0.0.1:0", "--kafka-brokers", "127.0.0.1:1", "--data", t.TempDir()}
-	if code, _, errs := cqrsflow(t, "", nil, append(args, "--policy-mode", "enforce", "--policy-dir", bad)...); code != 1 || !strings.Contains(errs, "a.cedar:2: it has no ID") {
+	if code, _, errs := cqrsflow(t, "", []string{"CQRSFLOW_PRINCIPAL_KEYS=a:MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="}, append(args, "--policy-dir", bad)...); code != 1 || !strings.Contains(errs, "a.cedar:2: it has no ID") {
 		t.Errorf("%d, %s", code, errs)
 	}
 	code, _, errs := cqrsflow(t, "", []string{"CQRSFLOW_PRINCIPAL_KEYS=a:c2hvcnQ"}, args...)

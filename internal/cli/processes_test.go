@@ -57,7 +57,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 	}
 	dir := t.TempDir()
 	start := func() *server {
-		s := &server{running: spawnCommand(t, os.Args[0], dir, "serve", "--roles", "command,react,project", "--from", "start",
+		s := &server{running: spawnCommand(t, os.Args[0], dir, "serve", "--policy-mode", "off", "--roles", "command,react,project", "--from", "start",
 			"--kafka-brokers", kafka, "--postgres-url", db.URL(), "--data", dir, "--processor-session-timeout", "6s", "--log-format", "json")}
 		until(t, "the operations port", func() bool {
 			if m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(s.stderr.String()); m != nil {
@@ -128,7 +128,7 @@ func recorded(t *testing.T, url string) (purchases int) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close(t.Context()) }()
-	err = conn.QueryRow(t.Context(), "SELECT coalesce(sum(orders), 0)::bigint FROM customers").Scan(&purchases)
+	err = conn.QueryRow(t.Context(), "SELECT coalesce(sum(orders), 0)::bigint FROM cqrsflow_views.customers").Scan(&purchases)
 	if err != nil {
 		t.Fatal(err)
 	}

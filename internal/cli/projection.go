@@ -18,20 +18,22 @@ import (
 )
 
 type projectionCmd struct {
-	List    projectionListCmd   `cmd:"" help:"Show the versions of each projection and their progress."`
-	Verify  projectionVerifyCmd `cmd:"" help:"Compare what readers see with the log, by building it again beside; exit code 1 if it differs."`
-	Rebuild rebuildCmd          `cmd:"" help:"Rebuild read models from the log without downtime, and wait until readers see them."`
-	Cancel  projectionCancelCmd `cmd:"" help:"Cancel a rebuild that is not complete."`
-	Drop    projectionDropCmd   `cmd:"" help:"Remove a version that a rebuild has replaced."`
+	List     projectionListCmd   `cmd:"" help:"Show the versions of each projection and their progress."`
+	Verify   projectionVerifyCmd `cmd:"" help:"Compare what readers see with the log, by building it again beside; exit code 1 if it differs."`
+	Rebuild  rebuildCmd          `cmd:"" help:"Rebuild read models from the log without downtime, and wait until readers see them."`
+	Rollback rollbackCmd         `cmd:"" help:"Go back to the version that the last rebuild has replaced, without downtime."`
+	Cancel   projectionCancelCmd `cmd:"" help:"Cancel a rebuild that is not complete."`
+	Drop     projectionDropCmd   `cmd:"" help:"Remove a version that a rebuild has replaced, or a read model that the program no longer has."`
 }
 
 func newProjectionCmd() projectionCmd {
 	return projectionCmd{
-		List:    projectionListCmd{opsFlags{Settings: newSettings("General", "Client")}},
-		Verify:  projectionVerifyCmd{opsFlags: opsFlags{Settings: newSettings("General", "Client", "Kafka", "Postgres")}},
-		Rebuild: newRebuildCmd(),
-		Cancel:  projectionCancelCmd{opsFlags: opsFlags{Settings: newSettings("General", "Client")}},
-		Drop:    projectionDropCmd{opsFlags: opsFlags{Settings: newSettings("General", "Client")}},
+		List:     projectionListCmd{opsFlags{Settings: newSettings("General", "Client")}},
+		Verify:   projectionVerifyCmd{opsFlags: opsFlags{Settings: newSettings("General", "Client", "Kafka", "Postgres")}},
+		Rebuild:  newRebuildCmd(),
+		Rollback: rollbackCmd{opsFlags: opsFlags{Settings: newSettings("General", "Client")}},
+		Cancel:   projectionCancelCmd{opsFlags: opsFlags{Settings: newSettings("General", "Client")}},
+		Drop:     projectionDropCmd{opsFlags: opsFlags{Settings: newSettings("General", "Client")}},
 	}
 }
 
@@ -51,6 +53,10 @@ func (c *projectionListCmd) Run(e *environment) error {
 	return c.print(e, list, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG")
 		for _, v := range list {
+			if v.Removed {
+				fmt.Fprintf(w, "%s\t%d\tremoved from the program\t-\t-\t-\t-\t-\n", v.Projection, v.Version)
+				continue
+			}
 			state := string(v.State)
 			if v.State == rebuild.Building {
 				state = fmt.Sprintf("%s, %d %%", v.State, percent(v))
@@ -82,7 +88,7 @@ func (c *projectionCancelCmd) Run(e *environment) error {
 type projectionDropCmd struct {
 	opsFlags
 	Projection string `arg:"" help:"The projection."`
-	Version    int    `required:"" help:"The version to remove. It must be retired."`
+	Version    int    `help:"The version to remove. It must be retired. Leave it out to remove all of a read model that the program no longer has."`
 }
 
 func (c *projectionDropCmd) Run(e *environment) error {
@@ -90,7 +96,11 @@ func (c *projectionDropCmd) Run(e *environment) error {
 	if err != nil {
 		return err
 	}
-	return c.ask(e, api, "/projections/drop", app.VersionRequest{Projection: c.Projection, Version: c.Version}, "%s: version %d is removed\n")
+	done := "%s: version %d is removed\n"
+	if c.Version == 0 {
+		done = "%[1]s: its tables, views and checkpoints are removed\n"
+	}
+	return c.ask(e, api, "/projections/drop", app.VersionRequest{Projection: c.Projection, Version: c.Version}, done)
 }
 
 func (f *opsFlags) ask(e *environment, api client, path string, r app.VersionRequest, done string) error {
@@ -143,9 +153,9 @@ func (c *projectionVerifyCmd) Run(e *environment) error {
 		}
 	}
 	err = c.print(e, found, func(w io.Writer) {
-		fmt.Fprintln(w, "PROJECTION\tROWS\tDRIFT")
+		fmt.Fprintln(w, "PROJECTION\tROWS\tDRIFT\tROWS THAT READERS SEE")
 		for _, f := range found {
-			fmt.Fprintf(w, "%s\t%d\t%d\n", f.Projection, f.Rows, f.Drift)
+			fmt.Fprintf(w, "%s\t%d\t%d\t%d\n", f.Projection, f.Rows, f.Drift, f.Seen)
 		}
 	})
 	if !c.JSON {
@@ -162,7 +172,7 @@ func (c *projectionVerifyCmd) Run(e *environment) error {
 	case err != nil || len(drifted) == 0:
 		return err
 	case !c.Heal:
-		fmt.Fprintf(e.stderr, "cqrsflow: `cqrsflow projection rebuild %s` repairs this.\n", strings.Join(drifted, " "))
+		fmt.Fprintf(e.stderr, "cqrsflow: `cqrsflow projection rebuild %s` replaces the rows with those from the log.\n", strings.Join(drifted, " "))
 		return failed{}
 	}
 	return (&rebuildCmd{opsFlags: opsFlags{outputFlags: outputFlags{JSON: c.JSON}, Settings: c.Settings}, Projections: drifted}).Run(e)
@@ -171,7 +181,7 @@ func (c *projectionVerifyCmd) Run(e *environment) error {
 // verifyAll compares projections with the log, one after the other.
 func verifyAll(e *environment, s *config.Settings, chosen []postgres.Projection) ([]postgres.Comparison, error) {
 	quiet := slog.New(slog.DiscardHandler)
-	store, err := postgres.Open(e.ctx, postgres.Config{URL: s.Postgres.URL, Logger: quiet})
+	store, err := postgres.Open(e.ctx, app.StoreConfig(s, quiet))
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -62,6 +63,8 @@ type published struct {
 type eventRef struct {
 	Type     string `json:"type"`
 	Sequence int64  `json:"sequence"`
+	// Data is the body of an awaited event.
+	Data json.RawMessage `json:"data,omitempty"`
 }
 
 func (c *publishCmd) Run(e *environment) error {
@@ -143,7 +146,7 @@ func (e *environment) past(s *config.Settings) func(context.Context, event.Outco
 		if err := s.RequireKeys("finding what followed before this repeat", "postgres.url"); err != nil {
 			return nil, err
 		}
-		store, err := postgres.Open(ctx, postgres.Config{URL: s.Postgres.URL, Logger: slog.New(slog.DiscardHandler)})
+		store, err := postgres.Open(ctx, app.StoreConfig(s, slog.New(slog.DiscardHandler)))
 		if err != nil {
 			return nil, err
 		}
@@ -164,13 +167,10 @@ func (c *publishCmd) body(e *environment) ([]byte, error) {
 
 // answer shows the outcome of the command and, if it waited, the one that ended the wait.
 func (c *publishCmd) answer(e *environment, o, last event.Outcome) error {
-	out, err := e.published(o)
-	if err == nil && last.Kind != 0 {
-		out.Awaited, err = e.published(last)
+	out := e.published(o)
+	if last.Kind != 0 {
+		out.Awaited = e.published(last)
 		out.Awaited.Stream = last.Aggregate + "/" + string(last.Stream)
-	}
-	if err != nil {
-		return err
 	}
 	if err := c.show(e, out); err != nil {
 		return err
@@ -181,30 +181,31 @@ func (c *publishCmd) answer(e *environment, o, last event.Outcome) error {
 	return nil
 }
 
-func (e *environment) published(o event.Outcome) (*published, error) {
+// published describes an outcome. What cannot be shown is left out, because an error would make an accepted command look like a
+// failed one.
+func (e *environment) published(o event.Outcome) *published {
 	out := &published{CommandID: o.CommandID, Outcome: o.Kind.String(), Replayed: o.Replayed, Code: o.Code, Message: o.Message, Errors: o.Fields,
 		Position: o.Position.String()}
 	v := int64(o.Version)
 	if o.Kind != event.Invalid && o.Kind != event.Denied { // these do not depend on the state
 		out.Version = &v
 	}
-	for _, r := range o.Events {
-		out.Events = append(out.Events, eventRef{r.Type, int64(r.Version)})
+	t, known := e.program.Lookup(o.Aggregate)
+	for i, r := range o.Events {
+		ref := eventRef{Type: r.Type, Sequence: int64(r.Version)}
+		if known && o.Bodies != nil {
+			if body, err := t.Codec.DecodeEvent(o.Envelope(i)); err == nil {
+				ref.Data, _ = t.Codec.JSON(body)
+			}
+		}
+		out.Events = append(out.Events, ref)
 	}
-	if o.State != nil && v > 0 {
-		t, err := e.aggregate(o.Aggregate)
-		if err != nil {
-			return out, err
-		}
-		state, err := t.Codec.DecodeState(o.State)
-		if err == nil {
-			out.State, err = t.Codec.JSON(state)
-		}
-		if err != nil {
-			return out, fmt.Errorf("state in the outcome: %w", err)
+	if known && o.State != nil && v > 0 {
+		if state, err := t.Codec.DecodeState(o.State); err == nil {
+			out.State, _ = t.Codec.JSON(state)
 		}
 	}
-	return out, nil
+	return out
 }
 
 func (c *publishCmd) show(e *environment, p *published) error {
@@ -235,7 +236,7 @@ func (p *published) write(w io.Writer) {
 	}
 	fmt.Fprintf(w, "command\t%s\n", p.CommandID)
 	for _, r := range p.Events {
-		fmt.Fprintf(w, "event\t%d %s\n", r.Sequence, r.Type)
+		fmt.Fprintf(w, "event\t%s\n", strings.TrimSpace(fmt.Sprintf("%d %s %s", r.Sequence, r.Type, r.Data)))
 	}
 	if p.Version != nil {
 		fmt.Fprintf(w, "version\t%d\n", *p.Version)
@@ -246,6 +247,6 @@ func (p *published) write(w io.Writer) {
 	if p.State != nil {
 		fmt.Fprintf(w, "state\t%s\n", p.State)
 	} else if p.Version != nil && *p.Version > 0 {
-		fmt.Fprintln(w, "state\ttoo large for the answer, or from before this repeat: `stream state` shows it")
+		fmt.Fprintln(w, "state\ttoo large for the answer, not valid, or from before this repeat: `stream state` shows it")
 	}
 }

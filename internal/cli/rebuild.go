@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -34,6 +35,8 @@ type rebuilt struct {
 	State rebuild.State `json:"state"`
 	// Parked is the number of events that the version has parked.
 	Parked int `json:"parked"`
+	// Tables compares the numbers of rows with those of the version that was replaced.
+	Tables []postgres.Count `json:"tables,omitempty"`
 }
 
 const (
@@ -60,7 +63,7 @@ func (c *rebuildCmd) Run(e *environment) error {
 			return err
 		}
 		for _, v := range list {
-			if !v.Subscriber && !slices.Contains(names, v.Projection) {
+			if !v.Subscriber && !v.Removed && !slices.Contains(names, v.Projection) {
 				names = append(names, v.Projection)
 			}
 		}
@@ -76,7 +79,29 @@ func (c *rebuildCmd) Run(e *environment) error {
 			fmt.Fprintf(e.stderr, "%s: version %d was already being built\n", name, r.Version)
 		}
 	}
-	if !c.NoWait {
+	return c.report(e, api, asked, !c.NoWait)
+}
+
+type rollbackCmd struct {
+	opsFlags
+	Projection string `arg:"" help:"The projection."`
+}
+
+func (c *rollbackCmd) Run(e *environment) error {
+	api, err := c.ops(e, "projection rollback")
+	if err != nil {
+		return err
+	}
+	var r app.VersionResult
+	if err := api.post(e.ctx, "/projections/rollback", app.VersionRequest{Projection: c.Projection}, &r); err != nil {
+		return fmt.Errorf("roll back %s: %w", c.Projection, err)
+	}
+	return c.report(e, api, []*rebuilt{{Projection: c.Projection, Version: r.Version, State: rebuild.Building}}, true)
+}
+
+// report prints what has become of the requested versions; with wait, once readers see them.
+func (f *opsFlags) report(e *environment, api client, asked []*rebuilt, wait bool) error {
+	if wait {
 		if err := watch(e, api, asked); err != nil {
 			if e.ctx.Err() != nil {
 				unfinished(e.stderr, asked)
@@ -95,8 +120,13 @@ func (c *rebuildCmd) Run(e *environment) error {
 				}
 			}
 		}
+		for _, r := range asked {
+			if err := api.post(e.ctx, "/projections/count", app.VersionRequest{Projection: r.Projection}, &r.Tables); err != nil {
+				fmt.Fprintf(e.stderr, "%s: its rows could not be counted: %v\n", r.Projection, err)
+			}
+		}
 	}
-	return c.print(e, asked, func(w io.Writer) {
+	return f.print(e, asked, func(w io.Writer) {
 		for _, r := range asked {
 			switch {
 			case r.State == rebuild.Building:
@@ -106,8 +136,26 @@ func (c *rebuildCmd) Run(e *environment) error {
 			default:
 				fmt.Fprintf(w, "%s: readers now see version %d\n", r.Projection, r.Version)
 			}
+			r.printTables(w)
 		}
 	})
+}
+
+// printTables says how the numbers of rows have changed. A read model whose statements depend on the order of different streams can
+// come out of a replay with fewer rows than it had.
+func (r *rebuilt) printTables(w io.Writer) {
+	fewer := false
+	for _, t := range r.Tables {
+		fmt.Fprintf(w, "  %s has %d rows; version %d had %d (%+d)\n", t.Table, t.Rows, t.FormerVersion, t.Former, t.Rows-t.Former)
+		fewer = fewer || t.Rows < t.Former
+	}
+	if len(r.Tables) == 0 {
+		return
+	}
+	if fewer {
+		fmt.Fprint(w, "  WARNING: there are FEWER rows than before. Check them now: the next rebuild deletes the former version.\n")
+	}
+	fmt.Fprintf(w, "  `cqrsflow projection rollback %s` goes back to version %d\n", r.Projection, r.Tables[0].FormerVersion)
 }
 
 // unfinished explains that rebuilds continue although the command has been interrupted.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
@@ -20,6 +21,7 @@ type operations struct {
 	// onList, if not nil, is called before each list, with its number. It can answer the request itself.
 	onList func(n int, w http.ResponseWriter) (answered bool)
 	lists  int
+	counts []postgres.Count
 }
 
 func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -38,6 +40,8 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewDecoder(r.Body).Decode(&in)
 		o.asked = append(o.asked, in.Projection)
 		_ = json.NewEncoder(w).Encode(app.VersionResult{Projection: in.Projection, Version: 2, Began: true})
+	case "/projections/count":
+		_ = json.NewEncoder(w).Encode(o.counts)
 	case "/parked":
 		_ = json.NewEncoder(w).Encode([]app.Parked{{Projection: "orders", Version: 1}, {Projection: "orders", Version: 2}})
 	default:

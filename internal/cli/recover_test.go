@@ -33,7 +33,7 @@ func startServe(t *testing.T, environ []string) (stop func()) {
 	dir := t.TempDir()
 	go func() {
 		ended <- run(ctx, &environment{program: shop(), environ: environ, stdin: strings.NewReader(""), stdout: newOutput(), stderr: errs,
-			args: []string{"serve", "--roles", "command,project", "--ops", "127.0.0.1:0", "--data", dir, "--log-format", "json"}})
+			args: []string{"serve", "--policy-mode", "off", "--roles", "command,project", "--ops", "127.0.0.1:0", "--data", dir, "--log-format", "json"}})
 	}()
 	stop = sync.OnceFunc(func() {
 		cancel()

@@ -31,7 +31,7 @@ func TestServeWaits(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	dir, errs, ended := t.TempDir(), newOutput(), make(chan int, 1)
 	go func() {
-		ended <- run(ctx, &environment{program: shop(), stdin: strings.NewReader(""), stdout: newOutput(), stderr: errs, args: []string{"serve", "--roles", "command",
+		ended <- run(ctx, &environment{program: shop(), stdin: strings.NewReader(""), stdout: newOutput(), stderr: errs, args: []string{"serve", "--policy-mode", "off", "--roles", "command",
 			"--kafka-brokers", kafka, "--start-wait", "5m", "--ops", "127.0.0.1:0", "--data", dir, "--log-format", "json"}})
 	}()
 	stop := sync.OnceFunc(func() { // before its Kafka ends

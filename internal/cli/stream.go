@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/jsondiff"
 	"github.com/cqrsflow/cqrsflow/internal/progress"
 	"github.com/cqrsflow/cqrsflow/internal/verify"
@@ -237,7 +238,7 @@ func (c *streamVerifyCmd) Run(e *environment) error {
 	if err != nil {
 		return err
 	}
-	store, err := postgres.Open(e.ctx, postgres.Config{URL: s.Postgres.URL, Logger: slog.New(slog.DiscardHandler)})
+	store, err := postgres.Open(e.ctx, app.StoreConfig(s, slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ var (
 	// reserved are the parameters that every collection has.
 	reserved = []string{"q", "sort", "limit", "cursor", "facets", "id", "version"}
 	// always are the columns that its view always has.
-	always = []string{"id", "version", "owner", "state", "created_at", "updated_at", "words"}
+	always = []string{"id", "version", "owner", "state", "created_at", "updated_at", "words", "bytes"}
 )
 
 // New returns the collection of an aggregate type. Errors wrap event.ErrConfig.

@@ -2,16 +2,19 @@ package collection
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // Kind determines how the values of a field are compared.
 type Kind int
 
-// The kinds of fields. Money is compared by its amount, whatever the currency.
+// The kinds of fields. Enums are compared by their numbers, and Money by its amount, whatever the currency.
 const (
 	Text Kind = iota
 	Enum
@@ -83,6 +86,13 @@ func (f Field) SQL() (expression, cast string) {
 	switch f.Kind {
 	case Bool:
 		return "coalesce((" + f.text() + ")::boolean, false)", "boolean"
+	case Enum: // by number, so that low, medium and high keep their order
+		cases := ""
+		for i := range f.Schema.Enum().Values().Len() {
+			n := f.Schema.Enum().Values().Get(i).Number()
+			cases += fmt.Sprintf("WHEN '%s' THEN %d ", schemas.WordOf(f.Schema.Enum(), n), n)
+		}
+		return "CASE " + f.text() + " " + cases + "ELSE coalesce(substring(" + f.text() + ` FROM '^-{0,1}[0-9]{1,10}$')::bigint, 0) END`, "bigint"
 	case Integer:
 		return "coalesce((" + f.text() + ")::numeric, 0)", "numeric"
 	case Money: // an aggregate may record any text as an amount; there is no ? because it stands for arguments
@@ -95,8 +105,14 @@ func (f Field) SQL() (expression, cast string) {
 	return "left(" + f.Whole() + ", " + Prefix + ")", "text"
 }
 
-// Whole returns the expression for a text that SQL truncates, at its full length.
-func (f Field) Whole() string { return "coalesce(" + f.text() + ", '')" }
+// Whole returns the expression for a text that SQL truncates, at its full length, or for the word of an enum.
+func (f Field) Whole() string {
+	unset := ""
+	if f.Kind == Enum {
+		unset = f.Word("0")
+	}
+	return "coalesce(" + f.text() + ", '" + unset + "')"
+}
 
 // columns returns the columns that the SQL view has for the field.
 func (f Field) columns() []string {
@@ -113,8 +129,25 @@ func (f Field) columns() []string {
 	return []string{value + " AS " + f.Column}
 }
 
-// Textual reports whether the values are texts, so that SQL truncates them.
-func (f Field) Textual() bool { return f.Kind == Text || f.Kind == Enum }
+// Unspecified is the word of an enum's zero value if that only means that the field is not set.
+const Unspecified = "unspecified"
+
+// Number returns the number of an enum's value as JSON has it: a word, a number that the schema does not define, or nothing.
+func (f Field) Number(text string) int32 {
+	if v := schemas.ValueOf(f.Schema.Enum(), text); v != nil {
+		return int32(v.Number())
+	}
+	n, _ := strconv.ParseInt(text, 10, 32) // 0 if it is not set
+	return int32(n)
+}
+
+// Word returns the word for the number of an enum's value; "" for Unspecified.
+func (f Field) Word(number string) string {
+	if word := schemas.WordOf(f.Schema.Enum(), protoreflect.EnumNumber(f.Number(number))); word != Unspecified {
+		return word
+	}
+	return ""
+}
 
 // Instant formats a time as SQL compares it.
 func Instant(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999999999") }

@@ -193,10 +193,13 @@ func lexeme(to *strings.Builder, term string) {
 // Highlights returns the passages of a row where words were found, as HTML by the text's name: matches are in <em>, and
 // everything else is escaped. row is what the outside sees of a stream, as JSON.
 func (c *Collection) Highlights(id event.StreamID, row []byte, asked []words.Word) map[string][]string {
-	const most = 3 // passages of a text
+	const most = 3   // passages of a text
+	left := maxBytes // what comes later is not found
 	out := map[string][]string{}
 	mark := func(name, text string) {
-		if len(out[name]) < most {
+		if len(out[name]) < most && left > 0 {
+			text = text[:min(len(text), left)]
+			left -= len(text)
 			if passage := words.Highlight(text, asked); passage != "" {
 				out[name] = append(out[name], passage)
 			}

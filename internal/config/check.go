@@ -66,6 +66,11 @@ func (s *Settings) Require(roles []string) error {
 			p.add("the roles %s need %s", strings.Join(need, ", "), d.names())
 		}
 	}
+	signs := func(role string) bool { return role != RoleProject && role != RoleGateway }
+	if s.Policies.Mode != "off" && s.Principals.Keys == "" && slices.ContainsFunc(roles, signs) {
+		p.add("policies are enforced, which needs %s in all processes, to prove who sent a command: make one with `echo 2026a:$(openssl rand -base64 32)`; "+
+			"or let every caller do everything by setting %s to off", Name("principal.keys"), Name("policy.mode"))
+	}
 	if slices.Contains(roles, RoleIdentity) && s.Identity.Outbox == "" && s.Identity.SMTPAddr == "" {
 		p.add("the role %s needs %s, or, to write mails into a folder, %s", RoleIdentity, Name("identity.smtp.addr"), Name("identity.outbox"))
 	}

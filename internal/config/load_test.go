@@ -207,6 +207,10 @@ func TestRequire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if err := s.Require([]string{RoleCommand}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "principal.keys") {
+		t.Errorf("with policies, but without keys: %v", err)
+	}
+	s.Policies.Mode = "off"
 	if err := s.Require([]string{RoleCommand, RoleReact}); err != nil {
 		t.Error(err)
 	}

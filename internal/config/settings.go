@@ -38,7 +38,7 @@ type Settings struct {
 
 // General applies to every command.
 type General struct {
-	Prefix    string `key:"prefix" default:"cqrsflow" format:"prefix" help:"Prefix of the names of all topics, consumer groups, transactional IDs and search indexes."`
+	Prefix    string `key:"prefix" default:"cqrsflow" format:"prefix" help:"Prefix of the names of all topics, consumer groups, transactional IDs, PostgreSQL schemas and search indexes."`
 	Source    string `key:"source" format:"http" help:"URL that begins ce_source in events, such as https://shop.example. Set it if several Kafka clusters have a system with the same prefix. The default is the prefix."`
 	System    string `key:"system" format:"name" help:"Name of the system that this process belongs to, such as shop.prod. A role refuses to start if another named system already decides the commands of its prefix."`
 	Data      string `key:"data" default:"./.cqrsflow" format:"path" help:"Directory for local data: the command processor's stores and, in dev, the embedded servers. Several processes can share it."`
@@ -155,12 +155,12 @@ type Schemas struct {
 
 // Principals configures how the senders of commands are authenticated.
 type Principals struct {
-	Keys string `key:"principal.keys" secret:"true" help:"Keys that sign the sender of a command, as proof for the command processor: <id>:<base64 of at least 32 bytes>, …, the current one first. Without keys, every command is anonymous."`
+	Keys string `key:"principal.keys" secret:"true" help:"Keys that sign the sender of a command, as proof for the command processor: <id>:<base64 of at least 32 bytes>, …, the current one first. Required unless policy.mode is off; then, without keys, senders are recorded but not proven. dev and an App with embedded servers make their own."`
 }
 
 // Policies configures who may do what.
 type Policies struct {
-	Mode           string   `key:"policy.mode" default:"auto" dev:"enforce" oneof:"auto,off,enforce" help:"Whether policies are enforced for commands and queries. With off, anyone who has a token may do everything. With auto, they are enforced if principal.keys is set."`
+	Mode           string   `key:"policy.mode" default:"enforce" oneof:"enforce,off" help:"Whether policies are enforced for commands and queries. With off, anyone who has a token may do everything. Enforcing them needs principal.keys."`
 	Dir            string   `key:"policy.dir" format:"path" help:"Folder of Cedar policies, *.cedar. They replace the built-in ones, and are reloaded when they change."`
 	AnonymousRoles []string `key:"policy.anonymous_roles" help:"Roles of anonymous callers. Without any, they may do only what a policy permits to Anonymous."`
 }
@@ -174,6 +174,7 @@ type Processor struct {
 	WindowCount    int           `key:"processor.window_count" default:"1000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated one is not carried out again; 4 bytes of memory for each."`
 	WindowAge      time.Duration `key:"processor.window_age" default:"24h" min:"1m" max:"720h" help:"How long it remembers them at most."`
 	RoundEvents    int           `key:"processor.round_events" default:"100000" min:"1" help:"Number of events of a partition after which the changed streams are written to the snapshots topic; after ten minutes they are in any case."`
+	Reject         []string      `key:"processor.reject" help:"Commands to reject without deciding them, because the aggregate loops or crashes on them: positions as the log names them (order/3@17), streams (order/o-1) or types (order.v1.PayOrder)."`
 	EventBytes     Size          `key:"processor.event_bytes" default:"900KiB" min:"1KiB" max:"100MiB" help:"Maximum size of an event; the brokers' message.max.bytes must be larger."`
 	CacheBytes     Size          `key:"processor.cache_bytes" default:"128MiB" min:"2MiB" max:"1024GiB" help:"Memory for caches: half for decoded states, and half for what is read from the local stores of all partitions. What they have not written to disk yet takes 16 MiB more for each partition that has been busy, and up to 32 while the disk is behind."`
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/dirlock"
 )
 
@@ -39,8 +40,25 @@ type File struct {
 	Started       time.Time `json:"started"`
 }
 
-// Write writes the file into dir atomically.
+// ours returns an error if dir has a file of that name that is somebody else's: the data directory can be any folder.
+func ours(dir string) error {
+	path := filepath.Join(dir, Name)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var f File
+	if err == nil && len(b) > 0 && (json.Unmarshal(b, &f) != nil || f.PID == 0 || f.Started.IsZero()) { // a power cut can leave it empty
+		return fmt.Errorf("%w: cqrsflow needs the file %s, but has not made it, so it is left alone: move it, or choose another data directory", event.ErrConfig, path)
+	}
+	return err
+}
+
+// Write writes the file into dir atomically. It does not replace a file of somebody else.
 func Write(dir string, f File) error {
+	if err := ours(dir); err != nil {
+		return err
+	}
 	b, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return err
@@ -59,8 +77,11 @@ func Write(dir string, f File) error {
 	return err
 }
 
-// Remove deletes the file, if it exists.
+// Remove deletes the file, if it exists and is not somebody else's.
 func Remove(dir string) error {
+	if err := ours(dir); err != nil {
+		return err
+	}
 	err := os.Remove(filepath.Join(dir, Name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -70,3 +70,16 @@ func TestFind(t *testing.T) {
 		t.Error("half a file was taken")
 	}
 }
+
+func TestFileOfSomebodyElse(t *testing.T) {
+	dir, theirs := t.TempDir(), `{"pid": 3, "my": "settings"}`
+	if err := os.WriteFile(filepath.Join(dir, Name), []byte(theirs), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if Write(dir, File{PID: 1, Started: time.Now()}) == nil || Remove(dir) == nil {
+		t.Error("no error")
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, Name)); string(got) != theirs {
+		t.Errorf("the file has %q, %v", got, err)
+	}
+}

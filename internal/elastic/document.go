@@ -42,7 +42,7 @@ func AppendDocument(b []byte, of *collection.Collection, r Row) []byte {
 		if f.Kind == collection.Money {
 			value = value.Get("amount")
 		}
-		b = appendValue(member(b, f.Column), f.Kind, value.String())
+		b = appendValue(member(b, f.Column), f, value.String())
 	}
 	b = append(member(append(b, '}'), "texts"), '{')
 	last := -1
@@ -77,18 +77,20 @@ func appendTerms(b []byte, terms []words.Token) []byte {
 	return append(b, '"')
 }
 
-// Value returns the value of a condition as a field of that kind is indexed.
-func Value(k collection.Kind, value any) json.RawMessage {
+// Value returns the value of a condition as the field is indexed.
+func Value(f collection.Field, value any) json.RawMessage {
 	if t, ok := value.(time.Time); ok {
 		value = collection.Instant(t)
 	}
-	return appendValue(nil, k, fmt.Sprint(value))
+	return appendValue(nil, f, fmt.Sprint(value))
 }
 
 // appendValue appends a field's value as it is indexed. The text of an unset field is empty, and counts as the type's zero value,
 // as in SQL.
-func appendValue(b []byte, k collection.Kind, text string) []byte {
-	switch k {
+func appendValue(b []byte, f collection.Field, text string) []byte {
+	switch f.Kind {
+	case collection.Enum:
+		return strconv.AppendInt(b, int64(f.Number(text)), 10)
 	case collection.Bool:
 		return strconv.AppendBool(b, text == "true")
 	case collection.Integer:

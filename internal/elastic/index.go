@@ -5,9 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
-	"slices"
 
 	"github.com/elastic/go-elasticsearch/v8/esapi"
 
@@ -16,7 +14,7 @@ import (
 )
 
 // Definition numbers the mapping and the documents. Raise it when they change, and the indexes are built anew.
-const Definition = 2
+const Definition = 3
 
 type object = map[string]any
 
@@ -48,7 +46,7 @@ func (c *Client) Create(ctx context.Context, name string, of *collection.Collect
 		switch f.Kind {
 		case collection.Bool:
 			kind = "boolean"
-		case collection.Integer:
+		case collection.Integer, collection.Enum:
 			kind = "long"
 		case collection.Float, collection.Money:
 			kind = "double"
@@ -101,14 +99,20 @@ func (c *Client) UUID(ctx context.Context, name string) (string, error) {
 	return found[name].Settings.Index.UUID, nil
 }
 
-// List returns the names of the indexes whose suffix begins with that.
+// List returns the names of the indexes whose suffix begins with that, and that Create has made. A copy that somebody has made
+// under a similar name lacks the alias.
 func (c *Client) List(ctx context.Context, suffix string) (names []string, err error) {
-	var found map[string]any
+	var found map[string]struct{ Aliases map[string]any }
 	err = c.Do(ctx, esapi.IndicesGetAliasRequest{Index: []string{c.Name(suffix) + "*"}}, &found)
 	if err != nil && !IsStatus(err, http.StatusNotFound) {
 		return nil, fmt.Errorf("list the search indexes: %w", err)
 	}
-	return slices.Collect(maps.Keys(found)), nil
+	for name, index := range found {
+		if _, ours := index.Aliases[writes(name)]; ours {
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }
 
 // Delete deletes an index, if it exists.

@@ -4,6 +4,7 @@ package pgmigrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 
@@ -13,10 +14,13 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // Schema is a schema to migrate.
 type Schema struct {
+	// Names are those of the system.
+	Names pgschema.Names
 	// Name is the schema's name. For is what errors say that it is for, such as "the keys".
 	Name, For string
 	// Lock is the key of the advisory lock that lets one process migrate at a time.
@@ -45,21 +49,25 @@ func (s Schema) Up(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	_, err = Apply(ctx, conn, cfg, s.Name, files)
+	_, err = Apply(ctx, conn, cfg, s.Names, s.Name, files)
 	return err
 }
 
 // Apply creates a schema and applies the migrations that are missing, which are goose's files. It reports whether there were
-// any. The caller must keep others from doing the same at the same time.
-func Apply(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, schema string, files fs.FS) (changed bool, err error) {
-	if _, err := conn.Exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+pgx.Identifier{schema}.Sanitize()); err != nil {
-		return false, fmt.Errorf("create schema %s: %w", schema, err)
+// any. The caller must keep others from doing the same at the same time. If the schema is somebody else's, the error wraps
+// event.ErrConfig.
+func Apply(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, names pgschema.Names, schema string, files fs.FS) (changed bool, err error) {
+	if err := names.Create(ctx, conn, schema); err != nil {
+		return false, err
 	}
 	inside := cfg.Copy()
-	inside.RuntimeParams["search_path"] = schema
+	inside.RuntimeParams["search_path"] = pgx.Identifier{schema}.Sanitize()
 	db := stdlib.OpenDB(*inside)
 	defer func() { _ = db.Close() }()
 	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName("migrations"), goose.WithDisableGlobalRegistry(true))
+	if errors.Is(err, goose.ErrNoMigrations) {
+		err = fmt.Errorf("%w; their names must begin with a number, such as 00001_create.sql", err)
+	}
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}

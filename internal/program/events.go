@@ -46,7 +46,7 @@ func sources(types []*decider.Type, events []string) (out map[string][]string, m
 func absent(types []*decider.Type, name string) string {
 	for _, t := range types {
 		if slices.Contains(t.Events, name) {
-			return "an old type that functions receive as " + decoded(t, name)
+			return "an old type that functions receive as " + cmp.Or(decoded(t, name), "another one, or not at all")
 		}
 	}
 	return "which no aggregate registers"

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // Deadline is a time field of a state, and the command that is sent at that time.
@@ -41,6 +42,7 @@ type Part struct {
 	Reactor    *reactor.Spec
 	Subscriber *subscribe.Spec
 	Query      *query.Operation
+	Composite  *compose.Route
 	// Policies is the text of Cedar policies, which are added to the built-in ones.
 	Policies string
 	// Schema has .proto files, of which only the comments are used.

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // Set is a whole program: cqrsflow's own parts, and those that were added. It never changes.
@@ -35,6 +36,7 @@ type Set struct {
 	Subscribers []Subscriber
 	Deadlines   []deadline.Deadline
 	Queries     []Query
+	Composites  []compose.Route
 	Imports     []producer.Import
 	// Policies are the texts of Cedar policies.
 	Policies []string
@@ -81,6 +83,18 @@ func (s *Set) ReadModels() []postgres.Projection {
 		out = append(out, states.Projection(l))
 	}
 	return append(out, s.Projections...)
+}
+
+// Paths returns the paths of the program's lists and queries.
+func (s *Set) Paths() []string {
+	var out []string
+	for _, l := range s.Lists {
+		out = append(out, "/v1/"+l.Type.Plural, "/v1/"+l.Type.Plural+"/{id}")
+	}
+	for _, q := range s.Queries {
+		out = append(out, q.Path)
+	}
+	return out
 }
 
 // Open returns the aggregate types whose streams are open to every caller of the API. Those of users are not.

@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/query"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 var tables = fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes ();")}}
@@ -136,7 +136,7 @@ func TestMistakes(t *testing.T) {
 		`it has no migrations`:                                                                                         {model(func(m *postgres.Spec) { m.Migrations = nil })},
 		`use fs.Sub to select a subdirectory`:                                                                          {model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} })},
 		`reads no events`:                                                                                              {model(func(m *postgres.Spec) { m.On = nil })},
-		`events of the type bench.v1.Deposited, which no aggregate registers`:                                          {model(func(m *postgres.Spec) { m.On[0].Event = "bench.v1.Deposited" })},
+		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`:                                 {model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" })},
 		`reads the aggregate type "tikcet", which is not registered; registered are user, experiment, order, customer`: {{Projection: &nobody}},
 		`the reactor "shipping" needs another name: a reactor of this program`:                                         {react(func(*reactor.Spec) {}), react(func(*reactor.Spec) {})},
 		`the reactor "notes" needs another name: a read model of this program has this one`:                            {fine, react(func(r *reactor.Spec) { r.Name = "notes" })},
@@ -194,7 +194,7 @@ func TestTypesAreAdded(t *testing.T) {
 			t.Errorf("%v: %v", types, err)
 		}
 	}
-	if err := checkFields((&benchv1.Deposited{}).ProtoReflect().Descriptor()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), `bench.v1.Deposited has a field "version"`) {
+	if err := checkFields((&benchv1.Deposited{}).ProtoReflect().Descriptor()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), `cqrsflow.bench.v1.Deposited has a field "version"`) {
 		t.Errorf("a state with a version of its own: %v", err)
 	}
 	ticket := named("ticket", "tickets")

@@ -19,14 +19,9 @@ func (r *resolver) query(p Part) error {
 		return nil
 	}
 	q := Query{Operation: *p.Query}
-	segments := strings.Split(q.Path, "/")
-	if len(segments) < 3 || segments[0] != "" || segments[1] != "v1" || !segment.MatchString(segments[2]) {
-		return bad("the path %q of a query must begin with /v1/ and a word of lowercase letters, digits and dashes, such as /v1/open-tickets", q.Path)
-	}
-	for _, s := range segments[1:] {
-		if (!hole.MatchString(s) || s == "{aggregates}") && !segment.MatchString(s) {
-			return bad("the path %q of a query has the segment %q, which is neither a word of lowercase letters, digits and dashes nor a name in braces", q.Path, s)
-		}
+	segments, err := segmentsOf(q.Path, "query")
+	if err != nil {
+		return err
 	}
 	if usedBy(r.answered, segments[2]) || slices.ContainsFunc(r.set.Types, func(t *decider.Type) bool { return t.Plural == segments[2] }) {
 		return bad("the path %q of a query needs another first word: cqrsflow already uses /v1/%s", q.Path, segments[2])
@@ -66,4 +61,18 @@ func usedBy(paths []string, word string) bool {
 // overlap reports whether a request can match the paths of two queries.
 func overlap(a, b []string) bool {
 	return slices.EqualFunc(a, b, func(a, b string) bool { return a == b || hole.MatchString(a) || hole.MatchString(b) })
+}
+
+// segmentsOf checks and splits a path that the program adds. kind is what has the path, for errors.
+func segmentsOf(path, kind string) ([]string, error) {
+	segments := strings.Split(path, "/")
+	if len(segments) < 3 || segments[0] != "" || segments[1] != "v1" || !segment.MatchString(segments[2]) {
+		return nil, bad("the path %q of a %s must begin with /v1/ and a word of lowercase letters, digits and dashes, such as /v1/open-tickets", path, kind)
+	}
+	for _, s := range segments[1:] {
+		if (!hole.MatchString(s) || s == "{aggregates}") && !segment.MatchString(s) {
+			return nil, bad("the path %q of a %s has the segment %q, which is neither a word of lowercase letters, digits and dashes nor a name in braces", path, kind, s)
+		}
+	}
+	return segments, nil
 }

@@ -38,7 +38,7 @@ func resolve(b Built, types []*decider.Type, parts []Part) (Set, error) {
 			return Set{}, err
 		}
 	}
-	for _, step := range []func(Part) error{r.list, r.readModel, r.reactor, r.subscriber, r.query} {
+	for _, step := range []func(Part) error{r.list, r.readModel, r.reactor, r.subscriber, r.query, r.composite} {
 		for _, p := range parts {
 			if err := step(p); err != nil {
 				return Set{}, err
@@ -188,6 +188,9 @@ func (r *resolver) subscriber(p Part) error {
 	var events []string
 	for _, h := range made.On {
 		events = append(events, h.Event)
+	}
+	if made.Timeout < 0 {
+		return bad("the Timeout of the subscriber %s is %v; it must be positive, or 0 for the default", made.Name, made.Timeout)
 	}
 	if len(events) == 0 {
 		return bad("the subscriber %s gets no events: On is empty", made.Name)

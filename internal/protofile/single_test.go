@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
 )
 
 // The file has the message first, because that is the one that the ID of a schema stands for. Others of the same file

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/history"
@@ -20,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/shopparts"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
@@ -62,7 +62,7 @@ func New(t testing.TB) *Side {
 	url := pgtest.URL(t)
 	s := &Side{t: t, sessions: map[string]runner.Session{}, next: map[string]int64{}, streams: map[string]decider.Snapshot{}, appended: map[string]int64{}}
 	projections := []sinks.Projection{states.Projection(Collection(t, "order")), states.Projection(Collection(t, "customer")), shopparts.Sales, history.Projection()}
-	if err := sinks.Migrate(t.Context(), url, sinks.Models(projections...)...); err != nil {
+	if err := sinks.Migrate(t.Context(), sinks.Config{URL: url}, sinks.Models(projections...)...); err != nil {
 		t.Fatal(err)
 	}
 	store, err := sinks.Open(t.Context(), sinks.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
@@ -106,7 +106,7 @@ func New(t testing.TB) *Side {
 }
 
 // Pool returns the connections to its database.
-func (s *Side) Pool() *pgxpool.Pool { return s.store.Pool() }
+func (s *Side) Pool() pgschema.DB { return s.store.Pool() }
 
 func key(projection, aggregate string, source runner.Source) string {
 	return projection + "/" + aggregate + "/" + string(source)

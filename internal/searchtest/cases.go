@@ -23,8 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/words"
 	"github.com/cqrsflow/cqrsflow/query"
+	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/sample/v1"
 )
 
 // Run searches. url returns an empty database, and client a client with a prefix of its own, or nil if PostgreSQL finds the
@@ -32,6 +32,7 @@ import (
 func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *elastic.Client) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
+	t.Run("enums", func(t *testing.T) { sortEnums(t, articles(t, url(t), client(t))) })
 	t.Run("fields", func(t *testing.T) {
 		typ := readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 		compareFields(t, New(t, url(t), client(t), typ, collection.Options{List: []string{"number", "owner", "value", "flag", "measuredAt"}, Search: []string{"note"}}))
@@ -100,7 +101,7 @@ func findWords(t *testing.T, s *Side) {
 		`"of blue"`: "a", `"blue of"`: "", `"kind blue"`: "", `"blue ribbon"`: "b", `"paper blue"`: "b",
 		`"blue a"`: "", `"a kind"`: "", // phrases end with their text
 		"smorrebrod": "c", "Smørre": "c", "lodz": "c", "ŁÓDŹ": "c", `"da nang"`: "c", "strasse": "c",
-		"obrien": "e-12", "on fire": "e-12", `"is on fire"`: "e-12", "東京": "e-12", `"タワー"`: "e-12",
+		"obrien": "e-12", "on fire": "e-12", `"is on fire"`: "e-12", "東京": "e-12", "京東": "", "東タ": "", "ＢＬＵＥ ｔｒａｉｎ": "d", "ﾀﾜｰ": "e-12", `"タワー"`: "e-12",
 		"e-12": "e-12", "e 1": "e-12", `"e 12"`: "e-12", `"e 1"`: "",
 		"secret": "", "ada": "", "x": "", // what is not shown, and what is not searched
 		"&": "", "water": "", `the \ ' "`: "",
@@ -119,6 +120,16 @@ func findWords(t *testing.T, s *Side) {
 		if got != want || page.Total != len(strings.Fields(want)) {
 			t.Errorf("%s finds %q of %d", owner, got, page.Total)
 		}
+	}
+}
+
+// Enums sort as they are declared, not by their words.
+func sortEnums(t *testing.T, s *Side) {
+	placed := Sale("ada", "1.00", "USD", "Blue", "")
+	placed.Status = orderv1.OrderStatus_ORDER_STATUS_PLACED
+	s.Put("g", placed)
+	if _, got := s.find(query.StateFilter{Sort: "status"}, "blue"); got != "g a b d" {
+		t.Errorf("by status: %s; want the placed order before the paid ones", got)
 	}
 }
 

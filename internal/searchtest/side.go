@@ -49,7 +49,7 @@ func New(t testing.TB, url string, client *elastic.Client, typ *decider.Type, o 
 	if client != nil {
 		models = append(models, s.Index)
 	}
-	if err := postgres.Migrate(t.Context(), url, models...); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, models...); err != nil {
 		t.Fatal(err)
 	}
 	if s.Store, err = postgres.Open(t.Context(), postgres.Config{URL: url}); err != nil {

@@ -3,6 +3,8 @@
 package shopparts
 
 import (
+	"time"
+
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/examples/shop/cdnow"
@@ -13,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/program"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // The lists of the shop's streams.
@@ -36,6 +39,14 @@ func Comments() map[string]string {
 	return s.Comments
 }
 
+var overview = compose.Route{Path: "/v1/orders/{id}/overview", Summary: "Get an order with its customer, its history and the customer's latest orders.", Timeout: 10 * time.Second,
+	Parts: []compose.Part{
+		{Name: "order", Get: "/v1/orders/{id}"},
+		{Name: "events", Get: "/v1/orders/{id}/events", Optional: true, Timeout: 2 * time.Second},
+		{Name: "customer", Get: "/v1/customers/{order.customer}", Optional: true, Timeout: 2 * time.Second},
+		{Name: "latest", Get: "/v1/orders?customer={order.customer}&limit=5", Optional: true, Timeout: 2 * time.Second},
+	}}
+
 // All returns the parts of cmd/cqrsflow.
 func All() []program.Part {
 	days := sales.ByDay.Operation()
@@ -49,6 +60,7 @@ func All() []program.Part {
 		{Reactor: &purchases.Reactor},
 		{ReadModel: &sales.Daily},
 		{Query: &days},
+		{Composite: &overview},
 		{Import: &cdnow.Import},
 		{Accounts: true}, {Experiments: true},
 	}

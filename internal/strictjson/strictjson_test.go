@@ -8,12 +8,14 @@ import (
 
 func TestDecode(t *testing.T) {
 	for text, want := range map[string]string{
-		` {"name": "ada"} ` + "\n": "",
-		`{"named": "ada"}`:         "unknown field",
-		`{"name": "ada"} {}`:       ErrMore.Error(),
-		`{"name": "ada"`:           "unexpected EOF",
-		``:                         "EOF",
-		`{"name": 1}`:              "cannot unmarshal number",
+		` {"name": "ada"} ` + "\n":       "",
+		`{"named": "ada"}`:               "unknown field",
+		`{"name": "ada"} {}`:             ErrMore.Error(),
+		`{"name": "ada"`:                 "unexpected EOF",
+		``:                               "EOF",
+		`{"name": "ada", "name": "bea"}`: `duplicate field "name"`,
+		`{"name": "ada", "NAME": "bea"}`: `duplicate field "NAME"`,
+		`{"name": 1}`:                    "cannot unmarshal number",
 	} {
 		var into struct{ Name string }
 		err := Decode([]byte(text), &into)

@@ -8,10 +8,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -31,7 +30,7 @@ func (r *Report) differ(id, format string, args ...any) {
 
 // Stream compares the history of one stream with the log. It also reports if the log itself cannot be replayed. The error
 // wraps event.ErrNotFound if neither has the stream.
-func Stream(ctx context.Context, l Log, pool *pgxpool.Pool, t *decider.Type, id event.StreamID) (*Report, error) {
+func Stream(ctx context.Context, l Log, pool pgschema.DB, t *decider.Type, id event.StreamID) (*Report, error) {
 	log, err := l.events(ctx, t.Name, id)
 	if err != nil {
 		return nil, err

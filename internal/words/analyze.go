@@ -26,9 +26,38 @@ type Token struct {
 // Tokens appends the words of a text to dst. A word is a run of letters, digits and their marks; an apostrophe inside
 // a word is dropped, but separates a French or Italian article from its noun. In scripts that are written without spaces
 // (Chinese, Japanese, Thai, Lao, Khmer, Burmese), every character is a word, and adjacent ones are found as phrases. So is
-// every pictograph. Terms ignore case, width and Latin diacritics: "Ｍüller" and "muller" are the same term. Full Unicode
-// text segmentation (UAX #29) would need a dictionary, for little gain.
+// every pictograph. Terms ignore case, compatibility forms (NFKC, UAX #15) and the marks that writers may leave out (see
+// optional): "Ｍüller" and "muller" are the same term. Full Unicode text segmentation (UAX #29) would need a dictionary, for
+// little gain.
 func Tokens(dst []Token, text string) []Token {
+	if norm.NFKC.QuickSpanString(text) == len(text) {
+		return segment(dst, text)
+	}
+	// A compatibility form can stand for several words ("㍿"), or for a part of one character ("ｶﾞ"), so it must be replaced first.
+	var plain []byte
+	var from, to []int32 // for each byte of plain, the part of the text that it stands for
+	for at := 0; at < len(text); {
+		end := at + max(1, norm.NFKC.NextBoundaryInString(text[at:], true))
+		if part := text[at:end]; part == "™" || part == "℠" { // "Acme™" is not "acmetm"
+			plain = append(plain, ' ')
+		} else {
+			plain = norm.NFKC.AppendString(plain, part)
+		}
+		for len(from) < len(plain) {
+			from, to = append(from, int32(at)), append(to, int32(end))
+		}
+		at = end
+	}
+	first := len(dst)
+	dst = segment(dst, string(plain))
+	for i := first; i < len(dst); i++ {
+		dst[i].Start, dst[i].End = int(from[dst[i].Start]), int(to[dst[i].End-1])
+	}
+	return dst
+}
+
+// segment is Tokens for a text without compatibility forms.
+func segment(dst []Token, text string) []Token {
 	start := -1 // of the current word; -1 between words
 	last := -1  // its end so far
 	ascii := true
@@ -144,14 +173,14 @@ func classify(r rune) class {
 	return separator
 }
 
-// normalize returns the term of a word: compatibility forms decomposed, Latin diacritics removed, case folded.
+// normalize returns the term of a word: compatibility forms decomposed, optional marks removed, case folded.
 func normalize(s string, ascii bool) string {
 	if ascii {
 		return cut(strings.ToLower(s))
 	}
 	s = norm.NFKD.String(s)
 	s = strings.Map(func(r rune) rune {
-		if r >= 0x300 && r <= 0x36F {
+		if optional(r) {
 			return -1
 		}
 		switch classify(r) {
@@ -161,6 +190,29 @@ func normalize(s string, ascii bool) string {
 		return r
 	}, s)
 	return cut(fold(s))
+}
+
+// optional reports whether a word is the same without a mark: accents, the vowel points of Hebrew, Arabic and Syriac, the nukta
+// of Indic scripts, and the Arabic tatweel, which only stretches a word. Marks that are part of the spelling stay: Indic and
+// Southeast Asian vowels, viramas and tones, and the voicing of kana. The canonical combining class (UAX #44, section 5.7.4) tells
+// them apart.
+func optional(r rune) bool {
+	if !unicode.Is(unicode.M, r) {
+		return r == 0x640
+	}
+	switch class := norm.NFD.PropertiesString(string(r)).CCC(); {
+	case class == 0:
+		return r == 0x34F || unicode.In(r, unicode.Me, unicode.Variation_Selector)
+	case class == 8, class == 9, class >= 84 && class <= 132:
+		return false
+	}
+	return true
+}
+
+// unspaced reports whether a term is a character of a script without spaces, or a pictograph.
+func unspaced(term string) bool {
+	r, _ := utf8.DecodeRuneInString(term)
+	return classify(r) == single
 }
 
 // letters are the Latin ones that Unicode does not decompose into a plain letter and a mark.

@@ -22,8 +22,12 @@ func TestTerms(t *testing.T) {
 		"Smørrebrød Łódź Đà ılık æsir Œuvre":    "smorrebrod|lodz|da|ilik|aesir|oeuvre",
 		"máŋga Əli Ɛyɛ Ƙofa":                    "manga|eli|eye|kofa",
 		"e\u0301te\u0301 été":                   "ete|ete",
-		"ﬁne ½ ㎏ Ａ１":                            "fine|12|kg|a1",
+		"ﬁne ½ ㎏ Ａ１":                            "fine|1|2|kg|a1",
 		"東京タワー":                                 "東|京|タ|ワ|ー",
+		"ｶﾞｰﾄﾞ ㍿ Acme™":                         "ガ|ー|ド|株|式|会|社|acme",
+		"ⓐⓑ ﻣﺮﺣﺒﺎ مَرْحَبًا مـرحـبا":            "ab|مرحبا|مرحبا|مرحبا",
+		"שָׁלוֹם ज़रा":                          "שלום|जरा",
+		"がか กิกี कि":                            "が|か|กิ|กี|कि",
 		"abc東def":                               "abc|東|def",
 		"soft\u00adhyphen zw\u200dj":            "softhyphen|zwj",
 		"🎉party🎉":                               "🎉|party|🎉",
@@ -57,12 +61,13 @@ func FuzzTokens(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		end := 0
+		var last Token
 		for _, token := range Tokens(nil, text) {
-			require.GreaterOrEqual(t, token.Start, end)
+			require.GreaterOrEqual(t, token.Start, last.Start) // the words of one character, such as ½, begin at the same place
+			require.GreaterOrEqual(t, token.End, last.End)
 			require.Greater(t, token.End, token.Start)
 			require.LessOrEqual(t, token.End, len(text))
-			end = token.End
+			last = token
 			require.NotEmpty(t, token.Term)
 			require.True(t, utf8.ValidString(token.Term), "%q", token.Term)
 			require.Len(t, strings.Fields(token.Term), 1, "%q", token.Term)

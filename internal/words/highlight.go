@@ -27,9 +27,9 @@ func Highlight(text string, asked []Word) string {
 	if from > 0 {
 		b.WriteString("… ")
 	}
-	at := from
+	at := from // several words can stand for one character, such as "㍿"
 	for i, t := range tokens {
-		if !marked[i] || t.Start < from || t.End > to {
+		if !marked[i] || t.Start < at || t.End > to {
 			continue
 		}
 		b.WriteString(html.EscapeString(text[at:t.Start]))

@@ -2,6 +2,7 @@ package words
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -21,7 +22,7 @@ type Word struct {
 	// Terms are its parts, which must be next to each other in a text. A Word without terms, such as "&", matches nothing.
 	Terms []string
 	// Prefix means that the last of Terms also matches longer terms that begin with it. The other Terms then need only be
-	// somewhere in the texts.
+	// somewhere in the texts, so it is never set for a word in a script without spaces.
 	Prefix bool
 }
 
@@ -50,8 +51,13 @@ func split(q string) []Word {
 		case strings.TrimSpace(text) == "":
 		case len(w.Terms) == 0:
 			bare = append(bare, w)
-		default:
+		case !prefix || !slices.ContainsFunc(w.Terms, unspaced) || len(w.Terms) == 1:
 			words = append(words, w)
+		case unspaced(w.Terms[len(w.Terms)-1]): // its characters must be adjacent, and the last one is whole
+			words = append(words, Word{Terms: w.Terms})
+		default:
+			last := len(w.Terms) - 1
+			words = append(words, Word{Terms: w.Terms[:last]}, Word{Terms: w.Terms[last:], Prefix: true})
 		}
 	}
 	for q = strings.TrimSpace(q); q != ""; q = strings.TrimLeftFunc(q, unicode.IsSpace) {

@@ -14,10 +14,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/session/v1"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/source/v1"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // hash returns 32 recognisable bytes.

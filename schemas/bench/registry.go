@@ -3,7 +3,7 @@ package bench
 
 import (
 	"github.com/cqrsflow/cqrsflow/schemas"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 // StateVersion is the version of the encoding of AccountState in snapshots.

@@ -3,7 +3,7 @@ package experiment
 
 import (
 	"github.com/cqrsflow/cqrsflow/schemas"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 // StateVersion is the version of the encoding of ExperimentState in snapshots.

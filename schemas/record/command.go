@@ -13,7 +13,7 @@ import (
 
 // Command returns the record of a command for the given topic and partition. data must not change afterwards.
 func (e *Encoder) Command(c *event.Command, topic string, partition int32, content string, data []byte) *kgo.Record {
-	e.reserve(16, 2*maxNumber+maxTime)
+	e.reserve(18, 2*maxNumber+maxTime)
 	from := len(e.headers.cur)
 	e.text(hID, c.ID)
 	e.text(hType, c.Type)
@@ -31,6 +31,10 @@ func (e *Encoder) Command(c *event.Command, topic string, partition int32, conte
 	e.text(hVariant, c.Variant)
 	if c.Reactions > 0 {
 		e.number(hReactions, int64(c.Reactions))
+	}
+	e.text(hOrigin, c.Origin)
+	if c.Cause.Reactor != "" {
+		e.text(hCause, causeText(c.Cause))
 	}
 	if c.ReturnState {
 		e.add(hReturn, returnState)
@@ -95,7 +99,7 @@ func ParseCommand(r *kgo.Record, names *Names) (c event.Command, content string,
 				continue
 			}
 			c.ExpectedVersion = new(event.Version(v))
-		case hCausationID, hCorrelationID, hTraceParent:
+		case hCausationID, hCorrelationID, hTraceParent, hOrigin:
 			if len(h.Value) > maxText {
 				bad(h.Key, h.Value, "at most 256 bytes")
 				continue
@@ -107,6 +111,13 @@ func ParseCommand(r *kgo.Record, names *Names) (c event.Command, content string,
 				c.CorrelationID = string(h.Value)
 			case hTraceParent:
 				c.TraceParent = string(h.Value)
+			case hOrigin:
+				c.Origin = string(h.Value)
+			}
+		case hCause:
+			var ok bool
+			if c.Cause, ok = parseCause(h.Value); !ok {
+				bad(hCause, h.Value, "left to reactors")
 			}
 		case hAuth:
 			c.Auth = string(h.Value) // its length is checked when it is verified
@@ -176,4 +187,14 @@ func clip(b []byte) string {
 		return string(b[:64]) + "…"
 	}
 	return string(b)
+}
+
+// CommandType returns the header with a command's type, without checking it. It aliases the record.
+func CommandType(r *kgo.Record) []byte {
+	for i := range r.Headers {
+		if r.Headers[i].Key == hType {
+			return r.Headers[i].Value
+		}
+	}
+	return nil
 }

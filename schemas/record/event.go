@@ -10,7 +10,7 @@ import (
 
 // Event returns the record of an event for the given topic. env.Data must not change afterwards.
 func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
-	e.reserve(19, len(env.Stream)+4*maxNumber+2*maxTime)
+	e.reserve(20, len(env.Stream)+4*maxNumber+2*maxTime)
 	from := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
 	e.add(hSource, e.source(topic))
@@ -33,6 +33,7 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	if env.Reactions > 0 {
 		e.number(hReactions, int64(env.Reactions))
 	}
+	e.text(hOrigin, env.Origin)
 	if env.Awaited {
 		e.add(hAwaited, one)
 	}
@@ -88,6 +89,8 @@ func ParseEvent(r *kgo.Record, aggregate string, names *Names, env *event.Envelo
 			var n int64
 			n, ok = isDigits(h.Value)
 			env.Reactions = int(n)
+		case hOrigin:
+			env.Origin = string(h.Value)
 		case hAwaited:
 			env.Awaited = view(h.Value) == "1"
 		}

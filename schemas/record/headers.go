@@ -32,6 +32,8 @@ const (
 	hReturn          = "cqrs-return"
 	hVariant         = "cqrs-variant"
 	hReactions       = "cqrs-reactions"
+	hOrigin          = "cqrs-origin"
+	hCause           = "cqrs-cause"
 	hAwaited         = "cqrs-awaited"
 )
 

@@ -13,7 +13,7 @@ import (
 
 // Outcome returns the record of an outcome for the given topic.
 func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
-	e.reserve(15, 4*maxNumber+maxTime)
+	e.reserve(16, 4*maxNumber+maxTime)
 	from := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
 	e.add(hSource, e.source(topic))
@@ -31,12 +31,16 @@ func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
 	e.text(hTraceParent, o.TraceParent)
 	e.text(hAuth, o.Principal)
 	e.text(hVariant, o.Variant)
-	size := 64 + len(o.Code) + len(o.Message) + len(o.State) + len(o.Digest) + len(o.Command)
+	e.text(hOrigin, o.Origin)
+	size := 64 + len(o.Code) + len(o.Message) + len(o.State) + len(o.Digest) + len(o.Command) + len(o.Signature)
 	for _, f := range o.Fields {
 		size += len(f.Field) + len(f.Message) + 12
 	}
 	for _, ref := range o.Events {
 		size += len(ref.Type) + 16
+	}
+	for _, body := range o.Bodies {
+		size += len(body.ContentType) + len(body.Data) + 16
 	}
 	value, _ := e.Body(size, func(b []byte) ([]byte, error) { return appendOutcome(b, o), nil })
 	return e.record(topic, o.Partition, o.Stream, e.body(OutcomeType, Protobuf, value), from)
@@ -81,7 +85,15 @@ func appendOutcome(b []byte, o *event.Outcome) []byte {
 	if o.State != nil { // a state can have zero bytes
 		b = protowire.AppendBytes(protowire.AppendTag(b, 9, protowire.BytesType), o.State)
 	}
-	return str(raw(b, 10, o.Digest), 11, o.Command)
+	b = str(raw(b, 10, o.Digest), 11, o.Command)
+	for _, body := range o.Bodies {
+		b = raw(b, 12, raw(str(part[:0], 1, body.ContentType), 2, body.Data))
+	}
+	b = raw(b, 13, o.Signature)
+	if o.Parked {
+		b = num(b, 14, 1)
+	}
+	return b
 }
 
 // ParseOutcome reads a record from an outcomes topic. The error is event.ErrForeign if the processor did not write the
@@ -115,6 +127,8 @@ func ParseOutcome(r *kgo.Record, aggregate string, names *Names) (event.Outcome,
 			o.TraceParent = string(h.Value)
 		case hAuth:
 			o.Principal = string(h.Value)
+		case hOrigin:
+			o.Origin = string(h.Value)
 		case hVariant:
 			o.Variant = string(h.Value) // not interned: it contains a unit, and rarely repeats
 		}
@@ -127,6 +141,9 @@ func ParseOutcome(r *kgo.Record, aggregate string, names *Names) (event.Outcome,
 	}
 	if err := parseOutcome(r.Value, names, &o); err != nil {
 		return o, fmt.Errorf("%w: outcome %s/%d@%d: %w", event.ErrUndecodable, r.Topic, r.Partition, r.Offset, err)
+	}
+	if len(o.Bodies) != len(o.Events) {
+		o.Bodies = nil
 	}
 	return o, nil
 }
@@ -177,6 +194,22 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 			o.Digest = append([]byte(nil), v...)
 		case 11:
 			o.Command = names.intern(v)
+		case 12:
+			var body event.Body
+			err = fields(v, func(field protowire.Number, _ uint64, v []byte) error {
+				switch field {
+				case 1:
+					body.ContentType = names.intern(v)
+				case 2:
+					body.Data = append([]byte(nil), v...)
+				}
+				return nil
+			})
+			o.Bodies = append(o.Bodies, body)
+		case 13:
+			o.Signature = append([]byte(nil), v...)
+		case 14:
+			o.Parked = n != 0
 		}
 		return err
 	})

@@ -3,7 +3,7 @@ package user
 
 import (
 	"github.com/cqrsflow/cqrsflow/schemas"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
 // StateVersion is the version of the encoding of UserState in snapshots.

@@ -104,12 +104,12 @@ func (a *API) ownsStream(ctx context.Context, c *call, owner string) (bool, erro
 	return err == nil && c.aggregate.OwnerOf(c.stream, s.State) == owner, err
 }
 
-// sees reports whether a principal may read a stream that is in a state.
-func (a *API) sees(p principal.Principal, t *decider.Type, id event.StreamID, state any) bool {
+// sees reports whether a principal may see a stream that is in a state. what is "read", or "history" for its events.
+func (a *API) sees(p principal.Principal, t *decider.Type, what string, id event.StreamID, state any) bool {
 	if a.cfg.Access == nil {
 		return true
 	}
-	switch a.cfg.Access.Scope(p, t.Plural+".read") {
+	switch a.cfg.Access.Scope(p, t.Plural+"."+what) {
 	case policy.All:
 		return true
 	case policy.Own:

@@ -75,6 +75,7 @@ func (a *API) route() {
 	}
 	a.routeLists()
 	a.routeOwn()
+	a.routeComposites()
 	if a.cfg.History != nil {
 		get("/v1/events", a.listRelated, describeRelated, relatedParams...)
 		get("/v1/{aggregates}/{id}/events", a.listEvents, describeEvents, eventParams...)

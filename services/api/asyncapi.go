@@ -230,7 +230,7 @@ func headerSchemas() map[string]*huma.Schema {
 			"content-type": {Type: huma.TypeString, Enum: []any{schemas.ContentTypeJSON, schemas.ContentTypeProtobuf}, Default: schemas.ContentTypeJSON, Description: "The encoding of the body."},
 			"ce_time":      at("When it happened. The default is when it is recorded."), "ce_expectedversion": decimal("The version that the stream must have; 0 if it must not exist."),
 			"ce_correlationid": word("The correlation ID, which is copied to the events and the outcome; at most 256 bytes."), "ce_causationid": word("What caused the command; at most 256 bytes."),
-			"traceparent": word("W3C trace context, which the events and the outcome continue."), "cqrs-auth": word("The sender, signed."), "cqrs-reactions": decimal("How many reactors in a row led to it."), "cqrs-return": {Type: huma.TypeString, Enum: []any{"state"}, Description: "Asks for the aggregate's state in the outcome."}, "cqrs-awaited": awaited,
+			"traceparent": word("W3C trace context, which the events and the outcome continue."), "cqrs-auth": word("The sender, signed."), "cqrs-origin": word("Set by reactors: the event with which their chain began."), "cqrs-reactions": decimal("How many reactors in a row led to it."), "cqrs-return": {Type: huma.TypeString, Enum: []any{"state"}, Description: "Asks for the aggregate's state in the outcome."}, "cqrs-awaited": awaited,
 		}),
 		"EventHeaders": object("Headers of an event.", []string{"ce_specversion", "ce_source", "ce_id", "ce_type", "content-type", "ce_time", "ce_recordedtime", "ce_streamversion", "ce_commandoffset"}, map[string]*huma.Schema{
 			"ce_specversion": word("1.0"), "ce_source": word("The prefix of the topics and the aggregate type, such as `/cqrsflow/order`. With `ce_id`, it identifies the event."), "ce_id": word("The stream ID, a slash and the version."), "ce_type": word("The event's type."),
@@ -238,7 +238,7 @@ func headerSchemas() map[string]*huma.Schema {
 			"ce_streamversion": decimal("The event's version in the stream, from 1 and without gaps."), "ce_commandoffset": decimal("Offset of its command, in the partition with the same number of the commands topic."),
 			"ce_lastofcommand": {Type: huma.TypeString, Enum: []any{"1"}, Description: "Present on the last event of a command."}, "ce_causationid": word("The command ID."),
 			"ce_correlationid": word("The correlation ID of the command."), "traceparent": word("W3C trace context."), "cqrs-auth": word("The sender of the command, if the signature was valid: `user:` or `service:` and the name."),
-			"cqrs-variant": word("The variant that decided the command, if one was assigned."), "cqrs-reactions": decimal("How many reactors in a row led to it; absent if none did."), "cqrs-awaited": awaited,
+			"cqrs-variant": word("The variant that decided the command, if one was assigned."), "cqrs-origin": word("Set by reactors: the event with which their chain began."), "cqrs-reactions": decimal("How many reactors in a row led to it; absent if none did."), "cqrs-awaited": awaited,
 		}),
 		"OutcomeHeaders": object("Headers of an outcome.", []string{"ce_specversion", "ce_source", "ce_id", "ce_type", "content-type", "ce_recordedtime", "ce_commandoffset"}, map[string]*huma.Schema{
 			"ce_specversion": word("1.0"), "ce_source": word("That of the events, and `/outcomes`."), "ce_id": word("Partition and offset of the command."), "ce_type": word(record.OutcomeType),

@@ -17,7 +17,7 @@ func purchase(t *testing.T, f *fixture, customer string) event.Outcome {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return event.Outcome{Aggregate: "customer", Stream: event.StreamID(customer), CommandID: "reaction", Kind: event.Accepted, Version: 4, State: state,
+	return event.Outcome{Bodies: []event.Body{{ContentType: "application/json", Data: []byte(`{"order":"o1"}`)}}, Aggregate: "customer", Stream: event.StreamID(customer), CommandID: "reaction", Kind: event.Accepted, Version: 4, State: state,
 		Events: []event.Ref{{Type: "customer.v1.PurchaseRecorded", Version: 4}}, Position: event.Position{Aggregate: "customer", Partition: 2, Offset: 9}}
 }
 
@@ -27,7 +27,8 @@ func TestAwait(t *testing.T) {
 	f := newFixture(t)
 	f.processor.follow = []event.Outcome{purchase(t, f, "c1")}
 	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Await", awaited, "Cqrs-Wait-For", "sql").want(200)
-	for _, want := range []string{`"outcome":"accepted"`, `"awaited":{"aggregate":"customer","stream":"c1","type":"customer.v1.PurchaseRecorded","sequence":4,"position":"customer/2@9","state":{"id":"c1","version":4,`} {
+	for _, want := range []string{`"outcome":"accepted"`, `"awaited":{"aggregate":"customer","stream":"c1","type":"customer.v1.PurchaseRecorded","sequence":4,"position":"customer/2@9","data":{"order":"o1"`,
+		`"state":{"id":"c1","version":4,`} {
 		if !strings.Contains(r.body, want) {
 			t.Errorf("want %s in %s", want, r.body)
 		}
@@ -40,7 +41,7 @@ func TestAwait(t *testing.T) {
 	}
 
 	r = f.do(http.MethodPost, "/v1/orders/o1/pay", "", "Cqrs-Await", awaited, "Prefer", "return=minimal").want(200)
-	if !strings.Contains(r.body, `"position":"customer/2@9","state":null}`) {
+	if !strings.Contains(r.body, `"state":null}}`) {
 		t.Errorf("with return=minimal: %s", r.body)
 	}
 
@@ -85,8 +86,8 @@ func TestAwaitSeesOnlyWhatTheCallerMayRead(t *testing.T) {
 	}
 	f.processor.follow = f.processor.follow[:1]
 	f.do(http.MethodPost, "/v1/orders/o2/place", placeBody, "Cqrs-Await", awaited, "Authorization", "Bearer c1/customer").want(202)
-	p := f.do(http.MethodPost, "/v1/orders/o3/place", placeBody, "Cqrs-Await", "bench.v1.Deposited", "Authorization", "Bearer c1/customer").want(400).problem()
-	if !strings.Contains(p.Detail, awaited) || strings.HasSuffix(p.Detail, "bench.v1.Deposited") {
+	p := f.do(http.MethodPost, "/v1/orders/o3/place", placeBody, "Cqrs-Await", "cqrsflow.bench.v1.Deposited", "Authorization", "Bearer c1/customer").want(400).problem()
+	if !strings.Contains(p.Detail, awaited) || strings.HasSuffix(p.Detail, "cqrsflow.bench.v1.Deposited") {
 		t.Errorf("%s", p.Detail)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -68,6 +69,7 @@ func (a *API) postBatch(c *call) error {
 	defer cancel()
 	submissions := make([]submission, len(lines))
 	results := make([]chan result, len(lines))
+	var held atomic.Int64 // the bytes of the states that wait for their turn
 	for i, line := range lines {
 		results[i] = make(chan result, 1)
 		s, err := a.readLine(c, line, prefer)
@@ -75,6 +77,9 @@ func (a *API) postBatch(c *call) error {
 		if err == nil {
 			done := results[i]
 			err = a.cfg.Commands.Enqueue(ctx, s.command, s.aggregate.Name, s.contentType, s.body, func(o event.Outcome, err error) {
+				if held.Add(int64(len(o.State))) > a.cfg.MaxBatchBody { // the others are read from the history, one at a time
+					o.State = nil
+				}
 				done <- result{o, err}
 			})
 		}
@@ -100,15 +105,14 @@ func (a *API) postBatch(c *call) error {
 func (a *API) batchAnswer(ctx context.Context, c *call, s submission, r result, waitFor []string) []byte {
 	err := r.err
 	if err == nil {
-		var ans answer
-		if ans, err = a.answer(ctx, s, r.outcome, waitFor, r.outcome.Position); err == nil && ans.accepted != nil {
+		if ans := a.answer(ctx, s, r.outcome, waitFor, r.outcome.Position); ans.accepted != nil {
 			ans.accepted.Status = http.StatusOK
 			line, eerr := encode(ans.accepted)
 			if eerr == nil {
 				return line
 			}
 			err = eerr
-		} else if err == nil {
+		} else {
 			err = ans.problem
 		}
 	} else if s.aggregate != nil {

@@ -74,10 +74,7 @@ func (a *API) post(c *call) error {
 	if !last.Position.IsZero() && last.Position != o.Position {
 		through = append(through, last.Position)
 	}
-	ans, err := a.answer(ctx, s, o, waitFor, through...)
-	if err != nil {
-		return err
-	}
+	ans := a.answer(ctx, s, o, waitFor, through...)
 	if ans.problem != nil {
 		return ans.problem
 	}
@@ -119,19 +116,16 @@ func (a *API) pending(c *call, s submission) error {
 
 // answer renders an outcome. If the command was accepted, it first waits until the read models that the caller asked for
 // have reached the positions.
-func (a *API) answer(ctx context.Context, s submission, o event.Outcome, waitFor []string, through ...event.Position) (answer, error) {
+func (a *API) answer(ctx context.Context, s submission, o event.Outcome, waitFor []string, through ...event.Position) answer {
 	state := null
 	if s.command.ReturnState {
-		var err error
-		if state, err = a.stateOf(ctx, s.aggregate, o); err != nil {
-			return answer{}, err
-		}
+		state = a.stateOf(ctx, s.aggregate, o)
 	}
 	ans := answerOf(o, state)
 	if ans.accepted != nil {
 		ans.accepted.Behind = a.behind(ctx, through, waitFor)
 	}
-	return ans, nil
+	return ans
 }
 
 // behind waits for all read models concurrently and returns the names of those that are late or have no Progress.

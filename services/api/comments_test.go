@@ -51,8 +51,8 @@ func TestCommentsAreCurrent(t *testing.T) {
 	if diff := cmp.Diff(b.String(), string(have)); diff != "" {
 		t.Errorf("comments.json is stale; `go test ./services/api -update` rewrites it (-schemas +file):\n%s", diff)
 	}
-	if found["experiment.v1.DefineExperiment.plan"] == "" || found["experiment.v1.DefineExperiment"] == "" {
-		t.Errorf("no comments of experiment.v1.DefineExperiment were found: the reader of .proto files is broken")
+	if found["cqrsflow.experiment.v1.DefineExperiment.plan"] == "" || found["cqrsflow.experiment.v1.DefineExperiment"] == "" {
+		t.Errorf("no comments of cqrsflow.experiment.v1.DefineExperiment were found: the reader of .proto files is broken")
 	}
 }
 

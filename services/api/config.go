@@ -8,16 +8,17 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	oteltrace "go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/experiment"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/services/apidoc"
+	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // Commands publishes commands and returns their outcomes; *producer.Publisher implements it.
@@ -111,6 +112,8 @@ type Config struct {
 	Lists []Listed
 	// Own are the queries that a program adds.
 	Own []Own
+	// Composites are the routes of a program whose responses are composed of others.
+	Composites []compose.Route
 	// Pipeline reports on all processes.
 	Pipeline Pipeline
 	// Experiments needs an Assigner. An Assigner alone assigns variants to commands, but adds no endpoints for experiments.
@@ -146,7 +149,7 @@ type Config struct {
 
 // ReadPostgres sets what is read from Postgres for all aggregates: the history, the experiments if there are any, and their
 // progress and that of Models.
-func (c *Config) ReadPostgres(pool *pgxpool.Pool, w *query.Waiter, experiments bool) {
+func (c *Config) ReadPostgres(pool pgschema.DB, w *query.Waiter, experiments bool) {
 	h := query.NewHistory(pool, c.Aggregates...)
 	c.History, c.Parked = h, h
 	c.follow(w, append([]query.Model{query.HistoryModel}, c.Models...)...)

@@ -39,7 +39,8 @@ type Event struct {
 	Principal     string          `json:"principal,omitempty" doc:"Who sent the command."`
 	Assignment    *Assignment     `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
 	Position      string          `json:"position" doc:"What to send as Cqrs-After." example:"order/3@1024"`
-	Data          json.RawMessage `json:"data" doc:"The event's body; null if this version of the server cannot read it."`
+	Data          json.RawMessage `json:"data" doc:"The event's body; null if this version of the server cannot read it, or its type is retired."`
+	Retired       bool            `json:"retired,omitempty" doc:"True if events of this type mean nothing any more."`
 	Problem       *Problem        `json:"problem,omitempty" doc:"Why data is null."`
 }
 
@@ -94,6 +95,7 @@ type Awaited struct {
 	Stream    string `json:"stream" doc:"The ID of the event's stream." example:"ada"`
 	EventRef
 	Position string          `json:"position" doc:"What to send as Cqrs-After to see the event; Cqrs-Position includes it." example:"customer/3@1024"`
+	Data     json.RawMessage `json:"data" doc:"The event's body; null if the caller may not see the history of its stream."`
 	State    json.RawMessage `json:"state" doc:"State of that stream after the event's command; null with Prefer: return=minimal."`
 }
 
@@ -172,12 +174,15 @@ type Attempt struct {
 }
 
 // eventOf renders an event. An event that cannot be read gets a Problem, so that the others can still be shown.
-func eventOf(t *decider.Type, e *query.Event) (Event, error) {
+func eventOf(t *decider.Type, e *query.Event) Event {
 	out := Event{ID: e.ID(), Type: e.Type, Sequence: int64(e.Version), Time: stamp(e.Time), RecordedTime: stamp(e.RecordedTime),
 		CausationID: e.CausationID, CorrelationID: e.CorrelationID, Principal: e.Principal, Assignment: assignmentOf(e.Variant), Position: e.Position().String(), Data: null}
 	if e.Err != nil {
 		out.Problem = problem(codeUndecodable, fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", e.Type))
-		return out, nil
+		return out
+	}
+	if out.Retired = e.Body == nil; out.Retired {
+		return out
 	}
 	if m, ok := e.Body.(proto.Message); ok {
 		if current := string(m.ProtoReflect().Descriptor().FullName()); current != e.Type {
@@ -185,6 +190,10 @@ func eventOf(t *decider.Type, e *query.Event) (Event, error) {
 		}
 	}
 	data, err := t.Codec.JSON(e.Body)
+	if err != nil {
+		out.Problem = problem(codeUndecodable, fmt.Sprintf("The event, which has the type %s, has a value that JSON cannot express.", e.Type))
+		return out
+	}
 	out.Data = data
-	return out, err
+	return out
 }

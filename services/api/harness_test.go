@@ -15,8 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/account"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -24,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/shopparts"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -245,10 +244,10 @@ func listOf(t testing.TB, typ *decider.Type, o collection.Options, r *rows) List
 }
 
 // salesOf returns the query of the shop's sales. Without a pool, there are none.
-func salesOf(pool *pgxpool.Pool) Own {
+func salesOf(pool pgschema.DB) Own {
 	q := sales.ByDay.Operation()
 	return Own{Operation: q, Reads: salesModel, Action: "daily_sales.read", Answer: func(ctx context.Context, r *query.Request) (any, error) {
-		if pool == nil {
+		if pool.Pool == nil {
 			return sales.Days{Items: []sales.Day{}}, nil
 		}
 		return q.Run(ctx, pool, r)
@@ -334,7 +333,7 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		f.models[name] = &readModel{}
 		progress[name] = f.models[name]
 	}
-	cfg := Config{Aggregates: all, Commands: f.processor, Partitions: func(string) int32 { return 12 }, Own: []Own{salesOf(nil)}, History: f.history, Parked: f.parked, Progress: progress,
+	cfg := Config{Aggregates: all, Commands: f.processor, Partitions: func(string) int32 { return 12 }, Own: []Own{salesOf(pgschema.DB{})}, History: f.history, Parked: f.parked, Progress: progress,
 		Lists:  []Listed{listOf(t, all[0], shopparts.Orders, f.orders), listOf(t, all[1], shopparts.Customers, f.customers)},
 		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	cfg.Comments = shopparts.Comments()

@@ -211,7 +211,7 @@ func (l Listed) conditions(p *params) []query.Condition {
 
 func enumWords(f collection.Field) []string {
 	var out []string
-	for _, v := range enum(f.Schema.Enum(), received).Enum {
+	for _, v := range enum(f.Schema.Enum()).Enum {
 		out = append(out, v.(string))
 	}
 	return out

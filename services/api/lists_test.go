@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/sample/v1"
+	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/services/policy"
 )
 
@@ -152,7 +152,7 @@ func TestOwnQueries(t *testing.T) {
 // The lists and queries that a program adds are in the document, and their read models can be waited for.
 func TestOwnPartsAreDocumented(t *testing.T) {
 	f, _ := listed(t)
-	f.api.cfg.Comments = map[string]string{"sample.v1.Sample.note": "A comment of theirs."}
+	f.api.cfg.Comments = map[string]string{"cqrsflow.sample.v1.Sample.note": "A comment of theirs."}
 	if err := f.api.document(); err != nil {
 		t.Fatal(err)
 	}

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"maps"
 	"reflect"
-	"strings"
 
 	"buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	"github.com/danielgtaylor/huma/v2"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -112,24 +112,19 @@ func (d *document) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 	case protoreflect.BytesKind:
 		return &huma.Schema{Type: huma.TypeString, ContentEncoding: "base64"}
 	case protoreflect.EnumKind:
-		return enum(f.Enum(), w)
+		return enum(f.Enum())
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return d.message(f.Message(), w)
 	}
 	return &huma.Schema{Type: huma.TypeString}
 }
 
-func enum(e protoreflect.EnumDescriptor, w wire) *huma.Schema {
+// enum has the words of an enum's values, which commands accept, too.
+func enum(e protoreflect.EnumDescriptor) *huma.Schema {
 	s := &huma.Schema{Type: huma.TypeString}
-	prefix := strings.TrimSuffix(string(e.Values().ByNumber(0).Name()), "UNSPECIFIED")
 	for i := range e.Values().Len() {
-		v := e.Values().Get(i)
-		name := string(v.Name())
-		if w == received {
-			name = strings.ToLower(strings.TrimPrefix(name, prefix))
-		}
-		if v.Number() != 0 {
-			s.Enum = append(s.Enum, name)
+		if word := schemas.WordOf(e, e.Values().Get(i).Number()); word != collection.Unspecified {
+			s.Enum = append(s.Enum, word)
 		}
 	}
 	return s

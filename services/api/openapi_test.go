@@ -180,7 +180,7 @@ func TestCommandSchemas(t *testing.T) {
 	doc := f.do(http.MethodGet, "/openapi.json", "").json()
 	schemas := doc["components"].(map[string]any)["schemas"].(map[string]any)
 	text, err := json.MarshalIndent(map[string]any{"order.v1.PlaceOrder": schemas["order.v1.PlaceOrder"], "order.v1.Line": schemas["order.v1.Line"],
-		"bench.v1.Deposit": schemas["bench.v1.Deposit"], "account.Accepted": schemas["account.Accepted"], "bench.v1.AccountState.out": schemas["bench.v1.AccountState.out"]}, "", "  ")
+		"cqrsflow.bench.v1.Deposit": schemas["cqrsflow.bench.v1.Deposit"], "account.Accepted": schemas["account.Accepted"], "cqrsflow.bench.v1.AccountState.out": schemas["cqrsflow.bench.v1.AccountState.out"]}, "", "  ")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,12 +69,35 @@ func problemOfOutcome(o event.Outcome) *Problem {
 
 // stateOf renders the state after a command, or the one that refused it. It is null for callers who may send commands to
 // the stream but not read it.
-func (a *API) stateOf(ctx context.Context, t *decider.Type, o event.Outcome) ([]byte, error) {
-	state, err := a.stateIn(ctx, t, o)
-	if err != nil || state == nil || !a.sees(principal.FromContext(ctx), t, o.Stream, state) {
-		return null, err
+func (a *API) stateOf(ctx context.Context, t *decider.Type, o event.Outcome) []byte {
+	return a.shown(ctx, t, o, func() (any, error) { return a.stateIn(ctx, t, o) })
+}
+
+// shown is stateOf for the state that load returns. It is null if that fails or cannot be rendered: the command has its outcome,
+// and a caller who got an error instead would send it again.
+func (a *API) shown(ctx context.Context, t *decider.Type, o event.Outcome, load func() (any, error)) []byte {
+	text, err := unpanicked(func() ([]byte, error) {
+		state, err := load()
+		if err != nil || state == nil || !a.sees(principal.FromContext(ctx), t, "read", o.Stream, state) {
+			return null, err
+		}
+		return StateJSON(t, o.Stream, o.Version, state)
+	})
+	if err != nil {
+		a.cfg.Logger.Error("a state cannot be shown; the response has the outcome without it", "aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
+		return null
 	}
-	return StateJSON(t, o.Stream, o.Version, state)
+	return text
+}
+
+// unpanicked calls f, which calls functions of an aggregate, and turns a panic into an error.
+func unpanicked[T any](f func() (T, error)) (result T, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("the aggregate panicked: %v", reason)
+		}
+	}()
+	return f()
 }
 
 // readWithin is how long an answer is held up by a state that did not come with the outcome.

@@ -98,10 +98,7 @@ func (l *live) get(path string, headers ...string) reply {
 func (l *live) sameShape(path string, o event.Outcome) {
 	l.t.Helper()
 	typ, _ := shoptest.Lookup(o.Aggregate)
-	text, err := (&API{}).stateOf(l.t.Context(), typ, o)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	text := (&API{}).stateOf(l.t.Context(), typ, o)
 	state := decode[map[string]any](l.t, string(text))
 	r := l.get(path, "Cqrs-After", o.Position.String()).want(200)
 	row := decode[map[string]any](l.t, r.body)

@@ -72,16 +72,23 @@ func (a *API) ask(c *call, o Own) error {
 }
 
 func (o Own) describe(d *document, rt *route) {
-	var vars []*huma.Param
-	for _, v := range pathVariable.FindAllStringSubmatch(o.Path, -1) {
+	d.queryOp(rt, rt.path, "own_"+operationID(o.Path), strings.Split(o.Path, "/")[2], strings.TrimSuffix(o.Summary, "."), "", d.dto(o.Type), pathParams(o.Path), codeNotFound)
+}
+
+// pathParams describes the variables of a path that a program adds.
+func pathParams(path string) (vars []*huma.Param) {
+	for _, v := range pathVariable.FindAllStringSubmatch(path, -1) {
 		if v[1] == "id" {
 			vars = append(vars, idParam)
 		} else {
 			vars = append(vars, pathParam(v[1], "Any text."))
 		}
 	}
-	id := strings.NewReplacer("/v1/", "", "/", "_", "-", "_", "{", "", "}", "").Replace(o.Path)
-	d.queryOp(rt, rt.path, "own_"+id, strings.Split(o.Path, "/")[2], strings.TrimSuffix(o.Summary, "."), "", d.dto(o.Type), vars, codeNotFound)
+	return vars
+}
+
+func operationID(path string) string {
+	return strings.NewReplacer("/v1/", "", "/", "_", "-", "_", "{", "", "}", "").Replace(path)
 }
 
 // schemaNamer names types in the documents. The types that a program adds are prefixed with the name of their package,

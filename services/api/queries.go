@@ -120,11 +120,7 @@ func (a *API) listEvents(c *call) error {
 	}
 	list := EventList{Items: make([]Event, 0, len(events))}
 	for i := range events {
-		item, err := eventOf(c.aggregate, &events[i])
-		if err != nil {
-			return err
-		}
-		list.Items = append(list.Items, item)
+		list.Items = append(list.Items, eventOf(c.aggregate, &events[i]))
 	}
 	if more {
 		list.Cursor = fmt.Sprint(events[len(events)-1].Version)
@@ -289,13 +285,13 @@ func (a *API) stateAfter(ctx context.Context, c *call, o event.Outcome) ([]byte,
 		return nil, err
 	}
 	snapshot, err := a.cfg.History.State(ctx, o.Aggregate, o.Stream, query.At{Version: o.Version})
+	if _, unreadable := errors.AsType[*query.EventError](err); unreadable { // the outcome is known all the same
+		return null, nil
+	}
 	if err != nil {
 		return nil, err
 	}
-	if !a.sees(principal.FromContext(ctx), c.aggregate, o.Stream, snapshot.State) {
-		return null, nil
-	}
-	return StateJSON(c.aggregate, o.Stream, snapshot.Version, snapshot.State)
+	return a.shown(ctx, c.aggregate, o, func() (any, error) { return snapshot.State, nil }), nil
 }
 
 // queryTimeout limits how long a query reads, after it has waited for positions.

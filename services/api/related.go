@@ -60,10 +60,7 @@ func (a *API) listRelated(c *call) error {
 	}
 	for i := range events.Items {
 		e := &events.Items[i]
-		item, err := eventOf(a.named(e.Aggregate), e)
-		if err != nil {
-			return err
-		}
+		item := eventOf(a.named(e.Aggregate), e)
 		if a.cfg.Reactions != nil {
 			for _, command := range a.cfg.Reactions(&e.Envelope) {
 				causes[command] = e.Aggregate + "/" + e.ID()
@@ -97,7 +94,7 @@ func (a *API) historiesOf(c *call) (names []string, err error) {
 func describeRelated(d *document, rt *route) {
 	d.queryOp(rt, rt.path, "listRelatedEvents", "events", "List events that belong together",
 		"Everything that followed from a request, in all streams: the events of its command, and those of the commands that reactors sent for them. "+
-			"They share a correlation ID: the `X-Request-Id` of the request or, without one, the ID of the first command (with `Cqrs-Await`, one that is no UUID becomes `aggregate/stream/ID`). Events of aggregates whose history the caller may not see are left out.",
+			"They share a correlation ID: the `X-Request-Id` of the request or, without one, the ID of the first command. Events of aggregates whose history the caller may not see are left out.",
 		dtoOf[RelatedList](d), nil)
 	for _, p := range d.operations[len(d.operations)-1].Parameters {
 		p.Required = p.Required || p.Name == "correlation"

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/shopparts"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -253,7 +254,7 @@ func TestConfig(t *testing.T) {
 	for name, cfg := range map[string]Config{
 		"no aggregates": {},
 		"nothing":       {Aggregates: all},
-		"no progress":   {Aggregates: all, Own: []Own{salesOf(nil)}},
+		"no progress":   {Aggregates: all, Own: []Own{salesOf(pgschema.DB{})}},
 		"no parked":     {Aggregates: all, Lists: []Listed{listOf(t, all[0], shopparts.Orders, &rows{})}, Progress: map[string]Progress{"orders": &readModel{}}},
 		"body":          {Aggregates: all, Commands: newProcessor(all), MaxBody: -1},
 		"batch":         {Aggregates: all, Commands: newProcessor(all), MaxBody: 10, MaxBatchBody: 5},

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // Table is the content of a routes file.
@@ -55,6 +56,18 @@ func (t Table) WithQueries(paths ...string) Table {
 	for _, path := range paths {
 		like.Path = path
 		t.Routes = append(t.Routes, like)
+	}
+	return t
+}
+
+// WithComposites returns the table with routes for these, with the limits of queries.
+func (t Table) WithComposites(all ...compose.Route) Table {
+	for _, c := range all {
+		before := len(t.Routes)
+		if t = t.WithQueries(c.Path); len(t.Routes) > before {
+			rt := &t.Routes[before]
+			rt.Backend, rt.Parts, rt.Timeout = "", c.Parts, c.Timeout
+		}
 	}
 	return t
 }

@@ -2,11 +2,13 @@ package gateway
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/cqrsflow/cqrsflow/services/compose"
 	"github.com/cqrsflow/cqrsflow/services/gateway/limit"
 )
 
@@ -94,6 +96,7 @@ func (f *file) route(n *yaml.Node) {
 		},
 		"path":          path("path"),
 		"backend":       value(f, &rt.Backend, "backend", words),
+		"parts":         func(n *yaml.Node) { f.list(n, "parts", func(n *yaml.Node) { rt.Parts = append(rt.Parts, f.part(n)) }) },
 		"auth":          func(n *yaml.Node) { f.auth(n, &rt) },
 		"timeout":       value(f, &rt.Timeout, "timeout", duration),
 		"waits":         value(f, &rt.Waits, "waits", yes),
@@ -129,6 +132,21 @@ func (f *file) route(n *yaml.Node) {
 	f.table.Routes = append(f.table.Routes, rt)
 }
 
+func (f *file) part(n *yaml.Node) (p compose.Part) {
+	f.fields(n, "a part", map[string]func(*yaml.Node){
+		"name":     value(f, &p.Name, "name", words),
+		"get":      value(f, &p.Get, "get", words),
+		"optional": value(f, &p.Optional, "optional", yes),
+		"timeout":  value(f, &p.Timeout, "timeout", duration),
+	})
+	return p
+}
+
+// composite returns what composes the response of a route with Parts.
+func (rt *Route) composite() compose.Route {
+	return compose.Route{Path: rt.Path, Timeout: rt.Timeout, Parts: rt.Parts}
+}
+
 // auth reads open, token, or a list of roles.
 func (f *file) auth(n *yaml.Node, rt *Route) {
 	switch {
@@ -152,12 +170,16 @@ func (rt *Route) check() error {
 		return fmt.Errorf("a route needs a path, such as get: /v1/orders")
 	case len(rt.Methods) == 0:
 		return fmt.Errorf("the route %s needs methods", rt.Path)
-	case rt.Backend == "":
+	case rt.Parts != nil && (rt.Backend != "" || !slices.Equal(rt.Methods, []string{http.MethodGet})):
+		return fmt.Errorf("the route %s has parts, so it must be for get alone, and have no backend", rt.Path)
+	case rt.Backend == "" && rt.Parts == nil:
 		return fmt.Errorf("the route %s needs a backend", rt.Path)
 	case rt.Open && len(rt.Roles) > 0:
 		return fmt.Errorf("the route %s is open, so it cannot have roles", rt.Path)
 	case rt.Timeout < 0 || rt.MaxBody < 0:
 		return fmt.Errorf("the route %s has a timeout or a max_body below 0", rt.Path)
+	case rt.Parts != nil:
+		return rt.composite().Check()
 	}
 	return nil
 }

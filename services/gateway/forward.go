@@ -18,8 +18,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// forward sends the request to the backend of its route.
+// forward sends the request to the backend of its route, or its parts to the gateway itself.
 func (g *Gateway) forward(c *call, w http.ResponseWriter) {
+	if c.route.Parts != nil { // each part takes a place of its own backend
+		if p := c.route.composite().Serve(w, c.inside(), g); p != nil {
+			g.fail(c, w, p)
+		}
+		return
+	}
 	b := c.route.backend
 	p, err := g.enter(c, b)
 	if err != nil {

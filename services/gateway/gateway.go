@@ -104,6 +104,8 @@ func (g *Gateway) add(r Route) error {
 		return fmt.Errorf("%w: %s: %w", event.ErrConfig, r.where, err)
 	}
 	switch {
+	case r.Parts != nil:
+		return g.router.add(rt)
 	case rt.backend == nil && r.builtin:
 		return nil
 	case rt.backend == nil:

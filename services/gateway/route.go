@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/services/compose"
 	"github.com/cqrsflow/cqrsflow/services/gateway/limit"
 )
 
@@ -16,6 +17,8 @@ type Route struct {
 	Path string
 	// Backend is the name of the backend that answers.
 	Backend string
+	// Parts replace Backend in a GET route whose response is composed of those of other routes: see package compose.
+	Parts []compose.Part
 	// Open routes need no caller. All others do. If there are Roles, the caller needs one of them.
 	Open  bool
 	Roles []string

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/accounts"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/services/httpproblem"
 )
 

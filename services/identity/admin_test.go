@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/planted"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/services/identity"
 	"github.com/cqrsflow/cqrsflow/services/identity/totp"
 )

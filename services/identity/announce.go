@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/accounts"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
 // ServiceName is the principal that signs identity's commands: "service:identity".

@@ -28,7 +28,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	userschema "github.com/cqrsflow/cqrsflow/schemas/user"
 	"github.com/cqrsflow/cqrsflow/services/gateway/auth"
 	"github.com/cqrsflow/cqrsflow/services/identity"
@@ -155,7 +155,7 @@ func newBed(t *testing.T, o options) *bed {
 	b := &bed{t: t, log: &lines{}, kafka: &log{users: map[event.StreamID][]proto.Message{}, known: map[string]string{}}, mails: make(chan mail.Message, 1000), notices: make(chan mail.Message, 1000)}
 	logger := slog.New(slog.NewJSONHandler(b.log, nil))
 	database := pgtest.URL(t)
-	must(t, accounts.Migrate(t.Context(), database))
+	must(t, accounts.Migrate(t.Context(), database, ""))
 	pc, err := accounts.PoolConfig(database)
 	must(t, err)
 	b.pool, err = pgxpool.NewWithConfig(t.Context(), pc.Copy())
@@ -168,7 +168,7 @@ func newBed(t *testing.T, o options) *bed {
 	pool, err := pgxpool.NewWithConfig(t.Context(), pc)
 	must(t, err)
 	t.Cleanup(pool.Close)
-	b.accounts = accounts.New(b.pool, b.now)
+	b.accounts = accounts.New(b.pool, "", b.now)
 
 	folder := t.TempDir()
 	must(t, token.EnsureKey(folder, "dev"))
@@ -183,7 +183,7 @@ func newBed(t *testing.T, o options) *bed {
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	for range max(1, o.instances) {
-		cfg := identity.Config{Accounts: accounts.New(pool, b.now), Commands: b.kafka, Mailer: b, Issuer: issuer, Verifier: b.verifier,
+		cfg := identity.Config{Accounts: accounts.New(pool, "", b.now), Commands: b.kafka, Mailer: b, Issuer: issuer, Verifier: b.verifier,
 			Keys: keys.Keys, Secrets: key("identity"), PublicURL: "https://shop.example", Now: b.now, Logger: logger, Access: policies(t, o.policies),
 			Authenticate: func(r *http.Request) (context.Context, error) {
 				c, err := gate.Authenticate(r.Context(), r)

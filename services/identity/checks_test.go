@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/services/httpserver"
 	"github.com/cqrsflow/cqrsflow/services/identity"
 	"github.com/cqrsflow/cqrsflow/services/identity/password"
@@ -636,12 +636,16 @@ func TestResetsGoToTheCurrentAddress(t *testing.T) {
 	b.client().post("/v1/auth/password/reset/confirm", object{"token": tokenIn(t, m), "new": other}).is(204, "")
 }
 
-// A session from before the second factor was set up cannot do what needs one, such as changing the password.
+// Setting up a second factor ends the other sessions. The one that has set it up cannot do what needs one, such as changing the
+// password.
 func TestSessionsFromBeforeTheSecondFactor(t *testing.T) {
 	b, c, _ := joined(t, options{})
-	before := b.client()
-	before.login(ada, good).is(200, "")
+	thief := b.client()
+	thief.login(ada, good).is(200, "")
 	c.enrol()
+	thief.get("/v1/me").is(401, "unauthenticated")
+	thief.send("DELETE", "/v1/auth/sessions", nil).is(401, "unauthenticated")
+	before := c
 	before.post("/v1/auth/password", object{"current": good, "new": other}).is(403, "reauthentication_required")
 	before.post("/v1/me/email", object{"email": "eve@example.org"}).is(403, "reauthentication_required")
 	before.post("/v1/auth/mfa/recovery-codes", object{}).is(403, "reauthentication_required")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/services/identity/mail"
 	"github.com/cqrsflow/cqrsflow/services/identity/totp"
 )
@@ -28,7 +28,7 @@ func (s *Service) enrolTotp(c *call) error {
 	return c.write(http.StatusOK, Enrolment{URI: uri.Reveal(), Secret: seed.Base32()})
 }
 
-// activateTotp handles POST /v1/auth/mfa/totp/activate.
+// activateTotp handles POST /v1/auth/mfa/totp/activate. It ends the user's other sessions, which the password alone has begun.
 func (s *Service) activateTotp(c *call) error {
 	var in CodeForm
 	if err := c.read(&in); err != nil {

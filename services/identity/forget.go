@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/services/identity/mail"
 )
 

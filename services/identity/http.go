@@ -221,6 +221,9 @@ func (c *call) read(into any) error {
 // unreadable describes why a body could not be decoded into a form. It quotes nothing from the body but the name of a
 // field.
 func unreadable(err error, into any) *problem {
+	if twice, ok := errors.AsType[*strictjson.DuplicateError](err); ok {
+		return httpproblem.Malformed("The body has a field twice.", event.FieldError{Field: twice.Key, Message: "it may be given only once"})
+	}
 	var typ *json.UnmarshalTypeError
 	if _, name, ok := strings.Cut(err.Error(), "unknown field "); ok {
 		field := strings.Trim(name, `"`)

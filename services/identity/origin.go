@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/services/httpserver"
 )
 

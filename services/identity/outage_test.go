@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/secret"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/services/identity"
 	"github.com/cqrsflow/cqrsflow/services/identity/totp"
 )
@@ -108,7 +108,7 @@ func TestErasureAfterARestore(t *testing.T) {
 	b.user(id) // waits for tasks
 	b.do(id, &userv1.SetRoles{Roles: []string{"clerk"}})
 	must(t, b.services[0].Announce(t.Context()))
-	_, err := b.pool.Exec(t.Context(), "UPDATE accounts.users SET version = version - 1 WHERE id = $1", id)
+	_, err := b.pool.Exec(t.Context(), "UPDATE cqrsflow_accounts.users SET version = version - 1 WHERE id = $1", id)
 	must(t, err)
 	_, err = b.services[0].Forget(t.Context(), id)
 	must(t, err)

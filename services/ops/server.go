@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -71,10 +70,7 @@ func New(cfg Config) *Server {
 	s.mux.HandleFunc("GET /livez", s.livez)
 	s.mux.HandleFunc("GET /readyz", s.readyz)
 	s.mux.HandleFunc("GET /startupz", s.startupz)
-	// Without cmdline, because flags can contain secrets, and profiles need no token.
-	for path, profile := range map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace} {
-		s.mux.HandleFunc("/debug/pprof/"+path, s.direct(profile))
-	}
+	s.mux.HandleFunc("GET /debug/pprof/{name...}", s.direct(profile))
 	return s
 }
 

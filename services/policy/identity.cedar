@@ -4,6 +4,6 @@
 @id("identity-users")
 permit (
   principal == Service::"identity",
-  action == Action::"user.v1.RecordUser",
+  action == Action::"cqrsflow.user.v1.RecordUser",
   resource
 );

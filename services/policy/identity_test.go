@@ -19,8 +19,8 @@ import (
 func TestIdentityMayDoWhatItDoes(t *testing.T) {
 	s, v := builtIn(t), vocabulary(t)
 	makes := commandsMade(t, "../identity", v)
-	if !makes["user.v1.RecordUser"] {
-		t.Fatalf("user.v1.RecordUser is not among the commands that identity sends: %v", slices.Sorted(maps.Keys(makes)))
+	if !makes["cqrsflow.user.v1.RecordUser"] {
+		t.Fatalf("cqrsflow.user.v1.RecordUser is not among the commands that identity sends: %v", slices.Sorted(maps.Keys(makes)))
 	}
 	identity := principal.Principal{Kind: principal.Service, ID: "identity"}
 	for _, name := range v.Commands() {
@@ -46,7 +46,7 @@ func TestIdentityMayDoWhatItDoes(t *testing.T) {
 			}
 		}
 	}
-	if d := s.Command(&Request{Principal: identity, Command: "user.v1.RecordUser", Stream: event.StreamID("u-1"), Attributes: map[string]any{}}); !d.Allowed || d.Policy != "identity-users" {
+	if d := s.Command(&Request{Principal: identity, Command: "cqrsflow.user.v1.RecordUser", Stream: event.StreamID("u-1"), Attributes: map[string]any{}}); !d.Allowed || d.Policy != "identity-users" {
 		t.Errorf("%+v", d)
 	}
 }
@@ -72,10 +72,10 @@ func commandsMade(t *testing.T, dir string, v *Vocabulary) map[string]bool {
 			if !ok {
 				return true
 			}
-			// userv1.CheckUser{} creates a user.v1.CheckUser.
+			// userv1.CheckUser{} creates a cqrsflow.user.v1.CheckUser.
 			if name, ok := made.Type.(*ast.SelectorExpr); ok {
 				if x, ok := name.X.(*ast.Ident); ok && strings.HasSuffix(x.Name, "v1") {
-					typ := strings.TrimSuffix(x.Name, "v1") + ".v1." + name.Sel.Name
+					typ := "cqrsflow." + strings.TrimSuffix(x.Name, "v1") + ".v1." + name.Sel.Name
 					if _, ok := v.commands[typ]; ok {
 						found[typ] = true
 					}

@@ -1,6 +1,6 @@
 -- +goose Up
 
--- One row per event, as it is in the log. variant is the header cqrs-variant.
+-- One row per event, as it is in the log. variant and origin are the headers cqrs-variant and cqrs-origin.
 CREATE TABLE events (
     aggregate       text COLLATE "C" NOT NULL,
     stream          text COLLATE "C" NOT NULL,
@@ -19,6 +19,7 @@ CREATE TABLE events (
     partition       integer     NOT NULL,
     event_offset    bigint      NOT NULL,
     variant         text,
+    origin          text COLLATE "C",
     PRIMARY KEY (aggregate, stream, version)
 );
 
@@ -45,6 +46,8 @@ CREATE TABLE eventless (
     outcome_offset bigint      NOT NULL,
     variant        text,
     command        text,
+    origin         text COLLATE "C",
+    parked         boolean     NOT NULL,
     PRIMARY KEY (aggregate, partition, outcome_offset)
 );
 
@@ -52,13 +55,13 @@ CREATE TABLE eventless (
 -- 3 conflict, 4 denied, 5 invalid.
 CREATE VIEW outcomes AS
 SELECT aggregate, stream, command_id, kind, code, message, fields, version, events, position, replayed, correlation_id,
-       principal, recorded_time, partition, command_offset, variant, command
+       principal, recorded_time, partition, command_offset, variant, command, origin, parked
 FROM eventless
 UNION ALL
 SELECT aggregate, stream, causation_id, 1::smallint, NULL, NULL, NULL, max(version),
        jsonb_agg(jsonb_build_object('type', type, 'sequence', version) ORDER BY version),
        aggregate || '/' || partition || '@' || command_offset, false, min(correlation_id),
-       min(principal), max(recorded_time), partition, command_offset, min(variant), NULL
+       min(principal), max(recorded_time), partition, command_offset, min(variant), NULL, min(origin), false
 FROM events
 WHERE causation_id IS NOT NULL
 GROUP BY aggregate, stream, causation_id, partition, command_offset

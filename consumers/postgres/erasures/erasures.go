@@ -11,8 +11,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
 //go:embed migrations/*.sql
@@ -21,8 +22,8 @@ var migrations embed.FS
 // Name is the name of the projection.
 const Name = "erasures"
 
-// Projection returns the projection for the read model "erasures". The schema accounts must exist.
-func Projection() postgres.Projection {
+// Projection returns the projection for the read model "erasures". The schema of the accounts must exist.
+func Projection(names pgschema.Names) postgres.Projection {
 	files, err := fs.Sub(migrations, "migrations")
 	if err != nil {
 		panic(err) // the name is a constant
@@ -30,7 +31,7 @@ func Projection() postgres.Projection {
 	model := postgres.Spec{Name: Name, Shape: 1, Migrations: files, On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
 			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`, string(e.Stream), body.GetRecordedAt().AsTime())
-			q.Queue(`WITH back AS (DELETE FROM accounts.users WHERE id = $1 RETURNING id) DELETE FROM accounts.sessions WHERE EXISTS (SELECT FROM back)`, string(e.Stream))
+			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id) DELETE FROM {accounts}.sessions WHERE EXISTS (SELECT FROM back)`), string(e.Stream))
 		}),
 	}}
 	// Systems that had users before accounts were rows have events of types that are gone.

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 //go:embed migrations
@@ -83,3 +83,6 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	}
 	return sums.store(ctx, tx, b.Partition)
 }
+
+// Parallel implements postgres.Parallel: each partition has its own rows of sums.
+func (Model) Parallel() {}

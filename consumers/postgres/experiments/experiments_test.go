@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiment"
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
 	"github.com/cqrsflow/cqrsflow/query"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -42,7 +42,7 @@ func projection(t *testing.T) postgres.Projection {
 func newSide(t *testing.T) *side {
 	t.Helper()
 	url := pgtest.URL(t)
-	if err := postgres.Migrate(t.Context(), url, projection(t).Model); err != nil {
+	if err := postgres.Migrate(t.Context(), postgres.Config{URL: url}, projection(t).Model); err != nil {
 		t.Fatal(err)
 	}
 	store, err := postgres.Open(t.Context(), postgres.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})

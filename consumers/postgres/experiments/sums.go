@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/experiment/v1"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 // sums has the units and values of a batch. SQL adds them up as decimals, so the result does not depend on the order

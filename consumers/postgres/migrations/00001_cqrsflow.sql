@@ -47,8 +47,34 @@ CREATE TABLE dropped (
     PRIMARY KEY (projection, version, aggregate, source, partition, "offset")
 );
 
--- Which version of each projection the views in the schema public show.
+-- Which version of each projection its views show. Numbers of versions are never reused, so that a process that still works
+-- on a dropped one cannot write to a new one. withdrawn is set while the views refuse to be read, because no program has the
+-- projection. id tells it from one with the same name in another database.
 CREATE TABLE projections (
     projection     text    PRIMARY KEY,
-    active_version integer NOT NULL
+    id             uuid    NOT NULL DEFAULT gen_random_uuid(),
+    active_version integer NOT NULL,
+    last_version   integer NOT NULL,
+    withdrawn      boolean NOT NULL DEFAULT false
 );
+
+-- The versions of each projection, with the layout of their tables (shape) and their state.
+CREATE TABLE versions (
+    projection  text        NOT NULL,
+    version     integer     NOT NULL,
+    shape       integer     NOT NULL,
+    state       text        NOT NULL CHECK (state IN ('building', 'active', 'retired', 'verifying')),
+    began_at    timestamptz NOT NULL DEFAULT now(),
+    switched_at timestamptz,
+    PRIMARY KEY (projection, version)
+);
+CREATE UNIQUE INDEX versions_state ON versions (projection, state) WHERE state <> 'retired';
+
+-- The condition of withdrawn views. It is STABLE, so that it is evaluated before any row is read.
+-- +goose StatementBegin
+CREATE FUNCTION withdrawn(projection text) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RAISE undefined_table USING MESSAGE = format('the read model %s was removed from the program, so its rows are stale', projection),
+        HINT = format('Add it to the program again, or run: cqrsflow projection drop %s', projection);
+END $$;
+-- +goose StatementEnd

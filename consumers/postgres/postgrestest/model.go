@@ -31,7 +31,7 @@ var Epoch = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 // Model is a read model under test.
 type Model struct {
 	t        testing.TB
-	store    *postgres.Store
+	readers  *pgxpool.Pool
 	session  runner.Session
 	at       runner.Checkpoint
 	versions map[event.StreamID]event.Version
@@ -51,7 +51,7 @@ func Given(t testing.TB, m postgres.ReadModel) *Model {
 		t.Fatalf("PostgreSQL for a test: %v", err)
 	}
 	t.Cleanup(func() { _ = server.Close() })
-	if err := postgres.Migrate(ctx, server.URL(), m); err != nil {
+	if err := postgres.Migrate(ctx, postgres.Config{URL: server.URL()}, m); err != nil {
 		t.Fatal(err)
 	}
 	store, err := postgres.Open(ctx, postgres.Config{URL: server.URL(), Logger: quiet})
@@ -67,7 +67,14 @@ func Given(t testing.TB, m postgres.ReadModel) *Model {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Model{t: t, store: store, session: session, versions: map[event.StreamID]event.Version{}}
+	cfg := store.Pool().Config()
+	cfg.ConnConfig.RuntimeParams["search_path"] = store.Views()
+	readers, err := pgxpool.NewWithConfig(ctx, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(readers.Close)
+	return &Model{t: t, readers: readers, session: session, versions: map[event.StreamID]event.Version{}}
 }
 
 // When applies events of a stream in one batch, as the role project would. If the read model refuses one, the
@@ -93,7 +100,7 @@ func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 // the rows only matters if the query has an ORDER BY.
 func (m *Model) Then(sql string, want ...string) *Model {
 	m.t.Helper()
-	rows, _ := m.store.Pool().Query(m.t.Context(), sql) // its error comes back from CollectRows
+	rows, _ := m.readers.Query(m.t.Context(), sql) // its error comes back from CollectRows
 	got, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (string, error) {
 		values, err := row.Values()
 		columns := make([]string, len(values))
@@ -115,5 +122,5 @@ func (m *Model) Then(sql string, want ...string) *Model {
 	return m
 }
 
-// Pool returns a pool of connections to the database, for further checks.
-func (m *Model) Pool() *pgxpool.Pool { return m.store.Pool() }
+// Pool returns a pool of connections to the database, for further checks. They find the views without a schema, as Then does.
+func (m *Model) Pool() *pgxpool.Pool { return m.readers }

@@ -42,11 +42,11 @@ func TestTypedColumns(t *testing.T) {
 	b.Put("a", searchtest.Sale("ada", "9.50", "USD", "", ""))
 	l, err := collection.New(typ, collection.Options{List: []string{"total", "paid_at", "status"}})
 	must(t, err)
-	must(t, postgres.Migrate(t.Context(), url, states.Model{Collection: l}))
+	must(t, postgres.Migrate(t.Context(), postgres.Config{URL: url}, states.Model{Collection: l}))
 	var amount float64
 	var currency, status string
 	var paid time.Time
-	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT total, total_currency, status, paid_at FROM lab_tests WHERE paid_at >= '2026-01-01' AND total > 9`).Scan(&amount, &currency, &status, &paid))
+	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT total, total_currency, status, paid_at FROM cqrsflow_views.lab_tests WHERE paid_at >= '2026-01-01' AND total > 9`).Scan(&amount, &currency, &status, &paid))
 	if amount != 9.5 || currency != "USD" || status != "paid" || paid.IsZero() {
 		t.Error(amount, currency, status, paid)
 	}

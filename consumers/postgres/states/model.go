@@ -27,7 +27,7 @@ import (
 var migrations embed.FS
 
 // tables is the number of the tables' layout. Raise it when they change.
-const tables = 6
+const tables = 7
 
 // Model is the read model of a collection.
 type Model struct{ Collection *collection.Collection }
@@ -224,14 +224,17 @@ func (m Model) store(ctx context.Context, tx pgx.Tx, rows map[event.StreamID]*ro
 		}
 		ids[i], versions[i], owners[i], created[i], updated[i] = string(r.id), int64(r.Version), postgres.Text(t.OwnerOf(r.id, r.State)), r.created, r.RecordedTime
 	}
-	if _, err := tx.Exec(ctx, `INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words)
-		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector
+	if _, err := tx.Exec(ctx, `INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes)
+		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector, coalesce(octet_length(state), 0)
 		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[], $7::bytea[], $8::text[])
 			AS u (id, version, owner, state, created_at, updated_at, snapshot, words)
 		ON CONFLICT (id) DO UPDATE SET version = excluded.version, owner = excluded.owner, state = excluded.state,
-			updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words`,
+			updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes`,
 		ids, versions, owners, states, created, updated, snapshots, words); err != nil {
 		return fmt.Errorf("store %s: %w", m.Name(), err)
 	}
 	return nil
 }
+
+// Parallel implements postgres.Parallel: each row is that of one stream.
+func (Model) Parallel() {}

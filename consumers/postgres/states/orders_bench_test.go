@@ -20,7 +20,7 @@ import (
 // BenchmarkOrders projects orders of the sample shop, each placed and then paid in the same batch.
 func BenchmarkOrders(b *testing.B) {
 	url, p := pgtest.URL(b), states.Projection(readtest.Collection(b, "order"))
-	if err := postgres.Migrate(b.Context(), url, p.Model); err != nil {
+	if err := postgres.Migrate(b.Context(), postgres.Config{URL: url}, p.Model); err != nil {
 		b.Fatal(err)
 	}
 	store, err := postgres.Open(b.Context(), postgres.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})

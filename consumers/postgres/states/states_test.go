@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/searchtest"
 	"github.com/cqrsflow/cqrsflow/query"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/sample/v1"
+	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -89,7 +89,7 @@ func TestManyStreamsInABatch(t *testing.T) {
 	}
 	b.Apply(events...)
 	var n int
-	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT count(*) FROM "`+b.Collection.Name()+`" WHERE version = 2 AND state->>'owner' = '2'`).Scan(&n))
+	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT count(*) FROM {views}."`+b.Collection.Name()+`" WHERE version = 2 AND state->>'owner' = '2'`).Scan(&n))
 	if n != streams {
 		t.Errorf("%d streams are as they should be, of %d", n, streams)
 	}
@@ -112,11 +112,11 @@ func TestIndexesAreUsed(t *testing.T) {
 		_, err = conn.Exec(t.Context(), "SET enable_seqscan = off; SET enable_sort = off")
 		must(t, err)
 		var plan string
-		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM lab_tests ORDER BY "+by+", id LIMIT 1").Scan(&plan))
+		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests ORDER BY "+by+", id LIMIT 1").Scan(&plan))
 		if !strings.Contains(plan, `"Index Name": "states_`) || strings.Contains(plan, "states_pkey") {
 			t.Errorf("%s has no index: %s", f.Name, plan)
 		}
-		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM lab_tests WHERE words @@ 'fire'").Scan(&plan))
+		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests WHERE words @@ 'fire'").Scan(&plan))
 		if !strings.Contains(plan, `"Index Name": "states_words_idx"`) {
 			t.Errorf("words have no index: %s", plan)
 		}
@@ -164,7 +164,7 @@ func TestShape(t *testing.T) {
 	}
 	before := shape()
 	typ.Fingerprint++
-	if after := shape(); after != before+1 || before != 6+3+2 {
+	if after := shape(); after != before+1 || before != 7+3+2 {
 		t.Errorf("the shape is %d, and with another fingerprint %d", before, after)
 	}
 	raised = 2

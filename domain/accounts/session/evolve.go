@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/session/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 )
 
 // Evolve returns the state after an event. It shares nothing mutable with the state before. Unknown events leave the

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/session"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/session/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 )
 
 // lives present tokens in any order, but usually the current one.

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
 	"github.com/cqrsflow/cqrsflow/event"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/source/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
 // Decide returns the events that a command causes. It expects commands that satisfy the schema's rules. Rejections have

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/source/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
 // ForgottenAfter is the time after the last attempt at which earlier failures stop counting, because network addresses

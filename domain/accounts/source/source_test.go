@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/source"
 	"github.com/cqrsflow/cqrsflow/event"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/source/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
 type command = decider.Command[proto.Message]

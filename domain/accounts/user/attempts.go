@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // The factors. A recovery code replaces a TOTP code, and is counted with it.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Evolve returns the state after an event. It shares nothing mutable with the state before. Unknown events leave the
@@ -47,6 +47,8 @@ func evolve(s *userv1.UserState, e proto.Message) bool {
 		s.Totp = &userv1.Totp{Seed: s.GetTotp().GetSeed(), Active: true, LastStep: e.GetTotpStep()}
 		s.RecoveryCodes = e.GetRecoveryCodes()
 		s.EmailChange = nil // perhaps requested by somebody who only knew the password
+		// So may the other sessions have been.
+		endSessions(s, e.GetActivatedAt(), e.GetOrigin().GetSession())
 	case *userv1.TotpRemoved:
 		s.Totp, s.RecoveryCodes, s.SecondFactor = nil, nil, nil
 		s.SecondFactorVersion = e.GetSecondFactorVersion()

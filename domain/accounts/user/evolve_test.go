@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Everything in the schema is handled: commands by Decide, events by Evolve.
@@ -35,7 +35,7 @@ func TestExhaustive(t *testing.T) {
 // messages returns an empty message of each type in a file of the schema.
 func messages(t *testing.T, file string) (out []proto.Message) {
 	t.Helper()
-	f, err := protoregistry.GlobalFiles.FindFileByPath("accounts/user/v1/" + file + ".proto")
+	f, err := protoregistry.GlobalFiles.FindFileByPath("cqrsflow/accounts/user/v1/" + file + ".proto")
 	if err != nil {
 		t.Fatal(err)
 	}

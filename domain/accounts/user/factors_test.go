@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 func TestEnrolTotp(t *testing.T) {
@@ -22,7 +22,7 @@ func TestEnrolTotp(t *testing.T) {
 	enrolled.WhenCommand(cmd(10, activate(1, step(10)))).Then(protected[2]).
 		ThenState(&userv1.UserState{Status: userv1.UserStatus_USER_STATUS_ACTIVE, Since: at(1), Email: "email", Name: "name",
 			Roles: []string{"clerk", "customer"}, RegisteredAt: at(1), Credential: "first", CredentialVersion: 1,
-			Totp: &userv1.Totp{Seed: "seed", Active: true, LastStep: step(10)}, SecondFactorVersion: 1, RecoveryCodes: codes})
+			Totp: &userv1.Totp{Seed: "seed", Active: true, LastStep: step(10)}, SecondFactorVersion: 1, RecoveryCodes: codes, SessionsEndedAt: at(10), SessionKept: laptop.GetSession()})
 	late := activate(1, step(905))
 	late.Authentication = by(900, "password")
 	enrolled.WhenCommand(cmd(905, late)).ThenRejected(user.CodeTotpEnrolmentExpired)
@@ -57,7 +57,7 @@ func TestASVS_6_5_1_TOTPOnce(t *testing.T) {
 	given(t, protected).WhenCommand(cmd(12, &userv1.RemoveTotp{Authentication: by(11, "password", "recovery_code"), Origin: laptop})).
 		Then(&userv1.TotpRemoved{SecondFactorVersion: 2, Origin: laptop, RemovedAt: at(12)}).ThenState(func() *userv1.UserState {
 		s := user.Decider.Fold(registered...)
-		s.SecondFactorVersion = 2
+		s.SecondFactorVersion, s.SessionsEndedAt, s.SessionKept = 2, at(10), laptop.GetSession()
 		return s
 	}())
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // lives are the first steps of an ordinary life, followed by arbitrary commands, with time passing in between.

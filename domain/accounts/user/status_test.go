@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Every command in every status, as in the package documentation: "" is accepted with events, "-" without any.

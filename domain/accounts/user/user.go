@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Limits for decisions.
@@ -33,7 +33,7 @@ const (
 // failures before the ceiling, which are left to devices that the user has logged in from.
 var Attempts = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
 
-// Decider decides about a user. Bodies of commands and events are messages of user.v1. The state of a user who does not
+// Decider decides about a user. Bodies of commands and events are messages of cqrsflow.user.v1. The state of a user who does not
 // exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
 var Decider = decider.Decider[proto.Message, proto.Message, *userv1.UserState]{
 	Initial: func() *userv1.UserState { return &userv1.UserState{} },

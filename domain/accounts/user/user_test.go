@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 type command = decider.Command[proto.Message]

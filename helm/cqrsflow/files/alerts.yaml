@@ -57,6 +57,11 @@ CqrsflowDeciderPanics:
   severity: critical
   summary: '{{ "functions of the aggregate {{ $labels.aggregate }} panic" }}'
   runbook: decider-panics
+CqrsflowTopicExpires:
+  expr: max by (namespace, topic, setting) (cqrsflow_topic_expiring) > 0
+  severity: critical
+  summary: '{{ "Kafka would delete records of {{ $labels.topic }} that must be kept, because of its {{ $labels.setting }}" }}'
+  runbook: topic-expires
 CqrsflowTransactionsAbort:
   expr: sum by (namespace) (rate(cqrsflow_transaction_seconds_count{committed="false"}[10m])) / sum by (namespace) (rate(cqrsflow_transaction_seconds_count[10m])) > 0.1
   for: 10m

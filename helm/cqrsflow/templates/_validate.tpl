@@ -85,12 +85,12 @@ first mistake ends the rendering, with a message that explains how to correct it
 {{- include "cqrsflow.validate.kafka" (dict "at" "kafka" "kafka" $values.kafka) -}}
 {{- with $values.policies -}}
 {{- if and (eq .mode "off") (or .files .existingConfigMap) -}}
-{{- fail "policies.files or policies.existingConfigMap is set, but policies.mode is off: set it to auto" -}}
+{{- fail "policies.files or policies.existingConfigMap is set, but policies.mode is off: set it to enforce" -}}
 {{- end -}}
 {{- if and .files .existingConfigMap -}}
 {{- fail "policies.files and policies.existingConfigMap are both set: use one of them" -}}
 {{- end -}}
-{{- if and (or (eq .mode "enforce") .files .existingConfigMap) (not .anonymousRoles) (not $values.principals.existingSecret) -}}
+{{- if and (eq .mode "enforce") (not $values.principals.existingSecret) -}}
 {{- fail "policies are enforced, but nothing proves who sent a command: create a Secret with the keys (docs/operations.md) and set principals.existingSecret to its name, or set policies.mode=off" -}}
 {{- end -}}
 {{- end -}}

@@ -11,6 +11,13 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="CqrsflowDeciderPanics"}', value: 1}, {labels: '{alertname="CqrsflowCausedCommandsRefused"}', value: 1}]}
       - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 40m}
+  - name: an events topic gets a retention, which is then removed
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_topic_expiring{namespace="n",pod="c-0",topic="cqrsflow.order.events",setting="retention.ms"}', values: '_x10 1x10 stale'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{alertname="CqrsflowTopicExpires"}', value: 1}]}
+      - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 20m}
   - name: counters that continue
     interval: 30s
     input_series:

@@ -20,7 +20,12 @@ type Progress struct {
 
 // NewProgress connects to the servers. Close closes the connections.
 func NewProgress(ctx context.Context, s *harness.System, admin *kadm.Client) (*Progress, error) {
-	sql, err := pgxpool.New(ctx, s.Postgres)
+	cfg, err := pgxpool.ParseConfig(s.Postgres)
+	if err != nil {
+		return nil, err
+	}
+	cfg.ConnConfig.RuntimeParams["search_path"] = s.SearchPath()
+	sql, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -43,8 +48,8 @@ func (p *Progress) Orders(ctx context.Context) (n int64, err error) {
 
 // Search returns the offsets that the search index has processed.
 func (p *Progress) Search(ctx context.Context) (n int64, err error) {
-	err = p.sql.QueryRow(ctx, `SELECT coalesce(sum(c.next_offset), 0)::bigint FROM cqrsflow.checkpoints c
-		JOIN cqrsflow.projections p ON p.projection = c.projection AND p.active_version = c.version WHERE c.projection = 'orders_search'`).Scan(&n)
+	err = p.sql.QueryRow(ctx, `SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c
+		JOIN projections p ON p.projection = c.projection AND p.active_version = c.version WHERE c.projection = 'orders_search'`).Scan(&n)
 	return n, err
 }
 

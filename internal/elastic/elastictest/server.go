@@ -150,7 +150,7 @@ func (s *Server) answer(r *http.Request, path string, body []byte) (int, any) {
 		found := object{}
 		for name := range s.indexes {
 			if strings.HasPrefix(name, prefix) {
-				found[name] = object{}
+				found[name] = object{"aliases": object{name + "-write": object{}}}
 			}
 		}
 		return http.StatusOK, found

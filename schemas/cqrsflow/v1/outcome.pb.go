@@ -114,7 +114,13 @@ type Outcome struct {
 	Digest []byte `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
 	// The command's type, such as order.v1.ShipOrder, if it appended no events. Otherwise the events show what was
 	// requested.
-	Command       string `protobuf:"bytes,11,opt,name=command,proto3" json:"command,omitempty"`
+	Command string `protobuf:"bytes,11,opt,name=command,proto3" json:"command,omitempty"`
+	// The bodies of the events, in the same order; only if somebody waits for what follows from the command, and they fit.
+	Bodies []*EventBody `protobuf:"bytes,12,rep,name=bodies,proto3" json:"bodies,omitempty"`
+	// Fingerprint of the signature of a command that was not accepted. A copy of its record is not decided again.
+	Signature []byte `protobuf:"bytes,13,opt,name=signature,proto3" json:"signature,omitempty"`
+	// True if a reactor sent the command, and it was parked to be sent again.
+	Parked        bool `protobuf:"varint,14,opt,name=parked,proto3" json:"parked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +232,82 @@ func (x *Outcome) GetCommand() string {
 	return ""
 }
 
+func (x *Outcome) GetBodies() []*EventBody {
+	if x != nil {
+		return x.Bodies
+	}
+	return nil
+}
+
+func (x *Outcome) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
+func (x *Outcome) GetParked() bool {
+	if x != nil {
+		return x.Parked
+	}
+	return false
+}
+
+// EventBody is the encoded body of an event.
+type EventBody struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its encoding: application/protobuf or application/json.
+	ContentType string `protobuf:"bytes,1,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
+	// The body.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EventBody) Reset() {
+	*x = EventBody{}
+	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EventBody) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EventBody) ProtoMessage() {}
+
+func (x *EventBody) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EventBody.ProtoReflect.Descriptor instead.
+func (*EventBody) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_v1_outcome_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *EventBody) GetContentType() string {
+	if x != nil {
+		return x.ContentType
+	}
+	return ""
+}
+
+func (x *EventBody) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 // FieldError describes what is wrong with one field of a command.
 type FieldError struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -239,7 +321,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[1]
+	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -251,7 +333,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[1]
+	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -264,7 +346,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_v1_outcome_proto_rawDescGZIP(), []int{1}
+	return file_cqrsflow_v1_outcome_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FieldError) GetField() string {
@@ -294,7 +376,7 @@ type EventRef struct {
 
 func (x *EventRef) Reset() {
 	*x = EventRef{}
-	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[2]
+	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +388,7 @@ func (x *EventRef) String() string {
 func (*EventRef) ProtoMessage() {}
 
 func (x *EventRef) ProtoReflect() protoreflect.Message {
-	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[2]
+	mi := &file_cqrsflow_v1_outcome_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +401,7 @@ func (x *EventRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRef.ProtoReflect.Descriptor instead.
 func (*EventRef) Descriptor() ([]byte, []int) {
-	return file_cqrsflow_v1_outcome_proto_rawDescGZIP(), []int{2}
+	return file_cqrsflow_v1_outcome_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *EventRef) GetType() string {
@@ -340,7 +422,7 @@ var File_cqrsflow_v1_outcome_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xda\x03\n" +
+	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xc0\x04\n" +
 	"\aOutcome\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.cqrsflow.v1.Outcome.KindR\x04kind\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -353,14 +435,20 @@ const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\x05state\x18\t \x01(\fR\x05state\x12\x16\n" +
 	"\x06digest\x18\n" +
 	" \x01(\fR\x06digest\x12\x18\n" +
-	"\acommand\x18\v \x01(\tR\acommand\"x\n" +
+	"\acommand\x18\v \x01(\tR\acommand\x12.\n" +
+	"\x06bodies\x18\f \x03(\v2\x16.cqrsflow.v1.EventBodyR\x06bodies\x12\x1c\n" +
+	"\tsignature\x18\r \x01(\fR\tsignature\x12\x16\n" +
+	"\x06parked\x18\x0e \x01(\bR\x06parked\"x\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x01\x12\x11\n" +
 	"\rKIND_REJECTED\x10\x02\x12\x11\n" +
 	"\rKIND_CONFLICT\x10\x03\x12\x0f\n" +
 	"\vKIND_DENIED\x10\x04\x12\x10\n" +
-	"\fKIND_INVALID\x10\x05\"<\n" +
+	"\fKIND_INVALID\x10\x05\"B\n" +
+	"\tEventBody\x12!\n" +
+	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"<\n" +
 	"\n" +
 	"FieldError\x12\x14\n" +
 	"\x05field\x18\x01 \x01(\tR\x05field\x12\x18\n" +
@@ -382,22 +470,24 @@ func file_cqrsflow_v1_outcome_proto_rawDescGZIP() []byte {
 }
 
 var file_cqrsflow_v1_outcome_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cqrsflow_v1_outcome_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_cqrsflow_v1_outcome_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_cqrsflow_v1_outcome_proto_goTypes = []any{
 	(Outcome_Kind)(0),  // 0: cqrsflow.v1.Outcome.Kind
 	(*Outcome)(nil),    // 1: cqrsflow.v1.Outcome
-	(*FieldError)(nil), // 2: cqrsflow.v1.FieldError
-	(*EventRef)(nil),   // 3: cqrsflow.v1.EventRef
+	(*EventBody)(nil),  // 2: cqrsflow.v1.EventBody
+	(*FieldError)(nil), // 3: cqrsflow.v1.FieldError
+	(*EventRef)(nil),   // 4: cqrsflow.v1.EventRef
 }
 var file_cqrsflow_v1_outcome_proto_depIdxs = []int32{
 	0, // 0: cqrsflow.v1.Outcome.kind:type_name -> cqrsflow.v1.Outcome.Kind
-	2, // 1: cqrsflow.v1.Outcome.errors:type_name -> cqrsflow.v1.FieldError
-	3, // 2: cqrsflow.v1.Outcome.events:type_name -> cqrsflow.v1.EventRef
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	3, // 1: cqrsflow.v1.Outcome.errors:type_name -> cqrsflow.v1.FieldError
+	4, // 2: cqrsflow.v1.Outcome.events:type_name -> cqrsflow.v1.EventRef
+	2, // 3: cqrsflow.v1.Outcome.bodies:type_name -> cqrsflow.v1.EventBody
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_cqrsflow_v1_outcome_proto_init() }
@@ -411,7 +501,7 @@ func file_cqrsflow_v1_outcome_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_v1_outcome_proto_rawDesc), len(file_cqrsflow_v1_outcome_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

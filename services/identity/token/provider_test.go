@@ -303,6 +303,7 @@ func TestReasonsForRefusals(t *testing.T) {
 		"without an end":         {nil, with(good, "exp", nil), "exp"},
 		"without a beginning":    {nil, with(good, "iat", nil), "iat"},
 		"valid for two days":     {nil, with(good, "exp", now.Unix()+172800), "at most 24h0m0s"},
+		"with an empty subject":  {nil, with(good, "sub", ""), "sub"},
 		"without a subject":      {nil, with(good, "sub", nil), "sub"},
 		"an unknown key":         {object{"kid": "k9"}, good, `no key "k9"`},
 		"for a logout":           {object{"typ": "logout+jwt"}, good, "logout+jwt"},

@@ -127,6 +127,9 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	c.Issuer = iss
 	c.IssuedAt, _ = t.IssuedAt()
 	c.Expires, _ = t.Expiration()
+	if strings.TrimSpace(c.Subject) == "" { // all such tokens of a provider would be the same user
+		return Claims{}, refuse("its subject is empty")
+	}
 	if by.provider != nil {
 		err = by.provider.complete(&c, h, said)
 	} else {

@@ -10,8 +10,9 @@ CREATE TABLE states (
     created_at timestamptz NOT NULL,
     updated_at timestamptz NOT NULL,
     snapshot   bytea       NOT NULL,
+    bytes      integer     NOT NULL, -- of state as text, so that a page can end before it is read
     words      tsvector    NOT NULL -- of the ID and the texts that are searched
 );
 
 -- What readers see.
-CREATE VIEW rows AS SELECT id, version, owner, state, created_at, updated_at, words FROM states WHERE state IS NOT NULL;
+CREATE VIEW rows AS SELECT id, version, owner, state, created_at, updated_at, words, bytes FROM states WHERE state IS NOT NULL;

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"example.com/shop/ticket"
+
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
@@ -18,7 +19,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login},
-		cqrsflow.Aggregate(ticket.Spec, cqrsflow.List("customer"), cqrsflow.Search("subject")))
+		cqrsflow.Aggregate(ticket.Spec, cqrsflow.List("customer"), cqrsflow.Search("subject")),
+		cqrsflow.Policies(ticket.Policies)) // users see and change only their own tickets
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -31,6 +33,7 @@ func main() {
 	}
 }
 
+// login is a STUB: it believes any name, and checks no password. Put your own login here.
 func login(r *http.Request) (principal.Principal, error) {
 	name, _, ok := r.BasicAuth()
 	if !ok {

@@ -19,6 +19,11 @@ import (
 //go:embed v1/*.proto
 var Schema embed.FS
 
+// Policies let users open, close and read their own tickets.
+//
+//go:embed ticket.cedar
+var Policies string
+
 // Decider decides commands and folds events. It is pure: the clock and the IDs come with the command.
 var Decider = decider.Decider[proto.Message, proto.Message, *ticketv1.State]{
 	Initial: func() *ticketv1.State { return &ticketv1.State{} },
@@ -70,5 +75,11 @@ var Spec = decider.Spec[proto.Message, proto.Message, *ticketv1.State]{
 	Commands: []decider.CommandType{
 		{Type: "ticket.v1.Open", Name: "open", Public: true, Summary: "Open a ticket.", Example: `{"subject":"The printer is on fire","customer":"ada"}`},
 		{Type: "ticket.v1.Close", Name: "close", Public: true, Summary: "Close an open ticket."},
+	},
+	// For policies: a ticket belongs to its customer.
+	Attributes: func(s *ticketv1.State) map[string]any { return map[string]any{"owner": s.GetCustomer()} },
+	Owner: func(command proto.Message) string {
+		open, _ := command.(*ticketv1.Open)
+		return open.GetCustomer()
 	},
 }

@@ -1,0 +1,20 @@
+package shop
+
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow"
+)
+
+// overview is everything that the page of an order shows, in one request. Only the order itself is required: customers may not
+// see the history, and somebody who has not paid yet has no row in customers.
+var overview = cqrsflow.Composite{
+	Path:    "/v1/orders/{id}/overview",
+	Summary: "Get an order with its customer, its history and the customer's latest orders.",
+	Parts: []cqrsflow.CompositePart{
+		{Name: "order", Get: "/v1/orders/{id}"},
+		{Name: "events", Get: "/v1/orders/{id}/events", Optional: true, Timeout: 2 * time.Second},
+		{Name: "customer", Get: "/v1/customers/{order.customer}", Optional: true, Timeout: 2 * time.Second},
+		{Name: "latest", Get: "/v1/orders?customer={order.customer}&limit=5", Optional: true, Timeout: 2 * time.Second},
+	},
+}

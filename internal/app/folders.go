@@ -1,0 +1,78 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// folderMark is the file that marks a folder in the data directory as cqrsflow's. The data directory can be any folder, such as
+// a project's root, where somebody else may have a folder "postgres" or "kafka".
+const folderMark = ".cqrsflow-owned"
+
+// contents returns what a folder has besides the mark; nothing if it does not exist. If it has something, but no mark, the error
+// wraps event.ErrConfig.
+func contents(dir string) (names []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, unwritable(err)
+	}
+	for _, e := range entries {
+		if e.Name() != folderMark {
+			names = append(names, e.Name())
+		}
+	}
+	if len(entries) > 0 && len(names) == len(entries) {
+		return nil, fmt.Errorf("%w: cqrsflow needs the folder %s, but has not made it (it has no file %s), so it is left alone: move it, or choose another directory with %s",
+			event.ErrConfig, dir, folderMark, config.Name("data"))
+	}
+	return names, nil
+}
+
+// claimFolders creates and marks folders in the data directory, unless they are marked already. Processes may do that concurrently.
+func claimFolders(data string, names ...string) error {
+	for _, name := range names {
+		dir := filepath.Join(data, name)
+		if _, err := contents(dir); err != nil {
+			return err
+		}
+		err := os.MkdirAll(dir, 0o700)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(dir, folderMark), nil, 0o600)
+		}
+		if err != nil {
+			return unwritable(err)
+		}
+	}
+	return nil
+}
+
+// emptyFolders deletes what is in folders of the data directory, or nothing if one of them is somebody else's. The marks stay, so
+// that it can be interrupted and repeated.
+func emptyFolders(data string, names ...string) error {
+	var doomed []string
+	for _, name := range names {
+		found, err := contents(filepath.Join(data, name))
+		if err != nil {
+			return err
+		}
+		for _, entry := range found {
+			doomed = append(doomed, filepath.Join(data, name, entry))
+		}
+	}
+	for _, path := range doomed {
+		if err := os.RemoveAll(path); err != nil {
+			return fmt.Errorf("reset: %w", err)
+		}
+	}
+	return nil
+}
+
+func unwritable(err error) error {
+	return fmt.Errorf("%w: the data directory is not writable: %w; choose another with %s", event.ErrConfig, err, config.Name("data"))
+}

@@ -1,0 +1,79 @@
+// Package pgschema keeps a system to its own schemas in a PostgreSQL database that it may share with a team's tables and
+// with other systems. Every schema begins with the system's prefix and carries a mark, and nothing without that mark is
+// ever used, replaced or dropped (ADR 34).
+//
+// Statements name their schemas, and do not rely on the connection's search_path, which belongs to the database's owner.
+package pgschema
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// Names are the names of a system's schemas. The zero value has those of the default prefix, "cqrsflow".
+type Names struct {
+	// Prefix is the system's prefix, as in the names of its topics.
+	Prefix string
+}
+
+func (n Names) prefix() string { return cmp.Or(n.Prefix, "cqrsflow") }
+
+var plain = strings.NewReplacer(".", "_", "-", "_")
+
+// Of returns the name of a schema: "shop_eu_views" for the prefix "shop.eu" and the suffix "views". No schema has the name
+// of the prefix alone. Often the database's user has it, and PostgreSQL would then search that schema before public.
+func (n Names) Of(suffix string) string {
+	return strings.ToLower(plain.Replace(n.prefix())) + "_" + suffix
+}
+
+// Views returns the schema with the views through which readers see the read models.
+func (n Names) Views() string { return n.Of("views") }
+
+// Meta returns the schema with the checkpoints, versions and parked events of all read models.
+func (n Names) Meta() string { return n.Of("meta") }
+
+// Accounts returns the schema with the users' accounts.
+func (n Names) Accounts() string { return n.Of("accounts") }
+
+// Version returns the schema with the tables of a read model's version, such as "cqrsflow_orders_v1".
+func (n Names) Version(model string, version int) string {
+	return n.Of(fmt.Sprintf("%s_v%d", model, version))
+}
+
+// SQL returns a statement with the quoted names of the schemas in place of {views}, {meta} and {accounts}.
+func (n Names) SQL(statement string) string {
+	for _, suffix := range [...]string{"views", "meta", "accounts"} {
+		if hole := "{" + suffix + "}"; strings.Contains(statement, hole) {
+			statement = strings.ReplaceAll(statement, hole, pgx.Identifier{n.Of(suffix)}.Sanitize())
+		}
+	}
+	return statement
+}
+
+// DB is a pool of connections for the statements of one system. Query, QueryRow and Exec pass them through Names.SQL;
+// transactions and batches do not. It is safe for concurrent use.
+type DB struct {
+	*pgxpool.Pool
+	Names
+}
+
+// Query is that of the pool.
+func (d DB) Query(ctx context.Context, statement string, args ...any) (pgx.Rows, error) {
+	return d.Pool.Query(ctx, d.SQL(statement), args...)
+}
+
+// QueryRow is that of the pool.
+func (d DB) QueryRow(ctx context.Context, statement string, args ...any) pgx.Row {
+	return d.Pool.QueryRow(ctx, d.SQL(statement), args...)
+}
+
+// Exec is that of the pool.
+func (d DB) Exec(ctx context.Context, statement string, args ...any) (pgconn.CommandTag, error) {
+	return d.Pool.Exec(ctx, d.SQL(statement), args...)
+}

@@ -1,0 +1,69 @@
+package schemas_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/structpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
+)
+
+// nested returns lists in lists. Each is two messages.
+func nested(lists int) proto.Message {
+	v := structpb.NewBoolValue(true)
+	for range lists {
+		v = structpb.NewListValue(&structpb.ListValue{Values: []*structpb.Value{v}})
+	}
+	return v
+}
+
+func TestWhatReadersCouldNotUse(t *testing.T) {
+	if err := schemas.Check(nested(schemas.MaxDepth/2 - 1)); err != nil {
+		t.Error(err)
+	}
+	for want, m := range map[string]proto.Message{
+		"too many levels":           nested(schemas.MaxDepth / 2),
+		"measuredAt must be a time": &samplev1.Sample{MeasuredAt: &timestamppb.Timestamp{Seconds: 1_700_000_000_000}},
+	} {
+		if err := schemas.Check(m); !errors.Is(err, event.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+		if len(schemas.Validate(m)) == 0 {
+			t.Errorf("valid as a command, though %s", want)
+		}
+	}
+}
+
+func TestCommandsTakeTheWordsOfResponses(t *testing.T) {
+	for text, valid := range map[string]bool{`"running"`: true, `"SAMPLE_STATUS_RUNNING"`: true, `"walking"`: false} {
+		var m samplev1.Sample
+		err := schemas.Unmarshal("application/json", []byte(`{"note": "running", "status": `+text+`}`), &m)
+		if (err == nil) != valid || valid && (m.GetStatus() != samplev1.SampleStatus_SAMPLE_STATUS_RUNNING || m.GetNote() != "running") {
+			t.Errorf("%s: %v, %v", text, &m, err)
+		}
+	}
+}
+
+func TestRetiredEvents(t *testing.T) {
+	old := &orderv1.OrderAnnotated{}
+	for _, entry := range []schemas.Entry{
+		schemas.Retired(old),
+		schemas.Old(old, func(proto.Message, time.Time) (proto.Message, error) { return (*orderv1.OrderPaid)(nil), nil }),
+	} {
+		if m, err := schemas.NewRegistry(entry).Decode(schemas.Name(old), "", nil); m != nil || err != nil {
+			t.Errorf("%v, %v", m, err)
+		}
+	}
+	broken := schemas.NewRegistry(schemas.Old(old, func(proto.Message, time.Time) (proto.Message, error) { panic("bug") }))
+	if _, err := broken.Decode(schemas.Name(old), "", nil); !errors.Is(err, event.ErrUndecodable) {
+		t.Errorf("an upcaster that panics: %v", err)
+	}
+}

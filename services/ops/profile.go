@@ -1,0 +1,51 @@
+package ops
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"runtime/pprof"
+	"runtime/trace"
+	"strconv"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
+)
+
+// profile serves the profiles for `go tool pprof` at the paths of net/http/pprof. To import that package would also put them on
+// http.DefaultServeMux, which a program that contains cqrsflow may serve to the public.
+func profile(w http.ResponseWriter, r *http.Request) {
+	switch name := r.PathValue("name"); {
+	case name == "":
+		for _, p := range pprof.Profiles() {
+			fmt.Fprintln(w, p.Name())
+		}
+		fmt.Fprintln(w, "profile?seconds=30\ntrace?seconds=1")
+	case name == "profile":
+		record(w, r, "30", pprof.StartCPUProfile, pprof.StopCPUProfile)
+	case name == "trace":
+		record(w, r, "1", trace.Start, trace.Stop)
+	case pprof.Lookup(name) == nil:
+		Problem(w, http.StatusNotFound, "not_found", "there is no such profile; /debug/pprof/ lists them")
+	default:
+		debug, _ := strconv.Atoi(r.FormValue("debug")) // without it, the format is binary
+		_ = pprof.Lookup(name).WriteTo(w, debug)       // fails only if the caller has gone
+	}
+}
+
+// record answers with what is recorded during the seconds that the request names, or else the usual ones.
+func record(w http.ResponseWriter, r *http.Request, usual string, start func(io.Writer) error, stop func()) {
+	seconds, err := strconv.ParseUint(cmp.Or(r.FormValue("seconds"), usual), 10, 16)
+	if err != nil {
+		Problem(w, http.StatusBadRequest, "malformed_request", "seconds must be a whole number")
+		return
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // where that is not possible, there is none
+	if err := start(w); err != nil {
+		Problem(w, http.StatusConflict, "unavailable", err.Error())
+		return
+	}
+	defer stop()
+	_ = backoff.Sleep(r.Context(), time.Duration(seconds)*time.Second)
+}
