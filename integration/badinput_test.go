@@ -74,6 +74,9 @@ func TestRefusals(t *testing.T) {
 		"serve: a setting is missing": {func(t *testing.T) []string {
 			return apart(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers)
 		}, 2, []string{"project", "CQRSFLOW_POSTGRES_URL"}},
+		"serve: policies without keys": {func(t *testing.T) []string {
+			return apart(t, "serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--policy-mode", "enforce")
+		}, 2, []string{"CQRSFLOW_PRINCIPAL_KEYS", "--policy-mode"}},
 		"serve: no roles": {func(t *testing.T) []string { return []string{"serve"} }, 2, []string{"--roles"}},
 		"serve: unknown role": {func(t *testing.T) []string {
 			return []string{"serve", "--roles", "dance"}
@@ -126,7 +129,7 @@ func TestRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
-			r := harness.Run(t, nil, "", c.args(t)...)
+			r := harness.Run(t, []string{"CQRSFLOW_POLICY_MODE=off"}, "", c.args(t)...) // most cases have no keys
 			if r.Code != c.code {
 				t.Errorf("want exit code %d: %s", c.code, r)
 			}
