@@ -6,10 +6,12 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -79,7 +81,15 @@ func TestApps(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	orders := run(t, cqrsflow.Aggregate(order.Spec, cqrsflow.List("status"), cqrsflow.Search("lines.name")), cqrsflow.Policies(order.Policies))
-	customers := run(t, cqrsflow.Aggregate(customer.Spec, cqrsflow.List("orders")))
+	cutting := customer.Spec
+	cutting.Decider.Evolve = func(s *customerv1.CustomerState, e proto.Message) *customerv1.CustomerState {
+		s = customer.Evolve(s, e)
+		if slices.Contains(s.GetOrderIds(), "cut") {
+			s.OrderIds = []string{"ü"[:1]}
+		}
+		return s
+	}
+	customers := run(t, cqrsflow.Aggregate(cutting, cqrsflow.List("orders")))
 	shop, err := cqrsflow.Client(orders, order.Spec)
 	if err != nil {
 		t.Fatal(err)
@@ -106,6 +116,12 @@ func TestApps(t *testing.T) {
 	if status, body := ask(orders, "/v1/orders", ""); status != http.StatusUnauthorized || strings.Contains(body, "token") {
 		t.Errorf("for somebody who has not logged in: %d %s", status, body)
 	}
+	if status, body := ask(orders, "/v1/orders/o-1", "eve"); status != http.StatusNotFound {
+		t.Errorf("policies need no keys; the order of somebody else: %d %s", status, body)
+	}
+	if placed.Principal != "service:app" {
+		t.Errorf("the principal is recorded as %q", placed.Principal)
+	}
 	for _, path := range []string{"/openapi.json", "/docs"} {
 		if status, body := ask(orders, path, "ada"); status != http.StatusOK || strings.Contains(body, "accessToken") || strings.Contains(body, "Bearer $access") {
 			t.Errorf("%s answers %d, or describes a login that the program does not have", path, status)
@@ -124,6 +140,10 @@ func TestApps(t *testing.T) {
 	}
 	if _, err := book.Do(ctx, "ada", &customerv1.RecordPurchase{Order: "o-1", Total: &typev1.Money{Amount: "1.00", Currency: "USD"}, PurchasedAt: timestamppb.Now()}); err != nil {
 		t.Error(err)
+	}
+	cut, err := book.Do(ctx, "ada", &customerv1.RecordPurchase{Order: "cut", Total: &typev1.Money{Amount: "1.00", Currency: "USD"}, PurchasedAt: timestamppb.Now()})
+	if err == nil || cut.Kind != event.Rejected || cut.Version != 1 {
+		t.Errorf("a command after which the state has a text that is not UTF-8: %+v, %v", cut, err)
 	}
 	if err := customers.Ready(ctx); err != nil {
 		t.Error(err)

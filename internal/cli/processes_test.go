@@ -105,7 +105,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 	if stores, err := filepath.Glob(filepath.Join(dir, "stores", "cqrsflow", "order", "?")); err != nil || len(stores) != 4 {
 		t.Errorf("4 partitions have the stores %v, %v", stores, err)
 	}
-	if entries, err := os.ReadDir(filepath.Join(dir, "processes")); err != nil || len(entries) != 2 {
+	if entries, err := filepath.Glob(filepath.Join(dir, "processes", "[0-9]*")); err != nil || len(entries) != 2 {
 		t.Errorf("there are files for %d processes: %v", len(entries), err)
 	}
 	for _, s := range []*server{first, second} {

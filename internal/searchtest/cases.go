@@ -32,7 +32,11 @@ import (
 func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *elastic.Client) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
-	t.Run("enums", func(t *testing.T) { sortEnums(t, articles(t, url(t), client(t))) })
+	t.Run("pages", func(t *testing.T) {
+		s := articles(t, url(t), client(t))
+		sortEnums(t, s)
+		limitBytes(t, s)
+	})
 	t.Run("fields", func(t *testing.T) {
 		typ := readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 		compareFields(t, New(t, url(t), client(t), typ, collection.Options{List: []string{"number", "owner", "value", "flag", "measuredAt"}, Search: []string{"note"}}))
@@ -130,6 +134,24 @@ func sortEnums(t *testing.T, s *Side) {
 	s.Put("g", placed)
 	if _, got := s.find(query.StateFilter{Sort: "status"}, "blue"); got != "g a b d" {
 		t.Errorf("by status: %s; want the placed order before the paid ones", got)
+	}
+}
+
+// A page ends at its byte budget, and the next one continues there.
+func limitBytes(t *testing.T, s *Side) {
+	large := Sale("zoe", "1.00", "USD", "Anvil", "")
+	large.Lines[0].Sku = strings.Repeat("x", query.PageBytes*2/5)
+	for _, id := range []string{"x", "y", "z"} {
+		s.Put(id, large)
+	}
+	for _, q := range []string{"", "anvil"} {
+		f := query.StateFilter{Owner: "zoe", Sort: "id"}
+		if _, first := s.find(f, q); first != "x y" {
+			t.Errorf("the first page of %q has %s", q, first)
+		}
+		if all := s.pages(f, q); !slices.Equal(all, []string{"x", "y", "z"}) {
+			t.Errorf("the pages of %q have %v", q, all)
+		}
 	}
 }
 
