@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
@@ -23,7 +24,6 @@ var reactors = principal.Principal{Kind: principal.Service, ID: event.Reactors}
 
 // Whoever can read and write the commands topic cannot have a refused command carried out later, also not on the next owner.
 func TestCopiesOfRefusedCommands(t *testing.T) {
-	t.Parallel()
 	l, keys := newLab(t, 1), principal.Unkeyed()
 	withKeys := func(c *Config) { c.Principals, c.Dir = keys, t.TempDir() }
 	_, stop := l.process(withKeys)
@@ -55,7 +55,6 @@ func TestCopiesOfRefusedCommands(t *testing.T) {
 }
 
 func TestReactorsCommandsAreParked(t *testing.T) {
-	t.Parallel()
 	l, keys := newLab(t, 1), principal.Unkeyed()
 	r := &rules{may: func(a *Asked) Answer { return Answer{Allowed: a.Stream != "forbidden" && a.Principal.ID != ""} }}
 	l.process(func(c *Config) { c.Principals, c.Authorize, c.Reject = keys, r, []string{"account/poisoned"} })
@@ -108,8 +107,8 @@ func TestReactorsCommandsAreParked(t *testing.T) {
 }
 
 func TestAnOperatorRejectsCommands(t *testing.T) {
-	t.Parallel()
 	l := newLab(t, 1)
+	l.typ.Commands = append(l.typ.Commands, decider.CommandType{Type: "account.v1.withdraw", Name: "withdraw"})
 	l.process(func(c *Config) { c.Reject = []string{"account/0@1", "account/eve", "account.v1.withdraw"} })
 	p := l.publisher()
 	for i, c := range []event.Command{command("ada", "deposit"), command("ada", "deposit"), command("eve", "deposit"), command("ada", "withdraw"), command("ada", "deposit")} {
@@ -126,7 +125,6 @@ func TestAnOperatorRejectsCommands(t *testing.T) {
 
 // While a command is not decided to its end, the processor is not ready, and says how to reject it.
 func TestALoopIsNamed(t *testing.T) {
-	t.Parallel()
 	l := newLab(t, 1)
 	entered, release := make(chan struct{}), make(chan struct{})
 	hangs := &rules{may: func(*Asked) Answer { return Answer{Allowed: true} }}

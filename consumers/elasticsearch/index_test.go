@@ -286,3 +286,18 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 		t.Errorf("version %d of the index is being built", next)
 	}
 }
+
+// After the loss of the database, a session of the former index stores no progress for the new one, which would lack documents.
+func TestNoProgressForAnotherIndex(t *testing.T) {
+	s, _ := open(t)
+	e := s.Event("a", 1, blue("ada"))
+	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE `+s.Store.Version(s.Index.Name(), 1)+`.documents SET suffix = 'new'`); err != nil {
+		t.Fatal(err)
+	}
+	if applied(t, s, e) {
+		t.Error("the progress was stored")
+	}
+}

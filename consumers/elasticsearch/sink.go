@@ -121,8 +121,24 @@ func (s session) Apply(ctx context.Context, b *runner.Batch) error {
 		if err := s.mirror(ctx, b, searched); err != nil {
 			return err
 		}
+		if err := s.current(ctx); err != nil {
+			return err
+		}
 	}
 	return s.Session.Apply(ctx, b)
+}
+
+// current returns runner.ErrHeld if the version has another index by now, because the database was lost and made again. Progress
+// stored there would vouch for documents that only the former index has. The sink is replaced once that loss has been noticed.
+func (s session) current(ctx context.Context) error {
+	var same bool
+	if err := s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+s.table+` WHERE $1 || suffix = $2)`, s.index.named(""), s.name).Scan(&same); err != nil {
+		return s.failed(ctx, "look for the index", err)
+	}
+	if !same {
+		return runner.ErrHeld
+	}
+	return nil
 }
 
 // await returns runner.ErrHeld until the rows include the batch's events, and refuses those that they have parked. Rows of an

@@ -44,7 +44,7 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 				t.Fatal(r)
 			}
 			web, ops := harness.FreeAddr(t), harness.FreeAddr(t)
-			p := harness.Start(t, "serve", append(slices.Clone(settings), stores...), "serve", "--roles", "command,project,react,api", "--data", t.TempDir(), "--http", web, "--ops", ops)
+			p := harness.Start(t, "serve", append(slices.Clone(settings), stores...), "serve", "--roles", "command,project,react,api", "--policy-mode", "off", "--data", t.TempDir(), "--http", web, "--ops", ops)
 			harness.AwaitReady(t, p, "http://"+ops)
 			if r := harness.Run(t, []string{"CQRSFLOW_TOKEN=" + harness.Token}, "", "smoke", "--server", "http://"+web); r.Code != 0 {
 				t.Error(r)
