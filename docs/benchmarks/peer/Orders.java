@@ -131,6 +131,8 @@ public final class Orders {
     settings.putAll(Map.of("application.id", id, "bootstrap.servers", BROKERS, "processing.guarantee", "exactly_once_v2",
         "num.stream.threads", "2", "auto.offset.reset", "earliest", "state.dir", folder.toString(), "replication.factor", "1",
         "producer.compression.type", "snappy", "producer.batch.size", "262144", "producer.linger.ms", "5"));
+    // As a team would tune it for a backlog: fewer commits, larger polls, and a cache for all hot states.
+    settings.putAll(Map.of("commit.interval.ms", "1000", "statestore.cache.max.bytes", "134217728", "max.poll.records", "5000"));
     Topology topology = new Topology();
     topology.addSource("commands", new StringDeserializer(), new ByteArrayDeserializer(), topic);
     topology.addProcessor("decide", () -> new Decide(count), "commands");
@@ -230,7 +232,7 @@ public final class Orders {
           .add("ce_streamversion", bytes(Integer.toString(version))).add("ce_causationid", id.value());
     }
 
-    /** The rules of schemas/bench/order/v1, and those of its decider. */
+    /** The rules of schemas/cqrsflow/bench/order/v1, and those of its decider. */
     private static boolean valid(PlaceOrder order) {
       int lines = order.getLinesCount();
       if (!CUSTOMER.matcher(order.getCustomer()).matches() || lines < 1 || lines > 1000 || order.getNotes().length() > 10_000) {

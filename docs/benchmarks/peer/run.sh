@@ -15,7 +15,7 @@ trap 'rm -rf "$work"' EXIT
 go build -o "$work/cqrsflow" ../../../cmd/cqrsflow
 mvn -q -B -Dtarget="$work" compile org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
   -DincludeScope=runtime -DoutputDirectory="$work/libs" >&2
-peer() { java -cp "$work/classes:$work/libs/*" peer.Orders "$@"; }
+peer() { java -XX:+UseParallelGC -cp "$work/classes:$work/libs/*" peer.Orders "$@"; }
 numbers() { sed -n "s/.*\"$1\": \([0-9.]*\).*/\1/p" "$work/report" | paste -sd' '; } # ours, then the bare loop's
 median() { sort -n | awk '{ a[NR] = $1 } END { print (a[int((NR + 1) / 2)] + a[int(NR / 2) + 1]) / 2 }'; }
 
