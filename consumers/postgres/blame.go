@@ -89,7 +89,7 @@ func (s *session) rehearse(ctx context.Context, b *runner.Batch, choose func(eve
 		if err := began(tx.QueryRow(ctx, begin, s.sink.store.Of(s.sink.model.Name()), s.sink.version, "off")); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, inside, s.sink.store.Version(s.sink.model.Name(), s.sink.version)); err != nil {
+		if _, err := tx.Exec(ctx, inside, s.sink.schema); err != nil {
 			return err
 		}
 		if err := s.change(ctx, tx, &part); err != nil {

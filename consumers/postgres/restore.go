@@ -73,7 +73,7 @@ func (s catalog) clearVersion(ctx context.Context, conn *pgx.Conn, m ReadModel, 
 		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
 			return err
 		}
-		return s.Names.Drop(ctx, tx, s.Version(m.Name(), version))
+		return s.Names.Drop(ctx, tx, schema)
 	})
 	if err != nil {
 		return fmt.Errorf("clear schema %s: %w", schema, err)

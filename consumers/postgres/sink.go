@@ -22,6 +22,8 @@ type Sink struct {
 	store   *Store
 	model   ReadModel
 	version int
+	// schema has the version's tables.
+	schema string
 	// turn is nil for a Parallel model.
 	turn turn
 }
@@ -33,7 +35,7 @@ func (s *Store) Sink(m ReadModel, version int) (*Sink, error) {
 	if err := CheckModel(m); err != nil {
 		return nil, err
 	}
-	return &Sink{store: s, model: m, version: version, turn: turnOf(m)}, nil
+	return &Sink{store: s, model: m, version: version, schema: s.Version(m.Name(), version), turn: turnOf(m)}, nil
 }
 
 // Open takes over a partition by reading its checkpoint. If the version was retired or dropped, the error wraps
@@ -166,7 +168,7 @@ func (s *session) change(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err e
 	if len(b.Events)+len(b.Outcomes) == 0 {
 		return nil
 	}
-	if err := s.sink.turn.lock(ctx, tx, s.sink.store.Version(s.sink.model.Name(), s.sink.version)); err != nil {
+	if err := s.sink.turn.lock(ctx, tx, s.sink.schema); err != nil {
 		return err
 	}
 	defer func() {
@@ -224,7 +226,7 @@ func (s *session) advance(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 	if len(b.Park) > 0 {
 		s.sink.store.queuePark(&q, s.key(), b.Park)
 	}
-	q.Queue(inside, s.sink.store.Version(s.sink.model.Name(), s.sink.version))
+	q.Queue(inside, s.sink.schema)
 	results := tx.SendBatch(ctx, &q)
 	defer func() { _ = results.Close() }()
 	if err := began(results.QueryRow()); err != nil {
