@@ -1,8 +1,10 @@
 package query_test
 
 import (
+	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -194,5 +196,40 @@ func TestScoresTellNothingAboutOthers(t *testing.T) {
 	}
 	if body := asked(); !strings.Contains(body, `{"term":{"owner":"ada"}}`) || strings.Count(body, `"constant_score"`) != strings.Count(body, `"boost"`) {
 		t.Errorf("it is asked for as %s", body)
+	}
+}
+
+// leaving is a context whose caller leaves once the rows have been read: after that many checks.
+type leaving struct {
+	context.Context
+	checks *atomic.Int64
+}
+
+func (c leaving) Err() error {
+	if c.checks.Add(-1) < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+// Highlighting large states takes long, and ends with the request.
+func TestSearchEndsWithItsRequest(t *testing.T) {
+	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), collection.Options{List: []string{}, Search: []string{"lines.name"}})
+	s.Put("a", searchtest.Sale("ada", "1.00", "USD", "Kind of Blue", ""))
+	s.Put("b", searchtest.Sale("bea", "1.00", "USD", "Blue Train", ""))
+	var checks atomic.Int64
+	search := func(n int64) (query.Found, error) {
+		checks.Store(n)
+		return s.States.List(leaving{context.WithoutCancel(t.Context()), &checks}, blue(t, query.StateFilter{Limit: 10}))
+	}
+	const many = 1000
+	for range 2 { // the first one connects
+		if found, err := search(many); err != nil || len(found.Items) != 2 {
+			t.Fatal(found, err)
+		}
+	}
+	found, err := search(many - checks.Load() - 1)
+	if err == nil || len(found.Items) != 2 || len(found.Items[0].Highlights) == 0 || len(found.Items[1].Highlights) != 0 {
+		t.Errorf("left after the first row: %+v, %v", found.Items, err)
 	}
 }

@@ -28,7 +28,8 @@ func rebuildAndHeal(t *testing.T, d *running) {
 	if out := d.client(1, "projection", "verify", "orders"); !strings.Contains(out, `orders: states o-1: state is`) {
 		t.Errorf("verify: %s", out)
 	}
-	if out := d.client(0, "projection", "verify", "--heal"); strings.Count(out, "readers now see version") != 3 {
+	if out := d.client(0, "projection", "verify", "--heal"); strings.Count(out, "readers now see version") != 3 ||
+		!strings.Contains(out, "partition_sales has 1 rows; version 1 had 2 (-1)") || !strings.Contains(out, "FEWER rows") {
 		t.Errorf("verify --heal: %s", out)
 	}
 	d.client(0, "projection", "verify")

@@ -64,16 +64,18 @@ func Apply(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, names pgsch
 	inside.RuntimeParams["search_path"] = pgx.Identifier{schema}.Sanitize()
 	db := stdlib.OpenDB(*inside)
 	defer func() { _ = db.Close() }()
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName("migrations"), goose.WithDisableGlobalRegistry(true))
+	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName(pgschema.Migrations), goose.WithDisableGlobalRegistry(true))
 	if errors.Is(err, goose.ErrNoMigrations) {
 		err = fmt.Errorf("%w; their names must begin with a number, such as 00001_create.sql", err)
 	}
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
-	results, err := p.Up(ctx)
+	if changed, err = p.HasPending(ctx); err == nil && changed { // HasPending creates goose's table
+		err = pgschema.Inventory(ctx, conn, schema, func() error { _, err := p.Up(ctx); return err })
+	}
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
-	return len(results) > 0, nil
+	return changed, nil
 }

@@ -80,8 +80,8 @@ const dependents = `WITH RECURSIVE doomed (class, id) AS (
 	SELECT coalesce(string_agg(o.type || ' ' || o.identity, ', ' ORDER BY o.identity), '') FROM doomed, pg_identify_object(class, id, 0) AS o
 	WHERE o.schema NOT IN (quote_ident($1), 'pg_toast') AND o.type <> 'type' AND NOT starts_with(coalesce(obj_description(id, 'pg_class'), ''), $2)`
 
-// Drop drops a schema of this system with everything in it, if it exists. If it is somebody else's, or if a view or a foreign
-// key of somebody else depends on it, nothing is dropped, and the error wraps event.ErrConfig.
+// Drop drops a schema of this system with everything in it, if it exists. If it is somebody else's, or if somebody else has a
+// table in it, or a view or a foreign key that depends on it, nothing is dropped, and the error wraps event.ErrConfig.
 func (n Names) Drop(ctx context.Context, tx pgx.Tx, schema string) error {
 	if _, exists, err := n.Note(ctx, tx, schema); err != nil || !exists {
 		return err
@@ -94,6 +94,14 @@ func (n Names) Drop(ctx context.Context, tx pgx.Tx, schema string) error {
 		return fmt.Errorf("%w: the PostgreSQL schema %s is not dropped, because this would go with it: %s; drop that first. What is built on the views in %s outlasts a rebuild, but not the end of its read model",
 			event.ErrConfig, schema, others, n.Views())
 	}
-	_, err := tx.Exec(ctx, "DROP SCHEMA "+pgx.Identifier{schema}.Sanitize()+" CASCADE")
+	strays, err := Strays(ctx, tx, schema)
+	if err != nil {
+		return err
+	}
+	if len(strays) > 0 {
+		return fmt.Errorf("%w: the PostgreSQL schema %s is not dropped, because it has what no migration has created: %s; move that to another schema, or drop it",
+			event.ErrConfig, schema, strings.Join(strays, ", "))
+	}
+	_, err = tx.Exec(ctx, "DROP SCHEMA "+pgx.Identifier{schema}.Sanitize()+" CASCADE")
 	return err
 }
