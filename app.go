@@ -89,6 +89,6 @@ func (a *App) Get(ctx context.Context, path string, after event.Position, into a
 // Client returns a client that sends commands to an aggregate type of the App. They are sent as the principal in their
 // context (principal.NewContext), or, without one, as the service "app". If the App has not started yet, they wait. Policies apply
 // as over HTTP: a result has no state that the principal may not read.
-func Client[D proto.Message, E, S any](a *App, s decider.Spec[D, E, S]) (*producer.Client[D, S], error) {
+func Client[S proto.Message](a *App, s *decider.Aggregate[S]) (*producer.Client[S], error) {
 	return producer.NewClient(a.hosted, s)
 }

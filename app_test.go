@@ -6,15 +6,14 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
@@ -80,17 +79,14 @@ func TestApps(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	orders := run(t, cqrsflow.Aggregate(order.Spec, cqrsflow.List("status"), cqrsflow.Search("lines.name")), cqrsflow.Policies(order.Policies))
-	cutting := customer.Spec
-	cutting.Decider.Evolve = func(s *customerv1.CustomerState, e proto.Message) *customerv1.CustomerState {
-		s = customer.Evolve(s, e)
-		if slices.Contains(s.GetOrderIds(), "cut") {
+	orders := run(t, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status"), cqrsflow.Search("lines.name")), cqrsflow.Policies(order.Policies))
+	cutting := customer.Aggregate.With(decider.Apply(func(s *customerv1.CustomerState, e *customerv1.PurchaseRecorded) {
+		if e.Order == "cut" {
 			s.OrderIds = []string{"ü"[:1]}
 		}
-		return s
-	}
+	}))
 	customers := run(t, cqrsflow.Aggregate(cutting, cqrsflow.List("orders")))
-	shop, err := cqrsflow.Client(orders, order.Spec)
+	shop, err := cqrsflow.Client(orders, order.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +130,7 @@ func TestApps(t *testing.T) {
 	if orders.ServeHTTP(w, foreign); w.Code != http.StatusForbidden {
 		t.Errorf("a request that another site makes a browser send: %d %s", w.Code, w.Body)
 	}
-	book, err := cqrsflow.Client(customers, customer.Spec)
+	book, err := cqrsflow.Client(customers, customer.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +147,7 @@ func TestApps(t *testing.T) {
 	if status, _ := ask(customers, "/v1/orders", "ada"); status != http.StatusNotFound {
 		t.Errorf("the other App's orders: %d", status)
 	}
-	if _, err := cqrsflow.Client(customers, order.Spec); !errors.Is(err, event.ErrConfig) {
+	if _, err := cqrsflow.Client(customers, order.Aggregate); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("a client of the other App's orders: %v", err)
 	}
 }
@@ -159,7 +155,7 @@ func TestApps(t *testing.T) {
 // The command line finds the servers of an App as it finds those of dev.
 func TestOwnServersAreFound(t *testing.T) {
 	data := t.TempDir()
-	if err := runIn(t, data, cqrsflow.Aggregate(order.Spec)).Ready(t.Context()); err != nil {
+	if err := runIn(t, data, cqrsflow.Aggregate(order.Aggregate)).Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if f, err := devfile.Find(data); err != nil || f == nil || f.Kafka == "" || f.Postgres == "" {
@@ -170,7 +166,7 @@ func TestOwnServersAreFound(t *testing.T) {
 // What waits for an App that ends gets an error.
 func TestEnded(t *testing.T) {
 	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, Settings: map[string]string{"data": t.TempDir(), "ops.addr": "127.0.0.1:0", "dev.kafka": "127.0.0.1:0"}},
-		cqrsflow.Aggregate(order.Spec))
+		cqrsflow.Aggregate(order.Aggregate))
 	if err != nil {
 		t.Fatal(err)
 	}

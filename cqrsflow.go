@@ -11,7 +11,7 @@
 //		"example.com/shop/ticket"
 //	)
 //
-//	func main() { cqrsflow.Main(cqrsflow.Aggregate(ticket.Spec)) }
+//	func main() { cqrsflow.Main(cqrsflow.Aggregate(ticket.Aggregate)) }
 //
 // An aggregate is a [decider.Spec]: the pure functions Decide and Evolve, and the protobuf messages that they use, for
 // which package schemas makes a codec. Package decider/decidertest tests the functions without a server.
@@ -63,9 +63,9 @@ func unwrapped(parts []Part) []program.Part {
 }
 
 // Aggregate adds an aggregate type. If the spec is invalid, [Main] reports it.
-func Aggregate[D, E, S any](s decider.Spec[D, E, S], options ...AggregateOption) Part {
+func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOption) Part {
 	var p program.Part
-	p.Type, p.Err = decider.NewType(s)
+	p.Type, p.Err = a.Type()
 	for _, o := range options {
 		o.apply(&p)
 	}
@@ -101,12 +101,6 @@ func Search(fields ...string) AggregateOption {
 			p.Options.List = []string{}
 		}
 	}}
-}
-
-// Shape is the version of the aggregate's View and [Search] and, with Elasticsearch, of its [List], from 1. Raise it when
-// one of them changes: new rows are then built next to the old ones.
-func Shape(n int) AggregateOption {
-	return AggregateOption{func(p *program.Part) { p.Options.Shape = n }}
 }
 
 // Deadline sends a command to a stream when the time in a field of its state has come, so that an unpaid booking

@@ -19,7 +19,7 @@ import (
 // The whole command line, with aggregates and read models of your own: go run . dev
 func ExampleMain() {
 	cqrsflow.Main(
-		cqrsflow.Aggregate(order.Spec, cqrsflow.List("customer", "status"), cqrsflow.Search("notes.text")),
+		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "status"), cqrsflow.Search("notes.text")),
 		cqrsflow.Reactor(purchases.Reactor),
 		cqrsflow.ReadModel(sales.Daily),
 		cqrsflow.Query(sales.ByDay),
@@ -39,7 +39,7 @@ func ExampleNew() {
 		Authenticate: login, // func(*http.Request) (principal.Principal, error)
 		Logger:       slog.New(slog.DiscardHandler),
 		Settings:     map[string]string{"data": data, "ops.addr": "127.0.0.1:0", "dev.kafka": "127.0.0.1:0"},
-	}, cqrsflow.Aggregate(order.Spec, cqrsflow.List("customer")))
+	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func ExampleNew() {
 	ended := make(chan error)
 	go func() { ended <- app.Run(ctx) }()
 
-	orders, err := cqrsflow.Client(app, order.Spec)
+	orders, err := cqrsflow.Client(app, order.Aggregate)
 	if err != nil {
 		log.Fatal(err)
 	}

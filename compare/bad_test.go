@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/compare"
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -23,11 +23,11 @@ func candidateOf(name string) func(*compare.Config) {
 
 // onPay returns the default variant, with f for payments.
 func onPay(f decide) decide {
-	return func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
+	return func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 		if _, ok := c.Body.(*orderv1.PayOrder); ok {
 			return f(c, s)
 		}
-		return order.Decide(c, s)
+		return usual(c, s)
 	}
 }
 
@@ -38,43 +38,43 @@ func TestBadVersions(t *testing.T) {
 	t.Cleanup(func() { close(release) })
 	var asked atomic.Int64
 	typ := orders(t, map[string]decide{
-		"strict": onPay(func(decider.Command[proto.Message], *orderv1.OrderState) ([]proto.Message, error) {
+		"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return nil, event.Reject("closed", "we are closed")
 		}),
-		"lenient": onPay(func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
-			if events, err := order.Decide(c, s); err == nil {
+		"lenient": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+			if events, err := usual(c, s); err == nil {
 				return events, nil
 			}
 			return nil, nil
 		}),
-		"renamed": onPay(func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
-			events, err := order.Decide(c, s)
+		"renamed": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+			events, err := usual(c, s)
 			if err != nil {
 				err = event.Reject("paid_before", "no")
 			}
 			return events, err
 		}),
-		"panics": onPay(func(decider.Command[proto.Message], *orderv1.OrderState) ([]proto.Message, error) {
+		"panics": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			panic("out of paper")
 		}),
-		"broken": onPay(func(decider.Command[proto.Message], *orderv1.OrderState) ([]proto.Message, error) {
+		"broken": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return nil, fmt.Errorf("no such thing")
 		}),
-		"alien": onPay(func(decider.Command[proto.Message], *orderv1.OrderState) ([]proto.Message, error) {
+		"alien": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return []proto.Message{&orderv1.PayOrder{}}, nil // not an event
 		}),
-		"fickle": onPay(func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
-			events, err := order.Decide(c, s)
+		"fickle": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+			events, err := usual(c, s)
 			if err == nil && asked.Add(1)%2 == 0 { // like the random order of a map, but reliably different
 				events[0].(*orderv1.OrderPaid).Units++
 			}
 			return events, err
 		}),
-		"loops": onPay(func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
+		"loops": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 			if c.Stream == "o-7" {
 				<-release
 			}
-			return order.Decide(c, s)
+			return usual(c, s)
 		}),
 	})
 	const n = 40
@@ -169,11 +169,11 @@ func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
 	l := newLab(t, 1)
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
-	typ := orders(t, map[string]decide{"loops": onPay(func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
+	typ := orders(t, map[string]decide{"loops": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 		if c.Stream == "o-2" {
 			<-release
 		}
-		return order.Decide(c, s)
+		return usual(c, s)
 	})})
 	const n = 5
 	l.history(typ, n)
@@ -205,8 +205,8 @@ func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
 func TestAControlThatHasChanged(t *testing.T) {
 	l := newLab(t, 1)
 	l.history(orders(t, nil), 5)
-	typ := ordersDecided(t, onPay(func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
-		events, err := order.Decide(c, s)
+	typ := ordersDecided(t, onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+		events, err := usual(c, s)
 		if err == nil && c.Stream == "o-3" {
 			events[0].(*orderv1.OrderPaid).Units++
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -85,9 +86,7 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 func TestAfterAPromotion(t *testing.T) {
 	l := newLab(t, 1)
 	l.history(orders(t, nil), 20)
-	s := order.Spec
-	s.Default = order.V2 // promotes v2
-	typ, err := decider.NewType(s)
+	typ, err := order.Aggregate.With(decider.DefaultVariant(order.V2)).Type()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +109,7 @@ func TestAfterAPromotion(t *testing.T) {
 // not make it nondeterministic.
 func TestDivergeAfterAnExperiment(t *testing.T) {
 	l := newLab(t, 1)
-	typ := orders(t, map[string]decide{"strict": onPay(func(decider.Command[proto.Message], *orderv1.OrderState) ([]proto.Message, error) {
+	typ := orders(t, map[string]decide{"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 		return nil, event.Reject("closed", "we are closed")
 	})})
 	l.serve(typ, func(l live) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -22,7 +22,7 @@ type Config struct {
 	// Prefix is the prefix of the topics; the default is "cqrsflow".
 	Prefix string
 	// Type is the aggregate type.
-	Type *decider.Type
+	Type *aggregates.Type
 	// Control and Candidate are the names of the variants to compare. Control defaults to Served, and Candidate to
 	// the first other variant.
 	Control, Candidate string

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // The kinds of differences.
@@ -108,7 +108,7 @@ func inShort(v *verdict) string {
 	return strings.Join(types, " + ")
 }
 
-func said(codec decider.Codec, v *verdict) Said {
+func said(codec aggregates.Codec, v *verdict) Said {
 	out := Said{Outcome: "rejected", Code: v.code, Message: v.message}
 	switch {
 	case v == &stuck:
@@ -129,7 +129,7 @@ func said(codec decider.Codec, v *verdict) Said {
 }
 
 // asJSON renders a body, or returns nil if it cannot be rendered.
-func asJSON(codec decider.Codec, body any) (data json.RawMessage) {
+func asJSON(codec aggregates.Codec, body any) (data json.RawMessage) {
 	defer func() {
 		if recover() != nil {
 			data = nil

@@ -16,12 +16,15 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/shopparts"
+	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/producer"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
@@ -69,32 +72,37 @@ func (l *lab) clock() time.Time {
 }
 
 // orders returns the aggregate type order with more variants.
-func orders(t testing.TB, more map[string]decide) *decider.Type {
-	t.Helper()
-	s := order.Spec
+func orders(_ testing.TB, more map[string]decide) *aggregates.Type {
+	typ := *shoptest.Order
 	for name, d := range more {
-		s.Variants = append(s.Variants, decider.Variant[proto.Message, proto.Message, *orderv1.OrderState]{Name: name, Decide: d})
+		typ.Funcs.Variants = append(slices.Clip(typ.Funcs.Variants), variant(name, d))
 	}
-	typ, err := decider.NewType(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return typ
+	return &typ
+}
+
+func variant(name string, d decide) aggregates.Variant {
+	return aggregates.Variant{Name: name, Decide: func(c event.Command, body, state any) (out []any, err error) {
+		events, err := d(decidertest.Command{Command: c, Body: body.(proto.Message)}, state.(*orderv1.OrderState))
+		for _, e := range events {
+			out = append(out, e)
+		}
+		return out, err
+	}}
+}
+
+// usual decides as the shop does.
+func usual(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+	return decidertest.Decide(order.Aggregate, c, s)
 }
 
 // ordersDecided returns the aggregate type order with another default variant.
-func ordersDecided(t testing.TB, d decide) *decider.Type {
-	t.Helper()
-	s := order.Spec
-	s.Decider.Decide = d
-	typ, err := decider.NewType(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return typ
+func ordersDecided(_ testing.TB, d decide) *aggregates.Type {
+	typ := *shoptest.Order
+	typ.Funcs.Variants = append([]aggregates.Variant{variant(order.V1, d)}, typ.Funcs.Variants[1:]...)
+	return &typ
 }
 
-type decide = func(decider.Command[proto.Message], *orderv1.OrderState) ([]proto.Message, error)
+type decide = func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error)
 
 // live is a running processor with a publisher.
 type live struct {
@@ -103,10 +111,10 @@ type live struct {
 }
 
 // serve runs a processor and a publisher while it calls f.
-func (l *lab) serve(typ *decider.Type, f func(live)) {
+func (l *lab) serve(typ *aggregates.Type, f func(live)) {
 	l.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
-	cfg := producer.Config{Kafka: l.kafka, Types: []*decider.Type{typ}, Dir: l.dir, Workers: 1, Instance: "test",
+	cfg := producer.Config{Kafka: l.kafka, Types: []*aggregates.Type{typ}, Dir: l.dir, Workers: 1, Instance: "test",
 		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: l.clock}
 	if l.signer != nil {
 		cfg.Principals = l.signer.Keys
@@ -145,7 +153,7 @@ func place(amount string) *orderv1.PlaceOrder {
 }
 
 // history places n orders of 10 to 39 dollars, pays them, and tries to pay them again, which is rejected.
-func (l *lab) history(typ *decider.Type, n int) {
+func (l *lab) history(typ *aggregates.Type, n int) {
 	l.t.Helper()
 	l.serve(typ, func(l live) {
 		for i := range n {
@@ -160,7 +168,7 @@ func (l *lab) history(typ *decider.Type, n int) {
 }
 
 // run compares two variants and returns the report.
-func (l *lab) run(typ *decider.Type, change ...func(*compare.Config)) *compare.Report {
+func (l *lab) run(typ *aggregates.Type, change ...func(*compare.Config)) *compare.Report {
 	l.t.Helper()
 	r, err := compare.Run(l.context(), l.config(typ, change...))
 	if err != nil {
@@ -169,10 +177,15 @@ func (l *lab) run(typ *decider.Type, change ...func(*compare.Config)) *compare.R
 	return r
 }
 
-func (l *lab) config(typ *decider.Type, change ...func(*compare.Config)) compare.Config {
+func (l *lab) config(typ *aggregates.Type, change ...func(*compare.Config)) compare.Config {
 	cfg := compare.Config{Kafka: l.kafka, Type: typ, Metrics: append(slices.Clone(shopparts.Metrics), compare.RejectionRate)}
 	for _, f := range change {
 		f(&cfg)
 	}
 	return cfg
+}
+
+// withShipping decides as the shop's variant does.
+func withShipping(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+	return decidertest.Decide(order.Aggregate.With(decider.DefaultVariant(order.V2)), c, s)
 }

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/compare"
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
@@ -16,7 +16,7 @@ import (
 // The page is self-contained, shows what is in the report, and escapes text from commands.
 func TestPage(t *testing.T) {
 	l := newLab(t, 1)
-	typ := orders(t, map[string]decide{"rude": onPay(func(decider.Command[proto.Message], *orderv1.OrderState) ([]proto.Message, error) {
+	typ := orders(t, map[string]decide{"rude": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 		return nil, event.Reject("no", "<script>alert(1)</script>")
 	})})
 	l.history(typ, 10)

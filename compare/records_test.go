@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/compare"
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
@@ -96,7 +96,7 @@ func (w *byHand) in(commit kgo.TransactionEndTry, f func()) {
 // placedFor returns the event that d decides for a command.
 func placedFor(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) proto.Message {
 	t.Helper()
-	events, err := d(decider.Command[proto.Message]{Command: event.Command{Stream: "o", Time: then}, Body: c}, s)
+	events, err := d(decidertest.Command{Command: event.Command{Stream: "o", Time: then}, Body: c}, s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,13 +117,13 @@ func TestWhoDecidedLive(t *testing.T) {
 	typ := orders(t, nil)
 	w := l.byHand()
 	paidAs := func(d decide, stream event.StreamID, variant string) {
-		placed := placedFor(t, order.Decide, place("11.77"), &orderv1.OrderState{})
+		placed := placedFor(t, usual, place("11.77"), &orderv1.OrderState{})
 		w.one(stream, place("11.77"), "", placed)
-		w.one(stream, &orderv1.PayOrder{}, variant, placedFor(t, d, &orderv1.PayOrder{}, order.Evolve(&orderv1.OrderState{}, placed)))
+		w.one(stream, &orderv1.PayOrder{}, variant, placedFor(t, d, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
 	}
-	paidAs(order.Decide, "o-1", "")
-	paidAs(order.DecideV2, "o-2", "shipping=v2")
-	paidAs(order.Decide, "o-3", "shipping=v1")
+	paidAs(usual, "o-1", "")
+	paidAs(withShipping, "o-2", "shipping=v2")
+	paidAs(usual, "o-3", "shipping=v1")
 	w.one("o-1", &orderv1.AnnotateOrder{Text: "ring twice"}, "", &orderv1.OrderAnnotated{Text: "ring twice", AnnotatedAt: timestamppb.New(then)})
 	r := l.run(typ)
 	if r.Commands != 7 || r.Differ != 3 || !r.Deterministic || r.Determinism.Checked != 6 {
@@ -150,9 +150,9 @@ func TestWhoDecidedLive(t *testing.T) {
 func TestATransactionThatIsBeingCommitted(t *testing.T) {
 	l := newLab(t, 1)
 	w := l.byHand()
-	w.one("o-1", place("1.00"), "", placedFor(t, order.Decide, place("1.00"), &orderv1.OrderState{}))
+	w.one("o-1", place("1.00"), "", placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
 	w.without = true
-	w.one("o-2", place("1.00"), "", placedFor(t, order.Decide, place("1.00"), &orderv1.OrderState{}))
+	w.one("o-2", place("1.00"), "", placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
 	r := l.run(orders(t, nil))
 	if r.Commands != 1 || len(r.Skipped) != 0 || !r.Deterministic {
 		t.Errorf("%d commands, skipped %v, %+v", r.Commands, r.Skipped, r.Determinism)
@@ -170,7 +170,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 	var mu sync.Mutex
 	got := map[string]event.Command{}
 	replayed := false
-	typ := ordersDecided(t, func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
+	typ := ordersDecided(t, func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if !replayed {
@@ -178,7 +178,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 		} else if diff := cmp.Diff(got[c.ID], c.Command); diff != "" {
 			t.Errorf("%s (-live +replay):\n%s", c.ID, diff)
 		}
-		return order.Decide(c, s)
+		return usual(c, s)
 	})
 	l.serve(typ, func(l live) {
 		for i := range 5 {
@@ -215,10 +215,10 @@ func TestCommandsThatBeganAgain(t *testing.T) {
 	l := newLab(t, 1)
 	w := l.byHand()
 	w.in(kgo.TryCommit, func() {
-		w.decided("o-1", place("1.00"), "", 9, placedFor(t, order.Decide, place("1.00"), &orderv1.OrderState{}))
+		w.decided("o-1", place("1.00"), "", 9, placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
 	})
 	w.in(kgo.TryCommit, func() {
-		w.decided("o-2", place("1.00"), "", 2, placedFor(t, order.Decide, place("1.00"), &orderv1.OrderState{}))
+		w.decided("o-2", place("1.00"), "", 2, placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
 	})
 	w.in(kgo.TryCommit, func() { w.decided("o-3", place("1.00"), "", 10) })
 	_, err := compare.Run(l.context(), l.config(orders(t, nil)))
@@ -232,11 +232,11 @@ func TestCommandsThatBeganAgain(t *testing.T) {
 func TestAcceptedLossOfCommands(t *testing.T) {
 	l := newLab(t, 1)
 	w := l.byHand()
-	placed := placedFor(t, order.Decide, place("1.00"), &orderv1.OrderState{})
+	placed := placedFor(t, usual, place("1.00"), &orderv1.OrderState{})
 	w.in(kgo.TryCommit, func() { w.decided("o-1", place("1.00"), "", 9, placed) })
 	w.in(kgo.TryCommit, func() { w.decided("o-2", place("1.00"), "", 2, placed) })
 	w.in(kgo.TryCommit, func() {
-		w.decided("o-1", &orderv1.PayOrder{}, "", 4, placedFor(t, order.Decide, &orderv1.PayOrder{}, order.Evolve(&orderv1.OrderState{}, placed)))
+		w.decided("o-1", &orderv1.PayOrder{}, "", 4, placedFor(t, usual, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
 	})
 	l.recovered(`{"format":1,"generation":5,"lost":{"cqrsflow.order.commands":5},"commands":{"next":2,"events":2,"outcomes":2}}`)
 	r := l.run(orders(t, nil))
@@ -270,14 +270,14 @@ func (l *lab) recovered(recovery string) {
 // in everything that follows.
 func TestDiverge(t *testing.T) {
 	l := newLab(t, 1)
-	typ := orders(t, map[string]decide{"closed": func(c decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
+	typ := orders(t, map[string]decide{"closed": func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 		if _, ok := c.Body.(*orderv1.PlaceOrder); ok && c.Stream != "o-0" {
 			return nil, event.Reject("closed", "we are closed")
 		}
 		if int(c.Version) == 0 && s.GetStatus() != 0 {
 			panic("the version is not that of the state")
 		}
-		return order.Decide(c, s)
+		return usual(c, s)
 	}})
 	l.history(typ, 20)
 	codes := func(r *compare.Report) (out []string) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 )
 
@@ -264,18 +264,19 @@ func (r *replay) fold(env *event.Envelope) error {
 
 // extend applies an event to a snapshot. A panic becomes an error. loose accepts any version of the event, because
 // with Diverge a version's own stream may have more or fewer events.
-func (r *replay) extend(s decider.Snapshot, env *event.Envelope, loose bool) (next decider.Snapshot, err error) {
+func (r *replay) extend(s aggregates.Snapshot, env *event.Envelope, loose bool) (next aggregates.Snapshot, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("%w: fold %s: panic: %v", event.ErrUndecodable, env.ID(), reason)
 		}
 	}()
+	s.State = r.cfg.Type.Funcs.Copy(s.State) // variants may still be deciding on it
 	if !loose {
 		return r.cfg.Type.Extend(s, env)
 	}
-	state, err := r.cfg.Type.Apply(s.State, env)
+	state, err := r.cfg.Type.Replay(s.State, env)
 	if err != nil {
 		return s, err
 	}
-	return decider.Snapshot{State: state, Version: s.Version + 1, RecordedTime: env.RecordedTime}, nil
+	return aggregates.Snapshot{State: state, Version: s.Version + 1, RecordedTime: env.RecordedTime}, nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -59,7 +59,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 			return nil, err
 		}
 	}
-	var variants [2]decider.Deciding
+	var variants [2]aggregates.Variant
 	var out [2]atomic.Bool
 	for i, name := range []string{cfg.Control, cfg.Candidate} {
 		variants[i], _ = cfg.Type.Variant(name)
@@ -93,7 +93,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 }
 
 // partitionOf opens the topics of the partition, starts the versions, and runs the replay.
-func (r *replay) partitionOf(ctx context.Context, l *logs, variants [2]decider.Deciding, out *[2]atomic.Bool, read func(int64)) (err error) {
+func (r *replay) partitionOf(ctx context.Context, l *logs, variants [2]aggregates.Variant, out *[2]atomic.Bool, read func(int64)) (err error) {
 	r.join = &join{aggregate: r.cfg.Type.Name}
 	if a := l.recoveries.Of(r.cfg.Type.Name, r.partition); a != nil && a.Commands != nil {
 		r.join.lost = a.Commands.Events

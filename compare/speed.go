@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/compare/stats"
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // How decisions are measured.
@@ -58,7 +58,7 @@ type measured struct {
 
 // measure repeats the sampled decisions, while nothing else is running. It uses a separate goroutine, because a
 // decision may never finish.
-func measure(ctx context.Context, cfg *Config, variants [2]decider.Deciding, samples []sample) *Speed {
+func measure(ctx context.Context, cfg *Config, variants [2]aggregates.Variant, samples []sample) *Speed {
 	all := make([]measured, len(samples))
 	var at atomic.Int64
 	done := make(chan struct{})
@@ -91,7 +91,7 @@ func measure(ctx context.Context, cfg *Config, variants [2]decider.Deciding, sam
 }
 
 // measure times the versions alternately, starting with the other one in each round, and then counts allocations.
-func (s *sample) measure(variants [2]decider.Deciding, n int) (m measured) {
+func (s *sample) measure(variants [2]aggregates.Variant, n int) (m measured) {
 	decide := func(v int) {
 		defer func() { _ = recover() }() // panics have already been counted
 		_, _ = variants[v].Decide(s.command[v], s.body, s.state[v])

@@ -12,15 +12,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // entry is a stream, with its state under each version and its sums of the metrics. Both versions have the same state
 // until they diverge.
 type entry struct {
 	stream event.StreamID
-	snaps  [2]decider.Snapshot
+	snaps  [2]aggregates.Snapshot
 	split  bool
 	// apart reports that the control's state differs from the live one, with Diverge.
 	apart bool
@@ -36,7 +36,7 @@ type entry struct {
 // states has the streams of a partition. The most recently used are in memory, up to limit bytes; the others are
 // encoded in a Pebble database in a temporary folder. It is not safe for concurrent use.
 type states struct {
-	typ     *decider.Type
+	typ     *aggregates.Type
 	metrics int
 	limit   int
 	used    int
@@ -51,7 +51,7 @@ type states struct {
 // entryOverhead is the approximate memory of an entry without its states.
 const entryOverhead = 400
 
-func newStates(t *decider.Type, metrics int, limit int64) *states {
+func newStates(t *aggregates.Type, metrics int, limit int64) *states {
 	return &states{typ: t, metrics: metrics, limit: int(limit), entries: map[event.StreamID]*list.Element{}}
 }
 
@@ -185,7 +185,7 @@ func (s *states) decode(b []byte, e *entry) error {
 		if err != nil {
 			return err
 		}
-		e.snaps[i] = decider.Snapshot{State: state, Version: event.Version(version)}
+		e.snaps[i] = aggregates.Snapshot{State: state, Version: event.Version(version)}
 		if version > 0 {
 			e.snaps[i].RecordedTime = time.UnixMicro(micros).UTC()
 		}

@@ -6,16 +6,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/account"
-	benchschema "github.com/cqrsflow/cqrsflow/schemas/bench"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 // Memory stays within its limit, however many streams there are. Streams that were moved out of memory come back
 // unchanged.
 func TestStatesAreBounded(t *testing.T) {
-	typ, err := decider.NewType(account.Spec(benchschema.Codec))
+	typ, err := account.Aggregate.Type()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +28,7 @@ func TestStatesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		for which := range e.snaps {
-			e.snaps[which] = decider.Snapshot{State: &benchv1.AccountState{Balance: int64(i + which)}, Version: 7, RecordedTime: at}
+			e.snaps[which] = aggregates.Snapshot{State: &benchv1.AccountState{Balance: int64(i + which)}, Version: 7, RecordedTime: at}
 		}
 		e.split = i%2 == 0
 		if i%3 == 0 {

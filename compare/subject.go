@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // The codes of rejections that come from the processor, not from the domain.
@@ -41,7 +41,7 @@ type verdict struct {
 	// unstable reports that the decision was different when it was repeated. after is the resulting state, with
 	// Diverge.
 	unstable bool
-	after    decider.Snapshot
+	after    aggregates.Snapshot
 }
 
 // same reports whether both verdicts have the same code or the same events. Messages may differ, because they are for
@@ -75,8 +75,8 @@ type task struct {
 type subject struct {
 	which      int
 	name       string
-	variant    decider.Deciding
-	typ        *decider.Type
+	variant    aggregates.Variant
+	typ        *aggregates.Type
 	eventBytes int
 
 	work chan assignment
@@ -95,7 +95,7 @@ type assignment struct {
 	verdicts []verdict
 }
 
-func newSubject(which int, variant decider.Deciding, cfg *Config, out *atomic.Bool) *subject {
+func newSubject(which int, variant aggregates.Variant, cfg *Config, out *atomic.Bool) *subject {
 	s := &subject{which: which, name: variant.Name, variant: variant, typ: cfg.Type, eventBytes: cfg.EventBytes, out: out,
 		work: make(chan assignment), done: make(chan struct{}, 1)}
 	go s.run()
@@ -168,7 +168,7 @@ func (s *subject) decide(t *task) (v verdict) {
 	}
 	v.bodies, v.events = bodies, make([]written, len(bodies))
 	if t.moves {
-		v.after = decider.Snapshot{State: t.state[s.which], Version: t.command[s.which].Version, RecordedTime: t.command[s.which].RecordedTime}
+		v.after = aggregates.Snapshot{State: t.state[s.which], Version: t.command[s.which].Version, RecordedTime: t.command[s.which].RecordedTime}
 	}
 	for i, b := range bodies {
 		w := &v.events[i]

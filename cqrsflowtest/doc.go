@@ -1,6 +1,6 @@
 // Package cqrsflowtest runs the whole system inside a program's own tests, with Kafka and PostgreSQL embedded. To test only decisions, use package decider/decidertest, which needs no server.
 //
-//	var parts = []cqrsflow.Part{cqrsflow.Aggregate(ticket.Spec, cqrsflow.List("closed"))}
+//	var parts = []cqrsflow.Part{cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("closed"))}
 //
 //	func main() { cqrsflow.Main(parts...) }
 //
@@ -8,7 +8,7 @@
 //
 //	func TestOpen(t *testing.T) {
 //		system := cqrsflowtest.Start(t)
-//		opened, err := cqrsflowtest.Client(t, ticket.Spec).Do(t.Context(), "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
+//		opened, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
 //		if err != nil {
 //			t.Fatal(err)
 //		}

@@ -12,11 +12,11 @@ import (
 // The tests of a package share one system, which TestMain describes. It starts with the first test that needs it.
 func Example() {
 	_ = func(m *testing.M) { // func TestMain(m *testing.M)
-		cqrsflowtest.Main(m, cqrsflow.Aggregate(order.Spec, cqrsflow.List("status")))
+		cqrsflowtest.Main(m, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))
 	}
 
 	_ = func(t *testing.T) { // func TestPay(t *testing.T)
-		paid, err := cqrsflowtest.Client(t, order.Spec).Do(t.Context(), "o-1", &orderv1.PayOrder{})
+		paid, err := cqrsflowtest.Client(t, order.Aggregate).Do(t.Context(), "o-1", &orderv1.PayOrder{})
 		if err != nil {
 			t.Fatal(err)
 		}

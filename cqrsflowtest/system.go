@@ -123,7 +123,7 @@ func (s *System) close() error {
 }
 
 // Client returns a client that sends commands to an aggregate type.
-func Client[D proto.Message, E, S any](t testing.TB, spec decider.Spec[D, E, S]) *producer.Client[D, S] {
+func Client[S proto.Message](t testing.TB, spec *decider.Aggregate[S]) *producer.Client[S] {
 	t.Helper()
 	c, err := cqrsflow.Client(Start(t).App, spec)
 	if err != nil {

@@ -13,12 +13,12 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	Main(m, cqrsflow.Aggregate(order.Spec, cqrsflow.List("status")))
+	Main(m, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))
 }
 
 // A query that waits for the position of a command sees its effect.
 func TestSystem(t *testing.T) {
-	orders := Client(t, order.Spec)
+	orders := Client(t, order.Aggregate)
 	if _, err := orders.Do(t.Context(), "o-1", &orderv1.PayOrder{}); !errors.As(err, new(*event.Rejection)) {
 		t.Errorf("paid an order that does not exist: %v", err)
 	}

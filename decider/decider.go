@@ -1,37 +1,99 @@
-// Package decider defines aggregates as three pure functions, and registers them with the engines. The shape is Jérémie
-// Chassaing's "Functional Event Sourcing Decider".
+// Package decider defines aggregates: a state, a handler for each command, which decides, and a handler for each event, which
+// changes the state. Commands, events and the state are protobuf messages, and each is named once, by the type of its handler:
+//
+//	var Aggregate = decider.New[*ticketv1.State]("ticket",
+//		decider.Handle(open), decider.Handle(close),
+//		decider.Apply(opened), decider.Apply(closed))
+//
+//	func open(c decider.Command, s *ticketv1.State, cmd *ticketv1.Open) (decider.Events, error) {
+//		if c.Version > 0 {
+//			return nil, event.Reject("ticket_exists", "ticket %s already exists", c.Stream)
+//		}
+//		return decider.Events{&ticketv1.Opened{Subject: cmd.Subject}}, nil
+//	}
+//
+//	func opened(s *ticketv1.State, e *ticketv1.Opened) { s.Subject = e.Subject }
+//
+// Handlers are pure: no clock, no randomness, no I/O. Time and identifiers come with the [Command]. Package decidertest tests them
+// without a server, and checks that. The pattern is Jérémie Chassaing's "Functional Event Sourcing Decider".
 package decider
 
-import "github.com/cqrsflow/cqrsflow/event"
+import (
+	"slices"
 
-// Decider is an aggregate with the bodies D of its commands, events E and state S.
-type Decider[D, E, S any] struct {
-	// Initial returns the state before any event. It returns a new value on every call.
-	Initial func() S
-	// Decide returns the events to append, none for "nothing to do" (which is a success), or an error made by
-	// event.Reject. It is pure: no clock, no randomness, no I/O, and it never modifies the state. Time and identifiers
-	// come with the command.
-	Decide func(Command[D], S) ([]E, error)
-	// Evolve applies an event to a state and returns the next state. It is pure and never modifies the state passed to
-	// it. It cannot fail, because the codec has already rejected undecodable events.
-	Evolve func(S, E) S
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// Command is the metadata of a command: its stream and the stream's version, its time, and its sender.
+type Command = event.Command
+
+// Events are the events that a command causes, in order. None means that there is nothing to do, which is a success.
+type Events = []proto.Message
+
+// Aggregate is an aggregate type whose state is the message S. It is immutable and safe for concurrent use.
+type Aggregate[S proto.Message] struct {
+	name string
+	// layers are the options of New and of each With.
+	layers [][]Option
+	typ    *aggregates.Type
+	err    error
 }
 
-// Fold applies events, oldest first, to the initial state.
-func (d Decider[D, E, S]) Fold(events ...E) S {
-	return d.FoldFrom(d.Initial(), events...)
+// New returns an aggregate type. name is in the singular, such as "ticket": up to 41 lower-case letters, digits and dashes. Its
+// topics are named after it, so it never changes. A stream without events has the empty message as its state.
+//
+// New does not fail, so that it can initialize a package variable. A mistake in the options is reported by whatever gets the
+// aggregate: cqrsflow.New, cli.Main or decidertest.
+func New[S proto.Message](name string, options ...Option) *Aggregate[S] {
+	return (&Aggregate[S]{name: name}).With(options...)
 }
 
-// FoldFrom applies events, oldest first, to state.
-func (d Decider[D, E, S]) FoldFrom(state S, events ...E) S {
-	for _, e := range events {
-		state = d.Evolve(state, e)
+// With returns a copy of the aggregate with more options. A handler replaces an earlier one of the same message.
+func (a *Aggregate[S]) With(options ...Option) *Aggregate[S] {
+	b := &Aggregate[S]{name: a.name, layers: append(slices.Clip(a.layers), options)}
+	var state S
+	b.typ, b.err = build(a.name, state, b.layers)
+	return b
+}
+
+// Type returns the aggregate as cqrsflow's engines use it; programs do not need that. If the options have a mistake, the error wraps
+// event.ErrConfig and explains it.
+func (a *Aggregate[S]) Type() (*aggregates.Type, error) { return a.typ, a.err }
+
+// Decide calls the handler of a command, that of the default variant. It does not check the rules of the command's schema. The error
+// is the handler's, or wraps event.ErrUnknownType if the command or one of the resulting events has no handler.
+func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events, error) {
+	if a.err != nil {
+		return nil, a.err
 	}
-	return state
+	decided, err := a.typ.Decide(c, command, state)
+	var events Events
+	for _, e := range decided {
+		m, _ := e.(proto.Message)
+		if m == nil || !slices.Contains(a.typ.Appended, schemas.Name(m)) {
+			return nil, aggregates.Unhandled(e)
+		}
+		events = append(events, m)
+	}
+	return events, err
 }
 
-// Command is a command as Decide sees it: its body and its metadata.
-type Command[D any] struct {
-	event.Command
-	Body D
+// Fold returns the state after events, oldest first; without any, the empty state. It panics like [Aggregate.Evolve].
+func (a *Aggregate[S]) Fold(events ...proto.Message) S {
+	return a.Evolve(aggregates.Must(a.Type()).Initial().(S), events...)
+}
+
+// Evolve returns the state after further events, and does not modify its arguments. It panics if the aggregate is invalid or an
+// event has no handler.
+func (a *Aggregate[S]) Evolve(state S, events ...proto.Message) S {
+	t := aggregates.Must(a.Type())
+	next := t.Funcs.Copy(state)
+	for _, e := range events {
+		next = t.Update(next, e)
+	}
+	return next.(S)
 }

@@ -2,145 +2,190 @@ package decider_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-var counter = decider.Decider[int, int, int]{
-	Initial: func() int { return 0 },
-	Decide: func(c decider.Command[int], s int) ([]int, error) {
-		if c.Body < 0 {
-			return nil, event.Reject("negative", "%d", c.Body)
+type (
+	state     = *benchv1.AccountState
+	deposit   = *benchv1.Deposit
+	deposited = *benchv1.Deposited
+)
+
+// times returns a handler that credits a multiple of a deposit.
+func times(n int64) decider.Option {
+	return decider.Handle(func(_ decider.Command, _ state, d deposit) (decider.Events, error) {
+		if d.Amount < 0 {
+			return nil, event.Reject("negative", "%d", d.Amount)
 		}
-		return []int{c.Body, 1}, nil
-	},
-	Evolve: func(s, e int) int { return s + e },
+		return decider.Events{&benchv1.Deposited{Amount: n * d.Amount}}, nil
+	})
 }
 
-// codec decodes every event as its version. Its other methods are never called.
-type codec struct{ decider.Codec }
+var account = decider.New[state]("account", times(1), decider.Apply(func(s state, e deposited) { s.Balance += e.Amount }))
 
-func (codec) DecodeEvent(e *event.Envelope) (any, error) {
-	if e.Type != "added" {
-		return nil, event.ErrUnknownType
-	}
-	return int(e.Version), nil
+func nothing[C proto.Message](options ...decider.CommandOption) decider.Option {
+	return decider.Handle(func(decider.Command, state, C) (decider.Events, error) { return nil, nil }, options...)
 }
 
-func spec() decider.Spec[int, int, int] {
-	return decider.Spec[int, int, int]{Name: "counter", Plural: "counters", Decider: counter, Codec: codec{},
-		Commands: []decider.CommandType{{Type: "v1.Add", Name: "add"}}}
-}
-
-func TestFold(t *testing.T) {
-	if s := counter.Fold(1, 2, 3); s != 6 {
-		t.Error(s)
+func TestDecideAndEvolve(t *testing.T) {
+	before := account.Fold(&benchv1.Deposited{Amount: 1}, &benchv1.Deposited{Amount: 2})
+	events, err := account.Decide(decider.Command{}, before, &benchv1.Deposit{Amount: 4})
+	if after := account.Evolve(before, events...); err != nil || after.Balance != 7 || before.Balance != 3 {
+		t.Errorf("from %v to %v, %v", before, after, err)
 	}
-	if s := counter.FoldFrom(10, 1); s != 11 {
-		t.Error(s)
-	}
-}
-
-func TestTypeDecidesAndFoldsAsItsDecider(t *testing.T) {
-	typ, err := decider.NewType(spec())
-	if err != nil {
-		t.Fatal(err)
-	}
-	events, err := typ.Decide(event.Command{}, 4, typ.Initial())
-	if err != nil || len(events) != 2 || events[0] != 4 || typ.Evolve(1, events[0]) != 5 {
-		t.Error(events, err)
-	}
-	if _, err := typ.Decide(event.Command{}, -1, 0); err == nil {
-		t.Error("not rejected")
-	} else if r, ok := decider.AsRejection(err); !ok || r.Code != "negative" {
+	if _, err := account.Decide(decider.Command{}, before, &benchv1.Deposit{Amount: -1}); !strings.HasPrefix(fmt.Sprint(err), "negative") {
 		t.Error(err)
 	}
-	if c, ok := typ.Command("add"); !ok || c.Type != "v1.Add" {
-		t.Error(c, ok)
+	if _, err := account.Decide(decider.Command{}, before, &orderv1.PayOrder{}); !errors.Is(err, event.ErrUnknownType) {
+		t.Errorf("a command without a handler: %v", err)
 	}
-	if _, ok := typ.Command("fly"); ok {
-		t.Error("it cannot fly")
+}
+
+// An event may have a part of the state, and a handler may keep and modify it. The state before must not change.
+func TestHandlersGetCopies(t *testing.T) {
+	a := decider.New[*orderv1.OrderState]("order",
+		decider.Handle(func(_ decider.Command, s *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
+			return decider.Events{&orderv1.OrderPaid{Total: s.Total}}, nil
+		}),
+		decider.Apply(func(s *orderv1.OrderState, e *orderv1.OrderPaid) { s.Total = e.Total; s.Total.Amount = "0" }))
+	before := &orderv1.OrderState{Total: &typev1.Money{Amount: "7"}}
+	events, _ := a.Decide(decider.Command{}, before, &orderv1.PayOrder{})
+	after := aggregates.Must(a.Type()).Evolve(before, events[0]).(*orderv1.OrderState)
+	if after.Total.Amount != "0" || before.Total.Amount != "7" {
+		t.Errorf("from %v to %v", before, after)
+	}
+}
+
+// The engines refuse such an event when they encode it, and log the error.
+func TestEventWithoutAHandler(t *testing.T) {
+	a := decider.New[state]("account", times(1))
+	_, decided := a.Decide(decider.Command{}, a.Fold(), &benchv1.Deposit{})
+	_, _, _, encoded := aggregates.Must(a.Type()).Codec.EncodeEvent(nil, &benchv1.Deposited{})
+	for _, err := range []error{decided, encoded} {
+		if !errors.Is(err, event.ErrUnknownType) || !strings.Contains(err.Error(), "cqrsflow.bench.v1.Deposited has no handler") {
+			t.Error(err)
+		}
 	}
 }
 
 func TestExtendIsContiguous(t *testing.T) {
-	typ, err := decider.NewType(spec())
-	if err != nil {
-		t.Fatal(err)
+	typ := aggregates.Must(account.Type())
+	at := func(v event.Version) *event.Envelope {
+		return &event.Envelope{Version: v, Type: "cqrsflow.bench.v1.Deposited", Data: fmt.Appendf(nil, `{"amount":%d}`, v)}
 	}
-	s := typ.Begin()
+	s, err := typ.Begin(), error(nil)
 	for v := event.Version(1); v <= 3; v++ {
-		if s, err = typ.Extend(s, &event.Envelope{Version: v, Type: "added"}); err != nil {
+		if s, err = typ.Extend(s, at(v)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if s.State != 6 || s.Version != 3 {
-		t.Errorf("%+v", s)
-	}
 	for _, v := range []event.Version{3, 5} {
-		if got, err := typ.Extend(s, &event.Envelope{Version: v, Type: "added"}); !errors.Is(err, event.ErrCorrupt) || got.Version != 3 {
+		if got, err := typ.Extend(s, at(v)); !errors.Is(err, event.ErrCorrupt) || got.Version != 3 {
 			t.Errorf("version %d after 3: %+v, %v", v, got, err)
 		}
 	}
 	if _, err := typ.Extend(s, &event.Envelope{Version: 4, Type: "other"}); !errors.Is(err, event.ErrUnknownType) {
 		t.Error(err)
 	}
-}
-
-// Without Events, a type has those of its codec.
-func TestEventsOfTheCodec(t *testing.T) {
-	s := spec()
-	s.Codec = telling{commands: []string{"v1.Add"}, events: []string{"v1.Added", "v2.Added"}}
-	if typ, err := decider.NewType(s); err != nil || !slices.Equal(typ.Events, []string{"v1.Added", "v2.Added"}) {
-		t.Errorf("%+v, %v", typ, err)
+	if s.State.(state).Balance != 6 || s.Version != 3 {
+		t.Errorf("%+v", s)
 	}
 }
 
-// telling is a codec that lists its types.
-type telling struct {
-	codec
-	commands, events []string
-}
-
-func (c telling) CommandTypes() []string { return c.commands }
-func (c telling) EventTypes() []string   { return c.events }
-
-func TestCodecAndSpecHaveTheSameMessages(t *testing.T) {
-	for want, c := range map[string]telling{
-		"":                         {commands: []string{"v1.Add"}, events: []string{"v1.Added"}},
-		"no command v1.Add":        {commands: []string{"v1.Sub"}, events: []string{"v1.Added"}},
-		"no event v1.Added":        {commands: []string{"v1.Add"}},
-		"the event v1.Subtracted,": {commands: []string{"v1.Add"}, events: []string{"v1.Added", "v1.Subtracted"}},
-	} {
-		s := spec()
-		s.Codec, s.Events = c, []string{"v1.Added"}
-		switch _, err := decider.NewType(s); {
-		case want == "" && err != nil:
-			t.Error(err)
-		case want != "" && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want)):
-			t.Errorf("%v, want %q", err, want)
+func TestNames(t *testing.T) {
+	typ := aggregates.Must(decider.New[state]("order", nothing[*orderv1.PlaceOrder](), nothing[*orderv1.AddLine](decider.Internal),
+		nothing[*orderv1.PayOrder](decider.Named("settle"), decider.Example("{}")), nothing[*wrapperspb.UInt32Value]()).Type())
+	const want = "[{order.v1.PlaceOrder place true } {order.v1.AddLine add-line false } {order.v1.PayOrder settle true {}} {google.protobuf.UInt32Value u-int32-value true }]"
+	if got := fmt.Sprint(typ.Commands); got != want {
+		t.Error(got)
+	}
+	for name, want := range map[string]string{"ticket": "tickets", "box": "boxes", "match": "matches", "company": "companies", "day": "days"} {
+		if got := aggregates.Must(decider.New[state](name, times(1)).Type()).Plural; got != want {
+			t.Error(got)
 		}
 	}
 }
 
-func TestSpecIsChecked(t *testing.T) {
-	for name, spoil := range map[string]func(*decider.Spec[int, int, int]){
-		"name":        func(s *decider.Spec[int, int, int]) { s.Name = "Counter" },
-		"plural":      func(s *decider.Spec[int, int, int]) { s.Plural = "" },
-		"decide":      func(s *decider.Spec[int, int, int]) { s.Decider.Decide = nil },
-		"codec":       func(s *decider.Spec[int, int, int]) { s.Codec = nil },
-		"no commands": func(s *decider.Spec[int, int, int]) { s.Commands = nil },
-		"twice":       func(s *decider.Spec[int, int, int]) { s.Commands = append(s.Commands, s.Commands[0]) },
-		"unnamed":     func(s *decider.Spec[int, int, int]) { s.Commands[0].Name = "" },
+func TestSchemaEvolution(t *testing.T) {
+	typ := aggregates.Must(account.With(decider.Retire[*orderv1.OrderShipped](), decider.Ignore[*orderv1.OrderDelivered](),
+		decider.Upcast(func(old *orderv1.OrderPaid, _ time.Time) (deposited, error) {
+			return &benchv1.Deposited{Amount: int64(old.Units)}, nil
+		})).Type())
+	s, err := typ.Begin(), error(nil)
+	for _, e := range [][2]string{{"OrderShipped"}, {"OrderPaid", `{"units":5}`}, {"OrderDelivered"}} {
+		if s, err = typ.Extend(s, &event.Envelope{Version: s.Version + 1, Type: "order.v1." + e[0], Data: []byte(e[1])}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.State.(state).Balance != 5 || len(typ.Events) != 4 || !slices.Equal(typ.Appended, []string{"cqrsflow.bench.v1.Deposited", "order.v1.OrderDelivered"}) {
+		t.Errorf("%+v; of %v, it appends %v", s, typ.Events, typ.Appended)
+	}
+}
+
+// Promoting a variant is one line. The previous default remains available under its name.
+func TestVariants(t *testing.T) {
+	varied := account.With(nothing[*orderv1.PayOrder](), decider.Variant("v2", times(2)), decider.Variant("v3", times(3)))
+	for want, a := range map[string]*decider.Aggregate[state]{
+		"v1:4 v2:8 v3:12":   varied,
+		"v2:8 v1:4 v3:12":   varied.With(decider.DefaultVariant("v2")),
+		"old:20 v2:8 v3:12": varied.With(decider.BaseVariant("old"), times(5)),
 	} {
-		s := spec()
-		spoil(&s)
-		if _, err := decider.NewType(s); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%s: %v", name, err)
+		typ := aggregates.Must(a.Type())
+		var got []string
+		for _, name := range typ.Variants() {
+			v, _ := typ.Variant(name)
+			events, _ := v.Decide(event.Command{}, &benchv1.Deposit{Amount: 4}, typ.Initial())
+			got = append(got, fmt.Sprint(name, ":", events[0].(deposited).Amount))
+			if _, err := v.Decide(event.Command{}, &orderv1.PayOrder{}, typ.Initial()); err != nil {
+				t.Errorf("%s with a command that it has no handler of its own for: %v", name, err)
+			}
+		}
+		if v, _ := typ.Variant(""); strings.Join(got, " ") != want || !strings.HasPrefix(want, v.Name) {
+			t.Errorf("%v, want %s; the default is %s", got, want, v.Name)
+		}
+		if _, ok := typ.Variant("v9"); ok {
+			t.Error("a variant that nobody defined")
+		}
+	}
+}
+
+func TestMistakesAreReported(t *testing.T) {
+	with := account.With
+	for want, a := range map[string]*decider.Aggregate[state]{
+		`the name is "Account"`:               decider.New[state]("Account", times(1)),
+		"it has no commands":                  decider.New[state]("account"),
+		`the plural is ""`:                    with(decider.Plural("")),
+		"Version must be at least 1":          with(decider.Version(0)),
+		"Deposit is defined twice":            with(times(1), times(2)),
+		"Deposited is defined twice":          with(decider.Ignore[deposited](), decider.Retire[deposited]()),
+		`are both named "deposit"`:            with(nothing[*orderv1.PayOrder](decider.Named("deposit"))),
+		`order.v1.PayOrder is "Pay"`:          with(nothing[*orderv1.PayOrder](decider.Named("Pay"))),
+		"Handle needs a generated type":       with(nothing[proto.Message]()),
+		"takes the state *orderv1.OrderState": with(decider.Apply(func(*orderv1.OrderState, deposited) {})),
+		"Owner takes order.v1.PlaceOrder":     with(decider.Owner((*orderv1.PlaceOrder).GetCustomer)),
+		"OrderShipped, which has no handler":  with(decider.Upcast(func(*orderv1.OrderPaid, time.Time) (*orderv1.OrderShipped, error) { return nil, nil })),
+		`"v1" is defined twice`:               with(decider.Variant("v1", times(2))),
+		`a variant is "a=b"`:                  with(decider.Variant("a=b", times(2))),
+		"can only have decider.Handle":        with(decider.Variant("v2", decider.Ignore[deposited]())),
+		`"v2" handles order.v1.PayOrder`:      with(decider.Variant("v2", nothing[*orderv1.PayOrder]())),
+		`DefaultVariant "v9"`:                 with(decider.DefaultVariant("v9")),
+	} {
+		if _, err := a.Type(); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("want %q, got %v", want, err)
 		}
 	}
 }

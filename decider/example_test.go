@@ -2,37 +2,33 @@ package decider_test
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 )
 
-// A seat can be booked once. Commands and events can be of any type; with package schemas, they are protobuf messages.
-func ExampleDecider() {
-	type Book struct{ By string }
-	type Booked struct{ By string }
-	seat := decider.Decider[Book, Booked, string]{
-		Initial: func() string { return "" },
-		Decide: func(c decider.Command[Book], takenBy string) ([]Booked, error) {
-			if takenBy != "" {
-				return nil, event.Reject("seat_taken", "seat %s is taken", c.Stream)
-			}
-			return []Booked{{By: c.Body.By}}, nil
-		},
-		Evolve: func(_ string, e Booked) string { return e.By },
-	}
-
-	state := seat.Initial()
-	for _, who := range []string{"ada", "bea"} {
-		command := decider.Command[Book]{Body: Book{By: who}}
-		command.Stream = "12a"
-		events, err := seat.Decide(command, state)
-		for _, e := range events {
-			state = seat.Evolve(state, e)
+// A customer's purchases are counted. Each message is named once, by its handler.
+func ExampleNew() {
+	record := func(c decider.Command, s *customerv1.CustomerState, cmd *customerv1.RecordPurchase) (decider.Events, error) {
+		if slices.Contains(s.OrderIds, cmd.Order) {
+			return nil, event.Reject("counted", "%s has already bought %s", c.Stream, cmd.Order)
 		}
-		fmt.Println(who, state, err)
+		return decider.Events{&customerv1.PurchaseRecorded{Order: cmd.Order}}, nil
+	}
+	recorded := func(s *customerv1.CustomerState, e *customerv1.PurchaseRecorded) {
+		s.OrderIds = append(s.OrderIds, e.Order)
+	}
+	customer := decider.New[*customerv1.CustomerState]("customer", decider.Handle(record), decider.Apply(recorded))
+
+	state := customer.Fold()
+	for _, order := range []string{"o-1", "o-1"} {
+		events, err := customer.Decide(decider.Command{Stream: "ada"}, state, &customerv1.RecordPurchase{Order: order})
+		state = customer.Evolve(state, events...)
+		fmt.Println(state.OrderIds, err)
 	}
 	// Output:
-	// ada ada <nil>
-	// bea ada seat_taken: seat 12a is taken
+	// [o-1] <nil>
+	// [o-1] counted: ada has already bought o-1
 }

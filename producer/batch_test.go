@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 )
 
@@ -85,7 +85,7 @@ func TestASecondRevocationDuringATransaction(t *testing.T) {
 	member := func(name string) *Processor {
 		p, _ := l.process(func(c *Config) {
 			c.Instance, c.Dir = name, t.TempDir()
-			c.Types = []*decider.Type{&typ}
+			c.Types = []*aggregates.Type{&typ}
 		})
 		return p
 	}
@@ -112,7 +112,7 @@ func TestASecondRevocationDuringATransaction(t *testing.T) {
 
 // holding calls hold before it decodes a command.
 type holding struct {
-	decider.Codec
+	aggregates.Codec
 	hold func()
 }
 

@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -24,7 +24,7 @@ import (
 // and moving batches into the local store. A tenth of the commands' orders are not paid yet.
 func BenchmarkTransaction(b *testing.B) {
 	const batch = 1000
-	typ, err := decider.NewType(order.Spec)
+	typ, err := order.Aggregate.Type()
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func BenchmarkTransaction(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	cfg, err := Config{Kafka: []kgo.Opt{}, Types: []*decider.Type{typ}, Dir: "x"}.withDefaults()
+	cfg, err := Config{Kafka: []kgo.Opt{}, Types: []*aggregates.Type{typ}, Dir: "x"}.withDefaults()
 	_ = err // no brokers are needed
 	topics := topology.TopicsOf("bench", typ.Name)
 	p := &partition{typ: typ, topics: topics, count: 1, limits: cfg.limits(), store: s, filter: newFilter(1 << 20),

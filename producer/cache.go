@@ -4,15 +4,15 @@ import (
 	"container/list"
 	"sync/atomic"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // loaded is a stream with its state decoded and folded.
 type loaded struct {
 	id   event.StreamID
 	head head
-	decider.Snapshot
+	aggregates.Snapshot
 	// stored is the version in the store. inlined means that the state is in the head.
 	stored  event.Version
 	inlined bool

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -22,28 +23,27 @@ type Commands interface {
 	Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u Until) (first, last event.Outcome, err error)
 }
 
-// Client sends commands of one aggregate type, in the Go types of its spec: bodies are messages, and states are those
-// of the decider. It is safe for concurrent use and need not be closed.
+// Client sends commands of one aggregate type, whose state is an S. It is safe for concurrent use and need not be closed.
 //
-//	tickets, err := producer.NewClient(publisher, ticket.Spec)
+//	tickets, err := producer.NewClient(publisher, ticket.Aggregate)
 //	…
 //	done, err := tickets.Do(ctx, "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
-type Client[D proto.Message, S any] struct {
+type Client[S proto.Message] struct {
 	publisher Commands
-	typ       *decider.Type
+	typ       *aggregates.Type
 }
 
 // NewClient returns a client for an aggregate type, which must be among the publisher's Aggregates. Errors wrap
 // event.ErrConfig.
-func NewClient[D proto.Message, E, S any](p Commands, s decider.Spec[D, E, S]) (*Client[D, S], error) {
-	typ, err := decider.NewType(s)
+func NewClient[S proto.Message](p Commands, a *decider.Aggregate[S]) (*Client[S], error) {
+	typ, err := a.Type()
 	if err != nil {
 		return nil, err
 	}
 	if p.Partitions(typ.Name) == 0 {
 		return nil, fmt.Errorf("%w: client of %s: it is missing from the publisher's Aggregates", event.ErrConfig, typ.Plural)
 	}
-	return &Client[D, S]{publisher: p, typ: typ}, nil
+	return &Client[S]{publisher: p, typ: typ}, nil
 }
 
 // Result is the result of a command. Its State is decoded; that of the embedded Outcome is encoded.
@@ -71,7 +71,7 @@ func IfVersion(v event.Version) CommandOption {
 // *event.Rejection. Its Code is one of the domain's, such as "ticket_not_open", or of the processor's, such as
 // CodeVersionConflict, and the Result has the state that caused it. Other errors are those of Publisher.Do. After
 // event.ErrOutcomeUnknown, retry with the same ID, which is in the Result.
-func (c *Client[D, S]) Do(ctx context.Context, stream event.StreamID, body D, options ...CommandOption) (Result[S], error) {
+func (c *Client[S]) Do(ctx context.Context, stream event.StreamID, body proto.Message, options ...CommandOption) (Result[S], error) {
 	r, _, err := c.send(ctx, stream, body, nil, options)
 	return r, err
 }
@@ -83,12 +83,12 @@ func (c *Client[D, S]) Do(ctx context.Context, stream event.StreamID, body D, op
 //
 // A client of the App, or of a test, also finds what followed before a repeated command. With a Publisher of its own, the
 // aggregate types of the events must be among its Aggregates, and a repeat only notices what follows later.
-func (c *Client[D, S]) Await(ctx context.Context, stream event.StreamID, body D, events []string, options ...CommandOption) (Result[S], event.Outcome, error) {
+func (c *Client[S]) Await(ctx context.Context, stream event.StreamID, body proto.Message, events []string, options ...CommandOption) (Result[S], event.Outcome, error) {
 	return c.send(ctx, stream, body, events, options)
 }
 
 // State returns the state in an outcome of this client's aggregate type, as in Result.
-func (c *Client[D, S]) State(o event.Outcome) (s S, err error) {
+func (c *Client[S]) State(o event.Outcome) (s S, err error) {
 	var state any
 	switch {
 	case o.Aggregate != c.typ.Name:
@@ -105,7 +105,7 @@ func (c *Client[D, S]) State(o event.Outcome) (s S, err error) {
 
 // Events returns the bodies of the events in an outcome of Await that is of this client's aggregate type. It returns nil if the
 // outcome has none: see event.Outcome.Bodies.
-func (c *Client[D, S]) Events(o event.Outcome) (bodies []any, err error) {
+func (c *Client[S]) Events(o event.Outcome) (bodies []any, err error) {
 	if o.Aggregate != c.typ.Name {
 		return nil, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s", event.ErrInvalid, o.Aggregate, o.Stream, c.typ.Plural)
 	}
@@ -119,7 +119,7 @@ func (c *Client[D, S]) Events(o event.Outcome) (bodies []any, err error) {
 	return bodies, nil
 }
 
-func (c *Client[D, S]) send(ctx context.Context, stream event.StreamID, body D, events []string, options []CommandOption) (r Result[S], last event.Outcome, err error) {
+func (c *Client[S]) send(ctx context.Context, stream event.StreamID, body proto.Message, events []string, options []CommandOption) (r Result[S], last event.Outcome, err error) {
 	typ := schemas.Name(body)
 	doing := func(err error) error { return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, err) }
 	cmd := event.Command{ID: NewCommandID(), Type: typ, Stream: stream, ReturnState: true}

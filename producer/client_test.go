@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/account"
 	"github.com/cqrsflow/cqrsflow/event"
-	benchschema "github.com/cqrsflow/cqrsflow/schemas/bench"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
@@ -17,13 +17,12 @@ import (
 // them.
 func TestClient(t *testing.T) {
 	l := newLab(t, 2)
-	spec := account.Spec(benchschema.Codec)
-	spec.Decider.Initial = func() *benchv1.AccountState { return &benchv1.AccountState{} }
-	typ, err := decider.NewType(spec)
+	spec := account.Aggregate
+	typ, err := spec.Type()
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.process(func(c *Config) { c.Types = []*decider.Type{typ} })
+	l.process(func(c *Config) { c.Types = []*aggregates.Type{typ} })
 	accounts, err := NewClient(l.publisher(), spec)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +62,7 @@ func TestClient(t *testing.T) {
 	if _, err := accounts.Do(ctx, "no stream", &benchv1.Deposit{}); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("a stream ID that is none: %v", err)
 	}
-	spec.Name, spec.Plural = "elsewhere", "elsewheres"
+	spec = decider.New[*benchv1.AccountState]("other", decider.Handle(account.Deposit))
 	if _, err := NewClient(l.publisher(), spec); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("a type that the publisher does not know: %v", err)
 	}

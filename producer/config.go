@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -25,7 +25,7 @@ type Config struct {
 	// Prefix is the prefix of the names of topics and of the group. Default "cqrsflow".
 	Prefix string
 	// Types are the aggregate types to decide. Required.
-	Types []*decider.Type
+	Types []*aggregates.Type
 	// Dir is the folder of the local stores, which has a subfolder for each partition. Processors of the same group on one
 	// host should share it, so that a partition that moves between them brings its store along. Required.
 	Dir string

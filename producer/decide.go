@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.opentelemetry.io/otel/attribute"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -271,7 +271,7 @@ func (s *step) read(p *partition, c *event.Command, content string, data []byte)
 // run calls the aggregate's functions. It returns the events with their envelopes, and the state after them. If the
 // aggregate panics, the command is rejected. used is the assignment to record in the events; trial is the name of a
 // variant other than the default, or empty.
-func (s *step) run(p *partition, c *event.Command, v decider.Deciding, used, trial string, body any, l *loaded) (next *loaded, events []event.Envelope, err error) {
+func (s *step) run(p *partition, c *event.Command, v aggregates.Variant, used, trial string, body any, l *loaded) (next *loaded, events []event.Envelope, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			stack := debug.Stack()
@@ -313,7 +313,7 @@ func (s *step) run(p *partition, c *event.Command, v decider.Deciding, used, tri
 		})
 		if err != nil {
 			if s.failed != nil {
-				s.failed(p, c, trial, fmt.Errorf("encode an event of type %T: %w", b, err))
+				s.failed(p, c, trial, fmt.Errorf("encode an event: %w", err))
 			}
 			return nil, nil, event.Reject(CodeInternal, "an event could not be encoded")
 		}
@@ -323,16 +323,16 @@ func (s *step) run(p *partition, c *event.Command, v decider.Deciding, used, tri
 		if refs += len(env.Type) + refSize; refs > p.limits.eventBytes {
 			return nil, nil, event.Reject(CodeEventTooLarge, "the command would append too many events for its outcome to list them")
 		}
-		next.State = p.typ.Evolve(next.State, b)
 		next.Version = env.Version
 		next.bytes += len(env.Data)
 		events = append(events, env)
 	}
 	s.scratch.events = events
 	if len(events) > 0 {
+		next.State = p.typ.Evolve(l.State, bodies...)
 		if err := p.checkState(next, c.ReturnState); err != nil {
 			if s.failed != nil {
-				s.failed(p, c, trial, fmt.Errorf("the state that Evolve returns: %w", err))
+				s.failed(p, c, trial, fmt.Errorf("the state after its events: %w", err))
 			}
 			return nil, nil, event.Reject(CodeInternal, "the resulting state could not be encoded")
 		}

@@ -25,7 +25,7 @@ func ExampleClient() {
 		log.Fatal(err)
 	}
 	defer publisher.Close()
-	orders, err := producer.NewClient(publisher, order.Spec)
+	orders, err := producer.NewClient(publisher, order.Aggregate)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/dirlock"
 )
@@ -28,7 +28,7 @@ const (
 )
 
 // firstStore returns the folder of a partition's first store. Spare ones have a number after it.
-func (p *Processor) firstStore(t *decider.Type, number int32) string {
+func (p *Processor) firstStore(t *aggregates.Type, number int32) string {
 	return filepath.Join(p.cfg.Dir, t.Name, strconv.Itoa(int(number)))
 }
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/dirlock"
 )
 
@@ -18,12 +18,12 @@ import (
 // owner hangs. A spare store then takes the place of the first one, but only if it was restored.
 func TestAStoreMovesWithItsPartition(t *testing.T) {
 	t.Parallel()
-	typ := accountType(t)
+	typ := accountType()
 	for _, restoring := range []error{nil, event.ErrUnavailable, event.ErrCorrupt} {
 		dir := t.TempDir()
 		open := func(result error) (at string, close func() error) {
 			t.Helper()
-			p, err := NewProcessor(Config{Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}, Types: []*decider.Type{typ}, Dir: dir, Instance: "test", Logger: quiet})
+			p, err := NewProcessor(Config{Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}, Types: []*aggregates.Type{typ}, Dir: dir, Instance: "test", Logger: quiet})
 			if err != nil {
 				t.Fatal(err)
 			}

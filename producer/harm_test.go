@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -108,7 +108,7 @@ func TestReactorsCommandsAreParked(t *testing.T) {
 
 func TestAnOperatorRejectsCommands(t *testing.T) {
 	l := newLab(t, 1)
-	l.typ.Commands = append(l.typ.Commands, decider.CommandType{Type: "account.v1.withdraw", Name: "withdraw"})
+	l.typ.Commands = append(l.typ.Commands, aggregates.Command{Type: "account.v1.withdraw", Name: "withdraw"})
 	l.process(func(c *Config) { c.Reject = []string{"account/0@1", "account/eve", "account.v1.withdraw"} })
 	p := l.publisher()
 	for i, c := range []event.Command{command("ada", "deposit"), command("ada", "deposit"), command("eve", "deposit"), command("ada", "withdraw"), command("ada", "deposit")} {

@@ -21,8 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
@@ -57,41 +57,43 @@ type accountState struct {
 	Events  int   `json:"events"`
 }
 
-var accountDecider = decider.Decider[accountCommand, accountEvent, accountState]{
-	Initial: func() accountState { return accountState{} },
-	Decide: func(c decider.Command[accountCommand], s accountState) ([]accountEvent, error) {
-		switch c.Body.Op {
-		case "deposit":
-			return []accountEvent{{c.Body.Amount}}, nil
-		case "twice":
-			return []accountEvent{{c.Body.Amount}, {c.Body.Amount}}, nil
-		case "many":
-			return make([]accountEvent, c.Body.Amount), nil
-		case "slowly":
-			<-time.After(time.Duration(c.Body.Amount) * time.Millisecond) // a long computation
-			return []accountEvent{{1}}, nil
-		case "nothing":
-			return nil, nil
-		case "panic":
-			panic("out of order")
-		case "unwritable":
-			return []accountEvent{{unwritable}}, nil
-		case "withdraw":
-			if s.Balance < c.Body.Amount {
-				return nil, event.Reject("insufficient_funds", "the balance is %d", s.Balance)
-			}
-			return []accountEvent{{-c.Body.Amount}}, nil
+func decideAccount(c accountCommand, s accountState) ([]accountEvent, error) {
+	switch c.Op {
+	case "deposit":
+		return []accountEvent{{c.Amount}}, nil
+	case "twice":
+		return []accountEvent{{c.Amount}, {c.Amount}}, nil
+	case "many":
+		return make([]accountEvent, c.Amount), nil
+	case "slowly":
+		<-time.After(time.Duration(c.Amount) * time.Millisecond) // a long computation
+		return []accountEvent{{1}}, nil
+	case "nothing":
+		return nil, nil
+	case "panic":
+		panic("out of order")
+	case "unwritable":
+		return []accountEvent{{unwritable}}, nil
+	case "withdraw":
+		if s.Balance < c.Amount {
+			return nil, event.Reject("insufficient_funds", "the balance is %d", s.Balance)
 		}
-		return nil, fmt.Errorf("no such operation")
-	},
-	Evolve: func(s accountState, e accountEvent) accountState {
-		return accountState{Balance: s.Balance + e.Delta, Events: s.Events + 1}
-	},
+		return []accountEvent{{-c.Amount}}, nil
+	}
+	return nil, fmt.Errorf("no such operation")
+}
+
+func accountVariant(name string, decide func(accountCommand, accountState) ([]accountEvent, error)) aggregates.Variant {
+	return aggregates.Variant{Name: name, Decide: func(_ event.Command, body, state any) (out []any, err error) {
+		events, err := decide(body.(accountCommand), state.(accountState))
+		for _, e := range events {
+			out = append(out, e)
+		}
+		return out, err
+	}}
 }
 
 type accountCodec struct{}
-
-func (accountCodec) Version() uint32 { return 1 }
 
 func (accountCodec) DecodeCommand(typ, _ string, data []byte) (any, error) {
 	op, ok := strings.CutPrefix(typ, "account.v1.")
@@ -149,20 +151,21 @@ func (accountCodec) DecodeState(data []byte) (any, error) {
 
 func (accountCodec) JSON(body any) ([]byte, error) { return json.Marshal(body) }
 
-func accountType(t testing.TB) *decider.Type {
-	typ, err := decider.NewType(decider.Spec[accountCommand, accountEvent, accountState]{
-		Name: "account", Plural: "accounts", Fingerprint: 1, Decider: accountDecider, Codec: accountCodec{},
-		Commands: []decider.CommandType{{Type: "account.v1.deposit", Name: "deposit", Public: true}},
-		Events:   []string{"account.v1.Changed"},
-		Attributes: func(s accountState) map[string]any {
-			return map[string]any{"balance": s.Balance}
-		},
-		Owner: func(c accountCommand) string { return c.For },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return typ
+func accountType(more ...aggregates.Variant) *aggregates.Type {
+	events := []string{"account.v1.Changed"}
+	return &aggregates.Type{Name: "account", Plural: "accounts", Version: 1, Codec: accountCodec{},
+		Commands: []aggregates.Command{{Type: "account.v1.deposit", Name: "deposit", Public: true}}, Events: events, Appended: events,
+		Funcs: aggregates.Funcs{
+			Initial: func() any { return accountState{} },
+			Copy:    func(v any) any { return v },
+			Apply: func(state, e any) any {
+				s := state.(accountState)
+				return accountState{Balance: s.Balance + e.(accountEvent).Delta, Events: s.Events + 1}
+			},
+			Variants:   append([]aggregates.Variant{accountVariant("v1", decideAccount)}, more...),
+			Attributes: func(s any) map[string]any { return map[string]any{"balance": s.(accountState).Balance} },
+			Owner:      func(c any) string { return c.(accountCommand).For },
+		}}
 }
 
 var accountTopics = topology.TopicsOf("", "account")
@@ -174,7 +177,7 @@ type lab struct {
 	kafka      []kgo.Opt
 	partitions int32
 	dir        string
-	typ        *decider.Type
+	typ        *aggregates.Type
 }
 
 func newLab(t testing.TB, partitions int32, opts ...kfake.Opt) *lab {
@@ -191,7 +194,7 @@ func newLab(t testing.TB, partitions int32, opts ...kfake.Opt) *lab {
 	embedded.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	return &lab{t: t, cluster: cluster, kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
-		partitions: partitions, dir: t.TempDir(), typ: accountType(t)}
+		partitions: partitions, dir: t.TempDir(), typ: accountType()}
 }
 
 func (l *lab) context(d time.Duration) context.Context {
@@ -201,7 +204,7 @@ func (l *lab) context(d time.Duration) context.Context {
 }
 
 func (l *lab) config(change ...func(*Config)) Config {
-	cfg := Config{Kafka: l.kafka, Types: []*decider.Type{l.typ}, Dir: l.dir, Workers: 1, Instance: "test", SessionTimeout: 6 * time.Second, Logger: slog.New(slog.NewTextHandler(testLog{l.t}, nil))}
+	cfg := Config{Kafka: l.kafka, Types: []*aggregates.Type{l.typ}, Dir: l.dir, Workers: 1, Instance: "test", SessionTimeout: 6 * time.Second, Logger: slog.New(slog.NewTextHandler(testLog{l.t}, nil))}
 	for _, f := range change {
 		f(&cfg)
 	}

@@ -306,7 +306,7 @@ func TestCutOffWhileServing(t *testing.T) {
 
 // A checkpoint is read as it was written. A store with another format is not read, but rebuilt.
 func TestCheckpointFormat(t *testing.T) {
-	cp := checkpoint{Codec: 1, Fingerprint: 2, EventsID: [16]byte{3}, NextEvent: 4, NextOutcome: 5, NextCommand: 6, LastAppend: 7, Epoch: 8, EpochCount: 9, EpochBegan: 10, Generation: 11, Events: 12}
+	cp := checkpoint{StateVersion: 2, EventsID: [16]byte{3}, NextEvent: 4, NextOutcome: 5, NextCommand: 6, LastAppend: 7, Epoch: 8, EpochCount: 9, EpochBegan: 10, Generation: 11, Events: 12}
 	b := cp.append(nil)
 	if got, err := parseCheckpoint(b); err != nil || got != cp {
 		t.Errorf("%+v, %v", got, err)
@@ -441,7 +441,7 @@ func TestOutOfOrder(t *testing.T) {
 // Some records of a transaction can fail, and the others be written at offsets that were used before.
 func TestRegressedAfterFailedRecords(t *testing.T) {
 	at := func(offset int64) *kgo.Record { return &kgo.Record{Offset: offset} }
-	p := &partition{typ: accountType(t), topics: accountTopics}
+	p := &partition{typ: accountType(), topics: accountTopics}
 	p.cp.NextEvent, p.cp.NextOutcome = 10, 20
 	for _, c := range []struct {
 		events, outcomes []int64

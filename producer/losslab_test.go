@@ -45,7 +45,7 @@ func newLossLab(t *testing.T) *lossLab {
 	}
 	embedded.LimitByPartition(cluster)
 	kafka := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext), kgo.MetadataMinAge(10 * time.Millisecond)}
-	l := &lossLab{lab: &lab{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType(t)}, data: data, opts: opts}
+	l := &lossLab{lab: &lab{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType()}, data: data, opts: opts}
 	t.Cleanup(func() { l.cluster.Close() })
 	l.connect()
 	l.apply()

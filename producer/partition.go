@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -38,7 +38,7 @@ type limits struct {
 // transaction. Between transactions the overlay is empty. An aborted transaction drops it and leaves no other trace; a
 // committed one moves it into the store. It must be used by one goroutine at a time.
 type partition struct {
-	typ    *decider.Type
+	typ    *aggregates.Type
 	topics topology.Topics
 	number int32
 	// count is the number of partitions of each of the type's topics.

@@ -405,7 +405,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 	then := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	body := amount(5)
 	c := signed(t, k, ada, then, command("alice", "deposit"), body)
-	typ := accountType(t)
+	typ := accountType()
 	s := step{who: gate{keys: k}}
 	for name, tc := range map[string]struct {
 		stamped  int8

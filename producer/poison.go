@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 )
 
@@ -32,12 +32,12 @@ func (r rejected) has(p *partition, c *event.Command, offset int64) bool {
 }
 
 // rejectable reports whether an entry of Config.Reject can match a command.
-func rejectable(types []*decider.Type, name string) bool {
+func rejectable(types []*aggregates.Type, name string) bool {
 	aggregate, stream, _ := strings.Cut(name, "/")
 	_, notPosition := event.ParsePosition(name)
-	return slices.ContainsFunc(types, func(t *decider.Type) bool {
+	return slices.ContainsFunc(types, func(t *aggregates.Type) bool {
 		return t.Name == aggregate && (notPosition == nil || event.CheckStreamID(stream) == nil) ||
-			slices.ContainsFunc(t.Commands, func(c decider.CommandType) bool { return c.Type == name })
+			slices.ContainsFunc(t.Commands, func(c aggregates.Command) bool { return c.Type == name })
 	})
 }
 

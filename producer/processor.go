@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -29,7 +29,7 @@ import (
 // commands. Create it with NewProcessor, and call Run once.
 type Processor struct {
 	cfg     Config
-	types   map[string]*decider.Type // by commands topic
+	types   map[string]*aggregates.Type // by commands topic
 	admin   *kgo.Client
 	cache   *pebble.Cache
 	pace    pace
@@ -58,7 +58,7 @@ func NewProcessor(cfg Config) (*Processor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
 	}
-	p := &Processor{cfg: cfg, types: map[string]*decider.Type{}, admin: admin, cache: pebble.NewCache(cfg.StoreCacheBytes), rebuilding: make(chan struct{}, 3)}
+	p := &Processor{cfg: cfg, types: map[string]*aggregates.Type{}, admin: admin, cache: pebble.NewCache(cfg.StoreCacheBytes), rebuilding: make(chan struct{}, 3)}
 	p.budget.bytes = int64(cfg.CacheBytes)
 	p.mu.ids = maps.Clone(cfg.TopicIDs)
 	if p.mu.ids == nil {
@@ -115,7 +115,7 @@ func (p *Processor) Status() (parts []Partition, joined bool, why error) {
 }
 
 // acquire opens the local store of a partition.
-func (p *Processor) acquire(ctx context.Context, t *decider.Type, number int32) (*partition, func() error, error) {
+func (p *Processor) acquire(ctx context.Context, t *aggregates.Type, number int32) (*partition, func() error, error) {
 	first := p.firstStore(t, number)
 	dir, lock, err := lockStore(ctx, first)
 	if err != nil {
@@ -196,7 +196,7 @@ func (a *answers) about(ctx context.Context, topic string) (topology.Recoveries,
 }
 
 // describe queries the brokers, not the client's metadata cache.
-func (p *Processor) describe(ctx context.Context, t *decider.Type) (described, error) {
+func (p *Processor) describe(ctx context.Context, t *aggregates.Type) (described, error) {
 	topics := topology.TopicsOf(p.cfg.Prefix, t.Name)
 	d := described{ids: map[string][16]byte{}}
 	req := kmsg.NewPtrMetadataRequest()

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 )
@@ -274,7 +273,7 @@ func testSnapshotsAndRestore(t *testing.T, inline int) {
 	check("restored from the snapshots topic", 36)
 	stop()
 	l.dir = t.TempDir()
-	l.typ.Fingerprint++ // as if Evolve had changed, so snapshots must not be used
+	l.typ.Version++ // as if Evolve had changed, so snapshots must not be used
 	l.process(small)
 	check("refolded from the events", 37)
 	l.events()
@@ -330,22 +329,12 @@ func TestPartitionsMoveBetweenWorkers(t *testing.T) {
 func TestACommandThatIsNeverDecidedIsTold(t *testing.T) {
 	l := newLab(t, 1)
 	release := make(chan struct{})
-	d := accountDecider
-	d.Decide = func(c decider.Command[accountCommand], s accountState) ([]accountEvent, error) {
-		if c.Body.Op == "loop" {
+	l.typ.Funcs.Variants[0] = accountVariant("v1", func(c accountCommand, _ accountState) ([]accountEvent, error) {
+		if c.Op == "loop" {
 			<-release
 		}
 		return []accountEvent{{1}}, nil
-	}
-	typ, err := decider.NewType(decider.Spec[accountCommand, accountEvent, accountState]{
-		Name: "account", Plural: "accounts", Fingerprint: 1, Decider: d, Codec: accountCodec{},
-		Commands: []decider.CommandType{{Type: "account.v1.deposit", Name: "deposit", Public: true}},
-		Events:   []string{"account.v1.Changed"},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.typ = typ
 	told := make(chan string, 100)
 	l.process(func(c *Config) {
 		c.LookEvery, c.TransactionTimeout = 10*time.Millisecond, time.Second

@@ -75,7 +75,7 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 			return 0, err
 		}
 	}
-	if err != nil || ok && (cp.Codec != p.typ.Codec.Version() || cp.Fingerprint != p.typ.Fingerprint) {
+	if err != nil || ok && cp.StateVersion != p.typ.Version {
 		rs.log.Info("discarding the local store: it has another codec version or fingerprint", "partition", p.String(), "error", err)
 		ok = false
 	}
@@ -172,7 +172,7 @@ func (rs *restorer) scratch(ctx context.Context, p *partition, log bounds, snaps
 		return ctx.Err()
 	}
 	p.filter = newFilter(p.limits.windowCount)
-	begin := checkpoint{Codec: p.typ.Codec.Version(), Fingerprint: p.typ.Fingerprint, EventsID: log.eventsID, LastAppend: -1,
+	begin := checkpoint{StateVersion: p.typ.Version, EventsID: log.eventsID, LastAppend: -1,
 		Generation: p.recovery.Number(), NextCommand: p.commandsLoss().Next}
 	if snapshots {
 		if ok, err := rs.baseline(ctx, p, begin, log); err != nil {

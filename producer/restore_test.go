@@ -60,7 +60,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	eventsID := [16]byte(details[accountTopics.Events].ID)
 	rs := restorer{opts: l.kafka, admin: cl, group: "cqrsflow.processor", log: quiet, rebuilding: make(chan struct{}, 1)}
 	part.filter = newFilter(part.limits.windowCount)
-	ok, err := rs.baseline(ctx, part, checkpoint{Codec: 1, Fingerprint: 1, EventsID: eventsID, LastAppend: -1}, bounds{end: end})
+	ok, err := rs.baseline(ctx, part, checkpoint{StateVersion: 1, EventsID: eventsID, LastAppend: -1}, bounds{end: end})
 	if !ok || err != nil || part.cp.NextEvent < 30 || part.cp.LastAppend < 30 {
 		t.Fatalf("%v, the snapshots cover events up to %d, commands up to %d: %v", ok, part.cp.NextEvent, part.cp.LastAppend, err)
 	}
@@ -273,7 +273,7 @@ func scratchPartition(t *testing.T, window int64) *partition {
 		}
 	})
 	lim := limits{snapshotEvery: 100, inline: 1 << 10, eventBytes: 1 << 20, windowCount: window, windowAge: 24 * time.Hour}
-	return &partition{typ: accountType(t), topics: accountTopics, count: 1, limits: lim, store: s,
+	return &partition{typ: accountType(), topics: accountTopics, count: 1, limits: lim, store: s,
 		cache: newCache(&budget{bytes: 1 << 20}), filter: newFilter(window), cp: checkpoint{LastAppend: -1}}
 }
 
@@ -402,7 +402,7 @@ func TestSnapshotsAfterAnUpgrade(t *testing.T) {
 	}
 	fill()
 	stop()
-	l.typ.Fingerprint++
+	l.typ.Version++
 	_, stop = l.process(rounds)
 	fill()
 	stop()
@@ -421,8 +421,8 @@ func TestSnapshotsAfterAnUpgrade(t *testing.T) {
 
 // Snapshots are read as the generated code writes them, also those of a later version with more fields.
 func TestParseSnapshot(t *testing.T) {
-	cp := &checkpoint{Codec: 3, Fingerprint: 4, Generation: 9}
-	s := &cqrsflowv1.Snapshot{Version: 1 << 40, EventOffset: 2, CodecVersion: 3, Fingerprint: 4, State: []byte("state"), RecordedTimeUnixNano: 6, EffectiveTimeMaxUnixNano: -7, Generation: 9}
+	cp := &checkpoint{StateVersion: 4, Generation: 9}
+	s := &cqrsflowv1.Snapshot{Version: 1 << 40, EventOffset: 2, StateVersion: 4, State: []byte("state"), RecordedTimeUnixNano: 6, EffectiveTimeMaxUnixNano: -7, Generation: 9}
 	parse := func(change func(*cqrsflowv1.Snapshot)) (head, string, fitness) {
 		t.Helper()
 		c := proto.Clone(s).(*cqrsflowv1.Snapshot)
@@ -446,8 +446,7 @@ func TestParseSnapshot(t *testing.T) {
 		{older, func(s *cqrsflowv1.Snapshot) { s.Generation-- }},
 		{damaged, func(s *cqrsflowv1.Snapshot) { s.Generation++ }},
 		{damaged, func(s *cqrsflowv1.Snapshot) { s.Version = 0 }},
-		{foreign, func(s *cqrsflowv1.Snapshot) { s.CodecVersion++ }},
-		{foreign, func(s *cqrsflowv1.Snapshot) { s.Fingerprint++ }},
+		{foreign, func(s *cqrsflowv1.Snapshot) { s.StateVersion++ }},
 	} {
 		if _, _, is := parse(c.change); is != c.want {
 			t.Errorf("%v, want %v", is, c.want)

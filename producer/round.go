@@ -120,7 +120,7 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	if r.marker == nil {
 		r.last, r.from, r.begun, r.incomplete, r.mark = now, p.cp.NextEvent, false, false, appendMark(nil, 0, "")
 		r.marker = &cqrsflowv1.CheckpointMarker{EventOffset: p.cp.NextEvent, Events: p.cp.Events, AppendOffset: p.cp.LastAppend + 1, CommandOffset: p.cp.NextCommand,
-			OutcomeOffset: p.cp.NextOutcome, TopicId: fmt.Sprintf("%x", p.cp.EventsID), RecordedTimeUnixNano: now.UnixNano(), Fingerprint: p.cp.Fingerprint,
+			OutcomeOffset: p.cp.NextOutcome, TopicId: fmt.Sprintf("%x", p.cp.EventsID), RecordedTimeUnixNano: now.UnixNano(), StateVersion: p.cp.StateVersion,
 			Generation: p.cp.Generation, Window: &cqrsflowv1.KnownWindow{Epoch: p.cp.Epoch, Count: p.cp.EpochCount, BeganUnixNano: p.cp.EpochBegan,
 				Pages: r.done.GetWindow().GetPages(), Checksums: r.done.GetWindow().GetChecksums()}}
 		r.window = appendEpoch(nil, r.done.GetWindow().GetEpoch())
@@ -211,8 +211,8 @@ func (p *partition) snapshotRecord(id event.StreamID) (*kgo.Record, error) {
 	if err != nil || len(state) > p.limits.eventBytes {
 		return nil, nil //nolint:nilerr // likewise
 	}
-	value, err := proto.Marshal(&cqrsflowv1.Snapshot{Version: int64(l.Version), EventOffset: l.head.Offset, CodecVersion: p.typ.Codec.Version(),
-		Fingerprint: p.typ.Fingerprint, State: state, RecordedTimeUnixNano: l.head.RecordedTime, EffectiveTimeMaxUnixNano: l.head.EffectiveMax,
+	value, err := proto.Marshal(&cqrsflowv1.Snapshot{Version: int64(l.Version), EventOffset: l.head.Offset,
+		StateVersion: p.typ.Version, State: state, RecordedTimeUnixNano: l.head.RecordedTime, EffectiveTimeMaxUnixNano: l.head.EffectiveMax,
 		Generation: p.cp.Generation})
 	return &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(id), Value: value}, err
 }
@@ -318,7 +318,7 @@ func parseSnapshot(r *kgo.Record, cp *checkpoint) (h head, state []byte, is fitn
 		return h, nil, damaged
 	case generation < cp.Generation:
 		return h, nil, older
-	case uint32(numbers[3]) != cp.Codec || uint32(numbers[4]) != cp.Fingerprint:
+	case uint32(numbers[3]) != cp.StateVersion:
 		return h, nil, foreign
 	}
 	return head{Version: version, Snapshot: version, Offset: numbers[2], RecordedTime: numbers[6], EffectiveMax: numbers[7]}, state, usable
@@ -333,7 +333,7 @@ func parseMarker(b []byte, cp *checkpoint) (*cqrsflowv1.CheckpointMarker, fitnes
 	case m.Generation < cp.Generation:
 		return nil, older
 	case m.Generation > cp.Generation || m.Window == nil || len(m.Window.Checksums) != len(m.Window.Pages) ||
-		m.TopicId != fmt.Sprintf("%x", cp.EventsID) || m.Fingerprint != cp.Fingerprint:
+		m.TopicId != fmt.Sprintf("%x", cp.EventsID) || m.StateVersion != cp.StateVersion:
 		return nil, foreign
 	}
 	return m, usable

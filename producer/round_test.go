@@ -38,7 +38,7 @@ func newRoundLab(t *testing.T) *roundLab {
 		case key == markerKey && r.Value != nil:
 			l.markers++
 		case !strings.HasPrefix(key, "!"):
-			h, _, _ := parseSnapshot(r, &checkpoint{Codec: 1, Fingerprint: 1})
+			h, _, _ := parseSnapshot(r, &checkpoint{StateVersion: 1})
 			l.saved[key] = append(l.saved[key], h.Version)
 		}
 	}}

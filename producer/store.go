@@ -141,8 +141,8 @@ const (
 
 // checkpoint records how much of the log the store reflects.
 type checkpoint struct {
-	// Codec and Fingerprint are those of the states in the store. If they change, the store is useless.
-	Codec, Fingerprint uint32
+	// StateVersion is the version of the aggregate type that made the states. If it changes, the store is useless.
+	StateVersion uint32
 	// EventsID is the events topic's ID.
 	EventsID [16]byte
 	// NextEvent, NextOutcome and NextCommand are the offsets at which to continue.
@@ -162,8 +162,8 @@ type checkpoint struct {
 
 const (
 	// storeFormat is the version of the store's format. A store with another one is rebuilt.
-	storeFormat   = 4
-	checkpointLen = 1 + 4 + 4 + 16 + 10*8
+	storeFormat   = 5
+	checkpointLen = 1 + 4 + 16 + 10*8
 )
 
 func (c *checkpoint) numbers() [10]*int64 {
@@ -171,8 +171,7 @@ func (c *checkpoint) numbers() [10]*int64 {
 }
 
 func (c *checkpoint) append(b []byte) []byte {
-	b = binary.BigEndian.AppendUint32(append(b, storeFormat), c.Codec)
-	b = binary.BigEndian.AppendUint32(b, c.Fingerprint)
+	b = binary.BigEndian.AppendUint32(append(b, storeFormat), c.StateVersion)
 	b = append(b, c.EventsID[:]...)
 	for _, n := range c.numbers() {
 		b = binary.BigEndian.AppendUint64(b, uint64(*n))
@@ -186,10 +185,10 @@ func parseCheckpoint(b []byte) (checkpoint, error) {
 		return c, fmt.Errorf("%w: a local checkpoint of %d bytes", event.ErrUndecodable, len(b))
 	}
 	b = b[1:]
-	c.Codec, c.Fingerprint = binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])
-	copy(c.EventsID[:], b[8:24])
+	c.StateVersion = binary.BigEndian.Uint32(b)
+	copy(c.EventsID[:], b[4:20])
 	for i, n := range c.numbers() {
-		*n = int64(binary.BigEndian.Uint64(b[24+8*i:]))
+		*n = int64(binary.BigEndian.Uint64(b[20+8*i:]))
 	}
 	return c, nil
 }

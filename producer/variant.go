@@ -6,8 +6,8 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // The results for a command that names a variant.
@@ -48,7 +48,7 @@ func (s *step) choose(p *partition, c *event.Command, body any, l *loaded) (next
 
 // variant returns the variant that a command names. If its header is not signed, or the variant is unknown, it returns
 // the default.
-func (s *step) variant(p *partition, c *event.Command) (v decider.Deciding, result string) {
+func (s *step) variant(p *partition, c *event.Command) (v aggregates.Variant, result string) {
 	def, _ := p.typ.Variant("")
 	if s.signed == nil || !s.signed(c) {
 		return def, variantUnsigned
@@ -89,7 +89,7 @@ type trialPanic struct {
 var errStuck = errors.New("the variant does not return")
 
 // decide is like Deciding.Decide, including its panics, but returns errStuck if that takes too long.
-func (t *trials) decide(aggregate string, v decider.Deciding, c event.Command, body, state any) ([]any, error) {
+func (t *trials) decide(aggregate string, v aggregates.Variant, c event.Command, body, state any) ([]any, error) {
 	key := [2]string{aggregate, v.Name}
 	if left, ok := t.left[key]; ok {
 		select {

@@ -9,37 +9,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // withVariants returns the account with a variant that doubles deposits and rejects everything else.
-func withVariants(t testing.TB) *decider.Type {
-	typ, err := decider.NewType(decider.Spec[accountCommand, accountEvent, accountState]{
-		Name: "account", Plural: "accounts", Fingerprint: 1, Decider: accountDecider, Codec: accountCodec{},
-		Variants: []decider.Variant[accountCommand, accountEvent, accountState]{{Name: "double",
-			Decide: func(c decider.Command[accountCommand], _ accountState) ([]accountEvent, error) {
-				if c.Body.Op != "deposit" {
-					return nil, event.Reject("deposits_only", "no")
-				}
-				return []accountEvent{{2 * c.Body.Amount}}, nil
-			}}},
-		Commands: []decider.CommandType{{Type: "account.v1.deposit", Name: "deposit", Public: true}},
-		Events:   []string{"account.v1.Changed"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return typ
+func withVariants() *aggregates.Type {
+	return accountType(accountVariant("double", func(c accountCommand, _ accountState) ([]accountEvent, error) {
+		if c.Op != "deposit" {
+			return nil, event.Reject("deposits_only", "no")
+		}
+		return []accountEvent{{2 * c.Amount}}, nil
+	}))
 }
 
 // A command is decided by its assigned variant. If the assignment is not signed, or the variant is unknown, the default
 // decides, so an experiment never makes a command fail. Events and outcomes record the variant that decided.
 func TestTheAssignedVariantDecides(t *testing.T) {
 	l := newLab(t, 1)
-	l.typ = withVariants(t)
+	l.typ = withVariants()
 	var mu sync.Mutex
 	counted := map[string]int{}
 	p, err := NewProcessor(l.config(func(c *Config) {
@@ -106,7 +96,7 @@ func TestAVariantCountsWhereItsCommandDoes(t *testing.T) {
 	}{{"no keys", false, false, 2}, {"unsigned", true, false, 1}, {"signed", true, true, 2}} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newLab(t, 1)
-			l.typ = withVariants(t)
+			l.typ = withVariants()
 			keys := keyring(t, secret.Generate("a"))
 			l.process(func(c *Config) {
 				if tc.keys {
@@ -143,28 +133,18 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 	l := newLab(t, 1)
 	release := make(chan struct{})
 	asked := make(chan struct{}, 10)
-	variant := func(name string, f func() ([]accountEvent, error)) decider.Variant[accountCommand, accountEvent, accountState] {
-		return decider.Variant[accountCommand, accountEvent, accountState]{Name: name,
-			Decide: func(decider.Command[accountCommand], accountState) ([]accountEvent, error) { return f() }}
+	variant := func(name string, f func() ([]accountEvent, error)) aggregates.Variant {
+		return accountVariant(name, func(accountCommand, accountState) ([]accountEvent, error) { return f() })
 	}
-	typ, err := decider.NewType(decider.Spec[accountCommand, accountEvent, accountState]{
-		Name: "account", Plural: "accounts", Fingerprint: 1, Decider: accountDecider, Codec: accountCodec{},
-		Variants: []decider.Variant[accountCommand, accountEvent, accountState]{
-			variant("panics", func() ([]accountEvent, error) { panic("out of paper") }),
-			variant("fails", func() ([]accountEvent, error) { return nil, errors.New("no such thing") }),
-			variant("loops", func() ([]accountEvent, error) {
-				asked <- struct{}{}
-				<-release
-				return []accountEvent{{100}}, nil
-			}),
-		},
-		Commands: []decider.CommandType{{Type: "account.v1.deposit", Name: "deposit", Public: true}},
-		Events:   []string{"account.v1.Changed"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.typ = typ
+	l.typ = accountType(
+		variant("panics", func() ([]accountEvent, error) { panic("out of paper") }),
+		variant("fails", func() ([]accountEvent, error) { return nil, errors.New("no such thing") }),
+		variant("loops", func() ([]accountEvent, error) {
+			asked <- struct{}{}
+			<-release
+			return []accountEvent{{100}}, nil
+		}),
+	)
 	results, panics := make(chan string, 10), make(chan string, 10)
 	p, err := NewProcessor(l.config(func(c *Config) {
 		c.Hooks.Variant = func(_, result string) { results <- result }

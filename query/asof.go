@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // At is a point in a stream's history. The zero At is the present. At most one field may be set.
@@ -18,7 +18,7 @@ type At struct {
 	// EffectiveAt selects the state as it was at that time, according to what is known now: from all events that happened
 	// by then, in the order of their versions. An event that was backdated to before one that it builds on counts without it:
 	// an order can be shipped then, and not yet paid. Before the stream's first event happened, there was none, except for
-	// aggregates with decider.Spec.AnyFirst.
+	// aggregates with decider.AnyFirst.
 	EffectiveAt time.Time
 }
 
@@ -59,10 +59,10 @@ func (e *EventError) Unwrap() error { return e.Err }
 // and the recorded time of the last event folded. If the stream has no events, the error is event.ErrNotFound; if it
 // has none at that time, or has not reached the version, ErrNotYet. An event that this version of the program cannot
 // read is an *EventError, a gap event.ErrCorrupt.
-func (h *History) State(ctx context.Context, aggregate string, stream event.StreamID, at At) (decider.Snapshot, error) {
+func (h *History) State(ctx context.Context, aggregate string, stream event.StreamID, at At) (aggregates.Snapshot, error) {
 	typ, err := h.typ(aggregate)
 	if err != nil {
-		return decider.Snapshot{}, err
+		return aggregates.Snapshot{}, err
 	}
 	doing := fmt.Sprintf("state of %s/%s", aggregate, stream)
 	var w where
@@ -80,19 +80,19 @@ func (h *History) State(ctx context.Context, aggregate string, stream event.Stre
 	for rows.Next() {
 		var e event.Envelope
 		if err := scanEnvelope(rows, &e); err != nil {
-			return decider.Snapshot{}, storeError(ctx, doing, err)
+			return aggregates.Snapshot{}, storeError(ctx, doing, err)
 		}
 		if e.Version != seen+1 {
-			return decider.Snapshot{}, fmt.Errorf("%s: %w: version %d follows %d", doing, event.ErrCorrupt, e.Version, seen)
+			return aggregates.Snapshot{}, fmt.Errorf("%s: %w: version %d follows %d", doing, event.ErrCorrupt, e.Version, seen)
 		}
 		if seen = e.Version; !at.includes(&e) {
 			if seen == 1 && !typ.AnyFirst { // the state that later events make without it never was
-				return decider.Snapshot{}, fmt.Errorf("%s: %w", doing, ErrNotYet)
+				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", doing, ErrNotYet)
 			}
 			continue
 		}
-		if snapshot.State, err = typ.Apply(snapshot.State, &e); err != nil {
-			return decider.Snapshot{}, &EventError{Aggregate: aggregate, Stream: stream, Version: e.Version, Type: e.Type, Err: err}
+		if snapshot.State, err = typ.Replay(snapshot.State, &e); err != nil {
+			return aggregates.Snapshot{}, &EventError{Aggregate: aggregate, Stream: stream, Version: e.Version, Type: e.Type, Err: err}
 		}
 		snapshot.Version, snapshot.RecordedTime = e.Version, e.RecordedTime
 		if at.EffectiveAt.IsZero() {
@@ -100,15 +100,15 @@ func (h *History) State(ctx context.Context, aggregate string, stream event.Stre
 		}
 	}
 	if err := rows.Err(); err != nil {
-		return decider.Snapshot{}, storeError(ctx, doing, err)
+		return aggregates.Snapshot{}, storeError(ctx, doing, err)
 	}
 	if snapshot.Version > 0 && snapshot.Version >= at.Version {
 		return snapshot, nil
 	}
 	if seen == 0 {
 		if err := h.exists(ctx, aggregate, stream); err != nil {
-			return decider.Snapshot{}, err
+			return aggregates.Snapshot{}, err
 		}
 	}
-	return decider.Snapshot{}, fmt.Errorf("%s: %w", doing, ErrNotYet)
+	return aggregates.Snapshot{}, fmt.Errorf("%s: %w", doing, ErrNotYet)
 }

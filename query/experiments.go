@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
@@ -17,7 +17,7 @@ var ExperimentsModel = Model{Name: "experiments"}
 
 // ExperimentsOf returns ExperimentsModel for a program with these open aggregate types. It reads them all, because the
 // variants of each can be tried.
-func ExperimentsOf(types []*decider.Type) Model {
+func ExperimentsOf(types []*aggregates.Type) Model {
 	m := ExperimentsModel
 	for _, t := range types {
 		m.Aggregates = append(m.Aggregates, t.Name)

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 const (
@@ -30,12 +30,12 @@ type streamKey struct {
 }
 
 type folded struct {
-	decider.Snapshot // without its State
-	state            []byte
+	aggregates.Snapshot // without its State
+	state               []byte
 }
 
 // before returns the last kept state that at includes, or the initial one.
-func (f *folds) before(t *decider.Type, stream event.StreamID, at At) decider.Snapshot {
+func (f *folds) before(t *aggregates.Type, stream event.StreamID, at At) aggregates.Snapshot {
 	if !at.EffectiveAt.IsZero() {
 		return t.Begin()
 	}
@@ -59,7 +59,7 @@ func (f *folds) before(t *decider.Type, stream event.StreamID, at At) decider.Sn
 }
 
 // keep keeps a state if it is the next one to keep.
-func (f *folds) keep(t *decider.Type, stream event.StreamID, s decider.Snapshot) {
+func (f *folds) keep(t *aggregates.Type, stream event.StreamID, s aggregates.Snapshot) {
 	if s.Version%stride != 0 {
 		return
 	}

@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 )
 
-func orders() *decider.Type {
+func orders() *aggregates.Type {
 	all := shoptest.Types()
-	return all[slices.IndexFunc(all, func(t *decider.Type) bool { return t.Name == "order" })]
+	return all[slices.IndexFunc(all, func(t *aggregates.Type) bool { return t.Name == "order" })]
 }
 
 // The nearest kept state that belongs to a moment is where folding begins.
@@ -22,7 +22,7 @@ func TestKeptStates(t *testing.T) {
 	var f folds
 	at := func(v event.Version) time.Time { return time.Unix(int64(v), 0).UTC() }
 	for v := event.Version(1); v <= 3*stride+1; v++ {
-		f.keep(typ, "o1", decider.Snapshot{State: &orderv1.OrderState{Customer: at(v).String()}, Version: v, RecordedTime: at(v)})
+		f.keep(typ, "o1", aggregates.Snapshot{State: &orderv1.OrderState{Customer: at(v).String()}, Version: v, RecordedTime: at(v)})
 	}
 	for _, c := range []struct {
 		at   At
@@ -44,7 +44,7 @@ func TestKeptStatesAreFew(t *testing.T) {
 	var f folds
 	large := &orderv1.OrderState{Customer: string(make([]byte, keptBytes/10))}
 	for i := range 30 {
-		f.keep(typ, event.StreamID(rune('a'+i)), decider.Snapshot{State: large, Version: stride})
+		f.keep(typ, event.StreamID(rune('a'+i)), aggregates.Snapshot{State: large, Version: stride})
 		f.before(typ, "a", At{})
 	}
 	if f.bytes > keptBytes || len(f.streams) != len(f.used) || len(f.streams) < 5 || f.streams[streamKey{typ.Name, "a"}] == nil {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
@@ -18,13 +18,13 @@ var HistoryModel = Model{Name: "history"}
 // History reads events and outcomes of streams from the projection history.
 type History struct {
 	pool  pgschema.DB
-	types map[string]*decider.Type
+	types map[string]*aggregates.Type
 	folds folds
 }
 
 // NewHistory returns a History that reads the streams of these aggregate types through the pool.
-func NewHistory(pool pgschema.DB, types ...*decider.Type) *History {
-	h := &History{pool: pool, types: make(map[string]*decider.Type, len(types))}
+func NewHistory(pool pgschema.DB, types ...*aggregates.Type) *History {
+	h := &History{pool: pool, types: make(map[string]*aggregates.Type, len(types))}
 	for _, t := range types {
 		h.types[t.Name] = t
 	}
@@ -83,7 +83,7 @@ func scanEnvelope(row pgx.CollectableRow, e *event.Envelope) error {
 	return err
 }
 
-func (h *History) typ(aggregate string) (*decider.Type, error) {
+func (h *History) typ(aggregate string) (*aggregates.Type, error) {
 	if t, ok := h.types[aggregate]; ok {
 		return t, nil
 	}

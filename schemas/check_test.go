@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
@@ -54,15 +55,15 @@ func TestCommandsTakeTheWordsOfResponses(t *testing.T) {
 
 func TestRetiredEvents(t *testing.T) {
 	old := &orderv1.OrderAnnotated{}
-	for _, entry := range []schemas.Entry{
-		schemas.Retired(old),
-		schemas.Old(old, func(proto.Message, time.Time) (proto.Message, error) { return (*orderv1.OrderPaid)(nil), nil }),
+	for _, entry := range []aggregates.Entry{
+		aggregates.Retired(old),
+		aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) { return (*orderv1.OrderPaid)(nil), nil }),
 	} {
-		if m, err := schemas.NewRegistry(entry).Decode(schemas.Name(old), "", nil); m != nil || err != nil {
+		if m, err := aggregates.NewRegistry(entry).Decode(schemas.Name(old), "", nil); m != nil || err != nil {
 			t.Errorf("%v, %v", m, err)
 		}
 	}
-	broken := schemas.NewRegistry(schemas.Old(old, func(proto.Message, time.Time) (proto.Message, error) { panic("bug") }))
+	broken := aggregates.NewRegistry(aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) { panic("bug") }))
 	if _, err := broken.Decode(schemas.Name(old), "", nil); !errors.Is(err, event.ErrUndecodable) {
 		t.Errorf("an upcaster that panics: %v", err)
 	}

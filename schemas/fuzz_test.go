@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -58,7 +58,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(name, schemas.ContentTypeJSON, data, noon.UnixNano())
 	}
 	f.Fuzz(func(t *testing.T, typ, contentType string, data []byte, nanos int64) {
-		m, err := order.Events.DecodeAt(typ, contentType, data, time.Unix(0, nanos))
+		m, err := shoptest.Codec(shoptest.Order).Events.DecodeAt(typ, contentType, data, time.Unix(0, nanos))
 		if err != nil {
 			if errors.Is(err, event.ErrUnknownType) == errors.Is(err, event.ErrUndecodable) {
 				t.Fatalf("error %v", err)

@@ -14,14 +14,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/testing/protocmp"
 
-	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
-	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	"github.com/cqrsflow/cqrsflow/schemas/bench"
-	"github.com/cqrsflow/cqrsflow/schemas/experiment"
-	"github.com/cqrsflow/cqrsflow/schemas/user"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files; anything that is already in a log must remain readable")
@@ -96,7 +93,7 @@ func TestGoldenBefore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := order.Events.Decode(name, schemas.ContentTypeProtobuf, bin)
+		got, err := shoptest.Codec(shoptest.Order).Events.Decode(name, schemas.ContentTypeProtobuf, bin)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +127,7 @@ func TestGoldenEvents(t *testing.T) {
 	for name, m := range upcast {
 		want[name] = m
 	}
-	for _, registry := range []*schemas.Registry{order.Events, customer.Events, bench.Events, user.Events, experiment.Events} {
+	for _, registry := range []*aggregates.Registry{shoptest.Codec(shoptest.Order).Events, shoptest.Codec(shoptest.Customer).Events, shoptest.Codec(shoptest.Account).Events, shoptest.Codec(shoptest.User).Events, shoptest.Codec(shoptest.Experiment).Events} {
 		for _, name := range registry.Types() {
 			for ext, contentType := range map[string]string{".bin": schemas.ContentTypeProtobuf, ".json": schemas.ContentTypeJSON} {
 				data, err := os.ReadFile(filepath.Join(goldenDir, name+ext))

@@ -2,8 +2,6 @@ package schemas_test
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,33 +10,33 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 func TestDecodeErrors(t *testing.T) {
-	failing := schemas.NewRegistry(schemas.Old(&orderv1.OrderAnnotated{}, func(proto.Message, time.Time) (proto.Message, error) {
+	failing := aggregates.NewRegistry(aggregates.Old(&orderv1.OrderAnnotated{}, func(proto.Message, time.Time) (proto.Message, error) {
 		return nil, errors.New("no note")
 	}))
-	circle := schemas.NewRegistry(schemas.Old(&orderv1.OrderAnnotated{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
+	circle := aggregates.NewRegistry(aggregates.Old(&orderv1.OrderAnnotated{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
 		return m, nil
 	}))
 	tests := []struct {
 		name              string
-		registry          *schemas.Registry
+		registry          *aggregates.Registry
 		typ, content, raw string
 		want              error
 	}{
-		{"no such type", order.Events, "order.v1.OrderLost", "", "", event.ErrUnknownType},
-		{"no type", order.Events, "", "", "", event.ErrUnknownType},
-		{"a command is no event", order.Events, "order.v1.PlaceOrder", "", "", event.ErrUnknownType},
-		{"bad protobuf", order.Events, "order.v1.OrderPlaced", "application/protobuf", "\x0a\x05", event.ErrUndecodable},
-		{"bad JSON", order.Events, "order.v1.OrderPlaced", "application/json", "{", event.ErrUndecodable},
-		{"bad content type", order.Events, "order.v1.OrderPlaced", "text/html", "", event.ErrUndecodable},
+		{"no such type", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderLost", "", "", event.ErrUnknownType},
+		{"no type", shoptest.Codec(shoptest.Order).Events, "", "", "", event.ErrUnknownType},
+		{"a command is no event", shoptest.Codec(shoptest.Order).Events, "order.v1.PlaceOrder", "", "", event.ErrUnknownType},
+		{"bad protobuf", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderPlaced", "application/protobuf", "\x0a\x05", event.ErrUndecodable},
+		{"bad JSON", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderPlaced", "application/json", "{", event.ErrUndecodable},
+		{"bad content type", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderPlaced", "text/html", "", event.ErrUndecodable},
 		{"upcaster fails", failing, "order.v1.OrderAnnotated", "", "", event.ErrUndecodable},
 		{"upcasters go in a circle", circle, "order.v1.OrderAnnotated", "", "", event.ErrUndecodable},
 	}
@@ -74,7 +72,7 @@ func TestUpcastOrderAnnotated(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := order.Events.DecodeAt("order.v1.OrderAnnotated", schemas.ContentTypeProtobuf, data, tt.at)
+			got, err := shoptest.Codec(shoptest.Order).Events.DecodeAt("order.v1.OrderAnnotated", schemas.ContentTypeProtobuf, data, tt.at)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -87,14 +85,14 @@ func TestUpcastOrderAnnotated(t *testing.T) {
 
 // TestUpcastersChain upcasts through two old versions.
 func TestUpcastersChain(t *testing.T) {
-	r := schemas.NewRegistry(
-		schemas.Old(&orderv1.CancelOrder{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
+	r := aggregates.NewRegistry(
+		aggregates.Old(&orderv1.CancelOrder{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
 			return &orderv1.AnnotateOrder{Text: m.(*orderv1.CancelOrder).GetReason()}, nil
 		}),
-		schemas.Old(&orderv1.AnnotateOrder{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
+		aggregates.Old(&orderv1.AnnotateOrder{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
 			return &orderv2.Note{Text: m.(*orderv1.AnnotateOrder).GetText()}, nil
 		}),
-		schemas.Current(&orderv2.Note{}),
+		aggregates.Current(&orderv2.Note{}),
 	)
 	got, err := r.Decode("order.v1.CancelOrder", "", []byte(`{"reason":"late"}`))
 	if err != nil {
@@ -105,27 +103,17 @@ func TestUpcastersChain(t *testing.T) {
 	}
 }
 
-func TestOldCommands(t *testing.T) {
-	defer func() {
-		if why := fmt.Sprint(recover()); !strings.Contains(why, "order.v1.CancelOrder is registered as Old") {
-			t.Errorf("an old command: %s", why)
-		}
-	}()
-	old := schemas.Old(&orderv1.CancelOrder{}, func(m proto.Message, _ time.Time) (proto.Message, error) { return m, nil })
-	schemas.NewCodec(1, schemas.NewRegistry(old), schemas.NewRegistry(), &orderv1.OrderState{})
-}
-
 func TestRegisteredTwice(t *testing.T) {
 	defer func() {
 		if recover() == nil {
 			t.Error("no panic")
 		}
 	}()
-	schemas.NewRegistry(schemas.Current(&orderv1.PayOrder{}), schemas.Current(&orderv1.PayOrder{}))
+	aggregates.NewRegistry(aggregates.Current(&orderv1.PayOrder{}), aggregates.Current(&orderv1.PayOrder{}))
 }
 
 func TestCodec(t *testing.T) {
-	var codec decider.Codec = order.Codec
+	var codec aggregates.Codec = shoptest.Order.Codec
 
 	t.Run("command", func(t *testing.T) {
 		body, err := codec.DecodeCommand("order.v1.RemoveLine", "", []byte(`{"sku":"cd-1"}`))

@@ -48,12 +48,12 @@ func samples() []proto.Message {
 		},
 		&cqrsflowv1.EventBody{ContentType: "application/json", Data: []byte("{}")},
 		&cqrsflowv1.Snapshot{
-			Version: 100, EventOffset: 123_456, CodecVersion: 1, Fingerprint: 2, State: []byte{0x08, 0x01},
+			Version: 100, EventOffset: 123_456, StateVersion: 2, State: []byte{0x08, 0x01},
 			RecordedTimeUnixNano: noon.UnixNano(), EffectiveTimeMaxUnixNano: noon.UnixNano() + 1, Generation: 1795536000000,
 		},
 		&cqrsflowv1.CheckpointMarker{
 			EventOffset: 123_456, Events: 120_000, AppendOffset: 699_998, CommandOffset: 700_000, TopicId: "Xb3kT1mBQ9-7dJ0bTqYv2A",
-			RecordedTimeUnixNano: noon.UnixNano(), Fingerprint: 2, Generation: 1795536000000, OutcomeOffset: 700_123, Window: window,
+			RecordedTimeUnixNano: noon.UnixNano(), StateVersion: 2, Generation: 1795536000000, OutcomeOffset: 700_123, Window: window,
 		},
 		window,
 		&cqrsflowv1.KnownCommands{Epoch: 7, Generation: 1795536000000, Commands: []byte{1, 2, 3}},

@@ -10,12 +10,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
-	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	"github.com/cqrsflow/cqrsflow/schemas/bench"
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -169,7 +168,7 @@ func TestValidate(t *testing.T) {
 			}
 		})
 	}
-	for _, name := range slices.Concat(order.Commands.Types(), customer.Commands.Types(), bench.Commands.Types()) {
+	for _, name := range slices.Concat(shoptest.Codec(shoptest.Order).Commands.Types(), shoptest.Codec(shoptest.Customer).Commands.Types(), shoptest.Codec(shoptest.Account).Commands.Types()) {
 		if !covered[name] {
 			t.Errorf("no test validates a %s", name)
 		}
@@ -191,7 +190,7 @@ func TestValidateBoundsWhatItReports(t *testing.T) {
 }
 
 func TestAllRulesCanBeApplied(t *testing.T) {
-	for _, r := range []*schemas.Registry{order.Commands, customer.Commands, bench.Commands, order.Events, customer.Events, bench.Events} {
+	for _, r := range []*aggregates.Registry{shoptest.Codec(shoptest.Order).Commands, shoptest.Codec(shoptest.Customer).Commands, shoptest.Codec(shoptest.Account).Commands, shoptest.Codec(shoptest.Order).Events, shoptest.Codec(shoptest.Customer).Events, shoptest.Codec(shoptest.Account).Events} {
 		for _, name := range r.Types() {
 			m, err := r.New(name)
 			if err != nil {

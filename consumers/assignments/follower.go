@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
@@ -32,10 +32,10 @@ type Config struct {
 	// Prefix is the prefix of the topics; empty means topology.DefaultPrefix.
 	Prefix string
 	// Experiment is the aggregate type of experiments.
-	Experiment *decider.Type
+	Experiment *aggregates.Type
 	// Tried are the aggregate types whose variants can be tried, by name. They provide the default variants, and a
 	// running plan with a variant that is not registered is logged.
-	Tried map[string]*decider.Type
+	Tried map[string]*aggregates.Type
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
@@ -61,7 +61,7 @@ type Follower struct {
 // followed is the state of an experiment. If one of its events could not be applied, it is broken and counts as
 // stopped.
 type followed struct {
-	decider.Snapshot
+	aggregates.Snapshot
 	broken bool
 }
 

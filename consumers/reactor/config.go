@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -59,7 +59,7 @@ type Config struct {
 	Instance string
 	// Aggregates are the registrations of the aggregate types to read, by name. Wants are the event types to react
 	// to, by aggregate.
-	Aggregates map[string]*decider.Type
+	Aggregates map[string]*aggregates.Type
 	Wants      map[string][]string
 	// Targets are the aggregate types to which commands are sent.
 	Targets []string

@@ -13,10 +13,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/internal/logtest"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // An event causes the commands of all reactions for its type, in their order.
@@ -149,7 +149,7 @@ func TestUnknownTypeIsNotPassedOver(t *testing.T) {
 	}
 	order := *cfg.Aggregates["order"]
 	order.Events = append(slices.Clone(order.Events), "order.v9.Unheard")
-	cfg.Aggregates = map[string]*decider.Type{"order": &order}
+	cfg.Aggregates = map[string]*aggregates.Type{"order": &order}
 	cfg.From = reactor.Refuse
 	start(t, cfg)
 	logtest.Until(t, "the next version continues there", func() bool { return len(commands(t, log)) == 1 })

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -29,7 +29,7 @@ type Config struct {
 	// isolation level and offsets, override them.
 	Client []kgo.Opt
 	// Aggregates are the aggregate types to read, by name.
-	Aggregates map[string]*decider.Type
+	Aggregates map[string]*aggregates.Type
 	// Wants are the event types to apply, by aggregate; none means all of them.
 	Wants map[string][]string
 	// Only, if set, selects among them by an event's metadata. Those that it refuses are not decoded, and only move the

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 )
 
@@ -30,7 +30,7 @@ const (
 // reader turns the records of one partition into events or outcomes. It is not safe for concurrent use.
 type reader struct {
 	p     Partition
-	typ   *decider.Type
+	typ   *aggregates.Type
 	raw   bool
 	wants map[string]bool            // nil wants everything
 	only  func(*event.Envelope) bool // nil wants everything

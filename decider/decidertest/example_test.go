@@ -3,8 +3,6 @@ package decidertest_test
 import (
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -13,8 +11,8 @@ import (
 // Tests describe what has happened, the command, and what follows from it.
 func ExampleGiven() {
 	_ = func(t *testing.T) { // func TestCancel(t *testing.T)
-		var placed proto.Message = &orderv1.OrderPlaced{Customer: "ada"}
-		decidertest.Given(t, order.Decider, placed).When(&orderv1.CancelOrder{}).Then(&orderv1.OrderCancelled{})
-		decidertest.Given(t, order.Decider).When(&orderv1.CancelOrder{}).ThenRejected("order_not_found")
+		placed := &orderv1.OrderPlaced{Customer: "ada"}
+		decidertest.Given(t, order.Aggregate, placed).When(&orderv1.CancelOrder{}).Then(&orderv1.OrderCancelled{})
+		decidertest.Given(t, order.Aggregate).When(&orderv1.CancelOrder{}).ThenRejected("order_not_found")
 	}
 }

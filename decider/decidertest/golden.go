@@ -14,32 +14,34 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // golden is the content of a golden file.
 type golden struct {
-	// Fingerprint is that of the registration when the folds were made.
-	Fingerprint uint32 `json:"fingerprint"`
+	// Version is that of the aggregate when the folds were made.
+	Version uint32 `json:"version"`
 	// Folds maps the name of each history to a hash of all its states.
 	Folds map[string]string `json:"folds"`
 }
 
-// GoldenFolds folds histories and compares the results with a golden file. It fails if Evolve no longer produces the
-// same states and the fingerprint was not raised, because existing snapshots would then be wrong. The same applies if a
+// GoldenFolds folds histories and compares the results with a golden file. It fails if the handlers no longer produce the
+// same states and the version was not raised, because existing snapshots would then be wrong. The same applies if a
 // field of a state's message was renamed, because lists and queries still use the old name.
 //
-// If the fingerprint was raised, or histories were added or removed, run the test with update set to write the file.
+// If the version was raised, or histories were added or removed, run the test with update set to write the file.
 // The test usually defines a flag for it:
 //
 //	var update = flag.Bool("update", false, "write golden files")
 //
-// Update never writes states that changed without a new fingerprint.
-func GoldenFolds[D, E, S any](t TB, path string, update bool, spec decider.Spec[D, E, S], histories map[string][]E) {
+// Update never writes states that changed without a new version.
+func GoldenFolds[S proto.Message](t TB, path string, update bool, a *decider.Aggregate[S], histories map[string][]proto.Message) {
 	t.Helper()
-	fingerprint := spec.Fingerprint
-	now := golden{Fingerprint: fingerprint, Folds: map[string]string{}}
+	Given(t, a) // it checks the aggregate
+	version := aggregates.Must(a.Type()).Version
+	now := golden{Version: version, Folds: map[string]string{}}
 	for name, events := range histories {
-		now.Folds[name] = foldHash(t, spec.Decider, events)
+		now.Folds[name] = foldHash(t, a, events)
 	}
 	was, err := readGolden(path)
 	if err != nil {
@@ -62,19 +64,19 @@ func GoldenFolds[D, E, S any](t TB, path string, update bool, spec decider.Spec[
 	slices.Sort(changed)
 	slices.Sort(others)
 	switch {
-	case was.Fingerprint > fingerprint:
-		t.Fatalf("the fingerprint is %d, but %s was written with %d; it must never decrease", fingerprint, path, was.Fingerprint)
-	case was.Fingerprint == fingerprint && len(changed) > 0:
-		t.Fatalf("Evolve folds these histories into other states than before, or fields were renamed: %s. "+
-			"Raise the aggregate's Fingerprint from %d to %d, which discards old snapshots and rebuilds lists, then %s",
-			strings.Join(changed, ", "), fingerprint, fingerprint+1, rerun)
+	case was.Version > version:
+		t.Fatalf("the version is %d, but %s was written with %d; it must never decrease", version, path, was.Version)
+	case was.Version == version && len(changed) > 0:
+		t.Fatalf("the handlers fold these histories into other states than before, or fields were renamed: %s. "+
+			"Raise the aggregate's decider.Version from %d to %d, which discards old snapshots and rebuilds lists, then %s",
+			strings.Join(changed, ", "), version, version+1, rerun)
 	case update:
 		if err := writeGolden(path, now); err != nil {
 			t.Fatalf("golden folds: %v", err)
 		}
-	case was.Fingerprint != fingerprint || len(others) > 0:
-		t.Fatalf("%s has fingerprint %d, the registration has %d, and these histories were added or removed: [%s]. To write the file, %s",
-			path, was.Fingerprint, fingerprint, strings.Join(others, ", "), rerun)
+	case was.Version != version || len(others) > 0:
+		t.Fatalf("%s has version %d, the aggregate has %d, and these histories were added or removed: [%s]. To write the file, %s",
+			path, was.Version, version, strings.Join(others, ", "), rerun)
 	}
 }
 
@@ -82,10 +84,10 @@ func GoldenFolds[D, E, S any](t TB, path string, update bool, spec decider.Spec[
 const rerun = "run this test with its argument update set to true (usually by a flag that the test defines, such as -update)"
 
 // foldHash returns a hash of every state of a history.
-func foldHash[D, E, S any](t TB, d decider.Decider[D, E, S], events []E) string {
+func foldHash[S proto.Message](t TB, d *decider.Aggregate[S], events []proto.Message) string {
 	t.Helper()
 	h := sha256.New()
-	state := d.Initial()
+	state := d.Fold()
 	h.Write(bytesOf(t, state))
 	for _, e := range events {
 		state = d.Evolve(state, e)
@@ -95,13 +97,9 @@ func foldHash[D, E, S any](t TB, d decider.Decider[D, E, S], events []E) string 
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// bytesOf returns a message as in a snapshot, followed by its JSON; for any other value, everything reachable from it.
-func bytesOf(t TB, state any) []byte {
+// bytesOf returns a message as in a snapshot, followed by its JSON.
+func bytesOf(t TB, m proto.Message) []byte {
 	t.Helper()
-	m, ok := state.(proto.Message)
-	if !ok {
-		return []byte(render(state))
-	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
 		t.Fatalf("encode the state: %v", err)

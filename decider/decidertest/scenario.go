@@ -1,18 +1,19 @@
-// Package decidertest tests deciders with scenarios (given, when, then), laws that hold for every history, and golden
-// folds. All of them also check purity: functions must not modify their arguments, and must return the same result when
-// called again.
+// Package decidertest tests aggregates with scenarios (given, when, then), laws that hold for every history, and golden
+// folds. All of them also check purity: the handler of a command must not modify its arguments, and every handler must
+// have the same result when it is called again. An event without a handler fails the test.
 package decidertest
 
 import (
 	"errors"
-	"reflect"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // TB is the part of testing.TB that this package needs. rapid.T implements it as well.
@@ -22,53 +23,60 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// Scenario is a decider with a history. Create it with Given. When can be called several times.
-type Scenario[D, E, S any] struct {
+// Command is a command with its metadata.
+type Command struct {
+	decider.Command
+	Body proto.Message
+}
+
+// Decide is Aggregate.Decide for a Command, for tests that check the result themselves.
+func Decide[S proto.Message](a *decider.Aggregate[S], c Command, state S) (decider.Events, error) {
+	return a.Decide(c.Command, state, c.Body)
+}
+
+// Scenario is an aggregate with a history. Create it with Given. When can be called several times.
+type Scenario[S proto.Message] struct {
 	t       TB
-	decider decider.Decider[D, E, S]
-	events  []E
-	// trail has the state after each event, beginning with the initial one.
-	trail trail[S]
+	decider *decider.Aggregate[S]
+	events  []proto.Message
+	// states has the state after each event, beginning with the initial one.
+	states []S
 }
 
 // Given starts a scenario with the events that have happened, oldest first. Pass none for an aggregate that does not
-// exist. If E is an interface, Go infers it only for events that are declared with it:
-//
-//	var opened proto.Message = &ticketv1.Opened{}
-func Given[D, E, S any](t TB, d decider.Decider[D, E, S], events ...E) *Scenario[D, E, S] {
+// exist. It fails the test if the aggregate is invalid or an event has no handler.
+func Given[S proto.Message](t TB, d *decider.Aggregate[S], events ...proto.Message) *Scenario[S] {
 	t.Helper()
-	s := &Scenario[D, E, S]{t: t, decider: d}
-	s.trail.add(d.Initial())
-	if diff := diff(d.Initial(), d.Initial()); diff != "" {
-		t.Fatalf("Initial returns different states (-first +second):\n%s", diff)
+	s := &Scenario[S]{t: t, decider: d}
+	if _, err := d.Type(); err != nil {
+		t.Fatalf("%v", err)
 	}
+	s.states = append(s.states, d.Fold())
 	s.extend(events)
-	s.trail.check(t)
 	return s
 }
 
-func (s *Scenario[D, E, S]) extend(events []E) {
+func (s *Scenario[S]) extend(events []proto.Message) {
 	s.t.Helper()
 	for _, e := range events {
-		s.trail.add(evolve(s.t, s.decider, s.trail.last(), e))
+		s.states = append(s.states, evolve(s.t, s.decider, s.State(), e))
 		s.events = append(s.events, e)
 	}
 }
 
 // When decides a command on the current state. The command's ID, stream and times are arbitrary but fixed; if they
 // matter, use WhenCommand.
-func (s *Scenario[D, E, S]) When(body D) *Decision[D, E, S] {
+func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 	s.t.Helper()
-	return s.WhenCommand(decider.Command[D]{Command: metadata, Body: body})
+	return s.WhenCommand(Command{Command: metadata, Body: body})
 }
 
 // WhenCommand is like When, but the test sets the command's metadata, except Version, which is always the number of
 // events so far.
-func (s *Scenario[D, E, S]) WhenCommand(command decider.Command[D]) *Decision[D, E, S] {
+func (s *Scenario[S]) WhenCommand(command Command) *Decision[S] {
 	s.t.Helper()
 	events, err := s.decide(command)
-	s.trail.check(s.t)
-	return &Decision[D, E, S]{scenario: s, events: events, err: err}
+	return &Decision[S]{scenario: s, events: events, err: err}
 }
 
 // metadata is that of commands for which the test gives none.
@@ -76,32 +84,32 @@ var metadata = event.Command{ID: "command-1", Stream: "stream-1", Time: noon, Re
 
 var noon = time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)
 
-func (s *Scenario[D, E, S]) decide(command decider.Command[D]) ([]E, error) {
+func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	s.t.Helper()
 	command.Version = event.Version(len(s.events))
-	return decide(s.t, s.decider, command, s.trail.last())
+	return decide(s.t, s.decider, command, s.State())
 }
 
 // State returns the state after the history.
-func (s *Scenario[D, E, S]) State() S { return s.trail.last() }
+func (s *Scenario[S]) State() S { return s.states[len(s.states)-1] }
 
 // ThenState checks the state after the history.
-func (s *Scenario[D, E, S]) ThenState(want S) {
+func (s *Scenario[S]) ThenState(want S) {
 	s.t.Helper()
-	if diff := diff(want, s.trail.last()); diff != "" {
+	if diff := diff(want, s.State()); diff != "" {
 		s.t.Errorf("unexpected state (-want +got):\n%s", diff)
 	}
 }
 
 // Decision is the result of a command.
-type Decision[D, E, S any] struct {
-	scenario *Scenario[D, E, S]
-	events   []E
+type Decision[S proto.Message] struct {
+	scenario *Scenario[S]
+	events   []proto.Message
 	err      error
 }
 
 // Then checks that the command caused exactly these events, and returns the scenario after them.
-func (d *Decision[D, E, S]) Then(want ...E) *Scenario[D, E, S] {
+func (d *Decision[S]) Then(want ...proto.Message) *Scenario[S] {
 	t := d.scenario.t
 	t.Helper()
 	if d.err != nil {
@@ -110,22 +118,21 @@ func (d *Decision[D, E, S]) Then(want ...E) *Scenario[D, E, S] {
 	if diff := diff(want, d.events); diff != "" && len(want)+len(d.events) > 0 {
 		t.Errorf("unexpected events (-want +got):\n%s", diff)
 	}
-	next := &Scenario[D, E, S]{t: t, decider: d.scenario.decider}
+	next := &Scenario[S]{t: t, decider: d.scenario.decider}
 	next.events = append(next.events, d.scenario.events...)
-	next.trail.states = append(next.trail.states, d.scenario.trail.states...)
+	next.states = append(next.states, d.scenario.states...)
 	next.extend(d.events)
-	next.trail.check(t)
 	return next
 }
 
 // ThenNothing checks that the command was accepted and caused no events.
-func (d *Decision[D, E, S]) ThenNothing() {
+func (d *Decision[S]) ThenNothing() {
 	d.scenario.t.Helper()
 	d.Then()
 }
 
 // ThenRejected checks that the domain rejected the command with this code and a message.
-func (d *Decision[D, E, S]) ThenRejected(code string) {
+func (d *Decision[S]) ThenRejected(code string) {
 	t := d.scenario.t
 	t.Helper()
 	var rejection *event.Rejection
@@ -142,15 +149,18 @@ func (d *Decision[D, E, S]) ThenRejected(code string) {
 }
 
 // ThenFails checks that the command failed with an error that wraps want and is not a rejection.
-func (d *Decision[D, E, S]) ThenFails(want error) {
+func (d *Decision[S]) ThenFails(want error) {
 	t := d.scenario.t
 	t.Helper()
-	if _, rejected := decider.AsRejection(d.err); rejected || !errors.Is(d.err, want) {
+	if _, rejected := aggregates.AsRejection(d.err); rejected || !errors.Is(d.err, want) {
 		t.Errorf("the command returned %v, want the error %v", d.err, want)
 	}
 }
 
 // diff describes how a and b differ; it is empty if they are equal. It compares protobuf messages as such.
 func diff(a, b any) string {
-	return cmp.Diff(a, b, protocmp.Transform(), cmp.Exporter(func(reflect.Type) bool { return true }))
+	if m, ok := a.(proto.Message); ok && proto.Equal(m, b.(proto.Message)) { // far quicker
+		return ""
+	}
+	return cmp.Diff(a, b, protocmp.Transform())
 }

@@ -1,8 +1,6 @@
 package experiment
 
 import (
-	"fmt"
-
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -11,68 +9,68 @@ import (
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
-// Decide returns the events that a command causes, or a rejection with one of the codes of this package. The command
-// must satisfy the rules of its schema.
-func Decide(cmd decider.Command[proto.Message], s *experimentv1.ExperimentState) ([]proto.Message, error) {
-	now, id := timestamppb.New(cmd.RecordedTime), cmd.Stream
-	if c, ok := cmd.Body.(*experimentv1.DefineExperiment); ok {
-		if s.GetStatus() == running || s.GetStatus() == stopped {
-			return nil, alreadyStarted(id, s)
-		}
-		if err := check(c.GetPlan()); err != nil {
-			return nil, err
-		}
-		return one(&experimentv1.ExperimentDefined{Plan: proto.CloneOf(c.GetPlan()), DefinedAt: now})
+func define(cmd decider.Command, s *experimentv1.ExperimentState, c *experimentv1.DefineExperiment) (decider.Events, error) {
+	if s.GetStatus() == running || s.GetStatus() == stopped {
+		return nil, wrongStatus(cmd.Stream, s, CodeStarted)
 	}
-	if s.GetStatus() == absent {
-		return nil, event.Reject(CodeNotFound, "there is no experiment %s", id)
+	if err := check(c.GetPlan()); err != nil {
+		return nil, err
 	}
-	switch c := cmd.Body.(type) {
-	case *experimentv1.StartExperiment:
-		if s.GetStatus() != defined {
-			return nil, alreadyStarted(id, s)
-		}
-		return one(&experimentv1.ExperimentStarted{StartedAt: now})
-	case *experimentv1.WidenExperiment:
-		if s.GetStatus() != running {
-			return nil, notRunning(id, s)
-		}
-		covered := int32(Parts)
-		if s.GetPlan().Coverage != nil {
-			covered = s.GetPlan().GetCoverage()
-		}
-		if c.GetCoverage() <= covered { // units that have seen a variant must not lose it
-			return nil, event.Reject(CodeNotWider, "experiment %s already covers %d of %d units; to cover fewer, stop it and define another one", id, covered, Parts)
-		}
-		return one(&experimentv1.ExperimentWidened{Coverage: c.GetCoverage()})
-	case *experimentv1.StopExperiment:
-		if s.GetStatus() != running {
-			return nil, notRunning(id, s)
-		}
-		return one(&experimentv1.ExperimentStopped{Reason: c.GetReason(), StoppedAt: now})
-	case *experimentv1.RecordOutcome:
-		if s.GetStatus() == defined {
-			return nil, notRunning(id, s)
-		}
-		for _, m := range metrics(s.GetPlan()) {
-			if m.GetName() == c.GetMetric() && m.GetEvent() == "" {
-				return one(&experimentv1.OutcomeRecorded{Unit: c.GetUnit(), Metric: c.GetMetric(), Value: c.GetValue()})
-			}
-		}
-		return nil, event.Reject(CodeMetricUnknown, "the plan of experiment %s has no metric %q that outcomes can be posted for", id, c.GetMetric())
-	}
-	return nil, fmt.Errorf("%w: experiments do not handle %T", event.ErrUnknownType, cmd.Body)
+	return one(&experimentv1.ExperimentDefined{Plan: c.GetPlan(), DefinedAt: timestamppb.New(cmd.RecordedTime)})
 }
 
-func alreadyStarted(id event.StreamID, s *experimentv1.ExperimentState) error {
-	return event.Reject(CodeStarted, "experiment %s is %s, so its plan cannot change; define another experiment", id, word(s.GetStatus()))
+func start(cmd decider.Command, s *experimentv1.ExperimentState, _ *experimentv1.StartExperiment) (decider.Events, error) {
+	if s.GetStatus() != defined {
+		return nil, wrongStatus(cmd.Stream, s, CodeStarted)
+	}
+	return one(&experimentv1.ExperimentStarted{StartedAt: timestamppb.New(cmd.RecordedTime)})
 }
 
-func notRunning(id event.StreamID, s *experimentv1.ExperimentState) error {
-	return event.Reject(CodeNotRunning, "experiment %s is not running; it is %s", id, word(s.GetStatus()))
+func widen(cmd decider.Command, s *experimentv1.ExperimentState, c *experimentv1.WidenExperiment) (decider.Events, error) {
+	if s.GetStatus() != running {
+		return nil, wrongStatus(cmd.Stream, s, CodeNotRunning)
+	}
+	covered := int32(Parts)
+	if s.GetPlan().Coverage != nil {
+		covered = s.GetPlan().GetCoverage()
+	}
+	if c.GetCoverage() <= covered { // units that have seen a variant must not lose it
+		return nil, event.Reject(CodeNotWider, "experiment %s already covers %d of %d units; to cover fewer, stop it and define another one", cmd.Stream, covered, Parts)
+	}
+	return one(&experimentv1.ExperimentWidened{Coverage: c.GetCoverage()})
 }
 
-func one(e proto.Message) ([]proto.Message, error) { return []proto.Message{e}, nil }
+func stop(cmd decider.Command, s *experimentv1.ExperimentState, c *experimentv1.StopExperiment) (decider.Events, error) {
+	if s.GetStatus() != running {
+		return nil, wrongStatus(cmd.Stream, s, CodeNotRunning)
+	}
+	return one(&experimentv1.ExperimentStopped{Reason: c.GetReason(), StoppedAt: timestamppb.New(cmd.RecordedTime)})
+}
+
+func record(cmd decider.Command, s *experimentv1.ExperimentState, c *experimentv1.RecordOutcome) (decider.Events, error) {
+	if s.GetStatus() == absent || s.GetStatus() == defined {
+		return nil, wrongStatus(cmd.Stream, s, CodeNotRunning)
+	}
+	for _, m := range metrics(s.GetPlan()) {
+		if m.GetName() == c.GetMetric() && m.GetEvent() == "" {
+			return one(&experimentv1.OutcomeRecorded{Unit: c.GetUnit(), Metric: c.GetMetric(), Value: c.GetValue()})
+		}
+	}
+	return nil, event.Reject(CodeMetricUnknown, "the plan of experiment %s has no metric %q that outcomes can be posted for", cmd.Stream, c.GetMetric())
+}
+
+// wrongStatus rejects a command with CodeStarted or CodeNotRunning, unless there is no such experiment.
+func wrongStatus(id event.StreamID, s *experimentv1.ExperimentState, code string) error {
+	switch {
+	case s.GetStatus() == absent:
+		return event.Reject(CodeNotFound, "there is no experiment %s", id)
+	case code == CodeStarted:
+		return event.Reject(code, "experiment %s is %s, so its plan cannot change; define another experiment", id, word(s.GetStatus()))
+	}
+	return event.Reject(code, "experiment %s is not running; it is %s", id, word(s.GetStatus()))
+}
+
+func one(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
 // check returns a rejection if the fields of a plan contradict each other. The schema has already checked each field
 // on its own.

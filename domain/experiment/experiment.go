@@ -1,18 +1,12 @@
 package experiment
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	"github.com/cqrsflow/cqrsflow/decider"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 // Name is the aggregate type.
 const Name = "experiment"
-
-// Fingerprint is the version of Evolve. Raise it whenever Evolve folds the same events into a different state:
-// snapshots taken before are then discarded. TestGoldenFolds fails if you forget.
-const Fingerprint = 2
 
 // Parts is the whole of which the coverage is a part.
 const Parts = 10_000
@@ -35,30 +29,31 @@ const (
 	CodeMetricUnknown = "metric_unknown"
 )
 
-// Decider is the aggregate. Bodies of commands and events are messages of cqrsflow.experiment.v1. Decisions use the recorded
-// time, so that a client cannot choose when an experiment began.
-var Decider = decider.Decider[proto.Message, proto.Message, *experimentv1.ExperimentState]{
-	Initial: func() *experimentv1.ExperimentState { return &experimentv1.ExperimentState{} },
-	Decide:  Decide,
-	Evolve:  Evolve,
-}
-
-// Spec registers the aggregate.
-func Spec(codec decider.Codec) decider.Spec[proto.Message, proto.Message, *experimentv1.ExperimentState] {
-	return decider.Spec[proto.Message, proto.Message, *experimentv1.ExperimentState]{
-		Name: Name, Plural: "experiments", Fingerprint: Fingerprint, Decider: Decider, Codec: codec,
-		Commands: []decider.CommandType{
-			{Type: "cqrsflow.experiment.v1.DefineExperiment", Name: "define", Public: true, Summary: "Define an experiment, or replace its plan before the start.", Example: example},
-			{Type: "cqrsflow.experiment.v1.StartExperiment", Name: "start", Public: true, Summary: "Start to assign units by the plan. From then on, only its coverage can be increased."},
-			{Type: "cqrsflow.experiment.v1.WidenExperiment", Name: "widen", Public: true, Summary: "Increase the share of units that take part. Units keep their variants.", Example: `{"coverage": 5000}`},
-			{Type: "cqrsflow.experiment.v1.StopExperiment", Name: "stop", Public: true, Summary: "Stop assigning units, so that all get the default variant."},
-			{Type: "cqrsflow.experiment.v1.RecordOutcome", Name: "outcomes", Public: true, Summary: "Post a measured value of a unit."},
-		},
-		Attributes: func(s *experimentv1.ExperimentState) map[string]any {
-			return map[string]any{"status": word(s.GetStatus())}
-		},
-	}
-}
+// Aggregate is the aggregate. Decisions use the recorded time, so that a client cannot choose when an experiment began.
+var Aggregate = decider.New[*experimentv1.ExperimentState](Name,
+	decider.Handle(define, decider.Example(example)),
+	decider.Handle(start),
+	decider.Handle(widen, decider.Example(`{"coverage": 5000}`)),
+	decider.Handle(stop),
+	decider.Handle(record, decider.Named("outcomes")),
+	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentDefined) {
+		s.Status, s.Plan, s.DefinedAt = defined, e.GetPlan(), e.GetDefinedAt()
+	}),
+	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentStarted) {
+		s.Status, s.StartedAt = running, e.GetStartedAt()
+	}),
+	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentWidened) {
+		if s.Plan != nil {
+			s.Plan.Coverage = new(e.GetCoverage())
+		}
+	}),
+	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentStopped) {
+		s.Status, s.StopReason, s.StoppedAt = stopped, e.GetReason(), e.GetStoppedAt()
+	}),
+	decider.Ignore[*experimentv1.OutcomeRecorded](), // only the read model adds them up
+	decider.Attributes(func(s *experimentv1.ExperimentState) map[string]any {
+		return map[string]any{"status": word(s.GetStatus())}
+	}))
 
 type status = experimentv1.ExperimentStatus
 

@@ -11,17 +11,16 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/experiment"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
-	experimentschema "github.com/cqrsflow/cqrsflow/schemas/experiment"
 )
 
 var update = flag.Bool("update", false, "write golden files")
 
-type command = decider.Command[proto.Message]
+type command = decidertest.Command
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -50,9 +49,9 @@ func define(p *experimentv1.Plan) *experimentv1.DefineExperiment {
 	return &experimentv1.DefineExperiment{Plan: p}
 }
 
-func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[proto.Message, proto.Message, *experimentv1.ExperimentState] {
+func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*experimentv1.ExperimentState] {
 	t.Helper()
-	return decidertest.Given(t, experiment.Decider, events...)
+	return decidertest.Given(t, experiment.Aggregate, events...)
 }
 
 // An experiment is defined, started and stopped, in this order and once.
@@ -72,7 +71,7 @@ func TestLife(t *testing.T) {
 	stopped.WhenCommand(cmd(4, stop)).ThenRejected(experiment.CodeNotRunning)
 	stopped.ThenState(&experimentv1.ExperimentState{Status: experimentv1.ExperimentStatus_EXPERIMENT_STATUS_STOPPED, Plan: plan(nil),
 		DefinedAt: at(1), StartedAt: at(2), StoppedAt: at(3), StopReason: "enough"})
-	for _, s := range []*decidertest.Scenario[proto.Message, proto.Message, *experimentv1.ExperimentState]{running, stopped} {
+	for _, s := range []*decidertest.Scenario[*experimentv1.ExperimentState]{running, stopped} {
 		s.WhenCommand(cmd(5, start)).ThenRejected(experiment.CodeStarted)
 		s.WhenCommand(cmd(5, define(first))).ThenRejected(experiment.CodeStarted)
 	}
@@ -116,8 +115,8 @@ func TestPlansThatDoNotFit(t *testing.T) {
 		"two metrics are called":         func(p *experimentv1.Plan) { p.Guardrails[0].Name = "revenue" },
 		"but event is empty":             func(p *experimentv1.Plan) { p.Primary.Event = "" },
 	} {
-		_, err := experiment.Decide(cmd(1, define(plan(change))), experiment.Decider.Initial())
-		if r, ok := decider.AsRejection(err); !ok || r.Code != experiment.CodePlanInvalid || !strings.Contains(r.Message, want) {
+		_, err := decidertest.Decide(experiment.Aggregate, cmd(1, define(plan(change))), experiment.Aggregate.Fold())
+		if r, ok := aggregates.AsRejection(err); !ok || r.Code != experiment.CodePlanInvalid || !strings.Contains(r.Message, want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
@@ -136,7 +135,7 @@ func TestLaws(t *testing.T) {
 			}).Draw(t, "command")))
 		}
 		started := false
-		for _, e := range decidertest.Laws(t, experiment.Decider, life...) {
+		for _, e := range decidertest.Laws(t, experiment.Aggregate, life...) {
 			happened[string(e.ProtoReflect().Descriptor().FullName())]++
 			switch e.(type) {
 			case *experimentv1.ExperimentStarted, *experimentv1.ExperimentDefined:
@@ -147,7 +146,7 @@ func TestLaws(t *testing.T) {
 			}
 		}
 	})
-	for _, typ := range experimentschema.Codec.EventTypes() {
+	for _, typ := range aggregates.Must(experiment.Aggregate.Type()).Events {
 		if happened[typ] == 0 {
 			t.Errorf("%s never happened, so the generator does not cover it; %v", typ, happened)
 		}
@@ -157,7 +156,7 @@ func TestLaws(t *testing.T) {
 func TestGoldenFolds(t *testing.T) {
 	whole := []proto.Message{&experimentv1.ExperimentDefined{Plan: plan(nil), DefinedAt: at(1)}, &experimentv1.ExperimentStarted{StartedAt: at(2)},
 		&experimentv1.OutcomeRecorded{Unit: "ada", Metric: "complaints", Value: 1}, &experimentv1.ExperimentStopped{Reason: "enough", StoppedAt: at(3)}}
-	decidertest.GoldenFolds(t, "testdata/folds.json", *update, experiment.Spec(nil), map[string][]proto.Message{
+	decidertest.GoldenFolds(t, "testdata/folds.json", *update, experiment.Aggregate, map[string][]proto.Message{
 		"whole": whole,
 		"wider": append(whole[:2:2], &experimentv1.ExperimentWidened{Coverage: 5000}),
 		"empty": {&experimentv1.ExperimentDefined{}, &experimentv1.ExperimentStarted{}, &experimentv1.OutcomeRecorded{}, &experimentv1.ExperimentStopped{}},
@@ -166,18 +165,14 @@ func TestGoldenFolds(t *testing.T) {
 
 // Every registered command and event is tested here, and the attributes have the status.
 func TestExhaustive(t *testing.T) {
-	spec, events := experiment.Spec(nil), experimentschema.Codec.EventTypes()
-	if len(spec.Commands) != 5 || len(events) != 5 {
-		t.Errorf("there are new commands or events; test them here: %v %v", spec.Commands, events)
+	spec := aggregates.Must(experiment.Aggregate.Type())
+	if len(spec.Commands) != 5 || len(spec.Events) != 5 {
+		t.Errorf("there are new commands or events; test them here: %v %v", spec.Commands, spec.Events)
 	}
 	for n, want := range []string{"", "defined", "running", "stopped"} {
 		s := &experimentv1.ExperimentState{Status: experimentv1.ExperimentStatus(n)}
 		if got := spec.Attributes(s); fmt.Sprint(got) != fmt.Sprintf("map[status:%s]", want) {
 			t.Errorf("the attributes of status %d are %v", n, got)
 		}
-	}
-	before := experiment.Decider.Fold(&experimentv1.ExperimentDefined{Plan: plan(nil)})
-	if after := experiment.Evolve(before, &experimentv1.StartExperiment{}); !proto.Equal(before, after) {
-		t.Error("a message that is not an event changed the state")
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/user"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -19,15 +18,15 @@ var update = flag.Bool("update", false, "write golden files")
 
 var now = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func record(version int64, erased bool, roles ...string) decider.Command[proto.Message] {
-	return decider.Command[proto.Message]{Command: event.Command{Stream: "u-1", RecordedTime: now}, Body: &userv1.RecordUser{AccountVersion: version, Roles: roles, Erased: erased}}
+func record(version int64, erased bool, roles ...string) decidertest.Command {
+	return decidertest.Command{Command: event.Command{Stream: "u-1", RecordedTime: now}, Body: &userv1.RecordUser{AccountVersion: version, Roles: roles, Erased: erased}}
 }
 
 // Each change is recorded once, in whatever order the commands arrive, and an erased user stays erased. An erasure counts
 // whatever its version.
 func TestUsersAreRecorded(t *testing.T) {
 	at := timestamppb.New(now)
-	registered := decidertest.Given(t, user.Decider).WhenCommand(record(3, false, "customer", "clerk")).
+	registered := decidertest.Given(t, user.Aggregate).WhenCommand(record(3, false, "customer", "clerk")).
 		Then(&userv1.UserRegistered{AccountVersion: 3, Roles: []string{"clerk", "customer"}, RecordedAt: at})
 	registered.WhenCommand(record(3, false, "admin")).ThenNothing()
 	registered.WhenCommand(record(2, false, "admin")).ThenNothing()
@@ -37,11 +36,11 @@ func TestUsersAreRecorded(t *testing.T) {
 	erased := registered.WhenCommand(record(5, true)).Then(&userv1.UserErased{AccountVersion: 5, RecordedAt: at})
 	erased.WhenCommand(record(6, false, "admin")).ThenNothing()
 	// The registration and the erasure may be recorded as one.
-	decidertest.Given(t, user.Decider).WhenCommand(record(2, true)).Then(&userv1.UserErased{AccountVersion: 2, RecordedAt: at})
+	decidertest.Given(t, user.Aggregate).WhenCommand(record(2, true)).Then(&userv1.UserErased{AccountVersion: 2, RecordedAt: at})
 }
 
 func TestGoldenFolds(t *testing.T) {
-	decidertest.GoldenFolds(t, "testdata/folds.json", *update, user.Spec(nil), map[string][]proto.Message{
+	decidertest.GoldenFolds(t, "testdata/folds.json", *update, user.Aggregate, map[string][]proto.Message{
 		"changed": {&userv1.UserRegistered{AccountVersion: 1, Roles: []string{"customer"}}, &userv1.UserChanged{AccountVersion: 4, Roles: []string{"clerk"}}},
 		"erased":  {&userv1.UserRegistered{AccountVersion: 1, Roles: []string{"customer"}}, &userv1.UserErased{AccountVersion: 5}},
 	})

@@ -13,11 +13,11 @@ import (
 // Parts returns the parts of the shop.
 func Parts() []cqrsflow.Part {
 	return []cqrsflow.Part{
-		cqrsflow.Aggregate(order.Spec, cqrsflow.List(order.Fields...), cqrsflow.Search(order.Texts...),
+		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List(order.Fields...), cqrsflow.Search(order.Texts...),
 			cqrsflow.Metric("revenue", "Revenue (paid)", order.Revenue), cqrsflow.Metric("orders", "Orders placed", order.Placed)),
 		cqrsflow.Schema(order.Schema),
 		cqrsflow.Policies(order.Policies),
-		cqrsflow.Aggregate(customer.Spec, cqrsflow.List(customer.Fields...)),
+		cqrsflow.Aggregate(customer.Aggregate, cqrsflow.List(customer.Fields...)),
 		cqrsflow.Schema(customer.Schema),
 		cqrsflow.Policies(customer.Policies),
 		cqrsflow.Reactor(purchases.Reactor),

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/producer"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -73,7 +73,7 @@ func (s *System) Fill(t *testing.T, partitions, orders int) {
 // writer writes the log of one partition.
 type writer struct {
 	partitions int
-	typ        *decider.Type
+	typ        *aggregates.Type
 	topics     topology.Topics
 	partition  int32
 	commands   *kgo.Client // without transactions, as publishers write

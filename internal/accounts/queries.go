@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/session"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
@@ -72,7 +72,7 @@ func (s *Store) Caller(ctx context.Context, id, in string) (*userv1.UserState, *
 	if err == nil {
 		err = counts(u, in, state, s.at(now, time.Time{}))
 	}
-	if r, ok := decider.AsRejection(err); ok {
+	if r, ok := aggregates.AsRejection(err); ok {
 		return nil, nil, fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, id, in, r.Code)
 	}
 	return u, state, fault(err)
@@ -87,18 +87,14 @@ func (s *Store) Roles(ctx context.Context, id, in string) ([]string, error) {
 
 // counts rejects a session that has ended, by itself or with all sessions of its user, or whose user is locked.
 func counts(u *userv1.UserState, id string, s *sessionv1.SessionState, now time.Time) error {
-	if _, err := session.Decide(asking(id, now, &sessionv1.CheckSession{}), s); err != nil {
+	if _, err := session.Aggregate.Decide(decider.Command{Stream: event.StreamID(id), RecordedTime: now}, s, &sessionv1.CheckSession{}); err != nil {
 		return err
 	}
-	if _, err := user.Decide(asking(s.GetUser(), now, &userv1.CheckUser{}), u); err != nil {
+	if _, err := user.Aggregate.Decide(decider.Command{Stream: event.StreamID(s.GetUser()), RecordedTime: now}, u, &userv1.CheckUser{}); err != nil {
 		return err
 	}
 	if u.GetSessionsEndedAt() != nil && u.GetSessionKept() != id && !s.GetAuthenticatedAt().AsTime().After(u.GetSessionsEndedAt().AsTime()) {
 		return event.Reject(session.CodeRevoked, "all sessions of the user were ended")
 	}
 	return nil
-}
-
-func asking(id string, now time.Time, body proto.Message) decider.Command[proto.Message] {
-	return decider.Command[proto.Message]{Command: event.Command{Stream: event.StreamID(id), RecordedTime: now}, Body: body}
 }

@@ -82,10 +82,10 @@ func PoolConfig(url string) (*pgxpool.Config, error) {
 // for tests; it is otherwise nil.
 func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 	s := &Store{pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: prefix}}, clock: clock}
-	s.Users = Table[*userv1.UserState]{s, "users", user.Decider}
-	s.Unknown = Table[*userv1.UserState]{s, "unknown", user.Decider}
-	s.Sessions = Table[*sessionv1.SessionState]{s, "sessions", session.Decider}
-	s.Sources = Table[*sourcev1.SourceState]{s, "sources", source.Decider}
+	s.Users = Table[*userv1.UserState]{s, "users", user.Aggregate}
+	s.Unknown = Table[*userv1.UserState]{s, "unknown", user.Aggregate}
+	s.Sessions = Table[*sessionv1.SessionState]{s, "sessions", session.Aggregate}
+	s.Sources = Table[*sourcev1.SourceState]{s, "sources", source.Aggregate}
 	return s
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -25,7 +26,7 @@ const CodeEmailTaken = "email_claimed"
 type Table[S proto.Message] struct {
 	store   *Store
 	name    string
-	decider decider.Decider[proto.Message, proto.Message, S]
+	decider *decider.Aggregate[S]
 }
 
 // Row is a row of a table.
@@ -52,14 +53,14 @@ func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (ro
 	for err = errRaced; errors.Is(err, errRaced); {
 		row, err = t.do(ctx, id, command)
 	}
-	if _, rejected := decider.AsRejection(err); err != nil && !rejected {
+	if _, rejected := aggregates.AsRejection(err); err != nil && !rejected {
 		err = fmt.Errorf("%s: %w", schemas.Name(command), err)
 	}
 	return row, err
 }
 
 func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (row Row[S], err error) {
-	row = Row[S]{ID: id, State: t.decider.Initial()}
+	row = Row[S]{ID: id, State: t.decider.Fold()}
 	conn, err := t.store.pool.Acquire(ctx)
 	if err != nil {
 		return row, fault(err)
@@ -87,12 +88,12 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	if err := conn.SendBatch(ctx, &read).Close(); err != nil {
 		return row, fault(err)
 	}
-	events, err := t.decider.Decide(decider.Command[proto.Message]{Command: event.Command{Stream: event.StreamID(id), RecordedTime: row.At}, Body: command}, row.State)
+	events, err := t.decider.Decide(decider.Command{Stream: event.StreamID(id), RecordedTime: row.At}, row.State, command)
 	if err != nil || len(events) == 0 {
 		return row, err
 	}
 	next := row
-	next.State, next.Version = t.decider.FoldFrom(row.State, events...), row.Version+1
+	next.State, next.Version = t.decider.Evolve(row.State, events...), row.Version+1
 	var write pgx.Batch
 	if err := t.queue(ctx, &write, next, events); err != nil {
 		return row, err
@@ -132,7 +133,7 @@ func (t *Table[S]) Get(ctx context.Context, id string) (Row[S], error) {
 func (t *Table[S]) first(ctx context.Context, id, where string, args ...any) (Row[S], error) {
 	rows, err := t.rows(ctx, where, args...)
 	if err != nil || len(rows) == 0 {
-		return Row[S]{ID: id, State: t.decider.Initial()}, err
+		return Row[S]{ID: id, State: t.decider.Fold()}, err
 	}
 	return rows[0], nil
 }
@@ -140,7 +141,7 @@ func (t *Table[S]) first(ctx context.Context, id, where string, args ...any) (Ro
 func (t *Table[S]) rows(ctx context.Context, where string, args ...any) ([]Row[S], error) {
 	found, _ := t.store.pool.Query(ctx, "SELECT id, version, state, clock_timestamp() FROM {accounts}."+t.name+" "+where, args...) // CollectRows returns its error
 	rows, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (Row[S], error) {
-		row := Row[S]{State: t.decider.Initial()}
+		row := Row[S]{State: t.decider.Fold()}
 		var state []byte
 		if err := r.Scan(&row.ID, &row.Version, &state, &row.At); err != nil {
 			return row, err

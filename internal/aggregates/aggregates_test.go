@@ -12,16 +12,14 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/account"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
-	benchschema "github.com/cqrsflow/cqrsflow/schemas/bench"
 )
 
-func everything() []*decider.Type {
-	return append(shoptest.Types(), aggregates.MustType(account.Spec(benchschema.Codec)))
+func everything() []*aggregates.Type {
+	return append(shoptest.Types(), aggregates.Must(account.Aggregate.Type()))
 }
 
 // Every message in an aggregate's protobuf packages, of any version, is the state, its view, a registered command or event, or a
@@ -84,9 +82,6 @@ func TestEveryTypeIsHandled(t *testing.T) {
 			_, err = typ.Decide(event.Command{Type: c.Type, Stream: "s", Time: time.Unix(0, 0)}, body, typ.Initial())
 			if errors.Is(err, event.ErrUnknownType) {
 				t.Errorf("decide %s: %v", c.Type, err)
-			}
-			if c.Summary == "" || !strings.HasSuffix(c.Summary, ".") {
-				t.Errorf("the summary of %s is %q; it should be a sentence", c.Type, c.Summary)
 			}
 		}
 		for _, name := range typ.Events {

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/devfile"
@@ -206,7 +206,7 @@ func (h *Hosted) Do(ctx context.Context, c event.Command, aggregate, contentType
 // Await implements producer.Commands, like Do. It passes over streams that the principal may not read. An event type that nothing appends is event.ErrUnknownType.
 func (h *Hosted) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
 	for _, name := range u.Events {
-		if _, err := decider.Appends(h.program.Types, name); err != nil {
+		if _, err := aggregates.Appends(h.program.Types, name); err != nil {
 			return first, last, err
 		}
 	}
@@ -254,7 +254,7 @@ func (h *Hosted) sees(ctx context.Context, o event.Outcome, what string) bool {
 	case o.State != nil:
 		state, err = t.Codec.DecodeState(o.State)
 	case o.Version > 0 && h.process.store != nil: // it is large, or from before a repeat
-		var past decider.Snapshot
+		var past aggregates.Snapshot
 		past, err = query.NewHistory(h.process.store.Pool(), t).State(ctx, t.Name, o.Stream, query.At{})
 		state = past.State
 	}

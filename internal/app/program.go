@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/domain/experiment"
+	"github.com/cqrsflow/cqrsflow/domain/user"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/elastic"
@@ -23,10 +26,10 @@ func Program(parts ...program.Part) (*program.Set, error) {
 		Experiments: slices.ContainsFunc(parts, func(p program.Part) bool { return p.Experiments }),
 	}
 	if own.Accounts {
-		own.Types = append(own.Types, aggregates.User)
+		own.Types = append(own.Types, aggregates.Must(user.Aggregate.Type()))
 	}
 	if own.Experiments {
-		own.Types = append(own.Types, aggregates.Experiment)
+		own.Types = append(own.Types, aggregates.Must(experiment.Aggregate.Type()))
 	}
 	b := program.Built{Types: own.Types, Projections: builtInProjections(&own, ""), Others: []string{"processor"}, Accounts: own.Accounts, Experiments: own.Experiments}
 	for _, rt := range routes(&own).Routes {

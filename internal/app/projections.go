@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
@@ -46,7 +46,7 @@ func builtInProjections(s *program.Set, prefix string) []postgres.Projection {
 // experimentsProjection returns the projection of experiments and of all aggregate types that experiments can use,
 // which are the open ones.
 func experimentsProjection(s *program.Set) postgres.Projection {
-	var experiment *decider.Type
+	var experiment *aggregates.Type
 	var others []string
 	for _, t := range s.Open() {
 		if t.Name == experiments.Aggregate {

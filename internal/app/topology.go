@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/schemaregistry"
@@ -24,7 +24,7 @@ func TopologyConfig(c *config.Settings) topology.Config {
 }
 
 // PlanTopology returns the changes to the topics and, if there is a schema registry, to the schemas there.
-func PlanTopology(ctx context.Context, c *config.Settings, t *topology.Topology, types []*decider.Type) (topology.Plan, error) {
+func PlanTopology(ctx context.Context, c *config.Settings, t *topology.Topology, types []*aggregates.Type) (topology.Plan, error) {
 	r, err := schemaRegistry(c, types)
 	if err != nil {
 		return topology.Plan{}, err
@@ -37,7 +37,7 @@ func PlanTopology(ctx context.Context, c *config.Settings, t *topology.Topology,
 }
 
 // ApplyTopology makes the changes of PlanTopology, and returns them.
-func ApplyTopology(ctx context.Context, c *config.Settings, t *topology.Topology, types []*decider.Type) (topology.Plan, error) {
+func ApplyTopology(ctx context.Context, c *config.Settings, t *topology.Topology, types []*aggregates.Type) (topology.Plan, error) {
 	p, err := PlanTopology(ctx, c, t, types)
 	if err == nil {
 		err = t.Apply(ctx, p)
@@ -53,7 +53,7 @@ func ApplyTopology(ctx context.Context, c *config.Settings, t *topology.Topology
 }
 
 // schemaRegistry returns nil if none is configured.
-func schemaRegistry(c *config.Settings, types []*decider.Type) (*schemaregistry.Registry, error) {
+func schemaRegistry(c *config.Settings, types []*aggregates.Type) (*schemaregistry.Registry, error) {
 	if c.Schemas.URL == "" {
 		return nil, nil
 	}
@@ -61,7 +61,7 @@ func schemaRegistry(c *config.Settings, types []*decider.Type) (*schemaregistry.
 }
 
 // recordFormat returns what the settings add to events and outcomes; nil if nothing.
-func recordFormat(ctx context.Context, c *config.Settings, types []*decider.Type) (*record.Format, error) {
+func recordFormat(ctx context.Context, c *config.Settings, types []*aggregates.Type) (*record.Format, error) {
 	r, err := schemaRegistry(c, types)
 	if err != nil || r == nil && c.General.Source == "" {
 		return nil, err

@@ -98,7 +98,7 @@ func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise fun
 		l.state[key]++
 		v := event.Version(l.state[key])
 		id := commandID(r)
-		env := event.Envelope{Aggregate: l.typ.Name, Stream: event.StreamID(key), Version: v, Type: "cqrsflow.bench.order.v1.OrderPlaced", ContentType: record.Protobuf,
+		env := event.Envelope{Aggregate: l.typ.Name, Stream: event.StreamID(key), Version: v, Type: "order.v1.OrderPlaced", ContentType: record.Protobuf,
 			Time: now, RecordedTime: now, CausationID: id, CommandOffset: r.Offset, LastOfCommand: true, Partition: r.Partition,
 			Data: append(r.Value[:len(r.Value):len(r.Value)], more...)}
 		l.sess.Produce(ctx, l.enc.Event(&env, l.to.Events), promise)

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -24,7 +24,7 @@ type bed struct {
 	run    Run
 	kafka  []kgo.Opt
 	prefix string
-	typ    *decider.Type
+	typ    *aggregates.Type
 	// topics are the processor's topics, and bare those of the bare loop, so that neither reads the other's records.
 	topics, bare topology.Topics
 	cl           *kgo.Client
@@ -32,7 +32,7 @@ type bed struct {
 	dir          string
 }
 
-func (r Run) lay(ctx context.Context, kafka []kgo.Opt, typ *decider.Type, partitions int, replication int16) (*bed, error) {
+func (r Run) lay(ctx context.Context, kafka []kgo.Opt, typ *aggregates.Type, partitions int, replication int16) (*bed, error) {
 	b := &bed{run: r, kafka: kafka, prefix: name("-"), typ: typ}
 	b.topics, b.bare = topology.TopicsOf(b.prefix, typ.Name), topology.TopicsOf(b.barePrefix(), typ.Name)
 	cl, err := kafkaclient.New(append(kafka[:len(kafka):len(kafka)], kgo.RecordPartitioner(kgo.ManualPartitioner()),

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -194,12 +194,12 @@ func (t *traffic) next() (c event.Command, body []byte, err error) {
 	t.published++
 	order := t.orders
 	if len(t.unpaid) <= min(waiting, t.published/10) {
-		c.Type = "cqrsflow.bench.order.v1.PlaceOrder"
+		c.Type = "order.v1.PlaceOrder"
 		body, err = proto.Marshal(t.customers.place())
 		t.unpaid = append(t.unpaid, order)
 		t.orders++
 	} else {
-		c.Type = "cqrsflow.bench.order.v1.PayOrder"
+		c.Type = "order.v1.PayOrder"
 		i, last := t.customers.IntN(len(t.unpaid)), len(t.unpaid)-1
 		order, t.unpaid[i], t.unpaid = t.unpaid[i], t.unpaid[last], t.unpaid[:last]
 	}
@@ -211,7 +211,7 @@ func (t *traffic) next() (c event.Command, body []byte, err error) {
 }
 
 func (t *traffic) processor(hooks producer.Hooks) (*producer.Processor, error) {
-	cfg := producer.Config{Kafka: t.kafka, Prefix: t.prefix, Types: []*decider.Type{t.typ}, Dir: t.dir, Instance: "bench",
+	cfg := producer.Config{Kafka: t.kafka, Prefix: t.prefix, Types: []*aggregates.Type{t.typ}, Dir: t.dir, Instance: "bench",
 		Workers: t.Workers, Hooks: hooks, Logger: t.Logger}
 	t.guard.on(&cfg)
 	return producer.NewProcessor(cfg)

@@ -26,7 +26,7 @@ func (t *traffic) guarded() error {
 		return err
 	}
 	g.signer = &principal.Signer{Keys: g.keys, As: principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}}}
-	words, err := app.Vocabulary(&program.Set{Types: append(aggregates.All(), t.typ)})
+	words, err := app.Vocabulary(&program.Set{Types: []*aggregates.Type{t.typ}})
 	if err != nil {
 		return err
 	}

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	orderv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/order/v1"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // Orders configures the log of orders that the benchmarks of read models use. Zero values mean the defaults, which are
@@ -69,12 +69,12 @@ type batch struct {
 // row is an order after a batch.
 type row struct {
 	id event.StreamID
-	decider.Snapshot
+	aggregates.Snapshot
 	created time.Time
 }
 
 // rows returns the rows that each batch results in, sorted by ID.
-func rows(typ *decider.Type, log [][]batch) ([][][]row, error) {
+func rows(typ *aggregates.Type, log [][]batch) ([][][]row, error) {
 	out := make([][][]row, len(log))
 	for p := range log {
 		now := map[event.StreamID]row{}

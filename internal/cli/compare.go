@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/compare"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/progress"
 )
 
@@ -114,7 +114,7 @@ func threshold(flag, text string, low, high float64, want string) (*float64, err
 }
 
 // chosenMetrics returns the metrics with these names, or all. own are those of the program.
-func chosenMetrics(t *decider.Type, own []compare.Metric, names []string) ([]compare.Metric, error) {
+func chosenMetrics(t *aggregates.Type, own []compare.Metric, names []string) ([]compare.Metric, error) {
 	all := append(slices.Clone(own), compare.RejectionRate)
 	if len(names) == 0 {
 		return all, nil

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/services/policy"
 )
@@ -256,7 +256,7 @@ func principalOf(s string, roles []string) (principal.Principal, error) {
 }
 
 // attributesOf returns the attributes of the initial state, with the given ones replaced.
-func attributesOf(t *decider.Type, given map[string]string) (map[string]any, error) {
+func attributesOf(t *aggregates.Type, given map[string]string) (map[string]any, error) {
 	out := t.Attributes(t.Initial())
 	for name, text := range given {
 		was, ok := out[name]

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -96,7 +96,7 @@ func (c *publishCmd) Run(e *environment) error {
 	}
 	for i, name := range c.Await {
 		c.Await[i] = strings.TrimSpace(name)
-		if _, err := decider.Appends(e.program.Types, c.Await[i]); err != nil {
+		if _, err := aggregates.Appends(e.program.Types, c.Await[i]); err != nil {
 			return usageError{fmt.Errorf("--await: %w", err)}
 		}
 	}

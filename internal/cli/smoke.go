@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
@@ -83,7 +83,7 @@ func (r *smoke) all() (steps []step) {
 }
 
 // refused sends a command for a version that no stream has. It goes to the processor and back, and changes nothing.
-func (r *smoke) refused(t *decider.Type, c decider.CommandType) (string, error) {
+func (r *smoke) refused(t *aggregates.Type, c aggregates.Command) (string, error) {
 	header := http.Header{"Content-Type": {"application/json"}, "If-Match": {`"9007199254740991"`}, "Prefer": {"wait=60"}}
 	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", t.Plural, producer.NewCommandID(), c.Name)
 	err := r.api.send(r.e.ctx, http.MethodPost, path, nil, header, []byte(cmp.Or(c.Example, "{}")), new(rawBody))

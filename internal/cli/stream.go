@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/jsondiff"
 	"github.com/cqrsflow/cqrsflow/internal/progress"
@@ -52,7 +52,7 @@ func (f *streamFlags) open(e *environment, what string) (c client, path string, 
 	return client{base: s.Client.Server, setting: "server", token: s.Client.Token}, streamPath(t, id), nil
 }
 
-func streamPath(t *decider.Type, id event.StreamID) string {
+func streamPath(t *aggregates.Type, id event.StreamID) string {
 	return "/v1/" + t.Plural + "/" + url.PathEscape(string(id))
 }
 

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // aggregate finds a registered aggregate type by its name or its plural.
-func (e *environment) aggregate(name string) (*decider.Type, error) {
+func (e *environment) aggregate(name string) (*aggregates.Type, error) {
 	if t, ok := e.program.Lookup(name); ok {
 		return t, nil
 	}
@@ -17,7 +17,7 @@ func (e *environment) aggregate(name string) (*decider.Type, error) {
 }
 
 // target parses a stream such as "order/o-1".
-func (e *environment) target(s string) (*decider.Type, event.StreamID, error) {
+func (e *environment) target(s string) (*aggregates.Type, event.StreamID, error) {
 	name, id, ok := strings.Cut(s, "/")
 	if !ok {
 		return nil, "", usageError{fmt.Errorf("%q is not a stream; write AGGREGATE/ID, such as order/o-1", s)}
@@ -34,7 +34,7 @@ func (e *environment) target(s string) (*decider.Type, event.StreamID, error) {
 }
 
 // commandType finds a command of an aggregate type by its name or its wire type.
-func commandType(t *decider.Type, name string) (decider.CommandType, error) {
+func commandType(t *aggregates.Type, name string) (aggregates.Command, error) {
 	var names []string
 	for _, c := range t.Commands {
 		if name == c.Name || name == c.Type {
@@ -42,5 +42,5 @@ func commandType(t *decider.Type, name string) (decider.CommandType, error) {
 		}
 		names = append(names, c.Name)
 	}
-	return decider.CommandType{}, usageError{fmt.Errorf("%s has no command %q; it has %s", t.Name, name, strings.Join(names, ", "))}
+	return aggregates.Command{}, usageError{fmt.Errorf("%s has no command %q; it has %s", t.Name, name, strings.Join(names, ", "))}
 }

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // JSON names of the times at which the first and the latest event of a stream were recorded. Collections can always be
@@ -21,15 +21,13 @@ const (
 
 // Collection defines how the streams of an aggregate type are listed and searched. It is immutable.
 type Collection struct {
-	Type *decider.Type
+	Type *aggregates.Type
 	// Fields are those by which it can be filtered and sorted.
 	Fields []Field
 	// Texts are what is searched, the most important first. Without any, it cannot be searched.
 	Texts []Searched
 	// Owned reports whether streams have owners, whose rows others may not see.
 	Owned bool
-	// Shape is Options.Shape.
-	Shape int
 	// alike is true if no text was named, so that none counts more than another.
 	alike bool
 	view  protoreflect.MessageDescriptor
@@ -43,8 +41,6 @@ type Options struct {
 	// Search are the texts to search, the most important first, also those in lists: "title", "notes.text". Nil turns
 	// searching off; with an empty slice, all texts are searched.
 	Search []string
-	// Shape is raised when the type's View or Search changes, so that the rows are built anew. 0 is the first.
-	Shape int
 }
 
 var (
@@ -55,7 +51,7 @@ var (
 )
 
 // New returns the collection of an aggregate type. Errors wrap event.ErrConfig.
-func New(t *decider.Type, o Options) (*Collection, error) {
+func New(t *aggregates.Type, o Options) (*Collection, error) {
 	bad := func(format string, args ...any) (*Collection, error) {
 		return nil, fmt.Errorf("%w: the list of %s: "+format, append([]any{event.ErrConfig, t.Plural}, args...)...)
 	}
@@ -63,7 +59,7 @@ func New(t *decider.Type, o Options) (*Collection, error) {
 	if !ok {
 		return bad("the state, or what View returns, must be a protobuf message; it is a %T", t.Viewed())
 	}
-	c := &Collection{Type: t, Owned: t.Owned(), Shape: o.Shape, view: view.ProtoReflect().Descriptor()}
+	c := &Collection{Type: t, Owned: t.Owned(), view: view.ProtoReflect().Descriptor()}
 	taken, columns := map[string]string{}, slices.Clone(always)
 	for _, name := range reserved {
 		taken[name] = "every list"

@@ -7,12 +7,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 )
 
-func orders(t *testing.T) *decider.Type {
+func orders(t *testing.T) *aggregates.Type {
 	t.Helper()
 	typ, ok := shoptest.Lookup("order")
 	if !ok {

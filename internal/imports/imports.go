@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -66,7 +66,7 @@ const rounds = 3
 // returns when every command has one. answered, if not nil, is called from several goroutines with the number of commands
 // that have got their outcomes. The error wraps ErrIncomplete or event.ErrConfig, or is that of ctx. The report is valid
 // even if there is an error.
-func Run(ctx context.Context, p Publisher, types []*decider.Type, all []producer.Imported, answered func(n int)) (Report, error) {
+func Run(ctx context.Context, p Publisher, types []*aggregates.Type, all []producer.Imported, answered func(n int)) (Report, error) {
 	im := &importer{publisher: p, aggregates: map[string]string{}, answered: answered, all: all, results: make([]result, len(all))}
 	for _, t := range types {
 		for _, c := range t.Commands {

@@ -11,14 +11,14 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiment"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // UnknownIn is like Unknown, for the plan in a command to an experiment. It returns nil if the command has no plan.
 // codec is that of experiments.
-func UnknownIn(command any, codec decider.Codec, types []*decider.Type) *event.FieldError {
+func UnknownIn(command any, codec aggregates.Codec, types []*aggregates.Type) *event.FieldError {
 	text, err := codec.JSON(command)
 	if err != nil {
 		return nil
@@ -36,12 +36,12 @@ func UnknownIn(command any, codec decider.Codec, types []*decider.Type) *event.F
 //
 // Events must be those of the plan's aggregate type, because no other commands are decided under the plan. types are
 // the registered aggregate types. Only events with a protobuf schema have fields that can be measured.
-func Unknown(p *experiment.Plan, types []*decider.Type) *event.FieldError {
+func Unknown(p *experiment.Plan, types []*aggregates.Type) *event.FieldError {
 	bad := func(field, format string, args ...any) *event.FieldError {
 		return &event.FieldError{Field: field, Message: fmt.Sprintf(format, args...)}
 	}
 	var names []string
-	var tried *decider.Type
+	var tried *aggregates.Type
 	for _, t := range types {
 		names = append(names, t.Name)
 		if t.Name == p.Aggregate {

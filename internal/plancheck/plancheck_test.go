@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/experiment"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/plancheck"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 )
@@ -58,7 +58,7 @@ func TestFieldsWithoutASchema(t *testing.T) {
 		{experiment.Metric{Event: "v1.Added"}, ""},
 		{experiment.Metric{Event: "v1.Added", Field: "by"}, "plan.guardrails[0].field"},
 	} {
-		got := plancheck.Unknown(&experiment.Plan{Aggregate: "counter", Control: "v1", Candidate: "v2", Guardrails: []experiment.Metric{tc.metric}}, []*decider.Type{&counter})
+		got := plancheck.Unknown(&experiment.Plan{Aggregate: "counter", Control: "v1", Candidate: "v2", Guardrails: []experiment.Metric{tc.metric}}, []*aggregates.Type{&counter})
 		if tc.field == "" && got != nil || tc.field != "" && (got == nil || got.Field != tc.field) {
 			t.Errorf("%+v: %+v, want %q", tc.metric, got, tc.field)
 		}

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -16,7 +16,7 @@ import (
 // types themselves, and old types that are upcast to them. It includes an old type if its upcaster needs a real event
 // to decide the new type, since functions are called only for the type that results. missing names a type that no event
 // is decoded to, and why.
-func sources(types []*decider.Type, events []string) (out map[string][]string, missing string) {
+func sources(types []*aggregates.Type, events []string) (out map[string][]string, missing string) {
 	out = map[string][]string{}
 	found := map[string]bool{}
 	for _, t := range types {
@@ -43,7 +43,7 @@ func sources(types []*decider.Type, events []string) (out map[string][]string, m
 }
 
 // absent explains why no event is decoded to the type with that name.
-func absent(types []*decider.Type, name string) string {
+func absent(types []*aggregates.Type, name string) string {
 	for _, t := range types {
 		if slices.Contains(t.Events, name) {
 			return "an old type that functions receive as " + cmp.Or(decoded(t, name), "another one, or not at all")
@@ -54,7 +54,7 @@ func absent(types []*decider.Type, name string) string {
 
 // decoded returns the type to which the codec decodes an empty event of a recorded type, or "" if it cannot decode
 // that.
-func decoded(t *decider.Type, recorded string) (name string) {
+func decoded(t *aggregates.Type, recorded string) (name string) {
 	defer func() {
 		if recover() != nil { // an upcaster that requires a field
 			name = ""

@@ -8,26 +8,25 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // If an old event must have content to be upcast, its type is included, and functions are called for the resulting
 // type.
 func TestSourcesOfWhatCannotBeTold(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
-	old := schemas.Old(&orderv1.OrderCancelled{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
+	old := aggregates.Old(&orderv1.OrderCancelled{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
 		if m.(*orderv1.OrderCancelled).GetReason() == "" {
 			return nil, errors.New("no reason")
 		}
 		return &orderv1.OrderPaid{}, nil
 	})
 	typ := *order
-	typ.Codec = schemas.NewCodec(1, schemas.NewRegistry(), schemas.NewRegistry(old, schemas.Current(&orderv1.OrderPaid{}), schemas.Current(&orderv1.OrderShipped{})), &orderv1.OrderState{})
+	typ.Codec = aggregates.Protobuf{Events: aggregates.NewRegistry(old, aggregates.Current(&orderv1.OrderPaid{}), aggregates.Current(&orderv1.OrderShipped{}))}
 	typ.Events = []string{"order.v1.OrderCancelled", "order.v1.OrderPaid", "order.v1.OrderShipped"}
-	got, missing := sources([]*decider.Type{&typ}, []string{"order.v1.OrderPaid"})
+	got, missing := sources([]*aggregates.Type{&typ}, []string{"order.v1.OrderPaid"})
 	if diff := cmp.Diff(map[string][]string{"order": {"order.v1.OrderPaid", "order.v1.OrderCancelled"}}, got); diff != "" || missing != "" {
 		t.Error(diff, missing)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -26,7 +26,7 @@ type Deadline struct {
 
 // Part is something that a program adds. Only the fields for that thing are set.
 type Part struct {
-	Type *decider.Type
+	Type *aggregates.Type
 	// Err is why there is no Type. New returns it.
 	Err error
 	// Options are those of the collection of Type's streams. It has one if List is not nil.

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/states"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/user"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -24,7 +24,7 @@ import (
 // Set is a whole program: cqrsflow's own parts, and those that were added. It never changes.
 type Set struct {
 	// Types are all aggregate types, except the benchmarks'.
-	Types []*decider.Type
+	Types []*aggregates.Type
 	// Accounts and Experiments report whether the program has these parts of cqrsflow itself.
 	Accounts, Experiments bool
 	// Metrics are those of the program, by aggregate type.
@@ -98,8 +98,8 @@ func (s *Set) Paths() []string {
 }
 
 // Open returns the aggregate types whose streams are open to every caller of the API. Those of users are not.
-func (s *Set) Open() []*decider.Type {
-	return slices.DeleteFunc(slices.Clone(s.Types), func(t *decider.Type) bool { return s.Accounts && t.Name == user.Name })
+func (s *Set) Open() []*aggregates.Type {
+	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool { return s.Accounts && t.Name == user.Name })
 }
 
 // Names returns the names of the aggregate types, as topology.New takes them.
@@ -112,8 +112,8 @@ func (s *Set) Names() []string {
 }
 
 // ByName returns the aggregate types by their names.
-func (s *Set) ByName() map[string]*decider.Type {
-	out := make(map[string]*decider.Type, len(s.Types))
+func (s *Set) ByName() map[string]*aggregates.Type {
+	out := make(map[string]*aggregates.Type, len(s.Types))
 	for _, t := range s.Types {
 		out[t.Name] = t
 	}
@@ -121,7 +121,7 @@ func (s *Set) ByName() map[string]*decider.Type {
 }
 
 // Lookup returns the aggregate type with that name, singular or plural.
-func (s *Set) Lookup(name string) (*decider.Type, bool) {
+func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
 	for _, t := range s.Types {
 		if t.Name == name || t.Plural == name {
 			return t, true
@@ -132,7 +132,7 @@ func (s *Set) Lookup(name string) (*decider.Type, bool) {
 
 // Built describes what cqrsflow has without additions.
 type Built struct {
-	Types       []*decider.Type
+	Types       []*aggregates.Type
 	Projections []postgres.Projection
 	// Others are further names of consumer groups. Paths are the paths of the HTTP API. Both are taken.
 	Others, Paths []string
@@ -175,7 +175,7 @@ func New(b Built, parts ...Part) (*Set, error) {
 func checkFields(view protoreflect.MessageDescriptor) error {
 	for _, name := range []string{"id", "version"} {
 		if view.Fields().ByJSONName(name) != nil {
-			return bad("%s has a field %q, but answers have the stream's %s under this name: give the field another one in JSON, such as [json_name = \"own%s\"], or leave it out with the View of the decider.Spec",
+			return bad("%s has a field %q, but answers have the stream's %s under this name: give the field another one in JSON, such as [json_name = \"own%s\"], or leave it out with decider.View",
 				view.FullName(), name, name, strings.ToUpper(name[:1])+name[1:])
 		}
 	}
@@ -183,7 +183,7 @@ func checkFields(view protoreflect.MessageDescriptor) error {
 }
 
 // free returns an error if one of the type's names is taken.
-func free(types []*decider.Type, t *decider.Type) error {
+func free(types []*aggregates.Type, t *aggregates.Type) error {
 	for _, other := range types {
 		for _, name := range []string{t.Name, t.Plural} {
 			if name == other.Name || name == other.Plural {

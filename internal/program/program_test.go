@@ -13,12 +13,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -47,7 +47,7 @@ func ask(path, model string) query.Operation {
 	return query.Spec[int]{Path: path, Model: model, Answer: func(context.Context, *query.Request) (int, error) { return 1, nil }}.Operation()
 }
 
-func withList(t *decider.Type, fields ...string) Part {
+func withList(t *aggregates.Type, fields ...string) Part {
 	return Part{Type: t, Options: collection.Options{List: fields}}
 }
 
@@ -172,7 +172,7 @@ func (claims) Name() string { return "claims" }
 func (claims) Views() map[string]string { return map[string]string{"claims": "claims"} }
 
 // named returns the type of orders with other names.
-func named(name, plural string) *decider.Type {
+func named(name, plural string) *aggregates.Type {
 	order, _ := shoptest.Lookup("order")
 	t := *order
 	t.Name, t.Plural = name, plural
@@ -182,7 +182,7 @@ func named(name, plural string) *decider.Type {
 // Added types are like the others, but none of their names may be taken.
 func TestTypesAreAdded(t *testing.T) {
 	b := Built{Types: shoptest.Types(), Paths: []string{"/v1/{aggregates}/{id}", "/v1/events"}}
-	for _, types := range [][]*decider.Type{
+	for _, types := range [][]*aggregates.Type{
 		{named("order", "bookings")}, {named("booking", "orders")}, {named("orders", "bookings")}, {named("ticket", "tickets"), named("voucher", "tickets")},
 		{named("event", "events")},
 	} {
@@ -207,7 +207,7 @@ func TestTypesAreAdded(t *testing.T) {
 		t.Errorf("there are %v", s.Names())
 	}
 	// Nothing about users is open, and nothing else is closed.
-	if open := s.Open(); len(open) != 5 || slices.ContainsFunc(open, func(t *decider.Type) bool { return t.Name == "user" }) || len(shoptest.Types()) != 4 {
+	if open := s.Open(); len(open) != 5 || slices.ContainsFunc(open, func(t *aggregates.Type) bool { return t.Name == "user" }) || len(shoptest.Types()) != 4 {
 		t.Errorf("%d types are open", len(open))
 	}
 }

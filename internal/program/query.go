@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 var (
@@ -23,7 +23,7 @@ func (r *resolver) query(p Part) error {
 	if err != nil {
 		return err
 	}
-	if usedBy(r.answered, segments[2]) || slices.ContainsFunc(r.set.Types, func(t *decider.Type) bool { return t.Plural == segments[2] }) {
+	if usedBy(r.answered, segments[2]) || slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool { return t.Plural == segments[2] }) {
 		return bad("the path %q of a query needs another first word: cqrsflow already uses /v1/%s", q.Path, segments[2])
 	}
 	for _, other := range r.set.Queries {

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/states"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/schemas"
@@ -28,7 +28,7 @@ type resolver struct {
 }
 
 // resolve checks the parts and returns them as a Set. Errors wrap event.ErrConfig.
-func resolve(b Built, types []*decider.Type, parts []Part) (Set, error) {
+func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
 	r := &resolver{answered: b.Paths, names: map[string]string{}, views: map[string]string{}, set: Set{Types: types, Accounts: b.Accounts, Experiments: b.Experiments, Comments: map[string]string{}, Metrics: map[string][]compare.Metric{}}}
 	for _, name := range b.Others {
 		r.names[name] = "cqrsflow"
@@ -129,7 +129,7 @@ func resolveDeadline(l *collection.Collection, d Deadline) (deadline.Deadline, e
 		return made, bad("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)", d.Field, l.Type.Plural, d.Field)
 	case made.Field.Kind != collection.Time:
 		return made, bad("the deadline %s of %s must be a google.protobuf.Timestamp", d.Field, l.Type.Plural)
-	case !slices.ContainsFunc(l.Type.Commands, func(c decider.CommandType) bool { return c.Type == schemas.Name(d.Command) }):
+	case !slices.ContainsFunc(l.Type.Commands, func(c aggregates.Command) bool { return c.Type == schemas.Name(d.Command) }):
 		return made, bad("the deadline %s of %s sends %s, which is not one of their commands", d.Field, l.Type.Plural, schemas.Name(d.Command))
 	}
 	return made, nil
@@ -164,7 +164,7 @@ func (r *resolver) readModel(p Part) error {
 		made.Aggregates = slices.Sorted(maps.Keys(made.Wants))
 	}
 	for _, a := range made.Aggregates {
-		if !slices.ContainsFunc(r.set.Types, func(t *decider.Type) bool { return t.Name == a }) {
+		if !slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool { return t.Name == a }) {
 			return bad("the read model %s reads the aggregate type %q, which is not registered; registered are %s", name, a, strings.Join(r.set.Names(), ", "))
 		}
 	}
@@ -213,7 +213,7 @@ func (r *resolver) reactor(p Part) error {
 	for _, h := range made.On {
 		events = append(events, h.Event)
 		for _, t := range r.set.Types {
-			if slices.ContainsFunc(t.Commands, func(c decider.CommandType) bool { return c.Type == h.Command }) {
+			if slices.ContainsFunc(t.Commands, func(c aggregates.Command) bool { return c.Type == h.Command }) {
 				made.Targets[h.Command] = t.Name
 			}
 		}

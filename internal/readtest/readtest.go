@@ -16,8 +16,8 @@ import (
 	sinks "github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/states"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
@@ -34,7 +34,7 @@ type Side struct {
 	store    *sinks.Store
 	sessions map[string]runner.Session // by projection, aggregate and source
 	next     map[string]int64
-	streams  map[string]decider.Snapshot
+	streams  map[string]aggregates.Snapshot
 	commands int64
 	appended map[string]int64 // offset of the last command that appended events, by aggregate
 }
@@ -60,7 +60,7 @@ func Collection(t testing.TB, aggregate string) *collection.Collection {
 func New(t testing.TB) *Side {
 	t.Helper()
 	url := pgtest.URL(t)
-	s := &Side{t: t, sessions: map[string]runner.Session{}, next: map[string]int64{}, streams: map[string]decider.Snapshot{}, appended: map[string]int64{}}
+	s := &Side{t: t, sessions: map[string]runner.Session{}, next: map[string]int64{}, streams: map[string]aggregates.Snapshot{}, appended: map[string]int64{}}
 	projections := []sinks.Projection{states.Projection(Collection(t, "order")), states.Projection(Collection(t, "customer")), shopparts.Sales, history.Projection()}
 	if err := sinks.Migrate(t.Context(), sinks.Config{URL: url}, sinks.Models(projections...)...); err != nil {
 		t.Fatal(err)

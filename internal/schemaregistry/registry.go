@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/protofile"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
@@ -32,7 +32,7 @@ type Config struct {
 	// Prefix starts the names of the topics.
 	Prefix string
 	// Types are the aggregate types whose records have schemas.
-	Types []*decider.Type
+	Types []*aggregates.Type
 }
 
 // Registry is a schema registry. The methods of a nil Registry do nothing.

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
@@ -44,7 +45,7 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *ela
 }
 
 // Sales returns an aggregate type with texts in lists. Orders that are cancelled are not shown, and reasons neither.
-func Sales(t testing.TB) *decider.Type {
+func Sales(t testing.TB) *aggregates.Type {
 	t.Helper()
 	return readtest.Latest(t, "lab-test", &orderv1.OrderState{}, (*orderv1.OrderState).GetCustomer, decider.View(func(s *orderv1.OrderState) *orderv1.OrderState {
 		if s.GetStatus() == orderv1.OrderStatus_ORDER_STATUS_CANCELLED {

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/states"
 	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -38,7 +38,7 @@ type Side struct {
 }
 
 // New creates the tables in an empty database. client is nil if PostgreSQL finds the words.
-func New(t testing.TB, url string, client *elastic.Client, typ *decider.Type, o collection.Options) *Side {
+func New(t testing.TB, url string, client *elastic.Client, typ *aggregates.Type, o collection.Options) *Side {
 	t.Helper()
 	c, err := collection.New(typ, o)
 	if err != nil {

@@ -4,20 +4,25 @@ package shoptest
 import (
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/domain/account"
+	"github.com/cqrsflow/cqrsflow/domain/experiment"
+	"github.com/cqrsflow/cqrsflow/domain/user"
+
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// Order and Customer are the types of the shop.
+// The types of the features and of the shop.
 var (
-	Order    = aggregates.MustType(order.Spec)
-	Customer = aggregates.MustType(customer.Spec)
+	User       = aggregates.Must(user.Aggregate.Type())
+	Experiment = aggregates.Must(experiment.Aggregate.Type())
+	Order      = aggregates.Must(order.Aggregate.Type())
+	Customer   = aggregates.Must(customer.Aggregate.Type())
 )
 
 // Types returns all aggregate types that cmd/cqrsflow has.
-func Types() []*decider.Type { return append(aggregates.All(), Order, Customer) }
+func Types() []*aggregates.Type { return []*aggregates.Type{User, Experiment, Order, Customer} }
 
 // Names returns the names of Types.
 func Names() (names []string) {
@@ -28,10 +33,16 @@ func Names() (names []string) {
 }
 
 // Lookup returns the type with that name.
-func Lookup(name string) (*decider.Type, bool) {
+func Lookup(name string) (*aggregates.Type, bool) {
 	all := Types()
-	if i := slices.IndexFunc(all, func(t *decider.Type) bool { return t.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(all, func(t *aggregates.Type) bool { return t.Name == name }); i >= 0 {
 		return all[i], true
 	}
 	return nil, false
 }
+
+// Account is the smallest aggregate type. It is not among Types.
+var Account = aggregates.Must(account.Aggregate.Type())
+
+// Codec returns the registries of a type.
+func Codec(t *aggregates.Type) aggregates.Protobuf { return t.Codec.(aggregates.Protobuf) }

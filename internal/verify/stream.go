@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -30,7 +30,7 @@ func (r *Report) differ(id, format string, args ...any) {
 
 // Stream compares the history of one stream with the log. It also reports if the log itself cannot be replayed. The error
 // wraps event.ErrNotFound if neither has the stream.
-func Stream(ctx context.Context, l Log, pool pgschema.DB, t *decider.Type, id event.StreamID) (*Report, error) {
+func Stream(ctx context.Context, l Log, pool pgschema.DB, t *aggregates.Type, id event.StreamID) (*Report, error) {
 	log, err := l.events(ctx, t.Name, id)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func Stream(ctx context.Context, l Log, pool pgschema.DB, t *decider.Type, id ev
 	return compare(t, log, recorded), nil
 }
 
-func compare(t *decider.Type, log, recorded []event.Envelope) *Report {
+func compare(t *aggregates.Type, log, recorded []event.Envelope) *Report {
 	r := &Report{Events: len(log), Newer: max(0, len(recorded)-len(log)), Differences: []string{}}
 	s := t.Begin()
 	for i := range log {

@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/services/policy"
 )
@@ -105,7 +105,7 @@ func (a *API) ownsStream(ctx context.Context, c *call, owner string) (bool, erro
 }
 
 // sees reports whether a principal may see a stream that is in a state. what is "read", or "history" for its events.
-func (a *API) sees(p principal.Principal, t *decider.Type, what string, id event.StreamID, state any) bool {
+func (a *API) sees(p principal.Principal, t *aggregates.Type, what string, id event.StreamID, state any) bool {
 	if a.cfg.Access == nil {
 		return true
 	}

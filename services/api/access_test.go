@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/services/policy"
 )
@@ -136,7 +136,7 @@ func TestQueriesShowWhatTheCallerMaySee(t *testing.T) {
 			f := guarded(t)
 			f.orders.one["o1"], f.orders.owner = query.State{ID: "o1", Version: 1, JSON: []byte("{}")}, "ada"
 			f.customers.one["ada"], f.customers.owner = query.State{ID: "ada", Version: 1, JSON: []byte("{}")}, "ada"
-			f.history.snapshot = decider.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
+			f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
 			f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Rejected, Principal: "service:cli"}
 			r := f.as(who, http.MethodGet, tc.path, "")
 			if r.status != want {
@@ -167,7 +167,7 @@ func TestAskingForSomebodyElsesFindsNothing(t *testing.T) {
 	}
 	// Users see the outcomes of their own commands, even if the stream does not belong to them.
 	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Rejected, Code: "taken", Principal: "user:bea"}
-	f.history.snapshot = decider.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
+	f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
 	f.as("bea/customer", http.MethodGet, "/v1/orders/o1/commands/c-1", "").want(200)
 }
 
@@ -189,7 +189,7 @@ func TestStateIsForWhoMayRead(t *testing.T) {
 		}
 	}
 	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Rejected, Version: 1, Principal: "user:bea"}
-	f.history.snapshot = decider.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
+	f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
 	if r := f.as("bea/customer", http.MethodGet, "/v1/orders/o1/commands/c-1", "").want(200); strings.Contains(r.body, state) {
 		t.Errorf("the outcome, later: %s", r.body)
 	}

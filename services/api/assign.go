@@ -3,10 +3,10 @@ package api
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/experiment"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/services/policy"
 )
 
@@ -15,7 +15,7 @@ const unitHeader = "Cqrs-Unit"
 
 // onlyOwn reports whether a principal is a customer, not someone who serves customers. Customers are always their own
 // unit; otherwise they could choose the variant that suits them best.
-func (a *API) onlyOwn(p principal.Principal, t *decider.Type) bool {
+func (a *API) onlyOwn(p principal.Principal, t *aggregates.Type) bool {
 	return a.cfg.Access != nil && p.Kind == principal.User && a.cfg.Access.Scope(p, t.Plural+".read") == policy.Own
 }
 

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/protofile"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/schemas/record"
@@ -172,7 +172,7 @@ func (doc *asyncDocument) add(c *asyncChannel, m *asyncMessage) {
 }
 
 // commandMessage returns the protobuf message of a command's body; nil if it has none.
-func commandMessage(t *decider.Type, c decider.CommandType) protoreflect.MessageDescriptor {
+func commandMessage(t *aggregates.Type, c aggregates.Command) protoreflect.MessageDescriptor {
 	empty, err := t.Codec.DecodeCommand(c.Type, schemas.ContentTypeProtobuf, nil)
 	if err != nil {
 		return nil
@@ -185,7 +185,7 @@ func commandMessage(t *decider.Type, c decider.CommandType) protoreflect.Message
 }
 
 // asyncCommand describes a command as JSON, which is easier to write by hand. The processor accepts protobuf as well.
-func (d *document) asyncCommand(files *protofile.Files, c decider.CommandType, m protoreflect.MessageDescriptor) *asyncMessage {
+func (d *document) asyncCommand(files *protofile.Files, c aggregates.Command, m protoreflect.MessageDescriptor) *asyncMessage {
 	out := asyncRecord(files, m, d.comments[c.Type], "CommandHeaders", nil)
 	s := d.message(m, sent)
 	out.ContentType, out.Payload = schemas.ContentTypeJSON, s

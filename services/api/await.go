@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/services/policy"
@@ -25,10 +25,10 @@ func (a *API) until(c *call) (*producer.Until, error) {
 	readable := a.cfg.Aggregates
 	if a.cfg.Access != nil {
 		who := principal.FromContext(c.r.Context())
-		readable = slices.DeleteFunc(slices.Clone(readable), func(t *decider.Type) bool { return a.cfg.Access.Scope(who, t.Plural+".read") == policy.None })
+		readable = slices.DeleteFunc(slices.Clone(readable), func(t *aggregates.Type) bool { return a.cfg.Access.Scope(who, t.Plural+".read") == policy.None })
 	}
 	for _, name := range events {
-		if _, err := decider.Appends(readable, name); err != nil {
+		if _, err := aggregates.Appends(readable, name); err != nil {
 			return nil, malformed("Cqrs-Await", strings.TrimPrefix(err.Error(), event.ErrUnknownType.Error()+": "))
 		}
 	}

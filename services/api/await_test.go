@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // purchase is the outcome of a reactor's command to a customer, with a state.
@@ -95,7 +95,7 @@ func TestAwaitSeesOnlyWhatTheCallerMayRead(t *testing.T) {
 // A state that is too large for an outcome is read from the history.
 func TestLargeState(t *testing.T) {
 	f := newFixture(t)
-	f.history.snapshot = decider.Snapshot{State: f.processor.types["order"].Initial(), Version: 7}
+	f.history.snapshot = aggregates.Snapshot{State: f.processor.types["order"].Initial(), Version: 7}
 	f.processor.override = func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
 		return event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Accepted, Version: 7, Position: event.Position{Aggregate: aggregate, Offset: 5}}, nil
 	}

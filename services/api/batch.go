@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/strictjson"
 )
 
@@ -213,7 +213,7 @@ func jsonMessage(err error) string {
 	return strings.TrimPrefix(err.Error(), "json: ")
 }
 
-func (a *API) named(name string) *decider.Type {
+func (a *API) named(name string) *aggregates.Type {
 	for _, t := range a.cfg.Aggregates {
 		if t.Name == name {
 			return t

@@ -13,9 +13,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/plancheck"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/schemas"
@@ -24,7 +24,7 @@ import (
 
 // submission is a command that is ready to be published.
 type submission struct {
-	aggregate   *decider.Type
+	aggregate   *aggregates.Type
 	command     event.Command
 	contentType string
 	body        []byte
@@ -220,7 +220,7 @@ func (a *API) sign(c *call, s *submission) error {
 	return signer.Sign(&s.command, s.contentType, s.body)
 }
 
-func (a *API) command(c *call, ct decider.CommandType, id event.StreamID, key string, expected *event.Version, prefer preferences) event.Command {
+func (a *API) command(c *call, ct aggregates.Command, id event.StreamID, key string, expected *event.Version, prefer preferences) event.Command {
 	if key == "" {
 		key = producer.NewCommandID()
 	}
@@ -230,7 +230,7 @@ func (a *API) command(c *call, ct decider.CommandType, id event.StreamID, key st
 
 // encodeCommand parses a JSON body. A protobuf message is encoded again, so that a command has the same bytes however
 // its JSON was formatted.
-func (a *API) encodeCommand(t *decider.Type, ct decider.CommandType, data []byte) (contentType string, body []byte, err error) {
+func (a *API) encodeCommand(t *aggregates.Type, ct aggregates.Command, data []byte) (contentType string, body []byte, err error) {
 	decoded, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeJSON, data)
 	switch {
 	case errors.Is(err, event.ErrMalformed):
@@ -303,7 +303,7 @@ func tooLarge(most int64) *Problem {
 	return problem(codeTooLarge, fmt.Sprintf("The body is larger than the limit of %d bytes.", most))
 }
 
-func unknownCommand(t *decider.Type, name string) *Problem {
+func unknownCommand(t *aggregates.Type, name string) *Problem {
 	var names []string
 	for _, ct := range t.Commands {
 		if ct.Public {

@@ -10,10 +10,10 @@ import (
 
 	oteltrace "go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/experiment"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -53,7 +53,7 @@ type History interface {
 	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (query.Page[query.Event], error)
 	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
-	State(ctx context.Context, aggregate string, stream event.StreamID, at query.At) (decider.Snapshot, error)
+	State(ctx context.Context, aggregate string, stream event.StreamID, at query.At) (aggregates.Snapshot, error)
 }
 
 // Experiments reads the read model experiments; *query.Experiments implements it.
@@ -85,14 +85,14 @@ type Parked interface {
 
 // Topics names the topics of an aggregate type.
 type Topics struct {
-	Type                       *decider.Type
+	Type                       *aggregates.Type
 	Commands, Events, Outcomes string
 }
 
 // Config configures an API. Parts that are nil have no endpoints; at least one must be set.
 type Config struct {
 	// Aggregates are the registered types. Required.
-	Aggregates []*decider.Type
+	Aggregates []*aggregates.Type
 	// Topics are described by the AsyncAPI document; without any, there is no such document.
 	Topics   []Topics
 	Commands Commands

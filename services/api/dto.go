@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -114,9 +114,9 @@ type StateAt struct {
 // null is the state of an aggregate that does not exist, or that the caller may not read.
 var null = json.RawMessage("null")
 
-// StateJSON renders what the outside sees of an aggregate's state (decider.Type's View), with the ID and the version; null
+// StateJSON renders what the outside sees of an aggregate's state (aggregates.Type's View), with the ID and the version; null
 // at version 0, and for a stream that is not shown. Rows of lists look the same, so that tools can compare the two.
-func StateJSON(t *decider.Type, id event.StreamID, v event.Version, state any) (json.RawMessage, error) {
+func StateJSON(t *aggregates.Type, id event.StreamID, v event.Version, state any) (json.RawMessage, error) {
 	if v == 0 {
 		return null, nil
 	}
@@ -174,7 +174,7 @@ type Attempt struct {
 }
 
 // eventOf renders an event. An event that cannot be read gets a Problem, so that the others can still be shown.
-func eventOf(t *decider.Type, e *query.Event) Event {
+func eventOf(t *aggregates.Type, e *query.Event) Event {
 	out := Event{ID: e.ID(), Type: e.Type, Sequence: int64(e.Version), Time: stamp(e.Time), RecordedTime: stamp(e.RecordedTime),
 		CausationID: e.CausationID, CorrelationID: e.CorrelationID, Principal: e.Principal, Assignment: assignmentOf(e.Variant), Position: e.Position().String(), Data: null}
 	if e.Err != nil {

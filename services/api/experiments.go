@@ -6,10 +6,10 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/experiment"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -118,7 +118,7 @@ func (a *API) getAssignment(c *call) error {
 const experimentAggregate = "experiment"
 
 // experimentType returns the aggregate type of experiments; nil if it is not registered.
-func (d *document) experimentType() *decider.Type { return d.api.named(experimentAggregate) }
+func (d *document) experimentType() *aggregates.Type { return d.api.named(experimentAggregate) }
 
 func (d *document) experimentState() *huma.Schema {
 	if t := d.experimentType(); t != nil {

@@ -10,14 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	domain "github.com/cqrsflow/cqrsflow/domain/experiment"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/experiment"
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
-	experimentcodec "github.com/cqrsflow/cqrsflow/schemas/experiment"
 )
 
 // trials is a fake for Experiments, and for an Assigner of the aggregate type order with one kind of unit.
@@ -73,7 +71,7 @@ func (x *trials) Ahead(event.StreamID) []string { return x.ahead }
 // withTrials is a fixture with one experiment, ship.
 func withTrials(t *testing.T, changes ...func(*Config)) (*fixture, *trials) {
 	t.Helper()
-	typ, err := decider.NewType(domain.Spec(experimentcodec.Codec))
+	typ, err := domain.Aggregate.Type()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,39 +21,37 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/shopparts"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/schemas/bench"
 )
 
 var start = time.Date(2026, 1, 31, 12, 0, 0, 123456000, time.UTC)
 
-func types(t testing.TB) []*decider.Type {
+func types(t testing.TB) []*aggregates.Type {
 	t.Helper()
-	o, err := decider.NewType(order.Spec)
+	o, err := order.Aggregate.Type()
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := decider.NewType(customer.Spec)
+	c, err := customer.Aggregate.Type()
 	if err != nil {
 		t.Fatal(err)
 	}
 	// An aggregate for which this package has no code of its own.
-	spec := account.Spec(bench.Codec)
-	spec.Commands[0].Public = true
-	a, err := decider.NewType(spec)
+	a, err := account.Aggregate.With(decider.Handle(account.Deposit)).Type()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return []*decider.Type{o, c, a}
+	return []*aggregates.Type{o, c, a}
 }
 
 // processor decides commands in memory, as far as the tests of answers need it.
 type processor struct {
-	types map[string]*decider.Type
+	types map[string]*aggregates.Type
 	// override, if set, answers instead.
 	override func(c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
 	// sent is the only command in the log, at an offset.
@@ -67,18 +65,18 @@ type processor struct {
 	mu struct {
 		sync.Mutex
 		offset    int64
-		streams   map[string]decider.Snapshot
+		streams   map[string]aggregates.Snapshot
 		known     map[string]event.Outcome
 		published []event.Command
 	}
 }
 
-func newProcessor(all []*decider.Type) *processor {
-	p := &processor{types: map[string]*decider.Type{}}
+func newProcessor(all []*aggregates.Type) *processor {
+	p := &processor{types: map[string]*aggregates.Type{}}
 	for _, t := range all {
 		p.types[t.Name] = t
 	}
-	p.mu.streams, p.mu.known = map[string]decider.Snapshot{}, map[string]event.Outcome{}
+	p.mu.streams, p.mu.known = map[string]aggregates.Snapshot{}, map[string]event.Outcome{}
 	return p
 }
 
@@ -155,7 +153,7 @@ func (p *processor) Await(ctx context.Context, c event.Command, aggregate, conte
 	return first, last, event.ErrOutcomeUnknown
 }
 
-func (p *processor) decide(t *decider.Type, c event.Command, body any, s decider.Snapshot, o *event.Outcome) (decider.Snapshot, error) {
+func (p *processor) decide(t *aggregates.Type, c event.Command, body any, s aggregates.Snapshot, o *event.Outcome) (aggregates.Snapshot, error) {
 	c.Time, c.RecordedTime = start, start
 	events, err := t.Decide(c, body, s.State)
 	var rejection *event.Rejection
@@ -233,7 +231,7 @@ func (r *rows) List(_ context.Context, f query.StateFilter) (query.Found, error)
 }
 
 // listOf returns the list of a type.
-func listOf(t testing.TB, typ *decider.Type, o collection.Options, r *rows) Listed {
+func listOf(t testing.TB, typ *aggregates.Type, o collection.Options, r *rows) Listed {
 	t.Helper()
 	c, err := collection.New(typ, o)
 	if err != nil {
@@ -268,7 +266,7 @@ type history struct {
 	after    event.Version
 	related  []string // the latest request: correlation ID, cursor, aggregate types
 	outcome  event.Outcome
-	snapshot decider.Snapshot
+	snapshot aggregates.Snapshot
 	at       query.At
 	err      error
 }
@@ -306,7 +304,7 @@ func (h *history) Followed(context.Context, event.Outcome, []string) ([]event.Ou
 	return nil, h.err
 }
 
-func (h *history) State(_ context.Context, _ string, _ event.StreamID, at query.At) (decider.Snapshot, error) {
+func (h *history) State(_ context.Context, _ string, _ event.StreamID, at query.At) (aggregates.Snapshot, error) {
 	h.at = at
 	return h.snapshot, h.err
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -22,7 +22,7 @@ import (
 )
 
 // trial is an aggregate type of another program. The owner of a trial is in it.
-func trial(t testing.TB) *decider.Type {
+func trial(t testing.TB) *aggregates.Type {
 	t.Helper()
 	return readtest.Latest(t, "trial", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -8,13 +9,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -199,7 +202,7 @@ func (d *document) operation(op *huma.Operation, problems ...string) {
 }
 
 // exampleOf returns the example that a command was registered with; nil if there is none.
-func exampleOf(ct decider.CommandType) any {
+func exampleOf(ct aggregates.Command) any {
 	if ct.Example == "" {
 		return nil
 	}
@@ -317,7 +320,7 @@ func describeCommands(d *document, rt *route) {
 	}
 }
 
-func (d *document) command(t *decider.Type, ct decider.CommandType) {
+func (d *document) command(t *aggregates.Type, ct aggregates.Command) {
 	body := &huma.Schema{}
 	about := ""
 	if empty, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeProtobuf, nil); err == nil {
@@ -326,12 +329,8 @@ func (d *document) command(t *decider.Type, ct decider.CommandType) {
 			about = d.comments[ct.Type]
 		}
 	}
-	summary := strings.TrimSuffix(ct.Summary, ".")
-	if summary == "" {
-		summary = ct.Name
-	}
 	op := &huma.Operation{Method: http.MethodPost, Path: "/v1/" + t.Plural + "/{id}/" + ct.Name, OperationID: strings.ReplaceAll(ct.Name, "-", "_") + "_" + t.Name,
-		Tags: []string{t.Plural}, Summary: summary, Description: about, Parameters: append([]*huma.Param{idParam}, commandHeaders...),
+		Tags: []string{t.Plural}, Summary: summaryOf(ct, about), Description: about, Parameters: append([]*huma.Param{idParam}, commandHeaders...),
 		RequestBody: &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(ct)}}},
 		Responses: map[string]*huma.Response{
 			"200": {Description: "The command was accepted: its events have been appended, or there was nothing to do.", Content: jsonBody(d.accepted(t)),
@@ -340,6 +339,19 @@ func (d *document) command(t *decider.Type, ct decider.CommandType) {
 				Content: jsonBody(&huma.Schema{AnyOf: []*huma.Schema{dtoOf[Pending](d), d.accepted(t)}}), Headers: responseHeaders("Location")},
 		}}
 	d.operation(op, codeRejected, codeConflict, codeTooLarge, codeMediaType, codeInvalid, codeReused, codeUnknownOutcome)
+}
+
+// summaryOf returns the first sentence of a command's comment, without the message's name at its beginning: "PayOrder marks the
+// order as paid. …" becomes "Marks the order as paid". Without a comment, it is the command's name.
+func summaryOf(c aggregates.Command, comment string) string {
+	sentence, _, _ := strings.Cut(comment+" ", ". ")
+	sentence = strings.TrimSpace(sentence)
+	if first, rest, _ := strings.Cut(sentence, " "); strings.HasSuffix(c.Type, "."+strings.TrimSuffix(first, ":")) {
+		sentence = rest
+	}
+	sentence = cmp.Or(sentence, strings.ReplaceAll(c.Name, "-", " "))
+	first, size := utf8.DecodeRuneInString(sentence)
+	return string(unicode.ToUpper(first)) + sentence[size:]
 }
 
 func describeBatch(d *document, rt *route) {
@@ -357,12 +369,12 @@ func describeBatch(d *document, rt *route) {
 }
 
 // pathOf returns a route's path for an aggregate type.
-func pathOf(rt *route, t *decider.Type) string {
+func pathOf(rt *route, t *aggregates.Type) string {
 	return strings.Replace(rt.path, "{aggregates}", t.Plural, 1)
 }
 
 // state returns the schema of an aggregate's state.
-func (d *document) state(t *decider.Type) *huma.Schema {
+func (d *document) state(t *aggregates.Type) *huma.Schema {
 	m, ok := t.Viewed().(proto.Message)
 	if !ok {
 		return &huma.Schema{}
@@ -371,7 +383,7 @@ func (d *document) state(t *decider.Type) *huma.Schema {
 		"id": {Type: huma.TypeString}, "version": {Type: huma.TypeInteger, Format: "int64"}}}}}
 }
 
-func (d *document) accepted(t *decider.Type) *huma.Schema {
+func (d *document) accepted(t *aggregates.Type) *huma.Schema {
 	return d.extend(t.Name+".Accepted", dtoOf[Accepted](d), "state", d.state(t))
 }
 

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -69,13 +69,13 @@ func problemOfOutcome(o event.Outcome) *Problem {
 
 // stateOf renders the state after a command, or the one that refused it. It is null for callers who may send commands to
 // the stream but not read it.
-func (a *API) stateOf(ctx context.Context, t *decider.Type, o event.Outcome) []byte {
+func (a *API) stateOf(ctx context.Context, t *aggregates.Type, o event.Outcome) []byte {
 	return a.shown(ctx, t, o, func() (any, error) { return a.stateIn(ctx, t, o) })
 }
 
 // shown is stateOf for the state that load returns. It is null if that fails or cannot be rendered: the command has its outcome,
 // and a caller who got an error instead would send it again.
-func (a *API) shown(ctx context.Context, t *decider.Type, o event.Outcome, load func() (any, error)) []byte {
+func (a *API) shown(ctx context.Context, t *aggregates.Type, o event.Outcome, load func() (any, error)) []byte {
 	text, err := unpanicked(func() ([]byte, error) {
 		state, err := load()
 		if err != nil || state == nil || !a.sees(principal.FromContext(ctx), t, "read", o.Stream, state) {
@@ -105,7 +105,7 @@ const readWithin = time.Second
 
 // stateIn returns the state that came with an outcome. If it was too large for that, it is read from the history. It is nil
 // if there is none, or if the history does not have it in time.
-func (a *API) stateIn(ctx context.Context, t *decider.Type, o event.Outcome) (any, error) {
+func (a *API) stateIn(ctx context.Context, t *aggregates.Type, o event.Outcome) (any, error) {
 	switch {
 	case o.Version == 0, o.Kind == event.Invalid, o.Kind == event.Denied:
 		return nil, nil
@@ -120,7 +120,7 @@ func (a *API) stateIn(ctx context.Context, t *decider.Type, o event.Outcome) (an
 	}
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
-	var snapshot decider.Snapshot
+	var snapshot aggregates.Snapshot
 	_, err := a.cfg.Progress[query.HistoryModel.Name].Wait(ctx, []event.Position{o.Position})
 	if err == nil {
 		snapshot, err = a.cfg.History.State(ctx, t.Name, o.Stream, query.At{Version: o.Version})

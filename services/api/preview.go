@@ -6,9 +6,9 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -61,7 +61,7 @@ func (a *API) preview(c *call) error {
 
 // refusal decides a command with the body of its example, or an empty one, and returns why it is rejected. It returns nil if it
 // is not, or if that depends on fields that only the sender knows.
-func refusal(t *decider.Type, ct decider.CommandType, c event.Command, state any) (r *event.Rejection) {
+func refusal(t *aggregates.Type, ct aggregates.Command, c event.Command, state any) (r *event.Rejection) {
 	defer func() {
 		if recover() != nil { // as the processor does, which reports it
 			r = nil
@@ -78,7 +78,7 @@ func refusal(t *decider.Type, ct decider.CommandType, c event.Command, state any
 	c.ID, c.Time = "preview", time.Now().UTC()
 	c.RecordedTime = c.Time
 	_, err = t.Decide(c, body, state)
-	r, _ = decider.AsRejection(err)
+	r, _ = aggregates.AsRejection(err)
 	return r
 }
 

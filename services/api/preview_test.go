@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // Each command is decided on the current state, and nothing is published.
 func TestPreview(t *testing.T) {
 	f := newFixture(t)
-	f.history.snapshot = decider.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "ada"}, Version: 4}
+	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "ada"}, Version: 4}
 	got := map[string]Preview{}
 	for _, p := range decode[PreviewList](t, f.do(http.MethodGet, "/v1/orders/o1/preview", "").want(200).body).Items {
 		got[p.Command] = p
@@ -33,7 +33,7 @@ func TestPreview(t *testing.T) {
 // Callers see only the commands that they may send, and nothing of streams that they may not see.
 func TestPreviewObeysPolicies(t *testing.T) {
 	f := guarded(t)
-	f.history.snapshot = decider.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ada"}, Version: 1}
+	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ada"}, Version: 1}
 	preview := func(who string, status int) reply {
 		t.Helper()
 		return f.do(http.MethodGet, "/v1/orders/o1/preview", "", "Authorization", "Bearer "+who).want(status)
@@ -51,7 +51,7 @@ func TestPreviewObeysPolicies(t *testing.T) {
 // The outcome of a command comes with the command itself, for those who may see the history.
 func TestTheCommandItself(t *testing.T) {
 	f := guarded(t)
-	f.history.snapshot = decider.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ada"}, Version: 1}
+	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ada"}, Version: 1}
 	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c", Kind: event.Rejected, Code: "no", Version: 1, CommandOffset: 41, Principal: "user:ada"}
 	f.processor.sent = &struct {
 		producer.Sent

@@ -9,10 +9,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -122,7 +122,7 @@ func TestStale(t *testing.T) {
 	f.orders.one["o1"], f.parked["o1"], f.parked["o2"] = o, true, true
 	f.orders.found.Items = []query.State{someOrder(), o, someOrder()}
 	f.customers.one["c1"] = query.State{ID: "c1", JSON: []byte("{}"), Parked: true}
-	f.history.snapshot = decider.Snapshot{State: &orderv1.OrderState{}, Version: 1}
+	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{}, Version: 1}
 	for path, status := range map[string]int{"/v1/orders/o1": 200, "/v1/orders": 200, "/v1/orders?q=x": 200, "/v1/customers/c1": 200, "/v1/orders/o1/events": 200, "/v1/orders/o1/state": 200, "/v1/orders/o2": 404} {
 		if got := f.do(http.MethodGet, path, "").want(status).header.Get("Cqrs-Stale"); got != "parked" {
 			t.Errorf("%s: Cqrs-Stale is %q", path, got)
@@ -175,7 +175,7 @@ func TestEvents(t *testing.T) {
 
 func TestState(t *testing.T) {
 	f := newFixture(t)
-	f.history.snapshot = decider.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Customer: "c1"}, Version: 4, RecordedTime: start}
+	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Customer: "c1"}, Version: 4, RecordedTime: start}
 	for path, want := range map[string]query.At{
 		"":                                 {},
 		"?version=4":                       {Version: 4},
@@ -217,7 +217,7 @@ func TestCommandsOfAStream(t *testing.T) {
 func TestOutcome(t *testing.T) {
 	position := event.Position{Aggregate: "order", Partition: 3, Offset: 41}
 	f := newFixture(t)
-	f.history.snapshot = decider.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "c1"}, Version: 4}
+	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "c1"}, Version: 4}
 	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "a/b", Kind: event.Accepted, Version: 4, Position: position,
 		Events: []event.Ref{{Type: "order.v1.OrderShipped", Version: 4}}}
 	r := f.do(http.MethodGet, "/v1/orders/o1/commands/a%2Fb", "").want(200)

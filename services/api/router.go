@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/tracing"
 	"github.com/cqrsflow/cqrsflow/services/trace"
 )
@@ -42,7 +42,7 @@ type call struct {
 	vars    map[string]string
 	params  *params
 	// aggregate is set if the path has {aggregates}, stream if it has {id}.
-	aggregate *decider.Type
+	aggregate *aggregates.Type
 	stream    event.StreamID
 	// leaveRoom releases the room that the body took; nil if it took none.
 	leaveRoom func()
@@ -129,7 +129,7 @@ func (a *API) bind(c *call, rt *route, segments []string) error {
 	return err
 }
 
-func (a *API) plural(name string) *decider.Type {
+func (a *API) plural(name string) *aggregates.Type {
 	for _, t := range a.cfg.Aggregates {
 		if t.Plural == name {
 			return t

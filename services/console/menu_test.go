@@ -7,12 +7,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	"github.com/cqrsflow/cqrsflow/services/policy"
 )
 
 // The menu agrees with the built-in policies for every role. A change to only one of them fails here.
 func TestTheMenuIsWhatPoliciesPermit(t *testing.T) {
-	words, err := policy.NewVocabulary(aggregates.All())
+	words, err := policy.NewVocabulary([]*aggregates.Type{shoptest.User, shoptest.Experiment})
 	if err != nil {
 		t.Fatal(err)
 	}

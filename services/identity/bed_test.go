@@ -20,16 +20,16 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/user"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/accounts"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
-	userschema "github.com/cqrsflow/cqrsflow/schemas/user"
 	"github.com/cqrsflow/cqrsflow/services/gateway/auth"
 	"github.com/cqrsflow/cqrsflow/services/identity"
 	"github.com/cqrsflow/cqrsflow/services/identity/mail"
@@ -121,11 +121,11 @@ func (l *log) Do(_ context.Context, c event.Command, aggregate, contentType stri
 	}
 	l.known[c.ID] = string(body)
 	l.bodies = append(append(l.bodies, body...), c.ID+" "+string(c.Stream)+"\n"...)
-	m, err := userschema.Commands.Decode(c.Type, contentType, body)
+	m, err := aggregates.Must(user.Aggregate.Type()).Codec.DecodeCommand(c.Type, contentType, body)
 	if err != nil || aggregate != user.Name {
 		return event.Outcome{}, fmt.Errorf("%s of %s: %w", c.Type, aggregate, err)
 	}
-	events, err := user.Decide(decider.Command[proto.Message]{Command: c, Body: m}, user.Decider.Fold(l.users[c.Stream]...))
+	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{Command: c, Body: m.(proto.Message)}, user.Aggregate.Fold(l.users[c.Stream]...))
 	l.users[c.Stream] = append(l.users[c.Stream], events...)
 	return event.Outcome{Kind: event.Accepted}, err
 }

@@ -47,7 +47,7 @@ func builtIn(t testing.TB) *Set {
 
 // The built-in policies need no aggregates but the built-in ones.
 func TestDefaults(t *testing.T) {
-	words, err := NewVocabulary(aggregates.All())
+	words, err := NewVocabulary([]*aggregates.Type{shoptest.User, shoptest.Experiment})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/cedar-policy/cedar-go/x/exp/schema"
 	"github.com/cedar-policy/cedar-go/x/exp/schema/validate"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // Names that every vocabulary has.
@@ -62,7 +62,7 @@ type resource struct {
 // NewVocabulary returns the vocabulary for the aggregates. It has one entity type per aggregate and one action per
 // command. For queries, it has the action "<plural>.read" for the present and "<plural>.history" for the past.
 // readModels are further read models, such as "daily_sales". Errors wrap event.ErrConfig.
-func NewVocabulary(types []*decider.Type, readModels ...string) (*Vocabulary, error) {
+func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary, error) {
 	v := &Vocabulary{actions: map[cedar.EntityUID]cedar.Entity{}, resources: map[string]resource{}, commands: map[string]string{}, queries: map[string]string{}}
 	var b strings.Builder
 	fmt.Fprintf(&b, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n", typeRole, typeUser, typeService, typeAnonymous)
@@ -109,7 +109,7 @@ func (v *Vocabulary) Queries() []string { return slices.Sorted(maps.Keys(v.queri
 // Commands returns the command types, sorted.
 func (v *Vocabulary) Commands() []string { return slices.Sorted(maps.Keys(v.commands)) }
 
-func (v *Vocabulary) aggregate(b *strings.Builder, t *decider.Type, r resource) {
+func (v *Vocabulary) aggregate(b *strings.Builder, t *aggregates.Type, r resource) {
 	fmt.Fprintf(b, "\n// The aggregate %s.\nentity %s = {\n  %s: Bool,\n", t.Name, r.typ, attrExists)
 	if r.owned {
 		fmt.Fprintf(b, "  %s?: %s,\n", attrOwner, typeUser)
@@ -159,7 +159,7 @@ func (v *Vocabulary) action(b *strings.Builder, id string, in ...string) {
 }
 
 // resourceOf derives an aggregate's attributes and their types from its initial state.
-func resourceOf(t *decider.Type) (resource, error) {
+func resourceOf(t *aggregates.Type) (resource, error) {
 	r := resource{typ: entityType(t.Name), attributes: map[string]string{}}
 	for name, value := range t.Attributes(t.Initial()) {
 		typ := ""

@@ -5,28 +5,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-type anyCodec struct{ decider.Codec }
-
 // aggregate returns a type with these attributes, whatever its state.
-func aggregate(t *testing.T, name string, attributes map[string]any) *decider.Type {
+func aggregate(t *testing.T, name string, attributes map[string]any) *aggregates.Type {
 	t.Helper()
-	typ, err := decider.NewType(decider.Spec[string, string, string]{Name: name, Plural: name + "s", Codec: anyCodec{},
-		Decider: decider.Decider[string, string, string]{Initial: func() string { return "" },
-			Decide: func(decider.Command[string], string) ([]string, error) { return nil, nil }, Evolve: func(s, _ string) string { return s }},
-		Commands:   []decider.CommandType{{Type: name + ".v1.Do", Name: "do"}},
-		Attributes: func(string) map[string]any { return attributes }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return typ
+	return &aggregates.Type{Name: name, Plural: name + "s", Commands: []aggregates.Command{{Type: name + ".v1.Do", Name: "do"}},
+		Funcs: aggregates.Funcs{Initial: func() any { return "" }, Attributes: func(any) map[string]any { return attributes }}}
 }
 
 func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
-	v, err := NewVocabulary([]*decider.Type{
+	v, err := NewVocabulary([]*aggregates.Type{
 		aggregate(t, "user", map[string]any{"owner": "", "locked": false, "logins": int64(0), "the mail": ""}),
 		aggregate(t, "email-claim", nil),
 	})
@@ -60,7 +51,7 @@ func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
 
 func TestAttributesThatPoliciesCannotKnow(t *testing.T) {
 	for _, attributes := range []map[string]any{{"n": 1}, {"owner": true}, {"exists": true}, {"list": []string{}}, {"nothing": nil}} {
-		if _, err := NewVocabulary([]*decider.Type{aggregate(t, "house", attributes)}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "the aggregate house") {
+		if _, err := NewVocabulary([]*aggregates.Type{aggregate(t, "house", attributes)}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "the aggregate house") {
 			t.Errorf("%v: %v", attributes, err)
 		}
 	}

@@ -6,14 +6,14 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/shoptest"
 )
 
 // Types returns the registrations of the named aggregate types.
-func Types(t testing.TB, names ...string) map[string]*decider.Type {
+func Types(t testing.TB, names ...string) map[string]*aggregates.Type {
 	t.Helper()
-	out := map[string]*decider.Type{}
+	out := map[string]*aggregates.Type{}
 	for _, name := range names {
 		typ, ok := shoptest.Lookup(name)
 		if !ok {

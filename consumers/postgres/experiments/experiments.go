@@ -15,8 +15,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
@@ -33,13 +33,13 @@ const Aggregate = "experiment"
 // that each event counts once, and only a rebuild can repair these rows.
 type Model struct {
 	// Type is the aggregate type of experiments, which folds their states. If its Evolve changes, Shape must be raised.
-	Type *decider.Type
+	Type *aggregates.Type
 }
 
 var _ postgres.ReadModel = Model{}
 
 // Projection returns the projection for the aggregate type of experiments and the others, whose variants can be tried.
-func Projection(experiment *decider.Type, others ...string) postgres.Projection {
+func Projection(experiment *aggregates.Type, others ...string) postgres.Projection {
 	return postgres.Projection{Model: Model{Type: experiment}, Aggregates: append([]string{Aggregate}, others...),
 		Only: func(e *event.Envelope) bool { return e.Aggregate == Aggregate || e.Variant != "" }}
 }

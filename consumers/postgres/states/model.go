@@ -18,8 +18,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 )
 
@@ -46,11 +46,9 @@ func Projection(c *collection.Collection) postgres.Projection {
 // Name returns the type's plural.
 func (m Model) Name() string { return m.Collection.Name() }
 
-// Shape returns a number that grows with the type's fingerprint, its codec's version and the collection's own shape. So
-// raising one of them, because the meaning of states has changed, or what is shown or searched of them, also rebuilds
-// the rows.
+// Shape returns a number that grows with the type's version, so that raising it rebuilds the rows.
 func (m Model) Shape() int {
-	return tables + int(m.Collection.Type.Fingerprint) + int(m.Collection.Type.Codec.Version()) + m.Collection.Shape
+	return tables + int(m.Collection.Type.Version)
 }
 
 // Migrations returns the migrations that create the table.
@@ -102,7 +100,7 @@ func (m Model) Indexes() map[string]string {
 
 // row is a row to which the events of a batch are applied.
 type row struct {
-	decider.Snapshot
+	aggregates.Snapshot
 	id      event.StreamID
 	stored  event.Version
 	created time.Time
@@ -158,7 +156,7 @@ func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch, events []*e
 			r.created = e.RecordedTime
 		}
 		r.last = e
-		r.Snapshot = decider.Snapshot{State: m.Collection.Type.Evolve(r.State, e.Body), Version: e.Version, RecordedTime: e.RecordedTime}
+		r.Snapshot = aggregates.Snapshot{State: m.Collection.Type.Update(r.State, e.Body), Version: e.Version, RecordedTime: e.RecordedTime}
 	}
 	return m.store(ctx, tx, rows)
 }

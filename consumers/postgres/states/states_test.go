@@ -13,8 +13,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/states"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/readtest"
@@ -26,7 +26,7 @@ import (
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // measured returns an aggregate type whose state is its latest event, a message with fields of nearly every kind.
-func measured(t testing.TB) *decider.Type {
+func measured(t testing.TB) *aggregates.Type {
 	t.Helper()
 	return readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 }
@@ -152,24 +152,20 @@ func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
 	}
 }
 
-// Raising the fingerprint raises the shape, so that the rows are rebuilt.
+// Raising the version raises the shape, so that the rows are rebuilt.
 func TestShape(t *testing.T) {
-	typ, raised := measured(t), 0
+	typ := measured(t)
 	shape := func() int {
-		l, err := collection.New(typ, collection.Options{Shape: raised})
+		l, err := collection.New(typ, collection.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return states.Model{Collection: l}.Shape()
 	}
 	before := shape()
-	typ.Fingerprint++
-	if after := shape(); after != before+1 || before != 7+3+2 {
-		t.Errorf("the shape is %d, and with another fingerprint %d", before, after)
-	}
-	raised = 2
-	if after := shape(); after != before+3 {
-		t.Errorf("with another shape of its own, it is %d", after)
+	typ.Version++
+	if after := shape(); after != before+1 || before != 7+3 {
+		t.Errorf("the shape is %d, and with another version %d", before, after)
 	}
 }
 

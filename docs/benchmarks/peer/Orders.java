@@ -232,7 +232,7 @@ public final class Orders {
           .add("ce_streamversion", bytes(Integer.toString(version))).add("ce_causationid", id.value());
     }
 
-    /** The rules of schemas/cqrsflow/bench/order/v1, and those of its decider. */
+    /** The rules of examples/shop/order/v1, and those of its decider. */
     private static boolean valid(PlaceOrder order) {
       int lines = order.getLinesCount();
       if (!CUSTOMER.matcher(order.getCustomer()).matches() || lines < 1 || lines > 1000 || order.getNotes().length() > 10_000) {

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestSurvey(t *testing.T) {
-	tickets := cqrsflowtest.Client(t, ticket.Spec)
+	tickets := cqrsflowtest.Client(t, ticket.Aggregate)
 	for _, command := range []proto.Message{&ticketv1.Open{Subject: "The door squeaks", Customer: "eve"}, &ticketv1.Close{}} {
 		if _, err := tickets.Do(t.Context(), "t-4", command); err != nil {
 			t.Fatal(err)
@@ -43,7 +43,7 @@ func TestSurvey(t *testing.T) {
 }
 
 func TestBusiest(t *testing.T) {
-	system, tickets := cqrsflowtest.Start(t), cqrsflowtest.Client(t, ticket.Spec)
+	system, tickets := cqrsflowtest.Start(t), cqrsflowtest.Client(t, ticket.Aggregate)
 	opened, err := tickets.Do(t.Context(), "t-1", &ticketv1.Open{Subject: "The printer is on fire", Customer: "ada"})
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestBusiest(t *testing.T) {
 }
 
 func TestSearch(t *testing.T) {
-	system, tickets := cqrsflowtest.Start(t), cqrsflowtest.Client(t, ticket.Spec)
+	system, tickets := cqrsflowtest.Start(t), cqrsflowtest.Client(t, ticket.Aggregate)
 	opened, err := tickets.Do(t.Context(), "t-3", &ticketv1.Open{Subject: "The coffee machine leaks", Customer: "cleo"})
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestSearch(t *testing.T) {
 }
 
 func TestDeadline(t *testing.T) {
-	_, err := cqrsflowtest.Client(t, ticket.Spec).Do(t.Context(), "t-2", &ticketv1.Open{Subject: "Who has my cup?", Customer: "bea", Until: timestamppb.New(time.Now())})
+	_, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-2", &ticketv1.Open{Subject: "Who has my cup?", Customer: "bea", Until: timestamppb.New(time.Now())})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestDeadline(t *testing.T) {
 
 // Of two devices with the same serial number, the second is withdrawn.
 func TestSerialNumber(t *testing.T) {
-	devices := cqrsflowtest.Client(t, device.Spec)
+	devices := cqrsflowtest.Client(t, device.Aggregate)
 	for _, tc := range []struct {
 		id     event.StreamID
 		answer string
@@ -107,7 +107,7 @@ func TestSerialNumber(t *testing.T) {
 
 // The reactor closes the ticket that is replaced.
 func TestReplacement(t *testing.T) {
-	tickets := cqrsflowtest.Client(t, ticket.Spec)
+	tickets := cqrsflowtest.Client(t, ticket.Aggregate)
 	if _, err := tickets.Do(t.Context(), "t-5", &ticketv1.Open{Subject: "The lift is stuck"}); err != nil {
 		t.Fatal(err)
 	}

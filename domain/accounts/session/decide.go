@@ -2,7 +2,6 @@ package session
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"time"
 
@@ -29,26 +28,24 @@ type decision struct {
 	at  *timestamppb.Timestamp
 }
 
-// Decide returns the events that a command causes. It expects commands that satisfy the schema's rules. Rejections have
-// the codes of this package.
-func Decide(cmd decider.Command[proto.Message], s *sessionv1.SessionState) ([]proto.Message, error) {
-	d := decision{id: cmd.Stream, s: s, now: cmd.RecordedTime, at: timestamppb.New(cmd.RecordedTime)}
-	switch c := cmd.Body.(type) {
-	case *sessionv1.StartSession:
-		return d.start(c)
-	case *sessionv1.RefreshSession:
-		return d.refresh(c)
-	case *sessionv1.RevokeSession:
-		return d.revoke(c)
-	case *sessionv1.CheckSession:
-		return nil, d.alive()
-	}
-	return nil, fmt.Errorf("%w: %T is not a session command", event.ErrUnknownType, cmd.Body)
+// handlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
+var handlers = []decider.Option{
+	handle(decision.start),
+	handle(decision.refresh),
+	handle(decision.revoke),
+	handle(func(d decision, _ *sessionv1.CheckSession) (decider.Events, error) { return nil, d.alive() }),
 }
 
-func one(e proto.Message) ([]proto.Message, error) { return []proto.Message{e}, nil }
+// handle adds a method of decision as the handler of its command.
+func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
+	return decider.Handle(func(c decider.Command, s *sessionv1.SessionState, command C) (decider.Events, error) {
+		return f(decision{id: c.Stream, s: s, now: c.RecordedTime, at: timestamppb.New(c.RecordedTime)}, command)
+	})
+}
 
-func (d decision) start(c *sessionv1.StartSession) ([]proto.Message, error) {
+func one(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
+
+func (d decision) start(c *sessionv1.StartSession) (decider.Events, error) {
 	if d.s.GetStatus() != absent {
 		return nil, event.Reject(CodeAlreadyStarted, "session %s already exists", d.id)
 	}
@@ -59,7 +56,7 @@ func (d decision) start(c *sessionv1.StartSession) ([]proto.Message, error) {
 	})
 }
 
-func (d decision) refresh(c *sessionv1.RefreshSession) ([]proto.Message, error) {
+func (d decision) refresh(c *sessionv1.RefreshSession) (decider.Events, error) {
 	if err := d.alive(); err != nil {
 		return nil, err
 	}
@@ -74,7 +71,7 @@ func (d decision) refresh(c *sessionv1.RefreshSession) ([]proto.Message, error) 
 }
 
 // revoke accepts a session that is already revoked, and changes nothing.
-func (d decision) revoke(c *sessionv1.RevokeSession) ([]proto.Message, error) {
+func (d decision) revoke(c *sessionv1.RevokeSession) (decider.Events, error) {
 	switch {
 	case d.s.GetStatus() == absent, c.GetUser() != "" && c.GetUser() != d.s.GetUser():
 		return nil, d.notFound()
@@ -86,7 +83,7 @@ func (d decision) revoke(c *sessionv1.RevokeSession) ([]proto.Message, error) {
 
 // reuse revokes the session and accepts the command, because it changes the session. The caller sees in the state that
 // there is no new token.
-func (d decision) reuse(origin *typev1.Origin) ([]proto.Message, error) {
+func (d decision) reuse(origin *typev1.Origin) (decider.Events, error) {
 	return one(&sessionv1.SessionRevoked{Reason: ReasonReuse, User: d.s.GetUser(), Origin: proto.CloneOf(origin), RevokedAt: d.at})
 }
 

@@ -34,9 +34,9 @@ var lives = rapid.Custom(func(t *rapid.T) []command {
 func TestLaws(t *testing.T) {
 	happened := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		s := session.Decider.Initial()
+		s := session.Aggregate.Fold()
 		exchanged := map[string]bool{}
-		for _, e := range decidertest.Laws(t, session.Decider, lives.Draw(t, "life")...) {
+		for _, e := range decidertest.Laws(t, session.Aggregate, lives.Draw(t, "life")...) {
 			happened[string(e.ProtoReflect().Descriptor().Name())]++
 			if s.GetStatus() == sessionv1.SessionStatus_SESSION_STATUS_REVOKED {
 				t.Fatalf("%T after the session was revoked", e)
@@ -51,7 +51,7 @@ func TestLaws(t *testing.T) {
 					t.Fatal("refreshed after the session's end")
 				}
 			}
-			s = session.Evolve(s, e)
+			s = session.Aggregate.Evolve(s, e)
 			if s.GetIdleExpiresAt().AsTime().After(s.GetExpiresAt().AsTime()) {
 				t.Fatal("idle beyond the session's end")
 			}

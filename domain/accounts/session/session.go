@@ -1,9 +1,8 @@
 package session
 
 import (
+	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
@@ -30,10 +29,6 @@ const (
 	CodeExpired = "session_expired"
 )
 
-// Decider decides about a session. Bodies of commands and events are messages of session.v1. The state of a session that does
+// Aggregate decides about a session. The state of a session that does
 // not exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
-var Decider = decider.Decider[proto.Message, proto.Message, *sessionv1.SessionState]{
-	Initial: func() *sessionv1.SessionState { return &sessionv1.SessionState{} },
-	Decide:  Decide,
-	Evolve:  Evolve,
-}
+var Aggregate = decider.New[*sessionv1.SessionState]("session", slices.Concat(handlers, changes)...)

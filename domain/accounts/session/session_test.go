@@ -9,15 +9,15 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/session"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 )
 
-type command = decider.Command[proto.Message]
+type command = decidertest.Command
 
 var epoch = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -64,9 +64,9 @@ func reuse(n int) *sessionv1.SessionRevoked {
 	return e
 }
 
-func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[proto.Message, proto.Message, *sessionv1.SessionState] {
+func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*sessionv1.SessionState] {
 	t.Helper()
-	return decidertest.Given(t, session.Decider, events...)
+	return decidertest.Given(t, session.Aggregate, events...)
 }
 
 func TestStartRefreshRevoke(t *testing.T) {
@@ -109,10 +109,10 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 
 // Any older token ends the session, however old it is.
 func TestHoweverOldATokenIsItsReuseRevokes(t *testing.T) {
-	s := session.Decider.Fold(started)
+	s := session.Aggregate.Fold(started)
 	size := 0
 	for i := range 5000 {
-		if s = session.Evolve(s, refreshed(i, 11+i)); i == 10 {
+		if s = session.Aggregate.Evolve(s, refreshed(i, 11+i)); i == 10 {
 			size = proto.Size(s)
 		}
 	}
@@ -120,7 +120,7 @@ func TestHoweverOldATokenIsItsReuseRevokes(t *testing.T) {
 		t.Errorf("the state grows: %d bytes after 10 tokens, %d after 5000", size, proto.Size(s))
 	}
 	for _, presented := range []int{0, 1, 2500, 4998} {
-		events, err := session.Decide(cmd(5020, refresh(presented)), s)
+		events, err := decidertest.Decide(session.Aggregate, cmd(5020, refresh(presented)), s)
 		if err != nil || len(events) != 1 || events[0].(*sessionv1.SessionRevoked).GetReason() != session.ReasonReuse {
 			t.Errorf("token %d: %v, %v", presented, events, err)
 		}
@@ -135,23 +135,23 @@ func TestASVS_7_3_1_IdleAndAbsolute(t *testing.T) {
 }
 
 func TestASVS_10_4_8_RefreshHasAbsoluteExpiry(t *testing.T) {
-	state, n := session.Decider.Fold(started), 0
+	state, n := session.Aggregate.Fold(started), 0
 	for second := 10; second+3000 < 10+86400; n++ {
 		second += 3000
-		events, err := session.Decide(cmd(second, refresh(n)), state)
+		events, err := decidertest.Decide(session.Aggregate, cmd(second, refresh(n)), state)
 		if err != nil {
 			t.Fatal(second, err)
 		}
-		state = session.Decider.FoldFrom(state, events...)
+		state = session.Aggregate.Evolve(state, events...)
 		if state.GetIdleExpiresAt().AsTime().After(at(10 + 86400).AsTime()) {
 			t.Fatalf("idle until %v, after the end", state.GetIdleExpiresAt().AsTime())
 		}
 	}
-	if _, err := session.Decide(cmd(10+86399, refresh(n)), state); err != nil {
+	if _, err := decidertest.Decide(session.Aggregate, cmd(10+86399, refresh(n)), state); err != nil {
 		t.Error(err)
 	}
-	_, err := session.Decide(cmd(10+86400, refresh(n)), state)
-	if r, ok := decider.AsRejection(err); !ok || r.Code != session.CodeExpired {
+	_, err := decidertest.Decide(session.Aggregate, cmd(10+86400, refresh(n)), state)
+	if r, ok := aggregates.AsRejection(err); !ok || r.Code != session.CodeExpired {
 		t.Errorf("after 24 hours: %v", err)
 	}
 }

@@ -1,11 +1,9 @@
 package source
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -14,19 +12,8 @@ import (
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
-// Decide returns the events that a command causes. It expects commands that satisfy the schema's rules. Rejections have
-// the codes of this package.
-func Decide(cmd decider.Command[proto.Message], s *sourcev1.SourceState) ([]proto.Message, error) {
-	switch c := cmd.Body.(type) {
-	case *sourcev1.BeginAttempt:
-		return begin(c, s, cmd.RecordedTime)
-	case *sourcev1.CompleteAttempt:
-		return complete(c, s, cmd.RecordedTime)
-	}
-	return nil, fmt.Errorf("%w: %T is not a source command", event.ErrUnknownType, cmd.Body)
-}
-
-func begin(c *sourcev1.BeginAttempt, s *sourcev1.SourceState, now time.Time) ([]proto.Message, error) {
+func begin(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttempt) (decider.Events, error) {
+	now := cmd.RecordedTime
 	if find(s, c.GetAttempt()) >= 0 {
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
 	}
@@ -42,7 +29,7 @@ func begin(c *sourcev1.BeginAttempt, s *sourcev1.SourceState, now time.Time) ([]
 			return nil, err
 		}
 	}
-	var events []proto.Message
+	var events decider.Events
 	for _, o := range s.GetOpen() {
 		if !now.Before(o.GetExpiresAt().AsTime()) {
 			events = append(events, &sourcev1.AttemptExpired{Attempt: o.GetAttempt(), NoticedAt: at})
@@ -54,7 +41,8 @@ func begin(c *sourcev1.BeginAttempt, s *sourcev1.SourceState, now time.Time) ([]
 	return append(events, &sourcev1.AttemptBegun{Attempt: c.GetAttempt(), BegunAt: at, ExpiresAt: timestamppb.New(now.Add(throttle.Open))}), nil
 }
 
-func complete(c *sourcev1.CompleteAttempt, s *sourcev1.SourceState, now time.Time) ([]proto.Message, error) {
+func complete(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.CompleteAttempt) (decider.Events, error) {
+	now := cmd.RecordedTime
 	i := find(s, c.GetAttempt())
 	switch {
 	case i < 0:
@@ -62,11 +50,11 @@ func complete(c *sourcev1.CompleteAttempt, s *sourcev1.SourceState, now time.Tim
 	case !now.Before(s.GetOpen()[i].GetExpiresAt().AsTime()):
 		return nil, event.Reject(CodeAttemptExpired, "attempt %s took longer than %v", c.GetAttempt(), throttle.Open)
 	case c.GetResult() == "withdrawn":
-		return []proto.Message{&sourcev1.AttemptWithdrawn{Attempt: c.GetAttempt(), WithdrawnAt: timestamppb.New(now)}}, nil
+		return decider.Events{&sourcev1.AttemptWithdrawn{Attempt: c.GetAttempt(), WithdrawnAt: timestamppb.New(now)}}, nil
 	case c.GetResult() == "succeeded":
-		return []proto.Message{&sourcev1.AttemptSucceeded{Attempt: c.GetAttempt(), SucceededAt: timestamppb.New(now)}}, nil
+		return decider.Events{&sourcev1.AttemptSucceeded{Attempt: c.GetAttempt(), SucceededAt: timestamppb.New(now)}}, nil
 	}
-	return []proto.Message{&sourcev1.AttemptFailed{Attempt: c.GetAttempt(), FailedAt: timestamppb.New(now)}}, nil
+	return decider.Events{&sourcev1.AttemptFailed{Attempt: c.GetAttempt(), FailedAt: timestamppb.New(now)}}, nil
 }
 
 func find(s *sourcev1.SourceState, attempt string) int {

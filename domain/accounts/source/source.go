@@ -3,8 +3,6 @@ package source
 import (
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
@@ -29,10 +27,6 @@ const (
 	CodeAttemptExpired = "attempt_expired"
 )
 
-// Decider decides about a source. Bodies of commands and events are messages of source.v1. Decisions use the recorded time as
+// Aggregate decides about a source. Decisions use the recorded time as
 // the current time, because clients cannot choose it.
-var Decider = decider.Decider[proto.Message, proto.Message, *sourcev1.SourceState]{
-	Initial: func() *sourcev1.SourceState { return &sourcev1.SourceState{} },
-	Decide:  Decide,
-	Evolve:  Evolve,
-}
+var Aggregate = decider.New[*sourcev1.SourceState]("source", decider.Handle(begin), decider.Handle(complete)).With(changes...)

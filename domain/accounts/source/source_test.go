@@ -10,14 +10,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/source"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
-type command = decider.Command[proto.Message]
+type command = decidertest.Command
 
 var epoch = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -51,9 +51,9 @@ func failures(times, n int) []proto.Message {
 	return events
 }
 
-func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[proto.Message, proto.Message, *sourcev1.SourceState] {
+func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*sourcev1.SourceState] {
 	t.Helper()
-	return decidertest.Given(t, source.Decider, events...)
+	return decidertest.Given(t, source.Aggregate, events...)
 }
 
 func TestAttempts(t *testing.T) {
@@ -79,8 +79,8 @@ func TestSourceDelaysGrow(t *testing.T) {
 			t.Errorf("after %d failures, retry_at is %v", n, got)
 		}
 		s.WhenCommand(cmd(wait, begin("a"))).ThenRejected(source.CodeTooManyAttempts)
-		_, err := source.Decide(cmd(1, begin("a")), s.State())
-		if r, _ := decider.AsRejection(err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
+		_, err := decidertest.Decide(source.Aggregate, cmd(1, begin("a")), s.State())
+		if r, _ := aggregates.AsRejection(err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
 			t.Errorf("after %d failures the message is %v", n, err)
 		}
 		s.WhenCommand(cmd(1+wait, begin("a"))).Then(begun(1+wait, "a")).
@@ -91,15 +91,15 @@ func TestSourceDelaysGrow(t *testing.T) {
 
 // Of 500 simultaneous guesses at as many accounts, 20 are let through.
 func TestParallelGuessesFromOneSource(t *testing.T) {
-	s, let := source.Decider.Initial(), 0
+	s, let := source.Aggregate.Fold(), 0
 	for i := range 500 {
-		events, err := source.Decide(cmd(1, begin(fmt.Sprint(i))), s)
+		events, err := decidertest.Decide(source.Aggregate, cmd(1, begin(fmt.Sprint(i))), s)
 		if err == nil {
 			let++
-		} else if r, ok := decider.AsRejection(err); !ok || r.Code != source.CodeTooManyAttempts {
+		} else if r, ok := aggregates.AsRejection(err); !ok || r.Code != source.CodeTooManyAttempts {
 			t.Fatal(err)
 		}
-		s = source.Decider.FoldFrom(s, events...)
+		s = source.Aggregate.Evolve(s, events...)
 	}
 	if let != source.Attempts.From {
 		t.Errorf("%d were let through, want %d", let, source.Attempts.From)
@@ -143,7 +143,7 @@ func TestLaws(t *testing.T) {
 			}
 		}
 		open := map[string]bool{}
-		for _, e := range decidertest.Laws(t, source.Decider, life...) {
+		for _, e := range decidertest.Laws(t, source.Aggregate, life...) {
 			happened[string(e.ProtoReflect().Descriptor().Name())]++
 			switch e := e.(type) {
 			case *sourcev1.AttemptBegun:

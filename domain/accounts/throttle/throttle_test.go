@@ -6,8 +6,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 var policy = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
@@ -48,7 +48,7 @@ func TestCheck(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			err := policy.Check(tc.failures, now.Add(-tc.ago), now, tc.exempt)
-			r, rejected := decider.AsRejection(err)
+			r, rejected := aggregates.AsRejection(err)
 			switch {
 			case tc.want == "" && err != nil:
 				t.Error(err)

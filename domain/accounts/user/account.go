@@ -3,12 +3,11 @@ package user
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
+	"github.com/cqrsflow/cqrsflow/decider"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-func (d decision) rememberDevice(c *userv1.RememberDevice) ([]proto.Message, error) {
+func (d decision) rememberDevice(c *userv1.RememberDevice) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}
@@ -19,7 +18,7 @@ func (d decision) rememberDevice(c *userv1.RememberDevice) ([]proto.Message, err
 }
 
 // setRoles also works on locked users, so that an administrator can take roles away before unlocking somebody.
-func (d decision) setRoles(c *userv1.SetRoles) ([]proto.Message, error) {
+func (d decision) setRoles(c *userv1.SetRoles) (decider.Events, error) {
 	if err := d.exists(); err != nil {
 		return nil, err
 	}
@@ -31,7 +30,7 @@ func (d decision) setRoles(c *userv1.SetRoles) ([]proto.Message, error) {
 }
 
 // lock accepts a user who is already locked, and changes nothing. The commands below treat repeats in the same way.
-func (d decision) lock(c *userv1.LockUser) ([]proto.Message, error) {
+func (d decision) lock(c *userv1.LockUser) (decider.Events, error) {
 	if d.s.GetStatus() == locked {
 		return nil, nil
 	}
@@ -42,7 +41,7 @@ func (d decision) lock(c *userv1.LockUser) ([]proto.Message, error) {
 }
 
 // unlock also clears failed attempts, even if the user is not locked.
-func (d decision) unlock() ([]proto.Message, error) {
+func (d decision) unlock(*userv1.UnlockUser) (decider.Events, error) {
 	if d.s.GetStatus() != locked {
 		if err := d.open(); err != nil {
 			return nil, err
@@ -55,7 +54,7 @@ func (d decision) unlock() ([]proto.Message, error) {
 }
 
 // forget serves administrators, and users themselves if they have just logged in.
-func (d decision) forget(c *userv1.ForgetUser) ([]proto.Message, error) {
+func (d decision) forget(c *userv1.ForgetUser) (decider.Events, error) {
 	if err := d.exists(); err != nil {
 		return nil, err
 	}

@@ -5,10 +5,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-func (d decision) rename(c *userv1.RenameUser) ([]proto.Message, error) {
+func (d decision) rename(c *userv1.RenameUser) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}
@@ -16,7 +17,7 @@ func (d decision) rename(c *userv1.RenameUser) ([]proto.Message, error) {
 }
 
 // requestEmailChange needs a recent authentication, because whoever has the address can replace the password.
-func (d decision) requestEmailChange(c *userv1.RequestEmailChange) ([]proto.Message, error) {
+func (d decision) requestEmailChange(c *userv1.RequestEmailChange) (decider.Events, error) {
 	if err := d.recent(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
@@ -29,7 +30,7 @@ func (d decision) requestEmailChange(c *userv1.RequestEmailChange) ([]proto.Mess
 
 // changeEmail also accepts the token that has already changed the address, and changes nothing. This serves clients
 // that missed the answer.
-func (d decision) changeEmail(c *userv1.ChangeEmail) ([]proto.Message, error) {
+func (d decision) changeEmail(c *userv1.ChangeEmail) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}

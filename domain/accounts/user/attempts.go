@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
 	"github.com/cqrsflow/cqrsflow/event"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
@@ -19,7 +20,7 @@ const (
 	recoveryCode = "recovery_code"
 )
 
-func (d decision) beginAttempt(c *userv1.BeginAttempt) ([]proto.Message, error) {
+func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
 	switch s := d.s.GetStatus(); {
 	case s == locked:
 		return nil, throttle.Refuse(Attempts.Longest)
@@ -41,7 +42,7 @@ func (d decision) beginAttempt(c *userv1.BeginAttempt) ([]proto.Message, error) 
 	if err := Attempts.Check(counted(g), last, d.now, device); err != nil {
 		return nil, err
 	}
-	var events []proto.Message
+	var events decider.Events
 	for _, o := range g.GetOpen() {
 		if d.over(o.GetExpiresAt()) {
 			events = append(events, &userv1.AttemptExpired{Attempt: o.GetAttempt(), Factor: o.GetFactor(), NoticedAt: d.at})
@@ -51,7 +52,7 @@ func (d decision) beginAttempt(c *userv1.BeginAttempt) ([]proto.Message, error) 
 		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.at, ExpiresAt: d.in(throttle.Open)}), nil
 }
 
-func (d decision) completeAttempt(c *userv1.CompleteAttempt) ([]proto.Message, error) {
+func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, error) {
 	if c.GetResult() == "withdrawn" {
 		return d.withdraw(c)
 	}
@@ -96,7 +97,7 @@ func (d decision) verdict(attempt, factor string, version int64) error {
 }
 
 // withdraw ends an attempt in which nothing could be verified, so it is no failure. This works in every status.
-func (d decision) withdraw(c *userv1.CompleteAttempt) ([]proto.Message, error) {
+func (d decision) withdraw(c *userv1.CompleteAttempt) (decider.Events, error) {
 	if err := d.isOpen(c.GetAttempt(), c.GetFactor()); err != nil {
 		return nil, err
 	}

@@ -8,8 +8,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
@@ -122,14 +123,14 @@ func TestASVS_6_1_1_DelaysGrow(t *testing.T) {
 		if got := l.s.GetPassword().GetRetryAt().AsTime().Sub(l.now); got != wait {
 			t.Fatalf("after %d failures the state allows the next attempt in %v, want %v", l.s.GetPassword().GetFailures(), got, wait)
 		}
-		_, err := user.Decide(command{Body: begin("now", "password"), Command: cmd(0, nil).Command}, &userv1.UserState{Status: userv1.UserStatus_USER_STATUS_LOCKED})
-		if r, _ := decider.AsRejection(err); !strings.HasSuffix(r.Message, "try again in 900 s") {
+		_, err := decidertest.Decide(user.Aggregate, command{Body: begin("now", "password"), Command: cmd(0, nil).Command}, &userv1.UserState{Status: userv1.UserStatus_USER_STATUS_LOCKED})
+		if r, _ := aggregates.AsRejection(err); !strings.HasSuffix(r.Message, "try again in 900 s") {
 			t.Errorf("a locked user gets %q", r.Message)
 		}
 		c := cmd(0, begin("now", "password"))
 		c.RecordedTime = l.now
-		_, err = user.Decide(c, l.s)
-		if r, _ := decider.AsRejection(err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait/time.Second)) {
+		_, err = decidertest.Decide(user.Aggregate, c, l.s)
+		if r, _ := aggregates.AsRejection(err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait/time.Second)) {
 			t.Errorf("the message is %v, want %v in it", r, wait)
 		}
 		l.pass(wait - 1)

@@ -2,7 +2,6 @@ package user
 
 import (
 	"bytes"
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -28,56 +27,38 @@ type decision struct {
 	at  *timestamppb.Timestamp
 }
 
-// Decide returns the events that a command causes. It expects commands that satisfy the schema's rules. Rejections have
-// the codes of this package.
-func Decide(cmd decider.Command[proto.Message], s *userv1.UserState) ([]proto.Message, error) {
-	d := decision{id: cmd.Stream, s: s, now: cmd.RecordedTime, at: timestamppb.New(cmd.RecordedTime)}
-	switch c := cmd.Body.(type) {
-	case *userv1.RegisterUser:
-		return d.register(c)
-	case *userv1.BeginAttempt:
-		return d.beginAttempt(c)
-	case *userv1.CompleteAttempt:
-		return d.completeAttempt(c)
-	case *userv1.RehashPassword:
-		return d.rehashPassword(c)
-	case *userv1.ChangePassword:
-		return d.changePassword(c)
-	case *userv1.RequestPasswordReset:
-		return d.requestPasswordReset(c)
-	case *userv1.ResetPassword:
-		return d.resetPassword(c)
-	case *userv1.BeginTotpEnrolment:
-		return d.beginTotpEnrolment(c)
-	case *userv1.ActivateTotp:
-		return d.activateTotp(c)
-	case *userv1.RemoveTotp:
-		return d.removeTotp(c)
-	case *userv1.ReplaceRecoveryCodes:
-		return d.replaceRecoveryCodes(c)
-	case *userv1.RememberDevice:
-		return d.rememberDevice(c)
-	case *userv1.SetRoles:
-		return d.setRoles(c)
-	case *userv1.LockUser:
-		return d.lock(c)
-	case *userv1.UnlockUser:
-		return d.unlock()
-	case *userv1.RenameUser:
-		return d.rename(c)
-	case *userv1.RequestEmailChange:
-		return d.requestEmailChange(c)
-	case *userv1.ChangeEmail:
-		return d.changeEmail(c)
-	case *userv1.ForgetUser:
-		return d.forget(c)
-	case *userv1.CheckUser:
-		return nil, d.open()
-	}
-	return nil, fmt.Errorf("%w: %T is not a user command", event.ErrUnknownType, cmd.Body)
+// handlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
+var handlers = []decider.Option{
+	handle(decision.register),
+	handle(decision.beginAttempt),
+	handle(decision.completeAttempt),
+	handle(decision.rehashPassword),
+	handle(decision.changePassword),
+	handle(decision.requestPasswordReset),
+	handle(decision.resetPassword),
+	handle(decision.beginTotpEnrolment),
+	handle(decision.activateTotp),
+	handle(decision.removeTotp),
+	handle(decision.replaceRecoveryCodes),
+	handle(decision.rememberDevice),
+	handle(decision.setRoles),
+	handle(decision.lock),
+	handle(decision.unlock),
+	handle(decision.rename),
+	handle(decision.requestEmailChange),
+	handle(decision.changeEmail),
+	handle(decision.forget),
+	handle(func(d decision, _ *userv1.CheckUser) (decider.Events, error) { return nil, d.open() }),
 }
 
-func one(e proto.Message) ([]proto.Message, error) { return []proto.Message{e}, nil }
+// handle adds a method of decision as the handler of its command.
+func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
+	return decider.Handle(func(c decider.Command, s *userv1.UserState, command C) (decider.Events, error) {
+		return f(decision{id: c.Stream, s: s, now: c.RecordedTime, at: timestamppb.New(c.RecordedTime)}, command)
+	})
+}
+
+func one(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
 // in returns the time that much later.
 func (d decision) in(after time.Duration) *timestamppb.Timestamp {

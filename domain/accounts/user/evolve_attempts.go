@@ -4,37 +4,40 @@ import (
 	"bytes"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// evolveAttempt is evolve for attempts.
-func evolveAttempt(s *userv1.UserState, e proto.Message) bool {
-	switch e := e.(type) {
-	case *userv1.AttemptBegun:
+// attemptChanges apply the events of attempts.
+var attemptChanges = []decider.Option{
+	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptBegun) {
 		g := guard(s, e.GetFactor())
 		g.Open = append(g.Open, &userv1.OpenAttempt{Attempt: e.GetAttempt(), Factor: e.GetFactor(), ExpiresAt: e.GetExpiresAt()})
 		g.CountedAt = e.GetBegunAt()
 		delay(g)
-	case *userv1.AttemptFailed:
+	}),
+	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptFailed) {
 		g := guard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures++
 		g.CountedAt = e.GetFailedAt()
 		delay(g)
-	case *userv1.AttemptWithdrawn:
+	}),
+	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptWithdrawn) {
 		g := guard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		delay(g)
-	case *userv1.AttemptExpired:
+	}),
+	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptExpired) {
 		// It has counted since it began; noticing that it expired does not start another delay.
 		g := guard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures++
 		delay(g)
-	case *userv1.AttemptSucceeded:
+	}),
+	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptSucceeded) {
 		g := guard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures = 0
@@ -46,10 +49,7 @@ func evolveAttempt(s *userv1.UserState, e proto.Message) bool {
 		if e.GetFactor() == recoveryCode {
 			s.RecoveryCodes = slices.DeleteFunc(s.RecoveryCodes, func(code []byte) bool { return bytes.Equal(code, e.GetRecoveryCode()) })
 		}
-	default:
-		return false
-	}
-	return true
+	}),
 }
 
 // guard returns the counter for attempts with a factor, which the caller may modify.

@@ -8,28 +8,21 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// Everything in the schema is handled: commands by Decide, events by Evolve.
+// Everything in the schema has a handler.
 func TestExhaustive(t *testing.T) {
 	for _, m := range messages(t, "commands") {
 		for status := range userv1.UserStatus_name {
-			_, err := Decide(decider.Command[proto.Message]{Command: event.Command{Stream: "u"}, Body: m}, &userv1.UserState{Status: userv1.UserStatus(status)})
-			if errors.Is(err, event.ErrUnknownType) {
-				t.Errorf("Decide does not know the command: %v", err)
+			if _, err := Aggregate.Decide(decider.Command{Stream: "u"}, &userv1.UserState{Status: userv1.UserStatus(status)}, m); errors.Is(err, event.ErrUnknownType) {
+				t.Error(err)
 			}
 		}
 	}
-	for _, m := range messages(t, "events") {
-		if !evolve(&userv1.UserState{}, m) {
-			t.Errorf("Evolve does not handle %T", m)
-		}
-	}
-	if before := (&userv1.UserState{Status: active}); !proto.Equal(before, Evolve(before, &userv1.ForgetUser{})) {
-		t.Error("a message that is not an event changed the state")
-	}
+	decidertest.Given(t, Aggregate, messages(t, "events")...)
 }
 
 // messages returns an empty message of each type in a file of the schema.

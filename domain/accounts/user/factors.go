@@ -5,12 +5,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-func (d decision) beginTotpEnrolment(c *userv1.BeginTotpEnrolment) ([]proto.Message, error) {
+func (d decision) beginTotpEnrolment(c *userv1.BeginTotpEnrolment) (decider.Events, error) {
 	if err := d.recent(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
@@ -21,7 +22,7 @@ func (d decision) beginTotpEnrolment(c *userv1.BeginTotpEnrolment) ([]proto.Mess
 		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.at})
 }
 
-func (d decision) activateTotp(c *userv1.ActivateTotp) ([]proto.Message, error) {
+func (d decision) activateTotp(c *userv1.ActivateTotp) (decider.Events, error) {
 	if err := d.recent(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func (d decision) activateTotp(c *userv1.ActivateTotp) ([]proto.Message, error) 
 }
 
 // removeTotp serves owners, and operators who help a user that has lost the second factor.
-func (d decision) removeTotp(c *userv1.RemoveTotp) ([]proto.Message, error) {
+func (d decision) removeTotp(c *userv1.RemoveTotp) (decider.Events, error) {
 	if c.GetAuthentication() == nil {
 		return d.resetFactor(c)
 	}
@@ -63,7 +64,7 @@ const factorReset = "second_factor_reset"
 
 // resetFactor also ends the user's sessions, because whoever has the lost factor may have one. It locks and unlocks the
 // user in one step.
-func (d decision) resetFactor(c *userv1.RemoveTotp) ([]proto.Message, error) {
+func (d decision) resetFactor(c *userv1.RemoveTotp) (decider.Events, error) {
 	if err := d.exists(); err != nil {
 		return nil, err
 	}
@@ -73,14 +74,14 @@ func (d decision) resetFactor(c *userv1.RemoveTotp) ([]proto.Message, error) {
 	if d.s.GetStatus() == locked {
 		return one(d.totpRemoved(c))
 	}
-	return []proto.Message{&userv1.UserLocked{Reason: factorReset, LockedAt: d.at}, d.totpRemoved(c), &userv1.UserUnlocked{UnlockedAt: d.at}}, nil
+	return decider.Events{&userv1.UserLocked{Reason: factorReset, LockedAt: d.at}, d.totpRemoved(c), &userv1.UserUnlocked{UnlockedAt: d.at}}, nil
 }
 
 func (d decision) totpRemoved(c *userv1.RemoveTotp) *userv1.TotpRemoved {
 	return &userv1.TotpRemoved{SecondFactorVersion: d.s.GetSecondFactorVersion() + 1, Origin: proto.CloneOf(c.GetOrigin()), RemovedAt: d.at}
 }
 
-func (d decision) replaceRecoveryCodes(c *userv1.ReplaceRecoveryCodes) ([]proto.Message, error) {
+func (d decision) replaceRecoveryCodes(c *userv1.ReplaceRecoveryCodes) (decider.Events, error) {
 	if err := d.recent(c.GetAuthentication()); err != nil {
 		return nil, err
 	}

@@ -56,7 +56,7 @@ func TestASVS_6_5_1_TOTPOnce(t *testing.T) {
 	// After the factor has been removed and replaced, time steps count from the code that activates the new one.
 	given(t, protected).WhenCommand(cmd(12, &userv1.RemoveTotp{Authentication: by(11, "password", "recovery_code"), Origin: laptop})).
 		Then(&userv1.TotpRemoved{SecondFactorVersion: 2, Origin: laptop, RemovedAt: at(12)}).ThenState(func() *userv1.UserState {
-		s := user.Decider.Fold(registered...)
+		s := user.Aggregate.Fold(registered...)
 		s.SecondFactorVersion, s.SessionsEndedAt, s.SessionKept = 2, at(10), laptop.GetSession()
 		return s
 	}())
@@ -148,7 +148,7 @@ func TestOperatorsResetTheSecondFactor(t *testing.T) {
 	reset := given(t, auditor).WhenCommand(cmd(20, &userv1.RemoveTotp{})).Then(&userv1.UserLocked{Reason: "second_factor_reset", LockedAt: at(20)},
 		&userv1.TotpRemoved{SecondFactorVersion: 2, RemovedAt: at(20)}, &userv1.UserUnlocked{UnlockedAt: at(20)})
 	reset.ThenState(func() *userv1.UserState {
-		s := user.Decider.Fold(append(registered[:1:1], &userv1.RolesSet{Roles: []string{"auditor"}, SetAt: at(11)})...)
+		s := user.Aggregate.Fold(append(registered[:1:1], &userv1.RolesSet{Roles: []string{"auditor"}, SetAt: at(11)})...)
 		s.Since, s.SessionsEndedAt, s.SecondFactorVersion = at(20), at(20), 2
 		return s
 	}())

@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
@@ -72,9 +72,9 @@ func TestLaws(t *testing.T) {
 	reached := map[userv1.UserStatus]int{}
 	happened := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		events := decidertest.Laws(t, user.Decider, lives.Draw(t, "life")...)
+		events := decidertest.Laws(t, user.Aggregate, lives.Draw(t, "life")...)
 		open, last, left := map[string]bool{}, int64(0), map[string]bool{}
-		s := user.Decider.Initial()
+		s := user.Aggregate.Fold()
 		for _, e := range events {
 			happened[string(e.ProtoReflect().Descriptor().Name())]++
 			ended := func(attempt, factor string) {
@@ -116,17 +116,17 @@ func TestLaws(t *testing.T) {
 			case *userv1.TotpRemoved:
 				left = nil
 			}
-			s = user.Evolve(s, e)
+			s = user.Aggregate.Evolve(s, e)
 		}
 		reached[s.GetStatus()]++
 		for _, end := range []proto.Message{&userv1.LockUser{Reason: "x"}} {
-			over, err := user.Decide(cmd(10_000, end), s)
-			if _, rejected := decider.AsRejection(err); err != nil && !rejected {
+			over, err := decidertest.Decide(user.Aggregate, cmd(10_000, end), s)
+			if _, rejected := aggregates.AsRejection(err); err != nil && !rejected {
 				t.Fatal(err)
 			}
-			s := user.Decider.FoldFrom(s, over...)
+			s := user.Aggregate.Evolve(s, over...)
 			reached[s.GetStatus()]++
-			if _, err := user.Decide(cmd(100_000, begin("last", "password")), s); len(over) > 0 && err == nil {
+			if _, err := decidertest.Decide(user.Aggregate, cmd(100_000, begin("last", "password")), s); len(over) > 0 && err == nil {
 				t.Fatalf("an attempt may begin after %T", end)
 			}
 		}

@@ -5,13 +5,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // rehashPassword keeps the version, because the password stays the same: attempts that were verified against its old
 // encoding remain valid.
-func (d decision) rehashPassword(c *userv1.RehashPassword) ([]proto.Message, error) {
+func (d decision) rehashPassword(c *userv1.RehashPassword) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}
@@ -22,7 +23,7 @@ func (d decision) rehashPassword(c *userv1.RehashPassword) ([]proto.Message, err
 }
 
 // changePassword also completes the attempt, so it permits only one change.
-func (d decision) changePassword(c *userv1.ChangePassword) ([]proto.Message, error) {
+func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}
@@ -32,7 +33,7 @@ func (d decision) changePassword(c *userv1.ChangePassword) ([]proto.Message, err
 	if err := d.verdict(c.GetAttempt(), password, c.GetCredentialVersion()); err != nil {
 		return nil, err
 	}
-	return []proto.Message{
+	return decider.Events{
 		&userv1.AttemptSucceeded{Attempt: c.GetAttempt(), Factor: password, Origin: proto.CloneOf(c.GetOrigin()), SucceededAt: d.at},
 		&userv1.PasswordChanged{Credential: c.GetCredential(), CredentialVersion: d.s.GetCredentialVersion() + 1, EndOtherSessions: c.GetEndOtherSessions(),
 			Origin: proto.CloneOf(c.GetOrigin()), ChangedAt: d.at},
@@ -40,7 +41,7 @@ func (d decision) changePassword(c *userv1.ChangePassword) ([]proto.Message, err
 }
 
 // requestPasswordReset accepts the pending token again, because whoever got no answer in time must know whether to mail it.
-func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) ([]proto.Message, error) {
+func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func (d decision) mayReplaceReset(device []byte) error {
 }
 
 // resetPassword replaces the password of a user who has read the mail. The second factor stays, and is still required.
-func (d decision) resetPassword(c *userv1.ResetPassword) ([]proto.Message, error) {
+func (d decision) resetPassword(c *userv1.ResetPassword) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}

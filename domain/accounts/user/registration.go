@@ -3,11 +3,12 @@ package user
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-func (d decision) register(c *userv1.RegisterUser) ([]proto.Message, error) {
+func (d decision) register(c *userv1.RegisterUser) (decider.Events, error) {
 	if d.s.GetStatus() != absent {
 		return nil, event.Reject(CodeAlreadyRegistered, "user %s already exists", d.id)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
@@ -81,7 +82,7 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 
 func accepted(t *testing.T, events []proto.Message, c command) {
 	t.Helper()
-	if got, err := user.Decide(c, user.Decider.Fold(events...)); err != nil || len(got) == 0 {
+	if got, err := decidertest.Decide(user.Aggregate, c, user.Aggregate.Fold(events...)); err != nil || len(got) == 0 {
 		t.Errorf("%d events, %v", len(got), err)
 	}
 }

@@ -1,9 +1,8 @@
 package user
 
 import (
+	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/throttle"
@@ -33,10 +32,6 @@ const (
 // failures before the ceiling, which are left to devices that the user has logged in from.
 var Attempts = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
 
-// Decider decides about a user. Bodies of commands and events are messages of cqrsflow.user.v1. The state of a user who does not
+// Aggregate decides about a user. The state of a user who does not
 // exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
-var Decider = decider.Decider[proto.Message, proto.Message, *userv1.UserState]{
-	Initial: func() *userv1.UserState { return &userv1.UserState{} },
-	Decide:  Decide,
-	Evolve:  Evolve,
-}
+var Aggregate = decider.New[*userv1.UserState]("user", slices.Concat(handlers, changes, attemptChanges)...)

@@ -9,15 +9,15 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-type command = decider.Command[proto.Message]
+type command = decidertest.Command
 
 var epoch = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -83,11 +83,11 @@ var (
 		&userv1.TotpActivated{TotpStep: step(10), RecoveryCodes: codes, Origin: laptop, ActivatedAt: at(10)})
 )
 
-type scenario = decidertest.Scenario[proto.Message, proto.Message, *userv1.UserState]
+type scenario = decidertest.Scenario[*userv1.UserState]
 
 func given(t *testing.T, events []proto.Message, more ...proto.Message) *scenario {
 	t.Helper()
-	return decidertest.Given(t, user.Decider, append(events[:len(events):len(events)], more...)...)
+	return decidertest.Given(t, user.Aggregate, append(events[:len(events):len(events)], more...)...)
 }
 
 // life is a user who receives many commands. Only their results are checked.
@@ -98,20 +98,20 @@ type life struct {
 }
 
 func live(t *testing.T, n int, events []proto.Message) *life {
-	return &life{t: t, s: user.Decider.Fold(events...), now: at(n).AsTime()}
+	return &life{t: t, s: user.Aggregate.Fold(events...), now: at(n).AsTime()}
 }
 
 // do returns the code of the rejection, or "" if the command was accepted.
 func (l *life) do(body proto.Message) string {
 	l.t.Helper()
-	events, err := user.Decide(command{Command: event.Command{Stream: "user-1", RecordedTime: l.now}, Body: body}, l.s)
-	if r, ok := decider.AsRejection(err); ok {
+	events, err := decidertest.Decide(user.Aggregate, command{Command: event.Command{Stream: "user-1", RecordedTime: l.now}, Body: body}, l.s)
+	if r, ok := aggregates.AsRejection(err); ok {
 		return r.Code
 	}
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.s = user.Decider.FoldFrom(l.s, events...)
+	l.s = user.Aggregate.Evolve(l.s, events...)
 	return ""
 }
 

@@ -3,13 +3,10 @@
 package customer
 
 import (
-	"fmt"
+	"embed"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/cqrsflow/cqrsflow/decider"
-	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 )
@@ -17,40 +14,31 @@ import (
 // Name is the aggregate type.
 const Name = "customer"
 
-// Fingerprint is the version of Evolve. Raise it whenever Evolve folds the same events into a different state:
-// snapshots taken before are then discarded. TestGoldenFolds fails if you forget.
-const Fingerprint = 1
-
 // CodeAmountTooLarge rejects a purchase if its amount, or the customer's total in its currency including it, exceeds
 // 92,233,720,368,547,758.07. The meaning of the code never changes.
 const CodeAmountTooLarge = "amount_too_large"
 
-// Decider is the aggregate. Bodies of commands and events are messages of customer.v1. The state of a customer without
-// purchases has no orders.
-var Decider = decider.Decider[proto.Message, proto.Message, *customerv1.CustomerState]{
-	Initial: func() *customerv1.CustomerState { return &customerv1.CustomerState{} },
-	Decide:  Decide,
-	Evolve:  Evolve,
-}
+// Aggregate is the aggregate. The state of a customer without purchases has no orders.
+var Aggregate = decider.New[*customerv1.CustomerState](Name,
+	decider.Handle(recordPurchase, decider.Internal), decider.Apply(purchaseRecorded),
+	decider.View(view), decider.OwnedByID(), decider.AnyFirst())
 
-// Spec registers the aggregate.
-var Spec = decider.Spec[proto.Message, proto.Message, *customerv1.CustomerState]{
-	Name: Name, Plural: "customers", Fingerprint: Fingerprint, Decider: Decider, Codec: Codec, OwnedByID: true, AnyFirst: true, View: decider.View(view),
-	Commands: []decider.CommandType{
-		{Type: "customer.v1.RecordPurchase", Name: "record-purchase", Summary: "Add a paid order to its customer's purchases, once."},
-	},
-}
+// Schema has the schemas, whose comments appear in the API's documentation.
+//
+//go:embed v1/*.proto
+var Schema embed.FS
+
+// Policies has the Cedar policies.
+//
+//go:embed customer.cedar
+var Policies string
 
 // Fields are what customers can be filtered and sorted by.
 var Fields = []string{"spent", "orders", "units", "first_purchase", "last_purchase"}
 
-// Decide returns the events that a command causes. An order that has been counted is not counted again, even if the
+// recordPurchase does not count an order again, even if the
 // command has another ID: a reactor that restarts from the beginning may send its commands twice.
-func Decide(cmd decider.Command[proto.Message], s *customerv1.CustomerState) ([]proto.Message, error) {
-	c, ok := cmd.Body.(*customerv1.RecordPurchase)
-	if !ok {
-		return nil, fmt.Errorf("%w: %T is not a customer command", event.ErrUnknownType, cmd.Body)
-	}
+func recordPurchase(_ decider.Command, s *customerv1.CustomerState, c *customerv1.RecordPurchase) (decider.Events, error) {
 	if _, counted := slices.BinarySearch(s.GetOrderIds(), c.GetOrder()); counted {
 		return nil, nil
 	}
@@ -67,8 +55,8 @@ func Decide(cmd decider.Command[proto.Message], s *customerv1.CustomerState) ([]
 			return nil, rejectAmount(c.GetOrder(), err)
 		}
 	}
-	return []proto.Message{&customerv1.PurchaseRecorded{
-		Order: c.GetOrder(), Total: total.Proto(), Units: c.GetUnits(), PurchasedAt: proto.CloneOf(c.GetPurchasedAt()),
+	return decider.Events{&customerv1.PurchaseRecorded{
+		Order: c.GetOrder(), Total: total.Proto(), Units: c.GetUnits(), PurchasedAt: c.GetPurchasedAt(),
 	}}, nil
 }
 

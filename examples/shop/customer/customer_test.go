@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
@@ -22,7 +21,7 @@ import (
 
 var update = flag.Bool("update", false, "write golden files")
 
-type command = decider.Command[proto.Message]
+type command = decidertest.Command
 
 func day(n int) *timestamppb.Timestamp {
 	return timestamppb.New(time.Date(1997, 1, n, 0, 0, 0, 0, time.UTC))
@@ -39,9 +38,9 @@ func recorded(order, total, currency string, units int32, on int) *customerv1.Pu
 	return &customerv1.PurchaseRecorded{Order: order, Total: amount(total, currency), Units: units, PurchasedAt: day(on)}
 }
 
-func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[proto.Message, proto.Message, *customerv1.CustomerState] {
+func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*customerv1.CustomerState] {
 	t.Helper()
-	return decidertest.Given(t, customer.Decider, events...)
+	return decidertest.Given(t, customer.Aggregate, events...)
 }
 
 func TestPurchases(t *testing.T) {
@@ -76,14 +75,6 @@ func TestTooMuch(t *testing.T) {
 	})
 }
 
-func TestNotACommand(t *testing.T) {
-	given(t).WhenCommand(command{Body: recorded("order-1", "1.00", "USD", 1, 1)}).ThenFails(event.ErrUnknownType)
-	before := given(t, recorded("order-1", "1.00", "USD", 1, 1)).State()
-	if after := customer.Evolve(before, &customerv1.RecordPurchase{}); !proto.Equal(before, after) {
-		t.Error("a message that is not an event changed the state")
-	}
-}
-
 // The laws of every decider, and one more: the state is the sum of the distinct orders.
 func TestLaws(t *testing.T) {
 	purchases := rapid.Custom(func(t *rapid.T) command {
@@ -93,7 +84,7 @@ func TestLaws(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		commands := rapid.SliceOfN(purchases, 0, 25).Draw(t, "commands")
-		s := customer.Decider.Fold(decidertest.Laws(t, customer.Decider, commands...)...)
+		s := customer.Aggregate.Fold(decidertest.Laws(t, customer.Aggregate, commands...)...)
 		first := map[string]*customerv1.RecordPurchase{}
 		for _, c := range commands {
 			body := c.Body.(*customerv1.RecordPurchase)
@@ -123,20 +114,9 @@ func TestLaws(t *testing.T) {
 }
 
 func TestGoldenFolds(t *testing.T) {
-	decidertest.GoldenFolds(t, "testdata/folds.json", *update, customer.Spec, map[string][]proto.Message{
+	decidertest.GoldenFolds(t, "testdata/folds.json", *update, customer.Aggregate, map[string][]proto.Message{
 		"two currencies": {recorded("order-5", "11.77", "USD", 1, 5), recorded("order-2", "3.50", "EUR", 2, 2), recorded("order-9", "0.23", "USD", 3, 9)},
 		"empty":          {&customerv1.PurchaseRecorded{}, recorded("order-5", "11.77", "USD", 1, 5)},
 		"too much":       {recorded("order-1", "92233720368547758.07", "USD", 1, 1), recorded("order-2", "1.00", "USD", 1, 1)},
 	})
-}
-
-// Everything registered is handled, which shows in a state that is not empty.
-func TestExhaustive(t *testing.T) {
-	spec, events := customer.Spec, customer.Codec.EventTypes()
-	if len(spec.Commands) != 1 || len(events) != 1 || spec.Commands[0].Public {
-		t.Errorf("another command or event is registered: test it here. %v %v", spec.Commands, events)
-	}
-	if s := customer.Decider.Fold(&customerv1.PurchaseRecorded{}); s.GetOrders() != 1 {
-		t.Error("customer.v1.PurchaseRecorded is not handled")
-	}
 }

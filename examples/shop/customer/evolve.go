@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -14,36 +13,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 )
 
-// Evolve returns the state after an event. It shares nothing mutable with the state before. Unknown events leave the
-// state unchanged; the codec passes none, and a test checks that every registered event is handled.
-func Evolve(s *customerv1.CustomerState, e proto.Message) *customerv1.CustomerState {
-	next := proto.CloneOf(s)
-	evolve(next, e)
-	return next
-}
-
-// evolve modifies s, which must not be shared, and reports whether it knows the event.
-func evolve(s *customerv1.CustomerState, e proto.Message) bool {
-	p, ok := e.(*customerv1.PurchaseRecorded)
-	if !ok {
-		return false
-	}
+func purchaseRecorded(s *customerv1.CustomerState, p *customerv1.PurchaseRecorded) {
 	s.Orders++
 	s.Units += int64(p.GetUnits())
 	spend(s, p)
 	at := p.GetPurchasedAt()
 	if at != nil && (s.FirstPurchase == nil || before(at, s.FirstPurchase)) {
-		s.FirstPurchase = proto.CloneOf(at)
+		s.FirstPurchase = at
 	}
 	if at != nil && (s.LastPurchase == nil || before(s.LastPurchase, at)) {
-		s.LastPurchase = proto.CloneOf(at)
+		s.LastPurchase = at
 	}
 	i, _ := slices.BinarySearch(s.OrderIds, p.GetOrder())
 	s.OrderIds = slices.Insert(s.OrderIds, i, p.GetOrder())
-	return true
 }
 
-// spend adds the purchase to the total spent in its currency. Decide has checked that the sum fits. As a fold cannot
+// spend adds the purchase to the total spent in its currency. recordPurchase has checked that the sum fits. As a fold cannot
 // fail, a sum that does not fit becomes the largest amount.
 func spend(s *customerv1.CustomerState, p *customerv1.PurchaseRecorded) {
 	total, err := money.Of(p.GetTotal())

@@ -1,19 +1,14 @@
 package order
 
 import (
-	"fmt"
-
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
-
-type status = orderv1.OrderStatus
 
 const (
 	absent    = orderv1.OrderStatus_ORDER_STATUS_UNSPECIFIED
@@ -24,125 +19,76 @@ const (
 	cancelled = orderv1.OrderStatus_ORDER_STATUS_CANCELLED
 )
 
-// Decide returns the events that a command causes. It expects commands that satisfy the schema's rules. Rejections have
-// the codes of this package. Cancelling a cancelled order is accepted and changes nothing.
-func Decide(cmd decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
-	at := timestamppb.New(cmd.Time)
-	id := cmd.Stream
-	place, ok := cmd.Body.(*orderv1.PlaceOrder)
-	switch {
-	case ok && s.GetStatus() != absent:
-		return nil, event.Reject(CodeAlreadyPlaced, "order %s already exists; it is %s", id, word(s.GetStatus()))
-	case ok:
-		return decidePlace(place, at)
-	case s.GetStatus() == absent:
-		return nil, event.Reject(CodeNotFound, "order %s does not exist", id)
+func place(c decider.Command, s *State, cmd *orderv1.PlaceOrder) (decider.Events, error) {
+	if s.Status != absent {
+		return nil, event.Reject(CodeAlreadyPlaced, "order %s already exists; it is %s", c.Stream, schemas.Word(s.Status))
 	}
-	switch c := cmd.Body.(type) {
-	case *orderv1.AddLine:
-		if err := unpaid(id, s); err != nil {
-			return nil, err
-		}
-		return decideAddLine(id, c, s, at)
-	case *orderv1.RemoveLine:
-		if err := unpaid(id, s); err != nil {
-			return nil, err
-		}
-		return decideRemoveLine(id, c, s, at)
-	case *orderv1.PayOrder:
-		if err := unpaid(id, s); err != nil {
-			return nil, err
-		}
-		return one(&orderv1.OrderPaid{Customer: s.GetCustomer(), Total: s.GetTotal(), Units: units(s), PaidAt: at})
-	case *orderv1.ShipOrder:
-		switch s.GetStatus() {
-		case placed:
-			return nil, event.Reject(CodeNotPaid, "order %s is not paid yet", id)
-		case shipped, delivered:
-			return nil, event.Reject(CodeAlreadyShipped, "order %s is already %s", id, word(s.GetStatus()))
-		case cancelled:
-			return nil, gone(id)
-		}
-		return one(&orderv1.OrderShipped{ShippedAt: at})
-	case *orderv1.DeliverOrder:
-		switch s.GetStatus() {
-		case placed, paid:
-			return nil, event.Reject(CodeNotShipped, "order %s is not shipped yet; it is %s", id, word(s.GetStatus()))
-		case delivered:
-			return nil, event.Reject(CodeAlreadyDelivered, "order %s is already delivered", id)
-		case cancelled:
-			return nil, gone(id)
-		}
-		return one(&orderv1.OrderDelivered{DeliveredAt: at})
-	case *orderv1.CancelOrder:
-		switch s.GetStatus() {
-		case shipped, delivered:
-			return nil, event.Reject(CodeAlreadyShipped, "order %s is already %s", id, word(s.GetStatus()))
-		case cancelled:
-			return nil, nil
-		}
-		return one(&orderv1.OrderCancelled{Reason: c.GetReason(), CancelledAt: at})
-	case *orderv1.AnnotateOrder:
-		if len(s.GetNotes()) >= MaxNotes {
-			return nil, event.Reject(CodeTooManyNotes, "order %s already has %d notes; at most %d are allowed", id, len(s.GetNotes()), MaxNotes)
-		}
-		return one(&orderv2.OrderAnnotated{Note: &orderv2.Note{Text: c.GetText(), NotedAt: at, Author: cmd.Principal}})
+	lines, total, err := linesOf(cmd.Lines)
+	if err != nil {
+		return nil, err
 	}
-	return nil, fmt.Errorf("%w: %T is not an order command", event.ErrUnknownType, cmd.Body)
+	return decider.Events{&orderv1.OrderPlaced{Customer: cmd.Customer, Lines: lines, Total: total.Proto(), Notes: cmd.Notes, PlacedAt: timestamppb.New(c.Time)}}, nil
 }
 
-func one(e proto.Message) ([]proto.Message, error) { return []proto.Message{e}, nil }
-
-// unpaid rejects commands that need an order that is placed but not yet paid.
-func unpaid(id event.StreamID, s *orderv1.OrderState) error {
-	switch s.GetStatus() {
-	case placed:
-		return nil
-	case cancelled:
-		return gone(id)
+func pay(c decider.Command, s *State, _ *orderv1.PayOrder) (decider.Events, error) {
+	if s.Status != placed {
+		return nil, notNow(c, s, CodeAlreadyPaid)
 	}
-	return event.Reject(CodeAlreadyPaid, "order %s is already %s", id, word(s.GetStatus()))
+	return decider.Events{&orderv1.OrderPaid{Customer: s.Customer, Total: s.Total, Units: units(s), PaidAt: timestamppb.New(c.Time)}}, nil
 }
 
-func gone(id event.StreamID) error { return event.Reject(CodeCancelled, "order %s is cancelled", id) }
-
-// word returns the status as the API and error messages name it.
-func word(s status) string {
-	switch s {
-	case placed:
-		return "placed"
+func ship(c decider.Command, s *State, _ *orderv1.ShipOrder) (decider.Events, error) {
+	switch s.Status {
 	case paid:
-		return "paid"
-	case shipped:
-		return "shipped"
-	case delivered:
-		return "delivered"
-	case cancelled:
-		return "cancelled"
+		return decider.Events{&orderv1.OrderShipped{ShippedAt: timestamppb.New(c.Time)}}, nil
+	case placed:
+		return nil, event.Reject(CodeNotPaid, "order %s is not paid yet", c.Stream)
 	}
-	return "unknown"
+	return nil, notNow(c, s, CodeAlreadyShipped)
 }
 
-func decidePlace(c *orderv1.PlaceOrder, at *timestamppb.Timestamp) ([]proto.Message, error) {
-	lines := make([]*orderv1.LineItem, 0, len(c.GetLines()))
-	seen := make(map[string]bool, len(c.GetLines()))
-	var total money.Amount
-	for i, l := range c.GetLines() {
-		if seen[l.GetSku()] {
-			return nil, event.Reject(CodeLineExists, "sku %s appears twice", l.GetSku())
-		}
-		seen[l.GetSku()] = true
-		line, amount, err := lineOf(l)
-		if err != nil {
-			return nil, err
-		}
-		if i == 0 {
-			total.Currency = amount.Currency
-		}
-		if total, err = total.Add(amount); err != nil {
-			return nil, rejectAmount("line "+l.GetSku(), err)
-		}
-		lines = append(lines, line)
+func deliver(c decider.Command, s *State, _ *orderv1.DeliverOrder) (decider.Events, error) {
+	switch s.Status {
+	case shipped:
+		return decider.Events{&orderv1.OrderDelivered{DeliveredAt: timestamppb.New(c.Time)}}, nil
+	case placed, paid:
+		return nil, event.Reject(CodeNotShipped, "order %s is not shipped yet; it is %s", c.Stream, schemas.Word(s.Status))
 	}
-	return one(&orderv1.OrderPlaced{Customer: c.GetCustomer(), Lines: lines, Total: total.Proto(), Notes: c.GetNotes(), PlacedAt: at})
+	return nil, notNow(c, s, CodeAlreadyDelivered)
+}
+
+// cancel accepts an order that is already cancelled, and changes nothing.
+func cancel(c decider.Command, s *State, cmd *orderv1.CancelOrder) (decider.Events, error) {
+	switch s.Status {
+	case placed, paid:
+		return decider.Events{&orderv1.OrderCancelled{Reason: cmd.Reason, CancelledAt: timestamppb.New(c.Time)}}, nil
+	case cancelled:
+		return nil, nil
+	}
+	return nil, notNow(c, s, CodeAlreadyShipped)
+}
+
+func annotate(c decider.Command, s *State, cmd *orderv1.AnnotateOrder) (decider.Events, error) {
+	switch {
+	case s.Status == absent:
+		return nil, notFound(c)
+	case len(s.Notes) >= MaxNotes:
+		return nil, event.Reject(CodeTooManyNotes, "order %s already has %d notes; at most %d are allowed", c.Stream, len(s.Notes), MaxNotes)
+	}
+	return decider.Events{&orderv2.OrderAnnotated{Note: &orderv2.Note{Text: cmd.Text, NotedAt: timestamppb.New(c.Time), Author: c.Principal}}}, nil
+}
+
+// notNow rejects a command that the order's status does not allow. tooLate is the code if the order has gone further.
+func notNow(c decider.Command, s *State, tooLate string) error {
+	switch s.Status {
+	case absent:
+		return notFound(c)
+	case cancelled:
+		return event.Reject(CodeCancelled, "order %s is cancelled", c.Stream)
+	}
+	return event.Reject(tooLate, "order %s is already %s", c.Stream, schemas.Word(s.Status))
+}
+
+func notFound(c decider.Command) error {
+	return event.Reject(CodeNotFound, "order %s does not exist", c.Stream)
 }

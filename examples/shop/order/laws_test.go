@@ -74,8 +74,8 @@ var lives = rapid.Custom(func(t *rapid.T) []command {
 func TestLaws(t *testing.T) {
 	reached := map[orderv1.OrderStatus]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		events := decidertest.Laws(t, order.Decider, lives.Draw(t, "life")...)
-		s := order.Decider.Fold(events...)
+		events := decidertest.Laws(t, order.Aggregate, lives.Draw(t, "life")...)
+		s := order.Aggregate.Fold(events...)
 		reached[s.GetStatus()]++
 		total := money.Amount{Currency: s.GetTotal().GetCurrency()}
 		for _, l := range s.GetLines() {
@@ -119,15 +119,15 @@ func histories() map[string][]proto.Message {
 }
 
 func TestGoldenFolds(t *testing.T) {
-	decidertest.GoldenFolds(t, "testdata/folds.json", *update, order.Spec, histories())
+	decidertest.GoldenFolds(t, "testdata/folds.json", *update, order.Aggregate, histories())
 	for name, events := range histories() {
-		t.Run(name, func(t *testing.T) { decidertest.Given(t, order.Decider, events...) })
+		t.Run(name, func(t *testing.T) { decidertest.Given(t, order.Aggregate, events...) })
 	}
 }
 
 func BenchmarkFold(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
-		order.Decider.Fold(delivered...)
+		order.Aggregate.Fold(delivered...)
 	}
 }

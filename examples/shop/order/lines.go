@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -36,6 +36,30 @@ func lineOf(l ordered) (*orderv1.LineItem, money.Amount, error) {
 	return &orderv1.LineItem{Sku: l.GetSku(), Name: l.GetName(), Quantity: l.GetQuantity(), Total: amount.Proto()}, amount, nil
 }
 
+// linesOf returns the lines of a new order, and their sum.
+func linesOf(ordered []*orderv1.Line) (lines []*orderv1.LineItem, total money.Amount, err error) {
+	lines = make([]*orderv1.LineItem, 0, len(ordered))
+	seen := make(map[string]bool, len(ordered))
+	for i, l := range ordered {
+		if seen[l.GetSku()] {
+			return nil, total, event.Reject(CodeLineExists, "sku %s appears twice", l.GetSku())
+		}
+		seen[l.GetSku()] = true
+		line, amount, err := lineOf(l)
+		if err != nil {
+			return nil, total, err
+		}
+		if i == 0 {
+			total.Currency = amount.Currency
+		}
+		if total, err = total.Add(amount); err != nil {
+			return nil, total, rejectAmount("line "+l.GetSku(), err)
+		}
+		lines = append(lines, line)
+	}
+	return lines, total, nil
+}
+
 // rejectAmount turns errors about the size and currency of amounts into rejections. Text that is not an amount does not
 // get here, because the schema's rules are checked first.
 func rejectAmount(what string, err error) error {
@@ -48,14 +72,17 @@ func rejectAmount(what string, err error) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-func decideAddLine(id event.StreamID, c *orderv1.AddLine, s *orderv1.OrderState, at *timestamppb.Timestamp) ([]proto.Message, error) {
-	if indexOf(s, c.GetSku()) >= 0 {
-		return nil, event.Reject(CodeLineExists, "order %s already has a line with sku %s", id, c.GetSku())
+func addLine(c decider.Command, s *State, cmd *orderv1.AddLine) (decider.Events, error) {
+	if s.Status != placed {
+		return nil, notNow(c, s, CodeAlreadyPaid)
+	}
+	if indexOf(s, cmd.GetSku()) >= 0 {
+		return nil, event.Reject(CodeLineExists, "order %s already has a line with sku %s", c.Stream, cmd.GetSku())
 	}
 	if len(s.GetLines()) >= MaxLines {
-		return nil, event.Reject(CodeTooManyLines, "order %s has %d lines; more are not allowed", id, len(s.GetLines()))
+		return nil, event.Reject(CodeTooManyLines, "order %s has %d lines; more are not allowed", c.Stream, len(s.GetLines()))
 	}
-	line, amount, err := lineOf(c)
+	line, amount, err := lineOf(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -64,18 +91,21 @@ func decideAddLine(id event.StreamID, c *orderv1.AddLine, s *orderv1.OrderState,
 		return nil, fmt.Errorf("the order's total: %w", err)
 	}
 	if total, err = total.Add(amount); err != nil {
-		return nil, rejectAmount("line "+c.GetSku(), err)
+		return nil, rejectAmount("line "+cmd.GetSku(), err)
 	}
-	return one(&orderv1.LineAdded{Line: line, OrderTotal: total.Proto(), AddedAt: at})
+	return decider.Events{&orderv1.LineAdded{Line: line, OrderTotal: total.Proto(), AddedAt: timestamppb.New(c.Time)}}, nil
 }
 
-func decideRemoveLine(id event.StreamID, c *orderv1.RemoveLine, s *orderv1.OrderState, at *timestamppb.Timestamp) ([]proto.Message, error) {
-	gone := indexOf(s, c.GetSku())
+func removeLine(c decider.Command, s *State, cmd *orderv1.RemoveLine) (decider.Events, error) {
+	if s.Status != placed {
+		return nil, notNow(c, s, CodeAlreadyPaid)
+	}
+	gone := indexOf(s, cmd.GetSku())
 	switch {
 	case gone < 0:
-		return nil, event.Reject(CodeLineNotFound, "order %s has no line with sku %s", id, c.GetSku())
+		return nil, event.Reject(CodeLineNotFound, "order %s has no line with sku %s", c.Stream, cmd.GetSku())
 	case len(s.GetLines()) == 1:
-		return nil, event.Reject(CodeHasOneLine, "sku %s is the only line of order %s; cancel the order instead", c.GetSku(), id)
+		return nil, event.Reject(CodeHasOneLine, "sku %s is the only line of order %s; cancel the order instead", cmd.GetSku(), c.Stream)
 	}
 	total := money.Amount{Currency: s.GetTotal().GetCurrency()}
 	for i, l := range s.GetLines() {
@@ -90,11 +120,11 @@ func decideRemoveLine(id event.StreamID, c *orderv1.RemoveLine, s *orderv1.Order
 			return nil, fmt.Errorf("line %s: %w", l.GetSku(), err)
 		}
 	}
-	return one(&orderv1.LineRemoved{Sku: c.GetSku(), OrderTotal: total.Proto(), RemovedAt: at})
+	return decider.Events{&orderv1.LineRemoved{Sku: cmd.GetSku(), OrderTotal: total.Proto(), RemovedAt: timestamppb.New(c.Time)}}, nil
 }
 
 // indexOf returns the index of the line with that sku, or -1.
-func indexOf(s *orderv1.OrderState, sku string) int {
+func indexOf(s *State, sku string) int {
 	for i, l := range s.GetLines() {
 		if l.GetSku() == sku {
 			return i
@@ -105,7 +135,7 @@ func indexOf(s *orderv1.OrderState, sku string) int {
 
 // units returns the sum of the lines' quantities. It fits, because there are at most MaxLines lines of at most
 // 1,000,000 units.
-func units(s *orderv1.OrderState) (n int32) {
+func units(s *State) (n int32) {
 	for _, l := range s.GetLines() {
 		n += l.GetQuantity()
 	}

@@ -8,16 +8,16 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-type command = decider.Command[proto.Message]
+type command = decidertest.Command
 
 var epoch = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -54,9 +54,9 @@ var (
 	cancelled = append(placed[:1:1], &orderv1.OrderCancelled{Reason: "changed my mind", CancelledAt: day(5)})
 )
 
-func given(t *testing.T, events []proto.Message) *decidertest.Scenario[proto.Message, proto.Message, *orderv1.OrderState] {
+func given(t *testing.T, events []proto.Message) *decidertest.Scenario[*orderv1.OrderState] {
 	t.Helper()
-	return decidertest.Given(t, order.Decider, events...)
+	return decidertest.Given(t, order.Aggregate, events...)
 }
 
 // Every command in every status, as in the table of docs/api: "" is accepted with events, "-" without any.
@@ -91,7 +91,7 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 				decision := given(t, h.events).WhenCommand(cmd(9, tc.body))
 				switch tc.want[i] {
 				case "":
-					events, err := order.Decide(cmd(9, tc.body), given(t, h.events).State())
+					events, err := decidertest.Decide(order.Aggregate, cmd(9, tc.body), given(t, h.events).State())
 					if err != nil || len(events) != 1 {
 						t.Errorf("got %v, %v; want one event", events, err)
 					}
@@ -242,8 +242,8 @@ func TestAnnotate(t *testing.T) {
 // Input that the schema's rules exclude leads to an error rather than a rejection.
 func TestNotACommand(t *testing.T) {
 	given(t, placed).WhenCommand(cmd(2, &orderv1.OrderPaid{})).ThenFails(event.ErrUnknownType)
-	_, err := order.Decide(cmd(1, &orderv1.PlaceOrder{Lines: []*orderv1.Line{lineOfPrice("cd", 1, usd("free"))}}), order.Decider.Initial())
-	if _, rejected := decider.AsRejection(err); err == nil || rejected {
+	_, err := decidertest.Decide(order.Aggregate, cmd(1, &orderv1.PlaceOrder{Lines: []*orderv1.Line{lineOfPrice("cd", 1, usd("free"))}}), order.Aggregate.Fold())
+	if _, rejected := aggregates.AsRejection(err); err == nil || rejected {
 		t.Errorf("an invalid amount led to %v", err)
 	}
 }

@@ -1,10 +1,8 @@
 package order
 
 import (
-	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -13,11 +11,7 @@ import (
 
 // upcastOrderAnnotated turns order.v1.OrderAnnotated into order.v2.OrderAnnotated. Version 1 did not record the author.
 // If it has no time either, the event's own time is the best approximation.
-func upcastOrderAnnotated(m proto.Message, at time.Time) (proto.Message, error) {
-	old, ok := m.(*orderv1.OrderAnnotated)
-	if !ok {
-		return nil, fmt.Errorf("%s is not order.v1.OrderAnnotated", m.ProtoReflect().Descriptor().FullName())
-	}
+func upcastOrderAnnotated(old *orderv1.OrderAnnotated, at time.Time) (*orderv2.OrderAnnotated, error) {
 	noted := old.GetAnnotatedAt()
 	if noted == nil && !at.IsZero() {
 		noted = timestamppb.New(at)

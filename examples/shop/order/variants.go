@@ -1,14 +1,12 @@
 package order
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// The versions of Decide. V1 serves. V2 exists to be compared with it.
+// The variants. V1 serves. V2 exists to be compared with it.
 const (
 	// V1 charges what the lines cost.
 	V1 = "v1"
@@ -22,22 +20,18 @@ const (
 	ShippingFee      = 2_99
 )
 
-// variants are the versions of Decide other than V1.
-var variants = []decider.Variant[proto.Message, proto.Message, *orderv1.OrderState]{{Name: V2, Decide: DecideV2}}
-
-// DecideV2 is Decide with a shipping fee for small orders. The fee is decided when the order is paid, because its lines
-// may change until then, and is recorded in OrderPaid. The order's own total remains the sum of its lines. So both
-// variants share Evolve, and an order may be paid under one and shipped under the other.
-func DecideV2(cmd decider.Command[proto.Message], s *orderv1.OrderState) ([]proto.Message, error) {
-	events, err := Decide(cmd, s)
-	for _, e := range events {
-		if p, ok := e.(*orderv1.OrderPaid); ok {
-			if err := charge(p); err != nil {
-				return nil, err
-			}
-		}
+// payWithShipping is pay with a shipping fee for small orders. The fee is decided when the order is paid, because its lines
+// may change until then, and is recorded in OrderPaid. The order's own total remains the sum of its lines. So an order may be
+// paid under one variant and shipped under the other.
+func payWithShipping(c decider.Command, s *State, cmd *orderv1.PayOrder) (decider.Events, error) {
+	events, err := pay(c, s, cmd)
+	if err != nil {
+		return nil, err
 	}
-	return events, err
+	if err := charge(events[0].(*orderv1.OrderPaid)); err != nil {
+		return nil, err
+	}
+	return events, nil
 }
 
 // charge adds the fee to the amount paid.

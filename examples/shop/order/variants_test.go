@@ -10,10 +10,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// v2 is the aggregate with the variant's Decide.
-var v2 = decider.Decider[proto.Message, proto.Message, *orderv1.OrderState]{Initial: order.Decider.Initial, Decide: order.DecideV2, Evolve: order.Decider.Evolve}
+// v2 is the aggregate with the variant promoted.
+var v2 = order.Aggregate.With(decider.DefaultVariant(order.V2))
 
 func TestShippingIsFreeFrom(t *testing.T) {
 	for total, want := range map[string]*orderv1.OrderPaid{
@@ -29,7 +30,7 @@ func TestShippingIsFreeFrom(t *testing.T) {
 			t.Errorf("paying %s led to %v", total, got)
 		}
 		// Either variant can continue what the other has decided.
-		decidertest.Given(t, order.Decider, append(history, want)...).WhenCommand(cmd(3, &orderv1.ShipOrder{})).Then(&orderv1.OrderShipped{ShippedAt: day(3)})
+		decidertest.Given(t, order.Aggregate, append(history, want)...).WhenCommand(cmd(3, &orderv1.ShipOrder{})).Then(&orderv1.OrderShipped{ShippedAt: day(3)})
 	}
 }
 
@@ -38,16 +39,16 @@ func TestVariantLaws(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		life := lives.Draw(t, "life")
 		decidertest.Laws(t, v2, life...)
-		s := order.Decider.Initial()
+		s := order.Aggregate.Fold()
 		for _, c := range life {
-			a, aerr := order.Decide(c, s)
-			b, berr := order.DecideV2(c, s)
-			ra, _ := decider.AsRejection(aerr)
-			rb, _ := decider.AsRejection(berr)
+			a, aerr := decidertest.Decide(order.Aggregate, c, s)
+			b, berr := decidertest.Decide(v2, c, s)
+			ra, _ := aggregates.AsRejection(aerr)
+			rb, _ := aggregates.AsRejection(berr)
 			if len(a) != len(b) || (ra == nil) != (rb == nil) || ra != nil && *ra != *rb {
 				t.Fatalf("%T: v1 %v, %v; v2 %v, %v", c.Body, a, aerr, b, berr)
 			}
-			s = order.Decider.FoldFrom(s, a...)
+			s = order.Aggregate.Evolve(s, a...)
 		}
 	})
 }

@@ -28,11 +28,9 @@ type Snapshot struct {
 	Version int64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// Offset, in the stream's partition of the events topic, of the last event that the state includes.
 	EventOffset int64 `protobuf:"varint,2,opt,name=event_offset,json=eventOffset,proto3" json:"event_offset,omitempty"`
-	// Version of the encoding of the state. Readers with another version ignore the snapshot.
-	CodecVersion uint32 `protobuf:"varint,3,opt,name=codec_version,json=codecVersion,proto3" json:"codec_version,omitempty"`
-	// Fingerprint of the aggregate, which changes whenever folding does. Readers with another fingerprint ignore the
-	// snapshot.
-	Fingerprint uint32 `protobuf:"varint,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	// Version of the aggregate type, which is raised when the same events lead to another state. Readers with another
+	// version ignore the snapshot.
+	StateVersion uint32 `protobuf:"varint,3,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`
 	// The encoded state.
 	State []byte `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	// Recorded time of the last event that the state includes, in nanoseconds since 1970 UTC.
@@ -90,16 +88,9 @@ func (x *Snapshot) GetEventOffset() int64 {
 	return 0
 }
 
-func (x *Snapshot) GetCodecVersion() uint32 {
+func (x *Snapshot) GetStateVersion() uint32 {
 	if x != nil {
-		return x.CodecVersion
-	}
-	return 0
-}
-
-func (x *Snapshot) GetFingerprint() uint32 {
-	if x != nil {
-		return x.Fingerprint
+		return x.StateVersion
 	}
 	return 0
 }
@@ -148,8 +139,8 @@ type CheckpointMarker struct {
 	TopicId string `protobuf:"bytes,4,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	// When the round began, in nanoseconds since 1970 UTC.
 	RecordedTimeUnixNano int64 `protobuf:"varint,5,opt,name=recorded_time_unix_nano,json=recordedTimeUnixNano,proto3" json:"recorded_time_unix_nano,omitempty"`
-	// The fold fingerprint of the round's snapshots.
-	Fingerprint uint32 `protobuf:"varint,6,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	// The state_version of the round's snapshots.
+	StateVersion uint32 `protobuf:"varint,6,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`
 	// Generation of the partition's log when this was written, or 0 if it had never lost data.
 	Generation int64 `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Offset of the next outcome in the partition of the outcomes topic when the round began.
@@ -227,9 +218,9 @@ func (x *CheckpointMarker) GetRecordedTimeUnixNano() int64 {
 	return 0
 }
 
-func (x *CheckpointMarker) GetFingerprint() uint32 {
+func (x *CheckpointMarker) GetStateVersion() uint32 {
 	if x != nil {
-		return x.Fingerprint
+		return x.StateVersion
 	}
 	return 0
 }
@@ -412,25 +403,24 @@ var File_cqrsflow_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1acqrsflow/v1/snapshot.proto\x12\vcqrsflow.v1\"\xbb\x02\n" +
+	"\x1acqrsflow/v1/snapshot.proto\x12\vcqrsflow.v1\"\x99\x02\n" +
 	"\bSnapshot\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12!\n" +
 	"\fevent_offset\x18\x02 \x01(\x03R\veventOffset\x12#\n" +
-	"\rcodec_version\x18\x03 \x01(\rR\fcodecVersion\x12 \n" +
-	"\vfingerprint\x18\x04 \x01(\rR\vfingerprint\x12\x14\n" +
+	"\rstate_version\x18\x03 \x01(\rR\fstateVersion\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\fR\x05state\x125\n" +
 	"\x17recorded_time_unix_nano\x18\x06 \x01(\x03R\x14recordedTimeUnixNano\x12>\n" +
 	"\x1ceffective_time_max_unix_nano\x18\a \x01(\x03R\x18effectiveTimeMaxUnixNano\x12\x1e\n" +
 	"\n" +
 	"generation\x18\t \x01(\x03R\n" +
-	"generation\"\x86\x03\n" +
+	"generation\"\x89\x03\n" +
 	"\x10CheckpointMarker\x12!\n" +
 	"\fevent_offset\x18\x01 \x01(\x03R\veventOffset\x12#\n" +
 	"\rappend_offset\x18\x02 \x01(\x03R\fappendOffset\x12%\n" +
 	"\x0ecommand_offset\x18\x03 \x01(\x03R\rcommandOffset\x12\x19\n" +
 	"\btopic_id\x18\x04 \x01(\tR\atopicId\x125\n" +
-	"\x17recorded_time_unix_nano\x18\x05 \x01(\x03R\x14recordedTimeUnixNano\x12 \n" +
-	"\vfingerprint\x18\x06 \x01(\rR\vfingerprint\x12\x1e\n" +
+	"\x17recorded_time_unix_nano\x18\x05 \x01(\x03R\x14recordedTimeUnixNano\x12#\n" +
+	"\rstate_version\x18\x06 \x01(\rR\fstateVersion\x12\x1e\n" +
 	"\n" +
 	"generation\x18\a \x01(\x03R\n" +
 	"generation\x12%\n" +

@@ -7,6 +7,7 @@ import (
 
 	"example.com/shop/ticket"
 	ticketv1 "example.com/shop/ticket/v1"
+
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -14,7 +15,7 @@ import (
 
 // complaints is one of the program's own handlers. It opens a ticket as the caller.
 func complaints(app *cqrsflow.App) http.HandlerFunc {
-	tickets, err := cqrsflow.Client(app, ticket.Spec)
+	tickets, err := cqrsflow.Client(app, ticket.Aggregate)
 	if err != nil {
 		log.Fatal(err)
 	}

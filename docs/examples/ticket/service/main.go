@@ -19,7 +19,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login},
-		cqrsflow.Aggregate(ticket.Spec, cqrsflow.List("customer"), cqrsflow.Search("subject")),
+		cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer"), cqrsflow.Search("subject")),
 		cqrsflow.Policies(ticket.Policies)) // users see and change only their own tickets
 	if err != nil {
 		log.Fatal(err)

@@ -13,11 +13,11 @@ import (
 
 func TestTicket(t *testing.T) {
 	var opened, closed proto.Message = &ticketv1.Opened{Subject: "fire"}, &ticketv1.Closed{}
-	decidertest.Given(t, ticket.Decider).When(&ticketv1.Open{Subject: "fire"}).Then(opened)
-	decidertest.Given(t, ticket.Decider, opened).When(&ticketv1.Open{}).ThenRejected("ticket_exists")
-	decidertest.Given(t, ticket.Decider).When(&ticketv1.Open{Replaces: "no ID"}).ThenRejected("ticket_unknown")
-	decidertest.Given(t, ticket.Decider, opened).When(&ticketv1.Close{}).Then(closed).
+	decidertest.Given(t, ticket.Aggregate).When(&ticketv1.Open{Subject: "fire"}).Then(opened)
+	decidertest.Given(t, ticket.Aggregate, opened).When(&ticketv1.Open{}).ThenRejected("ticket_exists")
+	decidertest.Given(t, ticket.Aggregate).When(&ticketv1.Open{Replaces: "no ID"}).ThenRejected("ticket_unknown")
+	decidertest.Given(t, ticket.Aggregate, opened).When(&ticketv1.Close{}).Then(closed).
 		ThenState(&ticketv1.State{Subject: "fire", Closed: true})
-	decidertest.Given(t, ticket.Decider, opened, closed).When(&ticketv1.Close{}).Then()
-	decidertest.Given(t, ticket.Decider).When(&ticketv1.Close{}).ThenRejected("ticket_unknown")
+	decidertest.Given(t, ticket.Aggregate, opened, closed).When(&ticketv1.Close{}).Then()
+	decidertest.Given(t, ticket.Aggregate).When(&ticketv1.Close{}).ThenRejected("ticket_unknown")
 }

@@ -1,4 +1,4 @@
-package schemas
+package aggregates
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // Upcaster converts a message of an old type to the next one. at is the time at which the event happened, or zero if
@@ -40,19 +41,6 @@ func Retired(m proto.Message) Entry {
 	return Old(m, func(proto.Message, time.Time) (proto.Message, error) { return nil, nil })
 }
 
-// Name returns the wire name of a message's type.
-func Name(m proto.Message) string { return string(m.ProtoReflect().Descriptor().FullName()) }
-
-// NameOf returns the wire name of a generated type, such as *orderv1.OrderPlaced. It panics for the interface
-// proto.Message, which has none.
-func NameOf[M proto.Message]() string {
-	var m M
-	if any(m) == nil {
-		panic("schemas: a function for messages needs a concrete type, such as *orderv1.OrderPlaced, not proto.Message")
-	}
-	return Name(m)
-}
-
 // Registry maps wire names, which are the full names of protobuf messages such as "order.v1.OrderPlaced", to messages.
 // It is immutable.
 type Registry struct {
@@ -65,7 +53,7 @@ func NewRegistry(entries ...Entry) *Registry {
 	for _, e := range entries {
 		name := string(e.message.Descriptor().FullName())
 		if _, ok := r.entries[name]; ok {
-			panic("schemas: " + name + " is registered twice")
+			panic("aggregates: " + name + " is registered twice")
 		}
 		r.entries[name] = e
 	}
@@ -99,13 +87,13 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 		return nil, err
 	}
 	if err := unmarshal(contentType, data, m); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", event.ErrUndecodable, typ, err)
+		return nil, err
 	}
 	// Each step leaves one type behind, so more steps than types mean a cycle.
 	for range len(r.entries) {
-		e, registered := r.entries[Name(m)]
+		e, registered := r.entries[schemas.Name(m)]
 		if !registered {
-			return nil, fmt.Errorf("%w: upcast %s: the result, %s, is not registered", event.ErrUndecodable, typ, Name(m))
+			return nil, fmt.Errorf("%w: upcast %s: the result, %s, is not registered", event.ErrUndecodable, typ, schemas.Name(m))
 		}
 		if e.upcast == nil {
 			return m, nil

@@ -1,0 +1,139 @@
+package aggregates
+
+import (
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// Codec converts an aggregate's commands, events and states to bytes and back. It is safe for concurrent use. Programs have
+// Protobuf; tests of the engines inject faults with others.
+type Codec interface {
+	// DecodeCommand fails with event.ErrUnknownType or event.ErrMalformed.
+	DecodeCommand(typ, contentType string, data []byte) (any, error)
+	// ValidateCommand checks the schema's rules. It returns nil if none is broken.
+	ValidateCommand(body any) []event.FieldError
+	// EncodeEvent appends the encoded body to buf and returns its type and content type.
+	EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error)
+	// DecodeEvent returns the body in its current type, upcasting old ones; nil for a retired event. It fails with
+	// event.ErrUnknownType or event.ErrUndecodable.
+	DecodeEvent(e *event.Envelope) (any, error)
+	// EncodeState appends the encoded state to buf.
+	EncodeState(buf []byte, state any) ([]byte, error)
+	// DecodeState fails with event.ErrUndecodable.
+	DecodeState(data []byte) (any, error)
+	// JSON returns a body or a state as JSON.
+	JSON(body any) ([]byte, error)
+}
+
+// Protobuf is the Codec of protobuf messages. It writes events and states as protobuf, and reads JSON, too.
+type Protobuf struct {
+	Commands, Events *Registry
+	// State is any message of the state's type.
+	State proto.Message
+}
+
+// Unhandled returns the error for an event that cannot be appended. It wraps event.ErrUnknownType.
+func Unhandled(e any) error {
+	if m, ok := e.(proto.Message); ok {
+		return fmt.Errorf("%w: the event %s has no handler: add decider.Apply or decider.Ignore", event.ErrUnknownType, schemas.Name(m))
+	}
+	return fmt.Errorf("%w: an event is %v", event.ErrUnknownType, e)
+}
+
+// DecodeCommand returns a command as a proto.Message. Errors wrap event.ErrUnknownType or event.ErrMalformed.
+func (c Protobuf) DecodeCommand(typ, contentType string, data []byte) (any, error) {
+	m, err := c.Commands.New(typ)
+	if err != nil {
+		return nil, err
+	}
+	if err := schemas.Unmarshal(contentType, data, m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// ValidateCommand calls Validate. A body that is not a message is an error as well.
+func (c Protobuf) ValidateCommand(body any) []event.FieldError {
+	m, err := asMessage(body)
+	if err != nil {
+		return []event.FieldError{{Message: err.Error()}}
+	}
+	return schemas.Validate(m)
+}
+
+// EncodeEvent appends the encoded event to buf. It fails with event.ErrUnknownType if the event's type is not
+// registered, because no reader could decode it, and with event.ErrInvalid if Check objects to it.
+func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error) {
+	m, err := asMessage(body)
+	if err != nil {
+		return "", "", nil, err
+	}
+	typ = schemas.Name(m)
+	if e, ok := c.Events.entries[typ]; !ok || e.upcast != nil {
+		return "", "", nil, Unhandled(m)
+	}
+	if err := schemas.Check(m); err != nil {
+		return "", "", nil, err
+	}
+	data, err = schemas.AppendMarshal(buf, m)
+	return typ, schemas.ContentTypeProtobuf, data, err
+}
+
+// DecodeEvent returns an event as a proto.Message of its current type, or nil if it is retired. Errors wrap event.ErrUnknownType or
+// event.ErrUndecodable.
+func (c Protobuf) DecodeEvent(e *event.Envelope) (any, error) {
+	m, err := c.Events.DecodeAt(e.Type, e.ContentType, e.Data, e.Time)
+	if err != nil || m == nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// EncodeState appends the encoded state to buf.
+func (c Protobuf) EncodeState(buf []byte, state any) ([]byte, error) {
+	m, err := asMessage(state)
+	if err != nil {
+		return buf, err
+	}
+	return schemas.AppendMarshal(buf, m)
+}
+
+// DecodeState returns a state as a proto.Message. Errors wrap event.ErrUndecodable.
+func (c Protobuf) DecodeState(data []byte) (any, error) {
+	m := c.State.ProtoReflect().New().Interface()
+	if err := unmarshal(schemas.ContentTypeProtobuf, data, m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// JSON renders a command, an event or a state like the function JSON.
+func (c Protobuf) JSON(body any) ([]byte, error) {
+	m, err := asMessage(body)
+	if err != nil {
+		return nil, err
+	}
+	return schemas.JSON(m)
+}
+
+func asMessage(body any) (proto.Message, error) {
+	m, ok := body.(proto.Message)
+	if !ok {
+		return nil, fmt.Errorf("%w: the body is a %T, not a protobuf message", event.ErrInvalid, body)
+	}
+	return m, nil
+}
+
+// unmarshal decodes what cqrsflow has written itself, so an error is not the sender's: it wraps event.ErrUndecodable instead of
+// event.ErrMalformed.
+func unmarshal(contentType string, data []byte, m proto.Message) error {
+	if err := schemas.Unmarshal(contentType, data, m); err != nil {
+		return fmt.Errorf("%w%s", event.ErrUndecodable, strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()))
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+// Package aggregates has aggregate types as the engines use them: with their Go types erased, and with a codec. Package decider
+// makes them from a program's typed handlers.
+package aggregates
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Type is an aggregate type. It never changes once it is in use, and is then safe for concurrent use.
+type Type struct {
+	// Name is in the singular, such as "order"; topics are named after it. Plural appears in HTTP paths.
+	Name, Plural string
+	// Version is raised when the same events lead to another state. Snapshots of other versions are discarded.
+	Version  uint32
+	Codec    Codec
+	Commands []Command
+	// Events are the wire names of all events that a stream may contain, sorted. Appended are those that commands can append:
+	// without old types, which are only read.
+	Events, Appended []string
+	// AnyFirst and OwnedByID are the options of package decider.
+	AnyFirst, OwnedByID bool
+	Funcs               Funcs
+}
+
+// Command describes a command that an aggregate accepts.
+type Command struct {
+	// Type is the wire name, such as "order.v1.PlaceOrder".
+	Type string
+	// Name is the last part of the HTTP path and the command's name on the command line, such as "place" or "add-line".
+	Name string
+	// Public commands have an HTTP endpoint. All others come from reactors and services.
+	Public bool
+	// Example is a body in JSON, for the API's documentation. If empty, one is generated from the schema.
+	Example string
+}
+
+// Funcs are the pure functions of a Type. They panic on a value that is not of the aggregate.
+type Funcs struct {
+	// Initial returns a new state without events.
+	Initial func() any
+	// Copy returns a deep copy of a state or an event.
+	Copy func(any) any
+	// Apply returns the state after an event. It may modify and keep both.
+	Apply func(state, e any) any
+	// Variants decide commands. The first is the default.
+	Variants []Variant
+	// Attributes, Owner and View may be nil. Viewed is a value of the type that View returns.
+	Attributes func(state any) map[string]any
+	Owner      func(command any) string
+	View       func(state any) any
+	Viewed     any
+}
+
+// Variant is one version of an aggregate's decisions.
+type Variant struct {
+	Name string
+	// Decide returns the events that a command causes. A rejection is an *event.Rejection. Any other error, and a panic, is a
+	// bug in the aggregate.
+	Decide func(c event.Command, body, state any) ([]any, error)
+}
+
+// Initial returns the state before any event.
+func (t *Type) Initial() any { return t.Funcs.Initial() }
+
+// Decide decides a command with the default variant.
+func (t *Type) Decide(c event.Command, body, state any) ([]any, error) {
+	return t.Funcs.Variants[0].Decide(c, body, state)
+}
+
+// Variant returns the variant with the given name. The empty name is the default's.
+func (t *Type) Variant(name string) (Variant, bool) {
+	for _, v := range t.Funcs.Variants {
+		if v.Name == name || name == "" {
+			return v, true
+		}
+	}
+	return Variant{}, false
+}
+
+// Variants returns the names of the variants, the default first.
+func (t *Type) Variants() (names []string) {
+	for _, v := range t.Funcs.Variants {
+		names = append(names, v.Name)
+	}
+	return names
+}
+
+// Attributes returns what policies may know about a state; nil if there is nothing.
+func (t *Type) Attributes(state any) map[string]any {
+	if t.Funcs.Attributes == nil {
+		return nil
+	}
+	return t.Funcs.Attributes(state)
+}
+
+// Owner returns the ID of the user that a command's body makes the owner, or "".
+func (t *Type) Owner(body any) string {
+	if t.Funcs.Owner == nil {
+		return ""
+	}
+	return t.Funcs.Owner(body)
+}
+
+// Owned reports whether streams can have owners.
+func (t *Type) Owned() bool {
+	_, ok := t.Attributes(t.Initial())["owner"]
+	return ok || t.OwnedByID
+}
+
+// OwnerOf returns the ID of the user that owns a stream in a state, or "" if nobody does.
+func (t *Type) OwnerOf(id event.StreamID, state any) string {
+	if t.OwnedByID {
+		return string(id)
+	}
+	owner, _ := t.Attributes(state)["owner"].(string)
+	return owner
+}
+
+// View returns what the outside sees of a state: its view, or the state itself. It is nil for a stream that is not shown.
+func (t *Type) View(state any) any {
+	if t.Funcs.View == nil {
+		return state
+	}
+	return t.Funcs.View(state)
+}
+
+// Viewed returns a value of the type that View returns, from which the schema can be read. It may be a nil pointer.
+func (t *Type) Viewed() any {
+	if t.Funcs.View == nil {
+		return t.Initial()
+	}
+	return t.Funcs.Viewed
+}
+
+// Command returns the command with the given Name.
+func (t *Type) Command(name string) (Command, bool) {
+	for _, c := range t.Commands {
+		if c.Name == name {
+			return c, true
+		}
+	}
+	return Command{}, false
+}
+
+// Appends returns the aggregate type whose commands can append an event of this type. If there is none, the error wraps
+// event.ErrUnknownType and lists the events that there are.
+func Appends(types []*Type, name string) (*Type, error) {
+	var all []string
+	for _, t := range types {
+		if slices.Contains(t.Appended, name) {
+			return t, nil
+		}
+		all = append(all, t.Appended...)
+	}
+	return nil, fmt.Errorf("%w: there is no event %.200q; there are %s", event.ErrUnknownType, name, strings.Join(all, ", "))
+}
+
+// AsRejection returns err as a rejection, if it is one.
+func AsRejection(err error) (*event.Rejection, bool) {
+	return errors.AsType[*event.Rejection](err)
+}
+
+// Must returns t, and panics if there is an error. It is for aggregates that are compiled into cqrsflow.
+func Must(t *Type, err error) *Type {
+	if err != nil {
+		panic(err)
+	}
+	return t
+}
