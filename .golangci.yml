@@ -103,7 +103,7 @@ linters:
             - $gostd
             - github.com/cqrsflow/cqrsflow/event
             - github.com/cqrsflow/cqrsflow/decider$
-            - github.com/cqrsflow/cqrsflow/domain/accounts/throttle
+            - github.com/cqrsflow/cqrsflow/accounts/internal/domain/throttle
             - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1
             - google.golang.org/protobuf
             - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts

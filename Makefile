@@ -32,7 +32,7 @@ test:
 
 # Prints the packages that start goroutines, for the race detector.
 race-packages:
-	@echo ./producer/... ./consumers/... ./topology ./query/... ./compare ./services/... ./internal/lifecycle ./internal/embedded/...
+	@echo ./producer/... ./consumers/... ./topology ./internal/reads ./compare/... ./accounts/... ./gateway/... ./internal/http/... ./internal/policy ./internal/token ./internal/lifecycle ./embedded/...
 
 .PHONY: chart binary image release
 
@@ -46,7 +46,7 @@ COMMIT ?= $(shell git rev-parse HEAD)
 DATE ?= $(shell git log -1 --format=%cI)
 # The certificate authorities that the image trusts; those of this host by default.
 CA_CERTIFICATES ?= /etc/ssl/certs/ca-certificates.crt
-CLI = github.com/cqrsflow/cqrsflow/internal/cli
+CLI = github.com/cqrsflow/cqrsflow/cli
 LINKED = -X $(CLI).linkedVersion=$(VERSION) -X $(CLI).linkedCommit=$(COMMIT) -X $(CLI).linkedDate=$(DATE)
 
 # Builds dist/cqrsflow, a static binary that contains its version, for GOOS and GOARCH.

@@ -1,6 +1,13 @@
 package cqrsflow_test
 
 import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -10,17 +17,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/console"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
+	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/query"
+
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -35,13 +57,14 @@ func login(r *http.Request) (principal.Principal, error) {
 // run runs an App on servers of its own until the test ends.
 func run(t *testing.T, parts ...cqrsflow.Part) *cqrsflow.App {
 	t.Helper()
-	return runIn(t, t.TempDir(), parts...)
+	return runWith(t, cqrsflow.Config{}, parts...)
 }
 
-func runIn(t *testing.T, data string, parts ...cqrsflow.Part) *cqrsflow.App {
+// runWith is run with more in the Config.
+func runWith(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.App {
 	t.Helper()
-	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, Logger: slog.New(slog.DiscardHandler),
-		Settings: map[string]string{"data": data, "ops.addr": "127.0.0.1:0", "dev.kafka": "127.0.0.1:0", "partitions": "2"}}, parts...)
+	c.Authenticate, c.Logger, c.Data, c.OpsAddr, c.Partitions = login, slog.New(slog.DiscardHandler), cmp.Or(c.Data, t.TempDir()), free, 2
+	app, err := cqrsflow.New(c, append(parts, embedded.Config{Kafka: free}.Part())...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,6 +79,8 @@ func runIn(t *testing.T, data string, parts ...cqrsflow.Part) *cqrsflow.App {
 	})
 	return app
 }
+
+const free = "127.0.0.1:0"
 
 func ask(h http.Handler, path, as string, headers ...string) (status int, body string) {
 	r := httptest.NewRequest(http.MethodGet, path, nil)
@@ -74,6 +99,7 @@ func ask(h http.Handler, path, as string, headers ...string) (status int, body s
 // Two programs' worth of cqrsflow run in one process, each with its own parts, the login of the program, and no server that
 // was installed.
 func TestApps(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("it starts servers")
 	}
@@ -96,18 +122,6 @@ func TestApps(t *testing.T) {
 	}
 	if status, body := ask(orders, "/v1/orders?q=blue&facets=status", "ada", "Cqrs-After: "+placed.Position.String()); status != http.StatusOK || !strings.Contains(body, `"id":"o-1"`) {
 		t.Errorf("the search answers %d %s", status, body)
-	}
-	var found struct {
-		Items []struct{ ID, Customer string }
-	}
-	if err := orders.Get(ctx, "/v1/orders?status=placed", placed.Position, &found); err != nil || len(found.Items) != 1 || found.Items[0].Customer != "ada" {
-		t.Errorf("a query from Go: %+v, %v", found, err)
-	}
-	if err := orders.Get(ctx, "/v1/orders/o-2", event.Position{}, &found); !errors.Is(err, event.ErrNotFound) {
-		t.Errorf("an order that does not exist: %v", err)
-	}
-	if err := orders.Get(ctx, "/v1/orders?color=red", event.Position{}, &found); !errors.Is(err, event.ErrInvalid) || !strings.Contains(err.Error(), "color") {
-		t.Errorf("an unknown filter: %v", err)
 	}
 	if status, body := ask(orders, "/v1/orders", ""); status != http.StatusUnauthorized || strings.Contains(body, "token") {
 		t.Errorf("for somebody who has not logged in: %d %s", status, body)
@@ -152,21 +166,112 @@ func TestApps(t *testing.T) {
 	}
 }
 
-// The command line finds the servers of an App as it finds those of dev.
-func TestOwnServersAreFound(t *testing.T) {
-	data := t.TempDir()
-	if err := runIn(t, data, cqrsflow.Aggregate(order.Aggregate)).Ready(t.Context()); err != nil {
+// A service has a PostgreSQL, a tracer and metrics of its own, but no Kafka yet. It gets nothing of the features that it leaves out,
+// and the command line finds its servers as it finds those of dev.
+func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
+	t.Parallel()
+	url := pgtest.URL(t)
+	pool, err := pgxpool.ParseConfig(url)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if f, err := devfile.Find(data); err != nil || f == nil || f.Kafka == "" || f.Postgres == "" {
-		t.Errorf("%+v, %v", f, err)
+	database := pool.ConnConfig.Database
+	pool.ConnConfig.Database, pool.MaxConns = "wrong", 4 // every connection needs the hook, as for a password that expires
+	pool.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error { c.Database = database; return nil }
+	pool.AfterConnect = func(ctx context.Context, c *pgx.Conn) error {
+		_, err := c.Exec(ctx, "SET search_path = public")
+		return err
+	}
+	metrics, spans := prometheus.NewRegistry(), tracetest.NewSpanRecorder()
+	c := cqrsflow.Config{Data: t.TempDir(), Postgres: pool, Metrics: metrics, TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
+	app := runWith(t, c, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))
+	placed := place(t, app, "o-1", "ada")
+	if status, body := ask(app, "/v1/orders", "ada", "Cqrs-After: "+placed.String()); status != http.StatusForbidden || len(spans.Ended()) == 0 {
+		t.Errorf("without a policy: %d %s; %d spans", status, body, len(spans.Ended()))
+	}
+	if got := rows(t, cqrsflow.Read(app, order.Aggregate).List(t.Context(), query.After(placed))); got != "o-1" {
+		t.Errorf("the list has %q", got)
+	}
+	if all, err := metrics.Gather(); err != nil || !strings.Contains(fmt.Sprint(all), "cqrsflow_command_outcomes_total") {
+		t.Errorf("the metrics are %v, %v", all, err)
+	}
+	f, err := devfile.Find(c.Data)
+	if f == nil {
+		t.Fatal("the command line does not find it:", err)
+	}
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.Kafka))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer kafka.Close()
+	topics, err := kadm.NewClient(kafka).ListTopics(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	db, err := pgx.Connect(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close(t.Context())
+	found, _ := db.Query(t.Context(), "SELECT table_schema || '.' || table_name FROM information_schema.tables WHERE table_schema NOT IN ('pg_catalog', 'information_schema')")
+	tables, err := pgx.CollectRows(found, pgx.RowTo[string])
+	if err != nil || len(topics) < 3 || len(tables) < 3 {
+		t.Fatalf("there are only the topics %v and the tables %v: %v", topics.Names(), tables, err)
+	}
+	for _, name := range append(topics.Names(), tables...) {
+		if regexp.MustCompile(`user|account|experiment|erasure|session|^public`).MatchString(name) {
+			t.Errorf("it has %s", name)
+		}
+	}
+}
+
+func TestMain(m *testing.M) { pgtest.Main(m) }
+
+// Accounts, the gateway and the console work inside another program, beside its own login.
+func TestFeaturesUnderNew(t *testing.T) {
+	const password = "a long enough password 7"
+	for name, parts := range map[string][]cqrsflow.Part{
+		"the console alone": {console.Part()},
+		"with accounts":     {console.Part(), accounts.Config{SamplePassword: password}.Part()},
+		"behind a gateway":  {console.Part(), accounts.Config{SamplePassword: password}.Part(), gateway.Part()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			app := run(t, append(parts, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")), cqrsflow.Policies(order.Policies))...)
+			if err := app.Ready(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			after := "Cqrs-After: " + place(t, app, "of-ada", "ada").String()
+			ask(app, "/v1/orders", "ada", after)
+			for user, sees := range map[string]bool{"ada": true, "eve": false} {
+				if status, body := ask(app, "/console/lists/orders", user); status != http.StatusOK || strings.Contains(body, "of-ada") != sees {
+					t.Errorf("the console for %s: %d %s", user, status, body)
+				}
+			}
+			if status, body := ask(app, "/console/lists/orders", ""); status == http.StatusOK || strings.Contains(body, "of-ada") {
+				t.Errorf("the console for nobody: %d %s", status, body)
+			}
+			if len(parts) == 1 {
+				return
+			}
+			r, w := httptest.NewRequest(http.MethodPost, "/v1/auth/login", strings.NewReader(`{"email":"clerk@example.com","password":"`+password+`"}`)), httptest.NewRecorder()
+			r.Header.Set("Content-Type", "application/json")
+			app.ServeHTTP(w, r)
+			var tokens struct{ AccessToken string }
+			if err := json.Unmarshal(w.Body.Bytes(), &tokens); err != nil || w.Code != http.StatusOK {
+				t.Fatalf("a login: %d %s", w.Code, w.Body)
+			}
+			if status, body := ask(app, "/v1/orders/of-ada", "", "Authorization: Bearer "+tokens.AccessToken); status != http.StatusOK {
+				t.Errorf("with the access token: %d %s", status, body)
+			}
+		})
 	}
 }
 
 // What waits for an App that ends gets an error.
 func TestEnded(t *testing.T) {
-	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, Settings: map[string]string{"data": t.TempDir(), "ops.addr": "127.0.0.1:0", "dev.kafka": "127.0.0.1:0"}},
-		cqrsflow.Aggregate(order.Aggregate))
+	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, Data: t.TempDir(), OpsAddr: free},
+		cqrsflow.Aggregate(order.Aggregate), embedded.Config{Kafka: free}.Part())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,14 +287,33 @@ func TestEnded(t *testing.T) {
 	}
 }
 
+// Errors name what this program has: fields and variables, never flags.
 func TestNewReportsMistakes(t *testing.T) {
-	for want, settings := range map[string]map[string]string{
-		`is it "kafka.brokers"?`: {"kafka.broker": "x:1"},
-		"postgres.url":           {"kafka.brokers": "x:1"},
-		"kafka.brokers (":        {"postgres.url": "postgres://x/y"},
+	orders := cqrsflow.Aggregate(order.Aggregate)
+	seeds := []kgo.Opt{kgo.SeedBrokers("kafka:9092")}
+	for want, c := range map[string]struct {
+		cqrsflow.Config
+		part     cqrsflow.Part
+		variable string
+	}{
+		"need cqrsflow.Config.Kafka (or CQRSFLOW_KAFKA_BROKERS)":   {Config: cqrsflow.Config{Kafka: []kgo.Opt{kgo.DialTLS()}}},
+		"need cqrsflow.Config.Postgres (or CQRSFLOW_POSTGRES_URL)": {Config: cqrsflow.Config{Kafka: seeds}},
+		"needs cqrsflow.Config.PrincipalKeys":                      {Config: cqrsflow.Config{Kafka: seeds}, part: embedded.Servers()},
+		"pass only those for connections":                          {Config: cqrsflow.Config{Kafka: append(seeds, kgo.ConsumerGroup("mine"))}},
+		`cqrsflow.Config.Processor.Workers is "99"`:                {Config: cqrsflow.Config{Processor: cqrsflow.ProcessorConfig{Workers: 99}}},
+		`cqrsflow.Config.Roles is "identity"`:                      {Config: cqrsflow.Config{Roles: []string{"identity"}}},
+		"needs accounts.Config.Issuer (or":                         {part: accounts.Part()},
+		`accounts.Config.Idle is "48h0m0s"`:                        {part: accounts.Config{Idle: 48 * time.Hour}.Part()},
+		"did you mean CQRSFLOW_KAFKA_BROKERS?":                     {variable: "CQRSFLOW_KAFKA_BROKER"},
+		"does not have elasticsearch.Part()":                       {variable: "CQRSFLOW_ELASTICSEARCH_URL"},
 	} {
-		if _, err := cqrsflow.New(cqrsflow.Config{Settings: settings}, cqrsflow.Experiments()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v: %v", settings, err)
-		}
+		t.Run(want, func(t *testing.T) {
+			if c.variable != "" {
+				t.Setenv(c.variable, "x")
+			}
+			if _, err := cqrsflow.New(c.Config, orders, c.part); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "--") {
+				t.Error(err)
+			}
+		})
 	}
 }

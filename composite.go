@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/program"
-	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // Composite is a route for response aggregation (API composition): its response is a JSON object with the responses of several
@@ -42,5 +43,5 @@ func Compose(c Composite) Part {
 	for _, p := range c.Parts {
 		r.Parts = append(r.Parts, compose.Part(p))
 	}
-	return Part{program.Part{Composite: &r}}
+	return app.PartOf(program.Part{Composite: &r})
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,13 +15,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/program"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Parts are often package variables, so a mistake in one must not panic before Main can report it.
+// Parts are often package variables, so a mistake in one must not panic before New can report it.
 func TestBadSpecIsReported(t *testing.T) {
 	part := Aggregate(decider.New[*descriptorpb.FileOptions]("Ticket"), List("closed"))
-	if _, err := program.New(program.Built{}, part.part); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), `aggregate "Ticket"`) {
+	if _, err := New(Config{}, part); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), `aggregate "Ticket"`) {
 		t.Error(err)
 	}
 }
@@ -41,5 +43,16 @@ func TestImportLeavesGlobalsAlone(t *testing.T) {
 	})
 	if ours == 0 {
 		t.Error("none of our proto files is registered")
+	}
+}
+
+// Each field of Config is a setting, or it would have no effect.
+func TestConfigHasSettings(t *testing.T) {
+	for _, typ := range []reflect.Type{reflect.TypeFor[Config](), reflect.TypeFor[ProcessorConfig]()} {
+		for f := range typ.Fields() {
+			if key := f.Tag.Get("key"); key != "" && !slices.ContainsFunc(config.Core.Settings, func(d config.Setting) bool { return d.Key == key }) {
+				t.Errorf("%s: there is no setting %s", f.Name, key)
+			}
+		}
 	}
 }

@@ -9,26 +9,17 @@ import (
 	"os"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/query"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
-	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// The whole command line, with aggregates and read models of your own: go run . dev
-func ExampleMain() {
-	cqrsflow.Main(
-		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "status"), cqrsflow.Search("notes.text")),
-		cqrsflow.Reactor(purchases.Reactor),
-		cqrsflow.ReadModel(sales.Daily),
-		cqrsflow.Query(sales.ByDay),
-		cqrsflow.Accounts(),
-	)
-}
-
-// A program that has a router and a login of its own. Without the addresses of servers, the App runs its own Kafka and
-// PostgreSQL.
+// A program that has a router and a login of its own. With embedded.Servers, the App runs the Kafka and the PostgreSQL
+// that the Config does not name.
 func ExampleNew() {
 	data, err := os.MkdirTemp("", "shop")
 	if err != nil {
@@ -38,8 +29,8 @@ func ExampleNew() {
 	app, err := cqrsflow.New(cqrsflow.Config{
 		Authenticate: login, // func(*http.Request) (principal.Principal, error)
 		Logger:       slog.New(slog.DiscardHandler),
-		Settings:     map[string]string{"data": data, "ops.addr": "127.0.0.1:0", "dev.kafka": "127.0.0.1:0"},
-	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")))
+		Data:         data,
+	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")), embedded.Servers())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -56,10 +47,14 @@ func ExampleNew() {
 	placed, err := orders.Do(ctx, "o-1", &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{
 		{Sku: "cd-1", Name: "Kind of Blue", Quantity: 2, Price: &typev1.Money{Amount: "11.77", Currency: "USD"}}}})
 	fmt.Println(placed.State.GetTotal().GetAmount(), err)
+	for row, err := range cqrsflow.Read(app, order.Aggregate).List(ctx, query.Where("customer", "ada"), query.After(placed.Position)) {
+		fmt.Println(row.ID, row.State.GetStatus(), err)
+	}
 
 	stop()
 	fmt.Println(<-ended)
 	// Output:
 	// 23.54 <nil>
+	// o-1 ORDER_STATUS_PLACED <nil>
 	// <nil>
 }

@@ -2,18 +2,15 @@
 //
 //	var parts = []cqrsflow.Part{cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("closed"))}
 //
-//	func main() { cqrsflow.Main(parts...) }
-//
-//	func TestMain(m *testing.M) { cqrsflowtest.Main(m, parts...) }
+//	func TestMain(m *testing.M) { cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: login}, parts...) }
 //
 //	func TestOpen(t *testing.T) {
-//		system := cqrsflowtest.Start(t)
 //		opened, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
 //		if err != nil {
 //			t.Fatal(err)
 //		}
-//		var got struct{ Subject string }
-//		system.Get(t, "/v1/tickets/t-1", opened.Position, &got) // as of that command
+//		got, err := cqrsflowtest.Read(t, ticket.Aggregate).State(cqrsflowtest.As(t, "ada"), "t-1", query.After(opened.Position))
+//		…
 //	}
 //
 // All tests of a package share one system. It starts, without data, with the first test that needs it, which takes a

@@ -7,12 +7,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // The tests of a package share one system, which TestMain describes. It starts with the first test that needs it.
 func Example() {
 	_ = func(m *testing.M) { // func TestMain(m *testing.M)
-		cqrsflowtest.Main(m, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))
+		cqrsflowtest.Main(m, cqrsflow.Config{}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))
 	}
 
 	_ = func(t *testing.T) { // func TestPay(t *testing.T)
@@ -20,10 +21,9 @@ func Example() {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var row struct{ Status string }
-		cqrsflowtest.Start(t).Get(t, "/v1/orders/o-1", paid.Position, &row) // as of that command
-		if row.Status != "paid" {
-			t.Error(row)
+		row, err := cqrsflowtest.Read(t, order.Aggregate).State(t.Context(), "o-1", query.After(paid.Position)) // as of that command
+		if err != nil || row.State.Status != orderv1.OrderStatus_ORDER_STATUS_PAID {
+			t.Error(row, err)
 		}
 	}
 }

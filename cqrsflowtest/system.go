@@ -1,15 +1,14 @@
 package cqrsflowtest
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,8 +18,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/devfile"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -31,8 +33,10 @@ const startWithin = 3 * time.Minute
 type System struct {
 	// App has all parts, and is running.
 	App *cqrsflow.App
-	// URL is the base URL of the HTTP API. Every request counts as one of the program itself, which may do everything.
+	// URL is the base URL of the App's handler. The program's own login and policies apply to requests.
 	URL string
+	// PostgresURL is that of the database, for the program's own tables and for looking at read models.
+	PostgresURL string
 
 	server *httptest.Server
 	dir    string
@@ -44,6 +48,7 @@ type System struct {
 var current struct {
 	// able is true if Main runs the tests.
 	able   bool
+	config cqrsflow.Config
 	parts  []cqrsflow.Part
 	once   sync.Once
 	system *System
@@ -51,9 +56,12 @@ var current struct {
 }
 
 // Main runs the tests of a package and then stops the system that they have started. Call it from TestMain, with the
-// parts that the program passes to cqrsflow.New or cqrsflow.Main.
-func Main(m *testing.M, parts ...cqrsflow.Part) {
-	current.able, current.parts = true, parts
+// Config and the parts that the program passes to cqrsflow.New, or with the zero Config and the parts for cli.Main.
+//
+// The login, the policies and all other fields apply, but the servers never do: Kafka, Postgres, Data and OpsAddr are replaced, and the
+// variables CQRSFLOW_… are removed from the environment. There are two partitions unless the Config has a number.
+func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
+	current.able, current.config, current.parts = true, c, parts
 	m.Run() // m keeps the exit code
 	if current.system == nil {
 		return
@@ -67,16 +75,16 @@ func Main(m *testing.M, parts ...cqrsflow.Part) {
 func Start(t testing.TB) *System {
 	t.Helper()
 	if !current.able {
-		t.Fatal("cqrsflowtest: the package needs func TestMain(m *testing.M) { cqrsflowtest.Main(m, parts...) }")
+		t.Fatal("cqrsflowtest: the package needs func TestMain(m *testing.M) { cqrsflowtest.Main(m, config, parts...) }")
 	}
-	current.once.Do(func() { current.system, current.err = start(current.parts) })
+	current.once.Do(func() { current.system, current.err = start(current.config, current.parts) })
 	if current.err != nil {
 		t.Fatal("cqrsflowtest: ", current.err)
 	}
 	return current.system
 }
 
-func start(parts []cqrsflow.Part) (*System, error) {
+func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 	for _, variable := range os.Environ() { // tests use the default settings, and never somebody's servers
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "CQRSFLOW_") {
 			if err := os.Unsetenv(name); err != nil {
@@ -89,29 +97,31 @@ func start(parts []cqrsflow.Part) (*System, error) {
 		return nil, err
 	}
 	const free = "127.0.0.1:0"
-	app, err := cqrsflow.New(cqrsflow.Config{
-		Settings: map[string]string{"data": dir, "ops.addr": free, "dev.kafka": free, "partitions": "2"},
-		Authenticate: func(*http.Request) (principal.Principal, error) {
-			return principal.Principal{Kind: principal.Service, ID: "app"}, nil
-		},
-		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
-	}, parts...)
+	c.Kafka, c.Postgres, c.Data, c.OpsAddr, c.Partitions = nil, nil, dir, free, cmp.Or(c.Partitions, 2)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
+	parts = append(slices.DeleteFunc(slices.Clone(parts), func(p cqrsflow.Part) bool { return app.FeatureOf(p) == "embedded" }), embedded.Config{Kafka: free}.Part())
+	made, err := cqrsflow.New(c, parts...)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	s := &System{App: app, dir: dir, stop: stop, ended: make(chan error, 1)}
-	s.server = httptest.NewServer(app)
+	s := &System{App: made, dir: dir, stop: stop, ended: make(chan error, 1)}
+	s.server = httptest.NewServer(made)
 	s.URL = s.server.URL
 	ready, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	go func() {
-		s.ended <- app.Run(ctx)
+		s.ended <- made.Run(ctx)
 		cancel()
 	}()
-	if err := app.Ready(ready); err != nil {
+	if err := made.Ready(ready); err != nil {
 		return nil, errors.Join(fmt.Errorf("the system did not become ready: %w", err), s.close())
 	}
+	f, err := devfile.Find(dir)
+	if f == nil {
+		return nil, errors.Join(errors.New("the system has not announced its servers"), err, s.close())
+	}
+	s.PostgresURL = f.Postgres
 	return s, nil
 }
 
@@ -123,27 +133,25 @@ func (s *System) close() error {
 }
 
 // Client returns a client that sends commands to an aggregate type.
-func Client[S proto.Message](t testing.TB, spec *decider.Aggregate[S]) *producer.Client[S] {
+func Client[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) *producer.Client[S] {
 	t.Helper()
-	c, err := cqrsflow.Client(Start(t).App, spec)
+	c, err := cqrsflow.Client(Start(t).App, aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-// Get sends a GET request for a path such as "/v1/tickets/t-1" to the API, and decodes the JSON answer. The answer
-// includes everything up to the position after, which comes with a command's result; the zero position does not wait.
-// Any status other than 200 fails the test.
-func (s *System) Get(t testing.TB, path string, after event.Position, into any) {
+// Read returns the reader of an aggregate type.
+func Read[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) cqrsflow.Reader[S] {
 	t.Helper()
-	status, body := s.ask(t, path, after)
-	if status != http.StatusOK {
-		t.Fatalf("GET %s: %d\n%s", path, status, body)
-	}
-	if err := json.Unmarshal(body, into); err != nil {
-		t.Fatalf("GET %s: %v in %s", path, err, body)
-	}
+	return cqrsflow.Read(Start(t).App, aggregate)
+}
+
+// As returns the test's context with a user, whose policies then apply to commands and reads. Without it, they are those of the program
+// itself, which may do everything.
+func As(t testing.TB, user string, roles ...string) context.Context {
+	return principal.NewContext(t.Context(), principal.Principal{Kind: principal.User, ID: user, Roles: roles})
 }
 
 const (
@@ -152,56 +160,26 @@ const (
 	lookEvery   = 50 * time.Millisecond
 )
 
-// Await repeats a GET request, like Get, until done returns true for the answer, and returns that answer. Use it for the
-// effects of reactors and deadlines, for which there is no position to wait for. It also repeats the request if the
-// answer is 404. After a minute the test fails with the last answer.
-func Await[T any](t testing.TB, path string, done func(T) bool) T {
+// Await reads a stream's state until done returns true for it, and returns that state. Use it for the effects of reactors and deadlines,
+// for which there is no position to wait for. It also waits for a stream that does not exist yet. After a minute, the test fails with
+// the last state.
+func Await[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S], id event.StreamID, done func(S) bool) S {
 	t.Helper()
-	s := Start(t)
+	streams := Read(t, aggregate)
 	late, look := time.After(awaitWithin), time.NewTicker(lookEvery)
 	defer look.Stop()
 	for {
-		status, body := s.ask(t, path, event.Position{})
-		var got T
-		switch status {
-		case http.StatusOK:
-			if err := json.Unmarshal(body, &got); err != nil {
-				t.Fatalf("GET %s: %v in %s", path, err, body)
-			}
-			if done(got) {
-				return got
-			}
-		case http.StatusNotFound:
-		default:
-			t.Fatalf("GET %s: %d\n%s", path, status, body)
+		row, err := streams.State(t.Context(), id)
+		if err == nil && done(row.State) {
+			return row.State
+		}
+		if err != nil && !errors.Is(err, event.ErrNotFound) {
+			t.Fatal(err)
 		}
 		select {
 		case <-late:
-			t.Fatalf("GET %s: not the expected answer after %v: %s", path, awaitWithin, body)
+			t.Fatalf("%s does not have the expected state after %v: %v, %v", id, awaitWithin, row.State, err)
 		case <-look.C:
 		}
 	}
-}
-
-// ask sends a GET request and returns the answer's status and body.
-func (s *System) ask(t testing.TB, path string, after event.Position) (int, []byte) {
-	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL+path, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Header.Set("Prefer", "wait=30")
-	if !after.IsZero() {
-		r.Header.Set("Cqrs-After", after.String())
-	}
-	resp, err := s.server.Client().Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, body
 }

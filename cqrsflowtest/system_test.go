@@ -2,18 +2,30 @@ package cqrsflowtest
 
 import (
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/query"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
 func TestMain(m *testing.M) {
-	Main(m, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))
+	Main(m, cqrsflow.Config{Prefix: "shop", Data: "/nowhere", Kafka: []kgo.Opt{kgo.SeedBrokers("production.invalid:9092")}, Authenticate: func(r *http.Request) (principal.Principal, error) {
+		return principal.Principal{Kind: principal.User, ID: r.Header.Get("User"), Roles: []string{"customer"}}, nil
+	}}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")), cqrsflow.Policies(order.Policies), embedded.Servers())
 }
 
 // A query that waits for the position of a command sees its effect.
@@ -27,15 +39,33 @@ func TestSystem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got struct{ Customer, Status string }
-	if Start(t).Get(t, "/v1/orders/o-1", placed.Position, &got); got.Customer != "ada" || got.Status != "placed" {
-		t.Errorf("the order is %+v", got)
+	if got, err := Read(t, order.Aggregate).State(As(t, "ada", "customer"), "o-1", query.After(placed.Position)); err != nil || got.State.Customer != "ada" {
+		t.Errorf("the order is %+v, %v", got, err)
+	}
+	Await(t, order.Aggregate, "o-1", func(s *orderv1.OrderState) bool { return s.Customer == "ada" })
+
+	// The program's own login, policies and prefix apply.
+	for user, want := range map[string]int{"ada": http.StatusOK, "eve": http.StatusNotFound} {
+		r, w := httptest.NewRequest(http.MethodGet, "/v1/orders/o-1", nil), httptest.NewRecorder()
+		r.Header = http.Header{"User": {user}, "Cqrs-After": {placed.Position.String()}}
+		if Start(t).App.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("%s gets %d", user, w.Code)
+		}
+	}
+	db, err := pgx.Connect(t.Context(), Start(t).PostgresURL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close(t.Context())
+	var status string
+	if err := db.QueryRow(t.Context(), "SELECT status FROM shop_views.orders").Scan(&status); err != nil || status != "placed" {
+		t.Errorf("%q, %v", status, err)
 	}
 }
 
 // A system that is stopped leaves no data behind.
 func TestStop(t *testing.T) {
-	s, err := start([]cqrsflow.Part{cqrsflow.Experiments()})
+	s, err := start(current.config, current.parts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,9 @@
 package event
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Kind is the result of a command.
 type Kind uint8
@@ -104,4 +107,14 @@ func (o *Outcome) Origins() []string {
 func (o *Outcome) Envelope(i int) *Envelope {
 	return &Envelope{Aggregate: o.Aggregate, Stream: o.Stream, Version: o.Events[i].Version, Type: o.Events[i].Type, Time: o.RecordedTime, RecordedTime: o.RecordedTime,
 		ContentType: o.Bodies[i].ContentType, Data: o.Bodies[i].Data}
+}
+
+// Explanation returns Message, followed by the invalid fields.
+func (o *Outcome) Explanation() string {
+	var b strings.Builder
+	b.WriteString(o.Message)
+	for i, f := range o.Fields {
+		b.WriteString([]string{": ", "; "}[min(i, 1)] + f.Field + " " + f.Message)
+	}
+	return b.String()
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // Every operation works for the users to whom the policies permit it, and for nobody else. The test sends requests

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // While Elasticsearch is away, all roles are ready, and PostgreSQL finds the words.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // A command that fails reports why, and what to change. The exit code is 2 for wrong usage, and 1 for any other reason.

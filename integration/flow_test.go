@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/model"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/validate"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 // The whole flow: commands over HTTP, the command line and Kafka, all read models, queries about the past, and the

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
 	"github.com/cqrsflow/cqrsflow/internal/txn"
 )

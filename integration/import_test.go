@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/model"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/validate"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 // After the import of real purchases, the totals are the same in SQL, in search and in the log, and the best customer's

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // A user of a real Keycloak places an order in the console and with a token of their own. When they lose their role in

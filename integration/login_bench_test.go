@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
-	"github.com/cqrsflow/cqrsflow/services/identity/password"
+	"golang.org/x/crypto/argon2"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // BenchmarkLogin measures how long a login over HTTP takes in addition to its password hash, one login at a time. After
@@ -32,14 +32,6 @@ func benchmarkLogin(b *testing.B, p *harness.Person, warmUp int) {
 	p.Join(b)
 	p.Login(b)
 	p.Access = ""
-	pool, err := password.NewPool(password.Config{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	phc, err := pool.Hash(b.Context(), secret.Of(p.Password))
-	if err != nil {
-		b.Fatal(err)
-	}
 	var logins, hashes []time.Duration
 	for range warmUp {
 		p.Must(b, 200, post, "/v1/auth/login", p.Credentials(), nil)
@@ -48,9 +40,7 @@ func benchmarkLogin(b *testing.B, p *harness.Person, warmUp int) {
 		began := time.Now()
 		p.Must(b, 200, post, "/v1/auth/login", p.Credentials(), nil)
 		between := time.Now()
-		if ok, err := pool.Verify(b.Context(), secret.Of(p.Password), phc); err != nil || !ok {
-			b.Fatal(ok, err)
-		}
+		argon2.IDKey([]byte(p.Password), make([]byte, 16), 2, 19<<10, 1, 32) // the default parameters of accounts
 		logins, hashes = append(logins, between.Sub(began)), append(hashes, time.Since(between))
 	}
 	report(b, "login", logins)

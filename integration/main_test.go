@@ -3,8 +3,8 @@ package integration_test
 import (
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 func TestMain(m *testing.M) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // nginx, configured as in docs/examples/nginx, stands in front of the role api, without cqrsflow's own gateway. Pages of a

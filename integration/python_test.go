@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // The example in docs/examples/python reads the events with nothing but the AsyncAPI document. It gets each event once,

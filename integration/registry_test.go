@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // The programs in docs/examples/registry read the shop's events with deserializers that look for the ID of a schema:

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // Schemathesis generates valid and invalid requests from the OpenAPI document. Through the gateway, every answer must

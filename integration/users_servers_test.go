@@ -13,10 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/domain/accounts/user"
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/internal/planted"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
 )
 
 // guarded is a system on real servers that enforces policies, with two processes of identity and two processors.
@@ -118,13 +117,14 @@ func (g *guarded) guesses() {
 	const n = 500
 	began := time.Now()
 	answers := g.atOnce(n, "/v1/auth/login", harness.Object{"email": bob.Email, "password": wrongPassword})
-	limit := user.Attempts.From // and one more for each delay that has passed since
-	for left := time.Since(began) - user.Attempts.Delay(limit); left > 0; left -= user.Attempts.Delay(limit) {
+	const free = 4 // failures before the first delay, of a second, which each further one doubles
+	limit := free  // and one more for each delay that has passed since
+	for left := time.Since(began) - time.Second<<(limit-free); left > 0; left -= time.Second << (limit - free) {
 		limit++
 	}
 	verified := answers[401]
-	if verified+answers[429]+answers[503] != n || verified > limit || answers[503] == 0 && verified < user.Attempts.From {
-		g.t.Errorf("the answers are %v; want 401 from %d to %d times, otherwise 429", answers, user.Attempts.From, limit)
+	if verified+answers[429]+answers[503] != n || verified > limit || answers[503] == 0 && verified < free {
+		g.t.Errorf("the answers are %v; want 401 from %d to %d times, otherwise 429", answers, free, limit)
 	}
 	if counted := g.counted(me.ID); counted > limit || counted < verified {
 		g.t.Errorf("%d attempts count, but %d were verified", counted, verified)

@@ -1,16 +1,17 @@
 package integration_test
 
 import (
+	"encoding/base32"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/internal/planted"
-	"github.com/cqrsflow/cqrsflow/services/identity"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
 )
 
 const (
@@ -95,7 +96,8 @@ func (w *walk) secondFactor() {
 	for _, code := range recovery {
 		w.secrets.Add("recovery code", []byte(code))
 	}
-	w.secrets.Add("TOTP seed", w.ada.Seed.Bytes())
+	seed, _ := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(w.ada.Seed) // the server has accepted its codes
+	w.secrets.Add("TOTP seed", seed)
 	w.withCode(w.ada.NextCode())
 	w.withCode(recovery[0])
 }
@@ -165,7 +167,7 @@ func (w *walk) reuse() {
 
 // forget erases the user with the operator's command.
 func (w *walk) forget() {
-	users := func() (users []identity.User) {
+	users := func() (users []listedUser) {
 		w.t.Helper()
 		if err := json.Unmarshal([]byte(w.Must(w.t, "user", "list", "--json").Stdout), &users); err != nil {
 			w.t.Fatal(err)
@@ -174,14 +176,18 @@ func (w *walk) forget() {
 	}
 	listed := func() bool {
 		w.t.Helper()
-		return slices.ContainsFunc(users(), func(u identity.User) bool {
+		return slices.ContainsFunc(users(), func(u listedUser) bool {
 			return u.ID == w.id && u.Email == w.ada.Email && u.Name == w.ada.Name && u.Status == "active"
 		})
 	}
 	if !listed() {
 		w.t.Errorf("the user is not in the operator's list: %+v", users())
 	}
-	var receipt identity.Receipt
+	var receipt struct {
+		User     string
+		ErasedAt time.Time
+		Again    bool
+	}
 	r := w.Must(w.t, "user", "forget", w.id, "--yes", "--json")
 	if err := json.Unmarshal([]byte(r.Stdout), &receipt); err != nil || receipt.User != w.id || receipt.ErasedAt.IsZero() || receipt.Again {
 		w.t.Errorf("the receipt: %v, %s", err, r)
@@ -191,4 +197,11 @@ func (w *walk) forget() {
 	if listed() {
 		w.t.Error("the erased user is in the operator's list")
 	}
+}
+
+// listedUser is a user as `user list --json` prints it.
+type listedUser struct {
+	ID, Email, Name, Status string
+	Roles                   []string
+	TOTP                    bool
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/schemas/record"
 )
 
 // BenchmarkVisible measures how long it takes until a command's effect is visible in SQL, from when the command is sent, at
@@ -34,7 +34,7 @@ func BenchmarkVisible(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer pool.Close()
-	waiter, err := query.NewWaiter(query.WaiterConfig{Pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: s.Prefix}}})
+	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: s.Prefix}}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func BenchmarkVisible(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer publisher.Close()
-	orders := query.Model{Name: "orders", Aggregates: []string{"order"}}
+	orders := reads.Model{Name: "orders", Aggregates: []string{"order"}}
 	n := 0
 	// run sends commands at a constant rate until more returns false. It returns how long each took until its answer, and until
 	// its effect was visible.

@@ -3,7 +3,6 @@ package producer
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -154,14 +153,5 @@ func (c *Client[S]) send(ctx context.Context, stream event.StreamID, body proto.
 }
 
 func rejection(o event.Outcome) *event.Rejection {
-	return &event.Rejection{Code: o.Code, Message: o.Message + fields(o.Fields)}
-}
-
-// fields lists the invalid fields, to be appended to the message.
-func fields(all []event.FieldError) string {
-	var b strings.Builder
-	for i, f := range all {
-		b.WriteString([]string{": ", "; "}[min(i, 1)] + f.Field + " " + f.Message)
-	}
-	return b.String()
+	return &event.Rejection{Code: o.Code, Message: o.Explanation()}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/schemas/record"
+	"github.com/cqrsflow/cqrsflow/internal/record"
 )
 
 // run reads the outcomes topics, from their current ends, until the publisher closes. Then it closes the connections and

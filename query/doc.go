@@ -1,7 +1,6 @@
-// Package query reads what the projections have written: rows of the SQL read models, the history of streams, and how
-// far each read model is. It does not depend on any aggregate. Rows have types of their own, and past states are folded
-// with the aggregate's registered decider.
+// Package query is the query side for programs. A [Spec] defines a query of a read model in SQL, which the HTTP API serves. Options
+// such as [After] and [Where] are for the typed reads of package cqrsflow: cqrsflow.Read and cqrsflow.Ask.
 //
-// A read model lags behind the log. To read their own writes, callers pass the positions from the answers to their
-// commands to Waiter.Wait, which returns once the read model has applied them.
+// A read model lags behind the log: it is eventually consistent. For read-your-writes, pass the position in a command's result to
+// [After]; over HTTP, that is the header Cqrs-After.
 package query

@@ -2,16 +2,11 @@ package query
 
 import (
 	"context"
-	"fmt"
 	"net/url"
-	"reflect"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // Spec is a query over HTTP: a GET on a path of its own, answered from a read model with a T as JSON.
@@ -46,42 +41,4 @@ type Request struct {
 	// Path has the variables of the path, Params the query parameters, by name.
 	Path   map[string]string
 	Params url.Values
-}
-
-// Operation is a Spec with its Go type erased, as the API serves it.
-type Operation struct {
-	Path    string
-	Model   string
-	Owned   bool
-	Summary string
-	Params  map[string]string
-	// Type is the type of the answer.
-	Type   reflect.Type
-	answer func(context.Context, *Request) (any, error)
-}
-
-// Operation returns the Spec with its Go type erased.
-func (s Spec[T]) Operation() Operation {
-	o := Operation{Path: s.Path, Model: s.Model, Owned: s.Owned, Summary: s.Summary, Params: s.Params, Type: reflect.TypeFor[T]()}
-	if s.Answer != nil {
-		o.answer = func(ctx context.Context, r *Request) (any, error) { return s.Answer(ctx, r) }
-	}
-	return o
-}
-
-// Answers reports whether the Spec has an Answer.
-func (o Operation) Answers() bool { return o.answer != nil }
-
-// Run sets the request's Tx and answers it.
-func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *Request) (answer any, err error) {
-	begin := pool.SQL(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT set_config('search_path', concat_ws(', ', '{views}', nullif(current_setting('search_path'), '')), true)`)
-	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
-		r.Tx = tx
-		answer, err = o.answer(ctx, r)
-		return err
-	})
-	if pgfault.Code(err) == undefinedColumn {
-		err = fmt.Errorf("%w: the read model %s may be being rebuilt: %w", event.ErrUnavailable, o.Model, err)
-	}
-	return answer, storeError(ctx, "answer "+o.Path, err)
 }

@@ -16,8 +16,8 @@ import (
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -127,7 +127,8 @@ func TestGoldenEvents(t *testing.T) {
 	for name, m := range upcast {
 		want[name] = m
 	}
-	for _, registry := range []*aggregates.Registry{shoptest.Codec(shoptest.Order).Events, shoptest.Codec(shoptest.Customer).Events, shoptest.Codec(shoptest.Account).Events, shoptest.Codec(shoptest.User).Events, shoptest.Codec(shoptest.Experiment).Events} {
+	for _, typ := range append(whole.Program().Types, shoptest.Account) {
+		registry := shoptest.Codec(typ).Events
 		for _, name := range registry.Types() {
 			for ext, contentType := range map[string]string{".bin": schemas.ContentTypeProtobuf, ".json": schemas.ContentTypeJSON} {
 				data, err := os.ReadFile(filepath.Join(goldenDir, name+ext))

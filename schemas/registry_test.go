@@ -14,7 +14,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 

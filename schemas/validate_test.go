@@ -13,7 +13,7 @@ import (
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"

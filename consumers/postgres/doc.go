@@ -1,18 +1,8 @@
-// Package postgres stores read models in PostgreSQL. Its sink commits the changes of a batch, the parked events and
-// the checkpoint in one SQL transaction, so that every event counts exactly once.
+// Package postgres defines read models in PostgreSQL: tables that are projected from events. A [Spec] has SQL migrations, and for each
+// type of event a function that queues statements ([On]); pass it to cqrsflow.ReadModel. Package postgrestest tests it.
 //
-// Each version of a read model (package rebuild) has its own schema, such as cqrsflow_orders_v1, which is created by the
-// model's migrations. Readers use views in the schema <prefix>_views, which show the active version. A switch replaces the
-// views in the same transaction in which it has checked that the new version has caught up.
-//
-// A transaction begins by comparing and setting the checkpoint. The lock on its row also serializes two processes
-// that both consider themselves the owner of a partition. Retries of parked events do not move the checkpoint. For
-// them, the transaction checks that all their pointers still exist. If an operator drops an event, its pointer moves
-// to the table dropped and allows its stream one gap.
-//
-// Each batch holds a shared lock on its version; a switch and a drop take it exclusively. A batch that does not get
-// the lock is retried from the beginning, so that it does not occupy a connection while it waits.
-//
-// The batches of a read model take turns unless it is Parallel (turn.go), because they would deadlock on rows that
-// several streams change.
+// The statements are committed together with the consumer's offset, so every event counts exactly once. Readers use views in the
+// schema <prefix>_views. When the Shape is raised, a new version is rebuilt from the log beside the old one, and the views switch
+// to it without downtime. An event that cannot be applied goes to the dead-letter queue (`cqrsflow parked`), and holds up only its
+// own stream.
 package postgres

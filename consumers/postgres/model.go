@@ -111,6 +111,3 @@ func CheckModel(m ReadModel) error {
 	}
 	return nil
 }
-
-// quote quotes an identifier.
-func quote(name string) string { return pgx.Identifier{name}.Sanitize() }

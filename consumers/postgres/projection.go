@@ -20,30 +20,6 @@ type Projection struct {
 	Raw     bool
 }
 
-// Models returns the read models of projections, for Migrate.
-func Models(projections ...Projection) []ReadModel {
-	var out []ReadModel
-	for _, p := range projections {
-		out = append(out, p.Model)
-	}
-	return out
-}
-
-// Runner returns a runner for a version of a projection. The version's tables must exist: Migrate creates those of
-// the active version, Versions.Prepare those of later ones. base is that of Projection.Config.
-func (s *Store) Runner(p Projection, version int, base runner.Config) (*runner.Runner, error) {
-	sink, err := s.Sink(p.Model, version)
-	if err != nil {
-		return nil, err
-	}
-	c, err := p.Config(base)
-	if err != nil {
-		return nil, err
-	}
-	c.Version, c.Sink = version, sink
-	return runner.New(c)
-}
-
 // Config returns the configuration of the projection's runners, without Version and Sink. base has what all
 // projections share: Prefix, Client, Aggregates, limits, Logger and OnBatch. Aggregates that the projection does not
 // read are left out.

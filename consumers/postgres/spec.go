@@ -87,3 +87,6 @@ func (m specified) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error 
 	}
 	return tx.SendBatch(ctx, &q).Close()
 }
+
+// Declares makes it a Declared, so that its migrations cannot change without its Shape.
+func (specified) Declares() string { return "" }

@@ -17,7 +17,7 @@ type Spec struct {
 	// Start reacts to everything that has ever happened, End only to what happens from then on. If it is empty, the
 	// reactor refuses to start until the setting is set.
 	First From
-	// MaxReactions is Config.MaxReactions.
+	// MaxReactions limits how many reactions may follow each other from one command, which ends a loop. 0 is the default.
 	MaxReactions int
 	// On are the reactions. If several are for the same event, it causes the commands of all of them, in this order.
 	// The commands' IDs depend on the order, so add new reactions at the end.
@@ -73,10 +73,11 @@ type Caused struct {
 
 // Causes returns the commands, in order, that an event of a stream with this body causes. It is meant for tests.
 func (s Spec) Causes(stream event.StreamID, body proto.Message) []Caused {
-	return s.causes(&event.Recorded{Envelope: event.Envelope{Stream: stream, Type: schemas.Name(body)}, Body: body})
+	return s.React(&event.Recorded{Envelope: event.Envelope{Stream: stream, Type: schemas.Name(body)}, Body: body})
 }
 
-func (s Spec) causes(e *event.Recorded) (out []Caused) {
+// React returns the commands, in order, that a recorded event causes.
+func (s Spec) React(e *event.Recorded) (out []Caused) {
 	body, ok := e.Body.(proto.Message)
 	if !ok {
 		return nil
@@ -93,18 +94,12 @@ func (s Spec) causes(e *event.Recorded) (out []Caused) {
 	return out
 }
 
-// Reaction returns the Reaction for the spec. targets maps the types of its commands to their aggregate types.
-func (s Spec) Reaction(targets map[string]string) Reaction {
-	return func(e *event.Recorded) ([]Command, error) {
-		var out []Command
-		for _, c := range s.causes(e) {
-			data, err := schemas.Marshal(c.Body)
-			if err != nil {
-				return nil, err
-			}
-			name := schemas.Name(c.Body)
-			out = append(out, Command{Aggregate: targets[name], Stream: c.Stream, Type: name, ContentType: schemas.ContentTypeProtobuf, Data: data})
-		}
-		return out, nil
-	}
-}
+// From is where a reactor starts that has never run.
+type From string
+
+// The values of From.
+const (
+	Refuse From = ""      // the default: the reactor does not start
+	Start  From = "start" // it reacts to everything that has ever happened
+	End    From = "end"   // it reacts only to what happens from now on
+)

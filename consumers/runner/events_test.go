@@ -1,8 +1,8 @@
 package runner_test
 
 import (
-	"github.com/cqrsflow/cqrsflow/consumers/internal/logtest"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/consumers/internal/logtest"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
 // nothing is a sink that stores nothing.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/cqrsflow/cqrsflow/consumers/internal/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
 // A runner that was removed from its group because it did not respond joins again and continues, without a warning in

@@ -1,7 +1,7 @@
 // Package subscribe calls a program's functions for events: to send mails, to call webhooks and foreign APIs.
 //
 // A subscriber gets every event at least once, in the order of its stream; different streams at the same time. It uses
-// what read models use (packages runner and postgres), so its progress, parked events and metrics are theirs. If events
+// what read models use, so its progress, parked events and metrics are theirs. If events
 // should cause commands, use a reactor, which is exactly once.
 package subscribe
 
@@ -33,7 +33,8 @@ type Spec struct {
 type Handler struct {
 	// Event is the event's type, such as "ticket.v1.Opened".
 	Event string
-	call  func(context.Context, *event.Recorded) error
+	// Call calls the function with an event of this type.
+	Call func(context.Context, *event.Recorded) error
 }
 
 // On returns a Handler that calls f for every event with the body E. E must be the current type of the event, because
@@ -42,16 +43,19 @@ type Handler struct {
 // If f fails, it is called again after a pause, until it succeeds; meanwhile, the other events of the partition wait. An
 // event that can never be handled must be refused (Refuse). f can be called more than once for an event, for example when
 // the process is killed, so pass on something by which the receiver recognises a repetition, such as e.ID(). ctx ends after
-// Spec.Timeout, and when the process must stop.
+// Spec.Timeout, and when the process must stop. To read states, lists and queries, f gets the App from cqrsflow.FromContext.
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
-	return Handler{Event: schemas.NameOf[E](), call: func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) }}
+	return Handler{Event: schemas.NameOf[E](), Call: func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) }}
 }
 
 // Refuse returns an error that parks the event and the later events of its stream, so that others need not wait for them.
 // `cqrsflow parked` lists them, and retries or drops them.
-func Refuse(err error) error { return &refused{err} }
+func Refuse(err error) error { return &RefusedError{err} }
 
-type refused struct{ error }
+// RefusedError is the error of Refuse.
+type RefusedError struct{ Err error }
+
+func (r *RefusedError) Error() string { return r.Err.Error() }
 
 // Unwrap returns the reason.
-func (r *refused) Unwrap() error { return r.error }
+func (r *RefusedError) Unwrap() error { return r.Err }

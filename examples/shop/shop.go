@@ -13,8 +13,7 @@ import (
 // Parts returns the parts of the shop.
 func Parts() []cqrsflow.Part {
 	return []cqrsflow.Part{
-		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List(order.Fields...), cqrsflow.Search(order.Texts...),
-			cqrsflow.Metric("revenue", "Revenue (paid)", order.Revenue), cqrsflow.Metric("orders", "Orders placed", order.Placed)),
+		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List(order.Fields...), cqrsflow.Search(order.Texts...)),
 		cqrsflow.Schema(order.Schema),
 		cqrsflow.Policies(order.Policies),
 		cqrsflow.Aggregate(customer.Aggregate, cqrsflow.List(customer.Fields...)),

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/model"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/traffic"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/validate"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 func TestMain(m *testing.M) {

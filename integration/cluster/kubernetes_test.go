@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // scriptsEnv is the variable with the folder of up.sh, load.sh and down.sh.

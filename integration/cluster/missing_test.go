@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // Kubernetes names a missing Secret, and /readyz a missing server or topic. The release becomes ready once everything

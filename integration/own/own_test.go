@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/internal/exampletest"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/exampletest"
 )
 
 func TestMain(m *testing.M) {

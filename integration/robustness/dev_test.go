@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/faults"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/model"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/validate"
+	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 // dev is killed several times during its import. Between two kills, it also starts without an import and stops

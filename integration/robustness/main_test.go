@@ -3,8 +3,8 @@ package robustness_test
 import (
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // cdnow is the path of the file with all real purchases.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // Clients read their own writes in the rows, by searching and in the history, while each process and each store is killed and the

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/validate"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 // All read models are rebuilt while commands and queries arrive. A projecting process and the command that waits

@@ -7,11 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/faults"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/model"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/traffic"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/validate"
+	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 // busy is a system on real servers under load, from an import and from traffic over HTTP.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/integration/harness"
-	"github.com/cqrsflow/cqrsflow/integration/robustness/faults"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
 // Servers fail under load. Elasticsearch is paused the whole time. The broker is restarted during the import.

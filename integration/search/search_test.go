@@ -9,9 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/integration/containers"
-	"github.com/cqrsflow/cqrsflow/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/internal/searchtest"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
 func TestMain(m *testing.M) {
@@ -21,9 +21,9 @@ func TestMain(m *testing.M) {
 var made atomic.Int64
 
 // client returns a client with a prefix of its own.
-func client(t testing.TB) *elastic.Client {
+func client(t testing.TB) *mirror.Client {
 	t.Helper()
-	c, err := elastic.Connect(elastic.Config{URLs: []string{containers.Elasticsearch(t).URL}, Prefix: fmt.Sprintf("t%d-%d", time.Now().UnixNano(), made.Add(1))})
+	c, err := mirror.Connect(mirror.ClientConfig{URLs: []string{containers.Elasticsearch(t).URL}, Prefix: fmt.Sprintf("t%d-%d", time.Now().UnixNano(), made.Add(1))})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,14 +12,15 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/cqrsflow/cqrsflow/domain/account"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 )
 
 func everything() []*aggregates.Type {
-	return append(shoptest.Types(), aggregates.Must(account.Aggregate.Type()))
+	return append(whole.Program().Types, aggregates.Must(account.Aggregate.Type()))
 }
 
 // Every message in an aggregate's protobuf packages, of any version, is the state, its view, a registered command or event, or a

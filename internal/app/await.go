@@ -19,19 +19,22 @@ const (
 
 // await runs a start step, and repeats it for up to start_wait while something that it needs is unavailable. Meanwhile,
 // /readyz shows the error. Errors that only another configuration can correct are returned immediately.
-func (p *process) await(ctx context.Context, step func(context.Context) error) error {
-	deadline := time.Now().Add(p.cfg.Roles.StartWait)
+func (p *Process) await(ctx context.Context, step func(context.Context) error) error {
+	if p.Ops == nil { // the servers, or the operations port itself
+		return step(ctx)
+	}
+	deadline := time.Now().Add(p.Settings.Roles.StartWait)
 	said, pause := "", firstRetry
 	for {
 		err := step(ctx)
 		if err == nil || !mayCome(err) || !time.Now().Add(pause).Before(deadline) {
-			p.ops.Starting("")
+			p.Ops.Starting("")
 			return err
 		}
 		if why := err.Error(); why != said {
-			p.log.Warn("waiting", "until", deadline.UTC().Format(time.RFC3339), "error", err)
+			p.Log.Warn("waiting", "until", deadline.UTC().Format(time.RFC3339), "error", err)
 			said = why
-			p.ops.Starting(why)
+			p.Ops.Starting(why)
 		}
 		if err := backoff.Sleep(ctx, pause); err != nil {
 			return err

@@ -10,19 +10,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/program"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
-	"github.com/cqrsflow/cqrsflow/services/ops"
+	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 )
 
 // Groups returns a function that lists the IDs of the consumer groups of all roles: the command processor, the reactors, and the
 // versions of projections that exist in Kafka.
-func Groups(cfg *config.Settings, s *program.Set, admin *kadm.Client) func(context.Context) ([]string, error) {
-	prefix, command := cfg.General.Prefix, commandGroup(cfg)
+func Groups(cfg *config.Settings, s *Program, admin *kadm.Client) func(context.Context) ([]string, error) {
+	prefix, command, names := cfg.General.Prefix, commandGroup(cfg), s.consumerNames(cfg)
 	return func(ctx context.Context) ([]string, error) {
 		known, err := admin.ListGroups(ctx)
 		if err != nil {
@@ -33,7 +31,7 @@ func Groups(cfg *config.Settings, s *program.Set, admin *kadm.Client) func(conte
 			groups = append(groups, runner.GroupID(prefix, r.Name, 1))
 		}
 		for _, id := range known.Groups() {
-			if ofProjection(s, prefix, id) {
+			if ofProjection(names, prefix, id) {
 				groups = append(groups, id)
 			}
 		}
@@ -46,23 +44,9 @@ func commandGroup(cfg *config.Settings) string {
 	return cfg.General.Prefix + ".processor"
 }
 
-// projectionNames returns the names of all projections and subscribers that the program can have.
-func projectionNames(s *program.Set) (names []string) {
-	for _, x := range s.Subscribers {
-		names = append(names, x.Name)
-	}
-	for _, c := range searched(s) {
-		names = append(names, c.Name()+postgres.Mirror)
-	}
-	for _, p := range sqlProjections(s, "") {
-		names = append(names, p.Model.Name())
-	}
-	return names
-}
-
 // ofProjection reports whether a consumer group is that of a projection or subscriber.
-func ofProjection(s *program.Set, prefix, id string) bool {
-	for _, name := range projectionNames(s) {
+func ofProjection(names []string, prefix, id string) bool {
+	for _, name := range names {
 		if digits, ok := strings.CutPrefix(id, strings.TrimSuffix(runner.GroupID(prefix, name, 1), "1")); ok {
 			if _, err := strconv.Atoi(digits); err == nil {
 				return true
@@ -75,37 +59,28 @@ func ofProjection(s *program.Set, prefix, id string) bool {
 // lookEvery is how often readiness is checked.
 const lookEvery = 25 * time.Millisecond
 
-// awaitReady blocks until every part is ready, except the one that waits for this. If that takes longer than 2 s, it shows the progress of the projections.
-// Its only error is that of ctx.
-func (p *process) awaitReady(ctx context.Context, d *progress.Display) error {
-	var bar *progress.Bar
-	began := time.Now()
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	for {
-		if !slices.ContainsFunc(p.ops.Readiness().Parts, func(part ops.Part) bool { return !part.Ready && part.Name != samplesPart }) {
-			if bar != nil {
-				bar.Done()
-			}
-			return nil
-		}
-		if bar == nil && time.Since(began) > 2*time.Second {
-			bar = d.Bar("catching up", 0)
-			defer bar.Abandon()
-		}
-		if bar != nil {
-			bar.Set(p.progress())
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
+// Finishing begins the names of the parts of /readyz that steps of the phase Ready register, and so are not ready before.
+const Finishing = "after the start: "
+
+// AwaitReady blocks until every part is ready, and then runs the steps of the phase Ready. Meanwhile it reports the progress of the
+// projections.
+func (p *Process) AwaitReady(ctx context.Context, progress func(done, total int64)) error {
+	for slices.ContainsFunc(p.Ops.Readiness().Parts, func(part ops.Part) bool { return !part.Ready && !strings.HasPrefix(part.Name, Finishing) }) {
+		progress(p.progress())
+		if err := backoff.Sleep(ctx, lookEvery); err != nil {
+			return err
 		}
 	}
+	for _, step := range p.steps[Ready] {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // progress returns the sums of checkpoints and ends over all projections of this process.
-func (p *process) progress() (done, total int64) {
+func (p *Process) progress() (done, total int64) {
 	for _, d := range p.drivers {
 		for _, r := range d.Runners() {
 			for _, part := range r.Status().Partitions {

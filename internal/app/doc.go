@@ -1,8 +1,5 @@
-// Package app assembles the parts: the roles of `cqrsflow serve` on real servers, `cqrsflow dev`, which runs all of them
-// in one process on embedded servers, and roles inside another program (Hosted). It defines the order in which they start
-// and when each role is ready.
+// Package app assembles a program from its parts, and runs it. There is one start sequence (Process.start), for `cqrsflow serve`,
+// for `cqrsflow dev`, and inside another program. Everything stops in the reverse order, in the stages of package lifecycle.
 //
-// The listeners start first, so that a port in use is reported before anything else is started. Then come the
-// operations port, the servers, topics, stores and roles. They stop in the reverse order, in the stages of
-// internal/lifecycle.
+// The core knows no feature. A feature describes itself in a Feature, and joins the start through Process.At.
 package app

@@ -15,12 +15,13 @@ import (
 // a project's root, where somebody else may have a folder "postgres" or "kafka".
 const folderMark = ".cqrsflow-owned"
 
-// contents returns what a folder has besides the mark; nothing if it does not exist. If it has something, but no mark, the error
+// Contents returns what a folder in the data directory has besides the mark; nothing if it does not exist. If it has something, but no mark, the error
 // wraps event.ErrConfig.
-func contents(dir string) (names []string, err error) {
+func Contents(cfg *config.Settings, name string) (names []string, err error) {
+	dir := filepath.Join(cfg.General.Data, name)
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, unwritable(err)
+		return nil, unwritable(cfg, err)
 	}
 	for _, e := range entries {
 		if e.Name() != folderMark {
@@ -29,16 +30,16 @@ func contents(dir string) (names []string, err error) {
 	}
 	if len(entries) > 0 && len(names) == len(entries) {
 		return nil, fmt.Errorf("%w: cqrsflow needs the folder %s, but has not made it (it has no file %s), so it is left alone: move it, or choose another directory with %s",
-			event.ErrConfig, dir, folderMark, config.Name("data"))
+			event.ErrConfig, dir, folderMark, cfg.Name("data"))
 	}
 	return names, nil
 }
 
-// claimFolders creates and marks folders in the data directory, unless they are marked already. Processes may do that concurrently.
-func claimFolders(data string, names ...string) error {
+// ClaimFolders creates and marks folders in the data directory, unless they are marked already. Processes may do that concurrently.
+func ClaimFolders(cfg *config.Settings, names ...string) error {
 	for _, name := range names {
-		dir := filepath.Join(data, name)
-		if _, err := contents(dir); err != nil {
+		dir := filepath.Join(cfg.General.Data, name)
+		if _, err := Contents(cfg, name); err != nil {
 			return err
 		}
 		err := os.MkdirAll(dir, 0o700)
@@ -46,7 +47,7 @@ func claimFolders(data string, names ...string) error {
 			err = os.WriteFile(filepath.Join(dir, folderMark), nil, 0o600)
 		}
 		if err != nil {
-			return unwritable(err)
+			return unwritable(cfg, err)
 		}
 	}
 	return nil
@@ -54,15 +55,15 @@ func claimFolders(data string, names ...string) error {
 
 // emptyFolders deletes what is in folders of the data directory, or nothing if one of them is somebody else's. The marks stay, so
 // that it can be interrupted and repeated.
-func emptyFolders(data string, names ...string) error {
+func emptyFolders(cfg *config.Settings, names ...string) error {
 	var doomed []string
 	for _, name := range names {
-		found, err := contents(filepath.Join(data, name))
+		found, err := Contents(cfg, name)
 		if err != nil {
 			return err
 		}
 		for _, entry := range found {
-			doomed = append(doomed, filepath.Join(data, name, entry))
+			doomed = append(doomed, filepath.Join(cfg.General.Data, name, entry))
 		}
 	}
 	for _, path := range doomed {
@@ -73,6 +74,6 @@ func emptyFolders(data string, names ...string) error {
 	return nil
 }
 
-func unwritable(err error) error {
-	return fmt.Errorf("%w: the data directory is not writable: %w; choose another with %s", event.ErrConfig, err, config.Name("data"))
+func unwritable(cfg *config.Settings, err error) error {
+	return fmt.Errorf("%w: the data directory is not writable: %w; choose another with %s", event.ErrConfig, err, cfg.Name("data"))
 }

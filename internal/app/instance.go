@@ -19,13 +19,13 @@ import (
 // Without processor.instance, takeInstance sets it to <host>-<hash of the data directory>-<number>, with the first
 // number that is free. A process that restarts thus ends the transactions that it had left open.
 func takeInstance(cfg *config.Settings) (lock *dirlock.Lock, err error) {
-	if err := claimFolders(cfg.General.Data, instancesDir, storesDir); err != nil {
+	if err := ClaimFolders(cfg, instancesDir, storesDir); err != nil {
 		return nil, err
 	}
 	name := &cfg.Processor.Instance
 	if *name != "" {
-		if lock, err = lockDir(filepath.Join(cfg.General.Data, instancesDir), *name); errors.Is(err, dirlock.ErrLocked) {
-			err = fmt.Errorf("%w: %w: each process needs its own %s, or none", event.ErrConfig, err, config.Name("processor.instance"))
+		if lock, err = lockDir(cfg, filepath.Join(cfg.General.Data, instancesDir), *name); errors.Is(err, dirlock.ErrLocked) {
+			err = fmt.Errorf("%w: %w: each process needs its own %s, or none", event.ErrConfig, err, cfg.Name("processor.instance"))
 		}
 		return lock, err
 	}
@@ -37,7 +37,7 @@ func takeInstance(cfg *config.Settings) (lock *dirlock.Lock, err error) {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(data))
 	for n := 0; ; n++ {
-		if lock, err = lockDir(filepath.Join(data, instancesDir), strconv.Itoa(n)); errors.Is(err, dirlock.ErrLocked) {
+		if lock, err = lockDir(cfg, filepath.Join(data, instancesDir), strconv.Itoa(n)); errors.Is(err, dirlock.ErrLocked) {
 			continue
 		}
 		*name = fmt.Sprintf("%s-%08x-%d", host, hash.Sum32(), n)
@@ -47,14 +47,14 @@ func takeInstance(cfg *config.Settings) (lock *dirlock.Lock, err error) {
 
 // lockDir creates a directory, if necessary, and locks it with the file name in it. The error wraps dirlock.ErrLocked
 // if another process has it.
-func lockDir(dir, name string) (*dirlock.Lock, error) {
+func lockDir(cfg *config.Settings, dir, name string) (*dirlock.Lock, error) {
 	err := os.MkdirAll(dir, 0o700)
 	var lock *dirlock.Lock
 	if err == nil {
 		lock, err = dirlock.Acquire(dir, name)
 	}
 	if err != nil && !errors.Is(err, dirlock.ErrLocked) {
-		err = unwritable(err)
+		err = unwritable(cfg, err)
 	}
 	return lock, err
 }

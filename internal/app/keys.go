@@ -11,42 +11,35 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/secret"
-	"github.com/cqrsflow/cqrsflow/services/identity/token"
 )
 
-// The files of MakeKeys, named like the settings that use them.
-const (
-	tokenKeysDir  = "token-keys"
-	identityFile  = "identity-keys"
-	principalFile = "principal-keys"
-	consoleFile   = "console-keys"
-)
+// principalFile is named like the setting that uses it.
+const principalFile = "principal-keys"
 
-// MakeKeys creates the keys for cqrsflow's settings that do not exist in dir: principal-keys, console-keys and, with accounts,
-// token-keys/<id>.pem and identity-keys. It creates dir with mode 0700 and the files with 0600. It never changes existing
-// keys, because everything that they have encrypted would be lost. The ID of new keys is the month of now, in UTC. It
-// returns the paths of all keys, including existing ones.
-func MakeKeys(dir string, now time.Time, accounts bool) ([]string, error) {
+// MakeKeys creates the keys of the core and of the features that do not exist in dir. It creates dir with mode 0700 and the files
+// with 0600. It never changes existing keys, because everything that they have encrypted would be lost. The ID of new keys is the
+// month of now, in UTC. It returns the paths of all keys, including existing ones.
+func (p *Program) MakeKeys(dir string, now time.Time) ([]string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("folder of keys: %w", err)
 	}
 	id := now.UTC().Format("2006-01")
-	var paths []string
-	files := []string{principalFile, consoleFile}
-	if accounts {
-		if err := token.EnsureKey(filepath.Join(dir, tokenKeysDir), id); err != nil {
-			return nil, err
+	paths, err := MakeKey(dir, principalFile, id)
+	for _, f := range p.Features {
+		if f.Keys != nil && err == nil {
+			var more []string
+			more, err = f.Keys(dir, id)
+			paths = append(paths, more...)
 		}
-		paths, files = append(paths, filepath.Join(dir, tokenKeysDir)), append([]string{identityFile}, files...)
 	}
-	for _, name := range files {
-		path := filepath.Join(dir, name)
-		if _, err := ensureSecret(path, id+":"); err != nil {
-			return nil, err
-		}
-		paths = append(paths, path)
-	}
-	return paths, nil
+	return paths, err
+}
+
+// MakeKey is a Feature.Keys for one file with a random key.
+func MakeKey(dir, file, id string) ([]string, error) {
+	path := filepath.Join(dir, file)
+	_, err := ensureSecret(path, id+":")
+	return []string{path}, err
 }
 
 // ensureSecret reads a key, and creates it if it does not exist. In dev, the data directory's lock prevents concurrent

@@ -12,9 +12,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/catchup"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/members"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/services/api"
 )
 
 // group is a consumer group with the topics that it reads.
@@ -102,7 +102,7 @@ func (f *pipeline) left(ctx context.Context, at spot, next, end int64) int64 {
 		return known.lag
 	}
 	if !moves && now.lag > 0 {
-		there, err := catchup.Unread(ctx, f.p.client, partlog.Span{Topic: at.topic, Partition: at.partition, From: next, To: end})
+		there, err := catchup.Unread(ctx, f.p.Client, partlog.Span{Topic: at.topic, Partition: at.partition, From: next, To: end})
 		if now.sure = err == nil; now.sure && !there {
 			now.lag = 0
 		}

@@ -2,35 +2,12 @@ package app
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
 )
-
-// NewLogger returns a logger that writes to w with the level and format of the settings. terminal is true if w is a
-// terminal.
-func NewLogger(cfg *config.Settings, w io.Writer, terminal bool) *slog.Logger {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(cfg.General.LogLevel)); err != nil {
-		level = slog.LevelInfo
-	}
-	opts := &slog.HandlerOptions{Level: level}
-	if format := cfg.General.LogFormat; format == "text" || format == "auto" && terminal {
-		return slog.New(slog.NewTextHandler(w, opts))
-	}
-	return slog.New(slog.NewJSONHandler(w, opts))
-}
-
-// displayLogger returns a logger that writes to a display, so that messages do not collide with its bars.
-func displayLogger(cfg *config.Settings, d *progress.Display, stderr io.Writer) *slog.Logger {
-	return NewLogger(cfg, d, progress.IsTerminal(stderr))
-}
 
 // kafkaLog logs the messages of Kafka clients. Their warnings are about connections that they retry, and are logged at
 // the level debug, because the parts themselves report problems that last. An error that is repeated with every retry

@@ -9,11 +9,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/producer/processor"
 )
 
 // metrics are the metrics of the engines, which do not depend on Prometheus. They call hooks for events, and their
@@ -35,24 +35,24 @@ type metrics struct {
 	apply        *prometheus.HistogramVec
 	commands     *prometheus.HistogramVec
 	unanswered   *prometheus.CounterVec
-	attempts     *prometheus.CounterVec
-	requests     *prometheus.HistogramVec
 	expiring     *prometheus.GaugeVec
 
 	mu struct {
 		sync.Mutex
 		drivers  []*rebuild.Driver
-		reactors []*reactor.Reactor
+		reactors []*reactors.Reactor
 	}
 }
 
-func newMetrics(r prometheus.Registerer) *metrics {
-	seconds := prometheus.ExponentialBuckets(0.0005, 2, 16)
+// Seconds are the buckets of durations, from half a millisecond to 16 s.
+var Seconds = prometheus.ExponentialBuckets(0.0005, 2, 16)
+
+func newMetrics() *metrics {
 	m := &metrics{
 		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_command_outcomes_total",
 			Help: "Commands by outcome."}, []string{"aggregate", "kind", "replayed"}),
 		transactions: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_transaction_seconds",
-			Help: "Duration of the processor's transactions.", Buckets: seconds}, []string{"committed"}),
+			Help: "Duration of the processor's transactions.", Buckets: Seconds}, []string{"committed"}),
 		batch: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "cqrsflow_transaction_commands",
 			Help: "Commands per transaction.", Buckets: prometheus.ExponentialBuckets(1, 4, 9)}),
 		loads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_streams_loaded_total",
@@ -76,28 +76,28 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		parked: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_projection_parked_total",
 			Help: "Events that projections and reactors have parked."}, []string{"projection"}),
 		apply: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_projection_batch_seconds",
-			Help: "Duration of applying a batch to a read model.", Buckets: seconds}, []string{"projection"}),
-		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_authentication_attempts_total",
-			Help: "Authentication attempts, by factor and result: succeeded, failed, refused, or withdrawn if nothing could be verified."}, []string{"factor", "result"}),
+			Help: "Duration of applying a batch to a read model.", Buckets: Seconds}, []string{"projection"}),
 	}
 	m.commands = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_command_seconds",
-		Help: "Time from publishing a command until its outcome is received.", Buckets: seconds}, []string{"aggregate"})
+		Help: "Time from publishing a command until its outcome is received.", Buckets: Seconds}, []string{"aggregate"})
 	m.unanswered = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_commands_unanswered_total",
 		Help: "Commands that had no outcome when their caller stopped waiting, after at least 5 s."}, []string{"aggregate"})
-	m.requests = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_gateway_request_seconds",
-		Help: "Duration of requests at the gateway, by route, method and status.", Buckets: seconds}, []string{"route", "method", "status"})
 	m.expiring = prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "cqrsflow_topic_expiring",
 		Help: "1 for each setting by which Kafka would delete events, or other records that must be kept."}, []string{"topic", "setting"})
-	r.MustRegister(m.expiring, m.requests, m.commands, m.unanswered, m.outcomes, m.transactions, m.batch, m.loads, m.restores, m.restored, m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply, m.attempts, standing{m})
 	return m
 }
 
+func (m *metrics) collectors() []prometheus.Collector {
+	return []prometheus.Collector{m.expiring, m.commands, m.unanswered, m.outcomes, m.transactions, m.batch, m.loads, m.restores, m.restored,
+		m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply, standing{m}}
+}
+
 // hooks returns the hooks for the command processor of these aggregate types.
-func (m *metrics) hooks(aggregates []string) producer.Hooks {
+func (m *metrics) hooks(aggregates []string) processor.Hooks {
 	for _, a := range aggregates { // the first restore counts as an increase only if there was a 0 before
 		m.restores.WithLabelValues(a)
 	}
-	return producer.Hooks{
+	return processor.Hooks{
 		Outcome: func(aggregate string, kind event.Kind, replayed bool) {
 			m.outcomes.WithLabelValues(aggregate, kind.String(), strconv.FormatBool(replayed)).Inc()
 		},
@@ -115,7 +115,7 @@ func (m *metrics) hooks(aggregates []string) producer.Hooks {
 		},
 		ReactionRefused: func(aggregate, code string) { m.unheard.WithLabelValues(aggregate, code).Inc() },
 		Variant:         func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
-		Denied:          func(d producer.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
+		Denied:          func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
 		Panicked:        func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
 	}
 }
@@ -151,9 +151,6 @@ func (m *metrics) onParked(by string, events int) {
 	}
 }
 
-// onAttempt is called with the result of each attempt to authenticate.
-func (m *metrics) onAttempt(factor, result string) { m.attempts.WithLabelValues(factor, result).Inc() }
-
 // watch adds a projection, whose state is read at each scrape.
 func (m *metrics) watch(d *rebuild.Driver) {
 	m.mu.Lock()
@@ -161,7 +158,7 @@ func (m *metrics) watch(d *rebuild.Driver) {
 	m.mu.drivers = append(m.mu.drivers, d)
 }
 
-func (m *metrics) watchReactor(r *reactor.Reactor) {
+func (m *metrics) watchReactor(r *reactors.Reactor) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.reactors = append(m.mu.reactors, r)

@@ -9,7 +9,9 @@ import (
 // The alert about slow restores uses increases. The first restore counts as one only if a 0 was scraped before.
 func TestRestoresBeginAtZero(t *testing.T) {
 	r := prometheus.NewRegistry()
-	newMetrics(r).hooks([]string{"order", "customer"})
+	m := newMetrics()
+	r.MustRegister(m.collectors()...)
+	m.hooks([]string{"order", "customer"})
 	families, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)

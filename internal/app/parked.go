@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/services/ops"
+	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 )
 
 // Parked is a parked event in the operations port's API. Projection is the name of the projection or reactor that has
@@ -47,8 +47,8 @@ type ParkedResult struct {
 
 // handleParked adds the endpoints for parked events to the operations port. The command line cannot do this itself,
 // because embedded stores are locked by this process.
-func (p *process) handleParked() {
-	p.ops.Handle("GET /parked", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func (p *Process) handleParked() {
+	p.Ops.Handle("GET /parked", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		list, err := p.parked(r.Context())
 		reply(w, list, err)
 	}))
@@ -82,10 +82,10 @@ func reply(w http.ResponseWriter, body any, err error) {
 	}
 }
 
-func (p *process) parked(ctx context.Context) ([]Parked, error) {
+func (p *Process) parked(ctx context.Context) ([]Parked, error) {
 	out := []Parked{}
-	if p.store != nil {
-		rows, err := p.store.Parked(ctx, postgres.Selection{})
+	if p.Store != nil {
+		rows, err := p.Store.Parked(ctx, pgstore.Selection{})
 		if err != nil {
 			return nil, err
 		}
@@ -108,7 +108,7 @@ func (p *process) parked(ctx context.Context) ([]Parked, error) {
 }
 
 // reactor returns the reactor with that name, or nil if this process has none.
-func (p *process) reactor(name string) *reactor.Reactor {
+func (p *Process) reactor(name string) *reactors.Reactor {
 	for _, r := range p.reactors {
 		if r.Name() == name {
 			return r
@@ -122,32 +122,32 @@ func parkedOf(projection string, version int, aggregate string, source runner.So
 		Reason: p.Reason, Attempts: p.Attempts, Retry: p.Retry, ParkedAt: p.ParkedAt.UTC()}
 }
 
-func (p *process) retryParked(ctx context.Context, r ParkedRequest) (int, error) {
+func (p *Process) retryParked(ctx context.Context, r ParkedRequest) (int, error) {
 	if r.Projection == "" {
 		return 0, fmt.Errorf("%w: projection is missing", event.ErrInvalid)
 	}
 	if re := p.reactor(r.Projection); re != nil {
 		return re.Retry(ctx, r.Aggregate, r.Stream)
 	}
-	return p.inStore(r, func(s postgres.Selection) (int, error) { return p.store.Retry(ctx, s) })
+	return p.inStore(r, func(s pgstore.Selection) (int, error) { return p.Store.Retry(ctx, s) })
 }
 
-func (p *process) dropParked(ctx context.Context, r ParkedRequest) (int, error) {
+func (p *Process) dropParked(ctx context.Context, r ParkedRequest) (int, error) {
 	if r.Projection == "" || r.Stream == "" {
 		return 0, fmt.Errorf("%w: projection and stream are required", event.ErrInvalid)
 	}
 	if re := p.reactor(r.Projection); re != nil {
 		return re.Drop(ctx, r.Aggregate, r.Stream)
 	}
-	return p.inStore(r, func(s postgres.Selection) (int, error) { return p.store.Drop(ctx, s) })
+	return p.inStore(r, func(s pgstore.Selection) (int, error) { return p.Store.Drop(ctx, s) })
 }
 
-func (p *process) inStore(r ParkedRequest, do func(postgres.Selection) (int, error)) (int, error) {
+func (p *Process) inStore(r ParkedRequest, do func(pgstore.Selection) (int, error)) (int, error) {
 	known := slices.ContainsFunc(p.projections, func(x projection) bool { return x.runner.Name == r.Projection })
-	if !known || p.store == nil {
+	if !known || p.Store == nil {
 		return 0, notHere(r)
 	}
-	return do(postgres.Selection{Projection: r.Projection, Aggregate: r.Aggregate, Stream: r.Stream})
+	return do(pgstore.Selection{Projection: r.Projection, Aggregate: r.Aggregate, Stream: r.Stream})
 }
 
 func notHere(r ParkedRequest) error {

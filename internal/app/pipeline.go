@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,12 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/traffic"
-	"github.com/cqrsflow/cqrsflow/services/api"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -41,7 +40,7 @@ const (
 // pipeline measures the whole system from what all roles leave in Kafka and PostgreSQL, so it needs no connection to them. It
 // implements api.Pipeline.
 type pipeline struct {
-	p *process
+	p *Process
 	// decided measures by aggregate type, visible by projection.
 	decided, visible traffic.Meter
 	// progress has the projections whose events can be timed.
@@ -62,7 +61,7 @@ type pipeline struct {
 	parkedAt time.Time
 }
 
-func newPipeline(p *process) *pipeline {
+func newPipeline(p *Process) *pipeline {
 	return &pipeline{p: p, latest: make(chan event.Outcome, 1), sums: map[string]int64{}, rests: map[spot]rest{}, parked: map[string][]api.Parking{}}
 }
 
@@ -89,18 +88,18 @@ func (f *pipeline) Status(ctx context.Context) (*api.PipelineStatus, error) {
 }
 
 func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
-	var standing []postgres.Standing
-	var parked []postgres.ParkedStream
+	var standing []pgstore.Standing
+	var parked []pgstore.ParkedStream
 	var ends kadm.ListedOffsets
-	prefix := f.p.cfg.General.Prefix
+	prefix := f.p.Settings.General.Prefix
 	var topics []string
-	for _, t := range f.p.program.Types {
+	for _, t := range f.p.Program.Types {
 		names := topology.TopicsOf(prefix, t.Name)
 		topics = append(topics, names.Commands, names.Events, names.Outcomes)
 	}
 	reading, in := errgroup.WithContext(ctx)
-	reading.Go(func() (err error) { standing, err = f.p.store.Standing(in); return err })
-	reading.Go(func() (err error) { parked, err = f.p.store.ParkedStreams(in, listedStreams); return err })
+	reading.Go(func() (err error) { standing, err = f.p.Store.Standing(in); return err })
+	reading.Go(func() (err error) { parked, err = f.p.Store.ParkedStreams(in, listedStreams); return err })
 	reading.Go(func() (err error) {
 		if ends, err = f.p.admin.ListCommittedOffsets(in, topics...); err != nil {
 			err = fmt.Errorf("%w: list the ends of the log: %w", event.ErrUnavailable, err)
@@ -114,7 +113,7 @@ func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 	for _, s := range standing {
 		ids = append(ids, runner.GroupID(prefix, s.Projection, s.Version))
 	}
-	inKafka := []string{commandGroup(f.p.cfg)} // whose progress is there
+	inKafka := []string{commandGroup(f.p.Settings)} // whose progress is there
 	for _, r := range f.p.reactors {
 		inKafka = append(inKafka, runner.GroupID(prefix, r.Name(), 1))
 	}
@@ -130,7 +129,7 @@ func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 		}
 	}
 	out := &api.PipelineStatus{Time: time.Now().UTC()}
-	for _, t := range f.p.program.Types {
+	for _, t := range f.p.Program.Types {
 		a := f.flow(t.Name)
 		a.Partitions = f.behind(ctx, owners[inKafka[0]], offsets[inKafka[0]].Fetched, ends, topology.TopicsOf(prefix, t.Name).Commands)
 		a.Waiting = lagOf(a.Partitions)
@@ -143,7 +142,7 @@ func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 	for _, r := range f.p.reactors {
 		id := runner.GroupID(prefix, r.Name(), 1)
 		c := api.Consumer{Name: r.Name(), Kind: "reactor", Running: owners[id].found, Streams: f.parked[r.Name()], Parked: len(f.parked[r.Name()])}
-		for _, t := range f.p.program.Types {
+		for _, t := range f.p.Program.Types {
 			topic := topology.TopicsOf(prefix, t.Name).Events
 			if _, reads := offsets[id].Fetched[topic]; reads {
 				c.Reads = append(c.Reads, f.reads(t.Name, f.behind(ctx, owners[id], offsets[id].Fetched, ends, topic)))
@@ -162,7 +161,7 @@ func (f *pipeline) rates(out *api.PipelineStatus, ends kadm.ListedOffsets) {
 		c := &out.Consumers[i]
 		for _, r := range c.Reads {
 			c.Lag += r.Lag
-			for _, end := range ends[topology.TopicsOf(f.p.cfg.General.Prefix, r.Aggregate).Events] {
+			for _, end := range ends[topology.TopicsOf(f.p.Settings.General.Prefix, r.Aggregate).Events] {
 				now[c.Name] += end.Offset
 			}
 		}
@@ -190,13 +189,8 @@ func (f *pipeline) flow(aggregate string) api.AggregateFlow {
 }
 
 // projection returns the status of a projection, whose progress is in PostgreSQL.
-func (f *pipeline) projection(ctx context.Context, x *projection, standing []postgres.Standing, parked []postgres.ParkedStream, ends kadm.ListedOffsets, owners map[string]group) api.Consumer {
-	c := api.Consumer{Name: x.runner.Name, Kind: "rows", Rebuildable: true, Reads: []api.ConsumerOf{}}
-	if x.subscriber() {
-		c.Kind, c.Rebuildable = "subscriber", false
-	} else if strings.HasSuffix(c.Name, postgres.Mirror) {
-		c.Kind = "index"
-	}
+func (f *pipeline) projection(ctx context.Context, x *projection, standing []pgstore.Standing, parked []pgstore.ParkedStream, ends kadm.ListedOffsets, owners map[string]group) api.Consumer {
+	c := api.Consumer{Name: x.runner.Name, Kind: string(x.kind), Rebuildable: x.kind != Subscriber, Reads: []api.ConsumerOf{}}
 	reads := map[string]map[int32]*api.FlowPartition{}
 	for _, s := range standing {
 		if s.Projection != c.Name {
@@ -227,7 +221,7 @@ func (f *pipeline) projection(ctx context.Context, x *projection, standing []pos
 		p := reads[s.Aggregate][s.Partition]
 		p.Owner, p.Lag = cmp.Or(p.Owner, g.owners[topic][s.Partition]), p.Lag+f.left(ctx, spot{g.id, topic, s.Partition}, s.Next, end.Offset)
 	}
-	for _, t := range f.p.program.Types {
+	for _, t := range f.p.Program.Types {
 		var parts []api.FlowPartition
 		for _, p := range reads[t.Name] {
 			parts = append(parts, *p)
@@ -260,7 +254,7 @@ func (f *pipeline) readParked(ctx context.Context) {
 	for _, r := range f.p.reactors {
 		events, err := r.Parked(ctx)
 		if err != nil {
-			f.p.log.Warn("the parked events of a reactor cannot be read", "reactor", r.Name(), "error", err)
+			f.p.Log.Warn("the parked events of a reactor cannot be read", "reactor", r.Name(), "error", err)
 			continue
 		}
 		streams := map[string]*api.Parking{}
@@ -297,7 +291,7 @@ func (f *pipeline) Rebuild(ctx context.Context, consumer string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if x.subscriber() {
+	if x.kind == Subscriber {
 		return 0, fmt.Errorf("%w: a subscriber is not built again, because it would repeat what it has done", event.ErrNotFound)
 	}
 	v, err := f.p.beginVersion(ctx, VersionRequest{Projection: consumer})

@@ -28,7 +28,7 @@ func TestMarkersAreNotLeft(t *testing.T) {
 	if err := client.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	f := newPipeline(&process{client: client})
+	f := newPipeline(&Process{Client: client})
 	for next, want := range []int64{2, 0} { // the record is at 0, the marker at 1
 		at := spot{topic: "t", group: string(rune('a' + next))}
 		if got := f.left(t.Context(), at, int64(next), 2); got != want {

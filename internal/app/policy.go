@@ -10,15 +10,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
 	"github.com/cqrsflow/cqrsflow/internal/program"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/producer/processor"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	"github.com/cqrsflow/cqrsflow/services/policy"
 )
 
 // CommandLine is the service that publishes from the command line: "service:cli".
@@ -35,10 +36,10 @@ func Vocabulary(s *program.Set) (*policy.Vocabulary, error) {
 
 // BuiltInPolicies returns the policies that apply without a folder of policies: those of cqrsflow and of the program,
 // and one for each reactor and deadline of the program, which permits the commands that it sends.
-func BuiltInPolicies(s *program.Set) []policy.Source {
+func BuiltInPolicies(s *Program) []policy.Source {
 	out := policy.Defaults()
-	if s.Accounts {
-		out = append(out, policy.Identity())
+	for _, f := range s.Features {
+		out = append(out, f.Policies...)
 	}
 	for _, r := range s.Reactors {
 		out = append(out, permitting("reactor", r.Name, slices.Sorted(maps.Keys(r.Targets))...))
@@ -59,7 +60,7 @@ func permitting(kind, name string, commands ...string) policy.Source {
 		actions = append(actions, fmt.Sprintf("Action::%q", command))
 	}
 	return policy.Source{Name: kind + " " + name, Text: fmt.Appendf(nil, "@id(%q)\npermit (principal == Service::%q, action in [%s], resource);\n",
-		policyID(kind+"-"+name), reactor.ServiceName, strings.Join(actions, ", "))}
+		policyID(kind+"-"+name), reactors.ServiceName, strings.Join(actions, ", "))}
 }
 
 // policyID makes a valid policy ID of any name: order.remindAt becomes order-remind-at. A long one ends with a hash.
@@ -84,71 +85,74 @@ func policyID(name string) string {
 }
 
 // readPolicies reads the policies. That happens first, because nothing may start if they contain a mistake.
-func (p *process) readPolicies() (err error) {
-	if p.keys, err = p.cfg.Principals.Keyring(); err != nil {
+func (p *Process) readPolicies() (err error) {
+	if p.Keys, err = p.Settings.Principals.Keyring(); err != nil {
 		return err
 	}
-	c := &p.cfg.Policies
-	if p.commandKeys = p.keys; c.Mode == "off" {
-		p.commandKeys = cmp.Or(p.keys, principal.Unkeyed())
-		if slices.ContainsFunc(p.cfg.Roles.Roles, isPublic) {
-			p.log.Warn("no policies are enforced: anyone who has a token may do and see everything", "setting", config.Name("policy.mode"))
+	c := &p.Settings.Policies
+	if p.commandKeys = p.Keys; c.Mode == "off" {
+		p.commandKeys = cmp.Or(p.Keys, principal.Unkeyed())
+		if p.Public() {
+			p.Log.Warn("no policies are enforced: anyone who has a token may do and see everything", "setting", p.Settings.Name("policy.mode"))
 		}
 		return nil
 	}
-	words, err := Vocabulary(p.program)
+	words, err := Vocabulary(p.Program.Set)
 	if err != nil {
 		return err
 	}
-	p.policies, err = policy.New(policy.Config{Vocabulary: words, Dir: c.Dir, BuiltIn: BuiltInPolicies(p.program), Anonymous: c.AnonymousRoles,
-		Reloaded: p.metrics.reloaded, Logger: p.log})
+	p.Policies, err = policy.New(policy.Config{Vocabulary: words, Dir: c.Dir, BuiltIn: BuiltInPolicies(p.Program), Anonymous: c.AnonymousRoles,
+		Reloaded: p.metrics.reloaded, Logger: p.Log})
+	if err == nil {
+		p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // it watches their files
+	}
 	return err
 }
 
 // authorizer returns the processor's authorizer, or nil if policies are off.
-func (p *process) authorizer() producer.Authorizer {
-	if p.policies == nil {
+func (p *Process) authorizer() processor.Authorizer {
+	if p.Policies == nil {
 		return nil
 	}
-	return Authorizer{p.policies}
+	return Authorizer{p.Policies}
 }
 
 // Authorizer lets policies decide for a command processor.
 type Authorizer struct{ Policies *policy.Engine }
 
 // Authorize implements producer.Authorizer.
-func (a Authorizer) Authorize(q *producer.Asked) producer.Answer {
+func (a Authorizer) Authorize(q *processor.Asked) processor.Answer {
 	d := a.Policies.Command(&policy.Request{Principal: q.Principal, Command: q.Command, Stream: q.Stream, Exists: q.Exists,
 		Attributes: q.Attributes, Owner: q.Owner, Backdated: q.Backdated})
-	return producer.Answer{Allowed: d.Allowed, Policy: d.Policy}
+	return processor.Answer{Allowed: d.Allowed, Policy: d.Policy}
 }
 
 // devValid is how long signatures are valid in dev. Its Kafka keeps no time, so a command would expire while dev is off.
 const devValid = 24 * time.Hour
 
 // signer returns what signs as a service, or nil if there are no keys, in a role that needs none.
-func (p *process) signer(service string) *principal.Signer {
+func (p *Process) signer(service string) *principal.Signer {
 	if p.commandKeys == nil {
 		return nil
 	}
 	s := &principal.Signer{Keys: p.commandKeys, As: principal.Principal{Kind: principal.Service, ID: service}, Clock: kafkaclient.Now}
-	if p.dev {
+	if p.Local {
 		s.Valid = devValid
 	}
 	return s
 }
 
-// signing publishes commands that are signed as a service. The publisher itself, which the API uses too, does not sign.
-type signing struct {
+// Signing publishes commands that are signed as a service. The publisher itself, which the API uses too, does not sign.
+type Signing struct {
 	publisher *producer.Publisher
 	signer    *principal.Signer
 }
 
-// as returns a publisher that signs as the service.
-func (p *process) as(service string) signing { return signing{p.publisher, p.signer(service)} }
+// As returns a publisher that signs as the service.
+func (p *Process) As(service string) Signing { return Signing{p.publisher, p.signer(service)} }
 
 // Enqueue signs a command and passes it to the publisher.
-func (s signing) Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error {
+func (s Signing) Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error {
 	if err := s.sign(&c, contentType, body); err != nil {
 		return err
 	}
@@ -156,7 +160,7 @@ func (s signing) Enqueue(ctx context.Context, c event.Command, aggregate, conten
 }
 
 // Do signs a command and passes it to the publisher.
-func (s signing) Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+func (s Signing) Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
 	if err := s.sign(&c, contentType, body); err != nil {
 		return event.Outcome{}, err
 	}
@@ -164,7 +168,7 @@ func (s signing) Do(ctx context.Context, c event.Command, aggregate, contentType
 }
 
 // Await signs a command and passes it to the publisher.
-func (s signing) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
+func (s Signing) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
 	if err := s.sign(&c, contentType, body); err != nil {
 		return first, last, err
 	}
@@ -172,7 +176,7 @@ func (s signing) Await(ctx context.Context, c event.Command, aggregate, contentT
 }
 
 // sign signs a command. The signature includes its ID, so a command without one gets it here.
-func (s signing) sign(c *event.Command, contentType string, body []byte) error {
+func (s Signing) sign(c *event.Command, contentType string, body []byte) error {
 	if c.ID == "" {
 		c.ID = producer.NewCommandID()
 	}

@@ -5,10 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/services/policy"
+	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/program"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
 // Policies are enforced unless they are turned off, which is a warning. Even then, and without keys, commands have their senders.
@@ -19,24 +20,25 @@ func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 		enforced   bool
 	}{{"off", "", false}, {"off", keys, false}, {"enforce", keys, true}, {"enforce", "", true}} {
 		var log strings.Builder
-		p := &process{cfg: &config.Settings{}, program: whole(t), log: slog.New(slog.NewTextHandler(&log, nil)), metrics: newMetrics(prometheus.NewRegistry())}
-		p.cfg.Roles.Roles = []string{config.RoleGateway}
-		p.cfg.Policies.Mode, p.cfg.Principals.Keys = tc.mode, tc.keys
+		settings, _ := config.Load(config.Input{})
+		p := &Process{Settings: settings, Group: lifecycle.New(lifecycle.Config{}), Program: orders(t), Log: slog.New(slog.NewTextHandler(&log, nil)), metrics: newMetrics()}
+		p.Settings.Roles.Roles = []string{config.RoleAPI}
+		p.Settings.Policies.Mode, p.Settings.Principals.Keys = tc.mode, tc.keys
 		if err := p.readPolicies(); err != nil {
 			t.Fatal(err)
 		}
-		if (p.policies != nil) != tc.enforced || strings.Contains(log.String(), "level=WARN") == tc.enforced {
-			t.Errorf("%+v: enforced is %v\n%s", tc, p.policies != nil, log.String())
+		if (p.Policies != nil) != tc.enforced || strings.Contains(log.String(), "level=WARN") == tc.enforced {
+			t.Errorf("%+v: enforced is %v\n%s", tc, p.Policies != nil, log.String())
 		}
-		if tc.mode == "off" && p.signer("cli") == nil || tc.keys == "" && p.keys != nil {
-			t.Errorf("%+v: the signer is %v, and the keys for requests are %v", tc, p.signer("cli"), p.keys)
+		if tc.mode == "off" && p.signer("cli") == nil || tc.keys == "" && p.Keys != nil {
+			t.Errorf("%+v: the signer is %v, and the keys for requests are %v", tc, p.signer("cli"), p.Keys)
 		}
 	}
 }
 
 // Whatever legal name a field or a reactor has, its policy is valid.
 func TestPolicyOfAnyName(t *testing.T) {
-	program := whole(t)
+	program := orders(t).Set
 	words, err := Vocabulary(program)
 	if err != nil {
 		t.Fatal(err)
@@ -49,4 +51,13 @@ func TestPolicyOfAnyName(t *testing.T) {
 	if _, err := policy.Parse(words, sources); err != nil {
 		t.Error(err)
 	}
+}
+
+func orders(t *testing.T) *Program {
+	t.Helper()
+	p, err := NewProgram(PartOf(program.Part{Type: shoptest.Order}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
 }

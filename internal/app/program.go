@@ -1,67 +1,98 @@
 package app
 
 import (
-	"context"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
-
-	"github.com/cqrsflow/cqrsflow/domain/experiment"
-	"github.com/cqrsflow/cqrsflow/domain/user"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/program"
-	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/services/api"
-	"github.com/cqrsflow/cqrsflow/services/gateway"
 )
 
-// Program returns the program with the parts that it adds to cqrsflow. Errors wrap event.ErrConfig.
-func Program(parts ...program.Part) (*program.Set, error) {
-	own := program.Set{
-		Accounts:    slices.ContainsFunc(parts, func(p program.Part) bool { return p.Accounts }),
-		Experiments: slices.ContainsFunc(parts, func(p program.Part) bool { return p.Experiments }),
+// Program is a whole program: its own parts and its features. It never changes.
+type Program struct {
+	*program.Set
+	Features []*Feature
+	// Schema has the settings of the core and of the features.
+	Schema *config.Schema
+}
+
+// apiPaths are the paths of the core's API that begin with a word of their own; v1Paths finds those in the routes of a feature.
+var (
+	apiPaths = []string{"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal"}
+	v1Paths  = regexp.MustCompile(`/v1/[a-z-]+`)
+)
+
+// NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
+func NewProgram(parts ...Part) (*Program, error) {
+	p := &Program{}
+	b := program.Built{Others: []string{"processor"}, Paths: slices.Clone(apiPaths)}
+	var own []program.Part
+	var sections []config.Section
+	var roles []config.Role
+	for _, part := range parts {
+		f := part.feature
+		if f == nil {
+			own = append(own, part.own)
+			continue
+		}
+		if p.Feature(f.Name) != nil {
+			return nil, fmt.Errorf("%w: the program has the part %s twice", event.ErrConfig, f.Name)
+		}
+		p.Features = append(p.Features, f)
+		b.Types, b.Closed = slices.Concat(b.Types, f.Closed, f.Aggregates), append(b.Closed, f.Closed...)
+		b.Paths = append(b.Paths, v1Paths.FindAllString(f.Routes, -1)...)
+		if f.Settings.Struct != nil {
+			sections = append(sections, f.Settings)
+		}
+		if f.Role.Name != "" {
+			roles = append(roles, f.Role)
+		}
 	}
-	if own.Accounts {
-		own.Types = append(own.Types, aggregates.Must(user.Aggregate.Type()))
-	}
-	if own.Experiments {
-		own.Types = append(own.Types, aggregates.Must(experiment.Aggregate.Type()))
-	}
-	b := program.Built{Types: own.Types, Projections: builtInProjections(&own, ""), Others: []string{"processor"}, Accounts: own.Accounts, Experiments: own.Experiments}
-	for _, rt := range routes(&own).Routes {
-		b.Paths = append(b.Paths, rt.Path)
-	}
-	s, err := program.New(b, parts...)
+	p.Schema = config.NewSchema(sections, roles)
+	defaults, err := config.Load(config.Input{Schema: p.Schema})
 	if err != nil {
 		return nil, err
 	}
-	if len(s.Open()) == 0 {
+	p.Set = &program.Set{Types: b.Types, Closed: b.Closed} // to reserve the names of the built-in consumers
+	for _, c := range p.Consumers(defaults) {
+		b.Projections = append(b.Projections, c.Projection)
+	}
+	if p.Set, err = program.New(b, own...); err != nil {
+		return nil, err
+	}
+	if len(p.Open()) == 0 {
 		return nil, fmt.Errorf("%w: this program has no aggregates: add cqrsflow.Aggregate", event.ErrConfig)
 	}
-	return s, nil
+	return p, nil
 }
 
-// addOwn adds the lists and queries of the program to the API. index is nil without Elasticsearch.
-func addOwn(c *api.Config, all *program.Set, pool pgschema.DB, index *elastic.Client) {
-	c.Models, c.Comments, c.Composites = all.Models(), all.Comments, all.Composites
-	for _, l := range all.Lists {
-		c.Lists = append(c.Lists, api.Listed{Collection: l, States: query.NewStates(pool, l, index)})
+// Feature returns the feature with a name, or nil.
+func (p *Program) Feature(name string) *Feature {
+	for _, f := range p.Features {
+		if f.Name == name {
+			return f
+		}
 	}
-	for _, q := range all.Queries {
-		c.Own = append(c.Own, api.Own{Operation: q.Operation, Reads: q.Reads, Action: q.Action,
-			Answer: func(ctx context.Context, r *query.Request) (any, error) { return q.Run(ctx, pool, r) }})
-	}
+	return nil
 }
 
-// routes returns the gateway's routes without those in its file.
-func routes(s *program.Set) gateway.Table {
-	t := gateway.Defaults()
-	t.Routes = slices.DeleteFunc(t.Routes, func(rt gateway.Route) bool {
-		return !s.Accounts && rt.Backend == "identity" || !s.Experiments && strings.HasPrefix(rt.Path, "/v1/experiments")
-	})
-	return t.WithQueries(s.Paths()...).WithComposites(s.Composites...)
+// Check returns the settings that the roles of a process need, but do not have. Errors wrap event.ErrConfig.
+func (p *Program) Check(s *config.Settings, o Options) error {
+	var later []string
+	if o.Embed {
+		later = []string{"kafka.brokers", "postgres.url"}
+	}
+	if o.local(s) {
+		later = append(later, "principal.keys")
+	}
+	errs := []error{s.Require(later...)}
+	for _, f := range p.Features {
+		if f.Check != nil {
+			errs = append(errs, f.Check(s, o.local(s)))
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -2,20 +2,14 @@ package app
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"path/filepath"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/dirlock"
-	"github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/internal/program"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -28,43 +22,21 @@ type Recovered struct {
 }
 
 // Recover lets roles continue with what the log has after it has lost data: see topology.Recover.
-func Recover(ctx context.Context, cfg *config.Settings, s *program.Set, client *kgo.Client, named ...string) (*Recovered, error) {
+func Recover(ctx context.Context, cfg *config.Settings, s *Program, client *kgo.Client, named ...string) (*Recovered, error) {
 	lost, err := topology.New(client, TopologyConfig(cfg), s.Names()).Recover(ctx, named...)
 	return &Recovered{Lost: lost, Emptied: []string{}}, err
-}
-
-// StoppedKafka starts the Kafka of a `cqrsflow dev` that is not running, sets its address in the settings, and returns a
-// function that stops it. If the settings name brokers, or the data directory has no Kafka, it does nothing.
-func StoppedKafka(ctx context.Context, cfg *config.Settings, log *slog.Logger) (stop func() error, err error) {
-	dir := filepath.Join(cfg.General.Data, kafkaDir)
-	if found, _ := contents(dir); len(cfg.Kafka.Brokers) > 0 || len(found) == 0 {
-		return func() error { return nil }, nil
-	}
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	broker, err := kafka.Start(ctx, kafka.Config{Listener: port, DataDir: dir, Logger: log})
-	if errors.Is(err, dirlock.ErrLocked) {
-		return nil, fmt.Errorf("%w: %w: stop dev first", event.ErrConfig, err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	cfg.Kafka.Brokers = []string{broker.Addr()}
-	return broker.Close, nil
 }
 
 // RecoverCopy prepares logs that a mirror has copied, so that everything else is rebuilt from them: see
 // topology.RecoverCopy. It empties the read models first, so that no role can start if that fails. No role may be
 // running. Stores that are not in the settings are not changed.
-func RecoverCopy(ctx context.Context, cfg *config.Settings, s *program.Set, client *kgo.Client, log *slog.Logger) (*Recovered, error) {
+func RecoverCopy(ctx context.Context, cfg *config.Settings, s *Program, client *kgo.Client, log *slog.Logger) (*Recovered, error) {
 	out := &Recovered{Emptied: []string{}}
 	t := topology.New(client, TopologyConfig(cfg), s.Names())
 	if err := t.Idle(ctx); err != nil {
 		return nil, err
 	}
-	if cfg.Postgres.URL != "" {
+	if cfg.Has("postgres.url") {
 		if err := out.emptySQL(ctx, cfg, s, log); err != nil {
 			return nil, err
 		}
@@ -76,19 +48,12 @@ func RecoverCopy(ctx context.Context, cfg *config.Settings, s *program.Set, clie
 
 // emptySQL empties all versions of all read models in PostgreSQL. It keeps the users' keys, which are not built from
 // the log.
-func (r *Recovered) emptySQL(ctx context.Context, cfg *config.Settings, s *program.Set, log *slog.Logger) error {
-	index, err := searchClient(cfg)
-	if err != nil {
+func (r *Recovered) emptySQL(ctx context.Context, cfg *config.Settings, s *Program, log *slog.Logger) error {
+	all := slices.DeleteFunc(s.Consumers(cfg), func(c Consumer) bool { return c.Off || c.Kind == Subscriber })
+	if err := pgstore.Migrate(ctx, StoreConfig(cfg, log), models(all)...); err != nil {
 		return err
 	}
-	if index != nil {
-		defer index.Close()
-	}
-	all := append(sqlProjections(s, cfg.General.Prefix), indexes(s, index)...)
-	if err := postgres.Migrate(ctx, StoreConfig(cfg, log), postgres.Models(all...)...); err != nil {
-		return err
-	}
-	store, err := postgres.Open(ctx, StoreConfig(cfg, log))
+	store, err := pgstore.Open(ctx, StoreConfig(cfg, log))
 	if err != nil {
 		return err
 	}

@@ -10,16 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/members"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // describe describes a consumer group. On a new broker it retries for a few seconds, until there is a coordinator.
-func (p *process) describe(ctx context.Context, group string) (kadm.DescribedGroups, error) {
+func (p *Process) describe(ctx context.Context, group string) (kadm.DescribedGroups, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for {
@@ -36,8 +35,8 @@ func (p *process) describe(ctx context.Context, group string) (kadm.DescribedGro
 // ownPrefix returns an error if another system with the same prefix is running. Otherwise the processors of both would
 // share the commands, but decide them with different policies, and each system's read models would get only a part of
 // the events.
-func (p *process) ownPrefix(ctx context.Context) error {
-	group := commandGroup(p.cfg)
+func (p *Process) ownPrefix(ctx context.Context) error {
+	group := commandGroup(p.Settings)
 	described, err := p.describe(ctx, group)
 	if err != nil {
 		return fmt.Errorf("%w: describe the group %s: %w", event.ErrUnavailable, group, err)
@@ -45,14 +44,14 @@ func (p *process) ownPrefix(ctx context.Context) error {
 	g := described[group]
 	if g.Err != nil {
 		if !errors.Is(g.Err, kerr.GroupIDNotFound) {
-			p.log.Warn("cannot check whether another system has the same prefix", "group", group, "error", g.Err)
+			p.Log.Warn("cannot check whether another system has the same prefix", "group", group, "error", g.Err)
 		}
 		return nil
 	}
 	for _, m := range g.Members {
-		if other, _ := members.Parse(m.ClientID); other.System != "" && other.System != p.cfg.General.System {
+		if other, _ := members.Parse(m.ClientID); other.System != "" && other.System != p.Settings.General.System {
 			return fmt.Errorf("%w: the prefix %s belongs to the running system %s: choose another with %s, or, if this process is part of that system, set %s",
-				event.ErrUnavailable, p.cfg.General.Prefix, other.System, config.Name("prefix"), config.Name("system"))
+				event.ErrUnavailable, p.Settings.General.Prefix, other.System, p.Settings.Name("prefix"), p.Settings.Name("system"))
 		}
 	}
 	return nil
@@ -60,21 +59,21 @@ func (p *process) ownPrefix(ctx context.Context) error {
 
 // ownDatabase returns an error if the read models in the database were made from other topics than this system's: a second system
 // with the same prefix, on another Kafka, would serve the first one's rows. After a recovery of the log, they are known to differ.
-func (p *process) ownDatabase(ctx context.Context, store *postgres.Store) error {
+func (p *Process) ownDatabase(ctx context.Context, store *pgstore.Store) error {
 	made, err := store.Topics(ctx)
 	if err != nil {
 		return err
 	}
 	for aggregate, ids := range made {
-		topic := topology.TopicsOf(p.cfg.General.Prefix, aggregate).Events
+		topic := topology.TopicsOf(p.Settings.General.Prefix, aggregate).Events
 		if own, ok := p.topicIDs[topic]; !ok || slices.Contains(ids, own) {
 			continue
 		}
-		if recoveries, err := topology.ReadRecoveries(ctx, p.client, p.kafka, p.cfg.General.Prefix); err != nil || len(recoveries) > 0 {
+		if recoveries, err := topology.ReadRecoveries(ctx, p.Client, p.Kafka, p.Settings.General.Prefix); err != nil || len(recoveries) > 0 {
 			return err
 		}
 		return fmt.Errorf("%w: the read models in the PostgreSQL schemas %s were made from a topic %s in another Kafka: if they are another system's, choose another %s or %s; "+
-			"if this Kafka replaces that one, run `cqrsflow recover --copied`", event.ErrConfig, store.Of("*"), topic, config.Name("prefix"), config.Name("postgres.url"))
+			"if this Kafka replaces that one, run `cqrsflow recover --copied`", event.ErrConfig, store.Of("*"), topic, p.Settings.Name("prefix"), p.Settings.Name("postgres.url"))
 	}
 	return nil
 }

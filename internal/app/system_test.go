@@ -48,7 +48,7 @@ func TestOwnPrefix(t *testing.T) {
 	}
 	defer client.Close()
 	for system, refused := range map[string]bool{"shop.prod": false, "shop.staging": true, "shop": true, "": true} {
-		p := &process{cfg: named(system), admin: kadm.NewClient(client)}
+		p := &Process{Settings: named(system), admin: kadm.NewClient(client)}
 		switch err := p.ownPrefix(ctx); {
 		case refused != errors.Is(err, event.ErrUnavailable):
 			t.Errorf("%q: %v", system, err)
@@ -58,7 +58,7 @@ func TestOwnPrefix(t *testing.T) {
 	}
 	other := named("")
 	other.General.Prefix = "elsewhere"
-	if err := (&process{cfg: other, admin: kadm.NewClient(client)}).ownPrefix(ctx); err != nil {
+	if err := (&Process{Settings: other, admin: kadm.NewClient(client)}).ownPrefix(ctx); err != nil {
 		t.Errorf("another prefix: %v", err)
 	}
 }

@@ -2,14 +2,20 @@ package app
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/internal/schemaregistry"
-	"github.com/cqrsflow/cqrsflow/schemas/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -75,7 +81,7 @@ const retentionEvery = 30 * time.Second
 
 // watchRetention raises the alarm while a topic has a setting by which Kafka would delete the log. The process goes on, because to
 // stop would save nothing.
-func (p *process) watchRetention(ctx context.Context, t *topology.Topology, every time.Duration) error {
+func (p *Process) watchRetention(ctx context.Context, t *topology.Topology, every time.Duration) error {
 	for backoff.Sleep(ctx, every) == nil {
 		found, err := t.Expiring(ctx)
 		if err != nil { // others report that Kafka is away
@@ -84,8 +90,55 @@ func (p *process) watchRetention(ctx context.Context, t *topology.Topology, ever
 		p.metrics.expiring.Reset()
 		for _, f := range found {
 			p.metrics.expiring.WithLabelValues(f.Topic, f.Setting).Set(1)
-			p.log.Error(f.Message, "topic", f.Topic, "setting", f.Setting)
+			p.Log.Error(f.Message, "topic", f.Topic, "setting", f.Setting)
 		}
 	}
 	return nil
+}
+
+// checkTopics checks the topics before any role starts. dev creates its topics itself. It also starts if they have lost
+// data, because the loss can be accepted only while its Kafka runs; parts that had read further stop on their own.
+func (p *Process) checkTopics(ctx context.Context) error {
+	client := p.Client
+	if client == nil { // it exists if this is a retry
+		var err error
+		if client, err = kafkaclient.New(p.Kafka...); err != nil {
+			return err
+		}
+		p.Group.OnClose("Kafka connections", func() error { client.Close(); return nil })
+		p.Client, p.admin = client, kadm.NewClient(client)
+		p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error { return p.members.Run(ctx, client) })
+	}
+	t := topology.New(client, TopologyConfig(p.Settings), p.Program.Names())
+	if p.Local {
+		plan, err := ApplyTopology(ctx, p.Settings, t, p.Program.Types)
+		if err != nil {
+			return err
+		}
+		for _, f := range plan.Problems {
+			p.Log.Error("a topic cannot be as configured", "topic", f.Topic, "problem", f.Message)
+		}
+	}
+	found, err := t.Check(ctx)
+	for _, name := range p.Program.Names() {
+		if n := found[name].Partitions; n != 0 && int(n) != p.Settings.Topology.Partitions {
+			p.Log.Warn("the topics have another number of partitions than configured; it cannot change, and no more processes of a role than that can work",
+				"aggregate", name, "has", n, "configured", p.Settings.Topology.Partitions)
+			break // usually it is the same for all
+		}
+	}
+	if p.Local && errors.Is(err, event.ErrCorrupt) {
+		p.Log.Error("starting anyway", "error", err)
+		err = nil
+	}
+	if err == nil && !p.Local { // after the check above, which names the settings if Kafka does not answer
+		err = p.ownPrefix(ctx)
+	}
+	if err == nil {
+		p.topicIDs, err = t.Recorded(ctx)
+	}
+	if err == nil && p.Has(config.RoleCommand) {
+		p.Group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error { return p.watchRetention(ctx, t, retentionEvery) })
+	}
+	return err
 }

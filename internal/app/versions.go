@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/consumers/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/strictjson"
 )
@@ -57,8 +57,8 @@ type VersionResult struct {
 
 // handleVersions adds the endpoints for rebuilding to the operations port. They record requests in the
 // store, for the processes that feed it. This process need not be one of them.
-func (p *process) handleVersions() {
-	p.ops.Handle("GET /projections", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func (p *Process) handleVersions() {
+	p.Ops.Handle("GET /projections", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		list, err := p.projectionVersions(r.Context())
 		reply(w, list, err)
 	}))
@@ -70,8 +70,8 @@ func (p *process) handleVersions() {
 }
 
 // handle adds an endpoint that reads and returns JSON.
-func handle[In, Out any](p *process, pattern string, do func(context.Context, In) (Out, error)) {
-	p.ops.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func handle[In, Out any](p *Process, pattern string, do func(context.Context, In) (Out, error)) {
+	p.Ops.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 8<<20))
 		if err == nil {
@@ -87,7 +87,7 @@ func handle[In, Out any](p *process, pattern string, do func(context.Context, In
 }
 
 // find returns a projection whose store this process has.
-func (p *process) find(name string) (*projection, error) {
+func (p *Process) find(name string) (*projection, error) {
 	var names []string
 	for i := range p.projections {
 		if x := &p.projections[i]; x.runner.Name == name {
@@ -101,7 +101,7 @@ func (p *process) find(name string) (*projection, error) {
 	return nil, fmt.Errorf("%w: this process has no projection %q; it has %s", event.ErrNotFound, name, strings.Join(names, ", "))
 }
 
-func (p *process) projectionVersions(ctx context.Context) ([]ProjectionVersion, error) {
+func (p *Process) projectionVersions(ctx context.Context) ([]ProjectionVersion, error) {
 	out := []ProjectionVersion{}
 	var groups []string
 	for i := range p.projections {
@@ -116,7 +116,7 @@ func (p *process) projectionVersions(ctx context.Context) ([]ProjectionVersion, 
 		}
 		for _, v := range versions {
 			one := ProjectionVersion{Projection: x.runner.Name, Version: v.Number, Shape: v.Shape, State: v.State, Began: v.Began.UTC(),
-				Group: runner.GroupID(x.runner.Prefix, x.runner.Name, v.Number), Subscriber: x.subscriber()}
+				Group: runner.GroupID(x.runner.Prefix, x.runner.Name, v.Number), Subscriber: x.kind == Subscriber}
 			if !v.Switched.IsZero() {
 				at := v.Switched.UTC()
 				one.Switched = &at
@@ -143,17 +143,17 @@ func (p *process) projectionVersions(ctx context.Context) ([]ProjectionVersion, 
 		}
 		out[i].GroupState, out[i].Members = cmp.Or(g.State, "Dead"), len(g.Members)
 	}
-	if p.store == nil {
+	if p.Store == nil {
 		return out, nil
 	}
-	removed, err := p.store.Others(ctx, projectionNames(p.program))
+	removed, err := p.Store.Others(ctx, p.Program.consumerNames(p.Settings))
 	for _, v := range removed {
 		out = append(out, ProjectionVersion{Projection: v.Projection, Version: v.Version, State: v.State, Removed: true})
 	}
 	return out, err
 }
 
-func (p *process) rollBack(ctx context.Context, r VersionRequest) (VersionResult, error) {
+func (p *Process) rollBack(ctx context.Context, r VersionRequest) (VersionResult, error) {
 	x, err := p.find(r.Projection)
 	if err != nil {
 		return VersionResult{}, err
@@ -163,14 +163,14 @@ func (p *process) rollBack(ctx context.Context, r VersionRequest) (VersionResult
 	return VersionResult{r.Projection, n, true}, err
 }
 
-func (p *process) countRows(ctx context.Context, r VersionRequest) ([]postgres.Count, error) {
-	if x, err := p.find(r.Projection); err != nil || x.optional { // the table of a search index only has its name
+func (p *Process) countRows(ctx context.Context, r VersionRequest) ([]pgstore.Count, error) {
+	if x, err := p.find(r.Projection); err != nil || x.kind == Index { // the table of a search index only has its name
 		return nil, err
 	}
-	return p.store.Counts(ctx, r.Projection)
+	return p.Store.Counts(ctx, r.Projection)
 }
 
-func (p *process) beginVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
+func (p *Process) beginVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
 	x, err := p.find(r.Projection)
 	if err != nil {
 		return VersionResult{}, err
@@ -180,7 +180,7 @@ func (p *process) beginVersion(ctx context.Context, r VersionRequest) (VersionRe
 	return VersionResult{r.Projection, v.Number, began}, err
 }
 
-func (p *process) cancelVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
+func (p *Process) cancelVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
 	x, err := p.find(r.Projection)
 	if err != nil {
 		return VersionResult{}, err
@@ -190,7 +190,7 @@ func (p *process) cancelVersion(ctx context.Context, r VersionRequest) (VersionR
 	return VersionResult{Projection: r.Projection, Version: n}, err
 }
 
-func (p *process) dropVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
+func (p *Process) dropVersion(ctx context.Context, r VersionRequest) (VersionResult, error) {
 	x, err := p.find(r.Projection)
 	if err != nil && r.Version == 0 {
 		if found, err := p.dropRemoved(ctx, r.Projection); found || err != nil {
@@ -211,15 +211,15 @@ func (p *process) dropVersion(ctx context.Context, r VersionRequest) (VersionRes
 }
 
 // deleteGroup deletes the consumer group of a dropped version. If that fails, Kafka removes it after a while.
-func (p *process) deleteGroup(ctx context.Context, projection string, version int) {
-	group := runner.GroupID(p.cfg.General.Prefix, projection, version)
+func (p *Process) deleteGroup(ctx context.Context, projection string, version int) {
+	group := runner.GroupID(p.Settings.General.Prefix, projection, version)
 	if _, err := p.admin.DeleteGroup(ctx, group); err != nil {
-		p.log.Debug("the consumer group of a dropped version is left", "group", group, "error", err)
+		p.Log.Debug("the consumer group of a dropped version is left", "group", group, "error", err)
 	}
 }
 
 // wake makes this process's driver check for requests immediately. Other processes check periodically.
-func (p *process) wake(projection string) {
+func (p *Process) wake(projection string) {
 	if i := slices.IndexFunc(p.drivers, func(d *rebuild.Driver) bool { return d.Name() == projection }); i >= 0 {
 		p.drivers[i].Wake()
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
 func orders(t *testing.T) *aggregates.Type {

@@ -1,11 +1,14 @@
 package config
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // check applies the rules that involve more than one setting.
@@ -18,19 +21,22 @@ func (s *Settings) check(p *problems) {
 	case "none":
 	case "oauthbearer":
 		if k.SASLTokenFile == "" {
-			p.add("kafka.sasl.mechanism is %q: it needs kafka.sasl.token_file (%s)", m, envOf("kafka.sasl.token_file"))
+			p.add("kafka.sasl.mechanism is %q: it needs %s", m, s.Name("kafka.sasl.token_file"))
 		}
 	default:
 		if k.SASLUsername == "" || k.SASLPassword == "" {
-			p.add("kafka.sasl.mechanism is %q: it needs kafka.sasl.username (%s) and kafka.sasl.password (%s, or %s_FILE)",
-				m, envOf("kafka.sasl.username"), envOf("kafka.sasl.password"), envOf("kafka.sasl.password"))
+			p.add("kafka.sasl.mechanism is %q: it needs %s and %s", m, s.Name("kafka.sasl.username"), s.Name("kafka.sasl.password"))
 		}
 	}
 	if (s.Roles.TLSCert == "") != (s.Roles.TLSKey == "") {
 		p.add("http.tls.cert_file and http.tls.key_file belong together; one of them is missing")
 	}
-	if s.Identity.Outbox != "" && s.Identity.SMTPAddr != "" {
-		p.add("both identity.outbox and identity.smtp.addr are given; set only one of them")
+	for _, v := range s.values {
+		if section, ok := v.Addr().Interface().(interface{ Check() error }); ok {
+			if err := section.Check(); err != nil {
+				p.add("%w", err)
+			}
+		}
 	}
 	if _, err := s.Principals.Keyring(); err != nil {
 		p.add("%v", err)
@@ -43,39 +49,52 @@ func (s *Settings) check(p *problems) {
 	}
 }
 
-// Require reports the settings that are missing but required by the roles. Its error joins them all and wraps
-// event.ErrConfig.
-func (s *Settings) Require(roles []string) error {
+// Running returns the roles of this process.
+func (s *Settings) Running() []Role {
+	return slices.DeleteFunc(slices.Clone(s.schema.Roles), func(r Role) bool { return !slices.Contains(s.Roles.Roles, r.Name) })
+}
+
+// Exists reports whether the program has a setting.
+func (s *Settings) Exists(key string) bool { return s.schema.find(key) != nil }
+
+// Text returns the value of a setting that is a string; empty if the program does not have it. It is for a feature that cannot
+// import the one whose setting it is.
+func (s *Settings) Text(key string) string {
+	if d := s.schema.find(key); d != nil {
+		return s.values[d.section].Field(d.field).String()
+	}
+	return ""
+}
+
+// Has reports whether a setting exists and has a value.
+func (s *Settings) Has(key string) bool {
+	d := s.schema.find(key)
+	return d != nil && !s.values[d.section].Field(d.field).IsZero() || key == "postgres.url" && s.Postgres.Own != nil
+}
+
+// Require reports the settings that are missing but required by the roles of this process, except those with the keys later,
+// which will be filled at its start. Its error joins them all and wraps event.ErrConfig.
+func (s *Settings) Require(later ...string) error {
 	p := &problems{}
-	for i := range definitions {
-		d := &definitions[i]
-		if !reflect.ValueOf(s).Elem().FieldByIndex(d.index).IsZero() {
-			continue
-		}
+	missing := func(key string) bool { return !s.Has(key) && !slices.Contains(later, key) }
+	for _, d := range s.schema.Settings {
 		var need []string
-		for _, role := range roles {
-			if slices.Contains(d.Roles, role) {
-				need = append(need, role)
+		for _, role := range s.Running() {
+			if slices.Contains(role.Needs, d.Key) && missing(d.Key) {
+				need = append(need, role.Name)
 			}
 		}
 		switch len(need) {
 		case 0:
 		case 1:
-			p.add("the role %s needs %s", need[0], d.names())
+			p.add("the role %s needs %s", need[0], s.Name(d.Key))
 		default:
-			p.add("the roles %s need %s", strings.Join(need, ", "), d.names())
+			p.add("the roles %s need %s", strings.Join(need, ", "), s.Name(d.Key))
 		}
 	}
-	signs := func(role string) bool { return role != RoleProject && role != RoleGateway }
-	if s.Policies.Mode != "off" && s.Principals.Keys == "" && slices.ContainsFunc(roles, signs) {
+	if s.Policies.Mode != "off" && missing("principal.keys") && slices.ContainsFunc(s.Running(), func(r Role) bool { return r.Signs }) {
 		p.add("policies are enforced, which needs %s in all processes, to prove who sent a command: make one with `echo 2026a:$(openssl rand -base64 32)`; "+
-			"or let every caller do everything by setting %s to off", Name("principal.keys"), Name("policy.mode"))
-	}
-	if slices.Contains(roles, RoleIdentity) && s.Identity.Outbox == "" && s.Identity.SMTPAddr == "" {
-		p.add("the role %s needs %s, or, to write mails into a folder, %s", RoleIdentity, Name("identity.smtp.addr"), Name("identity.outbox"))
-	}
-	if slices.Contains(roles, RoleGateway) && s.Gateway.Identity != "" && s.Identity.JWKS == "" && s.Identity.TokenKeys == "" {
-		p.add("the role %s with gateway.identity needs %s: without the public keys it would refuse every access token", RoleGateway, Name("identity.jwks_url"))
+			"or let every caller do everything by setting %s to off", s.Name("principal.keys"), s.Name("policy.mode"))
 	}
 	return p.join()
 }
@@ -83,39 +102,38 @@ func (s *Settings) Require(roles []string) error {
 // RequireKeys is like Require, for a command instead of roles. what is the command's name, for the error.
 func (s *Settings) RequireKeys(what string, keys ...string) error {
 	p := &problems{}
-	for i := range definitions {
-		d := &definitions[i]
-		if slices.Contains(keys, d.Key) && reflect.ValueOf(s).Elem().FieldByIndex(d.index).IsZero() {
-			p.add("%s needs %s", what, d.names())
+	for _, d := range s.schema.Settings {
+		if slices.Contains(keys, d.Key) && !s.Has(d.Key) {
+			p.add("%s needs %s", what, s.Name(d.Key))
 		}
 	}
 	return p.join()
 }
 
-// names returns the setting's key, flags and environment variables, for messages.
-func (s *Setting) names() string {
-	if s.Flag == "" {
-		return fmt.Sprintf("%s (--%s, %s or %s)", s.Key, s.FileFlag(), s.Env, s.FileEnv())
+// Name returns the ways in which this program can be given a setting, for messages: "data (--data or CQRSFLOW_DATA)" on the command
+// line, and "cqrsflow.Config.Data (or CQRSFLOW_DATA)" inside another program.
+func (s *Settings) Name(key string) string {
+	d := cmp.Or(s.schema, Core).find(key)
+	switch {
+	case d == nil:
+		return key
+	case s.fields[key] != "":
+		return fmt.Sprintf("%s (or %s)", s.fields[key], d.Env)
+	case s.fields != nil:
+		return d.Env
+	case d.Flag == "":
+		return fmt.Sprintf("%s (--%s, %s or %s)", key, d.FileFlag(), d.Env, d.FileEnv())
 	}
-	return fmt.Sprintf("%s (--%s or %s)", s.Key, s.Flag, s.Env)
+	return fmt.Sprintf("%s (--%s or %s)", key, d.Flag, d.Env)
 }
 
-// Name returns the setting's key, flags and environment variables, for messages:
-// "postgres.url (--postgres-url or CQRSFLOW_POSTGRES_URL)".
-func Name(key string) string {
-	for i := range definitions {
-		if definitions[i].Key == key {
-			return definitions[i].names()
-		}
+// Wrong returns the error for a setting with a wrong value. It wraps err and event.ErrConfig.
+func (s *Settings) Wrong(key string, err error) error {
+	if errors.Is(err, event.ErrConfig) {
+		return fmt.Errorf("%s: %w", s.Name(key), err)
 	}
-	return key
+	return fmt.Errorf("%w: %s: %w", event.ErrConfig, s.Name(key), err)
 }
 
-func envOf(key string) string {
-	for i := range definitions {
-		if definitions[i].Key == key {
-			return definitions[i].Env
-		}
-	}
-	return ""
-}
+// Name is Settings.Name for a setting of the core on the command line.
+func Name(key string) string { return new(Settings).Name(key) }

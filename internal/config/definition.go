@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"strings"
@@ -11,7 +12,7 @@ const EnvPrefix = "CQRSFLOW_"
 
 // Setting is the definition of one setting, read from the tags of its field.
 type Setting struct {
-	Group string // name of the Settings field that contains it, such as "Kafka"
+	Group string // Name of its section, such as "Kafka"
 	Key   string
 	Env   string
 	// Flag is empty if the setting has none.
@@ -24,10 +25,10 @@ type Setting struct {
 	OneOf   []string
 	Format  string
 	Secret  bool
-	Roles   []string
 
-	typ   reflect.Type
-	index []int
+	typ reflect.Type
+	// section is the index in the schema, field that in the section's struct.
+	section, field int
 }
 
 // FileKey is the key that names the file of a secret. FileKey, FileEnv and FileFlag are empty for other settings.
@@ -48,61 +49,29 @@ func (s *Setting) file(name, suffix string) string {
 	return name + suffix
 }
 
-// Group is a section of settings.
-type Group struct {
-	Name  string
-	Title string
-	About string
-}
-
-// definitions are all settings, in the order of Settings; groups are their sections.
-var definitions, groups = define()
-
-// Definitions returns all settings in the order of the documentation.
-func Definitions() []Setting { return definitions }
-
-// define panics if a tag is missing. That is a programming error, which the first test finds.
-func define() (all []Setting, gs []Group) {
-	root := reflect.TypeFor[Settings]()
-	for i := range root.NumField() {
-		g := root.Field(i)
-		if !g.IsExported() {
-			continue
-		}
-		gs = append(gs, Group{Name: g.Name, Title: g.Tag.Get("title"), About: g.Tag.Get("about")})
-		for j := range g.Type.NumField() {
-			f := g.Type.Field(j)
-			s := Setting{
-				Group: g.Name, Key: f.Tag.Get("key"), Help: f.Tag.Get("help"),
-				Default: f.Tag.Get("default"), Dev: f.Tag.Get("dev"),
-				Min: f.Tag.Get("min"), Max: f.Tag.Get("max"), Format: f.Tag.Get("format"),
-				OneOf: list(f.Tag.Get("oneof")), Roles: list(f.Tag.Get("roles")),
-				Secret: f.Tag.Get("secret") == "true",
-				typ:    f.Type, index: []int{i, j},
-			}
-			if s.Key == "" || s.Help == "" {
-				panic(fmt.Sprintf("config: %s.%s needs the tags key and help", g.Name, f.Name))
-			}
-			s.Env = EnvPrefix + strings.ToUpper(strings.ReplaceAll(s.Key, ".", "_"))
-			if e := f.Tag.Get("env"); e != "" {
-				s.Env = EnvPrefix + e
-			}
-			s.Flag = strings.NewReplacer(".", "-", "_", "-").Replace(s.Key)
-			switch flag, given := f.Tag.Lookup("flag"); {
-			case flag == "-", s.Secret && !given:
-				s.Flag = ""
-			case given:
-				s.Flag = flag
-			}
-			all = append(all, s)
-		}
+// define reads the definition from a field's tags. It panics if one is missing. That is a programming error, which the first test
+// finds.
+func define(group string, f reflect.StructField) Setting {
+	s := Setting{
+		Group: group, Key: f.Tag.Get("key"), Help: f.Tag.Get("help"),
+		Default: f.Tag.Get("default"), Dev: f.Tag.Get("dev"),
+		Min: f.Tag.Get("min"), Max: f.Tag.Get("max"), Format: f.Tag.Get("format"),
+		Secret: f.Tag.Get("secret") == "true",
+		typ:    f.Type, field: f.Index[0],
 	}
-	return all, gs
-}
-
-func list(s string) []string {
-	if s == "" {
-		return nil
+	if s.Help == "" || s.Format != "" && formats[s.Format] == nil {
+		panic(fmt.Sprintf("config: %s.%s needs the tag help, and a known format", group, f.Name))
 	}
-	return strings.Split(s, ",")
+	if list := f.Tag.Get("oneof"); list != "" {
+		s.OneOf = strings.Split(list, ",")
+	}
+	s.Env = EnvPrefix + cmp.Or(f.Tag.Get("env"), strings.ToUpper(strings.ReplaceAll(s.Key, ".", "_")))
+	s.Flag = strings.NewReplacer(".", "-", "_", "-").Replace(s.Key)
+	switch flag, given := f.Tag.Lookup("flag"); {
+	case flag == "-", s.Secret && !given:
+		s.Flag = ""
+	case given:
+		s.Flag = flag
+	}
+	return s
 }

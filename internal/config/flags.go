@@ -17,7 +17,7 @@ type Flags struct {
 }
 
 // NewFlags returns flags for the settings of the named groups, except for the given keys. --config is always included.
-func NewFlags(groupNames []string, except ...string) *Flags {
+func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
 	f := &Flags{}
 	var fields []reflect.StructField
 	add := func(flag, help, group, env string, typ reflect.Type) {
@@ -28,21 +28,21 @@ func NewFlags(groupNames []string, except ...string) *Flags {
 	}
 	text := reflect.TypeFor[*string]()
 	add("config", "YAML file with settings.", "", EnvPrefix+"CONFIG", text)
-	for _, g := range groups {
+	for _, g := range s.Sections {
 		if !slices.Contains(groupNames, g.Name) {
 			continue
 		}
-		for i := range definitions {
-			d := &definitions[i]
+		for i := range s.Settings {
+			d := &s.Settings[i]
 			if d.Group != g.Name || slices.Contains(except, d.Key) {
 				continue
 			}
 			if d.Flag != "" {
 				typ := text
-				if d.typ.Kind() == reflect.Bool {
+				if d.typ.Kind() == reflect.Bool || d.typ == reflect.TypeFor[*bool]() {
 					typ = reflect.TypeFor[*bool]() // so that the flag needs no value
 				}
-				add(d.Flag, d.Help+d.facts(slices.Contains(groupNames, "Dev")), g.Title, d.Env, typ)
+				add(d.Flag, d.Help+d.facts(slices.Contains(groupNames, "embedded")), g.Title, d.Env, typ)
 			}
 			if d.Secret {
 				add(d.FileFlag(), "File with: "+d.Help, g.Title, d.FileEnv(), text)
@@ -73,7 +73,7 @@ func (s *Setting) facts(dev bool) string {
 	if s.OneOf != nil {
 		facts = append(facts, "one of "+strings.Join(s.OneOf, ", "))
 	}
-	if b := s.bounds(); b != "" {
+	if b := s.Bounds(); b != "" {
 		facts = append(facts, strings.TrimSpace(b))
 	}
 	def := s.Default

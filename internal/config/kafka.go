@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -33,7 +35,32 @@ func (k *Kafka) Options() ([]kgo.Opt, error) {
 	if m := k.sasl(); m != nil {
 		opts = append(opts, kgo.SASL(m))
 	}
-	return opts, nil
+	return append(opts, k.Own...), nil
+}
+
+// adopt takes a program's own options, and the brokers that they name. It refuses those that would change what cqrsflow's clients
+// consume, or how they produce.
+func (k *Kafka) adopt(own []kgo.Opt) error {
+	if len(own) == 0 {
+		return nil
+	}
+	for _, o := range own {
+		switch o.(type) {
+		case kgo.ProducerOpt, kgo.ConsumerOpt, kgo.GroupOpt:
+			return errors.New("it has an option for producing, consuming or groups; pass only those for connections, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and kgo.WithHooks")
+		}
+	}
+	unset := []string{"unset.invalid:1"}
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(unset...)}, own...)...) // it does not connect
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if seeds, _ := client.OptValue(kgo.SeedBrokers).([]string); !slices.Equal(seeds, unset) {
+		k.Brokers = seeds
+	}
+	k.Own = own
+	return nil
 }
 
 // UsesTLS reports whether connections use TLS.

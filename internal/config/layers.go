@@ -3,60 +3,65 @@ package config
 import (
 	"fmt"
 	"maps"
+	"os"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/knadh/koanf/parsers/yaml"
-	"github.com/knadh/koanf/providers/env/v2"
-	"github.com/knadh/koanf/providers/file"
-	"github.com/knadh/koanf/v2"
+	"go.yaml.in/yaml/v3"
 )
 
-// layer is one source of settings: its values by key, and the name that the source has for a setting.
+// layer is one source of settings: its values by key, in the form that a flag has, and the name that the source has for a setting.
 type layer struct {
-	k    *koanf.Koanf
-	name func(d *Setting, file bool) string
+	source Source
+	values map[string]string
+	name   func(d *Setting, file bool) string
 }
 
-// text returns a value in the form that a flag has.
-func (l *layer) text(key string) (string, bool) {
-	switch v := l.k.Get(key).(type) {
-	case nil:
-		return "", false
-	case string:
-		return v, true
-	case []any:
-		parts := make([]string, len(v))
-		for i := range v {
-			parts[i] = fmt.Sprint(v[i])
+// readFields reads what a program has set in structs whose fields have the tag key. It also returns the names of all these fields.
+func readFields(structs []any) (*layer, map[string]string) {
+	names := map[string]string{}
+	l := &layer{source: FromProgram, values: map[string]string{}, name: func(d *Setting, _ bool) string { return names[d.Key] }}
+	var read func(path string, v reflect.Value)
+	read = func(path string, v reflect.Value) {
+		for f, value := range v.Fields() {
+			key := f.Tag.Get("key")
+			switch {
+			case key != "":
+				names[key] = path + "." + f.Name
+			case f.IsExported() && value.Kind() == reflect.Struct:
+				read(path+"."+f.Name, value)
+			}
+			if key == "" || value.IsZero() || f.Tag.Get("own") != "" {
+				continue
+			}
+			if list, ok := value.Interface().([]string); ok {
+				l.values[key] = strings.Join(list, ",")
+			} else {
+				l.values[key] = fmt.Sprint(reflect.Indirect(value).Interface())
+			}
 		}
-		return strings.Join(parts, ","), true
-	default:
-		return fmt.Sprint(v), true
 	}
+	for _, s := range structs {
+		read(reflect.TypeOf(s).String(), reflect.ValueOf(s))
+	}
+	return l, names
 }
 
-func readFlags(flags map[string]string, p *problems) *layer {
-	l := &layer{k: koanf.New("."), name: func(d *Setting, file bool) string {
+func (s *Schema) readFlags(flags map[string]string) *layer {
+	l := &layer{source: FromFlag, values: map[string]string{}, name: func(d *Setting, file bool) string {
 		if file {
 			return "--" + d.FileFlag()
 		}
 		return "--" + d.Flag
 	}}
-	set := func(key, value string) {
-		if err := l.k.Set(key, value); err != nil {
-			p.add("flag for %s: %w", key, err)
-		}
-	}
-	for i := range definitions {
-		d := &definitions[i]
+	for _, d := range s.Settings {
 		if v, ok := flags[d.Flag]; ok && d.Flag != "" {
-			set(d.Key, v)
+			l.values[d.Key] = v
 		}
 		if v, ok := flags[d.FileFlag()]; ok && d.Secret {
-			set(d.FileKey(), v)
+			l.values[d.FileKey()] = v
 		}
 	}
 	return l
@@ -70,92 +75,108 @@ var otherEnv = []string{"CONFIG", "INTEGRATION", "SERVERS", "KAFKA_IMAGE", "POST
 // or cqrsflow-…. They are not mistakes of the user.
 var serviceLinks = regexp.MustCompile(`(^|_)(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
-func readEnv(environ []string, p *problems) *layer {
-	keys := map[string]string{}
-	for i := range definitions {
-		d := &definitions[i]
-		keys[d.Env] = d.Key
+func (s *Schema) readEnv(environ []string, p *problems) *layer {
+	keys := map[string]string{} // by the variable's name without the prefix
+	for _, d := range s.Settings {
+		keys[strings.TrimPrefix(d.Env, EnvPrefix)] = d.Key
 		if d.Secret {
-			keys[d.FileEnv()] = d.FileKey()
+			keys[strings.TrimPrefix(d.FileEnv(), EnvPrefix)] = d.FileKey()
 		}
 	}
-	var names []string
-	for _, name := range slices.Sorted(maps.Keys(keys)) {
-		names = append(names, strings.TrimPrefix(name, EnvPrefix))
-	}
-	l := &layer{k: koanf.New("."), name: func(d *Setting, file bool) string {
+	l := &layer{source: FromEnv, values: map[string]string{}, name: func(d *Setting, file bool) string {
 		if file {
 			return d.FileEnv()
 		}
 		return d.Env
 	}}
-	err := l.k.Load(env.Provider(".", env.Opt{
-		Prefix:      EnvPrefix,
-		EnvironFunc: func() []string { return environ },
-		TransformFunc: func(name, value string) (string, any) {
-			key, ok := keys[name]
-			short := strings.TrimPrefix(name, EnvPrefix)
-			switch {
-			case ok && value != "":
-				return key, value
-			case ok, slices.Contains(otherEnv, short), serviceLinks.MatchString(short):
-				return "", nil
-			}
-			p.add("the environment variable %s is not a setting%s", name, didYouMean(EnvPrefix, short, names))
-			return "", nil
-		},
-	}), nil)
-	if err != nil {
-		p.add("environment: %w", err)
+	for _, variable := range environ {
+		name, value, _ := strings.Cut(variable, "=")
+		short, ours := strings.CutPrefix(name, EnvPrefix)
+		switch key, known := keys[short]; {
+		case !ours:
+		case known && value != "":
+			l.values[key] = value
+		case !known && !slices.Contains(otherEnv, short) && !serviceLinks.MatchString(short):
+			p.add("the environment variable %s is not a setting%s", name, s.hint(EnvPrefix, short, slices.Sorted(maps.Keys(keys))))
+		}
 	}
 	return l
 }
 
-func readFile(path string, p *problems) *layer {
-	l := &layer{k: koanf.New("."), name: func(d *Setting, file bool) string {
-		key := d.Key
+func (s *Schema) readFile(path string, p *problems) *layer {
+	l := &layer{source: FromFile, values: map[string]string{}, name: func(d *Setting, file bool) string {
 		if file {
-			key = d.FileKey()
+			return d.FileKey() + " in " + path
 		}
-		return key + " in " + path
+		return d.Key + " in " + path
 	}}
 	if path == "" {
 		return l
 	}
-	if err := l.k.Load(file.Provider(path), yaml.Parser()); err != nil {
+	var tree map[string]any
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = yaml.Unmarshal(text, &tree)
+	}
+	if err != nil {
 		p.add("the file %s: %w", path, err)
 		return l
 	}
 	var known []string
-	for i := range definitions {
-		known = append(known, definitions[i].Key)
-		if definitions[i].Secret {
-			known = append(known, definitions[i].FileKey())
+	for _, d := range s.Settings {
+		if known = append(known, d.Key); d.Secret {
+			known = append(known, d.FileKey())
 		}
 	}
-	for _, key := range slices.Sorted(slices.Values(l.k.Keys())) {
-		if slices.Contains(known, key) {
-			if reflect.ValueOf(l.k.Get(key)).Kind() == reflect.Map {
+	var read func(above string, level map[string]any)
+	read = func(above string, level map[string]any) {
+		for _, name := range slices.Sorted(maps.Keys(level)) {
+			key, value := above+name, level[name]
+			below, isMap := value.(map[string]any)
+			switch isSetting := slices.Contains(known, key); {
+			case isSetting && isMap:
 				p.add("%s in %s must be a value, not a map", key, path)
+			case isSetting && value != nil:
+				l.values[key] = textOf(value)
+			case len(below) > 0:
+				read(key+".", below)
+			case isSetting:
+			case (value == nil || isMap) && slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") }):
+				// "kafka:" with everything below it commented out
+			default:
+				p.add("the key %s in %s is not a setting%s", key, path, s.hint("", key, known))
 			}
-			continue
 		}
-		if isEmpty(l.k.Get(key)) && slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") }) {
-			continue // "kafka:" with everything below it commented out
-		}
-		p.add("the key %s in %s is not a setting%s", key, path, didYouMean("", key, known))
 	}
+	read("", tree)
 	return l
 }
 
-func isEmpty(v any) bool {
-	m, ok := v.(map[string]any)
-	return v == nil || ok && len(m) == 0
+// textOf returns a value of a YAML file in the form that a flag has.
+func textOf(value any) string {
+	list, ok := value.([]any)
+	if !ok {
+		return fmt.Sprint(value)
+	}
+	parts := make([]string, len(list))
+	for i, v := range list {
+		parts[i] = fmt.Sprint(v)
+	}
+	return strings.Join(parts, ",")
 }
 
-// didYouMean suggests the candidate nearest to s. Neither includes the prefix that all names share.
-func didYouMean(prefix, s string, candidates []string) string {
-	if near := Nearest(s, candidates); near != "" {
+// parts are the parts that bring settings, by the first word of their keys. They are only for hints.
+var parts = map[string]string{"identity": "accounts.Part()", "oidc": "oidc.Part()", "gateway": "gateway.Part()", "console": "console.Part()",
+	"elasticsearch": "elasticsearch.Part()", "dev": "embedded.Servers()"}
+
+// hint suggests what an unknown name may have meant: the nearest candidate, or a setting of a part that the program does not have.
+// Neither includes the prefix that all names share.
+func (s *Schema) hint(prefix, name string, candidates []string) string {
+	word, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(name, "_", ".")), ".")
+	if parts[word] != "" && !slices.ContainsFunc(s.Settings, func(d Setting) bool { return strings.HasPrefix(d.Key, word+".") }) {
+		return " of this program, which does not have " + parts[word]
+	}
+	if near := Nearest(name, candidates); near != "" {
 		return "; did you mean " + prefix + near + "?"
 	}
 	return ""

@@ -1,14 +1,16 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -23,6 +25,7 @@ const (
 	FromFile
 	FromEnv
 	FromFlag
+	FromProgram
 )
 
 // userinfo matches the part of a URL that may contain a password, in settings that are not secrets themselves.
@@ -30,14 +33,20 @@ var userinfo = regexp.MustCompile(`://[^/]*@`)
 
 // Input is what Load reads. The zero Input results in the defaults.
 type Input struct {
+	// Schema defaults to Core.
+	Schema *Schema
+	// Program is the cqrsflow.Config of a program that has no command line of ours, or nil. Its fields have the tag key, and the
+	// tag own if they are not read as text. Kafka and Postgres are those fields.
+	Program  any
+	Kafka    []kgo.Opt
+	Postgres *pgxpool.Config
 	// Flags are the values of the flags that were given, by name without the leading dashes.
 	Flags map[string]string
 	// Environ is the result of os.Environ. An empty value counts as not set, since compose files write it that way.
 	Environ []string
 	// File is the YAML file that the flag --config names. If it is empty, CQRSFLOW_CONFIG names the file.
 	File string
-	// Fallback has values, by key, for settings that are given nowhere else: the addresses of a running `cqrsflow dev`, or what
-	// a program that runs cqrsflow has chosen.
+	// Fallback has values, by key, for settings that are given nowhere else: the addresses of a running `cqrsflow dev`.
 	Fallback map[string]string
 	// Dev selects the defaults of `cqrsflow dev`.
 	Dev bool
@@ -47,16 +56,27 @@ type Input struct {
 // settings; Require does. Its error joins everything that is wrong and wraps event.ErrConfig.
 func Load(in Input) (*Settings, error) {
 	p := &problems{}
-	// Strongest first.
-	layers := []*layer{readFlags(in.Flags, p), readEnv(in.Environ, p), readFile(in.fileName(), p)}
-	s := &Settings{source: map[string]Source{}}
-	for _, key := range slices.Sorted(maps.Keys(in.Fallback)) {
-		if !slices.ContainsFunc(definitions, func(d Setting) bool { return d.Key == key }) {
-			p.add("there is no setting %q%s", key, meant(key))
+	schema := cmp.Or(in.Schema, Core)
+	s := &Settings{schema: schema, source: map[string]Source{}}
+	var structs []any
+	for _, section := range schema.Sections {
+		v := reflect.ValueOf(s).Elem().FieldByName(section.Name)
+		if !v.IsValid() { // it is a feature's
+			v, structs = reflect.New(reflect.TypeOf(section.Struct)).Elem(), append(structs, section.Struct)
 		}
+		s.values = append(s.values, v)
 	}
-	for i := range definitions {
-		d := &definitions[i]
+	if in.Program != nil {
+		structs = append(structs, in.Program)
+	}
+	own, fields := readFields(structs)
+	if in.Program != nil {
+		s.fields = fields
+	}
+	// Strongest first.
+	layers := []*layer{own, schema.readFlags(in.Flags), schema.readEnv(in.Environ, p), schema.readFile(in.fileName(), p)}
+	for i := range schema.Settings {
+		d := &schema.Settings[i]
 		raw, name, from := d.Default, "the default of "+d.Key, FromDefault
 		if in.Dev && d.Dev != "" {
 			raw = d.Dev
@@ -64,9 +84,9 @@ func Load(in Input) (*Settings, error) {
 		if v, ok := in.Fallback[d.Key]; ok {
 			raw, name, from = v, d.Key, FromDev
 		}
-		for n, layer := range layers {
+		for _, layer := range layers {
 			if v, where, ok := layer.find(d, p); ok {
-				raw, name, from = v, where, FromFlag-Source(n)
+				raw, name, from = v, where, layer.source
 				break
 			}
 		}
@@ -82,24 +102,16 @@ func Load(in Input) (*Settings, error) {
 			p.add("%s is %q: it %w", name, userinfo.ReplaceAllString(raw, "://***@"), err)
 			continue
 		}
-		reflect.ValueOf(s).Elem().FieldByIndex(d.index).Set(value)
+		s.values[d.section].Field(d.field).Set(value)
+	}
+	s.Postgres.Own = in.Postgres
+	if err := s.Kafka.adopt(in.Kafka); err != nil {
+		p.add("%s: %w", s.Name("kafka.brokers"), err)
 	}
 	if p.errs == nil {
 		s.check(p)
 	}
 	return s, p.join()
-}
-
-// meant returns a suggestion for a key that does not exist, or nothing.
-func meant(key string) string {
-	var keys []string
-	for i := range definitions {
-		keys = append(keys, definitions[i].Key)
-	}
-	if near := Nearest(key, keys); near != "" {
-		return fmt.Sprintf("; is it %q?", near)
-	}
-	return ""
 }
 
 // Source returns where the value of a setting came from.
@@ -119,12 +131,12 @@ func (in Input) fileName() string {
 
 // find returns the layer's value of a setting and the name under which it was given. A secret may be in a file.
 func (l *layer) find(d *Setting, p *problems) (raw, where string, ok bool) {
-	raw, ok = l.text(d.Key)
+	raw, ok = l.values[d.Key]
 	where = l.name(d, false)
 	if !d.Secret {
 		return raw, where, ok
 	}
-	path, inFile := l.text(d.FileKey())
+	path, inFile := l.values[d.FileKey()]
 	if !inFile {
 		// A Kubernetes Secret created from a file ends with the file's newline, also as an environment variable.
 		return strings.TrimRight(raw, "\r\n"), where, ok

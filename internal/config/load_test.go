@@ -153,7 +153,7 @@ func TestErrors(t *testing.T) {
 		"broker, no port":  {Input{Environ: []string{"CQRSFLOW_KAFKA_BROKERS=localhost"}}, []string{`CQRSFLOW_KAFKA_BROKERS is "localhost": it must be host:port`}},
 		"port too high":    {Input{Flags: map[string]string{"http": "127.0.0.1:70000"}}, []string{"--http", "from 0 to 65535"}},
 		"URL, no scheme":   {Input{Flags: map[string]string{"server": "localhost:8080"}}, []string{"--server", "http:// or https://"}},
-		"URL, password":    {Input{Environ: []string{"CQRSFLOW_ELASTICSEARCH_URL=ftp://u:hunter2@es:9200"}}, []string{"ftp://***@es:9200"}},
+		"URL, password":    {Input{Environ: []string{"CQRSFLOW_SCHEMA_REGISTRY_URL=ftp://u:hunter2@es:9200"}}, []string{"ftp://***@es:9200"}},
 		"retention":        {Input{Flags: map[string]string{"command-retention": "1h"}}, []string{"command_retention is 1h0m0s: it must be at least 24h"}},
 		"zero replication": {Input{Flags: map[string]string{"replication": "0"}}, []string{"replication is 0"}},
 		"path with ~":      {Input{Flags: map[string]string{"data": "~/x"}}, []string{"--data", "write $HOME"}},
@@ -195,7 +195,7 @@ func TestVariablesOfOthers(t *testing.T) {
 }
 
 func TestNoSettingLooksLikeAServiceLink(t *testing.T) {
-	for _, d := range Definitions() {
+	for _, d := range Core.Settings {
 		if short := strings.TrimPrefix(d.Env, EnvPrefix); serviceLinks.MatchString(short) {
 			t.Errorf("%s would be taken for a variable that Kubernetes sets", d.Env)
 		}
@@ -207,14 +207,15 @@ func TestRequire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Require([]string{RoleCommand}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "principal.keys") {
+	require := func(roles ...string) error { s.Roles.Roles = roles; return s.Require() }
+	if err := require(RoleCommand); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "principal.keys") {
 		t.Errorf("with policies, but without keys: %v", err)
 	}
 	s.Policies.Mode = "off"
-	if err := s.Require([]string{RoleCommand, RoleReact}); err != nil {
+	if err := require(RoleCommand, RoleReact); err != nil {
 		t.Error(err)
 	}
-	err = s.Require([]string{RoleCommand, RoleProject, RoleAPI})
+	err = require(RoleCommand, RoleProject, RoleAPI)
 	if !errors.Is(err, event.ErrConfig) {
 		t.Fatalf("error %v is not event.ErrConfig", err)
 	}
@@ -225,14 +226,6 @@ func TestRequire(t *testing.T) {
 			t.Errorf("the error lacks %q:\n%v", w, err)
 		}
 	}
-	s.Gateway.Identity = "http://identity:8080"
-	if err := s.Require([]string{RoleGateway}); err == nil || !strings.Contains(err.Error(), "gateway with gateway.identity needs identity.jwks_url (--identity-jwks-url or CQRSFLOW_IDENTITY_JWKS_URL)") {
-		t.Errorf("the gateway: %v", err)
-	}
-	if s.Identity.JWKS, s.Postgres.URL = "https://shop.example/jwks", "postgres://db/x"; s.Require([]string{RoleGateway}) != nil {
-		t.Errorf("the gateway, with keys: %v", s.Require([]string{RoleGateway}))
-	}
-	s.Postgres.URL = ""
 	if err := s.RequireKeys("stream verify", "kafka.brokers", "postgres.url"); err == nil || !strings.Contains(err.Error(), "stream verify needs postgres.url") {
 		t.Errorf("RequireKeys: %v", err)
 	}

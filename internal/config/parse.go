@@ -66,24 +66,26 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 			}
 		}
 		return v, nil
-	case *bool:
+	case *bool, **bool: // a pointer lets a program choose false where the default is true
 		b, err := strconv.ParseBool(raw)
 		if err != nil {
 			return v, fmt.Errorf("must be true or false")
 		}
-		*p = b
-		return v, nil
+		if v.Kind() == reflect.Pointer {
+			return reflect.ValueOf(&b), nil
+		}
+		return reflect.ValueOf(b), nil
 	case *int:
 		n, err := strconv.Atoi(raw)
 		if err != nil {
-			return v, fmt.Errorf("must be a whole number%s", s.bounds())
+			return v, fmt.Errorf("must be a whole number%s", s.Bounds())
 		}
 		*p = n
 		return v, s.checkBounds(int64(n), func(b string) (int64, error) { return strconv.ParseInt(b, 10, 64) })
 	case *time.Duration:
 		d, err := time.ParseDuration(raw)
 		if err != nil {
-			return v, fmt.Errorf("must be a duration such as 500ms, 10s or 24h%s", s.bounds())
+			return v, fmt.Errorf("must be a duration such as 500ms, 10s or 24h%s", s.Bounds())
 		}
 		*p = d
 		return v, s.checkBounds(int64(d), func(b string) (int64, error) {
@@ -130,13 +132,13 @@ func (s *Setting) checkBounds(n int64, parse func(string) (int64, error)) error 
 		return err != nil || beyond(n, b)
 	}
 	if outside(s.Min, func(n, b int64) bool { return n < b }) || outside(s.Max, func(n, b int64) bool { return n > b }) {
-		return fmt.Errorf("must be%s", s.bounds())
+		return fmt.Errorf("must be%s", s.Bounds())
 	}
 	return nil
 }
 
-// bounds returns " from 1 to 8", " at least 1", " at most 8" or "".
-func (s *Setting) bounds() string {
+// Bounds returns " from 1 to 8", " at least 1", " at most 8" or "".
+func (s *Setting) Bounds() string {
 	switch {
 	case s.Min != "" && s.Max != "":
 		return fmt.Sprintf(" from %s to %s", s.Min, s.Max)

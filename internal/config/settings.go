@@ -1,8 +1,14 @@
 package config
 
-import "time"
+import (
+	"reflect"
+	"time"
 
-// Settings are all settings, by topic. Load fills them; the zero value is not usable.
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Settings are the settings of the core, by topic; Of returns those of a feature. Load fills them; the zero value is not usable.
 //
 // The tags of a setting are:
 //
@@ -14,26 +20,24 @@ import "time"
 //   - format: a check in formats.go.
 //   - secret: "true" if the value must never be printed. It can also be read from a file (key_file), and has only the
 //     flag for that unless the tag flag is given.
-//   - roles: the roles that require the setting.
 type Settings struct {
-	General       General       `title:"General" about:"Names, local data and logging."`
-	Roles         Roles         `title:"Roles" about:"What a process of 'cqrsflow serve' does. 'cqrsflow dev' runs all roles."`
-	Client        Client        `title:"Client commands" about:"Where commands such as 'publish' and 'stream' find a running cqrsflow. They find a running 'cqrsflow dev' through its data directory; explicit settings take precedence."`
-	Dev           Dev           `title:"cqrsflow dev" about:"The embedded servers."`
-	Kafka         Kafka         `title:"Kafka" about:"Kafka 4.0 or newer. TLS is on if any of its settings is given."`
-	Postgres      Postgres      `title:"PostgreSQL" about:"PostgreSQL 15 or newer, for users' accounts, the SQL read models and the history."`
-	Elasticsearch Elasticsearch `title:"Elasticsearch" about:"Elasticsearch 8, for search."`
-	Identity      Identity      `title:"Users" about:"The role 'identity', where users log in: docs/identity.md. 'cqrsflow dev' creates the keys in its data directory and writes mails to its outbox."`
-	OIDC          OIDC          `title:"Other logins" about:"Keycloak, Entra ID and other providers of OpenID Connect, beside or instead of the users above: docs/oidc.md."`
-	Gateway       Gateway       `title:"Gateway" about:"The role 'gateway', the only public entry point: docs/gateway.md. 'cqrsflow dev' runs it in front of the roles in its own process."`
-	Console       Console       `title:"Console" about:"Pages that show everything in a browser, at /console in the role 'gateway': docs/console.md."`
-	Topology      Topology      `title:"Topics" about:"Used when 'cqrsflow topology apply' creates the topics. The number of partitions is recorded then and cannot change."`
-	Schemas       Schemas       `title:"Schema registry" about:"A registry with the API of Confluent's, for readers that find schemas there: docs/readers.md. Without a URL, there is none."`
-	Principals    Principals    `title:"Principals" about:"Who sent a command, and the proof of it: docs/policies.md."`
-	Policies      Policies      `title:"Policies" about:"Who may do what: docs/policies.md."`
-	Processor     Processor     `title:"Command processor" about:"The role 'command', which decides commands and appends their events."`
+	General    General    `title:"General" about:"Names, local data and logging."`
+	Roles      Roles      `title:"Roles" about:"What a process of 'cqrsflow serve' does. 'cqrsflow dev' runs all roles."`
+	Client     Client     `title:"Client commands" about:"Where commands such as 'publish' and 'stream' find a running cqrsflow. They find a running 'cqrsflow dev' through its data directory; explicit settings take precedence."`
+	Kafka      Kafka      `title:"Kafka" about:"Kafka 4.0 or newer. TLS is on if any of its settings is given."`
+	Postgres   Postgres   `title:"PostgreSQL" about:"PostgreSQL 15 or newer, for the read models and the history."`
+	Topology   Topology   `title:"Topics" about:"Used when 'cqrsflow topology apply' creates the topics. The number of partitions is recorded then and cannot change."`
+	Schemas    Schemas    `title:"Schema registry" about:"A registry with the API of Confluent's, for readers that find schemas there: docs/readers.md. Without a URL, there is none."`
+	Principals Principals `title:"Principals" about:"Who sent a command, and the proof of it: docs/policies.md."`
+	Policies   Policies   `title:"Policies" about:"Who may do what: docs/policies.md."`
+	Processor  Processor  `title:"Command processor" about:"The role 'command', which decides commands and appends their events."`
 
+	schema *Schema
+	// values has the struct of each section of the schema.
+	values []reflect.Value
 	source map[string]Source
+	// fields names the fields in which a program can set them, by key; nil on the command line.
+	fields map[string]string
 }
 
 // General applies to every command.
@@ -48,7 +52,7 @@ type General struct {
 
 // Roles configures what a process serves, and where.
 type Roles struct {
-	Roles     []string      `key:"roles" oneof:"command,project,react,api,identity,gateway" help:"Roles of this process."`
+	Roles     []string      `key:"roles" help:"Roles of this process."`
 	HTTP      string        `key:"http.addr" flag:"http" env:"HTTP" default:"127.0.0.1:8080" format:"listen" help:"Address of the public HTTP API (roles gateway, api and identity). An empty host listens on all interfaces. If another process has the default port, the next free one is used, and logged."`
 	TLSCert   string        `key:"http.tls.cert_file" format:"path" help:"PEM file of the certificate, with its chain, for the public HTTP API. Without it there is no TLS. Reloaded when it changes."`
 	TLSKey    string        `key:"http.tls.key_file" format:"path" help:"PEM file of the certificate's key."`
@@ -67,16 +71,11 @@ type Client struct {
 	Token  string `key:"token" flag:"token" secret:"true" help:"The operator's bearer token, of at least 16 characters, for the operations port and, as service:cli, for the HTTP API."`
 }
 
-// Dev configures `cqrsflow dev`.
-type Dev struct {
-	Kafka              string `key:"dev.kafka" flag:"kafka" default:"127.0.0.1:9092" format:"listen" help:"Address of the embedded Kafka. If another process has the default port, the next free one is used."`
-	Password           string `key:"dev.password" secret:"true" help:"Password for the sample users admin@example.com, clerk@…, auditor@… and customer@… when they are created. Without it, a password is generated and printed once."`
-	PostgresRepository string `key:"postgres.repository" format:"http" help:"Maven repository from which PostgreSQL is downloaded if it is not installed."`
-}
-
 // Kafka is how to reach the brokers.
 type Kafka struct {
-	Brokers       []string `key:"kafka.brokers" format:"hostport" roles:"command,project,react,api,identity" help:"Addresses (host:port) of brokers to connect to first."`
+	// Own are the options of a program, which come after those of the settings.
+	Own           []kgo.Opt
+	Brokers       []string `key:"kafka.brokers" format:"hostport" help:"Addresses (host:port) of brokers to connect to first."`
 	TLS           bool     `key:"kafka.tls.enabled" default:"false" help:"Use TLS, with the system's certificate authorities unless a CA file is given."`
 	TLSCA         string   `key:"kafka.tls.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
 	TLSCert       string   `key:"kafka.tls.cert_file" format:"path" help:"PEM file of the client's certificate (mTLS)."`
@@ -89,53 +88,9 @@ type Kafka struct {
 
 // Postgres is how to reach PostgreSQL.
 type Postgres struct {
-	URL string `key:"postgres.url" flag:"postgres-url" secret:"true" format:"postgres" roles:"project,api,identity,gateway" help:"Connection URL, such as postgres://user:password@host:5432/cqrsflow?sslmode=verify-full. Its parameter pool_max_conns, 16 by default, limits the connections of this process."`
-}
-
-// Elasticsearch is how to reach Elasticsearch.
-type Elasticsearch struct {
-	URL    []string `key:"elasticsearch.url" format:"http" help:"Base URLs of the nodes that find words. All processes with the role project or api need the same. Without any, PostgreSQL does it."`
-	APIKey string   `key:"elasticsearch.api_key" secret:"true" help:"API key, in the encoded form that Elasticsearch returns."`
-	CA     string   `key:"elasticsearch.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
-}
-
-// Identity is how users log in.
-type Identity struct {
-	Issuer         string        `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" roles:"identity" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. It never changes."`
-	PublicURL      string        `key:"identity.public_url" format:"http" roles:"identity" help:"Base URL of the links in mails, such as https://shop.example. In dev it is the HTTP address."`
-	Product        string        `key:"identity.product" default:"cqrsflow" help:"Name of the service in mails and authenticator apps."`
-	TokenKeys      string        `key:"identity.token_keys" format:"path" roles:"identity" help:"Folder of the Ed25519 keys for access tokens, as PEM files. The key with the greatest name signs; <name>.next.pem only verifies. Read again every 10s."`
-	JWKS           string        `key:"identity.jwks_url" format:"http" help:"URL from which the roles gateway and api fetch the public keys for access tokens, such as https://shop.example/.well-known/jwks.json. Not needed in a process with the role identity."`
-	JWKSPlainHTTP  bool          `key:"identity.jwks_plain_http" default:"false" help:"Allow plain HTTP for identity.jwks_url to another host, such as http://identity:8080/.well-known/jwks.json in a cluster. Use it only in a network that you trust: anyone who can answer in its place can log in as any user."`
-	Keys           string        `key:"identity.keys" secret:"true" format:"keys" roles:"identity" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first one is used for new ones."`
-	Hashing        int           `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many can wait; more are refused."`
-	Lifetime       time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"24h" help:"Maximum duration of a session."`
-	Idle           time.Duration `key:"identity.session_idle" default:"1h" min:"1m" max:"1h" help:"Maximum time between two refreshes of a session."`
-	SecondFactor   bool          `key:"identity.second_factor" default:"true" dev:"false" help:"Whether roles that require a second factor are granted only in sessions that have used one."`
-	Roles          []string      `key:"identity.roles" format:"role" help:"Your own roles for users, such as warehouse, in addition to admin, auditor, clerk and customer. Policies decide what they may do."`
-	MailFrom       string        `key:"identity.mail_from" dev:"cqrsflow dev <dev@example.com>" roles:"identity" help:"Sender of mails, such as Shop <shop@example.com>."`
-	Outbox         string        `key:"identity.outbox" format:"path" help:"Folder to which mails are written instead of being sent, one file per mail."`
-	SMTPAddr       string        `key:"identity.smtp.addr" format:"hostport" help:"SMTP server, host:port."`
-	SMTPUsername   string        `key:"identity.smtp.username" help:"User name for the SMTP server; empty for no login."`
-	SMTPPassword   string        `key:"identity.smtp.password" secret:"true" help:"Password for the SMTP server."`
-	SMTPEncryption string        `key:"identity.smtp.encryption" default:"starttls" oneof:"starttls,tls,none" help:"Encryption of the connection; none only for a server on this host."`
-}
-
-// OIDC configures providers of OpenID Connect.
-type OIDC struct {
-	Providers string `key:"oidc.providers" format:"path" help:"YAML file of the providers whose access tokens are accepted. The roles gateway, api and identity need it."`
-}
-
-// Gateway configures the role gateway, the only public entry point.
-type Gateway struct {
-	Routes   string `key:"gateway.routes" format:"path" help:"YAML file of routes, which override the built-in ones."`
-	API      string `key:"gateway.api" format:"http" help:"Base URL of the role api, such as http://api:8080, if this process does not have it."`
-	Identity string `key:"gateway.identity" format:"http" help:"Base URL of the role identity, if this process does not have it."`
-}
-
-// Console configures the console, which is part of the role gateway.
-type Console struct {
-	Keys string `key:"console.keys" secret:"true" format:"keys" help:"Keys that encrypt the console's cookies, the same in all processes of the gateway: <id>:<base64 of 32 bytes>, … The first one encrypts; the others only decrypt. Without them, there is no console. 'cqrsflow dev' creates one."`
+	// Own is the configuration of a program, which replaces the URL.
+	Own *pgxpool.Config
+	URL string `key:"postgres.url" flag:"postgres-url" secret:"true" format:"postgres" help:"Connection URL, such as postgres://user:password@host:5432/cqrsflow?sslmode=verify-full. Its parameter pool_max_conns, 16 by default, limits the connections of this process."`
 }
 
 // Topology configures the topics that `topology apply` creates.
@@ -155,7 +110,7 @@ type Schemas struct {
 
 // Principals configures how the senders of commands are authenticated.
 type Principals struct {
-	Keys string `key:"principal.keys" secret:"true" help:"Keys that sign the sender of a command, as proof for the command processor: <id>:<base64 of at least 32 bytes>, …, the current one first. Required unless policy.mode is off; then, without keys, senders are recorded but not proven. dev and an App with embedded servers make their own."`
+	Keys string `key:"principal.keys" secret:"true" help:"Keys that sign the sender of a command, as proof for the command processor: <id>:<base64 of at least 32 bytes>, …, the current one first. Required unless policy.mode is off; then, without keys, senders are recorded but not proven. With the embedded Kafka, one is generated."`
 }
 
 // Policies configures who may do what.
@@ -179,12 +134,10 @@ type Processor struct {
 	CacheBytes     Size          `key:"processor.cache_bytes" default:"128MiB" min:"2MiB" max:"1024GiB" help:"Memory for caches: half for decoded states, and half for what is read from the local stores of all partitions. What they have not written to disk yet takes 16 MiB more for each partition that has been busy, and up to 32 while the disk is behind."`
 }
 
-// The names of the roles, as in the setting "roles".
+// The names of the core's roles, as in the setting "roles".
 const (
-	RoleCommand  = "command"
-	RoleProject  = "project"
-	RoleReact    = "react"
-	RoleAPI      = "api"
-	RoleIdentity = "identity"
-	RoleGateway  = "gateway"
+	RoleCommand = "command"
+	RoleProject = "project"
+	RoleReact   = "react"
+	RoleAPI     = "api"
 )

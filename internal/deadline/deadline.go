@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -36,7 +36,7 @@ type Keeper struct {
 	Deadline Deadline
 	// States reads the list.
 	States interface {
-		List(context.Context, query.StateFilter) (query.Found, error)
+		List(context.Context, reads.StateFilter) (reads.Found, error)
 	}
 	// Do signs a command, publishes it, and waits for its outcome.
 	Do     func(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
@@ -96,7 +96,7 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 		mu     sync.Mutex
 		seen   = map[string]try{}
 		failed error
-		f      = query.StateFilter{Sort: d.Field.Name, Limit: page, Where: []query.Condition{{Field: d.Field, Compare: "<=", Value: now}}}
+		f      = reads.StateFilter{Sort: d.Field.Name, Limit: page, Where: []reads.Condition{{Field: d.Field, Compare: "<=", Value: now}}}
 	)
 	for {
 		rows, err := k.States.List(ctx, f)
@@ -141,10 +141,10 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 
 // send publishes the command and waits for its outcome. The processor logs rejections, as for all commands that have
 // a cause.
-func (k *Keeper) send(ctx context.Context, row query.State, times int, body []byte) error {
+func (k *Keeper) send(ctx context.Context, row reads.State, times int, body []byte) error {
 	d := k.Deadline
 	latest := event.Envelope{Aggregate: d.List.Type.Name, Stream: event.StreamID(row.ID), Version: row.Version}
-	c := event.Command{ID: reactor.CommandID(d.Name(), &latest, times), Type: schemas.Name(d.Command), Stream: latest.Stream,
+	c := event.Command{ID: reactors.CommandID(d.Name(), &latest, times), Type: schemas.Name(d.Command), Stream: latest.Stream,
 		CausationID: latest.ID()}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

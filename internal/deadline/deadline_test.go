@@ -9,25 +9,26 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
-	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
 // world has rows that are due, one per page, and accepts commands.
 type world struct {
 	mu    sync.Mutex
-	rows  []query.State
-	asked []query.StateFilter
+	rows  []reads.State
+	asked []reads.StateFilter
 	sent  []event.Command
 	// refuses is the stream whose commands are not decided.
 	refuses event.StreamID
 }
 
-func (w *world) List(_ context.Context, f query.StateFilter) (p query.Found, err error) {
+func (w *world) List(_ context.Context, f reads.StateFilter) (p reads.Found, err error) {
 	w.asked = append(w.asked, f)
 	at := len(f.Cursor)
 	if at < len(w.rows) {
@@ -72,7 +73,7 @@ var now = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 // A stream that is due gets one command. While it stays due, it gets more, at growing intervals and with new IDs;
 // with the same ID, it would only get the first one's outcome again.
 func TestSweep(t *testing.T) {
-	w := &world{rows: []query.State{{ID: "o-1", Version: 1}, {ID: "o-2", Version: 4}}}
+	w := &world{rows: []reads.State{{ID: "o-1", Version: 1}, {ID: "o-2", Version: 4}}}
 	k := keeper(t, w)
 	sweep := func(after time.Duration, want ...event.StreamID) (ids []string) {
 		t.Helper()
@@ -103,7 +104,7 @@ func TestSweep(t *testing.T) {
 		t.Errorf("it still remembers %v", k.tried)
 	}
 	again := keeper(t, w) // another process
-	w.rows = []query.State{{ID: "o-1", Version: 1}}
+	w.rows = []reads.State{{ID: "o-1", Version: 1}}
 	if err := again.Sweep(t.Context(), now); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +114,7 @@ func TestSweep(t *testing.T) {
 }
 
 func TestSweepAfterAFailure(t *testing.T) {
-	w := &world{rows: []query.State{{ID: "o-1", Version: 1}, {ID: "o-2", Version: 1}}, refuses: "o-1"}
+	w := &world{rows: []reads.State{{ID: "o-1", Version: 1}, {ID: "o-2", Version: 1}}, refuses: "o-1"}
 	k := keeper(t, w)
 	if err := k.Sweep(t.Context(), now); !errors.Is(err, event.ErrUnavailable) {
 		t.Fatal(err)
@@ -126,7 +127,7 @@ func TestSweepAfterAFailure(t *testing.T) {
 		t.Error(err)
 	}
 	_, ids := w.take()
-	if first := reactor.CommandID("order.placedAt", &event.Envelope{Aggregate: "order", Stream: "o-1", Version: 1}, 0); ids[0] != first {
+	if first := reactors.CommandID("order.placedAt", &event.Envelope{Aggregate: "order", Stream: "o-1", Version: 1}, 0); ids[0] != first {
 		t.Errorf("the command without an outcome is sent again as %s, not %s", ids[0], first)
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/pressly/goose/v3"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
@@ -31,15 +30,14 @@ type Schema struct {
 
 // Up creates the schema and applies the migrations that are missing. If another process is migrating, Up waits for
 // it. Errors wrap event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
-func (s Schema) Up(ctx context.Context, url string) error {
-	pool, err := pgxpool.ParseConfig(url) // the URL may contain parameters of a pool
+func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
+	cfg, err := db.Config()
 	if err != nil {
-		return fmt.Errorf("%w: the Postgres URL of %s: %w", event.ErrConfig, s.For, err) // pgx redacts the password
+		return err
 	}
-	cfg := pool.ConnConfig
-	conn, err := pgx.ConnectConfig(ctx, cfg)
+	conn, err := pgschema.Connect(ctx, cfg)
 	if err != nil {
-		return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (--postgres-url, CQRSFLOW_POSTGRES_URL), for %s: %w", event.ErrUnavailable, cfg.Host, cfg.Port, cfg.Database, s.For, err)
+		return fmt.Errorf("%s: %w", s.For, pgschema.Unreachable(cfg, err))
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // this releases the lock
 	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock($1)", s.Lock); err != nil {
@@ -56,13 +54,23 @@ func (s Schema) Up(ctx context.Context, url string) error {
 // Apply creates a schema and applies the migrations that are missing, which are goose's files. It reports whether there were
 // any. The caller must keep others from doing the same at the same time. If the schema is somebody else's, the error wraps
 // event.ErrConfig.
-func Apply(ctx context.Context, conn *pgx.Conn, cfg *pgx.ConnConfig, names pgschema.Names, schema string, files fs.FS) (changed bool, err error) {
+func Apply(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, names pgschema.Names, schema string, files fs.FS) (changed bool, err error) {
 	if err := names.Create(ctx, conn, schema); err != nil {
 		return false, err
 	}
-	inside := cfg.Copy()
-	inside.RuntimeParams["search_path"] = pgx.Identifier{schema}.Sanitize()
-	db := stdlib.OpenDB(*inside)
+	opts := []stdlib.OptionOpenDB{stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
+		if cfg.AfterConnect != nil { // first, because it may set a search path, too
+			if err := cfg.AfterConnect(ctx, conn); err != nil {
+				return err
+			}
+		}
+		_, err := conn.Exec(ctx, "SET search_path = "+pgx.Identifier{schema}.Sanitize())
+		return err
+	})}
+	if cfg.BeforeConnect != nil {
+		opts = append(opts, stdlib.OptionBeforeConnect(cfg.BeforeConnect))
+	}
+	db := stdlib.OpenDB(*cfg.ConnConfig.Copy(), opts...)
 	defer func() { _ = db.Close() }()
 	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName(pgschema.Migrations), goose.WithDisableGlobalRegistry(true))
 	if errors.Is(err, goose.ErrNoMigrations) {

@@ -10,7 +10,7 @@ import (
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
 // If an old event must have content to be upcast, its type is included, and functions are called for the resulting

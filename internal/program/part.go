@@ -7,15 +7,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // Deadline is a time field of a state, and the command that is sent at that time.
@@ -31,8 +30,6 @@ type Part struct {
 	Err error
 	// Options are those of the collection of Type's streams. It has one if List is not nil.
 	collection.Options
-	// Metrics are those by which variants of Type are compared.
-	Metrics []compare.Metric
 	// Deadlines are the commands that are sent to the list's streams at certain times.
 	Deadlines []Deadline
 
@@ -41,13 +38,11 @@ type Part struct {
 	Projection *postgres.Projection
 	Reactor    *reactor.Spec
 	Subscriber *subscribe.Spec
-	Query      *query.Operation
+	Query      *reads.Operation
 	Composite  *compose.Route
 	// Policies is the text of Cedar policies, which are added to the built-in ones.
 	Policies string
 	// Schema has .proto files, of which only the comments are used.
 	Schema fs.FS
 	Import *producer.Import
-	// Accounts and Experiments add these parts of cqrsflow itself.
-	Accounts, Experiments bool
 }

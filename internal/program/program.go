@@ -7,29 +7,23 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres/states"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
-	"github.com/cqrsflow/cqrsflow/domain/user"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/services/compose"
 )
 
 // Set is a whole program: cqrsflow's own parts, and those that were added. It never changes.
 type Set struct {
-	// Types are all aggregate types, except the benchmarks'.
-	Types []*aggregates.Type
-	// Accounts and Experiments report whether the program has these parts of cqrsflow itself.
-	Accounts, Experiments bool
-	// Metrics are those of the program, by aggregate type.
-	Metrics map[string][]compare.Metric
-	Lists   []*collection.Collection
+	// Types are all aggregate types. Closed are those among them that the HTTP API does not serve.
+	Types, Closed []*aggregates.Type
+	Lists         []*collection.Collection
 	// Projections are those of the read models, except those of Lists.
 	Projections []postgres.Projection
 	Reactors    []Reactor
@@ -61,17 +55,17 @@ type Subscriber struct {
 
 // Query is a query with its read model.
 type Query struct {
-	query.Operation
-	Reads query.Model
+	reads.Operation
+	Reads reads.Model
 	// Action is its name in policies.
 	Action string
 }
 
 // Models returns all read models, including those of lists, with the aggregate types that they read.
-func (s *Set) Models() []query.Model {
-	var out []query.Model
+func (s *Set) Models() []reads.Model {
+	var out []reads.Model
 	for _, p := range s.ReadModels() {
-		out = append(out, query.Model{Name: p.Model.Name(), Aggregates: p.Aggregates})
+		out = append(out, reads.Model{Name: p.Model.Name(), Aggregates: p.Aggregates})
 	}
 	return out
 }
@@ -97,9 +91,9 @@ func (s *Set) Paths() []string {
 	return out
 }
 
-// Open returns the aggregate types whose streams are open to every caller of the API. Those of users are not.
+// Open returns the aggregate types whose streams are open to every caller of the API.
 func (s *Set) Open() []*aggregates.Type {
-	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool { return s.Accounts && t.Name == user.Name })
+	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool { return slices.Contains(s.Closed, t) })
 }
 
 // Names returns the names of the aggregate types, as topology.New takes them.
@@ -132,12 +126,10 @@ func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
 
 // Built describes what cqrsflow has without additions.
 type Built struct {
-	Types       []*aggregates.Type
-	Projections []postgres.Projection
+	Types, Closed []*aggregates.Type
+	Projections   []postgres.Projection
 	// Others are further names of consumer groups. Paths are the paths of the HTTP API. Both are taken.
 	Others, Paths []string
-	// Accounts and Experiments are those of the Set.
-	Accounts, Experiments bool
 }
 
 // New returns the program with the parts that it adds. Their order does not matter. Errors wrap event.ErrConfig, and

@@ -13,15 +13,21 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
+
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/query"
+
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
@@ -43,8 +49,8 @@ func shipping() reactor.Spec {
 	}}
 }
 
-func ask(path, model string) query.Operation {
-	return query.Spec[int]{Path: path, Model: model, Answer: func(context.Context, *query.Request) (int, error) { return 1, nil }}.Operation()
+func ask(path, model string) reads.Operation {
+	return reads.OperationOf(query.Spec[int]{Path: path, Model: model, Answer: func(context.Context, *query.Request) (int, error) { return 1, nil }})
 }
 
 func withList(t *aggregates.Type, fields ...string) Part {
@@ -62,7 +68,7 @@ func TestResolve(t *testing.T) {
 	if p := s.Projections[0]; !slices.Equal(p.Aggregates, []string{"customer", "order"}) || !slices.Equal(p.Wants["order"], []string{"order.v1.OrderAnnotated", "order.v2.OrderAnnotated"}) {
 		t.Errorf("the read model reads %v", p.Wants)
 	}
-	if r := s.Reactors[0].Configure(reactor.Config{}); !slices.Equal(r.Targets, []string{"order"}) || !slices.Equal(r.Wants["order"], []string{"order.v1.OrderPaid"}) {
+	if r := s.Reactors[0].Configure(reactors.Config{}); !slices.Equal(r.Targets, []string{"order"}) || !slices.Equal(r.Wants["order"], []string{"order.v1.OrderPaid"}) {
 		t.Errorf("the reactor reads %v and sends to %v", r.Wants, r.Targets)
 	}
 	if a := s.Queries[0]; a.Action != "notes.read" || !slices.Equal(a.Reads.Aggregates, []string{"customer", "order"}) {
@@ -120,31 +126,31 @@ func TestMistakes(t *testing.T) {
 	}
 	fine := model(func(*postgres.Spec) {})
 	nobody := postgres.Projection{Model: sales.Daily.Model(), Aggregates: []string{"tikcet"}}
-	empty := query.Spec[int]{Path: "/v1/notes", Model: "notes"}.Operation()
+	empty := reads.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
-		`the list of orders: order.v1.OrderState has no field "colour"`:                                                {withList(order, "colour")},
-		`add cqrsflow.List("placedAt")`:                                                                                {{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
-		`the deadline placedAt of orders must be a field of their list`:                                                {{Type: order, Options: collection.Options{List: []string{}}, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
-		`the deadline status of orders must be a google.protobuf.Timestamp`:                                            {{Type: order, Options: collection.Options{List: []string{"status"}}, Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}}}}},
-		`sends order.v1.OrderPaid, which is not one of their commands`:                                                 {{Type: order, Options: collection.Options{List: []string{"placedAt"}}, Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}}}}},
-		`the read model "orders" needs another name: it is the plural of order`:                                        {model(func(m *postgres.Spec) { m.Name = "orders" })},
-		`the read model "notes" needs another name: a read model of this program has this one`:                         {fine, fine},
-		`the read model "customers" needs another name: it is the plural`:                                              {model(func(m *postgres.Spec) { m.Name = "customers" })},
-		`the read model "claims" needs another name: a read model of cqrsflow`:                                         {model(func(m *postgres.Spec) { m.Name = "claims" })},
-		`cannot both have the view "daily_sales"`:                                                                      {model(func(m *postgres.Spec) { m.Views = map[string]string{"daily_sales": "notes"} })},
-		`shape is 0; it must be 1 or more`:                                                                             {model(func(m *postgres.Spec) { m.Shape = 0 })},
-		`it has no migrations`:                                                                                         {model(func(m *postgres.Spec) { m.Migrations = nil })},
-		`use fs.Sub to select a subdirectory`:                                                                          {model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} })},
-		`reads no events`:                                                                                              {model(func(m *postgres.Spec) { m.On = nil })},
-		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`:                                 {model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" })},
-		`reads the aggregate type "tikcet", which is not registered; registered are user, experiment, order, customer`: {{Projection: &nobody}},
-		`the reactor "shipping" needs another name: a reactor of this program`:                                         {react(func(*reactor.Spec) {}), react(func(*reactor.Spec) {})},
-		`the reactor "notes" needs another name: a read model of this program has this one`:                            {fine, react(func(r *reactor.Spec) { r.Name = "notes" })},
-		`the reactor "purchases" needs another name: cqrsflow`:                                                         {react(func(r *reactor.Spec) { r.Name = "purchases" })},
-		`reactor "Ship": Name is "Ship"; it must be lower case`:                                                        {react(func(r *reactor.Spec) { r.Name = "Ship" })},
-		`sends order.v1.OrderPaid, a command that no aggregate registers`:                                              {react(func(r *reactor.Spec) { r.On[0].Command = "order.v1.OrderPaid" })},
-		`an old type that functions receive as order.v2.OrderAnnotated`:                                                {model(func(m *postgres.Spec) { m.On[0].Event = "order.v1.OrderAnnotated" })},
-		`reacts to events of the type order.v1.PayOrder, which no aggregate registers`:                                 {react(func(r *reactor.Spec) { r.On[0].Event = "order.v1.PayOrder" })},
+		`the list of orders: order.v1.OrderState has no field "colour"`:                              {withList(order, "colour")},
+		`add cqrsflow.List("placedAt")`:                                                              {{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
+		`the deadline placedAt of orders must be a field of their list`:                              {{Type: order, Options: collection.Options{List: []string{}}, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
+		`the deadline status of orders must be a google.protobuf.Timestamp`:                          {{Type: order, Options: collection.Options{List: []string{"status"}}, Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}}}}},
+		`sends order.v1.OrderPaid, which is not one of their commands`:                               {{Type: order, Options: collection.Options{List: []string{"placedAt"}}, Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}}}}},
+		`the read model "orders" needs another name: it is the plural of order`:                      {model(func(m *postgres.Spec) { m.Name = "orders" })},
+		`the read model "notes" needs another name: a read model of this program has this one`:       {fine, fine},
+		`the read model "customers" needs another name: it is the plural`:                            {model(func(m *postgres.Spec) { m.Name = "customers" })},
+		`the read model "claims" needs another name: a read model of cqrsflow`:                       {model(func(m *postgres.Spec) { m.Name = "claims" })},
+		`cannot both have the view "daily_sales"`:                                                    {model(func(m *postgres.Spec) { m.Views = map[string]string{"daily_sales": "notes"} })},
+		`shape is 0; it must be 1 or more`:                                                           {model(func(m *postgres.Spec) { m.Shape = 0 })},
+		`it has no migrations`:                                                                       {model(func(m *postgres.Spec) { m.Migrations = nil })},
+		`use fs.Sub to select a subdirectory`:                                                        {model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} })},
+		`reads no events`:                                                                            {model(func(m *postgres.Spec) { m.On = nil })},
+		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`:               {model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" })},
+		`reads the aggregate type "tikcet", which is not registered; registered are order, customer`: {{Projection: &nobody}},
+		`the reactor "shipping" needs another name: a reactor of this program`:                       {react(func(*reactor.Spec) {}), react(func(*reactor.Spec) {})},
+		`the reactor "notes" needs another name: a read model of this program has this one`:          {fine, react(func(r *reactor.Spec) { r.Name = "notes" })},
+		`the reactor "purchases" needs another name: cqrsflow`:                                       {react(func(r *reactor.Spec) { r.Name = "purchases" })},
+		`reactor "Ship": Name is "Ship"; it must be lower case`:                                      {react(func(r *reactor.Spec) { r.Name = "Ship" })},
+		`sends order.v1.OrderPaid, a command that no aggregate registers`:                            {react(func(r *reactor.Spec) { r.On[0].Command = "order.v1.OrderPaid" })},
+		`an old type that functions receive as order.v2.OrderAnnotated`:                              {model(func(m *postgres.Spec) { m.On[0].Event = "order.v1.OrderAnnotated" })},
+		`reacts to events of the type order.v1.PayOrder, which no aggregate registers`:               {react(func(r *reactor.Spec) { r.On[0].Event = "order.v1.PayOrder" })},
 		`Wants is empty`: {react(func(r *reactor.Spec) { r.On = nil })},
 		`reads the read model "nots", which this program does not add; it adds notes`: {fine, asked("/v1/notes", "nots")},
 		`which this program does not add; it adds none`:                               {asked("/v1/notes", "notes")},
@@ -198,12 +204,11 @@ func TestTypesAreAdded(t *testing.T) {
 		t.Errorf("a state with a version of its own: %v", err)
 	}
 	ticket := named("ticket", "tickets")
-	b.Accounts = true
 	s, err := New(b, Part{Type: ticket}, Part{Type: named("fish", "fish")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := s.Lookup("tickets"); got != ticket || !slices.Equal(s.Names(), []string{"user", "experiment", "order", "customer", "ticket", "fish"}) {
+	if got, _ := s.Lookup("tickets"); got != ticket || !slices.Equal(s.Names(), []string{"order", "customer", "ticket", "fish"}) {
 		t.Errorf("there are %v", s.Names())
 	}
 	// Nothing about users is open, and nothing else is closed.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres/states"
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/subscribers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
@@ -29,7 +29,7 @@ type resolver struct {
 
 // resolve checks the parts and returns them as a Set. Errors wrap event.ErrConfig.
 func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
-	r := &resolver{answered: b.Paths, names: map[string]string{}, views: map[string]string{}, set: Set{Types: types, Accounts: b.Accounts, Experiments: b.Experiments, Comments: map[string]string{}, Metrics: map[string][]compare.Metric{}}}
+	r := &resolver{answered: b.Paths, names: map[string]string{}, views: map[string]string{}, set: Set{Types: types, Closed: b.Closed, Comments: map[string]string{}}}
 	for _, name := range b.Others {
 		r.names[name] = "cqrsflow"
 	}
@@ -51,9 +51,6 @@ func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
 		}
 		if p.Import != nil {
 			r.set.Imports = append(r.set.Imports, *p.Import)
-		}
-		if len(p.Metrics) > 0 {
-			r.set.Metrics[p.Type.Name] = p.Metrics
 		}
 		if p.Schema != nil {
 			if err := readComments(p.Schema, r.set.Comments); err != nil {
@@ -181,7 +178,7 @@ func (r *resolver) subscriber(p Part) error {
 	if p.Subscriber == nil {
 		return nil
 	}
-	made := Subscriber{Spec: *p.Subscriber, Projection: postgres.Projection{Model: p.Subscriber.Model()}}
+	made := Subscriber{Spec: *p.Subscriber, Projection: postgres.Projection{Model: subscribers.Model(*p.Subscriber)}}
 	if err := postgres.CheckModel(made.Projection.Model); err != nil {
 		return err
 	}
@@ -225,7 +222,7 @@ func (r *resolver) reactor(p Part) error {
 	if made.Wants, missing = sources(r.set.Types, events); missing != "" {
 		return bad("the reactor %s reacts to events of the type %s", made.Name, missing)
 	}
-	if _, err := reactor.New(made.Configure(reactor.Config{Aggregates: r.set.ByName()})); err != nil {
+	if _, err := reactors.New(made.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {
 		return err
 	}
 	r.set.Reactors = append(r.set.Reactors, made)
@@ -233,8 +230,8 @@ func (r *resolver) reactor(p Part) error {
 }
 
 // Configure returns base with the reactor's own fields set. base has everything else, such as how to reach Kafka.
-func (r Reactor) Configure(base reactor.Config) reactor.Config {
-	base.Name, base.First, base.MaxReactions, base.Wants, base.React = r.Name, r.First, r.MaxReactions, r.Wants, r.Reaction(r.Targets)
+func (r Reactor) Configure(base reactors.Config) reactors.Config {
+	base.Name, base.First, base.MaxReactions, base.Wants, base.React = r.Name, r.First, r.MaxReactions, r.Wants, reactors.ReactionOf(r.Spec, r.Targets)
 	base.Targets = slices.Compact(slices.Sorted(maps.Values(r.Targets)))
 	return base
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/schemas/record"
+	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 // Report is the result of a comparison.
@@ -36,9 +36,9 @@ func Stream(ctx context.Context, l Log, pool pgschema.DB, t *aggregates.Type, id
 		return nil, err
 	}
 	var recorded []event.Envelope
-	h := query.NewHistory(pool, t)
+	h := reads.NewHistory(pool, t)
 	for more := true; more; {
-		var page []query.Event
+		var page []reads.Event
 		page, more, err = h.Events(ctx, t.Name, id, event.Version(len(recorded)), 1000)
 		if errors.Is(err, event.ErrNotFound) && len(recorded) == 0 {
 			break

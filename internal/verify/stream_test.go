@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
 func TestCompare(t *testing.T) {

@@ -20,8 +20,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+
+	embedded "github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -51,10 +53,10 @@ func Given(t testing.TB, m postgres.ReadModel) *Model {
 		t.Fatalf("PostgreSQL for a test: %v", err)
 	}
 	t.Cleanup(func() { _ = server.Close() })
-	if err := postgres.Migrate(ctx, postgres.Config{URL: server.URL()}, m); err != nil {
+	if err := pgstore.Migrate(ctx, pgstore.Config{URL: server.URL()}, m); err != nil {
 		t.Fatal(err)
 	}
-	store, err := postgres.Open(ctx, postgres.Config{URL: server.URL(), Logger: quiet})
+	store, err := pgstore.Open(ctx, pgstore.Config{URL: server.URL(), Logger: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,11 +2,17 @@
 package main
 
 import (
-	"github.com/cqrsflow/cqrsflow"
-
 	"example.com/shop/desk"
 	"example.com/shop/device"
 	"example.com/shop/ticket"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/embedded"
+	"github.com/cqrsflow/cqrsflow/gateway"
+
 	ticketv1 "example.com/shop/ticket/v1"
 )
 
@@ -22,7 +28,7 @@ var parts = []cqrsflow.Part{
 	cqrsflow.Reactor(desk.Serials),
 	cqrsflow.Subscriber(desk.Surveys),
 	cqrsflow.Policies(desk.Policies),
-	cqrsflow.Accounts(),
+	accounts.Part(), gateway.Part(), console.Part(), embedded.Servers(),
 }
 
-func main() { cqrsflow.Main(parts...) }
+func main() { cli.Main(parts...) }

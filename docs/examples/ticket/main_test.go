@@ -6,16 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"example.com/shop/desk"
+	"example.com/shop/device"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/query"
 
-	"example.com/shop/desk"
-	"example.com/shop/device"
 	devicev1 "example.com/shop/device/v1"
 	"example.com/shop/ticket"
+
 	ticketv1 "example.com/shop/ticket/v1"
 )
 
@@ -23,7 +26,7 @@ var sent = make(chan string, 100)
 
 func TestMain(m *testing.M) {
 	desk.Send = func(_ context.Context, id, _ string) error { sent <- id; return nil }
-	cqrsflowtest.Main(m, parts...)
+	cqrsflowtest.Main(m, cqrsflow.Config{}, parts...)
 }
 
 func TestSurvey(t *testing.T) {
@@ -48,27 +51,27 @@ func TestBusiest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got desk.Customers
-	system.Get(t, "/v1/open-tickets", opened.Position, &got)
+	got, err := cqrsflow.Ask(t.Context(), system.App, desk.Busiest, query.After(opened.Position))
 	// The position says nothing about the tickets of other tests.
-	if !slices.Contains(got.Items, desk.Customer{Customer: "ada", Tickets: 1}) {
-		t.Errorf("customers with open tickets: %+v", got)
+	if err != nil || !slices.Contains(got.Items, desk.Customer{Customer: "ada", Tickets: 1}) {
+		t.Errorf("customers with open tickets: %+v, %v", got, err)
 	}
 }
 
 func TestSearch(t *testing.T) {
-	system, tickets := cqrsflowtest.Start(t), cqrsflowtest.Client(t, ticket.Aggregate)
-	opened, err := tickets.Do(t.Context(), "t-3", &ticketv1.Open{Subject: "The coffee machine leaks", Customer: "cleo"})
+	opened, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-3", &ticketv1.Open{Subject: "The coffee machine leaks", Customer: "cleo"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got struct {
-		Items []struct{ ID string }
-		Total int
+	var found []event.StreamID
+	for row, err := range cqrsflowtest.Read(t, ticket.Aggregate).List(t.Context(), query.Search("coffee mach"), query.After(opened.Position)) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		found = append(found, row.ID)
 	}
-	system.Get(t, "/v1/tickets?q=coffee+mach", opened.Position, &got)
-	if len(got.Items) != 1 || got.Items[0].ID != "t-3" || got.Total != 1 {
-		t.Errorf("the search finds %+v", got)
+	if !slices.Equal(found, []event.StreamID{"t-3"}) {
+		t.Errorf("the search finds %v", found)
 	}
 }
 
@@ -77,8 +80,7 @@ func TestDeadline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	type state struct{ Closed bool }
-	cqrsflowtest.Await(t, "/v1/tickets/t-2", func(s state) bool { return s.Closed })
+	cqrsflowtest.Await(t, ticket.Aggregate, "t-2", (*ticketv1.State).GetClosed)
 }
 
 // Of two devices with the same serial number, the second is withdrawn.
@@ -95,12 +97,8 @@ func TestSerialNumber(t *testing.T) {
 		if tc.id == "d-1" {
 			continue
 		}
-		var got struct {
-			Items []struct{ ID, DuplicateOf string }
-		}
-		cqrsflowtest.Start(t).Get(t, "/v1/devices?serialNumber=XJ-900&duplicateOf=d-1", last.Position, &got)
-		if len(got.Items) != 1 || got.Items[0].ID != "d-2" {
-			t.Errorf("duplicates: %+v", got)
+		if got, err := cqrsflowtest.Read(t, device.Aggregate).State(t.Context(), tc.id, query.After(last.Position)); err != nil || got.State.DuplicateOf != "d-1" {
+			t.Errorf("the duplicate is %+v, %v", got, err)
 		}
 	}
 }

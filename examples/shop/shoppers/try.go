@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/experiment"
+	"github.com/cqrsflow/cqrsflow/experiments"
 )
 
 // patience is how long an experiment that has been started may take until every part of the shop knows it.
@@ -21,8 +21,8 @@ const patience = 10 * time.Second
 // Try lets the customers come to a shop that runs an experiment on orders by customer. If the experiment has just been
 // started, it waits until the shop assigns variants.
 func (v *Visits) Try(ctx context.Context, shop Server, id string) (r Report, err error) {
-	var x experiment.State     // from the read model
-	var shown experiment.Shown // from what assigns variants to commands
+	var x experiments.State           // from the read model
+	var shown struct{ Status string } // from what assigns variants to commands
 	for began := time.Now(); ; {
 		if err := shop.get(ctx, "/v1/experiments/"+id, &x); err != nil {
 			return r, err
@@ -30,7 +30,7 @@ func (v *Visits) Try(ctx context.Context, shop Server, id string) (r Report, err
 		if err := shop.get(ctx, "/v1/experiments/"+id+"/assignment?unit=shopper", &shown); err != nil {
 			return r, err
 		}
-		if x.Status == experiment.Running && shown.Status == experiment.Running || x.Status == experiment.Stopped || time.Since(began) > patience {
+		if x.Status == "running" && shown.Status == "running" || x.Status == "stopped" || time.Since(began) > patience {
 			break
 		}
 		select {
@@ -39,7 +39,7 @@ func (v *Visits) Try(ctx context.Context, shop Server, id string) (r Report, err
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-	if x.Status != experiment.Running || x.Plan.Aggregate != order.Name || x.Plan.Unit != experiment.Customer {
+	if x.Status != "running" || x.Plan.Aggregate != order.Name || x.Plan.Unit != "customer" {
 		return r, fmt.Errorf("experiment %s is %s, on %q by %s; start one on order by customer", id, x.Status, x.Plan.Aggregate, x.Plan.Unit)
 	}
 	v.Occasion = id

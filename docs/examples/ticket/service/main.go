@@ -12,6 +12,8 @@ import (
 	"example.com/shop/ticket"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
@@ -20,12 +22,14 @@ func main() {
 	defer stop()
 	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login},
 		cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer"), cqrsflow.Search("subject")),
-		cqrsflow.Policies(ticket.Policies)) // users see and change only their own tickets
+		cqrsflow.Policies(ticket.Policies), // users see and change only their own tickets
+		console.Part(), embedded.Servers()) // Kafka and PostgreSQL, until Config names your own
 	if err != nil {
 		log.Fatal(err)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", app) // GET /v1/tickets?q=printer&facets=customer
+	mux.Handle("/console/", app)
 	mux.Handle("POST /complaints/{id}", complaints(app))
 	go func() { log.Fatal(http.ListenAndServe("localhost:8000", mux)) }()
 	if err := app.Run(ctx); err != nil {

@@ -1,0 +1,184 @@
+package accounts
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/command"
+)
+
+// userCmd has the commands about users. They use the operations port of a process with the role identity.
+type userCmd struct {
+	Create      userCreateCmd      `cmd:"" help:"Create a user, such as the first administrator, whose e-mail address need not be confirmed."`
+	List        userListCmd        `cmd:"" help:"List users, latest first."`
+	Roles       userRolesCmd       `cmd:"" help:"Replace the roles of a user, effective immediately."`
+	Lock        userLockCmd        `cmd:"" help:"Lock a user and end all sessions of the user."`
+	Unlock      userUnlockCmd      `cmd:"" help:"Unlock a user who was locked or has no login attempts left."`
+	ResetFactor userResetFactorCmd `cmd:"" help:"Remove a user's lost second factor and its recovery codes, and end all sessions of the user. The user is notified by mail."`
+	Forget      userForgetCmd      `cmd:"" help:"Delete a user and all personal data permanently. Prints a receipt."`
+}
+
+func newUserCmd() userCmd {
+	f := func() command.OpsFlags { return command.OpsFlags{Settings: command.NewSettings("General", "Client")} }
+	one := func() oneUserFlags { return oneUserFlags{OpsFlags: f()} }
+	return userCmd{Create: userCreateCmd{OpsFlags: f()}, List: userListCmd{OpsFlags: f()}, Roles: userRolesCmd{oneUserFlags: one()},
+		Lock: userLockCmd{oneUserFlags: one()}, Unlock: userUnlockCmd{oneUserFlags: one()}, ResetFactor: userResetFactorCmd{oneUserFlags: one()},
+		Forget: userForgetCmd{oneUserFlags: one()}}
+}
+
+// oneUserFlags are the flags of commands about one user.
+type oneUserFlags struct {
+	command.OpsFlags
+	User string `arg:"" help:"The user's ID, as in 'user list', or e-mail address."`
+}
+
+// act sends a request about the user, whom it looks up first if an address is given.
+func (f *oneUserFlags) act(e *command.Env, what string, in, out any) error {
+	byAddress := strings.Contains(f.User, "@")
+	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
+		return command.UsageError{Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User)}
+	}
+	api, err := f.Ops(e, "user "+what)
+	if err != nil {
+		return err
+	}
+	if byAddress {
+		var found identity.Users
+		if err := api.Call(e.Ctx, http.MethodGet, "/users", url.Values{"email": {f.User}}, nil, &found); err != nil {
+			return err
+		}
+		if len(found.Items) == 0 {
+			return fmt.Errorf("%w: no user with the address %s", event.ErrNotFound, f.User)
+		}
+		f.User = found.Items[0].ID
+	}
+	if err := api.Post(e.Ctx, "/users/"+url.PathEscape(f.User)+"/"+what, in, out); err != nil || out != nil {
+		return err
+	}
+	return f.Print(e, map[string]string{"user": f.User, "done": what}, func(w io.Writer) { fmt.Fprintf(w, "%s: done\n", f.User) })
+}
+
+type userCreateCmd struct {
+	command.OpsFlags
+	Email         string   `arg:"" help:"E-mail address of the user."`
+	Name          string   `required:"" help:"Name of the user."`
+	Roles         []string `help:"Roles of the user: admin, auditor, clerk, customer, and those in identity.roles."`
+	PasswordStdin bool     `name:"password-stdin" help:"Read the password from standard input. Otherwise a password is generated and printed."`
+}
+
+func (c *userCreateCmd) Run(e *command.Env) error {
+	api, err := c.Ops(e, "user create")
+	if err != nil {
+		return err
+	}
+	made := struct {
+		ID       string `json:"id"`
+		Password string `json:"password,omitempty"`
+	}{Password: rand.Text()}
+	plain := made.Password
+	if c.PasswordStdin {
+		b, err := io.ReadAll(io.LimitReader(e.Stdin, 64<<10))
+		if err != nil {
+			return fmt.Errorf("read the password: %w", err)
+		}
+		plain, made.Password = strings.TrimRight(string(b), "\r\n"), ""
+		if plain == "" {
+			return command.UsageError{Err: errors.New("no password on standard input")}
+		}
+	}
+	in := map[string]any{"email": c.Email, "name": c.Name, "password": plain, "roles": c.Roles}
+	if err := api.Post(e.Ctx, "/users", in, &made); err != nil {
+		return err
+	}
+	return c.Print(e, made, func(w io.Writer) {
+		fmt.Fprintf(w, "user\t%s\n", made.ID)
+		if made.Password != "" {
+			fmt.Fprintf(w, "password\t%s\n", made.Password)
+		}
+	})
+}
+
+type userListCmd struct {
+	command.OpsFlags
+}
+
+func (c *userListCmd) Run(e *command.Env) error {
+	api, err := c.Ops(e, "user list")
+	if err != nil {
+		return err
+	}
+	all := []identity.User{}
+	for query := (url.Values{"limit": {"200"}}); ; {
+		var page identity.Users
+		if err := api.Call(e.Ctx, http.MethodGet, "/users", query, nil, &page); err != nil {
+			return err
+		}
+		all = append(all, page.Items...)
+		if page.Cursor == "" {
+			break
+		}
+		query.Set("cursor", page.Cursor)
+	}
+	return c.Print(e, all, func(w io.Writer) {
+		fmt.Fprintln(w, "USER\tE-MAIL\tSTATUS\tROLES\tTOTP\tREGISTERED")
+		for _, u := range all {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%t\t%s\n", u.ID, u.Email, u.Status, strings.Join(u.Roles, ","), u.TOTP, u.RegisteredAt.UTC().Format("2006-01-02T15:04:05Z"))
+		}
+	})
+}
+
+type userRolesCmd struct {
+	oneUserFlags
+	Roles []string `arg:"" optional:"" help:"The new roles: admin, auditor, clerk, customer, and those in identity.roles; without any, all roles are removed."`
+}
+
+func (c *userRolesCmd) Run(e *command.Env) error {
+	return c.act(e, "roles", map[string]any{"roles": append([]string{}, c.Roles...)}, nil)
+}
+
+type userLockCmd struct {
+	oneUserFlags
+	Reason string `default:"locked_by_operator" help:"The reason, as one word such as reported_stolen."`
+}
+
+func (c *userLockCmd) Run(e *command.Env) error {
+	return c.act(e, "lock", map[string]string{"reason": c.Reason}, nil)
+}
+
+type userUnlockCmd struct{ oneUserFlags }
+
+func (c *userUnlockCmd) Run(e *command.Env) error { return c.act(e, "unlock", struct{}{}, nil) }
+
+type userResetFactorCmd struct{ oneUserFlags }
+
+func (c *userResetFactorCmd) Run(e *command.Env) error {
+	return c.act(e, "reset-factor", struct{}{}, nil)
+}
+
+type userForgetCmd struct {
+	oneUserFlags
+	Yes bool `help:"Confirm that the user is erased. This cannot be undone."`
+}
+
+func (c *userForgetCmd) Run(e *command.Env) error {
+	if !c.Yes {
+		return command.UsageError{Err: fmt.Errorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User)}
+	}
+	var r identity.Receipt
+	if err := c.act(e, "forget", struct{}{}, &r); err != nil {
+		return err
+	}
+	return c.Print(e, r, func(w io.Writer) {
+		fmt.Fprintf(w, "user\t%s\nerased\t%s\n", r.User, r.ErasedAt.Format("2006-01-02T15:04:05.000Z"))
+		if r.Again {
+			fmt.Fprintln(w, "The user had already been erased.")
+		}
+	})
+}

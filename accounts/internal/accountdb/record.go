@@ -1,0 +1,82 @@
+package accountdb
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+type changedBy struct{}
+
+// By returns a context whose changes the audit attributes to who: a user's ID, or "operator".
+func By(ctx context.Context, who string) context.Context {
+	return context.WithValue(ctx, changedBy{}, who)
+}
+
+// record adds the statements that record a change for the audit, and for Kafka. Attempts and refreshes are no changes, and
+// only in the program's log: anybody on the internet can cause any number of them.
+func record(ctx context.Context, b *pgx.Batch, id string, version int64, at time.Time, state proto.Message, events []proto.Message) {
+	by, _ := ctx.Value(changedBy{}).(string)
+	for _, e := range events {
+		userID, session := id, ""
+		switch e := e.(type) {
+		case *userv1.UserRegistered, *userv1.RolesSet, *userv1.UserErased:
+			_, erased := e.(*userv1.UserErased)
+			b.Queue(`INSERT INTO {accounts}.outbox (user_id, version, roles, erased) VALUES ($1, $2, $3, $4)
+				ON CONFLICT (user_id) DO UPDATE SET version = excluded.version, roles = excluded.roles, erased = excluded.erased`,
+				id, version, append([]string{}, state.(*userv1.UserState).GetRoles()...), erased)
+		case *userv1.PasswordRehashed, *userv1.PasswordChanged, *userv1.PasswordResetRequested, *userv1.PasswordReset, *userv1.TotpEnrolmentBegun,
+			*userv1.TotpActivated, *userv1.TotpRemoved, *userv1.RecoveryCodesReplaced, *userv1.DeviceRemembered, *userv1.UserLocked, *userv1.UserUnlocked,
+			*userv1.UserRenamed, *userv1.EmailChangeRequested, *userv1.EmailChanged:
+		case *sessionv1.SessionStarted:
+			userID, session = e.GetUser(), id
+		case *sessionv1.SessionRevoked:
+			userID, session = e.GetUser(), id
+		default:
+			continue
+		}
+		b.Queue(`INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by) VALUES ($1, $2, nullif($3, ''), $4, $5)`,
+			at, userID, session, string(e.ProtoReflect().Descriptor().Name()), by)
+	}
+}
+
+// Change is a change of a user that Kafka does not know yet.
+type Change struct {
+	User    string
+	Version int64
+	Roles   []string
+	Erased  bool
+}
+
+// Pending returns at most 100 changes that Kafka does not know yet, of one user or, if the ID is empty, of all.
+func (s *Store) Pending(ctx context.Context, id string) ([]Change, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT user_id, version, roles, erased FROM {accounts}.outbox WHERE $1 IN ('', user_id) LIMIT 100`, id) // CollectRows returns its error
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Change])
+	return out, fault(err)
+}
+
+// Sent removes a change that Kafka knows, unless there has been another one since.
+func (s *Store) Sent(ctx context.Context, c Change) error {
+	_, err := s.pool.Exec(ctx, `DELETE FROM {accounts}.outbox WHERE user_id = $1 AND version = $2`, c.User, c.Version)
+	return fault(err)
+}
+
+// ErasedAt returns when a user was erased, or event.ErrNotFound.
+func (s *Store) ErasedAt(ctx context.Context, id string) (at time.Time, err error) {
+	rows, _ := s.pool.Query(ctx, `SELECT at FROM {accounts}.audit WHERE user_id = $1 AND event = 'UserErased'`, id) // CollectRows returns its error
+	found, err := pgx.CollectRows(rows, pgx.RowTo[time.Time])
+	switch {
+	case err != nil:
+		return at, fault(err)
+	case len(found) == 0:
+		return at, fmt.Errorf("%w: the erasure of user %s", event.ErrNotFound, id)
+	}
+	return found[0].UTC(), nil
+}

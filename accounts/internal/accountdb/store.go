@@ -1,0 +1,93 @@
+package accountdb
+
+import (
+	"cmp"
+	"context"
+	"embed"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/session"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/source"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
+	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+//go:embed migrations/*.sql
+var migrations embed.FS
+
+// migrationLock is the key of the advisory lock that lets one process migrate at a time.
+const migrationLock = 0x6371727361 // "cqrsa"
+
+// Migrate creates or updates the tables, in the schema <prefix>_accounts. If another process is migrating, it waits. Errors wrap
+// event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
+func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
+	names := pgschema.Names{Prefix: prefix}
+	return pgmigrate.Schema{Names: names, Name: names.Accounts(), For: "the accounts", Lock: migrationLock, Files: migrations}.Up(ctx, db)
+}
+
+// Store has the tables. It is safe for concurrent use.
+type Store struct {
+	Users    Table[*userv1.UserState]
+	Sessions Table[*sessionv1.SessionState]
+	// Sources are network addresses, and Unknown e-mail addresses without an account. Both have IDs from which the address
+	// cannot be read.
+	Sources Table[*sourcev1.SourceState]
+	Unknown Table[*userv1.UserState]
+
+	pool  pgschema.DB
+	clock func() time.Time
+}
+
+const (
+	// patience is how long a transaction waits for a row that another one has locked.
+	patience = time.Second
+	// pinging is how long an idle connection may take to prove that it still works, and connecting how long a new one may
+	// take to open, unless the URL sets connect_timeout.
+	pinging, connecting = time.Second, 5 * time.Second
+)
+
+// PoolConfig returns the configuration of the pool that New takes. A transaction is on disk when it returns, also where the
+// server's default is another, because there is no log to repeat it from. Errors wrap event.ErrConfig.
+func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
+	cfg, err := db.Config()
+	if err != nil {
+		return nil, err
+	}
+	cfg.PingTimeout = pinging
+	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, connecting)
+	params := cfg.ConnConfig.RuntimeParams
+	params["application_name"] = "cqrsflow-accounts"
+	params["synchronous_commit"] = "on"
+	params["lock_timeout"] = fmt.Sprint(patience.Milliseconds())
+	params["idle_in_transaction_session_timeout"] = fmt.Sprint((10 * patience).Milliseconds())
+	return cfg, nil
+}
+
+// New returns a store that uses the pool, on a database that Migrate was called on. A clock replaces that of the database,
+// for tests; it is otherwise nil.
+func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
+	s := &Store{pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: prefix}}, clock: clock}
+	s.Users = Table[*userv1.UserState]{s, "users", user.Aggregate}
+	s.Unknown = Table[*userv1.UserState]{s, "unknown", user.Aggregate}
+	s.Sessions = Table[*sessionv1.SessionState]{s, "sessions", session.Aggregate}
+	s.Sources = Table[*sourcev1.SourceState]{s, "sources", source.Aggregate}
+	return s
+}
+
+// at returns the time of a decision: now, but never before the last one on the same row.
+func (s *Store) at(now, last time.Time) time.Time {
+	if s.clock != nil {
+		now = s.clock()
+	}
+	if now.Before(last) {
+		return last
+	}
+	return now.UTC()
+}

@@ -1,0 +1,32 @@
+package source
+
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/throttle"
+	"github.com/cqrsflow/cqrsflow/decider"
+	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+)
+
+// ForgottenAfter is the time after the last attempt at which earlier failures stop counting, because network addresses
+// change hands.
+const ForgottenAfter = 24 * time.Hour
+
+// Attempts defines how failures slow a source down. It has no ceiling, because many users may share an address.
+var Attempts = throttle.Policy{From: 20, First: time.Second, Longest: 15 * time.Minute}
+
+// Codes of rejections, with the commands that they reject. They are part of the API, and their meaning never changes.
+const (
+	// CodeTooManyAttempts: the source is slowed down (BeginAttempt).
+	CodeTooManyAttempts = throttle.CodeTooManyAttempts
+	// CodeAttemptExists: an attempt with that ID is open (BeginAttempt).
+	CodeAttemptExists = "attempt_already_exists"
+	// CodeAttemptNotFound: no attempt with that ID is open (CompleteAttempt).
+	CodeAttemptNotFound = "attempt_not_found"
+	// CodeAttemptExpired: the attempt took longer than 60 s (CompleteAttempt).
+	CodeAttemptExpired = "attempt_expired"
+)
+
+// Aggregate decides about a source. Decisions use the recorded time as
+// the current time, because clients cannot choose it.
+var Aggregate = decider.New[*sourcev1.SourceState]("source", decider.Handle(begin), decider.Handle(complete)).With(changes...)

@@ -1,0 +1,137 @@
+package user
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/throttle"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// The factors. A recovery code replaces a TOTP code, and is counted with it.
+const (
+	password     = "password"
+	totp         = "totp"
+	recoveryCode = "recovery_code"
+)
+
+func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
+	switch s := d.s.GetStatus(); {
+	case s == locked:
+		return nil, throttle.Refuse(Attempts.Longest)
+	case c.GetFactor() == password:
+	case s == absent:
+		return nil, d.exists()
+	case !d.s.GetTotp().GetActive():
+		return nil, d.noTotp()
+	}
+	g := guardOf(d.s, c.GetFactor())
+	if slices.ContainsFunc(g.GetOpen(), func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == c.GetAttempt() }) {
+		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
+	}
+	device := c.GetFactor() == password && d.knows(c.GetOrigin().GetDevice())
+	var last time.Time
+	if g.GetCountedAt() != nil {
+		last = g.GetCountedAt().AsTime()
+	}
+	if err := Attempts.Check(counted(g), last, d.now, device); err != nil {
+		return nil, err
+	}
+	var events decider.Events
+	for _, o := range g.GetOpen() {
+		if d.over(o.GetExpiresAt()) {
+			events = append(events, &userv1.AttemptExpired{Attempt: o.GetAttempt(), Factor: o.GetFactor(), NoticedAt: d.at})
+		}
+	}
+	return append(events, &userv1.AttemptBegun{Attempt: c.GetAttempt(), Factor: c.GetFactor(), KnownDevice: device,
+		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.at, ExpiresAt: d.in(throttle.Open)}), nil
+}
+
+func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, error) {
+	if c.GetResult() == "withdrawn" {
+		return d.withdraw(c)
+	}
+	succeeded := c.GetResult() == "succeeded"
+	if d.s.GetStatus() != absent || c.GetFactor() != password {
+		if err := d.open(); err != nil {
+			return nil, err
+		}
+	}
+	if err := d.verdict(c.GetAttempt(), c.GetFactor(), c.GetCredentialVersion()); err != nil {
+		return nil, err
+	}
+	if !succeeded {
+		return one(&userv1.AttemptFailed{Attempt: c.GetAttempt(), Factor: c.GetFactor(),
+			Origin: proto.CloneOf(c.GetOrigin()), FailedAt: d.at})
+	}
+	err := d.open()
+	switch {
+	case err != nil:
+	case c.GetFactor() == totp:
+		err = d.currentStep(c.GetTotpStep())
+	case c.GetFactor() == recoveryCode && !slices.ContainsFunc(d.s.GetRecoveryCodes(), func(code []byte) bool { return bytes.Equal(code, c.GetRecoveryCode()) }):
+		err = event.Reject(CodeRecoveryCodeInvalid, "user %s has no such recovery code, or it was used", d.id)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return one(&userv1.AttemptSucceeded{Attempt: c.GetAttempt(), Factor: c.GetFactor(), TotpStep: c.GetTotpStep(), RecoveryCode: c.GetRecoveryCode(),
+		Origin: proto.CloneOf(c.GetOrigin()), SucceededAt: d.at})
+}
+
+// verdict rejects a result that comes too late: it concerns an older version, or its attempt is not open.
+func (d decision) verdict(attempt, factor string, version int64) error {
+	current := d.s.GetCredentialVersion()
+	if factor != password {
+		current = d.s.GetSecondFactorVersion()
+	}
+	if version != current {
+		return event.Reject(CodeCredentialChanged, "attempt %s was verified against version %d; the current one is %d", attempt, version, current)
+	}
+	return d.isOpen(attempt, factor)
+}
+
+// withdraw ends an attempt in which nothing could be verified, so it is no failure. This works in every status.
+func (d decision) withdraw(c *userv1.CompleteAttempt) (decider.Events, error) {
+	if err := d.isOpen(c.GetAttempt(), c.GetFactor()); err != nil {
+		return nil, err
+	}
+	return one(&userv1.AttemptWithdrawn{Attempt: c.GetAttempt(), Factor: c.GetFactor(), WithdrawnAt: d.at})
+}
+
+// isOpen rejects an attempt that has not begun, has ended, or has taken too long.
+func (d decision) isOpen(attempt, factor string) error {
+	open := guardOf(d.s, factor).GetOpen()
+	i := slices.IndexFunc(open, func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == attempt && o.GetFactor() == factor })
+	switch {
+	case i < 0:
+		return event.Reject(CodeAttemptNotFound, "no attempt %s with %s is open", attempt, factor)
+	case d.over(open[i].GetExpiresAt()):
+		return event.Reject(CodeAttemptExpired, "attempt %s took longer than %v", attempt, throttle.Open)
+	}
+	return nil
+}
+
+func (d decision) knows(device []byte) bool {
+	return len(device) > 0 && deviceIndex(d.s, device) >= 0
+}
+
+// guardOf returns the counter for attempts with a factor, or nil if there were none.
+func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
+	if factor == password {
+		return s.GetPassword()
+	}
+	return s.GetSecondFactor()
+}
+
+// counted returns how many attempts count as failed. Open ones do until they have succeeded.
+func counted(g *userv1.Guard) int { return int(g.GetFailures()) + len(g.GetOpen()) }
+
+func deviceIndex(s *userv1.UserState, device []byte) int {
+	return slices.IndexFunc(s.GetDevices(), func(known *userv1.Device) bool { return bytes.Equal(known.GetDevice(), device) })
+}

@@ -1,0 +1,37 @@
+package user
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/throttle"
+	"github.com/cqrsflow/cqrsflow/decider"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// Limits for decisions.
+const (
+	// MailInterval is the minimum time between two mails of the same kind. The token of a password reset is protected
+	// for longer: see mayReplaceReset.
+	MailInterval = time.Minute
+	// EnrolmentOpen is how long a new seed can be activated.
+	EnrolmentOpen = 15 * time.Minute
+	// MaxAuthenticationAge is the maximum age of an authentication that permits changing a factor.
+	MaxAuthenticationAge = 5 * time.Minute
+	// ClockSkew is how far the clock of the server that authenticated may be ahead.
+	ClockSkew = time.Minute
+	// TotpPeriod is the length of a time step. TotpTolerance is how many steps a code may be away from the current one.
+	// The service accepts fewer, but an attempt may take a while.
+	TotpPeriod    = 30 * time.Second
+	TotpTolerance = 4
+	// MaxDevices is the number of devices that are remembered per user. A new one replaces the oldest.
+	MaxDevices = 10
+)
+
+// Attempts defines how failures slow an account down. Each factor is counted separately. Strangers cannot use up the last
+// failures before the ceiling, which are left to devices that the user has logged in from.
+var Attempts = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
+
+// Aggregate decides about a user. The state of a user who does not
+// exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
+var Aggregate = decider.New[*userv1.UserState]("user", slices.Concat(handlers, changes, attemptChanges)...)

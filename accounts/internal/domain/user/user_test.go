@@ -1,0 +1,132 @@
+package user_test
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+type command = decidertest.Command
+
+var epoch = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// at returns the n-th second. Each command and event of a test has a second of its own, so mixed-up times show.
+func at(n int) *timestamppb.Timestamp {
+	return timestamppb.New(epoch.Add(time.Duration(n) * time.Second))
+}
+
+// cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
+func cmd(n int, body proto.Message) command {
+	return command{Command: event.Command{Stream: "user-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime(), Principal: "service:identity"}, Body: body}
+}
+
+func hash(c byte) []byte { return bytes.Repeat([]byte{c}, 32) }
+
+func seconds(n int) *durationpb.Duration { return durationpb.New(time.Duration(n) * time.Second) }
+
+// step returns the time step of the n-th second.
+func step(n int) int64 { return at(n).GetSeconds() / 30 }
+
+var (
+	laptop = &typev1.Origin{Source: hash('s'), Device: hash('l'), DeviceLabel: "laptop"}
+	codes  = [][]byte{hash('1'), hash('2'), hash('3')}
+)
+
+// by returns an authentication in the n-th second.
+func by(n int, methods ...string) *typev1.Authentication {
+	return &typev1.Authentication{Session: "session-1", AuthenticatedAt: at(n), Methods: methods}
+}
+
+// begin and complete return the commands of a login.
+func begin(attempt, factor string) *userv1.BeginAttempt {
+	return &userv1.BeginAttempt{Attempt: attempt, Factor: factor, Origin: laptop}
+}
+
+func complete(attempt, factor, result string, version int64) *userv1.CompleteAttempt {
+	return &userv1.CompleteAttempt{Attempt: attempt, Factor: factor, CredentialVersion: version, Result: result, Origin: laptop}
+}
+
+func withStep(c *userv1.CompleteAttempt, step int64) *userv1.CompleteAttempt {
+	c.TotpStep = step
+	return c
+}
+
+func withCode(c *userv1.CompleteAttempt, code []byte) *userv1.CompleteAttempt {
+	c.RecoveryCode = code
+	return c
+}
+
+func begun(n int, attempt, factor string) *userv1.AttemptBegun {
+	return &userv1.AttemptBegun{Attempt: attempt, Factor: factor, Origin: laptop, BegunAt: at(n), ExpiresAt: at(n + 60)}
+}
+
+// Commands and histories of each status.
+var (
+	register   = &userv1.RegisterUser{Email: "email", Name: "name", Credential: "first", Roles: []string{"customer", "clerk"}, Origin: laptop}
+	registered = []proto.Message{&userv1.UserRegistered{Email: "email", Name: "name", Credential: "first",
+		Roles: []string{"clerk", "customer"}, Origin: laptop, RegisteredAt: at(1)}}
+	locked = append(registered[:1:1], &userv1.UserLocked{Reason: "reported_stolen", LockedAt: at(3)})
+	// protected has a second factor, which was activated in second 10.
+	protected = append(registered[:1:1],
+		&userv1.TotpEnrolmentBegun{Seed: "seed", SecondFactorVersion: 1, ExpiresAt: at(905), Origin: laptop, BegunAt: at(5)},
+		&userv1.TotpActivated{TotpStep: step(10), RecoveryCodes: codes, Origin: laptop, ActivatedAt: at(10)})
+)
+
+type scenario = decidertest.Scenario[*userv1.UserState]
+
+func given(t *testing.T, events []proto.Message, more ...proto.Message) *scenario {
+	t.Helper()
+	return decidertest.Given(t, user.Aggregate, append(events[:len(events):len(events)], more...)...)
+}
+
+// life is a user who receives many commands. Only their results are checked.
+type life struct {
+	t   *testing.T
+	s   *userv1.UserState
+	now time.Time
+}
+
+func live(t *testing.T, n int, events []proto.Message) *life {
+	return &life{t: t, s: user.Aggregate.Fold(events...), now: at(n).AsTime()}
+}
+
+// do returns the code of the rejection, or "" if the command was accepted.
+func (l *life) do(body proto.Message) string {
+	l.t.Helper()
+	events, err := decidertest.Decide(user.Aggregate, command{Command: event.Command{Stream: "user-1", RecordedTime: l.now}, Body: body}, l.s)
+	if r, ok := aggregates.AsRejection(err); ok {
+		return r.Code
+	}
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.s = user.Aggregate.Evolve(l.s, events...)
+	return ""
+}
+
+func (l *life) must(body proto.Message) {
+	l.t.Helper()
+	if code := l.do(body); code != "" {
+		l.t.Fatalf("%s was rejected with %s", body.ProtoReflect().Descriptor().Name(), code)
+	}
+}
+
+func (l *life) refused(code string, body proto.Message) {
+	l.t.Helper()
+	if got := l.do(body); got != code {
+		l.t.Fatalf("%s: %q, want %q", body.ProtoReflect().Descriptor().Name(), got, code)
+	}
+}
+
+func (l *life) pass(d time.Duration) { l.now = l.now.Add(d) }

@@ -1,0 +1,87 @@
+package erasures_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/erasures"
+	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
+)
+
+func TestMain(m *testing.M) { pgtest.Main(m) }
+
+// A user whom a backup has brought back is erased again, and all sessions end. Usually there is nothing to do.
+func TestErasuresAreRepeated(t *testing.T) {
+	m := postgrestest.Given(t, erasures.Projection(pgschema.Names{}).Model)
+	if err := accountdb.Migrate(t.Context(), pgschema.Database{URL: m.Pool().Config().ConnString()}, ""); err != nil {
+		t.Fatal(err)
+	}
+	insert(t, m.Pool(), "ada", "bob")
+	m.When("eve", &userv1.UserRegistered{AccountVersion: 1}, &userv1.UserErased{AccountVersion: 2}).
+		Then("SELECT count(*) FROM cqrsflow_accounts.users", "2").
+		Then("SELECT count(*) FROM cqrsflow_accounts.sessions", "2")
+	m.When("ada", &userv1.UserErased{AccountVersion: 9}).
+		Then("SELECT id FROM cqrsflow_accounts.users", "bob").
+		Then("SELECT count(*) FROM cqrsflow_accounts.sessions", "0").
+		Then("SELECT user_id FROM cqrsflow_views.erasures ORDER BY user_id", "ada", "eve")
+}
+
+// Events of types that are gone, from before accounts were rows, hold nobody up.
+func TestOldTypesArePassedOver(t *testing.T) {
+	url, quiet := pgtest.URL(t), slog.New(slog.DiscardHandler)
+	p := erasures.Projection(pgschema.Names{})
+	if err := errors.Join(accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, ""), pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, p.Model)); err != nil {
+		t.Fatal(err)
+	}
+	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(store.Close)
+	log := logtest.New(t, 1, "user")
+	log.Append(t, "user", logtest.Raw("old", "cqrsflow.user.v1.EmailConfirmed", []byte("x")), logtest.One("ada", &userv1.UserErased{AccountVersion: 2}))
+	r, err := store.Runner(p, 1, runner.Config{Client: log.Client(), Aggregates: logtest.Types(t, "user"), Logger: quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	end := make(chan error, 1)
+	go func() { end <- r.Run(ctx) }()
+	defer func() {
+		cancel()
+		if err := <-end; err != nil {
+			t.Error(err)
+		}
+	}()
+	logtest.Until(t, "the erasure is repeated", func() bool {
+		var n int
+		err := store.Pool().QueryRow(t.Context(), "SELECT count(*) FROM cqrsflow_views.erasures WHERE user_id = 'ada'").Scan(&n)
+		return err == nil && n == 1
+	})
+}
+
+func insert(t *testing.T, pool *pgxpool.Pool, users ...string) {
+	t.Helper()
+	for _, id := range users {
+		for _, sql := range []string{
+			`INSERT INTO cqrsflow_accounts.users (id, version, changed_at, state) VALUES ($1, 1, now(), jsonb_build_object('email', $1::text))`,
+			`INSERT INTO cqrsflow_accounts.sessions (id, version, changed_at, state) VALUES ($1, 1, now(), jsonb_build_object('user', $1::text))`,
+		} {
+			if _, err := pool.Exec(t.Context(), sql, id); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}

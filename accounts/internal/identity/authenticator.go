@@ -1,0 +1,80 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/token"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// caller is the user and the session that a request comes from. Both are in their current state, not that of the token.
+type caller struct {
+	User, Session string
+
+	user    *userv1.UserState
+	session *sessionv1.SessionState
+}
+
+// authenticate verifies the access token of a request, and then reads the session and the user. So anything that was
+// revoked, locked or erased a moment ago no longer counts.
+func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, error) {
+	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") || len(r.Header.Values("Authorization")) != 1 {
+		return nil, httpproblem.Unauthenticated()
+	}
+	claims, err := s.cfg.Verifier.Verify(ctx, secret.Of(strings.TrimSpace(value)))
+	switch {
+	case errors.Is(err, token.ErrRefused):
+		if ctx, err := s.cfg.Authenticate(r); err == nil && principal.FromContext(ctx).Session == "" {
+			return nil, elsewhere()
+		}
+		return nil, httpproblem.Unauthenticated()
+	case err != nil:
+		return nil, err
+	}
+	c := &caller{User: claims.Subject, Session: claims.Session}
+	c.user, c.session, err = s.cfg.Accounts.Caller(ctx, c.User, c.Session)
+	if errors.Is(err, event.ErrNotFound) {
+		return nil, httpproblem.Unauthenticated()
+	}
+	return c, err
+}
+
+// authentication returns the authentication that changes of factors are checked against.
+func (c *caller) authentication() *typev1.Authentication {
+	return &typev1.Authentication{Session: c.Session, AuthenticatedAt: c.session.GetAuthenticatedAt(), Methods: c.session.GetMethods()}
+}
+
+// mayRead refuses callers who may not see the user in the path or, if there is none, all users. The policies decide, and
+// the caller can also be a service, such as one that writes mails.
+func (s *Service) mayRead(c *call) error {
+	ctx, err := s.cfg.Authenticate(c.r)
+	switch {
+	case errors.Is(err, event.ErrUnavailable):
+		return err
+	case err != nil:
+		return httpproblem.Unauthenticated()
+	}
+	p, scope := principal.FromContext(ctx), policy.None
+	switch {
+	case s.cfg.Access != nil:
+		scope = s.cfg.Access.Scope(p, "users.read")
+	case p.Has(roleAdmin) || p.Kind == principal.Service:
+		scope = policy.All
+	}
+	if scope == policy.All || scope == policy.Own && c.r.PathValue("id") == p.ID {
+		return nil
+	}
+	s.cfg.Logger.Warn("denied", "principal", p.String(), "method", c.r.Method, "path", c.r.URL.Path)
+	return denied()
+}

@@ -1,0 +1,440 @@
+package identity_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/user"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/token"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+func TestMain(m *testing.M) {
+	password.Default = password.Params{Time: 1, Memory: 64, Threads: 1} // the package password tests real ones
+	pgtest.Main(m)
+}
+
+// options configure a bed. The zero value has one instance of identity.
+type options struct {
+	instances int
+	// alone means that the test needs the whole machine. All others run in parallel, because they mostly wait.
+	alone bool
+	// change modifies the configuration of an instance.
+	change func(*identity.Config)
+	// line is how the instances reach PostgreSQL; nil means a network that never fails.
+	line *line
+	// tracer sees the queries.
+	tracer pgx.QueryTracer
+	// policies are added to the built-in ones.
+	policies string
+}
+
+// bed is identity with everything that it needs: PostgreSQL, and a Kafka that only has users. Its clock only moves when a
+// test moves it.
+type bed struct {
+	t        testing.TB
+	services []*identity.Service
+	accounts *accountdb.Store
+	pool     *pgxpool.Pool
+	kafka    *log
+	log      *lines
+	// mails contains the mails that a test waits for, notices those that notify owners of changes.
+	mails, notices chan mail.Message
+	verifier       *token.Verifier
+	ahead          atomic.Int64
+}
+
+// begin is the initial time of a bed's clock. It is in whole seconds, like the times in access tokens.
+var begin = time.Now().UTC().Truncate(time.Second)
+
+func (b *bed) now() time.Time { return begin.Add(time.Duration(b.ahead.Load())) }
+
+func (b *bed) pass(d time.Duration) { b.ahead.Add(int64(d)) }
+
+// lines collects the log.
+type lines struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lines) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lines) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
+}
+
+// log is a Kafka that decides about users.
+type log struct {
+	mu     sync.Mutex
+	users  map[event.StreamID][]proto.Message
+	known  map[string]string // bodies by command ID
+	bodies []byte
+	down   bool
+}
+
+func (l *log) Do(_ context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.down {
+		return event.Outcome{}, fmt.Errorf("%w: down", event.ErrUnavailable)
+	}
+	if known, ok := l.known[c.ID]; ok && known != string(body) {
+		return event.Outcome{Kind: event.Invalid, Code: "command_id_reused"}, nil
+	} else if ok {
+		return event.Outcome{Kind: event.Accepted}, nil
+	}
+	l.known[c.ID] = string(body)
+	l.bodies = append(append(l.bodies, body...), c.ID+" "+string(c.Stream)+"\n"...)
+	m, err := aggregates.Must(user.Aggregate.Type()).Codec.DecodeCommand(c.Type, contentType, body)
+	if err != nil || aggregate != user.Name {
+		return event.Outcome{}, fmt.Errorf("%s of %s: %w", c.Type, aggregate, err)
+	}
+	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{Command: c, Body: m.(proto.Message)}, user.Aggregate.Fold(l.users[c.Stream]...))
+	l.users[c.Stream] = append(l.users[c.Stream], events...)
+	return event.Outcome{Kind: event.Accepted}, err
+}
+
+// of lists the types of a user's events.
+func (l *log) of(id string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var out []string
+	for _, e := range l.users[event.StreamID(id)] {
+		out = append(out, string(e.ProtoReflect().Descriptor().Name()))
+	}
+	return strings.Join(out, " ")
+}
+
+func (l *log) stop(down bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.down = down
+}
+
+func newBed(t *testing.T, o options) *bed {
+	t.Helper()
+	if !o.alone {
+		t.Parallel()
+	}
+	b := &bed{t: t, log: &lines{}, kafka: &log{users: map[event.StreamID][]proto.Message{}, known: map[string]string{}}, mails: make(chan mail.Message, 1000), notices: make(chan mail.Message, 1000)}
+	logger := slog.New(slog.NewJSONHandler(b.log, nil))
+	database := pgtest.URL(t)
+	must(t, accountdb.Migrate(t.Context(), pgschema.Database{URL: database}, ""))
+	pc, err := accountdb.PoolConfig(pgschema.Database{URL: database})
+	must(t, err)
+	b.pool, err = pgxpool.NewWithConfig(t.Context(), pc.Copy())
+	must(t, err)
+	t.Cleanup(b.pool.Close)
+	pc.ConnConfig.Tracer = o.tracer
+	if o.line != nil {
+		pc.ConnConfig.DialFunc = o.line.dial
+	}
+	pool, err := pgxpool.NewWithConfig(t.Context(), pc)
+	must(t, err)
+	t.Cleanup(pool.Close)
+	b.accounts = accountdb.New(b.pool, "", b.now)
+
+	folder := t.TempDir()
+	must(t, token.EnsureKey(folder, "dev"))
+	keys, err := token.OpenFolder(folder, logger)
+	must(t, err)
+	issuer, err := token.NewIssuer(token.IssuerConfig{Issuer: "https://id.example", Audience: "shop", Keys: keys.Keys})
+	must(t, err)
+	b.verifier, err = token.NewVerifier(token.VerifierConfig{Issuer: "https://id.example", Audience: "shop", Keys: keys, Now: b.now})
+	must(t, err)
+	gate, err := auth.New(auth.Config{Verifiers: []auth.Verifier{identity.Verifier{Tokens: b.verifier, Sessions: b.accounts}}, Operator: secret.Of(operatorToken), Service: "mailer"})
+	must(t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	var serving sync.WaitGroup
+	for range max(1, o.instances) {
+		cfg := identity.Config{Accounts: accountdb.New(pool, "", b.now), Commands: b.kafka, Mailer: b, Issuer: issuer, Verifier: b.verifier,
+			Keys: keys.Keys, Secrets: key("identity"), PublicURL: "https://shop.example", Now: b.now, Logger: logger, Access: policies(t, o.policies),
+			Authenticate: func(r *http.Request) (context.Context, error) {
+				c, err := gate.Authenticate(r.Context(), r)
+				return principal.NewContext(r.Context(), c.Principal), err
+			}}
+		cfg.Passwords, err = password.NewPool(password.Config{Queue: 1000})
+		must(t, err)
+		if o.change != nil {
+			o.change(&cfg)
+		}
+		s, err := identity.New(cfg)
+		must(t, err)
+		b.services = append(b.services, s)
+		serving.Go(func() {
+			if err := s.Run(ctx); err != nil {
+				t.Errorf("identity: %v", err)
+			}
+			s.Wait()
+		})
+	}
+	t.Cleanup(func() { cancel(); serving.Wait() }) // runs first, as when a process stops
+	return b
+}
+
+// operatorToken identifies the service "mailer".
+const operatorToken = "the token of a service"
+
+// policies returns the built-in policies, and more.
+func policies(t testing.TB, more string) *policy.Set {
+	t.Helper()
+	words, err := policy.NewVocabulary(shoptest.Types(), "daily_sales")
+	must(t, err)
+	set, err := policy.Parse(words, append(policy.Defaults(), policy.Source{Name: "more.cedar", Text: []byte(more)}))
+	must(t, err)
+	return set
+}
+
+// key returns the key for an ID, which is always the same.
+func key(id string) secret.Keys {
+	k, err := secret.ParseKeys(id + ":" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat(id[:1], 32))))
+	if err != nil {
+		panic(err)
+	}
+	return k
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// until waits, with a deadline, for something that happens asynchronously.
+func (b *bed) until(what string, ok func() bool) {
+	b.t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for !ok() {
+		if time.Now().After(deadline) {
+			b.t.Fatalf("not within a minute: %s\n%s", what, b.log)
+		}
+		time.Sleep(2 * time.Millisecond) // only to poll less often
+	}
+}
+
+// Send implements mail.Mailer.
+func (b *bed) Send(_ context.Context, m mail.Message) error {
+	if strings.HasPrefix(m.Subject, "Your account") {
+		b.notices <- m
+	} else {
+		b.mails <- m
+	}
+	return nil
+}
+
+// mail returns the next mail that is not a notice.
+func (b *bed) mail() mail.Message {
+	b.t.Helper()
+	return b.next(b.mails)
+}
+
+func (b *bed) next(mails chan mail.Message) mail.Message {
+	b.t.Helper()
+	select {
+	case m := <-mails:
+		return m
+	case <-time.After(time.Minute):
+		b.t.Fatalf("no mail\n%s", b.log)
+		return mail.Message{}
+	}
+}
+
+var inLink = regexp.MustCompile(`#token=(\S+)`)
+
+// token returns the token in the next mail.
+func (b *bed) token() string {
+	b.t.Helper()
+	return tokenIn(b.t, b.mail())
+}
+
+func tokenIn(t testing.TB, m mail.Message) string {
+	t.Helper()
+	found := inLink.FindStringSubmatch(m.Text.Reveal())
+	if found == nil {
+		t.Fatalf("the mail %q contains no link", m.Subject)
+	}
+	return found[1]
+}
+
+// do sends a command that no path for users offers.
+func (b *bed) do(id string, body proto.Message) {
+	b.t.Helper()
+	_, err := b.accounts.Users.Do(b.t.Context(), id, body)
+	must(b.t, err)
+}
+
+// user returns the state of a user, after all tasks that continue after answers.
+func (b *bed) user(id string) *userv1.UserState {
+	b.t.Helper()
+	for _, s := range b.services {
+		s.Wait()
+	}
+	row, err := b.accounts.Users.Get(b.t.Context(), id)
+	must(b.t, err)
+	return row.State
+}
+
+// verify checks an access token like a gateway.
+func (b *bed) verify(access string) (token.Claims, error) {
+	return b.verifier.Verify(b.t.Context(), secret.Of(access))
+}
+
+// client sends requests from one address to one of the instances, and keeps cookies.
+type client struct {
+	b        *bed
+	instance int
+	source   string
+	cookies  []*http.Cookie
+	header   http.Header
+	access   string
+	refresh  string
+}
+
+func (b *bed) client() *client { return &client{b: b, source: "192.0.2.1:1234", header: http.Header{}} }
+
+// answer is the answer to a request.
+type answer struct {
+	t      testing.TB
+	status int
+	header http.Header
+	text   string
+	body   map[string]any
+}
+
+func (c *client) send(method, path string, body any) answer {
+	c.b.t.Helper()
+	var b []byte
+	switch body := body.(type) {
+	case nil:
+	case string:
+		b = []byte(body)
+	default:
+		var err error
+		b, err = json.Marshal(body)
+		must(c.b.t, err)
+	}
+	r := httptest.NewRequestWithContext(context.WithValue(c.b.t.Context(), beforeAnswer{}, true), method, path, bytes.NewReader(b))
+	r.RemoteAddr = c.source
+	for name, values := range c.header {
+		r.Header[name] = values
+	}
+	if body != nil {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	if c.access != "" {
+		r.Header.Set("Authorization", "Bearer "+c.access)
+	}
+	for _, cookie := range c.cookies {
+		r.AddCookie(cookie)
+	}
+	w := httptest.NewRecorder()
+	c.b.services[c.instance].ServeHTTP(w, r)
+	a := answer{t: c.b.t, status: w.Code, header: w.Header(), text: w.Body.String()}
+	_ = json.Unmarshal(w.Body.Bytes(), &a.body) // a 204 has none
+	if cookies := w.Result().Cookies(); len(cookies) > 0 {
+		c.cookies = cookies
+	}
+	return a
+}
+
+func (c *client) post(path string, body any) answer { return c.send(http.MethodPost, path, body) }
+func (c *client) get(path string) answer            { return c.send(http.MethodGet, path, nil) }
+
+// is checks the status and, unless it is empty, the problem's code.
+func (a answer) is(status int, code string) answer {
+	a.t.Helper()
+	got, _ := a.body["code"].(string)
+	if a.status != status || got != code {
+		a.t.Fatalf("the answer is %d %s, want %d %s", a.status, a.text, status, code)
+	}
+	return a
+}
+
+func (a answer) str(field string) string {
+	a.t.Helper()
+	s, ok := a.body[field].(string)
+	if !ok {
+		a.t.Fatalf("the field %s is missing in %s", field, a.text)
+	}
+	return s
+}
+
+type object = map[string]any
+
+const (
+	good  = "seven lamps over the quay"
+	other = "nine bells under the pier"
+)
+
+// join registers a user.
+func (b *bed) join(email string) {
+	b.t.Helper()
+	c := b.client()
+	c.post("/v1/auth/register", object{"email": email}).is(202, "")
+	c.post("/v1/auth/confirm", object{"token": b.token(), "name": "Ada", "password": good}).is(204, "")
+}
+
+// login logs in and keeps the tokens.
+func (c *client) login(email, plain string) answer {
+	c.b.t.Helper()
+	c.access = ""
+	a := c.post("/v1/auth/login", object{"email": email, "password": plain})
+	c.keep(a)
+	return a
+}
+
+func (c *client) keep(a answer) {
+	if access, ok := a.body["accessToken"].(string); ok {
+		c.access, c.refresh = access, a.str("refreshToken")
+	}
+}
+
+// enrol sets up a second factor. It returns the seed and the recovery codes.
+func (c *client) enrol() (seed totp.Seed, recovery []string) {
+	c.b.t.Helper()
+	text := c.post("/v1/auth/mfa/totp", object{}).is(200, "").str("secret")
+	seed = seedOf(c.b.t, text)
+	a := c.post("/v1/auth/mfa/totp/activate", object{"code": totp.Code(seed, c.b.now())}).is(200, "")
+	for _, code := range a.body["recoveryCodes"].([]any) {
+		recovery = append(recovery, code.(string))
+	}
+	return seed, recovery
+}

@@ -1,0 +1,656 @@
+package identity_test
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+const ada = "ada@example.org"
+
+// joined returns a bed with a user who is logged in, and the user's ID.
+func joined(t *testing.T, o options) (*bed, *client, string) {
+	t.Helper()
+	b := newBed(t, o)
+	b.join(ada)
+	c := b.client()
+	c.login(ada, good).is(200, "")
+	return b, c, c.get("/v1/me").is(200, "").str("id")
+}
+
+// Without a second factor, a password has at least 15 characters. 64 and more are accepted, as are spaces and Unicode,
+// and all of it counts. Common passwords are refused, and the answer tells why.
+func TestNIST_3_1_1_2_PasswordLength(t *testing.T) {
+	b := newBed(t, options{})
+	c := b.client()
+	c.post("/v1/auth/register", object{"email": ada}).is(202, "")
+	token := b.token()
+	for plain, code := range map[string]string{
+		"seven lamps ov": "password_too_short", strings.Repeat("q", 5000): "password_too_long",
+		"passwordpassword": "password_common", "i am ada lovelace the first": "password_context",
+	} {
+		a := c.post("/v1/auth/confirm", object{"token": token, "password": plain, "name": "Ada Lovelace"}).is(422, code)
+		if strings.Contains(a.text, plain) || len(a.body["errors"].([]any)) != 1 {
+			t.Errorf("%s", a.text)
+		}
+	}
+	long := strings.Repeat("žluťoučký kůň a šest lamp nad přístavem ", 4)
+	c.post("/v1/auth/confirm", object{"token": token, "password": long, "name": "Ada"}).is(204, "")
+	c.login(ada, long[:len(long)-1]).is(401, "invalid_credentials")
+	c.login(ada, long).is(200, "")
+}
+
+// Passwords do not expire.
+func TestASVS_6_2_10_NoForcedRotation(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	b.pass(5 * 365 * 24 * time.Hour)
+	c.login(ada, good).is(200, "")
+	c.get("/v1/me").is(200, "")
+}
+
+// Issuer and subject identify a user. The address does not: it is in no token, and its next owner is another user.
+func TestASVS_10_3_3_IdentityIsIssuerAndSubject(t *testing.T) {
+	b, c, id := joined(t, options{})
+	claims := func() map[string]any {
+		t.Helper()
+		var out map[string]any
+		body, err := base64.RawURLEncoding.DecodeString(strings.Split(c.access, ".")[1])
+		must(t, err)
+		must(t, json.Unmarshal(body, &out))
+		return out
+	}
+	first := claims()
+	if first["iss"] != "https://id.example" || first["sub"] != id || first["email"] != nil {
+		t.Errorf("%v", first)
+	}
+	for name, v := range first {
+		if strings.Contains(fmt.Sprint(v), "@") {
+			t.Errorf("%s is %v", name, v)
+		}
+	}
+	old := c.access
+	_, err := b.services[0].Forget(t.Context(), id)
+	must(t, err)
+	b.pass(15 * time.Minute) // until then, the address gets no other mail
+	b.join(ada)
+	c.login(ada, good).is(200, "")
+	if next := claims(); next["sub"] == id || next["sub"] == "" {
+		t.Errorf("the next owner of the address has the same identity: %v", next)
+	}
+	c.access = old
+	c.get("/v1/me").is(401, "unauthenticated")
+}
+
+// A hash with other parameters is replaced when its password is known, and the password remains valid.
+func TestASVS_11_4_2_RehashOnLogin(t *testing.T) {
+	n := 0
+	b, c, id := joined(t, options{instances: 2, change: func(cfg *identity.Config) {
+		n++
+		pool, err := password.NewPool(password.Config{Params: password.Params{Time: uint32(1 + n), Memory: password.Default.Memory, Threads: 1}})
+		must(t, err)
+		cfg.Passwords = pool
+	}})
+	c.instance = 1
+	c.login(ada, good).is(200, "")
+	b.until("the hash is replaced", func() bool { return strings.Contains(b.user(id).GetCredential(), ",t=3,") })
+	c.login(ada, good).is(200, "")
+	c.login(ada, other).is(401, "invalid_credentials")
+}
+
+// Changing the password requires the current one. On request, it immediately ends all sessions except this one.
+func TestASVS_7_4_3_ChangeEndsOtherSessions(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	elsewhere := b.client()
+	elsewhere.login(ada, good).is(200, "")
+	c.post("/v1/auth/password", object{"current": other, "new": other}).is(401, "invalid_credentials")
+	c.post("/v1/auth/password", object{"current": good, "new": "too short"}).is(422, "password_too_short")
+	c.post("/v1/auth/password", object{"current": good, "new": other, "endOtherSessions": false}).is(204, "")
+	elsewhere.get("/v1/me").is(200, "")
+	c.post("/v1/auth/password", object{"current": other, "new": good, "endOtherSessions": true}).is(204, "")
+	elsewhere.get("/v1/me").is(401, "unauthenticated")
+	elsewhere.post("/v1/auth/refresh", object{"refreshToken": elsewhere.refresh}).is(401, "refresh_token_invalid")
+	c.get("/v1/me").is(200, "")
+	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, "")
+}
+
+// A lock applies to login, access tokens, refreshing and every way of recovery. It also ends existing sessions.
+func TestASVS_6_3_4_LockHoldsOnEveryPath(t *testing.T) {
+	b, c, id := joined(t, options{})
+	anonymous := b.client()
+	anonymous.post("/v1/auth/password/reset", object{"email": ada}).is(202, "")
+	reset := b.token()
+	b.pass(2 * time.Minute)
+	b.do(id, &userv1.LockUser{Reason: "reported_stolen"})
+	if a := anonymous.login(ada, good).is(429, "too_many_attempts"); a.header.Get("Retry-After") != "900" {
+		t.Errorf("Retry-After: %s", a.header.Get("Retry-After"))
+	}
+	c.get("/v1/me").is(401, "unauthenticated")
+	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
+	anonymous.post("/v1/auth/password/reset", object{"email": ada}).is(202, "")
+	b.services[0].Wait() // the command to the account follows the answer
+	anonymous.post("/v1/auth/password/reset/confirm", object{"token": reset, "new": other}).is(422, "token_invalid")
+	b.do(id, &userv1.UnlockUser{})
+	c.get("/v1/me").is(401, "unauthenticated")
+	b.pass(time.Second)
+	anonymous.login(ada, good).is(200, "")
+	select {
+	case m := <-b.mails:
+		t.Errorf("a mail was sent while locked: %s", m.Subject)
+	default:
+	}
+}
+
+// Login, registration and reset do not reveal whether an account exists: status, headers and body are the same.
+func TestASVS_6_3_8_KnownAndUnknownAlike(t *testing.T) {
+	b, _, _ := joined(t, options{})
+	known, unknown := b.client(), b.client()
+	known.source, unknown.source = "192.0.2.10:1", "192.0.2.11:1"
+	same := func(what string, x, y answer) {
+		t.Helper()
+		for _, a := range []answer{x, y} {
+			a.header.Del("Cqrs-Trace-Id")
+			delete(a.body, "traceId")
+		}
+		if x.status != y.status || len(x.header) != len(y.header) || x.header.Get("Retry-After") != y.header.Get("Retry-After") || len(x.body) != len(y.body) {
+			t.Errorf("%s: %d %v %v for a known account, %d %v %v for an unknown one", what, x.status, x.header, x.body, y.status, y.header, y.body)
+		}
+		for name, v := range x.body {
+			if y.body[name] != v {
+				t.Errorf("%s: %s is %v for a known account, %v for an unknown one", what, name, v, y.body[name])
+			}
+		}
+	}
+	statuses := map[int]int{}
+	for i := range 14 {
+		x, y := known.login(ada, other), unknown.login("nobody@example.org", other)
+		statuses[x.status]++
+		same("login", x, y)
+		b.pass(time.Duration(i%4) * 700 * time.Millisecond)
+	}
+	if statuses[401] < 4 || statuses[429] < 4 {
+		t.Errorf("%v: the test does not cover enough cases", statuses)
+	}
+	b.pass(time.Hour)
+	same("reset", known.post("/v1/auth/password/reset", object{"email": ada}), unknown.post("/v1/auth/password/reset", object{"email": "nobody@example.org"}))
+	same("reset again", known.post("/v1/auth/password/reset", object{"email": ada}), unknown.post("/v1/auth/password/reset", object{"email": "nobody@example.org"}))
+	form := func(email string) object { return object{"email": email} }
+	same("register", known.post("/v1/auth/register", form(ada)), unknown.post("/v1/auth/register", form("new@example.org")))
+	b.services[0].Wait()
+	b.pass(15 * time.Minute)
+	same("register again", known.post("/v1/auth/register", form(ada)), unknown.post("/v1/auth/register", form("new@example.org")))
+	// The owners learn more, by mail: about the reset, and about each registration of a taken address.
+	subjects := map[string]int{}
+	for range 5 {
+		m := b.mail()
+		subjects[m.To+" "+strings.Fields(m.Subject)[0]]++
+	}
+	if subjects[ada+" A"] != 1 || subjects[ada+" Somebody"] != 2 || subjects["new@example.org Confirm"] != 2 {
+		t.Errorf("mails: %v", subjects)
+	}
+}
+
+// Roles that require a second factor do not apply in a session without one. Setting one up and logging in with it
+// enables them.
+func TestASVS_6_3_3_RolesNeedTheSecondFactor(t *testing.T) {
+	b, c, id := joined(t, options{})
+	b.do(id, &userv1.SetRoles{Roles: []string{"admin"}})
+	roles := func() any { return c.get("/v1/me").is(200, "").body["roles"] }
+	c.login(ada, good).is(200, "")
+	if got := roles().([]any); len(got) != 0 {
+		t.Errorf("without a second factor: %v", got)
+	}
+	claims, err := b.verify(c.access)
+	if err != nil || len(claims.Roles) != 0 {
+		t.Errorf("%v, %v", claims.Roles, err)
+	}
+	seed, _ := c.enrol()
+	b.pass(time.Minute)
+	challenge := c.login(ada, good).is(200, "").str("challenge")
+	c.keep(c.post("/v1/auth/mfa", object{"challenge": challenge, "code": totp.Code(seed, b.now())}).is(200, ""))
+	if got := roles().([]any); len(got) != 1 || got[0] != "admin" {
+		t.Errorf("with it: %v", got)
+	}
+	if claims, err = b.verify(c.access); err != nil || len(claims.Roles) != 1 || claims.Subject != id {
+		t.Errorf("%v, %v", claims, err)
+	}
+	c.send("DELETE", "/v1/auth/mfa/totp", nil).is(409, "mfa_required")
+}
+
+// Factors can only be changed within five minutes of a login with all factors.
+func TestASVS_7_5_1_FactorChangesNeedALogin(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	b.pass(4 * time.Minute)
+	c.post("/v1/auth/mfa/totp", object{}).is(200, "")
+	b.pass(61 * time.Second)
+	c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, "")) // refreshing does not count as a login
+	c.post("/v1/auth/mfa/totp", object{}).is(403, "reauthentication_required")
+	c.post("/v1/auth/mfa/totp/activate", object{"code": "123456"}).is(422, "totp_code_invalid")
+}
+
+// Reading the owner's mail is enough to replace the password, but does not bypass the second factor. Earlier challenges
+// become invalid.
+func TestASVS_6_4_3_ResetKeepsTheSecondFactor(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	seed, _ := c.enrol()
+	b.pass(time.Minute)
+	before := c.login(ada, good).is(200, "").str("challenge")
+	c.post("/v1/auth/password/reset", object{"email": ada}).is(202, "")
+	c.post("/v1/auth/password/reset/confirm", object{"token": b.token(), "new": other}).is(204, "")
+	c.post("/v1/auth/mfa", object{"challenge": before, "code": totp.Code(seed, b.now())}).is(401, "challenge_invalid")
+	a := c.login(ada, other).is(200, "")
+	if a.body["mfaRequired"] != true || a.body["accessToken"] != nil {
+		t.Errorf("%s", a.text)
+	}
+	b.pass(6 * time.Minute)
+	c.post("/v1/auth/mfa", object{"challenge": a.str("challenge"), "code": totp.Code(seed, b.now())}).is(401, "challenge_invalid")
+}
+
+// A session ends after an hour without a refresh, and after a day in any case. So do its access tokens.
+func TestASVS_7_3_1_IdleAndAbsolute(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	for range 24*60/55 + 1 {
+		b.pass(55 * time.Minute)
+		a := c.post("/v1/auth/refresh", object{"refreshToken": c.refresh})
+		if a.status != 200 {
+			break
+		}
+		c.keep(a)
+	}
+	if passed := b.now().Sub(begin); passed < 24*time.Hour || passed > 25*time.Hour {
+		t.Errorf("the session ended after %v", passed)
+	}
+	c.login(ada, good).is(200, "")
+	b.pass(61 * time.Minute)
+	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
+	c.get("/v1/me").is(401, "unauthenticated")
+	c.login(ada, good).is(200, "")
+	b.pass(6 * time.Minute)
+	c.get("/v1/me").is(401, "unauthenticated") // five minutes and the tolerated clock skew have passed
+	c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, ""))
+	c.get("/v1/me").is(200, "")
+}
+
+// Every login and every refresh issues new, unpredictable tokens.
+func TestASVS_7_2_4_NewTokens(t *testing.T) {
+	_, c, _ := joined(t, options{})
+	seen := map[string]bool{c.access: true, c.refresh: true}
+	for range 3 {
+		c.login(ada, good).is(200, "")
+		c.access = ""
+		a := c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, "")
+		for _, s := range []string{c.refresh, a.str("accessToken"), a.str("refreshToken")} {
+			if seen[s] {
+				t.Error("a token was issued twice")
+			}
+			seen[s] = true
+		}
+	}
+}
+
+// After a logout, after closing the account, and after erasure, none of the tokens work.
+func TestASVS_7_4_1_TokensDie(t *testing.T) {
+	b, c, id := joined(t, options{})
+	dead := func() {
+		t.Helper()
+		c.get("/v1/me").is(401, "unauthenticated")
+		c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
+	}
+	c.post("/v1/auth/logout", nil).is(204, "")
+	dead()
+	c.login(ada, good).is(200, "")
+	b.do(id, &userv1.LockUser{Reason: "left_company"})
+	dead()
+	c.access = ""
+	c.login(ada, good).is(429, "too_many_attempts")
+	b.do(id, &userv1.ForgetUser{})
+	dead()
+	c.access = ""
+	c.login(ada, good).is(401, "invalid_credentials")
+}
+
+// Users see and end only their own sessions.
+func TestASVS_7_5_2_OwnSessions(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	b.join("eve@example.org")
+	eve := b.client()
+	eve.login("eve@example.org", good).is(200, "")
+	elsewhere := b.client()
+	elsewhere.login(ada, good).is(200, "")
+	var items []any
+	b.until("both sessions are shown", func() bool {
+		items = c.get("/v1/auth/sessions").is(200, "").body["items"].([]any)
+		return len(items) == 2
+	})
+	for _, item := range items {
+		s := item.(object)
+		if s["current"] == true {
+			eve.send("DELETE", "/v1/auth/sessions/"+s["id"].(string), nil).is(404, "not_found")
+			continue
+		}
+		c.send("DELETE", "/v1/auth/sessions/"+s["id"].(string), nil).is(204, "")
+		c.send("DELETE", "/v1/auth/sessions/"+s["id"].(string), nil).is(204, "")
+	}
+	elsewhere.get("/v1/me").is(401, "unauthenticated")
+	c.get("/v1/me").is(200, "")
+	eve.get("/v1/me").is(200, "")
+
+	// Or all other sessions together.
+	others := []*client{b.client(), b.client()}
+	for _, o := range others {
+		o.login(ada, good).is(200, "")
+	}
+	b.until("three sessions are shown", func() bool { return len(c.get("/v1/auth/sessions").is(200, "").body["items"].([]any)) == 3 })
+	c.send("DELETE", "/v1/auth/sessions", nil).is(204, "")
+	for _, o := range others {
+		o.get("/v1/me").is(401, "unauthenticated")
+	}
+	c.get("/v1/me").is(200, "")
+	eve.get("/v1/me").is(200, "")
+}
+
+// Pages of other sites cannot change anything.
+func TestASVS_3_5_1_CrossOrigin(t *testing.T) {
+	_, c, _ := joined(t, options{})
+	c.header.Set("Sec-Fetch-Site", "cross-site")
+	c.post("/v1/auth/logout", nil).is(403, "cross_origin")
+	c.login(ada, good).is(403, "cross_origin")
+	c.header.Del("Sec-Fetch-Site")
+	c.header.Set("Origin", "https://evil.example")
+	c.login(ada, good).is(403, "cross_origin")
+}
+
+// A refresh token does not work as an access token, nor the reverse.
+func TestRFC8725_3_11_TokensAreNotConfused(t *testing.T) {
+	_, c, _ := joined(t, options{})
+	access, refresh := c.access, c.refresh
+	c.post("/v1/auth/refresh", object{"refreshToken": access}).is(401, "refresh_token_invalid")
+	for _, token := range []string{refresh, strings.Split(refresh, ".")[0], access + "x", "", "x.y.z"} {
+		c.access = token
+		c.get("/v1/me").is(401, "unauthenticated")
+	}
+	c.access = access
+	c.get("/v1/me").is(200, "")
+}
+
+// Using an older refresh token, however old, revokes the session, because two parties have the token and one of them should not.
+func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	stolen := c.refresh
+	for range 40 {
+		c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, ""))
+		b.pass(11 * time.Second)
+	}
+	c.post("/v1/auth/refresh", object{"refreshToken": stolen}).is(401, "refresh_token_invalid")
+	c.get("/v1/me").is(401, "unauthenticated")
+	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
+	if !strings.Contains(b.log.String(), "reused") {
+		t.Error("nothing is logged")
+	}
+}
+
+// A client's information about its address only counts if it comes from a trusted proxy. Then the last address counts.
+func TestASVS_4_1_3_ForwardedIsNotBelieved(t *testing.T) {
+	b := newBed(t, options{change: func(c *identity.Config) { c.Proxies = httpserver.Proxies{netip.MustParsePrefix("10.0.0.0/8")} }})
+	source := func(remote string, header ...string) string {
+		t.Helper()
+		c := b.client()
+		c.source = remote
+		for i := 0; i < len(header); i += 2 {
+			c.header.Add(header[i], header[i+1])
+		}
+		from := len(b.log.String())
+		c.login("nobody@example.org", other)
+		_, line, _ := strings.Cut(b.log.String()[from:], `"source":"`)
+		name, _, _ := strings.Cut(line, `"`)
+		b.pass(20 * time.Minute)
+		return name
+	}
+	direct := source("203.0.113.7:1")
+	for what, same := range map[string]bool{
+		source("203.0.113.7:2", "X-Forwarded-For", "198.51.100.1"):                                   true,
+		source("203.0.113.7:2", "X-User-ID", "admin", "X-Real-IP", "198.51.100.1"):                   true,
+		source("10.1.2.3:1", "X-Forwarded-For", "203.0.113.7"):                                       true,
+		source("10.1.2.3:1", "X-Forwarded-For", "198.51.100.1, 203.0.113.7, 10.9.9.9"):               true,
+		source("10.1.2.3:1", "X-Forwarded-For", "198.51.100.1", "X-Forwarded-For", "203.0.113.7:80"): true,
+		source("10.1.2.3:1", "X-Forwarded-For", "203.0.113.8"):                                       false,
+		source("10.1.2.3:1", "Forwarded", "for=203.0.113.7"):                                         false,
+		source("10.1.2.3:1"): false,
+	} {
+		if (what == direct) != same {
+			t.Errorf("%q has the source of %q: %v", what, direct, !same)
+		}
+	}
+}
+
+// overloaded is a pool without a free place.
+type overloaded struct{ identity.Passwords }
+
+func (overloaded) Enter(context.Context, password.Lane, string) (func(), error) {
+	return nil, password.ErrOverloaded
+}
+
+// If hashing is overloaded, nobody gets in, and the attempts do not count. So the owner is not slowed down.
+func TestASVS_15_2_2_HashingIsBounded(t *testing.T) {
+	n := 0
+	_, c, _ := joined(t, options{instances: 2, change: func(cfg *identity.Config) {
+		if n++; n == 2 {
+			cfg.Passwords = overloaded{cfg.Passwords}
+		}
+	}})
+	c.instance = 1
+	for range 30 {
+		if c.login(ada, good).is(503, "unavailable").header.Get("Retry-After") == "" {
+			t.Error("the header Retry-After is missing")
+		}
+	}
+	c.instance, c.cookies = 0, nil
+	c.login(ada, good).is(200, "")
+}
+
+// Answers are not cached. Unknown fields, wrong types, wrong methods and wrong paths are answered as problems.
+func TestASVS_14_3_2_NoStoreAndProblems(t *testing.T) {
+	b := newBed(t, options{})
+	c := b.client()
+	for _, tc := range []struct {
+		a      answer
+		status int
+		code   string
+	}{
+		{c.post("/v1/auth/login", object{"email": ada, "password": good, "remember": true}), 400, "malformed_request"},
+		{c.post("/v1/auth/login", `{"email":"a@b.c","password":"x"}{}`), 400, "malformed_request"},
+		{c.post("/v1/auth/login", `{"email":1}`), 400, "malformed_request"},
+		{c.post("/v1/auth/login", `[]`), 400, "malformed_request"},
+		{c.post("/v1/auth/login", nil), 415, "unsupported_media_type"},
+		{c.post("/v1/auth/login", `{"email":"`+strings.Repeat("a", 40<<10)+`"}`), 413, "request_too_large"},
+		{c.post("/v1/auth/login", object{"email": "ada", "password": good}), 422, "invalid_request"},
+		{c.post("/v1/auth/register", object{"email": "ada"}), 422, "invalid_request"},
+		{c.post("/v1/auth/confirm", object{"token": "x", "name": "Ada", "password": good}), 422, "token_invalid"},
+		{c.get("/v1/auth/login"), 405, "method_not_allowed"},
+		{c.get("/v1/auth/nothing"), 404, "not_found"},
+		{c.get("/v1/users/ada/events"), 404, "unknown_aggregate"},
+		{c.post("/v1/users/ada/lock-me", object{}), 404, "unknown_aggregate"},
+		{c.get("/v1/me"), 401, "unauthenticated"},
+		{c.get("/v1/auth/sessions"), 401, "unauthenticated"},
+		{c.post("/v1/auth/mfa/totp", object{}), 401, "unauthenticated"},
+	} {
+		a := tc.a.is(tc.status, tc.code)
+		if a.header.Get("Cache-Control") != "no-store" || a.header.Get("Content-Type") != "application/problem+json" || a.str("traceId") == "" {
+			t.Errorf("%s: %v", a.text, a.header)
+		}
+		if strings.Contains(a.text, good) {
+			t.Errorf("the answer quotes the password: %s", a.text)
+		}
+	}
+	jwks := c.get("/.well-known/jwks.json").is(200, "")
+	if key := jwks.body["keys"].([]any)[0].(object); key["kty"] != "OKP" || key["d"] != nil {
+		t.Errorf("%s", jwks.text)
+	}
+}
+
+// Every authentication is logged with its factor and its result, but without passwords, codes, tokens and addresses.
+// Clients cannot forge log lines.
+func TestASVS_16_2_1_AuthenticationsAreLogged(t *testing.T) {
+	b, c, id := joined(t, options{})
+	c.header.Set("User-Agent", "evil\n{\"level\":\"INFO\",\"msg\":\"forged\"}")
+	refused := c.login(ada, other).is(401, "invalid_credentials")
+	c.login(ada, good).is(200, "")
+	seed, recovery := c.enrol()
+	b.pass(time.Minute)
+	challenge := c.login(ada, good).str("challenge")
+	code := totp.Code(seed, b.now())
+	c.keep(c.post("/v1/auth/mfa", object{"challenge": challenge, "code": code}).is(200, ""))
+	log := b.log.String()
+	if line := regexp.MustCompile(`.*"result":"failed".*`).FindString(log); !strings.Contains(line, `"traceId":"`+refused.header.Get("Cqrs-Trace-Id")+`"`) {
+		t.Errorf("the line does not identify the request: %s", line)
+	}
+	for _, want := range []string{`"result":"failed","factor":"password","user":"` + id, `"result":"succeeded","factor":"password","user":"` + id,
+		`"result":"succeeded","factor":"totp","user":"` + id, `"what":"totp_activated"`} {
+		if !strings.Contains(log, want) {
+			t.Errorf("%s is not logged", want)
+		}
+	}
+	for _, secret := range []string{good, other, ada, "example.org", code, challenge, c.access, c.refresh, recovery[0], seed.Base32(), "192.0.2.1", "forged"} {
+		if strings.Contains(log, secret) {
+			t.Errorf("%q is logged", secret)
+		}
+	}
+}
+
+// The only cookie, which identifies a known device, is sent only to this host and over TLS, and is hidden from scripts
+// and other sites.
+func TestASVS_3_3_1_DeviceCookie(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	if len(c.cookies) != 1 {
+		t.Fatalf("%d cookies", len(c.cookies))
+	}
+	k := c.cookies[0]
+	if !strings.HasPrefix(k.Name, "__Host-") || !k.Secure || !k.HttpOnly || k.SameSite != http.SameSiteStrictMode || k.Path != "/" || k.Domain != "" {
+		t.Errorf("%v", k)
+	}
+	// An attack on the account slows down every device except this one.
+	stranger := b.client()
+	stranger.source = "192.0.2.77:1"
+	for range 6 {
+		stranger.login(ada, other)
+	}
+	stranger.login(ada, good).is(429, "too_many_attempts")
+	c.login(ada, good).is(200, "")
+}
+
+// Without the token from the mail, a reset reveals nothing about the user, whose name and address a new password must
+// not contain.
+func TestResetsNeedTheTokenFirst(t *testing.T) {
+	b, c, id := joined(t, options{})
+	c.access = ""
+	c.post("/v1/auth/password/reset", object{"email": ada}).is(202, "")
+	token := b.token()
+	forged := base64.RawURLEncoding.EncodeToString(make([]byte, 32)) + "." + id
+	for _, plain := range []string{"example lamps over the quay", "short", good} {
+		c.post("/v1/auth/password/reset/confirm", object{"token": forged, "new": plain}).is(422, "token_invalid")
+	}
+	c.post("/v1/auth/password/reset/confirm", object{"token": token, "new": "example lamps over the quay"}).is(422, "password_context")
+	b.pass(31 * time.Minute)
+	c.post("/v1/auth/password/reset/confirm", object{"token": token, "new": "example lamps over the quay"}).is(422, "token_expired")
+}
+
+// Short passwords are for users who have a second factor, not for those who should have one.
+func TestShortPasswordsNeedASecondFactor(t *testing.T) {
+	b, c, id := joined(t, options{})
+	b.do(id, &userv1.SetRoles{Roles: []string{"admin"}})
+	c.post("/v1/auth/password", object{"current": good, "new": "quay ox 7"}).is(422, "password_too_short")
+	seed, _ := c.enrol()
+	b.pass(time.Minute)
+	challenge := c.login(ada, good).is(200, "").str("challenge")
+	c.keep(c.post("/v1/auth/mfa", object{"challenge": challenge, "code": totp.Code(seed, b.now())}).is(200, ""))
+	c.post("/v1/auth/password", object{"current": good, "new": "quay ox 7"}).is(204, "")
+}
+
+// A refresh token that somebody made up ends nothing, even if it names a session.
+func TestForgedRefreshTokensEndNothing(t *testing.T) {
+	_, c, _ := joined(t, options{})
+	text, rest, _ := strings.Cut(c.refresh, ".")
+	session, _, _ := strings.Cut(rest, ".")
+	for _, forged := range []string{"cqrt_" + strings.Repeat("A", len(text)-5) + "." + rest, "cqrt_x." + rest, text + "." + session + ".x", text + "." + session, c.refresh + "x"} {
+		c.post("/v1/auth/refresh", object{"refreshToken": forged}).is(401, "refresh_token_invalid")
+	}
+	c.get("/v1/me").is(200, "")
+	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, "")
+}
+
+// Nobody can prepare an account for the owner of an address: whoever registers it gets nothing, and the owner chooses the
+// name and the password.
+func TestNobodyPreparesAnAccount(t *testing.T) {
+	b := newBed(t, options{})
+	attacker, owner := b.client(), b.client()
+	attacker.post("/v1/auth/register", object{"email": ada}).is(202, "")
+	attacker.post("/v1/auth/register", object{"email": ada, "password": other, "name": "Ada"}).is(400, "malformed_request")
+	attacker.login(ada, other).is(401, "invalid_credentials")
+	if m := b.mail(); m.To != ada {
+		t.Errorf("the link went to %s", m.To)
+	} else {
+		owner.post("/v1/auth/confirm", object{"token": tokenIn(t, m), "name": "Ada", "password": good}).is(204, "")
+	}
+	attacker.login(ada, other).is(401, "invalid_credentials")
+	owner.login(ada, good).is(200, "")
+	if n := len(owner.get("/v1/auth/sessions").is(200, "").body["items"].([]any)); n != 1 {
+		t.Errorf("there are %d sessions", n)
+	}
+}
+
+// Anybody can enter an address again and again. Its owner gets four mails an hour at most.
+func TestRegistrationsFloodNobody(t *testing.T) {
+	b := newBed(t, options{})
+	for range 60 {
+		b.client().post("/v1/auth/register", object{"email": ada}).is(202, "")
+		b.services[0].Wait() // mails follow the answer
+		b.pass(time.Minute)
+	}
+	if n := len(b.mails); n != 4 {
+		t.Errorf("%d mails were sent within an hour", n)
+	}
+}
+
+// The token of a password reset goes to the address that the account has when it is recorded. Whoever has a former address
+// could take the account otherwise.
+func TestResetsGoToTheCurrentAddress(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	c.post("/v1/me/email", object{"email": elsewhere}).is(202, "")
+	token := b.token()
+	m, err := b.services[0].Reset(t.Context(), ada, func() { c.post("/v1/auth/email/confirm", object{"token": token}).is(204, "") })
+	if err != nil || m.To != elsewhere {
+		t.Errorf("the mail goes to %q, %v", m.To, err)
+	}
+	b.client().post("/v1/auth/password/reset/confirm", object{"token": tokenIn(t, m), "new": other}).is(204, "")
+}
+
+// Setting up a second factor ends the other sessions. The one that has set it up cannot do what needs one, such as changing the
+// password.
+func TestSessionsFromBeforeTheSecondFactor(t *testing.T) {
+	b, c, _ := joined(t, options{})
+	thief := b.client()
+	thief.login(ada, good).is(200, "")
+	c.enrol()
+	thief.get("/v1/me").is(401, "unauthenticated")
+	thief.send("DELETE", "/v1/auth/sessions", nil).is(401, "unauthenticated")
+	before := c
+	before.post("/v1/auth/password", object{"current": good, "new": other}).is(403, "reauthentication_required")
+	before.post("/v1/me/email", object{"email": "eve@example.org"}).is(403, "reauthentication_required")
+	before.post("/v1/auth/mfa/recovery-codes", object{}).is(403, "reauthentication_required")
+	before.send("DELETE", "/v1/auth/mfa/totp", nil).is(403, "reauthentication_required")
+	before.send("DELETE", "/v1/me", nil).is(403, "reauthentication_required")
+	before.get("/v1/me").is(200, "")
+	b.client().login(ada, good).is(200, "").str("challenge")
+}

@@ -1,0 +1,137 @@
+package identity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/token"
+)
+
+// Commands sends commands and returns their outcomes. *producer.Publisher implements it.
+type Commands interface {
+	// Do waits for the outcome until the context's deadline.
+	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+}
+
+// Access decides which users a caller may see; *policy.Engine implements it.
+type Access interface {
+	Scope(p principal.Principal, query string) policy.Scope
+}
+
+// Passwords hashes and verifies a limited number of passwords at a time. *password.Pool implements it.
+type Passwords interface {
+	// Enter waits for a place, which Hash and Verify need.
+	Enter(ctx context.Context, lane password.Lane, source string) (leave func(), err error)
+	Hash(ctx context.Context, plain secret.Text) (phc string, err error)
+	Verify(ctx context.Context, plain secret.Text, phc string) (bool, error)
+	NeedsRehash(phc string) bool
+	// Dummy returns a hash that no password matches.
+	Dummy() string
+}
+
+// Config configures a Service. Fields without a default are required.
+type Config struct {
+	Accounts *accountdb.Store
+	// Commands tells Kafka which users there are, by their IDs and roles.
+	Commands  Commands
+	Passwords Passwords
+	Mailer    mail.Mailer
+
+	// Issuer creates access tokens, Verifier checks them, and Keys returns the keys that both use.
+	Issuer   *token.Issuer
+	Verifier *token.Verifier
+	Keys     func() *token.KeySet
+	// Secrets encrypt the seeds of second factors, and sign what clients keep for the service. The first key is used for
+	// new ones. All processes must have the same.
+	Secrets secret.Keys
+
+	// Authenticate returns the request's context with its principal, which may be a service. Access decides whether the
+	// principal may see users; without it, only administrators and services may.
+	Authenticate func(*http.Request) (context.Context, error)
+	Access       Access
+
+	// Roles are the roles that users can have in addition to admin, auditor, clerk and customer: words of at most 32 of
+	// the characters a-z, 0-9 and _. Policies define what they permit. None of them requires a second factor.
+	Roles []string
+	// Product is the name of the service in mails and in authenticator apps. The default is cqrsflow.
+	Product string
+	// PublicURL is the base of links in mails, such as https://shop.example.
+	PublicURL string
+	// Proxies are those in front of the service.
+	Proxies httpserver.Proxies
+	// SessionLifetime is the maximum duration of a session (default and at most 24 h). SessionIdle is the maximum time
+	// between refreshes (default and at most 1 h).
+	SessionLifetime, SessionIdle time.Duration
+	// WithoutSecondFactor permits roles that require a second factor in sessions without one. It is meant for
+	// development.
+	WithoutSecondFactor bool
+	// Timeout limits the duration of a request (default 15 s).
+	Timeout time.Duration
+	// OnAttempt is called with the result of each attempt to authenticate, for metrics. It must not block. Optional.
+	OnAttempt func(factor, result string)
+	// Logger defaults to slog.Default().
+	Logger *slog.Logger
+	// Now defaults to time.Now.
+	Now func() time.Time
+}
+
+func (c *Config) validate() error {
+	bad := func(format string, args ...any) error {
+		return fmt.Errorf("%w: identity: "+format, append([]any{event.ErrConfig}, args...)...)
+	}
+	c.Product = cmp.Or(c.Product, "cqrsflow")
+	c.SessionLifetime = cmp.Or(c.SessionLifetime, 24*time.Hour)
+	c.SessionIdle = cmp.Or(c.SessionIdle, time.Hour)
+	c.Timeout = cmp.Or(c.Timeout, 15*time.Second)
+	if c.Logger == nil {
+		c.Logger = slog.Default()
+	}
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	if c.OnAttempt == nil {
+		c.OnAttempt = func(string, string) {}
+	}
+	for name, missing := range map[string]bool{"Accounts": c.Accounts == nil, "Commands": c.Commands == nil, "Passwords": c.Passwords == nil, "Mailer": c.Mailer == nil,
+		"Issuer": c.Issuer == nil, "Verifier": c.Verifier == nil, "Keys": c.Keys == nil, "Secrets": c.Secrets.Empty(), "Authenticate": c.Authenticate == nil} {
+		if missing {
+			return bad("%s is missing", name)
+		}
+	}
+	for _, role := range c.Roles {
+		if !isRole(role) {
+			return bad("Roles contains %q; a role must be a word of 1 to 32 of the characters a-z 0-9 _", role)
+		}
+	}
+	c.Roles = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(builtInRoles), c.Roles...))))
+	u, err := url.Parse(c.PublicURL)
+	switch {
+	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || u.RawQuery != "" || u.Fragment != "":
+		return bad("PublicURL is %q; it must be a URL such as https://shop.example", c.PublicURL)
+	case strings.ContainsAny(c.Product, ":\r\n"):
+		return bad("Product is %q; it must not contain a colon or a line break", c.Product)
+	case c.SessionLifetime < time.Minute || c.SessionLifetime > 24*time.Hour:
+		return bad("SessionLifetime is %v; it must be 1m to 24h", c.SessionLifetime)
+	case c.SessionIdle < time.Minute || c.SessionIdle > time.Hour:
+		return bad("SessionIdle is %v; it must be 1m to 1h", c.SessionIdle)
+	case c.Timeout < time.Second || c.Timeout > time.Minute:
+		return bad("Timeout is %v; it must be 1s to 1m", c.Timeout)
+	}
+	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
+	return nil
+}

@@ -1,0 +1,115 @@
+package identity
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// enrolTotp handles POST /v1/auth/mfa/totp. It creates a seed, which only becomes a factor when a code has confirmed
+// it.
+func (s *Service) enrolTotp(c *call) error {
+	seed := totp.NewSeed()
+	uri, err := seed.URI(s.cfg.Product, strings.ReplaceAll(c.caller.user.GetEmail(), ":", "_"))
+	if err != nil {
+		return err
+	}
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.BeginTotpEnrolment{Seed: s.sealSeed(c.caller.User, seed), Authentication: c.caller.authentication(), Origin: s.origin(c)})
+	if err != nil {
+		return err
+	}
+	s.changed(c, "totp_enrolled")
+	return c.write(http.StatusOK, Enrolment{URI: uri.Reveal(), Secret: seed.Base32()})
+}
+
+// activateTotp handles POST /v1/auth/mfa/totp/activate. It ends the user's other sessions, which the password alone has begun.
+func (s *Service) activateTotp(c *call) error {
+	var in CodeForm
+	if err := c.read(&in); err != nil {
+		return err
+	}
+	u := c.caller.user
+	switch {
+	case u.GetTotp() == nil:
+		return rejections["totp_not_enrolled"]
+	case u.GetTotp().GetActive():
+		return rejections["totp_already_active"]
+	}
+	step, ok, err := s.checkTotp(c.caller.User, u, secret.Of(in.Code))
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return wrongTotpCode()
+	}
+	codes, hashes, err := newRecoveryCodes(c.caller.User)
+	if err != nil {
+		return err
+	}
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.ActivateTotp{SecondFactorVersion: u.GetSecondFactorVersion(), TotpStep: step, RecoveryCodes: hashes,
+		Authentication: c.caller.authentication(), Origin: s.origin(c)})
+	if err != nil {
+		return err
+	}
+	s.changed(c, "totp_activated")
+	s.notify(u, mail.SecondFactorSetUp)
+	return c.write(http.StatusOK, RecoveryCodes{codes})
+}
+
+// removeTotp handles DELETE /v1/auth/mfa/totp.
+func (s *Service) removeTotp(c *call) error {
+	_, err := s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RemoveTotp{Authentication: c.caller.authentication(), Origin: s.origin(c)})
+	if err != nil {
+		return err
+	}
+	s.changed(c, "totp_removed")
+	s.notify(c.caller.user, mail.SecondFactorRemoved)
+	return c.done()
+}
+
+// resetFactor lets operators help users who have lost the second factor and the recovery codes, and so cannot remove it
+// themselves. It ends all sessions.
+func (s *Service) resetFactor(c *call) error {
+	id := c.r.PathValue("id")
+	if event.CheckStreamID(id) != nil {
+		return noUser()
+	}
+	row, err := s.cfg.Accounts.Users.Do(c.ctx, id, &userv1.RemoveTotp{})
+	if err != nil {
+		return administration(err)
+	}
+	s.administered(c, "second factor reset", id)
+	s.notify(row.State, mail.SecondFactorRemoved)
+	return c.done()
+}
+
+// replaceRecoveryCodes handles POST /v1/auth/mfa/recovery-codes. It invalidates the earlier codes.
+func (s *Service) replaceRecoveryCodes(c *call) error {
+	codes, hashes, err := newRecoveryCodes(c.caller.User)
+	if err != nil {
+		return err
+	}
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.ReplaceRecoveryCodes{RecoveryCodes: hashes, Authentication: c.caller.authentication(), Origin: s.origin(c)})
+	if err != nil {
+		return err
+	}
+	s.changed(c, "recovery_codes_replaced")
+	s.notify(c.caller.user, mail.RecoveryCodesReplaced)
+	return c.write(http.StatusOK, RecoveryCodes{codes})
+}
+
+// changed logs a change of how a user authenticates.
+func (s *Service) changed(c *call, what string) {
+	s.cfg.Logger.Info("credentials changed", "what", what, "user", c.caller.User, "session", c.caller.Session)
+}
+
+// notify notifies a user by mail that their credentials have changed.
+func (s *Service) notify(u *userv1.UserState, what mail.Change) {
+	s.sendLater("notify an owner of a change", func(context.Context) (mail.Message, error) { return s.mails.Changed(u.GetEmail(), what) })
+}

@@ -1,0 +1,179 @@
+package identity_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/source"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+)
+
+// guesses is the number of parallel guesses. It is smaller in short tests, because the race detector makes them five
+// times as slow.
+func guesses(n int) int {
+	if testing.Short() {
+		return n * 6 / 25
+	}
+	return n
+}
+
+// looked counts the passwords that were verified, in all instances.
+type looked struct {
+	identity.Passwords
+	n *atomic.Int64
+}
+
+func (l looked) Verify(ctx context.Context, plain secret.Text, phc string) (bool, error) {
+	ok, err := l.Passwords.Verify(ctx, plain, phc)
+	if err == nil {
+		l.n.Add(1)
+	}
+	return ok, err
+}
+
+// two returns options for two instances of identity, which would let more guesses through if they did not share what they
+// count. Their timeouts allow for a loaded machine. n counts the passwords that they verify.
+func two(n *atomic.Int64) options {
+	return options{instances: 2, alone: true, change: func(c *identity.Config) {
+		c.Timeout = time.Minute
+		c.Passwords = looked{c.Passwords, n}
+	}}
+}
+
+// atOnce sends n requests in parallel, alternating between the instances. It returns how often each status was
+// answered.
+func (b *bed) atOnce(n int, send func(i int, c *client) answer) map[int]int {
+	b.t.Helper()
+	statuses := make([]int, n)
+	start := make(chan struct{})
+	var all sync.WaitGroup
+	for i := range n {
+		c := b.client()
+		c.instance = i % len(b.services)
+		c.source = fmt.Sprintf("198.51.%d.%d:1", i/250, 1+i%250)
+		all.Go(func() {
+			<-start
+			statuses[i] = send(i, c).status
+		})
+	}
+	close(start)
+	all.Wait()
+	count := map[int]int{}
+	for _, status := range statuses {
+		count[status]++
+	}
+	return count
+}
+
+// judge checks the results of wrong guesses that were sent in parallel, however slow the machine is. Each guess is
+// answered: with 401 if its password was verified, otherwise with 429 or, if the database did not answer in time, with 503.
+// No more are verified than the limit. failures and open are what the row counts afterwards.
+func (b *bed) judge(answers map[int]int, n, limit int, verified int64, failures int32, open int) {
+	b.t.Helper()
+	if answers[401]+answers[429]+answers[503] != n || int64(answers[401]) != verified {
+		b.t.Errorf("the answers are %v, and %d passwords were verified; want 401 for each of these, and 429 or 503 for the others", answers, verified)
+	}
+	if counted := int(failures) + open; int(verified) > limit || counted > limit || counted < int(verified) {
+		b.t.Errorf("%d passwords were verified, and %d attempts count; the limit is %d", verified, counted, limit)
+	}
+	if answers[503] > 0 {
+		b.t.Logf("the machine is too slow for %d of %d: %v", answers[503], n, answers)
+	} else if int(verified) != limit || int(failures) != limit || open != 0 {
+		b.t.Errorf("%d passwords were verified, %d failures count, and %d attempts are open; want %d failures", verified, failures, open, limit)
+	}
+}
+
+// Of 500 parallel guesses from as many addresses, through two instances, only as many are verified as may fail before the
+// first delay. The row proves it, not only the answers.
+func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
+	var verified atomic.Int64
+	b, c, id := joined(t, two(&verified))
+	n := guesses(500)
+	verified.Store(0)
+	guess := func(_ int, c *client) answer { return c.login(ada, other) }
+	first := b.atOnce(n, guess)
+	guard := b.user(id).GetPassword()
+	b.judge(first, n, user.Attempts.From, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
+
+	// After the next delay, one more guess gets through, whichever is first. The owner's device is not locked out in
+	// the meantime.
+	b.pass(user.Attempts.First)
+	second := b.atOnce(guesses(100), guess)
+	if got := int(verified.Load()); got > user.Attempts.From+1 || first[503]+second[503] == 0 && (second[401] != 1 || second[429] != guesses(100)-1) {
+		t.Errorf("after the delay, the answers are %v, and %d passwords have been verified so far; want one 401", second, got)
+	}
+	c.login(ada, good).is(200, "")
+}
+
+// Attempts from the owner's device are not delayed, but after 100 failures nobody can guess any more.
+func TestParallelGuessesFromAKnownDevice(t *testing.T) {
+	var verified atomic.Int64
+	b, c, id := joined(t, two(&verified))
+	n := guesses(500)
+	if len(b.user(id).GetDevices()) != 1 {
+		t.Fatal("the device is not known")
+	}
+	verified.Store(0)
+	answers := b.atOnce(n, func(_ int, guesser *client) answer {
+		guesser.cookies = slices.Clone(c.cookies)
+		return guesser.login(ada, other)
+	})
+	guard := b.user(id).GetPassword()
+	b.judge(answers, n, user.Attempts.Ceiling, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
+	b.pass(time.Hour) // open attempts have expired by then, and count
+	if int(guard.GetFailures())+len(guard.GetOpen()) == user.Attempts.Ceiling {
+		c.login(ada, good).is(429, "too_many_attempts")
+	}
+}
+
+// One address that makes a single guess at each of many accounts, existing or not, is stopped at its own limit. No
+// account has more failures than that.
+func TestParallelGuessesFromOneSource(t *testing.T) {
+	var verified atomic.Int64
+	b, c, id := joined(t, two(&verified))
+	n := guesses(500)
+	verified.Store(0)
+	answers := b.atOnce(n, func(i int, c *client) answer {
+		c.source = "203.0.113.9:1"
+		return c.login(fmt.Sprintf("nobody-%d@example.org", i), other)
+	})
+	b.user(id) // waits for tasks
+	log := b.log.String()
+	name, _, _ := strings.Cut(log[strings.LastIndex(log, `"source":"`)+len(`"source":"`):], `"`)
+	row, err := b.accounts.Sources.Get(t.Context(), name)
+	must(t, err)
+	b.judge(answers, n, source.Attempts.From, verified.Load(), row.State.GetFailures(), len(row.State.GetOpen()))
+	c.login(ada, good).is(200, "")
+}
+
+// A code from the app and a recovery code each log in once, even in 100 parallel requests through two instances, from
+// as many addresses.
+func TestASVS_6_5_1_CodesOnceInParallel(t *testing.T) {
+	b, c, _ := joined(t, two(new(atomic.Int64)))
+	seed, recovery := c.enrol()
+	b.pass(time.Minute)
+	outer := b.t
+	for _, tc := range []struct{ factor, code string }{{"totp", totp.Code(seed, b.now())}, {"recovery_code", recovery[2]}} {
+		t.Run(tc.factor, func(t *testing.T) {
+			b.t = t
+			defer func() { b.t = outer }()
+			challenge := c.login(ada, good).str("challenge")
+			answers := b.atOnce(100, func(_ int, c *client) answer {
+				return c.post("/v1/auth/mfa", object{"challenge": challenge, "code": tc.code})
+			})
+			if answers[200]+answers[401]+answers[429]+answers[503] != 100 || answers[200] > 1 || answers[200] == 0 && answers[503] == 0 {
+				t.Errorf("the answers are %v; want 200 once, and 401 or 429", answers)
+			}
+			b.pass(20 * time.Minute) // the failed guesses slow the factor down
+		})
+	}
+}

@@ -1,0 +1,130 @@
+package identity
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// mfa handles POST /v1/auth/mfa, the second factor of a login.
+func (s *Service) mfa(c *call) error {
+	var in MFAForm
+	if err := c.read(&in); err != nil {
+		return err
+	}
+	ch, ok := s.openChallenge(in.Challenge)
+	if !ok {
+		return invalidChallenge()
+	}
+	code := strings.TrimSpace(in.Code)
+	if code == "" || len(code) > 64 {
+		return invalid(event.FieldError{Field: "code", Message: "must be a code from the authenticator app, or a recovery code"})
+	}
+	factor := factorOf(code)
+	a, err := s.begin(c, account{id: ch.User, known: true}, factor)
+	switch {
+	case rejected(err) != "" && rejected(err) != codeTooManyAttempts: // the factor or the user is gone
+		return invalidChallenge()
+	case err != nil:
+		return err
+	case a.state.GetCredentialVersion() != ch.Version, a.state.GetSessionsEndedAt().AsTime().After(ch.At):
+		// The password has changed, or the user was locked and unlocked, since the first factor.
+		a.withdraw()
+		return invalidChallenge()
+	}
+	proof, err := s.proof(a, secret.Of(code))
+	if err != nil {
+		a.withdraw()
+		return err
+	}
+	version := a.state.GetSecondFactorVersion()
+	if proof == nil {
+		a.fail(c.ctx, version)
+		return invalidCode()
+	}
+	at, err := a.succeed(c.ctx, version, proof)
+	switch {
+	case rejected(err) != "": // a parallel login has just used the code
+		a.fail(c.ctx, version)
+		return invalidCode()
+	case err != nil:
+		return err
+	}
+	if factor == factorRecovery {
+		s.notify(a.state, mail.RecoveryCodeUsed)
+	}
+	// The session only starts now, so a code that is sent many times in parallel starts at most one.
+	session, err := s.open(c, a, []string{factorPassword, factor}, at)
+	if err != nil {
+		return refusedOr(err)
+	}
+	return s.admit(c, a, session)
+}
+
+// factorOf distinguishes a code from an app from a recovery code, which has letters or is longer.
+func factorOf(code string) string {
+	digits := strings.ReplaceAll(code, " ", "")
+	if len(digits) == totp.Digits && strings.Trim(digits, "0123456789") == "" {
+		return factorTotp
+	}
+	return factorRecovery
+}
+
+// proof checks a code. It returns a function that adds the proof to the command, or nil if the code is wrong.
+func (s *Service) proof(a *attempt, code secret.Text) (func(*userv1.CompleteAttempt), error) {
+	if a.factor == factorRecovery {
+		i := totp.MatchRecovery(a.who.id, code, a.state.GetRecoveryCodes())
+		if i < 0 {
+			return nil, nil
+		}
+		hash := a.state.GetRecoveryCodes()[i]
+		return func(c *userv1.CompleteAttempt) { c.RecoveryCode = hash }, nil
+	}
+	step, ok, err := s.checkTotp(a.who.id, a.state, code)
+	if err != nil || !ok {
+		return nil, err
+	}
+	return func(c *userv1.CompleteAttempt) { c.TotpStep = step }, nil
+}
+
+// checkTotp checks whether a code is currently valid for the user's seed, and later than the last one. The server's
+// clock counts.
+func (s *Service) checkTotp(user string, u *userv1.UserState, code secret.Text) (step int64, ok bool, err error) {
+	seed, ok := s.openSeed(user, u.GetTotp().GetSeed())
+	if !ok {
+		return 0, false, fmt.Errorf("%w: the second factor of user %s cannot be decrypted with the configured keys (%s)", event.ErrConfig, user, s.keys.seeds)
+	}
+	step, ok = totp.Verify(seed, code.Reveal(), s.cfg.Now(), u.GetTotp().GetLastStep())
+	return step, ok, nil
+}
+
+// sealSeed encrypts a seed for a user. It cannot be used for another one.
+func (s *Service) sealSeed(user string, seed totp.Seed) string {
+	return s.keys.seeds.Seal(append(seed.Bytes(), user...))
+}
+
+func (s *Service) openSeed(user, sealed string) (seed totp.Seed, ok bool) {
+	plain, ok := s.keys.seeds.Open(sealed)
+	if !ok || len(plain) < totp.SeedBytes || string(plain[totp.SeedBytes:]) != user {
+		return seed, false
+	}
+	seed, err := totp.ParseSeed(plain[:totp.SeedBytes])
+	return seed, err == nil
+}
+
+// newRecoveryCodes returns new codes, and their hashes to be stored.
+func newRecoveryCodes(user string) (codes []string, hashes [][]byte, err error) {
+	for _, code := range totp.NewRecoveryCodes(totp.RecoveryCodes) {
+		hash, err := totp.HashRecovery(user, code)
+		if err != nil {
+			return nil, nil, err
+		}
+		codes, hashes = append(codes, code.Reveal()), append(hashes, hash)
+	}
+	return codes, hashes, nil
+}

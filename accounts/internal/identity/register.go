@@ -1,0 +1,185 @@
+package identity
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+const (
+	// confirmationTime is how long the link of a registration or of a new address is valid.
+	confirmationTime = 24 * time.Hour
+	maxName          = 200
+	// ownRole is the role of users who register themselves.
+	ownRole = "customer"
+)
+
+// Registration describes a new user.
+type Registration struct {
+	Email, Name string
+	Password    secret.Text
+	Roles       []string
+}
+
+// invitation is what the link of a registration proves: that its mail was read. It is encrypted, and not stored.
+type invitation struct {
+	Email   string    `json:"m"`
+	Expires time.Time `json:"e"`
+}
+
+// register handles POST /v1/auth/register. It only mails a link. The name and the password are chosen by whoever follows
+// it, so nobody can prepare an account for somebody else. Only the owner of the address learns whether it has an account.
+func (s *Service) register(c *call) error {
+	var in EmailForm
+	if err := c.read(&in); err != nil {
+		return err
+	}
+	email, err := addressOf(in.Email)
+	if err != nil {
+		return err
+	}
+	who, err := s.find(c.ctx, email)
+	if err != nil {
+		return err
+	}
+	now := s.cfg.Now()
+	s.sendLater("answer a registration", func(context.Context) (mail.Message, error) {
+		if !s.mailed.first(email, now) {
+			return mail.Message{}, nil
+		}
+		if who.known {
+			return s.mails.Taken(email)
+		}
+		plain, err := json.Marshal(invitation{email, now.Add(confirmationTime)})
+		if err != nil {
+			return mail.Message{}, err
+		}
+		return s.mails.Confirm(email, secret.Of(s.cfg.PublicURL+"/account/confirm#token="+s.keys.registrations.Seal(plain)), confirmationTime)
+	})
+	return c.accepted()
+}
+
+// confirm handles POST /v1/auth/confirm, which creates the account.
+func (s *Service) confirm(c *call) error {
+	var in NewUserForm
+	if err := c.read(&in); err != nil {
+		return err
+	}
+	var invited invitation
+	plain, ok := s.keys.registrations.Open(in.Token)
+	switch {
+	case !ok || json.Unmarshal(plain, &invited) != nil:
+		return rejections["token_invalid"]
+	case !s.cfg.Now().Before(invited.Expires):
+		return rejections["token_expired"]
+	}
+	who, err := s.find(c.ctx, invited.Email)
+	switch {
+	case err != nil:
+		return err
+	case who.known: // the link has been used
+		return rejections["token_invalid"]
+	}
+	r := Registration{Email: invited.Email, Name: strings.TrimSpace(in.Name), Password: secret.Of(in.Password), Roles: []string{ownRole}}
+	if err := s.checkRegistration(&r); err != nil {
+		return err
+	}
+	user, err := s.enrol(c.ctx, r, s.origin(c))
+	switch {
+	case rejected(err) == codeEmailClaimed: // a moment ago
+		return rejections["token_invalid"]
+	case err != nil:
+		return err
+	}
+	s.cfg.Logger.Info("registered", "user", user)
+	return c.done()
+}
+
+// CreateUser creates a user for an operator, who vouches for the address. It returns the user's ID. If the address
+// already belongs to a user, it returns that user's ID, and existed is true. After an error, it can be called again.
+func (s *Service) CreateUser(ctx context.Context, r Registration) (user string, existed bool, err error) {
+	if r.Email, err = addressOf(r.Email); err != nil {
+		return "", false, err
+	}
+	who, err := s.find(ctx, r.Email)
+	if err != nil || who.known {
+		return who.id, who.known, err
+	}
+	user, err = s.enrol(ctx, r, nil)
+	if rejected(err) == codeEmailClaimed { // by a parallel call
+		who, err = s.find(ctx, r.Email)
+		return who.id, err == nil, err
+	}
+	return user, false, err
+}
+
+// enrol hashes the password and creates the user. If the address belongs to another user, the error is a rejection with
+// email_claimed.
+func (s *Service) enrol(ctx context.Context, r Registration, origin *typev1.Origin) (user string, err error) {
+	phc, err := s.hash(ctx, origin, r.Password)
+	if err != nil {
+		return "", err
+	}
+	user = uuid.Must(uuid.NewV7()).String() // lists are in the order of IDs
+	if _, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RegisterUser{Email: r.Email, Name: r.Name, Credential: phc, Roles: r.Roles, Origin: origin}); err != nil {
+		return "", err
+	}
+	s.announceLater(user)
+	return user, nil
+}
+
+// checkRegistration validates a registration, and normalises its address.
+func (s *Service) checkRegistration(r *Registration) error {
+	var wrong []event.FieldError
+	email, err := normaliseEmail(r.Email)
+	if err != nil {
+		wrong = append(wrong, noAddress)
+	}
+	if !isName(r.Name) {
+		wrong = append(wrong, noName)
+	}
+	if len(wrong) > 0 {
+		return invalid(wrong...)
+	}
+	r.Email = email
+	return password.Policy{Context: []string{r.Email, r.Name, s.cfg.Product}}.Check(r.Password)
+}
+
+// isName reports whether s is acceptable as a name.
+func isName(s string) bool {
+	n := utf8.RuneCountInString(s)
+	return n >= 1 && n <= maxName && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
+}
+
+var noName = event.FieldError{Field: "name", Message: "must have 1 to 200 characters, without control characters"}
+
+// sendLater sends a mail after the answer, so that the answer's timing reveals nothing. It retries if a server does not
+// answer. If too many mails are already waiting, the mail is dropped before anything is done for it, so it can be
+// requested again.
+func (s *Service) sendLater(what string, write func(context.Context) (mail.Message, error)) {
+	select {
+	case s.mailing <- struct{}{}:
+	case <-time.After(mailPatience):
+		s.cfg.Logger.Error("mail dropped: too many are waiting for the mail server", "what", what, "waiting", cap(s.mailing))
+		return
+	}
+	s.background(s.mailing, what, func(ctx context.Context) error {
+		m, err := write(ctx)
+		if err != nil || m.To == "" {
+			return err
+		}
+		return untilAvailable(func(ctx context.Context) error { return s.cfg.Mailer.Send(ctx, m) })(ctx)
+	})
+}

@@ -1,0 +1,102 @@
+package identity
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
+)
+
+// While a mail server accepts no mails, the permitted number of them waits. Logins, which have tasks after the answer,
+// do not wait for them.
+func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
+	const most = 3
+	s := &Service{cfg: Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}, after: make(tasks, most), mailing: make(tasks, most)}
+	answers := make(chan struct{})
+	for range most {
+		s.sendLater("mail", func(context.Context) (mail.Message, error) {
+			<-answers
+			return mail.Message{}, errors.New("no")
+		})
+	}
+	done := make(chan struct{})
+	go s.later("remember a device", func(context.Context) error {
+		close(done)
+		return nil
+	})
+	select {
+	case <-done:
+	case <-time.After(20 * time.Second):
+		t.Error("a login waited for mails")
+	}
+	close(answers)
+	s.Wait()
+}
+
+// A caller's trace ID is used if it is valid according to W3C.
+func TestTraceOfTheCaller(t *testing.T) {
+	s := &Service{cfg: Config{Timeout: time.Second}}
+	for id, taken := range map[string]bool{"4bf92f3577b34da6a3ce929d0e0e4736": true, strings.Repeat("0", 32): false} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/v1/me", nil)
+		r.Header.Set("Traceparent", "00-"+id+"-00f067aa0ba902b7-00")
+		s.answer(w, r, &route{handle: func(*call) error { return nil }})
+		if got := w.Header().Get("Cqrs-Trace-Id"); (got == id) != taken || len(got) != 32 {
+			t.Errorf("%s became %s", id, got)
+		}
+	}
+}
+
+// While a mail server does not answer, requests do not wait for it. The mail is dropped, and this is logged.
+func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
+	var log bytes.Buffer
+	s := &Service{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, after: make(tasks, 1), mailing: make(tasks, 1)}
+	answers := make(chan struct{})
+	s.sendLater("mail", func(context.Context) (mail.Message, error) {
+		<-answers
+		return mail.Message{}, nil
+	})
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.sendLater("mail too many", func(context.Context) (mail.Message, error) {
+			t.Error("the mail was written")
+			return mail.Message{}, nil
+		})
+	}()
+	select {
+	case <-done:
+		if !strings.Contains(log.String(), "mail too many") {
+			t.Errorf("the log contains %q", log.String())
+		}
+	case <-time.After(20 * time.Second):
+		t.Error("a request waited for the mail server")
+	}
+	close(answers)
+	s.Wait()
+}
+
+// A recipient is forgotten after the interval, or earlier if there are too many.
+func TestRecentIsBounded(t *testing.T) {
+	var r recent
+	now := time.Now()
+	for i := range recentMost + 10 {
+		if !r.first(strconv.Itoa(i), now) {
+			t.Fatalf("%d is not new", i)
+		}
+	}
+	if len(r.last) != recentMost || r.first(strconv.Itoa(recentMost+9), now.Add(mailInterval-1)) {
+		t.Errorf("%d are remembered, want %d, including the last", len(r.last), recentMost)
+	}
+	if !r.first("another", now.Add(mailInterval)) || len(r.last) != 1 {
+		t.Errorf("%d are remembered after the interval", len(r.last))
+	}
+}

@@ -1,0 +1,195 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/token"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// Tokens are the result of a login or a refresh.
+type Tokens struct {
+	AccessToken string `json:"accessToken"`
+	TokenType   string `json:"tokenType"`
+	// ExpiresIn is in seconds.
+	ExpiresIn    int    `json:"expiresIn"`
+	RefreshToken string `json:"refreshToken"`
+}
+
+// opening is a session that has started, but whose tokens have not been handed out yet.
+type opening struct {
+	id      string
+	refresh token.Refresh
+	methods []string
+	origin  *typev1.Origin
+}
+
+// open starts a session for a user who has given all factors. at is when they did.
+func (s *Service) open(c *call, a *attempt, methods []string, at time.Time) (opening, error) {
+	o := opening{id: uuid.Must(uuid.NewV7()).String(), refresh: token.NewRefresh(), methods: methods, origin: a.origin}
+	hash := o.refresh.Hash()
+	_, err := s.cfg.Accounts.Sessions.Do(c.ctx, o.id, &sessionv1.StartSession{User: a.who.id, Methods: methods, AuthenticatedAt: timestamppb.New(at), Token: hash[:],
+		Lifetime: durationpb.New(s.cfg.SessionLifetime), Idle: durationpb.New(s.cfg.SessionIdle), Origin: o.origin})
+	return o, err
+}
+
+// admit hands out the tokens of a session.
+func (s *Service) admit(c *call, a *attempt, o opening) error {
+	s.rememberDevice(c, a.who.id, a.state, o.origin)
+	return s.grant(c, a.state, a.who.id, o.id, o.methods, o.refresh)
+}
+
+// grant answers with the tokens of a session that was authenticated with these methods.
+func (s *Service) grant(c *call, u *userv1.UserState, user, session string, methods []string, refresh token.Refresh) error {
+	now := s.cfg.Now()
+	access, claims, err := s.cfg.Issuer.Issue(user, session, s.effectiveRoles(u, methods), methods, now)
+	if err != nil {
+		return err
+	}
+	return c.write(http.StatusOK, Tokens{AccessToken: access.Reveal(), TokenType: "Bearer", ExpiresIn: int(claims.Expires.Sub(claims.IssuedAt) / time.Second),
+		RefreshToken: refresh.Text().Reveal() + "." + session + "." + refresh.Mark(s.keys.refresh, session)})
+}
+
+// parseRefresh parses a refresh token as clients have it: the token itself, the session's ID, and the proof that the service
+// has issued it, with dots in between. Nothing else gets any further.
+func (s *Service) parseRefresh(text string) (refresh token.Refresh, session string, ok bool) {
+	parts := strings.Split(text, ".")
+	if len(parts) != 3 || event.CheckStreamID(parts[1]) != nil {
+		return refresh, "", false
+	}
+	refresh, err := token.ParseRefresh(secret.Of(parts[0]))
+	return refresh, parts[1], err == nil && refresh.Marked(s.keys.refresh, parts[1], parts[2])
+}
+
+// refresh handles POST /v1/auth/refresh.
+func (s *Service) refresh(c *call) error {
+	var in RefreshForm
+	if err := c.read(&in); err != nil {
+		return err
+	}
+	presented, id, ok := s.parseRefresh(in.RefreshToken)
+	if !ok {
+		return invalidRefresh()
+	}
+	next, old := token.NewRefresh(), presented.Hash()
+	hash := next.Hash()
+	row, err := s.cfg.Accounts.Sessions.Do(c.ctx, id, &sessionv1.RefreshSession{Origin: s.origin(c),
+		Rotation: &sessionv1.Rotation{Presented: old[:], Successor: hash[:], SuccessorCiphertext: presented.Seal(next)}})
+	session := row.State
+	switch {
+	case rejected(err) != "":
+		return invalidRefresh()
+	case err != nil:
+		return err
+	case session.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_ACTIVE: // an older token, which has revoked the session
+		s.cfg.Logger.Warn("a refresh token was reused; its session is revoked", "user", session.GetUser(), "session", id)
+		return invalidRefresh()
+	}
+	if token.RefreshHash(session.GetToken()) != hash { // a retry, so the successor is that of the first request
+		if next, err = presented.Open(session.GetTokenCiphertext()); err != nil {
+			return err
+		}
+	}
+	u, _, err := s.cfg.Accounts.Caller(c.ctx, session.GetUser(), id)
+	switch {
+	case errors.Is(err, event.ErrNotFound):
+		return invalidRefresh()
+	case err != nil:
+		return err
+	}
+	return s.grant(c, u, session.GetUser(), id, session.GetMethods(), next)
+}
+
+// revokeLater ends a session after the answer, if it has started. Nobody has its tokens.
+func (s *Service) revokeLater(user, session string) {
+	s.later("revoke a session", func(ctx context.Context) error {
+		err := s.revoke(ctx, user, session, "login_refused", nil)
+		if rejected(err) == codeSessionNotFound {
+			return nil
+		}
+		return err
+	})
+}
+
+func (s *Service) revoke(ctx context.Context, user, session, reason string, origin *typev1.Origin) error {
+	_, err := s.cfg.Accounts.Sessions.Do(ctx, session, &sessionv1.RevokeSession{Reason: reason, User: user, Origin: origin})
+	return err
+}
+
+// logout handles POST /v1/auth/logout. It ends the session of the access token.
+func (s *Service) logout(c *call) error {
+	if err := s.revoke(c.ctx, c.caller.User, c.caller.Session, "logout", s.origin(c)); err != nil {
+		return err
+	}
+	s.cfg.Logger.Info("logout", "user", c.caller.User, "session", c.caller.Session)
+	return c.done()
+}
+
+// Session is a session as shown to its user.
+type Session struct {
+	ID      string `json:"id"`
+	Current bool   `json:"current"`
+	// Device is the client's name for itself at login.
+	Device    string    `json:"device,omitempty"`
+	Methods   []string  `json:"methods"`
+	StartedAt time.Time `json:"startedAt"`
+	LastSeen  time.Time `json:"lastSeenAt"`
+	ExpiresAt time.Time `json:"expiresAt"`
+}
+
+// listSessions handles GET /v1/auth/sessions.
+func (s *Service) listSessions(c *call) error {
+	rows, err := s.cfg.Accounts.SessionsOf(c.ctx, c.caller.User, c.caller.user)
+	if err != nil {
+		return err
+	}
+	items := []Session{}
+	for _, row := range rows {
+		seen := row.State.GetStartedAt()
+		if refreshed := row.State.GetRefreshedAt(); refreshed != nil {
+			seen = refreshed
+		}
+		items = append(items, Session{ID: row.ID, Current: row.ID == c.caller.Session, Device: row.State.GetOrigin().GetDeviceLabel(), Methods: row.State.GetMethods(),
+			StartedAt: row.State.GetStartedAt().AsTime(), LastSeen: seen.AsTime(), ExpiresAt: row.State.GetIdleExpiresAt().AsTime()})
+	}
+	return c.write(http.StatusOK, Sessions{Items: items})
+}
+
+// endOtherSessions handles DELETE /v1/auth/sessions. It ends all sessions except the caller's.
+func (s *Service) endOtherSessions(c *call) error {
+	if err := s.cfg.Accounts.EndOtherSessions(c.ctx, c.caller.User, c.caller.Session); err != nil {
+		return err
+	}
+	s.cfg.Logger.Info("other sessions ended", "user", c.caller.User, "session", c.caller.Session)
+	return c.done()
+}
+
+// endSession handles DELETE /v1/auth/sessions/{id}.
+func (s *Service) endSession(c *call) error {
+	id := c.r.PathValue("id")
+	if event.CheckStreamID(id) != nil {
+		return httpproblem.NotFound("There is no such session.")
+	}
+	err := s.revoke(c.ctx, c.caller.User, id, "ended_by_user", s.origin(c))
+	switch {
+	case rejected(err) == codeSessionNotFound:
+		return httpproblem.NotFound("There is no such session.")
+	case err != nil:
+		return err
+	}
+	s.cfg.Logger.Info("session ended", "user", c.caller.User, "session", id)
+	return c.done()
+}

@@ -1,0 +1,123 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+)
+
+// verifier accepts "<user>" as the token of that user, who is a clerk and a customer. A user idp-… is one of a provider.
+type verifier struct{ err error }
+
+func (v verifier) Caller(_ context.Context, t secret.Text) (auth.Caller, error) {
+	return auth.Caller{Principal: principal.Principal{Kind: principal.User, ID: t.Reveal(), Session: "s-" + t.Reveal(), Roles: []string{"clerk", "customer"}}, Factors: []string{"password"}}, v.err
+}
+
+// provider accepts the tokens of another issuer.
+type provider struct{}
+
+func (provider) Verify(_ context.Context, t secret.Text) (auth.Caller, error) {
+	if !strings.HasPrefix(t.Reveal(), "idp-") {
+		return auth.Caller{}, auth.Refuse("it is not the provider's")
+	}
+	return auth.Caller{Principal: principal.Principal{Kind: principal.User, ID: t.Reveal(), Roles: []string{"clerk"}}}, nil
+}
+
+// sessions answers for the session s-ada of ada.
+type sessions struct {
+	err   error
+	roles []string
+}
+
+func (s sessions) Roles(_ context.Context, user, session string) ([]string, error) {
+	if user != "ada" || session != "s-ada" {
+		return nil, fmt.Errorf("asked for %s, %s", user, session)
+	}
+	return s.roles, s.err
+}
+
+const operator = "a token of the operator"
+
+func ask(t *testing.T, cfg auth.Config, headers ...string) (auth.Caller, error) {
+	t.Helper()
+	b, err := auth.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := httptest.NewRequest(http.MethodGet, "/?access_token=ada", nil)
+	for _, h := range headers {
+		r.Header.Add("Authorization", h)
+	}
+	return b.Authenticate(t.Context(), r)
+}
+
+func TestWhoAsks(t *testing.T) {
+	down := errors.New("10.0.0.8")
+	for name, tc := range map[string]struct {
+		verifier verifier
+		sessions sessions
+		headers  []string
+		want     string
+		err      error
+	}{
+		"a user":                               {headers: []string{"Bearer ada"}, want: "user:ada s-ada [clerk customer][password]"},
+		"a user of a provider":                 {headers: []string{"Bearer idp-1"}, sessions: sessions{err: down}, want: "user:idp-1  [clerk][]"},
+		"in whatever case":                     {headers: []string{"bEARER  ada "}, want: "user:ada s-ada [clerk customer][password]"},
+		"the operator":                         {headers: []string{"Bearer " + operator}, want: "service:cli  [][]"},
+		"the operator, while users are unsure": {headers: []string{"Bearer " + operator}, sessions: sessions{err: down}, want: "service:cli  [][]"},
+		"nothing, and a token in the URL":      {err: auth.ErrUnauthenticated},
+		"no token":                             {headers: []string{"Bearer "}, err: auth.ErrUnauthenticated},
+		"another scheme":                       {headers: []string{"Basic ada"}, err: auth.ErrUnauthenticated},
+		"two headers":                          {headers: []string{"Bearer ada", "Bearer bea"}, err: auth.ErrUnauthenticated},
+		"refused":                              {verifier: verifier{auth.ErrUnauthenticated}, headers: []string{"Bearer ada"}, err: auth.ErrUnauthenticated},
+		"no keys to verify with":               {verifier: verifier{event.ErrUnavailable}, headers: []string{"Bearer ada"}, err: event.ErrUnavailable},
+		"the session has ended":                {sessions: sessions{err: event.ErrNotFound}, headers: []string{"Bearer ada"}, err: auth.ErrUnauthenticated},
+		"more roles than the token says":       {sessions: sessions{roles: []string{"admin", "clerk", "customer"}}, headers: []string{"Bearer ada"}, want: "user:ada s-ada [clerk customer][password]"},
+		"fewer roles than the token says":      {sessions: sessions{roles: []string{"customer"}}, headers: []string{"Bearer ada"}, err: auth.ErrUnauthenticated},
+		"the database is away":                 {sessions: sessions{err: down}, headers: []string{"Bearer ada"}, err: event.ErrUnavailable},
+	} {
+		if tc.sessions.roles == nil {
+			tc.sessions.roles = []string{"clerk", "customer"}
+		}
+		c, err := ask(t, auth.Config{Verifiers: []auth.Verifier{provider{}, Verifier{Tokens: tc.verifier, Sessions: tc.sessions}}, Operator: secret.Of(operator), Service: "cli"}, tc.headers...)
+		if !errors.Is(err, tc.err) || tc.err == nil && err != nil {
+			t.Errorf("%s: %v, want %v", name, err, tc.err)
+		}
+		if got := fmt.Sprintf("%s %s %v%s", c.Principal, c.Session, c.Roles, c.Factors); tc.err == nil && got != tc.want || tc.err != nil && c.Kind != principal.Anonymous {
+			t.Errorf("%s: %s, want %s", name, got, tc.want)
+		}
+		if err != nil && strings.Contains(err.Error(), operator) {
+			t.Errorf("%s: the token is in the error: %v", name, err)
+		}
+	}
+}
+
+func TestWithoutAnOperatorNobodyIsIt(t *testing.T) {
+	if c, err := ask(t, auth.Config{Verifiers: []auth.Verifier{provider{}, Verifier{Tokens: verifier{auth.ErrUnauthenticated}, Sessions: sessions{}}}}, "Bearer  "); err == nil {
+		t.Errorf("an empty token is %+v", c)
+	}
+	if c, err := ask(t, auth.Config{Operator: secret.Of(operator), Service: "cli"}, "Bearer ada"); !errors.Is(err, auth.ErrUnauthenticated) {
+		t.Errorf("%+v, %v", c, err)
+	}
+}
+
+func TestConfigIsChecked(t *testing.T) {
+	for name, c := range map[string]auth.Config{
+		"nobody":                    {},
+		"a token that is too short": {Operator: secret.Of("operator"), Service: "cli"},
+		"a token of nobody":         {Operator: secret.Of(operator)},
+	} {
+		if _, err := auth.New(c); !errors.Is(err, event.ErrConfig) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package identity_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+)
+
+// work lists what takes time before an answer: queries and hashes. Tasks after an answer do not count.
+type work struct {
+	mu  sync.Mutex
+	did []string
+}
+
+// beforeAnswer is a value in the contexts of requests, which tasks after an answer do not inherit.
+type beforeAnswer struct{}
+
+func (w *work) add(ctx context.Context, what string) {
+	if ctx.Value(beforeAnswer{}) != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.did = append(w.did, what)
+	}
+}
+
+// take returns the list since the last call, sorted, because some of it happens in parallel.
+func (w *work) take() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	slices.Sort(w.did)
+	did := strings.Join(w.did, ", ")
+	w.did = nil
+	return did
+}
+
+// TraceQueryStart implements pgx.QueryTracer.
+func (w *work) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	w.add(ctx, "query")
+	return ctx
+}
+
+// TraceQueryEnd implements pgx.QueryTracer.
+func (w *work) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+// TraceBatchStart implements pgx.BatchTracer.
+func (w *work) TraceBatchStart(ctx context.Context, _ *pgx.Conn, b pgx.TraceBatchStartData) context.Context {
+	w.add(ctx, fmt.Sprintf("transaction's part with %d queries", b.Batch.Len()))
+	return ctx
+}
+
+// TraceBatchQuery implements pgx.BatchTracer.
+func (w *work) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+
+// TraceBatchEnd implements pgx.BatchTracer.
+func (w *work) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
+
+type countedPasswords struct {
+	identity.Passwords
+	*work
+}
+
+func (c countedPasswords) Hash(ctx context.Context, plain secret.Text) (string, error) {
+	c.add(ctx, "hash")
+	return c.Passwords.Hash(ctx, plain)
+}
+
+func (c countedPasswords) Verify(ctx context.Context, plain secret.Text, phc string) (bool, error) {
+	c.add(ctx, "hash with "+strings.Join(strings.Split(phc, "$")[:4], "$")) // without the salt and the key
+	return c.Passwords.Verify(ctx, plain, phc)
+}
+
+// The duration of a login, a registration or a reset does not reveal whether the account exists, because the same work
+// is done before the answer.
+func TestSameWorkForUnknownAccounts(t *testing.T) {
+	w := &work{}
+	_, c, _ := joined(t, options{tracer: w, change: func(cfg *identity.Config) { cfg.Passwords = countedPasswords{cfg.Passwords, w} }})
+	c.cookies, c.access = nil, "" // the cookie of a known device
+	same := func(path, hashes string, status int, body func(email string) object) {
+		t.Helper()
+		w.take()
+		c.source = "192.0.2.10:1"
+		a := c.post(path, body(ada))
+		known := w.take()
+		c.source = "192.0.2.11:1"
+		b := c.post(path, body("nobody@example.org"))
+		if unknown := w.take(); a.status != status || b.status != status || known != unknown || !strings.Contains(known, hashes) {
+			t.Errorf("%s: %d after %s for a known account, %d after %s for an unknown one", path, a.status, known, b.status, unknown)
+		}
+	}
+	login := func(email string) object { return object{"email": email, "password": other} }
+	for range user.Attempts.From {
+		same("/v1/auth/login", "hash with $argon2id$", 401, login)
+	}
+	same("/v1/auth/login", "transaction", 429, login)
+	same("/v1/auth/password/reset", "query", 202, func(email string) object { return object{"email": email} })
+	same("/v1/auth/register", "query", 202, func(email string) object { return object{"email": email} })
+}

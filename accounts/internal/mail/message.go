@@ -1,0 +1,72 @@
+package mail
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net/mail"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	gomail "github.com/wneessen/go-mail"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+)
+
+// Mailer sends mail. Implementations are safe for concurrent use.
+type Mailer interface {
+	// Send returns once somebody has accepted the mail who will deliver it or report a failure. An error wraps
+	// event.ErrInvalid if this mail will never be accepted, and event.ErrUnavailable if it is worth trying again later.
+	// In the latter case, the mail may have been sent all the same.
+	Send(ctx context.Context, m Message) error
+}
+
+// Message is a plain-text mail to one person.
+type Message struct {
+	// To is an address without a name, such as ada@example.org.
+	To      string
+	Subject string
+	// Text has lines that end in \n. It is masked wherever it is printed, because it contains links that let people in.
+	Text secret.Text
+}
+
+const (
+	maxSubject = 200
+	maxText    = 64 << 10
+)
+
+// compose checks the mail, and returns it with its headers.
+func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error) {
+	to, err := parseAddress(m.To)
+	if err != nil {
+		return nil, fmt.Errorf("the recipient: %w", err)
+	}
+	switch {
+	case m.Subject == "" || len(m.Subject) > maxSubject || !utf8.ValidString(m.Subject) || strings.ContainsFunc(m.Subject, unicode.IsControl):
+		return nil, fmt.Errorf("%w: a mail's subject needs 1 to %d bytes of UTF-8 without control characters", event.ErrInvalid, maxSubject)
+	case !utf8.ValidString(m.Text.Reveal()) || len(m.Text.Reveal()) > maxText:
+		return nil, fmt.Errorf("%w: a mail's text must be UTF-8 of at most %d bytes", event.ErrInvalid, maxText)
+	}
+	_, domain, _ := strings.Cut(from.Address, "@")
+	msg := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
+	msg.FromMailAddress(&from)
+	msg.ToMailAddress(&to)
+	msg.Subject(m.Subject)
+	msg.SetDateWithValue(now.UTC())
+	msg.SetMessageIDWithValue(rand.Text() + "@" + domain) // the default would name this host
+	msg.SetGenHeader("Auto-Submitted", "auto-generated")  // prevents out-of-office replies
+	msg.SetBodyString(gomail.TypeTextPlain, m.Text.Reveal())
+	return msg, nil
+}
+
+// parseAddress parses an address without a name. Its error wraps event.ErrInvalid and does not quote the address.
+func parseAddress(s string) (mail.Address, error) {
+	a, err := mail.ParseAddress(s)
+	if err != nil || a.Name != "" || a.Address != s || strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) }) {
+		return mail.Address{}, fmt.Errorf("%w: it must be an address such as ada@example.org, without a name or spaces", event.ErrInvalid)
+	}
+	return *a, nil
+}

@@ -1,0 +1,106 @@
+package totp
+
+import (
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/base32"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pquerna/otp"
+	"github.com/pquerna/otp/hotp"
+	"github.com/pquerna/otp/totp"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+)
+
+// RFC 6238: HMAC-SHA-1 is what apps know, and SHA-1's collisions do not break it
+
+const (
+	// SeedBytes is the length of a seed: 160 bits, as RFC 4226 recommends.
+	SeedBytes = 20
+	// Digits is the number of digits of a code.
+	Digits = 6
+	// Period is the length of a time step, for which a code is current.
+	Period = 30 * time.Second
+	// Skew is how many steps the device's clock may be ahead or behind.
+	Skew = 1
+)
+
+// Seed is the secret that the device and the server share. It is masked wherever it is printed.
+type Seed struct{ bytes secret.Bytes }
+
+// NewSeed returns a random seed.
+func NewSeed() Seed {
+	b := make([]byte, SeedBytes)
+	_, _ = rand.Read(b) // never fails
+	return Seed{secret.Of(b)}
+}
+
+// ParseSeed returns the seed from which Bytes returned b. Its error wraps event.ErrUndecodable.
+func ParseSeed(b []byte) (Seed, error) {
+	if len(b) != SeedBytes {
+		return Seed{}, fmt.Errorf("%w: a TOTP seed has %d bytes; it must have %d", event.ErrUndecodable, len(b), SeedBytes)
+	}
+	return Seed{secret.Of([]byte(string(b)))}, nil
+}
+
+// Bytes returns a copy of the seed, to be encrypted and stored.
+func (s Seed) Bytes() []byte { return []byte(string(s.bytes.Reveal())) }
+
+// String returns secret.Masked.
+func (Seed) String() string { return secret.Masked }
+
+// MarshalText returns secret.Masked.
+func (Seed) MarshalText() ([]byte, error) { return []byte(secret.Masked), nil }
+
+// Base32 returns the seed for typing it into an app that cannot scan a QR code.
+func (s Seed) Base32() string {
+	return base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(s.bytes.Reveal())
+}
+
+// URI returns the contents of the QR code: otpauth://totp/<issuer>:<account>?secret=…. It is a secret. An issuer or an
+// account with a colon would be ambiguous, and fails with event.ErrInvalid.
+func (s Seed) URI(issuer, account string) (secret.Text, error) {
+	for what, v := range map[string]string{"issuer": issuer, "account": account} {
+		if v == "" || strings.Contains(v, ":") {
+			return secret.Text{}, fmt.Errorf("%w: the %s of a TOTP key is %q; it must not be empty or contain a colon", event.ErrInvalid, what, v)
+		}
+	}
+	key, err := totp.Generate(totp.GenerateOpts{Issuer: issuer, AccountName: account, Secret: s.bytes.Reveal(), Digits: Digits, Period: uint(Period.Seconds())})
+	if err != nil {
+		return secret.Text{}, fmt.Errorf("%w: a TOTP key: %w", event.ErrInvalid, err)
+	}
+	return secret.Of(key.URL()), nil
+}
+
+// Step returns the number of the period that contains t, counted since 1970.
+func Step(t time.Time) int64 { return t.Unix() / int64(Period.Seconds()) }
+
+// Verify reports whether code belongs to a step that is later than lastStep and at most Skew steps away from now, and
+// returns that step. Callers must record the step of an accepted code and pass it as lastStep from then on. So a code
+// works once, and no earlier one works afterwards. lastStep is 0 before the first code. Spaces in the code are ignored.
+// All steps are computed and compared in constant time.
+func Verify(seed Seed, code string, now time.Time, lastStep int64) (step int64, ok bool) {
+	code = strings.ReplaceAll(code, " ", "")
+	// The latest step comes first, so if two steps have the same code, the earlier one counts, and the later one can
+	// still be used.
+	for s := Step(now) + Skew; s >= Step(now)-Skew; s-- {
+		same := subtle.ConstantTimeCompare([]byte(at(seed.bytes.Reveal(), s, Digits)), []byte(code)) == 1
+		if same && s > lastStep {
+			step, ok = s, true
+		}
+	}
+	return step, ok
+}
+
+// Code returns the seed's code at a time, as the user's device shows it.
+func Code(seed Seed, t time.Time) string { return at(seed.bytes.Reveal(), Step(t), Digits) }
+
+// at returns the HOTP value (RFC 4226, 5.3).
+func at(seed []byte, counter int64, digits int) string {
+	code, _ := hotp.GenerateCodeCustom(base32.StdEncoding.EncodeToString(seed), uint64(counter), hotp.ValidateOpts{Digits: otp.Digits(digits)}) // it fails only for invalid base32
+	return code
+}

@@ -1,0 +1,43 @@
+package accounts_test
+
+import (
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+)
+
+// The service identity may record users, and nothing else. Other services, and users who are no admins, may not.
+func TestOnlyIdentityRecordsUsers(t *testing.T) {
+	program, err := app.NewProgram(accounts.Part(), cqrsflow.Aggregate(order.Aggregate))
+	if err != nil {
+		t.Fatal(err)
+	}
+	words, err := app.Vocabulary(program.Set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := policy.Parse(words, app.BuiltInPolicies(program))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, typ := range program.Types {
+		for _, c := range typ.Commands {
+			may := func(p principal.Principal) bool {
+				return set.Command(&policy.Request{Principal: p, Command: c.Type, Stream: "s-1", Attributes: typ.Attributes(typ.Initial())}).Allowed
+			}
+			records := c.Type == "cqrsflow.user.v1.RecordUser"
+			if may(principal.Principal{Kind: principal.Service, ID: "identity"}) != records {
+				t.Errorf("identity may send %s: %v", c.Type, !records)
+			}
+			if records && (may(principal.Principal{Kind: principal.User, ID: "s-1", Roles: []string{"clerk", "auditor", "customer"}}) ||
+				may(principal.Principal{Kind: principal.Service, ID: "react"}) || may(principal.Principal{})) {
+				t.Errorf("somebody else may send %s", c.Type)
+			}
+		}
+	}
+}

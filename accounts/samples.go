@@ -1,0 +1,69 @@
+package accounts
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+)
+
+// sampleUsers are the roles of the users that dev creates, one for each role.
+var sampleUsers = []string{"admin", "clerk", "auditor", "customer"}
+
+// addSampleUsers creates them once the process is ready. Until then, /readyz says so.
+func (p *process) addSampleUsers() {
+	var done atomic.Bool
+	p.At(app.Serve, func(context.Context) error {
+		p.Ops.Register(app.Finishing+"sample users", func() (bool, string) { return done.Load(), "they are created at the end of the start" })
+		return nil
+	})
+	p.At(app.Ready, func(ctx context.Context) error {
+		password, err := p.makeSampleUsers(ctx)
+		if done.Store(true); err != nil && ctx.Err() == nil {
+			p.Log.Error("could not create the sample users; the next start tries again", "error", err)
+		}
+		p.Notes = append(p.Notes, sampleText(password))
+		return ctx.Err()
+	})
+}
+
+// makeSampleUsers creates the sample users that do not exist. It returns their password if it has generated one.
+func (p *process) makeSampleUsers(ctx context.Context) (made string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	plain := p.cfg.SamplePassword
+	if plain == "" {
+		plain = rand.Text()
+	}
+	for _, role := range sampleUsers {
+		r := identity.Registration{Email: role + "@example.com", Name: "Sample " + role, Password: secret.Of(plain), Roles: []string{role}}
+		_, existed, err := p.service.CreateUser(ctx, r)
+		for attempt := 0; errors.Is(err, event.ErrUnavailable) && ctx.Err() == nil; attempt++ { // the start may be slow on a busy machine
+			_ = backoff.Wait(ctx, 100*time.Millisecond, 2*time.Second, attempt)
+			_, existed, err = p.service.CreateUser(ctx, r)
+		}
+		if err != nil {
+			return made, err
+		}
+		if !existed && p.cfg.SamplePassword == "" {
+			made = plain
+		}
+	}
+	return made, nil
+}
+
+// sampleText explains how to log in. password is empty unless it has just been generated.
+func sampleText(password string) string {
+	if password == "" {
+		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first start\n(if it is lost, `cqrsflow user create` creates another user)\n\n"
+	}
+	return fmt.Sprintf("Sample users admin@example.com, clerk@…, auditor@…, customer@… have the password %s\n(it is not shown again; set your own with CQRSFLOW_DEV_PASSWORD)\n\n", password)
+}

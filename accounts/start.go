@@ -1,0 +1,203 @@
+package accounts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/token"
+)
+
+// audience is the claim aud of access tokens.
+const audience = "cqrsflow"
+
+// process has the accounts of a running process.
+type process struct {
+	*app.Process
+	cfg *Config
+	// keys are those for access tokens; nil if there is no folder of them.
+	keys *token.Folder
+	db   *accountdb.Store
+	// prepared is the configuration of service, which exists in the role identity.
+	prepared identity.Config
+	service  *identity.Service
+}
+
+func start(running *app.Process) error {
+	p := &process{Process: running, cfg: config.Of[Config](running.Settings)}
+	p.API.Described, p.API.Problems = identity.Operations(), identity.Problems()
+	if p.Local {
+		p.At(app.Configure, p.makeSecrets)
+	}
+	if p.Public() {
+		p.At(app.Configure, p.openAccounts)
+		p.At(app.Configure, p.verifyTokens)
+	}
+	if p.Has(config.RoleProject, config.RoleAPI, role) {
+		p.At(app.Connect, func(ctx context.Context) error {
+			return accountdb.Migrate(ctx, p.Settings.Postgres.Database(), p.Settings.General.Prefix)
+		})
+	}
+	if p.Has(role) {
+		p.At(app.Configure, p.prepare)
+		p.At(app.Serve, p.serve)
+		if p.Local && (p.Standalone || p.cfg.SamplePassword != "") {
+			p.addSampleUsers()
+		}
+	}
+	return nil
+}
+
+// makeSecrets fills what a local process does not have: keys, and a folder for mails.
+func (p *process) makeSecrets(context.Context) error {
+	c, data := p.cfg, p.Settings.General.Data
+	c.PublicURL = cmp.Or(c.PublicURL, p.URL, "http://localhost")
+	if err := p.Secret(&c.Keys, keysFile, "dev:"); err != nil {
+		return err
+	}
+	if c.TokenKeys == "" {
+		c.TokenKeys = filepath.Join(data, app.SecretsDir, tokenKeysDir)
+		if err := app.ClaimFolders(p.Settings, app.SecretsDir); err != nil {
+			return err
+		}
+		if err := token.EnsureKey(c.TokenKeys, "dev"); err != nil {
+			return err
+		}
+	}
+	if c.Outbox == "" && c.SMTPAddr == "" {
+		c.Outbox = filepath.Join(data, app.OutboxDir)
+		return app.ClaimFolders(p.Settings, app.OutboxDir)
+	}
+	return nil
+}
+
+// openAccounts opens the accounts, for roles that authenticate users. Their connections are separate from those for read
+// models. It does not connect yet, and needs only to read, so that the role gateway can have a database user that cannot
+// write.
+func (p *process) openAccounts(ctx context.Context) error {
+	cfg, err := accountdb.PoolConfig(p.Settings.Postgres.Database())
+	if err != nil {
+		return err
+	}
+	pgstore.ReleaseIdle(cfg)
+	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	if err != nil {
+		return fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
+	}
+	p.Group.OnClose("PostgreSQL connections for accounts", func() error { pool.Close(); return nil })
+	p.db = accountdb.New(pool, p.Settings.General.Prefix, nil)
+	return nil
+}
+
+// verifyTokens makes the process accept access tokens, if it has their keys or can fetch them.
+func (p *process) verifyTokens(context.Context) (err error) {
+	var keys token.Source
+	switch s := p.Settings; {
+	case p.cfg.TokenKeys != "":
+		if p.keys, err = token.OpenFolder(p.cfg.TokenKeys, p.Log); err != nil {
+			return s.Wrong("identity.token_keys", err)
+		}
+		p.Group.Go(lifecycle.Last, "signing keys", p.keys.Run)
+		keys = p.keys
+	case p.cfg.JWKS != "":
+		keys, err = token.NewRemote(token.RemoteConfig{URL: p.cfg.JWKS, PlainHTTP: p.cfg.JWKSPlainHTTP})
+		if errors.Is(err, token.ErrPlainHTTP) {
+			err = fmt.Errorf("%w; in a network that you trust, permit it with %s", err, s.Name("identity.jwks_plain_http"))
+		}
+		if err != nil {
+			return s.Wrong("identity.jwks_url", err)
+		}
+	default:
+		return nil
+	}
+	if p.prepared.Verifier, err = token.NewVerifier(token.VerifierConfig{Issuer: p.cfg.Issuer, Audience: audience, Keys: keys}); err != nil {
+		return p.Settings.Wrong("identity.issuer", err)
+	}
+	p.Verifiers = append(p.Verifiers, identity.Verifier{Tokens: p.prepared.Verifier, Sessions: p.db})
+	return nil
+}
+
+// prepare reads the settings of the role identity.
+func (p *process) prepare(context.Context) (err error) {
+	c := p.cfg
+	attempts := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_authentication_attempts_total",
+		Help: "Authentication attempts, by factor and result: succeeded, failed, refused, or withdrawn if nothing could be verified."}, []string{"factor", "result"})
+	made := identity.Config{Keys: p.keys.Keys, Verifier: p.prepared.Verifier, Product: c.Product, PublicURL: c.PublicURL, Roles: c.Roles, Proxies: p.Proxies(),
+		SessionLifetime: c.Lifetime, SessionIdle: c.Idle, WithoutSecondFactor: !*c.SecondFactor, Logger: p.Log,
+		OnAttempt: func(factor, result string) { attempts.WithLabelValues(factor, result).Inc() }}
+	if made.Secrets, err = secret.ParseKeys(c.Keys); err != nil {
+		return p.Settings.Wrong("identity.keys", err)
+	}
+	if made.Passwords, err = password.NewPool(password.Config{Concurrent: c.Hashing}); err != nil {
+		return err
+	}
+	if made.Issuer, err = token.NewIssuer(token.IssuerConfig{Issuer: c.Issuer, Audience: audience, Keys: p.keys.Keys}); err != nil {
+		return p.Settings.Wrong("identity.issuer", err)
+	}
+	if made.Mailer, err = p.mailer(); err != nil {
+		return err
+	}
+	p.prepared = made
+	return p.Register(attempts)
+}
+
+func (p *process) mailer() (m mail.Mailer, err error) {
+	c, key := p.cfg, "identity.outbox"
+	if c.Outbox != "" {
+		m, err = mail.NewOutbox(c.Outbox, c.MailFrom)
+	} else {
+		key = "identity.smtp.addr"
+		m, err = mail.NewSMTP(mail.SMTPConfig{Addr: c.SMTPAddr, From: c.MailFrom, Username: c.SMTPUsername, Password: secret.Of(c.SMTPPassword),
+			Encryption: mail.Encryption(c.SMTPEncryption)})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s, with %s: %w", event.ErrConfig, p.Settings.Name(key), p.Settings.Name("identity.mail_from"), err)
+	}
+	return m, nil
+}
+
+// serve starts the role identity, where users register and log in.
+func (p *process) serve(context.Context) (err error) {
+	made := p.prepared
+	made.Accounts, made.Commands = p.db, p.As(identity.ServiceName)
+	if p.Policies != nil {
+		made.Access = p.Policies
+	}
+	if made.Authenticate, err = p.Authenticate(); err != nil {
+		return err
+	}
+	if p.service, err = identity.New(made); err != nil {
+		return err
+	}
+	p.Group.Go(lifecycle.Intake, role, func(ctx context.Context) error {
+		err := p.service.Run(ctx)
+		if ctx.Err() != nil {
+			// The last requests may have begun tasks, such as mails. Some publish commands, so they must end before the publisher
+			// and the processor.
+			p.AwaitRequests()
+			p.service.Wait()
+		}
+		return err
+	})
+	p.Mount(role, p.service, identity.Paths...)
+	operator := p.service.Operator()
+	for _, path := range identity.OperatorPaths {
+		p.Ops.Handle(path, operator)
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/catchup"
+	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/imports"
+	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+type devCmd struct {
+	Reset    bool             `help:"Delete the data of earlier runs first."`
+	Import   string           `type:"path" placeholder:"FILE" help:"Import a file once everything is ready, like the command import with the first name that it knows."`
+	Settings command.Settings `embed:""`
+}
+
+func newDevCmd(p *app.Program) devCmd { return devCmd{Settings: allSettings(p, "Client", "Kafka")} }
+
+// Run runs all roles on embedded servers. The data stays for the next start.
+func (c *devCmd) Run(e *command.Env) error {
+	if e.Program.Feature("embedded") == nil {
+		return errors.New("dev needs servers of its own: add embedded.Servers() to this program, or use serve")
+	}
+	d := &dev{Env: e, began: time.Now(), display: progress.New(e.Stderr)}
+	s, err := c.Settings.Load(e, true)
+	if err != nil {
+		return err
+	}
+	if c.Import != "" {
+		if d.commands, err = readImport(e, "", c.Import); err != nil {
+			return err
+		}
+	}
+	s.Roles.Roles, s.Kafka = e.Program.Schema.RoleNames(), config.Kafka{} // variables may be meant for a real one
+	a, err := app.New(e.Program, s, app.Options{Standalone: true, Embed: true, Reset: c.Reset, Started: d.started, Logger: displayLogger(s, d.display, e.Stderr)})
+	if err != nil {
+		return command.UsageError{Err: err}
+	}
+	return a.Run(e.Ctx)
+}
+
+// dev is what the command dev does once the roles have started.
+type dev struct {
+	*command.Env
+	began   time.Time
+	display *progress.Display
+	// commands are those to import.
+	commands []producer.Imported
+}
+
+// started waits for readiness, prints the welcome text, and runs the import.
+func (d *dev) started(ctx context.Context, p *app.Process) error {
+	var bar *progress.Bar
+	waiting := time.Now()
+	err := p.AwaitReady(ctx, func(done, total int64) {
+		if bar == nil && time.Since(waiting) > 2*time.Second {
+			bar = d.display.Bar("catching up", 0)
+		}
+		if bar != nil {
+			bar.Set(done, total)
+		}
+	})
+	if bar != nil {
+		if err == nil {
+			bar.Done()
+		}
+		bar.Abandon()
+	}
+	if err != nil {
+		return err
+	}
+	d.welcome(p)
+	if len(d.commands) == 0 {
+		return nil
+	}
+	report, err := d.importAll(ctx, p)
+	if ctx.Err() != nil {
+		return nil
+	}
+	if report != nil {
+		fmt.Fprintf(d.Stdout, "import: %s\n", report)
+	}
+	if err != nil {
+		// A failed import does not end dev: the data can still be used, and the import repeated.
+		fmt.Fprintf(d.Stderr, "import: %v\n", err)
+		return nil
+	}
+	fmt.Fprintf(d.Stdout, "All read models are complete, %.1f s after the start.\n", time.Since(d.began).Seconds())
+	return nil
+}
+
+// importAll publishes the commands and waits until everything that results from them has been processed.
+func (d *dev) importAll(ctx context.Context, p *app.Process) (*imports.Report, error) {
+	importing, catching := d.display.Bar("import", int64(len(d.commands))), d.display.Bar("projections", 0)
+	defer importing.Abandon()
+	defer catching.Abandon()
+	var published atomic.Bool
+	following, ctx := errgroup.WithContext(ctx)
+	following.Go(func() error {
+		return catchup.Wait(ctx, p.Client, app.Groups(p.Settings, p.Program, kadm.NewClient(p.Client)), func() bool { return !published.Load() }, catching.Set)
+	})
+	report, err := imports.Run(ctx, p.As(app.CommandLine), p.Program.Types, d.commands, importing.Add)
+	if err == nil {
+		importing.Done()
+	}
+	importing.Abandon()
+	published.Store(true)
+	if werr := following.Wait(); werr != nil {
+		return &report, errors.Join(err, werr)
+	}
+	catching.Done()
+	return &report, err
+}

@@ -1,0 +1,232 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+type parkedCmd struct {
+	List  parkedListCmd  `cmd:"" help:"List the events that projections and reactors have parked."`
+	Show  parkedShowCmd  `cmd:"" help:"Show the parked events of a stream, with their content in the log."`
+	Retry parkedRetryCmd `cmd:"" help:"Retry parked events, in order, with the programs that are running now."`
+	Drop  parkedDropCmd  `cmd:"" help:"Skip the event that has parked a stream, for one projection or reactor."`
+}
+
+func newParkedCmd() parkedCmd {
+	return parkedCmd{
+		List:  parkedListCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
+		Show:  parkedShowCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client", "Kafka")}},
+		Retry: parkedRetryCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
+		Drop:  parkedDropCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
+	}
+}
+
+type parkedListCmd struct {
+	command.OpsFlags
+	Projection string `arg:"" optional:"" help:"Only this projection or reactor."`
+}
+
+func (c *parkedListCmd) Run(e *command.Env) error {
+	api, err := c.Ops(e, "parked list")
+	if err != nil {
+		return err
+	}
+	list, err := parked(e, api, func(p app.Parked) bool { return c.Projection == "" || c.Projection == p.Projection })
+	if err != nil {
+		return err
+	}
+	return c.Print(e, list, func(w io.Writer) {
+		if len(list) == 0 {
+			fmt.Fprintln(w, "nothing is parked")
+			return
+		}
+		fmt.Fprintln(w, "PROJECTION\tSTREAM\tAT\tATTEMPTS\tSINCE\tREASON")
+		for _, p := range list {
+			reason := p.Reason
+			if p.Retry {
+				reason = "(to be retried) " + reason
+			}
+			fmt.Fprintf(w, "%s\t%s/%s\t%d@%d\t%d\t%s\t%s\n", p.Projection, p.Aggregate, p.Stream, p.Partition, p.Offset, p.Attempts,
+				p.ParkedAt.Format("2006-01-02T15:04:05Z"), strings.ReplaceAll(reason, "\n", " "))
+		}
+	})
+}
+
+func parked(e *command.Env, api command.Client, keep func(app.Parked) bool) ([]app.Parked, error) {
+	var all []app.Parked
+	if err := api.Call(e.Ctx, http.MethodGet, "/parked", nil, nil, &all); err != nil {
+		return nil, err
+	}
+	list := []app.Parked{}
+	for _, p := range all {
+		if keep(p) {
+			list = append(list, p)
+		}
+	}
+	return list, nil
+}
+
+// parkedEvent is a parked event with its content in the log.
+type parkedEvent struct {
+	app.Parked
+	ID   string          `json:"id,omitempty"`
+	Type string          `json:"type,omitempty"`
+	Time string          `json:"time,omitempty"`
+	Data json.RawMessage `json:"data,omitempty"`
+	// Bytes is the body if it cannot be decoded; Problem explains why.
+	Bytes   []byte `json:"bytes,omitempty"`
+	Problem string `json:"problem,omitempty"`
+}
+
+type parkedShowCmd struct {
+	command.OpsFlags
+	Projection string `arg:"" help:"The projection or reactor."`
+	Stream     string `arg:"" help:"AGGREGATE/ID, such as order/o-1."`
+}
+
+func (c *parkedShowCmd) Run(e *command.Env) error {
+	t, id, err := e.Target(c.Stream)
+	if err != nil {
+		return err
+	}
+	s, err := c.Settings.Find(e, "parked show", "ops.url", "token", "kafka.brokers")
+	if err != nil {
+		return err
+	}
+	api := command.Ops(s)
+	list, err := parked(e, api, func(p app.Parked) bool {
+		return p.Projection == c.Projection && p.Aggregate == t.Name && p.Stream == id
+	})
+	if err != nil {
+		return err
+	}
+	if len(list) == 0 {
+		return fmt.Errorf("%w: no events of %s are parked by %s", event.ErrNotFound, c.Stream, c.Projection)
+	}
+	opts, err := s.Kafka.Options()
+	if err != nil {
+		return err
+	}
+	topic := topology.TopicsOf(s.General.Prefix, t.Name).Events
+	cl, err := kafkaclient.New(opts...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	ends, err := kadm.NewClient(cl).ListCommittedOffsets(e.Ctx, topic)
+	if err == nil {
+		err = ends.Error()
+	}
+	if err != nil {
+		return command.FromKafka(fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err))
+	}
+	out := []parkedEvent{}
+	for _, p := range list {
+		if end, _ := ends.Lookup(topic, p.Partition); p.Offset >= end.Offset { // At would wait for it
+			out = append(out, withEvent(e, p, event.Envelope{}, fmt.Errorf("%w: %s/%d ends at offset %d", event.ErrNotFound, topic, p.Partition, end.Offset)))
+			continue
+		}
+		recs, err := partlog.At(e.Ctx, opts, topic, p.Partition, []int64{p.Offset})
+		if err != nil && !errors.Is(err, event.ErrCorrupt) {
+			return err
+		}
+		var env event.Envelope
+		if err == nil {
+			err = record.ParseEvent(recs[0], t.Name, nil, &env)
+		}
+		out = append(out, withEvent(e, p, env, err))
+	}
+	return c.Print(e, out, func(w io.Writer) {
+		for _, p := range out {
+			fmt.Fprintf(w, "%s\t%s\t%s\n", p.ID, p.Type, p.Time)
+			fmt.Fprintf(w, "  parked\t%s, %d attempts: %s\n", p.ParkedAt.Format("2006-01-02T15:04:05Z"), p.Attempts, p.Reason)
+			switch {
+			case p.Problem != "":
+				fmt.Fprintf(w, "  body\t%q: %s\n", p.Bytes, p.Problem)
+			default:
+				fmt.Fprintf(w, "  body\t%s\n", p.Data)
+			}
+		}
+	})
+}
+
+func withEvent(e *command.Env, p app.Parked, env event.Envelope, err error) parkedEvent {
+	out := parkedEvent{Parked: p}
+	if err != nil {
+		out.Problem = err.Error()
+		return out
+	}
+	out.ID, out.Type, out.Time = env.ID(), env.Type, env.Time.Format("2006-01-02T15:04:05.999999999Z07:00")
+	t, _ := e.Program.Lookup(p.Aggregate)
+	body, err := t.Codec.DecodeEvent(&env)
+	if err == nil {
+		out.Data, err = t.Codec.JSON(body)
+	}
+	if err != nil {
+		out.Bytes, out.Problem = bytes.Clone(env.Data), err.Error()
+	}
+	return out
+}
+
+type parkedRetryCmd struct {
+	command.OpsFlags
+	Projection string `arg:"" help:"The projection or reactor."`
+	Stream     string `arg:"" optional:"" help:"AGGREGATE/ID; all streams if it is missing."`
+}
+
+func (c *parkedRetryCmd) Run(e *command.Env) error {
+	r := app.ParkedRequest{Projection: c.Projection}
+	if c.Stream != "" {
+		t, id, err := e.Target(c.Stream)
+		if err != nil {
+			return err
+		}
+		r.Aggregate, r.Stream = t.Name, id
+	}
+	api, err := c.Ops(e, "parked retry")
+	if err != nil {
+		return err
+	}
+	return act(c.OpsFlags, e, api, "/parked/retry", r, "%d events will be retried\n")
+}
+
+type parkedDropCmd struct {
+	command.OpsFlags
+	Projection string `arg:"" help:"The projection or reactor."`
+	Stream     string `arg:"" help:"AGGREGATE/ID, such as order/o-1."`
+}
+
+func (c *parkedDropCmd) Run(e *command.Env) error {
+	t, id, err := e.Target(c.Stream)
+	if err != nil {
+		return err
+	}
+	api, err := c.Ops(e, "parked drop")
+	if err != nil {
+		return err
+	}
+	return act(c.OpsFlags, e, api, "/parked/drop", app.ParkedRequest{Projection: c.Projection, Aggregate: t.Name, Stream: id}, "%d events dropped\n")
+}
+
+func act(f command.OpsFlags, e *command.Env, api command.Client, path string, r app.ParkedRequest, done string) error {
+	var result app.ParkedResult
+	if err := api.Post(e.Ctx, path, r, &result); err != nil {
+		return err
+	}
+	return f.Print(e, result, func(w io.Writer) { fmt.Fprintf(w, done, result.Events) })
+}

@@ -1,0 +1,174 @@
+package bench
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// bareLoop is the limit to measure against. It consumes the commands, keeps one counter per stream in a map, and
+// produces an event and an outcome of the same size for each command, in transactions that also commit the offsets. It
+// decodes and checks nothing, and its counters do not survive a restart.
+type bareLoop struct {
+	*traffic
+	from  string // topic
+	to    topology.Topics
+	batch int
+	state map[string]int64
+	enc   record.Encoder
+	sess  *kgo.GroupTransactSession
+	begun time.Time // when the last transaction began
+	done  int       // commands so far
+	rates []float64
+	cpu   time.Duration
+}
+
+// more is what an order's events have besides their commands' bodies, such as the total and the time.
+var more = []byte("$120.58 2026-01-01T00:00:00Z$")
+
+func (t *traffic) newBare(batch int) *bareLoop {
+	return &bareLoop{traffic: t, from: t.topics.Commands, to: t.bare, batch: batch, state: map[string]int64{}}
+}
+
+// open creates a session, which continues where the last one stopped.
+func (l *bareLoop) open() (err error) {
+	name := "-" + strconv.Itoa(l.batch)
+	l.sess, err = kafkaclient.NewSession(append(l.kafka[:len(l.kafka):len(l.kafka)],
+		kgo.TransactionalID(l.barePrefix()+name), kgo.ConsumerGroup(l.barePrefix()+name), kgo.ConsumeTopics(l.from),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(1<<20),
+		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond))...)
+	if err != nil {
+		return fmt.Errorf("%w: %w", event.ErrConfig, err)
+	}
+	return nil
+}
+
+// step processes one batch and returns its number of commands.
+func (l *bareLoop) step(ctx context.Context) (int, error) {
+	fetches := l.sess.PollRecords(ctx, l.batch)
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	if fetches.NumRecords() == 0 {
+		return 0, nil
+	}
+	l.begun = time.Now()
+	if err := l.sess.Begin(); err != nil {
+		return 0, err
+	}
+	var failed atomic.Pointer[error]
+	promise := func(_ *kgo.Record, err error) {
+		if err != nil {
+			failed.CompareAndSwap(nil, &err)
+		}
+	}
+	end := context.WithoutCancel(ctx)
+	n := l.produce(end, fetches, promise)
+	if err := l.sess.Client().Flush(end); err != nil {
+		return 0, err
+	}
+	committed, err := l.sess.End(end, kgo.TransactionEndTry(failed.Load() == nil))
+	l.enc.Reset()
+	if f := failed.Load(); f != nil {
+		return 0, *f
+	}
+	if err != nil || !committed {
+		return 0, err
+	}
+	return n, nil
+}
+
+func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise func(*kgo.Record, error)) (n int) {
+	now := time.Now().UTC()
+	for it := fetches.RecordIter(); !it.Done(); {
+		r := it.Next()
+		key := string(r.Key)
+		l.state[key]++
+		v := event.Version(l.state[key])
+		id := commandID(r)
+		env := event.Envelope{Aggregate: l.typ.Name, Stream: event.StreamID(key), Version: v, Type: "order.v1.OrderPlaced", ContentType: record.Protobuf,
+			Time: now, RecordedTime: now, CausationID: id, CommandOffset: r.Offset, LastOfCommand: true, Partition: r.Partition,
+			Data: append(r.Value[:len(r.Value):len(r.Value)], more...)}
+		l.sess.Produce(ctx, l.enc.Event(&env, l.to.Events), promise)
+		// A digest is 16 bytes that do not compress. Random bytes do here.
+		digest := binary.NativeEndian.AppendUint64(make([]byte, 0, 16), rand.Uint64())
+		o := event.Outcome{Aggregate: env.Aggregate, Stream: env.Stream, CommandID: id, Kind: event.Accepted, Version: v,
+			Events: []event.Ref{{Type: env.Type, Version: v}}, Position: env.Position(), RecordedTime: now, Partition: r.Partition,
+			CommandOffset: r.Offset, Digest: binary.NativeEndian.AppendUint64(digest, rand.Uint64())}
+		rec := l.enc.Outcome(&o, l.to.Outcomes)
+		l.sess.Produce(ctx, rec, promise)
+		n++
+	}
+	return n
+}
+
+func commandID(r *kgo.Record) string {
+	for i := range r.Headers {
+		if r.Headers[i].Key == "ce_id" {
+			return string(r.Headers[i].Value)
+		}
+	}
+	return ""
+}
+
+// catchUp runs the loop until it has processed total commands, and records the rate from the beginning of the first
+// transaction to the end of the last. The context can end it early.
+func (l *bareLoop) catchUp(ctx context.Context, total int) error {
+	if err := l.open(); err != nil {
+		return err
+	}
+	defer l.sess.Close()
+	var took time.Duration
+	var first time.Time
+	used := cpu()
+	began := l.done
+	for l.done < total {
+		n, err := l.step(ctx)
+		if err != nil && (ctx.Err() == nil || l.done == began) {
+			return fmt.Errorf("bare loop: %w", err)
+		} else if err != nil {
+			break
+		}
+		if n == 0 {
+			continue
+		}
+		if first.IsZero() {
+			first = l.begun
+		}
+		l.done += n
+		took = time.Since(first)
+		l.Progress("bare loop, "+strconv.Itoa(l.batch)+" per transaction", l.done, l.Count)
+	}
+	l.cpu += cpu() - used
+	if l.done > began {
+		l.rates = append(l.rates, rate(l.done-began, took))
+	}
+	return nil
+}
+
+// run runs the loop until the context ends.
+func (l *bareLoop) run(ctx context.Context) error {
+	if err := l.open(); err != nil {
+		return err
+	}
+	defer l.sess.Close()
+	for {
+		if _, err := l.step(ctx); ctx.Err() != nil {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("bare loop: %w", err)
+		}
+	}
+}

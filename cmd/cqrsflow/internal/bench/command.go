@@ -1,0 +1,213 @@
+package bench
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"runtime/pprof"
+	"sync"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/progress"
+)
+
+type benchCmd struct {
+	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, against a bare transaction loop; or their latency, with one in flight or at a constant rate."`
+	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
+	Search   benchSearchCmd   `cmd:"" help:"Measure how fast orders are projected into Elasticsearch, against bulk requests with the same documents."`
+}
+
+// Part adds the subcommand bench.
+func Part() cqrsflow.Part {
+	return app.Feature{Name: "bench", Commands: func(p *app.Program) []app.Command {
+		return []app.Command{{Name: "bench", Help: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.", Grammar: newBenchCmd(p)}}
+	}}.Part()
+}
+
+func newBenchCmd(p *app.Program) *benchCmd {
+	return &benchCmd{
+		Commands: benchCommandsCmd{Settings: command.NewSettings("General", "Kafka")},
+		SQL:      benchSQLCmd{Settings: command.NewSettings("General", "Postgres")},
+		Search:   benchSearchCmd{Settings: command.SettingsOf(p.Schema, "General", "elasticsearch", "Postgres")},
+	}
+}
+
+// benchFlags are the flags of all benchmarks.
+type benchFlags struct {
+	command.OutputFlags
+	CPUProfile string `name:"cpu-profile" placeholder:"FILE" help:"Write a CPU profile of this program, for go tool pprof."`
+}
+
+// measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
+func (f *benchFlags) measure(e *command.Env, run func(Run) (*Report, error)) error {
+	if f.CPUProfile != "" {
+		file, err := os.Create(f.CPUProfile)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if err := pprof.StartCPUProfile(file); err != nil {
+			return err
+		}
+		defer pprof.StopCPUProfile()
+	}
+	bars := benchBars{display: progress.New(e.Stderr)}
+	defer bars.end()
+	r, err := run(Run{Progress: bars.show, Logger: slog.New(slog.NewTextHandler(bars.display, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	if err != nil {
+		return err
+	}
+	bars.end()
+	var broken error
+	err = f.Print(e, r, func(w io.Writer) { broken = r.Table(w) })
+	if err == nil {
+		err = broken
+	}
+	return err
+}
+
+// benchBars shows one bar at a time, for the current step.
+type benchBars struct {
+	display *progress.Display
+	mu      sync.Mutex
+	what    string
+	bar     *progress.Bar
+	full    bool
+}
+
+func (b *benchBars) show(what string, done, total int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if what != b.what {
+		b.stop()
+		b.what, b.bar = what, b.display.Bar(what, int64(total))
+	}
+	b.bar.Set(int64(done), int64(total))
+	b.full = done >= total
+}
+
+func (b *benchBars) stop() {
+	switch {
+	case b.bar != nil && b.full:
+		b.bar.Done()
+	case b.bar != nil:
+		b.bar.Abandon()
+	}
+	b.what, b.bar = "", nil
+}
+
+func (b *benchBars) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stop()
+}
+
+// positive refuses negative numbers; 0 means the default.
+func positive(flags map[string]int) error {
+	for name, v := range flags {
+		if v < 0 {
+			return command.UsageError{Err: fmt.Errorf("%s is %d; it must be at least 1", name, v)}
+		}
+	}
+	return nil
+}
+
+type benchCommandsCmd struct {
+	benchFlags
+	Commands    int              `help:"Number of commands. The default is 1,000,000, or with --rate as many as are sent in 20 s."`
+	Rate        int              `xor:"latency" help:"Measure latency at that many commands per second, whether or not earlier ones have been answered (an open loop)."`
+	Latency     int              `xor:"latency" help:"Measure the latency of that many commands, with one in flight at a time."`
+	Guarded     bool             `help:"Sign the commands as a user, so that signature and permission are checked before they are decided."`
+	Partitions  int              `default:"8" help:"Partitions of each topic."`
+	Workers     int              `default:"2" help:"Concurrent transactions of the processor."`
+	Replication int              `default:"1" help:"Replicas of the benchmark's topics."`
+	Rounds      int              `default:"3" help:"How often each side is measured; the figures are medians."`
+	Limit       time.Duration    `default:"3m" help:"Time limit of the whole benchmark. If it is too short, fewer commands are measured."`
+	Settings    command.Settings `embed:""`
+}
+
+func (c *benchCommandsCmd) Run(e *command.Env) error {
+	err := positive(map[string]int{"--commands": c.Commands, "--partitions": c.Partitions, "--workers": c.Workers, "--rounds": c.Rounds, "--latency": c.Latency, "--rate": c.Rate})
+	if err != nil {
+		return err
+	}
+	s, err := c.Settings.Find(e, "bench commands", "kafka.brokers")
+	if err != nil {
+		return err
+	}
+	opts, err := s.Kafka.Options()
+	if err != nil {
+		return err
+	}
+	return c.measure(e, func(run Run) (*Report, error) {
+		return RunCommands(e.Ctx, Commands{Run: run, Kafka: opts, Count: c.Commands, Partitions: c.Partitions,
+			Workers: c.Workers, Replication: int16(c.Replication), Rounds: c.Rounds,
+			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded})
+	})
+}
+
+// ordersFlags are the flags of benchmarks that project orders.
+type ordersFlags struct {
+	benchFlags
+	Orders     int           `default:"100000" help:"Number of orders, each of which is placed and then paid."`
+	Partitions int           `default:"8" help:"Number of partitions, each with its own worker."`
+	Rounds     int           `default:"5" help:"How often each side is measured; the figures are medians."`
+	Limit      time.Duration `default:"3m" help:"Time after which no round begins."`
+}
+
+func (f *ordersFlags) orders() (Orders, error) {
+	return Orders{Count: f.Orders, Partitions: f.Partitions, Rounds: f.Rounds, Limit: f.Limit},
+		positive(map[string]int{"--orders": f.Orders, "--partitions": f.Partitions, "--rounds": f.Rounds})
+}
+
+type benchSQLCmd struct {
+	ordersFlags
+	Settings command.Settings `embed:""`
+}
+
+func (c *benchSQLCmd) Run(e *command.Env) error {
+	orders, err := c.orders()
+	if err != nil {
+		return err
+	}
+	s, err := c.Settings.Find(e, "bench sql", "postgres.url")
+	if err != nil {
+		return err
+	}
+	return c.measure(e, func(run Run) (*Report, error) {
+		return RunSQL(e.Ctx, SQL{Run: run, Orders: orders, URL: s.Postgres.URL})
+	})
+}
+
+type benchSearchCmd struct {
+	ordersFlags
+	Settings command.Settings `embed:""`
+}
+
+func (c *benchSearchCmd) Run(e *command.Env) error {
+	orders, err := c.orders()
+	if err != nil {
+		return err
+	}
+	s, err := c.Settings.Find(e, "bench search", "elasticsearch.url", "postgres.url")
+	if err != nil {
+		return err
+	}
+	given := config.Of[elasticsearch.Config](s)
+	server := mirror.ClientConfig{URLs: given.URL, APIKey: given.APIKey}
+	if given.CA != "" {
+		if server.CA, err = os.ReadFile(given.CA); err != nil {
+			return s.Wrong("elasticsearch.ca_file", err)
+		}
+	}
+	return c.measure(e, func(run Run) (*Report, error) {
+		return RunSearch(e.Ctx, Search{Run: run, Orders: orders, URL: s.Postgres.URL, Elasticsearch: server})
+	})
+}

@@ -1,0 +1,9 @@
+package bench
+
+import (
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+)
+
+func TestMain(m *testing.M) { pgtest.Main(m) }

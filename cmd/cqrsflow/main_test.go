@@ -1,0 +1,105 @@
+package main
+
+import (
+	"encoding/json"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench"
+	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+)
+
+// asProgram makes the test's binary run main.
+const asProgram = "TEST_AS_PROGRAM"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asProgram) != "" {
+		main()
+	}
+	m.Run()
+}
+
+func run(t *testing.T, environ []string, args ...string) (code int, stdout, stderr string) {
+	var out, errs strings.Builder
+	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(environ, asProgram+"=1"), &out, &errs
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
+}
+
+func TestBench(t *testing.T) {
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	broker, err := embedded.Start(t.Context(), embedded.Config{DataDir: t.TempDir(), Listener: port})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = broker.Close() }()
+	kafka := []string{"CQRSFLOW_KAFKA_BROKERS=" + broker.Addr()}
+	few := []string{"--commands", "300", "--partitions", "2", "--rounds", "1"}
+	for name, c := range map[string]struct {
+		args []string
+		what string
+	}{
+		"commands": {args: []string{"bench", "commands"}, what: "commands"},
+		"latency":  {args: []string{"bench", "commands", "--latency", "8"}, what: "commands-latency"},
+		"guarded":  {args: []string{"bench", "commands", "--guarded"}, what: "commands"},
+		"rate":     {args: []string{"bench", "commands", "--rate", "500"}, what: "commands-latency"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			profile := filepath.Join(t.TempDir(), "cpu")
+			code, out, errs := run(t, kafka, append(append(c.args, few...), "--json", "--cpu-profile", profile)...)
+			if code != 0 {
+				t.Fatalf("exit code %d\n%s%s", code, out, errs)
+			}
+			var r bench.Report
+			d := json.NewDecoder(strings.NewReader(out))
+			d.DisallowUnknownFields()
+			if err := d.Decode(&r); err != nil || d.More() {
+				t.Fatalf("not one report: %v\n%s", err, out)
+			}
+			if r.Bench != c.what || r.Ratio <= 0 || r.Ours == (bench.Figures{}) || r.Bare == (bench.Figures{}) || len(r.Inputs) == 0 {
+				t.Errorf("%s", out)
+			}
+			if f, err := os.Stat(profile); err != nil || f.Size() == 0 {
+				t.Errorf("profile: %v", err)
+			}
+		})
+	}
+	code, out, errs := run(t, kafka, append([]string{"bench", "commands"}, few...)...)
+	if code != 0 || !strings.Contains(out, "bare loop") || !strings.Contains(out, "ratio") || strings.Contains(out, "{") {
+		t.Errorf("table: %d\n%s%s", code, out, errs)
+	}
+}
+
+func TestBenchUsage(t *testing.T) {
+	nowhere := t.TempDir()
+	for name, c := range map[string]struct {
+		args []string
+		code int
+		err  string
+	}{
+		"no Kafka":         {args: []string{"commands", "--data", nowhere}, code: 2, err: "CQRSFLOW_KAFKA_BROKERS"},
+		"no Postgres":      {args: []string{"sql", "--data", nowhere}, code: 2, err: "CQRSFLOW_POSTGRES_URL"},
+		"no Elasticsearch": {args: []string{"search", "--data", nowhere}, code: 2, err: "CQRSFLOW_ELASTICSEARCH_URL"},
+		"Postgres is away": {args: []string{"sql", "--orders", "10", "--postgres-url", "postgres://127.0.0.1:1/d"}, code: 1, err: "127.0.0.1"},
+		"search, no rows":  {args: []string{"search", "--orders", "10", "--elasticsearch-url", "http://127.0.0.1:1", "--data", nowhere}, code: 2, err: "CQRSFLOW_POSTGRES_URL"},
+		"less than none":   {args: []string{"commands", "--partitions=-1", "--kafka-brokers", "a:1"}, code: 2, err: "--partitions is -1"},
+		"two at a time":    {args: []string{"commands", "--rate", "1", "--latency", "1", "--kafka-brokers", "a:1"}, code: 2, err: "can't be used together"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			code, out, errs := run(t, nil, append([]string{"bench"}, c.args...)...)
+			if code != c.code || out != "" || !strings.Contains(errs, c.err) {
+				t.Errorf("exit code %d, want %d\n%s%s", code, c.code, out, errs)
+			}
+		})
+	}
+}

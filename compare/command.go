@@ -1,0 +1,157 @@
+package compare
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/compare/internal/replay"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/progress"
+)
+
+type compareCmd struct {
+	command.OutputFlags
+	Aggregate   string           `arg:"" help:"The aggregate type, such as order."`
+	Control     string           `help:"Variant to compare with. The default is that of --served."`
+	Candidate   string           `help:"Variant to judge. The default is the first other one."`
+	Served      string           `help:"Variant that was the default when the commands were decided. The default is the current one."`
+	From        time.Time        `help:"Only commands decided at this time or later (RFC 3339)."`
+	To          time.Time        `help:"Only commands decided before this time."`
+	Streams     int              `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
+	Diverge     bool             `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
+	Metric      []string         `help:"Metrics to compare. The default is all metrics of the aggregate type."`
+	HTML        string           `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
+	MaxDiff     string           `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
+	MaxSlowdown string           `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
+	Budget      time.Duration    `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
+	Examples    int              `default:"3" help:"Number of examples to show for each difference."`
+	Settings    command.Settings `embed:""`
+
+	metrics []Metric
+}
+
+func (c *compareCmd) Run(e *command.Env) error {
+	cfg, thresholds, err := c.config(e)
+	if err != nil {
+		return err
+	}
+	s, err := c.Settings.Find(e, "compare", "kafka.brokers")
+	if err != nil {
+		return err
+	}
+	cfg.Prefix, cfg.EventBytes = s.General.Prefix, int(s.Processor.EventBytes)
+	if cfg.Kafka, err = s.Kafka.Options(); err != nil {
+		return err
+	}
+	bar := progress.New(e.Stderr).Bar("replaying", 0)
+	defer bar.Abandon()
+	cfg.Progress = bar.Set
+	r, err := replay.Run(e.Ctx, cfg)
+	if errors.Is(err, event.ErrConfig) {
+		return command.UsageError{Err: err}
+	}
+	if err != nil {
+		return command.FromKafka(err)
+	}
+	bar.Done()
+	r.Judge(thresholds)
+	if c.JSON {
+		err = c.Print(e, r, nil)
+	} else {
+		err = r.Table(e.Stdout)
+	}
+	if c.HTML != "" { // afterwards, so that a path that is not writable does not lose the result
+		err = errors.Join(err, writeWhole(c.HTML, r.HTML))
+	}
+	if err == nil && r.Verdict != nil && !r.Verdict.Passed {
+		return command.Failed{}
+	}
+	return err
+}
+
+// config returns the configuration from all flags except the settings.
+func (c *compareCmd) config(e *command.Env) (cfg replay.Config, thresholds replay.Thresholds, err error) {
+	t, err := e.Aggregate(c.Aggregate)
+	if err != nil {
+		return cfg, thresholds, err
+	}
+	cfg = replay.Config{Type: t, Control: c.Control, Candidate: c.Candidate, Served: c.Served, From: c.From, To: c.To, Streams: c.Streams, Diverge: c.Diverge,
+		Budget: c.Budget, Examples: c.Examples}
+	own, err := c.metricsOf(e, t)
+	if err != nil {
+		return cfg, thresholds, err
+	}
+	if cfg.Metrics, err = chosenMetrics(t, own, c.Metric); err != nil {
+		return cfg, thresholds, err
+	}
+	if thresholds.Diff, err = threshold("--max-diff", c.MaxDiff, 0, 1, "a share such as 0.01 or 1%"); err != nil {
+		return cfg, thresholds, err
+	}
+	if strings.HasSuffix(c.MaxSlowdown, "%") {
+		thresholds.Slowdown, err = threshold("--max-slowdown", c.MaxSlowdown, -1, 1e6, "a ratio such as 1.1, or 10%")
+		if err == nil {
+			*thresholds.Slowdown++
+		}
+	} else {
+		thresholds.Slowdown, err = threshold("--max-slowdown", c.MaxSlowdown, 0, 1e6, "a ratio such as 1.1, or 10%")
+	}
+	return cfg, thresholds, err
+}
+
+// threshold parses a number or a percentage. It returns nil if text is empty.
+func threshold(flag, text string, low, high float64, want string) (*float64, error) {
+	if text == "" {
+		return nil, nil
+	}
+	var v command.Fraction
+	if err := v.UnmarshalText([]byte(text)); err != nil || !(float64(v) >= low && float64(v) <= high) {
+		return nil, command.UsageError{Err: fmt.Errorf("%s is %q; it must be %s", flag, text, want)}
+	}
+	return (*float64)(&v), nil
+}
+
+// chosenMetrics returns the metrics with these names, or all. own are those of the program.
+func chosenMetrics(t *aggregates.Type, own []replay.Metric, names []string) ([]replay.Metric, error) {
+	all := append(slices.Clone(own), replay.RejectionRate)
+	if len(names) == 0 {
+		return all, nil
+	}
+	var known []string
+	for _, m := range all {
+		known = append(known, m.Name)
+	}
+	var out []replay.Metric
+	for _, n := range names {
+		i := slices.Index(known, n)
+		if i < 0 {
+			return nil, command.UsageError{Err: fmt.Errorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))}
+		}
+		out = append(out, all[i])
+	}
+	return out, nil
+}
+
+// writeWhole writes a file atomically.
+func writeWhole(path string, write func(io.Writer) error) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".page-*.html")
+	if err != nil {
+		return fmt.Errorf("write the page: %w", err)
+	}
+	err = errors.Join(write(f), f.Chmod(0o644), f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name())
+		return fmt.Errorf("write the page: %w", err)
+	}
+	return nil
+}

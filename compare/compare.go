@@ -1,0 +1,49 @@
+// Package compare adds the subcommand `compare`, which compares two variants of an aggregate's decisions (decider.Variant) on recorded
+// history: it replays the commands in the log against both, and reports where they decide differently, what that does to business
+// metrics, and which is faster. Nothing is written. docs/compare.md describes it. To compare them on live traffic, see package
+// experiments.
+package compare
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/compare/internal/replay"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/command"
+)
+
+// Metric is a number by which variants are compared, such as revenue. The rate of rejections is always compared.
+type Metric struct {
+	// Aggregate is the aggregate type, such as "order".
+	Aggregate string
+	// Name is lower case, for the flag --metric. Title is shown in reports.
+	Name, Title string
+	// Of returns what the events of one decision add to it. It must be pure and safe for concurrent use.
+	Of func(events []proto.Message) float64
+}
+
+// Part adds the subcommand, for programs with package cli.
+func Part(metrics ...Metric) cqrsflow.Part {
+	return app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
+		return []app.Command{{Name: "compare", Help: "Compare two variants of an aggregate's decisions on recorded commands.",
+			Grammar: &compareCmd{Settings: command.NewSettings("General", "Kafka"), metrics: metrics}}}
+	}}.Part()
+}
+
+// metricsOf returns the program's metrics of an aggregate type.
+func (c *compareCmd) metricsOf(e *command.Env, t *aggregates.Type) (out []replay.Metric, err error) {
+	for _, m := range c.metrics {
+		if _, known := e.Program.Lookup(m.Aggregate); !known || m.Of == nil {
+			return nil, fmt.Errorf("%w: the compare.Metric %q needs Of, and one of the program's aggregate types instead of %q", event.ErrConfig, m.Name, m.Aggregate)
+		}
+		if m.Aggregate == t.Name || m.Aggregate == t.Plural {
+			out = append(out, replay.Sum(m.Name, m.Title, m.Of))
+		}
+	}
+	return out, nil
+}

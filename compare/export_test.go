@@ -1,4 +1,0 @@
-package compare
-
-// StateBytesForTest sets StateBytes to a value that may be below the minimum.
-func StateBytesForTest(c *Config, n int64) { c.StateBytes, c.tight = n, true }

@@ -1,0 +1,194 @@
+package replay_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/compare/internal/replay"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/decider/decidertest"
+	"github.com/cqrsflow/cqrsflow/producer/processor"
+
+	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/producer"
+
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
+
+var topics = topology.TopicsOf("", order.Name)
+
+// lab is a Kafka with the topics of orders.
+type lab struct {
+	t     testing.TB
+	kafka []kgo.Opt
+	dir   string
+	// at is the time of the processor's clock; nil means the real time.
+	at atomic.Pointer[time.Time]
+	// signer signs the published commands; nil means that they are not signed.
+	signer *principal.Signer
+}
+
+func newLab(t testing.TB, partitions int32) *lab {
+	t.Helper()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, topics.All()...),
+		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	embedded.LimitByPartition(cluster)
+	t.Cleanup(cluster.Close)
+	return &lab{t: t, kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)}, dir: t.TempDir()}
+}
+
+func (l *lab) context() context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	l.t.Cleanup(cancel)
+	return ctx
+}
+
+func (l *lab) clock() time.Time {
+	if at := l.at.Load(); at != nil {
+		return *at
+	}
+	return time.Now()
+}
+
+// orders returns the aggregate type order with more variants.
+func orders(_ testing.TB, more map[string]decide) *aggregates.Type {
+	typ := *shoptest.Order
+	for name, d := range more {
+		typ.Funcs.Variants = append(slices.Clip(typ.Funcs.Variants), variant(name, d))
+	}
+	return &typ
+}
+
+func variant(name string, d decide) aggregates.Variant {
+	return aggregates.Variant{Name: name, Decide: func(c event.Command, body, state any) (out []any, err error) {
+		events, err := d(decidertest.Command{Command: c, Body: body.(proto.Message)}, state.(*orderv1.OrderState))
+		for _, e := range events {
+			out = append(out, e)
+		}
+		return out, err
+	}}
+}
+
+// usual decides as the shop does.
+func usual(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+	return decidertest.Decide(order.Aggregate, c, s)
+}
+
+// ordersDecided returns the aggregate type order with another default variant.
+func ordersDecided(_ testing.TB, d decide) *aggregates.Type {
+	typ := *shoptest.Order
+	typ.Funcs.Variants = append([]aggregates.Variant{variant(order.V1, d)}, typ.Funcs.Variants[1:]...)
+	return &typ
+}
+
+type decide = func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error)
+
+// live is a running processor with a publisher.
+type live struct {
+	*lab
+	pub *producer.Publisher
+}
+
+// serve runs a processor and a publisher while it calls f.
+func (l *lab) serve(typ *aggregates.Type, f func(live)) {
+	l.t.Helper()
+	ctx, stop := context.WithCancel(context.Background())
+	cfg := processor.Config{Kafka: l.kafka, Types: []*aggregates.Type{typ}, Dir: l.dir, Workers: 1, Instance: "test",
+		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: l.clock}
+	if l.signer != nil {
+		cfg.Principals = l.signer.Keys
+	}
+	p, err := processor.NewProcessor(cfg)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	pub, err := producer.NewPublisher(l.context(), producer.PublisherConfig{Kafka: l.kafka, Aggregates: []string{order.Name}, Logger: quiet, Sign: l.signer.Sign})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	ended := make(chan struct{})
+	go func() { _ = p.Run(ctx); close(ended) }()
+	defer func() { pub.Close(); stop(); <-ended }()
+	f(live{l, pub})
+}
+
+// do publishes a command and waits for its outcome.
+func (l live) do(id, stream string, body proto.Message) event.Outcome {
+	l.t.Helper()
+	data, err := proto.Marshal(body)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	c := event.Command{ID: id, Stream: event.StreamID(stream), Type: string(body.ProtoReflect().Descriptor().FullName())}
+	o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, data)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return o
+}
+
+func place(amount string) *orderv1.PlaceOrder {
+	return &orderv1.PlaceOrder{Customer: "ann", Lines: []*orderv1.Line{{Sku: "cd", Quantity: 1, Total: &typev1.Money{Amount: amount, Currency: "USD"}}}}
+}
+
+// history places n orders of 10 to 39 dollars, pays them, and tries to pay them again, which is rejected.
+func (l *lab) history(typ *aggregates.Type, n int) {
+	l.t.Helper()
+	l.serve(typ, func(l live) {
+		for i := range n {
+			id := fmt.Sprint("o-", i)
+			l.do(id+"-place", id, place(fmt.Sprintf("%d.00", 10+i%30)))
+			l.do(id+"-pay", id, &orderv1.PayOrder{})
+			if o := l.do(id+"-again", id, &orderv1.PayOrder{}); o.Kind != event.Rejected {
+				l.t.Fatalf("%+v", o)
+			}
+		}
+	})
+}
+
+// run compares two variants and returns the report.
+func (l *lab) run(typ *aggregates.Type, change ...func(*replay.Config)) *replay.Report {
+	l.t.Helper()
+	r, err := replay.Run(l.context(), l.config(typ, change...))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return r
+}
+
+func (l *lab) config(typ *aggregates.Type, change ...func(*replay.Config)) replay.Config {
+	cfg := replay.Config{Kafka: l.kafka, Type: typ, Metrics: append(slices.Clone([]replay.Metric{replay.Sum("revenue", "Revenue (paid)", order.Revenue), replay.Sum("orders", "Orders placed", order.Placed)}), replay.RejectionRate)}
+	for _, f := range change {
+		f(&cfg)
+	}
+	return cfg
+}
+
+// withShipping decides as the shop's variant does.
+func withShipping(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+	return decidertest.Decide(order.Aggregate.With(decider.DefaultVariant(order.V2)), c, s)
+}

@@ -1,0 +1,77 @@
+package replay
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/compare/internal/stats"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Metric is a number that is added up over decisions. Sums are kept per stream, because the interval assumes that
+// streams are independent, but not commands.
+type Metric struct {
+	// Name is lower case, such as "revenue". Title is shown in reports.
+	Name  string
+	Title string
+	// Unit is shown in reports, such as "USD"; empty for plain numbers.
+	Unit string
+	// Rate means that the metric is the sum of values divided by the sum of units. Otherwise it is the sum of values.
+	Rate bool
+	// Of returns what a decision adds to the sums. It must be pure and safe for concurrent use.
+	Of func(d *Decision) (value, units float64)
+}
+
+// Decision is a version's decision on a command.
+type Decision struct {
+	Command *event.Command
+	Body    any
+	// Rejected reports whether the command was rejected, with Code. Otherwise it has Events, which may be empty.
+	Rejected bool
+	Code     string
+	Events   []any
+}
+
+// RejectionRate is the share of commands that are rejected. It works for every aggregate.
+var RejectionRate = Metric{Name: "rejection_rate", Title: "Rejection rate", Rate: true, Of: func(d *Decision) (value, units float64) {
+	if d.Rejected {
+		return 1, 1
+	}
+	return 0, 1
+}}
+
+// sums are the sums of a metric for one stream: the control's value and units, then the candidate's, as in stats.Sums.
+type sums [4]float64
+
+// move updates the sums over all streams after those of one stream have changed. It does not count the streams.
+func move(all *stats.Sums, from, to *sums) {
+	k := 0
+	for i := range to {
+		all.Sum[i] += to[i] - from[i]
+		for j := i; j < len(to); j++ {
+			all.Products[k] += to[i]*to[j] - from[i]*from[j]
+			k++
+		}
+	}
+}
+
+func merge(into *stats.Sums, other *stats.Sums) {
+	for i := range other.Sum {
+		into.Sum[i] += other.Sum[i]
+	}
+	for i := range other.Products {
+		into.Products[i] += other.Products[i]
+	}
+}
+
+// Sum returns the metric that adds up what of returns for the events of each decision.
+func Sum(name, title string, of func(events []proto.Message) float64) Metric {
+	return Metric{Name: name, Title: title, Of: func(d *Decision) (value, units float64) {
+		var events []proto.Message
+		for _, e := range d.Events {
+			if m, ok := e.(proto.Message); ok {
+				events = append(events, m)
+			}
+		}
+		return of(events), 0
+	}}
+}

@@ -1,0 +1,82 @@
+package pages
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"html/template"
+	"net/url"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/plot"
+)
+
+// listedExperiment is an experiment in the list.
+type listedExperiment struct {
+	ID, Status string
+	Plan       struct{ Hypothesis, Aggregate, Unit string }
+	StartedAt  *time.Time
+}
+
+// experiments shows the list of experiments.
+func (c *Console) experiments(p *call) error {
+	ask := url.Values{"limit": {"50"}}
+	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
+		ask.Set("cursor", cursor)
+	}
+	var list struct {
+		Items  []listedExperiment
+		Cursor string
+	}
+	if err := p.get("/v1/experiments?"+ask.Encode(), &list); err != nil {
+		return err
+	}
+	next := ""
+	if list.Cursor != "" {
+		next = Root + "/experiments?" + url.Values{"cursor": {list.Cursor}}.Encode()
+	}
+	return p.render("experiments", page{Title: "Experiments", Active: "experiments", Data: map[string]any{"Items": list.Items, "Next": next}})
+}
+
+// results are an experiment's results, as the API returns them.
+type results struct {
+	Experiment, Status, Verdict, Summary string
+	Plan                                 map[string]any
+	Reasons                              []struct{ Detail string }
+	Control, Candidate, Crossed          int64
+	Metrics                              []struct {
+		Metric   struct{ Name string }
+		Relative *struct{ Value, Low, High float64 }
+		Text     struct{ Control, Candidate, Difference, Interval string }
+	}
+}
+
+// Lines returns the plan.
+func (r *results) Lines() ([]line, error) {
+	text, err := json.Marshal(r.Plan)
+	return plainLines(parseTree(text)), err
+}
+
+// Chart shows the relative differences and their intervals.
+func (r *results) Chart() template.HTML {
+	var all []plot.Estimate
+	for _, m := range r.Metrics {
+		if x := m.Relative; x != nil {
+			all = append(all, plot.Estimate{Label: m.Metric.Name, Low: x.Low, Value: x.Value, High: x.High, Text: fmt.Sprintf("%+.1f %%", x.Value*100)})
+		}
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return plot.Estimates("Differences from the control, with their intervals", 0, all, func(v float64) string { return fmt.Sprintf("%+.0f %%", v*100) })
+}
+
+// experiment shows an experiment's results, or its plan if it has not started.
+func (c *Console) experiment(p *call) error {
+	r := &results{}
+	if err := p.get("/v1/experiments/"+url.PathEscape(p.r.PathValue("id"))+"/results", r); err != nil {
+		return err
+	}
+	r.Experiment = cmp.Or(r.Experiment, p.r.PathValue("id"))
+	return p.render("experiment", page{Title: "experiment/" + r.Experiment, Active: "experiments", Data: r})
+}

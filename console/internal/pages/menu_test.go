@@ -1,0 +1,39 @@
+package pages_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+)
+
+// The menu agrees with the built-in policies for every role. A change to only one of them fails here.
+func TestTheMenuIsWhatPoliciesPermit(t *testing.T) {
+	words, err := policy.NewVocabulary([]*aggregates.Type{shoptest.Named("user"), shoptest.Named("experiment")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := policy.Parse(words, policy.Defaults())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, role := range []string{"admin", "auditor", "clerk", "customer", "nobody"} {
+		sees := func(query string) policy.Scope {
+			return set.Scope(principal.Principal{Kind: principal.User, ID: "u-1", Roles: []string{role}}, query)
+		}
+		menu := menuOf(t, `"`+role+`"`)
+		for part, want := range map[string]bool{
+			"Experiments": sees("experiments.read") == policy.All,
+			"Users":       sees("users.read") == policy.All,
+			"Pipeline":    sees("pipeline.read") == policy.All,
+		} {
+			if slices.Contains(menu, part) != want {
+				t.Errorf("%s: policies permit %s: %v, the menu is %s", role, part, want, strings.Join(menu, " "))
+			}
+		}
+	}
+}

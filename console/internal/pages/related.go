@@ -1,0 +1,88 @@
+package pages
+
+import (
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// relatedEvent is an event in the API's list of events with the same correlation ID.
+type relatedEvent struct {
+	streamEvent
+	Aggregate, Stream, CausedBy string
+	// Caused are the commands that reactors sent because of this event.
+	Caused []*cause
+}
+
+// name returns the event's name, as CausedBy has it.
+func (e *relatedEvent) name() string {
+	return e.Aggregate + "/" + e.Stream + "/" + strconv.FormatInt(e.Sequence, 10)
+}
+
+// cause is a command with its events.
+type cause struct {
+	CommandID, Aggregate, Stream, Principal string
+	Events                                  []*relatedEvent
+}
+
+type relatedData struct {
+	ID       string
+	Causes   []*cause
+	Refused  []refusedCommand
+	Count    int
+	Next     string // the cursor of the next page
+	Continue bool   // this is not the first page
+}
+
+// related shows everything with one correlation ID, in all streams: commands, their events, and the commands that
+// reactors sent because of these.
+// refusedCommand is a refused command to any stream.
+type refusedCommand struct {
+	Aggregate, Stream, CommandID, Code, Detail string
+	Time                                       time.Time
+}
+
+func (c *Console) related(p *call) error {
+	q := p.r.URL.Query()
+	d := &relatedData{ID: q.Get("id"), Continue: q.Get("cursor") != ""}
+	ask := url.Values{"correlation": {d.ID}, "limit": {"200"}}
+	if d.Continue {
+		ask.Set("cursor", q.Get("cursor"))
+	}
+	var found struct {
+		Items   []*relatedEvent
+		Refused []refusedCommand
+		Cursor  string
+	}
+	if err := p.get("/v1/events?"+ask.Encode(), &found); err != nil {
+		return err
+	}
+	d.Causes, d.Refused, d.Count, d.Next = chain(found.Items), found.Refused, len(found.Items)+len(found.Refused), found.Cursor
+	return p.render("related", page{Title: "Related events", Active: "streams", Data: d})
+}
+
+// chain puts events below their commands, and commands below the events that caused them. It returns the commands that
+// no event in the list has caused, in the order of the events.
+func chain(events []*relatedEvent) (first []*cause) {
+	byName := make(map[string]*relatedEvent, len(events))
+	for _, e := range events {
+		byName[e.name()] = e
+	}
+	type key struct{ aggregate, stream, command string }
+	commands := map[key]*cause{}
+	for _, e := range events {
+		k := key{e.Aggregate, e.Stream, e.CausationID}
+		command := commands[k]
+		if command == nil {
+			command = &cause{CommandID: e.CausationID, Aggregate: e.Aggregate, Stream: e.Stream, Principal: e.Principal}
+			commands[k] = command
+			if by := byName[e.CausedBy]; by != nil {
+				by.Caused = append(by.Caused, command)
+			} else {
+				first = append(first, command)
+			}
+		}
+		command.Events = append(command.Events, e)
+	}
+	return first
+}

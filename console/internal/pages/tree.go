@@ -1,0 +1,293 @@
+package pages
+
+import (
+	"bytes"
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// node is a JSON value. Its members stay in the API's order, which is chosen for readers.
+type node struct {
+	// Key is the member's name; empty in lists.
+	Key string
+	// Text is a value without parts, formatted for people.
+	Text string
+	// At is set if Text is a time.
+	At time.Time
+	// Items are the members of an object or the items of a list.
+	Items []*node
+	list  bool
+}
+
+// parseTree parses JSON. It returns nil for null and for invalid JSON.
+func parseTree(text []byte) *node {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	n, err := parseNode(d)
+	if err != nil || n.Text == "null" {
+		return nil
+	}
+	return n
+}
+
+func parseNode(d *json.Decoder) (*node, error) {
+	t, err := d.Token()
+	if err != nil {
+		return nil, err
+	}
+	n := &node{}
+	switch t := t.(type) {
+	case json.Delim:
+		n.list = t == '['
+		for d.More() {
+			key := ""
+			if !n.list {
+				k, err := d.Token()
+				if err != nil {
+					return nil, err
+				}
+				key, _ = k.(string)
+			}
+			item, err := parseNode(d)
+			if err != nil {
+				return nil, err
+			}
+			item.Key = key
+			n.Items = append(n.Items, item)
+		}
+		_, err = d.Token()
+		if money := n.money(); money != "" {
+			return &node{Text: money}, err
+		}
+	case string:
+		n.Text = t
+		if at := timeOf(t); !at.IsZero() {
+			n.Text, n.At = clock(at), at
+		}
+	case json.Number:
+		n.Text = plainNumber(t.String())
+	case bool:
+		n.Text = map[bool]string{true: "yes", false: "no"}[t]
+	case nil:
+		n.Text = "null"
+	}
+	return n, err
+}
+
+// money returns an object with amount and currency as one text, and "" for anything else.
+func (n *node) money() string {
+	if !n.list && len(n.Items) == 2 && n.Items[0].Key == "amount" && n.Items[1].Key == "currency" && n.Items[0].Items == nil {
+		return n.Items[0].Text + " " + n.Items[1].Text
+	}
+	return ""
+}
+
+// timeOf returns the time that a string is, or the zero time.
+func timeOf(s string) time.Time {
+	if len(s) < len("2006-01-02T15:04:05Z") || len(s) > 40 || s[10] != 'T' {
+		return time.Time{}
+	}
+	t, err := time.Parse(time.RFC3339Nano, s)
+	if err != nil {
+		return time.Time{}
+	}
+	return t.UTC()
+}
+
+// plainNumber writes a number without an exponent, and otherwise as it is.
+func plainNumber(text string) string {
+	if f, err := strconv.ParseFloat(text, 64); err == nil && strings.ContainsAny(text, "eE") && math.Abs(f) < 1e21 {
+		return strconv.FormatFloat(f, 'f', -1, 64)
+	}
+	return text
+}
+
+// line is a line of a tree on the page, with what has changed.
+type line struct {
+	Depth int
+	// First marks the first line of a list's item.
+	First bool
+	Key   string
+	Text  string
+	// At is set if Text is a time.
+	At time.Time
+	// Stream is the stream that Text names, such as order/o-1. It is usually empty.
+	Stream string
+	// Was is the previous text if Change is "changed".
+	Was string
+	// Change is "added", "removed", "changed" or empty. "folded" stands for unchanged items that are left out; Text is
+	// their number.
+	Change string
+}
+
+// maxDepth is the deepest level that is still indented further.
+const maxDepth = 6
+
+// plainLines returns a tree's lines, without changes.
+func plainLines(n *node) []line {
+	if n == nil {
+		return nil
+	}
+	return (&differ{}).whole(0, "", n.Items)
+}
+
+// diffLines returns the lines of after, and marks what has changed since before. Items of lists are matched by the
+// first value in them, wherever they are in the list. Long runs of unchanged items are shortened, unless all is set.
+func diffLines(before, after *node, all bool) []line {
+	d := &differ{fold: !all}
+	switch {
+	case after == nil:
+		return nil
+	case before == nil:
+		return d.whole(0, "added", after.Items)
+	}
+	return d.members(0, before, after)
+}
+
+type differ struct{ fold bool }
+
+// whole returns the lines of items that are new, removed or unchanged as a whole.
+func (d *differ) whole(depth int, change string, items []*node) (out []line) {
+	for _, n := range items {
+		out = append(out, d.item(n, depth, change)...)
+	}
+	return out
+}
+
+func (d *differ) item(n *node, depth int, change string) []line {
+	if n.Key == "" && n.Items != nil { // a list's item has no line of its own
+		return begin(d.whole(depth, change, n.Items))
+	}
+	return append([]line{lineOf(n, depth, change)}, d.whole(depth+1, change, n.Items)...)
+}
+
+func begin(lines []line) []line {
+	if len(lines) > 0 {
+		lines[0].First = true
+	}
+	return lines
+}
+
+func lineOf(n *node, depth int, change string) line {
+	return line{Depth: min(depth, maxDepth), First: n.Key == "", Key: n.Key, Text: n.Text, At: n.At, Change: change}
+}
+
+// members compares two objects or two lists.
+func (d *differ) members(depth int, before, after *node) []line {
+	was, is := identities(before.Items), identities(after.Items)
+	old, kept := map[string]int{}, map[string]bool{}
+	for i, id := range was {
+		old[id] = i
+	}
+	for _, id := range is {
+		kept[id] = true
+	}
+	var parts [][]line
+	next := 0
+	gone := func(end int) { // removed parts stay where they were
+		for ; next < end; next++ {
+			if !kept[was[next]] {
+				parts = append(parts, d.item(before.Items[next], depth, "removed"))
+			}
+		}
+	}
+	for i, n := range after.Items {
+		at, there := old[is[i]]
+		if !there {
+			parts = append(parts, d.item(n, depth, "added"))
+			continue
+		}
+		gone(at)
+		parts = append(parts, d.both(depth, before.Items[at], n))
+	}
+	gone(len(before.Items))
+	if d.fold && after.list {
+		parts = folded(parts, depth)
+	}
+	return slices.Concat(parts...)
+}
+
+// both compares a part that exists before and after.
+func (d *differ) both(depth int, before, after *node) []line {
+	switch {
+	case before.Items == nil && after.Items == nil:
+		l := lineOf(after, depth, "")
+		if before.Text != after.Text {
+			l.Change, l.Was = "changed", before.Text
+		}
+		return []line{l}
+	case after.Key == "":
+		return begin(d.members(depth, before, after))
+	}
+	return append([]line{lineOf(after, depth, "")}, d.members(depth+1, before, after)...)
+}
+
+// shownEnds is how many unchanged items are shown before and after those that are left out.
+const shownEnds = 2
+
+// folded shortens long runs of unchanged items.
+func folded(parts [][]line, depth int) [][]line {
+	var out [][]line
+	same := func(p []line) bool { return !slices.ContainsFunc(p, func(l line) bool { return l.Change != "" }) }
+	for i := 0; i < len(parts); {
+		end := i
+		for end < len(parts) && same(parts[end]) {
+			end++
+		}
+		if hidden := end - i - 2*shownEnds; hidden > shownEnds {
+			out = append(out, parts[i:i+shownEnds]...)
+			out = append(out, []line{{Depth: min(depth, maxDepth), Change: "folded", Text: strconv.Itoa(hidden)}})
+			out = append(out, parts[end-shownEnds:end]...)
+		} else {
+			out = append(out, parts[i:end]...)
+		}
+		if end < len(parts) {
+			out = append(out, parts[end])
+			end++
+		}
+		i = end
+	}
+	return out
+}
+
+// identities returns an ID for each part that is unique among its siblings: members have their names, items of lists
+// the first value in them.
+func identities(items []*node) []string {
+	out, seen := make([]string, len(items)), map[string]int{}
+	for i, n := range items {
+		id := n.Key
+		if id == "" && len(n.Items) > 1 && n.Items[0].Items == nil {
+			id = n.Items[0].Key + "=" + n.Items[0].Text
+		}
+		if id == "" {
+			id = "=" + n.Text
+		}
+		seen[id]++
+		out[i] = id + "#" + strconv.Itoa(seen[id])
+	}
+	return out
+}
+
+// without removes members that the page shows elsewhere.
+func (n *node) without(keys ...string) *node {
+	if n != nil {
+		n.Items = slices.DeleteFunc(n.Items, func(i *node) bool { return slices.Contains(keys, i.Key) })
+	}
+	return n
+}
+
+// linked sets the streams that lines name, such as an order's customer.
+func (c *catalog) linked(lines []line) []line {
+	for i := range lines {
+		if l := &lines[i]; c.of(l.Key) != nil && event.CheckStreamID(l.Text) == nil {
+			l.Stream = l.Key + "/" + l.Text
+		}
+	}
+	return lines
+}

@@ -1,0 +1,245 @@
+package pages
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+//go:embed templates/*.html
+var templateFiles embed.FS
+
+//go:embed assets
+var assetFiles embed.FS
+
+// views are the templates of the pages by name, each combined with the layout.
+type views map[string]*template.Template
+
+// page is the data of every template.
+type page struct {
+	Title string
+	// Active is the part of the navigation that the page belongs to.
+	Active string
+	// Status is the HTTP status; 0 means 200.
+	Status int
+	// Live is how often the script refreshes the page, in seconds; 0 means never.
+	Live int
+	// Done is a message about what has just been done.
+	Done string
+	Data any
+
+	Session *session
+	// Providers are the names of those with which users can log in. Accounts is set if there are accounts here, too,
+	// Experiments if there are experiments.
+	Providers             []string
+	Accounts, Experiments bool
+	Product               string
+	// Lists are the collections of the program.
+	Lists []aggregate
+}
+
+func parseViews() (views, error) {
+	funcs := template.FuncMap{
+		"asset":  assetPath,
+		"at":     at,
+		"minute": minute,
+		"second": func(t time.Time) template.HTML { return at(t.Truncate(time.Second)) },
+		"local":  func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04") },
+		"stamp":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+		"day":    func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) },
+		"days":   func() []int { return []int{2, 3, 4, 5, 6, 7} },
+		"time":   duration,
+		"rate":   rate,
+		"title":  title,
+		// These are the pages that the chart's alerts name, too.
+		"runbook": func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
+		"short":   func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
+		"user": func(principal string) string { // the user's ID; empty for other principals
+			id, ok := strings.CutPrefix(principal, "user:")
+			if !ok {
+				return ""
+			}
+			return id
+		},
+		"group":  func(n int64) string { return grouped(strconv.FormatInt(n, 10)) },
+		"device": device,
+		"dict":   dict,
+	}
+	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html")
+	if err != nil {
+		return nil, fmt.Errorf("console: %w", err)
+	}
+	files, err := fs.Glob(templateFiles, "templates/*.html")
+	if err != nil {
+		return nil, err
+	}
+	v := views{}
+	for _, file := range files {
+		name := strings.TrimSuffix(path.Base(file), ".html")
+		if name == "layout" || name == "parts" {
+			continue
+		}
+		t, err := base.Clone()
+		if err == nil {
+			t, err = t.ParseFS(templateFiles, file)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("console: %w", err)
+		}
+		v[name] = t
+	}
+	return v, nil
+}
+
+// grouped inserts a comma between every three digits of a number's whole part.
+func grouped(n string) string {
+	whole, rest, _ := strings.Cut(n, ".")
+	if rest != "" {
+		rest = "." + rest
+	}
+	for i := len(whole) - 3; i > 0 && whole[i-1] != '-'; i -= 3 {
+		whole = whole[:i] + "," + whole[i:]
+	}
+	return whole + rest
+}
+
+// device shortens a User-Agent to a name such as "Firefox on Linux". It returns unusual ones unchanged.
+func device(agent string) string {
+	first := func(names ...string) string { // pairs of a text in agent and the name it stands for
+		for i := 0; i < len(names); i += 2 {
+			if strings.Contains(agent, names[i]) {
+				return names[i+1]
+			}
+		}
+		return ""
+	}
+	browser := first("Edg/", "Edge", "OPR/", "Opera", "Firefox/", "Firefox", "Chrome/", "Chrome", "Safari/", "Safari")
+	system := first("iPhone", "iPhone", "iPad", "iPad", "Android", "Android", "Windows", "Windows", "Mac OS", "macOS", "Linux", "Linux")
+	if browser == "" || system == "" {
+		return agent
+	}
+	return browser + " on " + system
+}
+
+// dict combines several values for a template that takes one.
+func dict(pairs ...any) (map[string]any, error) {
+	out := map[string]any{}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		key, ok := pairs[i].(string)
+		if !ok {
+			return nil, errors.New("dict: keys must be strings")
+		}
+		out[key] = pairs[i+1]
+	}
+	return out, nil
+}
+
+// render writes a page. It executes the template before it writes anything, so that an error can still be reported.
+func (c *call) render(view string, p page) error {
+	for _, provider := range c.cfg.Providers {
+		p.Providers = append(p.Providers, provider.Name)
+	}
+	p.Accounts, p.Experiments = !c.cfg.WithoutAccounts, !c.cfg.WithoutExperiments
+	p.Session, p.Product = c.session, c.cfg.Product
+	if c.session != nil && c.session.Access != "" {
+		if known := c.lastKnown(); known != nil {
+			p.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.Listed })
+		}
+	}
+	if p.Done == "" {
+		p.Done = deeds[c.r.URL.Query().Get("done")]
+	}
+	var b bytes.Buffer
+	if err := c.views[view].ExecuteTemplate(&b, "layout", p); err != nil {
+		return fmt.Errorf("page %s: %w", view, err)
+	}
+	c.writeCookies()
+	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	c.w.WriteHeader(max(p.Status, http.StatusOK))
+	_, _ = c.w.Write(b.Bytes()) // fails only if the caller has gone
+	return nil
+}
+
+// deeds are the messages about what has been done, by the word for it in a page's address.
+var deeds = map[string]string{
+	"lock":     "The user is locked, and all their sessions have ended.",
+	"unlock":   "The user can log in again.",
+	"roles":    "The new roles apply from now on, also in existing sessions.",
+	"forget":   "The user has been forgotten, and their personal data deleted.",
+	"end":      "The session has ended.",
+	"password": "Your password has been changed.",
+	"remove":   "The second factor has been removed.",
+	"register": "A link has been emailed to this address.",
+	"confirm":  "Your account is ready.",
+	"email":    "Your new email address is confirmed.",
+	"name":     "Your name has been changed.",
+	"address":  "An email with a link is on its way to the new address. Your address changes once you have followed the link.",
+	"reset":    "Your password has been changed, and all your sessions have ended.",
+	"forgot":   "If there is an account for this address, a link has been emailed to it.",
+	"retry":    "The parked events are tried again.",
+	"rebuild":  "A new version is being built. Queries read the old one until it has caught up.",
+	"sent":     "The command was accepted. This is the result.",
+	"nothing":  "The command was accepted, but there was nothing to do.",
+}
+
+// fail renders an error page. It shows problems of the API; other errors are only logged.
+func (c *call) fail(err error) {
+	var p *problem
+	if !errors.As(err, &p) {
+		c.cfg.Logger.Error("page failed", "method", c.r.Method, "path", c.r.URL.Path, "error", err)
+		p = &problem{Status: http.StatusInternalServerError, Code: "internal", Title: "Something went wrong", Detail: "The console could not show this page. The reason is in its log."}
+	}
+	status := p.Status
+	if status >= http.StatusInternalServerError {
+		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console does not answer
+	}
+	if err := c.render("problem", page{Title: p.Title, Status: status, Data: p}); err != nil {
+		c.cfg.Logger.Error("page failed", "error", err)
+		http.Error(c.w, p.Title, status)
+	}
+}
+
+// versions are hashes of the assets, by name. They are part of the assets' URLs, so browsers can cache each version.
+var versions = func() map[string]string {
+	out := map[string]string{}
+	files, err := fs.ReadDir(assetFiles, "assets")
+	for _, f := range files {
+		b, ferr := assetFiles.ReadFile("assets/" + f.Name())
+		err = errors.Join(err, ferr)
+		sum := sha256.Sum256(b)
+		out[f.Name()] = hex.EncodeToString(sum[:6])
+	}
+	if err != nil {
+		panic(err) // they are compiled in
+	}
+	return out
+}()
+
+func assetPath(name string) string { return Root + "/assets/" + name + "?v=" + versions[name] }
+
+// asset serves a stylesheet, script or icon.
+func (c *Console) asset(p *call) error {
+	name := p.r.PathValue("name")
+	b, err := assetFiles.ReadFile("assets/" + name)
+	if err != nil {
+		return notFound("This file does not exist.")
+	}
+	h := p.w.Header()
+	h.Set("Content-Type", map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}[path.Ext(name)])
+	if p.r.URL.Query().Get("v") == versions[name] {
+		h.Set("Cache-Control", "public, max-age=31536000, immutable")
+	}
+	_, _ = p.w.Write(b) // fails only if the caller has gone
+	return nil
+}

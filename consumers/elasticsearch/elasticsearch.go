@@ -1,0 +1,82 @@
+// Package elasticsearch projects lists into Elasticsearch 8, for full-text search (cqrsflow.Search). Without it, or while an index is
+// away or behind, PostgreSQL finds the same streams. docs/format/search.md describes the indexes.
+package elasticsearch
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+)
+
+// Config is how to reach Elasticsearch. A field that is zero is read from its variable or the file: see docs/configuration.md.
+type Config struct {
+	URL    []string `key:"elasticsearch.url" format:"http" help:"Base URLs of the nodes that find words. All processes with the role project or api need the same. Without any, PostgreSQL does it."`
+	APIKey string   `key:"elasticsearch.api_key" secret:"true" help:"API key, in the encoded form that Elasticsearch returns."`
+	CA     string   `key:"elasticsearch.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
+}
+
+// Part adds the indexes, with the default configuration. They are used if a URL is set.
+func Part() cqrsflow.Part { return Config{}.Part() }
+
+// Part is the function [Part] with this configuration.
+func (c Config) Part() cqrsflow.Part {
+	return app.Feature{Name: "elasticsearch", Consumers: indexes, Start: start,
+		Settings: config.Section{Title: "Elasticsearch", About: "Elasticsearch 8 (elasticsearch.Part), for full-text search.", Struct: c}}.Part()
+}
+
+// connect returns a client. It does not need the server yet.
+func (c Config) connect(prefix string) (*elastic.Client, error) {
+	cfg := elastic.Config{URLs: c.URL, APIKey: c.APIKey, Prefix: prefix}
+	if c.CA != "" {
+		var err error
+		if cfg.CA, err = os.ReadFile(c.CA); err != nil {
+			return nil, fmt.Errorf("%w: elasticsearch.ca_file: %w", event.ErrConfig, err)
+		}
+	}
+	return elastic.Connect(cfg)
+}
+
+// searcher is the app.Searcher of a process.
+type searcher struct{ client *elastic.Client }
+
+func (s searcher) Search(rows *reads.States) api.States { return mirror.NewStates(rows, s.client) }
+
+func start(p *app.Process) error {
+	c := config.Of[Config](p.Settings)
+	if len(c.URL) == 0 || !p.Has(config.RoleProject, config.RoleAPI) {
+		return nil
+	}
+	client, err := c.connect(p.Settings.General.Prefix)
+	if err == nil {
+		p.Group.OnClose("Elasticsearch connections", func() error { client.Close(); return nil })
+		p.Searcher = searcher{client}
+	}
+	return err
+}
+
+// indexes returns the consumers that mirror the lists that can be searched.
+func indexes(_ []*aggregates.Type, lists []*collection.Collection, s *config.Settings) (out []app.Consumer) {
+	for _, l := range lists {
+		if len(l.Texts) == 0 {
+			continue
+		}
+		out = append(out, app.Consumer{Projection: mirror.Index{Collection: l}.Projection(), Kind: app.Index, Off: !s.Has("elasticsearch.url"),
+			Sink: func(p *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
+				return mirror.NewVersions(p.Store, recorded, mirror.Index{Collection: l, Client: p.Searcher.(searcher).client}, p.Log)
+			}})
+	}
+	return out
+}

@@ -1,0 +1,73 @@
+package mirror
+
+import (
+	"context"
+	"embed"
+	"io/fs"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+)
+
+//go:embed migrations
+var migrations embed.FS
+
+// Index is the read model that mirrors the rows of a collection.
+type Index struct {
+	Collection *collection.Collection
+	Client     *elastic.Client
+}
+
+var (
+	_ postgres.ReadModel = Index{}
+	_ postgres.Declared  = Index{}
+)
+
+// Projection returns the projection for the Index. It is raw, because documents are made of rows and not of events.
+func (x Index) Projection() postgres.Projection {
+	return postgres.Projection{Model: x, Aggregates: []string{x.Collection.Type.Name}, Raw: true}
+}
+
+// Name returns the name of the collection, with "_search" at its end.
+func (x Index) Name() string { return x.Collection.Name() + postgres.Mirror }
+
+// Shape returns that of the rows, raised when the documents change.
+func (x Index) Shape() int {
+	return elastic.Definition + states.Model{Collection: x.Collection}.Shape()
+}
+
+// Declares returns the fields that documents have.
+func (x Index) Declares() string {
+	names := []string{states.Model{Collection: x.Collection}.Declares(), "by"}
+	for _, f := range x.Collection.Fields {
+		names = append(names, f.Name)
+	}
+	return strings.Join(names, " ")
+}
+
+// Migrations returns the migration that creates the record of the index.
+func (x Index) Migrations() fs.FS {
+	sub, err := fs.Sub(migrations, "migrations")
+	if err != nil {
+		panic(err) // the name is a constant of this package
+	}
+	return sub
+}
+
+// Views returns the view with the record of the index that readers use.
+func (x Index) Views() map[string]string { return map[string]string{x.Name(): "documents"} }
+
+// Apply implements postgres.ReadModel. It does nothing: the sink of Versions.Prepare has sent the documents, outside the
+// transaction that stores the progress.
+func (x Index) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
+
+func (x Index) named(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
+
+// Parallel implements postgres.Parallel: it changes no rows.
+func (Index) Parallel() {}

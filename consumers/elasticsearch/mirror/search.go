@@ -1,0 +1,272 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/words"
+)
+
+// States is a list whose words the index finds, unless it is far behind or does not answer. It is safe for concurrent use.
+type States struct {
+	*reads.States
+	of    *collection.Collection
+	pool  pgschema.DB
+	index *elastic.Client
+	fresh refresher
+}
+
+// NewStates returns the States for a list that can be searched.
+func NewStates(rows *reads.States, index *elastic.Client) *States {
+	s := &States{States: rows, index: index}
+	s.of, s.pool = rows.Of()
+	return s
+}
+
+// Model returns the read model to wait for: that of the rows or, to search them, that of the index.
+func (s *States) Model(search bool) reads.Model {
+	m := s.States.Model(false)
+	if search {
+		m.Name += postgres.Mirror
+	}
+	return m
+}
+
+// List is that of reads.States.
+func (s *States) List(ctx context.Context, f reads.StateFilter) (reads.Found, error) {
+	if len(f.Words) > 0 {
+		if out, err := s.search(ctx, f); !errors.Is(err, errNotIndexed) {
+			return out, err
+		}
+	}
+	return s.States.List(ctx, f)
+}
+
+type object = map[string]any
+
+// answer is Elasticsearch's answer to a search.
+type answer struct {
+	TimedOut bool `json:"timed_out"`
+	Shards   struct {
+		Failed int `json:"failed"`
+	} `json:"_shards"`
+	Hits struct {
+		Total struct{ Value int }
+		Hits  []struct {
+			ID   string `json:"_id"`
+			Sort []json.RawMessage
+		}
+	}
+	Aggregations map[string]struct {
+		Buckets []struct {
+			Key   json.RawMessage
+			Text  string `json:"key_as_string"`
+			Count int64  `json:"doc_count"`
+		}
+	}
+}
+
+// errNotIndexed means that PostgreSQL must find the words.
+var errNotIndexed = errors.New("the index cannot be used")
+
+// patience is how long an index may take to answer before PostgreSQL is asked.
+const patience = 3 * time.Second
+
+// search finds streams by words in the index, and reads their rows. The same streams match as in PostgreSQL, but in another
+// order, so the following pages come from where the first one came from. The error is errNotIndexed if that is PostgreSQL, or
+// must be.
+func (s *States) search(ctx context.Context, f reads.StateFilter) (reads.Found, error) {
+	key, ours, err := s.After(f)
+	if err != nil {
+		return reads.Found{}, err
+	}
+	var after []json.RawMessage
+	if f.Cursor != "" && (!ours || json.Unmarshal([]byte(key), &after) != nil) {
+		return reads.Found{}, errNotIndexed
+	}
+	body, err := s.request(f, after)
+	if err != nil {
+		return reads.Found{}, err
+	}
+	asking, stop := ctx, func() {}
+	if f.Cursor == "" { // then PostgreSQL still has the time to answer
+		asking, stop = context.WithTimeout(ctx, patience)
+	}
+	defer stop()
+	a, err := s.ask(asking, f, body)
+	if f.Cursor == "" && ctx.Err() == nil && (errors.Is(err, event.ErrUnavailable) || asking.Err() != nil) {
+		return reads.Found{}, errNotIndexed
+	}
+	if err != nil {
+		return reads.Found{}, fmt.Errorf("search %s: %w", s.of.Type.Plural, err)
+	}
+	out := reads.Found{Total: min(a.Hits.Total.Value, reads.MaxTotal), More: a.Hits.Total.Value > reads.MaxTotal, Facets: s.facets(f, a)}
+	hits := make([]reads.Hit, len(a.Hits.Hits))
+	for i, h := range a.Hits.Hits {
+		key, err := json.Marshal(h.Sort)
+		if err != nil {
+			return reads.Found{}, err
+		}
+		hits[i] = reads.Hit{ID: h.ID, Key: string(key)}
+	}
+	out.Page, err = s.Rows(ctx, f, hits)
+	return out, err
+}
+
+// ask sends the search to the index of the active version.
+func (s *States) ask(ctx context.Context, f reads.StateFilter, body []byte) (a answer, err error) {
+	now, err := s.current(ctx)
+	if err != nil {
+		return a, err
+	}
+	// The caller may have waited for the rows, because the index could not be used, or for the index of an earlier version.
+	if !reads.Covers(s.fresh.shown(now.name), s.Model(true), f.After) {
+		return a, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
+	}
+	same := fnv.New32a() // all pages of a search ask the same replicas
+	_, _ = same.Write([]byte(collection.Query(f.Words)))
+	err = s.index.Search(ctx, now.name, "q"+strconv.FormatUint(uint64(same.Sum32()), 36), body, &a)
+	switch {
+	case elastic.IsStatus(err, http.StatusNotFound):
+		return a, fmt.Errorf("%w: the search index is being built: %w", event.ErrUnavailable, err)
+	case elastic.IsStatus(err, http.StatusBadRequest) && f.Cursor != "":
+		return a, fmt.Errorf("%w: %w", reads.ErrBadCursor, err)
+	case err == nil && (a.TimedOut || a.Shards.Failed > 0):
+		return a, fmt.Errorf("%w: %d shards of the index do not answer", event.ErrUnavailable, a.Shards.Failed)
+	}
+	return a, err
+}
+
+// request translates a filter.
+func (s *States) request(f reads.StateFilter, after []json.RawMessage) ([]byte, error) {
+	filters := []object{}
+	if f.Owner != "" {
+		filters = append(filters, object{"term": object{elastic.Owner: f.Owner}})
+	}
+	for _, c := range f.Where {
+		value := elastic.Value(c.Field, c.Value)
+		if c.Field.Kind == collection.Time { // unset times sort before all others
+			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"gt": ""}}})
+		}
+		if c.Compare == "=" {
+			filters = append(filters, object{"term": object{elastic.Field(c.Field): value}})
+		} else {
+			name := map[string]string{">=": "gte", "<=": "lte", "<": "lt"}[c.Compare]
+			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{name: value}}})
+		}
+	}
+	musts := []object{}
+	for _, w := range f.Words {
+		if len(w.Terms) == 0 {
+			musts = append(musts, object{"match_none": object{}})
+		}
+		musts = append(musts, found(w)...)
+	}
+	r := object{"query": object{"bool": object{"filter": filters, "must": musts}}, "size": f.Limit + 1, "track_total_hits": reads.MaxTotal + 1, "_source": false}
+	by := []object{{"_score": object{"order": "desc"}}, {elastic.ID: object{"order": "desc"}}}
+	if f.Sort != "" {
+		name, desc := strings.CutPrefix(f.Sort, "-")
+		dir := object{"order": map[bool]string{true: "desc", false: "asc"}[desc]}
+		by = []object{{s.sorted(name): dir}, {elastic.ID: dir}}
+	}
+	r["sort"] = by
+	if after != nil {
+		r["search_after"] = after
+	}
+	if len(f.Facets) > 0 && after == nil {
+		counts := object{}
+		for _, field := range f.Facets {
+			// Each shard counts more values than are needed, so that the sums are right for all but the rarest.
+			terms := object{"field": elastic.Field(field), "size": reads.MaxFacet, "shard_size": 100 * reads.MaxFacet, "order": []object{{"_count": "desc"}, {"_key": "asc"}}}
+			if field.Kind == collection.Text {
+				terms["include"] = ".{1," + collection.Prefix + "}"
+			}
+			counts[field.Column] = object{"terms": terms}
+		}
+		r["aggs"] = counts
+	}
+	return json.Marshal(r)
+}
+
+// sorted returns the name in documents of what rows are sorted by.
+func (s *States) sorted(name string) string {
+	for _, f := range s.of.Fields {
+		if f.Name == name {
+			return elastic.Field(f)
+		}
+	}
+	return map[string]string{"id": elastic.ID, collection.CreatedAt: elastic.Created, collection.UpdatedAt: elastic.Updated}[name]
+}
+
+// weights are how much a word counts in a text of each rank, as in PostgreSQL's ts_rank.
+var weights = [collection.Ranks]float64{10, 4, 2, 1}
+
+// found returns queries that must all match for a word to be found, in any text. Within a rank, all texts count the same.
+// If rare words counted more, the order would change between two pages, and reveal to callers who may see only some rows
+// what the others contain.
+func found(w words.Word) (all []object) {
+	anywhere := func(q func(field string) object) {
+		var places []object
+		for rank, weight := range weights {
+			places = append(places, object{"constant_score": object{"filter": q(elastic.Texts(rank)), "boost": weight}})
+		}
+		all = append(all, object{"dis_max": object{"queries": places}})
+	}
+	if !w.Prefix {
+		anywhere(func(field string) object {
+			return object{"match_phrase": object{field: object{"query": strings.Join(w.Terms, " ")}}}
+		})
+		return all
+	}
+	for i, term := range w.Terms {
+		kind := "term"
+		if i == len(w.Terms)-1 {
+			kind = "prefix"
+		}
+		anywhere(func(field string) object { return object{kind: object{field: object{"value": term}}} })
+	}
+	return all
+}
+
+func (s *States) facets(f reads.StateFilter, a answer) map[string][]reads.Facet {
+	if len(f.Facets) == 0 || f.Cursor != "" {
+		return nil
+	}
+	out := map[string][]reads.Facet{}
+	for _, field := range f.Facets {
+		out[field.Name] = []reads.Facet{}
+		for _, b := range a.Aggregations[field.Column].Buckets {
+			var text string
+			if json.Unmarshal(b.Key, &text) != nil { // a number or a bool
+				text = cmp.Or(b.Text, string(b.Key))
+			}
+			if field.Kind == collection.Enum {
+				text = field.Word(text)
+			}
+			if text != "" {
+				out[field.Name] = append(out[field.Name], reads.Facet{Value: text, Count: b.Count})
+			}
+		}
+		if field.Kind == collection.Enum { // equal counts in the order of the words, as in PostgreSQL
+			slices.SortFunc(out[field.Name], func(a, b reads.Facet) int {
+				return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value))
+			})
+		}
+	}
+	return out
+}

@@ -1,0 +1,204 @@
+package mirror_test
+
+import (
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
+	"github.com/cqrsflow/cqrsflow/internal/words"
+)
+
+const twoHits = `{"_shards":{"failed":0},"hits":{"total":{"value":2},"hits":[{"_id":"b","sort":[1.25,"b"]},{"_id":"a","sort":[0.5,"a"]}]},
+	"aggregations":{"customer":{"buckets":[{"key":"bea","doc_count":1},{"key":"ada","doc_count":1}]}}}`
+
+// indexed has two orders, and an index that finds both for every search. It returns the latest search.
+func indexed(t *testing.T) (*searchtest.Side, *elastictest.Server, func() string) {
+	t.Helper()
+	server := elastictest.New(t)
+	s := searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t), collection.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
+	s.Put("a", searchtest.Sale("ada", "1.00", "USD", "Kind of Blue", ""))
+	s.Put("b", searchtest.Sale("bea", "1.00", "USD", "Blue Train", ""))
+	s.Refresh()
+	asked := ""
+	server.Search(func(body string) string { asked = body; return twoHits })
+	return s, server, func() string { return asked }
+}
+
+func forBlue(t *testing.T, f reads.StateFilter) reads.StateFilter {
+	t.Helper()
+	var err error
+	if f.Words, err = words.Parse("blue"); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func listed(rows []reads.State) string {
+	var ids []string
+	for _, r := range rows {
+		ids = append(ids, r.ID)
+	}
+	return strings.Join(ids, " ")
+}
+
+// The index finds and counts streams, and their rows come from PostgreSQL.
+func TestSearchInAnIndex(t *testing.T) {
+	s, _, asked := indexed(t)
+	page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 2, Count: true, Facets: s.Collection.Fields}))
+	if err != nil || listed(page.Items) != "b a" || page.Total != 2 || page.Cursor != "" || page.Items[0].Highlights["lines.name"][0] != "<em>Blue</em> Train" {
+		t.Errorf("%+v, %v", page, err)
+	}
+	if diff := cmp.Diff(map[string][]reads.Facet{"customer": {{Value: "bea", Count: 1}, {Value: "ada", Count: 1}}}, page.Facets); diff != "" {
+		t.Error(diff)
+	}
+	page, err = s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1}))
+	if err != nil || listed(page.Items) != "b" || page.Cursor == "" {
+		t.Fatalf("a page of one: %+v, %v", page, err)
+	}
+	if _, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Cursor: page.Cursor})); err != nil || !strings.Contains(asked(), `"search_after":[1.25,"b"]`) {
+		t.Errorf("the next page is asked for as %s, %v", asked(), err)
+	}
+}
+
+// Without a usable index, PostgreSQL finds the words. Only the following pages of what the index has found need it.
+func TestSearchWithoutTheIndex(t *testing.T) {
+	s, server, asked := indexed(t)
+	first, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1}))
+	if err != nil || first.Cursor == "" {
+		t.Fatalf("%+v, %v", first, err)
+	}
+	set := func(sql string) func() {
+		return func() {
+			if _, err := s.Store.Pool().Exec(t.Context(), sql); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for _, c := range []struct {
+		what        string
+		break_, fix func()
+	}{
+		{"it is far behind", set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE projection = 'lab_tests'`)},
+		{"it has documents of other rows", set(`UPDATE cqrsflow_meta.versions SET shape = shape + 1 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.versions SET shape = shape - 1 WHERE projection = 'lab_tests'`)},
+		{"a part of it does not answer", func() { server.Search(func(string) string { return `{"_shards":{"failed":1}}` }) }, func() {}},
+		{"it was deleted", func() { must(t, s.Index.Client.Delete(t.Context(), server.Names()[0])) }, func() {}},
+		{"nothing answers", server.Stop, func() {}},
+	} {
+		c.break_()
+		page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Count: true}))
+		if err != nil || len(page.Items) != 1 || page.Total != 2 {
+			t.Errorf("%s: %+v, %v", c.what, page, err)
+		}
+		next, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Cursor: page.Cursor}))
+		if err != nil || len(next.Items) != 1 || next.Items[0].ID == page.Items[0].ID || next.Cursor != "" {
+			t.Errorf("%s: the next page is %+v, %v", c.what, next, err)
+		}
+		if _, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Cursor: first.Cursor})); !errors.Is(err, event.ErrUnavailable) {
+			t.Errorf("%s: the next page of the index: %v", c.what, err)
+		}
+		c.fix()
+	}
+	if asked() == "" {
+		t.Error("the index was never asked")
+	}
+}
+
+// A search sees what was waited for, although an index shows documents only after a while.
+func TestWaitedForIsFound(t *testing.T) {
+	s, server, _ := indexed(t)
+	ctx, w := t.Context(), waiter(t, reads.WaiterConfig{Pool: s.Store.Pool()})
+	before := server.Refreshes()
+	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{{Aggregate: "lab-test", Offset: 1}}); err != nil || server.Refreshes() != before+2 { // one shows that it answers
+		t.Errorf("%d refreshes, not two: %v", server.Refreshes()-before, err)
+	}
+	server.Stop()
+	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{{Aggregate: "lab-test", Offset: 1}}); err != nil {
+		t.Errorf("without Elasticsearch: %v", err)
+	}
+}
+
+// While the index cannot be used, callers wait for the rows. It may be back for their search, and still lack what they wrote.
+func TestIndexComesBackAfterTheWait(t *testing.T) {
+	s, server, _ := indexed(t)
+	searched := s.States.Searched(waiter(t, reads.WaiterConfig{Pool: s.Store.Pool(), Recheck: time.Millisecond}))
+	e := s.Event("c", 1, searchtest.Sale("cleo", "1.00", "USD", "Blue Moon", ""))
+	must(t, s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)))
+	after := []event.Position{e.Position()}
+	wait := func(after ...event.Position) {
+		t.Helper()
+		_, err := searched.Wait(t.Context(), after)
+		must(t, err)
+	}
+	set := func(column string) {
+		t.Helper()
+		_, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.lab_tests_search SET `+column)
+		must(t, err)
+	}
+	const byRows, byIndex = "a b c", "b a" // see twoHits
+	finds := func(when, want string) {
+		t.Helper()
+		page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{After: after, Sort: "id", Limit: 5}))
+		if got := listed(page.Items); err != nil || got != want {
+			t.Errorf("%s, a search finds %q, not %q: %v", when, got, want, err)
+		}
+	}
+	wait(event.Position{Aggregate: "lab-test", Offset: 1})
+	set("filled = false")
+	wait(after...)
+	set("filled = true")
+	finds("while the index is behind", byRows)
+	must(t, s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, e)))
+	finds("before it is refreshed", byRows)
+	server.FailRefresh(1)
+	wait(after...)
+	finds("after a part of it was refreshed", byRows)
+	server.FailRefresh(2) // which does not fail the wait
+	wait(after...)
+	finds("after it was waited for", byIndex)
+	_, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name("lab_tests_search-next"), s.Collection)
+	must(t, err)
+	set("suffix = 'next'")
+	finds("after a switch to another one", byRows)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A word counts the same however many others have it, and a row that belongs to somebody else by now is left out.
+func TestScoresTellNothingAboutOthers(t *testing.T) {
+	s, _, asked := indexed(t)
+	page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 2, Owner: "ada"}))
+	if err != nil || listed(page.Items) != "a" {
+		t.Errorf("%+v, %v", page, err)
+	}
+	if body := asked(); !strings.Contains(body, `{"term":{"owner":"ada"}}`) || strings.Count(body, `"constant_score"`) != strings.Count(body, `"boost"`) {
+		t.Errorf("it is asked for as %s", body)
+	}
+}
+
+// waiter returns a Waiter that runs until the test ends.
+func waiter(t *testing.T, cfg reads.WaiterConfig) *reads.Waiter {
+	t.Helper()
+	w, err := reads.NewWaiter(cfg)
+	must(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { _ = w.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	return w
+}

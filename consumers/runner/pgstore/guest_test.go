@@ -1,0 +1,217 @@
+package pgstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+)
+
+func exec(t *testing.T, store *pgstore.Store, sql string) {
+	t.Helper()
+	if _, err := store.Pool().Exec(t.Context(), sql); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A team's tables stay as they are, whatever their names. One that has a name which is needed stops the start.
+func TestWhatBelongsToOthersIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	url := pgtest.URL(t)
+	store, _ := connect(t, url, words{})
+	theirs := func(table string) {
+		schema, _, _ := strings.Cut(table, ".")
+		exec(t, store, "CREATE SCHEMA IF NOT EXISTS "+schema+"; CREATE TABLE "+table+" AS SELECT generate_series(1, 1000) AS invoice")
+	}
+	intact := func(table string) {
+		if n := count(t, store, "SELECT count(invoice) FROM "+table); n != 1000 {
+			t.Errorf("%s has %d rows", table, n)
+		}
+	}
+	beside := []string{"words_v1.words", "public.words", "cqrsflow.checkpoints"}
+	for _, table := range beside {
+		theirs(table)
+	}
+	for prefix, table := range map[string]string{"a": "a_words_v1.words", "b": "b_meta.x", "c": "c_views.words"} {
+		theirs(table)
+		schema, _, _ := strings.Cut(table, ".")
+		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url, Prefix: prefix}, words{}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), schema) {
+			t.Errorf("beside %s: %v", table, err)
+		}
+		intact(table)
+	}
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}); err != nil {
+		t.Fatal(err)
+	}
+	exec(t, store, "CREATE VIEW cqrsflow_views.words AS SELECT * FROM public.words")
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "cqrsflow_views.words") {
+		t.Errorf("beside a view: %v", err)
+	}
+	intact("cqrsflow_views.words")
+	exec(t, store, "DROP VIEW cqrsflow_views.words")
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, table := range beside {
+		intact(table)
+	}
+	if n := count(t, store, `SELECT count(*) FROM pg_class WHERE relnamespace = 'public'::regnamespace`); n != 1 {
+		t.Errorf("public has %d relations", n)
+	}
+}
+
+func TestSystemsShareADatabase(t *testing.T) {
+	t.Parallel()
+	url := pgtest.URL(t)
+	var store *pgstore.Store
+	for i, prefix := range []string{"Shop.eu", "7-up"} {
+		cfg := pgstore.Config{URL: url, Prefix: prefix}
+		err := pgstore.Migrate(t.Context(), cfg, words{})
+		if err == nil {
+			store, err = pgstore.Open(t.Context(), cfg)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(store.Close)
+		sink, _ := store.Sink(words{}, 1)
+		apply(t, session(t, sink), batch(0, 5, []event.Recorded{ev("a", 1, "one"), ev("b", 1, "two")}[:i+1]...))
+	}
+	if one, other := count(t, store, `SELECT count(*) FROM shop_eu_views.words`), count(t, store, `SELECT count(*) FROM "7_up_views".words`); one != 1 || other != 2 {
+		t.Errorf("they have %d and %d rows", one, other)
+	}
+	for _, prefix := range []string{"shop-eu", strings.Repeat("x", 56)} { // the same schemas as another system; names that would be truncated
+		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url, Prefix: prefix}, words{}); !errors.Is(err, event.ErrConfig) {
+			t.Errorf("%s: %v", prefix, err)
+		}
+	}
+}
+
+// A rebuild that has lost rows says so, and is undone, with the events that have come since.
+func TestRollback(t *testing.T) {
+	t.Parallel()
+	store, sink := open(t, words{})
+	v := versions(t, store, words{})
+	if _, err := v.Rollback(t.Context()); !errors.Is(err, event.ErrNotFound) {
+		t.Errorf("before any rebuild: %v", err)
+	}
+	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one"), ev("b", 1, "two")))
+	n, s := begin(t, v)
+	apply(t, s, batch(0, 5, ev("a", 1, "one")))
+	switchTo(t, v, n, 5)
+	if got, err := store.Counts(t.Context(), "words"); err != nil || fmt.Sprint(got) != "[{words 1 2 1}]" {
+		t.Errorf("%+v, %v", got, err)
+	}
+	apply(t, s, batch(5, 9, ev("c", 1, "three")))
+	if _, err := versions(t, store, words{shape: 2}).Rollback(t.Context()); !errors.Is(err, event.ErrInvalid) {
+		t.Errorf("by a program that could not feed it: %v", err)
+	}
+	back := func() {
+		if n, err := v.Rollback(t.Context()); n != 1 || err != nil {
+			t.Fatalf("%d, %v", n, err)
+		}
+	}
+	back()
+	if _, err := v.Cancel(t.Context()); err != nil || states(t, v) != "1 retired, 2 active" {
+		t.Errorf("cancelled: %s, %v", states(t, v), err)
+	}
+	back()
+	apply(t, session(t, sink), batch(5, 9, ev("c", 1, "three")))
+	if !switchTo(t, v, 1, 9) || count(t, store, `SELECT count(*) FROM cqrsflow_views.words`) != 3 {
+		t.Errorf("after the rollback: %s", states(t, v))
+	}
+
+	// What somebody has built on or in the retired version does not go with it.
+	for made, name := range map[string]string{
+		"VIEW report AS SELECT * FROM cqrsflow_words_v2.words":                                                        "view public.report",
+		"TABLE notes (stream text, version bigint, FOREIGN KEY (stream, version) REFERENCES cqrsflow_words_v2.words)": "on public.notes",
+		"TABLE cqrsflow_words_v2.invoices (number int)":                                                               "no migration has created: invoices",
+	} {
+		exec(t, store, "CREATE "+made)
+		if err := v.Drop(t.Context(), 2); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: %v", name, err)
+		}
+		exec(t, store, "DROP "+strings.Join(strings.Fields(made)[:2], " "))
+	}
+	if err := v.Drop(t.Context(), 2); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRemovedReadModel(t *testing.T) {
+	t.Parallel()
+	store, sink := open(t, words{})
+	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one")))
+	exec(t, store, "CREATE VIEW report AS SELECT word FROM cqrsflow_views.words")
+	if err := store.Withdraw(t.Context(), "words"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := store.Pool().Exec(t.Context(), "SELECT FROM report"); err == nil || !strings.Contains(err.Error(), "removed from the program") {
+		t.Errorf("its stale rows are read: %v", err)
+	}
+	if others, err := store.Others(t.Context(), nil); err != nil || fmt.Sprint(others) != "[{words 1 active true}]" {
+		t.Errorf("%+v, %v", others, err)
+	}
+	if err := versions(t, store, words{}).Restore(t.Context()); err != nil || count(t, store, "SELECT count(*) FROM report") != 1 {
+		t.Errorf("a program has it again: %v", err)
+	}
+	if err := store.Remove(t.Context(), "words"); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "public.report") {
+		t.Errorf("below somebody's view: %v", err)
+	}
+	exec(t, store, "DROP VIEW report")
+	if err := store.Remove(t.Context(), "words"); err != nil {
+		t.Fatal(err)
+	}
+	if n := count(t, store, `SELECT (SELECT count(*) FROM pg_class WHERE relname = 'words') + (SELECT count(*) FROM {meta}.projections) + (SELECT count(*) FROM {meta}.checkpoints)`); n != 0 {
+		t.Errorf("%d things are left", n)
+	}
+}
+
+// The partitions of two processes add to the same rows, each in another order. No transaction is attempted twice.
+func TestCountersDoNotDeadlock(t *testing.T) {
+	t.Parallel()
+	const partitions, batches, counters = 8, 5, 10
+	var attempts atomic.Int64
+	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+		attempts.Add(1)
+		for i := range counters {
+			if _, err := tx.Exec(ctx, `UPDATE counters SET n = n + 1 WHERE id = $1`, (i+int(b.Partition.Number)*3)%counters); err != nil {
+				return err
+			}
+		}
+		return nil
+	}}
+	store, one := open(t, m)
+	_, other := connect(t, store.Pool().Config().ConnString(), m)
+	exec(t, store, "CREATE TABLE cqrsflow_words_v1.counters AS SELECT generate_series(0, 9) AS id, 0 AS n")
+	var all errgroup.Group
+	for n := range int32(partitions) {
+		all.Go(func() error {
+			p := partition
+			p.Number = n
+			s, err := []*pgstore.Sink{one, other}[n%2].Open(t.Context(), p)
+			for i := int64(0); i < batches && err == nil; i++ {
+				b := batch(i, i+1, ev(fmt.Sprint("s", n), event.Version(i+1), "word"))
+				b.Partition = p
+				err = s.Apply(t.Context(), b)
+			}
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	if sum := count(t, store, "SELECT sum(n) FROM cqrsflow_words_v1.counters"); sum != partitions*batches*counters || attempts.Load() != partitions*batches {
+		t.Errorf("the sum is %d, after %d attempts", sum, attempts.Load())
+	}
+}

@@ -1,0 +1,244 @@
+package pgstore
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+)
+
+//go:embed migrations/*.sql
+var migrations embed.FS
+
+// migrationLock is the key of the advisory lock that lets one process migrate at a time.
+const migrationLock = 0x6371727366 // "cqrsf"
+
+// Migrate creates or updates the tables of the sinks and of the read models, and the views that readers use. If
+// another process is migrating, Migrate waits for it. A projection's first version is active immediately. If the
+// active version's shape is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
+// until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be
+// reached, and event.ErrConfig if a schema or view that is needed belongs to somebody else.
+func Migrate(ctx context.Context, cfg Config, models ...postgres.ReadModel) error {
+	pool, err := pgschema.Database{URL: cfg.URL, Own: cfg.Own}.Config()
+	if err != nil {
+		return err
+	}
+	for _, m := range models {
+		if err := postgres.CheckModel(m); err != nil {
+			return err
+		}
+	}
+	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, pool, models...)
+}
+
+func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...postgres.ReadModel) error {
+	return migrating(ctx, cfg, func(conn *pgx.Conn) error {
+		sub, err := fs.Sub(migrations, "migrations")
+		if err != nil {
+			return err
+		}
+		if err := s.Create(ctx, conn, s.Views()); err != nil {
+			return err
+		}
+		if _, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, s.Meta(), sub); err != nil {
+			return err
+		}
+		for _, m := range models {
+			if err := s.migrateModel(ctx, conn, cfg, m); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// migrating runs f while no other process migrates.
+func migrating(ctx context.Context, cfg *pgxpool.Config, f func(*pgx.Conn) error) error {
+	conn, err := pgschema.Connect(ctx, cfg)
+	if err != nil {
+		return pgschema.Unreachable(cfg, err)
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // this releases the lock
+	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock($1)", int64(migrationLock)); err != nil {
+		return fmt.Errorf("wait for another process to finish migrating: %w", err)
+	}
+	return f(conn)
+}
+
+// migrateModel updates the tables and views of the active version, if it has this program's shape. For a version that
+// is being built, Versions.Prepare does so.
+func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel) error {
+	versions, err := s.register(ctx, conn, m)
+	if err != nil {
+		return fmt.Errorf("versions of %s: %w", m.Name(), err)
+	}
+	for _, v := range versions {
+		if v.Shape != m.Shape() || v.State != rebuild.Active {
+			continue
+		}
+		changed, err := s.makeTables(ctx, conn, cfg, m, v.Number)
+		if err == nil {
+			err = s.unchanged(ctx, conn, m, v.Number)
+		}
+		if err != nil {
+			return err
+		}
+		if err := s.publish(ctx, conn, m, v.Number, changed); err != nil {
+			return fmt.Errorf("views of %s: %w", m.Name(), err)
+		}
+	}
+	return nil
+}
+
+// prepare creates the tables of a requested version.
+func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m postgres.ReadModel, version int) error {
+	return migrating(ctx, cfg, func(conn *pgx.Conn) error {
+		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
+		tx, err := conn.Begin(ctx)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
+		var there bool
+		err = tx.QueryRow(ctx, s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`), m.Name(), version).Scan(&there)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, m.Name())
+		}
+		if err != nil {
+			return err
+		}
+		inside, err := pgschema.Connect(ctx, cfg) // the schema must be seen before the transaction ends
+		if err != nil {
+			return pgschema.Unreachable(cfg, err)
+		}
+		defer func() { _ = inside.Close(context.WithoutCancel(ctx)) }()
+		if _, err = s.makeTables(ctx, inside, cfg, m, version); err != nil {
+			return err
+		}
+		return s.unchanged(ctx, inside, m, version)
+	})
+}
+
+// index creates the missing indexes of a version. Meanwhile, the version's writers wait, but its readers do not.
+func (s catalog) index(ctx context.Context, conn *pgx.Conn, m postgres.Indexed, version int) error {
+	schema := s.Version(m.Name(), version)
+	rows, _ := conn.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
+	there, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return fmt.Errorf("indexes of %s: %w", schema, err)
+	}
+	wanted := m.Indexes()
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if slices.Contains(there, name) {
+			continue
+		}
+		err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+			if _, err := tx.Exec(ctx, inside, schema); err != nil {
+				return err
+			}
+			_, err := tx.Exec(ctx, "CREATE INDEX "+quote(name)+" ON "+wanted[name])
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("index %s of %s, on %s: %w", name, schema, wanted[name], err)
+		}
+	}
+	return nil
+}
+
+// register records a projection's first version as the active one. If this program has a later shape, register
+// requests a version of that shape, and drops one of an earlier shape that is still being built.
+func (s catalog) register(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel) (versions []rebuild.Version, err error) {
+	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		tag, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.projections (projection, active_version, last_version) VALUES ($1, 1, 1)
+			ON CONFLICT (projection) DO NOTHING`), m.Name())
+		if err != nil {
+			return err
+		}
+		if tag.RowsAffected() > 0 {
+			if _, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.versions (projection, version, shape, state, switched_at)
+				VALUES ($1, 1, $2, 'active', now())`), m.Name(), m.Shape()); err != nil {
+				return err
+			}
+			if err := s.Names.Drop(ctx, tx, s.Version(m.Name(), 1)); err != nil {
+				return err
+			}
+		}
+		if versions, err = s.lock(ctx, tx, m, dropTimeout); err != nil {
+			return err
+		}
+		active, _ := rebuild.Of(versions, rebuild.Active)
+		building, there := rebuild.Of(versions, rebuild.Building)
+		if active.Shape >= m.Shape() || there && building.Shape >= m.Shape() {
+			return nil
+		}
+		if there {
+			if err := s.drop(ctx, tx, m.Name(), building.Number); err != nil {
+				return err
+			}
+		}
+		if _, err := s.begun(ctx, tx, m.Name(), m.Shape(), rebuild.Building); err != nil {
+			return err
+		}
+		versions, err = s.versionsOf(ctx, tx, m)
+		return err
+	})
+	return versions, err
+}
+
+// publish creates the views of the active version if one is missing or withdrawn, or the tables have changed.
+func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel, version int, changed bool) error {
+	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		back, err := tx.Exec(ctx, s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), m.Name())
+		if err != nil {
+			return err
+		}
+		if !changed && back.RowsAffected() == 0 {
+			missing, err := s.missingViews(ctx, tx, m)
+			if err != nil || !missing {
+				return err
+			}
+		}
+		return s.showPatiently(ctx, tx, m, version)
+	})
+}
+
+// missingViews reports whether a view does not exist, is not the read model's, or has other computed columns than this program's.
+func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m postgres.ReadModel) (bool, error) {
+	names := viewNames(m)
+	columns := []string{}
+	for _, c := range computed(m) {
+		columns = append(columns, c[strings.LastIndexByte(c, ' ')+1:])
+	}
+	var whole bool
+	err := tx.QueryRow(ctx, `SELECT (SELECT count(*) FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($3)) AND relname = ANY($1)
+			AND obj_description(oid, 'pg_class') = $4) = cardinality($1)
+		AND NOT EXISTS (SELECT FROM unnest($1) AS v, unnest($2::text[]) AS c WHERE NOT EXISTS (
+			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`, names, columns, s.Views(), s.markOf(m.Name())).Scan(&whole)
+	return !whole, err
+}
+
+// markOf returns the comment on the views of a read model.
+func (s catalog) markOf(projection string) string { return s.Mark() + " " + projection }
+
+func viewNames(m postgres.ReadModel) []string {
+	names := []string{} // nil would be NULL in a query
+	for view := range m.Views() {
+		names = append(names, view)
+	}
+	slices.Sort(names)
+	return names
+}

@@ -1,0 +1,84 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
+)
+
+// Restore implements rebuild.Store.
+func (v *Versions) Restore(ctx context.Context) error {
+	v.store.making.Lock()
+	defer v.store.making.Unlock()
+	return v.store.migrate(ctx, v.store.cfg, v.model)
+}
+
+// tables returns the tables without which a version must be recreated: those that readers see, and the record of its
+// migrations.
+func tables(m postgres.ReadModel) []string {
+	names := []string{"migrations"}
+	for _, table := range m.Views() {
+		names = append(names, table)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// makeTables creates or updates a version's tables, and reports whether it changed anything. If some tables were
+// deleted, it deletes the others and the checkpoints as well, so that the version is filled again from the log's
+// start.
+func (s catalog) makeTables(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel, version int) (bool, error) {
+	schema := s.Version(m.Name(), version)
+	if whole, err := has(ctx, conn, schema, "migrations"); err != nil {
+		return false, err
+	} else if !whole {
+		if err := s.clearVersion(ctx, conn, m, version); err != nil {
+			return false, err
+		}
+	}
+	changed, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
+	if err != nil {
+		return false, err
+	}
+	// Check this only now, because a migration may have added a table.
+	if whole, err := has(ctx, conn, schema, tables(m)...); err != nil || whole {
+		return changed, err
+	}
+	if err := s.unchanged(ctx, conn, m, version); err != nil { // the table was not deleted, but never created
+		return false, err
+	}
+	if err := s.clearVersion(ctx, conn, m, version); err != nil {
+		return false, err
+	}
+	return pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
+}
+
+func has(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (whole bool, err error) {
+	err = conn.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $1::text, t)) IS NULL)`, schema, names).Scan(&whole)
+	if err != nil {
+		return false, fmt.Errorf("find the tables of schema %s: %w", schema, err)
+	}
+	return whole, nil
+}
+
+// clearVersion deletes a version's remaining tables and its checkpoints. This must happen before the tables are
+// created again, or a runner would continue in the new ones at the old checkpoints.
+func (s catalog) clearVersion(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel, version int) error {
+	schema := s.Version(m.Name(), version)
+	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
+			return err
+		}
+		return s.Names.Drop(ctx, tx, schema)
+	})
+	if err != nil {
+		return fmt.Errorf("clear schema %s: %w", schema, err)
+	}
+	return nil
+}

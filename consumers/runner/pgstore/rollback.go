@@ -1,0 +1,100 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Rollback implements rebuild.Store. The version has kept its checkpoints, so it continues where it was retired.
+func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
+	name := v.model.Name()
+	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		if err != nil {
+			return err
+		}
+		building, busy := rebuild.Of(all, rebuild.Building)
+		old, kept := replaced(all)
+		switch {
+		case busy && !building.Switched.IsZero(): // this very request, repeated
+			version = building.Number
+			return nil
+		case busy:
+			return fmt.Errorf("%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`", event.ErrInvalid, building.Number, name, name)
+		case !kept:
+			return fmt.Errorf("%w: %s has no retired version to go back to; one is kept until it is dropped, or the next rebuild begins", event.ErrNotFound, name)
+		case old.Shape != v.model.Shape():
+			return fmt.Errorf("%w: version %d of %s has shape %d, and this program fills shape %d: deploy the release that built it, and run this again",
+				event.ErrInvalid, old.Number, name, old.Shape, v.model.Shape())
+		case old.Made == "":
+			return fmt.Errorf("%w: tables of version %d of %s were deleted", event.ErrNotFound, old.Number, name)
+		}
+		version = old.Number
+		return v.setState(ctx, tx, version, rebuild.Building)
+	})
+	if err != nil {
+		return 0, v.failed("go back to a version", err)
+	}
+	return version, nil
+}
+
+// replaced returns the retired version that readers saw last.
+func replaced(all []rebuild.Version) (last rebuild.Version, found bool) {
+	for _, v := range all {
+		if v.State == rebuild.Retired && (!found || v.Switched.After(last.Switched)) {
+			last, found = v, true
+		}
+	}
+	return last, found
+}
+
+func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, to rebuild.State) error {
+	_, err := tx.Exec(ctx, v.store.SQL(`UPDATE {meta}.versions SET state = $3, began_at = now() WHERE projection = $1 AND version = $2`), v.model.Name(), version, string(to))
+	return err
+}
+
+// Count is the number of rows of a table in the active version of a read model, and in the version that it has replaced.
+type Count struct {
+	Table string `json:"table"`
+	Rows  int64  `json:"rows"`
+	// Former is the number in FormerVersion, which is no longer fed, and so lacks the rows of later events.
+	Former        int64 `json:"formerRows"`
+	FormerVersion int   `json:"formerVersion"`
+}
+
+// Counts counts the rows of the tables that the active version of a projection has in common with the one that it has replaced.
+// It returns nothing if that one is gone. It reads the whole tables.
+func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT version FROM {meta}.versions WHERE projection = $1 AND state IN ('active', 'retired')
+		ORDER BY state, switched_at DESC LIMIT 2`, projection)
+	versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
+	if err != nil {
+		return nil, s.failed("list the versions of "+projection, err)
+	}
+	if len(versions) < 2 {
+		return nil, nil
+	}
+	now, former := s.Version(projection, versions[0]), s.Version(projection, versions[1])
+	rows, _ = s.pool.Query(ctx, `SELECT tablename FROM pg_tables WHERE schemaname IN ($1, $2) AND tablename <> 'migrations' GROUP BY 1 HAVING count(*) = 2`, now, former)
+	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return nil, s.failed("list the tables of "+now, err)
+	}
+	slices.Sort(tables)
+	var out []Count
+	for _, table := range tables {
+		c := Count{Table: table, FormerVersion: versions[1]}
+		both := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)", pgx.Identifier{now, table}.Sanitize(), pgx.Identifier{former, table}.Sanitize())
+		if err := s.pool.QueryRow(ctx, both).Scan(&c.Rows, &c.Former); err != nil {
+			return nil, s.failed("count the rows of "+table, err)
+		}
+		out = append(out, c)
+	}
+	return out, nil
+}

@@ -1,0 +1,66 @@
+package pgstore
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Standing is how far a version of a projection has processed a partition. Next is the next offset to read. A version that has
+// processed nothing yet has one without an Aggregate.
+type Standing struct {
+	Projection string
+	Version    int
+	State      rebuild.State
+	Aggregate  string
+	Source     runner.Source
+	Partition  int32
+	Next       int64
+}
+
+// Standing returns the progress of all projections, in the versions that are active or being built.
+func (s *Store) Standing(ctx context.Context) ([]Standing, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT v.projection, v.version, v.state, coalesce(c.aggregate, ''), coalesce(c.source, ''), coalesce(c.partition, 0), coalesce(c.next_offset, 0)
+		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.projection = v.projection AND c.version = v.version
+		WHERE v.state IN ('active', 'building')`)
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Standing])
+	if err != nil {
+		return nil, s.failed("read the progress of projections", err)
+	}
+	return out, nil
+}
+
+// ParkedStream is a stream that a projection has parked.
+type ParkedStream struct {
+	Projection, Aggregate string
+	Stream                event.StreamID
+	// Events counts the refused event and those behind it. Reason is why it was refused, Since when. Retry is true if it is about
+	// to be tried again.
+	Events int
+	Reason string
+	Since  time.Time
+	Retry  bool
+	// All is how many streams the projection has parked.
+	All int
+}
+
+// ParkedStreams returns the first streams that each active version has parked, at most limit for each projection.
+func (s *Store) ParkedStreams(ctx context.Context, limit int) ([]ParkedStream, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT projection, aggregate, stream, events, reason, since, retry, of FROM (
+			SELECT *, count(*) OVER (PARTITION BY projection) AS of, row_number() OVER (PARTITION BY projection ORDER BY since, stream) AS place FROM (
+				SELECT k.projection, k.aggregate, k.stream, count(*) AS events, (array_agg(k.reason ORDER BY k."offset"))[1] AS reason, min(k.parked_at) AS since, bool_or(k.retry) AS retry
+				FROM {meta}.parked k JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
+				GROUP BY k.projection, k.aggregate, k.stream
+			) streams
+		) placed WHERE place <= $1 ORDER BY projection, place`, limit)
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[ParkedStream])
+	if err != nil {
+		return nil, s.failed("list parked streams", err)
+	}
+	return out, nil
+}

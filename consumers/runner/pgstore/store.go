@@ -1,0 +1,102 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+)
+
+// Config configures a Store. URL or Own is required.
+type Config struct {
+	// URL is the database's URL, in libpq's format. Its parameter pool_max_conns (default 16) limits the number of
+	// connections, and so of batches that are applied concurrently. If it has synchronous_commit, that also counts for
+	// batches (see Durable).
+	URL string
+	// Own is a program's own configuration, which replaces the URL.
+	Own *pgxpool.Config
+	// Prefix begins the names of all schemas; default "cqrsflow". Systems with different prefixes can share a database.
+	Prefix string
+	// Logger defaults to slog.Default().
+	Logger *slog.Logger
+}
+
+// Store is a database with read models. It is safe for concurrent use.
+type Store struct {
+	catalog
+	pool   pgschema.DB
+	cfg    *pgxpool.Config
+	notify *notifier
+	log    *slog.Logger
+	// making is held while tables are created or migrated. Without it, concurrent calls would wait for the lock in the
+	// server, each with a connection.
+	making sync.Mutex
+}
+
+// catalog creates, finds and removes the schemas, views and records of versions of one system.
+type catalog struct{ pgschema.Names }
+
+// stuck is how long a transaction may be idle before the server ends it.
+const stuck = 20 * time.Second
+
+// ReleaseIdle makes a pool close idle connections within about a minute, because all pods share the server's limited
+// number of them. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time, that remains
+// in effect.
+func ReleaseIdle(c *pgxpool.Config) {
+	const ofPgx = 30 * time.Minute
+	if c.MaxConnIdleTime == ofPgx {
+		// Each health check reverses the order in which idle connections are reused. If checks came more often than the
+		// timeout, all connections would stay in use.
+		c.MaxConnIdleTime, c.HealthCheckPeriod = 20*time.Second, 30*time.Second
+	}
+}
+
+// Open connects to the database. Errors wrap event.ErrConfig, or event.ErrUnavailable, and then name the server.
+func Open(ctx context.Context, cfg Config) (*Store, error) {
+	pc, err := pgschema.Database{URL: cfg.URL, Own: cfg.Own}.Config()
+	if err != nil {
+		return nil, err
+	}
+	ReleaseIdle(pc)
+	params := pc.ConnConfig.RuntimeParams
+	if params["application_name"] == "" {
+		params["application_name"] = "cqrsflow-projections"
+	}
+	// Without this, a process that hangs in a transaction would block the new owner of its partition.
+	params["idle_in_transaction_session_timeout"] = strconv.FormatInt(stuck.Milliseconds(), 10)
+	log := cfg.Logger
+	if log == nil {
+		log = slog.Default()
+	}
+	pool, err := pgxpool.NewWithConfig(ctx, pc)
+	if err != nil {
+		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
+	}
+	if err := pool.Ping(ctx); err != nil {
+		pool.Close()
+		return nil, pgschema.Unreachable(pc, err)
+	}
+	names := pgschema.Names{Prefix: cfg.Prefix}
+	return &Store{catalog: catalog{names}, pool: pgschema.DB{Pool: pool, Names: names}, cfg: pc.Copy(), log: log, notify: newNotifier(pc, log)}, nil
+}
+
+// Run notifies waiting readers of new checkpoints until ctx ends. The sinks work without it, but then readers only
+// notice new checkpoints when they poll.
+func (s *Store) Run(ctx context.Context) error { return s.notify.run(ctx) }
+
+// Pool returns the pool of connections.
+func (s *Store) Pool() pgschema.DB { return s.pool }
+
+// Close waits for the current transactions to end, and closes the connections.
+func (s *Store) Close() { s.pool.Close() }
+
+// quote quotes an identifier.
+func quote(name string) string { return pgx.Identifier{name}.Sanitize() }

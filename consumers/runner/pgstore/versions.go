@@ -1,0 +1,247 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+)
+
+// Versions manages the versions of a read model. It is safe for concurrent use, also by several processes.
+type Versions struct {
+	store *Store
+	model postgres.ReadModel
+}
+
+var _ rebuild.Store = (*Versions)(nil)
+
+// Versions returns the Versions of a read model, which must also be passed to Migrate. Errors wrap event.ErrConfig.
+func (s *Store) Versions(m postgres.ReadModel) (*Versions, error) {
+	if err := postgres.CheckModel(m); err != nil {
+		return nil, err
+	}
+	return &Versions{store: s, model: m}, nil
+}
+
+const versionColumns = `version, shape, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
+	CASE WHEN (SELECT withdrawn FROM {meta}.projections p WHERE p.projection = v.projection) OR EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL) THEN ''
+		ELSE to_regnamespace(quote_ident($3 || '_v' || v.version))::oid::text END`
+
+// Versions implements rebuild.Store.
+func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
+	out, err := v.store.versionsOf(ctx, v.store.pool, v.model)
+	if pgfault.Missing(pgfault.Code(err)) {
+		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
+	}
+	if err != nil {
+		return nil, v.store.failed("list the versions of "+v.model.Name(), err)
+	}
+	return out, nil
+}
+
+// Index implements rebuild.Store. It creates the indexes of an Indexed read model.
+func (v *Versions) Index(ctx context.Context, version int) error {
+	m, ok := v.model.(postgres.Indexed)
+	if !ok {
+		return nil
+	}
+	conn, err := pgschema.Connect(ctx, v.store.cfg)
+	if err != nil {
+		return pgschema.Unreachable(v.store.cfg, err)
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // this releases the lock
+	// Other processes that want to create them wait. Migrations have another lock, because this can take long.
+	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock(hashtext($1), $2)", v.store.Of(m.Name()), int32(-version)); err != nil {
+		return fmt.Errorf("wait for another process to create the indexes of %s: %w", m.Name(), err)
+	}
+	return v.store.index(ctx, conn, m, version)
+}
+
+type querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+}
+
+func (s catalog) versionsOf(ctx context.Context, q querier, m postgres.ReadModel) ([]rebuild.Version, error) {
+	rows, _ := q.Query(ctx, s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.projection = $1 ORDER BY v.version`), m.Name(), tables(m), s.Of(m.Name()))
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Version])
+}
+
+// Begin implements rebuild.Store.
+func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bool, err error) {
+	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		if err != nil {
+			return err
+		}
+		var there bool
+		if version, there = rebuild.Of(all, rebuild.Building); there {
+			return nil
+		}
+		for _, old := range all {
+			if old.State == rebuild.Retired {
+				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
+					return err
+				}
+			}
+		}
+		began = true
+		version, err = v.store.begun(ctx, tx, v.model.Name(), v.model.Shape(), rebuild.Building)
+		return err
+	})
+	if err != nil {
+		return version, false, v.failed("begin a version", err)
+	}
+	return version, began, nil
+}
+
+// begun records the request for a version. The projection's row must be locked.
+func (s catalog) begun(ctx context.Context, tx pgx.Tx, projection string, shape int, as rebuild.State) (rebuild.Version, error) {
+	version := rebuild.Version{Shape: shape, State: as}
+	err := tx.QueryRow(ctx, s.SQL(`WITH next AS (
+			UPDATE {meta}.projections SET last_version = last_version + 1 WHERE projection = $1 RETURNING last_version
+		)
+		INSERT INTO {meta}.versions (projection, version, shape, state) SELECT $1, last_version, $2, $3 FROM next
+		RETURNING version, began_at`), projection, shape, string(as)).Scan(&version.Number, &version.Began)
+	if err != nil {
+		return version, err
+	}
+	// Even a new version can have tables, if only the record of versions was lost.
+	return version, s.Names.Drop(ctx, tx, s.Version(projection, version.Number))
+}
+
+// Cancel implements rebuild.Store.
+func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
+	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		if err != nil {
+			return err
+		}
+		building, ok := rebuild.Of(all, rebuild.Building)
+		if !ok {
+			return fmt.Errorf("%w: no version of %s is being built", event.ErrNotFound, v.model.Name())
+		}
+		version = building.Number
+		if !building.Switched.IsZero() { // a rollback: the version is worth keeping
+			return v.setState(ctx, tx, version, rebuild.Retired)
+		}
+		return v.store.drop(ctx, tx, v.model.Name(), version)
+	})
+	if err != nil {
+		return 0, v.failed("cancel a version", err)
+	}
+	return version, nil
+}
+
+// Drop implements rebuild.Store.
+func (v *Versions) Drop(ctx context.Context, version int) error {
+	err := pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		if err != nil {
+			return err
+		}
+		if err := rebuild.Droppable(all, v.model.Name(), version); err != nil {
+			return err
+		}
+		return v.store.drop(ctx, tx, v.model.Name(), version)
+	})
+	if err != nil {
+		return v.failed("drop a version", err)
+	}
+	return nil
+}
+
+// dropTimeout is how long a drop waits for the version's readers and writers.
+const dropTimeout = 10 * time.Second
+
+// lock locks the projection's row, so that only one transaction at a time changes its versions, and returns them. It
+// waits at most that long for the lock.
+func (s catalog) lock(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, wait time.Duration) ([]rebuild.Version, error) {
+	if err := lockTimeout(ctx, tx, wait); err != nil {
+		return nil, err
+	}
+	var active int
+	err := tx.QueryRow(ctx, s.SQL(`SELECT active_version FROM {meta}.projections WHERE projection = $1 FOR UPDATE`), m.Name()).Scan(&active)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, fmt.Errorf("%w: there is no projection %s in this database", event.ErrNotFound, m.Name())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.versionsOf(ctx, tx, m)
+}
+
+func lockTimeout(ctx context.Context, tx pgx.Tx, d time.Duration) error {
+	_, err := tx.Exec(ctx, `SELECT set_config('lock_timeout', $1::text, true)`, fmt.Sprint(d.Milliseconds()))
+	return err
+}
+
+// still waits until nobody writes to a version, and blocks new writers until the transaction ends.
+const still = `SELECT pg_advisory_xact_lock(hashtext($1::text), $2::int)`
+
+// drop removes a version: its tables, checkpoints and pointers. It locks the version's row first, as prepare
+// does. In another order, they could deadlock, and PostgreSQL would not detect it, because prepare uses two
+// connections.
+func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if _, err := tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.versions WHERE projection = $1 AND version = $2`), projection, version); err != nil {
+		return err
+	}
+	if err := s.forget(ctx, tx, projection, version); err != nil {
+		return err
+	}
+	return s.Names.Drop(ctx, tx, s.Version(projection, version))
+}
+
+// forget deletes a version's checkpoints and pointers, and blocks its writers until the transaction ends.
+func (s catalog) forget(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if _, err := tx.Exec(ctx, still, s.Of(projection), version); err != nil {
+		return err
+	}
+	for _, table := range []string{"checkpoints", "parked", "dropped"} {
+		if _, err := tx.Exec(ctx, s.SQL("DELETE FROM {meta}."+table+" WHERE projection = $1 AND version = $2"), projection, version); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Prepare implements rebuild.Store.
+func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error) {
+	v.store.making.Lock()
+	defer v.store.making.Unlock()
+	if err := v.store.prepare(ctx, v.store.cfg, v.model, version); err != nil {
+		return nil, err
+	}
+	return v.store.Sink(v.model, version)
+}
+
+// Checkpoints implements rebuild.Store.
+func (v *Versions) Checkpoints(ctx context.Context, version int) ([]rebuild.Checkpoint, error) {
+	out, err := v.store.checkpointsOf(ctx, v.store.pool, v.model.Name(), version)
+	if err != nil {
+		return nil, v.store.failed("read the checkpoints of "+v.model.Name(), err)
+	}
+	return out, nil
+}
+
+func (s catalog) checkpointsOf(ctx context.Context, q querier, projection string, version int) ([]rebuild.Checkpoint, error) {
+	rows, _ := q.Query(ctx, s.SQL(`SELECT aggregate, source, partition, topic_id, next_offset FROM {meta}.checkpoints
+		WHERE projection = $1 AND version = $2`), projection, version)
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
+}
+
+// failed wraps an error, except for those of the categories that concern the request.
+func (v *Versions) failed(doing string, err error) error {
+	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrConfig) {
+		return err
+	}
+	return v.store.failed(doing+" of "+v.model.Name(), err)
+}

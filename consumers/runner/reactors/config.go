@@ -1,0 +1,178 @@
+package reactors
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// ServiceName identifies reactors as the principal "service:react" in signed commands.
+const ServiceName = event.Reactors
+
+// Command is a command that an event causes.
+type Command struct {
+	Aggregate string
+	Stream    event.StreamID
+	// Type is the wire name, such as "customer.v1.RecordPurchase". Data is the body, encoded as ContentType.
+	Type        string
+	ContentType string
+	Data        []byte
+}
+
+// Reaction returns the commands that an event causes, if any. It must be a pure function of the event, because the
+// commands' IDs depend on their order. If it returns an error or panics, the event and the later events of its stream
+// are parked.
+type Reaction func(*event.Recorded) ([]Command, error)
+
+// Config configures a reactor. Name, Client, Aggregates, Wants, Targets and React are required.
+type Config struct {
+	// Name identifies the reactor, such as "purchases". Its consumer group is <prefix>.<name>.v1. The name must never
+	// change, because every command's ID is derived from it.
+	Name string
+	// Prefix starts the names of the topics and the group; empty means topology.DefaultPrefix.
+	Prefix string
+	// Client are options of the Kafka client: seed brokers, TLS, SASL, hooks.
+	Client []kgo.Opt
+	// Instance distinguishes this member from others of the same reactor. The transactional ID is <group>-<instance>;
+	// members that share it fence each other. Required by Run.
+	Instance string
+	// Aggregates are the registrations of the aggregate types to read, by name. Wants are the event types to react
+	// to, by aggregate.
+	Aggregates map[string]*aggregates.Type
+	Wants      map[string][]string
+	// Targets are the aggregate types to which commands are sent.
+	Targets []string
+	React   Reaction
+	// From is where to start if a partition has no committed offset, because the reactor has never run, or the log was
+	// recovered after a loss.
+	From reactor.From
+	// First is used if From is not set and the reactor has no committed offsets at all, because it is new to a running
+	// system. Expired offsets look the same. First is ignored if the log was ever recovered.
+	First reactor.From
+	// MaxReactions (default 1,000) is how many reactors in a row may lead to an event before it is parked instead of
+	// causing more commands. It ends loops of reactors that trigger each other.
+	MaxReactions int
+	// BatchRecords (default 1,000) is the maximum number of events in a transaction.
+	BatchRecords int
+	// SessionTimeout (default 10 s) is how long the group waits for a member that does not respond.
+	SessionTimeout time.Duration
+	// RetryMin (default 100 ms) and RetryMax (default 10 s) limit the pause before a new session after a failure.
+	RetryMin, RetryMax time.Duration
+	// UnreadyAfter (default 30 s) is how long the reactor may fail before it reports that it is not ready.
+	UnreadyAfter time.Duration
+	// ParkedEvery (default 1 s) is how often the reactor looks for operators' marks while any event is parked.
+	ParkedEvery time.Duration
+
+	// ResendAfter (default 5 s) is how long a parked command waits for its first retry, and how often the reactor looks for such
+	// commands. The pause doubles with each of the ten retries; after these, an operator must ask for more.
+	ResendAfter time.Duration
+	// Sign, if set, signs each command by setting its Auth, as principal.Signer does for ServiceName. If it fails,
+	// the event is parked. Without it, commands are unsigned.
+	Sign func(c *event.Command, contentType string, body []byte) error
+	// OnParked, if set, is called after a transaction was committed, with the number of events that it parked.
+	OnParked func(events int)
+	// Logger defaults to slog.Default().
+	Logger *slog.Logger
+}
+
+func (c Config) withDefaults() Config {
+	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
+	c.MaxReactions = cmp.Or(c.MaxReactions, 1000)
+	c.BatchRecords = cmp.Or(c.BatchRecords, 1000)
+	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
+	c.RetryMin = cmp.Or(c.RetryMin, 100*time.Millisecond)
+	c.RetryMax = cmp.Or(c.RetryMax, 10*time.Second)
+	c.ParkedEvery = cmp.Or(c.ParkedEvery, time.Second)
+	c.ResendAfter = cmp.Or(c.ResendAfter, 5*time.Second)
+	c.UnreadyAfter = cmp.Or(c.UnreadyAfter, 30*time.Second)
+	if c.Logger == nil {
+		c.Logger = slog.Default()
+	}
+	c.Logger = c.Logger.With("reactor", c.Name)
+	return c
+}
+
+var reactorName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
+
+func (c Config) validate() error {
+	bad := func(field string, value any, bound string) error {
+		return fmt.Errorf("%w: reactor %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, bound)
+	}
+	switch {
+	case !reactorName.MatchString(c.Name):
+		return bad("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
+	case c.React == nil:
+		return bad("React", "nil", "set")
+	case len(c.Wants) == 0:
+		return bad("Wants", "empty", "the event types to react to")
+	case len(c.Targets) == 0:
+		return bad("Targets", "empty", "the aggregate types that commands are sent to")
+	case c.From != reactor.Refuse && c.From != reactor.Start && c.From != reactor.End:
+		return bad("From", strconv.Quote(string(c.From)), "start or end")
+	case c.First != reactor.Refuse && c.First != reactor.Start && c.First != reactor.End:
+		return bad("First", strconv.Quote(string(c.First)), "start or end")
+	case c.MaxReactions < 1:
+		return bad("MaxReactions", c.MaxReactions, "1 or more")
+	case c.BatchRecords < 1:
+		return bad("BatchRecords", c.BatchRecords, "1 or more")
+	case c.ResendAfter < 0:
+		return bad("ResendAfter", c.ResendAfter, "more than 0")
+	case c.ParkedEvery < 0:
+		return bad("ParkedEvery", c.ParkedEvery, "more than 0")
+	}
+	for name, types := range c.Wants {
+		t := c.Aggregates[name]
+		if t == nil {
+			return bad("Wants", name, "one of its Aggregates")
+		}
+		for _, typ := range types {
+			if !slices.Contains(t.Events, typ) {
+				return bad("Wants", typ, "an event type that "+name+" registers")
+			}
+		}
+	}
+	return nil
+}
+
+// namespace is the UUID namespace of command IDs (RFC 9562, section 5.5).
+var namespace = uuid.MustParse("6f1c1c1e-6a57-5d0b-9b1e-2f7a0a3f4c55")
+
+// CommandID returns the ID of the n-th command, from 0, that an event causes. It is the UUIDv5 of the reactor's name,
+// the event's source, the event's ID, and n if it is not 0, separated by zero bytes. So it is the same every time the
+// reactor processes the event.
+func CommandID(reactor string, e *event.Envelope, n int) string {
+	text := reactor + "\x00/cqrsflow/" + e.Aggregate + "\x00" + e.ID()
+	if n > 0 {
+		text += "\x00" + strconv.Itoa(n)
+	}
+	return uuid.NewSHA1(namespace, []byte(text)).String()
+}
+
+// ReactionOf returns the Reaction for the spec. targets maps the types of its commands to their aggregate types.
+func ReactionOf(s reactor.Spec, targets map[string]string) Reaction {
+	return func(e *event.Recorded) ([]Command, error) {
+		var out []Command
+		for _, c := range s.React(e) {
+			data, err := schemas.Marshal(c.Body)
+			if err != nil {
+				return nil, err
+			}
+			name := schemas.Name(c.Body)
+			out = append(out, Command{Aggregate: targets[name], Stream: c.Stream, Type: name, ContentType: schemas.ContentTypeProtobuf, Data: data})
+		}
+		return out, nil
+	}
+}

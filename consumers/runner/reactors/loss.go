@@ -1,0 +1,73 @@
+package reactors
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Only its group's offsets tell a reactor which events it has reacted to. If the log has lost some of these events, the
+// reactor stops. Recovering the log (topology.Recover) removes the offsets, and the reactor then requires Config.From.
+
+// logState has what is needed to judge the committed offsets.
+type logState struct {
+	ends kadm.ListedOffsets
+	// recovered reports whether the log was ever recovered from a loss.
+	recovered bool
+	// cut are partitions that were truncated before the committed offset, even if they have grown past it since.
+	cut kadm.Offsets
+}
+
+// look returns the logState of the topics, except for cut. It also checks that the topics have not been recreated.
+func (r *Reactor) look(ctx context.Context, cl *kgo.Client, topics []string) (p logState, err error) {
+	adm := kadm.NewClient(cl)
+	recoveries, err := topology.ReadRecoveries(ctx, cl, r.cfg.Client, r.cfg.Prefix)
+	if err != nil {
+		return p, err
+	}
+	p.recovered = len(recoveries) > 0
+	details, err := adm.ListTopics(ctx, topics...)
+	if err == nil {
+		err = details.Error()
+	}
+	if err == nil {
+		if p.ends, err = adm.ListEndOffsets(ctx, topics...); err == nil {
+			err = p.ends.Error()
+		}
+	}
+	if err != nil {
+		return p, fmt.Errorf("%w: reactor %s: its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
+	}
+	for _, topic := range topics {
+		id := [16]byte(details[topic].ID)
+		switch known, ok := r.ids[topic]; {
+		case !ok:
+			r.ids[topic] = id // the process has compared it with the recorded one at its start
+		case known != id:
+			return p, r.lost(topic, topic, "it was deleted and recreated")
+		}
+	}
+	return p, nil
+}
+
+// check returns an error that wraps event.ErrCorrupt if the log no longer has what was read up to a committed offset.
+func (r *Reactor) check(p logState, topic string, n int32, committed kadm.Offset) error {
+	at := fmt.Sprintf("%s/%d", topic, n)
+	if cut, ok := p.cut.Lookup(topic, n); ok {
+		return r.lost(at, at, fmt.Sprintf("it was cut off at offset %d, but events up to %d were reacted to", cut.At, committed.At))
+	}
+	if end, ok := p.ends.Lookup(topic, n); ok && committed.At > end.Offset {
+		return r.lost(at, at, fmt.Sprintf("it ends at offset %d, but events up to %d were reacted to", end.Offset, committed.At))
+	}
+	return nil
+}
+
+func (r *Reactor) lost(place, named, why string) error {
+	return fmt.Errorf("%w: reactor %s: the log lost data: %s: %s; check the brokers first, because the data may come back; to continue without it, "+
+		"stop every role, run `cqrsflow recover --lost %s`, and set where to continue with CQRSFLOW_REACT_FROM=start or end", event.ErrCorrupt, r.cfg.Name, place, why, named)
+}

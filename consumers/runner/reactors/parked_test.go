@@ -1,0 +1,596 @@
+package reactors_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/event"
+
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// inPartition returns the n-th stream ID of a partition.
+func inPartition(partition, of int32, n int) string {
+	for i := 0; ; i++ {
+		id := fmt.Sprintf("s-%d", i)
+		if topology.PartitionOf(id, of) == partition {
+			if n == 0 {
+				return id
+			}
+			n--
+		}
+	}
+}
+
+// refusing returns the configuration of purchases with a reaction that first calls refuse, which may return an error
+// or panic.
+func refusing(cfg reactors.Config, refuse func(customer string) error) reactors.Config {
+	react := cfg.React
+	cfg.React = func(e *event.Recorded) ([]reactors.Command, error) {
+		if p, ok := e.Body.(*orderv1.OrderPaid); ok {
+			if err := refuse(p.GetCustomer()); err != nil {
+				return nil, err
+			}
+		}
+		return react(e)
+	}
+	return cfg
+}
+
+// customers returns the customers to whom commands were sent, in the order of each partition.
+func customers(t *testing.T, log *logtest.Log) (out []string) {
+	t.Helper()
+	for _, rec := range commands(t, log) {
+		out = append(out, string(rec.Key))
+	}
+	return out
+}
+
+func sent(t *testing.T, log *logtest.Log, want ...string) {
+	t.Helper()
+	got := customers(t, log)
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("purchases of %v, want %v", got, want)
+	}
+}
+
+func parked(t *testing.T, r *reactors.Reactor) []reactors.ParkedEvent {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	list, err := r.Parked(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return list
+}
+
+func pointers(list []reactors.ParkedEvent) (out []string) {
+	for _, p := range list {
+		if p.Dropped {
+			continue
+		}
+		out = append(out, fmt.Sprintf("%s@%d attempts %d", p.Stream, p.Offset, p.Attempts))
+	}
+	return out
+}
+
+func hasParked(t *testing.T, r *reactors.Reactor, want ...string) {
+	t.Helper()
+	if got := pointers(parked(t, r)); !slices.Equal(got, want) {
+		t.Errorf("parked: %q, want %q", got, want)
+	}
+}
+
+func mustMark(t *testing.T, n int, f func(context.Context, string, event.StreamID) (int, error), stream string) {
+	t.Helper()
+	got, err := f(t.Context(), "order", event.StreamID(stream))
+	if err != nil || got != n {
+		t.Fatalf("%d events, %v; want %d", got, err, n)
+	}
+}
+
+func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
+	panics := func(customer string) error {
+		if customer == "c-bad" {
+			panic("out of range")
+		}
+		return nil
+	}
+	refuses := func(customer string) error {
+		if customer == "c-bad" {
+			return errors.New("no such customer")
+		}
+		return nil
+	}
+	for name, c := range map[string]struct {
+		bad    func(stream string) logtest.Command
+		refuse func(string) error
+		reason string
+	}{
+		"undecodable": {func(s string) logtest.Command { return logtest.Raw(s, "order.v1.OrderPaid", []byte("\xff\xff")) }, func(string) error { return nil }, "undecodable"},
+		"panics":      {func(s string) logtest.Command { return paid(s, "c-bad") }, panics, "out of range"},
+		"refused":     {func(s string) logtest.Command { return paid(s, "c-bad") }, refuses, "no such customer"},
+		"no stream":   {func(s string) logtest.Command { return paid(s, "no stream") }, func(string) error { return nil }, "stream ID"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := logtest.New(t, 2, "order", "customer")
+			bad, good := inPartition(0, 2, 0), inPartition(0, 2, 1)
+			log.Append(t, "order", paid(bad, "c-1"), paid(good, "c-2"), c.bad(bad), paid(bad, "c-4"), logtest.One(bad, &orderv1.OrderPlaced{Customer: "x"}), paid(good, "c-5"))
+			var told atomic.Int32
+			cfg := refusing(config(t, log), c.refuse)
+			cfg.From, cfg.OnParked = reactor.Start, func(n int) { told.Add(int32(n)) }
+			r, stop := start(t, cfg)
+			logtest.Until(t, "the stream is parked", func() bool { return r.Status().Parked == 1 })
+			log.Append(t, "order", paid(bad, "c-7"), paid(good, "c-6"))
+			logtest.Until(t, "what follows is reacted to", func() bool { return r.Status().Commands == 4 })
+			if ok, why := r.Ready(); !ok {
+				t.Errorf("not ready: %s", why)
+			}
+			if told.Load() != 3 || r.Status().SetAside != 3 {
+				t.Errorf("told of %d parked events, counted %d; want 3", told.Load(), r.Status().SetAside)
+			}
+			stop()
+			sent(t, log, "c-1", "c-2", "c-5", "c-6")
+			// The OrderPlaced event in between is not wanted, so it is not parked.
+			hasParked(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
+			list := parked(t, r)
+			if !strings.Contains(list[0].Reason, c.reason) || list[1].Reason != "behind the event at offset 2" || list[0].ParkedAt.IsZero() {
+				t.Errorf("reasons: %+v", list)
+			}
+		})
+	}
+}
+
+func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
+	log := logtest.New(t, 2, "order", "customer")
+	stream, other := inPartition(1, 2, 0), inPartition(1, 2, 1)
+	// All commands go to one customer, so that they are on one partition, and their order can be checked.
+	var broken atomic.Bool
+	broken.Store(true)
+	var tried atomic.Int32
+	cfg := refusing(config(t, log), func(string) error {
+		if broken.Load() {
+			tried.Add(1)
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	cfg.From = reactor.Start
+	events := log.Append(t, "order", paid(stream, "c-1"), paid(stream, "c-1"), paid(stream, "c-1"))
+	r, stop := start(t, cfg)
+	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 1 })
+
+	// With the old code, the events are parked again after a single retry.
+	mustMark(t, 3, r.Retry, stream)
+	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && parked(t, r)[0].Attempts == 2 })
+	hasParked(t, r, stream+"@0 attempts 2", stream+"@1 attempts 0", stream+"@2 attempts 0")
+	for _, p := range parked(t, r) {
+		if p.Retry {
+			t.Errorf("still marked: %+v", p)
+		}
+	}
+	stop()
+
+	// After a restart with code that works, nothing is retried automatically, and new events are parked, too.
+	broken.Store(false)
+	log.Append(t, "order", paid(other, "c-2"), paid(stream, "c-1"))
+	r, stop = start(t, cfg)
+	logtest.Until(t, "the other stream is reacted to", func() bool { return r.Status().Commands == 1 })
+	if r.Status().Parked != 1 {
+		t.Errorf("%d streams are parked after a restart", r.Status().Parked)
+	}
+	if n, err := r.Retry(t.Context(), "", ""); n != 4 || err != nil { // all there are
+		t.Fatal(n, err)
+	}
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	log.Append(t, "order", paid(stream, "c-1"))
+	logtest.Until(t, "the stream flows again", func() bool { return r.Status().Commands == 6 })
+	stop()
+	hasParked(t, r)
+	var got []string
+	for _, rec := range commands(t, log) {
+		if string(rec.Key) == "c-1" {
+			for _, h := range rec.Headers {
+				if h.Key == "ce_causationid" {
+					got = append(got, string(h.Value))
+				}
+			}
+		}
+	}
+	var want []string
+	for v := 1; v <= 5; v++ {
+		want = append(want, fmt.Sprintf("%s/%d", stream, v))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("commands because of %v, want %v", got, want)
+	}
+	if ids(commands(t, log))[reactors.CommandID("purchases", &events[0], 0)] != 1 {
+		t.Error("the ID of a parked event's command is another one")
+	}
+	if n, err := r.Retry(t.Context(), "order", event.StreamID(stream)); n != 0 || err != nil {
+		t.Errorf("retry of nothing: %d, %v", n, err)
+	}
+}
+
+func TestDropGivesUpOneEvent(t *testing.T) {
+	log := logtest.New(t, 2, "order", "customer")
+	stream := inPartition(0, 2, 0)
+	log.Append(t, "order", paid(stream, "c-bad"), paid(stream, "c-2"), paid(stream, "c-bad"), paid(stream, "c-4"))
+	cfg := refusing(config(t, log), func(customer string) error {
+		if customer == "c-bad" {
+			return errors.New("never")
+		}
+		return nil
+	})
+	cfg.From = reactor.Start
+	r, stop := start(t, cfg)
+	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 1 })
+	stop()
+
+	// Two operators drop the same event while the reactor is not running. Only one event is dropped.
+	mustMark(t, 1, r.Drop, stream)
+	mustMark(t, 1, r.Drop, stream)
+	mustMark(t, 3, r.Retry, stream) // does not restore it
+	if list := parked(t, r); len(list) != 4 || !list[0].Dropped || list[1].Dropped || !list[1].Retry {
+		t.Errorf("after the mark: %+v", list)
+	}
+	r, stop = start(t, cfg)
+	logtest.Until(t, "the next bad one parks it", func() bool { return slices.Contains(pointers(parked(t, r)), stream+"@2 attempts 1") })
+	hasParked(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
+	sent(t, log, "c-2")
+	mustMark(t, 1, r.Drop, stream)
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	stop()
+	sent(t, log, "c-2", "c-4")
+	hasParked(t, r)
+	if _, err := r.Drop(t.Context(), "", ""); !errors.Is(err, event.ErrInvalid) {
+		t.Errorf("drop of everything: %v", err)
+	}
+}
+
+// Marks for events that have been retried since, and records that only look like pointers, have no effect.
+func TestWhatIsNoMarkDoesNothing(t *testing.T) {
+	log := logtest.New(t, 2, "order", "customer")
+	stream, other := inPartition(0, 2, 0), inPartition(0, 2, 1)
+	var tried atomic.Int32
+	cfg := refusing(config(t, log), func(customer string) error {
+		if customer == "c-bad" {
+			tried.Add(1)
+			return errors.New("never")
+		}
+		return nil
+	})
+	cfg.From = reactor.Start
+	log.Append(t, "order", paid(stream, "c-bad"))
+	r, stop := start(t, cfg)
+	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 1 })
+	mustMark(t, 1, r.Retry, stream)
+	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
+	stop()
+	write(t, log, "purchases!"+stream, `{"format":1,"action":"drop","offset":0,"attempts":1}`) // from before the last attempt
+	write(t, log, "purchases!"+other, `{"format":1,"action":"drop","offset":0,"attempts":1}`)  // the stream is not parked
+	write(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`)             // outside a transaction
+	write(t, log, "another@0", `{"format":9}`)
+	write(t, log, "purchases!"+other, `no JSON`)
+	r, stop = start(t, cfg)
+	log.Append(t, "order", paid(other, "c-1"))
+	logtest.Until(t, "the other stream flows", func() bool { return r.Status().Commands == 1 })
+	mustMark(t, 1, r.Retry, stream) // a valid mark; once it is processed, the ones before it have been, too
+	logtest.Until(t, "tried again", func() bool { return tried.Load() == 3 })
+	stop()
+	hasParked(t, r, stream+"@0 attempts 3")
+}
+
+// write writes a record to partition 0 of the parked topic, outside any transaction.
+func write(t *testing.T, log *logtest.Log, key, value string) {
+	t.Helper()
+	cl, err := kgo.NewClient(append(log.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	rec := &kgo.Record{Topic: topology.TopicsOf("", "order").Parked, Key: []byte(key), Value: []byte(value)}
+	if err := cl.ProduceSync(t.Context(), rec).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A pointer and the offset past its event are written in one transaction. If it is aborted, nothing is parked, and
+// the repetition parks each event only once.
+func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
+	log := logtest.New(t, 2, "order", "customer")
+	stream, good := inPartition(0, 2, 0), inPartition(0, 2, 1)
+	var failing atomic.Bool
+	failing.Store(true)
+	var failed atomic.Int32
+	log.Cluster.ControlKey(int16(kmsg.TxnOffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		log.Cluster.KeepControl()
+		c := req.(*kmsg.TxnOffsetCommitRequest)
+		if !strings.Contains(c.TransactionalID, "purchases") || !failing.Load() {
+			return nil, nil, false
+		}
+		if c.MemberID == "" || c.Generation < 0 {
+			t.Errorf("an offset is committed by no member: %q, generation %d", c.MemberID, c.Generation)
+		}
+		failed.Add(1)
+		resp := c.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
+		for _, topic := range c.Topics {
+			rt := kmsg.NewTxnOffsetCommitResponseTopic()
+			rt.Topic, rt.TopicID = topic.Topic, topic.TopicID
+			for _, part := range topic.Partitions {
+				rp := kmsg.NewTxnOffsetCommitResponseTopicPartition()
+				rp.Partition, rp.ErrorCode = part.Partition, kerr.RebalanceInProgress.Code
+				rt.Partitions = append(rt.Partitions, rp)
+			}
+			resp.Topics = append(resp.Topics, rt)
+		}
+		return resp, nil, true
+	})
+	log.Append(t, "order", paid(stream, "c-bad"), paid(good, "c-1"), paid(stream, "c-2"))
+	cfg := refusing(config(t, log), func(customer string) error {
+		if customer == "c-bad" {
+			return errors.New("never")
+		}
+		return nil
+	})
+	cfg.From = reactor.Start
+	r, stop := start(t, cfg)
+	logtest.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
+	if s := r.Status(); s.Parked != 0 || s.SetAside != 0 || s.Commands != 0 {
+		t.Errorf("after aborts: %+v", s)
+	}
+	hasParked(t, r)
+	failing.Store(false)
+	logtest.Until(t, "it is parked", func() bool { return r.Status().Parked == 1 })
+	hasParked(t, r, stream+"@0 attempts 1", stream+"@2 attempts 0")
+
+	// The same applies to a retry. Commands, pointers and the mark's removal are aborted together, so the mark
+	// remains in effect.
+	before := failed.Load()
+	failing.Store(true)
+	mustMark(t, 1, r.Drop, stream)
+	logtest.Until(t, "tries were aborted", func() bool { return failed.Load() >= before+2 })
+	sent(t, log, "c-1")
+	if list := parked(t, r); len(list) != 2 || !list[0].Dropped {
+		t.Errorf("after aborted tries: %+v", list)
+	}
+	failing.Store(false)
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	stop()
+	sent(t, log, "c-1", "c-2")
+	hasParked(t, r)
+}
+
+// If the outcome of a transaction is unknown, a new session starts. If it was committed after all, nothing is parked
+// or sent again.
+func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
+	log := logtest.New(t, 2, "order", "customer")
+	stream := inPartition(0, 2, 0)
+	var unknown atomic.Int32
+	log.Cluster.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		log.Cluster.KeepControl()
+		end := req.(*kmsg.EndTxnRequest)
+		if !strings.Contains(end.TransactionalID, "purchases") || unknown.Add(1)%2 == 0 {
+			return nil, nil, false
+		}
+		resp := end.ResponseKind().(*kmsg.EndTxnResponse)
+		resp.ErrorCode = kerr.InvalidProducerEpoch.Code
+		return resp, nil, true
+	})
+	log.Append(t, "order", paid(stream, "c-bad"), paid(stream, "c-2"))
+	cfg := refusing(config(t, log), func(customer string) error {
+		if customer == "c-bad" {
+			return errors.New("never")
+		}
+		return nil
+	})
+	cfg.From = reactor.Start
+	r, stop := start(t, cfg)
+	logtest.Until(t, "parked", func() bool { return len(parked(t, r)) == 2 && r.Status().Parked == 1 })
+	mustMark(t, 1, r.Drop, stream)
+	logtest.Until(t, "nothing is parked", func() bool { return len(parked(t, r)) == 0 && len(commands(t, log)) > 0 })
+	stop()
+	if unknown.Load() < 3 {
+		t.Fatal("no EndTxn failed: the test tests nothing")
+	}
+	sent(t, log, "c-2")
+}
+
+func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
+	const partitions = 4
+	log := logtest.New(t, partitions, "order", "customer")
+	var broken atomic.Bool
+	broken.Store(true)
+	cfg := refusing(config(t, log), func(customer string) error {
+		if broken.Load() && strings.HasPrefix(customer, "bad") {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	cfg.From = reactor.Start
+	var want []string
+	for p := range int32(partitions) {
+		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("bad-%d", p)))
+		want = append(want, fmt.Sprintf("bad-%d", p))
+	}
+	first, stopFirst := start(t, cfg)
+	logtest.Until(t, "all are parked", func() bool { return first.Status().Parked == partitions })
+	cfg.Instance = "b"
+	second, stopSecond := start(t, cfg)
+	logtest.Until(t, "each has half of them", func() bool { return first.Status().Parked == partitions/2 && second.Status().Parked == partitions/2 })
+	for p := range int32(partitions) { // behind them, wherever they are now
+		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("next-%d", p)), paid(inPartition(p, partitions, 1), fmt.Sprintf("good-%d", p)))
+		want = append(want, fmt.Sprintf("next-%d", p), fmt.Sprintf("good-%d", p))
+	}
+	logtest.Until(t, "the others flow", func() bool { return first.Status().Commands+second.Status().Commands == partitions })
+	logtest.Until(t, "all wait", func() bool { return len(parked(t, first)) == 2*partitions })
+	stopFirst()
+	logtest.Until(t, "the second has all", func() bool { return second.Status().Parked == partitions })
+	broken.Store(false)
+	if n, err := first.Retry(t.Context(), "", ""); n != 2*partitions || err != nil { // whoever owns them
+		t.Fatal(n, err)
+	}
+	logtest.Until(t, "nothing is parked", func() bool { return second.Status().Parked == 0 })
+	stopSecond()
+	sent(t, log, want...)
+	hasParked(t, second)
+}
+
+// Retries use transactions of limited size. A longer stream is retried in several.
+func TestALongStreamIsTriedInSteps(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	const n = 1203
+	var cmds []logtest.Command
+	for range n {
+		cmds = append(cmds, paid("o-1", "c-1"))
+	}
+	log.Append(t, "order", cmds...)
+	var broken atomic.Bool
+	broken.Store(true)
+	cfg := refusing(config(t, log), func(string) error {
+		if broken.Load() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	cfg.From = reactor.Start
+	r, _ := start(t, cfg)
+	logtest.Until(t, "all are parked", func() bool { return r.Status().SetAside == n })
+	broken.Store(false)
+	mustMark(t, n, r.Retry, "o-1")
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	ends, err := kadm.NewClient(plain(t, log)).ListEndOffsets(t.Context(), "cqrsflow.customer.commands")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if end, _ := ends.Lookup("cqrsflow.customer.commands", 0); end.Offset != n+3 { // each transaction ends with a marker
+		t.Errorf("%d transactions, want 3", end.Offset-n)
+	}
+	recs := commands(t, log)
+	if len(recs) != n || len(ids(recs)) != n {
+		t.Errorf("%d commands, %d of them different; want %d", len(recs), len(ids(recs)), n)
+	}
+	for i, rec := range recs {
+		for _, h := range rec.Headers {
+			if h.Key == "ce_causationid" && string(h.Value) != fmt.Sprintf("o-1/%d", i+1) {
+				t.Fatalf("command %d is because of %s", i, h.Value)
+			}
+		}
+	}
+}
+
+// writeCommitted writes a record to partition 0 of the parked topic in a transaction, as the owner of a partition does.
+func writeCommitted(t *testing.T, log *logtest.Log, key, value string) {
+	t.Helper()
+	commit(t, log, &kgo.Record{Topic: topology.TopicsOf("", "order").Parked, Key: []byte(key), Value: []byte(value)})
+}
+
+func commit(t *testing.T, log *logtest.Log, rec *kgo.Record) {
+	t.Helper()
+	cl, err := kgo.NewClient(append(log.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("owner"))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if err := cl.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	if err := cl.ProduceSync(t.Context(), rec).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Pointers into a log that was lost and recreated do not hide events of the new one. Retrying them fails, and they
+// can be dropped.
+func TestPointersOfALostLog(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	writeCommitted(t, log, "purchases@0", `{"format":1,"stream":"gone-1","version":3,"attempts":1}`)
+	writeCommitted(t, log, "purchases@1", `{"format":1,"stream":"gone-2","version":3,"attempts":1}`)
+	writeCommitted(t, log, "purchases@2", `{"format":1,"stream":"gone-3","version":3,"attempts":1}`)
+	writeCommitted(t, log, "purchases@7777", `{"format":1,"stream":"gone-4","version":3,"attempts":1}`)
+	log.Append(t, "order", paid("o-1", "c-1"), logtest.Raw("o-2", "order.v1.OrderPaid", []byte("\xff")), logtest.One("o-3", &orderv1.OrderPlaced{Customer: "x"}))
+	cfg := config(t, log)
+	cfg.From = reactor.Start
+	r, stop := start(t, cfg)
+	logtest.Until(t, "it has gone through", func() bool { return r.Status().Commands == 1 && r.Status().SetAside == 1 })
+	hasParked(t, r, "o-2@1 attempts 1", "gone-3@2 attempts 1", "gone-4@7777 attempts 1")
+	for _, s := range []string{"gone-3", "gone-4"} {
+		mustMark(t, 1, r.Retry, s)
+		logtest.Until(t, "it was tried", func() bool {
+			return slices.ContainsFunc(parked(t, r), func(p reactors.ParkedEvent) bool { return string(p.Stream) == s && (p.Attempts == 2) })
+		})
+		mustMark(t, 1, r.Drop, s)
+	}
+	logtest.Until(t, "they are dropped", func() bool { return r.Status().Parked == 1 })
+	stop()
+	sent(t, log, "c-1")
+	hasParked(t, r, "o-2@1 attempts 1")
+}
+
+// A pointer that the program cannot read stops the reactor, because continuing would lose the event.
+func TestAPointerOfALaterVersionStopsIt(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	log.Append(t, "order", paid("o-1", "c-1"))
+	writeCommitted(t, log, "purchases@0", `{"format":2,"stream":"o-1"}`)
+	cfg := config(t, log)
+	cfg.From = reactor.Start
+	r, stop := start(t, cfg)
+	logtest.Until(t, "it says why", func() bool { return strings.Contains(r.Status().Reason, "it has format 2") })
+	if _, err := r.Parked(t.Context()); !errors.Is(err, event.ErrCorrupt) {
+		t.Errorf("Parked: %v", err)
+	}
+	stop()
+	sent(t, log)
+}
+
+// Each pointer is a single record, so that parked events survive compaction.
+func TestThePointersAreOneRecordEach(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	log.Append(t, "order", paid("o-1", "c-1"), paid("o-2", "c-2"))
+	cfg := refusing(config(t, log), func(string) error { return errors.New("never") })
+	cfg.From = reactor.Start
+	r, stop := start(t, cfg)
+	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 2 })
+	for range 3 {
+		at := parked(t, r)[0].Attempts
+		mustMark(t, 1, r.Retry, "o-1")
+		logtest.Until(t, "tried", func() bool { return parked(t, r)[0].Attempts == at+1 })
+	}
+	stop()
+	last := map[string]string{} // what compaction leaves
+	topic := topology.TopicsOf("", "order").Parked
+	err := partlog.Read(t.Context(), log.Client(), partlog.Span{Topic: topic, To: log.Cluster.PartitionInfo(topic, 0).HighWatermark}, nil, func(rec *kgo.Record) error {
+		if last[string(rec.Key)] = string(rec.Value); rec.Value == nil {
+			delete(last, string(rec.Key))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(last) != 2 || !strings.Contains(last["purchases@0"], `"attempts":4`) || !strings.Contains(last["purchases@1"], `"stream":"o-2"`) {
+		t.Errorf("%v", last)
+	}
+}

@@ -1,0 +1,151 @@
+package reactors
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// pointer is a parked event: its offset in the log, in the partition with the pointer's number, and why it was parked.
+type pointer struct {
+	runner.Pointer
+	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
+	// topic.
+	version event.Version
+}
+
+// action is what an operator requests for a parked stream.
+type action string
+
+const (
+	retry action = "retry"
+	drop  action = "drop"
+)
+
+// mark is an operator's request for the first parked event of a stream. It is void if that event has been retried or
+// dropped since.
+type mark struct {
+	action   action
+	offset   int64
+	attempts int
+}
+
+// format is the version of the format in docs/format/parked.md. Readers refuse later ones.
+const format = 1
+
+// pointerValue and markValue are the JSON of the records.
+type pointerValue struct {
+	Format   int            `json:"format"`
+	Stream   event.StreamID `json:"stream"`
+	Version  event.Version  `json:"version"`
+	Reason   string         `json:"reason"`
+	Attempts int            `json:"attempts"`
+	Retry    bool           `json:"retry,omitempty"`
+	ParkedAt time.Time      `json:"parkedAt"`
+}
+
+type markValue struct {
+	Format   int    `json:"format"`
+	Action   action `json:"action"`
+	Offset   int64  `json:"offset"`
+	Attempts int    `json:"attempts"`
+}
+
+// The separators after the reactor's name in a record's key. Reactors share the topic, and their names cannot contain
+// either.
+const (
+	pointerSign = "@"
+	markSign    = "!"
+)
+
+func pointerKey(reactor string, offset int64) []byte {
+	return strconv.AppendInt([]byte(reactor+pointerSign), offset, 10)
+}
+
+func markKey(reactor string, stream event.StreamID) []byte {
+	return []byte(reactor + markSign + string(stream))
+}
+
+// topicPartition is a partition of a topic.
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+func (p topicPartition) record(key, value []byte) *kgo.Record {
+	r := &kgo.Record{Topic: p.topic, Partition: p.partition, Key: key, Value: value}
+	if value != nil {
+		r.Headers = []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}}
+	}
+	return r
+}
+
+// put returns the record for a pointer.
+func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
+	v, err := json.Marshal(pointerValue{format, ptr.Stream, ptr.version, ptr.Reason, ptr.Attempts, ptr.Retry, ptr.ParkedAt.UTC()})
+	if err != nil {
+		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
+	}
+	return p.record(pointerKey(reactor, ptr.Offset), v), nil
+}
+
+// mark returns the record for a mark.
+func (p topicPartition) mark(reactor string, stream event.StreamID, m mark) (*kgo.Record, error) {
+	v, err := json.Marshal(markValue{format, m.action, m.offset, m.attempts})
+	if err != nil {
+		return nil, fmt.Errorf("encode the mark of %s: %w", stream, err)
+	}
+	return p.record(markKey(reactor, stream), v), nil
+}
+
+func parsePointer(at int64, value []byte) (pointer, error) {
+	var v pointerValue
+	err := parse(value, &v, &v.Format)
+	if err == nil {
+		err = event.CheckStreamID(v.Stream)
+	}
+	return pointer{version: v.Version, Pointer: runner.Pointer{Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
+		Retry: v.Retry, ParkedAt: v.ParkedAt}}, err
+}
+
+func parseMark(value []byte) (mark, error) {
+	var v markValue
+	err := parse(value, &v, &v.Format)
+	if err == nil && v.Action != retry && v.Action != drop {
+		err = fmt.Errorf("its action is %q", v.Action)
+	}
+	return mark{v.Action, v.Offset, v.Attempts}, err
+}
+
+func parse(value []byte, v any, got *int) error {
+	if err := json.Unmarshal(value, v); err != nil {
+		return err
+	}
+	if *got < 1 || *got > format {
+		return fmt.Errorf("it has format %d; this program reads up to %d", *got, format)
+	}
+	return nil
+}
+
+// maxReason is the maximum length in bytes of the stored reason for parking an event.
+const maxReason = 1000
+
+func refused(stream event.StreamID, offset int64, version event.Version, err error, attempts int) pointer {
+	reason := err.Error()
+	if len(reason) > maxReason {
+		reason = strings.ToValidUTF8(reason[:maxReason], "")
+	}
+	return pointer{version: version, Pointer: runner.Pointer{Stream: stream, Offset: offset, Reason: reason, Attempts: attempts, ParkedAt: time.Now()}}
+}
+
+func behind(stream event.StreamID, offset int64, version event.Version, first int64) pointer {
+	return pointer{version: version, Pointer: runner.Pointer{Stream: stream, Offset: offset, ParkedAt: time.Now(),
+		Reason: fmt.Sprintf("behind the event at offset %d", first)}}
+}

@@ -1,0 +1,239 @@
+package reactors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Commands is the Source of a parked command.
+const Commands runner.Source = "commands"
+
+// retries is how often a parked command is sent again without an operator: by default, for about an hour and a half.
+const retries = 10
+
+// deadLetters has the reactor's parked commands. It is the fold of the parked topics of its targets. It is not safe for
+// concurrent use.
+type deadLetters struct {
+	r        *Reactor
+	commands map[letterKey]record.ParkedCommand
+	// next is how far each partition has been read, exclusive.
+	next map[topicPartition]int64
+}
+
+type letterKey struct {
+	topicPartition
+	key string
+}
+
+func (r *Reactor) deadLetters() *deadLetters {
+	return &deadLetters{r: r, commands: map[letterKey]record.ParkedCommand{}, next: map[topicPartition]int64{}}
+}
+
+// read reads what has been committed since the last call. Usually there is nothing, and it takes one request.
+func (d *deadLetters) read(ctx context.Context, cl *kgo.Client) error {
+	targets := map[string]string{}
+	for _, aggregate := range d.r.cfg.Targets {
+		targets[topology.TopicsOf(d.r.cfg.Prefix, aggregate).Parked] = aggregate
+	}
+	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(targets))...)
+	if err = cmp.Or(err, ends.Error()); err != nil {
+		return fmt.Errorf("%w: reactor %s: parked commands: %w", event.ErrUnavailable, d.r.cfg.Name, err)
+	}
+	ends.Each(func(end kadm.ListedOffset) {
+		at := topicPartition{end.Topic, end.Partition}
+		if err != nil || end.Offset == d.next[at] {
+			return
+		}
+		span := partlog.Span{Topic: end.Topic, Partition: end.Partition, From: d.next[at], To: end.Offset}
+		if span.From > span.To { // the topic was recreated
+			span.From = 0
+		}
+		err = partlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
+			switch key := (letterKey{at, string(rec.Key)}); {
+			case !record.IsParkedCommand(rec, d.r.cfg.Name):
+			case rec.Value == nil:
+				delete(d.commands, key)
+			default:
+				d.commands[key], err = record.ParseParkedCommand(rec, targets[end.Topic])
+			}
+			return err
+		})
+		if err == nil {
+			d.next[at] = end.Offset
+		}
+	})
+	return err
+}
+
+// list returns the commands for which keep is true, in the order in which they were sent.
+func (d *deadLetters) list(keep func(record.ParkedCommand) bool) (out []record.ParkedCommand) {
+	for _, c := range d.commands {
+		if keep(c) {
+			out = append(out, c)
+		}
+	}
+	slices.SortFunc(out, func(a, b record.ParkedCommand) int {
+		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
+	return out
+}
+
+// withCommands calls f with a writer and the parked commands to a stream; to all if aggregate and stream are empty.
+func (r *Reactor) withCommands(ctx context.Context, aggregate string, stream event.StreamID, f func(*kgo.Client, []record.ParkedCommand) error) error {
+	cl, err := r.writer()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	d := r.deadLetters()
+	if err := d.read(ctx, cl); err != nil {
+		return err
+	}
+	return f(cl, d.list(func(c record.ParkedCommand) bool {
+		return (aggregate == "" || c.Aggregate == aggregate) && (stream == "" || c.Stream == stream)
+	}))
+}
+
+// retryCommands sends parked commands again when they are due, until ctx ends. The member that has the event's partition does
+// that. If two do, the processor recognises the repeat by its ID.
+func (r *Reactor) retryCommands(ctx context.Context) {
+	cl, err := r.writer()
+	if err != nil { // Run fails for the same reason
+		return
+	}
+	defer cl.Close()
+	d := r.deadLetters()
+	sent := map[record.ParkedCommand]bool{} // a command stays parked until the processor has decided its retry
+	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
+		if err := d.read(ctx, cl); err != nil {
+			r.cfg.Logger.Log(ctx, topology.LevelOf(err), "cannot look for parked commands", "error", err)
+			continue
+		}
+		own := d.list(func(c record.ParkedCommand) bool {
+			from := c.Cause.Event
+			return r.stands.get(topicPartition{topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events, from.Partition}) != nil
+		})
+		r.failed.Store(int64(len(own)))
+		var due []record.ParkedCommand
+		still := map[record.ParkedCommand]bool{}
+		for _, c := range own {
+			if still[c] = sent[c]; !sent[c] && r.due(c) {
+				due = append(due, c)
+			}
+		}
+		sent = still
+		err := r.resend(ctx, cl, due)
+		if err != nil && ctx.Err() == nil {
+			r.cfg.Logger.Warn("parked commands could not be sent again", "error", err)
+		}
+		for _, c := range due {
+			sent[c] = !errors.Is(err, event.ErrUnavailable)
+		}
+	}
+}
+
+// due reports whether a parked command is to be sent again without an operator.
+func (r *Reactor) due(c record.ParkedCommand) bool {
+	n := c.Cause.Failures
+	return c.Automatic && n >= 1 && n <= retries && time.Since(c.ParkedAt) >= r.cfg.ResendAfter<<(n-1)
+}
+
+// resend derives commands from their events again, with this program's code, and sends them in order. It sends all that it can,
+// and returns an error about the first of the others.
+func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.ParkedCommand) (failed error) {
+	if len(parked) == 0 {
+		return nil
+	}
+	partitions, err := r.count(ctx, kadm.NewClient(cl))
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(parked, drainLimit) {
+		events, err := r.causes(ctx, some)
+		if err != nil {
+			return err
+		}
+		var enc record.Encoder
+		var commands, moved []*kgo.Record
+		for _, c := range some {
+			again, err := r.derive(c, events[c.Cause.Event])
+			if err != nil {
+				failed = cmp.Or(failed, fmt.Errorf("%w: the parked command %s to %s/%s cannot be sent again: %w", event.ErrInvalid, c.Command, c.Aggregate, c.Stream, err))
+				continue
+			}
+			commands = append(commands, again.record(&enc, r.cfg.Prefix, partitions))
+			if again.body.Aggregate != c.Aggregate || again.Stream != c.Stream { // the processor would remove it from another partition
+				moved = append(moved, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).Parked))
+			}
+		}
+		if err := r.write(ctx, cl, commands...); err != nil {
+			return err
+		}
+		if err := r.write(ctx, cl, moved...); err != nil {
+			return err
+		}
+	}
+	return failed
+}
+
+// causes reads the events that caused parked commands. Those that the log does not have are left out.
+func (r *Reactor) causes(ctx context.Context, parked []record.ParkedCommand) (map[event.Position]*kgo.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // a forged offset at the log's end would be waited for
+	defer cancel()
+	offsets := map[event.Position][]int64{} // by partition
+	for _, c := range parked {
+		if e := c.Cause.Event; r.wants[e.Aggregate] != nil {
+			in := event.Position{Aggregate: e.Aggregate, Partition: e.Partition}
+			offsets[in] = append(offsets[in], e.Offset)
+		}
+	}
+	out := map[event.Position]*kgo.Record{}
+	for at, all := range offsets {
+		slices.Sort(all)
+		recs, err := partlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events, at.Partition, slices.Compact(all))
+		if err != nil && !errors.Is(err, event.ErrCorrupt) {
+			return nil, fmt.Errorf("reactor %s: the events of parked commands: %w", r.cfg.Name, err)
+		}
+		for _, rec := range recs {
+			at.Offset = rec.Offset
+			out[at] = rec
+		}
+	}
+	return out, nil
+}
+
+// derive returns a parked command as its event causes it now. rec is nil if the event was not found.
+func (r *Reactor) derive(c record.ParkedCommand, rec *kgo.Record) (*outgoing, error) {
+	if rec == nil {
+		return nil, fmt.Errorf("the log has no event at %s; drop the command", c.Cause.Event)
+	}
+	var e event.Recorded
+	if err := record.ParseEvent(rec, c.Cause.Event.Aggregate, nil, &e.Envelope); err != nil {
+		return nil, err
+	}
+	caused, err := r.caused(&e)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.ID == c.CommandID })
+	if i < 0 {
+		return nil, fmt.Errorf("in this release of the program, event %s does not cause it; ask a process of the release that sent it, or drop the command", e.ID())
+	}
+	caused[i].Cause.Failures = c.Cause.Failures
+	return &caused[i], nil
+}

@@ -1,0 +1,181 @@
+package reactors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// stand is an assigned partition of an events topic, with its parked events. Once it has been added to stands, only
+// the session's goroutine may use it, except for the field streams.
+type stand struct {
+	topicPartition
+	aggregate string
+	// parked is the partition with the pointers.
+	parked  topicPartition
+	parking *parking
+	// stale means that the parked events must be read again, because it is not certain that the last transaction was
+	// aborted.
+	stale   bool
+	streams atomic.Int64
+}
+
+// changed updates the number of streams for Status.
+func (s *stand) changed() { s.streams.Store(int64(len(s.parking.lots))) }
+
+// stands has the assigned partitions. It is safe for concurrent use, because the client's callbacks change it.
+type stands struct {
+	mu sync.Mutex
+	m  map[topicPartition]*stand
+}
+
+func (s *stands) get(p topicPartition) *stand {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.m[p]
+}
+
+func (s *stands) add(all []*stand) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.m == nil {
+		s.m = map[topicPartition]*stand{}
+	}
+	for _, st := range all {
+		s.m[st.topicPartition] = st
+	}
+}
+
+// keep removes the partitions that are no longer assigned.
+func (s *stands) keep(assigned map[string][]int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p := range s.m {
+		if !slices.Contains(assigned[p.topic], p.partition) {
+			delete(s.m, p)
+		}
+	}
+}
+
+func (s *stands) all() []*stand {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make([]*stand, 0, len(s.m))
+	for _, st := range s.m {
+		out = append(out, st)
+	}
+	return out
+}
+
+// parked returns the number of parked streams.
+func (s *stands) parked() int {
+	n := int64(0)
+	for _, st := range s.all() {
+		n += st.streams.Load()
+	}
+	return int(n)
+}
+
+// take restores the parked events of newly assigned partitions. Their committed offsets are stable by now, so no
+// former owner can commit any more. So the parked topic, read up to its end including open transactions, is complete.
+func (t *transactor) take(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
+	var all []*stand
+	reading, ctx := errgroup.WithContext(ctx)
+	for topic, partitions := range offsets {
+		aggregate := t.r.topics[topic]
+		for n, o := range partitions {
+			if o.EpochOffset().Offset < 0 {
+				return fmt.Errorf("%w: reactor %s no longer has a committed offset on %s/%d", event.ErrConfig, t.r.cfg.Name, topic, n)
+			}
+			st := &stand{topicPartition: topicPartition{topic, n}, aggregate: aggregate, parked: topicPartition{topology.TopicsOf(t.r.cfg.Prefix, aggregate).Parked, n},
+				parking: newParking(t.r.cfg.Name)}
+			all = append(all, st)
+			reading.Go(func() error { return t.catchUp(ctx, st, t.unblock(st.parked)) })
+		}
+	}
+	if err := reading.Wait(); err != nil {
+		return err
+	}
+	t.r.stands.add(all)
+	return nil
+}
+
+// catchUp reads the new records of the partition's parked topic. If it has to wait for an open transaction, it calls
+// stuck.
+func (t *transactor) catchUp(ctx context.Context, st *stand, stuck func(context.Context) error) error {
+	span, err := t.ahead(ctx, st)
+	if err != nil {
+		return err
+	}
+	if span.To > span.From {
+		if err := partlog.Read(ctx, t.r.cfg.Client, span, stuck, st.parking.fold); err != nil {
+			return fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
+		}
+		st.parking.next = span.To
+	}
+	st.stale = false
+	st.changed()
+	return nil
+}
+
+// ahead returns the unread part of the partition's parked topic, including open transactions.
+func (t *transactor) ahead(ctx context.Context, st *stand) (partlog.Span, error) {
+	p := st.parked
+	end, err := partlog.Ends(ctx, kadm.NewClient(t.admin), p.partition, p.topic)
+	if err != nil {
+		return partlog.Span{}, fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
+	}
+	span := partlog.Span{Topic: p.topic, Partition: p.partition, From: st.parking.next, To: end[p.topic]}
+	if span.To < span.From {
+		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers to parked events; check the brokers first",
+			event.ErrCorrupt, t.r.cfg.Name, p.topic, p.partition, span.To, span.From)
+	}
+	return span, nil
+}
+
+// unblock ends transactions that departed members left open in the partition, instead of waiting until they time out.
+func (t *transactor) unblock(p topicPartition) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := t.r.hanging(t.admin).Unblock(ctx, p.topic, p.partition); err != nil && ctx.Err() == nil {
+			t.r.cfg.Logger.Warn("cannot end a departed member's transaction; waiting until it times out", "topic", p.topic, "partition", p.partition, "error", err)
+		}
+		return nil
+	}
+}
+
+// look reads operators' marks for partitions with parked events. If there is an open transaction, which may be
+// another reactor's, it does not wait for its end, but leaves the partition to the next call.
+func (t *transactor) look(ctx context.Context) error {
+	t.lookedAt = time.Now()
+	for _, st := range t.r.stands.all() {
+		if len(st.parking.lots) == 0 {
+			continue
+		}
+		span, err := t.ahead(ctx, st)
+		if err == nil && span.To > span.From {
+			var settled bool
+			if settled, err = partlog.Settled(ctx, kadm.NewClient(t.admin), span); err == nil && settled {
+				err = t.catchUp(ctx, st, nil)
+			}
+		}
+		if errors.Is(err, event.ErrCorrupt) {
+			return err
+		}
+		if err != nil && ctx.Err() == nil {
+			t.r.cfg.Logger.Warn("reading the marks of parked events failed; retrying", "error", err)
+		}
+	}
+	return nil
+}

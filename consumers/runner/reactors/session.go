@@ -1,0 +1,220 @@
+package reactors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/txn"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// transactionTimeout is how long the brokers wait before they abort the transaction of a dead member.
+const transactionTimeout = 10 * time.Second
+
+const (
+	// endGrace is how long a transaction may take to end after the reactor was stopped.
+	endGrace = 6 * time.Second
+	// leaveWithin is how long a session may take to leave the group in the normal way.
+	leaveWithin = 2 * time.Second
+)
+
+func (r *Reactor) transactionalID() string { return r.group + "-" + r.cfg.Instance }
+
+// session runs one transactional member of the group until ctx ends or an error occurs.
+func (r *Reactor) session(ctx context.Context) error {
+	topics := slices.Collect(maps.Keys(r.topics))
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	admin, err := kafkaclient.New(r.cfg.Client...)
+	if err != nil {
+		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+	}
+	defer admin.Close()
+	// Hanging transactions in commands topics would stay forever, because nobody else writes transactions there.
+	wrote, err := r.wrote(ctx, kadm.NewClient(admin))
+	if err != nil {
+		return err
+	}
+	t := transactor{r: r, admin: admin}
+	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	s, err := kafkaclient.NewSession(append(append([]kgo.Opt{}, r.cfg.Client...),
+		kgo.WithContext(alive),
+		kgo.ConsumerGroup(r.group),
+		kgo.ConsumeTopics(topics...),
+		kgo.SessionTimeout(r.cfg.SessionTimeout),
+		kgo.HeartbeatInterval(min(time.Second, r.cfg.SessionTimeout/3)),
+		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: r.stands.keep}),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		kgo.FetchMaxWait(250*time.Millisecond), // a newly assigned partition waits for the fetch in flight
+		kgo.KeepControlRecords(),               // so that the committed offset passes a transaction's marker and lag becomes 0
+		kgo.TransactionalID(r.transactionalID()),
+		kgo.WithHooks(&txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }}),
+		kgo.TransactionTimeout(transactionTimeout),
+		kgo.RecordDeliveryTimeout(transactionTimeout),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerLinger(0),
+		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) {
+			t.member.id, t.member.generation = cl.GroupMetadata() // for begin, which is called after this
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.mu.status.Joined = true
+		}),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { r.stands.keep(nil) }),
+		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+			err := t.begin(ctx, offsets)
+			if err == nil {
+				err = t.take(ctx, offsets)
+			}
+			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
+				cancel(err)
+			}
+			return offsets, err
+		}),
+	)...)
+	if err != nil {
+		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+	}
+	defer r.stands.keep(nil)
+	defer func() {
+		m := txn.Member{Client: s.Client(), Kill: kill, Kafka: r.cfg.Client, Group: r.group, Within: leaveWithin}
+		if err := m.Leave(); err != nil {
+			r.cfg.Logger.Info("leaving the consumer group failed; its other members wait until this one's session times out", "reactor", r.cfg.Name, "error", err)
+		}
+	}()
+	// Get the producer ID now, not with the first record. This aborts a transaction that an earlier session left
+	// open. Otherwise, this session would wait for its pending offsets until the transaction times out.
+	if _, _, err := s.Client().ProducerID(ctx); err != nil {
+		return fmt.Errorf("%w: reactor %s: take over its transactional ID: %w", event.ErrUnavailable, r.cfg.Name, err)
+	}
+	t.s = s
+	for ctx.Err() == nil {
+		if err := t.once(ctx); err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// begin commits the start offsets of newly assigned partitions that prepare could not commit, now as a member of the
+// group, and sets them in offsets.
+func (t *transactor) begin(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
+	begins := kadm.Offsets{}
+	for topic, partitions := range offsets {
+		for n, o := range partitions {
+			if at, ok := t.r.begins.Lookup(topic, n); ok && o.EpochOffset().Offset < 0 {
+				begins.Add(at)
+				partitions[n] = kgo.NewOffset().At(at.At)
+			}
+		}
+	}
+	if len(begins) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = t.r.group
+	req.MemberID, req.Generation = t.member.id, t.member.generation
+	for topic, partitions := range begins {
+		rt := kmsg.NewOffsetCommitRequestTopic()
+		rt.Topic = topic
+		for n, o := range partitions {
+			rp := kmsg.NewOffsetCommitRequestTopicPartition()
+			rp.Partition, rp.Offset, rp.Metadata = n, o.At, kmsg.StringPtr(o.Metadata)
+			rt.Partitions = append(rt.Partitions, rp)
+		}
+		req.Topics = append(req.Topics, rt)
+	}
+	resp, err := req.RequestWith(ctx, t.admin)
+	if err == nil {
+		for _, topic := range resp.Topics {
+			for _, p := range topic.Partitions {
+				err = errors.Join(err, kerr.ErrorForCode(p.ErrorCode))
+			}
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, t.r.cfg.Name, err)
+	}
+	t.r.cfg.Logger.Info("start offsets were committed", "partitions", len(begins.Sorted()))
+	return nil
+}
+
+func (r *Reactor) hanging(admin *kgo.Client) txn.Hanging {
+	return txn.Hanging{Admin: admin, Kafka: r.cfg.Client, Prefix: r.group + "-", Log: r.cfg.Logger}
+}
+
+// wrote returns the partitions to which the reactor's transactions may have written.
+func (r *Reactor) wrote(ctx context.Context, adm *kadm.Client) (kadm.TopicsSet, error) {
+	in, err := txn.OffsetsOf(ctx, adm, r.group)
+	if err != nil {
+		return nil, fmt.Errorf("%w: reactor %s: %w", event.ErrUnavailable, r.cfg.Name, err)
+	}
+	for target, partitions := range r.partitions {
+		for n := range partitions {
+			in.Add(topology.TopicsOf(r.cfg.Prefix, target).Commands, n)
+		}
+	}
+	return in, nil
+}
+
+// transactor runs the transactions of one session. Only one goroutine uses it, except for begin and take, which the
+// client calls.
+type transactor struct {
+	r     *Reactor
+	s     *kgo.GroupTransactSession
+	admin *kgo.Client
+	enc   record.Encoder
+	names record.Names
+	// member is its identity in the group. It is only used by the client's callbacks.
+	member struct {
+		id         string
+		generation int32
+	}
+	// lookedAt is when operators' marks were last read.
+	lookedAt time.Time
+	// committed reports whether the last transaction was committed.
+	committed bool
+}
+
+// once polls a batch and processes it in one transaction. Then it retries parked events that operators have marked.
+func (t *transactor) once(ctx context.Context) error {
+	// The timeout applies even if nothing is parked, because partitions with parked events may be assigned meanwhile.
+	waiting, cancel := context.WithTimeout(ctx, t.r.cfg.ParkedEvery)
+	fetches := t.s.PollRecords(waiting, t.r.cfg.BatchRecords)
+	cancel()
+	if ctx.Err() != nil || fetches.IsClientClosed() {
+		return context.Cause(ctx)
+	}
+	for _, fe := range fetches.Errors() {
+		if !errors.Is(fe.Err, context.DeadlineExceeded) {
+			return fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, fe.Topic, fe.Partition, fe.Err)
+		}
+	}
+	if fetches.NumRecords() == 0 {
+		t.r.idle()
+	} else {
+		if err := t.batch(ctx, fetches); err != nil || !t.committed {
+			return err
+		}
+	}
+	if t.r.stands.parked() == 0 || time.Since(t.lookedAt) < t.r.cfg.ParkedEvery {
+		return nil
+	}
+	if err := t.look(ctx); err != nil {
+		return err
+	}
+	return t.drain(ctx)
+}

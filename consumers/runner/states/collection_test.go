@@ -1,0 +1,54 @@
+package states_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
+)
+
+// A stream whose View is nil has no row. It gets one when it has a View, and loses it again.
+func TestNotShown(t *testing.T) {
+	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), collection.Options{List: []string{"total"}, Search: []string{}})
+	hidden := &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_CANCELLED}
+	b.Put("a", hidden)
+	if page, err := b.States.List(t.Context(), reads.StateFilter{Limit: 1}); err != nil || len(page.Items) > 0 {
+		t.Errorf("there is %+v, %v", page.Items, err)
+	}
+	b.Apply(b.Event("a", 2, searchtest.Sale("ada", "1.00", "USD", "", "")))
+	if got, err := b.States.Get(t.Context(), "a", ""); err != nil || got.Version != 2 || strings.Contains(string(got.JSON), "secret") {
+		t.Errorf("%+v, %v", got, err)
+	}
+	b.Apply(b.Event("a", 3, hidden))
+	if _, err := b.States.Get(t.Context(), "a", ""); !errors.Is(err, event.ErrNotFound) {
+		t.Errorf("it is still there: %v", err)
+	}
+}
+
+// The SQL view has a typed column for each field. One that is added later appears without a new version.
+func TestTypedColumns(t *testing.T) {
+	typ := searchtest.Sales(t)
+	url := pgtest.URL(t)
+	b := searchtest.New(t, url, nil, typ, collection.Options{List: []string{"total"}})
+	b.Put("a", searchtest.Sale("ada", "9.50", "USD", "", ""))
+	l, err := collection.New(typ, collection.Options{List: []string{"total", "paid_at", "status"}})
+	must(t, err)
+	must(t, pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, states.Model{Collection: l}))
+	var amount float64
+	var currency, status string
+	var paid time.Time
+	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT total, total_currency, status, paid_at FROM cqrsflow_views.lab_tests WHERE paid_at >= '2026-01-01' AND total > 9`).Scan(&amount, &currency, &status, &paid))
+	if amount != 9.5 || currency != "USD" || status != "paid" || paid.IsZero() {
+		t.Error(amount, currency, status, paid)
+	}
+}

@@ -1,0 +1,16 @@
+// Package domain is the aggregate of experiments on live traffic. The stream ID is the name of the experiment.
+//
+// Each command appends an event or is rejected with one of these codes:
+//
+//	DefineExperiment  ExperimentDefined   experiment_started, plan_invalid
+//	StartExperiment   ExperimentStarted   experiment_started
+//	WidenExperiment   ExperimentWidened   experiment_not_running, coverage_not_raised
+//	StopExperiment    ExperimentStopped   experiment_not_running
+//	RecordOutcome     OutcomeRecorded     experiment_not_running, metric_unknown
+//
+// All commands but the first can also be rejected with experiment_not_found.
+//
+// DefineExperiment sets the plan, and replaces it before the start. While the experiment runs, only the coverage can
+// change, and it can only grow. An experiment runs once; another plan is another experiment. Outcomes can be recorded
+// while it is running or stopped, because some arrive late.
+package domain

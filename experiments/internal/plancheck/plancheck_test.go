@@ -1,0 +1,74 @@
+package plancheck_test
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
+	"github.com/cqrsflow/cqrsflow/experiments/internal/plancheck"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+)
+
+// An unknown name is reported together with the known ones.
+func TestUnknownNames(t *testing.T) {
+	text, err := os.ReadFile("../../../docs/tutorial/free-shipping.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct{ old, with, field, message string }{
+		{"", "", "", ""},
+		{`"aggregate": "order"`, `"aggregate": "ordr"`, "plan.aggregate", "the types are user, experiment, order,"},
+		{`"candidate": "v2"`, `"candidate": "v3"`, "plan.candidate", "it has v1, v2"},
+		{`OrderPaid", "field"`, `OrderPayed", "field"`, "plan.primary.event", "order.v1.OrderPaid"},
+		{"total.amount", "totl.amount", "plan.primary.field", "total.amount, units, shipping.amount"},
+		{`OrderPaid"}]`, `OrderPayed"}]`, "plan.guardrails[0].event", "OrderPayed"},
+		{`OrderPaid"}]`, `OrderCancelled"}]`, "", ""},
+		{`"order.v1.OrderPaid"}]`, `"order.v1.OrderAnnotated"}]`, "plan.guardrails[0].event", "old type"},
+		{`"order.v1.OrderPaid"}]`, `"order.v2.OrderAnnotated"}]`, "", ""},
+		{`"order.v1.OrderPaid"}]`, `"customer.v1.PurchaseRecorded"}]`, "plan.guardrails[0].event", "only its own events"},
+	} {
+		changed := strings.Replace(string(text), tc.old, tc.with, 1)
+		s, err := experiment.ParseState([]byte(`{"plan": ` + changed + `}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := plancheck.Unknown(&s.Plan, shoptest.Types())
+		switch {
+		case tc.field == "" && got != nil:
+			t.Errorf("%s: %+v", tc.with, got)
+		case tc.field != "" && (got == nil || got.Field != tc.field || !strings.Contains(got.Message, tc.message)):
+			t.Errorf("%s: %+v, want %s with %q", tc.with, got, tc.field, tc.message)
+		}
+	}
+}
+
+// Events without a protobuf schema can be counted, but their fields cannot be measured.
+func TestFieldsWithoutASchema(t *testing.T) {
+	order, _ := shoptest.Lookup("order")
+	counter := *order
+	counter.Name, counter.Events = "counter", []string{"v1.Added"}
+	for _, tc := range []struct {
+		metric experiment.Metric
+		field  string
+	}{
+		{experiment.Metric{Event: "v1.Added"}, ""},
+		{experiment.Metric{Event: "v1.Added", Field: "by"}, "plan.guardrails[0].field"},
+	} {
+		got := plancheck.Unknown(&experiment.Plan{Aggregate: "counter", Control: "v1", Candidate: "v2", Guardrails: []experiment.Metric{tc.metric}}, []*aggregates.Type{&counter})
+		if tc.field == "" && got != nil || tc.field != "" && (got == nil || got.Field != tc.field) {
+			t.Errorf("%+v: %+v, want %q", tc.metric, got, tc.field)
+		}
+	}
+}
+
+// Strings, times and fields in lists are not numbers.
+func TestNumbers(t *testing.T) {
+	want := []string{"total.amount", "units", "shipping.amount"}
+	if got := plancheck.Numbers((&orderv1.OrderPaid{}).ProtoReflect().Descriptor()); !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

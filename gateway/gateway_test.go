@@ -1,0 +1,30 @@
+package gateway
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+)
+
+// A foreign backend never has a key that signs commands, not even an old one.
+func TestForeignBackendsHaveTheirOwnKeys(t *testing.T) {
+	const old, current, other = "old:b2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2w=", "new:bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU=", "new:b3RoZXJvdGhlcm90aGVyb3RoZXJvdGhlcm90aGVyb3Q="
+	ring := func(text string) *principal.Keyring {
+		k, err := principal.ParseKeyring(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return k
+	}
+	own := ring(current + "," + old)
+	for keys, ok := range map[string]bool{current: false, old: false, other: true} {
+		err := separate(own, []proxy.Backend{{Name: "none"}, {Name: "billing", Keys: ring(keys)}})
+		if (err == nil) != ok || err != nil && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "billing")) {
+			t.Errorf("%s: %v", keys[:3], err)
+		}
+	}
+}

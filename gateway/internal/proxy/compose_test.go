@@ -1,0 +1,76 @@
+package proxy_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+)
+
+func TestCompositeRoutes(t *testing.T) {
+	var both sync.WaitGroup // neither backend answers before the other has been asked
+	both.Add(2)
+	meet := func(body string) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case strings.HasPrefix(r.URL.Path, "/echo"):
+				echo(w, r)
+			case r.URL.Path == "/slow":
+				<-r.Context().Done()
+			default:
+				both.Done()
+				both.Wait()
+				_, _ = io.WriteString(w, body)
+			}
+		}
+	}
+	table, err := proxy.ParseTable("routes.yaml", fmt.Appendf(nil, `
+backends:
+  shop: {address: %q}
+  billing: {address: %q}
+routes:
+  - {get: "/orders/{id}", backend: shop, auth: open}
+  - {get: "/invoices/{id}", backend: billing, auth: open}
+  - {get: /echo, backend: billing, auth: open}
+  - {get: /slow, backend: billing, auth: open}
+  - get: "/all/{id}"
+    auth: open
+    parts:
+      - {name: order, get: "/orders/{id}"}
+      - {name: invoice, get: "/invoices/{id}"}
+      - {name: echo, get: "/echo?customer={order.customer}"}
+      - {name: slow, get: /slow, optional: true, timeout: 10ms}
+  - {get: /late, auth: open, parts: [{name: slow, get: /slow, timeout: 10ms}]}
+  - {get: /lost, auth: open, parts: [{name: lost, get: /nowhere}]}
+  - {get: /itself, auth: open, parts: [{name: again, get: /itself}]}
+`, remote(t, meet(`{"customer":"a&admin=1"}`)), remote(t, meet(`{"due":3}`))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := newBed(t, func(c *proxy.Config) { c.Table = table })
+
+	g := b.ask("GET", "/all/7", "", "Cqrs-After", "order/1@2")
+	var all struct {
+		Invoice struct{ Due int }
+		Echo    echoed
+		Slow    *struct{}
+		Errors  map[string]struct{ Status int }
+	}
+	if err := json.Unmarshal(g.body, &all); err != nil || g.status != http.StatusOK || all.Invoice.Due != 3 {
+		t.Fatalf("%s, %v", g, err)
+	}
+	if all.Echo.Target != "/echo?customer=a%26admin%3D1" || all.Echo.Header.Get("Cqrs-After") != "order/1@2" {
+		t.Errorf("a part arrived as %+v", all.Echo)
+	}
+	if all.Slow != nil || len(all.Errors) != 1 || all.Errors["slow"].Status != http.StatusGatewayTimeout {
+		t.Errorf("with an optional part that is late: %s", g)
+	}
+	b.ask("GET", "/late", "").problem(t, http.StatusGatewayTimeout, "gateway_timeout")
+	b.ask("GET", "/lost", "").problem(t, http.StatusNotFound, "not_found")
+	b.ask("GET", "/itself", "").problem(t, http.StatusInternalServerError, "internal")
+}

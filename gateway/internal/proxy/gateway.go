@@ -1,0 +1,151 @@
+package proxy
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/klauspost/compress/gzhttp"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+
+	oteltrace "go.opentelemetry.io/otel/trace"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+)
+
+// Config configures a Gateway.
+type Config struct {
+	// Table has the routes, and the backends on other hosts. A route to an unknown backend is an error, except for
+	// built-in routes (see Defaults), which are left out.
+	Table Table
+	// Backends are added to those of the table, and replace those with the same name.
+	Backends []Backend
+	// Authenticator identifies callers. It is required, unless the gateway is Unguarded.
+	Authenticator auth.Authenticator
+	// Unguarded treats every route as open. The backends then decide who may do what.
+	Unguarded bool
+	// Limiter counts requests. If it is nil, there are no limits.
+	Limiter *limit.Limiter
+	// Proxies are those in front of the gateway.
+	Proxies httpserver.Proxies
+	// Origins are the sites whose pages may read answers and change things, such as https://shop.example.
+	Origins []string
+	// OnAnswer is called after each answer, for metrics. It must not block. Optional.
+	OnAnswer func(Answered)
+	// Tracer creates a span for each request whose trace is sampled. Optional.
+	Tracer oteltrace.Tracer
+	// Logger defaults to slog.Default(). Requests are logged at level info.
+	Logger *slog.Logger
+	// Audit logs refused requests, and all requests to routes with Audit. It defaults to Logger.
+	Audit *slog.Logger
+	// Now defaults to time.Now.
+	Now func() time.Time
+}
+
+// Answered describes a request that has been answered.
+type Answered struct {
+	// Route is the path of its route, as configured; empty if there was none.
+	Route string
+	// Method is the request's method, or "other" if it is an unusual one.
+	Method string
+	Status int
+	Took   time.Duration
+}
+
+// Gateway is an http.Handler in front of all backends. It is safe for concurrent use. Close it after its last request.
+type Gateway struct {
+	cfg      Config
+	router   router
+	backends map[string]*backend
+	// origins lets pages of Config.Origins change things, alone only pages of the same origin.
+	origins  *auth.Origins
+	alone    *http.CrossOriginProtection
+	compress func(http.Handler) http.HandlerFunc
+}
+
+// New returns a gateway. Its errors wrap event.ErrConfig, and name the file and line if a route comes from a file.
+func New(cfg Config) (*Gateway, error) {
+	g := &Gateway{cfg: cfg, backends: map[string]*backend{}, alone: http.NewCrossOriginProtection()}
+	if g.cfg.Logger == nil {
+		g.cfg.Logger = slog.Default()
+	}
+	if g.cfg.Audit == nil {
+		g.cfg.Audit = g.cfg.Logger
+	}
+	if g.cfg.Now == nil {
+		g.cfg.Now = time.Now
+	}
+	if (cfg.Authenticator == nil) != cfg.Unguarded {
+		return nil, fmt.Errorf("%w: gateway: set either Authenticator or Unguarded", event.ErrConfig)
+	}
+	for _, b := range slices.Concat(cfg.Table.Backends, cfg.Backends) {
+		made, err := newBackend(b)
+		if err != nil {
+			return nil, err
+		}
+		g.backends[b.Name] = made
+	}
+	for _, rt := range cfg.Table.Routes {
+		if err := g.add(rt); err != nil {
+			return nil, err
+		}
+	}
+	return g, g.browsers()
+}
+
+func (g *Gateway) add(r Route) error {
+	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, DefaultTimeout), cmp.Or(r.MaxBody, DefaultMaxBody)
+	r.where = cmp.Or(r.where, "gateway")
+	rt := &route{Route: r, backend: g.backends[r.Backend]}
+	if err := r.check(); err != nil {
+		return fmt.Errorf("%w: %s: %w", event.ErrConfig, r.where, err)
+	}
+	switch {
+	case r.Parts != nil:
+		return g.router.add(rt)
+	case rt.backend == nil && r.builtin:
+		return nil
+	case rt.backend == nil:
+		return fmt.Errorf("%w: %s: the route %s has the backend %q, which is not configured", event.ErrConfig, r.where, r.Path, r.Backend)
+	}
+	if rt.backend.Handler == nil {
+		rt.proxy = g.proxy(rt)
+	}
+	return g.router.add(rt)
+}
+
+// browsers prepares what only pages in browsers need, and the compression of answers.
+func (g *Gateway) browsers() (err error) {
+	if g.origins, err = auth.NewOrigins(g.cfg.Origins); err != nil {
+		return err
+	}
+	g.compress, err = gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(1), gzhttp.ContentTypes(compressible))
+	return err
+}
+
+// minCompressed is the size in bytes from which answers are compressed.
+const minCompressed = 1400
+
+var compressible = []string{"application/json", "application/problem+json", "application/x-ndjson", "application/jwk-set+json", "text/html", "text/css", "text/plain",
+	"application/javascript", "text/javascript", "image/svg+xml"}
+
+// Close closes the idle connections to the backends.
+func (g *Gateway) Close() {
+	for _, b := range g.backends {
+		b.transport.CloseIdleConnections()
+	}
+}
+
+// Routes returns the methods and paths that the gateway accepts, such as "GET /v1/orders".
+func (g *Gateway) Routes() []string {
+	var out []string
+	g.router.root.each(func(method string, rt *route) { out = append(out, method+" "+rt.Path) })
+	slices.Sort(out)
+	return out
+}

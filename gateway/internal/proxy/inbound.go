@@ -1,0 +1,35 @@
+package proxy
+
+import (
+	"net/http"
+	"net/textproto"
+	"strings"
+)
+
+// public are the Cqrs-* headers that clients may send. Backends trust all others.
+var public = map[string]bool{"Cqrs-After": true, "Cqrs-Await": true, "Cqrs-Wait-For": true, "Cqrs-Unit": true}
+
+// shown are the Cqrs-* headers of answers that clients may see.
+var shown = map[string]bool{"Cqrs-Position": true, "Cqrs-Stale": true, "Cqrs-Trace-Id": true}
+
+// internalHeader reports whether a client's header must be removed, because backends would trust it as the gateway's,
+// or because it is about this connection. Some servers treat underscores as dashes.
+func internalHeader(name string) bool {
+	switch name {
+	case "Forwarded", "X-Real-Ip", "True-Client-Ip", "Cf-Connecting-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "Via",
+		"X-Original-Url", "X-Rewrite-Url", "X-Http-Method-Override", "X-Http-Method", "X-Method-Override",
+		"Connection", "Upgrade", "Http2-Settings", "Proxy", "Traceparent", "X-Request-Id":
+		return true
+	}
+	return strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, "X-User-") || strings.HasPrefix(name, "X-Auth-") ||
+		strings.HasPrefix(name, "Cqrs-") && !public[name] || strings.IndexByte(name, '_') >= 0
+}
+
+// clean removes the headers that a client must not send to backends. net/http has made the names canonical.
+func clean(h http.Header) {
+	for name := range h {
+		if internalHeader(name) || name != textproto.CanonicalMIMEHeaderKey(name) {
+			delete(h, name)
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package proxy_test
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+)
+
+// Informational answers of a backend are not forwarded, and do not remove the headers that the gateway has set.
+func TestAnswersBelow200AreNotHandedOn(t *testing.T) {
+	b := newBed(t, func(c *proxy.Config) {
+		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body) // answers 100 if the request expects it
+			w.Header().Set("Cqrs-Internal", "x")
+			w.WriteHeader(http.StatusEarlyHints)
+			w.WriteHeader(http.StatusOK)
+		}))
+	})
+	for _, expect := range []string{"", "100-continue"} {
+		g := b.ask("POST", "/", strings.Repeat("x", 100<<10), "Expect", expect) // more than is read before it is forwarded
+		if g.status != 200 || g.header.Get("X-Content-Type-Options") != "nosniff" || g.header.Get("X-Request-Id") == "" || g.header.Get("Cqrs-Internal") != "" {
+			t.Errorf("with %q: %s", expect, g)
+		}
+	}
+}

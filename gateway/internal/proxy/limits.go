@@ -1,0 +1,63 @@
+package proxy
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
+)
+
+// limit counts the request against its route's limits. Those by address and route come before authentication, which is
+// expensive; those by caller come after it.
+func (g *Gateway) limit(c *call, w http.ResponseWriter, callers bool) error {
+	if g.cfg.Limiter == nil {
+		return nil
+	}
+	for i := range c.route.Limits {
+		l := &c.route.Limits[i]
+		if (l.By == ByPrincipal) != callers {
+			continue
+		}
+		if err := g.take(c, l, w.Header(), 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// take counts n requests against a limit, and reports the result in the header.
+func (g *Gateway) take(c *call, l *RouteLimit, h http.Header, n int) error {
+	d, err := g.cfg.Limiter.Take(c.limitKey(l), l.Limit, n)
+	if err != nil {
+		return unavailable().Because(fmt.Errorf("count against the limit %s: %w", l.Name, err))
+	}
+	setLimitHeaders(h, l, d)
+	if !d.Allowed {
+		return limited().With("Retry-After", strconv.FormatInt(max(1, seconds(d.Reset)), 10))
+	}
+	return nil
+}
+
+// limitKey returns the key that a limit is counted for. It contains the window, because a file may use the name of
+// another limit with a different window. With the same key, each of them would reset the other's count.
+func (c *call) limitKey(l *RouteLimit) string {
+	name := l.Name + " " + l.Window.String() + " "
+	switch l.By {
+	case ByRoute:
+		return name + "route " + c.route.Path
+	case ByAddress:
+		return name + c.from()
+	}
+	return name + c.whose()
+}
+
+// setLimitHeaders adds the headers of draft-ietf-httpapi-ratelimit-headers.
+func setLimitHeaders(h http.Header, l *RouteLimit, d limit.Decision) {
+	h.Add("RateLimit-Policy", fmt.Sprintf("%q;q=%d;w=%d", l.Name, d.Limit, max(1, seconds(l.Window))))
+	h.Add("RateLimit", fmt.Sprintf("%q;r=%d;t=%d", l.Name, max(0, d.Remaining), seconds(d.Reset)))
+}
+
+// seconds rounds up.
+func seconds(d time.Duration) int64 { return int64((max(0, d) + time.Second - 1) / time.Second) }

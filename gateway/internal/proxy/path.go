@@ -1,0 +1,49 @@
+package proxy
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+)
+
+// segmentsOf splits the path of a request as it was sent, and decodes the segments. A server that decodes the path
+// before it splits it would see another one. So paths that can be read in two ways are refused: those with "." and ".."
+// in any spelling, backslashes, or control characters. slash is set if a segment contains a slash, which only some
+// routes allow. Two slashes in a row make an empty segment, which no route matches.
+func segmentsOf(u *url.URL) (segments []string, slash bool, err error) {
+	escaped := u.EscapedPath()
+	if escaped == "" || escaped[0] != '/' {
+		return nil, false, httpproblem.Malformed("The path must begin with a slash.")
+	}
+	segments = strings.Split(escaped[1:], "/")
+	for i, s := range segments {
+		if strings.IndexByte(s, '%') >= 0 {
+			if s, err = url.PathUnescape(s); err != nil {
+				return nil, false, httpproblem.Malformed("The path has a broken percent-encoding.")
+			}
+			segments[i] = s
+			slash = slash || strings.IndexByte(s, '/') >= 0
+		}
+		if ambiguous(s) {
+			return nil, false, httpproblem.Malformed("The path must not contain dot segments, backslashes or control characters.")
+		}
+	}
+	return segments, slash, nil
+}
+
+// ambiguous reports whether a server between here and a backend may read a segment differently.
+func ambiguous(s string) bool {
+	for i := range len(s) {
+		if c := s[i]; c < ' ' || c == 0x7f || c == '\\' {
+			return true
+		}
+	}
+	for part := range strings.SplitSeq(s, "/") {
+		// "..;x" is ".." to servers that know matrix parameters.
+		if name, _, _ := strings.Cut(part, ";"); name == "." || name == ".." {
+			return true
+		}
+	}
+	return false
+}

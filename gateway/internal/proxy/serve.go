@@ -1,0 +1,210 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/netip"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/tracing"
+)
+
+// call is a request on its way through the gateway.
+type call struct {
+	w *answer
+	// conn is the server's own ResponseWriter. http.MaxBytesReader needs it to close the connection if a body is too
+	// large.
+	conn   http.ResponseWriter
+	r      *http.Request
+	trace  trace.Context
+	span   tracing.Span
+	source netip.Addr
+	began  time.Time
+	route  *route
+	caller auth.Caller
+	// commandID is the Idempotency-Key, from the client or added by the gateway.
+	commandID string
+	// cancel ends the request before its time, as if the client had gone.
+	cancel context.CancelFunc
+	// code is the code of the gateway's own problem, and err its cause. They are for the log.
+	code string
+	err  error
+}
+
+type callKey struct{}
+
+func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
+
+// ServeHTTP answers a request, or forwards it.
+func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := &call{w: &answer{ResponseWriter: w}, conn: w, r: r, trace: trace.Of(r.Header), source: g.cfg.Proxies.SourceOf(r), began: g.cfg.Now()}
+	c.span = c.trace.Begin(g.cfg.Tracer, r, "gateway")
+	h := c.w.Header()
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cqrs-Trace-Id", c.trace.TraceID)
+	h.Set("X-Request-Id", c.requestID())
+	if r.TLS != nil {
+		h.Set("Strict-Transport-Security", "max-age=31536000")
+	}
+	defer g.done(c)
+	defer func() {
+		if p := recover(); p != nil {
+			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+				c.err = err
+				panic(p)
+			}
+			g.panicked(c, p)
+		}
+	}()
+	if g.origins.CORS != nil {
+		g.origins.CORS.HandlerFunc(c.w, r)
+		if c.w.status != 0 { // it was a preflight
+			return
+		}
+	}
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+		g.compress(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { g.serve(c, w) }))(c.w, r)
+	} else {
+		g.serve(c, c.w)
+	}
+	if c.w.status == 0 { // a handler that writes nothing means this
+		c.w.WriteHeader(http.StatusOK)
+	}
+}
+
+// serve writes to w, which may compress the answer before it reaches c.w.
+func (g *Gateway) serve(c *call, w http.ResponseWriter) {
+	if err := g.admit(c, w); err != nil {
+		g.fail(c, w, err)
+		return
+	}
+	patience := c.route.patience(c.r.Header)
+	ctx, cancel := context.WithTimeout(context.WithValue(c.r.Context(), callKey{}, c), patience)
+	defer cancel()
+	c.cancel = cancel
+	// The server's write timeout may be shorter than the route's. If it cannot be changed, there is none.
+	_ = http.NewResponseController(c.conn).SetWriteDeadline(time.Now().Add(patience + writing))
+	c.r = c.r.WithContext(ctx)
+	if b, ok := c.r.Body.(*body); ok && !b.whole.Load() {
+		defer b.bound(ctx, c.conn)()
+	}
+	g.forward(c, w)
+}
+
+// writing is how long a client may take to read an answer after the route's timeout.
+const writing = 100 * time.Second
+
+// admit finds the route and decides whether the request may take it.
+func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
+	segments, slash, err := segmentsOf(c.r.URL)
+	if err != nil {
+		return err
+	}
+	if c.route, err = g.router.find(c.r.Method, segments); err != nil {
+		return err
+	}
+	if slash && !c.route.EncodedSlash {
+		return httpproblem.Malformed("The path must not contain an encoded slash.")
+	}
+	sites := g.origins.Sites
+	if c.route.Pages {
+		sites = g.alone
+	}
+	if err := sites.Check(c.r); err != nil {
+		return httpproblem.CrossOrigin().Because(err)
+	}
+	if err := g.limit(c, w, false); err != nil {
+		return err
+	}
+	if err := g.authenticate(c); err != nil {
+		return err
+	}
+	if err := g.limit(c, w, true); err != nil {
+		return err
+	}
+	if err := takeBody(c.conn, c.r, c.route.MaxBody, g.lineLimit(c, w)); err != nil {
+		return err
+	}
+	g.prepare(c)
+	return nil
+}
+
+// authenticate identifies the caller, and refuses callers who may not use the route.
+func (g *Gateway) authenticate(c *call) error {
+	if c.route.Open || g.cfg.Unguarded {
+		return nil
+	}
+	caller, err := g.cfg.Authenticator.Authenticate(c.r.Context(), c.r)
+	_, token, _ := strings.Cut(c.r.Header.Get("Authorization"), " ")
+	switch {
+	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
+		return tokenRefused().Because(err)
+	case errors.Is(err, auth.ErrUnauthenticated), err == nil && caller.Kind == principal.Anonymous:
+		return httpproblem.Unauthenticated().Because(err)
+	case err != nil: // callers that cannot be identified are refused
+		return unavailable().Because(err)
+	}
+	c.caller = caller
+	if len(c.route.Roles) > 0 && !slices.ContainsFunc(c.route.Roles, caller.Has) {
+		return denied(c.route.Roles)
+	}
+	return nil
+}
+
+// prepare sets the header for the backend. It removes everything that only the gateway may say.
+func (g *Gateway) prepare(c *call) {
+	h := c.r.Header
+	clean(h)
+	h.Set("Traceparent", c.trace.Parent)
+	if !c.trace.Continued {
+		h.Del("Tracestate")
+	}
+	if c.trace.RequestID != "" {
+		h.Set("X-Request-Id", c.trace.RequestID)
+	}
+	if c.commandID = h.Get("Idempotency-Key"); c.route.Command && len(h.Values("Idempotency-Key")) == 0 { // an empty one is refused
+		c.commandID = uuid.Must(uuid.NewV7()).String()
+		h.Set("Idempotency-Key", c.commandID)
+	}
+	auth.WithoutOrigin(h)
+}
+
+// requestID returns the client's request ID, or the trace ID if there is none.
+func (c *call) requestID() string {
+	if c.trace.RequestID != "" {
+		return c.trace.RequestID
+	}
+	return c.trace.TraceID
+}
+
+// fail answers with the problem in err.
+func (g *Gateway) fail(c *call, w http.ResponseWriter, err error) {
+	var p *problem
+	if !errors.As(err, &p) {
+		p = httpproblem.Internal().Because(err)
+	}
+	c.code, c.err = p.Code, err
+	if c.w.status != 0 {
+		panic(http.ErrAbortHandler) // the answer has begun, and only a broken connection shows that it is incomplete
+	}
+	if (c.route == nil || c.route.Pages) && httpproblem.ForPeople(c.r) {
+		p.WritePage(w, c.r, c.trace.TraceID)
+		return
+	}
+	p.Write(w, c.r, c.trace.TraceID)
+}
+
+func (g *Gateway) panicked(c *call, p any) {
+	g.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID, "panic", p, "stack", string(debug.Stack()))
+	g.fail(c, c.w, httpproblem.Internal())
+}

@@ -1,0 +1,42 @@
+package harness
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/token"
+)
+
+// Identity has the settings that the role identity needs on real servers, with keys and secrets in files, and mails in
+// a folder. Policies are enforced. Clients on this host are trusted proxies, which report where a request came from.
+type Identity struct {
+	Outbox string
+	// Settings are variables, such as those that name the files.
+	Settings []string
+}
+
+// NewIdentity creates the keys.
+func NewIdentity(t testing.TB) *Identity {
+	t.Helper()
+	dir := t.TempDir()
+	id := &Identity{Outbox: filepath.Join(dir, "outbox")}
+	keys := filepath.Join(dir, "token-keys")
+	if err := token.EnsureKey(keys, "a"); err != nil {
+		t.Fatal(err)
+	}
+	id.Settings = []string{"CQRSFLOW_IDENTITY_ISSUER=https://id.example", "CQRSFLOW_IDENTITY_PUBLIC_URL=https://shop.example", "CQRSFLOW_IDENTITY_MAIL_FROM=Shop <shop@shop.example>",
+		"CQRSFLOW_IDENTITY_OUTBOX=" + id.Outbox, "CQRSFLOW_IDENTITY_TOKEN_KEYS=" + keys, "CQRSFLOW_HTTP_TRUSTED_PROXIES=127.0.0.1/32", "CQRSFLOW_POLICY_MODE=enforce"}
+	for _, variable := range []string{"CQRSFLOW_IDENTITY_KEYS", "CQRSFLOW_PRINCIPAL_KEYS"} {
+		key := make([]byte, 32)
+		_, _ = rand.Read(key) // it never fails
+		file := filepath.Join(dir, variable)
+		if err := os.WriteFile(file, []byte("a:"+base64.StdEncoding.EncodeToString(key)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		id.Settings = append(id.Settings, variable+"_FILE="+file)
+	}
+	return id
+}

@@ -1,0 +1,66 @@
+package harness
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+)
+
+// Limited is a process with limited memory. The kernel kills it if it needs more.
+type Limited struct {
+	*containers.Program
+	// Ops is the base URL of its operations port, Dir its data directory.
+	Ops, Dir string
+
+	role   *Role
+	memory int64
+}
+
+// Limited returns a process with the roles, like Serve, that may only use that many bytes of memory. Start starts it.
+func (s *System) Limited(t testing.TB, memory int64, roles string, flags ...string) *Limited {
+	t.Helper()
+	r := s.role(t, roles, flags)
+	return &Limited{Ops: r.Ops, Dir: r.Dir, role: r, memory: memory}
+}
+
+// Start starts the process, or restarts it after it has ended. It ends at the latest with the given test.
+func (l *Limited) Start(t testing.TB) {
+	t.Helper()
+	l.Program = containers.Run(t, l.role.name, containers.Limits{Memory: l.memory, Env: l.role.settings, Dirs: []string{l.Dir}}, Binary(t), l.role.args...)
+}
+
+// Await waits until check returns nil. It fails the test immediately if the process ends.
+func (l *Limited) Await(t testing.TB, within time.Duration, what string, check func() error) {
+	t.Helper()
+	Eventually(t, within, what, func() error {
+		if err := l.Ended(t.Context()); err != nil {
+			t.Fatalf("%s, which had %d MiB resident: %v", l.role.name, l.Peak()>>20, err)
+		}
+		l.Peak()
+		return check()
+	})
+}
+
+// AwaitReady waits until the process is ready.
+func (l *Limited) AwaitReady(t testing.TB, within time.Duration) {
+	t.Helper()
+	l.Await(t, within, l.role.name+" becomes ready", func() error { return readyAt(t.Context(), l.Ops) })
+}
+
+// RunLimited runs a client command with limited memory until it ends. It returns its output, its peak resident memory
+// in bytes, and how it has ended.
+func (s *System) RunLimited(t testing.TB, memory int64, within time.Duration, args ...string) (out string, peak int64, err error) {
+	t.Helper()
+	p := containers.Run(t, args[0], containers.Limits{Memory: memory, Env: s.Settings}, Binary(t), args...)
+	Eventually(t, within, fmt.Sprintf("%v ends", args), func() error {
+		p.Peak()
+		if err = p.Ended(t.Context()); err == nil {
+			return errors.New("it is running")
+		}
+		return nil
+	})
+	return p.Logs(t.Context()), p.Peak(), err
+}

@@ -1,0 +1,175 @@
+package harness
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime/quotedprintable"
+	"net/http"
+	"net/mail"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pquerna/otp/totp"
+)
+
+// Person is a user with an e-mail address and a password, and an HTTP client without cookies.
+type Person struct {
+	Email, Password, Name string
+	// API is the base URL of the server, Outbox the folder of the mails.
+	API    string
+	Outbox string
+	// From is the client's address, as a proxy would report it. If empty, it is this host's.
+	From string
+	// Access and Refresh are their tokens, Seed their second factor.
+	Access, Refresh string
+	Seed            string
+}
+
+// Ask sends a request. The body is encoded as JSON; nil sends none.
+func (p *Person) Ask(t testing.TB, method, path string, body any) Answer {
+	t.Helper()
+	a, err := p.TryAsk(t, method, path, body)
+	if err != nil {
+		t.Fatalf("%s %s: %v", method, path, err)
+	}
+	return a
+}
+
+// TryAsk is like Ask, but returns an error, for goroutines, which may not end the test.
+func (p *Person) TryAsk(t testing.TB, method, path string, body any) (Answer, error) {
+	text := ""
+	if body != nil {
+		b, err := json.Marshal(body)
+		if err != nil {
+			return Answer{}, err
+		}
+		text = string(b)
+	}
+	headers := []string{"User-Agent: Harness/1"}
+	if p.Access != "" {
+		headers = append(headers, "Authorization: Bearer "+p.Access)
+	}
+	if p.From != "" {
+		headers = append(headers, "X-Forwarded-For: "+p.From)
+	}
+	return Ask(t.Context(), method, p.API+path, text, headers...)
+}
+
+// Must is like Ask, but fails unless the answer has the status. It decodes the answer if into is not nil.
+func (p *Person) Must(t testing.TB, status int, method, path string, body, into any) Answer {
+	t.Helper()
+	a := p.Ask(t, method, path, body)
+	if a.Status != status {
+		t.Fatalf("%s %s: want %d: %s", method, path, status, a)
+	}
+	if into != nil {
+		a.Into(t, into)
+	}
+	return a
+}
+
+// Object is a JSON object.
+type Object = map[string]any
+
+// Tokens is the answer to a login. If a second factor is needed, it only has a challenge.
+type Tokens struct {
+	AccessToken, RefreshToken, Challenge string
+}
+
+// Keep stores the tokens for later requests.
+func (p *Person) Keep(got Tokens) { p.Access, p.Refresh = got.AccessToken, got.RefreshToken }
+
+// Credentials returns the body of a login.
+func (p *Person) Credentials() Object { return Object{"email": p.Email, "password": p.Password} }
+
+// Join registers the person. It returns the token from the mail.
+func (p *Person) Join(t testing.TB) (confirmation string) {
+	t.Helper()
+	p.Must(t, http.StatusAccepted, http.MethodPost, "/v1/auth/register", Object{"email": p.Email}, nil)
+	confirmation = p.MailToken(t)
+	p.Must(t, http.StatusNoContent, http.MethodPost, "/v1/auth/confirm", Object{"token": confirmation, "password": p.Password, "name": p.Name}, nil)
+	return confirmation
+}
+
+// Login logs in, and retries while a server does not answer.
+func (p *Person) Login(t testing.TB) (got Tokens) {
+	t.Helper()
+	p.Access = ""
+	Eventually(t, Patience, p.Email+" logs in", func() error {
+		a, err := p.TryAsk(t, http.MethodPost, "/v1/auth/login", p.Credentials())
+		switch {
+		case err != nil:
+			return err
+		case a.Status != http.StatusOK:
+			return fmt.Errorf("%s", a)
+		}
+		return json.Unmarshal(a.Body, &got)
+	})
+	p.Keep(got)
+	return got
+}
+
+// Enrol sets up the second factor and returns the recovery codes.
+func (p *Person) Enrol(t testing.TB) (recovery []string) {
+	t.Helper()
+	var made struct{ Secret string }
+	p.Must(t, http.StatusOK, http.MethodPost, "/v1/auth/mfa/totp", nil, &made)
+	p.Seed = made.Secret
+	var got struct{ RecoveryCodes []string }
+	p.Must(t, http.StatusOK, http.MethodPost, "/v1/auth/mfa/totp/activate", Object{"code": p.code(time.Now())}, &got)
+	return got.RecoveryCodes
+}
+
+// NextCode returns the next period's code, which has not been used yet. Servers accept it, in case a clock is ahead.
+func (p *Person) NextCode() string { return p.code(time.Now().Add(30 * time.Second)) }
+
+var inLink = regexp.MustCompile(`#token=(\S+)`)
+
+// MailToken waits for a mail to the person, removes it from the outbox, and returns the token in it.
+func (p *Person) MailToken(t testing.TB) (text string) {
+	t.Helper()
+	Eventually(t, Patience, "a mail to "+p.Email, func() error {
+		files, err := filepath.Glob(filepath.Join(p.Outbox, "*.eml"))
+		if err != nil {
+			return err
+		}
+		slices.Sort(files)
+		for _, file := range files {
+			raw, err := os.ReadFile(file)
+			if err != nil {
+				return err
+			}
+			m, err := mail.ReadMessage(bytes.NewReader(raw))
+			if err != nil {
+				return err
+			}
+			if to, err := m.Header.AddressList("To"); err != nil || to[0].Address != p.Email {
+				continue
+			}
+			body, err := io.ReadAll(quotedprintable.NewReader(m.Body))
+			if err != nil {
+				return err
+			}
+			found := inLink.FindSubmatch(body)
+			if found == nil {
+				return fmt.Errorf("the mail has no token: %s", body)
+			}
+			text = string(found[1])
+			return os.Remove(file)
+		}
+		return errors.New("none")
+	})
+	return text
+}
+
+func (p *Person) code(at time.Time) string {
+	code, _ := totp.GenerateCode(p.Seed, at) // with an invalid seed, the server refuses the empty code
+	return code
+}

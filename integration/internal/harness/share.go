@@ -1,0 +1,33 @@
+package harness
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strconv"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
+)
+
+// served matches the number of partitions in the answer of a command processor's /readyz.
+var served = regexp.MustCompile(`"(\d+) partitions"`)
+
+// Shared returns an error until each command processor serves an equal share of all partitions.
+func Shared(t testing.TB, processors ...*Role) error {
+	all := Partitions * len(whole.Program().Names())
+	for _, r := range processors {
+		a, err := Ask(t.Context(), http.MethodGet, r.Ops+"/readyz", "")
+		if err != nil {
+			return err
+		}
+		m := served.FindSubmatch(a.Body)
+		if m == nil {
+			return fmt.Errorf("%s", a)
+		}
+		if n, err := strconv.Atoi(string(m[1])); err != nil || n != all/len(processors) { // some partitions still have to move
+			return fmt.Errorf("one processor serves %s of %d partitions", m[1], all)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/producer/processor"
+)
+
+// startProcessor starts the role command.
+func (p *Process) startProcessor(ctx context.Context) error {
+	c := &p.Settings.Processor
+	format, err := recordFormat(ctx, p.Settings, p.Program.Types)
+	if err != nil {
+		return err
+	}
+	cfg := processor.Config{
+		Kafka: p.Kafka, Prefix: p.Settings.General.Prefix, Types: p.Program.Types, TopicIDs: p.topicIDs, Dir: filepath.Join(p.Settings.General.Data, storesDir, p.Settings.General.Prefix),
+		Instance: c.Instance, SessionTimeout: c.SessionTimeout,
+		Workers: c.Workers, BatchRecords: c.BatchRecords, WindowCount: c.WindowCount, WindowAge: c.WindowAge, EventBytes: int(c.EventBytes),
+		RoundEvents: c.RoundEvents, CacheBytes: int(c.CacheBytes / 2), StoreCacheBytes: int64(c.CacheBytes / 2),
+		Authorize: p.authorizer(), Principals: p.commandKeys, Reject: c.Reject, Format: format,
+		Tracer: p.Tracer, Logger: p.Log, Hooks: p.metrics.hooks(p.Program.Names()),
+	}
+	proc, err := processor.NewProcessor(cfg)
+	if err != nil {
+		return err
+	}
+	p.Group.Go(lifecycle.Drain, "command processor", proc.Run)
+	p.Ops.Register(config.RoleCommand, func() (bool, string) { return processorReady(proc.Status()) })
+	return nil
+}
+
+// processorReady reports whether every worker has joined the group and all assigned partitions serve.
+func processorReady(parts []processor.Partition, joined bool, why error) (bool, string) {
+	if !joined && why != nil {
+		return false, "not in the group: " + why.Error()
+	}
+	if !joined {
+		return false, "waiting for the group to assign partitions"
+	}
+	for _, part := range parts {
+		if part.State != "serving" {
+			why := fmt.Sprintf("%s/%d is %s", part.Aggregate, part.Number, part.State)
+			if part.Err != nil {
+				why += ": " + part.Err.Error()
+			}
+			return false, why
+		}
+	}
+	return true, fmt.Sprintf("%d partitions", len(parts))
+}
+
+// answered is called when a command of this process has an outcome, or its caller stops waiting.
+func (p *Process) answered(aggregate string, took time.Duration, err error) {
+	p.metrics.answered(aggregate, took, err)
+	if err == nil {
+		p.flow.decided.Took(aggregate, took)
+	}
+}
+
+// startPublisher starts the publisher of commands. It is ready when outcomes are being read.
+func (p *Process) startPublisher(ctx context.Context) error {
+	p.connecting.Lock()
+	defer p.connecting.Unlock()
+	if p.publisher != nil {
+		return nil
+	}
+	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{Kafka: p.Kafka, Prefix: p.Settings.General.Prefix, Aggregates: p.Program.Names(), Answered: p.answered, Seen: p.flow.seen,
+		Tracer: p.Tracer, Logger: p.Log})
+	if err != nil {
+		return err
+	}
+	p.publisher = pub
+	p.Ops.Register("publisher", func() (bool, string) {
+		select {
+		case <-pub.Ready():
+			return true, ""
+		default:
+			return false, "outcomes are not being read yet"
+		}
+	})
+	return nil
+}
+
+func (p *Process) closePublisher() error {
+	p.connecting.Lock()
+	defer p.connecting.Unlock()
+	if p.publisher != nil {
+		p.publisher.Close()
+	}
+	return nil
+}

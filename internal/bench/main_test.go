@@ -1,9 +1,0 @@
-package bench
-
-import (
-	"testing"
-
-	"github.com/cqrsflow/cqrsflow/internal/pgtest"
-)
-
-func TestMain(m *testing.M) { pgtest.Main(m) }

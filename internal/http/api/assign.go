@@ -1,0 +1,56 @@
+package api
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+)
+
+// unitHeader names the customer that a command is for, if its body does not.
+const unitHeader = "Cqrs-Unit"
+
+// onlyOwn reports whether a principal is a customer, not someone who serves customers. Customers are always their own
+// unit; otherwise they could choose the variant that suits them best.
+func (a *API) onlyOwn(p principal.Principal, t *aggregates.Type) bool {
+	return a.cfg.Access != nil && p.Kind == principal.User && a.cfg.Access.Scope(p, t.Plural+".read") == policy.Own
+}
+
+// assign sets the variant of a command to the one that its unit sees. The signature covers the variant, so the command
+// must be signed afterwards. where names the header or field with the unit. An experiment never makes a command fail,
+// but a malformed unit is the caller's mistake.
+func (a *API) assign(ctx context.Context, s *submission, where, unit string) error {
+	if unit != "" {
+		if err := event.CheckStreamID(event.StreamID(unit)); err != nil {
+			return malformed(where, streamMessage(err))
+		}
+	}
+	if a.cfg.Assigner == nil || !a.cfg.Assigner.Tries(s.aggregate.Name) {
+		return nil
+	}
+	if who := principal.FromContext(ctx); a.onlyOwn(who, s.aggregate) {
+		unit = who.ID
+	}
+	units := Units{Stream: string(s.command.Stream), Customer: func() string { return cmp.Or(s.owner(), unit) }}
+	if p := principal.FromContext(ctx); p.Kind == principal.User {
+		units.User = p.ID
+	}
+	s.command.Variant = a.cfg.Assigner.Assign(s.aggregate.Name, units)
+	return nil
+}
+
+// owner returns the owner that the command's body gives the stream; empty if there is none, or if it is not a valid ID.
+func (s *submission) owner() string {
+	body, err := s.aggregate.Codec.DecodeCommand(s.command.Type, s.contentType, s.body)
+	if err != nil {
+		return ""
+	}
+	owner := s.aggregate.Owner(body)
+	if event.CheckStreamID(event.StreamID(owner)) != nil {
+		return ""
+	}
+	return owner
+}

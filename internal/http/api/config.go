@@ -1,0 +1,188 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+
+	oteltrace "go.opentelemetry.io/otel/trace"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// Commands publishes commands and returns their outcomes; *producer.Publisher implements it.
+type Commands interface {
+	// Publish returns once the command is durable.
+	Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (producer.Receipt, error)
+	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that
+	// the command was not published, producer.ErrPending that it was and has no outcome yet. After any other
+	// event.ErrOutcomeUnknown it may have been published.
+	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	// Await also waits for what follows from the command: see producer.Publisher.
+	Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error)
+	// Enqueue returns before the command is durable; commands of one stream keep their order. Unless it fails, it calls
+	// done once, from another goroutine, with what Do would have returned.
+	Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error
+	// Sent returns a published command by its place in the log, or event.ErrNotFound.
+	Sent(ctx context.Context, aggregate string, partition int32, offset int64) (*producer.Sent, error)
+}
+
+// Progress reports how far a read model is.
+type Progress = reads.Progress
+
+// History reads streams; *query.History implements it.
+type History interface {
+	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]reads.Event, bool, error)
+	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
+	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int) ([]event.Outcome, bool, error)
+	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
+	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
+	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
+	State(ctx context.Context, aggregate string, stream event.StreamID, at reads.At) (aggregates.Snapshot, error)
+}
+
+// Parked reports which streams a projection has parked; *query.History implements it.
+type Parked interface {
+	ParkedStream(ctx context.Context, projection, aggregate string, stream event.StreamID) (bool, error)
+}
+
+// Topics names the topics of an aggregate type.
+type Topics struct {
+	Type                       *aggregates.Type
+	Commands, Events, Outcomes string
+}
+
+// Config configures an API. Parts that are nil have no endpoints; at least one must be set.
+type Config struct {
+	// Aggregates are the registered types. Required.
+	Aggregates []*aggregates.Type
+	// Topics are described by the AsyncAPI document; without any, there is no such document.
+	Topics   []Topics
+	Commands Commands
+	// Authenticate finds the principal of a request to an operation that needs a token. An error that wraps
+	// event.ErrUnavailable means that it cannot be found at present, any other that the request is not authenticated.
+	// If nil, the principal is the one in the request's context.
+	Authenticate Authenticate
+	// ForeignLogin tells that Authenticate is that of another program, which may want something else than an access token.
+	ForeignLogin bool
+	// Access decides who may do and see what. If nil, everyone may do and see everything.
+	Access Access
+	// Partitions returns the number of partitions that an aggregate type's topics have. Positions in other partitions are
+	// refused; if nil, none are.
+	Partitions func(aggregate string) int32
+	History    History
+	// Lists are the aggregate types with a list of their streams.
+	Lists []Listed
+	// Own are the queries that a program adds.
+	Own []Own
+	// Composites are the routes of a program whose responses are composed of others.
+	Composites []compose.Route
+	// Pipeline reports on all processes.
+	Pipeline Pipeline
+	Extensions
+	// Reactions returns the IDs of the commands that reactors may have sent for an event; nil if there are no reactors.
+	Reactions func(e *event.Envelope) []string
+	// Models are further read models in Postgres, including those of Lists and Own.
+	Models []reads.Model
+	// Parked is required if anything is read from SQL.
+	Parked Parked
+	// Progress has every read model that is read or can be waited for, by the projection's name.
+	Progress map[string]Progress
+	// WaitFor has the read models behind each word of Cqrs-Wait-For: by default sql, history and, if a list can be
+	// searched, search. Read models without Progress count as behind.
+	WaitFor map[string][]string
+	// Signer signs commands, as the request's principal (principal.FromContext) instead of its own. If nil, no command is
+	// signed; those of anonymous callers never are.
+	Signer *principal.Signer
+	// Comments has the comments of a program's own schemas, by the full name of the message or field, for the documents.
+	Comments map[string]string
+	// MaxBody limits the body of a command, MaxBatchBody that of a batch, in bytes. The defaults are 1 MiB and 16 MiB.
+	MaxBody, MaxBatchBody int64
+	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
+	Tracer oteltrace.Tracer
+	// Logger defaults to slog.Default().
+	Logger *slog.Logger
+}
+
+// ReadPostgres sets what is read from Postgres for all aggregates: the history, and the progress of all read models.
+func (c *Config) ReadPostgres(pool pgschema.DB, w *reads.Waiter) {
+	h := reads.NewHistory(pool, c.Aggregates...)
+	c.History, c.Parked = h, h
+	c.follow(w, slices.Concat([]reads.Model{reads.HistoryModel}, c.Models, c.MoreModels)...)
+	for _, l := range c.Lists {
+		c.Progress[l.States.Model(true).Name] = l.States.Searched(w) // of an index, or of the rows again
+	}
+}
+
+func (c *Config) follow(w *reads.Waiter, models ...reads.Model) {
+	if c.Progress == nil {
+		c.Progress = map[string]Progress{}
+	}
+	for _, m := range models {
+		c.Progress[m.Name] = w.Of(m)
+	}
+}
+
+func (c *Config) validate() error {
+	c.MaxBody = cmp.Or(c.MaxBody, 1<<20)
+	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, 16<<20)
+	if c.Logger == nil {
+		c.Logger = slog.Default()
+	}
+	if c.WaitFor == nil {
+		var sql []string
+		for _, m := range slices.Concat(c.MoreModels, c.Models) {
+			sql = append(sql, m.Name)
+		}
+		c.WaitFor = map[string][]string{"sql": sql, "history": {reads.HistoryModel.Name}}
+		for _, l := range c.Lists {
+			if len(l.Texts) > 0 {
+				c.WaitFor["search"] = append(c.WaitFor["search"], l.States.Model(true).Name)
+			}
+		}
+	}
+	bad := func(format string, args ...any) error {
+		return fmt.Errorf("%w: api: "+format, append([]any{event.ErrConfig}, args...)...)
+	}
+	switch {
+	case len(c.Aggregates) == 0:
+		return bad("Aggregates is empty")
+	case c.MaxBody < 1:
+		return bad("MaxBody is %d; it must be at least 1", c.MaxBody)
+	case c.MaxBatchBody < c.MaxBody:
+		return bad("MaxBatchBody is %d; it must be at least MaxBody, %d", c.MaxBatchBody, c.MaxBody)
+	case c.Parked == nil && (len(c.Lists) > 0 || c.History != nil):
+		return bad("Parked is missing")
+	}
+	needed := map[string]bool{reads.HistoryModel.Name: c.History != nil}
+	for _, l := range c.Lists {
+		needed[l.States.Model(false).Name], needed[l.States.Model(true).Name] = true, true
+	}
+	for _, o := range c.Own {
+		needed[o.Reads.Name] = true
+	}
+	any := c.Commands != nil
+	for name, there := range needed {
+		any = any || there
+		if there && c.Progress[name] == nil {
+			return bad("Progress of %s is missing", name)
+		}
+	}
+	if !any {
+		return bad("there is nothing to serve")
+	}
+	return nil
+}
+
+func (a *API) waitNames() []string {
+	return slices.Sorted(maps.Keys(a.cfg.WaitFor))
+}

@@ -1,0 +1,199 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+)
+
+// Facet is a value and the number of streams that have it.
+type Facet struct {
+	Value string `json:"value"`
+	Count int64  `json:"count"`
+}
+
+// Principal is the sender of a request.
+type Principal struct {
+	Kind  string   `json:"kind" doc:"user or service; empty if callers are not authenticated." example:"user"`
+	ID    string   `json:"id" doc:"The user's ID, which is the owner of what belongs to them."`
+	Roles []string `json:"roles" nullable:"false"`
+}
+
+// Event is an event of a stream.
+type Event struct {
+	ID            string          `json:"id" doc:"Stream ID and sequence."`
+	Type          string          `json:"type" doc:"Type of data."`
+	Recorded      string          `json:"recordedType,omitempty" doc:"The older type that the event was recorded as, if data has been upcast to the current one."`
+	Sequence      int64           `json:"sequence" doc:"Version of the stream after the event, from 1."`
+	Time          string          `json:"time" format:"date-time" doc:"When the event happened."`
+	RecordedTime  string          `json:"recordedTime" format:"date-time" doc:"When it was appended."`
+	CausationID   string          `json:"causationId,omitempty" doc:"ID of the command that caused it."`
+	CorrelationID string          `json:"correlationId,omitempty"`
+	Principal     string          `json:"principal,omitempty" doc:"Who sent the command."`
+	Assignment    *Assignment     `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
+	Position      string          `json:"position" doc:"What to send as Cqrs-After." example:"order/3@1024"`
+	Data          json.RawMessage `json:"data" doc:"The event's body; null if this version of the server cannot read it, or its type is retired."`
+	Retired       bool            `json:"retired,omitempty" doc:"True if events of this type mean nothing any more."`
+	Problem       *Problem        `json:"problem,omitempty" doc:"Why data is null."`
+}
+
+// Assignment is the variant of an experiment that decided a command.
+type Assignment struct {
+	Experiment string `json:"experiment" doc:"The experiment." example:"shipping"`
+	Variant    string `json:"variant" example:"v2"`
+	Unit       string `json:"unit,omitempty" doc:"The customer, stream or user that sees the variant." example:"ada"`
+}
+
+// assignmentOf parses a record's assignment; nil if it has none.
+func assignmentOf(text string) *Assignment {
+	a, ok := event.ParseAssignment(text)
+	if !ok {
+		return nil
+	}
+	return &Assignment{Experiment: a.Experiment, Variant: a.Variant, Unit: a.Unit}
+}
+
+// EventRef names an event that a command appended.
+type EventRef struct {
+	Type     string `json:"type" example:"order.v1.OrderPlaced"`
+	Sequence int64  `json:"sequence" doc:"Version of the stream after the event."`
+}
+
+// Accepted is the answer to an accepted command.
+type Accepted struct {
+	CommandID string          `json:"commandId"`
+	Outcome   string          `json:"outcome" enum:"accepted"`
+	Version   int64           `json:"version" doc:"Version of the aggregate after the command."`
+	Position  string          `json:"position,omitempty" doc:"What to send as Cqrs-After." example:"order/3@1024"`
+	Events    []EventRef      `json:"events" doc:"The events that were appended; empty if there was nothing to do." nullable:"false"`
+	State     json.RawMessage `json:"state" doc:"State of the aggregate after the command; null if the caller may not read it, and with Prefer: return=minimal. A state that is too large for Kafka (processor.event_bytes, 900 KiB by default) is read from the history, and is null if that is late."`
+	Awaited   *Awaited        `json:"awaited,omitempty" doc:"The event that Cqrs-Await has waited for."`
+	Sent      *Sent           `json:"sent,omitempty" doc:"The command itself, where content=true asked for it."`
+	Behind    []string        `json:"behind,omitempty" doc:"Those of Cqrs-Wait-For that did not apply the command in time." enum:"sql,search,history"`
+	Status    int             `json:"status,omitempty" doc:"The HTTP status code; only in answers to batches."`
+}
+
+// Sent is a command as its sender published it.
+type Sent struct {
+	Type          string          `json:"type" example:"order.v1.ShipOrder"`
+	Time          string          `json:"time" format:"date-time" doc:"When it was published."`
+	Principal     string          `json:"principal,omitempty" doc:"Who sent it." example:"user:u-1"`
+	CorrelationID string          `json:"correlationId,omitempty"`
+	Data          json.RawMessage `json:"data" doc:"Its body."`
+}
+
+// Awaited is an event that followed from a command, in the same stream or in another one.
+type Awaited struct {
+	Aggregate string `json:"aggregate" doc:"The type of the event's stream." example:"customer"`
+	Stream    string `json:"stream" doc:"The ID of the event's stream." example:"ada"`
+	EventRef
+	Position string          `json:"position" doc:"What to send as Cqrs-After to see the event; Cqrs-Position includes it." example:"customer/3@1024"`
+	Data     json.RawMessage `json:"data" doc:"The event's body; null if the caller may not see the history of its stream."`
+	State    json.RawMessage `json:"state" doc:"State of that stream after the event's command; null with Prefer: return=minimal."`
+}
+
+// Pending is the answer to a command that has no outcome yet.
+type Pending struct {
+	CommandID string `json:"commandId"`
+}
+
+// StateAt is the state of an aggregate at some version.
+type StateAt struct {
+	Version    int64           `json:"version" doc:"Version of the last event that the state includes."`
+	RecordedAt string          `json:"recordedAt" format:"date-time" doc:"When that event was appended."`
+	State      json.RawMessage `json:"state"`
+}
+
+// null is the state of an aggregate that does not exist, or that the caller may not read.
+var null = json.RawMessage("null")
+
+// StateJSON renders what the outside sees of an aggregate's state (aggregates.Type's View), with the ID and the version; null
+// at version 0, and for a stream that is not shown. Rows of lists look the same, so that tools can compare the two.
+func StateJSON(t *aggregates.Type, id event.StreamID, v event.Version, state any) (json.RawMessage, error) {
+	if v == 0 {
+		return null, nil
+	}
+	view := t.View(state)
+	if view == nil {
+		return null, nil
+	}
+	body, err := t.Codec.JSON(view)
+	if err != nil {
+		return nil, fmt.Errorf("state of %s/%s: %w", t.Name, id, err)
+	}
+	return withIdentity(id, v, body), nil
+}
+
+// withIdentity puts the ID and the version before the fields of a state.
+func withIdentity(id event.StreamID, v event.Version, body []byte) json.RawMessage {
+	out := []byte(`{"id":"` + string(id) + `","version":`) // nothing in a stream ID needs escaping
+	out = strconv.AppendInt(out, int64(v), 10)
+	rest := body[1:] // after the {
+	if len(rest) > 1 {
+		out = append(out, ',')
+	}
+	return append(out, rest...)
+}
+
+// stamp formats a time with microseconds, the precision of the read models, so that an order looks the same wherever it
+// comes from.
+func stamp(t time.Time) string { return t.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano) }
+
+// EventList is a page of events.
+type EventList struct {
+	Items  []Event `json:"items" doc:"Oldest first." nullable:"false"`
+	Cursor string  `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
+}
+
+// CommandList is a page of commands.
+type CommandList struct {
+	Items  []Attempt `json:"items" doc:"Latest first." nullable:"false"`
+	Cursor string    `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
+}
+
+// Attempt is a command that was sent, with its outcome.
+type Attempt struct {
+	CommandID     string      `json:"commandId"`
+	Command       string      `json:"command,omitempty" doc:"The command's type; absent if it appended events, which show what it did." example:"order.v1.ShipOrder"`
+	Outcome       string      `json:"outcome" enum:"accepted,rejected,conflict,denied,invalid"`
+	Code          string      `json:"code,omitempty" doc:"Why it was not accepted." example:"order_not_paid"`
+	Detail        string      `json:"detail,omitempty" doc:"The same, in words."`
+	Version       int64       `json:"version" doc:"Version of the aggregate after the command, or the version that refused it."`
+	RecordedTime  string      `json:"recordedTime" format:"date-time"`
+	Principal     string      `json:"principal,omitempty" doc:"Who sent the command."`
+	CorrelationID string      `json:"correlationId,omitempty"`
+	Assignment    *Assignment `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
+	Events        []EventRef  `json:"events" doc:"The events that the command appended." nullable:"false"`
+}
+
+// eventOf renders an event. An event that cannot be read gets a Problem, so that the others can still be shown.
+func eventOf(t *aggregates.Type, e *reads.Event) Event {
+	out := Event{ID: e.ID(), Type: e.Type, Sequence: int64(e.Version), Time: stamp(e.Time), RecordedTime: stamp(e.RecordedTime),
+		CausationID: e.CausationID, CorrelationID: e.CorrelationID, Principal: e.Principal, Assignment: assignmentOf(e.Variant), Position: e.Position().String(), Data: null}
+	if e.Err != nil {
+		out.Problem = problem(codeUndecodable, fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", e.Type))
+		return out
+	}
+	if out.Retired = e.Body == nil; out.Retired {
+		return out
+	}
+	if m, ok := e.Body.(proto.Message); ok {
+		if current := string(m.ProtoReflect().Descriptor().FullName()); current != e.Type {
+			out.Type, out.Recorded = current, e.Type
+		}
+	}
+	data, err := t.Codec.JSON(e.Body)
+	if err != nil {
+		out.Problem = problem(codeUndecodable, fmt.Sprintf("The event, which has the type %s, has a value that JSON cannot express.", e.Type))
+		return out
+	}
+	out.Data = data
+	return out
+}

@@ -1,0 +1,446 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
+	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+var start = time.Date(2026, 1, 31, 12, 0, 0, 123456000, time.UTC)
+
+func types(t testing.TB) []*aggregates.Type {
+	t.Helper()
+	o, err := order.Aggregate.Type()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := customer.Aggregate.Type()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// An aggregate for which this package has no code of its own.
+	a, err := account.Aggregate.With(decider.Handle(account.Deposit)).Type()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []*aggregates.Type{o, c, a}
+}
+
+// processor decides commands in memory, as far as the tests of answers need it.
+type processor struct {
+	types map[string]*aggregates.Type
+	// override, if set, answers instead.
+	override func(c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	// sent is the only command in the log, at an offset.
+	sent *struct {
+		producer.Sent
+		at int64
+	}
+	// follow are the outcomes that follow from each accepted command.
+	follow []event.Outcome
+
+	mu struct {
+		sync.Mutex
+		offset    int64
+		streams   map[string]aggregates.Snapshot
+		known     map[string]event.Outcome
+		published []event.Command
+	}
+}
+
+func newProcessor(all []*aggregates.Type) *processor {
+	p := &processor{types: map[string]*aggregates.Type{}}
+	for _, t := range all {
+		p.types[t.Name] = t
+	}
+	p.mu.streams, p.mu.known = map[string]aggregates.Snapshot{}, map[string]event.Outcome{}
+	return p
+}
+
+func (p *processor) Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (producer.Receipt, error) {
+	_, err := p.Do(ctx, c, aggregate, contentType, body)
+	return producer.Receipt{CommandID: c.ID}, err
+}
+
+func (p *processor) Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error {
+	o, err := p.Do(ctx, c, aggregate, contentType, body)
+	go done(o, err)
+	return nil
+}
+
+func (p *processor) Sent(_ context.Context, _ string, _ int32, offset int64) (*producer.Sent, error) {
+	if p.sent == nil || offset != p.sent.at {
+		return nil, event.ErrNotFound
+	}
+	return &p.sent.Sent, nil
+}
+
+func (p *processor) Do(_ context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.published = append(p.mu.published, c)
+	if p.override != nil {
+		return p.override(c, aggregate, contentType, body)
+	}
+	t := p.types[aggregate]
+	p.mu.offset++
+	o := event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Accepted, CommandOffset: p.mu.offset}
+	key := aggregate + "/" + string(c.Stream)
+	s, ok := p.mu.streams[key]
+	if !ok {
+		s = t.Begin()
+	}
+	decoded, err := t.Codec.DecodeCommand(c.Type, contentType, body)
+	if err != nil {
+		return o, err
+	}
+	if fields := t.Codec.ValidateCommand(decoded); len(fields) > 0 {
+		o.Kind, o.Code, o.Message, o.Fields = event.Invalid, "invalid_command", "the command breaks the rules of its schema", fields
+		return o, nil
+	}
+	if first, ok := p.mu.known[key+"/"+c.ID]; ok {
+		o = first
+		o.Replayed = true
+	} else if c.ExpectedVersion != nil && *c.ExpectedVersion != s.Version {
+		o.Kind, o.Code, o.Message = event.Conflict, "version_conflict", "expected another version"
+	} else if s, err = p.decide(t, c, decoded, s, &o); err != nil {
+		return o, err
+	}
+	p.mu.streams[key] = s
+	o.Version = s.Version
+	if s.Version > 0 && c.ReturnState {
+		o.State, err = t.Codec.EncodeState(nil, s.State)
+	}
+	if o.Kind == event.Accepted {
+		p.mu.known[key+"/"+c.ID] = o
+	}
+	return o, err
+}
+
+// Await answers with the outcomes in follow, like a publisher that finds them.
+func (p *processor) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
+	if first, err = p.Do(ctx, c, aggregate, contentType, body); err != nil || first.Kind != event.Accepted {
+		return first, last, err
+	}
+	for _, o := range p.follow {
+		if u.Sees(ctx, o) {
+			return first, o, nil
+		}
+	}
+	return first, last, event.ErrOutcomeUnknown
+}
+
+func (p *processor) decide(t *aggregates.Type, c event.Command, body any, s aggregates.Snapshot, o *event.Outcome) (aggregates.Snapshot, error) {
+	c.Time, c.RecordedTime = start, start
+	events, err := t.Decide(c, body, s.State)
+	var rejection *event.Rejection
+	if errors.As(err, &rejection) {
+		o.Kind, o.Code, o.Message = event.Rejected, rejection.Code, rejection.Message
+		return s, nil
+	} else if err != nil {
+		return s, err
+	}
+	for _, e := range events {
+		typ, _, _, err := t.Codec.EncodeEvent(nil, e)
+		if err != nil {
+			return s, err
+		}
+		s.State, s.Version = t.Evolve(s.State, e), s.Version+1
+		o.Events = append(o.Events, event.Ref{Type: typ, Version: s.Version})
+	}
+	o.Position = event.Position{Aggregate: t.Name, Partition: 3, Offset: p.mu.offset}
+	return s, nil
+}
+
+// readModel is a read model whose progress a test sets.
+type readModel struct {
+	through []event.Position
+	err     error
+	asked   []event.Position
+	within  time.Duration
+}
+
+func (m *readModel) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
+	m.asked = after
+	if deadline, ok := ctx.Deadline(); ok {
+		m.within = time.Until(deadline)
+	}
+	return m.through, m.err
+}
+
+// rows is a list that a test fills.
+type rows struct {
+	model reads.Model
+	// indexed is set if another read model finds words.
+	indexed bool
+	one     map[event.StreamID]reads.State
+	owner   string // of all of them
+	found   reads.Found
+	err     error
+	// filter and asked are the latest requests.
+	filter reads.StateFilter
+	asked  string
+}
+
+func (r *rows) Model(search bool) reads.Model {
+	m := r.model
+	if search && r.indexed {
+		m.Name += "_search"
+	}
+	return m
+}
+
+func (*rows) Searched(*reads.Waiter) Progress { return nil }
+
+func (*rows) Sorts() []string { return []string{"createdAt", "id", "total"} }
+
+func (r *rows) Get(_ context.Context, id event.StreamID, owner string) (reads.State, error) {
+	r.asked = owner
+	if s, ok := r.one[id]; ok && (owner == "" || owner == r.owner) || r.err != nil {
+		return s, r.err
+	}
+	return reads.State{}, event.ErrNotFound
+}
+
+func (r *rows) List(_ context.Context, f reads.StateFilter) (reads.Found, error) {
+	r.filter = f
+	return r.found, r.err
+}
+
+// listOf returns the list of a type.
+func listOf(t testing.TB, typ *aggregates.Type, o collection.Options, r *rows) Listed {
+	t.Helper()
+	c, err := collection.New(typ, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.model, r.one = reads.Model{Name: c.Name(), Aggregates: []string{typ.Name}}, map[event.StreamID]reads.State{}
+	return Listed{c, r}
+}
+
+// salesOf returns the query of the shop's sales. Without a pool, there are none.
+func salesOf(pool pgschema.DB) Own {
+	q := reads.OperationOf(sales.ByDay)
+	return Own{Operation: q, Reads: salesModel, Action: "daily_sales.read", Answer: func(ctx context.Context, r *query.Request) (any, error) {
+		if pool.Pool == nil {
+			return sales.Days{Items: []sales.Day{}}, nil
+		}
+		return q.Run(ctx, pool, r)
+	}}
+}
+
+var salesModel = reads.Model{Name: "daily_sales", Aggregates: []string{"order"}}
+
+type parked map[event.StreamID]bool
+
+func (p parked) ParkedStream(_ context.Context, _, _ string, stream event.StreamID) (bool, error) {
+	return p[stream], nil
+}
+
+type history struct {
+	events   []reads.Event
+	more     bool
+	after    event.Version
+	related  []string // the latest request: correlation ID, cursor, aggregate types
+	outcome  event.Outcome
+	snapshot aggregates.Snapshot
+	at       reads.At
+	err      error
+}
+
+func (h *history) Events(_ context.Context, _ string, _ event.StreamID, after event.Version, _ int) ([]reads.Event, bool, error) {
+	h.after = after
+	return h.events, h.more, h.err
+}
+
+func (h *history) Outcomes(_ context.Context, _ string, _ event.StreamID, kinds []event.Kind, before int64, limit int) (out []event.Outcome, more bool, err error) {
+	o := h.outcome
+	if h.err != nil || kinds != nil && !slices.Contains(kinds, o.Kind) || before <= o.CommandOffset {
+		return nil, false, h.err
+	}
+	return []event.Outcome{o}, limit == 1, nil
+}
+
+func (h *history) Outcome(context.Context, string, event.StreamID, string, string) (event.Outcome, error) {
+	return h.outcome, h.err
+}
+
+func (h *history) RefusedCommands(_ context.Context, id string, _ []string) ([]event.Outcome, error) {
+	if h.outcome.CommandID != id || h.outcome.Kind == event.Accepted {
+		return nil, nil
+	}
+	return []event.Outcome{h.outcome}, nil
+}
+
+func (h *history) Related(_ context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error) {
+	h.related = append([]string{correlation, cursor}, aggregates...)
+	return reads.Page[reads.Event]{Items: h.events, Cursor: "next"}, h.err
+}
+
+func (h *history) Followed(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
+	return nil, h.err
+}
+
+func (h *history) State(_ context.Context, _ string, _ event.StreamID, at reads.At) (aggregates.Snapshot, error) {
+	h.at = at
+	return h.snapshot, h.err
+}
+
+// fixture is an API with fakes behind it.
+type fixture struct {
+	t         testing.TB
+	api       *API
+	log       *bytes.Buffer
+	processor *processor
+	orders    *rows
+	customers *rows
+	history   *history
+	parked    parked
+	models    map[string]*readModel
+}
+
+func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
+	t.Helper()
+	all := types(t)
+	f := &fixture{t: t, log: &bytes.Buffer{}, processor: newProcessor(all), orders: &rows{indexed: true}, customers: &rows{}, history: &history{}, parked: parked{}, models: map[string]*readModel{}}
+	progress := map[string]Progress{}
+	for _, name := range []string{"orders", "customers", "daily_sales", "history", "experiments", "orders_search"} {
+		f.models[name] = &readModel{}
+		progress[name] = f.models[name]
+	}
+	cfg := Config{Aggregates: all, Commands: f.processor, Partitions: func(string) int32 { return 12 }, Own: []Own{salesOf(pgschema.DB{})}, History: f.history, Parked: f.parked, Progress: progress,
+		Lists:  []Listed{listOf(t, all[0], shopparts.Orders, f.orders), listOf(t, all[1], shopparts.Customers, f.customers)},
+		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+	cfg.Comments = shopparts.Comments()
+	cfg.Models = []reads.Model{f.orders.model, f.customers.model, salesModel}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	a, err := undocumented(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.api = a
+	return f
+}
+
+// documented is a fixture that serves its documentation, too. Building that takes longer than everything else.
+func documented(t testing.TB) *fixture {
+	t.Helper()
+	f := newFixture(t)
+	if err := f.api.document(); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+// reply is an answer that has been read.
+type reply struct {
+	t      testing.TB
+	status int
+	header http.Header
+	body   string
+}
+
+// do sends a request. Headers are alternating names and values; an empty value removes the header.
+func (f *fixture) do(method, path, body string, headers ...string) reply {
+	f.t.Helper()
+	var content io.Reader
+	if body != "" {
+		content = strings.NewReader(body)
+	}
+	r := httptest.NewRequest(method, path, content)
+	if body != "" {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	for i := 0; i+1 < len(headers); i += 2 {
+		if headers[i+1] == "" {
+			r.Header.Del(headers[i])
+		} else {
+			r.Header.Set(headers[i], headers[i+1])
+		}
+	}
+	return f.send(r)
+}
+
+func (f *fixture) send(r *http.Request) reply {
+	f.t.Helper()
+	w := httptest.NewRecorder()
+	f.api.ServeHTTP(w, r)
+	res := w.Result()
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return reply{t: f.t, status: res.StatusCode, header: res.Header, body: string(text)}
+}
+
+// masked returns the body as indented JSON, with what differs between runs replaced.
+func (r reply) masked() string {
+	r.t.Helper()
+	var v any
+	if err := json.Unmarshal([]byte(r.body), &v); err != nil {
+		r.t.Fatalf("the body is not JSON: %v\n%s", err, r.body)
+	}
+	if m, ok := v.(map[string]any); ok && m["traceId"] != nil {
+		m["traceId"] = "TRACE"
+	}
+	b, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return string(b)
+}
+
+// problem checks that the answer is a complete problem, and returns it.
+func (r reply) problem() Problem {
+	r.t.Helper()
+	if got := r.header.Get("Content-Type"); got != "application/problem+json" {
+		r.t.Errorf("the content type of a %d is %q", r.status, got)
+	}
+	var p Problem
+	d := json.NewDecoder(strings.NewReader(r.body))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&p); err != nil {
+		r.t.Fatalf("not a problem: %v\n%s", err, r.body)
+	}
+	if p.Status != r.status || p.Type == "" || p.Title == "" || p.Code == "" || len(p.TraceID) != 32 || !strings.HasPrefix(p.Instance, "/") {
+		r.t.Errorf("the problem is incomplete: status %d, %s", r.status, r.body)
+	}
+	return p
+}
+
+func (r reply) want(status int) reply {
+	r.t.Helper()
+	if r.status != status {
+		r.t.Fatalf("the status is %d, not %d: %s", r.status, status, r.body)
+	}
+	return r
+}
+
+const placeBody = `{"customer":"c1","lines":[{"sku":"cd","name":"A CD","quantity":2,"price":{"amount":"5.5","currency":"USD"}}],"notes":"Wrap it."}`

@@ -1,0 +1,247 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/words"
+)
+
+// States reads the read model of a list; *query.States implements it.
+type States interface {
+	// Model is the read model to wait for, with or without words to find.
+	Model(search bool) reads.Model
+	// Searched tells how far Model(true) is.
+	Searched(w *reads.Waiter) Progress
+	// Get finds a stream. If owner is not empty, it finds only that owner's streams.
+	Get(ctx context.Context, id event.StreamID, owner string) (reads.State, error)
+	List(ctx context.Context, f reads.StateFilter) (reads.Found, error)
+	// Sorts returns what List can sort by.
+	Sorts() []string
+}
+
+// Listed is an aggregate type with a list of its streams.
+type Listed struct {
+	*collection.Collection
+	States States
+}
+
+// StateList is a page of streams' states.
+type StateList struct {
+	Items  []json.RawMessage  `json:"items" nullable:"false"`
+	Total  *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
+	More   bool               `json:"more,omitempty" doc:"True if there are more than total."`
+	Facets map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
+	// Highlights are by the stream's ID and the name of the text.
+	Highlights map[string]map[string][]string `json:"highlights,omitempty" doc:"By item and field, the passages in which words were found, as HTML: matches are in <em>, everything else is escaped."`
+	Cursor     string                         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
+}
+
+// routeLists adds GET /v1/{plural} and /v1/{plural}/{id} of the aggregate types that have a list.
+func (a *API) routeLists() {
+	for _, l := range a.cfg.Lists {
+		path := "/v1/" + l.Type.Plural
+		a.routes = append(a.routes,
+			route{method: http.MethodGet, path: path, query: l.params(), describe: l.describeList, handle: func(c *call) error { return a.listStates(c, l) }},
+			route{method: http.MethodGet, path: path + "/{id}", describe: l.describeOne, handle: func(c *call) error { return a.getOne(c, l) }})
+	}
+}
+
+func (a *API) getOne(c *call, l Listed) error {
+	owner, err := a.owner(c, l.Type.Plural+".read")
+	if err != nil {
+		return err
+	}
+	ctx, cancel, err := a.caughtUp(c, l.States.Model(false))
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	s, err := l.States.Get(ctx, c.stream, owner)
+	if err != nil && owner != "" { // do not reveal that it is someone else's, or parked
+		return err
+	}
+	if err != nil {
+		return a.absent(ctx, c, l.Name(), l.Type.Name, err)
+	}
+	c.stale(s.Parked)
+	return c.writeTagged(versionTag(s.Version), l.item(s))
+}
+
+// findStates returns the page of a list that the request's parameters select.
+func (a *API) findStates(c *call, l Listed, count bool) (reads.Found, error) {
+	p := c.params
+	f := reads.StateFilter{Where: l.conditions(p), Sort: p.text("sort"), Limit: p.limit(), Cursor: p.text("cursor"), Count: count}
+	for _, name := range p.manyOf("facets", l.facets()...) {
+		f.Facets = append(f.Facets, l.Fields[slices.IndexFunc(l.Fields, func(f collection.Field) bool { return f.Name == name })])
+	}
+	var err error
+	if f.Words, err = words.Parse(p.text("q")); err != nil {
+		return reads.Found{}, unreadableWords(err)
+	}
+	if f.Sort == "" && len(f.Words) == 0 {
+		f.Sort = "-" + collection.CreatedAt
+	}
+	if err := p.err(); err != nil {
+		return reads.Found{}, err
+	}
+	if f.Owner, err = a.owner(c, l.Type.Plural+".read"); err != nil {
+		return reads.Found{}, err
+	}
+	if f.After, err = a.positions(c.r.Header); err != nil {
+		return reads.Found{}, err
+	}
+	ctx, cancel, err := a.caughtUp(c, l.States.Model(len(f.Words) > 0))
+	if err != nil {
+		return reads.Found{}, err
+	}
+	defer cancel()
+	return l.States.List(ctx, f)
+}
+
+func (a *API) listStates(c *call, l Listed) error {
+	rows, err := a.findStates(c, l, true)
+	if err != nil {
+		return err
+	}
+	list := StateList{Items: make([]json.RawMessage, 0, len(rows.Items)), Cursor: rows.Cursor}
+	if c.params.values.Get("cursor") == "" {
+		list.Total, list.More, list.Facets = &rows.Total, rows.More, facetsOf(rows.Facets)
+	}
+	for _, s := range rows.Items {
+		list.Items = append(list.Items, l.item(s))
+		if len(s.Highlights) > 0 {
+			if list.Highlights == nil {
+				list.Highlights = map[string]map[string][]string{}
+			}
+			list.Highlights[s.ID] = s.Highlights
+		}
+		c.stale(s.Parked)
+	}
+	return c.writeTagged("", list)
+}
+
+// unreadableWords returns a 400 for words that cannot be searched for.
+func unreadableWords(err error) *Problem {
+	p := unreadable(err)
+	p.Errors = []event.FieldError{{Field: "q", Message: p.Detail}}
+	return p
+}
+
+func facetsOf(found map[string][]reads.Facet) map[string][]Facet {
+	if len(found) == 0 {
+		return nil
+	}
+	out := map[string][]Facet{}
+	for name, counts := range found {
+		out[name] = make([]Facet, 0, len(counts))
+		for _, f := range counts {
+			out[name] = append(out[name], Facet{Value: f.Value, Count: f.Count})
+		}
+	}
+	return out
+}
+
+// facets returns the fields whose values can be counted: all but times and fractions, which hardly repeat.
+func (l Listed) facets() []string {
+	var out []string
+	for _, f := range l.Fields {
+		if f.Kind != collection.Time && f.Kind != collection.Float && f.Kind != collection.Money {
+			out = append(out, f.Name)
+		}
+	}
+	return out
+}
+
+// item renders a state as everywhere else, with the times of its first and latest event unless it has fields of the
+// same names.
+func (l Listed) item(s reads.State) json.RawMessage {
+	body := bytes.TrimPrefix(s.JSON, []byte("{"))
+	for _, t := range []struct{ name, value string }{{collection.UpdatedAt, stamp(s.Updated)}, {collection.CreatedAt, stamp(s.Created)}} {
+		if l.Has(t.name) {
+			continue
+		}
+		comma := ","
+		if len(body) < 2 {
+			comma = ""
+		}
+		body = append([]byte(`"`+t.name+`":"`+t.value+`"`+comma), body...)
+	}
+	return withIdentity(event.StreamID(s.ID), s.Version, append([]byte("{"), body...))
+}
+
+// conditions reads the parameters that filter the list.
+func (l Listed) conditions(p *params) []reads.Condition {
+	var out []reads.Condition
+	for _, f := range l.Fields {
+		for _, param := range f.Params() {
+			if !p.has(param.Name) {
+				continue
+			}
+			c := reads.Condition{Field: f, Compare: param.Compare}
+			switch f.Kind {
+			case collection.Text:
+				c.Value = p.text(param.Name)
+			case collection.Enum:
+				c.Value = p.oneOf(param.Name, enumWords(f)...)
+			case collection.Bool:
+				c.Value = p.oneOf(param.Name, "true", "false") == "true"
+			case collection.Integer:
+				c.Value = p.integer(param.Name)
+			case collection.Float:
+				c.Value = p.float(param.Name)
+			case collection.Money:
+				c.Value = p.amount(param.Name)
+			case collection.Time:
+				from, before := p.span(param.Name)
+				c.Value = from
+				if param.Compare == "<=" { // the day, or the microsecond, is included
+					c.Compare, c.Value = "<", before
+				}
+			}
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+func enumWords(f collection.Field) []string {
+	var out []string
+	for _, v := range enum(f.Schema.Enum()).Enum {
+		out = append(out, v.(string))
+	}
+	return out
+}
+
+// integer returns a whole number in the range of any protobuf type.
+func (p *params) integer(name string) string {
+	s := p.values.Get(name)
+	digits := strings.TrimPrefix(s, "-")
+	if digits == "" || len(digits) > 20 || strings.Trim(digits, "0123456789") != "" {
+		p.fail(name, clip(s)+" is not a whole number")
+	}
+	return s
+}
+
+// amount returns a decimal number with at most 12 digits before the point and 2 after it, as text.
+func (p *params) amount(name string) string {
+	return reads.Money{Cents: p.cents(name)}.Amount()
+}
+
+func (p *params) float(name string) float64 {
+	s := p.values.Get(name)
+	f, err := strconv.ParseFloat(s, 64)
+	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
+		p.fail(name, clip(s)+" is not a number")
+	}
+	return f
+}

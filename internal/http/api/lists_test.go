@@ -1,0 +1,168 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
+	"github.com/cqrsflow/cqrsflow/query"
+	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
+)
+
+// trial is an aggregate type of another program. The owner of a trial is in it.
+func trial(t testing.TB) *aggregates.Type {
+	t.Helper()
+	return readtest.Latest(t, "trial", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
+}
+
+// listed is a fixture with policies, and with a list and queries of another program.
+func listed(t *testing.T) (*fixture, *rows) {
+	t.Helper()
+	typ, trials := trial(t), &rows{owner: "ada"}
+	l := listOf(t, typ, collection.Options{List: []string{"status", "number", "measured_at", "note"}, Search: []string{}}, trials)
+	trials.one["t-1"] = reads.State{ID: "t-1", Version: 7, JSON: []byte(`{"status": "running"}`), Created: start, Updated: start.Add(time.Second), Parked: true}
+	trials.found = reads.Found{Total: 1000, More: true, Facets: map[string][]reads.Facet{"status": {{Value: "running", Count: 3}}}, Page: reads.Page[reads.State]{Cursor: "next",
+		Items: []reads.State{{ID: "t-2", Version: 1, JSON: []byte(`{}`), Created: start, Updated: start, Highlights: map[string][]string{"note": {"on <em>fire</em>"}}}}}}
+	words, err := policy.NewVocabulary(append(types(t), typ), "daily_sales", "busy")
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := policy.Parse(words, append(slices.DeleteFunc(policy.Defaults(), func(s policy.Source) bool { return strings.HasSuffix(s.Name, "identity.cedar") }), policy.Source{Name: "own", Text: []byte(`@id("own")
+permit (principal in Role::"customer", action in [Action::"trials.read", Action::"busy.read"], resource) when { context.own };`)}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ask := func(path string, owned bool) Own {
+		o := reads.OperationOf(query.Spec[[]string]{Path: path, Model: "busy", Owned: owned, Params: map[string]string{"why": "Why."}})
+		return Own{Operation: o, Action: "busy.read", Reads: reads.Model{Name: "busy"}, Answer: func(_ context.Context, r *query.Request) (any, error) {
+			switch r.Path["who"] {
+			case "nobody":
+				return nil, fmt.Errorf("who: %w", event.ErrNotFound)
+			case "wrong":
+				return nil, fmt.Errorf("%w: there is no such way of asking", event.ErrMalformed)
+			case "broken":
+				return nil, errors.New("secret")
+			}
+			return []string{r.Path["who"], r.Owner, r.Principal.ID, r.Params.Get("why")}, nil
+		}}
+	}
+	f := newFixture(t, func(c *Config) {
+		c.Authenticate, c.Access = byName, set
+		c.Aggregates = append(c.Aggregates, typ)
+		c.Lists = []Listed{l}
+		c.Own = []Own{ask("/v1/busy/{who}", true), ask("/v1/busy", false)}
+		c.Progress["trials"], c.Progress["busy"] = &readModel{}, &readModel{}
+		c.Models = []reads.Model{trials.model, {Name: "busy"}}
+	})
+	return f, trials
+}
+
+func TestLists(t *testing.T) {
+	f, rows := listed(t)
+	r := f.as("root/admin", http.MethodGet, "/v1/trials/t-1", "").want(200)
+	if want := `{"id":"t-1","version":7,"createdAt":"2026-01-31T12:00:00.123456Z","updatedAt":"2026-01-31T12:00:01.123456Z","status":"running"}` + "\n"; r.body != want || r.header.Get("ETag") != `"7"` || r.header.Get("Cqrs-Stale") != "parked" {
+		t.Errorf("one is %v %s", r.header, r.body)
+	}
+	r = f.as("root/admin", http.MethodGet, "/v1/trials?q=%22on%20fire%22&status=running&minNumber=3&measuredTo=1997-01-31&note=x&limit=3&cursor=c", "").want(200)
+	item := `"items":[{"id":"t-2","version":1,"createdAt":"2026-01-31T12:00:00.123456Z","updatedAt":"2026-01-31T12:00:00.123456Z"}],`
+	if want := `{` + item + `"highlights":{"t-2":{"note":["on <em>fire</em>"]}},"cursor":"next"}` + "\n"; r.body != want {
+		t.Errorf("the list is %s", r.body)
+	}
+	if r := f.as("root/admin", http.MethodGet, "/v1/trials?facets=status,number&q=x", "").want(200); !strings.Contains(r.body, `],"total":1000,"more":true`) || len(rows.filter.Facets) != 2 || rows.filter.Sort != "" {
+		t.Errorf("the first page is %s, asked as %+v", r.body, rows.filter)
+	}
+	f.as("root/admin", http.MethodGet, "/v1/trials?q=%22on%20fire%22&status=running&minNumber=3&measuredTo=1997-01-31&note=x&limit=3&cursor=c", "").want(200)
+	var got []string
+	for _, c := range rows.filter.Where {
+		got = append(got, fmt.Sprint(c.Field.Name, c.Compare, c.Value))
+	}
+	want := []string{"status=running", "number>=3", "measuredAt<1997-02-01 00:00:00 +0000 UTC", "note=x"}
+	if diff := cmp.Diff(want, got); diff != "" || rows.filter.Limit != 3 || rows.filter.Cursor != "c" || len(rows.filter.Words) != 1 {
+		t.Errorf("%+v: %s", rows.filter, diff)
+	}
+	for _, bad := range []string{"status=asleep", "number=1.5", "number=--1", "measuredFrom=soon", "colour=red", "note=", "status=", "sort=", "facets=", "limit=", "note=%00", "limit=0", "q=%ff", "facets=measuredAt", "q=" + strings.Repeat("w+", 33)} {
+		if p := f.as("root/admin", http.MethodGet, "/v1/trials?"+bad, "").want(400).problem(); len(p.Errors) != 1 || p.Errors[0].Field != strings.Split(bad, "=")[0] {
+			t.Errorf("%s: %+v", bad, p)
+		}
+	}
+}
+
+// A search knows what was waited for, so that it asks no index that is behind.
+func TestSearchesGetThePositions(t *testing.T) {
+	f, rows := listed(t)
+	f.do(http.MethodGet, "/v1/trials?q=fire", "", "Authorization", "Bearer root/admin", "Cqrs-After", "order/3@7").want(200)
+	if got := fmt.Sprint(rows.filter.After); got != "[order/3@7]" {
+		t.Errorf("it searches after %s", got)
+	}
+}
+
+// Lists show only rows that policies permit: all, the caller's own, or none.
+func TestListsShowWhatTheCallerMaySee(t *testing.T) {
+	f, rows := listed(t)
+	for who, status := range map[string]int{"ada/customer": 200, "bea/customer": 404, "ada/clerk": 403, "ada/auditor": 200, "": 401} {
+		f.as(who, http.MethodGet, "/v1/trials/t-1", "").want(status)
+		if status == 404 {
+			status = 200 // the list is there, without that trial
+		}
+		rows.filter = reads.StateFilter{}
+		f.as(who, http.MethodGet, "/v1/trials", "").want(status)
+		owner, _, _ := strings.Cut(who, "/customer")
+		if strings.HasSuffix(who, "customer") && rows.filter.Owner != owner || strings.HasSuffix(who, "auditor") && rows.filter.Owner != "" || status != 200 && rows.filter.Limit != 0 {
+			t.Errorf("%s is shown %+v", who, rows.filter)
+		}
+	}
+}
+
+func TestOwnQueries(t *testing.T) {
+	f, _ := listed(t)
+	for _, tc := range []struct {
+		who, path string
+		status    int
+		want      string
+	}{
+		{"root/admin", "/v1/busy/ada?why=so", 200, `["ada","","root","so"]`},
+		{"ada/customer", "/v1/busy/ada", 200, `["ada","ada","ada",""]`},
+		{"ada/customer", "/v1/busy", 403, ""}, // it would show rows of others
+		{"ada/auditor", "/v1/busy", 200, `["","","ada",""]`},
+		{"ada/clerk", "/v1/busy/ada", 403, ""},
+		{"root/admin", "/v1/busy/nobody", 404, ""},
+		{"root/admin", "/v1/busy/wrong", 400, "there is no such way of asking"},
+		{"root/admin", "/v1/busy/broken", 500, "Something went wrong"},
+		{"root/admin", "/v1/busy?who=ada", 400, "there are why"},
+		{"root/admin", "/v1/busy?why=%ff", 400, "not valid UTF-8"},
+	} {
+		if r := f.as(tc.who, http.MethodGet, tc.path, "").want(tc.status); !strings.Contains(r.body, tc.want) || strings.Contains(r.body, "secret") {
+			t.Errorf("%s as %s: %s", tc.path, tc.who, r.body)
+		}
+	}
+}
+
+// The lists and queries that a program adds are in the document, and their read models can be waited for.
+func TestOwnPartsAreDocumented(t *testing.T) {
+	f, _ := listed(t)
+	f.api.cfg.Comments = map[string]string{"cqrsflow.sample.v1.Sample.note": "A comment of theirs."}
+	if err := f.api.document(); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`"/v1/trials"`, `"/v1/trials/{id}"`, `"minNumber"`, `"measuredFrom"`, `"createdAt"`, `"/v1/busy/{who}"`, "A comment of theirs."} {
+		if !strings.Contains(string(f.api.openapi), want) {
+			t.Errorf("the document lacks %s", want)
+		}
+	}
+	if got := f.api.cfg.WaitFor["sql"]; !strings.Contains(strings.Join(got, " "), "trials busy") {
+		t.Errorf("sql is %v", got)
+	}
+}

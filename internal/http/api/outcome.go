@@ -1,0 +1,194 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// answer is an outcome as callers see it. Exactly one field is set.
+type answer struct {
+	accepted *Accepted
+	problem  *Problem
+}
+
+// answerOf turns an outcome into the answer to its command. The state is JSON, possibly null.
+func answerOf(o event.Outcome, state []byte) answer {
+	if o.Kind == event.Accepted {
+		a := &Accepted{CommandID: o.CommandID, Outcome: o.Kind.String(), Version: int64(o.Version), Position: o.Position.String(),
+			Events: make([]EventRef, 0, len(o.Events)), State: state}
+		for _, e := range o.Events {
+			a.Events = append(a.Events, EventRef{Type: e.Type, Sequence: int64(e.Version)})
+			if o.Replayed { // the version after the command itself; the outcome's version, like its state, is the current one
+				a.Version = int64(e.Version)
+			}
+		}
+		return answer{accepted: a}
+	}
+	p := problemOfOutcome(o)
+	p.CommandID, p.Outcome, p.Errors = o.CommandID, o.Kind.String(), o.Fields
+	if o.Kind == event.Rejected || o.Kind == event.Conflict {
+		v := int64(o.Version)
+		p.Version, p.State = &v, state
+	}
+	return answer{problem: p}
+}
+
+func problemOfOutcome(o event.Outcome) *Problem {
+	code := map[event.Kind]string{event.Rejected: codeRejected, event.Conflict: codeConflict, event.Denied: codeDenied, event.Invalid: codeInvalid}[o.Kind]
+	if code == "" {
+		return problem(codeInternal, "This version of the server does not know the kind of the outcome.")
+	}
+	if o.Kind == event.Invalid {
+		switch o.Code {
+		case codeReused, codeUnknownCommand, codeMalformedCommand, codeWrongPartition, codeEventTooLarge:
+			code = o.Code
+		}
+	}
+	if o.Kind == event.Rejected && o.Code == producer.CodeInternal { // the aggregate failed; no rule refused the command
+		code = codeInternal
+	}
+	if o.Kind == event.Denied && o.Code == producer.CodePrincipalExpired { // it waited too long in this process
+		return problem(codeUnavailable, o.Message).with("Retry-After", "1")
+	}
+	p := problem(code, o.Message)
+	if o.Code != "" {
+		p.Code = o.Code
+	}
+	return p
+}
+
+// stateOf renders the state after a command, or the one that refused it. It is null for callers who may send commands to
+// the stream but not read it.
+func (a *API) stateOf(ctx context.Context, t *aggregates.Type, o event.Outcome) []byte {
+	return a.shown(ctx, t, o, func() (any, error) { return a.stateIn(ctx, t, o) })
+}
+
+// shown is stateOf for the state that load returns. It is null if that fails or cannot be rendered: the command has its outcome,
+// and a caller who got an error instead would send it again.
+func (a *API) shown(ctx context.Context, t *aggregates.Type, o event.Outcome, load func() (any, error)) []byte {
+	text, err := unpanicked(func() ([]byte, error) {
+		state, err := load()
+		if err != nil || state == nil || !a.sees(principal.FromContext(ctx), t, "read", o.Stream, state) {
+			return null, err
+		}
+		return StateJSON(t, o.Stream, o.Version, state)
+	})
+	if err != nil {
+		a.cfg.Logger.Error("a state cannot be shown; the response has the outcome without it", "aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
+		return null
+	}
+	return text
+}
+
+// unpanicked calls f, which calls functions of an aggregate, and turns a panic into an error.
+func unpanicked[T any](f func() (T, error)) (result T, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("the aggregate panicked: %v", reason)
+		}
+	}()
+	return f()
+}
+
+// readWithin is how long an answer is held up by a state that did not come with the outcome.
+const readWithin = time.Second
+
+// stateIn returns the state that came with an outcome. If it was too large for that, it is read from the history. It is nil
+// if there is none, or if the history does not have it in time.
+func (a *API) stateIn(ctx context.Context, t *aggregates.Type, o event.Outcome) (any, error) {
+	switch {
+	case o.Version == 0, o.Kind == event.Invalid, o.Kind == event.Denied:
+		return nil, nil
+	case o.State != nil:
+		state, err := t.Codec.DecodeState(o.State)
+		if err != nil {
+			err = fmt.Errorf("state in the outcome of %s/%s: %w", t.Name, o.Stream, err)
+		}
+		return state, err
+	case a.cfg.History == nil:
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readWithin)
+	defer cancel()
+	var snapshot aggregates.Snapshot
+	_, err := a.cfg.Progress[reads.HistoryModel.Name].Wait(ctx, []event.Position{o.Position})
+	if err == nil {
+		snapshot, err = a.cfg.History.State(ctx, t.Name, o.Stream, reads.At{Version: o.Version})
+	}
+	if err != nil { // the command has its outcome all the same
+		a.cfg.Logger.Warn("a state that did not come with its outcome could not be read from the history", "aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
+	}
+	return snapshot.State, nil
+}
+
+// refused stands for all outcomes but the first.
+const refused = "refused"
+
+// outcomeKinds are the kinds of outcomes that a command can have.
+var outcomeKinds = []event.Kind{event.Accepted, event.Rejected, event.Conflict, event.Denied, event.Invalid}
+
+func kindNames() (names []string) {
+	for _, k := range outcomeKinds {
+		names = append(names, k.String())
+	}
+	return names
+}
+
+// listCommands is GET /v1/{aggregates}/{id}/commands: every command that was sent to the stream, accepted or not.
+func (a *API) listCommands(c *call) error {
+	limit, before := c.params.limit(), int64(math.MaxInt64)
+	var kinds []event.Kind
+	switch name := c.params.oneOf("outcome", append(kindNames(), refused)...); name {
+	case "":
+	case refused:
+		kinds = outcomeKinds[1:]
+	default:
+		kinds = outcomeKinds[slices.Index(kindNames(), name):][:1]
+	}
+	if c.params.text("cursor") != "" {
+		before = int64(c.params.version("cursor", 0))
+	}
+	if err := c.params.err(); err != nil {
+		return err
+	}
+	ctx, cancel, err := a.mayLookBack(c)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	found, more, err := a.cfg.History.Outcomes(ctx, c.aggregate.Name, c.stream, kinds, before, limit)
+	if err != nil {
+		return err
+	}
+	list := CommandList{Items: make([]Attempt, 0, len(found))}
+	for _, o := range found {
+		list.Items = append(list.Items, attemptOf(o))
+	}
+	if more {
+		list.Cursor = strconv.FormatInt(found[len(found)-1].CommandOffset, 10)
+	}
+	return c.writeTagged("", list)
+}
+
+func attemptOf(o event.Outcome) Attempt {
+	out := Attempt{CommandID: o.CommandID, Command: o.Command, Outcome: o.Kind.String(), Version: int64(o.Version), RecordedTime: stamp(o.RecordedTime), Principal: o.Principal,
+		CorrelationID: o.CorrelationID, Assignment: assignmentOf(o.Variant), Events: make([]EventRef, 0, len(o.Events))}
+	if o.Kind != event.Accepted {
+		p := problemOfOutcome(o)
+		out.Code, out.Detail = p.Code, p.Detail
+	}
+	for _, e := range o.Events {
+		out.Events = append(out.Events, EventRef{Type: e.Type, Sequence: int64(e.Version)})
+	}
+	return out
+}

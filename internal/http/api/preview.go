@@ -1,0 +1,78 @@
+package api
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// Preview is what a command would do to a stream now.
+type Preview struct {
+	Command  string `json:"command" doc:"The command's name in its path." example:"ship"`
+	Accepted bool   `json:"accepted" doc:"False if the aggregate's rules would refuse it. A command that needs other fields than its example has can still be refused."`
+	Code     string `json:"code,omitempty" doc:"Why it would be refused." example:"order_not_paid"`
+	Detail   string `json:"detail,omitempty" doc:"The same, in words."`
+}
+
+// PreviewList has the commands that the caller may send.
+type PreviewList struct {
+	Items []Preview `json:"items" nullable:"false"`
+}
+
+// preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
+func (a *API) preview(c *call) error {
+	s, err := a.current(c)
+	if err != nil {
+		return err
+	}
+	who := principal.FromContext(c.r.Context())
+	list := PreviewList{Items: []Preview{}}
+	for _, ct := range c.aggregate.Commands {
+		if !ct.Public || a.cfg.Access != nil && !a.cfg.Access.Possible(who, ct.Type).Allowed {
+			continue
+		}
+		one := Preview{Command: ct.Name, Accepted: true}
+		if r := refusal(c.aggregate, ct, event.Command{Type: ct.Type, Stream: c.stream, Principal: who.String(), Version: s.Version}, s.State); r != nil {
+			one.Accepted, one.Code, one.Detail = false, r.Code, r.Message
+		}
+		list.Items = append(list.Items, one)
+	}
+	return c.writeTagged("", list)
+}
+
+// refusal decides a command with the body of its example, or an empty one, and returns why it is rejected. It returns nil if it
+// is not, or if that depends on fields that only the sender knows.
+func refusal(t *aggregates.Type, ct aggregates.Command, c event.Command, state any) (r *event.Rejection) {
+	defer func() {
+		if recover() != nil { // as the processor does, which reports it
+			r = nil
+		}
+	}()
+	text := ct.Example
+	if text == "" {
+		text = "{}"
+	}
+	body, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeJSON, []byte(text))
+	if err != nil || len(t.Codec.ValidateCommand(body)) > 0 {
+		return nil
+	}
+	c.ID, c.Time = "preview", time.Now().UTC()
+	c.RecordedTime = c.Time
+	_, err = t.Decide(c, body, state)
+	r, _ = aggregates.AsRejection(err)
+	return r
+}
+
+func describePreview(d *document, rt *route) {
+	for _, t := range d.api.cfg.Aggregates {
+		d.queryOp(rt, pathOf(rt, t), "preview_"+t.Name, t.Plural, "Preview the commands",
+			fmt.Sprintf("Which commands the %s would accept in its current state, of those that the caller may send. Nothing is sent.", t.Name),
+			dtoOf[PreviewList](d), []*huma.Param{idParam}, codeNotFound, codeUndecodable, codeIncomplete)
+	}
+}

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// Problem is an error as callers see it (RFC 9457), and an error in this package.
+type Problem struct {
+	Type     string             `json:"type" doc:"URI reference to a description of this kind of problem." format:"uri-reference"`
+	Title    string             `json:"title" doc:"The kind of problem, in words."`
+	Status   int                `json:"status" doc:"The HTTP status code."`
+	Detail   string             `json:"detail,omitempty" doc:"What went wrong with this request."`
+	Instance string             `json:"instance,omitempty" doc:"The path of the request." format:"uri-reference"`
+	Code     string             `json:"code" doc:"Stable name of the problem, in snake_case."`
+	TraceID  string             `json:"traceId,omitempty" doc:"Identifies the request in logs and traces."`
+	Errors   []event.FieldError `json:"errors,omitempty" doc:"The fields or parameters at fault."`
+
+	CommandID string          `json:"commandId,omitempty" doc:"ID of the command."`
+	Outcome   string          `json:"outcome,omitempty" doc:"The command's outcome." enum:"rejected,conflict,denied,invalid"`
+	Version   *int64          `json:"version,omitempty" doc:"Version of the aggregate that refused the command; 0 if it does not exist."`
+	State     json.RawMessage `json:"state,omitempty" doc:"State of the aggregate that refused the command; null if it does not exist, if the caller may not read it, and with Prefer: return=minimal. A large one is read as that of an accepted command."`
+
+	Sent     *Sent     `json:"sent,omitempty" doc:"The command itself; only where its outcome is requested by its ID."`
+	Accepted *Accepted `json:"accepted,omitempty" doc:"The answer to the command itself, if it was accepted. The problem is then that of a command that followed from it while the caller waited (Cqrs-Await)."`
+
+	header http.Header
+}
+
+// Error returns the code and the detail, for logs.
+func (p *Problem) Error() string { return p.Code + ": " + p.Detail }
+
+// Codes of the problems that do not come from a domain.
+const (
+	codeMalformed        = "malformed_request"
+	codeUnknownAggregate = "unknown_aggregate"
+	codeUnknownCommand   = "unknown_command"
+	codeNotFound         = "not_found"
+	codeCommandNotFound  = "command_not_found"
+	codeNotYet           = "not_yet"
+	codeMethod           = "method_not_allowed"
+	codeTooLarge         = "request_too_large"
+	codeMediaType        = "unsupported_media_type"
+	codeConflict         = "version_conflict"
+	codeInvalid          = "invalid_command"
+	codeUnauthenticated  = "unauthenticated"
+	codeDenied           = "permission_denied"
+	codeUnavailable      = "unavailable"
+	codeUnknownOutcome   = "outcome_unknown"
+	codeBehind           = "projection_behind"
+	codeUndecodable      = "undecodable_event"
+	codeIncomplete       = "history_incomplete"
+	codeInternal         = "internal"
+
+	// The processor's codes for commands that were not sent over HTTP; codeEventTooLarge is rare, but can happen there,
+	// too.
+	codeMalformedCommand = "malformed_command"
+	codeWrongPartition   = "wrong_partition"
+	codePrincipalInvalid = "principal_invalid"
+	codeEventTooLarge    = "event_too_large"
+)
+
+// gatewayCodes are the codes with which a gateway in front of the API may answer any request.
+var gatewayCodes = []string{"cross_origin", "request_timeout", "rate_limited", "bad_gateway", "gateway_timeout"}
+
+// kind documents a code; see problemKinds.
+type kind struct {
+	Code   string
+	Status int
+	Title  string
+	Text   string
+}
+
+// problemKinds has all codes except those of domains, in the order in which /docs lists them.
+var problemKinds = []kind{
+	{codeMalformed, 400, "Malformed request", "A header, a parameter, an ID or the JSON of the request cannot be parsed; errors names the part at fault, if there is one."},
+	{codeUnauthenticated, 401, "Unauthenticated", "The access token is missing, invalid or expired. Log in, or refresh it."},
+	{codeDenied, 403, "Permission denied", "The principal may not do this."},
+	{"cross_origin", 403, "Cross-origin request", "A page of another site sent a request that would change something."},
+	{codeNotFound, 404, "Not found", "Nothing has that ID, or the path does not exist."},
+	{codeUnknownAggregate, 404, "Unknown aggregate", "No aggregate type has that name."},
+	{codeUnknownCommand, 404, "Unknown command", "The aggregate type has no public command of that name."},
+	{codeCommandNotFound, 404, "Command not found", "There is no outcome for that command, or not yet."},
+	{codeNotYet, 404, "Not yet", "The aggregate exists, but not at the requested version or time."},
+	{codeMethod, 405, "Method not allowed", "The path does not support that method; the header Allow lists those that it does."},
+	{"request_timeout", 408, "Request timeout", "The body did not arrive in time."},
+	{codeRejected, 409, "Rejected", "The aggregate's rules do not allow the command in its current state. The code comes from the aggregate; version and state show what the command was decided on."},
+	{codeConflict, 412, "Version conflict", "The aggregate is not at the expected version; version and state are its current ones."},
+	{codeTooLarge, 413, "Request too large", "The body is larger than the limit."},
+	{codeMediaType, 415, "Unsupported media type", "The body has a content type that the operation does not accept, or it is compressed."},
+	{codeMalformedCommand, 400, "Malformed command", "The record on the commands topic cannot be read as a command. It was not sent over HTTP, where such a request is refused."},
+	{codeWrongPartition, 422, "Wrong partition", "The command is not on its stream's partition. It was not sent over HTTP; its producer needs a murmur2 partitioner."},
+	{codePrincipalInvalid, 403, "Principal invalid", "The signature that identifies the principal is not valid: it is for another command, was made with another key, or has expired."},
+	{codeEventTooLarge, 422, "Event too large", "An event that the command would cause is larger than the limit."},
+	{codeInvalid, 422, "Invalid command", "The command breaks rules of its schema; errors names the fields."},
+	{codeReused, 422, "Command ID reused", "The idempotency key has already been used for another command."},
+	{"rate_limited", 429, "Too many requests", "There were too many requests. The header Retry-After says when to try again, RateLimit how many requests are left."},
+	{codeInternal, 500, "Internal error", "The server failed. Quote the traceId when you report it."},
+	{codeUndecodable, 500, "Undecodable event", "This version of the server cannot read an event of the stream."},
+	{codeIncomplete, 500, "History incomplete", "Events of the stream are missing from the history."},
+	{"bad_gateway", 502, "Bad gateway", "A server behind the gateway gave an answer that cannot be passed on."},
+	{codeUnavailable, 503, "Unavailable", "A server that this one depends on does not answer. If the request was a command, it was not published; send it again."},
+	{codeBehind, 503, "Projection behind", "The read model did not reach the positions in Cqrs-After in time. Try again."},
+	{"gateway_timeout", 504, "Gateway timeout", "A server behind the gateway did not answer in time."},
+	{codeUnknownOutcome, 504, "Outcome unknown", "The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key, or get its outcome by its ID."},
+}
+
+const (
+	codeRejected = "rejected"
+	codeReused   = "command_id_reused"
+)
+
+// problem returns a Problem for a code in problemKinds.
+func problem(code, detail string, errs ...event.FieldError) *Problem {
+	for _, k := range problemKinds {
+		if k.Code == code {
+			return &Problem{Type: "/docs#problem-" + code, Title: k.Title, Status: k.Status, Code: code, Detail: detail, Errors: errs}
+		}
+	}
+	return problem(codeInternal, "")
+}
+
+// malformed returns a 400 that names the header, parameter or part of the path at fault.
+func malformed(where, message string) *Problem {
+	return problem(codeMalformed, where+": "+message, event.FieldError{Field: where, Message: message})
+}
+
+func (p *Problem) with(header, value string) *Problem {
+	if p.header == nil {
+		p.header = http.Header{}
+	}
+	p.header.Set(header, value)
+	return p
+}
+
+// problemOf decides what a caller learns of an error. Only text written for callers gets through; messages from servers,
+// drivers and the system stay in the log.
+func problemOf(err error) *Problem {
+	var p *Problem
+	var sort *reads.BadSortError
+	var unread *reads.EventError
+	var large *http.MaxBytesError
+	switch {
+	case errors.As(err, &p):
+		return p
+	case errors.As(err, &large):
+		return tooLarge(large.Limit)
+	case errors.As(err, &sort):
+		return malformed("sort", sort.Error())
+	case errors.Is(err, reads.ErrBadCursor):
+		return malformed("cursor", "it does not belong to this query; leave it out to start from the beginning")
+	case errors.Is(err, query.ErrBehind):
+		return problem(codeBehind, "The read model did not reach the requested positions in time.").with("Retry-After", "1")
+	case errors.Is(err, query.ErrNotYet):
+		return problem(codeNotYet, "The aggregate exists, but not at that version or time.")
+	case errors.Is(err, event.ErrNotFound):
+		return problem(codeNotFound, "Nothing has that ID.")
+	case errors.As(err, &unread):
+		return problem(codeUndecodable, fmt.Sprintf("This version of the server cannot read event %d of the stream, of type %s.", unread.Version, unread.Type))
+	case errors.Is(err, event.ErrCorrupt):
+		return problem(codeIncomplete, "Events of the stream are missing from the history; an operator must look into it.")
+	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return problem(codeUnavailable, "A server that this one depends on does not answer; nothing was changed.").with("Retry-After", "1")
+	}
+	return problem(codeInternal, "Something went wrong in the server.")
+}
+
+// unreadable returns the 400 for a body that the codec refused. The codec's messages are written for callers.
+func unreadable(err error) *Problem {
+	text := strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()+": ")
+	p := problem(codeMalformed, text)
+	if _, rest, ok := strings.Cut(text, `unknown field "`); ok {
+		if field, _, ok := strings.Cut(rest, `"`); ok {
+			p.Errors = []event.FieldError{{Field: field, Message: "there is no such field"}}
+		}
+	}
+	return p
+}

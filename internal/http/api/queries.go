@@ -1,0 +1,320 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+)
+
+// caughtUp waits until a read model has applied the positions in the request's Cqrs-After, and sets Cqrs-Position to how
+// far it is. What is read afterwards is at least as new. The returned context has the deadline for reading.
+func (a *API) caughtUp(c *call, m reads.Model) (context.Context, context.CancelFunc, error) {
+	after, err := a.positions(c.r.Header)
+	if err != nil {
+		return nil, nil, err
+	}
+	prefer, err := preferred(c.r.Header)
+	if err != nil {
+		return nil, nil, err
+	}
+	progress := a.cfg.Progress[m.Name]
+	if progress == nil {
+		return nil, nil, fmt.Errorf("no progress of read model %s is configured", m.Name)
+	}
+	wait, stop := context.WithTimeout(c.r.Context(), prefer.patience())
+	defer stop()
+	through, err := progress.Wait(wait, after)
+	if err != nil {
+		return nil, nil, err
+	}
+	through = slices.DeleteFunc(slices.Clone(through), func(p event.Position) bool {
+		return len(m.Aggregates) > 0 && !slices.Contains(m.Aggregates, p.Aggregate)
+	})
+	if len(through) > 0 {
+		c.w.Header().Set("Cqrs-Position", event.FormatPositions(through))
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), queryTimeout)
+	return ctx, cancel, nil
+}
+
+// stale marks an answer that includes a parked stream.
+func (c *call) stale(parked bool) {
+	if parked {
+		c.w.Header().Set("Cqrs-Stale", "parked")
+	}
+}
+
+// staleStream is stale for read models whose rows do not record whether they are parked.
+func (a *API) staleStream(ctx context.Context, c *call, model, aggregate string) error {
+	parked, err := a.cfg.Parked.ParkedStream(ctx, model, aggregate, c.stream)
+	c.stale(parked)
+	return err
+}
+
+// absent returns err, and marks the answer as stale if nothing was found because the stream is parked.
+func (a *API) absent(ctx context.Context, c *call, model, aggregate string, err error) error {
+	if problemOf(err).Code == codeNotFound {
+		if perr := a.staleStream(ctx, c, model, aggregate); perr != nil {
+			return perr
+		}
+	}
+	return err
+}
+
+// historyOf returns the history read model, limited to the aggregate types that a request reads.
+func historyOf(aggregates ...string) reads.Model {
+	return reads.Model{Name: reads.HistoryModel.Name, Aggregates: aggregates}
+}
+
+// mayLookBack is caughtUp for the history. It fails if the caller may not see that of the request's stream.
+func (a *API) mayLookBack(c *call) (context.Context, context.CancelFunc, error) {
+	owner, err := a.owner(c, c.aggregate.Plural+".history")
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel, err := a.caughtUp(c, historyOf(c.aggregate.Name))
+	if err != nil {
+		return nil, nil, err
+	}
+	owns, err := a.ownsStream(ctx, c, owner)
+	if err == nil && !owns {
+		err = event.ErrNotFound
+	}
+	if err != nil {
+		cancel()
+		return nil, nil, err
+	}
+	return ctx, cancel, nil
+}
+
+func (a *API) listEvents(c *call) error {
+	p := c.params
+	after, limit := p.version("after", 0), p.limit()
+	if p.text("cursor") != "" {
+		if p.has("after") {
+			p.fail("cursor", "it cannot be given together with after")
+		}
+		after = p.version("cursor", 0)
+	}
+	if err := p.err(); err != nil {
+		return err
+	}
+	ctx, cancel, err := a.mayLookBack(c)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	events, more, err := a.cfg.History.Events(ctx, c.aggregate.Name, c.stream, after, limit)
+	if err != nil {
+		return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
+	}
+	if err := a.staleStream(ctx, c, reads.HistoryModel.Name, c.aggregate.Name); err != nil {
+		return err
+	}
+	list := EventList{Items: make([]Event, 0, len(events))}
+	for i := range events {
+		list.Items = append(list.Items, eventOf(c.aggregate, &events[i]))
+	}
+	if more {
+		list.Cursor = fmt.Sprint(events[len(events)-1].Version)
+	}
+	return c.writeTagged("", list)
+}
+
+func (a *API) getState(c *call) error {
+	at, err := pointInTime(c.params)
+	if err != nil {
+		return err
+	}
+	ctx, cancel, err := a.mayLookBack(c)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	snapshot, err := a.cfg.History.State(ctx, c.aggregate.Name, c.stream, at)
+	if err != nil {
+		return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
+	}
+	if err := a.staleStream(ctx, c, reads.HistoryModel.Name, c.aggregate.Name); err != nil {
+		return err
+	}
+	state, err := StateJSON(c.aggregate, c.stream, snapshot.Version, snapshot.State)
+	if err != nil {
+		return err
+	}
+	return c.writeTagged("", StateAt{Version: int64(snapshot.Version), RecordedAt: stamp(snapshot.RecordedTime), State: state})
+}
+
+func pointInTime(p *params) (reads.At, error) {
+	at := reads.At{Version: p.version("version", 1), RecordedAt: p.instant("recordedAt"), EffectiveAt: p.instant("effectiveAt")}
+	if err := p.err(); err != nil {
+		return at, err
+	}
+	n := 0
+	for _, name := range []string{"version", "recordedAt", "effectiveAt"} {
+		if p.has(name) {
+			if n++; n > 1 {
+				return at, malformed(name, "only one of version, recordedAt and effectiveAt can be given")
+			}
+		}
+	}
+	return at, nil
+}
+
+// getCommand is GET /v1/{aggregates}/{id}/commands/{commandId}: the answer that the command got, or would have got if
+// its sender had waited for it.
+func (a *API) getCommand(c *call) error {
+	id := c.vars["commandId"]
+	if event.CheckCommandID(id) != nil {
+		return malformed("commandId", "it must be 1 to 64 printable ASCII characters")
+	}
+	content := c.params.oneOf("content", "true") != ""
+	if err := c.params.err(); err != nil {
+		return err
+	}
+	owner, err := a.owner(c, c.aggregate.Plural+".read")
+	if err != nil {
+		return err
+	}
+	ctx, cancel, err := a.caughtUp(c, historyOf(c.aggregate.Name))
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	o, err := a.cfg.History.Outcome(ctx, c.aggregate.Name, c.stream, id, principal.FromContext(ctx).String())
+	if err != nil {
+		if problemOf(err).Code == codeNotFound {
+			return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
+		}
+		return err
+	}
+	// Users may see the outcomes of their own commands, even if the stream does not belong to them.
+	if owner != "" && o.Principal != (principal.Principal{Kind: principal.User, ID: owner}).String() {
+		owns, err := a.ownsStream(ctx, c, owner)
+		if err != nil {
+			return err
+		}
+		if !owns {
+			return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
+		}
+	}
+	state, err := a.stateAfter(ctx, c, o)
+	if err != nil {
+		return err
+	}
+	ans := answerOf(o, state)
+	var sent *Sent
+	if content {
+		sent = a.sent(ctx, c, o)
+	}
+	if ans.accepted != nil {
+		ans.accepted.Sent = sent
+		if !o.Position.IsZero() {
+			c.w.Header().Set("Cqrs-Position", o.Position.String())
+		}
+		return c.writeJSON(200, ans.accepted)
+	}
+	ans.problem.TraceID, ans.problem.Instance, ans.problem.Sent = c.trace.TraceID, c.r.URL.EscapedPath(), sent
+	return c.writeJSON(200, ans.problem)
+}
+
+// sent returns the command that an outcome belongs to. It is nil if the log no longer has it, or not in a readable form, and for
+// callers who may not see the history.
+func (a *API) sent(ctx context.Context, c *call, o event.Outcome) *Sent {
+	if a.cfg.Commands == nil {
+		return nil
+	}
+	if a.cfg.Access != nil {
+		p := principal.FromContext(ctx)
+		switch a.cfg.Access.Scope(p, c.aggregate.Plural+".history") {
+		case policy.All:
+		case policy.Own:
+			if owns, err := a.ownsStream(ctx, c, p.ID); p.ID == "" || err != nil || !owns {
+				return nil
+			}
+		default:
+			return nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, readWithin)
+	defer cancel()
+	s, err := a.cfg.Commands.Sent(ctx, o.Aggregate, o.Partition, o.CommandOffset)
+	if err != nil {
+		if !errors.Is(err, event.ErrNotFound) {
+			a.cfg.Logger.Warn("a command cannot be read from the log", "aggregate", o.Aggregate, "command", o.CommandID, "error", err)
+		}
+		return nil
+	}
+	out := &Sent{Type: s.Type, Time: stamp(s.At), Principal: o.Principal, CorrelationID: s.CorrelationID, Data: null}
+	if body, err := c.aggregate.Codec.DecodeCommand(s.Type, s.ContentType, s.Data); err == nil {
+		if text, err := c.aggregate.Codec.JSON(body); err == nil {
+			out.Data = text
+		}
+	}
+	return out
+}
+
+// stateAfter folds the state after an accepted command, or the one that refused it. Outcomes and events are projected
+// separately, so it may have to wait for the events. The state of a parked stream is not known, and is null.
+func (a *API) stateAfter(ctx context.Context, c *call, o event.Outcome) ([]byte, error) {
+	if o.Version == 0 || o.Kind != event.Accepted && o.Kind != event.Rejected && o.Kind != event.Conflict {
+		return null, nil
+	}
+	parked, err := a.cfg.Parked.ParkedStream(ctx, reads.HistoryModel.Name, o.Aggregate, o.Stream)
+	if err != nil {
+		return nil, err
+	}
+	if parked {
+		c.stale(true)
+		return null, nil
+	}
+	prefer, err := preferred(c.r.Header)
+	if err != nil {
+		return nil, err
+	}
+	wait, stop := context.WithTimeout(ctx, prefer.patience())
+	defer stop()
+	if _, err := a.cfg.Progress[reads.HistoryModel.Name].Wait(wait, []event.Position{o.Position}); err != nil {
+		return nil, err
+	}
+	snapshot, err := a.cfg.History.State(ctx, o.Aggregate, o.Stream, reads.At{Version: o.Version})
+	if _, unreadable := errors.AsType[*reads.EventError](err); unreadable { // the outcome is known all the same
+		return null, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return a.shown(ctx, c.aggregate, o, func() (any, error) { return snapshot.State, nil }), nil
+}
+
+// queryTimeout limits how long a query reads, after it has waited for positions.
+const queryTimeout = 15 * time.Second
+
+// current returns the current state of the request's stream, if the caller may read it.
+func (a *API) current(c *call) (s aggregates.Snapshot, err error) {
+	owner, err := a.owner(c, c.aggregate.Plural+".read")
+	if err != nil {
+		return s, err
+	}
+	ctx, cancel, err := a.caughtUp(c, historyOf(c.aggregate.Name))
+	if err != nil {
+		return s, err
+	}
+	defer cancel()
+	s, err = a.cfg.History.State(ctx, c.aggregate.Name, c.stream, reads.At{})
+	if err != nil {
+		return s, err
+	}
+	if owner != "" && c.aggregate.OwnerOf(c.stream, s.State) != owner {
+		return aggregates.Snapshot{}, event.ErrNotFound
+	}
+	return s, nil
+}

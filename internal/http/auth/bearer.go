@@ -1,0 +1,110 @@
+package auth
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+)
+
+// Verifier checks the access tokens of one kind, such as those of a provider of OpenID Connect.
+type Verifier interface {
+	// Verify returns the caller that a token identifies. Its errors are those of an Authenticator.
+	Verify(ctx context.Context, token secret.Text) (Caller, error)
+}
+
+// Config determines who is accepted. At least one way is required.
+type Config struct {
+	// Verifiers check tokens in the header Authorization (RFC 6750). The first that accepts one counts.
+	Verifiers []Verifier
+	// Operator is a token that is valid until the process ends; empty for none. It belongs to the service Service.
+	Operator secret.Text
+	Service  string
+	// Login is a program's own login, for requests without one of these tokens. Optional.
+	Login func(*http.Request) (principal.Principal, error)
+}
+
+// MinOperator is the minimum length of the operator's token, in bytes.
+const MinOperator = 16
+
+// Chain is the Authenticator that tries all ways of a Config. It ignores tokens in URLs. It is safe for concurrent use.
+type Chain struct {
+	cfg Config
+	// operator is the SHA-256 of the operator's token, so that comparing takes constant time.
+	operator [sha256.Size]byte
+}
+
+// New returns a Chain. Its error wraps event.ErrConfig.
+func New(cfg Config) (*Chain, error) {
+	operator := cfg.Operator.Reveal()
+	switch {
+	case len(cfg.Verifiers) == 0 && operator == "" && cfg.Login == nil:
+		return nil, fmt.Errorf("%w: authentication: set Verifiers, Operator or Login; otherwise nobody is accepted", event.ErrConfig)
+	case operator != "" && len(operator) < MinOperator:
+		return nil, fmt.Errorf("%w: authentication: the operator's token has %d characters; it needs at least %d", event.ErrConfig, len(operator), MinOperator)
+	case operator != "" && cfg.Service == "":
+		return nil, fmt.Errorf("%w: authentication: the operator's token needs the name of a service", event.ErrConfig)
+	}
+	return &Chain{cfg: cfg, operator: sha256.Sum256([]byte(operator))}, nil
+}
+
+// Authenticate implements Authenticator.
+func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, error) {
+	if who, ok := Vouched(r.Context()); ok {
+		return Caller{Principal: who}, nil
+	}
+	caller, err := c.bearer(ctx, r)
+	if c.cfg.Login == nil || !errors.Is(err, ErrUnauthenticated) {
+		return caller, err
+	}
+	who, err := c.cfg.Login(r)
+	switch {
+	case errors.Is(err, event.ErrUnavailable):
+		return Caller{}, err
+	case err != nil:
+		return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
+	case who.Kind != principal.Anonymous:
+		if err := event.CheckStreamID(who.ID); err != nil {
+			return Caller{}, Refuse("the user's ID from Config.Authenticate must be valid as a stream ID; use a key or a hash: %w", err)
+		}
+	}
+	return Caller{Principal: who}, nil
+}
+
+func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
+	values := r.Header.Values("Authorization")
+	if len(values) != 1 {
+		return Caller{}, Refuse("the request has %d headers Authorization", len(values))
+	}
+	scheme, value, _ := strings.Cut(values[0], " ")
+	if value = strings.TrimSpace(value); !strings.EqualFold(scheme, "Bearer") || value == "" {
+		return Caller{}, Refuse("the header Authorization has no bearer token")
+	}
+	if given := sha256.Sum256([]byte(value)); subtle.ConstantTimeCompare(given[:], c.operator[:]) == 1 {
+		return Caller{Principal: principal.Principal{Kind: principal.Service, ID: c.cfg.Service}}, nil
+	}
+	if len(c.cfg.Verifiers) == 0 {
+		return Caller{}, Refuse("the token is not the operator's")
+	}
+	var refusals []error
+	for _, v := range c.cfg.Verifiers {
+		caller, err := v.Verify(ctx, secret.Of(value))
+		if !errors.Is(err, ErrUnauthenticated) {
+			return caller, err
+		}
+		refusals = append(refusals, err)
+	}
+	return Caller{}, errors.Join(refusals...)
+}
+
+// Refuse returns an error that wraps ErrUnauthenticated.
+func Refuse(format string, args ...any) error {
+	return fmt.Errorf("%w: "+format, append([]any{ErrUnauthenticated}, args...)...)
+}

@@ -1,0 +1,44 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+)
+
+// Authenticator identifies the callers of requests.
+type Authenticator interface {
+	// Authenticate returns the caller that a request's credentials identify. Its error wraps ErrUnauthenticated if they
+	// are missing or invalid, and event.ErrUnavailable if they cannot be checked at the moment. In both cases, the
+	// request is refused. Authenticate is called concurrently. It neither reads the body nor changes the request.
+	Authenticate(ctx context.Context, r *http.Request) (Caller, error)
+}
+
+// ErrUnauthenticated means that a request's credentials are missing or invalid.
+var ErrUnauthenticated = errors.New("not authenticated")
+
+// Caller is the sender of a request. The zero value is an anonymous one, as in requests to open routes.
+type Caller struct {
+	principal.Principal
+	// Factors are how the caller logged in ("password", "totp"), for the audit log; nil if unknown.
+	Factors []string
+}
+
+type vouchedKey struct{}
+
+// Vouch returns a context with a principal that cqrsflow has already authenticated in this request, in the gateway for example.
+// principal.NewContext alone does not count, because a program's own middleware uses that, too. For an anonymous one, it returns ctx.
+func Vouch(ctx context.Context, p principal.Principal) context.Context {
+	if p.Kind == principal.Anonymous {
+		return ctx
+	}
+	return context.WithValue(principal.NewContext(ctx, p), vouchedKey{}, p)
+}
+
+// Vouched returns the principal of Vouch.
+func Vouched(ctx context.Context) (principal.Principal, bool) {
+	p, ok := ctx.Value(vouchedKey{}).(principal.Principal)
+	return p, ok
+}

@@ -1,0 +1,134 @@
+// Package ops is the operations port: metrics, health, profiles, and endpoints for operators. It must never be public.
+// Endpoints that change something require a bearer token all the same.
+package ops
+
+import (
+	"context"
+	"crypto/subtle"
+	"encoding/json"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+)
+
+// Config configures a Server. The zero value is valid.
+type Config struct {
+	// Logger defaults to slog.Default.
+	Logger *slog.Logger
+	// Registry is what /metrics serves. It defaults to a new one with the collectors for the Go runtime and the process.
+	Registry *prometheus.Registry
+	// Token is the token that the endpoints of Handle require, as "Authorization: Bearer TOKEN". If it is empty, they
+	// always answer 403, so that nobody can change anything.
+	Token string
+	// Nonce is the answer of /nonce, by which other processes see that this one lives (see internal/members).
+	Nonce string
+}
+
+// Check reports whether a part is ready. The reason says why not, or has details of its state. A Check must not block.
+type Check func() (ok bool, reason string)
+
+// Server is the operations port. Its methods are safe for concurrent use.
+type Server struct {
+	cfg      Config
+	registry *prometheus.Registry
+	mux      *http.ServeMux
+	started  atomic.Bool
+	// waiting is what the start is waiting for.
+	waiting atomic.Pointer[string]
+
+	mu struct {
+		sync.RWMutex
+		checks map[string]Check
+	}
+}
+
+// New returns a Server. Run it with Serve.
+func New(cfg Config) *Server {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.Default()
+	}
+	if cfg.Registry == nil {
+		cfg.Registry = prometheus.NewRegistry()
+		cfg.Registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	}
+	s := &Server{cfg: cfg, registry: cfg.Registry, mux: http.NewServeMux()}
+	s.mu.checks = map[string]Check{}
+	cfg.Registry.MustRegister(readiness{s})
+	s.mux.Handle("GET /metrics", promhttp.HandlerFor(cfg.Registry, promhttp.HandlerOpts{Registry: cfg.Registry}))
+	s.mux.HandleFunc("GET /nonce", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, cfg.Nonce) })
+	s.mux.HandleFunc("GET /livez", s.livez)
+	s.mux.HandleFunc("GET /readyz", s.readyz)
+	s.mux.HandleFunc("GET /startupz", s.startupz)
+	s.mux.HandleFunc("GET /debug/pprof/{name...}", s.direct(profile))
+	return s
+}
+
+// Registry returns the registry for the metrics of all parts.
+func (s *Server) Registry() *prometheus.Registry { return s.registry }
+
+// direct lets only requests without a domain name through, or those with the token. Otherwise a website could point its own
+// name here, and read profiles through the browser of somebody who can reach this port (DNS rebinding).
+func (s *Server) direct(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		host, _, err := net.SplitHostPort(r.Host)
+		if err != nil {
+			host = r.Host
+		}
+		if strings.Contains(host, ".") && net.ParseIP(host) == nil && !s.knows(r) {
+			Problem(w, http.StatusForbidden, "permission_denied", "ask for profiles by IP address, or with the token")
+			return
+		}
+		h(w, r)
+	}
+}
+
+// knows reports whether a request has the token.
+func (s *Server) knows(r *http.Request) bool {
+	return s.cfg.Token != "" && subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+s.cfg.Token)) == 1
+}
+
+// Handle adds an endpoint that requires the token. The pattern is that of http.ServeMux.
+func (s *Server) Handle(pattern string, h http.Handler) {
+	s.mux.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case s.cfg.Token == "":
+			Problem(w, http.StatusForbidden, "permission_denied", "no token is configured; set CQRSFLOW_TOKEN")
+		case !s.knows(r):
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			Problem(w, http.StatusUnauthorized, "unauthenticated", "this needs the token of the operations port")
+		default:
+			h.ServeHTTP(w, r)
+		}
+	}))
+}
+
+// ServeHTTP implements http.Handler, for tests.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+
+// Serve answers requests on the listener until ctx ends. Then it lets running requests finish, for at most 7 s.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	server, err := httpserver.New(httpserver.Config{Handler: s, Listener: l, Grace: 5 * time.Second, Logger: s.cfg.Logger})
+	if err != nil {
+		return err
+	}
+	return server.Run(ctx)
+}
+
+// Problem answers with an RFC 9457 problem.
+func Problem(w http.ResponseWriter, status int, code, detail string) {
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]any{
+		"type": "about:blank", "title": http.StatusText(status), "status": status, "code": code, "detail": detail})
+}

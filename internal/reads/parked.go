@@ -1,0 +1,25 @@
+package reads
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// ParkedIn is true if the active version of a projection has parked a stream. Its placeholders are SQL expressions: the
+// projection, the stream and the aggregate type.
+const ParkedIn = `EXISTS (
+	SELECT FROM {meta}.parked k
+	JOIN {meta}.projections a ON a.projection = k.projection AND a.active_version = k.version
+	WHERE k.projection = %s AND k.stream = %s AND k.aggregate = %s)`
+
+var parkedStreamSQL = "SELECT " + fmt.Sprintf(ParkedIn, "$1", "$2", "$3")
+
+// ParkedStream reports whether a projection has parked the stream because of an event that it could not apply, so that
+// its rows are stale.
+func (h *History) ParkedStream(ctx context.Context, projection, aggregate string, stream event.StreamID) (bool, error) {
+	var parked bool
+	err := h.pool.QueryRow(ctx, parkedStreamSQL, projection, string(stream), aggregate).Scan(&parked)
+	return parked, StoreError(ctx, "look for parked events", err)
+}

@@ -1,0 +1,224 @@
+// Package logtest writes event logs for tests of consumers, as the processor would, to an in-memory Kafka.
+package logtest
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
+
+	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Epoch is when the first command of a log is recorded. Each further command is recorded a second later.
+var Epoch = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
+// Log is an in-memory Kafka with the topics of aggregate types.
+type Log struct {
+	Cluster    *kfake.Cluster
+	Partitions int32
+	writer     *kgo.Client
+
+	mu struct {
+		sync.Mutex
+		versions map[string]event.Version // by aggregate/stream
+		commands map[string]int64         // next command offset, by aggregate/partition
+		n        int
+	}
+}
+
+// Command is what one command appends to a stream.
+type Command struct {
+	Stream string
+	Events []proto.Message
+	// Type and Data, if set, are appended as an event as they are, before Events.
+	Type string
+	Data []byte
+	// At is when the events happened; zero means when they are recorded.
+	At time.Time
+	// Outcome, if set, is a command ID for which an accepted outcome is written, too.
+	Outcome string
+	// Variant is the variant that decided the command.
+	Variant string
+	// Reactions is that of the events.
+	Reactions int
+	// Skip is the number of versions to leave out before the first event.
+	Skip int
+}
+
+// New starts a cluster, and stops it at the end of the test.
+func New(t testing.TB, partitions int32, aggregates ...string) *Log {
+	t.Helper()
+	var topics []string
+	for _, a := range aggregates {
+		topics = append(topics, topology.TopicsOf("", a).All()...)
+	}
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, topics...),
+		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "100"}))
+	if err != nil {
+		t.Fatalf("start kfake: %v", err)
+	}
+	embedded.LimitByPartition(c)
+	t.Cleanup(c.Close)
+	l := &Log{Cluster: c, Partitions: partitions}
+	l.mu.versions, l.mu.commands = map[string]event.Version{}, map[string]int64{}
+	l.writer, err = kafkaclient.New(append(l.Client(), kgo.TransactionalID("logtest"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(l.writer.Close)
+	return l
+}
+
+// Client returns the client options for connecting to the cluster.
+func (l *Log) Client() []kgo.Opt { return []kgo.Opt{kgo.SeedBrokers(l.Cluster.ListenAddrs()...)} }
+
+// Append appends the commands' events in one transaction, and returns them with their offsets.
+func (l *Log) Append(t testing.TB, aggregate string, commands ...Command) []event.Envelope {
+	t.Helper()
+	return l.transaction(t, kgo.TryCommit, aggregate, commands...)
+}
+
+// Abort writes the commands' events in a transaction, and aborts it.
+func (l *Log) Abort(t testing.TB, aggregate string, commands ...Command) {
+	t.Helper()
+	l.transaction(t, kgo.TryAbort, aggregate, commands...)
+}
+
+// One returns a command that appends events to a stream.
+func One(stream string, events ...proto.Message) Command {
+	return Command{Stream: stream, Events: events}
+}
+
+// Raw returns a command that appends one event with this type and data.
+func Raw(stream, typ string, data []byte) Command {
+	return Command{Stream: stream, Type: typ, Data: data}
+}
+
+func (l *Log) transaction(t testing.TB, end kgo.TransactionEndTry, aggregate string, commands ...Command) []event.Envelope {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.writer.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	var enc record.Encoder
+	var recs []*kgo.Record
+	var out []event.Envelope
+	for _, c := range commands {
+		events, outcome := l.envelopes(t, aggregate, c, end == kgo.TryCommit)
+		for i := range events {
+			recs = append(recs, enc.Event(&events[i], topology.TopicsOf("", aggregate).Events))
+		}
+		out = append(out, events...)
+		if outcome != nil {
+			recs = append(recs, enc.Outcome(outcome, topology.TopicsOf("", aggregate).Outcomes))
+		}
+	}
+	results := l.writer.ProduceSync(ctx, recs...)
+	if err := results.FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.writer.EndTransaction(ctx, end); err != nil {
+		t.Fatal(err)
+	}
+	byKey := map[string]int64{}
+	for _, r := range results {
+		for _, h := range r.Record.Headers {
+			if h.Key == "ce_id" {
+				byKey[string(h.Value)] = r.Record.Offset
+			}
+		}
+	}
+	for i := range out {
+		out[i].Offset = byKey[out[i].ID()]
+	}
+	return out
+}
+
+func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([]event.Envelope, *event.Outcome) {
+	t.Helper()
+	partition := topology.PartitionOf(c.Stream, l.Partitions)
+	stream, place := aggregate+"/"+c.Stream, aggregate+"#"+string('0'+partition)
+	recorded := Epoch.Add(time.Duration(l.mu.n) * time.Second)
+	l.mu.n++
+	at := c.At
+	if at.IsZero() {
+		at = recorded
+	}
+	version := l.mu.versions[stream] + event.Version(c.Skip)
+	offset := l.mu.commands[place]
+	type body struct {
+		typ  string
+		data []byte
+	}
+	var bodies []body
+	if c.Type != "" {
+		bodies = append(bodies, body{c.Type, c.Data})
+	}
+	for _, m := range c.Events {
+		data, err := proto.Marshal(m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		bodies = append(bodies, body{string(m.ProtoReflect().Descriptor().FullName()), data})
+	}
+	var events []event.Envelope
+	var refs []event.Ref
+	for i, b := range bodies {
+		version++
+		events = append(events, event.Envelope{Aggregate: aggregate, Stream: event.StreamID(c.Stream), Version: version, Type: b.typ,
+			Time: at, RecordedTime: recorded, CausationID: c.Outcome, Variant: c.Variant, Reactions: c.Reactions, CommandOffset: offset, LastOfCommand: i == len(bodies)-1,
+			Partition: partition, ContentType: record.Protobuf, Data: b.data})
+		refs = append(refs, event.Ref{Type: b.typ, Version: version})
+	}
+	var outcome *event.Outcome
+	if c.Outcome != "" {
+		outcome = &event.Outcome{Aggregate: aggregate, Stream: event.StreamID(c.Stream), CommandID: c.Outcome, Kind: event.Accepted,
+			Version: version, Events: refs, Position: event.Position{Aggregate: aggregate, Partition: partition, Offset: offset},
+			Digest: []byte{1, 2, 3}, RecordedTime: recorded, Partition: partition, CommandOffset: offset}
+	}
+	if keep {
+		l.mu.versions[stream] = version
+		l.mu.commands[place] = offset + 1
+	}
+	return events, outcome
+}
+
+// Foreign writes a record to an events topic without a transaction, as a program other than cqrsflow might.
+func (l *Log) Foreign(t testing.TB, aggregate, stream string) {
+	t.Helper()
+	cl, err := kafkaclient.New(append(l.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	rec := &kgo.Record{Topic: topology.TopicsOf("", aggregate).Events, Partition: topology.PartitionOf(stream, l.Partitions), Key: []byte(stream), Value: []byte("{}")}
+	if err := cl.ProduceSync(t.Context(), rec).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Until waits until ok returns true, and fails the test after 30 s.
+func Until(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	deadline := time.Now().Add(30 * time.Second)
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for !ok() {
+		if time.Now().After(deadline) {
+			t.Fatalf("still waiting for: %s", what)
+		}
+		<-tick.C
+	}
+}

@@ -1,0 +1,248 @@
+// Package readtest provides read models for tests of the read side. The real sinks fill them with events from the real
+// deciders, without a broker in between. A package whose tests use it calls pgtest.Main from TestMain.
+package readtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+
+	sinks "github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+)
+
+// Partition is the partition of all streams.
+const Partition = 3
+
+// Side is the read side of one test.
+type Side struct {
+	t        testing.TB
+	store    *pgstore.Store
+	sessions map[string]runner.Session // by projection, aggregate and source
+	next     map[string]int64
+	streams  map[string]aggregates.Snapshot
+	commands int64
+	appended map[string]int64 // offset of the last command that appended events, by aggregate
+}
+
+// Projections are the names of the read models that a Side fills.
+var Projections = []string{"orders", "customers", "daily_sales", "history"}
+
+// Collection returns the collection of the shop's orders or customers.
+func Collection(t testing.TB, aggregate string) *collection.Collection {
+	t.Helper()
+	typ, ok := shoptest.Lookup(aggregate)
+	if !ok {
+		t.Fatalf("there is no aggregate type %s", aggregate)
+	}
+	c, err := collection.New(typ, map[string]collection.Options{"order": shopparts.Orders, "customer": shopparts.Customers}[aggregate])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// New creates a database with empty read models.
+func New(t testing.TB) *Side {
+	t.Helper()
+	url := pgtest.URL(t)
+	s := &Side{t: t, sessions: map[string]runner.Session{}, next: map[string]int64{}, streams: map[string]aggregates.Snapshot{}, appended: map[string]int64{}}
+	projections := []sinks.Projection{states.Projection(Collection(t, "order")), states.Projection(Collection(t, "customer")), shopparts.Sales, history.Projection()}
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgstore.Models(projections...)...); err != nil {
+		t.Fatal(err)
+	}
+	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.store = store
+	ctx, cancel := context.WithCancel(context.Background())
+	told := make(chan error, 1)
+	go func() { told <- store.Run(ctx) }()
+	t.Cleanup(func() {
+		cancel()
+		if err := <-told; err != nil {
+			t.Errorf("notifier: %v", err)
+		}
+		store.Close()
+	})
+	for _, p := range projections {
+		versions, err := store.Versions(p.Model)
+		if err == nil {
+			err = versions.Index(t.Context(), 1)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		sink, err := store.Sink(p.Model, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, a := range shoptest.Names() {
+			for _, source := range []runner.Source{runner.Events, runner.Outcomes} {
+				session, err := sink.Open(t.Context(), runner.Partition{Aggregate: a, Source: source, Topic: "cqrsflow." + a + "." + string(source), TopicID: [16]byte{7}, Number: Partition})
+				if err != nil {
+					t.Fatal(err)
+				}
+				s.sessions[key(p.Model.Name(), a, source)] = session
+			}
+		}
+	}
+	return s
+}
+
+// Pool returns the connections to its database.
+func (s *Side) Pool() pgschema.DB { return s.store.Pool() }
+
+func key(projection, aggregate string, source runner.Source) string {
+	return projection + "/" + aggregate + "/" + string(source)
+}
+
+// Exec changes the database without the sinks.
+func (s *Side) Exec(sql string, args ...any) {
+	s.t.Helper()
+	if _, err := s.store.Pool().Exec(s.t.Context(), sql, args...); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// Command decides a command that happened and was recorded at the time at, and applies its events and its outcome to
+// the read models. It returns the outcome, with the state.
+func (s *Side) Command(aggregate, stream string, body proto.Message, at time.Time) event.Outcome {
+	s.t.Helper()
+	events, o := s.Decide(aggregate, stream, body, at, at)
+	for _, p := range Projections {
+		s.Apply(p, events...)
+	}
+	s.ApplyOutcome(o)
+	return o
+}
+
+// Decide decides a command without applying its events. The command can be recorded later than it happened.
+func (s *Side) Decide(aggregate, stream string, body proto.Message, happened, recorded time.Time) ([]event.Recorded, event.Outcome) {
+	s.t.Helper()
+	t, ok := shoptest.Lookup(aggregate)
+	if !ok {
+		s.t.Fatalf("no aggregate type %s", aggregate)
+	}
+	before, ok := s.streams[aggregate+"/"+stream]
+	if !ok {
+		before = t.Begin()
+	}
+	s.commands++
+	offset := s.commands
+	c := event.Command{ID: fmt.Sprintf("command-%d", offset), Type: string(proto.MessageName(body)), Stream: event.StreamID(stream), Time: happened, RecordedTime: recorded, Version: before.Version}
+	o := event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Accepted, RecordedTime: recorded, Partition: Partition, CommandOffset: offset, Offset: offset, Digest: []byte{1}}
+	bodies, err := t.Decide(c, body, before.State)
+	if no, ok := errors.AsType[*event.Rejection](err); ok {
+		o.Kind, o.Code, o.Message = event.Rejected, no.Code, no.Message
+	} else if err != nil {
+		s.t.Fatal(err)
+	}
+	var events []event.Recorded
+	after := before
+	for i, b := range bodies {
+		e := event.Recorded{Body: b, Envelope: event.Envelope{Aggregate: aggregate, Stream: c.Stream, Version: after.Version + 1, Time: happened, RecordedTime: recorded,
+			CausationID: c.ID, CommandOffset: offset, LastOfCommand: i == len(bodies)-1, Partition: Partition, Offset: 10*offset + int64(i)}}
+		if e.Type, e.ContentType, e.Data, err = t.Codec.EncodeEvent(nil, b); err != nil {
+			s.t.Fatal(err)
+		}
+		after.State, after.Version = t.Evolve(after.State, b), e.Version
+		o.Events = append(o.Events, event.Ref{Type: e.Type, Version: e.Version})
+		events = append(events, e)
+	}
+	s.streams[aggregate+"/"+stream] = after
+	if o.Version = after.Version; o.Version > 0 {
+		if o.State, err = t.Codec.EncodeState(nil, after.State); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	if len(events) > 0 {
+		s.appended[aggregate] = offset
+	}
+	if at, ok := s.appended[aggregate]; ok {
+		o.Position = event.Position{Aggregate: aggregate, Partition: Partition, Offset: at}
+	}
+	return events, o
+}
+
+// Apply applies events of one aggregate type to a read model, in one batch. Like a runner, it leaves out events that
+// the read model does not read.
+func (s *Side) Apply(projection string, events ...event.Recorded) {
+	s.t.Helper()
+	if len(events) == 0 || !reads(projection, events[0].Aggregate) {
+		return
+	}
+	last := events[len(events)-1]
+	b := s.batch(projection, last.Aggregate, runner.Events, last.Offset+1)
+	b.To.CommandOffset = last.CommandOffset
+	for _, e := range events {
+		if projection != "daily_sales" || e.Type == "order.v1.OrderPaid" {
+			b.Events = append(b.Events, e)
+		}
+	}
+	s.apply(projection, b)
+}
+
+// ApplyOutcome adds an outcome to the history. Like the runner, it leaves out what the events tell.
+func (s *Side) ApplyOutcome(o event.Outcome) {
+	s.t.Helper()
+	b := s.batch("history", o.Aggregate, runner.Outcomes, o.Offset+1)
+	o.State = nil
+	if len(o.Events) == 0 || o.Replayed {
+		b.Outcomes = []event.Outcome{o}
+	}
+	s.apply("history", b)
+}
+
+// Park parks an event of a stream in a projection.
+func (s *Side) Park(projection, aggregate, stream string) {
+	s.t.Helper()
+	b := s.batch(projection, aggregate, runner.Events, s.next[key(projection, aggregate, runner.Events)]+1)
+	b.Park = []runner.Pointer{{Stream: event.StreamID(stream), Offset: b.From.Next, Reason: "poison", Attempts: 1, ParkedAt: time.Now()}}
+	s.apply(projection, b)
+}
+
+func reads(projection, aggregate string) bool {
+	switch projection {
+	case "customers":
+		return aggregate == "customer"
+	case "history":
+		return true
+	}
+	return aggregate == "order"
+}
+
+func (s *Side) batch(projection, aggregate string, source runner.Source, next int64) *runner.Batch {
+	k := key(projection, aggregate, source)
+	from, found := s.sessions[k].Checkpoint()
+	if !found {
+		from.CommandOffset = -1
+	}
+	to := runner.Checkpoint{TopicID: [16]byte{7}, Next: next, CommandOffset: from.CommandOffset}
+	s.next[k] = next
+	return &runner.Batch{Partition: runner.Partition{Aggregate: aggregate, Source: source, Topic: "cqrsflow." + aggregate + "." + string(source), TopicID: [16]byte{7}, Number: Partition}, From: from, To: to}
+}
+
+func (s *Side) apply(projection string, b *runner.Batch) {
+	s.t.Helper()
+	if err := s.sessions[key(projection, b.Partition.Aggregate, b.Partition.Source)].Apply(s.t.Context(), b); err != nil {
+		s.t.Fatal(err)
+	}
+}

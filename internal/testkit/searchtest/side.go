@@ -1,0 +1,147 @@
+// Package searchtest has the searches that must find the same whether PostgreSQL or Elasticsearch finds the words, and the
+// collections that they search.
+package searchtest
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+)
+
+// Side is a collection in PostgreSQL and, if there is a client, its index in Elasticsearch. States are those of a type
+// such as readtest.Latest, whose events are its states.
+type Side struct {
+	t          testing.TB
+	Collection *collection.Collection
+	Store      *pgstore.Store
+	// Index is the read model of the index. Without a client, there are no Versions of it.
+	Index    mirror.Index
+	Versions *mirror.Versions
+	States   api.States
+	// Rows and Mirror apply events. Mirror is nil without a client.
+	Rows, Mirror runner.Session
+	offset       int64
+}
+
+// New creates the tables in an empty database. client is nil if PostgreSQL finds the words.
+func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, o collection.Options) *Side {
+	t.Helper()
+	c, err := collection.New(typ, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &Side{t: t, Collection: c, Index: mirror.Index{Collection: c, Client: client}}
+	models := []postgres.ReadModel{states.Model{Collection: c}}
+	if client != nil {
+		models = append(models, s.Index)
+	}
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, models...); err != nil {
+		t.Fatal(err)
+	}
+	if s.Store, err = pgstore.Open(t.Context(), pgstore.Config{URL: url}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Store.Close)
+	list := reads.NewStates(s.Store.Pool(), c)
+	s.States = list
+	rows, err := s.Store.Versions(models[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Rows = s.Open(rows)
+	if client != nil {
+		recorded, err := s.Store.Versions(s.Index)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Versions, s.States = mirror.NewVersions(s.Store, recorded, s.Index, slog.New(slog.DiscardHandler)), mirror.NewStates(list, client)
+		s.Mirror = s.Open(s.Versions)
+	}
+	return s
+}
+
+// Open prepares the first version of a read model, and opens a session for it.
+func (s *Side) Open(v rebuild.Store) runner.Session {
+	s.t.Helper()
+	sink, err := v.Prepare(s.t.Context(), 1)
+	if err == nil {
+		err = v.Index(s.t.Context(), 1)
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	session, err := sink.Open(s.t.Context(), runner.Partition{Aggregate: s.Collection.Type.Name, Source: runner.Events, TopicID: [16]byte{7}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return session
+}
+
+// began is when the first event was recorded. The others follow each second.
+var began = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// Event returns the next event of the log.
+func (s *Side) Event(stream string, version event.Version, state proto.Message) event.Recorded {
+	at := began.Add(time.Duration(s.offset) * time.Second)
+	s.offset++
+	return event.Recorded{Body: state, Envelope: event.Envelope{Aggregate: s.Collection.Type.Name, Stream: event.StreamID(stream), Version: version,
+		Offset: s.offset - 1, CommandOffset: s.offset - 1, RecordedTime: at, Time: at}}
+}
+
+// Batch returns events as the next batch of a session.
+func Batch(to runner.Session, events ...event.Recorded) *runner.Batch {
+	last := events[len(events)-1]
+	from, _ := to.Checkpoint()
+	return &runner.Batch{Partition: runner.Partition{Aggregate: last.Aggregate, Source: runner.Events, TopicID: [16]byte{7}}, From: from,
+		To: runner.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset}, Events: events}
+}
+
+// Apply applies events to the rows and to the index.
+func (s *Side) Apply(events ...event.Recorded) {
+	s.t.Helper()
+	for _, to := range []runner.Session{s.Rows, s.Mirror} {
+		if to == nil {
+			continue
+		}
+		if err := to.Apply(s.t.Context(), Batch(to, events...)); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
+// Refresh makes the documents visible, and lets searches use the index.
+func (s *Side) Refresh() {
+	s.t.Helper()
+	names, err := s.Index.Client.List(s.t.Context(), s.Index.Name()+"-")
+	for range 2 { // it has everything that there was at the first call
+		_, verr := s.Versions.Versions(s.t.Context())
+		err = errors.Join(err, verr)
+	}
+	for _, name := range names {
+		err = errors.Join(err, s.Index.Client.Refresh(s.t.Context(), name))
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// Put applies the first event of a stream.
+func (s *Side) Put(stream string, state proto.Message) {
+	s.t.Helper()
+	s.Apply(s.Event(stream, 1, state))
+}

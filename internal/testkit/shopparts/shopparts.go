@@ -1,0 +1,30 @@
+// Package shopparts has the parts of examples/shop for tests of packages that the module's root imports. They cannot import
+// examples/shop, which imports the root.
+package shopparts
+
+import (
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/program"
+)
+
+// The lists of the shop's streams.
+var (
+	Orders    = collection.Options{List: order.Fields, Search: order.Texts}
+	Customers = collection.Options{List: customer.Fields}
+)
+
+// Sales is the read model of daily sales.
+var Sales = postgres.Projection{Model: sales.Daily.Model(), Aggregates: []string{"order"}, Wants: map[string][]string{"order": {"order.v1.OrderPaid"}}}
+
+// Comments returns the comments of the shop's schemas.
+func Comments() map[string]string {
+	s, err := program.New(program.Built{}, program.Part{Schema: order.Schema}, program.Part{Schema: customer.Schema})
+	if err != nil {
+		panic(err) // they are compiled in
+	}
+	return s.Comments
+}

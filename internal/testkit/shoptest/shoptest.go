@@ -1,0 +1,52 @@
+// Package shoptest has the aggregate types of examples/shop for tests.
+package shoptest
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
+)
+
+// Order and Customer are the types of the shop. Account is the smallest aggregate type, and not among Types.
+var (
+	Order    = aggregates.Must(order.Aggregate.Type())
+	Customer = aggregates.Must(customer.Aggregate.Type())
+	Account  = aggregates.Must(account.Aggregate.Type())
+)
+
+// Types returns the types of the shop.
+func Types() []*aggregates.Type { return []*aggregates.Type{Order, Customer} }
+
+// Names returns the names of Types.
+func Names() (names []string) {
+	for _, t := range Types() {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// Lookup returns the type with that name.
+func Lookup(name string) (*aggregates.Type, bool) {
+	all := Types()
+	if i := slices.IndexFunc(all, func(t *aggregates.Type) bool { return t.Name == name }); i >= 0 {
+		return all[i], true
+	}
+	return nil, false
+}
+
+// Codec returns the registries of a type.
+func Codec(t *aggregates.Type) aggregates.Protobuf { return t.Codec.(aggregates.Protobuf) }
+
+// Named returns an aggregate type that has nothing but names, for tests of policies and of names.
+func Named(name string, commands ...string) *aggregates.Type {
+	t := &aggregates.Type{Name: name, Plural: name + "s", Funcs: aggregates.Funcs{Initial: func() any { return nil }}}
+	for _, c := range commands {
+		t.Commands = append(t.Commands, aggregates.Command{Type: c, Name: strings.ToLower(path.Ext(c)[1:])})
+	}
+	return t
+}

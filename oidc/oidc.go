@@ -1,0 +1,58 @@
+// Package oidc accepts the access tokens (JWTs) of OpenID Connect providers such as Keycloak and Entra ID, and maps their claims to
+// roles. With the console, it is also its single sign-on. docs/oidc.md explains the file of providers.
+package oidc
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/token"
+)
+
+// Config names the providers. A field that is zero is read from its variable or the file: see docs/configuration.md.
+type Config struct {
+	Providers string `key:"oidc.providers" format:"path" help:"YAML file of the providers whose access tokens are accepted. The roles gateway, api and identity need it."`
+}
+
+// Part adds the providers, with the default configuration.
+func Part() cqrsflow.Part { return Config{}.Part() }
+
+// Part is the function [Part] with this configuration.
+func (c Config) Part() cqrsflow.Part {
+	return app.Feature{Name: "oidc", Start: start, Settings: config.Section{Title: "OpenID Connect", Struct: c,
+		About: "Keycloak, Entra ID and other providers (oidc.Part), beside or instead of the accounts: docs/oidc.md."}}.Part()
+}
+
+func start(p *app.Process) error {
+	file := config.Of[Config](p.Settings).Providers
+	if file == "" {
+		return nil
+	}
+	providers, err := token.ReadProviders(file)
+	if err != nil {
+		return p.Settings.Wrong("oidc.providers", err)
+	}
+	tokens, err := token.NewVerifier(token.VerifierConfig{Providers: providers})
+	if err != nil {
+		return p.Settings.Wrong("oidc.providers", err)
+	}
+	p.Verifiers = append(p.Verifiers, verifier{tokens, providers})
+	return nil
+}
+
+// verifier is the auth.Verifier of the providers. Their users' sessions and roles are with them, so it only checks the token.
+type verifier struct {
+	tokens    *token.Verifier
+	providers []*token.Provider
+}
+
+func (v verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error) {
+	return v.tokens.Caller(ctx, t)
+}
+
+// Providers is how the console finds them.
+func (v verifier) Providers() []*token.Provider { return v.providers }

@@ -1,9 +1,0 @@
-//go:build !unix
-
-package producer
-
-import "errors"
-
-func mapFile(string, int) (mapped []byte, unmap func(), err error) {
-	return nil, nil, errors.ErrUnsupported
-}

@@ -1,0 +1,90 @@
+package processor
+
+import (
+	"container/list"
+	"sync/atomic"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+)
+
+// loaded is a stream with its state decoded and folded.
+type loaded struct {
+	id   event.StreamID
+	head head
+	aggregates.Snapshot
+	// stored is the version in the store. inlined means that the state is in the head.
+	stored  event.Version
+	inlined bool
+	// bytes estimates the memory: the encoded size of the state and of the events folded onto it.
+	bytes int
+	// encoded is the state, if the current transaction has changed and encoded it.
+	encoded []byte
+}
+
+// budget is the memory that the caches of all open partitions share equally. It is safe for concurrent use.
+type budget struct {
+	bytes int64
+	open  atomic.Int64
+}
+
+// part returns the share of one cache.
+func (b *budget) part() int { return int(b.bytes / max(1, b.open.Load())) }
+
+// cache keeps the decoded states of a partition's most recently used streams, up to its share of the budget. States are
+// immutable, so entries can be returned without copying. It must be used by one goroutine at a time.
+type cache struct {
+	budget  *budget
+	used    int
+	entries map[event.StreamID]*list.Element
+	order   list.List // front: most recently used
+}
+
+// entryOverhead is the approximate size of an entry without its state.
+const entryOverhead = 400
+
+// newCache returns a cache that shares the budget until it is closed.
+func newCache(b *budget) *cache {
+	b.open.Add(1)
+	return &cache{budget: b, entries: map[event.StreamID]*list.Element{}}
+}
+
+func (c *cache) close() {
+	c.clear()
+	c.budget.open.Add(-1)
+}
+
+func (c *cache) get(id event.StreamID) (*loaded, bool) {
+	el, ok := c.entries[id]
+	if !ok {
+		return nil, false
+	}
+	c.order.MoveToFront(el)
+	return el.Value.(*loaded), true
+}
+
+func (c *cache) put(l *loaded) {
+	if el, ok := c.entries[l.id]; ok {
+		c.used += l.bytes - el.Value.(*loaded).bytes
+		el.Value = l
+		c.order.MoveToFront(el)
+	} else {
+		c.entries[l.id] = c.order.PushFront(l)
+		c.used += l.bytes + entryOverhead
+	}
+	for limit := c.budget.part(); c.used > limit && c.order.Len() > 0; {
+		c.remove(c.order.Back())
+	}
+}
+
+func (c *cache) remove(el *list.Element) {
+	l := c.order.Remove(el).(*loaded)
+	delete(c.entries, l.id)
+	c.used -= l.bytes + entryOverhead
+}
+
+func (c *cache) clear() {
+	clear(c.entries)
+	c.order.Init()
+	c.used = 0
+}

@@ -1,0 +1,206 @@
+package processor
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Config configures a Processor. Zero fields have the defaults given below.
+type Config struct {
+	// Kafka are the options for connecting to the brokers: seeds, TLS, SASL. Required.
+	Kafka []kgo.Opt
+	// Prefix is the prefix of the names of topics and of the group. Default "cqrsflow".
+	Prefix string
+	// Types are the aggregate types to decide. Required.
+	Types []*aggregates.Type
+	// Dir is the folder of the local stores, which has a subfolder for each partition. Processors of the same group on one
+	// host should share it, so that a partition that moves between them brings its store along. Required.
+	Dir string
+	// Instance distinguishes this process from the others of the group. Two with the same one fence each other.
+	// Transactional IDs are "<prefix>.processor-<instance>-<worker>". Required.
+	Instance string
+	// Workers is the number of workers, 1 to 64. They decide concurrently, each with its own transactions. Default 2.
+	Workers int
+	// BatchRecords is the maximum number of commands per transaction, 1 to 100,000. Default 5,000.
+	BatchRecords int
+	// BatchBytes limits the commands that are fetched for a transaction, in the size that the broker stores, 64 KiB to
+	// 512 MiB. Twice as much may wait to be written. A larger command is taken on its own. Default 16 MiB.
+	BatchBytes int
+	// CacheBytes limits the decoded states in memory, at least 1 MiB. All partitions share it equally. Default 64 MiB.
+	CacheBytes int
+	// StoreCacheBytes is the memory for what is read from the local stores of all partitions, at least 1 MiB. What is not on
+	// disk yet takes 16 MiB for each one that has been busy, and up to 32 MiB while it is behind. Default 64 MiB.
+	StoreCacheBytes int64
+	// SnapshotEvery is the number of events after which a stream gets a local snapshot, at least 1. Default 100.
+	SnapshotEvery int
+	// InlineBytes is the largest encoded state that is stored in its stream's head and written with every change,
+	// instead of its events and occasional snapshots. Default 1 KiB; negative disables this.
+	InlineBytes int
+	// EventBytes is the maximum size of an event's body, 1 KiB to 100 MiB. The broker's message.max.bytes must allow
+	// for it. Default 900 KiB.
+	EventBytes int
+	// WindowCount and WindowAge determine how many accepted command IDs each partition remembers. Defaults 1,000,000
+	// and 24 h.
+	WindowCount int
+	WindowAge   time.Duration
+	// RoundEvents and RoundAge determine when a partition begins a checkpoint round: after this number of events, or
+	// after this time if there was any event. Defaults 100,000 and 10 minutes.
+	RoundEvents int
+	RoundAge    time.Duration
+	// RoundStep is how many snapshots of a round each transaction writes, 1 to 10,000. Default 500.
+	RoundStep int
+	// TopicIDs are the recorded topic IDs by name (see topology.Recorded). A topic with another ID has lost its log. For
+	// topics without an entry, the first ID that the Processor sees is taken as the recorded one.
+	TopicIDs map[string][16]byte
+	// LookEvery is how often a worker checks whether the topics are still the same, 10 ms to 1 min. Default 5 s.
+	LookEvery time.Duration
+	// SessionTimeout is how long the group waits for a member that has disappeared, 1 s to 30 min. Default 10 s.
+	SessionTimeout time.Duration
+	// TransactionTimeout is how long the broker lets a transaction stay open, 1 s to 15 min. Default 10 s.
+	TransactionTimeout time.Duration
+	// Authorize decides who may do what, just before a command is decided and on the same state. If nil, everything is
+	// allowed.
+	Authorize Authorizer
+	// Principals verify the signatures of commands. If nil, every command is anonymous.
+	Principals *principal.Keyring
+	// Reject names commands that are rejected without calling the aggregate, because they make it loop or crash: by position
+	// ("order/3@17", with the offset in the commands topic), by stream ("order/o-1") or by type ("order.v1.PayOrder").
+	Reject []string
+	// Format is what events and outcomes have in addition to the default. Optional.
+	Format *record.Format
+	// Tracer creates a span for every command whose trace is sampled. Optional.
+	Tracer trace.Tracer
+	// Logger defaults to slog.Default().
+	Logger *slog.Logger
+	// Clock defaults to time.Now.
+	Clock func() time.Time
+	// Hooks report what happens. Optional.
+	Hooks Hooks
+
+	group string // the consumer group, <prefix>.processor
+}
+
+// Hooks are called from the workers, concurrently, and must return soon. Nil hooks are skipped.
+type Hooks struct {
+	// Outcome is called for every committed outcome.
+	Outcome func(aggregate string, kind event.Kind, replayed bool)
+	// Transaction is called after each transaction, with the number of commands, the duration, and whether it was
+	// committed.
+	Transaction func(commands int, took time.Duration, committed bool)
+	// Loaded is called after each transaction, for each of its partitions, with the number of streams that were in the
+	// cache and the number that had to be read from the local store. New streams are neither.
+	Loaded func(aggregate string, cached, read int)
+	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
+	Restored func(aggregate string, partition int32, events int64, took time.Duration)
+	// ReactionRefused is called when a command with a causation ID was not accepted. Usually a reactor sent it because of an
+	// event, so nobody waits for its outcome. It is also logged.
+	ReactionRefused func(aggregate, code string)
+	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
+	Denied func(Denial)
+	// Variant is called when a command that names a variant is decided. The result is "used", or "unsigned", "unknown"
+	// or "failed" if the default decided instead.
+	Variant func(aggregate, result string)
+	// Panicked is called when an aggregate's Decide or Evolve has panicked.
+	Panicked func(aggregate string)
+}
+
+var instanceName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,200}$`)
+
+// withDefaults fills in zero values and checks the bounds. Errors wrap event.ErrConfig.
+func (c Config) withDefaults() (Config, error) {
+	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
+	c.group = cmp.Or(c.group, c.Prefix+".processor")
+	c.Workers = cmp.Or(c.Workers, 2)
+	c.BatchRecords = cmp.Or(c.BatchRecords, 5_000)
+	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)
+	c.CacheBytes = cmp.Or(c.CacheBytes, 64<<20)
+	c.StoreCacheBytes = cmp.Or(c.StoreCacheBytes, 64<<20)
+	c.SnapshotEvery = cmp.Or(c.SnapshotEvery, 100)
+	c.InlineBytes = cmp.Or(c.InlineBytes, 1<<10)
+	c.EventBytes = cmp.Or(c.EventBytes, 900<<10)
+	c.WindowCount = cmp.Or(c.WindowCount, 1_000_000)
+	c.WindowAge = cmp.Or(c.WindowAge, 24*time.Hour)
+	c.RoundEvents = cmp.Or(c.RoundEvents, 100_000)
+	c.RoundAge = cmp.Or(c.RoundAge, 10*time.Minute)
+	c.RoundStep = cmp.Or(c.RoundStep, 500)
+	c.LookEvery = cmp.Or(c.LookEvery, 5*time.Second)
+	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
+	c.TransactionTimeout = cmp.Or(c.TransactionTimeout, 10*time.Second)
+	if c.Logger == nil {
+		c.Logger = slog.Default()
+	}
+	if c.Clock == nil {
+		c.Clock = time.Now
+	}
+	bad := func(field string, value any, bound string) (Config, error) {
+		return c, fmt.Errorf("%w: processor: %s is %v; it must be %s", event.ErrConfig, field, value, bound)
+	}
+	switch {
+	case len(c.Kafka) == 0:
+		return bad("Kafka", "empty", "options that name the brokers")
+	case len(c.Types) == 0:
+		return bad("Types", "empty", "at least one aggregate type")
+	case c.Dir == "":
+		return bad("Dir", `""`, "a folder")
+	case !instanceName.MatchString(c.Instance):
+		return bad("Instance", c.Instance, "1 to 200 characters of A-Z a-z 0-9 . _ -")
+	case c.Workers < 1 || c.Workers > 64:
+		return bad("Workers", c.Workers, "1 to 64")
+	case c.BatchRecords < 1 || c.BatchRecords > 100_000:
+		return bad("BatchRecords", c.BatchRecords, "1 to 100000")
+	case c.BatchBytes < 64<<10 || c.BatchBytes > 512<<20:
+		return bad("BatchBytes", c.BatchBytes, "64 KiB to 512 MiB")
+	case c.CacheBytes < 1<<20:
+		return bad("CacheBytes", c.CacheBytes, "at least 1 MiB")
+	case c.StoreCacheBytes < 1<<20:
+		return bad("StoreCacheBytes", c.StoreCacheBytes, "at least 1 MiB")
+	case c.SnapshotEvery < 1:
+		return bad("SnapshotEvery", c.SnapshotEvery, "at least 1")
+	case c.EventBytes < 1<<10 || c.EventBytes > 100<<20:
+		return bad("EventBytes", c.EventBytes, "1 KiB to 100 MiB")
+	case c.WindowCount < 1:
+		return bad("WindowCount", c.WindowCount, "at least 1")
+	case c.WindowAge < time.Minute:
+		return bad("WindowAge", c.WindowAge, "at least 1m")
+	case c.RoundEvents < 1:
+		return bad("RoundEvents", c.RoundEvents, "at least 1")
+	case c.RoundAge < time.Second:
+		return bad("RoundAge", c.RoundAge, "at least 1s")
+	case c.RoundStep < 1 || c.RoundStep > 10_000:
+		return bad("RoundStep", c.RoundStep, "1 to 10000")
+	case c.LookEvery < 10*time.Millisecond || c.LookEvery > time.Minute:
+		return bad("LookEvery", c.LookEvery, "10ms to 1m")
+	case c.SessionTimeout < time.Second || c.SessionTimeout > 30*time.Minute:
+		return bad("SessionTimeout", c.SessionTimeout, "1s to 30m")
+	case c.TransactionTimeout < time.Second || c.TransactionTimeout > 15*time.Minute:
+		return bad("TransactionTimeout", c.TransactionTimeout, "1s to 15m")
+	}
+	for _, name := range c.Reject {
+		if !rejectable(c.Types, name) {
+			return bad("Reject (processor.reject)", strconv.Quote(name), "a position (order/3@17), a stream (order/o-1) or the type of a command (order.v1.PayOrder) of this program's aggregates")
+		}
+	}
+	return c, nil
+}
+
+func (c *Config) limits() limits {
+	var least time.Duration
+	if c.Principals != nil {
+		least = principal.DefaultValid
+	}
+	return limits{windowLeast: least, snapshotEvery: event.Version(c.SnapshotEvery), inline: c.InlineBytes, eventBytes: c.EventBytes, windowCount: int64(c.WindowCount), windowAge: max(c.WindowAge, least),
+		roundEvents: int64(c.RoundEvents), roundAge: c.RoundAge, roundStep: c.RoundStep}
+}

@@ -1,0 +1,63 @@
+package processor
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
+	const window = 20_000
+	f := newFilter(window)
+	key := func(i int) commandKey { return knownKeyOf("s", "", strconv.Itoa(i)) }
+	// As many commands as the window must have fill four epochs.
+	epoch := func(i int) int64 { return int64(i / (window / parts)) }
+	for i := range 5 * window {
+		f.add(key(i), epoch(i))
+		if i%997 == 0 {
+			for j := max(0, i-epochs*window/parts+window/parts); j <= i; j += 101 { // all epochs that are still there
+				if !f.mayHave(key(j)) {
+					t.Fatalf("after %d: %d is not in it", i, j)
+				}
+			}
+		}
+	}
+	if n := len(f.generations); n > epochs/parts+1 {
+		t.Errorf("it has %d generations", n)
+	}
+	wrong := 0
+	for i := range window {
+		if f.mayHave(key(-1 - i)) {
+			wrong++
+		}
+	}
+	if wrong > window/50 {
+		t.Errorf("%d of %d new keys look known", wrong, window)
+	}
+}
+
+// While the commands in the store are being read, every command may be one of them. Then the filter has them, and those that
+// came meanwhile.
+func TestFilterOfAStore(t *testing.T) {
+	s, err := openStore(t.TempDir(), nil, new(pace), pebbleLog{quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.close() }()
+	old, recent, unknown := knownKeyOf("s", "", "old"), knownKeyOf("s", "", "recent"), knownKeyOf("s", "", "unknown")
+	if err := s.db.Set(appendKnownKey(nil, 3, old), nil, pebble.NoSync); err != nil {
+		t.Fatal(err)
+	}
+	f := newFilter(100)
+	f.earlier = make(chan *filter)
+	if !f.mayHave(unknown) {
+		t.Error("a command is new although the store has not been read")
+	}
+	s.fill(f)
+	f.add(recent, 4)
+	s.filling.Wait()
+	if f.mayHave(unknown) || !f.mayHave(old) || !f.mayHave(recent) {
+		t.Error("it does not have what the store had and what came later")
+	}
+}

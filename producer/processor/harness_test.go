@@ -1,0 +1,359 @@
+package processor
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"math"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/producer"
+
+	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// TestMain runs more tests at a time than there are cores, because they mostly wait: for brokers, groups and retries.
+// Under the race detector, which -short is for, they mostly compute.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue && !testing.Short() {
+		_ = f.Value.Set("8") // a number is always valid
+	}
+	m.Run()
+}
+
+// The tests' aggregate is an account. Deposits are always accepted, withdrawals only if the balance suffices.
+
+type accountCommand struct {
+	Op     string `json:"op"`
+	Amount int64  `json:"amount"`
+	For    string `json:"for"`
+}
+
+type accountEvent struct {
+	Delta int64 `json:"delta"`
+}
+
+type accountState struct {
+	Balance int64 `json:"balance"`
+	Events  int   `json:"events"`
+}
+
+func decideAccount(c accountCommand, s accountState) ([]accountEvent, error) {
+	switch c.Op {
+	case "deposit":
+		return []accountEvent{{c.Amount}}, nil
+	case "twice":
+		return []accountEvent{{c.Amount}, {c.Amount}}, nil
+	case "many":
+		return make([]accountEvent, c.Amount), nil
+	case "slowly":
+		<-time.After(time.Duration(c.Amount) * time.Millisecond) // a long computation
+		return []accountEvent{{1}}, nil
+	case "nothing":
+		return nil, nil
+	case "panic":
+		panic("out of order")
+	case "unwritable":
+		return []accountEvent{{unwritable}}, nil
+	case "withdraw":
+		if s.Balance < c.Amount {
+			return nil, event.Reject("insufficient_funds", "the balance is %d", s.Balance)
+		}
+		return []accountEvent{{-c.Amount}}, nil
+	}
+	return nil, fmt.Errorf("no such operation")
+}
+
+func accountVariant(name string, decide func(accountCommand, accountState) ([]accountEvent, error)) aggregates.Variant {
+	return aggregates.Variant{Name: name, Decide: func(_ event.Command, body, state any) (out []any, err error) {
+		events, err := decide(body.(accountCommand), state.(accountState))
+		for _, e := range events {
+			out = append(out, e)
+		}
+		return out, err
+	}}
+}
+
+type accountCodec struct{}
+
+func (accountCodec) DecodeCommand(typ, _ string, data []byte) (any, error) {
+	op, ok := strings.CutPrefix(typ, "account.v1.")
+	if !ok {
+		return nil, event.ErrUnknownType
+	}
+	c := accountCommand{Op: op}
+	if err := json.Unmarshal(data, &c); err != nil {
+		return nil, fmt.Errorf("%w: %w", event.ErrMalformed, err)
+	}
+	return c, nil
+}
+
+func (accountCodec) ValidateCommand(body any) []event.FieldError {
+	if body.(accountCommand).Amount < 0 {
+		return []event.FieldError{{Field: "amount", Message: "must not be negative"}}
+	}
+	return nil
+}
+
+// unwritable is the amount of an event that the codec refuses.
+const unwritable = math.MinInt64
+
+func (accountCodec) EncodeEvent(buf []byte, body any) (string, string, []byte, error) {
+	if body == (accountEvent{unwritable}) {
+		return "", "", nil, errors.New("it cannot be written")
+	}
+	data, err := json.Marshal(body)
+	return "account.v1.Changed", record.JSON, append(buf, data...), err
+}
+
+func (accountCodec) DecodeEvent(e *event.Envelope) (any, error) {
+	if e.Type != "account.v1.Changed" {
+		return nil, event.ErrUnknownType
+	}
+	var out accountEvent
+	if err := json.Unmarshal(e.Data, &out); err != nil {
+		return nil, fmt.Errorf("%w: %w", event.ErrUndecodable, err)
+	}
+	return out, nil
+}
+
+func (accountCodec) EncodeState(buf []byte, s any) ([]byte, error) {
+	data, err := json.Marshal(s)
+	return append(buf, data...), err
+}
+
+func (accountCodec) DecodeState(data []byte) (any, error) {
+	var s accountState
+	if err := json.Unmarshal(data, &s); err != nil {
+		return nil, fmt.Errorf("%w: %w", event.ErrUndecodable, err)
+	}
+	return s, nil
+}
+
+func (accountCodec) JSON(body any) ([]byte, error) { return json.Marshal(body) }
+
+func accountType(more ...aggregates.Variant) *aggregates.Type {
+	events := []string{"account.v1.Changed"}
+	return &aggregates.Type{Name: "account", Plural: "accounts", Version: 1, Codec: accountCodec{},
+		Commands: []aggregates.Command{{Type: "account.v1.deposit", Name: "deposit", Public: true}}, Events: events, Appended: events,
+		Funcs: aggregates.Funcs{
+			Initial: func() any { return accountState{} },
+			Copy:    func(v any) any { return v },
+			Apply: func(state, e any) any {
+				s := state.(accountState)
+				return accountState{Balance: s.Balance + e.(accountEvent).Delta, Events: s.Events + 1}
+			},
+			Variants:   append([]aggregates.Variant{accountVariant("v1", decideAccount)}, more...),
+			Attributes: func(s any) map[string]any { return map[string]any{"balance": s.(accountState).Balance} },
+			Owner:      func(c any) string { return c.(accountCommand).For },
+		}}
+}
+
+var accountTopics = topology.TopicsOf("", "account")
+
+// lab is a Kafka cluster with the account's topics, and a folder for local stores. Tests that have one run in parallel.
+type lab struct {
+	t          testing.TB
+	cluster    *kfake.Cluster
+	kafka      []kgo.Opt
+	partitions int32
+	dir        string
+	typ        *aggregates.Type
+}
+
+func newLab(t testing.TB, partitions int32, opts ...kfake.Opt) *lab {
+	t.Helper()
+	if t, ok := t.(*testing.T); ok { // benchmarks run alone
+		t.Parallel()
+	}
+	opts = append([]kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(partitions, accountTopics.All()...),
+		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"})}, opts...)
+	cluster, err := kfake.NewCluster(opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	embedded.LimitByPartition(cluster)
+	t.Cleanup(cluster.Close)
+	return &lab{t: t, cluster: cluster, kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
+		partitions: partitions, dir: t.TempDir(), typ: accountType()}
+}
+
+func (l *lab) context(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	l.t.Cleanup(cancel)
+	return ctx
+}
+
+func (l *lab) config(change ...func(*Config)) Config {
+	cfg := Config{Kafka: l.kafka, Types: []*aggregates.Type{l.typ}, Dir: l.dir, Workers: 1, Instance: "test", SessionTimeout: 6 * time.Second, Logger: slog.New(slog.NewTextHandler(testLog{l.t}, nil))}
+	for _, f := range change {
+		f(&cfg)
+	}
+	return cfg
+}
+
+type testLog struct{ t testing.TB }
+
+func (w testLog) Write(b []byte) (int, error) {
+	w.t.Helper()
+	w.t.Log(string(bytes.TrimSpace(b)))
+	return len(b), nil
+}
+
+var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
+
+// process runs a processor until stop is called, which waits for Run to return.
+func (l *lab) process(change ...func(*Config)) (p *Processor, stop func()) {
+	l.t.Helper()
+	p, err := NewProcessor(l.config(change...))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return p, l.run(p)
+}
+
+// run is process for a processor that exists.
+func (l *lab) run(p *Processor) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := p.Run(ctx); err != nil {
+			l.t.Error(err)
+		}
+	}()
+	var once atomic.Bool
+	stop = func() {
+		cancel()
+		<-done
+		once.Store(true)
+	}
+	l.t.Cleanup(func() {
+		if !once.Load() {
+			stop()
+		}
+	})
+	return stop
+}
+
+// publisher runs a publisher until the test ends.
+func (l *lab) publisher(change ...func(*producer.PublisherConfig)) *producer.Publisher {
+	l.t.Helper()
+	cfg := producer.PublisherConfig{Kafka: l.kafka, Aggregates: []string{"account"}, Logger: quiet}
+	for _, f := range change {
+		f(&cfg)
+	}
+	p, err := producer.NewPublisher(l.context(10*time.Second), cfg)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.t.Cleanup(p.Close)
+	return p
+}
+
+// refusal returns the response to a produce request that the broker refuses.
+func refusal(r *kmsg.ProduceRequest, why *kerr.Error) *kmsg.ProduceResponse {
+	resp := r.ResponseKind().(*kmsg.ProduceResponse)
+	for _, topic := range r.Topics {
+		rt := kmsg.NewProduceResponseTopic()
+		rt.Topic, rt.TopicID = topic.Topic, topic.TopicID
+		for _, p := range topic.Partitions {
+			rp := kmsg.NewProduceResponseTopicPartition()
+			rp.Partition, rp.ErrorCode = p.Partition, why.Code
+			rt.Partitions = append(rt.Partitions, rp)
+		}
+		resp.Topics = append(resp.Topics, rt)
+	}
+	return resp
+}
+
+func command(stream, op string) event.Command {
+	return event.Command{Stream: event.StreamID(stream), Type: "account.v1." + op, ReturnState: true}
+}
+
+func amount(n int) []byte { return fmt.Appendf(nil, `{"amount":%d}`, n) }
+
+// do publishes a command and returns its outcome.
+func (l *lab) do(p *producer.Publisher, c event.Command, body []byte) event.Outcome {
+	l.t.Helper()
+	o, err := p.Do(l.context(30*time.Second), c, "account", record.JSON, body)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return o
+}
+
+// state returns the state in an outcome.
+func state(t testing.TB, o event.Outcome) accountState {
+	t.Helper()
+	var s accountState
+	if err := json.Unmarshal(o.State, &s); err != nil {
+		t.Fatalf("outcome %+v: %v", o, err)
+	}
+	return s
+}
+
+// logged returns a topic's committed records.
+func (l *lab) logged(topic string) []*kgo.Record {
+	l.t.Helper()
+	ctx := l.context(30 * time.Second)
+	cl, err := kgo.NewClient(l.kafka...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	defer cl.Close()
+	listed, err := kadm.NewClient(cl).ListEndOffsets(ctx, topic)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	var out []*kgo.Record
+	for n := range l.partitions {
+		end, _ := listed.Lookup(topic, n)
+		err := partlog.Read(ctx, l.kafka, partlog.Span{Topic: topic, Partition: n, To: end.Offset}, nil, func(r *kgo.Record) error {
+			out = append(out, kafkaclient.Own(r))
+			return nil
+		})
+		if err != nil {
+			l.t.Fatal(err)
+		}
+	}
+	return out
+}
+
+// events returns the committed events by stream. It fails the test if versions have a gap or a duplicate.
+func (l *lab) events() map[event.StreamID][]event.Envelope {
+	l.t.Helper()
+	out := map[event.StreamID][]event.Envelope{}
+	for _, r := range l.logged(accountTopics.Events) {
+		var e event.Envelope
+		if err := record.ParseEvent(r, "account", nil, &e); err != nil {
+			l.t.Fatal(err)
+		}
+		if want := event.Version(len(out[e.Stream]) + 1); e.Version != want {
+			l.t.Fatalf("stream %s has version %d, want %d", e.Stream, e.Version, want)
+		}
+		out[e.Stream] = append(out[e.Stream], e)
+	}
+	return out
+}

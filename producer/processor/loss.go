@@ -1,0 +1,205 @@
+package processor
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// The log is the source of truth, so a store that contradicts it is rebuilt. But if the log has less than was read from
+// it before, the log itself has lost data. Continuing would mean deciding on states that were never reported to anyone,
+// and reusing versions that have been assigned before. So the partition stops. An operator brings the data back, or stops
+// everything and recovers what is left (topology.Recover), which begins a new generation.
+//
+// Whatever was built in an earlier generation is then ignored. The local store is set aside, and snapshots and markers
+// are skipped. If commands were lost, so are the command offsets in events and outcomes.
+
+// errLost reports that the log has lost data that the store, the group or a snapshot has seen.
+var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
+
+func lost(p *partition, topic, format string, args ...any) error {
+	return fmt.Errorf("%w: partition %s: %s; check the brokers first: if the data comes back, restart the processor; "+
+		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`", errLost, p, fmt.Sprintf(format, args...), topic, p.number)
+}
+
+// replaced returns a topic whose ID is not the recorded one.
+func (d described) replaced(topics topology.Topics) (topic string, ok bool) {
+	for _, topic := range []string{topics.Events, topics.Commands, topics.Outcomes} {
+		if id, ok := d.recorded[topic]; ok && id != d.ids[topic] {
+			return topic, true
+		}
+	}
+	return "", false
+}
+
+// contradiction returns an error if the store has seen data that the log does not have.
+func (p *partition) contradiction(cp *checkpoint, log bounds) error {
+	why, noted, err := p.store.lost()
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", p, err)
+	}
+	events, outcomes := p.topics.Events, p.topics.Outcomes
+	switch {
+	case noted:
+		return lost(p, why.topic, "%s", why.what)
+	case cp.EventsID != log.eventsID:
+		return lost(p, events, "topic %s was deleted and recreated", events)
+	case cp.NextEvent > log.end[events]:
+		return lost(p, events, "%s ends at offset %d, but events up to %d were processed", events, log.end[events], cp.NextEvent)
+	case cp.NextOutcome > log.end[outcomes]:
+		return lost(p, outcomes, "%s ends at offset %d, but outcomes up to %d were written", outcomes, log.end[outcomes], cp.NextOutcome)
+	}
+	return nil
+}
+
+// uncut returns an error if the commands were truncated below what has been decided. They may have grown beyond that
+// since, and the commands that reused the offsets of lost ones would be skipped.
+func uncut(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Offset) error {
+	topic, read := p.topics.Commands, kadm.Offsets{}
+	read.Add(decided)
+	cut, err := topology.CutOff(ctx, adm, read)
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", p, err)
+	}
+	if at, ok := cut.Lookup(topic, p.number); ok {
+		return lost(p, topic, "%s was cut off at offset %d, but commands up to %d were decided", topic, at.At, decided.At)
+	}
+	return nil
+}
+
+// regressed is called between writing a transaction and committing it. It reports records that were written at offsets
+// which the store has seen before, which means that the log was truncated in the meantime.
+func (p *partition) regressed() (lostWhat, bool) {
+	for i := range p.over.events {
+		if at := p.over.events[i].record.Offset; at < p.cp.NextEvent {
+			return lostWhat{p.topics.Events, fmt.Sprintf("an event was given offset %d, but events up to %d were processed", at, p.cp.NextEvent)}, true
+		} else if at < unwritten {
+			break // offsets are ascending
+		}
+	}
+	for _, o := range p.over.outcomes {
+		if o.Offset < p.cp.NextOutcome {
+			return lostWhat{p.topics.Outcomes, fmt.Sprintf("an outcome was given offset %d, but outcomes up to %d were written", o.Offset, p.cp.NextOutcome)}, true
+		} else if o.Offset < unwritten {
+			break
+		}
+	}
+	return lostWhat{}, false
+}
+
+// doubt is called after a transaction that could not be written. It records the last committed event in the store,
+// because the log may have been truncated, and have grown again by the records that could be written since.
+func (p *partition) doubt() error {
+	if p.last.stream == "" {
+		return nil
+	}
+	b := binary.BigEndian.AppendUint64(nil, uint64(p.last.offset))
+	b = binary.BigEndian.AppendUint64(b, uint64(p.last.version))
+	return p.store.db.Set([]byte{kUnsure}, append(b, p.last.stream...), pebble.NoSync)
+}
+
+// assure checks whether the log, which begins at start, still has the event that doubt recorded.
+func (rs *restorer) assure(ctx context.Context, p *partition, start int64) error {
+	var last wrote
+	unsure, err := p.store.get([]byte{kUnsure}, func(b []byte) error {
+		if len(b) <= 16 {
+			return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(b))
+		}
+		last = wrote{int64(binary.BigEndian.Uint64(b)), event.StreamID(b[16:]), event.Version(binary.BigEndian.Uint64(b[8:]))}
+		return nil
+	})
+	if err != nil || !unsure {
+		return err
+	}
+	there := last.offset < start // it was there, and was deleted by retention
+	if !there {
+		if there, err = rs.has(ctx, p, &last); err != nil {
+			return err
+		}
+	}
+	if there {
+		return p.store.db.Delete([]byte{kUnsure}, pebble.NoSync)
+	}
+	return lost(p, p.topics.Events, "version %d of stream %s was written at offset %d, but is no longer there", last.version, last.stream, last.offset)
+}
+
+// has reports whether the log still has the event at its offset.
+func (rs *restorer) has(ctx context.Context, p *partition, w *wrote) (bool, error) {
+	once, cancel := context.WithTimeout(ctx, readAgain)
+	defer cancel()
+	found, err := partlog.At(once, rs.opts, p.topics.Events, p.number, []int64{w.offset})
+	if errors.Is(err, event.ErrCorrupt) {
+		return false, nil
+	}
+	if err != nil { // an abandoned transaction may be in the way
+		return false, errors.Join(fmt.Errorf("%w: restore %s: read its last event again: %w", event.ErrUnavailable, p, err), rs.stuck(p, p.topics.Events)(ctx))
+	}
+	var e event.Envelope
+	return record.ParseEvent(found[0], p.typ.Name, nil, &e) == nil && e.Stream == w.stream && e.Version == w.version, nil
+}
+
+// readAgain is the time limit for reading the last event again.
+const readAgain = 10 * time.Second
+
+// lostWhat describes a loss that was found while the partition was serving. The store keeps it, because the log may
+// have grown beyond the lost offsets by the time that the store is opened again.
+type lostWhat struct{ topic, what string }
+
+func (s *store) setLost(l lostWhat) error {
+	return errors.Join(s.db.Set([]byte{kLost}, []byte(l.topic+"\x00"+l.what), pebble.NoSync), s.db.Flush())
+}
+
+func (s *store) lost() (l lostWhat, ok bool, err error) {
+	ok, err = s.get([]byte{kLost}, func(b []byte) error {
+		l.topic, l.what, _ = strings.Cut(string(b), "\x00")
+		return nil
+	})
+	return l, ok, err
+}
+
+// setAside renames the store's folder and opens an empty store. The old one is kept, because it may be the only
+// remaining trace of the lost data.
+func (p *Processor) setAside(part *partition) error {
+	if part.store != nil {
+		if err := part.store.close(); err != nil {
+			p.cfg.Logger.Warn("cannot close a local store", "partition", part.String(), "error", err)
+		}
+		part.store = nil
+		aside := part.dir + ".lost-" + strconv.FormatInt(time.Now().Unix(), 10)
+		if err := os.Rename(part.dir, aside); err != nil {
+			return fmt.Errorf("set the local store of %s aside: %w", part, err)
+		}
+		p.cfg.Logger.Warn("the log was recovered after a loss: the local store is set aside and rebuilt from the log",
+			"partition", part.String(), "aside", aside, "recovered", time.UnixMilli(part.recovery.Number()).UTC())
+	}
+	var err error
+	part.store, err = openStore(part.dir, p.cache, &p.pace, pebbleLog{p.cfg.Logger})
+	return err
+}
+
+// commandsLoss returns the last loss of commands; the zero value if there was none.
+func (p *partition) commandsLoss() topology.CommandsLoss {
+	if p.recovery == nil || p.recovery.Commands == nil {
+		return topology.CommandsLoss{}
+	}
+	return *p.recovery.Commands
+}
+
+// ofLost reports whether a command ID was derived from the offset of a lost command. Another command has that offset
+// and ID, or will have it.
+func (p *partition) ofLost(id string, offset int64) bool {
+	return id == strconv.Itoa(int(p.number))+"-"+strconv.FormatInt(offset, 10)
+}

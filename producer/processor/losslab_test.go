@@ -1,0 +1,255 @@
+package processor
+
+import (
+	"context"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/producer"
+
+	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// lossLab is a lab with a recorded topology. Its brokers store their data on disk, so that they can lose some of it.
+type lossLab struct {
+	*lab
+	data string
+	opts []kfake.Opt
+	adm  *kadm.Client
+	top  *topology.Topology
+	// recorded are the recorded topic IDs, as a starting process reads them.
+	recorded map[string][16]byte
+}
+
+func newLossLab(t *testing.T) *lossLab {
+	t.Helper()
+	t.Parallel()
+	data, network := t.TempDir(), &kfake.VirtualNetwork{} // where nobody else takes the port while the brokers are down
+	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.Ports(9092), kfake.ListenFn(network.Listen), kfake.DataDir(data), kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"})}
+	cluster, err := kfake.NewCluster(opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	embedded.LimitByPartition(cluster)
+	kafka := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext), kgo.MetadataMinAge(10 * time.Millisecond)}
+	l := &lossLab{lab: &lab{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType()}, data: data, opts: opts}
+	t.Cleanup(func() { l.cluster.Close() })
+	l.connect()
+	l.apply()
+	l.check()
+	return l
+}
+
+// connect creates new clients, without connections from before the brokers were restarted.
+func (l *lossLab) connect() {
+	l.t.Helper()
+	cl, err := kgo.NewClient(l.kafka...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.t.Cleanup(cl.Close)
+	l.adm = kadm.NewClient(cl)
+	l.top = topology.New(cl, topology.Config{Partitions: 1, Replication: 1}, []string{"account"})
+}
+
+func (l *lossLab) apply() {
+	l.t.Helper()
+	plan, err := l.top.Plan(l.context(20 * time.Second))
+	if err == nil {
+		err = l.top.Apply(l.context(20*time.Second), plan)
+	}
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// check runs topology.Check, as a starting process does.
+func (l *lossLab) check() {
+	l.t.Helper()
+	actual, err := l.top.Check(l.context(20 * time.Second))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.recorded = actual["account"].TopicIDs
+}
+
+// recover recovers the log while no processor runs.
+func (l *lossLab) recover(named ...string) []topology.Loss {
+	l.t.Helper()
+	lost, err := l.top.Recover(l.context(20*time.Second), named...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.check()
+	return lost
+}
+
+func (l *lossLab) delete(topics ...string) {
+	l.t.Helper()
+	if _, err := l.adm.DeleteTopics(l.context(20*time.Second), topics...); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func (l *lossLab) looking(c *Config) {
+	rounds(c)
+	c.LookEvery, c.TopicIDs = 20*time.Millisecond, l.recorded
+}
+
+// stopped waits until the partition has stopped, and returns why.
+func (l *lossLab) stopped(p *Processor) string {
+	l.t.Helper()
+	why := ""
+	l.await(p, func(p Partition) bool {
+		if p.State == stopped {
+			why = p.Err.Error()
+		}
+		return p.State == stopped
+	})
+	return why
+}
+
+func (l *lossLab) serves(p *Processor) {
+	l.t.Helper()
+	l.await(p, func(p Partition) bool { return p.State == serving })
+}
+
+func (l *lossLab) end(topic string) int64 {
+	l.t.Helper()
+	end, err := partlog.Ends(l.context(10*time.Second), l.adm, 0, topic)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return end[topic]
+}
+
+// fill has 40 deposits decided on five streams, with checkpoint rounds in between.
+func (l *lossLab) fill(p *producer.Publisher) {
+	l.t.Helper()
+	for i := range 40 {
+		if o := l.do(p, command("s"+strconv.Itoa(i%5), "deposit"), amount(1)); o.Kind != event.Accepted {
+			l.t.Fatalf("%+v", o)
+		}
+	}
+}
+
+func (l *lossLab) asides() []string {
+	l.t.Helper()
+	found, err := filepath.Glob(filepath.Join(l.dir, "account", "0.lost-*"))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return found
+}
+
+// mark copies a partition's files while the brokers are down. cutBack puts them back later, as if a broker's disk had
+// been restored from a backup.
+func (l *lossLab) mark(topic string) (cutBack func()) {
+	l.t.Helper()
+	dir, saved := filepath.Join(l.data, "partitions", topic+"-0"), filepath.Join(l.t.TempDir(), "saved")
+	l.restart(func() {
+		if err := os.CopyFS(saved, os.DirFS(dir)); err != nil {
+			l.t.Fatal(err)
+		}
+	})
+	return func() {
+		l.restart(func() {
+			if err := os.RemoveAll(dir); err != nil {
+				l.t.Fatal(err)
+			}
+			if err := os.CopyFS(dir, os.DirFS(saved)); err != nil {
+				l.t.Fatal(err)
+			}
+			if err := os.Remove(filepath.Join(l.data, "seq_windows.json")); err != nil && !os.IsNotExist(err) {
+				l.t.Fatal(err)
+			}
+		})
+	}
+}
+
+// restart stops the brokers, calls between, and starts them again on the same port.
+func (l *lossLab) restart(between func()) {
+	l.t.Helper()
+	l.cluster.Close()
+	between()
+	var err error
+	if l.cluster, err = kfake.NewCluster(l.opts...); err != nil {
+		l.t.Fatal(err)
+	}
+	embedded.LimitByPartition(l.cluster)
+	l.connect()
+}
+
+// unnamed publishes a deposit without a command ID, and checks its offset.
+func (l *lossLab) unnamed(at int64, n int) {
+	l.t.Helper()
+	cl, err := kgo.NewClient(append(l.kafka, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	defer cl.Close()
+	r := &kgo.Record{Topic: accountTopics.Commands, Key: []byte("s0"), Value: amount(n), Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("account.v1.deposit")}}}
+	if err := cl.ProduceSync(l.context(10*time.Second), r).FirstErr(); err != nil {
+		l.t.Fatal(err)
+	}
+	if r.Offset != at {
+		l.t.Fatalf("the command has offset %d, want %d", r.Offset, at)
+	}
+}
+
+// aborted writes events in a transaction that it aborts.
+func (l *lossLab) aborted(n int) {
+	l.t.Helper()
+	cl, err := kgo.NewClient(append(l.kafka, kgo.TransactionalID("aborts"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	defer cl.Close()
+	if err := cl.BeginTransaction(); err != nil {
+		l.t.Fatal(err)
+	}
+	for range n {
+		cl.Produce(context.Background(), &kgo.Record{Topic: accountTopics.Events, Key: []byte("s0"), Value: []byte("x")}, nil)
+	}
+	if err := cl.Flush(l.context(10 * time.Second)); err != nil {
+		l.t.Fatal(err)
+	}
+	if err := cl.EndTransaction(l.context(10*time.Second), kgo.TryAbort); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// outOfOrder makes the broker refuse events of the current transactional producer. It accepts those of the next epoch.
+func (l *lossLab) outOfOrder() {
+	l.t.Helper()
+	var refused atomic.Int32
+	refused.Store(-1)
+	l.cluster.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		l.cluster.KeepControl()
+		r := req.(*kmsg.ProduceRequest)
+		if !slices.ContainsFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool { return t.TopicID == l.recorded[accountTopics.Events] }) {
+			return nil, nil, false
+		}
+		const epochAt = 51 // offset of the producer's epoch in a batch, KIP-98
+		epoch := int32(binary.BigEndian.Uint16(r.Topics[0].Partitions[0].Records[epochAt:]))
+		if refused.CompareAndSwap(-1, epoch); epoch != refused.Load() {
+			return nil, nil, false
+		}
+		return refusal(r, kerr.OutOfOrderSequenceNumber), nil, true
+	})
+}

@@ -1,0 +1,31 @@
+//go:build unix
+
+package processor
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// mapFile maps the first bytes of a file into memory, and creates it if necessary. unmap also removes the file.
+func mapFile(path string, size int) (mapped []byte, unmap func(), err error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer f.Close()
+	// Writing allocates the space. On a full disk, a hole in the file would be a signal at the first access.
+	content := make([]byte, size)
+	_, _ = f.ReadAt(content, 0) // a new file is empty
+	if _, err := f.WriteAt(content, 0); err != nil {
+		return nil, nil, err
+	}
+	if mapped, err = syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED); err != nil {
+		return nil, nil, fmt.Errorf("map %s: %w", path, err)
+	}
+	return mapped, func() {
+		_ = syscall.Munmap(mapped) // it fails only for memory that is not mapped
+		_ = os.Remove(path)        // one that stays is harmless
+	}, nil
+}

@@ -1,0 +1,420 @@
+package processor
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// limits are the limits from the Config.
+type limits struct {
+	snapshotEvery event.Version
+	inline        int
+	eventBytes    int
+	// windowLeast is how long commands are remembered even if there are more than windowCount.
+	windowLeast time.Duration
+	windowCount int64
+	windowAge   time.Duration
+	roundEvents int64
+	roundAge    time.Duration
+	roundStep   int
+}
+
+// partition is an owned partition of an aggregate type, with its local store, its cache, and the overlay of the current
+// transaction. Between transactions the overlay is empty. An aborted transaction drops it and leaves no other trace; a
+// committed one moves it into the store. It must be used by one goroutine at a time.
+type partition struct {
+	typ    *aggregates.Type
+	topics topology.Topics
+	number int32
+	// count is the number of partitions of each of the type's topics.
+	count  int32
+	limits limits
+	store  *store
+	// dir is the store's folder. supersedes means that it is a spare store that has caught up with the log (see handover.go).
+	dir        string
+	supersedes bool
+	cache      *cache
+	// filter contains every command in the window.
+	filter *filter
+	// cp is the store's checkpoint, round the current checkpoint round.
+	cp    checkpoint
+	round round
+	// last is the last event that this process committed.
+	last wrote
+	// damaged means that the store contradicts itself and must be rebuilt by the next restore.
+	damaged bool
+	// recovery tells how the log counts if it has lost data; nil if it has not.
+	recovery *topology.Recovery
+
+	over overlay
+	// cached and read are how many streams a transaction found in the cache, or had to read from the store.
+	cached, read int
+}
+
+// overlay has the changes of the current transaction.
+type overlay struct {
+	streams map[event.StreamID]*loaded
+	events  []appended
+	// known are the accepted commands in order, index their positions by key.
+	known []acceptedEntry
+	index map[commandKey]int
+	// outcomes are the commands' records. The offset of the last one determines where the next one goes.
+	outcomes []*kgo.Record
+	// nextCommand is the offset after the last decided command.
+	nextCommand int64
+	lastAppend  int64
+	// round is the transaction's part of a checkpoint round.
+	round roundStep
+}
+
+// wrote is a committed event and its offset.
+type wrote struct {
+	offset  int64
+	stream  event.StreamID
+	version event.Version
+}
+
+// appended is an event in the transaction, with its record. The record has the offset after it was written.
+type appended struct {
+	env    event.Envelope
+	record *kgo.Record
+}
+
+func (p *partition) String() string { return fmt.Sprintf("%s/%d", p.typ.Name, p.number) }
+
+// begin resets the overlay for a new transaction.
+func (p *partition) begin() {
+	if p.over.streams == nil {
+		p.over.streams, p.over.index = map[event.StreamID]*loaded{}, map[commandKey]int{}
+	}
+	p.over.events = p.over.events[:0]
+	p.over.round = roundStep{}
+	p.over.outcomes = p.over.outcomes[:0]
+	p.over.nextCommand = p.cp.NextCommand
+	p.over.lastAppend = p.cp.LastAppend
+}
+
+// abort drops the overlay, but keeps its memory for the next transaction.
+func (p *partition) abort() {
+	clear(p.over.streams)
+	clear(p.over.index)
+	clear(p.over.known)
+	clear(p.over.events)
+	clear(p.over.outcomes)
+	p.over.events, p.over.known = p.over.events[:0], p.over.known[:0]
+}
+
+// load returns the stream's current state from the overlay, the cache or the store, which replays it from the latest
+// snapshot. A stream that does not exist has version 0.
+//
+// If an event or a state cannot be decoded, or the aggregate panics on it, the error is event.ErrUndecodable or
+// event.ErrUnknownType. Any other error means that the store is damaged.
+func (p *partition) load(id event.StreamID) (l *loaded, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			l, err = nil, fmt.Errorf("%w: load %s/%s: panic: %v", event.ErrUndecodable, p.typ.Name, id, reason)
+		}
+		if err != nil && !unreadable(err) {
+			p.damaged = true
+		}
+	}()
+	if l, ok := p.over.streams[id]; ok {
+		return l, nil
+	}
+	if l, ok := p.cache.get(id); ok {
+		p.cached++
+		return l, nil
+	}
+	l = &loaded{id: id, Snapshot: p.typ.Begin()}
+	h, ok, err := p.store.head(id)
+	if err != nil {
+		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
+	}
+	if !ok {
+		l.inlined = true
+		return l, nil
+	}
+	p.read++
+	l.head, l.stored = h, h.Version
+	l.RecordedTime = time.Unix(0, h.RecordedTime).UTC()
+	if h.Inline != nil {
+		l.bytes, l.Version, l.inlined, l.head.Inline = len(h.Inline), h.Version, true, nil
+		if l.State, err = p.typ.Codec.DecodeState(h.Inline); err != nil {
+			return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
+		}
+		return l, nil
+	}
+	if h.Snapshot > 0 {
+		found, err := p.store.get(p.store.key(kSnapshot, id), func(b []byte) error {
+			l.bytes = len(b)
+			l.State, err = p.typ.Codec.DecodeState(b)
+			return err
+		})
+		if err == nil && !found {
+			err = fmt.Errorf("%w: no snapshot at version %d", event.ErrCorrupt, h.Snapshot)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
+		}
+		l.Version = h.Snapshot
+	}
+	err = p.store.events(id, h.Snapshot, func(e *event.Envelope) error {
+		l.bytes += len(e.Data)
+		l.Snapshot, err = p.typ.Extend(l.Snapshot, e)
+		return err
+	})
+	if err == nil && l.Version != h.Version {
+		err = fmt.Errorf("%w: the store has events up to version %d of %d", event.ErrCorrupt, l.Version, h.Version)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
+	}
+	l.RecordedTime = time.Unix(0, h.RecordedTime).UTC()
+	return l, nil
+}
+
+// unreadable reports whether err is caused by the stream's data and not by the store.
+func unreadable(err error) bool {
+	return errors.Is(err, event.ErrUndecodable) || errors.Is(err, event.ErrUnknownType)
+}
+
+// encodeState calls the codec and turns a panic into an error.
+func (p *partition) encodeState(state any) (data []byte, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			data, err = nil, fmt.Errorf("encode a state of %s: panic: %v", p.typ.Name, reason)
+		}
+	}()
+	return p.typ.Codec.EncodeState(nil, state)
+}
+
+// encoded returns the encoded state of a stream. Without an error it is not nil, even if it has zero bytes.
+func (p *partition) encoded(l *loaded) ([]byte, error) {
+	if l.encoded != nil {
+		return l.encoded, nil
+	}
+	data, err := p.encodeState(l.State)
+	if err != nil {
+		return nil, err
+	}
+	if data == nil {
+		data = []byte{}
+	}
+	return data, nil
+}
+
+// small reports whether a state may be small enough to be stored in its head.
+func (p *partition) small(l *loaded) bool { return l.bytes <= 8*p.limits.inline }
+
+// checkState returns an error if a new state could not be stored or shown, such as one with a text that is not UTF-8. It looks only
+// if the state must be encoded anyway, for its head or because it is wanted in the outcome. To encode a large state for
+// every command would take longer than to decide it.
+func (p *partition) checkState(l *loaded, wanted bool) (err error) {
+	if l.encoded = nil; !wanted && !p.small(l) {
+		return nil
+	}
+	if m, ok := l.State.(proto.Message); ok {
+		if err := schemas.Check(m); err != nil {
+			return err
+		}
+	}
+	l.encoded, err = p.encoded(l)
+	return err
+}
+
+// lookup finds an accepted command in the overlay or the window.
+func (p *partition) lookup(key commandKey) (*acceptedCommand, error) {
+	if i, ok := p.over.index[key]; ok {
+		return &p.over.known[i].acceptedCommand, nil
+	}
+	if !p.filter.mayHave(key) {
+		return nil, nil
+	}
+	k, ok, err := p.store.known(p.cp.Epoch, key)
+	p.damaged = p.damaged || err != nil
+	if err != nil || !ok {
+		return nil, err
+	}
+	return &k, nil
+}
+
+// remember adds an accepted command to the overlay.
+func (p *partition) remember(key commandKey, k acceptedCommand) {
+	p.over.index[key] = len(p.over.known)
+	p.over.known = append(p.over.known, acceptedEntry{key, k})
+}
+
+// commit moves the overlay into the store, in one batch with the checkpoint, and into the cache. Call it after the
+// transaction was committed. If it fails, the store has to be restored from the log.
+func (p *partition) commit() (err error) {
+	defer p.abort()
+	b := p.store.db.NewBatch()
+	defer func() {
+		err = errors.Join(err, b.Close())
+		p.damaged = p.damaged || err != nil
+	}()
+	cp := p.cp
+	cp.Events += int64(len(p.over.events))
+	if err := p.rounded(b, &cp); err != nil {
+		return err
+	}
+	var scratch []byte
+	ids := slices.Sorted(maps.Keys(p.over.streams)) // sorted keys are less work for Pebble
+	for _, id := range ids {
+		l := p.over.streams[id]
+		if l.stored == 0 || l.head.Offset < cp.Round {
+			scratch = appendMark(scratch[:0], cp.Round, id)
+			if err := b.Set(scratch, nil, nil); err != nil {
+				return err
+			}
+		}
+		if err := p.inline(b, id, l); err != nil {
+			return err
+		}
+	}
+	for i := range p.over.events {
+		e := &p.over.events[i]
+		if p.over.streams[e.env.Stream].head.Inline == nil {
+			if err := putEvent(b, &e.env); err != nil {
+				return err
+			}
+		}
+		cp.NextEvent = max(cp.NextEvent, e.record.Offset+1)
+		p.over.streams[e.env.Stream].head.Offset = e.record.Offset
+	}
+	// Within a transaction, the order in the window does not matter.
+	slices.SortFunc(p.over.known, func(a, b acceptedEntry) int { return bytes.Compare(a.key[:], b.key[:]) })
+	for i := range p.over.known {
+		k := &p.over.known[i]
+		var key [1 + 8 + len(k.key)]byte
+		scratch = k.append(scratch[:0])
+		epoch := cp.epochOf(&p.limits, k.Recorded)
+		if err := b.Set(appendKnownKey(key[:0], epoch, k.key), scratch, nil); err != nil {
+			return err
+		}
+		p.filter.add(k.key, epoch)
+	}
+	if cp.Epoch != p.cp.Epoch {
+		if err := expire(b, cp.Epoch); err != nil {
+			return err
+		}
+	}
+	for _, id := range ids {
+		l := p.over.streams[id]
+		if l.head.Inline == nil && (l.inlined || l.head.Version-l.head.Snapshot >= p.limits.snapshotEvery) {
+			if err := p.putSnapshot(b, l); err != nil {
+				return err
+			}
+		}
+		l.stored, l.inlined = l.head.Version, l.head.Inline != nil
+		scratch = l.head.append(scratch[:0])
+		if err := b.Set(append([]byte{kHead}, id...), scratch, nil); err != nil {
+			return err
+		}
+		l.head.Inline, l.encoded = nil, nil // the cache has the decoded state
+	}
+	cp.NextCommand, cp.LastAppend = p.over.nextCommand, p.over.lastAppend
+	if n := len(p.over.outcomes); n > 0 {
+		cp.NextOutcome = p.over.outcomes[n-1].Offset + 1
+	}
+	if err := b.Set([]byte{kCheckpoint}, cp.append(scratch[:0]), nil); err != nil {
+		return err
+	}
+	if err := b.Commit(pebble.NoSync); err != nil {
+		return err
+	}
+	if p.store.changed.IsZero() {
+		p.store.changed = time.Now()
+	}
+	p.cp = cp
+	if n := len(p.over.events); n > 0 {
+		e := &p.over.events[n-1]
+		p.last = wrote{e.record.Offset, event.StreamID(strings.Clone(string(e.env.Stream))), e.env.Version}
+	}
+	for _, l := range p.over.streams {
+		p.cache.put(l)
+	}
+	return nil
+}
+
+func putEvent(b *pebble.Batch, e *event.Envelope) error {
+	var key [event.MaxStreamID + 16]byte
+	return b.Set(appendEventKey(key[:0], e.Stream, e.Version), appendStored(make([]byte, 0, 64+len(e.Data)), e), nil)
+}
+
+// inline moves a small state into its head, and deletes the snapshot and the events that it replaces.
+func (p *partition) inline(b *pebble.Batch, id event.StreamID, l *loaded) error {
+	if !p.small(l) {
+		return nil
+	}
+	data, err := p.encoded(l)
+	if err != nil || len(data) > p.limits.inline {
+		return nil //nolint:nilerr // without an encoded state, its events are kept
+	}
+	if !l.inlined {
+		if err := b.Delete(append([]byte{kSnapshot}, id...), nil); err != nil {
+			return err
+		}
+		for v := l.head.Snapshot + 1; v <= l.stored; v++ {
+			if err := b.Delete(appendEventKey(nil, id, v), nil); err != nil {
+				return err
+			}
+		}
+	}
+	l.head.Inline, l.head.Snapshot = data, l.head.Version
+	l.bytes = len(data)
+	return nil
+}
+
+// putSnapshot replaces the stream's stored events with its state.
+func (p *partition) putSnapshot(b *pebble.Batch, l *loaded) error {
+	data, err := p.encodeState(l.State)
+	if err != nil && (!l.inlined || l.stored == 0) {
+		return nil //nolint:nilerr // the store has its events
+	}
+	if err != nil {
+		return fmt.Errorf("snapshot of %s/%s: %w", p.typ.Name, l.id, err)
+	}
+	if err := b.Set(append([]byte{kSnapshot}, l.id...), data, nil); err != nil {
+		return err
+	}
+	for v := l.head.Snapshot + 1; v <= l.head.Version; v++ {
+		if err := b.Delete(appendEventKey(nil, l.id, v), nil); err != nil {
+			return err
+		}
+	}
+	l.head.Snapshot = l.head.Version
+	l.bytes = len(data)
+	return nil
+}
+
+// close closes the store.
+func (p *partition) close() error {
+	p.abort()
+	p.cache.close()
+	if p.store == nil {
+		return nil // it was set aside, and a new one could not be opened
+	}
+	return p.store.close()
+}
+
+// emit passes a record of the transaction to the producer.
+type emit func(*kgo.Record)
+
+// encoder is shared by the partitions of a worker. Its memory is reused after each transaction.
+type encoder = record.Encoder

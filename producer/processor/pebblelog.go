@@ -1,0 +1,25 @@
+package processor
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+)
+
+// pebbleLog logs Pebble's information at debug level. Pebble's errors also reach the caller as errors.
+type pebbleLog struct{ log *slog.Logger }
+
+func (l pebbleLog) Infof(format string, args ...any)  { l.print(slog.LevelDebug, format, args) }
+func (l pebbleLog) Errorf(format string, args ...any) { l.print(slog.LevelError, format, args) }
+
+// Fatalf is called if Pebble cannot continue. Nothing is lost if the process ends, because the log has everything.
+func (l pebbleLog) Fatalf(format string, args ...any) {
+	l.print(slog.LevelError, format, args)
+	panic("local store: " + fmt.Sprintf(format, args...))
+}
+
+func (l pebbleLog) print(level slog.Level, format string, args []any) {
+	if l.log.Enabled(context.Background(), level) {
+		l.log.Log(context.Background(), level, "local store: "+fmt.Sprintf(format, args...))
+	}
+}

@@ -1,0 +1,380 @@
+package processor
+
+import (
+	"bytes"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+func TestCommandBecomesEventsAndOutcome(t *testing.T) {
+	l := newLab(t, 4)
+	l.process()
+	p := l.publisher()
+	o := l.do(p, command("alice", "deposit"), amount(5))
+	if o.Kind != event.Accepted || o.Version != 1 || state(t, o).Balance != 5 || len(o.Events) != 1 || o.Position.IsZero() {
+		t.Fatalf("deposit: %+v", o)
+	}
+	o = l.do(p, command("alice", "withdraw"), amount(7))
+	if o.Kind != event.Rejected || o.Code != "insufficient_funds" || o.Version != 1 || state(t, o).Balance != 5 {
+		t.Fatalf("withdraw: %+v", o)
+	}
+	o = l.do(p, command("alice", "twice"), amount(2))
+	if o.Kind != event.Accepted || o.Version != 3 || len(o.Events) != 2 || o.Events[1].Version != 3 {
+		t.Fatalf("twice: %+v", o)
+	}
+	events := l.events()["alice"]
+	if len(events) != 3 || !events[2].LastOfCommand || events[1].LastOfCommand || events[2].CommandOffset != o.CommandOffset || events[2].CausationID != o.CommandID {
+		t.Fatalf("events: %+v", events)
+	}
+	if got := len(l.logged(accountTopics.Outcomes)); got != 3 {
+		t.Fatalf("%d outcomes, want 3", got)
+	}
+}
+
+// A caller waits for its command's outcome, but a reactor does not. If a reactor's command is not accepted, Unheard is
+// called.
+func TestARefusedCommandThatNobodyWaitsForIsTold(t *testing.T) {
+	l := newLab(t, 1)
+	told := make(chan string, 10)
+	l.process(func(c *Config) {
+		c.Hooks.ReactionRefused = func(aggregate, code string) { told <- aggregate + " " + code }
+	})
+	p := l.publisher()
+	l.do(p, command("alice", "withdraw"), amount(7))
+	caused := command("alice", "deposit")
+	caused.CausationID = "o-1/2"
+	l.do(p, caused, amount(5))
+	caused.Type = "account.v1.withdraw"
+	if o := l.do(p, caused, amount(7)); o.Kind != event.Rejected {
+		t.Fatalf("%+v", o)
+	}
+	l.do(p, command("alice", "deposit"), amount(5)) // its outcome arrives after the hook was called
+	if got := <-told; got != "account insufficient_funds" || len(told) > 0 {
+		t.Errorf("told of %q and %d more", got, len(told))
+	}
+}
+
+// The number of streams that had to be read from the store shows whether the cache is large enough.
+func TestLoadsAreCounted(t *testing.T) {
+	l := newLab(t, 1)
+	type loads struct{ cached, read int }
+	told := make(chan loads, 10)
+	cfg := func(c *Config) { c.Hooks.Loaded = func(_ string, cached, read int) { told <- loads{cached, read} } }
+	_, stop := l.process(cfg)
+	p := l.publisher()
+	for i, want := range []loads{{0, 0}, {1, 0}, {0, 1}} { // a new stream, the same one, and again after a restart
+		if i == 2 {
+			stop()
+			l.process(cfg)
+		}
+		l.do(p, command("alice", "deposit"), amount(5))
+		if got := <-told; got != want {
+			t.Errorf("command %d: %+v, want %+v", i, got, want)
+		}
+	}
+}
+
+func TestBadCommandsAreAnswered(t *testing.T) {
+	l := newLab(t, 4)
+	l.process()
+	p := l.publisher()
+	for _, c := range []struct {
+		name, op, body string
+		kind           event.Kind
+		code, field    string
+	}{
+		{"malformed body", "deposit", `{"amount":`, event.Invalid, producer.CodeMalformed, ""},
+		{"broken rule", "deposit", `{"amount":-1}`, event.Invalid, producer.CodeInvalid, "amount"},
+		{"panic", "panic", `{}`, event.Rejected, producer.CodeInternal, ""},
+		{"error that is no rejection", "unheard-of", `{}`, event.Rejected, producer.CodeInternal, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			o := l.do(p, command("bob", c.op), []byte(c.body))
+			if o.Kind != c.kind || o.Code != c.code || o.Version != 0 {
+				t.Fatalf("%+v", o)
+			}
+			if c.field != "" && (len(o.Fields) != 1 || o.Fields[0].Field != c.field) {
+				t.Fatalf("fields %+v", o.Fields)
+			}
+		})
+	}
+	c := command("bob", "deposit")
+	c.Type = "order.v1.PlaceOrder"
+	if o := l.do(p, c, amount(1)); o.Kind != event.Invalid || o.Code != producer.CodeUnknownCommand {
+		t.Fatalf("unknown command: %+v", o)
+	}
+	if n := len(l.events()); n != 0 {
+		t.Fatalf("%d streams have events", n)
+	}
+	if o := l.do(p, command("bob", "deposit"), amount(1)); o.Kind != event.Accepted {
+		t.Fatalf("after bad ones: %+v", o)
+	}
+}
+
+// Callers do not learn what is wrong with an aggregate, so it has to be logged.
+func TestFailureOfAnAggregateIsLogged(t *testing.T) {
+	l := newLab(t, 1)
+	var log bytes.Buffer
+	_, stop := l.process(func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	p := l.publisher()
+	l.do(p, command("bob", "unheard-of"), []byte(`{}`))
+	l.do(p, command("bob", "unwritable"), []byte(`{}`))
+	stop()
+	for _, want := range []string{"no such operation", "producer.accountEvent: it cannot be written"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("the log does not say %q:\n%s", want, log.String())
+		}
+	}
+}
+
+func TestRepeatIsAnsweredAsTheFirst(t *testing.T) {
+	l := newLab(t, 2)
+	_, stop := l.process()
+	p := l.publisher()
+	c := command("carol", "deposit")
+	c.ID = "key-1"
+	first := l.do(p, c, amount(3))
+	l.do(p, command("carol", "deposit"), amount(10))
+	check := func(when string) {
+		t.Helper()
+		again := l.do(p, c, amount(3))
+		if again.Kind != event.Accepted || !again.Replayed || len(again.Events) != 1 || again.Events[0] != first.Events[0] || state(t, again).Balance != 13 {
+			t.Fatalf("%s: repeat: %+v", when, again)
+		}
+		if o := l.do(p, c, amount(4)); o.Kind != event.Invalid || o.Code != producer.CodeCommandIDReused {
+			t.Fatalf("%s: other body: %+v", when, o)
+		}
+	}
+	check("at once")
+	stop()
+	_, stop = l.process()
+	check("after a restart")
+	stop()
+	l.dir = t.TempDir()
+	l.process()
+	check("after losing the local store")
+	// A command that was not accepted is decided again.
+	w := command("carol", "withdraw")
+	w.ID = "key-2"
+	if o := l.do(p, w, amount(50)); o.Kind != event.Rejected {
+		t.Fatalf("%+v", o)
+	}
+	l.do(p, command("carol", "deposit"), amount(100))
+	if o := l.do(p, w, amount(50)); o.Kind != event.Accepted || o.Replayed {
+		t.Fatalf("%+v", o)
+	}
+}
+
+func TestExpectedVersion(t *testing.T) {
+	l := newLab(t, 1)
+	l.process()
+	p := l.publisher()
+	c := command("dora", "deposit")
+	c.ExpectedVersion = new(event.Version(0))
+	if o := l.do(p, c, amount(1)); o.Kind != event.Accepted {
+		t.Fatalf("%+v", o)
+	}
+	if o := l.do(p, c, amount(1)); o.Kind != event.Conflict || o.Code != producer.CodeVersionConflict || o.Version != 1 || state(t, o).Balance != 1 {
+		t.Fatalf("%+v", o)
+	}
+	c.ExpectedVersion = new(event.Version(1))
+	if o := l.do(p, c, amount(1)); o.Kind != event.Accepted || o.Version != 2 {
+		t.Fatalf("%+v", o)
+	}
+}
+
+// toFirstPartition makes a client partition by another rule.
+type toFirstPartition struct{}
+
+func (toFirstPartition) OnProduceRecordBuffered(r *kgo.Record) { r.Partition = 0 }
+
+func TestWrongPartitionIsRefused(t *testing.T) {
+	l := newLab(t, 4)
+	l.process()
+	p := l.publisher(func(c *producer.PublisherConfig) {
+		c.Kafka = append(slices.Clip(c.Kafka), kgo.WithHooks(toFirstPartition{}))
+	})
+	var o event.Outcome
+	for _, id := range []string{"a", "b", "c", "d", "e", "f"} { // not all of them belong on partition 0
+		if o = l.do(p, command(id, "deposit"), amount(1)); o.Kind == event.Invalid {
+			break
+		}
+	}
+	if o.Kind != event.Invalid || o.Code != producer.CodeWrongPartition {
+		t.Fatalf("%+v", o)
+	}
+	p = l.publisher()
+	if got := l.do(p, command(string(o.Stream), "deposit"), amount(1)); got.Kind != event.Accepted || got.Version != 1 {
+		t.Fatalf("%+v", got)
+	}
+}
+
+func TestSnapshotsAndRestore(t *testing.T) {
+	// States in heads, states in snapshots, and states that outgrow their heads.
+	for name, inline := range map[string]int{"inline": 1 << 10, "snapshots": -1, "growing": len(`{"balance":9,"events":9}`)} {
+		t.Run(name, func(t *testing.T) { testSnapshotsAndRestore(t, inline) })
+	}
+}
+
+func testSnapshotsAndRestore(t *testing.T, inline int) {
+	l := newLab(t, 2)
+	small := func(c *Config) {
+		c.SnapshotEvery, c.RoundEvents, c.RoundStep, c.InlineBytes = 7, 20, 3, inline
+		c.CacheBytes = 1 << 20
+	}
+	_, stop := l.process(small)
+	p := l.publisher()
+	streams := []string{"s0", "s1", "s2", "s3", "s4", "s5", "s6", "s7", "s8"}
+	for i := range 30 {
+		for _, s := range streams {
+			if o := l.do(p, command(s, "deposit"), amount(1)); o.Version != event.Version(i+1) || state(t, o).Balance != int64(i+1) {
+				t.Fatalf("%s after %d: %+v", s, i, o)
+			}
+		}
+	}
+	markers, snapshots := 0, 0
+	for _, r := range l.logged(accountTopics.Snapshots) {
+		if string(r.Key) == markerKey {
+			markers++
+		} else {
+			snapshots++
+		}
+	}
+	if markers < 4 || snapshots < 20 {
+		t.Fatalf("%d markers and %d snapshots were written", markers, snapshots)
+	}
+	stop()
+	check := func(when string, balance int64) {
+		t.Helper()
+		for _, s := range streams {
+			o := l.do(p, command(s, "deposit"), amount(1))
+			if got := state(t, o); o.Version != event.Version(balance) || got.Balance != balance || got.Events != int(balance) {
+				t.Fatalf("%s: %s: %+v %+v", when, s, o, got)
+			}
+		}
+	}
+	_, stop = l.process(small)
+	check("warm restart", 31)
+	stop()
+	// The next process has a store that lags behind the log.
+	behind := l.dir
+	l.dir = t.TempDir()
+	_, stop = l.process(small)
+	check("another store", 32)
+	check("another store", 33)
+	stop()
+	l.dir = behind
+	_, stop = l.process(small)
+	check("caught up", 34)
+	check("caught up", 35)
+	stop()
+	l.dir = t.TempDir()
+	_, stop = l.process(small)
+	check("restored from the snapshots topic", 36)
+	stop()
+	l.dir = t.TempDir()
+	l.typ.Version++ // as if Evolve had changed, so snapshots must not be used
+	l.process(small)
+	check("refolded from the events", 37)
+	l.events()
+}
+
+func TestPartitionsMoveBetweenWorkers(t *testing.T) {
+	l := newLab(t, 6)
+	_, stop1 := l.process()
+	p := l.publisher()
+	ctx := l.context(60 * time.Second)
+	const n = 300
+	results := make(chan event.Outcome, 3*n)
+	send := func() {
+		for i := range n {
+			c := command("s"+string(rune('a'+i%20)), "deposit")
+			if err := p.Enqueue(ctx, c, "account", record.JSON, amount(1), func(o event.Outcome, err error) {
+				if err != nil {
+					t.Error(err)
+				}
+				results <- o
+			}); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	send()
+	other := t.TempDir()
+	_, stop2 := l.process(func(c *Config) { c.Instance, c.Dir, c.Workers = "other", other, 2 })
+	send()
+	stop1()
+	send()
+	for range 3 * n {
+		select {
+		case o := <-results:
+			if o.Kind != event.Accepted || o.Replayed {
+				t.Fatalf("%+v", o)
+			}
+		case <-ctx.Done():
+			t.Fatal("outcomes are missing")
+		}
+	}
+	stop2()
+	total := 0
+	for _, events := range l.events() {
+		total += len(events)
+	}
+	if total != 3*n {
+		t.Fatalf("%d events, want %d", total, 3*n)
+	}
+}
+
+// A Decide that never returns cannot be stopped, but it is logged together with its stream.
+func TestACommandThatIsNeverDecidedIsTold(t *testing.T) {
+	l := newLab(t, 1)
+	release := make(chan struct{})
+	l.typ.Funcs.Variants[0] = accountVariant("v1", func(c accountCommand, _ accountState) ([]accountEvent, error) {
+		if c.Op == "loop" {
+			<-release
+		}
+		return []accountEvent{{1}}, nil
+	})
+	told := make(chan string, 100)
+	l.process(func(c *Config) {
+		c.LookEvery, c.TransactionTimeout = 10*time.Millisecond, time.Second
+		c.Logger = slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
+	})
+	pub := l.publisher()
+	if _, err := pub.Publish(l.context(10*time.Second), command("s1", "loop"), "account", record.JSON, amount(1)); err != nil {
+		t.Fatal(err)
+	}
+	deadline := l.context(30 * time.Second)
+	for {
+		select {
+		case line := <-told:
+			if strings.Contains(line, "not decided to its end") && strings.Contains(line, "stream=s1") {
+				close(release)
+				return
+			}
+		case <-deadline.Done():
+			close(release)
+			t.Fatal("nobody is told")
+		}
+	}
+}
+
+// lines sends what is written to the channel, and drops it if the channel is full.
+type lines chan string
+
+func (l lines) Write(b []byte) (int, error) {
+	select {
+	case l <- string(b):
+	default:
+	}
+	return len(b), nil
+}

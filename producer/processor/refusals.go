@@ -1,0 +1,72 @@
+package processor
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// refusedReaction is a command with a cause, usually an event that a reactor handled, that was not accepted. Its outcome is in
+// the log, but usually nobody waits for it. So it is logged and counted once it is committed.
+type refusedReaction struct {
+	aggregate, code string
+	attrs           []any
+}
+
+// refusedReactionOf returns what to log about a command. It returns false if the command was accepted, or if a caller waits for it.
+func refusedReactionOf(c *event.Command, o *event.Outcome) (refusedReaction, bool) {
+	if o.Kind == event.Accepted || c.CausationID == "" {
+		return refusedReaction{}, false
+	}
+	return refusedReaction{o.Aggregate, o.Code, []any{"aggregate", o.Aggregate, "stream", string(o.Stream), "command", c.Type, "commandId", o.CommandID,
+		"causationId", c.CausationID, "outcome", o.Kind.String(), "code", o.Code, "message", o.Message, "parked", o.Parked}}, true
+}
+
+func (w *worker) reportRefusals(all []refusedReaction) {
+	for i := range all {
+		w.log.Warn("a command that an event or another command caused was not accepted", all[i].attrs...)
+		if h := w.p.cfg.Hooks.ReactionRefused; h != nil {
+			h(all[i].aggregate, all[i].code)
+		}
+	}
+}
+
+// failed reports whether a command has failed for another reason than the aggregate's own rejection: this program does not know
+// it, does not permit it, or cannot decide it.
+func failed(o *event.Outcome) bool {
+	if o.Kind == event.Rejected {
+		return slices.Contains([]string{producer.CodeInternal, producer.CodeStreamUndecodable, producer.CodeEventTooLarge, producer.CodeRejectedByOperator}, o.Code)
+	}
+	return o.Kind != event.Accepted
+}
+
+// park writes a reactor's command that has failed to the dead-letter queue, the parked topic, in the same transaction as its outcome.
+// Nobody else would ever send it again. When a retry is decided, park removes it.
+//
+// The record only points to the event, from which the reactor derives the command again. So whoever forges one cannot have a
+// command of their own signed. They could have a real one repeated after the window has forgotten it, so without a valid
+// signature, only an operator can retry it.
+func (s *step) park(p *partition, c *event.Command, o *event.Outcome) {
+	from := &s.scratch.sender
+	if c.Cause.Reactor == "" || errors.Is(from.unproven, errCopy) {
+		return
+	}
+	parked := record.ParkedCommand{Cause: c.Cause, CommandID: c.ID, Aggregate: p.typ.Name, Partition: p.number}
+	switch {
+	case failed(o):
+		parked.Cause.Failures++
+		parked.Stream, parked.Command, parked.Offset, parked.ParkedAt = c.Stream, o.Command, o.CommandOffset, o.RecordedTime
+		parked.Reason = clipped(o.Code + ": " + o.Explanation())
+		parked.Automatic = from.reactor && o.Code != producer.CodeRejectedByOperator
+		if !from.reactor {
+			parked.Reason = "no valid signature of a reactor, so it may be forged; " + parked.Reason
+		}
+		o.Parked = true
+		s.emit(parked.Record(p.topics.Parked))
+	case c.Cause.Failures > 0 && from.reactor:
+		s.emit(parked.Tombstone(p.topics.Parked))
+	}
+}

@@ -1,0 +1,340 @@
+package processor
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+)
+
+// A checkpoint round writes what has changed since the last round to the compacted snapshots topic: the commands that
+// the window knows (see pages.go), the state of every changed stream, and then a marker. An owner without a local store
+// reads this and continues from the marker, instead of reading the whole log.
+//
+// A round advances with the partition's transactions, a few snapshots with each. Without commands it has transactions of
+// its own. These commit the partition's offset again, because a transaction without offsets would not be fenced after
+// the partition has moved (KIP-447).
+//
+// A stream's mark is deleted once its snapshot is written. So a round that is interrupted leaves only the rest to the next.
+
+const (
+	// roundBytes is the approximate limit for the snapshots in one transaction, because states can be large.
+	roundBytes = 4 << 20
+	// idleStep is how many snapshots a transaction without commands writes. A command that arrives meanwhile waits for
+	// a few milliseconds.
+	idleStep = 2000
+	// roundPatience is how long a round waits for commands of its partition while others have some.
+	roundPatience = time.Second
+)
+
+// markerKey is the key of a partition's marker. A stream ID cannot begin with '!'.
+const markerKey = "!checkpoint"
+
+// round is the state of a partition's checkpoint rounds.
+type round struct {
+	// last is when the last round began, stepped when it last advanced. After a step has failed, the round waits until
+	// retry.
+	last, stepped, retry time.Time
+	// from is the offset from which events count towards the next round: where the last one began, unless it was interrupted.
+	from int64
+	// done is the marker of the last complete round; nil for none. marker is that of the round in progress, if any.
+	done, marker *cqrsflowv1.CheckpointMarker
+	// window is the key of the window at which the round continues; nil once it is done with the window. mark is the key of
+	// the marks at which it continues.
+	window, mark []byte
+	// begun means that a transaction of this round was committed.
+	begun bool
+	// incomplete means that a stream got no snapshot. The round then has no marker, because a marker covers all
+	// streams.
+	incomplete bool
+}
+
+// roundStep is what a transaction contributes to a round.
+type roundStep struct {
+	window, mark []byte
+	// unwritten are the marks of streams that got no snapshot.
+	unwritten [][]byte
+	// pages is the marker's window with the page that the transaction writes; nil for none.
+	pages *cqrsflowv1.KnownWindow
+	// done means that the transaction completes the round.
+	done bool
+}
+
+// due reports whether there is something to do for a round.
+func (p *partition) due(now time.Time) bool {
+	return p.round.marker != nil || p.unsaved() >= p.limits.roundEvents || p.unsaved() > 0 && now.Sub(p.round.last) >= p.limits.roundAge
+}
+
+// nextRound returns the partition whose checkpoint round has waited longest, if there is one, and how long the worker may
+// wait for commands until a round is due. While the process rebuilds stores, rounds wait.
+func (w *worker) nextRound(now time.Time) (next *owned, within time.Duration) {
+	within = time.Minute
+	if len(w.p.rebuilding) > 0 {
+		return nil, roundPatience
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, o := range w.mu.owned {
+		switch {
+		case o.state != serving:
+		case o.part.due(now) && now.Before(o.part.round.retry):
+			within = min(within, o.part.round.retry.Sub(now))
+		case o.part.due(now):
+			if next == nil || o.part.round.stepped.Before(next.part.round.stepped) {
+				next = o
+			}
+		case o.part.unsaved() > 0:
+			within = min(within, o.part.round.last.Add(o.part.limits.roundAge).Sub(now))
+		}
+	}
+	if next != nil {
+		within = time.Millisecond
+	}
+	return next, within
+}
+
+// unsaved is the approximate number of events since the last round began.
+func (p *partition) unsaved() int64 { return p.cp.NextEvent - p.round.from }
+
+// advance adds the next step of a round to the transaction, with up to most snapshots, and begins a round if one is due.
+// The transaction must still be empty, so that the states are those in the log.
+func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
+	if !p.due(now) {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("checkpoint round of %s: %w", p, err)
+		}
+	}()
+	r, step := &p.round, &p.over.round
+	r.stepped = now
+	if r.marker == nil {
+		r.last, r.from, r.begun, r.incomplete, r.mark = now, p.cp.NextEvent, false, false, appendMark(nil, 0, "")
+		r.marker = &cqrsflowv1.CheckpointMarker{EventOffset: p.cp.NextEvent, Events: p.cp.Events, AppendOffset: p.cp.LastAppend + 1, CommandOffset: p.cp.NextCommand,
+			OutcomeOffset: p.cp.NextOutcome, TopicId: fmt.Sprintf("%x", p.cp.EventsID), RecordedTimeUnixNano: now.UnixNano(), StateVersion: p.cp.StateVersion,
+			Generation: p.cp.Generation, Window: &cqrsflowv1.KnownWindow{Epoch: p.cp.Epoch, Count: p.cp.EpochCount, BeganUnixNano: p.cp.EpochBegan,
+				Pages: r.done.GetWindow().GetPages(), Checksums: r.done.GetWindow().GetChecksums()}}
+		r.window = appendEpoch(nil, r.done.GetWindow().GetEpoch())
+	}
+	if !r.begun {
+		// From now on, pages are overwritten that another owner's later round may need. So the topic goes back to the round
+		// that this one continues.
+		if err := p.writeMarker(r.done, emit); err != nil {
+			return err
+		}
+	}
+	step.window, step.mark = r.window, r.mark
+	if r.window != nil {
+		return p.writePage(emit)
+	}
+	var marks [][]byte
+	to := appendMark(nil, r.marker.EventOffset, "")
+	err = p.store.scan(r.mark, to, func(mark, _ []byte) bool {
+		marks = append(marks, bytes.Clone(mark))
+		return len(marks) < most
+	})
+	if err != nil {
+		return err
+	}
+	step.done = len(marks) < most
+	err = p.store.inOrder(func() error {
+		size := 0
+		for _, mark := range marks {
+			if size > roundBytes {
+				step.done = false
+				break
+			}
+			rec, err := p.snapshotRecord(event.StreamID(mark[markPrefix:]))
+			if err != nil {
+				return err
+			}
+			step.mark = append(mark, 0)
+			if rec == nil {
+				r.incomplete, step.unwritten = true, append(step.unwritten, mark)
+				continue
+			}
+			size += len(rec.Value)
+			emit(rec)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if step.done && !r.incomplete {
+		return p.writeMarker(r.marker, emit)
+	}
+	return nil
+}
+
+// writeMarker writes a marker to the snapshots topic. A nil one says that there is no complete round.
+func (p *partition) writeMarker(m *cqrsflowv1.CheckpointMarker, emit emit) error {
+	rec := &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(markerKey)}
+	if m != nil {
+		var err error
+		if rec.Value, err = proto.Marshal(m); err != nil {
+			return err
+		}
+	}
+	emit(rec)
+	return nil
+}
+
+// markPrefix is the length of a mark's key before the stream.
+const markPrefix = 1 + 8
+
+// appendMark appends the key that marks a stream as changed since the round that began at an event's offset.
+func appendMark(b []byte, from int64, id event.StreamID) []byte {
+	return append(binary.BigEndian.AppendUint64(append(b, kChanged), uint64(from)), id...)
+}
+
+// snapshotRecord returns the record of a stream's state. It returns nil if the state cannot be read or is too large;
+// the events then have to suffice.
+func (p *partition) snapshotRecord(id event.StreamID) (*kgo.Record, error) {
+	l, err := p.load(id)
+	if err != nil && !unreadable(err) {
+		return nil, err
+	}
+	if err != nil {
+		return nil, nil //nolint:nilerr // a stream that cannot be replayed gets no snapshot, and its commands are rejected
+	}
+	state, err := p.encodeState(l.State)
+	if err != nil || len(state) > p.limits.eventBytes {
+		return nil, nil //nolint:nilerr // likewise
+	}
+	value, err := proto.Marshal(&cqrsflowv1.Snapshot{Version: int64(l.Version), EventOffset: l.head.Offset,
+		StateVersion: p.typ.Version, State: state, RecordedTimeUnixNano: l.head.RecordedTime, EffectiveTimeMaxUnixNano: l.head.EffectiveMax,
+		Generation: p.cp.Generation})
+	return &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(id), Value: value}, err
+}
+
+// rounded adds the round's progress in a committed transaction to the batch and its checkpoint.
+func (p *partition) rounded(b *pebble.Batch, cp *checkpoint) error {
+	r, step := &p.round, &p.over.round
+	if r.marker == nil {
+		return nil
+	}
+	cp.Round = r.marker.EventOffset
+	if !bytes.Equal(r.mark, step.mark) {
+		if err := b.DeleteRange(r.mark, step.mark, nil); err != nil {
+			return err
+		}
+	}
+	for _, mark := range step.unwritten { // the next round tries again
+		if err := b.Set(mark, nil, nil); err != nil {
+			return err
+		}
+	}
+	r.begun, r.window, r.mark = true, step.window, step.mark
+	if step.pages != nil {
+		r.marker.Window = step.pages
+	}
+	if !step.done {
+		return nil
+	}
+	marker := r.marker
+	r.marker = nil
+	if r.incomplete {
+		return nil
+	}
+	r.done = marker
+	return setMarker(b, marker)
+}
+
+// setMarker remembers the last complete round in the store.
+func setMarker(to entries, m *cqrsflowv1.CheckpointMarker) error {
+	value, err := proto.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return to.Set([]byte{kMarker}, value, nil)
+}
+
+// round returns the state of the rounds of a store that has been restored.
+func (s *store) round(now time.Time) (round, error) {
+	r := round{last: now}
+	_, err := s.get([]byte{kMarker}, func(b []byte) error {
+		r.done = &cqrsflowv1.CheckpointMarker{}
+		return proto.Unmarshal(b, r.done)
+	})
+	r.from = r.done.GetEventOffset()
+	return r, err
+}
+
+// fitness tells what a record of the snapshots topic is good for.
+type fitness int
+
+const (
+	// usable records can be loaded.
+	usable fitness = iota
+	// older records were written in an earlier generation of the log, so they may include lost events.
+	older
+	// foreign records have another codec version or fingerprint, or belong to another topic. Only a later marker can
+	// make up for them, because then its round has written all streams anew.
+	foreign
+	// damaged records make the snapshots useless.
+	damaged
+)
+
+// parseSnapshot parses the snapshot of a stream. cp has what it is compared with. The state aliases the record.
+//
+// It reads cqrsflow.v1.Snapshot by hand, because a restore reads millions of them. A test compares it with the generated
+// code.
+func parseSnapshot(r *kgo.Record, cp *checkpoint) (h head, state []byte, is fitness) {
+	var numbers [10]int64 // by field
+	for b := r.Value; len(b) > 0; {
+		field, kind, size := protowire.ConsumeTag(b)
+		if size < 0 {
+			return h, nil, damaged
+		}
+		b = b[size:]
+		switch {
+		case kind == protowire.VarintType && int(field) < len(numbers):
+			var n uint64
+			n, size = protowire.ConsumeVarint(b)
+			numbers[field] = int64(n)
+		case field == 5 && kind == protowire.BytesType:
+			state, size = protowire.ConsumeBytes(b)
+		default:
+			size = protowire.ConsumeFieldValue(field, kind, b)
+		}
+		if size < 0 {
+			return h, nil, damaged
+		}
+		b = b[size:]
+	}
+	version, generation := event.Version(numbers[1]), numbers[9]
+	switch {
+	case generation > cp.Generation || version < 1:
+		return h, nil, damaged
+	case generation < cp.Generation:
+		return h, nil, older
+	case uint32(numbers[3]) != cp.StateVersion:
+		return h, nil, foreign
+	}
+	return head{Version: version, Snapshot: version, Offset: numbers[2], RecordedTime: numbers[6], EffectiveMax: numbers[7]}, state, usable
+}
+
+// parseMarker parses a marker. cp has what it is compared with.
+func parseMarker(b []byte, cp *checkpoint) (*cqrsflowv1.CheckpointMarker, fitness) {
+	m := &cqrsflowv1.CheckpointMarker{}
+	switch err := proto.Unmarshal(b, m); {
+	case err != nil:
+		return nil, damaged
+	case m.Generation < cp.Generation:
+		return nil, older
+	case m.Generation > cp.Generation || m.Window == nil || len(m.Window.Checksums) != len(m.Window.Pages) ||
+		m.TopicId != fmt.Sprintf("%x", cp.EventsID) || m.StateVersion != cp.StateVersion:
+		return nil, foreign
+	}
+	return m, usable
+}

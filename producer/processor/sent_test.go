@@ -1,0 +1,36 @@
+package processor
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// A command can be read from the log by what its outcome says, and every outcome is seen, also those of others' commands.
+func TestSent(t *testing.T) {
+	l := newLab(t, 2)
+	l.process()
+	seen := make(chan event.Outcome, 9)
+	watcher := l.publisher(func(c *producer.PublisherConfig) { c.Seen = func(o event.Outcome) { seen <- o } })
+	<-watcher.Ready()
+	ctx := l.context(30 * time.Second)
+	o := l.do(l.publisher(), command("a-1", "deposit"), amount(7))
+	select {
+	case got := <-seen:
+		if got.CommandID != o.CommandID || got.Aggregate != "account" {
+			t.Errorf("seen: %+v", got)
+		}
+	case <-ctx.Done():
+		t.Fatal("the outcome was not seen")
+	}
+	got, err := watcher.Sent(ctx, "account", o.Partition, o.CommandOffset)
+	if err != nil || got.ID != o.CommandID || string(got.Data) != string(amount(7)) || got.Stream != "a-1" || time.Since(got.At) > time.Minute {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if _, err := watcher.Sent(ctx, "ledger", 0, 0); !errors.Is(err, event.ErrUnknownType) {
+		t.Errorf("an unknown type: %v", err)
+	}
+}

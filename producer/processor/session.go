@@ -1,0 +1,277 @@
+package processor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/txn"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+const (
+	// rejoinWithin is how long the group waits for members to rejoin during a rebalance, in addition to the longest
+	// transaction. It is short because nobody can commit in that time, and the group waits for all of it if a member
+	// has disappeared. A member that is late simply rejoins.
+	rejoinWithin = 5 * time.Second
+	// heartbeat is how soon a member notices a rebalance. Partitions that move have no owner until all members have.
+	heartbeat = 100 * time.Millisecond
+	// fetchWait is how long the broker waits for commands. A partition that has been restored is not fetched until the
+	// current fetch returns.
+	fetchWait = 50 * time.Millisecond
+	// leaveWithin is how long a session may take to leave the group.
+	leaveWithin = 2 * time.Second
+	// ahead is the longest time in which a poll returns what had been fetched before.
+	ahead = 500 * time.Microsecond
+	// gather is the pause between two transactions of a busy worker. The brokers write the markers of the last one in it. If
+	// the next one began earlier, its first records would wait for 20 ms (add.partitions.to.txn.retry.backoff.ms).
+	gather = 15 * time.Millisecond
+	// recordOverhead is space for key, headers and batch around the largest body.
+	recordOverhead = 64 << 10
+)
+
+// session runs one Kafka client until the context ends or the result of a transaction is unknown.
+func (w *worker) session(ctx context.Context) error {
+	cfg := &w.p.cfg
+	life, stop := context.WithCancel(ctx) // for the restoring goroutines
+	defer stop()
+	alive, kill := context.WithCancel(context.WithoutCancel(ctx)) // for the Kafka client
+	defer kill()
+	w.mu.Lock()
+	w.unexplained = 0
+	w.mu.owned, w.mu.busy, w.mu.leaving, w.mu.joined, w.mu.renew = map[topicPartition]*owned{}, false, nil, false, false
+	w.mu.Unlock()
+	offsets, err := txn.OffsetsOf(ctx, kadm.NewClient(w.p.admin), cfg.group)
+	if err != nil {
+		return fmt.Errorf("%w: processor: %w", event.ErrUnavailable, err)
+	}
+	sess, err := kafkaclient.NewSession(w.options(alive, life, offsets)...)
+	if err != nil {
+		return fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
+	}
+	var watching sync.WaitGroup
+	watching.Go(func() { w.watch(life, sess.Client(), offsets) })
+	defer func() {
+		stop()
+		watching.Wait()
+		member := txn.Member{Client: sess.Client(), Kill: kill, Kafka: cfg.Kafka, Group: cfg.group, Within: leaveWithin}
+		if err := member.Leave(); err != nil {
+			w.log.Warn("the other members wait for this worker until its session times out", "timeout", cfg.SessionTimeout, "error", err)
+		}
+		w.revokeAll()
+	}()
+	// Initialising the transactional ID ends a transaction that the last session may have left open.
+	if _, _, err := sess.Client().ProducerID(ctx); err != nil {
+		return fmt.Errorf("%w: initialise the transactional ID %s: %w", event.ErrUnavailable, w.id, err)
+	}
+	return w.serve(ctx, life, sess)
+}
+
+// options returns the options of a session's Kafka client, which lives as long as alive.
+func (w *worker) options(alive, life context.Context, offsets kadm.TopicsSet) []kgo.Opt {
+	cfg := &w.p.cfg
+	topics := slices.Collect(maps.Keys(w.p.types))
+	opts := append(cfg.Kafka[:len(cfg.Kafka):len(cfg.Kafka)],
+		kgo.WithContext(alive),
+		kgo.TransactionalID(w.id),
+		kgo.WithHooks(&txn.Gate{Hanging: w.hanging(), Committed: func() kadm.TopicsSet { return w.wrote(offsets) }}),
+		kgo.TransactionTimeout(cfg.TransactionTimeout),
+		kgo.ConsumerGroup(cfg.group),
+		kgo.ConsumeTopics(topics...),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.FetchMaxWait(fetchWait),
+		kgo.FetchMaxBytes(int32(cfg.BatchBytes)),
+		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: w.share}),
+		kgo.SessionTimeout(cfg.SessionTimeout),
+		kgo.HeartbeatInterval(min(heartbeat, cfg.SessionTimeout/3)),
+		kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinWithin),
+		// Flushing ends it, so a small transaction takes one request, and a large one is written while it is decided.
+		kgo.ProducerLinger(5*time.Millisecond),
+		kgo.ProducerBatchMaxBytes(int32(max(1<<20, cfg.EventBytes+recordOverhead))),
+		kgo.MaxBufferedRecords(1<<20),
+		// Deciding waits while this much has not been written. A single larger record would never be.
+		kgo.MaxBufferedBytes(max(2*cfg.BatchBytes, 2*(cfg.EventBytes+recordOverhead))),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
+		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, m map[string][]int32) { w.assigned(life, cl, m) }),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { w.revoked(m, len(m) > 0) }),
+		// Even an empty loss disarms the session.
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { w.revoked(m, true) }),
+	)
+	return opts
+}
+
+// serve polls and decides, one transaction per batch.
+func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession) error {
+	aborts := 0
+	for {
+		settled := w.settle(time.Now())
+		o, within := w.nextRound(time.Now())
+		if o != nil && time.Since(o.part.round.stepped) > roundPatience {
+			if err := w.snapshots(ctx, life, sess, o); err != nil {
+				return err
+			}
+		}
+		fetches := w.poll(ctx, sess, min(within, settled))
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if w.renewed() {
+			return errRecreated
+		}
+		if fetches.IsClientClosed() {
+			return errors.New("the client was closed")
+		}
+		w.refused(life, sess.Client(), fetches)
+		if again, err := w.rearm(ctx, sess); err != nil {
+			return err
+		} else if again {
+			continue // the same records will be polled again
+		}
+		if fetches.NumRecords() == 0 {
+			w.tooLarge(fetches)
+			if o != nil {
+				if err := w.snapshots(ctx, life, sess, o); err != nil {
+					return err
+				}
+			}
+			continue
+		}
+		committed, err := w.transaction(ctx, life, sess, fetches)
+		w.resize(committed && err == nil)
+		if err != nil {
+			return err
+		}
+		if committed {
+			w.tooLarge(fetches)
+			aborts = 0
+			continue
+		}
+		aborts++
+		select { // the cause of repeated aborts needs time to go away
+		case <-ctx.Done():
+		case <-time.After(min(time.Duration(aborts*aborts)*10*time.Millisecond, time.Second)):
+		}
+	}
+}
+
+// settle writes local stores to disk whose changes have been in memory for long enough. It returns when to call it again.
+func (w *worker) settle(now time.Time) (within time.Duration) {
+	within = flushAfter
+	var due []*owned
+	w.mu.Lock()
+	for _, o := range w.mu.owned {
+		if o.state != serving {
+			continue
+		}
+		if wait := o.part.store.settled(now); wait > 0 {
+			within = min(within, wait)
+		} else {
+			due = append(due, o)
+		}
+	}
+	w.mu.busy = len(due) > 0 // as in enter: the stores must not be closed meanwhile
+	w.mu.Unlock()
+	if len(due) == 0 {
+		return within
+	}
+	defer w.leave()
+	for _, o := range due {
+		if err := o.part.store.settle(); err != nil {
+			w.log.Warn("cannot write a local store to disk", "partition", o.part.String(), "error", err)
+		}
+	}
+	return within
+}
+
+// refused handles the errors of a poll.
+func (w *worker) refused(life context.Context, cl *kgo.Client, fetches kgo.Fetches) {
+	fetches.EachError(func(topic string, n int32, err error) {
+		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+			return
+		}
+		if session := new(kgo.ErrGroupSession); errors.As(err, &session) {
+			w.outside(session)
+		}
+		w.log.Log(life, topology.LevelOf(err), "fetching commands", "topic", topic, "partition", n, "error", err)
+		// The topic was deleted, recreated or truncated. Restoring the partition detects that and stops it.
+		if cut := new(kgo.ErrDataLoss); errors.Is(err, kerr.UnknownTopicID) || errors.As(err, &cut) {
+			if o := w.serving(topicPartition{topic, n}); o != nil {
+				w.again(life, cl, o)
+			}
+		}
+	})
+}
+
+// tooLarge stops partitions at a batch that would take too much memory, because the client reads no further. The records
+// before it must have been decided. If their transaction was aborted, the client reports the batch again.
+func (w *worker) tooLarge(fetches kgo.Fetches) {
+	fetches.EachError(func(topic string, n int32, err error) {
+		if large := new(kgo.ErrDecompressTooLarge); errors.As(err, &large) {
+			w.stop(topicPartition{topic, n}, fmt.Errorf("%w: %w; if it is no mistake of yours, delete the records before offset %d with kafka-delete-records, and restart the processor",
+				event.ErrCorrupt, err, large.NextOffset))
+		}
+	})
+}
+
+// poll waits for commands, at most for the given time, or until partitions are revoked.
+func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, within time.Duration) kgo.Fetches {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	w.mu.Lock()
+	w.mu.wake = cancel
+	revoked := w.mu.revoked || w.mu.renew
+	w.mu.Unlock()
+	if revoked {
+		return nil
+	}
+	began := time.Now()
+	fetches := sess.PollRecords(ctx, w.batch)
+	if time.Since(began) > ahead {
+		return fetches
+	}
+	// These were waiting, so there are more to come. Each transaction costs the brokers the same, however small it is.
+	ctx, cancel = context.WithDeadline(ctx, w.ended.Add(gather))
+	defer cancel()
+	for n := fetches.NumRecords(); n > 0 && n < w.batch && ctx.Err() == nil; n = fetches.NumRecords() {
+		fetches = append(fetches, sess.PollRecords(ctx, w.batch-n)...)
+	}
+	return fetches
+}
+
+// rearm makes the session report the next revocation. After one revocation it reports no others until a transaction has
+// ended, so the worker would keep partitions that now belong to another member.
+//
+// rearm ends an empty transaction. The session then returns to the committed offsets, so nothing that was polled before
+// may be decided. Revocations that were not reported are found by comparing with the group's assignment.
+func (w *worker) rearm(ctx context.Context, sess *kgo.GroupTransactSession) (bool, error) {
+	w.mu.Lock()
+	revoked := w.mu.revoked
+	w.mu.revoked = false
+	w.mu.Unlock()
+	if !revoked {
+		return false, nil
+	}
+	if _, err := sess.End(context.WithoutCancel(ctx), kgo.TryAbort); err != nil {
+		return false, fmt.Errorf("re-arm the session after a revocation: %w", err)
+	}
+	w.reconcile()
+	return true, nil
+}
+
+func (w *worker) renewed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.renew
+}

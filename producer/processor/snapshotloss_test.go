@@ -1,0 +1,81 @@
+package processor
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+)
+
+// The snapshots are lost, but not the local store, whose next rounds only have what changes. An owner without a store notices
+// that, and reads the log.
+func TestRoundsContinueLostSnapshots(t *testing.T) {
+	for name, c := range map[string]struct {
+		// stream has a command before the loss. Only s0 to s4 have some afterwards.
+		stream string
+		// window is so small, or so large, that the pages of known commands before the loss do not matter, or do.
+		window int
+		want   event.Outcome
+	}{
+		"a state":         {"quiet", 4, event.Outcome{Version: 2}},
+		"a known command": {"s0", 1000, event.Outcome{Version: 1 + 8 + 8, Replayed: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLossLab(t)
+			config := func(cfg *Config) { l.looking(cfg); cfg.WindowCount = c.window }
+			p := l.publisher()
+			early := command(c.stream, "deposit")
+			early.ID = "key-1"
+			_, stop := l.process(config)
+			l.do(p, early, amount(3))
+			l.fill(p)
+			stop()
+			l.delete(accountTopics.Snapshots)
+			l.apply()
+			l.check()
+			_, stop = l.process(config)
+			l.fill(p)
+			stop()
+			l.dir = t.TempDir()
+			l.process(config)
+			if o := l.do(p, early, amount(3)); o.Version != c.want.Version || o.Replayed != c.want.Replayed {
+				t.Errorf("version %d, replayed %v; want %d, %v", o.Version, o.Replayed, c.want.Version, c.want.Replayed)
+			}
+		})
+	}
+}
+
+// Two owners write other commands to the same page. Compaction keeps only one of them.
+func TestOverwrittenPageIsMissed(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	write := func(id string) (page *kgo.Record, m *cqrsflowv1.CheckpointMarker) {
+		p := scratchPartition(t, 1000)
+		p.begin()
+		p.remember(knownKeyOf("s", "", id), acceptedCommand{})
+		must(p.commit())
+		p.round = round{window: appendEpoch(nil, 0), marker: &cqrsflowv1.CheckpointMarker{Window: &cqrsflowv1.KnownWindow{}}}
+		must(p.writePage(func(r *kgo.Record) { page = r }))
+		must(p.commit())
+		return page, p.round.marker
+	}
+	ours, marker := write("one")
+	theirs, _ := write("other")
+	for page, want := range map[*kgo.Record]bool{ours: false, theirs: true} {
+		b, err := newBaseline(scratchPartition(t, 1000), checkpoint{})
+		must(err)
+		b.marker = marker
+		_, err = b.page(page)
+		must(err)
+		if got := b.lacksPages(); got != want {
+			t.Errorf("the page was overwritten: %v; it is missed: %v", want, got)
+		}
+		must(b.close())
+	}
+}

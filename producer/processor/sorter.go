@@ -1,0 +1,313 @@
+package processor
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+)
+
+// sorter sorts entries by their keys: in memory up to a limit, and beyond that in temporary files, which are merged at
+// the end (external merge sort; Knuth, The Art of Computer Programming, volume 3, section 5.4). Entries with the same
+// key keep their order. It must be used by one goroutine at a time, and closed.
+type sorter struct {
+	// dir is the folder of the temporary files.
+	dir string
+	// limit is the size of a run, in bytes.
+	limit int
+	// buf has the entries of the current run, and at where each begins.
+	buf []byte
+	at  []sortedEntry
+	// common is the length of the prefix that all keys of the run share.
+	common int
+	// runs are the sorted runs on disk.
+	runs []*os.File
+}
+
+// sorters keeps the buffers of closed sorters for the next ones.
+var sorters = sync.Pool{New: func() any { return new(sorter) }}
+
+// newSorter returns a sorter with temporary files in dir and runs of about limit bytes.
+func newSorter(dir string, limit int) *sorter {
+	s := sorters.Get().(*sorter)
+	s.dir, s.limit = dir, limit
+	return s
+}
+
+// sortedEntry is the place of an entry in the buffer. prefix has the first bytes in which keys differ, because most
+// comparisons need no more, and the rest is rarely in the processor's cache.
+type sortedEntry struct {
+	prefix uint64
+	at     uint32
+}
+
+// entryHeader is the size of an entry's lengths: two bytes for the key, four for the value.
+const entryHeader = 2 + 4
+
+// entryAt returns the entry at the beginning of b, and its size.
+func entryAt(b []byte) (key, value []byte, size int) {
+	k, v := int(binary.LittleEndian.Uint16(b)), int(binary.LittleEndian.Uint32(b[2:]))
+	size = entryHeader + k + v
+	return b[entryHeader : entryHeader+k], b[entryHeader+k : size], size
+}
+
+// add copies an entry. The key has at most 65,535 bytes.
+func (s *sorter) add(key, value []byte) error {
+	if size := entryHeader + len(key) + len(value); len(s.at) > 0 && len(s.buf)+size > s.limit {
+		if err := s.spill(); err != nil {
+			return err
+		}
+	}
+	if len(s.at) == 0 {
+		s.common = len(key)
+	} else {
+		first, _, _ := entryAt(s.buf)
+		s.common = min(s.common, len(key))
+		for !bytes.Equal(first[:s.common], key[:s.common]) {
+			s.common--
+		}
+	}
+	s.at = append(s.at, sortedEntry{at: uint32(len(s.buf))})
+	s.buf = binary.LittleEndian.AppendUint16(s.buf, uint16(len(key)))
+	s.buf = binary.LittleEndian.AppendUint32(s.buf, uint32(len(value)))
+	s.buf = append(append(s.buf, key...), value...)
+	return nil
+}
+
+func (s *sorter) sort() {
+	for i := range s.at {
+		e := &s.at[i]
+		key, _, _ := entryAt(s.buf[e.at:])
+		var first [8]byte
+		copy(first[:], key[s.common:])
+		e.prefix = binary.BigEndian.Uint64(first[:])
+	}
+	slices.SortFunc(s.at, func(a, b sortedEntry) int {
+		if a.prefix != b.prefix {
+			if a.prefix < b.prefix {
+				return -1
+			}
+			return 1
+		}
+		x, _, _ := entryAt(s.buf[a.at:])
+		y, _, _ := entryAt(s.buf[b.at:])
+		if c := bytes.Compare(x, y); c != 0 {
+			return c
+		}
+		return int(int64(a.at) - int64(b.at))
+	})
+}
+
+const (
+	// runBlock is the size of the blocks in which runs are written and read. Merging keeps one of each run in memory.
+	runBlock = 64 << 10
+	// maxRuns is how many runs are kept, each with an open file. Then they are merged into one.
+	maxRuns = 128
+)
+
+// spill writes the entries in memory to a run.
+func (s *sorter) spill() error {
+	s.sort()
+	err := s.run(func(write func(entry []byte) error) error {
+		for _, e := range s.at {
+			_, _, size := entryAt(s.buf[e.at:])
+			if err := write(s.buf[e.at : int(e.at)+size]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	s.buf, s.at = s.buf[:0], s.at[:0]
+	if err != nil || len(s.runs) < maxRuns {
+		return err
+	}
+	runs := s.runs
+	s.runs = nil
+	defer closeAll(runs)
+	return s.run(func(write func([]byte) error) error {
+		return merge(sourcesOf(runs), func(src *source) error { return write(src.buf) })
+	})
+}
+
+// run adds a run with the entries that are written by f. Its file has no name any more, so that nothing is left after a
+// crash.
+func (s *sorter) run(f func(write func(entry []byte) error) error) error {
+	file, err := os.CreateTemp(s.dir, "run-")
+	if err != nil {
+		return fmt.Errorf("sort: %w", err)
+	}
+	s.runs = append(s.runs, file)
+	w := bufio.NewWriterSize(file, runBlock)
+	err = os.Remove(file.Name())
+	if err == nil {
+		err = f(func(entry []byte) error {
+			_, err := w.Write(entry)
+			return err
+		})
+	}
+	if err == nil {
+		err = w.Flush()
+	}
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return fmt.Errorf("sort: %w", err)
+	}
+	return nil
+}
+
+// each calls f with all entries in the order of their keys. f must not retain them. Nothing can be added afterwards.
+func (s *sorter) each(f func(key, value []byte) error) error {
+	s.sort()
+	next := 0
+	rest := &source{order: len(s.runs), next: func(*source) ([]byte, error) {
+		if next == len(s.at) {
+			return nil, io.EOF
+		}
+		next++
+		return s.buf[s.at[next-1].at:], nil
+	}}
+	return merge(append(sourcesOf(s.runs), rest), func(src *source) error { return f(src.key, src.value) })
+}
+
+// last calls f with the last entry of each key, in the order of the keys. f must not retain it.
+func (s *sorter) last(f func(key, value []byte) error) error {
+	var key, value []byte
+	err := s.each(func(k, v []byte) error {
+		if len(key) > 0 && !bytes.Equal(k, key) {
+			if err := f(key, value); err != nil {
+				return err
+			}
+		}
+		key, value = append(key[:0], k...), append(value[:0], v...)
+		return nil
+	})
+	if err == nil && len(key) > 0 {
+		err = f(key, value)
+	}
+	return err
+}
+
+func sourcesOf(runs []*os.File) []*source {
+	var sources []*source
+	for i, run := range runs {
+		r := bufio.NewReaderSize(run, runBlock)
+		sources = append(sources, &source{order: i, next: func(src *source) ([]byte, error) { return readEntry(r, src.buf) }})
+	}
+	return sources
+}
+
+// merge calls f with the source of the next entry, until there is none.
+func merge(sources []*source, f func(*source) error) error {
+	var heap []*source
+	for _, src := range sources {
+		if more, err := src.advance(); err != nil {
+			return err
+		} else if more {
+			heap = append(heap, src)
+		}
+	}
+	slices.SortFunc(heap, (*source).compare) // a sorted slice is a heap
+	for len(heap) > 0 {
+		src := heap[0]
+		if err := f(src); err != nil {
+			return err
+		}
+		more, err := src.advance()
+		if err != nil {
+			return err
+		}
+		if !more {
+			heap[0] = heap[len(heap)-1]
+			heap = heap[:len(heap)-1]
+		}
+		sink(heap)
+	}
+	return nil
+}
+
+// readEntry reads an entry into buf, which it grows as needed.
+func readEntry(r io.Reader, buf []byte) ([]byte, error) {
+	buf = slices.Grow(buf[:0], entryHeader)[:entryHeader]
+	if _, err := io.ReadFull(r, buf); err != nil {
+		return nil, err
+	}
+	size := entryHeader + int(binary.LittleEndian.Uint16(buf)) + int(binary.LittleEndian.Uint32(buf[2:]))
+	buf = slices.Grow(buf, size)[:size]
+	_, err := io.ReadFull(r, buf[entryHeader:])
+	if errors.Is(err, io.EOF) {
+		err = io.ErrUnexpectedEOF
+	}
+	return buf, err
+}
+
+// source is a sorted run that is being merged.
+type source struct {
+	next func(*source) ([]byte, error)
+	// order is the run's number. Earlier runs have earlier entries.
+	order      int
+	buf        []byte
+	key, value []byte
+}
+
+// advance moves to the next entry. It reports false if there is none.
+func (s *source) advance() (bool, error) {
+	b, err := s.next(s)
+	if errors.Is(err, io.EOF) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("merge sorted runs: %w", err)
+	}
+	s.buf = b
+	s.key, s.value, _ = entryAt(b)
+	return true, nil
+}
+
+func (s *source) compare(other *source) int {
+	if c := bytes.Compare(s.key, other.key); c != 0 {
+		return c
+	}
+	return s.order - other.order
+}
+
+// sink moves the first element of a heap to its place.
+func sink(heap []*source) {
+	for i := 0; ; {
+		least := i
+		for child := 2*i + 1; child <= 2*i+2 && child < len(heap); child++ {
+			if heap[child].compare(heap[least]) < 0 {
+				least = child
+			}
+		}
+		if least == i {
+			return
+		}
+		heap[i], heap[least] = heap[least], heap[i]
+		i = least
+	}
+}
+
+// reset drops all entries, and removes the temporary files.
+func (s *sorter) reset() {
+	closeAll(s.runs)
+	s.buf, s.at, s.runs = s.buf[:0], s.at[:0], nil
+}
+
+// close is reset for a sorter that is not used any more.
+func (s *sorter) close() {
+	s.reset()
+	sorters.Put(s)
+}
+
+func closeAll(runs []*os.File) {
+	for _, f := range runs {
+		_ = f.Close() // what matters has been read
+	}
+}

@@ -1,0 +1,120 @@
+package processor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// tables writes sorted tables (SSTs), which Pebble takes over as they are. That costs a fraction of writing the same
+// entries through its memtables and compactions. Between two cuts, entries of the same kind, the first byte of the key,
+// must come in the order of their keys; kinds may alternate.
+type tables struct {
+	store *store
+	dir   string
+	open  [256]*sstable.Writer
+	// written is how many bytes the open table of a kind has, uncompressed.
+	written [256]int
+	// runs are the paths of the tables, by cut. Entries of later runs replace those of earlier ones.
+	runs [][]string
+	// paths are those since the last cut, count is the number of all.
+	paths []string
+	count int
+}
+
+// tableBytes is the size at which a table ends and the next one begins, uncompressed.
+const tableBytes = 128 << 20
+
+// Set adds an entry. The options are ignored.
+func (t *tables) Set(key, value []byte, _ *pebble.WriteOptions) error {
+	kind := key[0]
+	if w := t.open[kind]; w != nil && t.written[kind] > tableBytes {
+		t.open[kind] = nil
+		if err := w.Close(); err != nil {
+			return fmt.Errorf("write a table: %w", err)
+		}
+	}
+	if t.open[kind] == nil {
+		path := filepath.Join(t.dir, strconv.Itoa(t.count)+".sst")
+		t.count++
+		f, err := vfs.Default.Create(path, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return fmt.Errorf("write a table: %w", err)
+		}
+		t.paths = append(t.paths, path)
+		t.written[kind] = 0
+		lowest := len(t.store.opts.Levels) - 1
+		t.open[kind] = sstable.NewWriter(objstorageprovider.NewFileWritable(f), t.store.opts.MakeWriterOptions(lowest, t.store.db.TableFormat()))
+	}
+	t.written[kind] += len(key) + len(value)
+	if err := t.open[kind].Set(key, value); err != nil {
+		return fmt.Errorf("write a table: %w", err)
+	}
+	return nil
+}
+
+// cut ends a run. The next entries can have any keys.
+func (t *tables) cut() error {
+	if err := t.close(); err != nil {
+		return fmt.Errorf("write a table: %w", err)
+	}
+	if len(t.paths) > 0 {
+		t.runs, t.paths = append(t.runs, t.paths), nil
+	}
+	return nil
+}
+
+// ingest moves all entries into the store, one run after the other. If replace is true, they replace everything that it
+// had.
+func (t *tables) ingest(ctx context.Context, replace bool) error {
+	if err := t.cut(); err != nil {
+		return err
+	}
+	for i, paths := range t.runs {
+		var err error
+		if i > 0 && i == len(t.runs)-1 { // it has the checkpoint, so everything else must be on disk
+			err = t.store.db.Flush()
+		}
+		if err != nil {
+			return fmt.Errorf("add tables to the store: %w", err)
+		}
+		if replace {
+			_, err = t.store.db.IngestAndExcise(ctx, paths, nil, nil, pebble.KeyRange{Start: []byte{0}, End: []byte{0xff}})
+		} else {
+			err = t.store.db.Ingest(ctx, paths)
+		}
+		if err != nil {
+			return fmt.Errorf("add tables to the store: %w", err)
+		}
+		replace = false
+	}
+	return nil
+}
+
+// close ends the tables. Those that were not ingested remain in the folder.
+func (t *tables) close() (err error) {
+	for kind, w := range t.open {
+		if w != nil {
+			err = errors.Join(err, w.Close())
+			t.open[kind] = nil
+		}
+	}
+	return err
+}
+
+// workspace creates an empty folder beside the store, on the same disk. remove deletes it.
+func (s *store) workspace() (dir string, remove func(), err error) {
+	dir = s.dir + ".restore"
+	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
+		return "", nil, fmt.Errorf("create a folder for restoring: %w", err)
+	}
+	return dir, func() { _ = os.RemoveAll(dir) }, nil // the next restore tries again
+}

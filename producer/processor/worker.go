@@ -1,0 +1,128 @@
+package processor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// worker is a member of the group. It gathers a batch, decides it, and ends the transaction before it polls
+// again, because ending a transaction commits everything that was polled. Several workers provide overlap.
+type worker struct {
+	p    *Processor
+	id   string
+	log  *slog.Logger
+	step step
+	enc  encoder
+	// batch is the maximum number of commands in the next transaction. It is reduced after a failed transaction, which
+	// may have been too large for the timeout or the broker, and grows again with each committed one.
+	batch int
+	// ended is when the last transaction ended.
+	ended time.Time
+	// output is how many commands the last transaction had, and how many bytes they wrote (see resize).
+	output struct{ commands, bytes int }
+	// unexplained is the number of consecutive transactions that were aborted for an unknown reason.
+	unexplained int
+	// deciding is the command that is being decided, for watch.
+	deciding atomic.Pointer[kgo.Record]
+	// stuck is the last command that watch has found to take too long. trail has the command for the next start.
+	stuck atomic.Pointer[kgo.Record]
+	trail trail
+
+	mu struct {
+		sync.Mutex
+		owned map[topicPartition]*owned
+		// busy is set during a transaction. Partitions that are revoked then wait in leaving until it ends.
+		busy    bool
+		leaving []*owned
+		joined  bool
+		// out is why the worker is not in the group, if its last session ended with an error.
+		out error
+		// share is the group's current assignment, even if the session has not reported it yet.
+		share map[string][]int32
+		// wake ends the current poll. revoked means that the session must be re-armed (see rearm).
+		wake    context.CancelFunc
+		revoked bool
+		// renew asks for the session to end and a new one to begin.
+		renew bool
+	}
+}
+
+func newWorker(p *Processor, n int) *worker {
+	w := &worker{p: p, id: p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(n), batch: p.cfg.BatchRecords}
+	w.log = p.cfg.Logger.With("worker", n)
+	w.enc.Format, w.step.enc = p.cfg.Format, &w.enc
+	blame := func(part *partition, c *event.Command, variant, what string, more ...any) {
+		said := "the aggregate " + what + "; the command is rejected"
+		if variant != "" {
+			said = "a variant " + what + "; the default decides the command"
+		}
+		w.log.Error(said, append([]any{"aggregate", part.typ.Name, "variant", variant, "stream", c.Stream, "command", c.Type, "commandId", c.ID}, more...)...)
+	}
+	w.step.panicked = func(part *partition, c *event.Command, variant string, reason any, stack []byte) {
+		blame(part, c, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
+		if h := p.cfg.Hooks.Panicked; h != nil {
+			h(part.typ.Name)
+		}
+	}
+	w.step.trials = trials{patience: p.cfg.TransactionTimeout / 5, stuck: func(aggregate, variant string, c *event.Command) {
+		w.log.Error("a variant does not return: the default decides in its place until it does, or until this process is restarted",
+			"aggregate", aggregate, "variant", variant, "stream", c.Stream, "command", c.Type, "commandId", c.ID)
+	}}
+	w.step.failed = func(part *partition, c *event.Command, variant string, err error) {
+		blame(part, c, variant, "failed", "error", err)
+	}
+	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
+	w.step.reject = p.cfg.Reject
+	w.step.who = gate{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
+	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
+	// variant.
+	w.step.signed = func(c *event.Command) bool { return p.cfg.Principals == nil || c.Principal != "" }
+	w.step.assigned = func(part *partition, result string) {
+		if h := p.cfg.Hooks.Variant; h != nil {
+			h(part.typ.Name, result)
+		}
+	}
+	return w
+}
+
+func (w *worker) run(ctx context.Context) {
+	defer w.openTrail()()
+	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
+		began := time.Now()
+		err := w.session(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if errors.Is(err, errRecreated) {
+			w.log.Info("starting a new session", "why", err)
+			continue
+		}
+		w.log.Warn("starting a new session", "error", err)
+		w.outside(err)
+		if time.Since(began) > 30*time.Second {
+			wait = 50 * time.Millisecond
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+	}
+}
+
+// outside records why the worker is not in the group.
+func (w *worker) outside(why error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.joined, w.mu.out = false, why
+}
