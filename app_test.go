@@ -244,11 +244,11 @@ func TestFeaturesUnderNew(t *testing.T) {
 			after := "Cqrs-After: " + place(t, app, "of-ada", "ada").String()
 			ask(app, "/v1/orders", "ada", after)
 			for user, sees := range map[string]bool{"ada": true, "eve": false} {
-				if status, body := ask(app, "/console/lists/orders", user); status != http.StatusOK || strings.Contains(body, "of-ada") != sees {
+				if status, body := ask(app, "/console/lists/order", user); status != http.StatusOK || strings.Contains(body, "of-ada") != sees {
 					t.Errorf("the console for %s: %d %s", user, status, body)
 				}
 			}
-			if status, body := ask(app, "/console/lists/orders", ""); status == http.StatusOK || strings.Contains(body, "of-ada") {
+			if status, body := ask(app, "/console/lists/order", ""); status == http.StatusOK || strings.Contains(body, "of-ada") {
 				t.Errorf("the console for nobody: %d %s", status, body)
 			}
 			if len(parts) == 1 {

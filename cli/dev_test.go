@@ -280,7 +280,7 @@ func TestDev(t *testing.T) {
 			t.Errorf("the first screen lacks %q:\n%s", want, d.stdout)
 		}
 	}
-	if code, _, errs := runCLI(t, "", nil, devArgs(dir)...); code != 1 || !strings.Contains(errs, "another cqrsflow dev") || !strings.Contains(errs, dir) {
+	if code, _, errs := runCLI(t, "", nil, devArgs(dir)...); code != 1 || !strings.Contains(errs, "another cqrsflow is running") || !strings.Contains(errs, dir) {
 		t.Errorf("a second dev: %d, %s", code, errs)
 	}
 	documentsAreCurrent(t, d)

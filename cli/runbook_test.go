@@ -72,8 +72,9 @@ func TestDocumentedFlags(t *testing.T) {
 					}
 				}
 				for _, c := range command.FindAllStringSubmatch(quoted.ReplaceAllString(strings.ReplaceAll(m[1], "\\\n", " "), "x"), -1) {
-					commands++
-					parses(t, page, c[1])
+					if commands++; !strings.HasPrefix(c[1], "bench") && !strings.HasPrefix(c[1], "init") { // cmd/cqrsflow has these
+						parses(t, page, c[1])
+					}
 				}
 			}
 		}

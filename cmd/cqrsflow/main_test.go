@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -101,5 +102,19 @@ func TestBenchUsage(t *testing.T) {
 				t.Errorf("exit code %d, want %d\n%s%s", code, c.code, out, errs)
 			}
 		})
+	}
+}
+
+// People copy the commands of the benchmarks from their page. Their flags exist.
+func TestDocumentedBenchmarks(t *testing.T) {
+	text, err := os.ReadFile("../../docs/benchmarks/README.md")
+	commands := regexp.MustCompile(`(?m)^cqrsflow (bench [^#\n]*)`).FindAllStringSubmatch(string(text), -1)
+	if err != nil || len(commands) == 0 {
+		t.Fatalf("no commands: %v", err)
+	}
+	for _, c := range commands {
+		if code, _, errs := run(t, nil, append(strings.Fields(c[1]), "--help")...); code != 0 {
+			t.Errorf("%s: %s", c[0], errs)
+		}
 	}
 }

@@ -172,7 +172,7 @@ func TestFetchFails(t *testing.T) {
 			cache := t.TempDir()
 			_, err := Start(testContext(t), Config{DataDir: t.TempDir(), CacheDir: cache, Logger: quiet})
 			require.ErrorIs(t, err, ErrNoBinaries)
-			for _, help := range []string{"install PostgreSQL 15 or later", "--postgres-url", "CQRSFLOW_POSTGRES_URL", "downloading PostgreSQL 18"} {
+			for _, help := range []string{"install PostgreSQL 15 or later", "CQRSFLOW_POSTGRES_URL", "downloading PostgreSQL 18"} {
 				require.ErrorContains(t, err, help)
 			}
 			entries, err := os.ReadDir(cache)

@@ -10,9 +10,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/erasures"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/user"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -52,7 +54,7 @@ func TestOldTypesArePassedOver(t *testing.T) {
 	t.Cleanup(store.Close)
 	log := logtest.New(t, 1, "user")
 	log.Append(t, "user", logtest.Raw("old", "cqrsflow.user.v1.EmailConfirmed", []byte("x")), logtest.One("ada", &userv1.UserErased{AccountVersion: 2}))
-	r, err := store.Runner(p, 1, runner.Config{Client: log.Client(), Aggregates: logtest.Types(t, "user"), Logger: quiet})
+	r, err := store.Runner(p, 1, runner.Config{Client: log.Client(), Aggregates: map[string]*aggregates.Type{"user": aggregates.Must(user.Aggregate.Type())}, Logger: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -215,7 +215,7 @@ const operatorToken = "the token of a service"
 // policies returns the built-in policies, and more.
 func policies(t testing.TB, more string) *policy.Set {
 	t.Helper()
-	words, err := policy.NewVocabulary(shoptest.Types(), "daily_sales")
+	words, err := policy.NewVocabulary(append(shoptest.Types(), shoptest.Named("user")), "daily_sales")
 	must(t, err)
 	set, err := policy.Parse(words, append(policy.Defaults(), policy.Source{Name: "more.cedar", Text: []byte(more)}))
 	must(t, err)

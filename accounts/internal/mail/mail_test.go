@@ -66,7 +66,7 @@ func check(t *testing.T, raw string, want Message) {
 	if err != nil || len(to) != 1 || to[0].Address != want.To {
 		t.Errorf("to %v, %v", to, err)
 	}
-	if _, err := m.Header.Date(); err != nil || !regexp.MustCompile(`^<[\w-]{22}@example\.org>$`).MatchString(m.Header.Get("Message-Id")) || m.Header.Get("Auto-Submitted") != "auto-generated" {
+	if _, err := m.Header.Date(); err != nil || !regexp.MustCompile(`^<[\w-]{26}@example\.org>$`).MatchString(m.Header.Get("Message-Id")) || m.Header.Get("Auto-Submitted") != "auto-generated" {
 		t.Errorf("headers %v, %v", m.Header, err)
 	}
 	text, err := io.ReadAll(quotedprintable.NewReader(m.Body))

@@ -10,7 +10,8 @@ import (
 
 	"github.com/pquerna/otp"
 	"github.com/pquerna/otp/hotp"
-	"github.com/pquerna/otp/totp"
+
+	"net/url"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
@@ -69,11 +70,9 @@ func (s Seed) URI(issuer, account string) (secret.Text, error) {
 			return secret.Text{}, fmt.Errorf("%w: the %s of a TOTP key is %q; it must not be empty or contain a colon", event.ErrInvalid, what, v)
 		}
 	}
-	key, err := totp.Generate(totp.GenerateOpts{Issuer: issuer, AccountName: account, Secret: s.bytes.Reveal(), Digits: Digits, Period: uint(Period.Seconds())})
-	if err != nil {
-		return secret.Text{}, fmt.Errorf("%w: a TOTP key: %w", event.ErrInvalid, err)
-	}
-	return secret.Of(key.URL()), nil
+	// The library's Key.URL does not escape an ampersand in the issuer. QueryEscape turns a space into +, which apps would display.
+	query := fmt.Sprintf("secret=%s&issuer=%s&algorithm=SHA1&digits=%d&period=%d", s.Base32(), strings.ReplaceAll(url.QueryEscape(issuer), "+", "%20"), Digits, int(Period.Seconds()))
+	return secret.Of("otpauth://totp/" + url.PathEscape(issuer) + ":" + url.PathEscape(account) + "?" + query), nil
 }
 
 // Step returns the number of the period that contains t, counted since 1970.

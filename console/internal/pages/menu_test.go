@@ -13,7 +13,7 @@ import (
 
 // The menu agrees with the built-in policies for every role. A change to only one of them fails here.
 func TestTheMenuIsWhatPoliciesPermit(t *testing.T) {
-	words, err := policy.NewVocabulary([]*aggregates.Type{shoptest.Named("user"), shoptest.Named("experiment")})
+	words, err := policy.NewVocabulary([]*aggregates.Type{shoptest.Named("user"), shoptest.Named("experiment"), shoptest.Order})
 	if err != nil {
 		t.Fatal(err)
 	}

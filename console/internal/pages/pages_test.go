@@ -492,8 +492,9 @@ func TestExperimentPage(t *testing.T) {
 	b.login()
 	b.api.answers["/v1/experiments/ship/results"] = `{"experiment":"ship","status":"running","verdict":"better","summary":"v2 is better than v1.","reasons":[],"control":3074,"candidate":2926,"crossed":1,
 		"plan":{"control":"v1","candidate":"v2","hypothesis":"<it pays>"},"metrics":[
-		{"metric":{"name":"revenue","kind":"mean"},"control":{"mean":10.33},"candidate":{"mean":11.95},"difference":{"value":1.62,"low":0.9,"high":2.3},"relative":{"value":0.157,"low":0.09,"high":0.22}},
-		{"metric":{"name":"buyers","kind":"conversion"},"control":{"mean":0.5436},"candidate":{"mean":0.539}}]}`
+		{"metric":{"name":"revenue","kind":"mean"},"control":{"mean":10.33},"candidate":{"mean":11.95},"difference":{"value":1.62,"low":0.9,"high":2.3},"relative":{"value":0.157,"low":0.09,"high":0.22},
+			"text":{"control":"10.33","candidate":"11.95","difference":"+15.70 %","interval":"+9.00 % to +22.00 %"}},
+		{"metric":{"name":"buyers","kind":"conversion"},"control":{"mean":0.5436},"candidate":{"mean":0.539},"text":{"control":"54.36 %","candidate":"53.90 %","interval":"too early"}}]}`
 	p := b.get("/console/experiments/ship")
 	for _, want := range []string{"&lt;it pays&gt;", "v2 is better than v1.", "3074", "1 crossed", "+15.70 %", "+9.00 % to +22.00 %", "<svg", "54.36 %", "too early"} {
 		if p.status != 200 || !strings.Contains(strings.ReplaceAll(p.body, "&#43;", "+"), want) {

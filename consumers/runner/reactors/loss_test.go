@@ -70,7 +70,7 @@ func TestTopicMadeAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := again.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "--from") {
+	if err := again.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
 		t.Errorf("%v", err)
 	}
 	cfg.From = reactor.End

@@ -235,7 +235,7 @@ func TestWithoutACommittedOffsetItAsksWhereToStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "--from") {
+	if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
 		t.Errorf("%v", err)
 	}
 	cfg := config(t, log)

@@ -89,7 +89,7 @@ func TestFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "--from") {
+		if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
 			t.Errorf("%s it runs: %v", what, err)
 		}
 	}

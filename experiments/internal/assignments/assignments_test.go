@@ -15,7 +15,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/assignments"
+	"github.com/cqrsflow/cqrsflow/experiments/internal/domain"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
@@ -32,7 +35,7 @@ func plan(change func(*experimentv1.Plan)) *experimentv1.Plan {
 // follow starts a follower and waits until it is ready. It runs until stop is called or the test ends.
 func follow(t *testing.T, l *logtest.Log, log *slog.Logger) (f *assignments.Follower, stop func()) {
 	t.Helper()
-	f, err := assignments.New(assignments.Config{Kafka: l.Client(), Experiment: logtest.Types(t, "experiment")["experiment"], Tried: logtest.Types(t, "order"), Logger: log})
+	f, err := assignments.New(assignments.Config{Kafka: l.Client(), Experiment: aggregates.Must(domain.Aggregate.Type()), Tried: logtest.Types(t, "order"), Logger: log})
 	if err != nil {
 		t.Fatal(err)
 	}

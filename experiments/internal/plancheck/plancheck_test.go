@@ -21,7 +21,7 @@ func TestUnknownNames(t *testing.T) {
 	}
 	for _, tc := range []struct{ old, with, field, message string }{
 		{"", "", "", ""},
-		{`"aggregate": "order"`, `"aggregate": "ordr"`, "plan.aggregate", "the types are user, experiment, order,"},
+		{`"aggregate": "order"`, `"aggregate": "ordr"`, "plan.aggregate", "the types are order, customer"},
 		{`"candidate": "v2"`, `"candidate": "v3"`, "plan.candidate", "it has v1, v2"},
 		{`OrderPaid", "field"`, `OrderPayed", "field"`, "plan.primary.event", "order.v1.OrderPaid"},
 		{"total.amount", "totl.amount", "plan.primary.field", "total.amount, units, shipping.amount"},

@@ -16,6 +16,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/experiments/internal/domain"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
@@ -39,7 +42,7 @@ type side struct {
 }
 
 func projection(t *testing.T) postgres.Projection {
-	return results.Projection(logtest.Types(t, "experiment")["experiment"], "order")
+	return results.Projection(aggregates.Must(domain.Aggregate.Type()), "order")
 }
 
 func newSide(t *testing.T) *side {
@@ -59,7 +62,7 @@ func newSide(t *testing.T) *side {
 // follow runs the projection until it has read the whole log.
 func (s *side) follow() {
 	s.t.Helper()
-	r, err := s.store.Runner(projection(s.t), 1, runner.Config{Client: s.log.Client(), Aggregates: logtest.Types(s.t, "experiment", "order"), Logger: slog.New(slog.DiscardHandler)})
+	r, err := s.store.Runner(projection(s.t), 1, runner.Config{Client: s.log.Client(), Aggregates: map[string]*aggregates.Type{"experiment": aggregates.Must(domain.Aggregate.Type()), "order": shoptest.Order}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		s.t.Fatal(err)
 	}

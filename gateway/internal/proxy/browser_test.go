@@ -61,7 +61,7 @@ func TestPages(t *testing.T) {
 			w.WriteHeader(500)
 			_, _ = io.WriteString(w, "<p>sorry")
 		}))
-		for _, rt := range proxy.Defaults().Routes {
+		for _, rt := range builtIn(t).Routes {
 			if rt.Backend == "console" && rt.Path != "/" {
 				rt.Backend, rt.Limits = "one", nil
 				c.Table.Routes = append(c.Table.Routes, rt)

@@ -196,7 +196,7 @@ GET /v1/experiments/e-1/assignment token`
 
 // Every open route has a limit.
 func TestOpenRoutesAreLimited(t *testing.T) {
-	for _, rt := range proxy.Defaults().Routes {
+	for _, rt := range builtIn(t).Routes {
 		if rt.Open && len(rt.Limits) == 0 {
 			t.Errorf("%s has no limit", rt.Path)
 		}
@@ -205,7 +205,7 @@ func TestOpenRoutesAreLimited(t *testing.T) {
 
 // The queries that a program adds are treated like the built-in ones.
 func TestWithQueries(t *testing.T) {
-	table := proxy.Defaults().WithQueries("/v1/orders")
+	table := builtIn(t).WithQueries("/v1/orders")
 	at := func(path string) proxy.Route {
 		return table.Routes[slices.IndexFunc(table.Routes, func(rt proxy.Route) bool { return rt.Path == path })]
 	}
@@ -222,7 +222,7 @@ func TestWithBodies(t *testing.T) {
 		1 << 10:  {"/v1/orders/o-1/place": 1 << 10},
 	} {
 		b := newBed(t, func(c *proxy.Config) {
-			c.Table = proxy.Defaults().WithBodies(most)
+			c.Table = builtIn(t).WithBodies(most)
 			for _, name := range []string{"api", "identity"} {
 				c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
 			}
@@ -242,7 +242,7 @@ func TestDefaults(t *testing.T) {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Via-Backend", name) })
 	}
 	b := newBed(t, func(c *proxy.Config) {
-		c.Table = proxy.Defaults().WithQueries("/v1/orders", "/v1/orders/{id}", "/v1/customers", "/v1/customers/{id}")
+		c.Table = builtIn(t).WithQueries("/v1/orders", "/v1/orders/{id}", "/v1/customers", "/v1/customers/{id}")
 		for _, name := range []string{"api", "identity"} {
 			c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: answers(name)})
 		}
@@ -267,7 +267,7 @@ func TestDefaults(t *testing.T) {
 
 // Routes to a backend that is not configured are left out.
 func TestDefaultsOfOtherBackendsAreLeftOut(t *testing.T) {
-	g, err := proxy.New(proxy.Config{Table: proxy.Defaults(), Unguarded: true, Backends: []proxy.Backend{{Name: "identity", Handler: http.NotFoundHandler()}}})
+	g, err := proxy.New(proxy.Config{Table: builtIn(t), Unguarded: true, Backends: []proxy.Backend{{Name: "identity", Handler: http.NotFoundHandler()}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -288,4 +288,22 @@ func TestOver(t *testing.T) {
 	if got := alone.Over(below); len(got.Routes) != 0 {
 		t.Errorf("alone it has %v", got.Routes)
 	}
+}
+
+// builtIn returns the routes of a program with all features.
+func builtIn(t *testing.T) proxy.Table {
+	t.Helper()
+	files, err := filepath.Glob("../../../*/routes.yaml")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no feature has routes: %v", err)
+	}
+	var features []string
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		features = append(features, string(text))
+	}
+	return proxy.Defaults(features...)
 }
