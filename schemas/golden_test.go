@@ -162,7 +162,7 @@ func TestSamplesAreComplete(t *testing.T) {
 	files := 0
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		goPackage := file.Options().ProtoReflect().Get(file.Options().ProtoReflect().Descriptor().Fields().ByName("go_package")).String()
-		if !strings.HasPrefix(goPackage, "github.com/cqrsflow/cqrsflow/schemas/") {
+		if !strings.HasPrefix(goPackage, "github.com/cqrsflow/cqrsflow/schemas/") || strings.HasPrefix(string(file.Package()), "cqrsflow.accounts.") { // see accounts/accounts_test.go
 			return true
 		}
 		files++

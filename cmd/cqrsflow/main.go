@@ -6,6 +6,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench"
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/console"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
@@ -31,5 +32,6 @@ func main() {
 		otlp.Part(),
 		embedded.Servers(),
 		bench.Part(),
+		scaffold.Part(),
 	)...)
 }

@@ -62,7 +62,8 @@ type Typed interface {
 // Declared is a ReadModel whose data also depends on something that the program declares, such as the fields to search.
 type Declared interface {
 	ReadModel
-	// Declares returns it as text. It must not change without the Shape, or the program does not start.
+	// Declares returns it as text. It must not change without the Shape, or the program does not start. If it is
+	// empty, that holds for the migrations.
 	Declares() string
 }
 

@@ -88,5 +88,5 @@ func (m specified) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error 
 	return tx.SendBatch(ctx, &q).Close()
 }
 
-// Declares makes it a Declared, so that its migrations cannot change without its Shape.
+// Declares returns nothing, which stands for the migrations.
 func (specified) Declares() string { return "" }

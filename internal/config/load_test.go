@@ -77,12 +77,6 @@ func TestFallback(t *testing.T) {
 	}
 }
 
-func TestUnknownFallback(t *testing.T) {
-	if _, err := Load(Input{Fallback: map[string]string{"kafka.broker": "x:1"}}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), `is it "kafka.brokers"?`) {
-		t.Error(err)
-	}
-}
-
 // A Kubernetes Secret created from a file ends with the file's newline, which is not part of the secret.
 func TestSecretsWithNewline(t *testing.T) {
 	s, err := Load(Input{Environ: []string{"CQRSFLOW_POSTGRES_URL=postgres://u:p@db/x\n", "CQRSFLOW_TOKEN=0123456789abcdef\r\n"}})
@@ -138,7 +132,7 @@ func TestErrors(t *testing.T) {
 			[]string{"the key kafka.broker in ", "did you mean kafka.brokers?"}},
 		"key of a level": {Input{File: write(t, "kafka: a:1\n")}, []string{"the key kafka in "}},
 		"map for a value": {Input{File: write(t, "kafka: {brokers: {a: 1}}\n")},
-			[]string{"the key kafka.brokers.a in "}},
+			[]string{"kafka.brokers in ", "not a map"}},
 		"no YAML":          {Input{File: write(t, "a: [")}, []string{"the file ", "yaml"}},
 		"key twice":        {Input{File: write(t, "prefix: a\nprefix: b\n")}, []string{"already defined"}},
 		"no file":          {Input{File: "/does/not/exist.yaml"}, []string{"/does/not/exist.yaml", "no such file"}},

@@ -47,7 +47,7 @@ func builtIn(t testing.TB) *Set {
 
 // The built-in policies need no aggregates but the built-in ones.
 func TestDefaults(t *testing.T) {
-	words, err := NewVocabulary([]*aggregates.Type{shoptest.Named("user"), shoptest.Named("experiment")})
+	words, err := NewVocabulary([]*aggregates.Type{shoptest.Account})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,15 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
+
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -28,17 +30,17 @@ func BenchmarkTransaction(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	blocks := pebble.NewCache(64 << 20)
-	defer blocks.Unref()
-	s, err := openStore(b.TempDir(), blocks, new(pace), pebbleLog{quiet})
+	pool := store.NewPool(64<<20, store.Window{Count: 1 << 20, Age: 24 * time.Hour}, quiet)
+	defer pool.Close()
+	s, err := pool.Open(b.TempDir())
 	if err != nil {
 		b.Fatal(err)
 	}
 	cfg, err := Config{Kafka: []kgo.Opt{}, Types: []*aggregates.Type{typ}, Dir: "x"}.withDefaults()
 	_ = err // no brokers are needed
 	topics := topology.TopicsOf("bench", typ.Name)
-	p := &partition{typ: typ, topics: topics, count: 1, limits: cfg.limits(), store: s, filter: newFilter(1 << 20),
-		cache: newCache(&budget{bytes: 8 << 20}), cp: checkpoint{LastAppend: -1}}
+	p := &partition{typ: typ, topics: topics, count: 1, limits: cfg.limits(), store: s,
+		cache: newCache(&budget{bytes: 8 << 20}), cp: store.Checkpoint{LastAppend: -1}}
 	p.round.last = time.Now()
 	defer func() { _ = p.close() }()
 	w := step{enc: &encoder{}}
@@ -75,7 +77,7 @@ func BenchmarkTransaction(b *testing.B) {
 		if err := p.advance(now, 500, w.emit); err != nil {
 			b.Fatal(err)
 		}
-		err := p.store.atRandom(func() error {
+		err := p.store.AtRandom(func() error {
 			for _, rec := range records {
 				if o, err := w.command(p, rec, now); err != nil || o.Kind != event.Accepted {
 					b.Fatal(o, err)

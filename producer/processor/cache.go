@@ -6,12 +6,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
 // loaded is a stream with its state decoded and folded.
 type loaded struct {
 	id   event.StreamID
-	head head
+	head store.Head
 	aggregates.Snapshot
 	// stored is the version in the store. inlined means that the state is in the head.
 	stored  event.Version

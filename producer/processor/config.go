@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -201,6 +202,7 @@ func (c *Config) limits() limits {
 	if c.Principals != nil {
 		least = principal.DefaultValid
 	}
-	return limits{windowLeast: least, snapshotEvery: event.Version(c.SnapshotEvery), inline: c.InlineBytes, eventBytes: c.EventBytes, windowCount: int64(c.WindowCount), windowAge: max(c.WindowAge, least),
+	return limits{snapshotEvery: event.Version(c.SnapshotEvery), inline: c.InlineBytes, eventBytes: c.EventBytes,
+		window:      store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, least), Least: least},
 		roundEvents: int64(c.RoundEvents), roundAge: c.RoundAge, roundStep: c.RoundStep}
 }

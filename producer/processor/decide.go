@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -44,7 +45,7 @@ type step struct {
 type scratch struct {
 	command event.Command
 	outcome event.Outcome
-	digest  digest
+	digest  store.Digest
 	events  []event.Envelope
 	refs    []event.Ref
 	// meaning is what the digest is made of.
@@ -178,7 +179,7 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 	}
 
 	// 4. Look for a repeated command.
-	key := knownKeyOf(c.Stream, c.Principal, c.ID)
+	key := commandKeyOf(c.Stream, c.Principal, c.ID)
 	k, err := p.lookup(key)
 	if err != nil {
 		return err
@@ -187,7 +188,7 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 		if k.Digested && k.Digest != s.scratch.digest {
 			return invalid(producer.CodeCommandIDReused, fmt.Sprintf("the command ID %s was used for another command of %s", c.ID, c.Stream), nil)
 		}
-		o.Kind, o.Replayed, o.Events = event.Accepted, k.Offset != r.Offset, k.refs()
+		o.Kind, o.Replayed, o.Events = event.Accepted, k.Offset != r.Offset, k.Refs()
 		return s.withState(p, c, l, o)
 	}
 	// 5. Check the expected version.
@@ -229,7 +230,7 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 		p.over.streams[c.Stream] = next
 		p.over.lastAppend = r.Offset
 	}
-	p.remember(key, acceptedCommand{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano(), Version: next.Version,
+	p.remember(key, store.Accepted{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano(), Version: next.Version,
 		Digest: s.scratch.digest, Digested: true, Types: s.scratch.types(events)})
 	return s.withState(p, c, next, o)
 }
@@ -346,7 +347,7 @@ func (s *step) withState(p *partition, c *event.Command, l *loaded, o *event.Out
 }
 
 // clipped limits the length of a text in an outcome. If the broker refused the outcome, the command would be decided
-// again and again.
+// restoreAgain and again.
 func clipped(s string) string {
 	const limit = 2 << 10
 	if len(s) <= limit {

@@ -166,7 +166,7 @@ func TestFaultsInATransaction(t *testing.T) {
 				for round := range 3 {
 					l.traffic(p, fmt.Sprint("storm", round), 20)
 				}
-				stop() // again after a restart, which restores the partitions
+				stop() // restoreAgain after a restart, which restores the partitions
 				l.process(func(c *Config) { c.Logger = quiet })
 				l.traffic(p, "after", 10)
 				l.exactlyOnce(80)

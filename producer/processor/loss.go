@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
 	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -46,8 +46,8 @@ func (d described) replaced(topics topology.Topics) (topic string, ok bool) {
 }
 
 // contradiction returns an error if the store has seen data that the log does not have.
-func (p *partition) contradiction(cp *checkpoint, log bounds) error {
-	why, noted, err := p.store.lost()
+func (p *partition) contradiction(cp *store.Checkpoint, log bounds) error {
+	why, noted, err := p.notedLoss()
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
 	}
@@ -65,9 +65,9 @@ func (p *partition) contradiction(cp *checkpoint, log bounds) error {
 	return nil
 }
 
-// uncut returns an error if the commands were truncated below what has been decided. They may have grown beyond that
+// checkTruncation returns an error if the commands were truncated below what has been decided. They may have grown beyond that
 // since, and the commands that reused the offsets of lost ones would be skipped.
-func uncut(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Offset) error {
+func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Offset) error {
 	topic, read := p.topics.Commands, kadm.Offsets{}
 	read.Add(decided)
 	cut, err := topology.CutOff(ctx, adm, read)
@@ -82,48 +82,45 @@ func uncut(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Off
 
 // regressed is called between writing a transaction and committing it. It reports records that were written at offsets
 // which the store has seen before, which means that the log was truncated in the meantime.
-func (p *partition) regressed() (lostWhat, bool) {
+func (p *partition) regressed() (dataLoss, bool) {
 	for i := range p.over.events {
 		if at := p.over.events[i].record.Offset; at < p.cp.NextEvent {
-			return lostWhat{p.topics.Events, fmt.Sprintf("an event was given offset %d, but events up to %d were processed", at, p.cp.NextEvent)}, true
+			return dataLoss{p.topics.Events, fmt.Sprintf("an event was given offset %d, but events up to %d were processed", at, p.cp.NextEvent)}, true
 		} else if at < unwritten {
 			break // offsets are ascending
 		}
 	}
 	for _, o := range p.over.outcomes {
 		if o.Offset < p.cp.NextOutcome {
-			return lostWhat{p.topics.Outcomes, fmt.Sprintf("an outcome was given offset %d, but outcomes up to %d were written", o.Offset, p.cp.NextOutcome)}, true
+			return dataLoss{p.topics.Outcomes, fmt.Sprintf("an outcome was given offset %d, but outcomes up to %d were written", o.Offset, p.cp.NextOutcome)}, true
 		} else if o.Offset < unwritten {
 			break
 		}
 	}
-	return lostWhat{}, false
+	return dataLoss{}, false
 }
 
-// doubt is called after a transaction that could not be written. It records the last committed event in the store,
+// noteInDoubt is called after a transaction that could not be written. It records the last committed event in the store,
 // because the log may have been truncated, and have grown again by the records that could be written since.
-func (p *partition) doubt() error {
+func (p *partition) noteInDoubt() error {
 	if p.last.stream == "" {
 		return nil
 	}
 	b := binary.BigEndian.AppendUint64(nil, uint64(p.last.offset))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.last.version))
-	return p.store.db.Set([]byte{kUnsure}, append(b, p.last.stream...), pebble.NoSync)
+	return p.store.SetNote(store.InDoubt, append(b, p.last.stream...))
 }
 
-// assure checks whether the log, which begins at start, still has the event that doubt recorded.
-func (rs *restorer) assure(ctx context.Context, p *partition, start int64) error {
-	var last wrote
-	unsure, err := p.store.get([]byte{kUnsure}, func(b []byte) error {
-		if len(b) <= 16 {
-			return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(b))
-		}
-		last = wrote{int64(binary.BigEndian.Uint64(b)), event.StreamID(b[16:]), event.Version(binary.BigEndian.Uint64(b[8:]))}
-		return nil
-	})
-	if err != nil || !unsure {
+// resolveInDoubt checks whether the log, which begins at start, still has the event that noteInDoubt recorded.
+func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int64) error {
+	b, inDoubt, err := p.store.Note(store.InDoubt)
+	if err != nil || !inDoubt {
 		return err
 	}
+	if len(b) <= 16 {
+		return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(b))
+	}
+	last := wrote{int64(binary.BigEndian.Uint64(b)), event.StreamID(b[16:]), event.Version(binary.BigEndian.Uint64(b[8:]))}
 	there := last.offset < start // it was there, and was deleted by retention
 	if !there {
 		if there, err = rs.has(ctx, p, &last); err != nil {
@@ -131,7 +128,7 @@ func (rs *restorer) assure(ctx context.Context, p *partition, start int64) error
 		}
 	}
 	if there {
-		return p.store.db.Delete([]byte{kUnsure}, pebble.NoSync)
+		return p.store.DeleteNote(store.InDoubt)
 	}
 	return lost(p, p.topics.Events, "version %d of stream %s was written at offset %d, but is no longer there", last.version, last.stream, last.offset)
 }
@@ -154,19 +151,17 @@ func (rs *restorer) has(ctx context.Context, p *partition, w *wrote) (bool, erro
 // readAgain is the time limit for reading the last event again.
 const readAgain = 10 * time.Second
 
-// lostWhat describes a loss that was found while the partition was serving. The store keeps it, because the log may
+// dataLoss describes a loss that was found while the partition was serving. The store keeps it, because the log may
 // have grown beyond the lost offsets by the time that the store is opened again.
-type lostWhat struct{ topic, what string }
+type dataLoss struct{ topic, what string }
 
-func (s *store) setLost(l lostWhat) error {
-	return errors.Join(s.db.Set([]byte{kLost}, []byte(l.topic+"\x00"+l.what), pebble.NoSync), s.db.Flush())
+func (p *partition) noteLoss(l dataLoss) error {
+	return errors.Join(p.store.SetNote(store.DataLoss, []byte(l.topic+"\x00"+l.what)), p.store.Sync())
 }
 
-func (s *store) lost() (l lostWhat, ok bool, err error) {
-	ok, err = s.get([]byte{kLost}, func(b []byte) error {
-		l.topic, l.what, _ = strings.Cut(string(b), "\x00")
-		return nil
-	})
+func (p *partition) notedLoss() (l dataLoss, ok bool, err error) {
+	b, ok, err := p.store.Note(store.DataLoss)
+	l.topic, l.what, _ = strings.Cut(string(b), "\x00")
 	return l, ok, err
 }
 
@@ -174,7 +169,7 @@ func (s *store) lost() (l lostWhat, ok bool, err error) {
 // remaining trace of the lost data.
 func (p *Processor) setAside(part *partition) error {
 	if part.store != nil {
-		if err := part.store.close(); err != nil {
+		if err := part.store.Close(); err != nil {
 			p.cfg.Logger.Warn("cannot close a local store", "partition", part.String(), "error", err)
 		}
 		part.store = nil
@@ -186,7 +181,7 @@ func (p *Processor) setAside(part *partition) error {
 			"partition", part.String(), "aside", aside, "recovered", time.UnixMilli(part.recovery.Number()).UTC())
 	}
 	var err error
-	part.store, err = openStore(part.dir, p.cache, &p.pace, pebbleLog{p.cfg.Logger})
+	part.store, err = p.stores.Open(part.dir)
 	return err
 }
 

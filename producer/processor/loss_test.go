@@ -304,22 +304,6 @@ func TestCutOffWhileServing(t *testing.T) {
 	l.events()
 }
 
-// A checkpoint is read as it was written. A store with another format is not read, but rebuilt.
-func TestCheckpointFormat(t *testing.T) {
-	cp := checkpoint{StateVersion: 2, EventsID: [16]byte{3}, NextEvent: 4, NextOutcome: 5, NextCommand: 6, LastAppend: 7, Epoch: 8, EpochCount: 9, EpochBegan: 10, Generation: 11, Events: 12}
-	b := cp.append(nil)
-	if got, err := parseCheckpoint(b); err != nil || got != cp {
-		t.Errorf("%+v, %v", got, err)
-	}
-	if _, err := parseCheckpoint(b[1:]); err == nil {
-		t.Error("a checkpoint of the first format was read")
-	}
-	b[0]++
-	if _, err := parseCheckpoint(b); err == nil {
-		t.Error("a checkpoint of a later format was read")
-	}
-}
-
 // A gap in the log itself stops the partition. The error says what an operator can do, which does not include a recovery.
 func TestGapInTheLog(t *testing.T) {
 	l := newLossLab(t)

@@ -181,8 +181,8 @@ func (w *worker) stop(tp topicPartition, why error) {
 	}
 }
 
-// again restores a partition from its store and the log, after an abort or when the store has failed.
-func (w *worker) again(life context.Context, cl *kgo.Client, o *owned) {
+// restoreAgain restores a partition from its store and the log, after an abort or when the store has failed.
+func (w *worker) restoreAgain(life context.Context, cl *kgo.Client, o *owned) {
 	cl.PauseFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,14 +1,14 @@
 package processor
 
 import (
-	"bytes"
-	"encoding/binary"
 	"hash/crc32"
 	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -17,96 +17,54 @@ import (
 // last day. They are written in pages, many to a record. A page whose epoch has left the window is overwritten by a
 // later one, so compaction keeps about as many pages as the window needs.
 
-const (
-	// pageKey begins the keys of pages, which end with their number.
-	pageKey = "!known/"
-	// pageBytes is the approximate size of a page.
-	pageBytes = 512 << 10
-	// pageScan is how many of the window's commands one step looks at, to find those since the last round.
-	pageScan = 20_000
-)
+// pageKey begins the keys of pages, which end with their number.
+const pageKey = "!known/"
 
 // writePage writes the next page of commands that were accepted since the last round, including those since this one
 // began.
 func (p *partition) writePage(emit emit) error {
 	r, step := &p.round, &p.over.round
-	from := r.done.GetCommandOffset()
-	var commands, next []byte
-	var epoch int64
-	seen := 0
-	err := p.store.scan(r.window, []byte{kKnown + 1}, func(key, value []byte) bool {
-		e := int64(binary.BigEndian.Uint64(key[1:]))
-		if seen++; seen > pageScan || len(commands) > 0 && (len(commands)+len(value) > pageBytes || e != epoch) {
-			next = bytes.Clone(key)
-			return false
-		}
-		if offset, _ := binary.Varint(value); offset >= from {
-			epoch = e
-			commands = append(commands, key[len(key)-len(commandKey{}):]...)
-			commands = append(binary.AppendUvarint(commands, uint64(len(value))), value...)
-		}
-		return true
-	})
-	if err != nil {
+	page, next, err := p.store.Page(r.window, r.done.GetCommandOffset())
+	if step.window = next; err != nil || len(page.Commands) == 0 {
 		return err
 	}
-	step.window = next
-	if len(commands) == 0 {
-		return nil
-	}
-	value, err := proto.Marshal(&cqrsflowv1.KnownCommands{Epoch: epoch, Generation: p.cp.Generation, Commands: commands})
+	value, err := proto.Marshal(&cqrsflowv1.KnownCommands{Epoch: page.Epoch, Generation: p.cp.Generation, Commands: page.Commands})
 	if err != nil {
 		return err
 	}
 	w := proto.CloneOf(r.marker.Window)
-	n := slices.IndexFunc(w.Pages, func(e int64) bool { return e <= w.Epoch-epochs })
+	n := slices.IndexFunc(w.Pages, func(e int64) bool { return store.Expired(e, w.Epoch) })
 	if n < 0 {
 		n, w.Pages, w.Checksums = len(w.Pages), append(w.Pages, 0), append(w.Checksums, 0)
 	}
-	w.Pages[n], w.Checksums[n] = epoch, crc32.ChecksumIEEE(value)
+	w.Pages[n], w.Checksums[n] = page.Epoch, crc32.ChecksumIEEE(value)
 	step.pages = w
 	emit(&kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(pageKey + strconv.Itoa(n)), Value: value})
 	return nil
 }
 
-// page adds the commands of a page. Those of a round that was not completed are read again from the log, which does no
+// loadPage adds the commands of a page, and its checksum to those that were read. Those of a round that was not completed are read again from the log, which does no
 // harm.
-func (b *baseline) page(r *kgo.Record) (is fitness, err error) {
+func loadPage(to *store.SnapshotLoader, r *kgo.Record, generation int64, read map[uint32]bool) (is fitness, err error) {
 	var page cqrsflowv1.KnownCommands
 	if err := proto.Unmarshal(r.Value, &page); err != nil {
 		return damaged, nil //nolint:nilerr // the log has the commands
 	}
-	if page.Generation != b.cp.Generation {
+	if page.Generation != generation {
 		return older, nil
 	}
-	b.pages[crc32.ChecksumIEEE(r.Value)] = true
-	b.key = appendEpoch(b.key[:0], page.Epoch)
-	prefix, width := len(b.key), len(commandKey{})
-	for rest := page.Commands; len(rest) > 0; {
-		if len(rest) < width {
-			return damaged, nil
-		}
-		b.key = append(b.key[:prefix], rest[:width]...)
-		b.p.filter.add(commandKey(rest), page.Epoch)
-		size, n := binary.Uvarint(rest[width:])
-		if n <= 0 || size > uint64(len(rest)-width-n) {
-			return damaged, nil
-		}
-		value := rest[width+n:][:size]
-		if err := b.add(b.known, sortedKnown, value); err != nil {
-			return usable, err
-		}
-		rest = rest[width+n+len(value):]
+	read[crc32.ChecksumIEEE(r.Value)] = true
+	if intact, err := to.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands}); err != nil || !intact {
+		return damaged, err
 	}
 	return usable, nil
 }
 
 // lacksPages reports whether a page that the marker's window needs was lost, or overwritten: owners with stores of their own
 // each continue their own last round.
-func (b *baseline) lacksPages() bool {
-	window := b.marker.GetWindow()
+func lacksPages(window *cqrsflowv1.KnownWindow, read map[uint32]bool) bool {
 	for n, epoch := range window.GetPages() {
-		if epoch > window.Epoch-epochs && !b.pages[window.Checksums[n]] {
+		if !store.Expired(epoch, window.Epoch) && !read[window.Checksums[n]] {
 			return true
 		}
 	}

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -25,13 +25,10 @@ type limits struct {
 	snapshotEvery event.Version
 	inline        int
 	eventBytes    int
-	// windowLeast is how long commands are remembered even if there are more than windowCount.
-	windowLeast time.Duration
-	windowCount int64
-	windowAge   time.Duration
-	roundEvents int64
-	roundAge    time.Duration
-	roundStep   int
+	window        store.Window
+	roundEvents   int64
+	roundAge      time.Duration
+	roundStep     int
 }
 
 // partition is an owned partition of an aggregate type, with its local store, its cache, and the overlay of the current
@@ -44,15 +41,13 @@ type partition struct {
 	// count is the number of partitions of each of the type's topics.
 	count  int32
 	limits limits
-	store  *store
+	store  *store.Store
 	// dir is the store's folder. supersedes means that it is a spare store that has caught up with the log (see handover.go).
 	dir        string
 	supersedes bool
 	cache      *cache
-	// filter contains every command in the window.
-	filter *filter
 	// cp is the store's checkpoint, round the current checkpoint round.
-	cp    checkpoint
+	cp    store.Checkpoint
 	round round
 	// last is the last event that this process committed.
 	last wrote
@@ -72,7 +67,7 @@ type overlay struct {
 	events  []appended
 	// known are the accepted commands in order, index their positions by key.
 	known []acceptedEntry
-	index map[commandKey]int
+	index map[store.CommandKey]int
 	// outcomes are the commands' records. The offset of the last one determines where the next one goes.
 	outcomes []*kgo.Record
 	// nextCommand is the offset after the last decided command.
@@ -100,7 +95,7 @@ func (p *partition) String() string { return fmt.Sprintf("%s/%d", p.typ.Name, p.
 // begin resets the overlay for a new transaction.
 func (p *partition) begin() {
 	if p.over.streams == nil {
-		p.over.streams, p.over.index = map[event.StreamID]*loaded{}, map[commandKey]int{}
+		p.over.streams, p.over.index = map[event.StreamID]*loaded{}, map[store.CommandKey]int{}
 	}
 	p.over.events = p.over.events[:0]
 	p.over.round = roundStep{}
@@ -141,7 +136,7 @@ func (p *partition) load(id event.StreamID) (l *loaded, err error) {
 		return l, nil
 	}
 	l = &loaded{id: id, Snapshot: p.typ.Begin()}
-	h, ok, err := p.store.head(id)
+	h, ok, err := p.store.Head(id)
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 	}
@@ -160,7 +155,7 @@ func (p *partition) load(id event.StreamID) (l *loaded, err error) {
 		return l, nil
 	}
 	if h.Snapshot > 0 {
-		found, err := p.store.get(p.store.key(kSnapshot, id), func(b []byte) error {
+		found, err := p.store.Snapshot(id, func(b []byte) error {
 			l.bytes = len(b)
 			l.State, err = p.typ.Codec.DecodeState(b)
 			return err
@@ -173,7 +168,7 @@ func (p *partition) load(id event.StreamID) (l *loaded, err error) {
 		}
 		l.Version = h.Snapshot
 	}
-	err = p.store.events(id, h.Snapshot, func(e *event.Envelope) error {
+	err = p.store.Events(id, h.Snapshot, func(e *event.Envelope) error {
 		l.bytes += len(e.Data)
 		l.Snapshot, err = p.typ.Extend(l.Snapshot, e)
 		return err
@@ -238,23 +233,20 @@ func (p *partition) checkState(l *loaded, wanted bool) (err error) {
 }
 
 // lookup finds an accepted command in the overlay or the window.
-func (p *partition) lookup(key commandKey) (*acceptedCommand, error) {
+func (p *partition) lookup(key store.CommandKey) (*store.Accepted, error) {
 	if i, ok := p.over.index[key]; ok {
-		return &p.over.known[i].acceptedCommand, nil
+		return &p.over.known[i].Accepted, nil
 	}
-	if !p.filter.mayHave(key) {
-		return nil, nil
-	}
-	k, ok, err := p.store.known(p.cp.Epoch, key)
+	k, ok, err := p.store.Accepted(p.cp.Epoch, key)
 	p.damaged = p.damaged || err != nil
 	if err != nil || !ok {
 		return nil, err
 	}
-	return &k, nil
+	return new(k), nil
 }
 
 // remember adds an accepted command to the overlay.
-func (p *partition) remember(key commandKey, k acceptedCommand) {
+func (p *partition) remember(key store.CommandKey, k store.Accepted) {
 	p.over.index[key] = len(p.over.known)
 	p.over.known = append(p.over.known, acceptedEntry{key, k})
 }
@@ -263,36 +255,28 @@ func (p *partition) remember(key commandKey, k acceptedCommand) {
 // transaction was committed. If it fails, the store has to be restored from the log.
 func (p *partition) commit() (err error) {
 	defer p.abort()
-	b := p.store.db.NewBatch()
+	b := p.store.NewBatch(p.cp)
 	defer func() {
 		err = errors.Join(err, b.Close())
 		p.damaged = p.damaged || err != nil
 	}()
-	cp := p.cp
+	cp := &b.Checkpoint
 	cp.Events += int64(len(p.over.events))
-	if err := p.rounded(b, &cp); err != nil {
+	if err := p.recordRound(b); err != nil {
 		return err
 	}
-	var scratch []byte
 	ids := slices.Sorted(maps.Keys(p.over.streams)) // sorted keys are less work for Pebble
 	for _, id := range ids {
 		l := p.over.streams[id]
 		if l.stored == 0 || l.head.Offset < cp.Round {
-			scratch = appendMark(scratch[:0], cp.Round, id)
-			if err := b.Set(scratch, nil, nil); err != nil {
-				return err
-			}
+			b.Mark(id)
 		}
-		if err := p.inline(b, id, l); err != nil {
-			return err
-		}
+		p.inline(b, id, l)
 	}
 	for i := range p.over.events {
 		e := &p.over.events[i]
 		if p.over.streams[e.env.Stream].head.Inline == nil {
-			if err := putEvent(b, &e.env); err != nil {
-				return err
-			}
+			b.PutEvent(&e.env)
 		}
 		cp.NextEvent = max(cp.NextEvent, e.record.Offset+1)
 		p.over.streams[e.env.Stream].head.Offset = e.record.Offset
@@ -300,19 +284,7 @@ func (p *partition) commit() (err error) {
 	// Within a transaction, the order in the window does not matter.
 	slices.SortFunc(p.over.known, func(a, b acceptedEntry) int { return bytes.Compare(a.key[:], b.key[:]) })
 	for i := range p.over.known {
-		k := &p.over.known[i]
-		var key [1 + 8 + len(k.key)]byte
-		scratch = k.append(scratch[:0])
-		epoch := cp.epochOf(&p.limits, k.Recorded)
-		if err := b.Set(appendKnownKey(key[:0], epoch, k.key), scratch, nil); err != nil {
-			return err
-		}
-		p.filter.add(k.key, epoch)
-	}
-	if cp.Epoch != p.cp.Epoch {
-		if err := expire(b, cp.Epoch); err != nil {
-			return err
-		}
+		b.Remember(p.over.known[i].key, &p.over.known[i].Accepted)
 	}
 	for _, id := range ids {
 		l := p.over.streams[id]
@@ -322,26 +294,17 @@ func (p *partition) commit() (err error) {
 			}
 		}
 		l.stored, l.inlined = l.head.Version, l.head.Inline != nil
-		scratch = l.head.append(scratch[:0])
-		if err := b.Set(append([]byte{kHead}, id...), scratch, nil); err != nil {
-			return err
-		}
+		b.PutHead(id, &l.head)
 		l.head.Inline, l.encoded = nil, nil // the cache has the decoded state
 	}
 	cp.NextCommand, cp.LastAppend = p.over.nextCommand, p.over.lastAppend
 	if n := len(p.over.outcomes); n > 0 {
 		cp.NextOutcome = p.over.outcomes[n-1].Offset + 1
 	}
-	if err := b.Set([]byte{kCheckpoint}, cp.append(scratch[:0]), nil); err != nil {
+	if err := b.Commit(); err != nil {
 		return err
 	}
-	if err := b.Commit(pebble.NoSync); err != nil {
-		return err
-	}
-	if p.store.changed.IsZero() {
-		p.store.changed = time.Now()
-	}
-	p.cp = cp
+	p.cp = *cp
 	if n := len(p.over.events); n > 0 {
 		e := &p.over.events[n-1]
 		p.last = wrote{e.record.Offset, event.StreamID(strings.Clone(string(e.env.Stream))), e.env.Version}
@@ -352,37 +315,25 @@ func (p *partition) commit() (err error) {
 	return nil
 }
 
-func putEvent(b *pebble.Batch, e *event.Envelope) error {
-	var key [event.MaxStreamID + 16]byte
-	return b.Set(appendEventKey(key[:0], e.Stream, e.Version), appendStored(make([]byte, 0, 64+len(e.Data)), e), nil)
-}
-
 // inline moves a small state into its head, and deletes the snapshot and the events that it replaces.
-func (p *partition) inline(b *pebble.Batch, id event.StreamID, l *loaded) error {
+func (p *partition) inline(b *store.Batch, id event.StreamID, l *loaded) {
 	if !p.small(l) {
-		return nil
+		return
 	}
 	data, err := p.encoded(l)
 	if err != nil || len(data) > p.limits.inline {
-		return nil //nolint:nilerr // without an encoded state, its events are kept
+		return // without an encoded state, its events are kept
 	}
 	if !l.inlined {
-		if err := b.Delete(append([]byte{kSnapshot}, id...), nil); err != nil {
-			return err
-		}
-		for v := l.head.Snapshot + 1; v <= l.stored; v++ {
-			if err := b.Delete(appendEventKey(nil, id, v), nil); err != nil {
-				return err
-			}
-		}
+		b.DeleteSnapshot(id)
+		b.DeleteEvents(id, l.head.Snapshot, l.stored)
 	}
 	l.head.Inline, l.head.Snapshot = data, l.head.Version
 	l.bytes = len(data)
-	return nil
 }
 
 // putSnapshot replaces the stream's stored events with its state.
-func (p *partition) putSnapshot(b *pebble.Batch, l *loaded) error {
+func (p *partition) putSnapshot(b *store.Batch, l *loaded) error {
 	data, err := p.encodeState(l.State)
 	if err != nil && (!l.inlined || l.stored == 0) {
 		return nil //nolint:nilerr // the store has its events
@@ -390,14 +341,8 @@ func (p *partition) putSnapshot(b *pebble.Batch, l *loaded) error {
 	if err != nil {
 		return fmt.Errorf("snapshot of %s/%s: %w", p.typ.Name, l.id, err)
 	}
-	if err := b.Set(append([]byte{kSnapshot}, l.id...), data, nil); err != nil {
-		return err
-	}
-	for v := l.head.Snapshot + 1; v <= l.head.Version; v++ {
-		if err := b.Delete(appendEventKey(nil, l.id, v), nil); err != nil {
-			return err
-		}
-	}
+	b.PutSnapshot(l.id, data)
+	b.DeleteEvents(l.id, l.head.Snapshot, l.head.Version)
 	l.head.Snapshot = l.head.Version
 	l.bytes = len(data)
 	return nil
@@ -410,7 +355,7 @@ func (p *partition) close() error {
 	if p.store == nil {
 		return nil // it was set aside, and a new one could not be opened
 	}
-	return p.store.close()
+	return p.store.Close()
 }
 
 // emit passes a record of the transaction to the producer.

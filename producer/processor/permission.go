@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
 // Authorizer decides who may do what. It is called concurrently from the workers, for every command, so it must not
@@ -85,7 +86,7 @@ type sender struct {
 	// unproven is why the signature proves nothing; who is anonymous then.
 	unproven error
 	// signature identifies a valid signature in the window, if signed is true.
-	signature commandKey
+	signature store.CommandKey
 	signed    bool
 	// reactor reports whether a reactor has sent the command, or anybody may claim so because there are no keys.
 	reactor bool
@@ -128,7 +129,7 @@ func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content s
 func (s *step) spend(p *partition, r *kgo.Record, o *event.Outcome) {
 	if from := &s.scratch.sender; from.signed && o.Kind != event.Accepted {
 		o.Signature = from.signature[:]
-		p.remember(from.signature, acceptedCommand{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano()})
+		p.remember(from.signature, store.Accepted{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano()})
 	}
 }
 

@@ -422,7 +422,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 		r := &kgo.Record{Value: body, Timestamp: tc.at, Attrs: kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: tc.stamped})}
 		cmd := c
 		l := &loaded{Snapshot: typ.Begin()}
-		p := &partition{typ: typ, filter: &filter{}}
+		p := &partition{typ: typ, store: scratchPartition(t, 1000).store}
 		if err := s.identify(p, r, &cmd, record.JSON, tc.now); err != nil {
 			t.Fatal(err)
 		}

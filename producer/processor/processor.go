@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -31,8 +31,7 @@ type Processor struct {
 	cfg     Config
 	types   map[string]*aggregates.Type // by commands topic
 	admin   *kgo.Client
-	cache   *pebble.Cache
-	pace    pace
+	stores  *store.Pool
 	budget  budget
 	workers []*worker
 	// rebuilding limits how many stores are rebuilt at the same time.
@@ -58,7 +57,7 @@ func NewProcessor(cfg Config) (*Processor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
 	}
-	p := &Processor{cfg: cfg, types: map[string]*aggregates.Type{}, admin: admin, cache: pebble.NewCache(cfg.StoreCacheBytes), rebuilding: make(chan struct{}, 3)}
+	p := &Processor{cfg: cfg, types: map[string]*aggregates.Type{}, admin: admin, stores: store.NewPool(cfg.StoreCacheBytes, cfg.limits().window, cfg.Logger), rebuilding: make(chan struct{}, 3)}
 	p.budget.bytes = int64(cfg.CacheBytes)
 	p.mu.ids = maps.Clone(cfg.TopicIDs)
 	if p.mu.ids == nil {
@@ -76,7 +75,7 @@ func NewProcessor(cfg Config) (*Processor, error) {
 // Run decides commands until the context ends. Then it finishes the current transactions, leaves the group and returns
 // nil. A worker that fails begins a new session, and reads from the log whatever it did not commit or cannot know.
 func (p *Processor) Run(ctx context.Context) error {
-	defer p.cache.Unref()
+	defer p.stores.Close()
 	defer p.admin.Close()
 	var wg sync.WaitGroup
 	for _, w := range p.workers {
@@ -121,13 +120,13 @@ func (p *Processor) acquire(ctx context.Context, t *aggregates.Type, number int3
 	if err != nil {
 		return nil, nil, fmt.Errorf("the local store of %s/%d: %w", t.Name, number, err)
 	}
-	s, err := openStore(dir, p.cache, &p.pace, pebbleLog{p.cfg.Logger})
+	s, err := p.stores.Open(dir)
 	if err != nil && !slices.ContainsFunc(unopenable, func(why error) bool { return errors.Is(err, why) }) {
 		// Whatever is wrong with the store, the log has everything. Keep the store for an investigation.
 		aside := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
 		p.cfg.Logger.Error("the local store cannot be opened: setting it aside and rebuilding it from the log", "dir", dir, "aside", aside, "error", err)
 		if err = os.Rename(dir, aside); err == nil {
-			s, err = openStore(dir, p.cache, &p.pace, pebbleLog{p.cfg.Logger})
+			s, err = p.stores.Open(dir)
 		}
 	}
 	if err != nil {

@@ -129,7 +129,7 @@ func TestFailureOfAnAggregateIsLogged(t *testing.T) {
 	l.do(p, command("bob", "unheard-of"), []byte(`{}`))
 	l.do(p, command("bob", "unwritable"), []byte(`{}`))
 	stop()
-	for _, want := range []string{"no such operation", "producer.accountEvent: it cannot be written"} {
+	for _, want := range []string{"no such operation", "encode an event: it cannot be written"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the log does not say %q:\n%s", want, log.String())
 		}

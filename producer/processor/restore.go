@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
 	"github.com/cqrsflow/cqrsflow/internal/record"
-	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
 // restorer brings the stores of newly assigned partitions up to date with the log.
@@ -56,10 +55,10 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		return 0, err
 	}
 	log := bounds{start: start, end: end, eventsID: rs.ids[p.topics.Events], committed: committed}
-	var cp checkpoint
+	var cp store.Checkpoint
 	ok := p.store != nil
 	if ok {
-		cp, ok, err = p.store.checkpoint()
+		cp, ok, err = p.store.Checkpoint()
 	}
 	switch {
 	case p.store == nil, ok && err == nil && cp.Generation != p.recovery.Number():
@@ -71,12 +70,12 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		if err := p.contradiction(&cp, log); err != nil {
 			return 0, err
 		}
-		if err := rs.assure(ctx, p, start[p.topics.Events]); err != nil {
+		if err := rs.resolveInDoubt(ctx, p, start[p.topics.Events]); err != nil {
 			return 0, err
 		}
 	}
 	if err != nil || ok && cp.StateVersion != p.typ.Version {
-		rs.log.Info("discarding the local store: it has another codec version or fingerprint", "partition", p.String(), "error", err)
+		rs.log.Info("discarding the local store: it has another version of the aggregate type", "partition", p.String(), "error", err)
 		ok = false
 	}
 	if ok && p.damaged {
@@ -88,10 +87,10 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		ok = false
 	}
 	if ok {
-		p.cp, p.filter = cp, newFilter(p.limits.windowCount)
-		p.store.fill(p.filter)
-		err = rs.proceed(ctx, p, log)
-		if errors.Is(err, errGap) {
+		p.cp = cp
+		p.store.Resume()
+		err = rs.catchUp(ctx, p, log)
+		if errors.Is(err, store.ErrGap) {
 			rs.log.Warn("the local store has a gap: rebuilding it from the log", "partition", p.String(), "error", err)
 			ok = false
 		} else if err != nil {
@@ -99,10 +98,10 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		}
 	}
 	for snapshots := true; !ok; snapshots = false {
-		switch err := rs.scratch(ctx, p, log, snapshots); {
+		switch err := rs.rebuild(ctx, p, log, snapshots); {
 		case err == nil:
 			ok = true
-		case !errors.Is(err, errGap):
+		case !errors.Is(err, store.ErrGap):
 			return 0, err
 		case snapshots:
 			rs.log.Warn("no usable snapshots: reading all events", "partition", p.String(), "error", err)
@@ -112,9 +111,8 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		}
 	}
 	p.damaged = false
-	p.store.changed = time.Now()
 	p.cache.clear()
-	if p.round, err = p.store.round(time.Now()); err != nil {
+	if p.round, err = p.lastRound(time.Now()); err != nil {
 		return 0, fmt.Errorf("restore %s: %w", p, err)
 	}
 	next = p.cp.NextCommand
@@ -122,7 +120,7 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		next = committed
 	}
 	if committed >= 0 { // last, because it may have happened while the events were read
-		if err := uncut(ctx, adm, p, decided); err != nil {
+		if err := checkTruncation(ctx, adm, p, decided); err != nil {
 			return 0, err
 		}
 	}
@@ -138,10 +136,6 @@ func headless(p *partition, first int64) error {
 		"restore the missing records, correct the topic's retention with `cqrsflow topology apply`, and restart the processor", event.ErrCorrupt, p, p.topics.Events, first)
 }
 
-// errGap reports that an event does not follow the last one in the store. The store is to blame, unless the same
-// happens when the log is read from further back.
-var errGap = fmt.Errorf("%w: version gap", event.ErrCorrupt)
-
 // bounds are the offsets of a partition's topics at the barrier.
 type bounds struct {
 	start, end map[string]int64
@@ -150,35 +144,34 @@ type bounds struct {
 	committed int64
 }
 
-// proceed reads what the log has beyond the store's checkpoint.
-func (rs *restorer) proceed(ctx context.Context, p *partition, log bounds) error {
+// catchUp reads what the log has beyond the store's checkpoint.
+func (rs *restorer) catchUp(ctx context.Context, p *partition, log bounds) error {
 	l, err := newLoader(p, p.cp, false)
 	if err != nil {
 		return err
 	}
-	defer l.close()
+	defer l.Close()
 	if err := rs.tail(ctx, l, log, p.cp.NextEvent); err != nil {
 		return err
 	}
-	return p.checkBaseline(ctx)
+	return p.verifySnapshots(ctx)
 }
 
-// scratch rebuilds the store from the log. It begins with the snapshots topic if snapshots is true.
-func (rs *restorer) scratch(ctx context.Context, p *partition, log bounds, snapshots bool) error {
+// rebuild rebuilds the store from the log. It begins with the snapshots topic if snapshots is true.
+func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds, snapshots bool) error {
 	select {
 	case rs.rebuilding <- struct{}{}:
 		defer func() { <-rs.rebuilding }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	p.filter = newFilter(p.limits.windowCount)
-	begin := checkpoint{StateVersion: p.typ.Version, EventsID: log.eventsID, LastAppend: -1,
+	begin := store.Checkpoint{StateVersion: p.typ.Version, EventsID: log.eventsID, LastAppend: -1,
 		Generation: p.recovery.Number(), NextCommand: p.commandsLoss().Next}
 	if snapshots {
-		if ok, err := rs.baseline(ctx, p, begin, log); err != nil {
+		if ok, err := rs.fromSnapshots(ctx, p, begin, log); err != nil {
 			return err
 		} else if ok {
-			return rs.proceed(ctx, p, log)
+			return rs.catchUp(ctx, p, log)
 		}
 	}
 	if first := log.start[p.topics.Events]; first > p.recovery.FirstEvent() {
@@ -188,84 +181,18 @@ func (rs *restorer) scratch(ctx context.Context, p *partition, log bounds, snaps
 	if err != nil {
 		return err
 	}
-	defer l.close()
+	defer l.Close()
 	if log.committed >= 0 {
 		// The window needs the outcomes of recent commands only. Without a committed offset, the last outcome determines
 		// where to continue, however old it is.
-		since := time.Now().Add(-p.limits.windowAge).UnixMilli()
+		since := time.Now().Add(-p.limits.window.Age).UnixMilli()
 		recent, err := partlog.Since(ctx, kadm.NewClient(rs.admin), p.number, since, p.topics.Outcomes)
 		if err != nil {
 			return err
 		}
-		l.cp.NextOutcome = max(0, recent[p.topics.Outcomes])
+		l.Checkpoint.NextOutcome = max(0, recent[p.topics.Outcomes])
 	}
 	return rs.tail(ctx, l, log, 0)
-}
-
-// baseline replaces the store by one as of the last complete round of snapshots. It returns false if there is none, or
-// if a record is damaged or missing. Then nothing of the topic is used, because the log has everything.
-func (rs *restorer) baseline(ctx context.Context, p *partition, begin checkpoint, log bounds) (ok bool, err error) {
-	b, err := newBaseline(p, begin)
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, b.close()) }()
-	broken, last := false, log.end[p.topics.Events]
-	s := partlog.Span{Topic: p.topics.Snapshots, Partition: p.number, To: log.end[p.topics.Snapshots]}
-	err = partlog.Read(ctx, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) (err error) {
-		if broken || !r.Attrs.IsTransactional() {
-			return nil
-		}
-		if r.Value == nil {
-			if string(r.Key) == markerKey {
-				b.marker = nil // a round has begun that continues no other
-			}
-			return nil
-		}
-		is := usable
-		switch key := string(r.Key); {
-		case key == markerKey:
-			var m *cqrsflowv1.CheckpointMarker
-			if m, is = parseMarker(r.Value, &begin); is == usable {
-				b.marker = m
-			}
-			if m.GetEventOffset() > last {
-				return lost(p, p.topics.Events, "%s ends at offset %d, but there are snapshots of events up to %d", p.topics.Events, last, m.EventOffset)
-			}
-		case strings.HasPrefix(key, pageKey):
-			is, err = b.page(r)
-		case strings.HasPrefix(key, "!"):
-		default:
-			var h head
-			var state []byte
-			if h, state, is = parseSnapshot(r, &begin); is == usable {
-				err = b.snapshot(event.StreamID(key), h, state)
-			}
-			if h.Offset >= last && is == usable {
-				return lost(p, p.topics.Events, "%s ends at offset %d, but there is a snapshot of %s as of the event at %d", p.topics.Events, last, key, h.Offset)
-			}
-		}
-		if is == foreign {
-			b.marker = nil
-		}
-		broken = is == damaged
-		return err
-	})
-	if err != nil {
-		return false, fmt.Errorf("restore %s: %w", p, err)
-	}
-	m := b.marker
-	if broken = broken || b.lacksPages(); broken || m == nil {
-		rs.log.Info("no usable snapshots: reading all events", "partition", p.String(), "damaged", broken)
-		return false, nil
-	}
-	if first := log.start[p.topics.Events]; first > max(m.EventOffset, p.recovery.FirstEvent()) {
-		return false, headless(p, first)
-	}
-	b.cp.NextEvent, b.cp.LastAppend, b.cp.NextOutcome = m.EventOffset, m.AppendOffset-1, m.OutcomeOffset
-	b.cp.NextCommand, b.cp.Events, b.cp.Round = max(b.cp.NextCommand, m.CommandOffset), m.Events, m.EventOffset
-	b.cp.Epoch, b.cp.EpochCount, b.cp.EpochBegan = m.Window.Epoch, m.Window.Count, m.Window.BeganUnixNano
-	return true, b.load(ctx)
 }
 
 // tail reads events from the given offset, and outcomes from the checkpoint's, up to the ends, and loads them into the
@@ -278,7 +205,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 	const batch = 256 // one outcome at a time would take longer to hand over than to read
 	outcomes := make(chan []event.Outcome, 4)
 	read := make(chan error, 1)
-	so := partlog.Span{Topic: p.topics.Outcomes, Partition: p.number, From: max(l.cp.NextOutcome, log.start[p.topics.Outcomes]), To: log.end[p.topics.Outcomes]}
+	so := partlog.Span{Topic: p.topics.Outcomes, Partition: p.number, From: max(l.Checkpoint.NextOutcome, log.start[p.topics.Outcomes]), To: log.end[p.topics.Outcomes]}
 	go func() {
 		defer close(outcomes)
 		var names record.Names
@@ -371,7 +298,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
 	}
-	l.cp.NextEvent, l.cp.NextOutcome = max(l.cp.NextEvent, s.To), max(l.cp.NextOutcome, so.To)
+	l.Checkpoint.NextEvent, l.Checkpoint.NextOutcome = max(l.Checkpoint.NextEvent, s.To), max(l.Checkpoint.NextOutcome, so.To)
 	return l.load(ctx)
 }
 

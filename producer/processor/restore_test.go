@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -24,6 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
 	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
+
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -59,8 +60,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	part := scratchPartition(t, 1000)
 	eventsID := [16]byte(details[accountTopics.Events].ID)
 	rs := restorer{opts: l.kafka, admin: cl, group: "cqrsflow.processor", log: quiet, rebuilding: make(chan struct{}, 1)}
-	part.filter = newFilter(part.limits.windowCount)
-	ok, err := rs.baseline(ctx, part, checkpoint{StateVersion: 1, EventsID: eventsID, LastAppend: -1}, bounds{end: end})
+	ok, err := rs.fromSnapshots(ctx, part, store.Checkpoint{StateVersion: 1, EventsID: eventsID, LastAppend: -1}, bounds{end: end})
 	if !ok || err != nil || part.cp.NextEvent < 30 || part.cp.LastAppend < 30 {
 		t.Fatalf("%v, the snapshots cover events up to %d, commands up to %d: %v", ok, part.cp.NextEvent, part.cp.LastAppend, err)
 	}
@@ -77,7 +77,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	if log.end, err = partlog.Ends(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes, accountTopics.Snapshots); err != nil {
 		t.Fatal(err)
 	}
-	if err := rs.scratch(ctx, part, log, true); err != nil {
+	if err := rs.rebuild(ctx, part, log, true); err != nil {
 		t.Fatalf("from the snapshots: %v", err)
 	}
 	if h, ok, err := headOf(part.store, "s0"); !ok || err != nil || h.Version != 8 {
@@ -259,22 +259,30 @@ func TestLossesAreNotMissed(t *testing.T) {
 	}
 }
 
+func headOf(s *store.Store, id event.StreamID) (h store.Head, ok bool, err error) {
+	err = s.AtRandom(func() error {
+		h, ok, err = s.Head(id)
+		return err
+	})
+	return h, ok, err
+}
+
 func scratchPartition(t *testing.T, window int64) *partition {
 	t.Helper()
-	cache := pebble.NewCache(8 << 20)
-	t.Cleanup(cache.Unref)
-	s, err := openStore(t.TempDir(), cache, new(pace), pebbleLog{quiet})
+	lim := limits{snapshotEvery: 100, inline: 1 << 10, eventBytes: 1 << 20, window: store.Window{Count: window, Age: 24 * time.Hour}}
+	pool := store.NewPool(8<<20, lim.window, quiet)
+	t.Cleanup(pool.Close)
+	s, err := pool.Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := s.close(); err != nil {
+		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	lim := limits{snapshotEvery: 100, inline: 1 << 10, eventBytes: 1 << 20, windowCount: window, windowAge: 24 * time.Hour}
 	return &partition{typ: accountType(), topics: accountTopics, count: 1, limits: lim, store: s,
-		cache: newCache(&budget{bytes: 1 << 20}), filter: newFilter(window), cp: checkpoint{LastAppend: -1}}
+		cache: newCache(&budget{bytes: 1 << 20}), cp: store.Checkpoint{LastAppend: -1}}
 }
 
 // After a restore, the window has the last commands, with or without events.
@@ -285,7 +293,7 @@ func TestWindowAfterRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer w.close()
+	defer w.Close()
 	base := time.Now().Add(-time.Hour)
 	stream := func(i int) event.StreamID { return event.StreamID("s" + strconv.Itoa(i)) }
 	for i := range total {
@@ -304,36 +312,10 @@ func TestWindowAfterRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := total - window; i < total; i++ {
-		k, ok, err := p.store.known(p.cp.Epoch, knownKeyOf(stream(i), "", "x"))
+		k, ok, err := p.store.Accepted(p.cp.Epoch, commandKeyOf(stream(i), "", "x"))
 		if !ok || err != nil || !k.Digested {
 			t.Fatalf("command %d of %d: %+v %v %v", i, total, k, ok, err)
 		}
-	}
-}
-
-// If some epochs end by count and others by age, no command is dropped that is within both limits.
-func TestWindowOfMixedEpochs(t *testing.T) {
-	p := scratchPartition(t, 1000)
-	b := p.store.db.NewBatch()
-	cp := p.cp
-	put := func(name string, at time.Time) {
-		remember(t, b, &cp, &p.limits, knownKeyOf("s", "", name), &acceptedCommand{Recorded: at.UnixNano()})
-	}
-	begin := time.Now()
-	for i := range 250 {
-		put("a"+strconv.Itoa(i), begin)
-	}
-	for i := range 500 {
-		put("b"+strconv.Itoa(i), begin.Add(time.Minute))
-	}
-	put("c", begin.Add(2*time.Minute))
-	put("d", begin.Add(6*time.Hour+10*time.Minute))
-	put("e", begin.Add(12*time.Hour+20*time.Minute))
-	if err := b.Commit(pebble.NoSync); err != nil {
-		t.Fatal(err)
-	}
-	if _, ok, err := p.store.known(cp.Epoch, knownKeyOf("s", "", "a249")); !ok || err != nil {
-		t.Fatal("503 commands and 12 hours later it is forgotten", err)
 	}
 }
 
@@ -421,9 +403,9 @@ func TestSnapshotsAfterAnUpgrade(t *testing.T) {
 
 // Snapshots are read as the generated code writes them, also those of a later version with more fields.
 func TestParseSnapshot(t *testing.T) {
-	cp := &checkpoint{StateVersion: 4, Generation: 9}
+	cp := &store.Checkpoint{StateVersion: 4, Generation: 9}
 	s := &cqrsflowv1.Snapshot{Version: 1 << 40, EventOffset: 2, StateVersion: 4, State: []byte("state"), RecordedTimeUnixNano: 6, EffectiveTimeMaxUnixNano: -7, Generation: 9}
-	parse := func(change func(*cqrsflowv1.Snapshot)) (head, string, fitness) {
+	parse := func(change func(*cqrsflowv1.Snapshot)) (store.Head, string, fitness) {
 		t.Helper()
 		c := proto.Clone(s).(*cqrsflowv1.Snapshot)
 		change(c)
@@ -436,7 +418,7 @@ func TestParseSnapshot(t *testing.T) {
 		return h, string(state), is
 	}
 	h, state, is := parse(func(*cqrsflowv1.Snapshot) {})
-	if want := (head{Version: 1 << 40, Snapshot: 1 << 40, Offset: 2, RecordedTime: 6, EffectiveMax: -7}); !reflect.DeepEqual(h, want) || state != "state" || is != usable {
+	if want := (store.Head{Version: 1 << 40, Snapshot: 1 << 40, Offset: 2, RecordedTime: 6, EffectiveMax: -7}); !reflect.DeepEqual(h, want) || state != "state" || is != usable {
 		t.Errorf("%+v, %q, %v", h, state, is)
 	}
 	for _, c := range []struct {
@@ -524,9 +506,9 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	blocks := pebble.NewCache(8 << 20)
-	defer blocks.Unref()
-	s, err := openStore(filepath.Join(first, "account", "0"), blocks, new(pace), pebbleLog{quiet})
+	pool := store.NewPool(8<<20, store.Window{Count: 1000, Age: 24 * time.Hour}, quiet)
+	defer pool.Close()
+	s, err := pool.Open(filepath.Join(first, "account", "0"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -534,10 +516,10 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	empty := old.store
 	defer func() { old.store = empty }()
 	old.store = s
-	if old.cp, _, err = s.checkpoint(); err != nil {
+	if old.cp, _, err = s.Checkpoint(); err != nil {
 		t.Fatal(err)
 	}
-	if old.round, err = s.round(time.Now()); err != nil || old.round.done == nil {
+	if old.round, err = old.lastRound(time.Now()); err != nil || old.round.done == nil {
 		t.Fatalf("the first owner has no complete round: %v", err)
 	}
 	old.limits.roundEvents = 0
@@ -548,7 +530,7 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	if err := old.advance(time.Now(), 100, func(r *kgo.Record) { cl.Produce(t.Context(), r, nil) }); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(cl.Flush(t.Context()), cl.EndTransaction(t.Context(), kgo.TryCommit), s.close()); err != nil {
+	if err := errors.Join(cl.Flush(t.Context()), cl.EndTransaction(t.Context(), kgo.TryCommit), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 

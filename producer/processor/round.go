@@ -1,21 +1,19 @@
 package processor
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
+
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// A checkpoint round writes what has changed since the last round to the compacted snapshots topic: the commands that
+// A snapshot round is an incremental snapshot of a partition. It writes what has changed since the last round to the compacted snapshots topic: the commands that
 // the window knows (see pages.go), the state of every changed stream, and then a marker. An owner without a local store
 // reads this and continues from the marker, instead of reading the whole log.
 //
@@ -47,9 +45,9 @@ type round struct {
 	from int64
 	// done is the marker of the last complete round; nil for none. marker is that of the round in progress, if any.
 	done, marker *cqrsflowv1.CheckpointMarker
-	// window is the key of the window at which the round continues; nil once it is done with the window. mark is the key of
-	// the marks at which it continues.
-	window, mark []byte
+	// window is the position in the window at which the round continues; nil once it is done with the window. mark is the
+	// position among the marks at which it continues.
+	window, mark store.Cursor
 	// begun means that a transaction of this round was committed.
 	begun bool
 	// incomplete means that a stream got no snapshot. The round then has no marker, because a marker covers all
@@ -59,9 +57,9 @@ type round struct {
 
 // roundStep is what a transaction contributes to a round.
 type roundStep struct {
-	window, mark []byte
+	window, mark store.Cursor
 	// unwritten are the marks of streams that got no snapshot.
-	unwritten [][]byte
+	unwritten []store.Mark
 	// pages is the marker's window with the page that the transaction writes; nil for none.
 	pages *cqrsflowv1.KnownWindow
 	// done means that the transaction completes the round.
@@ -118,12 +116,12 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	r, step := &p.round, &p.over.round
 	r.stepped = now
 	if r.marker == nil {
-		r.last, r.from, r.begun, r.incomplete, r.mark = now, p.cp.NextEvent, false, false, appendMark(nil, 0, "")
+		r.last, r.from, r.begun, r.incomplete, r.mark = now, p.cp.NextEvent, false, false, store.FirstMark()
 		r.marker = &cqrsflowv1.CheckpointMarker{EventOffset: p.cp.NextEvent, Events: p.cp.Events, AppendOffset: p.cp.LastAppend + 1, CommandOffset: p.cp.NextCommand,
 			OutcomeOffset: p.cp.NextOutcome, TopicId: fmt.Sprintf("%x", p.cp.EventsID), RecordedTimeUnixNano: now.UnixNano(), StateVersion: p.cp.StateVersion,
 			Generation: p.cp.Generation, Window: &cqrsflowv1.KnownWindow{Epoch: p.cp.Epoch, Count: p.cp.EpochCount, BeganUnixNano: p.cp.EpochBegan,
 				Pages: r.done.GetWindow().GetPages(), Checksums: r.done.GetWindow().GetChecksums()}}
-		r.window = appendEpoch(nil, r.done.GetWindow().GetEpoch())
+		r.window = store.EpochStart(r.done.GetWindow().GetEpoch())
 	}
 	if !r.begun {
 		// From now on, pages are overwritten that another owner's later round may need. So the topic goes back to the round
@@ -136,28 +134,23 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	if r.window != nil {
 		return p.writePage(emit)
 	}
-	var marks [][]byte
-	to := appendMark(nil, r.marker.EventOffset, "")
-	err = p.store.scan(r.mark, to, func(mark, _ []byte) bool {
-		marks = append(marks, bytes.Clone(mark))
-		return len(marks) < most
-	})
+	marks, err := p.store.Changed(r.mark, r.marker.EventOffset, most)
 	if err != nil {
 		return err
 	}
 	step.done = len(marks) < most
-	err = p.store.inOrder(func() error {
+	err = p.store.InOrder(func() error {
 		size := 0
 		for _, mark := range marks {
 			if size > roundBytes {
 				step.done = false
 				break
 			}
-			rec, err := p.snapshotRecord(event.StreamID(mark[markPrefix:]))
+			rec, err := p.snapshotRecord(mark.Stream())
 			if err != nil {
 				return err
 			}
-			step.mark = append(mark, 0)
+			step.mark = mark.Next()
 			if rec == nil {
 				r.incomplete, step.unwritten = true, append(step.unwritten, mark)
 				continue
@@ -189,14 +182,6 @@ func (p *partition) writeMarker(m *cqrsflowv1.CheckpointMarker, emit emit) error
 	return nil
 }
 
-// markPrefix is the length of a mark's key before the stream.
-const markPrefix = 1 + 8
-
-// appendMark appends the key that marks a stream as changed since the round that began at an event's offset.
-func appendMark(b []byte, from int64, id event.StreamID) []byte {
-	return append(binary.BigEndian.AppendUint64(append(b, kChanged), uint64(from)), id...)
-}
-
 // snapshotRecord returns the record of a stream's state. It returns nil if the state cannot be read or is too large;
 // the events then have to suffice.
 func (p *partition) snapshotRecord(id event.StreamID) (*kgo.Record, error) {
@@ -217,23 +202,14 @@ func (p *partition) snapshotRecord(id event.StreamID) (*kgo.Record, error) {
 	return &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(id), Value: value}, err
 }
 
-// rounded adds the round's progress in a committed transaction to the batch and its checkpoint.
-func (p *partition) rounded(b *pebble.Batch, cp *checkpoint) error {
+// recordRound adds the round's progress in a committed transaction to the batch and its checkpoint.
+func (p *partition) recordRound(b *store.Batch) error {
 	r, step := &p.round, &p.over.round
 	if r.marker == nil {
 		return nil
 	}
-	cp.Round = r.marker.EventOffset
-	if !bytes.Equal(r.mark, step.mark) {
-		if err := b.DeleteRange(r.mark, step.mark, nil); err != nil {
-			return err
-		}
-	}
-	for _, mark := range step.unwritten { // the next round tries again
-		if err := b.Set(mark, nil, nil); err != nil {
-			return err
-		}
-	}
+	b.Checkpoint.Round = r.marker.EventOffset
+	b.Unmark(r.mark, step.mark, step.unwritten) // the next round tries those again
 	r.begun, r.window, r.mark = true, step.window, step.mark
 	if step.pages != nil {
 		r.marker.Window = step.pages
@@ -247,94 +223,19 @@ func (p *partition) rounded(b *pebble.Batch, cp *checkpoint) error {
 		return nil
 	}
 	r.done = marker
-	return setMarker(b, marker)
+	encoded, err := proto.Marshal(marker)
+	b.SetNote(store.LastRound, encoded)
+	return err
 }
 
-// setMarker remembers the last complete round in the store.
-func setMarker(to entries, m *cqrsflowv1.CheckpointMarker) error {
-	value, err := proto.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return to.Set([]byte{kMarker}, value, nil)
-}
-
-// round returns the state of the rounds of a store that has been restored.
-func (s *store) round(now time.Time) (round, error) {
+// lastRound returns the state of the rounds of a store that has been restored.
+func (p *partition) lastRound(now time.Time) (round, error) {
 	r := round{last: now}
-	_, err := s.get([]byte{kMarker}, func(b []byte) error {
+	encoded, ok, err := p.store.Note(store.LastRound)
+	if ok {
 		r.done = &cqrsflowv1.CheckpointMarker{}
-		return proto.Unmarshal(b, r.done)
-	})
+		err = proto.Unmarshal(encoded, r.done)
+	}
 	r.from = r.done.GetEventOffset()
 	return r, err
-}
-
-// fitness tells what a record of the snapshots topic is good for.
-type fitness int
-
-const (
-	// usable records can be loaded.
-	usable fitness = iota
-	// older records were written in an earlier generation of the log, so they may include lost events.
-	older
-	// foreign records have another codec version or fingerprint, or belong to another topic. Only a later marker can
-	// make up for them, because then its round has written all streams anew.
-	foreign
-	// damaged records make the snapshots useless.
-	damaged
-)
-
-// parseSnapshot parses the snapshot of a stream. cp has what it is compared with. The state aliases the record.
-//
-// It reads cqrsflow.v1.Snapshot by hand, because a restore reads millions of them. A test compares it with the generated
-// code.
-func parseSnapshot(r *kgo.Record, cp *checkpoint) (h head, state []byte, is fitness) {
-	var numbers [10]int64 // by field
-	for b := r.Value; len(b) > 0; {
-		field, kind, size := protowire.ConsumeTag(b)
-		if size < 0 {
-			return h, nil, damaged
-		}
-		b = b[size:]
-		switch {
-		case kind == protowire.VarintType && int(field) < len(numbers):
-			var n uint64
-			n, size = protowire.ConsumeVarint(b)
-			numbers[field] = int64(n)
-		case field == 5 && kind == protowire.BytesType:
-			state, size = protowire.ConsumeBytes(b)
-		default:
-			size = protowire.ConsumeFieldValue(field, kind, b)
-		}
-		if size < 0 {
-			return h, nil, damaged
-		}
-		b = b[size:]
-	}
-	version, generation := event.Version(numbers[1]), numbers[9]
-	switch {
-	case generation > cp.Generation || version < 1:
-		return h, nil, damaged
-	case generation < cp.Generation:
-		return h, nil, older
-	case uint32(numbers[3]) != cp.StateVersion:
-		return h, nil, foreign
-	}
-	return head{Version: version, Snapshot: version, Offset: numbers[2], RecordedTime: numbers[6], EffectiveMax: numbers[7]}, state, usable
-}
-
-// parseMarker parses a marker. cp has what it is compared with.
-func parseMarker(b []byte, cp *checkpoint) (*cqrsflowv1.CheckpointMarker, fitness) {
-	m := &cqrsflowv1.CheckpointMarker{}
-	switch err := proto.Unmarshal(b, m); {
-	case err != nil:
-		return nil, damaged
-	case m.Generation < cp.Generation:
-		return nil, older
-	case m.Generation > cp.Generation || m.Window == nil || len(m.Window.Checksums) != len(m.Window.Pages) ||
-		m.TopicId != fmt.Sprintf("%x", cp.EventsID) || m.StateVersion != cp.StateVersion:
-		return nil, foreign
-	}
-	return m, usable
 }

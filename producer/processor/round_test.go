@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
 // roundLab runs a partition's transactions without Kafka.
@@ -38,7 +39,7 @@ func newRoundLab(t *testing.T) *roundLab {
 		case key == markerKey && r.Value != nil:
 			l.markers++
 		case !strings.HasPrefix(key, "!"):
-			h, _, _ := parseSnapshot(r, &checkpoint{StateVersion: 1})
+			h, _, _ := parseSnapshot(r, &store.Checkpoint{StateVersion: 1})
 			l.saved[key] = append(l.saved[key], h.Version)
 		}
 	}}
@@ -49,7 +50,7 @@ func newRoundLab(t *testing.T) *roundLab {
 // restore forgets the round in progress.
 func (l *roundLab) restore() {
 	var err error
-	if l.p.round, err = l.p.store.round(time.Now()); err != nil {
+	if l.p.round, err = l.p.lastRound(time.Now()); err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -64,7 +65,7 @@ func (l *roundLab) transaction(streams ...string) {
 		c.ID = fmt.Sprint("c", l.commands)
 		r := l.step.enc.Command(&c, accountTopics.Commands, 0, record.JSON, amount(1))
 		r.Offset, l.commands = l.commands, l.commands+1
-		err = errors.Join(err, l.p.store.atRandom(func() error {
+		err = errors.Join(err, l.p.store.AtRandom(func() error {
 			_, err := l.step.command(l.p, r, time.Now())
 			return err
 		}))

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/txn"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -31,8 +32,8 @@ const (
 	fetchWait = 50 * time.Millisecond
 	// leaveWithin is how long a session may take to leave the group.
 	leaveWithin = 2 * time.Second
-	// ahead is the longest time in which a poll returns what had been fetched before.
-	ahead = 500 * time.Microsecond
+	// buffered is the longest time in which a poll returns what had been fetched before.
+	buffered = 500 * time.Microsecond
 	// gather is the pause between two transactions of a busy worker. The brokers write the markers of the last one in it. If
 	// the next one began earlier, its first records would wait for 20 ms (add.partitions.to.txn.retry.backoff.ms).
 	gather = 15 * time.Millisecond
@@ -116,14 +117,14 @@ func (w *worker) options(alive, life context.Context, offsets kadm.TopicsSet) []
 func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession) error {
 	aborts := 0
 	for {
-		settled := w.settle(time.Now())
+		flush := w.flushStores(time.Now())
 		o, within := w.nextRound(time.Now())
 		if o != nil && time.Since(o.part.round.stepped) > roundPatience {
 			if err := w.snapshots(ctx, life, sess, o); err != nil {
 				return err
 			}
 		}
-		fetches := w.poll(ctx, sess, min(within, settled))
+		fetches := w.poll(ctx, sess, min(within, flush))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -166,16 +167,16 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 	}
 }
 
-// settle writes local stores to disk whose changes have been in memory for long enough. It returns when to call it again.
-func (w *worker) settle(now time.Time) (within time.Duration) {
-	within = flushAfter
+// flushStores writes local stores to disk whose changes have been in memory for long enough. It returns when to call it again.
+func (w *worker) flushStores(now time.Time) (within time.Duration) {
+	within = store.FlushAfter
 	var due []*owned
 	w.mu.Lock()
 	for _, o := range w.mu.owned {
 		if o.state != serving {
 			continue
 		}
-		if wait := o.part.store.settled(now); wait > 0 {
+		if wait := o.part.store.FlushDue(now); wait > 0 {
 			within = min(within, wait)
 		} else {
 			due = append(due, o)
@@ -188,7 +189,7 @@ func (w *worker) settle(now time.Time) (within time.Duration) {
 	}
 	defer w.leave()
 	for _, o := range due {
-		if err := o.part.store.settle(); err != nil {
+		if err := o.part.store.Flush(); err != nil {
 			w.log.Warn("cannot write a local store to disk", "partition", o.part.String(), "error", err)
 		}
 	}
@@ -208,7 +209,7 @@ func (w *worker) refused(life context.Context, cl *kgo.Client, fetches kgo.Fetch
 		// The topic was deleted, recreated or truncated. Restoring the partition detects that and stops it.
 		if cut := new(kgo.ErrDataLoss); errors.Is(err, kerr.UnknownTopicID) || errors.As(err, &cut) {
 			if o := w.serving(topicPartition{topic, n}); o != nil {
-				w.again(life, cl, o)
+				w.restoreAgain(life, cl, o)
 			}
 		}
 	})
@@ -238,7 +239,7 @@ func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, withi
 	}
 	began := time.Now()
 	fetches := sess.PollRecords(ctx, w.batch)
-	if time.Since(began) > ahead {
+	if time.Since(began) > buffered {
 		return fetches
 	}
 	// These were waiting, so there are more to come. Each transaction costs the brokers the same, however small it is.

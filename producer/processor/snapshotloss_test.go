@@ -6,6 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
+
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -58,9 +60,9 @@ func TestOverwrittenPageIsMissed(t *testing.T) {
 	write := func(id string) (page *kgo.Record, m *cqrsflowv1.CheckpointMarker) {
 		p := scratchPartition(t, 1000)
 		p.begin()
-		p.remember(knownKeyOf("s", "", id), acceptedCommand{})
+		p.remember(commandKeyOf("s", "", id), store.Accepted{})
 		must(p.commit())
-		p.round = round{window: appendEpoch(nil, 0), marker: &cqrsflowv1.CheckpointMarker{Window: &cqrsflowv1.KnownWindow{}}}
+		p.round = round{window: store.EpochStart(0), marker: &cqrsflowv1.CheckpointMarker{Window: &cqrsflowv1.KnownWindow{}}}
 		must(p.writePage(func(r *kgo.Record) { page = r }))
 		must(p.commit())
 		return page, p.round.marker
@@ -68,14 +70,14 @@ func TestOverwrittenPageIsMissed(t *testing.T) {
 	ours, marker := write("one")
 	theirs, _ := write("other")
 	for page, want := range map[*kgo.Record]bool{ours: false, theirs: true} {
-		b, err := newBaseline(scratchPartition(t, 1000), checkpoint{})
+		b, err := scratchPartition(t, 1000).store.NewSnapshotLoader()
 		must(err)
-		b.marker = marker
-		_, err = b.page(page)
+		read := map[uint32]bool{}
+		_, err = loadPage(b, page, 0, read)
 		must(err)
-		if got := b.lacksPages(); got != want {
+		if got := lacksPages(marker.Window, read); got != want {
 			t.Errorf("the page was overwritten: %v; it is missed: %v", want, got)
 		}
-		must(b.close())
+		must(b.Close())
 	}
 }

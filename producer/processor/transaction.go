@@ -33,11 +33,11 @@ type transaction struct {
 	sess *kgo.GroupTransactSession
 	now  time.Time
 	// failure is the first reason not to commit. The client's goroutines set it as well.
-	failure  atomic.Pointer[error]
-	touched  []*owned
-	outcomes []decided
-	unheard  []refusedReaction
-	denials  []Denial
+	failure           atomic.Pointer[error]
+	touched           []*owned
+	outcomes          []decided
+	rejectedReactions []refusedReaction
+	denials           []Denial
 }
 
 type decided struct {
@@ -132,7 +132,7 @@ func (t *transaction) write(ctx context.Context, produce func()) (written bool) 
 			}
 		}
 		if t.failure.Load() != nil {
-			t.fail(o.part.doubt())
+			t.fail(o.part.noteInDoubt())
 		}
 	}
 	return err == nil
@@ -161,7 +161,7 @@ func (t *transaction) decide(f kgo.FetchTopicPartition) error {
 		}
 		w.output.bytes = wrote // do not count snapshots, which do not grow with the batch
 	}
-	return o.part.store.atRandom(func() error { return t.commands(o, f) })
+	return o.part.store.AtRandom(func() error { return t.commands(o, f) })
 }
 
 // commands decides those of the records that have not been decided before.
@@ -184,7 +184,7 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 		}
 		t.outcomes = append(t.outcomes, decided{o.part.typ.Name, out.Kind, out.Replayed})
 		if u, ok := refusedReactionOf(&w.step.scratch.command, &out); ok {
-			t.unheard = append(t.unheard, u)
+			t.rejectedReactions = append(t.rejectedReactions, u)
 		}
 		if out.Kind == event.Denied {
 			t.denials = append(t.denials, w.step.scratch.denial)
@@ -203,7 +203,7 @@ func (t *transaction) committed(life context.Context) {
 	for _, o := range t.touched {
 		if err := o.part.commit(); err != nil {
 			w.log.Error("the local store failed and is restored from the log", "partition", o.part.String(), "error", err)
-			w.again(life, t.sess.Client(), o)
+			w.restoreAgain(life, t.sess.Client(), o)
 			continue
 		}
 		o.reached = o.part.cp.NextCommand
@@ -213,7 +213,7 @@ func (t *transaction) committed(life context.Context) {
 			h(d.aggregate, d.kind, d.replayed)
 		}
 	}
-	w.reportRefusals(t.unheard)
+	w.reportRefusals(t.rejectedReactions)
 	w.audit(t.denials)
 }
 
@@ -235,7 +235,7 @@ func (t *transaction) aborted(life context.Context) error {
 	w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", why)
 	t.abort()
 	for _, o := range t.touched {
-		w.again(life, t.sess.Client(), o)
+		w.restoreAgain(life, t.sess.Client(), o)
 	}
 	return nil
 }
@@ -294,7 +294,7 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 		o.part.abort() // whether or not the snapshots were written, they are written again
 		o.part.round.retry = time.Now().Add(roundPatience)
 		if o.part.damaged {
-			w.again(life, sess.Client(), o)
+			w.restoreAgain(life, sess.Client(), o)
 		}
 		if why := t.failure.Load(); why != nil && err == nil {
 			w.log.Warn("a checkpoint round was interrupted; it goes on later", "partition", o.part.String(), "error", *why)
@@ -303,7 +303,7 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	}
 	if err := o.part.commit(); err != nil {
 		w.log.Error("the local store failed and is restored from the log", "partition", o.part.String(), "error", err)
-		w.again(life, sess.Client(), o)
+		w.restoreAgain(life, sess.Client(), o)
 	}
 	return nil
 }
@@ -324,8 +324,8 @@ func (w *worker) resize(committed bool) {
 }
 
 // loses records in the partition's store that the log has lost data, so that the partition stops.
-func (o *owned) loses(what lostWhat) error {
-	return errors.Join(lost(o.part, what.topic, "%s", what.what), o.part.store.setLost(what))
+func (o *owned) loses(what dataLoss) error {
+	return errors.Join(lost(o.part, what.topic, "%s", what.what), o.part.noteLoss(what))
 }
 
 // sawRevocation reports whether partitions were revoked since the session was last armed.

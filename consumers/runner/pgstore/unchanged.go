@@ -39,7 +39,7 @@ func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m postgres.ReadM
 	if err != nil {
 		return fmt.Errorf("migrations of %s: %w", m.Name(), err)
 	}
-	if declares {
+	if declares = declared.Declares() != ""; declares {
 		sum := sha256.Sum256([]byte(declared.Declares()))
 		now = map[string]file{"declared": {"", fmt.Sprintf("%x", sum[:8])}}
 	}
@@ -47,7 +47,7 @@ func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m postgres.ReadM
 		switch sum, ok := made[number]; {
 		case !ok || sum == file.sum:
 		case declares:
-			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise cqrsflow.Shape of the aggregate to have it built anew",
+			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise decider.Version of the aggregate to have it built anew",
 				event.ErrConfig, m.Name())
 		default:
 			return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its Shape to have them rebuilt, "+

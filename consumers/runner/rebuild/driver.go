@@ -329,7 +329,7 @@ func (d *Driver) Runners() map[int]*runner.Runner {
 
 // older explains why this program cannot feed the active version.
 func (d *Driver) older(active Version) string {
-	return fmt.Sprintf("version %d has shape %d, of a later program than this one, which has %d, so it is not updated; set cqrsflow.Shape higher than it was or, to return to this program, run `cqrsflow projection rebuild %s`",
+	return fmt.Sprintf("version %d has shape %d, of a later program than this one, which has %d, so it is not updated; raise its Shape, or decider.Version of its aggregate, above what it was or, to return to this program, run `cqrsflow projection rebuild %s`",
 		active.Number, active.Shape, d.cfg.Shape, d.cfg.Runner.Name)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/protofile"
 	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/schemas"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // asyncDocument is the AsyncAPI 3.0 document (asyncapi.com) of the topics, built from the registered aggregates. It has
@@ -137,10 +138,7 @@ func asyncAPI(topics []Topics, more map[string]string) ([]byte, error) {
 			}
 		}
 		outcomes := doc.channel(t.Name+".outcomes", of.Outcomes, "send", "Outcomes of the commands to "+t.Plural+".")
-		m, err := protoregistry.GlobalTypes.FindMessageByName(record.OutcomeType)
-		if err != nil {
-			return nil, fmt.Errorf("AsyncAPI document: %w", err)
-		}
+		m := new(cqrsflowv1.Outcome).ProtoReflect()
 		doc.add(outcomes, asyncRecord(files, m.Descriptor(), d.comments[record.OutcomeType], "OutcomeHeaders", nil))
 	}
 	for name, s := range d.registry.Map() {

@@ -29,7 +29,7 @@ func Build(dir string, shop bool) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		with := strings.NewReplacer("Main(parts...)", "Main(append(parts, shop.Parts()...)...)", "import (", "import (\n\t"+strconv.Quote(us+"/examples/shop")).Replace(string(text))
+		with := strings.NewReplacer("Main(parts...)", "Main(append(append(parts, elasticsearch.Part()), shop.Parts()...)...)", "import (", "import (\n\t"+strconv.Quote(us+"/examples/shop")+"\n\t"+strconv.Quote(us+"/consumers/elasticsearch")).Replace(string(text))
 		if err := os.WriteFile(parts, []byte(with), 0o644); err != nil {
 			return "", err
 		}

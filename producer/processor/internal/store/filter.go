@@ -1,4 +1,4 @@
-package processor
+package store
 
 import (
 	"context"
@@ -31,7 +31,7 @@ func newFilter(n int64) *filter {
 }
 
 // add adds a command that is in an epoch of the window.
-func (f *filter) add(key commandKey, epoch int64) {
+func (f *filter) add(key CommandKey, epoch int64) {
 	if len(f.generations) == 0 || f.count >= f.capacity {
 		f.generations = slices.DeleteFunc(f.generations, func(g generation) bool { return g.epoch <= epoch-epochs })
 		f.generations = append(f.generations, generation{words: make([]uint64, (f.capacity*16+63)/64)})
@@ -47,7 +47,7 @@ func (f *filter) add(key commandKey, epoch int64) {
 }
 
 // mayHave returns false if the key was not added, or so long ago that it has left the window.
-func (f *filter) mayHave(key commandKey) bool {
+func (f *filter) mayHave(key CommandKey) bool {
 	if f.earlier != nil {
 		select {
 		case e := <-f.earlier:
@@ -66,7 +66,7 @@ func (f *filter) mayHave(key commandKey) bool {
 
 // probe visits the key's bits until visit returns false. The key is a cryptographic hash, so its parts serve as the
 // probes.
-func (f *filter) probe(words []uint64, key commandKey, visit func(*uint64, uint64) bool) bool {
+func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint64) bool) bool {
 	if len(words) == 0 {
 		return false
 	}
@@ -80,9 +80,11 @@ func (f *filter) probe(words []uint64, key commandKey, visit func(*uint64, uint6
 	return true
 }
 
-// fill adds the commands in the store's window to the filter, in the background, because a million take a second. It takes the
-// place of an earlier call. If it fails, all look-ups go to the store.
-func (s *store) fill(f *filter) {
+// Resume prepares a store whose contents are kept. It adds the commands in the window to a new filter, in the background,
+// because a million take a second. Meanwhile, and if that fails, all look-ups go to Pebble.
+func (s *Store) Resume() {
+	f := newFilter(s.window.Count)
+	s.filter = f
 	if s.refill != nil {
 		s.refill()
 	}
@@ -93,8 +95,8 @@ func (s *store) fill(f *filter) {
 	s.filling.Go(func() {
 		e := newFilter(int64(f.capacity))
 		err := s.scan([]byte{kKnown}, []byte{kKnown + 1}, func(key, _ []byte) bool {
-			if len(key) == 1+8+len(commandKey{}) {
-				e.add(commandKey(key[9:]), int64(binary.BigEndian.Uint64(key[1:])))
+			if len(key) == numbered+len(CommandKey{}) {
+				e.add(CommandKey(key[numbered:]), epochIn(key))
 			}
 			return ctx.Err() == nil
 		})

@@ -1,4 +1,4 @@
-package processor
+package store
 
 import (
 	"bytes"
@@ -17,14 +17,14 @@ import (
 // On a busy machine, commands would wait for as long as the background work of the stores takes.
 func TestBackgroundWorkRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fs := newPacedFS(vfs.NewMem(), new(pace))
+		fs := newThrottledFS(vfs.NewMem(), new(throttle))
 		write := func(took time.Duration) time.Duration {
 			t.Helper()
 			f, err := fs.FS.Create("f", vfs.WriteCategoryUnspecified)
 			if err != nil {
 				t.Fatal(err)
 			}
-			paced := &pacedFile{File: f, fs: fs, since: time.Now()}
+			paced := &throttledFile{File: f, fs: fs, since: time.Now()}
 			time.Sleep(took)
 			began := time.Now()
 			if _, err := paced.Write([]byte("x")); err != nil {
@@ -48,21 +48,17 @@ func TestBackgroundWorkRests(t *testing.T) {
 		if first, second := write(time.Millisecond), write(time.Millisecond); first != 0 || second != 7*time.Millisecond {
 			t.Errorf("it rested for %v and %v, want 0 and 7ms", first, second)
 		}
-		debt := fs.pace.free
+		debt := fs.throttle.free
 		fs.close()
-		if waited := write(10 * time.Millisecond); waited != 0 || fs.pace.free != debt {
-			t.Errorf("a store that is closed waited for %v, and let the others wait for %v", waited, fs.pace.free.Sub(debt))
+		if waited := write(10 * time.Millisecond); waited != 0 || fs.throttle.free != debt {
+			t.Errorf("a store that is closed waited for %v, and let the others wait for %v", waited, fs.throttle.free.Sub(debt))
 		}
 	})
 }
 
-func TestPebblesWorkIsPaced(t *testing.T) {
-	p := new(pace)
-	s, err := openStore(t.TempDir(), nil, p, pebbleLog{quiet})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = s.close() }()
+func TestPebblesWorkIsThrottled(t *testing.T) {
+	s := open(t, Window{})
+	p := s.fs.throttle
 	paced := func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -77,7 +73,7 @@ func TestPebblesWorkIsPaced(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := s.settle(); err != nil {
+		if err := s.Flush(); err != nil {
 			t.Fatal(err)
 		}
 		<-s.flushed
@@ -87,7 +83,7 @@ func TestPebblesWorkIsPaced(t *testing.T) {
 		t.Error("writing the memory to disk was not paced")
 	}
 	rewritten := false
-	for i := 0; i < 100 && !rewritten; i++ { // Pebble may have begun by itself, before the pace was reset
+	for i := 0; i < 100 && !rewritten; i++ { // Pebble may have begun by itself, before the throttle was reset
 		flush(i)
 		paced()
 		if err := s.db.Compact(t.Context(), []byte("a"), []byte("zz"), false); err != nil {
@@ -130,7 +126,7 @@ func (f watchedFile) Write(b []byte) (int, error) {
 // The next owner of a partition waits for its store. It does not wait until Pebble has rewritten it.
 func TestClosingAbandonsARewrite(t *testing.T) {
 	dir := t.TempDir()
-	s, err := openStore(dir, nil, new(pace), pebbleLog{quiet})
+	s, err := newPool(t, Window{}).Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,16 +163,16 @@ func TestClosingAbandonsARewrite(t *testing.T) {
 		default:
 		}
 	}
-	if err := s.close(); err != nil {
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if n := late.Load(); n != 0 {
 		t.Errorf("it went on with %d writes", n)
 	}
-	if s, err = openStore(dir, nil, new(pace), pebbleLog{quiet}); err != nil {
+	if s, err = newPool(t, Window{}).Open(dir); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = s.close() }()
+	defer func() { _ = s.Close() }()
 	if there, err := s.get(key(63), func(b []byte) error {
 		if !bytes.Equal(b, value) {
 			t.Error("the last value is another")

@@ -1,4 +1,4 @@
-package processor
+package store
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 // entries through its memtables and compactions. Between two cuts, entries of the same kind, the first byte of the key,
 // must come in the order of their keys; kinds may alternate.
 type tables struct {
-	store *store
+	store *Store
 	dir   string
 	open  [256]*sstable.Writer
 	// written is how many bytes the open table of a kind has, uncompressed.
@@ -111,7 +111,7 @@ func (t *tables) close() (err error) {
 }
 
 // workspace creates an empty folder beside the store, on the same disk. remove deletes it.
-func (s *store) workspace() (dir string, remove func(), err error) {
+func (s *Store) workspace() (dir string, remove func(), err error) {
 	dir = s.dir + ".restore"
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
 		return "", nil, fmt.Errorf("create a folder for restoring: %w", err)

@@ -1,8 +1,9 @@
-package processor
+package store
 
 import (
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -11,9 +12,29 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-func headOf(s *store, id event.StreamID) (h head, ok bool, err error) {
-	err = s.atRandom(func() error {
-		h, ok, err = s.head(id)
+func newPool(t *testing.T, window Window) *Pool {
+	p := NewPool(4<<20, window, slog.New(slog.DiscardHandler))
+	t.Cleanup(p.Close)
+	return p
+}
+
+func open(t *testing.T, window Window) *Store {
+	t.Helper()
+	s, err := newPool(t, window).Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+func headOf(s *Store, id event.StreamID) (h Head, ok bool, err error) {
+	err = s.AtRandom(func() error {
+		h, ok, err = s.Head(id)
 		return err
 	})
 	return h, ok, err
@@ -21,44 +42,34 @@ func headOf(s *store, id event.StreamID) (h head, ok bool, err error) {
 
 // If the process is killed, only the changes of the last seconds have to be read again.
 func TestChangesReachTheDisk(t *testing.T) {
-	s, err := openStore(t.TempDir(), nil, new(pace), pebbleLog{quiet})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = s.close() }()
+	s := open(t, Window{Count: 100})
 	if err := s.db.Set([]byte{kCheckpoint}, []byte("1"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	now := time.Now()
 	s.changed = now
-	for _, c := range []struct{ after, left time.Duration }{{0, flushAfter}, {flushAfter - 1, 1}, {flushAfter, 0}, {2 * flushAfter, 0}} {
-		if left := s.settled(now.Add(c.after)); left != c.left {
+	for _, c := range []struct{ after, left time.Duration }{{0, FlushAfter}, {FlushAfter - 1, 1}, {FlushAfter, 0}, {2 * FlushAfter, 0}} {
+		if left := s.FlushDue(now.Add(c.after)); left != c.left {
 			t.Errorf("%v later, there are %v left", c.after, left)
 		}
 	}
-	if err := s.settle(); err != nil {
+	if err := s.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	<-s.flushed
-	if n := s.db.Metrics().Flush.Count; n != 1 || s.settled(now.Add(2*flushAfter)) != flushAfter {
-		t.Errorf("it was written %d times, and is to be written again in %v", n, s.settled(now))
+	if n := s.db.Metrics().Flush.Count; n != 1 || s.FlushDue(now.Add(2*FlushAfter)) != FlushAfter {
+		t.Errorf("it was written %d times, and is to be written again in %v", n, s.FlushDue(now))
 	}
 	stuck := make(chan struct{})
 	s.changed, s.flushed = now, stuck
-	if err := s.settle(); err != nil || s.changed != now {
+	if err := s.Flush(); err != nil || s.changed != now {
 		t.Errorf("it is written again although the last attempt has not ended: %v", err)
 	}
 }
 
 // What is not on disk yet does not leave the stores without a cache.
 func TestWritingLeavesACache(t *testing.T) {
-	cache := pebble.NewCache(4 << 20)
-	defer cache.Unref()
-	s, err := openStore(t.TempDir(), cache, new(pace), pebbleLog{quiet})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = s.close() }()
+	s := open(t, Window{Count: 100})
 	flush := func() {
 		t.Helper()
 		if err := errors.Join(s.db.Set([]byte{kCheckpoint}, []byte("1"), pebble.NoSync), s.db.Flush()); err != nil {
@@ -92,5 +103,21 @@ func TestWritingLeavesACache(t *testing.T) {
 	}
 	if !cached {
 		t.Error("what was just read is read from disk again")
+	}
+}
+
+// A checkpoint is read as it was written. A store with another format is not read, but rebuilt.
+func TestCheckpointFormat(t *testing.T) {
+	cp := Checkpoint{StateVersion: 2, EventsID: [16]byte{3}, NextEvent: 4, NextOutcome: 5, NextCommand: 6, LastAppend: 7, Epoch: 8, EpochCount: 9, EpochBegan: 10, Generation: 11, Events: 12}
+	b := cp.append(nil)
+	if got, err := parseCheckpoint(b); err != nil || got != cp {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if _, err := parseCheckpoint(b[1:]); err == nil {
+		t.Error("a checkpoint of the first format was read")
+	}
+	b[0]++
+	if _, err := parseCheckpoint(b); err == nil {
+		t.Error("a checkpoint of a later format was read")
 	}
 }

@@ -1,4 +1,4 @@
-package processor
+package store
 
 import (
 	"context"
@@ -12,9 +12,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
-// pace limits what the background work of all local stores takes together: about a fifth of a core. Pebble rewrites a
+// throttle limits what the background work of all local stores takes together: about a fifth of a core. Pebble rewrites a
 // store whenever it has grown a little. Without a limit, that takes a core for a second or two, and commands wait.
-type pace struct {
+type throttle struct {
 	mu   sync.Mutex
 	free time.Time // when the next of the work may go on
 }
@@ -29,7 +29,7 @@ const (
 )
 
 // after returns how long to wait after some work.
-func (p *pace) after(took time.Duration, now time.Time) time.Duration {
+func (p *throttle) after(took time.Duration, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.free.Before(now) {
@@ -42,38 +42,38 @@ func (p *pace) after(took time.Duration, now time.Time) time.Duration {
 	return 0
 }
 
-// pacedFS is the file system of a store. What Pebble writes in the background waits for the pace, unless the store is
+// throttledFS is the file system of a store. What Pebble writes in the background waits for the throttle, unless the store is
 // behind when the file is created, or is being closed. Closing also abandons a rewrite, after the table that is being
 // written, because all of it can take seconds, and the partition's next owner waits for the store.
-type pacedFS struct {
+type throttledFS struct {
 	vfs.FS
-	pace  *pace
-	loan  loan
-	db    atomic.Pointer[pebble.DB] // nil while it is opened
-	open  context.Context           // ends when the store is being closed
-	close context.CancelFunc
+	throttle *throttle
+	loan     loan
+	db       atomic.Pointer[pebble.DB] // nil while it is opened
+	open     context.Context           // ends when the store is being closed
+	close    context.CancelFunc
 	// flushed means that a store that is being closed has everything on disk.
 	flushed atomic.Bool
 }
 
-func newPacedFS(base vfs.FS, pace *pace) *pacedFS {
-	fs := &pacedFS{FS: base, pace: pace}
+func newThrottledFS(base vfs.FS, throttle *throttle) *throttledFS {
+	fs := &throttledFS{FS: base, throttle: throttle}
 	fs.open, fs.close = context.WithCancel(context.Background())
 	return fs
 }
 
 // Create implements vfs.FS.
-func (fs *pacedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs *throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
 	rewrites := category == "pebble-compaction"
 	if err != nil || !rewrites && category != "pebble-memtable-flush" {
 		return f, err
 	}
-	return &pacedFile{File: f, fs: fs, rewrites: rewrites, hurries: fs.behind(), since: time.Now()}, nil
+	return &throttledFile{File: f, fs: fs, rewrites: rewrites, hurries: fs.behind(), since: time.Now()}, nil
 }
 
 // behind reports whether writers may soon have to wait for the background work. It also corrects the loan.
-func (fs *pacedFS) behind() bool {
+func (fs *throttledFS) behind() bool {
 	db := fs.db.Load()
 	if db == nil {
 		return true
@@ -83,16 +83,16 @@ func (fs *pacedFS) behind() bool {
 	return m.MemTable.Count > 2 || m.Levels[0].Sublevels > 2*compactAt
 }
 
-// pacedFile is a file that is written in the background. Between two writes, Pebble works on the next one.
-type pacedFile struct {
+// throttledFile is a file that is written in the background. Between two writes, Pebble works on the next one.
+type throttledFile struct {
 	vfs.File
-	fs                *pacedFS
+	fs                *throttledFS
 	rewrites, hurries bool
 	since             time.Time
 }
 
 // Write implements vfs.File.
-func (f *pacedFile) Write(b []byte) (int, error) {
+func (f *throttledFile) Write(b []byte) (int, error) {
 	if f.rewrites && f.fs.flushed.Load() {
 		return 0, pebble.ErrCancelledCompaction
 	}
@@ -101,12 +101,12 @@ func (f *pacedFile) Write(b []byte) (int, error) {
 	return f.File.Write(b)
 }
 
-func (f *pacedFile) wait() {
+func (f *throttledFile) wait() {
 	if f.hurries || f.fs.open.Err() != nil { // the other stores do not rest for this one's work
 		return
 	}
 	now := time.Now()
-	if wait := f.fs.pace.after(now.Sub(f.since), now); wait > 0 {
+	if wait := f.fs.throttle.after(now.Sub(f.since), now); wait > 0 {
 		_ = backoff.Sleep(f.fs.open, wait) // its error only says that the store is being closed
 	}
 }

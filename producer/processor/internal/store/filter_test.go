@@ -1,4 +1,4 @@
-package processor
+package store
 
 import (
 	"strconv"
@@ -10,7 +10,7 @@ import (
 func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
 	const window = 20_000
 	f := newFilter(window)
-	key := func(i int) commandKey { return knownKeyOf("s", "", strconv.Itoa(i)) }
+	key := func(i int) CommandKey { return keyOf(strconv.Itoa(i)) }
 	// As many commands as the window must have fill four epochs.
 	epoch := func(i int) int64 { return int64(i / (window / parts)) }
 	for i := range 5 * window {
@@ -40,12 +40,8 @@ func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
 // While the commands in the store are being read, every command may be one of them. Then the filter has them, and those that
 // came meanwhile.
 func TestFilterOfAStore(t *testing.T) {
-	s, err := openStore(t.TempDir(), nil, new(pace), pebbleLog{quiet})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = s.close() }()
-	old, recent, unknown := knownKeyOf("s", "", "old"), knownKeyOf("s", "", "recent"), knownKeyOf("s", "", "unknown")
+	s := open(t, Window{Count: 100})
+	old, recent, unknown := keyOf("old"), keyOf("recent"), keyOf("unknown")
 	if err := s.db.Set(appendKnownKey(nil, 3, old), nil, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +50,8 @@ func TestFilterOfAStore(t *testing.T) {
 	if !f.mayHave(unknown) {
 		t.Error("a command is new although the store has not been read")
 	}
-	s.fill(f)
+	s.Resume()
+	f = s.filter
 	f.add(recent, 4)
 	s.filling.Wait()
 	if f.mayHave(unknown) || !f.mayHave(old) || !f.mayHave(recent) {

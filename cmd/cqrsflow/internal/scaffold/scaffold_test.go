@@ -1,0 +1,57 @@
+package scaffold
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/command"
+)
+
+// That the module builds and passes its tests needs a module proxy, so .ci/run checks it.
+
+func TestNames(t *testing.T) {
+	for c, want := range map[initCmd][3]string{
+		{Name: "helpdesk"}:                            {"helpdesk", "helpdesk", "helpdesk"},
+		{Name: "example.com/Help-Desk/v2"}:            {"Help-Desk", "example.com/Help-Desk/v2", "helpdesk"},
+		{Name: "../desk"}:                             {"../desk", "desk", "desk"},
+		{Name: "../desk", Module: "example.com/1st0"}: {"../desk", "example.com/1st0", "st0"},
+	} {
+		p, err := c.project()
+		if got := [3]string{p.Dir, p.Module, p.Name}; err != nil || got != want || !strings.HasPrefix(p.Replace, "..") {
+			t.Errorf("%+v: %+v, %v", c, p, err)
+		}
+	}
+	for c, want := range map[initCmd]string{{Name: "help desk"}: "choose a name", {Name: "desk", Source: t.TempDir()}: "is not a clone"} {
+		if _, err := c.project(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestNothingIsOverwrittenOrLeftHalfDone(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	e := &command.Env{Ctx: ctx, Stdout: io.Discard, Stderr: io.Discard}
+	for entry, want := range map[string]string{"notes": "is not empty", ".git": context.Canceled.Error()} {
+		dir := filepath.Join(t.TempDir(), "desk")
+		if err := os.MkdirAll(filepath.Join(dir, entry), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		err := (&initCmd{Name: dir}).Run(e)
+		if left, _ := os.ReadDir(dir); err == nil || !strings.Contains(err.Error(), want) || len(left) != 1 {
+			t.Errorf("with %s: %v; the folder has %v", entry, err, left)
+		}
+	}
+	dir := filepath.Join(t.TempDir(), "desk")
+	if err := (&initCmd{Name: dir}).Run(e); !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("the folder was left behind")
+	}
+}

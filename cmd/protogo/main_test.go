@@ -1,0 +1,52 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func module(t *testing.T, files map[string]string) string {
+	t.Helper()
+	dir, all := t.TempDir(), fstest.MapFS{"go.mod": {Data: []byte("module example.com/m\n")}}
+	for name, text := range files {
+		all[name] = &fstest.MapFile{Data: []byte("syntax = \"proto3\";\n" + text)}
+	}
+	if err := os.CopyFS(dir, all); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func TestImportsNeedNoFiles(t *testing.T) {
+	dir := module(t, map[string]string{
+		"a/v1/a.proto": `package acme.a.v1; import "buf/validate/validate.proto"; import "cqrsflow/type/v1/money.proto"; import "google/protobuf/timestamp.proto";
+			import "b/b.proto";
+			// A is commented.
+			message A { string name = 1 [(buf.validate.field).string.pattern = "only-this"]; cqrsflow.type.v1.Money price = 2; google.protobuf.Timestamp at = 3; b.B b = 4; }`,
+		"b/b.proto":       "package b; message B {}",
+		"vendor/c.proto":  "not a schema",
+		".hidden/d.proto": "not a schema",
+	})
+	if err := run(filepath.Join(dir, "a")); err != nil {
+		t.Fatal(err)
+	}
+	code, err := os.ReadFile(filepath.Join(dir, "a/v1/a.pb.go"))
+	for _, want := range []string{"package av1\n", "// A is commented.", "only-this", `"example.com/m/b"`, "*v1.Money"} {
+		if !strings.Contains(string(code), want) {
+			t.Errorf("the code lacks %q: %v", want, err)
+		}
+	}
+}
+
+func TestMistakeIsNamedAndNothingWritten(t *testing.T) {
+	dir := module(t, map[string]string{"a.proto": "package a; message A {}", "b.proto": "package a;\nmessage B { strin s = 1; }"})
+	if err := run(dir); err == nil || !strings.Contains(err.Error(), "b.proto:3:13") {
+		t.Errorf("the error is %v", err)
+	}
+	if written, _ := filepath.Glob(filepath.Join(dir, "*.go")); len(written) > 0 {
+		t.Errorf("it wrote %v", written)
+	}
+}

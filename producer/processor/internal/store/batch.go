@@ -1,0 +1,98 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Batch changes the store atomically. Its first error is returned by Commit.
+type Batch struct {
+	// Checkpoint is written with the changes.
+	Checkpoint Checkpoint
+
+	store      *Store
+	batch      *pebble.Batch
+	epoch      int64 // before the batch
+	key, value []byte
+	err        error
+}
+
+// NewBatch returns a batch for the changes after the checkpoint cp. It must be closed.
+func (s *Store) NewBatch(cp Checkpoint) *Batch {
+	return &Batch{Checkpoint: cp, store: s, batch: s.db.NewBatch(), epoch: cp.Epoch}
+}
+
+func (b *Batch) set(key, value []byte) {
+	b.key, b.err = key, cmp.Or(b.err, b.batch.Set(key, value, nil))
+}
+func (b *Batch) delete(key []byte) { b.key, b.err = key, cmp.Or(b.err, b.batch.Delete(key, nil)) }
+
+// PutHead sets a stream's head.
+func (b *Batch) PutHead(id event.StreamID, h *Head) {
+	b.value = h.append(b.value[:0])
+	b.set(appendKey(b.key[:0], kHead, id), b.value)
+}
+
+// PutEvent adds an event after its stream's snapshot.
+func (b *Batch) PutEvent(e *event.Envelope) {
+	b.value = appendStored(b.value[:0], e)
+	b.set(appendEventKey(b.key[:0], e.Stream, e.Version), b.value)
+}
+
+// DeleteEvents deletes a stream's events after one version and up to another.
+func (b *Batch) DeleteEvents(id event.StreamID, after, through event.Version) {
+	for v := after + 1; v <= through; v++ {
+		b.delete(appendEventKey(b.key[:0], id, v))
+	}
+}
+
+// PutSnapshot sets a stream's snapshot to an encoded state.
+func (b *Batch) PutSnapshot(id event.StreamID, state []byte) {
+	b.set(appendKey(b.key[:0], kSnapshot, id), state)
+}
+
+// DeleteSnapshot deletes a stream's snapshot.
+func (b *Batch) DeleteSnapshot(id event.StreamID) { b.delete(appendKey(b.key[:0], kSnapshot, id)) }
+
+// Mark marks a stream as changed since the checkpoint's round began.
+func (b *Batch) Mark(id event.StreamID) { b.set(appendMark(b.key[:0], b.Checkpoint.Round, id), nil) }
+
+// Unmark deletes the marks in [from, to), except for some.
+func (b *Batch) Unmark(from, to Cursor, except []Mark) {
+	if !bytes.Equal(from, to) {
+		b.err = cmp.Or(b.err, b.batch.DeleteRange(from, to, nil))
+	}
+	for _, mark := range except {
+		b.set(append(b.key[:0], mark...), nil)
+	}
+}
+
+// Remember adds a command to the deduplication window.
+func (b *Batch) Remember(key CommandKey, k *Accepted) {
+	epoch := b.Checkpoint.epochOf(b.store.window, k.Recorded)
+	b.value = k.append(b.value[:0])
+	b.set(appendKnownKey(b.key[:0], epoch, key), b.value)
+	b.store.filter.add(key, epoch)
+}
+
+// SetNote sets a note.
+func (b *Batch) SetNote(n Note, value []byte) { b.set(append(b.key[:0], byte(n)), value) }
+
+// Commit applies the changes. They reach the disk later, see Store.FlushDue.
+func (b *Batch) Commit() error {
+	if b.Checkpoint.Epoch != b.epoch {
+		b.err = cmp.Or(b.err, expire(b.batch, b.Checkpoint.Epoch))
+	}
+	if b.set(append(b.key[:0], kCheckpoint), b.Checkpoint.append(b.value[:0])); b.err != nil {
+		return b.err
+	}
+	b.store.touch()
+	return b.batch.Commit(pebble.NoSync)
+}
+
+// Close releases the batch's memory.
+func (b *Batch) Close() error { return b.batch.Close() }

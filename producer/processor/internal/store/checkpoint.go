@@ -1,0 +1,71 @@
+package store
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Checkpoint records how much of the log the store reflects.
+type Checkpoint struct {
+	// StateVersion is the version of the aggregate type that made the states. If it changes, the store is useless.
+	StateVersion uint32
+	// EventsID is the events topic's ID.
+	EventsID [16]byte
+	// NextEvent, NextOutcome and NextCommand are the offsets at which to continue.
+	NextEvent, NextOutcome, NextCommand int64
+	// LastAppend is the offset of the last command that appended events; -1 before the first.
+	LastAppend int64
+	// Epoch is the window's current epoch. EpochCount is the number of its entries, EpochBegan the time of the first.
+	Epoch, EpochCount, EpochBegan int64
+	// Generation is that of the log when the store was built (topology.Recovery); 0 if it had never lost data.
+	Generation int64
+	// Events is the number of events before NextEvent.
+	Events int64
+	// Round is the offset of the first event after the last checkpoint round began. A stream is marked with it, for the next
+	// round, when it first changes after that.
+	Round int64
+}
+
+const (
+	// storeFormat is the version of the store's format. A store with another one is rebuilt.
+	storeFormat   = 5
+	checkpointLen = 1 + 4 + 16 + 10*8
+)
+
+func (c *Checkpoint) numbers() [10]*int64 {
+	return [10]*int64{&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount, &c.EpochBegan, &c.Generation, &c.Events, &c.Round}
+}
+
+func (c *Checkpoint) append(b []byte) []byte {
+	b = binary.BigEndian.AppendUint32(append(b, storeFormat), c.StateVersion)
+	b = append(b, c.EventsID[:]...)
+	for _, n := range c.numbers() {
+		b = binary.BigEndian.AppendUint64(b, uint64(*n))
+	}
+	return b
+}
+
+func parseCheckpoint(b []byte) (Checkpoint, error) {
+	var c Checkpoint
+	if len(b) != checkpointLen || b[0] != storeFormat {
+		return c, fmt.Errorf("%w: a local checkpoint of %d bytes", event.ErrUndecodable, len(b))
+	}
+	b = b[1:]
+	c.StateVersion = binary.BigEndian.Uint32(b)
+	copy(c.EventsID[:], b[4:20])
+	for i, n := range c.numbers() {
+		*n = int64(binary.BigEndian.Uint64(b[20+8*i:]))
+	}
+	return c, nil
+}
+
+// Checkpoint returns the store's checkpoint. A store without one is empty, or was not written to its end.
+func (s *Store) Checkpoint() (c Checkpoint, ok bool, err error) {
+	ok, err = s.get([]byte{kCheckpoint}, func(b []byte) error {
+		c, err = parseCheckpoint(b)
+		return err
+	})
+	return c, ok, err
+}

@@ -1,0 +1,240 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// ErrGap reports that an event does not follow the last one of its stream.
+var ErrGap = fmt.Errorf("%w: version gap", event.ErrCorrupt)
+
+// Loader collects what a restore reads from the log, sorts it by stream, and writes it into the store in that order,
+// together with the checkpoint. Looking each event's stream up in the store instead would take most of the time.
+type Loader struct {
+	// Checkpoint is written last.
+	Checkpoint Checkpoint
+
+	store *Store
+	// fresh means that the store is rebuilt: nothing that it has counts, and it is replaced as a whole.
+	fresh bool
+	// streams has the events by stream and version, known the accepted commands by epoch and key.
+	streams, known *sorter
+	key, value     []byte
+	remove         func()
+}
+
+const (
+	// sortedStreams and sortedKnown are how many bytes a loader sorts in memory.
+	sortedStreams = 16 << 20
+	sortedKnown   = 8 << 20
+	// loadBatch is the approximate size of the batches in which a small load is written.
+	loadBatch = 2 << 20
+)
+
+// NewLoader returns a loader for the events after the checkpoint cp. It must be closed. fresh is for a store that is rebuilt.
+func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
+	dir, remove, err := s.workspace()
+	if err != nil {
+		return nil, err
+	}
+	if fresh {
+		s.filter = newFilter(s.window.Count)
+	}
+	return &Loader{Checkpoint: cp, store: s, fresh: fresh, remove: remove, streams: newSorter(dir, sortedStreams), known: newSorter(dir, sortedKnown)}, nil
+}
+
+// Close removes the temporary files.
+func (l *Loader) Close() {
+	l.streams.close()
+	l.known.close()
+	l.remove()
+}
+
+// Add adds an event.
+func (l *Loader) Add(e *event.Envelope) error {
+	l.key = binary.BigEndian.AppendUint64(append(append(l.key[:0], e.Stream...), 0), uint64(e.Version))
+	l.value = appendStored(binary.AppendVarint(l.value[:0], e.Offset), e)
+	return l.streams.add(l.key, l.value)
+}
+
+// Remember adds a command to the deduplication window.
+func (l *Loader) Remember(key CommandKey, k *Accepted) error {
+	epoch := l.Checkpoint.epochOf(l.store.window, k.Recorded)
+	l.store.filter.add(key, epoch)
+	l.key = appendKnownKey(l.key[:0], epoch, key)
+	l.value = k.append(l.value[:0])
+	return l.known.add(l.key, l.value)
+}
+
+// entries is where a loader writes.
+type entries interface {
+	Set(key, value []byte, _ *pebble.WriteOptions) error
+}
+
+// Load writes everything into the store. If it fails, the store must be rebuilt.
+//
+// A large load, or one that rebuilds the store, goes into sorted tables. A small one goes into batches, because that
+// needs no files.
+func (l *Loader) Load(ctx context.Context) error {
+	var err error
+	if l.fresh || len(l.streams.runs) > 0 {
+		t := &tables{store: l.store, dir: l.streams.dir}
+		if err = l.store.InOrder(func() error { return l.write(ctx, t) }); err == nil {
+			err = t.ingest(ctx, l.fresh)
+		} else {
+			err = errors.Join(err, t.close())
+		}
+	} else {
+		b := &batches{db: l.store.db}
+		if err = l.store.InOrder(func() error { return l.write(ctx, b) }); err == nil {
+			err = b.commit()
+		}
+	}
+	if err != nil {
+		return err
+	}
+	l.store.touch()
+	return expire(l.store.db, l.Checkpoint.Epoch)
+}
+
+func (l *Loader) write(ctx context.Context, to entries) error {
+	s := sortedStream{l: l, to: to}
+	n := 0
+	err := l.streams.each(func(key, value []byte) error {
+		if n++; n%4096 == 0 && ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return s.add(key, value)
+	})
+	if err == nil {
+		err = s.end()
+	}
+	if err != nil {
+		return err
+	}
+	err = l.known.last(func(key, value []byte) error { // a command can be read twice
+		if Expired(epochIn(key), l.Checkpoint.Epoch) {
+			return nil
+		}
+		return to.Set(key, value, nil)
+	})
+	if err == nil {
+		err = to.Set([]byte{kCheckpoint}, l.Checkpoint.append(nil), nil)
+	}
+	return err
+}
+
+// sortedStream writes one stream after the other.
+type sortedStream struct {
+	l  *Loader
+	to entries
+	// id is the current stream, head what is known of it. changed means that the head has to be written.
+	id      []byte
+	head    Head
+	changed bool
+	// scratch and value are buffers.
+	scratch, value []byte
+}
+
+// add adds the next event of a stream, with the key that it was sorted by.
+func (s *sortedStream) add(key, value []byte) error {
+	id := key[:len(key)-1-8]
+	if !bytes.Equal(id, s.id) {
+		if err := s.end(); err != nil {
+			return err
+		}
+		s.id, s.head, s.changed = append(s.id[:0], id...), Head{}, false
+		if !s.l.fresh {
+			var err error
+			if s.head, _, err = s.l.store.Head(event.StreamID(id)); err != nil {
+				return err
+			}
+		}
+	}
+	return s.event(event.Version(binary.BigEndian.Uint64(key[len(key)-8:])), value)
+}
+
+func (s *sortedStream) event(v event.Version, value []byte) error {
+	offset, n := binary.Varint(value)
+	stored := value[n:]
+	h := &s.head
+	if v <= h.Version && offset <= h.Offset {
+		return nil // the store includes it
+	}
+	if v != h.Version+1 {
+		return fmt.Errorf("%w: stream %s has version %d at offset %d after version %d at offset %d",
+			ErrGap, s.id, v, offset, h.Version, h.Offset)
+	}
+	if h.Inline != nil { // from now on, the stream has a snapshot and events
+		if err := s.snapshot(); err != nil {
+			return err
+		}
+	}
+	s.scratch = appendEventKey(s.scratch[:0], s.id, v)
+	if err := s.to.Set(s.scratch, stored, nil); err != nil {
+		return err
+	}
+	recorded, n := binary.Varint(stored)
+	effective, _ := binary.Varint(stored[n:])
+	h.Version, h.Offset, h.RecordedTime, h.EffectiveMax = v, offset, recorded, max(h.EffectiveMax, effective)
+	s.changed = true
+	return nil
+}
+
+// snapshot moves the state out of the head.
+func (s *sortedStream) snapshot() error {
+	state := s.head.Inline
+	s.head.Snapshot, s.head.Inline = s.head.Version, nil
+	return s.to.Set(appendKey(s.scratch[:0], kSnapshot, s.id), state, nil)
+}
+
+// end marks the current stream as changed, and writes its head. The store can include its events already if it was built
+// from snapshots: then it has some that are newer than the marker.
+func (s *sortedStream) end() error {
+	if len(s.id) == 0 {
+		return nil
+	}
+	s.scratch = appendMark(s.scratch[:0], s.l.Checkpoint.Round, s.id)
+	if err := s.to.Set(s.scratch, nil, nil); err != nil || !s.changed {
+		return err
+	}
+	s.scratch = appendKey(s.scratch[:0], kHead, s.id)
+	s.value = s.head.append(s.value[:0])
+	return s.to.Set(s.scratch, s.value, nil)
+}
+
+// batches writes entries in batches of about loadBatch. A restore that is interrupted between two of them finds what it
+// has written, and skips it.
+type batches struct {
+	db    *pebble.DB
+	batch *pebble.Batch
+}
+
+// Set adds an entry.
+func (b *batches) Set(key, value []byte, o *pebble.WriteOptions) error {
+	if b.batch != nil && b.batch.Len() > loadBatch {
+		if err := b.commit(); err != nil {
+			return err
+		}
+	}
+	if b.batch == nil {
+		b.batch = b.db.NewBatch()
+	}
+	return b.batch.Set(key, value, o)
+}
+
+func (b *batches) commit() error {
+	batch := b.batch
+	b.batch = nil
+	if batch == nil {
+		return nil
+	}
+	return errors.Join(batch.Commit(pebble.NoSync), batch.Close())
+}

@@ -1,0 +1,112 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// SnapshotLoader builds a store from the records of the snapshots topic. The store then continues like any other that is
+// behind the log.
+//
+// Entries are sorted in memory, and each run becomes tables of its own. Pebble looks for an entry in the latest tables
+// first, so nothing has to be merged here. The first round after a long log is in order anyway.
+type SnapshotLoader struct {
+	store *Store
+	// streams has heads and snapshots, known the accepted commands.
+	streams, known *sorter
+	tables         *tables
+	key, value     []byte
+	remove         func()
+}
+
+// NewSnapshotLoader returns a loader that must be closed.
+func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
+	dir, remove, err := s.workspace()
+	if err != nil {
+		return nil, err
+	}
+	s.filter = newFilter(s.window.Count)
+	return &SnapshotLoader{store: s, remove: remove, tables: &tables{store: s, dir: dir}, streams: newSorter(dir, math.MaxInt32), known: newSorter(dir, math.MaxInt32)}, nil
+}
+
+// Close removes the temporary files.
+func (l *SnapshotLoader) Close() error {
+	err := l.tables.close()
+	l.streams.close()
+	l.known.close()
+	l.remove()
+	return err
+}
+
+// Add adds a stream's state, within its head if inline is set. Later ones replace earlier ones.
+func (l *SnapshotLoader) Add(id event.StreamID, h Head, state []byte, inline bool) error {
+	h.Snapshot = h.Version
+	if !inline {
+		l.key = appendKey(l.key[:0], kSnapshot, id)
+		if err := l.add(l.streams, sortedStreams, state); err != nil {
+			return err
+		}
+	} else if h.Inline = state; state == nil {
+		h.Inline = []byte{}
+	}
+	l.key = appendKey(l.key[:0], kHead, id)
+	l.value = h.append(l.value[:0])
+	return l.add(l.streams, sortedStreams, l.value)
+}
+
+// AddPage adds a page to the deduplication window. It reports false if the page is damaged.
+func (l *SnapshotLoader) AddPage(page Page) (intact bool, err error) {
+	const width = len(CommandKey{})
+	for rest := page.Commands; len(rest) > 0; {
+		if len(rest) < width {
+			return false, nil
+		}
+		size, n := binary.Uvarint(rest[width:])
+		if n <= 0 || size > uint64(len(rest)-width-n) {
+			return false, nil
+		}
+		l.key = appendKnownKey(l.key[:0], page.Epoch, CommandKey(rest))
+		l.store.filter.add(CommandKey(rest), page.Epoch)
+		value := rest[width+n:][:size]
+		if err := l.add(l.known, sortedKnown, value); err != nil {
+			return true, err
+		}
+		rest = rest[width+n+len(value):]
+	}
+	return true, nil
+}
+
+// add adds an entry with the current key. Once the sorter has limit bytes, they become tables.
+func (l *SnapshotLoader) add(s *sorter, limit int, value []byte) error {
+	if len(s.buf) >= limit {
+		if err := l.flush(s); err != nil {
+			return err
+		}
+	}
+	return s.add(l.key, value)
+}
+
+func (l *SnapshotLoader) flush(s *sorter) error {
+	err := s.last(func(key, value []byte) error { return l.tables.Set(key, value, nil) })
+	s.reset()
+	return errors.Join(err, l.tables.cut())
+}
+
+// Load replaces the contents of the store. It gets the notes Unverified and LastRound, which is marker.
+func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte) error {
+	err := errors.Join(l.flush(l.streams), l.flush(l.known), l.tables.Set([]byte{byte(LastRound)}, marker, nil), l.tables.Set([]byte{byte(Unverified)}, nil, nil))
+	if err == nil { // last, because the store counts once it has a checkpoint
+		err = l.tables.Set([]byte{kCheckpoint}, cp.append(nil), nil)
+	}
+	if err == nil {
+		err = l.tables.ingest(ctx, true)
+	}
+	if err != nil {
+		return err
+	}
+	return expire(l.store.db, cp.Epoch)
+}

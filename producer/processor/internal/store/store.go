@@ -1,0 +1,197 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Pool has what the stores of a process share: the block cache, and the throttle of their background work. It is safe for
+// concurrent use.
+type Pool struct {
+	cache    *pebble.Cache
+	throttle throttle
+	window   Window
+	log      pebbleLog
+}
+
+// NewPool returns a pool with a block cache of that many bytes. Close it after its stores.
+func NewPool(cacheBytes int64, window Window, log *slog.Logger) *Pool {
+	return &Pool{cache: pebble.NewCache(cacheBytes), window: window, log: pebbleLog{log}}
+}
+
+// Close releases the block cache.
+func (p *Pool) Close() { p.cache.Unref() }
+
+// Store is the local store of one partition. It must be used by one goroutine at a time.
+type Store struct {
+	db     *pebble.DB
+	fs     *throttledFS
+	dir    string
+	opts   *pebble.Options
+	window Window
+	// filter contains every command in the window.
+	filter *filter
+	// buf is a buffer for keys.
+	buf []byte
+	// ordered is set while streams are read in order.
+	ordered *ordered
+	// heads is set while streams are read at random.
+	heads *pebble.Iterator
+	// changed is the time of the first change that may be in memory only; zero for none.
+	changed time.Time
+	// flushed is closed when the last flush has ended.
+	flushed <-chan struct{}
+	// filling are the goroutines of Resume, and refill ends the last one.
+	filling sync.WaitGroup
+	refill  context.CancelFunc
+}
+
+// FlushAfter is how long changes are in memory only, until Pebble begins to write them. If the process is killed, the next
+// owner on this host reads them from the log again.
+const FlushAfter = 10 * time.Second
+
+func (s *Store) touch() {
+	if s.changed.IsZero() {
+		s.changed = time.Now()
+	}
+}
+
+// FlushDue returns how long the changes may remain in memory; 0 if they should be written to disk now.
+func (s *Store) FlushDue(now time.Time) time.Duration {
+	if s.changed.IsZero() {
+		return FlushAfter
+	}
+	return max(0, s.changed.Add(FlushAfter).Sub(now))
+}
+
+// Flush begins to write the changes to disk. While the last attempt has not ended, because the disk is full for example, it
+// does nothing, because Pebble would block once its memory is full.
+func (s *Store) Flush() error {
+	if s.flushed != nil {
+		select {
+		case <-s.flushed:
+		default:
+			return nil
+		}
+	}
+	s.changed = time.Time{}
+	flushed, err := s.db.AsyncFlush()
+	s.flushed = flushed
+	return err
+}
+
+// compactAt is Pebble's L0CompactionThreshold. It rewrites a store once half as many flushes overlap.
+const compactAt = 4
+
+// memtable is Pebble's MemTableSize, the largest size of its buffers for what is not on disk yet. A busy store has two, and up to
+// four while it is behind.
+const memtable = 8 << 20
+
+// Open opens or creates the store in dir. Before it is used, call Resume, or replace its contents with a loader.
+func (p *Pool) Open(dir string) (*Store, error) {
+	fs := newThrottledFS(vfs.Default, &p.throttle)
+	fs.loan.cache = p.cache
+	opts := &pebble.Options{
+		FS:                          fs,
+		Cache:                       p.cache,
+		FormatMajorVersion:          pebble.FormatNewest, // an older program rebuilds the store
+		DisableWAL:                  true,
+		MemTableSize:                memtable,
+		MemTableStopWritesThreshold: 4,
+		L0CompactionThreshold:       compactAt,
+		L0StopWritesThreshold:       24,
+		MaxOpenFiles:                256,
+		Logger:                      p.log,
+	}
+	for i := range opts.Levels {
+		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+	}
+	opts.EnsureDefaults()
+	db, err := pebble.Open(dir, opts)
+	if err != nil {
+		return nil, fmt.Errorf("open the local store %s: %w", dir, err)
+	}
+	fs.db.Store(db)
+	return &Store{db: db, fs: fs, dir: dir, opts: opts, window: p.window, filter: newFilter(p.window.Count)}, nil
+}
+
+// Close writes all changes to disk, and closes the store.
+func (s *Store) Close() error {
+	if s.refill != nil {
+		s.refill()
+	}
+	s.filling.Wait()
+	s.fs.close()
+	err := s.db.Flush()
+	s.fs.flushed.Store(true)
+	err = errors.Join(err, s.db.Close())
+	s.fs.loan.set(0)
+	return err
+}
+
+func (s *Store) key(kind byte, id event.StreamID) []byte {
+	s.buf = appendKey(s.buf[:0], kind, id)
+	return s.buf
+}
+
+// Note returns the value of a note, if the store has it.
+func (s *Store) Note(n Note) (value []byte, ok bool, err error) {
+	ok, err = s.get([]byte{byte(n)}, func(b []byte) error {
+		value = bytes.Clone(b)
+		return nil
+	})
+	return value, ok, err
+}
+
+// SetNote sets a note. It is not on disk before the next flush.
+func (s *Store) SetNote(n Note, value []byte) error {
+	return s.db.Set([]byte{byte(n)}, value, pebble.NoSync)
+}
+
+// DeleteNote deletes a note.
+func (s *Store) DeleteNote(n Note) error { return s.db.Delete([]byte{byte(n)}, pebble.NoSync) }
+
+// Sync returns when all changes are on disk.
+func (s *Store) Sync() error { return s.db.Flush() }
+
+// get calls f with the value if it exists. f must not retain it.
+func (s *Store) get(key []byte, f func([]byte) error) (bool, error) {
+	v, closer, err := s.db.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, errors.Join(f(v), closer.Close())
+}
+
+// scan calls f with the entries whose keys are in [lower, upper), until it returns false. f must not retain them.
+func (s *Store) scan(lower, upper []byte, f func(key, value []byte) bool) (err error) {
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for valid := it.First(); valid; valid = it.Next() {
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		if !f(it.Key(), value) {
+			break
+		}
+	}
+	return it.Error()
+}

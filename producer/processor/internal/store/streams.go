@@ -1,0 +1,221 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Head has what is known about a stream without folding its events.
+type Head struct {
+	// Version is the stream's version, Snapshot that of its snapshot; 0 for none.
+	Version, Snapshot event.Version
+	// Offset is the last event's offset in its topic.
+	Offset int64
+	// RecordedTime is that of the last event, EffectiveMax the latest time of any event, in nanoseconds since 1970.
+	RecordedTime, EffectiveMax int64
+	// Inline is the encoded state at Version, if it is small. The stream then takes one read to load, and has neither a
+	// snapshot nor events in the store.
+	Inline []byte
+}
+
+func (h *Head) append(b []byte) []byte {
+	for _, n := range [...]int64{int64(h.Version), int64(h.Snapshot), h.Offset, h.RecordedTime, h.EffectiveMax} {
+		b = binary.AppendVarint(b, n)
+	}
+	if h.Inline == nil {
+		return append(b, 0)
+	}
+	return append(append(b, 1), h.Inline...)
+}
+
+// parseHead returns a head whose state aliases b.
+func parseHead(b []byte) (Head, error) {
+	var h Head
+	for _, n := range [...]*int64{(*int64)(&h.Version), (*int64)(&h.Snapshot), &h.Offset, &h.RecordedTime, &h.EffectiveMax} {
+		v, size := binary.Varint(b)
+		if size <= 0 {
+			return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
+		}
+		*n, b = v, b[size:]
+	}
+	if len(b) < 1 || b[0] > 1 || b[0] == 0 && len(b) > 1 {
+		return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
+	}
+	if b[0] == 1 {
+		h.Inline = b[1:]
+	}
+	return h, nil
+}
+
+// ordered reads streams in the order of their IDs with iterators that stay open. Separate look-ups would find their way
+// through the index again for each stream. It does not see what is written meanwhile.
+type ordered struct{ heads, events *pebble.Iterator }
+
+// seek moves to a key and reports whether it exists. Mostly it is the next one.
+func seek(it *pebble.Iterator, key []byte) bool {
+	if it.Valid() && (bytes.Equal(it.Key(), key) || it.Next() && bytes.Equal(it.Key(), key)) {
+		return true
+	}
+	return it.SeekGE(key) && bytes.Equal(it.Key(), key)
+}
+
+// InOrder calls f, which should read streams in the order of their IDs.
+func (s *Store) InOrder(f func() error) (err error) {
+	var o ordered
+	defer func() {
+		s.ordered = nil
+		for _, it := range []*pebble.Iterator{o.heads, o.events} {
+			if it != nil {
+				err = errors.Join(err, it.Close())
+			}
+		}
+	}()
+	if o.heads, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kHead}, UpperBound: []byte{kHead + 1}}); err != nil {
+		return err
+	}
+	if o.events, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kEvent}, UpperBound: []byte{kEvent + 1}}); err != nil {
+		return err
+	}
+	s.ordered = &o
+	return f()
+}
+
+// AtRandom calls f, which reads streams in any order, and does not see what is written meanwhile. They share an iterator, because
+// most of a separate look-up is opening the tables. It does not use the Bloom filters of the last level: they have megabytes, and
+// would be read for each stream once the cache is too small for them.
+func (s *Store) AtRandom(f func() error) (err error) {
+	if s.heads, err = s.db.NewIter(nil); err != nil {
+		return err
+	}
+	defer func() { err, s.heads = errors.Join(err, s.heads.Close()), nil }()
+	return f()
+}
+
+// Head returns the head of a stream. Call it within InOrder or AtRandom.
+func (s *Store) Head(id event.StreamID) (h Head, ok bool, err error) {
+	it := s.heads
+	if key := s.key(kHead, id); s.ordered != nil {
+		it = s.ordered.heads
+		ok = seek(it, key)
+	} else {
+		ok = it.SeekPrefixGE(key)
+	}
+	if !ok {
+		return h, false, it.Error()
+	}
+	value, err := it.ValueAndErr()
+	if err == nil {
+		h, err = parseHead(value)
+	}
+	h.Inline = bytes.Clone(h.Inline)
+	return h, err == nil, err
+}
+
+// appendStored encodes the parts of an event that replaying needs.
+func appendStored(b []byte, e *event.Envelope) []byte {
+	b = binary.AppendVarint(b, e.RecordedTime.UnixNano())
+	b = binary.AppendVarint(b, e.Time.UnixNano())
+	b = append(binary.AppendUvarint(b, uint64(len(e.Type))), e.Type...)
+	b = append(binary.AppendUvarint(b, uint64(len(e.ContentType))), e.ContentType...)
+	return append(b, e.Data...)
+}
+
+func parseStored(b []byte, e *event.Envelope) error {
+	bad := fmt.Errorf("%w: a local event of stream %s", event.ErrUndecodable, e.Stream)
+	for _, t := range [...]*time.Time{&e.RecordedTime, &e.Time} {
+		n, size := binary.Varint(b)
+		if size <= 0 {
+			return bad
+		}
+		*t, b = time.Unix(0, n).UTC(), b[size:]
+	}
+	for _, s := range [...]*string{&e.Type, &e.ContentType} {
+		n, size := binary.Uvarint(b)
+		if size <= 0 || n > uint64(len(b)-size) {
+			return bad
+		}
+		*s, b = string(b[size:size+int(n)]), b[size+int(n):]
+	}
+	e.Data = b
+	return nil
+}
+
+// Events calls f with the stream's stored events after version v, oldest first. The envelope is reused.
+func (s *Store) Events(id event.StreamID, after event.Version, f func(*event.Envelope) error) (err error) {
+	lower := appendEventKey(nil, id, after+1)
+	var it *pebble.Iterator
+	if s.ordered != nil {
+		it = s.ordered.events
+	} else {
+		upper := appendEventKey(nil, id, -1) // all bits set, so after every version
+		if it, err = s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, it.Close()) }()
+	}
+	env := event.Envelope{Stream: id}
+	for valid := seek(it, lower); valid; valid = it.Next() {
+		key := it.Key()
+		if !bytes.Equal(key[:len(key)-8], lower[:len(lower)-8]) {
+			break // the next stream
+		}
+		env.Version = event.Version(binary.BigEndian.Uint64(key[len(key)-8:]))
+		v, err := it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		if err := parseStored(v, &env); err != nil {
+			return err
+		}
+		if err := f(&env); err != nil {
+			return err
+		}
+	}
+	return it.Error()
+}
+
+// Snapshot calls f with the encoded state of the stream's snapshot, if it has one. f must not retain it.
+func (s *Store) Snapshot(id event.StreamID, f func([]byte) error) (found bool, err error) {
+	return s.get(s.key(kSnapshot, id), f)
+}
+
+// CountEvents returns the sum of the versions of all streams.
+func (s *Store) CountEvents(ctx context.Context) (sum int64, err error) {
+	err = s.scan([]byte{kHead}, []byte{kHead + 1}, func(_, value []byte) bool {
+		if h, err := parseHead(value); err == nil {
+			sum += int64(h.Version)
+		}
+		return ctx.Err() == nil
+	})
+	return sum, errors.Join(err, ctx.Err())
+}
+
+// Mark says that a stream has changed since a snapshot round began.
+type Mark []byte
+
+// FirstMark is the position before all marks.
+func FirstMark() Cursor { return appendMark(nil, 0, "") }
+
+// Stream returns the stream that has changed.
+func (m Mark) Stream() event.StreamID { return event.StreamID(m[numbered:]) }
+
+// Next returns the position after the mark.
+func (m Mark) Next() Cursor { return append(Cursor(slices.Clip(m)), 0) }
+
+// Changed returns up to limit marks from a position on, of rounds before the one that began at the event offset round.
+func (s *Store) Changed(from Cursor, round int64, limit int) (marks []Mark, err error) {
+	err = s.scan(from, appendMark(nil, round, ""), func(mark, _ []byte) bool {
+		marks = append(marks, bytes.Clone(mark))
+		return len(marks) < limit
+	})
+	return marks, err
+}

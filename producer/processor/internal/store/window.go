@@ -1,0 +1,183 @@
+package store
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Window is the size of the deduplication window. It has at least the last Count commands that are younger than Age, and
+// all that are younger than Least.
+type Window struct {
+	Count      int64
+	Age, Least time.Duration
+}
+
+// Accepted is an accepted command.
+type Accepted struct {
+	// Offset is the command's offset. Recorded is when it was decided, in nanoseconds since 1970.
+	Offset, Recorded int64
+	// Version is the stream's version after the command. Types are those of the events that it appended, up to that
+	// version.
+	Version event.Version
+	Types   []string
+	// Digest is that of the type and body. It is not set (see Digested) if only the events of the command are left.
+	Digest   Digest
+	Digested bool
+}
+
+// Digest distinguishes a repeated command from another one with the same ID.
+type Digest [16]byte
+
+// SetDigest sets the digest from an outcome, if it has one.
+func (k *Accepted) SetDigest(b []byte) {
+	if k.Digested = len(b) == len(k.Digest); k.Digested {
+		k.Digest = Digest(b)
+	}
+}
+
+// Refs returns the events that the command appended.
+func (k *Accepted) Refs() []event.Ref {
+	refs := make([]event.Ref, len(k.Types))
+	for i, t := range k.Types {
+		refs[i] = event.Ref{Type: t, Version: k.Version - event.Version(len(k.Types)-1-i)}
+	}
+	return refs
+}
+
+func (k *Accepted) append(b []byte) []byte {
+	for _, n := range [...]int64{k.Offset, k.Recorded, int64(k.Version)} {
+		b = binary.AppendVarint(b, n)
+	}
+	if k.Digested {
+		b = append(append(b, byte(len(k.Digest))), k.Digest[:]...)
+	} else {
+		b = append(b, 0)
+	}
+	for _, t := range k.Types {
+		b = append(binary.AppendUvarint(b, uint64(len(t))), t...)
+	}
+	return b
+}
+
+func parseKnown(b []byte) (Accepted, error) {
+	var k Accepted
+	bad := fmt.Errorf("%w: a local window entry", event.ErrUndecodable)
+	for _, n := range [...]*int64{&k.Offset, &k.Recorded, (*int64)(&k.Version)} {
+		v, size := binary.Varint(b)
+		if size <= 0 {
+			return k, bad
+		}
+		*n, b = v, b[size:]
+	}
+	if len(b) == 0 || len(b) < 1+int(b[0]) {
+		return k, bad
+	}
+	k.SetDigest(b[1 : 1+int(b[0])])
+	b = b[1+int(b[0]):]
+	for len(b) > 0 {
+		n, size := binary.Uvarint(b)
+		if size <= 0 || n > uint64(len(b)-size) {
+			return k, bad
+		}
+		k.Types = append(k.Types, string(b[size:size+int(n)]))
+		b = b[size+int(n):]
+	}
+	return k, nil
+}
+
+// CommandKey identifies an accepted command. It is 128 bits of SHA-256, so collisions are not feasible, even deliberate
+// ones.
+type CommandKey [16]byte
+
+// The window consists of epochs. An epoch ends when it has a quarter of Window.Count commands (but not before a quarter
+// of Window.Least) or is a quarter of Window.Age old, and the oldest epoch is deleted as a whole. Of any seven epochs that have ended, at least four ended
+// for the same reason, so with these and the current one, nothing is deleted too early.
+const (
+	epochs = 8
+	parts  = 4
+)
+
+// Expired reports whether an epoch has left the window whose latest epoch is current.
+func Expired(epoch, current int64) bool { return epoch <= current-epochs }
+
+// Accepted looks up a command in the epochs of the window, the latest first.
+func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err error) {
+	if !s.filter.mayHave(key) {
+		return k, false, nil
+	}
+	for e := epoch; e >= 0 && e > epoch-epochs; e-- {
+		s.buf = appendKnownKey(s.buf[:0], e, key)
+		ok, err = s.get(s.buf, func(b []byte) error {
+			k, err = parseKnown(b)
+			return err
+		})
+		if ok || err != nil {
+			break
+		}
+	}
+	return k, ok, err
+}
+
+// epochOf returns the epoch for the next command of the window, which was decided at recorded, and counts the command.
+// If the current epoch is full, it begins a new one; expire deletes those that are too old then.
+func (c *Checkpoint) epochOf(l Window, recorded int64) int64 {
+	if c.EpochCount == 0 {
+		c.EpochBegan = recorded
+	}
+	age := recorded - c.EpochBegan
+	if c.EpochCount >= max(1, l.Count/parts) && age >= int64(l.Least)/parts || age >= int64(l.Age)/parts {
+		c.Epoch++
+		c.EpochCount, c.EpochBegan = 0, recorded
+	}
+	c.EpochCount++
+	return c.Epoch
+}
+
+// expire deletes the epochs that have left the window.
+func expire(w pebble.Writer, epoch int64) error {
+	if epoch < epochs {
+		return nil
+	}
+	return w.DeleteRange(appendEpoch(nil, 0), appendEpoch(nil, epoch-epochs+1), pebble.NoSync)
+}
+
+// Page is a part of the window, of one epoch, as it is written to the snapshots topic: for each command its key, the
+// length of its entry as a varint, and the entry.
+type Page struct {
+	Epoch    int64
+	Commands []byte
+}
+
+const (
+	// pageBytes is the approximate size of a page.
+	pageBytes = 512 << 10
+	// pageScan is how many of the window's commands are looked at for one page.
+	pageScan = 20_000
+)
+
+// EpochStart is the position in the window at which an epoch begins.
+func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
+
+// Page returns the next page of the commands from the offset since on, which may be empty, and where to continue; nil at the end.
+func (s *Store) Page(from Cursor, since int64) (page Page, next Cursor, err error) {
+	seen := 0
+	err = s.scan(from, []byte{kKnown + 1}, func(key, value []byte) bool {
+		epoch := epochIn(key)
+		if seen++; seen > pageScan || len(page.Commands) > 0 && (len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch) {
+			next = bytes.Clone(key)
+			return false
+		}
+		if offset, _ := binary.Varint(value); offset >= since {
+			page.Epoch = epoch
+			page.Commands = append(binary.AppendUvarint(append(page.Commands, key[numbered:]...), uint64(len(value))), value...)
+		}
+		return true
+	})
+	return page, next, err
+}
