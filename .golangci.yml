@@ -91,150 +91,64 @@ linters:
         2-decider:
           list-mode: strict
           files: ["**/decider/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/schemas$, github.com/cqrsflow/cqrsflow/internal/aggregates, google.golang.org/protobuf]
         2-topology:
           list-mode: strict
-          files: ["**/topology/*.go", "!**/cmd/**", "!$test"]
+          files: ["**/topology/*.go", "!$test"]
           allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/kafkaclient, github.com/cqrsflow/cqrsflow/internal/partlog, github.com/twmb/franz-go]
         3-domain:
           list-mode: strict
-          files: ["**/domain/**/*.go", "!$test"]
-          allow:
-            - $gostd
-            - github.com/cqrsflow/cqrsflow/event
-            - github.com/cqrsflow/cqrsflow/decider$
-            - github.com/cqrsflow/cqrsflow/accounts/internal/domain/throttle
-            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1
-            - google.golang.org/protobuf
-            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts
-            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1
-            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1
-            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1
+          files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/accounts/internal/domain, google.golang.org/protobuf]
         3-examples:
-          list-mode: strict
-          files: ["**/examples/shop/**/*.go"]
-          allow:
-            - $gostd
-            - github.com/cqrsflow/cqrsflow$
-            - github.com/cqrsflow/cqrsflow/consumers/postgres$
-            - github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest
-            - github.com/cqrsflow/cqrsflow/consumers/reactor$
-            - github.com/cqrsflow/cqrsflow/decider
-            - github.com/cqrsflow/cqrsflow/event
-            - github.com/cqrsflow/cqrsflow/examples/shop
-            - github.com/cqrsflow/cqrsflow/experiment$
-            - github.com/cqrsflow/cqrsflow/producer$
-            - github.com/cqrsflow/cqrsflow/query$
-            - github.com/cqrsflow/cqrsflow/schemas$
-            - github.com/cqrsflow/cqrsflow/schemas/cqrsflow
-            - github.com/google/go-cmp
-            - github.com/jackc/pgx/v5
-            - golang.org/x/sync/errgroup
-            - google.golang.org/protobuf
-            - pgregory.net/rapid
+          files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "!$test"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/runner, desc: "rule 3: the shop uses only what is promised"}
+            - {pkg: github.com/cqrsflow/cqrsflow/producer/processor, desc: "rule 3: the shop uses only what is promised"}
         3-no-examples:
-          files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/integration/**", "!**/*test/*.go", "!**/shopparts/*.go", "!$test"]
+          files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!$test"]
           deny:
-            - pkg: github.com/cqrsflow/cqrsflow/examples
-              desc: "rule 3: only tests know the sample shop"
-        4-engines:
-          files: ["**/producer/**/*.go", "**/consumers/**/*.go", "**/query/**/*.go", "**/compare/*.go", "**/schemas/**/*.go", "!**/*test/**", "!$test"]
+            - {pkg: github.com/cqrsflow/cqrsflow/examples, desc: "rule 3: only tests and cmd know the sample shop"}
+        4-producer:
+          files: ["**/producer/**/*.go", "**/producer/*.go", "!$test"]
           deny:
-            - pkg: github.com/cqrsflow/cqrsflow/domain
-              desc: "rule 4: engines never import a domain"
-        5-producer:
-          files: ["**/producer/**/*.go", "!$test"]
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers, desc: "rule 4: the write side and the read side meet only in the log"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/reads, desc: "rule 4: the write side and the read side meet only in the log"}
+        4-consumers:
+          files: ["**/consumers/runner/**/*.go", "**/consumers/runner/*.go", "**/internal/reads/*.go", "**/compare/internal/**/*.go", "!$test"]
           deny:
-            - pkg: github.com/cqrsflow/cqrsflow/consumers
-              desc: "rule 5: producer, consumers and query communicate only through the log and the stores"
-            - pkg: github.com/cqrsflow/cqrsflow/query
-              desc: "rule 5: producer, consumers and query communicate only through the log and the stores"
-        5-consumers:
-          files: ["**/consumers/**/*.go", "!**/*test/**", "!$test"]
+            - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
+        5-features:
+          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/consumers/elasticsearch/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!$test"]
           deny:
-            - pkg: github.com/cqrsflow/cqrsflow/producer
-              desc: "rule 5: producer, consumers and query communicate only through the log and the stores"
-            - pkg: github.com/cqrsflow/cqrsflow/query
-              desc: "rule 5: producer, consumers and query communicate only through the log and the stores"
-        5-query:
-          files: ["**/query/**/*.go", "!$test"]
+            - {pkg: github.com/cqrsflow/cqrsflow/accounts, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/oidc, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/gateway, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/console, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/experiments, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/compare, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/otlp, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/embedded, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/elasticsearch, desc: "rule 5: the core imports no feature"}
+        6-cedar:
+          files: ["**/*.go", "!**/internal/policy/*.go", "!$test"]
           deny:
-            - pkg: github.com/cqrsflow/cqrsflow/producer
-              desc: "rule 5: producer, consumers and query communicate only through the log and the stores"
-            - pkg: github.com/cqrsflow/cqrsflow/consumers
-              desc: "rule 5: producer, consumers and query communicate only through the log and the stores"
-        5-compare:
-          files: ["**/compare/*.go", "!$test"]
+            - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/policy imports Cedar"}
+        6-pebble:
+          files: ["**/*.go", "!**/processor/internal/store/*.go"]
           deny:
-            - pkg: github.com/cqrsflow/cqrsflow/producer
-              desc: "rule 5: a comparison only reads the log"
-            - pkg: github.com/cqrsflow/cqrsflow/consumers
-              desc: "rule 5: a comparison only reads the log"
-            - pkg: github.com/cqrsflow/cqrsflow/query
-              desc: "rule 5: a comparison only reads the log"
-        6-concrete:
-          files: ["**/producer/**/*.go", "**/consumers/runner/*.go", "**/consumers/postgres/*.go", "**/consumers/elasticsearch/*.go", "**/consumers/history/*.go", "**/query/**/*.go", "!$test"]
+            - {pkg: github.com/cockroachdb/pebble, desc: "rule 6: only the processor's store imports Pebble"}
+        6-elasticsearch:
+          files: ["**/*.go", "!**/internal/elastic/*.go", "!**/integration/internal/containers/*.go"]
           deny:
-            - pkg: github.com/cqrsflow/cqrsflow/schemas/bench
-              desc: "rule 6: only concrete read models and reactors use a domain's events"
-            - pkg: github.com/cqrsflow/cqrsflow/schemas/experiment
-              desc: "rule 6: only concrete read models and reactors use a domain's events"
-            - pkg: github.com/cqrsflow/cqrsflow/schemas/user
-              desc: "rule 6: only concrete read models and reactors use a domain's events"
-        7-services:
-          files: ["**/services/**/*.go", "!$test"]
-          deny:
-            - pkg: github.com/cqrsflow/cqrsflow/consumers
-              desc: "rule 7: services use producer.Publisher and query"
-            - pkg: github.com/cqrsflow/cqrsflow/topology
-              desc: "rule 7: services use producer.Publisher and query"
-            - pkg: github.com/cqrsflow/cqrsflow/domain
-              desc: "rule 7: services use producer.Publisher and query"
-        8-nothing-imports-these:
-          files: ["**/*.go", "!**/cmd/**/*.go", "!**/integration/*.go", "!**/integration/**/*.go"]
-          deny:
-            - pkg: github.com/cqrsflow/cqrsflow/cmd
-              desc: "rule 8: nothing imports cmd"
-            - pkg: github.com/cqrsflow/cqrsflow/integration
-              desc: "rule 8: nothing imports integration"
-        9-experiment:
-          list-mode: strict
-          files: ["**/experiment/*.go", "!**/domain/**", "!**/schemas/**", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event]
-        10-services:
-          files: ["**/producer/**/*.go", "**/consumers/**/*.go", "**/query/**/*.go", "**/compare/**/*.go", "!$test"]
-          deny:
-            - pkg: github.com/cqrsflow/cqrsflow/services
-              desc: "rule 10: engines check permissions through an interface"
-        11-cedar:
-          files: ["**/*.go", "!**/services/policy/*.go", "!$test"]
-          deny:
-            - pkg: github.com/cedar-policy/cedar-go
-              desc: "rule 11: only services/policy imports Cedar"
-        12-root:
-          files: ["**/*.go", "!**/cmd/**/*.go", "!**/examples/**/*.go", "!**/cqrsflowtest/*.go", "!**/app_test.go", "!**/example_test.go", "!**/shop_test.go"]
-          deny:
-            - pkg: github.com/cqrsflow/cqrsflow$
-              desc: "rule 12: only programs import the module's root package"
-        12-cli:
-          files: ["**/*.go", "!**/cqrsflow.go"]
-          deny:
-            - pkg: github.com/cqrsflow/cqrsflow/internal/cli
-              desc: "rule 12: only the module's root runs the command line"
-        13-elasticsearch:
-          files: ["**/*.go", "!**/internal/elastic/*.go", "!**/integration/containers/*.go"]
-          deny:
-            - pkg: github.com/elastic
-              desc: "rule 13: only internal/elastic talks to Elasticsearch"
-        13-esapi:
+            - {pkg: github.com/elastic, desc: "rule 6: only consumers/elasticsearch/internal/elastic talks to Elasticsearch"}
+        6-esapi:
           files: ["**/internal/elastic/*.go"]
           deny:
-            - pkg: github.com/elastic/go-elasticsearch/v8$
-              desc: "rule 13: use only esapi of go-elasticsearch; the rest compiles its typed API"
-            - pkg: github.com/elastic/go-elasticsearch/v8/typedapi
-              desc: "rule 13: use only esapi of go-elasticsearch; the rest compiles its typed API"
-            - pkg: github.com/elastic/go-elasticsearch/v8/esutil
-              desc: "rule 13: use only esapi of go-elasticsearch; the rest compiles its typed API"
+            - {pkg: github.com/elastic/go-elasticsearch/v8$, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
+            - {pkg: github.com/elastic/go-elasticsearch/v8/typedapi, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
+            - {pkg: github.com/elastic/go-elasticsearch/v8/esutil, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
   exclusions:
     generated: strict
     rules:

@@ -223,7 +223,7 @@ func watch(e *command.Env, api command.Client, asked []*rebuilt) error {
 		}
 		if !warned && time.Since(alone) > 15*time.Second {
 			warned = true
-			fmt.Fprintln(display, "No process is building it yet. It needs a process with the projection's role and the same shape.")
+			fmt.Fprintln(display, "No process is building it yet. It needs a process with the projection's role and the same schema version.")
 		}
 		select {
 		case <-e.Ctx.Done():

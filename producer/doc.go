@@ -1,7 +1,6 @@
-// Package producer is the write side. A Publisher sends commands to their topics and receives the outcomes. A Processor
-// owns partitions of those topics: it loads the aggregate, replays its events, decides, and appends the events, the
-// outcome and the command's offset in one Kafka transaction.
+// Package producer sends commands. A Publisher writes them to their topics and receives the outcomes; a Client does that in
+// the types of one aggregate. A program that only sends commands needs no other part of cqrsflow, and links none of the
+// command processor (producer/processor), which decides them.
 //
-// The log is the source of truth, and the local store is a cache of it. docs/adr/0001 explains why this is sound, and
 // docs/format/records.md describes the records.
 package producer

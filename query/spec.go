@@ -16,17 +16,17 @@ type Spec[T any] struct {
 	// Model is the name of the read model that is queried. A request with Cqrs-After waits for it, and policies permit the
 	// query by the action "<model>.read".
 	Model string
-	// Owned declares that Answer returns only the rows of Request.Owner unless that is empty. Without it, callers who may
+	// Owned declares that Handle returns only the rows of Request.Owner unless that is empty. Without it, callers who may
 	// see only their own rows are refused.
 	Owned bool
 	// Summary is one sentence for the API's documentation; Params has one for each parameter that a request may have, by
 	// name.
 	Summary string
 	Params  map[string]string
-	// Answer reads the answer. Errors that wrap event.ErrMalformed or event.ErrInvalid are answered with 400 and their text,
+	// Handle reads the response. Errors that wrap event.ErrMalformed or event.ErrInvalid are answered with 400 and their text,
 	// so callers see it. Those that wrap event.ErrNotFound are answered with 404, event.ErrUnavailable with 503, and others
 	// with 500.
-	Answer func(ctx context.Context, r *Request) (T, error)
+	Handle func(ctx context.Context, r *Request) (T, error)
 }
 
 // Request is a request to a Spec.

@@ -1,5 +1,7 @@
 // Package topology manages the topics of every aggregate type on Kafka, with their partitions and settings. It also
 // maps streams to partitions.
+//
+// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
 package topology
 
 // DefaultPrefix is the default prefix of the names of topics, groups and transactional IDs.

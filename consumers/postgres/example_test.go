@@ -15,7 +15,7 @@ import (
 // A read model has migrations, usually in an embed.FS, and statements for events. cqrsflow.ReadModel adds it to a program.
 // Package postgrestest runs it on a PostgreSQL of its own.
 func ExampleOn() {
-	open := postgres.Spec{Name: "open_orders", Shape: 1,
+	open := postgres.Spec{Name: "open_orders", SchemaVersion: 1,
 		Migrations: fstest.MapFS{"00001_open_orders.sql": {Data: []byte("-- +goose Up\nCREATE TABLE open_orders (id text PRIMARY KEY, customer text NOT NULL);")}},
 		On: []postgres.Handler{
 			postgres.On(func(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderPlaced) {

@@ -18,9 +18,9 @@ import (
 type ReadModel interface {
 	// Name returns the projection's name, such as "orders".
 	Name() string
-	// Shape returns the number, from 1, of the tables' layout and of how events change them. Raise it when either
-	// changes. A new version is then built with the new shape before readers see it.
-	Shape() int
+	// SchemaVersion returns the number, from 1, of the tables' layout and of how events change them. Raise it when either
+	// changes. A new version is then built with the new schema version before readers see it.
+	SchemaVersion() int
 	// Migrations returns numbered SQL files in goose's format, which create the tables.
 	Migrations() fs.FS
 	// Views returns the views through which readers see the active version in the schema <prefix>_views, by name, and the
@@ -62,7 +62,7 @@ type Typed interface {
 // Declared is a ReadModel whose data also depends on something that the program declares, such as the fields to search.
 type Declared interface {
 	ReadModel
-	// Declares returns it as text. It must not change without the Shape, or the program does not start. If it is
+	// Declares returns it as text. It must not change without the SchemaVersion, or the program does not start. If it is
 	// empty, that holds for the migrations.
 	Declares() string
 }
@@ -80,7 +80,7 @@ type Lasting interface {
 	// Lasts returns the names of these tables. They are not compared with the log.
 	Lasts() []string
 	// Inherit copies from the former version, whose schema is given, what the log no longer has. It is called when readers
-	// are switched to a version of the same shape.
+	// are switched to a version of the same schema version.
 	Inherit(ctx context.Context, tx pgx.Tx, from string) error
 }
 
@@ -97,8 +97,8 @@ func CheckModel(m ReadModel) error {
 		return fmt.Errorf("%w: the read model is nil", event.ErrConfig)
 	case !identifier.MatchString(m.Name()):
 		return fmt.Errorf("%w: read model name %q must be lower case letters, digits and underscores", event.ErrConfig, m.Name())
-	case m.Shape() < 1:
-		return fmt.Errorf("%w: read model %s: shape is %d; it must be 1 or more", event.ErrConfig, m.Name(), m.Shape())
+	case m.SchemaVersion() < 1:
+		return fmt.Errorf("%w: read model %s: schema version is %d; it must be 1 or more", event.ErrConfig, m.Name(), m.SchemaVersion())
 	}
 	if files := m.Migrations(); files == nil {
 		return fmt.Errorf("%w: read model %s: it has no migrations to create its tables", event.ErrConfig, m.Name())

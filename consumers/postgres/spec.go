@@ -15,10 +15,10 @@ import (
 // Spec specifies a read model by a function for each event type, which queues SQL statements. If a read model must
 // process events in Go, implement ReadModel instead.
 type Spec struct {
-	// Name, Shape and Migrations are those of ReadModel.
-	Name       string
-	Shape      int
-	Migrations fs.FS
+	// Name, SchemaVersion and Migrations are those of ReadModel.
+	Name          string
+	SchemaVersion int
+	Migrations    fs.FS
 	// Views are those of ReadModel. If it is nil, there is one view, for the table or view with the model's name.
 	Views map[string]string
 	// On are the handlers for event types. Events of other types are ignored.
@@ -54,7 +54,7 @@ type specified struct{ spec Spec }
 
 func (m specified) Name() string { return m.spec.Name }
 
-func (m specified) Shape() int { return m.spec.Shape }
+func (m specified) SchemaVersion() int { return m.spec.SchemaVersion }
 
 func (m specified) Migrations() fs.FS { return m.spec.Migrations }
 

@@ -69,10 +69,10 @@ func (w *worker) applied(b *Batch, took time.Duration) {
 	for stream, offsets := range w.unpark {
 		w.parked.remove(stream, offsets)
 	}
-	w.checkpoint, w.unsure = b.To, time.Now()
-	w.due = w.unsure.Add(min(moveRest*took, moveMost))
-	if b.To.Next >= w.ahead.Next { // retried events leave the checkpoint where it was
-		w.ahead = b.To
+	w.checkpoint, w.unconfirmed = b.To, time.Now()
+	w.checkpointDue = w.unconfirmed.Add(min(moveRest*took, moveMost))
+	if b.To.Next >= w.position.Next { // retried events leave the checkpoint where it was
+		w.position = b.To
 	}
 	progress := Progress{Projection: w.r.cfg.Name, Version: w.r.cfg.Version, Partition: b.Partition,
 		Events: len(b.Events), Outcomes: len(b.Outcomes), Parked: len(b.Park), Took: took, Checkpoint: b.To}
@@ -94,7 +94,7 @@ func (w *worker) applied(b *Batch, took time.Duration) {
 	st.Checkpoint.Next = next
 	st.Applied += int64(len(b.Events) + len(b.Outcomes))
 	st.Batches++
-	st.AppliedThrough = w.through
+	st.AppliedThrough = w.lastRecorded
 	w.mu.Unlock()
 	if recovered {
 		w.log.Info("the store is back")
@@ -182,7 +182,7 @@ func (w *worker) drain() error {
 }
 
 // revisit builds a batch from parked events. Its From and To are equal.
-func (w *worker) revisit(due []Pointer) (*Batch, error) {
+func (w *worker) revisit(due []DeadLetter) (*Batch, error) {
 	due, expired, err := w.unexpired(due)
 	if err != nil {
 		return nil, err
@@ -249,7 +249,7 @@ func (w *worker) revisit(due []Pointer) (*Batch, error) {
 
 // unexpired splits the pointers into those whose records the log still has, and those whose records have expired. Only
 // outcomes expire.
-func (w *worker) unexpired(due []Pointer) (there, expired []Pointer, err error) {
+func (w *worker) unexpired(due []DeadLetter) (there, expired []DeadLetter, err error) {
 	if w.p.Source != Outcomes {
 		return due, nil, nil
 	}
@@ -258,7 +258,7 @@ func (w *worker) unexpired(due []Pointer) (there, expired []Pointer, err error) 
 		return nil, nil, fmt.Errorf("parked outcomes: %w", err)
 	}
 	start := starts[w.p.Topic]
-	n, _ := slices.BinarySearchFunc(due, start, func(p Pointer, start int64) int { return cmp.Compare(p.Offset, start) })
+	n, _ := slices.BinarySearchFunc(due, start, func(p DeadLetter, start int64) int { return cmp.Compare(p.Offset, start) })
 	if n > 0 {
 		w.log.Warn("parked outcomes expired before they could be retried; they are dropped", "count", n, "from", due[0].Offset, "start", start)
 	}
@@ -267,14 +267,14 @@ func (w *worker) unexpired(due []Pointer) (there, expired []Pointer, err error) 
 
 // carryMarks marks, for each stream, the first pointer that did not fit into this batch, so that the next drain
 // continues there, even after a restart.
-func (w *worker) carryMarks(b *Batch, due []Pointer) {
+func (w *worker) carryMarks(b *Batch, due []DeadLetter) {
 	last := map[event.StreamID]int64{}
 	for _, ptr := range due {
 		last[ptr.Stream] = ptr.Offset
 	}
 	for stream, offset := range last {
 		pointers := w.parked.byStream[stream].pointers
-		if i := slices.IndexFunc(pointers, func(p Pointer) bool { return p.Offset > offset }); i >= 0 && !pointers[i].Retry {
+		if i := slices.IndexFunc(pointers, func(p DeadLetter) bool { return p.Offset > offset }); i >= 0 && !pointers[i].Retry {
 			next := pointers[i]
 			next.Retry = true
 			b.Park = append(b.Park, next)

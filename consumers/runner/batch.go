@@ -26,10 +26,10 @@ const (
 // step builds a batch from the current records and applies it.
 func (w *worker) step() error {
 	b := w.begin(w.checkpoint)
-	b.To.Next, b.To.CommandOffset = w.ahead.Next, w.ahead.CommandOffset
+	b.To.Next, b.To.CommandOffset = w.position.Next, w.position.CommandOffset
 	halted := w.build(b)
 	if !w.matters(b) || halted == nil && w.waits(b) {
-		w.ahead = b.To
+		w.position = b.To
 		w.passed(b.To.Next)
 		return halted
 	}
@@ -72,7 +72,7 @@ func (w *worker) changes(b *Batch) bool {
 
 // waits reports whether the batch only moves the checkpoint, and may do so later.
 func (w *worker) waits(b *Batch) bool {
-	return !w.changes(b) && b.To.Next-b.From.Next < lazyCheckpoint && !w.r.exact.Load() && time.Now().Before(w.due)
+	return !w.changes(b) && b.To.Next-b.From.Next < lazyCheckpoint && !w.r.exact.Load() && time.Now().Before(w.checkpointDue)
 }
 
 // build sorts the current records into the batch. An error stops the partition after the records before it have been
@@ -103,7 +103,7 @@ func (w *worker) build(b *Batch) error {
 			nForeign++
 			w.warnForeign(err)
 		case pass, apply, poison:
-			w.through = e.RecordedTime
+			w.lastRecorded = e.RecordedTime
 			if e.LastOfCommand {
 				b.To.CommandOffset = e.CommandOffset
 			}
@@ -156,7 +156,7 @@ func (w *worker) buildOutcomes(b *Batch) {
 		o, v, err := w.read.outcome(rec)
 		switch v {
 		case apply, pass:
-			w.through, b.To.CommandOffset = o.RecordedTime, o.CommandOffset
+			w.lastRecorded, b.To.CommandOffset = o.RecordedTime, o.CommandOffset
 			if v == apply {
 				b.Outcomes = append(b.Outcomes, o)
 			}
@@ -181,7 +181,7 @@ func (w *worker) cut(b *Batch, p *Poison) error {
 		return fmt.Errorf("the sink refused an event at offset %d that was not in its batch: %w", p.Offset, p.Err)
 	}
 	stream := b.Events[at].Stream
-	old := map[int64]Pointer{}
+	old := map[int64]DeadLetter{}
 	if l := w.parked.byStream[stream]; l != nil {
 		for _, ptr := range l.pointers {
 			old[ptr.Offset] = ptr
@@ -255,27 +255,27 @@ func (w *worker) settle(b *Batch) {
 			continue
 		}
 		for _, ptr := range l.pointers {
-			again := func(q Pointer) bool { return q.Offset == ptr.Offset }
+			again := func(q DeadLetter) bool { return q.Offset == ptr.Offset }
 			if ptr.Retry && ptr.Offset >= from && !slices.ContainsFunc(b.Park, again) {
 				ptr.Retry = false
 				b.Park = append(b.Park, ptr)
 			}
 		}
 	}
-	slices.SortFunc(b.Park, func(a, c Pointer) int { return cmp.Compare(a.Offset, c.Offset) })
+	slices.SortFunc(b.Park, func(a, c DeadLetter) int { return cmp.Compare(a.Offset, c.Offset) })
 }
 
-func behind(stream event.StreamID, offset, first int64) Pointer {
-	return Pointer{Stream: stream, Offset: offset, ParkedAt: time.Now(),
+func behind(stream event.StreamID, offset, first int64) DeadLetter {
+	return DeadLetter{Stream: stream, Offset: offset, ParkedAt: time.Now(),
 		Reason: fmt.Sprintf("behind the event at offset %d", first)}
 }
 
-func refused(stream event.StreamID, offset int64, err error, attempts int) Pointer {
+func refused(stream event.StreamID, offset int64, err error, attempts int) DeadLetter {
 	var p *Poison
 	if errors.As(err, &p) {
 		err = p.Err
 	}
-	return Pointer{Stream: stream, Offset: offset, Reason: clip(err.Error()), Attempts: attempts, ParkedAt: time.Now()}
+	return DeadLetter{Stream: stream, Offset: offset, Reason: clip(err.Error()), Attempts: attempts, ParkedAt: time.Now()}
 }
 
 func clip(reason string) string { return reason[:min(len(reason), maxReason)] }

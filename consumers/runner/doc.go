@@ -1,14 +1,29 @@
 // Package runner runs projections. It reads the events (or outcomes) of aggregate types as a member of a consumer
 // group, and passes them, partition by partition, to a Sink, which stores a read model and its checkpoint.
 //
+// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+//
 // # Data flow
 //
 //	Kafka → poll loop (runner.go) → a queue per partition (worker.go) → decode, wanted? parked? (batch.go, reader.go)
-//	      → Sink session: changes, pointers and checkpoint in one step (apply.go) → group offset (commit.go)
+//	      → Sink session: changes, dead letters and checkpoint in one step (apply.go) → group offset (commit.go)
 //
 // The poll loop only distributes records and never blocks. Each partition has a worker goroutine from its assignment
 // (assign.go, open.go) to its revocation, which decodes and applies its records. So partitions do not wait for each
 // other. A partition whose queue is full, or whose sink fails, is paused.
+//
+// # States
+//
+// A partition's State is what operators see:
+//
+//	Opening ──checkpoint read──▶ Live ◀──store fails / is back──▶ Retrying
+//	   ▲                          │ │
+//	   └─fenced, offset unknown───┘ └──the log lost data, a bug──▶ Stopped, until it is assigned again
+//
+// Below that, its fetchState goes seeking → fetching, and → offsetUnknown → seeking if the brokers refuse its offset.
+//
+// A record is read (worker.position), then stored with a checkpoint (worker.checkpoint), then confirmed: a quiet
+// partition makes one durable transaction, because the others do not wait for the disk.
 //
 // # Subtleties
 //

@@ -13,7 +13,7 @@ type nothing struct{ at Checkpoint }
 
 func (s *nothing) Open(context.Context, Partition) (Session, error) { return s, nil }
 func (s *nothing) Checkpoint() (Checkpoint, bool)                   { return s.at, false }
-func (s *nothing) Parked(context.Context) ([]Pointer, error)        { return nil, nil }
+func (s *nothing) Parked(context.Context) ([]DeadLetter, error)     { return nil, nil }
 func (s *nothing) Apply(_ context.Context, b *Batch) error          { s.at = b.To; return nil }
 func (s *nothing) Close() error                                     { return nil }
 

@@ -24,9 +24,9 @@ func (r *Runner) recovered(p Partition, generation int64) error {
 		errLost, p, time.UnixMilli(generation).UTC().Format(time.RFC3339), r.cfg.Name)
 }
 
-// errHalted ends the serving of a partition that was stopped by another goroutine. errDoubt makes the worker compare its
+// errHalted ends the serving of a partition that was stopped by another goroutine. errReopen makes the worker compare its
 // checkpoint with the log again, because the brokers do not know the topic or the offset.
 var (
 	errHalted = errors.New("stopped")
-	errDoubt  = errors.New("the brokers do not know what is to be read")
+	errReopen = errors.New("the brokers do not know what is to be read")
 )

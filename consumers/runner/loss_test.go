@@ -70,7 +70,7 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 		}
 	}
 	sink.mu.Unlock()
-	sink.edit("order.events/1", func(s *stored) { *s = stored{pointers: map[int64]runner.Pointer{}} }) // as a rebuild does
+	sink.edit("order.events/1", func(s *stored) { *s = stored{pointers: map[int64]runner.DeadLetter{}} }) // as a rebuild does
 	r, _ = start(t, config(t, log, sink))
 	states(t, r, runner.Live, runner.Live)
 	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 80 })

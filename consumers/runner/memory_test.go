@@ -33,7 +33,7 @@ type memory struct {
 type stored struct {
 	checkpoint runner.Checkpoint
 	found      bool
-	pointers   map[int64]runner.Pointer
+	pointers   map[int64]runner.DeadLetter
 }
 
 func newMemory() *memory {
@@ -46,7 +46,7 @@ func newMemory() *memory {
 func (m *memory) at(p runner.Partition) *stored {
 	s := m.mu.partitions[p.String()]
 	if s == nil {
-		s = &stored{pointers: map[int64]runner.Pointer{}}
+		s = &stored{pointers: map[int64]runner.DeadLetter{}}
 		m.mu.partitions[p.String()] = s
 	}
 	return s
@@ -75,14 +75,14 @@ type memorySession struct {
 
 func (s *memorySession) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, s.found }
 
-func (s *memorySession) Parked(context.Context) ([]runner.Pointer, error) {
+func (s *memorySession) Parked(context.Context) ([]runner.DeadLetter, error) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	var out []runner.Pointer
+	var out []runner.DeadLetter
 	for _, p := range s.m.at(s.p).pointers {
 		out = append(out, p)
 	}
-	slices.SortFunc(out, func(a, b runner.Pointer) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(out, func(a, b runner.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out, nil
 }
 
@@ -162,18 +162,18 @@ func (m *memory) count() int {
 	return n
 }
 
-func (m *memory) pointers(p string) []runner.Pointer {
+func (m *memory) pointers(p string) []runner.DeadLetter {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st := m.mu.partitions[p]
 	if st == nil {
 		return nil
 	}
-	var out []runner.Pointer
+	var out []runner.DeadLetter
 	for _, q := range st.pointers {
 		out = append(out, q)
 	}
-	slices.SortFunc(out, func(a, b runner.Pointer) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(out, func(a, b runner.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out
 }
 

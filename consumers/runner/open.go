@@ -112,11 +112,11 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("parked events of %s: %w", p, err)
 	}
-	w.id, w.checkpoint, w.ahead = id, c, c
+	w.id, w.checkpoint, w.position = id, c, c
 	w.parked.load(pointers)
 	w.lookedAt = time.Now()
 	if found {
-		w.unsure = time.Now()
+		w.unconfirmed = time.Now()
 		// A killed process may have applied batches without committing their offsets, and no further event may come.
 		w.r.commits.mark(w.p, read)
 	}

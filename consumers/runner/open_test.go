@@ -72,7 +72,7 @@ func TestParkedOutcomeExpired(t *testing.T) {
 	if sink.mu.partitions[place] == nil {
 		t.Fatalf("there is no %s", place)
 	}
-	sink.mu.partitions[place].pointers[0] = runner.Pointer{Stream: "o-1", Offset: 0, Attempts: 1, Retry: true, ParkedAt: time.Now()}
+	sink.mu.partitions[place].pointers[0] = runner.DeadLetter{Stream: "o-1", Offset: 0, Attempts: 1, Retry: true, ParkedAt: time.Now()}
 	sink.mu.Unlock()
 	r, _ = start(t, cfg)
 	logtest.Until(t, "it is dropped", func() bool { return len(sink.pointers(place)) == 0 })

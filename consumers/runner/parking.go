@@ -15,18 +15,18 @@ type parking struct {
 
 // lot has the parked events of a stream.
 type lot struct {
-	pointers []Pointer // not dropped
+	pointers []DeadLetter // not dropped
 	dropped  []int64
 }
 
-func (p *parking) load(pointers []Pointer) {
+func (p *parking) load(pointers []DeadLetter) {
 	p.byStream, p.parked = nil, 0
 	for _, ptr := range pointers {
 		p.add(ptr)
 	}
 }
 
-func (p *parking) add(ptr Pointer) {
+func (p *parking) add(ptr DeadLetter) {
 	if p.byStream == nil {
 		p.byStream = map[event.StreamID]*lot{}
 	}
@@ -39,7 +39,7 @@ func (p *parking) add(ptr Pointer) {
 		l.dropped = append(l.dropped, ptr.Offset)
 		return
 	}
-	at, found := slices.BinarySearchFunc(l.pointers, ptr.Offset, func(q Pointer, o int64) int { return cmp.Compare(q.Offset, o) })
+	at, found := slices.BinarySearchFunc(l.pointers, ptr.Offset, func(q DeadLetter, o int64) int { return cmp.Compare(q.Offset, o) })
 	if found {
 		l.pointers[at] = ptr
 		return
@@ -58,7 +58,7 @@ func (p *parking) remove(stream event.StreamID, offsets []int64) {
 	}
 	gone := func(o int64) bool { return slices.Contains(offsets, o) }
 	had := len(l.pointers) > 0
-	l.pointers = slices.DeleteFunc(l.pointers, func(q Pointer) bool { return gone(q.Offset) })
+	l.pointers = slices.DeleteFunc(l.pointers, func(q DeadLetter) bool { return gone(q.Offset) })
 	l.dropped = slices.DeleteFunc(l.dropped, gone)
 	if had && len(l.pointers) == 0 {
 		p.parked--
@@ -97,14 +97,14 @@ func (p *parking) streams() int { return p.parked }
 // due returns up to limit pointers, in offset order, of the streams to retry. These are streams of which an operator
 // marked a pointer, and streams whose first event has never been tried, because it was parked behind another one that
 // an operator dropped at the same time. To keep the order, it returns the first pointers of each stream.
-func (p *parking) due(limit int) []Pointer {
-	var out []Pointer
+func (p *parking) due(limit int) []DeadLetter {
+	var out []DeadLetter
 	for _, l := range p.byStream {
-		if len(l.pointers) > 0 && (l.pointers[0].Attempts == 0 || slices.ContainsFunc(l.pointers, func(q Pointer) bool { return q.Retry })) {
+		if len(l.pointers) > 0 && (l.pointers[0].Attempts == 0 || slices.ContainsFunc(l.pointers, func(q DeadLetter) bool { return q.Retry })) {
 			out = append(out, l.pointers...)
 		}
 	}
-	slices.SortFunc(out, func(a, b Pointer) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(out, func(a, b DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	if len(out) > limit {
 		out = out[:limit]
 	}

@@ -18,7 +18,7 @@ import (
 
 const p0 = "order.events/0"
 
-func streamsAndAttempts(pointers []runner.Pointer) (out []string) {
+func streamsAndAttempts(pointers []runner.DeadLetter) (out []string) {
 	for _, p := range pointers {
 		out = append(out, string(p.Stream)+":"+string(rune('0'+p.Attempts)))
 	}
@@ -95,7 +95,7 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	if diff := cmp.Diff([]string{"bad:2", "bad:0", "bad:0"}, streamsAndAttempts(pointers)); diff != "" {
 		t.Errorf("pointers: %s", diff)
 	}
-	if slices.ContainsFunc(pointers, func(p runner.Pointer) bool { return p.Retry }) {
+	if slices.ContainsFunc(pointers, func(p runner.DeadLetter) bool { return p.Retry }) {
 		t.Errorf("a mark is left: %+v", pointers)
 	}
 

@@ -143,7 +143,7 @@ func (r *Runner) poll(ctx context.Context) {
 			cancel()
 		}
 		r.mu.Unlock()
-		fetches := r.client.PollRecords(waiting, r.awaitRoom(waiting))
+		fetches := r.client.PollRecords(waiting, r.awaitMemory(waiting))
 		cancel()
 		if fetches.IsClientClosed() {
 			return
@@ -212,7 +212,7 @@ func (r *Runner) doSeeks() {
 			continue
 		}
 		r.client.SetOffsets(map[string]map[int32]kgo.EpochOffset{s.w.p.Topic: {s.w.p.Number: {Epoch: -1, Offset: s.offset}}})
-		s.w.sought(s.offset)
+		s.w.seekDone(s.offset)
 	}
 }
 

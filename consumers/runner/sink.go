@@ -57,15 +57,15 @@ type Batch struct {
 	// Park are pointers to add; each replaces an existing one with the same offset. Unpark are the offsets of pointers
 	// to remove. If one of them does not exist any more, somebody else has applied or dropped the event, and the whole
 	// batch fails with event.ErrFenced.
-	Park   []Pointer
+	Park   []DeadLetter
 	Unpark []int64
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
 	Gaps map[event.StreamID]bool
 }
 
-// Pointer is a parked event: its place in the log, and why it was parked.
-type Pointer struct {
+// DeadLetter is an entry of the dead-letter queue, a parked event: its place in the log, and why it was parked.
+type DeadLetter struct {
 	Stream   event.StreamID
 	Offset   int64
 	Reason   string
@@ -126,7 +126,7 @@ type Session interface {
 	// Checkpoint returns where to continue, and false if the partition has never been processed.
 	Checkpoint() (Checkpoint, bool)
 	// Parked returns the pointers of the partition, in offset order.
-	Parked(ctx context.Context) ([]Pointer, error)
+	Parked(ctx context.Context) ([]DeadLetter, error)
 	// Apply stores the batch. If the store crashes, it may undo that, with the checkpoint, until a batch whose From
 	// equals its To has been applied.
 	//

@@ -31,39 +31,49 @@ type worker struct {
 	wake            chan struct{} // cap 1: the queue has something
 
 	// Owned by the worker's goroutine (by the assignment before it starts).
-	id         [16]byte // topic ID
-	session    Session
-	checkpoint Checkpoint // what the store has
-	// ahead is the checkpoint after what was passed since. due is when the store should get it, see owes.
-	ahead    Checkpoint
-	due      time.Time
-	unsure   time.Time // of the last transaction that a crash of the store may undo; zero for none
-	through  time.Time // the recorded time of the last event or outcome that was read
-	parked   parking
-	lookedAt time.Time // when the parked pointers were last read
-	recs     []*kgo.Record
-	taken    int // the bytes of recs, which still count as queued
-	batch    Batch
-	fresh    map[event.StreamID]int64   // streams that the current batch parks, with the offset from which they are parked
-	unpark   map[event.StreamID][]int64 // becomes Batch.Unpark
-	warned   time.Time
+	id      [16]byte // topic ID
+	session Session
+	// A record is first read, then stored, then confirmed (see the package's documentation). position is after what has been read,
+	// checkpoint after what has been stored. If only position has moved, it is stored at checkpointDue. unconfirmed is the time of the
+	// last transaction that a crash of the store may undo; zero for none.
+	position, checkpoint       Checkpoint
+	checkpointDue, unconfirmed time.Time
+
+	lastRecorded time.Time // the recorded time of the last event or outcome that was read
+	parked       parking
+	lookedAt     time.Time // when the parked pointers were last read
+	recs         []*kgo.Record
+	taken        int // the bytes of recs, which still count as queued
+	batch        Batch
+	fresh        map[event.StreamID]int64   // streams that the current batch parks, with the offset from which they are parked
+	unpark       map[event.StreamID][]int64 // becomes Batch.Unpark
+	warned       time.Time
 
 	mu struct {
 		sync.Mutex
-		queue  []*kgo.Record
-		bytes  int
-		paused bool
-		// seeking is true until the poll loop has set the client's offset. Records offered before that are stale.
-		seeking bool
+		queue   []*kgo.Record
+		bytes   int
+		paused  bool
+		fetch   fetchState
 		expect  int64 // the lowest offset that the next record may have
 		status  PartitionStatus
 		failing time.Time // see PartitionStatus.Failing
-		// doubt asks for the partition to be opened again, see errDoubt. outOfRange is the offset that the brokers refused
-		// to read; 0 for none.
-		doubt      bool
+		// outOfRange is the offset that the brokers refused to read; 0 for none.
 		outOfRange int64
 	}
 }
+
+// fetchState is how the Kafka client's position relates to the worker's.
+type fetchState int
+
+const (
+	// fetching: the client reads where the worker expects it.
+	fetching fetchState = iota
+	// offsetUnknown: the brokers do not know the topic or the offset. The worker opens the partition again (errReopen).
+	offsetUnknown
+	// seeking: the poll loop has yet to set the client's offset. Records that arrive before that are stale.
+	seeking
+)
 
 func newWorker(r *Runner, p Partition) *worker {
 	w := &worker{
@@ -85,7 +95,7 @@ func (w *worker) run() {
 		switch {
 		case err == nil || w.serving.Err() != nil:
 			return
-		case errors.Is(err, event.ErrFenced), errors.Is(err, errDoubt):
+		case errors.Is(err, event.ErrFenced), errors.Is(err, errReopen):
 			w.log.Warn("opening the partition again, at its current checkpoint", "error", err)
 			if !w.reopen() {
 				return
@@ -105,18 +115,18 @@ func (w *worker) serve() error {
 	look := time.NewTicker(w.r.cfg.ParkedEvery)
 	defer look.Stop()
 	for {
-		if w.parked.any() && !w.owes() && time.Since(w.lookedAt) >= w.r.cfg.ParkedEvery {
+		if w.parked.any() && !w.checkpointLags() && time.Since(w.lookedAt) >= w.r.cfg.ParkedEvery {
 			if err := w.drain(); err != nil {
 				return err
 			}
 		}
 		if w.serving.Err() != nil {
-			return w.catchUp()
+			return w.flushCheckpoint()
 		}
 		if err := w.interrupted(); err != nil {
 			return err
 		}
-		if w.take() || w.owes() && !time.Now().Before(w.due) {
+		if w.take() || w.checkpointLags() && !time.Now().Before(w.checkpointDue) {
 			err := w.step()
 			w.forget()
 			if err != nil {
@@ -124,15 +134,15 @@ func (w *worker) serve() error {
 			}
 			continue
 		}
-		if !w.unsure.IsZero() && time.Since(w.unsure) >= settled {
+		if !w.unconfirmed.IsZero() && time.Since(w.unconfirmed) >= confirmAfter {
 			if err := w.confirm(); err != nil {
 				return err
 			}
 			continue
 		}
 		var late <-chan time.Time
-		if w.owes() {
-			late = time.After(time.Until(w.due))
+		if w.checkpointLags() {
+			late = time.After(time.Until(w.checkpointDue))
 		}
 		select {
 		case <-w.serving.Done():
@@ -143,26 +153,26 @@ func (w *worker) serve() error {
 	}
 }
 
-// settled is how long a partition must have been quiet before its last transactions are confirmed.
-const settled = time.Second
+// confirmAfter is how long a partition must have been quiet before its last transactions are confirmed.
+const confirmAfter = time.Second
 
 // confirm makes the last transactions durable. If the store has crashed and undone them, the error is event.ErrFenced, and the
 // partition is opened again. Otherwise, only the next event would show that, and there may be none.
 func (w *worker) confirm() error {
 	err := w.submit(w.begin(w.checkpoint))
-	w.unsure = time.Time{}
+	w.unconfirmed = time.Time{}
 	return err
 }
 
-// owes reports whether commands were passed of which the store does not know.
-func (w *worker) owes() bool { return w.ahead.CommandOffset != w.checkpoint.CommandOffset }
+// checkpointLags reports whether commands were passed of which the store does not know.
+func (w *worker) checkpointLags() bool { return w.position.CommandOffset != w.checkpoint.CommandOffset }
 
-// catchUp stores the checkpoint after what was passed, because callers would wait for the next owner.
-func (w *worker) catchUp() error {
-	if !w.owes() {
+// flushCheckpoint stores the checkpoint after what was passed, because callers would wait for the next owner.
+func (w *worker) flushCheckpoint() error {
+	if !w.checkpointLags() {
 		return nil
 	}
-	w.due = time.Time{}
+	w.checkpointDue = time.Time{}
 	return w.step()
 }
 
@@ -175,13 +185,13 @@ func (w *worker) forget() {
 	w.queuedLocked(max(w.mu.bytes-w.taken, 0)) // the partition may have been halted meanwhile
 	w.taken = 0
 	w.mu.Unlock()
-	w.readOn()
+	w.resumeIfDrained()
 }
 
-// readOn resumes the partition if there is room again.
-func (w *worker) readOn() {
+// resumeIfDrained resumes the partition if there is room again.
+func (w *worker) resumeIfDrained() {
 	w.mu.Lock()
-	resume := w.mu.paused && !w.mu.seeking && w.mu.bytes-w.taken <= w.room()/2 && w.mu.status.State == Live
+	resume := w.mu.paused && w.mu.fetch != seeking && w.mu.bytes-w.taken <= w.queueLimit()/2 && w.mu.status.State == Live
 	if resume {
 		w.mu.paused = false
 	}
@@ -210,7 +220,7 @@ func (w *worker) take() bool {
 	w.mu.queue = w.mu.queue[:rest]
 	w.taken = size
 	w.mu.Unlock()
-	w.readOn()
+	w.resumeIfDrained()
 	return n > 0
 }
 
@@ -221,7 +231,7 @@ func (w *worker) offer(recs []*kgo.Record, end int64) {
 	if end > w.mu.status.End {
 		w.mu.status.End = end
 	}
-	if w.mu.seeking || w.mu.status.State == Stopped || w.serving.Err() != nil || len(recs) == 0 {
+	if w.mu.fetch == seeking || w.mu.status.State == Stopped || w.serving.Err() != nil || len(recs) == 0 {
 		return
 	}
 	if recs[0].Offset < w.mu.expect {
@@ -236,7 +246,7 @@ func (w *worker) offer(recs []*kgo.Record, end int64) {
 		size += weight(rec)
 	}
 	w.queuedLocked(size)
-	if w.mu.bytes > w.room() {
+	if w.mu.bytes > w.queueLimit() {
 		w.pauseLocked()
 	}
 	w.signal()
@@ -267,8 +277,8 @@ func (w *worker) interrupted() error {
 	switch {
 	case w.mu.status.State == Stopped:
 		return errHalted
-	case w.mu.doubt:
-		return errDoubt
+	case w.mu.fetch == offsetUnknown:
+		return errReopen
 	}
 	return nil
 }
@@ -277,10 +287,10 @@ func (w *worker) interrupted() error {
 func (w *worker) unknown(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.status.State == Stopped || w.mu.seeking {
+	if w.mu.status.State == Stopped || w.mu.fetch == seeking {
 		return
 	}
-	w.mu.doubt, w.mu.status.Reason = true, err.Error()
+	w.mu.fetch, w.mu.status.Reason = offsetUnknown, err.Error()
 	if errors.Is(err, kerr.OffsetOutOfRange) {
 		w.mu.outOfRange = w.mu.expect
 	}
@@ -320,7 +330,7 @@ func (w *worker) signal() {
 // reports false if the worker ends instead.
 func (w *worker) reopen() bool {
 	w.mu.Lock()
-	w.mu.seeking, w.mu.doubt = true, false
+	w.mu.fetch = seeking
 	w.dropLocked()
 	w.mu.Unlock()
 	w.state(Opening, "")
@@ -341,18 +351,18 @@ func (w *worker) reopen() bool {
 	return true
 }
 
-// hold pauses the partition until sought is called.
+// hold pauses the partition until seekDone is called.
 func (w *worker) hold() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.seeking, w.mu.paused = true, true
+	w.mu.fetch, w.mu.paused = seeking, true
 	w.r.pause(w.p)
 }
 
-// sought is called by the poll loop once the client reads from the offset.
-func (w *worker) sought(offset int64) {
+// seekDone is called by the poll loop once the client reads from the offset.
+func (w *worker) seekDone(offset int64) {
 	w.mu.Lock()
-	w.mu.seeking = false
+	w.mu.fetch = fetching
 	w.mu.expect = offset
 	paused := w.mu.paused
 	w.mu.paused = false

@@ -41,21 +41,22 @@ type Handler struct {
 // old ones are upcast.
 //
 // If f fails, it is called again after a pause, until it succeeds; meanwhile, the other events of the partition wait. An
-// event that can never be handled must be refused (Refuse). f can be called more than once for an event, for example when
+// event that can never be handled must go to the dead-letter queue (DeadLetter). f can be called more than once for an event, for example when
 // the process is killed, so pass on something by which the receiver recognises a repetition, such as e.ID(). ctx ends after
 // Spec.Timeout, and when the process must stop. To read states, lists and queries, f gets the App from cqrsflow.FromContext.
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
 	return Handler{Event: schemas.NameOf[E](), Call: func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) }}
 }
 
-// Refuse returns an error that parks the event and the later events of its stream, so that others need not wait for them.
+// DeadLetter returns an error that parks the event and the later events of its stream in the dead-letter queue,
+// so that others need not wait for them.
 // `cqrsflow parked` lists them, and retries or drops them.
-func Refuse(err error) error { return &RefusedError{err} }
+func DeadLetter(err error) error { return &DeadLetterError{err} }
 
-// RefusedError is the error of Refuse.
-type RefusedError struct{ Err error }
+// DeadLetterError is the error of DeadLetter.
+type DeadLetterError struct{ Err error }
 
-func (r *RefusedError) Error() string { return r.Err.Error() }
+func (r *DeadLetterError) Error() string { return r.Err.Error() }
 
 // Unwrap returns the reason.
-func (r *RefusedError) Unwrap() error { return r.Err }
+func (r *DeadLetterError) Unwrap() error { return r.Err }

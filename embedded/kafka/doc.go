@@ -3,6 +3,8 @@
 // installation. It speaks the real protocol, with Kafka 4's transactions (transaction.version 2), but it is a single
 // broker without replication.
 //
+// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+//
 // # Durability
 //
 // Everything acknowledged survives the end of the process, even kill -9, because it was handed to the operating system

@@ -2,6 +2,8 @@
 // servers (cqrsflow.New), without any installation or setup. It uses a local installation (version 15 or later) if there
 // is one, and downloads PostgreSQL otherwise.
 //
+// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+//
 // # Users and paths
 //
 // PostgreSQL refuses to run as root. If this process is root, the server runs as an unprivileged user: the owner of an
@@ -21,7 +23,7 @@
 //
 // The read models are a cache of the log, and each one commits together with its checkpoint. So synchronous_commit is
 // off: if the machine or the server process crashes, the transactions of the last half second can be lost, and the
-// projections repeat them. Users' accounts are not in the log, so their connections turn it on (internal/accounts). fsync
+// projections repeat them. Users' accounts are not in the log, so their connections turn it on (accounts/internal/accountdb). fsync
 // stays on, since corruption would go unnoticed.
 //
 // # Stopping

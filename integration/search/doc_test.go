@@ -1,2 +1,2 @@
-// Package search runs the searches of internal/searchtest on a real Elasticsearch.
+// Package search runs the searches of internal/testkit/searchtest on a real Elasticsearch.
 package search

@@ -75,7 +75,7 @@ func (p *Process) queries() (api.Config, error) {
 	}
 	for _, q := range all.Queries {
 		c.Own = append(c.Own, api.Own{Operation: q.Operation, Reads: q.Reads, Action: q.Action,
-			Answer: func(ctx context.Context, r *query.Request) (any, error) { return q.Run(ctx, pool, r) }})
+			Handle: func(ctx context.Context, r *query.Request) (any, error) { return q.Run(ctx, pool, r) }})
 	}
 	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: pool, Logger: p.Log})
 	if err == nil {

@@ -89,7 +89,7 @@ func newMetrics() *metrics {
 
 func (m *metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{m.expiring, m.commands, m.unanswered, m.outcomes, m.transactions, m.batch, m.loads, m.restores, m.restored,
-		m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply, standing{m}}
+		m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply, progress{m}}
 }
 
 // hooks returns the hooks for the command processor of these aggregate types.
@@ -164,8 +164,8 @@ func (m *metrics) watchReactor(r *reactors.Reactor) {
 	m.mu.reactors = append(m.mu.reactors, r)
 }
 
-// standing collects the current state of projections and reactors.
-type standing struct{ m *metrics }
+// progress collects the current state of projections and reactors.
+type progress struct{ m *metrics }
 
 var (
 	lagDesc = prometheus.NewDesc("cqrsflow_projection_lag_records",
@@ -182,13 +182,13 @@ var (
 		"Commands that a reactor has sent.", []string{"reactor"}, nil)
 )
 
-func (s standing) Describe(c chan<- *prometheus.Desc) {
+func (s progress) Describe(c chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{lagDesc, ageDesc, parkedDesc, foreignDesc, reactedDesc, sentDesc} {
 		c <- d
 	}
 }
 
-func (s standing) Collect(c chan<- prometheus.Metric) {
+func (s progress) Collect(c chan<- prometheus.Metric) {
 	s.m.mu.Lock()
 	drivers, reactors := s.m.mu.drivers, s.m.mu.reactors
 	s.m.mu.Unlock()

@@ -90,7 +90,7 @@ func (p *Process) parked(ctx context.Context) ([]Parked, error) {
 			return nil, err
 		}
 		for _, r := range rows {
-			out = append(out, parkedOf(r.Projection, r.Version, r.Aggregate, r.Source, r.Partition, r.Pointer))
+			out = append(out, parkedOf(r.Projection, r.Version, r.Aggregate, r.Source, r.Partition, r.DeadLetter))
 		}
 	}
 	for _, r := range p.reactors {
@@ -100,7 +100,7 @@ func (p *Process) parked(ctx context.Context) ([]Parked, error) {
 		}
 		for _, row := range rows {
 			if !row.Dropped {
-				out = append(out, parkedOf(r.Name(), 1, row.Aggregate, row.Source, row.Partition, row.Pointer))
+				out = append(out, parkedOf(r.Name(), 1, row.Aggregate, row.Source, row.Partition, row.DeadLetter))
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func (p *Process) reactor(name string) *reactors.Reactor {
 	return nil
 }
 
-func parkedOf(projection string, version int, aggregate string, source runner.Source, partition int32, p runner.Pointer) Parked {
+func parkedOf(projection string, version int, aggregate string, source runner.Source, partition int32, p runner.DeadLetter) Parked {
 	return Parked{Projection: projection, Version: version, Aggregate: aggregate, Stream: p.Stream, Source: source, Partition: partition, Offset: p.Offset,
 		Reason: p.Reason, Attempts: p.Attempts, Retry: p.Retry, ParkedAt: p.ParkedAt.UTC()}
 }

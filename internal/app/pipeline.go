@@ -88,7 +88,7 @@ func (f *pipeline) Status(ctx context.Context) (*api.PipelineStatus, error) {
 }
 
 func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
-	var standing []pgstore.Standing
+	var progress []pgstore.Progress
 	var parked []pgstore.ParkedStream
 	var ends kadm.ListedOffsets
 	prefix := f.p.Settings.General.Prefix
@@ -98,7 +98,7 @@ func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 		topics = append(topics, names.Commands, names.Events, names.Outcomes)
 	}
 	reading, in := errgroup.WithContext(ctx)
-	reading.Go(func() (err error) { standing, err = f.p.Store.Standing(in); return err })
+	reading.Go(func() (err error) { progress, err = f.p.Store.Progress(in); return err })
 	reading.Go(func() (err error) { parked, err = f.p.Store.ParkedStreams(in, listedStreams); return err })
 	reading.Go(func() (err error) {
 		if ends, err = f.p.admin.ListCommittedOffsets(in, topics...); err != nil {
@@ -110,7 +110,7 @@ func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 		return nil, err
 	}
 	var ids []string // of the groups
-	for _, s := range standing {
+	for _, s := range progress {
 		ids = append(ids, runner.GroupID(prefix, s.Projection, s.Version))
 	}
 	inKafka := []string{commandGroup(f.p.Settings)} // whose progress is there
@@ -136,7 +136,7 @@ func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 		out.Aggregates = append(out.Aggregates, a)
 	}
 	for i := range f.p.projections {
-		out.Consumers = append(out.Consumers, f.projection(ctx, &f.p.projections[i], standing, parked, ends, owners))
+		out.Consumers = append(out.Consumers, f.projection(ctx, &f.p.projections[i], progress, parked, ends, owners))
 	}
 	f.readParked(ctx)
 	for _, r := range f.p.reactors {
@@ -189,10 +189,10 @@ func (f *pipeline) flow(aggregate string) api.AggregateFlow {
 }
 
 // projection returns the status of a projection, whose progress is in PostgreSQL.
-func (f *pipeline) projection(ctx context.Context, x *projection, standing []pgstore.Standing, parked []pgstore.ParkedStream, ends kadm.ListedOffsets, owners map[string]group) api.Consumer {
+func (f *pipeline) projection(ctx context.Context, x *projection, progress []pgstore.Progress, parked []pgstore.ParkedStream, ends kadm.ListedOffsets, owners map[string]group) api.Consumer {
 	c := api.Consumer{Name: x.runner.Name, Kind: string(x.kind), Rebuildable: x.kind != Subscriber, Reads: []api.ConsumerOf{}}
 	reads := map[string]map[int32]*api.FlowPartition{}
-	for _, s := range standing {
+	for _, s := range progress {
 		if s.Projection != c.Name {
 			continue
 		}

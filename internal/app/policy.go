@@ -121,10 +121,10 @@ func (p *Process) authorizer() processor.Authorizer {
 type Authorizer struct{ Policies *policy.Engine }
 
 // Authorize implements producer.Authorizer.
-func (a Authorizer) Authorize(q *processor.Asked) processor.Answer {
+func (a Authorizer) Authorize(q *processor.AuthorizationRequest) processor.Decision {
 	d := a.Policies.Command(&policy.Request{Principal: q.Principal, Command: q.Command, Stream: q.Stream, Exists: q.Exists,
 		Attributes: q.Attributes, Owner: q.Owner, Backdated: q.Backdated})
-	return processor.Answer{Allowed: d.Allowed, Policy: d.Policy}
+	return processor.Decision{Allowed: d.Allowed, Policy: d.Policy}
 }
 
 // devValid is how long signatures are valid in dev. Its Kafka keeps no time, so a command would expire while dev is off.

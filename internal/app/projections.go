@@ -16,9 +16,9 @@ import (
 
 // projection is a consumer whose store this process has, to feed or only to read it.
 type projection struct {
-	kind  Kind
-	shape int
-	store rebuild.Store
+	kind          Kind
+	schemaVersion int
+	store         rebuild.Store
 	// runner is the configuration of its runners, without version and sink.
 	runner runner.Config
 }
@@ -48,7 +48,7 @@ func (p *Process) openStore(ctx context.Context) error {
 	p.Group.OnClose("PostgreSQL connections", func() error { store.Close(); return nil })
 	p.Group.Go(lifecycle.Last, "checkpoint notifications", store.Run)
 	for _, c := range consumers {
-		x := projection{kind: c.Kind, shape: c.Model.Shape()}
+		x := projection{kind: c.Kind, schemaVersion: c.Model.SchemaVersion()}
 		versions, err := store.Versions(c.Model)
 		if err != nil {
 			return err
@@ -68,7 +68,7 @@ func (p *Process) openStore(ctx context.Context) error {
 func (p *Process) startProjections(context.Context) error {
 	for i := range p.projections {
 		x := &p.projections[i]
-		d, err := rebuild.New(rebuild.Config{Runner: x.runner, Shape: x.shape, Store: x.store, Admin: p.admin})
+		d, err := rebuild.New(rebuild.Config{Runner: x.runner, SchemaVersion: x.schemaVersion, Store: x.store, Admin: p.admin})
 		if err != nil {
 			return err
 		}

@@ -21,9 +21,9 @@ import (
 type ProjectionVersion struct {
 	Projection string `json:"projection"`
 	Version    int    `json:"version"`
-	// Shape is the shape of the program that feeds it.
-	Shape int           `json:"shape"`
-	State rebuild.State `json:"state"`
+	// SchemaVersion is the schema version of the program that feeds it.
+	SchemaVersion int           `json:"schemaVersion"`
+	State         rebuild.State `json:"state"`
 	// Done and Total are numbers of records in the log, including transaction markers, according to the store's
 	// checkpoints. Lag is the difference. The group's committed offsets are from another moment, and would not match
 	// during many writes.
@@ -115,7 +115,7 @@ func (p *Process) projectionVersions(ctx context.Context) ([]ProjectionVersion, 
 			return nil, err
 		}
 		for _, v := range versions {
-			one := ProjectionVersion{Projection: x.runner.Name, Version: v.Number, Shape: v.Shape, State: v.State, Began: v.Began.UTC(),
+			one := ProjectionVersion{Projection: x.runner.Name, Version: v.Number, SchemaVersion: v.SchemaVersion, State: v.State, Began: v.Began.UTC(),
 				Group: runner.GroupID(x.runner.Prefix, x.runner.Name, v.Number), Subscriber: x.kind == Subscriber}
 			if !v.Switched.IsZero() {
 				at := v.Switched.UTC()

@@ -35,7 +35,7 @@ var tables = fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE
 
 // notes is a read model of notes, of which the log has an old type.
 func notes() postgres.Spec {
-	return postgres.Spec{Name: "notes", Shape: 1, Migrations: tables, On: []postgres.Handler{
+	return postgres.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: []postgres.Handler{
 		postgres.On(func(*pgx.Batch, *event.Recorded, *orderv2.OrderAnnotated) {}),
 		postgres.On(func(*pgx.Batch, *event.Recorded, *customerv1.PurchaseRecorded) {}),
 	}}
@@ -50,7 +50,7 @@ func shipping() reactor.Spec {
 }
 
 func ask(path, model string) reads.Operation {
-	return reads.OperationOf(query.Spec[int]{Path: path, Model: model, Answer: func(context.Context, *query.Request) (int, error) { return 1, nil }})
+	return reads.OperationOf(query.Spec[int]{Path: path, Model: model, Handle: func(context.Context, *query.Request) (int, error) { return 1, nil }})
 }
 
 func withList(t *aggregates.Type, fields ...string) Part {
@@ -128,20 +128,20 @@ func TestMistakes(t *testing.T) {
 	nobody := postgres.Projection{Model: sales.Daily.Model(), Aggregates: []string{"tikcet"}}
 	empty := reads.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
-		`the list of orders: order.v1.OrderState has no field "colour"`:                              {withList(order, "colour")},
-		`add cqrsflow.List("placedAt")`:                                                              {{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
-		`the deadline placedAt of orders must be a field of their list`:                              {{Type: order, Options: collection.Options{List: []string{}}, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
-		`the deadline status of orders must be a google.protobuf.Timestamp`:                          {{Type: order, Options: collection.Options{List: []string{"status"}}, Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}}}}},
-		`sends order.v1.OrderPaid, which is not one of their commands`:                               {{Type: order, Options: collection.Options{List: []string{"placedAt"}}, Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}}}}},
-		`the read model "orders" needs another name: it is the plural of order`:                      {model(func(m *postgres.Spec) { m.Name = "orders" })},
-		`the read model "notes" needs another name: a read model of this program has this one`:       {fine, fine},
-		`the read model "customers" needs another name: it is the plural`:                            {model(func(m *postgres.Spec) { m.Name = "customers" })},
-		`the read model "claims" needs another name: a read model of cqrsflow`:                       {model(func(m *postgres.Spec) { m.Name = "claims" })},
-		`cannot both have the view "daily_sales"`:                                                    {model(func(m *postgres.Spec) { m.Views = map[string]string{"daily_sales": "notes"} })},
-		`shape is 0; it must be 1 or more`:                                                           {model(func(m *postgres.Spec) { m.Shape = 0 })},
-		`it has no migrations`:                                                                       {model(func(m *postgres.Spec) { m.Migrations = nil })},
-		`use fs.Sub to select a subdirectory`:                                                        {model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} })},
-		`reads no events`:                                                                            {model(func(m *postgres.Spec) { m.On = nil })},
+		`the list of orders: order.v1.OrderState has no field "colour"`:                        {withList(order, "colour")},
+		`add cqrsflow.List("placedAt")`:                                                        {{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
+		`the deadline placedAt of orders must be a field of their list`:                        {{Type: order, Options: collection.Options{List: []string{}}, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
+		`the deadline status of orders must be a google.protobuf.Timestamp`:                    {{Type: order, Options: collection.Options{List: []string{"status"}}, Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}}}}},
+		`sends order.v1.OrderPaid, which is not one of their commands`:                         {{Type: order, Options: collection.Options{List: []string{"placedAt"}}, Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}}}}},
+		`the read model "orders" needs another name: it is the plural of order`:                {model(func(m *postgres.Spec) { m.Name = "orders" })},
+		`the read model "notes" needs another name: a read model of this program has this one`: {fine, fine},
+		`the read model "customers" needs another name: it is the plural`:                      {model(func(m *postgres.Spec) { m.Name = "customers" })},
+		`the read model "claims" needs another name: a read model of cqrsflow`:                 {model(func(m *postgres.Spec) { m.Name = "claims" })},
+		`cannot both have the view "daily_sales"`:                                              {model(func(m *postgres.Spec) { m.Views = map[string]string{"daily_sales": "notes"} })},
+		`schema version is 0; it must be 1 or more`:                                            {model(func(m *postgres.Spec) { m.SchemaVersion = 0 })},
+		`it has no migrations`:                {model(func(m *postgres.Spec) { m.Migrations = nil })},
+		`use fs.Sub to select a subdirectory`: {model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} })},
+		`reads no events`:                     {model(func(m *postgres.Spec) { m.On = nil })},
 		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`:               {model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" })},
 		`reads the aggregate type "tikcet", which is not registered; registered are order, customer`: {{Projection: &nobody}},
 		`the reactor "shipping" needs another name: a reactor of this program`:                       {react(func(*reactor.Spec) {}), react(func(*reactor.Spec) {})},
@@ -160,7 +160,7 @@ func TestMistakes(t *testing.T) {
 		`has the segment "{Order}"`:                                                   {fine, asked("/v1/notes/{Order}", "notes")},
 		`/v1/notes/{id} and /v1/notes/{order} could both answer the same request`:     {fine, asked("/v1/notes/{id}", "notes"), asked("/v1/notes/{order}", "notes")},
 		`/v1/notes/{id} and /v1/notes/late could both answer the same request`:        {fine, asked("/v1/notes/{id}", "notes"), asked("/v1/notes/late", "notes")},
-		`the query /v1/notes has no Answer`:                                           {fine, {Query: &empty}},
+		`the query /v1/notes has no Handle`:                                           {fine, {Query: &empty}},
 		`cqrsflow.Schema: b.proto:1`:                                                  {{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}}},
 	} {
 		_, err := resolve(Built{Projections: []postgres.Projection{{Model: sales.Daily.Model()}, {Model: claims{sales.Daily.Model()}}}, Others: []string{"purchases"}, Paths: []string{"/v1/users/{id}"}}, shoptest.Types(), parts)

@@ -31,8 +31,8 @@ func (r *resolver) query(p Part) error {
 			return bad("the queries %s and %s could both answer the same request: change one of the paths", other.Path, q.Path)
 		}
 	}
-	if !q.Answers() {
-		return bad("the query %s has no Answer", q.Path)
+	if !q.HasHandler() {
+		return bad("the query %s has no Handle", q.Path)
 	}
 	var there []string
 	for _, m := range r.set.Models() {

@@ -28,14 +28,14 @@ type Operation struct {
 // OperationOf returns the Spec with its Go type erased.
 func OperationOf[T any](s query.Spec[T]) Operation {
 	o := Operation{Path: s.Path, Model: s.Model, Owned: s.Owned, Summary: s.Summary, Params: s.Params, Type: reflect.TypeFor[T]()}
-	if s.Answer != nil {
-		o.answer = func(ctx context.Context, r *query.Request) (any, error) { return s.Answer(ctx, r) }
+	if s.Handle != nil {
+		o.answer = func(ctx context.Context, r *query.Request) (any, error) { return s.Handle(ctx, r) }
 	}
 	return o
 }
 
-// Answers reports whether the Spec has an Answer.
-func (o Operation) Answers() bool { return o.answer != nil }
+// HasHandler reports whether the Spec has a Handle.
+func (o Operation) HasHandler() bool { return o.answer != nil }
 
 // Run sets the request's Tx and answers it.
 func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (answer any, err error) {

@@ -14,7 +14,7 @@ import (
 // its callers are told to try again.
 func TestColumnThatIsYetToCome(t *testing.T) {
 	_, pool := side(t)
-	o := reads.OperationOf(query.Spec[int]{Path: "/v1/x", Model: "orders", Answer: func(ctx context.Context, r *query.Request) (n int, err error) {
+	o := reads.OperationOf(query.Spec[int]{Path: "/v1/x", Model: "orders", Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
 		return n, r.Tx.QueryRow(ctx, "SELECT tomorrow FROM orders").Scan(&n)
 	}})
 	if _, err := o.Run(t.Context(), pool, &query.Request{}); !errors.Is(err, event.ErrUnavailable) {

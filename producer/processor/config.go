@@ -57,7 +57,7 @@ type Config struct {
 	// and 24 h.
 	WindowCount int
 	WindowAge   time.Duration
-	// RoundEvents and RoundAge determine when a partition begins a checkpoint round: after this number of events, or
+	// RoundEvents and RoundAge determine when a partition begins a snapshot round: after this number of events, or
 	// after this time if there was any event. Defaults 100,000 and 10 minutes.
 	RoundEvents int
 	RoundAge    time.Duration

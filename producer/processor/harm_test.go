@@ -57,7 +57,9 @@ func TestCopiesOfRefusedCommands(t *testing.T) {
 
 func TestReactorsCommandsAreParked(t *testing.T) {
 	l, keys := newLab(t, 1), principal.Unkeyed()
-	r := &rules{may: func(a *Asked) Answer { return Answer{Allowed: a.Stream != "forbidden" && a.Principal.ID != ""} }}
+	r := &rules{may: func(a *AuthorizationRequest) Decision {
+		return Decision{Allowed: a.Stream != "forbidden" && a.Principal.ID != ""}
+	}}
 	l.process(func(c *Config) { c.Principals, c.Authorize, c.Reject = keys, r, []string{"account/poisoned"} })
 	p := l.publisher()
 	caused := func(stream, op string, failures int) event.Command {
@@ -128,14 +130,14 @@ func TestAnOperatorRejectsCommands(t *testing.T) {
 func TestALoopIsNamed(t *testing.T) {
 	l := newLab(t, 1)
 	entered, release := make(chan struct{}), make(chan struct{})
-	hangs := &rules{may: func(*Asked) Answer { return Answer{Allowed: true} }}
-	hangs.become(func(*Asked) Answer {
+	hangs := &rules{may: func(*AuthorizationRequest) Decision { return Decision{Allowed: true} }}
+	hangs.become(func(*AuthorizationRequest) Decision {
 		select {
 		case <-release:
 		case entered <- struct{}{}:
 			<-release
 		}
-		return Answer{Allowed: true}
+		return Decision{Allowed: true}
 	})
 	proc, _ := l.process(func(c *Config) {
 		c.Authorize, c.TransactionTimeout, c.LookEvery = hangs, time.Second, 20*time.Millisecond

@@ -138,7 +138,7 @@ func (l *lossLab) end(topic string) int64 {
 	return end[topic]
 }
 
-// fill has 40 deposits decided on five streams, with checkpoint rounds in between.
+// fill has 40 deposits decided on five streams, with snapshot rounds in between.
 func (l *lossLab) fill(p *producer.Publisher) {
 	l.t.Helper()
 	for i := range 40 {

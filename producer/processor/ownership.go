@@ -233,7 +233,7 @@ func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *owned, known *a
 		}
 		state := o.state
 		if state == serving && w.mu.wake != nil {
-			w.mu.wake() // a checkpoint round may be due
+			w.mu.wake() // a snapshot round may be due
 		}
 		w.mu.Unlock()
 		switch state {

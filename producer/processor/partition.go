@@ -46,7 +46,7 @@ type partition struct {
 	dir        string
 	supersedes bool
 	cache      *cache
-	// cp is the store's checkpoint, round the current checkpoint round.
+	// cp is the store's checkpoint, round the current snapshot round.
 	cp    store.Checkpoint
 	round round
 	// last is the last event that this process committed.
@@ -73,7 +73,7 @@ type overlay struct {
 	// nextCommand is the offset after the last decided command.
 	nextCommand int64
 	lastAppend  int64
-	// round is the transaction's part of a checkpoint round.
+	// round is the transaction's part of a snapshot round.
 	round roundStep
 }
 

@@ -17,11 +17,11 @@ import (
 // Authorizer decides who may do what. It is called concurrently from the workers, for every command, so it must not
 // block. Its argument is only valid during the call. If it panics, the command is denied.
 type Authorizer interface {
-	Authorize(*Asked) Answer
+	Authorize(*AuthorizationRequest) Decision
 }
 
-// Asked is the question for an Authorizer.
-type Asked struct {
+// AuthorizationRequest is what an Authorizer decides on.
+type AuthorizationRequest struct {
 	// Principal is the verified sender; the zero value if the command was not signed.
 	Principal principal.Principal
 	// Command is the command's type, such as "order.v1.PayOrder".
@@ -38,8 +38,8 @@ type Asked struct {
 	Backdated bool
 }
 
-// Answer is the answer of an Authorizer. The zero value denies.
-type Answer struct {
+// Decision is the result of an Authorizer. The zero value denies.
+type Decision struct {
 	Allowed bool
 	// Policy is the ID of the policy that decided. It is for the audit log; callers do not see it.
 	Policy string
@@ -158,16 +158,16 @@ func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any
 }
 
 // ask calls the Authorizer. If it panics, or the aggregate does, the command is denied.
-func (s *step) ask(p *partition, c *event.Command, who principal.Principal, body any, l *loaded) (a Answer) {
+func (s *step) ask(p *partition, c *event.Command, who principal.Principal, body any, l *loaded) (a Decision) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if s.panicked != nil {
 				s.panicked(p, c, "", reason, debug.Stack())
 			}
-			a = Answer{}
+			a = Decision{}
 		}
 	}()
-	return s.who.authorize.Authorize(&Asked{Principal: who, Command: c.Type, Aggregate: p.typ.Name, Stream: c.Stream, Exists: l.Version > 0,
+	return s.who.authorize.Authorize(&AuthorizationRequest{Principal: who, Command: c.Type, Aggregate: p.typ.Name, Stream: c.Stream, Exists: l.Version > 0,
 		Attributes: p.typ.Attributes(l.State), Owner: p.typ.Owner(body), Backdated: !c.Time.IsZero()})
 }
 

@@ -21,31 +21,31 @@ import (
 // rules is an Authorizer whose answer can be changed, and that records its questions.
 type rules struct {
 	mu    sync.Mutex
-	may   func(*Asked) Answer
-	asked []Asked
+	may   func(*AuthorizationRequest) Decision
+	asked []AuthorizationRequest
 }
 
-func (r *rules) Authorize(a *Asked) Answer {
+func (r *rules) Authorize(a *AuthorizationRequest) Decision {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.asked = append(r.asked, *a)
 	return r.may(a)
 }
 
-func (r *rules) become(may func(*Asked) Answer) {
+func (r *rules) become(may func(*AuthorizationRequest) Decision) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.may = may
 }
 
-func (r *rules) all() []Asked {
+func (r *rules) all() []AuthorizationRequest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return append([]Asked(nil), r.asked...)
+	return append([]AuthorizationRequest(nil), r.asked...)
 }
 
-func everything(*Asked) Answer { return Answer{Allowed: true, Policy: "all"} }
-func nothing(*Asked) Answer    { return Answer{Policy: "none-at-all"} }
+func everything(*AuthorizationRequest) Decision { return Decision{Allowed: true, Policy: "all"} }
+func nothing(*AuthorizationRequest) Decision    { return Decision{Policy: "none-at-all"} }
 
 func keyring(t testing.TB, keys secret.Keys) *principal.Keyring {
 	t.Helper()
@@ -76,8 +76,8 @@ func signed(t testing.TB, k *principal.Keyring, who principal.Principal, at time
 
 func TestDeniedLeavesNoEvent(t *testing.T) {
 	l := newLab(t, 1)
-	r := &rules{may: func(a *Asked) Answer {
-		return Answer{Allowed: a.Command == "account.v1.deposit", Policy: "deposits-only"}
+	r := &rules{may: func(a *AuthorizationRequest) Decision {
+		return Decision{Allowed: a.Command == "account.v1.deposit", Policy: "deposits-only"}
 	}}
 	told := make(chan Denial, 10)
 	var log bytes.Buffer
@@ -170,7 +170,9 @@ func TestThePermissionCheckIsTheThirdStep(t *testing.T) {
 // changed it.
 func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 	l := newLab(t, 1)
-	r := &rules{may: func(a *Asked) Answer { return Answer{Allowed: a.Attributes["balance"].(int64) < 5, Policy: "poor"} }}
+	r := &rules{may: func(a *AuthorizationRequest) Decision {
+		return Decision{Allowed: a.Attributes["balance"].(int64) < 5, Policy: "poor"}
+	}}
 	p := l.publisher()
 	for _, c := range []event.Command{command("alice", "deposit"), command("alice", "deposit")} {
 		c.Time = time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -197,7 +199,7 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 	if len(all) != 3 {
 		t.Fatalf("asked %d times", len(all))
 	}
-	want := []Asked{
+	want := []AuthorizationRequest{
 		{Command: "account.v1.deposit", Aggregate: "account", Stream: "alice", Attributes: map[string]any{"balance": int64(0)}, Owner: "bea", Backdated: true},
 		{Command: "account.v1.deposit", Aggregate: "account", Stream: "alice", Attributes: map[string]any{"balance": int64(5)}, Owner: "bea", Backdated: true, Exists: true},
 		{Command: "account.v1.deposit", Aggregate: "account", Stream: "alice", Attributes: map[string]any{"balance": int64(5)}, Exists: true},
@@ -232,7 +234,9 @@ func TestAQueuedCommandIsJudgedWhenItIsDecided(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.become(func(a *Asked) Answer { return Answer{Allowed: a.Principal.ID != "ada", Policy: "not-ada"} })
+	r.become(func(a *AuthorizationRequest) Decision {
+		return Decision{Allowed: a.Principal.ID != "ada", Policy: "not-ada"}
+	})
 	l.process(cfg)
 	if o := <-answer; o.Kind != event.Denied || o.Principal != "user:ada" {
 		t.Errorf("%+v", o)
@@ -366,7 +370,7 @@ func TestAnAuthorizerThatPanicsDenies(t *testing.T) {
 	l := newLab(t, 1)
 	panicked := make(chan string, 1)
 	l.process(func(c *Config) {
-		c.Authorize = &rules{may: func(*Asked) Answer { panic("out of order") }}
+		c.Authorize = &rules{may: func(*AuthorizationRequest) Decision { panic("out of order") }}
 		c.Hooks.Panicked = func(aggregate string) { panicked <- aggregate }
 	})
 	if o := l.do(l.publisher(), command("alice", "deposit"), amount(5)); o.Kind != event.Denied || o.Code != producer.CodePermissionDenied {

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 func TestCommandBecomesEventsAndOutcome(t *testing.T) {
@@ -192,28 +193,29 @@ func TestExpectedVersion(t *testing.T) {
 	}
 }
 
-// toFirstPartition makes a client partition by another rule.
-type toFirstPartition struct{}
-
-func (toFirstPartition) OnProduceRecordBuffered(r *kgo.Record) { r.Partition = 0 }
-
+// A client may partition by another rule.
 func TestWrongPartitionIsRefused(t *testing.T) {
 	l := newLab(t, 4)
 	l.process()
-	p := l.publisher(func(c *producer.PublisherConfig) {
-		c.Kafka = append(slices.Clip(c.Kafka), kgo.WithHooks(toFirstPartition{}))
-	})
-	var o event.Outcome
-	for _, id := range []string{"a", "b", "c", "d", "e", "f"} { // not all of them belong on partition 0
-		if o = l.do(p, command(id, "deposit"), amount(1)); o.Kind == event.Invalid {
-			break
-		}
+	cl, err := kgo.NewClient(append(slices.Clip(l.kafka), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ConsumeTopics(accountTopics.Outcomes), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if o.Kind != event.Invalid || o.Code != producer.CodeWrongPartition {
-		t.Fatalf("%+v", o)
+	defer cl.Close()
+	ctx := l.context(30 * time.Second)
+	if err := cl.ProduceSync(ctx, &kgo.Record{Topic: accountTopics.Commands, Partition: (topology.PartitionOf(event.StreamID("a"), 4) + 1) % 4, Key: []byte("a"), Value: amount(1),
+		Headers: []kgo.RecordHeader{{Key: "ce_id", Value: []byte("astray")}, {Key: "ce_type", Value: []byte("account.v1.deposit")}}}).FirstErr(); err != nil {
+		t.Fatal(err)
 	}
-	p = l.publisher()
-	if got := l.do(p, command(string(o.Stream), "deposit"), amount(1)); got.Kind != event.Accepted || got.Version != 1 {
+	outcomes := cl.PollRecords(ctx, 1).Records()
+	if len(outcomes) == 0 {
+		t.Fatal("there is no outcome")
+	}
+	if o, err := record.ParseOutcome(outcomes[0], "account", nil); err != nil || o.Kind != event.Invalid || o.Code != producer.CodeWrongPartition {
+		t.Fatalf("%+v, %v", o, err)
+	}
+	if got := l.do(l.publisher(), command("a", "deposit"), amount(1)); got.Kind != event.Accepted || got.Version != 1 {
 		t.Fatalf("%+v", got)
 	}
 }

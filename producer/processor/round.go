@@ -36,7 +36,7 @@ const (
 // markerKey is the key of a partition's marker. A stream ID cannot begin with '!'.
 const markerKey = "!checkpoint"
 
-// round is the state of a partition's checkpoint rounds.
+// round is the state of a partition's snapshot rounds.
 type round struct {
 	// last is when the last round began, stepped when it last advanced. After a step has failed, the round waits until
 	// retry.
@@ -71,7 +71,7 @@ func (p *partition) due(now time.Time) bool {
 	return p.round.marker != nil || p.unsaved() >= p.limits.roundEvents || p.unsaved() > 0 && now.Sub(p.round.last) >= p.limits.roundAge
 }
 
-// nextRound returns the partition whose checkpoint round has waited longest, if there is one, and how long the worker may
+// nextRound returns the partition whose snapshot round has waited longest, if there is one, and how long the worker may
 // wait for commands until a round is due. While the process rebuilds stores, rounds wait.
 func (w *worker) nextRound(now time.Time) (next *owned, within time.Duration) {
 	within = time.Minute
@@ -110,7 +110,7 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("checkpoint round of %s: %w", p, err)
+			err = fmt.Errorf("snapshot round of %s: %w", p, err)
 		}
 	}()
 	r, step := &p.round, &p.over.round

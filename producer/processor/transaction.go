@@ -36,7 +36,7 @@ type transaction struct {
 	failure           atomic.Pointer[error]
 	touched           []*owned
 	outcomes          []decided
-	rejectedReactions []refusedReaction
+	rejectedReactions []rejectedReaction
 	denials           []Denial
 }
 
@@ -183,7 +183,7 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 			return fmt.Errorf("decide %s/%d@%d: %w", f.Topic, f.Partition, r.Offset, err)
 		}
 		t.outcomes = append(t.outcomes, decided{o.part.typ.Name, out.Kind, out.Replayed})
-		if u, ok := refusedReactionOf(&w.step.scratch.command, &out); ok {
+		if u, ok := rejectedReactionOf(&w.step.scratch.command, &out); ok {
 			t.rejectedReactions = append(t.rejectedReactions, u)
 		}
 		if out.Kind == event.Denied {
@@ -260,7 +260,7 @@ func (t *transaction) measure(took time.Duration, committed bool) {
 	}
 }
 
-// snapshots advances the partition's checkpoint round in a transaction of its own. An error means that the session can
+// snapshots advances the partition's snapshot round in a transaction of its own. An error means that the session can
 // no longer be used.
 func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSession, o *owned) error {
 	w.enter()
@@ -297,7 +297,7 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 			w.restoreAgain(life, sess.Client(), o)
 		}
 		if why := t.failure.Load(); why != nil && err == nil {
-			w.log.Warn("a checkpoint round was interrupted; it goes on later", "partition", o.part.String(), "error", *why)
+			w.log.Warn("a snapshot round was interrupted; it goes on later", "partition", o.part.String(), "error", *why)
 		}
 		return err
 	}

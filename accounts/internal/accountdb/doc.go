@@ -1,5 +1,5 @@
 // Package accountdb keeps users, their sessions and the sources of their logins as rows in PostgreSQL, and lets the deciders
-// of domain/accounts decide about them. One command is one transaction on one row: lock it, read the clock, decide, store.
+// of accounts/internal/domain decide about them. One command is one transaction on one row: lock it, read the clock, decide, store.
 // Nothing else may happen inside, above all no hashing of passwords.
 //
 // Other tables are written in the same transactions: audit has who changed what, and outbox the changes that Kafka does not

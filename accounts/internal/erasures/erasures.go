@@ -28,7 +28,7 @@ func Projection(names pgschema.Names) postgres.Projection {
 	if err != nil {
 		panic(err) // the name is a constant
 	}
-	model := postgres.Spec{Name: Name, Shape: 1, Migrations: files, On: []postgres.Handler{
+	model := postgres.Spec{Name: Name, SchemaVersion: 1, Migrations: files, On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
 			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`, string(e.Stream), body.GetRecordedAt().AsTime())
 			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id) DELETE FROM {accounts}.sessions WHERE EXISTS (SELECT FROM back)`), string(e.Stream))

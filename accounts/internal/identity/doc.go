@@ -1,7 +1,7 @@
 // Package identity lets users register, log in with one or two factors, and manage their account and sessions.
 // Administrators manage users. Its Service is an http.Handler for the paths in Paths, to be mounted beside the API.
 //
-// Users, sessions and the sources of logins are rows in PostgreSQL (internal/accounts), and their deciders make every
+// Users, sessions and the sources of logins are rows in PostgreSQL (accounts/internal/accountdb), and their deciders make every
 // decision that must be made once. Passwords are verified here. An attempt to authenticate has four steps:
 //
 //	take a place for hashing                  so that strangers write no faster than passwords are hashed

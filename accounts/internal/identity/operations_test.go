@@ -20,7 +20,7 @@ func TestOperationsAreTheRoutes(t *testing.T) {
 	ids := map[string]bool{}
 	for _, o := range identity.Operations() {
 		described = append(described, o.Method+" "+o.Path)
-		if ids[o.ID] || o.Summary == "" || o.Tag == "" || o.Status == 0 || (o.Answer == nil) != (o.Status == http.StatusNoContent) {
+		if ids[o.ID] || o.Summary == "" || o.Tag == "" || o.Status == 0 || (o.Response == nil) != (o.Status == http.StatusNoContent) {
 			t.Errorf("%+v: its ID is not unique, or something is missing", o)
 		}
 		ids[o.ID] = true
@@ -73,7 +73,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		if strings.HasPrefix(o.Path, "/v1/users") {
 			c = admin
 		}
-		want, err := json.Marshal(o.Answer)
+		want, err := json.Marshal(o.Response)
 		must(t, err)
 		var fields map[string]any
 		must(t, json.Unmarshal(want, &fields))

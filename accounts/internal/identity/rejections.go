@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// The codes of rejections that are handled here. The packages below domain/accounts document them, and internal/accounts.
+// The codes of rejections that are handled here. The packages below accounts/internal/domain document them, and accounts/internal/accountdb.
 const (
 	codeTooManyAttempts   = "too_many_attempts"
 	codeUserNotFound      = "user_not_found"

@@ -1,6 +1,6 @@
 // Package user is the aggregate of users as Kafka knows them: their IDs and roles, never personal data, so that reactors
 // and read models can follow who registers, gets other roles, or is erased. The accounts are rows in PostgreSQL, decided
-// by domain/accounts/user; the role identity records their changes here.
+// by accounts/internal/domain/user; the role identity records their changes here.
 //
 //	                     no user         registered                              erased
 //	RecordUser           UserRegistered  UserChanged; − with the same roles      −

@@ -64,7 +64,7 @@ func (c *Console) find(p *call) error {
 		if a.Listed && slices.ContainsFunc(a.Filters, func(f filter) bool { return f.Name == "q" }) {
 			parts = append(parts, func(p *call) error {
 				l := newList(a)
-				l.Asked.Set("q", text)
+				l.Values.Set("q", text)
 				err := optional(p.get("/v1/"+a.Plural+"?"+url.Values{"q": {text}, "limit": {"5"}}.Encode(), &l.listAnswer))
 				l.fill()
 				lists[i] = l

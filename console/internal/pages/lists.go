@@ -17,8 +17,8 @@ type listData struct {
 	Aggregate *aggregate
 	Problem   *problem // with the value of a filter
 	table
-	Asked url.Values
-	Next  string
+	Values url.Values
+	Next   string
 	listAnswer
 }
 
@@ -74,18 +74,20 @@ const maxColumns = 6
 
 // With returns the address of the list with another value for one of its filters. An empty value removes the filter.
 func (d *listData) With(name, value string) string {
-	q := maps.Clone(d.Asked)
-	if q.Set(name, value); value == "" || d.Asked.Get(name) == value { // the same value again removes it, too
+	q := maps.Clone(d.Values)
+	if q.Set(name, value); value == "" || d.Values.Get(name) == value { // the same value again removes it, too
 		q.Del(name)
 	}
 	return strings.TrimSuffix(Root+"/lists/"+url.PathEscape(d.Aggregate.Name)+"?"+q.Encode(), "?")
 }
 
 // Narrowed reports whether the list is filtered or sorted by more than words.
-func (d *listData) Narrowed() bool { return len(d.Asked) > 1 || len(d.Asked) == 1 && !d.Asked.Has("q") }
+func (d *listData) Narrowed() bool {
+	return len(d.Values) > 1 || len(d.Values) == 1 && !d.Values.Has("q")
+}
 
 func newList(a *aggregate) *listData {
-	return &listData{Title: title(a.Plural), Aggregate: a, Asked: url.Values{}}
+	return &listData{Title: title(a.Plural), Aggregate: a, Values: url.Values{}}
 }
 
 // title begins a name with a capital letter.
@@ -116,10 +118,10 @@ func (c *Console) list(p *call) error {
 	d := newList(a)
 	for _, f := range a.Filters {
 		if v := strings.TrimSpace(p.r.URL.Query().Get(f.Name)); v != "" {
-			d.Asked.Set(f.Name, v)
+			d.Values.Set(f.Name, v)
 		}
 	}
-	ask := maps.Clone(d.Asked)
+	ask := maps.Clone(d.Values)
 	ask.Set("limit", "50")
 	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
 		ask.Set("cursor", cursor)

@@ -19,7 +19,7 @@ import (
 type queryData struct {
 	question
 	Problem *problem // with the value of a parameter
-	Asked   url.Values
+	Values  url.Values
 	table
 	// Charts show the numbers of rows that have a date or a name.
 	Charts []chart
@@ -42,14 +42,14 @@ func (c *Console) query(p *call) error {
 	if i < 0 {
 		return notFound("This query does not exist.")
 	}
-	d := &queryData{question: known.Queries[i], Asked: url.Values{}}
+	d := &queryData{question: known.Queries[i], Values: url.Values{}}
 	for _, f := range d.Params {
 		if v := strings.TrimSpace(p.r.URL.Query().Get(f.Name)); v != "" {
-			d.Asked.Set(f.Name, v)
+			d.Values.Set(f.Name, v)
 		}
 	}
 	var answer map[string]json.RawMessage
-	err = p.get(strings.TrimSuffix("/v1/"+d.Name+"?"+d.Asked.Encode(), "?"), &answer)
+	err = p.get(strings.TrimSuffix("/v1/"+d.Name+"?"+d.Values.Encode(), "?"), &answer)
 	shown := page{Title: d.Name, Active: "home", Data: d}
 	if errors.As(err, &d.Problem) && d.Problem.Status == http.StatusBadRequest {
 		shown.Status, err = d.Problem.Status, nil

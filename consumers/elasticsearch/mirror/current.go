@@ -19,11 +19,11 @@ import (
 const tolerated = 10_000
 
 // usable finds the index of the active version, and its positions. There is none if the index is still being filled, is far behind
-// the rows, or was made of rows of another shape.
+// the rows, or was made of rows of another schema version.
 const usable = `WITH active AS (SELECT v.* FROM {meta}.projections p JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
 	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i WHERE (i.projection, i.version) = (x.projection, x.version))
 	FROM %s, active AS rows, active AS x
-	WHERE filled AND rows.projection = $1 AND x.projection = $2 AND x.shape = rows.shape + $3 AND NOT EXISTS (
+	WHERE filled AND rows.projection = $1 AND x.projection = $2 AND x.schema_version = rows.schema_version + $3 AND NOT EXISTS (
 		SELECT FROM {meta}.checkpoints r LEFT JOIN {meta}.checkpoints i
 			ON i.projection = x.projection AND i.version = x.version AND (i.aggregate, i.source, i.partition) = (r.aggregate, r.source, r.partition)
 		WHERE r.projection = rows.projection AND r.version = rows.version AND r.next_offset > coalesce(i.next_offset, 0) + $4)`

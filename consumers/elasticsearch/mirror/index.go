@@ -37,9 +37,9 @@ func (x Index) Projection() postgres.Projection {
 // Name returns the name of the collection, with "_search" at its end.
 func (x Index) Name() string { return x.Collection.Name() + postgres.Mirror }
 
-// Shape returns that of the rows, raised when the documents change.
-func (x Index) Shape() int {
-	return elastic.Definition + states.Model{Collection: x.Collection}.Shape()
+// SchemaVersion returns that of the rows, raised when the documents change.
+func (x Index) SchemaVersion() int {
+	return elastic.Definition + states.Model{Collection: x.Collection}.SchemaVersion()
 }
 
 // Declares returns the fields that documents have.

@@ -124,7 +124,7 @@ func applied(t *testing.T, s *searchtest.Side, events ...event.Recorded) bool {
 	return err == nil
 }
 
-// The index waits until the rows include an event, and until they have this program's shape.
+// The index waits until the rows include an event, and until they have this program's schema version.
 func TestRowsComeFirst(t *testing.T) {
 	s, server := open(t)
 	e := s.Event("a", 1, blue("ada"))
@@ -134,17 +134,17 @@ func TestRowsComeFirst(t *testing.T) {
 	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)); err != nil {
 		t.Fatal(err)
 	}
-	shape := func(change string) {
+	schemaVersion := func(change string) {
 		t.Helper()
-		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.versions SET shape = shape `+change+` WHERE projection = 'lab_tests'`); err != nil {
+		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.versions SET schema_version = schema_version `+change+` WHERE projection = 'lab_tests'`); err != nil {
 			t.Fatal(err)
 		}
 	}
-	shape("- 1")
+	schemaVersion("- 1")
 	if applied(t, s, e) || server.Bulks() > 0 {
 		t.Errorf("the index was filled from rows of an earlier program, with %d requests", server.Bulks())
 	}
-	shape("+ 1")
+	schemaVersion("+ 1")
 	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, e)); err != nil {
 		t.Error(err)
 	}
@@ -181,7 +181,7 @@ func TestParkedRows(t *testing.T) {
 		t.Helper()
 		b := searchtest.Batch(to, second, third)
 		b.Events = b.Events[1:]
-		b.Park = []runner.Pointer{{Stream: "a", Offset: second.Offset, Reason: reason, Attempts: 1, ParkedAt: time.Now()}}
+		b.Park = []runner.DeadLetter{{Stream: "a", Offset: second.Offset, Reason: reason, Attempts: 1, ParkedAt: time.Now()}}
 		if err := to.Apply(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}

@@ -90,8 +90,8 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 	}{
 		{"it is far behind", set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE projection = 'lab_tests'`),
 			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE projection = 'lab_tests'`)},
-		{"it has documents of other rows", set(`UPDATE cqrsflow_meta.versions SET shape = shape + 1 WHERE projection = 'lab_tests'`),
-			set(`UPDATE cqrsflow_meta.versions SET shape = shape - 1 WHERE projection = 'lab_tests'`)},
+		{"it has documents of other rows", set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version + 1 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version - 1 WHERE projection = 'lab_tests'`)},
 		{"a part of it does not answer", func() { server.Search(func(string) string { return `{"_shards":{"failed":1}}` }) }, func() {}},
 		{"it was deleted", func() { must(t, s.Index.Client.Delete(t.Context(), server.Names()[0])) }, func() {}},
 		{"nothing answers", server.Stop, func() {}},

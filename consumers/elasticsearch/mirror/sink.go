@@ -55,7 +55,7 @@ type session struct {
 const rowIsParked = "its row is parked, and has to be updated first"
 
 // Parked implements runner.Session. Streams that were parked because of their rows are retried once these are up to date.
-func (s session) Parked(ctx context.Context) ([]runner.Pointer, error) {
+func (s session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
 	all, err := s.Session.Parked(ctx)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (s session) current(ctx context.Context) error {
 }
 
 // await returns runner.ErrHeld until the rows include the batch's events, and refuses those that they have parked. Rows of an
-// earlier shape than this program's would leave old documents in a new index, and so would rows that are being replaced. It
+// earlier schema version than this program's would leave old documents in a new index, and so would rows that are being replaced. It
 // reports whether searches use the index.
 func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err error) {
 	rows := states.Model{Collection: s.index.Collection}
@@ -150,12 +150,12 @@ func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err
 	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
 			JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
 			JOIN {meta}.versions v ON v.projection = c.projection AND v.version = c.version
-			WHERE c.projection = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3 AND c.topic_id = $4 AND c.next_offset > $5 AND v.shape >= $6)
+			WHERE c.projection = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3 AND c.topic_id = $4 AND c.next_offset > $5 AND v.schema_version >= $6)
 		AND NOT EXISTS (SELECT FROM {meta}.versions v JOIN {meta}.versions x ON x.state = v.state
 			WHERE v.state = 'building' AND v.projection = $1 AND x.projection = $7 AND x.version = $8),
 		EXISTS (SELECT FROM {meta}.parked WHERE projection = $1 AND partition = $3),
 		EXISTS (SELECT FROM `+s.table+` WHERE filled)`,
-		rows.Name(), b.Partition.Aggregate, b.Partition.Number, b.To.TopicID, b.Events[len(b.Events)-1].Offset, rows.Shape(), s.index.Name(), s.version).Scan(&there, &parked, &searched)
+		rows.Name(), b.Partition.Aggregate, b.Partition.Number, b.To.TopicID, b.Events[len(b.Events)-1].Offset, rows.SchemaVersion(), s.index.Name(), s.version).Scan(&there, &parked, &searched)
 	switch {
 	case err != nil:
 		return false, s.failed(ctx, "look for the rows", err)

@@ -34,8 +34,8 @@ func Projection() postgres.Projection {
 // Name returns "history".
 func (Model) Name() string { return "history" }
 
-// Shape returns 5.
-func (Model) Shape() int { return 5 }
+// SchemaVersion returns 5.
+func (Model) SchemaVersion() int { return 5 }
 
 // Migrations returns the migrations that create the tables.
 func (Model) Migrations() fs.FS {

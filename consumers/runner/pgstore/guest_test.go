@@ -113,7 +113,7 @@ func TestRollback(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	apply(t, s, batch(5, 9, ev("c", 1, "three")))
-	if _, err := versions(t, store, words{shape: 2}).Rollback(t.Context()); !errors.Is(err, event.ErrInvalid) {
+	if _, err := versions(t, store, words{schemaVersion: 2}).Rollback(t.Context()); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("by a program that could not feed it: %v", err)
 	}
 	back := func() {

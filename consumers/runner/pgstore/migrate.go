@@ -28,7 +28,7 @@ const migrationLock = 0x6371727366 // "cqrsf"
 
 // Migrate creates or updates the tables of the sinks and of the read models, and the views that readers use. If
 // another process is migrating, Migrate waits for it. A projection's first version is active immediately. If the
-// active version's shape is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
+// active version's schema version is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
 // until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be
 // reached, and event.ErrConfig if a schema or view that is needed belongs to somebody else.
 func Migrate(ctx context.Context, cfg Config, models ...postgres.ReadModel) error {
@@ -78,7 +78,7 @@ func migrating(ctx context.Context, cfg *pgxpool.Config, f func(*pgx.Conn) error
 	return f(conn)
 }
 
-// migrateModel updates the tables and views of the active version, if it has this program's shape. For a version that
+// migrateModel updates the tables and views of the active version, if it has this program's schema version. For a version that
 // is being built, Versions.Prepare does so.
 func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel) error {
 	versions, err := s.register(ctx, conn, m)
@@ -86,7 +86,7 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 		return fmt.Errorf("versions of %s: %w", m.Name(), err)
 	}
 	for _, v := range versions {
-		if v.Shape != m.Shape() || v.State != rebuild.Active {
+		if v.SchemaVersion != m.SchemaVersion() || v.State != rebuild.Active {
 			continue
 		}
 		changed, err := s.makeTables(ctx, conn, cfg, m, v.Number)
@@ -159,8 +159,8 @@ func (s catalog) index(ctx context.Context, conn *pgx.Conn, m postgres.Indexed, 
 	return nil
 }
 
-// register records a projection's first version as the active one. If this program has a later shape, register
-// requests a version of that shape, and drops one of an earlier shape that is still being built.
+// register records a projection's first version as the active one. If this program has a later schema version, register
+// requests a version of that schema version, and drops one of an earlier schema version that is still being built.
 func (s catalog) register(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel) (versions []rebuild.Version, err error) {
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.projections (projection, active_version, last_version) VALUES ($1, 1, 1)
@@ -169,8 +169,8 @@ func (s catalog) register(ctx context.Context, conn *pgx.Conn, m postgres.ReadMo
 			return err
 		}
 		if tag.RowsAffected() > 0 {
-			if _, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.versions (projection, version, shape, state, switched_at)
-				VALUES ($1, 1, $2, 'active', now())`), m.Name(), m.Shape()); err != nil {
+			if _, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.versions (projection, version, schema_version, state, switched_at)
+				VALUES ($1, 1, $2, 'active', now())`), m.Name(), m.SchemaVersion()); err != nil {
 				return err
 			}
 			if err := s.Names.Drop(ctx, tx, s.Version(m.Name(), 1)); err != nil {
@@ -182,7 +182,7 @@ func (s catalog) register(ctx context.Context, conn *pgx.Conn, m postgres.ReadMo
 		}
 		active, _ := rebuild.Of(versions, rebuild.Active)
 		building, there := rebuild.Of(versions, rebuild.Building)
-		if active.Shape >= m.Shape() || there && building.Shape >= m.Shape() {
+		if active.SchemaVersion >= m.SchemaVersion() || there && building.SchemaVersion >= m.SchemaVersion() {
 			return nil
 		}
 		if there {
@@ -190,7 +190,7 @@ func (s catalog) register(ctx context.Context, conn *pgx.Conn, m postgres.ReadMo
 				return err
 			}
 		}
-		if _, err := s.begun(ctx, tx, m.Name(), m.Shape(), rebuild.Building); err != nil {
+		if _, err := s.begun(ctx, tx, m.Name(), m.SchemaVersion(), rebuild.Building); err != nil {
 			return err
 		}
 		versions, err = s.versionsOf(ctx, tx, m)

@@ -19,13 +19,13 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // words is a read model that stores the bodies of events in a text column, which refuses "bad".
 type words struct {
-	shape  int
-	before func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
+	schemaVersion int
+	before        func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 }
 
 func (w words) Name() string { return "words" }
 
-func (w words) Shape() int { return max(1, w.shape) }
+func (w words) SchemaVersion() int { return max(1, w.schemaVersion) }
 
 func (w words) Migrations() fs.FS {
 	return fstest.MapFS{"00001_words.sql": {Data: []byte(`-- +goose Up

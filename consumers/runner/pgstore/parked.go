@@ -25,7 +25,7 @@ type ParkedEvent struct {
 	Aggregate  string
 	Source     runner.Source
 	Partition  int32
-	runner.Pointer
+	runner.DeadLetter
 }
 
 const selected = ` WHERE ($1 = '' OR projection = $1) AND ($2 = 0 OR version = $2) AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`

@@ -15,7 +15,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	s := session(t, sink)
 	now := time.Now()
 	b := batch(0, 50)
-	b.Park = []runner.Pointer{
+	b.Park = []runner.DeadLetter{
 		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, ParkedAt: now},
 		{Stream: "a", Offset: 7, Reason: "behind", ParkedAt: now},
 		{Stream: "b", Offset: 9, Reason: "no", Attempts: 1, ParkedAt: now},
@@ -47,8 +47,8 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	if err != nil || len(streams) != 1 || streams[0].Stream != "a" || streams[0].Events != 2 || streams[0].Reason != "no" || streams[0].All != 2 || streams[0].Retry {
 		t.Errorf("streams: %+v, %v", streams, err)
 	}
-	if standing, err := store.Standing(t.Context()); err != nil || len(standing) != 1 || standing[0] != (pgstore.Standing{Projection: "words", Version: 1, State: "active", Aggregate: "order", Source: runner.Events, Partition: 3, Next: 50}) {
-		t.Errorf("standing: %+v, %v", standing, err)
+	if progress, err := store.Progress(t.Context()); err != nil || len(progress) != 1 || progress[0] != (pgstore.Progress{Projection: "words", Version: 1, State: "active", Aggregate: "order", Source: runner.Events, Partition: 3, Next: 50}) {
+		t.Errorf("standing: %+v, %v", progress, err)
 	}
 	if n, err := store.Retry(t.Context(), pgstore.Selection{Projection: "words", Stream: "b"}); err != nil || n != 1 {
 		t.Errorf("retry: %d, %v", n, err)

@@ -29,9 +29,9 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 			return fmt.Errorf("%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`", event.ErrInvalid, building.Number, name, name)
 		case !kept:
 			return fmt.Errorf("%w: %s has no retired version to go back to; one is kept until it is dropped, or the next rebuild begins", event.ErrNotFound, name)
-		case old.Shape != v.model.Shape():
-			return fmt.Errorf("%w: version %d of %s has shape %d, and this program fills shape %d: deploy the release that built it, and run this again",
-				event.ErrInvalid, old.Number, name, old.Shape, v.model.Shape())
+		case old.SchemaVersion != v.model.SchemaVersion():
+			return fmt.Errorf("%w: version %d of %s has schema version %d, and this program fills schema version %d: deploy the release that built it, and run this again",
+				event.ErrInvalid, old.Number, name, old.SchemaVersion, v.model.SchemaVersion())
 		case old.Made == "":
 			return fmt.Errorf("%w: tables of version %d of %s were deleted", event.ErrNotFound, old.Number, name)
 		}

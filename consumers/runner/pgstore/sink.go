@@ -95,7 +95,7 @@ func (s *session) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, 
 func (s *session) Close() error { return nil }
 
 // Parked returns the partition's pointers, including those of dropped events.
-func (s *session) Parked(ctx context.Context) ([]runner.Pointer, error) {
+func (s *session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
 	rows, _ := s.sink.store.pool.Query(ctx, `
 		SELECT stream, "offset", reason, attempts, parked_at, retry, false FROM {meta}.parked
 		WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
@@ -103,8 +103,8 @@ func (s *session) Parked(ctx context.Context) ([]runner.Pointer, error) {
 		SELECT stream, "offset", reason, attempts, dropped_at, false, true FROM {meta}.dropped
 		WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 		ORDER BY 2`, s.key()...)
-	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.Pointer, error) {
-		var p runner.Pointer
+	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.DeadLetter, error) {
+		var p runner.DeadLetter
 		err := row.Scan(&p.Stream, &p.Offset, &p.Reason, &p.Attempts, &p.ParkedAt, &p.Retry, &p.Dropped)
 		return p, err
 	})
@@ -270,7 +270,7 @@ func began(row pgx.Row) error {
 	return nil
 }
 
-func (s catalog) queuePark(q *pgx.Batch, key []any, pointers []runner.Pointer) {
+func (s catalog) queuePark(q *pgx.Batch, key []any, pointers []runner.DeadLetter) {
 	n := len(pointers)
 	offsets, streams, reasons := make([]int64, n), make([]string, n), make([]string, n)
 	attempts, retries, times := make([]int32, n), make([]bool, n), make([]time.Time, n)

@@ -107,7 +107,7 @@ func TestZombiesDrainFailsWhole(t *testing.T) {
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	b := batch(0, 5)
-	b.Park = []runner.Pointer{{Stream: "a", Offset: 3, Reason: "bad\x00", Attempts: 1, ParkedAt: time.Now()}}
+	b.Park = []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "bad\x00", Attempts: 1, ParkedAt: time.Now()}}
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func TestPointersAreStoredWithTheBatch(t *testing.T) {
 	s := session(t, sink)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	b := batch(0, 5)
-	b.Park = []runner.Pointer{
+	b.Park = []runner.DeadLetter{
 		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, ParkedAt: at},
 		{Stream: "a", Offset: 4, Reason: "behind", ParkedAt: at, Retry: true},
 	}
@@ -140,7 +140,7 @@ func TestPointersAreStoredWithTheBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := batch(5, 5)
-	again.Park = []runner.Pointer{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
+	again.Park = []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
 	again.Unpark = []int64{4}
 	if err := s.Apply(t.Context(), again); err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestPointersAreStoredWithTheBatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []runner.Pointer{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
+	want := []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(0)); diff != "" {
 		t.Error(diff)
 	}

@@ -22,7 +22,7 @@ import (
 
 // waiting is a read model that is specified by statements.
 var waiting = postgres.Spec{
-	Name: "waiting", Shape: 1,
+	Name: "waiting", SchemaVersion: 1,
 	Migrations: fstest.MapFS{"00001_waiting.sql": {Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text PRIMARY KEY, customer text CHECK (customer <> 'bad'), events int DEFAULT 1, units int);")}},
 	On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderPlaced) {
@@ -83,20 +83,20 @@ func TestSpec(t *testing.T) {
 // spaces have changed.
 func TestSpecsTablesHaveChanged(t *testing.T) {
 	url := pgtest.URL(t)
-	with := func(shape int, files ...string) error {
+	with := func(schemaVersion int, files ...string) error {
 		m := waiting
 		of := fstest.MapFS{}
 		for i, text := range files {
 			of[fmt.Sprintf("%05d_waiting.sql", i+1)] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + text)}
 		}
-		m.Shape, m.Migrations = shape, of
+		m.SchemaVersion, m.Migrations = schemaVersion, of
 		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, m.Model())
 	}
 	const table, index = "CREATE TABLE waiting (id text);", "CREATE INDEX ON waiting (id);"
 	for _, tc := range []struct {
-		shape int
-		files []string
-		fails bool
+		schemaVersion int
+		files         []string
+		fails         bool
 	}{
 		{1, []string{table}, false},
 		{1, []string{"-- Another comment.\n\n  CREATE TABLE   waiting (id text);"}, false},
@@ -106,8 +106,8 @@ func TestSpecsTablesHaveChanged(t *testing.T) {
 		{1, []string{table, "CREATE UNIQUE INDEX ON waiting (id);"}, true},
 		{2, []string{"CREATE TABLE waiting (id uuid);"}, false},
 	} {
-		if err := with(tc.shape, tc.files...); (err != nil) != tc.fails || err != nil && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "raise its Shape")) {
-			t.Errorf("shape %d with %q: %v", tc.shape, tc.files, err)
+		if err := with(tc.schemaVersion, tc.files...); (err != nil) != tc.fails || err != nil && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "raise its SchemaVersion")) {
+			t.Errorf("schema version %d with %q: %v", tc.schemaVersion, tc.files, err)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 		if !caught {
 			return errBehind
 		}
-		if m, ok := v.model.(postgres.Lasting); ok && old.Shape == building.Shape {
+		if m, ok := v.model.(postgres.Lasting); ok && old.SchemaVersion == building.SchemaVersion {
 			if err := v.inherit(ctx, tx, m, old.Number, version); err != nil {
 				return err
 			}
@@ -125,12 +125,12 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 // will do if it was requested after this version, because it has waited for it.
 func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int) error {
 	mirror := v.model.Name() + postgres.Mirror
-	var shape int // changes with that of the rows
-	err := tx.QueryRow(ctx, v.store.SQL(`SELECT m.shape - o.shape + n.shape FROM {meta}.projections p
+	var schemaVersion int // changes with that of the rows
+	err := tx.QueryRow(ctx, v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.projections p
 		JOIN {meta}.versions m ON m.projection = p.projection AND m.version = p.active_version
 		JOIN {meta}.versions o ON o.projection = $2 AND o.version = $3
 		JOIN {meta}.versions n ON n.projection = $2 AND n.version = $4
-		WHERE p.projection = $1 FOR UPDATE OF p`), mirror, v.model.Name(), old, version).Scan(&shape)
+		WHERE p.projection = $1 FOR UPDATE OF p`), mirror, v.model.Name(), old, version).Scan(&schemaVersion)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	}
@@ -152,7 +152,7 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 			return err
 		}
 	}
-	_, err = v.store.begun(ctx, tx, mirror, shape, rebuild.Building)
+	_, err = v.store.begun(ctx, tx, mirror, schemaVersion, rebuild.Building)
 	return err
 }
 

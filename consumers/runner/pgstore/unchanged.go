@@ -50,7 +50,7 @@ func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m postgres.ReadM
 			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise decider.Version of the aggregate to have it built anew",
 				event.ErrConfig, m.Name())
 		default:
-			return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its Shape to have them rebuilt, "+
+			return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion to have them rebuilt, "+
 				"or put the change into a new file", event.ErrConfig, m.Name(), file.name)
 		}
 	}

@@ -86,7 +86,7 @@ func (s *untilSession) Apply(ctx context.Context, b *runner.Batch) error {
 		if i := slices.IndexFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset >= s.end }); i >= 0 {
 			part.Outcomes = b.Outcomes[:i]
 		}
-		part.Park = slices.DeleteFunc(slices.Clone(b.Park), func(p runner.Pointer) bool { return p.Offset >= s.end })
+		part.Park = slices.DeleteFunc(slices.Clone(b.Park), func(p runner.DeadLetter) bool { return p.Offset >= s.end })
 	}
 	if err := s.Session.Apply(ctx, &part); err != nil {
 		return err

@@ -74,7 +74,7 @@ func (s *Store) Verify(ctx context.Context, p postgres.Projection, base runner.C
 		return out, s.failed("list the versions of "+out.Projection, err)
 	}
 	active, _ := rebuild.Of(all, rebuild.Active)
-	if active.Shape != p.Model.Shape() {
+	if active.SchemaVersion != p.Model.SchemaVersion() {
 		return out, fmt.Errorf("%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it", event.ErrInvalid, active.Number, out.Projection)
 	}
 	ends, err := s.checkpointsOf(ctx, now, out.Projection, active.Number)
@@ -109,7 +109,7 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 				return err
 			}
 		}
-		next, err := v.store.begun(ctx, tx, v.model.Name(), v.model.Shape(), rebuild.Verifying)
+		next, err := v.store.begun(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Verifying)
 		version = next.Number
 		return err
 	})

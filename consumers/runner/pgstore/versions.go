@@ -32,7 +32,7 @@ func (s *Store) Versions(m postgres.ReadModel) (*Versions, error) {
 	return &Versions{store: s, model: m}, nil
 }
 
-const versionColumns = `version, shape, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
+const versionColumns = `version, schema_version, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
 	CASE WHEN (SELECT withdrawn FROM {meta}.projections p WHERE p.projection = v.projection) OR EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL) THEN ''
 		ELSE to_regnamespace(quote_ident($3 || '_v' || v.version))::oid::text END`
 
@@ -94,7 +94,7 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 			}
 		}
 		began = true
-		version, err = v.store.begun(ctx, tx, v.model.Name(), v.model.Shape(), rebuild.Building)
+		version, err = v.store.begun(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Building)
 		return err
 	})
 	if err != nil {
@@ -104,13 +104,13 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 }
 
 // begun records the request for a version. The projection's row must be locked.
-func (s catalog) begun(ctx context.Context, tx pgx.Tx, projection string, shape int, as rebuild.State) (rebuild.Version, error) {
-	version := rebuild.Version{Shape: shape, State: as}
+func (s catalog) begun(ctx context.Context, tx pgx.Tx, projection string, schemaVersion int, as rebuild.State) (rebuild.Version, error) {
+	version := rebuild.Version{SchemaVersion: schemaVersion, State: as}
 	err := tx.QueryRow(ctx, s.SQL(`WITH next AS (
 			UPDATE {meta}.projections SET last_version = last_version + 1 WHERE projection = $1 RETURNING last_version
 		)
-		INSERT INTO {meta}.versions (projection, version, shape, state) SELECT $1, last_version, $2, $3 FROM next
-		RETURNING version, began_at`), projection, shape, string(as)).Scan(&version.Number, &version.Began)
+		INSERT INTO {meta}.versions (projection, version, schema_version, state) SELECT $1, last_version, $2, $3 FROM next
+		RETURNING version, began_at`), projection, schemaVersion, string(as)).Scan(&version.Number, &version.Began)
 	if err != nil {
 		return version, err
 	}

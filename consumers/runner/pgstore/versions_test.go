@@ -446,7 +446,7 @@ func TestCancelWhileTablesAreMade(t *testing.T) {
 // reshaped is words with other columns, so its view cannot be replaced in place.
 type reshaped struct{ words }
 
-func (reshaped) Shape() int { return 2 }
+func (reshaped) SchemaVersion() int { return 2 }
 
 func (reshaped) Views() map[string]string { return map[string]string{"words": "shorter"} }
 
@@ -457,14 +457,14 @@ func (r reshaped) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return r.words.Apply(ctx, tx, b)
 }
 
-// A program with a later shape requests its own version. Readers see the old one until the new one is complete. The
+// A program with a later schema version requests its own version. Readers see the old one until the new one is complete. The
 // old program, which may still run or be restarted, does not interfere.
 func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	store, sink := open(t, words{})
 	url := store.Pool().Config().ConnString()
 	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one")))
 	v := versions(t, store, words{})
-	if _, _, err := v.Begin(t.Context()); err != nil { // of the old shape, which nobody will complete
+	if _, _, err := v.Begin(t.Context()); err != nil { // of the old schema version, which nobody will complete
 		t.Fatal(err)
 	}
 	for range 2 {
@@ -473,7 +473,7 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 		}
 	}
 	all, err := v.Versions(t.Context())
-	if err != nil || len(all) != 2 || all[1].Number != 3 || all[1].Shape != 2 || all[1].State != rebuild.Building {
+	if err != nil || len(all) != 2 || all[1].Number != 3 || all[1].SchemaVersion != 2 || all[1].State != rebuild.Building {
 		t.Fatalf("%+v, %v", all, err)
 	}
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
@@ -484,7 +484,7 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	}
 	apply(t, session(t, sink), batch(5, 6, ev("a", 2, "two")))
 	if n := count(t, store, "SELECT count(version) FROM cqrsflow_views.words"); n != 2 {
-		t.Errorf("readers see %d rows of the old shape", n)
+		t.Errorf("readers see %d rows of the old schema version", n)
 	}
 	next, err := store.Versions(reshaped{})
 	if err != nil {
@@ -503,7 +503,7 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 		t.Fatalf("%v, %v", ok, err)
 	}
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 3 {
-		t.Errorf("readers see %d rows of the new shape", n)
+		t.Errorf("readers see %d rows of the new schema version", n)
 	}
 	if n := count(t, store, `SELECT count(*) FROM information_schema.columns WHERE table_schema = 'cqrsflow_views' AND table_name = 'words'`); n != 1 {
 		t.Errorf("the view has %d columns", n)

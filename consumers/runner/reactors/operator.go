@@ -24,9 +24,9 @@ type ParkedEvent struct {
 	Partition int32
 	// Source is runner.Events, or Commands. The aggregate, stream and offset of a command are its own, not its event's.
 	Source runner.Source
-	// Pointer has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
+	// DeadLetter has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
 	// processed the mark yet.
-	runner.Pointer
+	runner.DeadLetter
 }
 
 // Name returns the reactor's name.
@@ -39,13 +39,13 @@ func (r *Reactor) Parked(ctx context.Context) ([]ParkedEvent, error) {
 	var out []ParkedEvent
 	err := r.read(ctx, func(aggregate string, place topicPartition, p *parking) {
 		for _, ptr := range p.list() {
-			out = append(out, ParkedEvent{aggregate, place.partition, runner.Events, ptr.Pointer})
+			out = append(out, ParkedEvent{aggregate, place.partition, runner.Events, ptr.DeadLetter})
 		}
 	})
 	if err == nil {
 		err = r.withCommands(ctx, "", "", func(_ *kgo.Client, all []record.ParkedCommand) error {
 			for _, c := range all {
-				out = append(out, ParkedEvent{c.Aggregate, c.Partition, Commands, runner.Pointer{Stream: c.Stream, Offset: c.Offset, Attempts: c.Cause.Failures,
+				out = append(out, ParkedEvent{c.Aggregate, c.Partition, Commands, runner.DeadLetter{Stream: c.Stream, Offset: c.Offset, Attempts: c.Cause.Failures,
 					Reason: c.Command + ": " + c.Reason, ParkedAt: c.ParkedAt}})
 			}
 			return nil

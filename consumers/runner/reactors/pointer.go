@@ -15,7 +15,7 @@ import (
 
 // pointer is a parked event: its offset in the log, in the partition with the pointer's number, and why it was parked.
 type pointer struct {
-	runner.Pointer
+	runner.DeadLetter
 	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
 	// topic.
 	version event.Version
@@ -111,7 +111,7 @@ func parsePointer(at int64, value []byte) (pointer, error) {
 	if err == nil {
 		err = event.CheckStreamID(v.Stream)
 	}
-	return pointer{version: v.Version, Pointer: runner.Pointer{Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
+	return pointer{version: v.Version, DeadLetter: runner.DeadLetter{Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
 		Retry: v.Retry, ParkedAt: v.ParkedAt}}, err
 }
 
@@ -142,10 +142,10 @@ func refused(stream event.StreamID, offset int64, version event.Version, err err
 	if len(reason) > maxReason {
 		reason = strings.ToValidUTF8(reason[:maxReason], "")
 	}
-	return pointer{version: version, Pointer: runner.Pointer{Stream: stream, Offset: offset, Reason: reason, Attempts: attempts, ParkedAt: time.Now()}}
+	return pointer{version: version, DeadLetter: runner.DeadLetter{Stream: stream, Offset: offset, Reason: reason, Attempts: attempts, ParkedAt: time.Now()}}
 }
 
 func behind(stream event.StreamID, offset int64, version event.Version, first int64) pointer {
-	return pointer{version: version, Pointer: runner.Pointer{Stream: stream, Offset: offset, ParkedAt: time.Now(),
+	return pointer{version: version, DeadLetter: runner.DeadLetter{Stream: stream, Offset: offset, ParkedAt: time.Now(),
 		Reason: fmt.Sprintf("behind the event at offset %d", first)}}
 }

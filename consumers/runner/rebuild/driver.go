@@ -21,9 +21,9 @@ import (
 type Config struct {
 	// Runner configures the projection's runners. Version and Sink are set by the driver, which also uses the Logger.
 	Runner runner.Config
-	// Shape is the shape that this program's code builds.
-	Shape int
-	Store Store
+	// SchemaVersion is the schema version that this program's code builds.
+	SchemaVersion int
+	Store         Store
 	// Admin is used to find the log's ends.
 	Admin *kadm.Client
 	// Every (default 1 s) is how often the driver checks the store's versions.
@@ -40,7 +40,7 @@ type Driver struct {
 	failed chan error
 	ended  sync.WaitGroup
 	// switching is only used by the goroutine of Run.
-	switching restraint
+	switching switchBackoff
 
 	mu struct {
 		sync.Mutex
@@ -70,8 +70,8 @@ func New(cfg Config) (*Driver, error) {
 	switch {
 	case cfg.Runner.Name == "", cfg.Store == nil, cfg.Admin == nil:
 		return nil, fmt.Errorf("%w: driver of projection %q: Runner.Name, Store and Admin must be set", event.ErrConfig, cfg.Runner.Name)
-	case cfg.Shape < 1:
-		return nil, fmt.Errorf("%w: driver of projection %q: Shape is %d; it must be 1 or more", event.ErrConfig, cfg.Runner.Name, cfg.Shape)
+	case cfg.SchemaVersion < 1:
+		return nil, fmt.Errorf("%w: driver of projection %q: SchemaVersion is %d; it must be 1 or more", event.ErrConfig, cfg.Runner.Name, cfg.SchemaVersion)
 	}
 	d := &Driver{cfg: cfg, log: log.With("projection", cfg.Runner.Name), wake: make(chan struct{}, 1), failed: make(chan error, 1)}
 	d.mu.running = map[int]*running{}
@@ -218,7 +218,7 @@ func (d *Driver) halt(why string) {
 func (d *Driver) settle(versions []Version) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if active, _ := Of(versions, Active); !d.mu.known && active.Shape > d.cfg.Shape {
+	if active, _ := Of(versions, Active); !d.mu.known && active.SchemaVersion > d.cfg.SchemaVersion {
 		d.log.Error("this program is older than the rows: " + d.older(active))
 	}
 	d.mu.known, d.mu.versions = true, versions
@@ -244,7 +244,7 @@ func (d *Driver) ends(ctx context.Context) ([]runner.End, error) {
 
 // feeds reports whether this program feeds a version.
 func (d *Driver) feeds(v Version) bool {
-	return (v.State == Building || v.State == Active) && v.Shape == d.cfg.Shape
+	return (v.State == Building || v.State == Active) && v.SchemaVersion == d.cfg.SchemaVersion
 }
 
 // runs returns the runner of a version, and starts it if there is none yet.
@@ -329,12 +329,12 @@ func (d *Driver) Runners() map[int]*runner.Runner {
 
 // older explains why this program cannot feed the active version.
 func (d *Driver) older(active Version) string {
-	return fmt.Sprintf("version %d has shape %d, of a later program than this one, which has %d, so it is not updated; raise its Shape, or decider.Version of its aggregate, above what it was or, to return to this program, run `cqrsflow projection rebuild %s`",
-		active.Number, active.Shape, d.cfg.Shape, d.cfg.Runner.Name)
+	return fmt.Sprintf("version %d has schema version %d, of a later program than this one, which has %d, so it is not updated; raise its SchemaVersion, or decider.Version of its aggregate, above what it was or, to return to this program, run `cqrsflow projection rebuild %s`",
+		active.Number, active.SchemaVersion, d.cfg.SchemaVersion, d.cfg.Runner.Name)
 }
 
 // Ready reports whether this process feeds the version that readers see and has caught up; if not, it also returns
-// the reason. It is not ready until a version of this program's shape is active. During a rolling update, the
+// the reason. It is not ready until a version of this program's schema version is active. During a rolling update, the
 // processes of the previous release continue until then.
 func (d *Driver) Ready() (bool, string) {
 	d.mu.Lock()
@@ -347,9 +347,9 @@ func (d *Driver) Ready() (bool, string) {
 		return false, trouble
 	case !known:
 		return false, "the versions are not known yet"
-	case active.Shape < d.cfg.Shape:
-		return false, fmt.Sprintf("readers see version %d, of shape %d; one of this program's shape, %d, is being built", active.Number, active.Shape, d.cfg.Shape)
-	case active.Shape > d.cfg.Shape:
+	case active.SchemaVersion < d.cfg.SchemaVersion:
+		return false, fmt.Sprintf("readers see version %d, of schema version %d; one of this program's schema version, %d, is being built", active.Number, active.SchemaVersion, d.cfg.SchemaVersion)
+	case active.SchemaVersion > d.cfg.SchemaVersion:
 		return false, d.older(active)
 	case r == nil:
 		return false, cmp.Or(trouble, "the projection is being started")

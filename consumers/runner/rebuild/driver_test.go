@@ -149,7 +149,7 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		d, err := rebuild.New(rebuild.Config{Runner: config, Shape: projection.Model.Shape(), Store: versions, Admin: kadm.NewClient(client), Every: b.every})
+		d, err := rebuild.New(rebuild.Config{Runner: config, SchemaVersion: projection.Model.SchemaVersion(), Store: versions, Admin: kadm.NewClient(client), Every: b.every})
 		if err != nil {
 			b.t.Fatal(err)
 		}
@@ -466,7 +466,7 @@ func TestVerify(t *testing.T) {
 func TestVerifyComparesNumbersExactly(t *testing.T) {
 	b := newBed(t)
 	b.sell(3)
-	numbers := postgres.Projection{Aggregates: []string{"order"}, Model: postgres.Spec{Name: "numbers", Shape: 1,
+	numbers := postgres.Projection{Aggregates: []string{"order"}, Model: postgres.Spec{Name: "numbers", SchemaVersion: 1,
 		Migrations: fstest.MapFS{"00001_numbers.sql": {Data: []byte("-- +goose Up\nCREATE TABLE numbers (id text PRIMARY KEY, large bigint, zero float8, state jsonb);")}},
 		On: []postgres.Handler{postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
 			q.Queue(`INSERT INTO numbers VALUES ($1, 9223372036854775807, '-0', '[9223372036854775807, -0.0]')`, string(e.Stream))
@@ -509,10 +509,10 @@ func TestOldOutcomesAreKept(t *testing.T) {
 	}
 }
 
-// later is the read model "orders" of a program with another shape.
+// later is the read model "orders" of a program with another schema version.
 type later struct{ states.Model }
 
-func (l later) Shape() int { return l.Model.Shape() + 1 }
+func (l later) SchemaVersion() int { return l.Model.SchemaVersion() + 1 }
 
 func (l later) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if err := l.Model.Apply(ctx, tx, b); err != nil {
@@ -522,7 +522,7 @@ func (l later) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return err
 }
 
-// A program with a later shape starts beside the old one. Readers see the old rows, which the old program keeps up to
+// A program with a later schema version starts beside the old one. Readers see the old rows, which the old program keeps up to
 // date, until the new ones are complete. The old program then stops, and Ready returns the command for returning to
 // it, which the test runs.
 func TestNewProgramBuildsItsOwnShape(t *testing.T) {
@@ -541,7 +541,7 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 	after.await(t)
 	b.exact("after the switch")
 	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' IS DISTINCT FROM 'later'`, 1)[0]; n != 0 {
-		t.Errorf("%d rows are of the old shape", n)
+		t.Errorf("%d rows are of the old schema version", n)
 	}
 	logtest.Until(t, "the old program has noticed", func() bool {
 		ok, why := before.drivers["orders"].Ready()
@@ -560,7 +560,7 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 	before.await(t)
 	b.exact("fed by the old program")
 	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' = 'later'`, 1)[0]; n != 0 {
-		t.Errorf("%d rows are of the later shape", n)
+		t.Errorf("%d rows are of the later schema version", n)
 	}
 }
 

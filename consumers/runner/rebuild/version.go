@@ -28,9 +28,9 @@ const (
 // Version is one build of a read model.
 type Version struct {
 	Number int
-	// Shape is the shape of the code that fills it.
-	Shape int
-	State State
+	// SchemaVersion is the schema version of the code that fills it.
+	SchemaVersion int
+	State         State
 	// Began is when the version was requested. Switched is when it became active; zero before that.
 	Began, Switched time.Time
 	// Made identifies the version's tables or indexes. It changes when they are recreated, and is empty if any is
@@ -68,11 +68,11 @@ type Store interface {
 	Restore(ctx context.Context) error
 	// Versions returns the versions, oldest first. The error wraps ErrGone if there is no record of them.
 	Versions(ctx context.Context) ([]Version, error)
-	// Begin requests a new version of this code's shape, and drops the retired ones. If a version is being built
+	// Begin requests a new version of this code's schema version, and drops the retired ones. If a version is being built
 	// already, Begin returns that one and false.
 	Begin(ctx context.Context) (v Version, began bool, err error)
 	// Rollback requests that readers see the version again that the active one has replaced. It counts as being built until it
-	// has caught up. The error wraps event.ErrNotFound if there is none, and event.ErrInvalid if it has another shape than this
+	// has caught up. The error wraps event.ErrNotFound if there is none, and event.ErrInvalid if it has another schema version than this
 	// code's, or a new version is being built.
 	Rollback(ctx context.Context) (version int, err error)
 	// Cancel drops the version that is being built, or retires that of a rollback again. The error wraps event.ErrNotFound if there is none.

@@ -1,5 +1,7 @@
 // Package states has the read model that every aggregate type can have without code. It has one row per stream with
 // the current state, which is folded by the type's own decider.
+//
+// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
 package states
 
 import (
@@ -46,8 +48,8 @@ func Projection(c *collection.Collection) postgres.Projection {
 // Name returns the type's plural.
 func (m Model) Name() string { return m.Collection.Name() }
 
-// Shape returns a number that grows with the type's version, so that raising it rebuilds the rows.
-func (m Model) Shape() int {
+// SchemaVersion returns a number that grows with the type's version, so that raising it rebuilds the rows.
+func (m Model) SchemaVersion() int {
 	return tables + int(m.Collection.Type.Version)
 }
 

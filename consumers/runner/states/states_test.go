@@ -153,20 +153,20 @@ func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
 	}
 }
 
-// Raising the version raises the shape, so that the rows are rebuilt.
+// Raising the version raises the schema version, so that the rows are rebuilt.
 func TestShape(t *testing.T) {
 	typ := measured(t)
-	shape := func() int {
+	schemaVersion := func() int {
 		l, err := collection.New(typ, collection.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return states.Model{Collection: l}.Shape()
+		return states.Model{Collection: l}.SchemaVersion()
 	}
-	before := shape()
+	before := schemaVersion()
 	typ.Version++
-	if after := shape(); after != before+1 || before != 7+3 {
-		t.Errorf("the shape is %d, and with another version %d", before, after)
+	if after := schemaVersion(); after != before+1 || before != 7+3 {
+		t.Errorf("the schema version is %d, and with another version %d", before, after)
 	}
 }
 

@@ -100,7 +100,7 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 			return ctx.Err()
 		}
 		err := callWithin(s.within(ctx), cmp.Or(s.spec.Timeout, defaultTimeout), h, e)
-		var no *subscribe.RefusedError
+		var no *subscribe.DeadLetterError
 		switch {
 		case errors.As(err, &no):
 			return runner.Refuse(e, no.Err)
@@ -141,14 +141,14 @@ func callWithin(ctx context.Context, timeout time.Duration, h subscribe.Handler,
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return subscribe.Refuse(fmt.Errorf("the function did not return after its timeout of %v; it must end when its context does", timeout))
+	return subscribe.DeadLetter(fmt.Errorf("the function did not return after its timeout of %v; it must end when its context does", timeout))
 }
 
 // call calls a function. A panic refuses the event.
 func call(ctx context.Context, h subscribe.Handler, e *event.Recorded) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = subscribe.Refuse(fmt.Errorf("the function panicked: %v", v))
+			err = subscribe.DeadLetter(fmt.Errorf("the function panicked: %v", v))
 		}
 	}()
 	return h.Call(ctx, e)

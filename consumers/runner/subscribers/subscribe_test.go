@@ -109,7 +109,7 @@ func (b *bed) run(w *world, fromStart bool) (stop func()) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	d, err := rebuild.New(rebuild.Config{Shape: 1, Store: subscribers.NewVersions(versions, spec, func(ctx context.Context) context.Context { return ctx }), Admin: kadm.NewClient(client), Every: 20 * time.Millisecond,
+	d, err := rebuild.New(rebuild.Config{SchemaVersion: 1, Store: subscribers.NewVersions(versions, spec, func(ctx context.Context) context.Context { return ctx }), Admin: kadm.NewClient(client), Every: 20 * time.Millisecond,
 		Runner: runner.Config{Name: "mails", Client: b.log.Client(), Aggregates: logtest.Types(b.t, "order"), Once: true, FromEnd: !fromStart, BatchRecords: 4,
 			ParkedEvery: 20 * time.Millisecond, RetryMin: time.Millisecond, RetryMax: 5 * time.Millisecond, SessionTimeout: 6 * time.Second, Logger: slog.New(slog.DiscardHandler)}})
 	if err != nil {
@@ -208,7 +208,7 @@ func TestRefusedIsParked(t *testing.T) {
 	w.fails = func(id string) error {
 		switch id {
 		case "a/1":
-			return subscribe.Refuse(errors.New("no such address"))
+			return subscribe.DeadLetter(errors.New("no such address"))
 		case "b/1":
 			panic("a bug")
 		}

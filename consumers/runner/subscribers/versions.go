@@ -29,7 +29,7 @@ var _ postgres.Durable = progress{}
 
 func (m progress) Name() string { return m.name }
 
-func (progress) Shape() int { return 1 }
+func (progress) SchemaVersion() int { return 1 }
 
 func (progress) Migrations() fs.FS {
 	sub, err := fs.Sub(migrations, "migrations")

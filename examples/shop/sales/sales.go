@@ -20,7 +20,7 @@ import (
 var tables embed.FS
 
 // Daily is the read model of paid orders by day and currency.
-var Daily = postgres.Spec{Name: "daily_sales", Shape: 1, Migrations: tables, On: []postgres.Handler{
+var Daily = postgres.Spec{Name: "daily_sales", SchemaVersion: 1, Migrations: tables, On: []postgres.Handler{
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, paid *orderv1.OrderPaid) {
 		q.Queue(`INSERT INTO partition_sales AS s (day, currency, partition, orders, units, revenue_cents)
 			VALUES ($1::timestamp::date, $2, $3, 1, $4, (100 * $5::text::numeric)::bigint)
@@ -53,7 +53,7 @@ type Days struct {
 var ByDay = query.Spec[Days]{
 	Path: "/v1/sales/daily", Model: Daily.Name, Summary: "Get paid orders by the day on which they were paid, in UTC.",
 	Params: map[string]string{"from": "First day, such as 1997-01-31.", "to": "Last day, inclusive."},
-	Answer: func(ctx context.Context, r *query.Request) (Days, error) {
+	Handle: func(ctx context.Context, r *query.Request) (Days, error) {
 		from, err := day(r, "from", "0001-01-01")
 		if err != nil {
 			return Days{}, err

@@ -30,7 +30,7 @@ func TestDailySales(t *testing.T) {
 	ask := func(params string) (days sales.Days, err error) {
 		values, _ := url.ParseQuery(params)
 		err = pgx.BeginFunc(t.Context(), model.Pool(), func(tx pgx.Tx) error {
-			days, err = sales.ByDay.Answer(t.Context(), &query.Request{Tx: tx, Params: values})
+			days, err = sales.ByDay.Handle(t.Context(), &query.Request{Tx: tx, Params: values})
 			return err
 		})
 		return days, err

@@ -32,7 +32,7 @@ const Aggregate = "experiment"
 // Model is the read model experiments. The rows of units and their values have no version. The checkpoint ensures
 // that each event counts once, and only a rebuild can repair these rows.
 type Model struct {
-	// Type is the aggregate type of experiments, which folds their states. If its Evolve changes, Shape must be raised.
+	// Type is the aggregate type of experiments, which folds their states. If its Evolve changes, SchemaVersion must be raised.
 	Type *aggregates.Type
 }
 
@@ -47,8 +47,8 @@ func Projection(experiment *aggregates.Type, others ...string) postgres.Projecti
 // Name returns "experiments".
 func (Model) Name() string { return Name }
 
-// Shape returns 2.
-func (Model) Shape() int { return 2 }
+// SchemaVersion returns 2.
+func (Model) SchemaVersion() int { return 2 }
 
 // Migrations returns the migrations that create the tables.
 func (Model) Migrations() fs.FS {

@@ -22,7 +22,7 @@ type admission struct {
 // slot is the slot of one request. It must be left.
 type slot struct {
 	of *admission
-	// caller and network share the places. Both are zero if callers are not distinguished.
+	// caller and network share the concurrency limit. Both are zero if callers are not distinguished.
 	caller  string
 	network netip.Addr
 	// changes is set if the request may change something. Others go first.
@@ -92,11 +92,11 @@ func (g *Gateway) enter(c *call, b *backend) (*slot, error) {
 	if !g.cfg.Unguarded {
 		p.caller, p.network = c.whose(), httpserver.Network(c.source)
 	}
-	room := b.places
+	limit := b.inFlight
 	if c.mayWait() {
-		room = b.waiting
+		limit = b.waiting
 	}
-	err := room.enter(p)
+	err := limit.enter(p)
 	if errors.Is(err, errShare) {
 		return nil, limited().With("Retry-After", "1").Because(err)
 	}
@@ -107,7 +107,7 @@ func (g *Gateway) enter(c *call, b *backend) (*slot, error) {
 }
 
 // mayWait reports whether the backend may wait before it answers: for the outcome of a command, or for as long as a
-// query asks for. Such requests have places of their own, because they keep them for up to a minute.
+// query asks for. Such requests have a concurrency limit of their own, because they take for up to a minute.
 func (c *call) mayWait() bool {
 	return c.route.Waits && (!safe(c.r.Method) || len(c.r.Header["Cqrs-After"]) > 0 || len(c.r.Header["Prefer"]) > 0)
 }

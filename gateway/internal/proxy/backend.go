@@ -15,9 +15,9 @@ import (
 type backend struct {
 	Backend
 	url *url.URL
-	// places are for requests that are answered at once, waiting for those that may wait.
-	places, waiting *admission
-	transport       *http.Transport
+	// inFlight is the concurrency limit for requests that are answered at once, waiting for those that may wait.
+	inFlight, waiting *admission
+	transport         *http.Transport
 }
 
 func newBackend(b Backend) (*backend, error) {
@@ -33,7 +33,7 @@ func newBackend(b Backend) (*backend, error) {
 	case b.MaxInFlight < 1:
 		return nil, bad("MaxInFlight must not be negative")
 	}
-	out := &backend{Backend: b, places: newAdmission(b.MaxInFlight), waiting: newAdmission(b.MaxInFlight)}
+	out := &backend{Backend: b, inFlight: newAdmission(b.MaxInFlight), waiting: newAdmission(b.MaxInFlight)}
 	if b.URL != "" {
 		text, err := baseURL(b.URL)
 		if err == nil {

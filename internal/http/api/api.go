@@ -17,8 +17,8 @@ type API struct {
 	openapi     []byte
 	asyncapi    []byte
 	docs        []byte
-	// room bounds the memory of large request bodies, in bytes.
-	room *semaphore.Weighted
+	// bodyMemory bounds the memory of large request bodies, in bytes.
+	bodyMemory *semaphore.Weighted
 }
 
 // New returns an API. Its errors wrap event.ErrConfig.
@@ -34,7 +34,7 @@ func undocumented(cfg Config) (*API, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	a := &API{cfg: cfg, collections: map[string]bool{}, room: semaphore.NewWeighted(roomFor * cfg.MaxBatchBody)}
+	a := &API{cfg: cfg, collections: map[string]bool{}, bodyMemory: semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody)}
 	a.route()
 	for i := range a.routes {
 		rt := &a.routes[i]

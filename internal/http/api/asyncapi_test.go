@@ -50,7 +50,7 @@ func TestAsyncAPIIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(string(have), "\n")); diff != "" {
-		t.Errorf("docs/asyncapi.json is stale; `go test ./services/api -update` rewrites it (-registered +file):\n%s", diff)
+		t.Errorf("docs/asyncapi.json is stale; `go test ./internal/http/api -update` rewrites it (-registered +file):\n%s", diff)
 	}
 }
 

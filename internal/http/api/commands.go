@@ -264,7 +264,7 @@ func (a *API) readBody(c *call, most int64, want ...string) ([]byte, error) {
 	if e := c.r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
 		return nil, problem(codeMediaType, "The body is encoded as "+clip(e)+"; it must not be compressed.")
 	}
-	if err := a.takeRoom(c, c.r.ContentLength, most); err != nil {
+	if err := a.reserveMemory(c, c.r.ContentLength, most); err != nil {
 		return nil, err
 	}
 	data, err := io.ReadAll(http.MaxBytesReader(c.conn, c.r.Body, most))

@@ -49,7 +49,7 @@ func TestCommentsAreCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(b.String(), string(have)); diff != "" {
-		t.Errorf("comments.json is stale; `go test ./services/api -update` rewrites it (-schemas +file):\n%s", diff)
+		t.Errorf("comments.json is stale; `go test ./internal/http/api -update` rewrites it (-schemas +file):\n%s", diff)
 	}
 	if found["cqrsflow.experiment.v1.DefineExperiment.plan"] == "" || found["cqrsflow.experiment.v1.DefineExperiment"] == "" {
 		t.Errorf("no comments of cqrsflow.experiment.v1.DefineExperiment were found: the reader of .proto files is broken")

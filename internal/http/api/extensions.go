@@ -61,7 +61,7 @@ type Endpoint struct {
 	Params []Param
 	// Response is a value of the response's type; nil if that is a state.
 	Response any
-	Answer   func(ctx context.Context, r Request) (Response, error)
+	Handle   func(ctx context.Context, r Request) (Response, error)
 }
 
 // Param is a query parameter: one of some values or, without any, a required ID.
@@ -137,7 +137,7 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 		defer cancel()
 		ctx = reading
 	}
-	answer, err := e.Answer(ctx, r)
+	answer, err := e.Handle(ctx, r)
 	if err != nil && e.Reads.Name != "" {
 		return a.absent(ctx, c, e.Reads.Name, e.Of.Name, err)
 	}

@@ -245,7 +245,7 @@ func listOf(t testing.TB, typ *aggregates.Type, o collection.Options, r *rows) L
 // salesOf returns the query of the shop's sales. Without a pool, there are none.
 func salesOf(pool pgschema.DB) Own {
 	q := reads.OperationOf(sales.ByDay)
-	return Own{Operation: q, Reads: salesModel, Action: "daily_sales.read", Answer: func(ctx context.Context, r *query.Request) (any, error) {
+	return Own{Operation: q, Reads: salesModel, Action: "daily_sales.read", Handle: func(ctx context.Context, r *query.Request) (any, error) {
 		if pool.Pool == nil {
 			return sales.Days{Items: []sales.Day{}}, nil
 		}

@@ -47,7 +47,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 	}
 	ask := func(path string, owned bool) Own {
 		o := reads.OperationOf(query.Spec[[]string]{Path: path, Model: "busy", Owned: owned, Params: map[string]string{"why": "Why."}})
-		return Own{Operation: o, Action: "busy.read", Reads: reads.Model{Name: "busy"}, Answer: func(_ context.Context, r *query.Request) (any, error) {
+		return Own{Operation: o, Action: "busy.read", Reads: reads.Model{Name: "busy"}, Handle: func(_ context.Context, r *query.Request) (any, error) {
 			switch r.Path["who"] {
 			case "nobody":
 				return nil, fmt.Errorf("who: %w", event.ErrNotFound)

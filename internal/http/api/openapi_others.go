@@ -43,13 +43,13 @@ func (d *document) others(o *apidoc.Operation) error {
 		op.RequestBody = &huma.RequestBody{Required: true, Content: body}
 	}
 	answer := &huma.Response{Description: "OK"}
-	if o.Answer != nil {
+	if o.Response != nil {
 		media := o.ContentType
 		if media == "" {
 			media = "application/json"
 		}
 		var err error
-		if answer.Content, err = d.exemplary(o.Answer, media); err != nil {
+		if answer.Content, err = d.exemplary(o.Response, media); err != nil {
 			return err
 		}
 	}

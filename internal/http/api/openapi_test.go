@@ -72,7 +72,7 @@ func TestOpenAPI(t *testing.T) {
 
 var (
 	others = []apidoc.Operation{
-		{Method: http.MethodPost, Path: "/v1/auth/login", ID: "login", Tag: "auth", Summary: "Log in", Body: Principal{ID: "ada"}, Status: 200, Answer: Principal{ID: "ada"}, Problems: []string{"login_failed"}},
+		{Method: http.MethodPost, Path: "/v1/auth/login", ID: "login", Tag: "auth", Summary: "Log in", Body: Principal{ID: "ada"}, Status: 200, Response: Principal{ID: "ada"}, Problems: []string{"login_failed"}},
 		{Method: http.MethodDelete, Path: "/v1/auth/sessions/{id}", ID: "logout", Tag: "auth", Summary: "End a session", Private: true, Role: "admin", Status: 204},
 	}
 	theirProblems = []apidoc.Problem{{Code: "login_failed", Status: 401, Title: "Login failed", Text: "The password is wrong."}}

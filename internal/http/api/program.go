@@ -26,8 +26,8 @@ type Own struct {
 	Reads reads.Model
 	// Action is its name in policies, such as "open_tickets.read".
 	Action string
-	// Answer sets the request's Tx and calls the Operation.
-	Answer func(ctx context.Context, r *query.Request) (any, error)
+	// Handle sets the request's Tx and calls the Operation.
+	Handle func(ctx context.Context, r *query.Request) (any, error)
 }
 
 func (a *API) routeOwn() {
@@ -74,7 +74,7 @@ func (a *API) answerOwn(c *call, o Own) (any, error) {
 		return nil, err
 	}
 	defer cancel()
-	return o.Answer(ctx, r)
+	return o.Handle(ctx, r)
 }
 
 func (o Own) describe(d *document, rt *route) {

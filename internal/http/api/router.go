@@ -44,8 +44,8 @@ type call struct {
 	// aggregate is set if the path has {aggregates}, stream if it has {id}.
 	aggregate *aggregates.Type
 	stream    event.StreamID
-	// leaveRoom releases the room that the body took; nil if it took none.
-	leaveRoom func()
+	// releaseMemory releases the memory that the body took; nil if it took none.
+	releaseMemory func()
 }
 
 func (rt *route) match(segments []string) bool {

@@ -40,8 +40,8 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.logAccess(c, out, start, failed)
 	}()
 	defer func() {
-		if c.leaveRoom != nil {
-			c.leaveRoom()
+		if c.releaseMemory != nil {
+			c.releaseMemory()
 		}
 	}()
 	if failed = a.serve(c); failed != nil {

@@ -16,10 +16,10 @@ type Operation struct {
 	Role    string
 	// Body is an example of the JSON body, of the type that the handler reads; nil if the operation takes none.
 	Body any
-	// Status is that of a successful answer. Answer is an example of its body, of the type that the handler writes; nil if
+	// Status is that of a successful answer. Response is an example of its body, of the type that the handler writes; nil if
 	// it has none. An empty ContentType means application/json.
 	Status      int
-	Answer      any
+	Response    any
 	ContentType string
 	// Problems are the codes that the operation can answer with, in addition to those that every operation can.
 	Problems []string

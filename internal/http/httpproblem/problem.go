@@ -1,5 +1,5 @@
 // Package httpproblem has errors as callers see them: RFC 9457 problems with a stable code. Handlers return them like
-// other errors, and answer with them. Those of services/api have the same shape, and more fields about commands.
+// other errors, and answer with them. Those of internal/http/api have the same shape, and more fields about commands.
 package httpproblem
 
 import (

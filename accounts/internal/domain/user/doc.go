@@ -1,6 +1,6 @@
 // Package user decides about the accounts of users. It holds who they are, and everything about proving it that needs one
 // decision under concurrency: attempts, passwords, second factors, locks and erasure. Each user is a row in PostgreSQL,
-// which internal/accounts locks for a decision. Passwords are verified, and secrets made, by a service; here are only
+// which accounts/internal/accountdb locks for a decision. Passwords are verified, and secrets made, by a service; here are only
 // hashes, ciphertext and results.
 //
 // Below are the events and rejections of each command, by status. "−" means that it is accepted and changes nothing.

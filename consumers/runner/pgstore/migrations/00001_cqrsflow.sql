@@ -58,14 +58,14 @@ CREATE TABLE projections (
     withdrawn      boolean NOT NULL DEFAULT false
 );
 
--- The versions of each projection, with the layout of their tables (shape) and their state.
+-- The versions of each projection, with the layout of their tables (schema version) and their state.
 CREATE TABLE versions (
-    projection  text        NOT NULL,
-    version     integer     NOT NULL,
-    shape       integer     NOT NULL,
-    state       text        NOT NULL CHECK (state IN ('building', 'active', 'retired', 'verifying')),
-    began_at    timestamptz NOT NULL DEFAULT now(),
-    switched_at timestamptz,
+    projection     text        NOT NULL,
+    version        integer     NOT NULL,
+    schema_version integer     NOT NULL,
+    state          text        NOT NULL CHECK (state IN ('building', 'active', 'retired', 'verifying')),
+    began_at       timestamptz NOT NULL DEFAULT now(),
+    switched_at    timestamptz,
     PRIMARY KEY (projection, version)
 );
 CREATE UNIQUE INDEX versions_state ON versions (projection, state) WHERE state <> 'retired';

@@ -25,7 +25,7 @@ var Policies string
 
 // OpenTickets is a read model that counts each customer's open tickets.
 var OpenTickets = postgres.Spec{
-	Name: "open_tickets", Shape: 1, Migrations: tables, // raise Shape when the tables or the statements change
+	Name: "open_tickets", SchemaVersion: 1, Migrations: tables, // raise SchemaVersion when the tables or the statements change
 	On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, opened *ticketv1.Opened) {
 			var until *time.Time // null
@@ -56,7 +56,7 @@ type Customers struct {
 // Busiest is a query for the customers with the most open tickets.
 var Busiest = query.Spec[Customers]{
 	Path: "/v1/open-tickets", Model: OpenTickets.Name, Summary: "List the customers with the most open tickets.",
-	Answer: func(ctx context.Context, r *query.Request) (c Customers, err error) {
+	Handle: func(ctx context.Context, r *query.Request) (c Customers, err error) {
 		rows, _ := r.Tx.Query(ctx, `SELECT customer, tickets, until FROM open_tickets ORDER BY tickets DESC, customer LIMIT 100`)
 		c.Items, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Customer])
 		return c, err

@@ -23,7 +23,7 @@ type Checkpoint struct {
 	Generation int64
 	// Events is the number of events before NextEvent.
 	Events int64
-	// Round is the offset of the first event after the last checkpoint round began. A stream is marked with it, for the next
+	// Round is the offset of the first event after the last snapshot round began. A stream is marked with it, for the next
 	// round, when it first changes after that.
 	Round int64
 }

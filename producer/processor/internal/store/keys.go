@@ -12,7 +12,7 @@ import (
 //	h <stream>             the head: what load needs to know, in one read
 //	s <stream>             the snapshot: the encoded state
 //	e <stream> 0 <version> an event after the snapshot
-//	d <offset> <stream>    marks a stream that has changed since the checkpoint round that began at an event's offset
+//	d <offset> <stream>    marks a stream that has changed since the snapshot round that began at an event's offset
 //	w <epoch> <hash>       an accepted command, by stream, principal and ID
 //	m, b, l, u             notes
 const (

@@ -21,8 +21,8 @@ var runners atomic.Int64
 // share returns how many bytes a runner may hold.
 func share() int { return maxQueued / int(max(runners.Load(), 1)) }
 
-// room returns how many bytes the partition may queue. It leaves some of the runner's share to others.
-func (w *worker) room() int { return min(w.r.cfg.QueueBytes, share()/2) }
+// queueLimit returns how many bytes the partition may queue. It leaves some of the runner's share to others.
+func (w *worker) queueLimit() int { return min(w.r.cfg.QueueBytes, share()/2) }
 
 // queuedLocked sets the size of the queue, with the batch that is being applied.
 func (w *worker) queuedLocked(size int) {
@@ -41,9 +41,9 @@ const (
 	stuckAfter = time.Second
 )
 
-// awaitRoom waits while the workers hold more than the runner's share of the memory. It returns how many records to poll at
+// awaitMemory waits while the workers hold more than the runner's share of the memory. It returns how many records to poll at
 // most; 0 for all.
-func (r *Runner) awaitRoom(ctx context.Context) (most int) {
+func (r *Runner) awaitMemory(ctx context.Context) (most int) {
 	stuck := time.NewTimer(stuckAfter)
 	defer stuck.Stop()
 	for r.queued.Load() > int64(share()) {

@@ -11,9 +11,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Standing is how far a version of a projection has processed a partition. Next is the next offset to read. A version that has
+// Progress is how far a version of a projection has processed a partition. Next is the next offset to read. A version that has
 // processed nothing yet has one without an Aggregate.
-type Standing struct {
+type Progress struct {
 	Projection string
 	Version    int
 	State      rebuild.State
@@ -23,12 +23,12 @@ type Standing struct {
 	Next       int64
 }
 
-// Standing returns the progress of all projections, in the versions that are active or being built.
-func (s *Store) Standing(ctx context.Context) ([]Standing, error) {
+// Progress returns the progress of all projections, in the versions that are active or being built.
+func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT v.projection, v.version, v.state, coalesce(c.aggregate, ''), coalesce(c.source, ''), coalesce(c.partition, 0), coalesce(c.next_offset, 0)
 		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.projection = v.projection AND c.version = v.version
 		WHERE v.state IN ('active', 'building')`)
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Standing])
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Progress])
 	if err != nil {
 		return nil, s.failed("read the progress of projections", err)
 	}

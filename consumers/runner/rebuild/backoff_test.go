@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-func TestRestraint(t *testing.T) {
-	var r restraint
+func TestSwitchBackoff(t *testing.T) {
+	var r switchBackoff
 	now := time.Unix(0, 0)
-	vain := func(version int, held time.Duration) (pause time.Duration) {
+	failures := func(version int, held time.Duration) (pause time.Duration) {
 		if !r.may(version, now) {
 			t.Fatal("too early")
 		}
@@ -27,14 +27,14 @@ func TestRestraint(t *testing.T) {
 		{2, 10 * time.Millisecond, 0}, {2, 2 * time.Second, 2 * time.Second}, {2, 2 * time.Second, 4 * time.Second}, {2, 0, 0},
 		{2, 2 * time.Second, 8 * time.Second}, {3, 2 * time.Second, 2 * time.Second},
 	} {
-		if got := vain(c.version, c.held); got != c.pause {
+		if got := failures(c.version, c.held); got != c.pause {
 			t.Errorf("attempt %d: a pause of %v, want %v", i, got, c.pause)
 		}
 	}
 	for range 20 {
-		vain(3, 2*time.Second)
+		failures(3, 2*time.Second)
 	}
-	if got := vain(3, 2*time.Second); got != 128*time.Second {
+	if got := failures(3, 2*time.Second); got != 128*time.Second {
 		t.Errorf("in the end it pauses for %v", got)
 	}
 }

@@ -20,7 +20,7 @@ func TestLargeBodiesWaitForRoom(t *testing.T) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	var bodies []*io.PipeWriter
-	for range roomFor {
+	for range largeBodies {
 		out, in := io.Pipe()
 		bodies = append(bodies, in)
 		r := httptest.NewRequest(http.MethodPost, "/v1/commands", out)

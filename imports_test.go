@@ -1,0 +1,69 @@
+package cqrsflow
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// list returns the distinct lines that `go list` prints.
+func list(t *testing.T, args ...string) []string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...).Output()
+	if err != nil {
+		t.Fatalf("go list %v: %v", args, err)
+	}
+	return slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
+}
+
+// A program pays for a feature only if it imports it.
+func TestWhatAnImportLinks(t *testing.T) {
+	const features = `cqrsflow/cqrsflow/(accounts|oidc|gateway|console|experiments|compare|otlp|embedded|cli|consumers/elasticsearch|examples)\b|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
+	for pkg, limit := range map[string]struct {
+		modules   int
+		forbidden string
+	}{
+		".":          {70, features},
+		"./producer": {25, features + "|pebble|pgx|cedar"},
+	} {
+		if modules := list(t, "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}", pkg); len(modules) > limit.modules {
+			t.Errorf("%s links %d modules, more than %d: %v", pkg, len(modules), limit.modules, modules)
+		}
+		for _, linked := range list(t, "-deps", pkg) {
+			if regexp.MustCompile(limit.forbidden).MatchString(linked) {
+				t.Errorf("%s links %s", pkg, linked)
+			}
+		}
+	}
+}
+
+// What can be imported is either promised, or says that it is an engine.
+func TestImportablePackages(t *testing.T) {
+	const module = "github.com/cqrsflow/cqrsflow"
+	promised, err := os.ReadFile("docs/compatibility.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./..."),
+		regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`).MatchString)
+	if len(importable) > 35 {
+		t.Errorf("%d packages can be imported, more than 35: %v", len(importable), importable)
+	}
+	for _, pkg := range importable {
+		dir := strings.TrimPrefix(pkg, module+"/")
+		if pkg == module || strings.Contains(string(promised), "`"+dir+"`") {
+			continue
+		}
+		files, _ := filepath.Glob(dir + "/*.go")
+		if !slices.ContainsFunc(files, func(file string) bool {
+			text, _ := os.ReadFile(file)
+			return regexp.MustCompile(`\A// Package (.*\n//)*.* (an|the) engine`).Match(text)
+		}) {
+			t.Errorf("%s is not in docs/compatibility.md, and its documentation does not say that it is an engine", dir)
+		}
+	}
+}
