@@ -3,4 +3,6 @@ module example.com/shop
 
 go 1.26.0
 
+tool github.com/cqrsflow/cqrsflow/cmd/protogo
+
 replace github.com/cqrsflow/cqrsflow => ../../..

@@ -1,6 +1,8 @@
 // Command shop runs cqrsflow with the tickets of a help desk.
 package main
 
+//go:generate go tool protogo
+
 import (
 	"example.com/shop/desk"
 	"example.com/shop/device"
