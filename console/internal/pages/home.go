@@ -195,7 +195,7 @@ func (d *homeData) draw(all *pipeline) {
 		case "parked":
 			text = fmt.Sprintf("%s has parked %d stream%s", c.Name, c.Parked, strings.Repeat("s", min(c.Parked-1, 1)))
 		case "behind":
-			text = c.Name + " is " + grouped(fmt.Sprint(c.Lag)) + " records behind"
+			text = c.Name + " has a consumer lag of " + grouped(fmt.Sprint(c.Lag)) + " records"
 			if left := c.Left(); left != "" {
 				text += ", for another " + left
 			}

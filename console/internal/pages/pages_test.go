@@ -334,7 +334,7 @@ func TestPipeline(t *testing.T) {
 		{"name":"purchases","kind":"reactor","running":true,"reads":[{"aggregate":"order","lag":0,"partitions":[]}],"parked":1,"streams":[{"aggregate":"order","stream":"o-2","reason":"<it> failed","events":3}]},
 		{"name":"mails","kind":"subscriber","reads":[]}]}`
 	for path, all := range map[string][]string{
-		"/console/": {"orders is 12,000 records behind, for another 3.0 s", "purchases has parked 1 stream<", "mails is fed by no process", "1,234/s", "5.0/s", "half within 4 ms, 99 % within 1.2 s", "7 refused",
+		"/console/": {"orders has a consumer lag of 12,000 records, for another 3.0 s", "purchases has parked 1 stream<", "mails is fed by no process", "1,234/s", "5.0/s", "half within 4 ms, 99 % within 1.2 s", "7 refused",
 			`href="/console/pipeline/purchases"`, `href="/console/queries/sales/daily"`, `href="/console/lists/order"`, `data-live="2"`, "12,000 behind"},
 		"/console/pipeline/orders":         {"processes 4,000/s, so it has caught up in 3.0 s", `action="/console/pipeline/orders/rebuild"`},
 		"/console/pipeline/purchases":      {"&lt;it&gt; failed", "runbook/parked.md", `action="/console/pipeline/purchases/retry"`, `name="stream" value="o-2"`},
