@@ -17,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
@@ -25,7 +24,6 @@ import (
 )
 
 // shop is the program with the parts of the sample shop.
-var shop = sync.OnceValue(whole.Program)
 
 // runCLI runs a command.
 func runCLI(t *testing.T, stdin string, environ []string, args ...string) (code int, stdout, stderr string) {
@@ -171,7 +169,7 @@ func TestTopology(t *testing.T) {
 	}
 	var plan topology.Plan
 	code, out, _ = runCLI(t, "", kafka, on("plan", "--json", "--prefix", "other")...)
-	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || len(plan.Changes) != 6*len(whole.Program().Names()) {
+	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || len(plan.Changes) != 6*len(shop().Names()) {
 		t.Errorf("plan --json: %d, %v\n%s", code, err, out)
 	}
 	if code, out, _ = runCLI(t, "", kafka, "recover"); code != 0 || !strings.Contains(out, "Kafka shows no loss") {
@@ -201,7 +199,7 @@ func processing(t *testing.T) []string {
 	if code, out, errs := runCLI(t, "", environ, "topology", "apply", "--replication", "1", "--partitions", "2"); code != 0 {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)
 	}
-	p, err := processor.NewProcessor(processor.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(addr)}, Types: whole.Program().Types, Dir: t.TempDir(), Instance: "test"})
+	p, err := processor.NewProcessor(processor.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(addr)}, Types: shop().Types, Dir: t.TempDir(), Instance: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}

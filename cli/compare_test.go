@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 )
 
@@ -25,7 +24,7 @@ func TestCompare(t *testing.T) {
 		t.Fatal(out, errs)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	p, err := processor.NewProcessor(processor.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(address)}, Types: whole.Program().Types, Dir: t.TempDir(), Instance: "test",
+	p, err := processor.NewProcessor(processor.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(address)}, Types: shop().Types, Dir: t.TempDir(), Instance: "test",
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/command"
 	"github.com/cqrsflow/cqrsflow/internal/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 )
 
 // asProgram is the variable that makes the test binary run as cqrsflow, for tests that kill it.
@@ -35,7 +34,7 @@ const asProgram = "TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
-		Main(whole.Parts()...)
+		Main(allParts()...)
 	}
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {

@@ -19,7 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
@@ -107,7 +106,7 @@ func mirror(t *testing.T, cl *kgo.Client, from, to string) (events int) {
 		t.Fatal(err)
 	}
 	defer writer.Close()
-	for _, name := range whole.Program().Names() {
+	for _, name := range shop().Names() {
 		source, target := topology.TopicsOf(from, name), topology.TopicsOf(to, name)
 		for _, pair := range [][2]string{{source.Commands, target.Commands}, {source.Events, target.Events}, {source.Outcomes, target.Outcomes}} {
 			recs := read(pair[0])

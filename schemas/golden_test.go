@@ -14,10 +14,16 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/examples/shop"
+	"github.com/cqrsflow/cqrsflow/experiments"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -127,7 +133,7 @@ func TestGoldenEvents(t *testing.T) {
 	for name, m := range upcast {
 		want[name] = m
 	}
-	for _, typ := range append(whole.Program().Types, shoptest.Account) {
+	for _, typ := range append(shipped(), shoptest.Account) {
 		registry := shoptest.Codec(typ).Events
 		for _, name := range registry.Types() {
 			for ext, contentType := range map[string]string{".bin": schemas.ContentTypeProtobuf, ".json": schemas.ContentTypeJSON} {
@@ -176,4 +182,13 @@ func TestSamplesAreComplete(t *testing.T) {
 	if files == 0 {
 		t.Error("no schemas are registered")
 	}
+}
+
+// shipped returns the aggregate types of the features and of the shop.
+func shipped() []*aggregates.Type {
+	p, err := app.NewProgram(append(shop.Parts(), accounts.Part(), experiments.Part())...)
+	if err != nil {
+		panic(err)
+	}
+	return p.Types
 }

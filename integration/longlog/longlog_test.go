@@ -20,7 +20,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 )
 
 // eventsEnv is the variable with the number of events for the long version of the test.
@@ -146,7 +145,7 @@ func (l *long) served(ctx context.Context, p *harness.Limited) error {
 	if err != nil {
 		return err
 	}
-	if want := fmt.Sprintf(`"%d partitions"`, partitions*len(whole.Program().Names())); a.Status != http.StatusOK || !strings.Contains(string(a.Body), want) {
+	if want := fmt.Sprintf(`"%d partitions"`, partitions*harness.Aggregates); a.Status != http.StatusOK || !strings.Contains(string(a.Body), want) {
 		return fmt.Errorf("not %s: %s", want, a.Body)
 	}
 	return nil

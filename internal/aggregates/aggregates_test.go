@@ -12,15 +12,18 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/cqrsflow/cqrsflow/accounts"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop"
+	"github.com/cqrsflow/cqrsflow/experiments"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 )
 
 func everything() []*aggregates.Type {
-	return append(whole.Program().Types, aggregates.Must(account.Aggregate.Type()))
+	return append(shipped(), aggregates.Must(account.Aggregate.Type()))
 }
 
 // Every message in an aggregate's protobuf packages, of any version, is the state, its view, a registered command or event, or a
@@ -133,4 +136,13 @@ func TestOldEventIsFolded(t *testing.T) {
 	if want := `{"notes":[{"text":"call first","notedAt":"1997-01-01T00:00:00Z"}]}`; err != nil || string(json) != want {
 		t.Errorf("the state is %s, %v; want %s", json, err, want)
 	}
+}
+
+// shipped returns the aggregate types of the features and of the shop.
+func shipped() []*aggregates.Type {
+	p, err := app.NewProgram(append(shop.Parts(), accounts.Part(), experiments.Part())...)
+	if err != nil {
+		panic(err)
+	}
+	return p.Types
 }

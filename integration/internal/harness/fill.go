@@ -15,11 +15,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/record"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 	"github.com/cqrsflow/cqrsflow/producer"
+
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -36,7 +38,7 @@ const (
 // else, are left out. No processor may be running.
 func (s *System) Fill(t *testing.T, partitions, orders int) {
 	t.Helper()
-	typ, ok := whole.Program().Lookup("order")
+	typ, ok := shoptest.Lookup("order")
 	if !ok {
 		t.Fatal("there is no aggregate type order")
 	}

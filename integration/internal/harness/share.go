@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
-
-	"github.com/cqrsflow/cqrsflow/internal/testkit/whole"
 )
 
 // served matches the number of partitions in the answer of a command processor's /readyz.
@@ -15,7 +13,7 @@ var served = regexp.MustCompile(`"(\d+) partitions"`)
 
 // Shared returns an error until each command processor serves an equal share of all partitions.
 func Shared(t testing.TB, processors ...*Role) error {
-	all := Partitions * len(whole.Program().Names())
+	all := Partitions * Aggregates
 	for _, r := range processors {
 		a, err := Ask(t.Context(), http.MethodGet, r.Ops+"/readyz", "")
 		if err != nil {
@@ -31,3 +29,6 @@ func Shared(t testing.TB, processors ...*Role) error {
 	}
 	return nil
 }
+
+// Aggregates is the number of aggregate types of cmd/cqrsflow: user, experiment, order and customer.
+const Aggregates = 4

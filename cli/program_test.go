@@ -1,13 +1,14 @@
-// Package whole has the program of cmd/cqrsflow for tests: the shop with all features, except the benchmarks.
-package whole
+package cli
 
 import (
+	"sync"
+
 	"github.com/cqrsflow/cqrsflow/accounts"
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/console"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/embedded"
-	"github.com/cqrsflow/cqrsflow/examples/shop"
+	sample "github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/experiments"
 	"github.com/cqrsflow/cqrsflow/gateway"
@@ -16,18 +17,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/otlp"
 )
 
-// Parts returns its parts.
-func Parts() []app.Part {
-	return append(shop.Parts(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(), experiments.Part(), elasticsearch.Part(), otlp.Part(), embedded.Servers(),
+// allParts returns the parts of cmd/cqrsflow, without its own subcommands.
+func allParts() []app.Part {
+	return append(sample.Parts(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(), experiments.Part(), elasticsearch.Part(), otlp.Part(), embedded.Servers(),
 		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},
 			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}))
 }
 
-// Program returns the program.
-func Program() *app.Program {
-	p, err := app.NewProgram(Parts()...)
+var shop = sync.OnceValue(func() *app.Program {
+	p, err := app.NewProgram(allParts()...)
 	if err != nil {
 		panic(err) // the parts are compiled in
 	}
 	return p
-}
+})
