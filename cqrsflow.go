@@ -124,6 +124,7 @@ func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}
 
 // Schema adds the comments of all .proto files below schemas to the API's documents. Generated Go code has them only as Go
 // comments.
+// The program does not start if a file has changed since its code was generated.
 func Schema(schemas fs.FS) Part { return app.PartOf(program.Part{Schema: schemas}) }
 
 // Import adds the command `import NAME FILE`, which sends the commands that a file contains and waits until the read models

@@ -121,6 +121,9 @@ func (a *App) begin(ctx context.Context, options []query.Option) (q asked, err e
 	for _, set := range options {
 		set(&o)
 	}
+	if o.Err != nil {
+		return q, o.Err
+	}
 	q.Params, q.After = o.Params, o.After
 	q.api, q.ctx, err = a.app.Reads(ctx)
 	return q, err

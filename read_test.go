@@ -103,6 +103,7 @@ func TestTypedReads(t *testing.T) {
 		"b-1":                              orders.List(as("bea", "customer"), after, query.Search("blu")),
 		"":                                 orders.List(eve, after),
 		"read order: permission denied":    orders.List(as("eve", "nobody")),
+		"invalid: query.Where":             orders.List(service, query.Where("customer", []string{"ada"})),
 		"read order: invalid: color: ther": orders.List(service, query.Where("color", "red")),
 	} {
 		if got := rows(t, list); got != want && (!strings.HasPrefix(want, "read") || !strings.HasPrefix(got, want)) {

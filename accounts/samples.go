@@ -63,7 +63,7 @@ func (p *process) makeSampleUsers(ctx context.Context) (made string, err error) 
 // sampleText explains how to log in. password is empty unless it has just been generated.
 func sampleText(password string) string {
 	if password == "" {
-		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first start\n(if it is lost, `cqrsflow user create` creates another user)\n\n"
+		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first start\n(if it is lost, the subcommand `user create` creates another user)\n\n"
 	}
 	return fmt.Sprintf("Sample users admin@example.com, clerk@…, auditor@…, customer@… have the password %s\n(it is not shown again; set your own with CQRSFLOW_DEV_PASSWORD)\n\n", password)
 }

@@ -151,6 +151,9 @@ func Read[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) cqrsfl
 // As returns the test's context with a user, whose policies then apply to commands and reads. Without it, they are those of the program
 // itself, which may do everything.
 func As(t testing.TB, user string, roles ...string) context.Context {
+	if err := event.CheckStreamID(user); err != nil {
+		t.Fatalf("the ID of a user must be valid as that of a stream: %v", err)
+	}
 	return principal.NewContext(t.Context(), principal.Principal{Kind: principal.User, ID: user, Roles: roles})
 }
 

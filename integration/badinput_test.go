@@ -41,7 +41,7 @@ func TestRefusals(t *testing.T) {
 		}, 1, []string{taken, "--kafka"}},
 		"dev: directory in use": {func(t *testing.T) []string {
 			return []string{"dev", "--data", dev.Dir, "--http", harness.FreeAddr(t), "--ops", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t)}
-		}, 1, []string{dev.Dir, "another cqrsflow dev", "--data"}},
+		}, 1, []string{dev.Dir, "another cqrsflow is running", "--data"}},
 		"dev: reset beside a PostgreSQL of one's own": {func(t *testing.T) []string {
 			return apart(t, "dev", "--reset", "--postgres-url", running.Postgres, "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t))
 		}, 1, []string{"--reset", "CQRSFLOW_POSTGRES_URL", "empty that database"}},

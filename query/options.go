@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"reflect"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/schemas"
@@ -22,7 +24,7 @@ var (
 	// but within 60 s. Try again later.
 	ErrBehind = errors.New("projection behind")
 	// ErrNotYet means that the stream exists, but not at the requested version or time.
-	ErrNotYet = errors.New("not yet")
+	ErrNotYet = errors.New("the stream had not reached that version or time")
 )
 
 // Option is an option of a typed read. One that does not apply to the read is event.ErrInvalid.
@@ -32,6 +34,8 @@ type Option func(*Options)
 type Options struct {
 	Params url.Values
 	After  []event.Position
+	// Err is set by an option that is invalid.
+	Err error
 }
 
 // After waits until the read model includes these positions: that of a command's result, or that of the event that a subscriber
@@ -53,7 +57,7 @@ func EffectiveAt(t time.Time) Option { return Where("effectiveAt", t) }
 
 // Where filters a list, or sets a parameter of a program's own query, also a variable of its path. The name is that of the parameter
 // over HTTP, as /docs shows it: a field of cqrsflow.List in JSON ("serialNumber"), or a bound of one. The value is a string, a number, a
-// bool, a time.Time or an enum.
+// bool, a time.Time, a Timestamp or an enum.
 func Where(name string, value any) Option {
 	return func(o *Options) {
 		switch v := value.(type) {
@@ -61,7 +65,12 @@ func Where(name string, value any) Option {
 			o.Params.Add(name, v.UTC().Format(time.RFC3339Nano))
 		case protoreflect.Enum:
 			o.Params.Add(name, schemas.Word(v))
+		case *timestamppb.Timestamp:
+			Where(name, v.AsTime())(o)
 		default:
+			if k := reflect.ValueOf(v).Kind(); k != reflect.String && (k < reflect.Bool || k > reflect.Float64) {
+				o.Err = fmt.Errorf("%w: query.Where(%q) takes one string, number, bool, time or enum, not %T", event.ErrInvalid, name, v)
+			}
 			o.Params.Add(name, fmt.Sprint(v))
 		}
 	}

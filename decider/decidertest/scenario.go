@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // TB is the part of testing.TB that this package needs. rapid.T implements it as well.
@@ -65,7 +66,8 @@ func (s *Scenario[S]) extend(events []proto.Message) {
 }
 
 // When decides a command on the current state. The command's ID, stream and times are arbitrary but fixed; if they
-// matter, use WhenCommand.
+// matter, use WhenCommand. As in production, a command that violates the rules of its schema does not reach its handler: it is
+// rejected with the code "invalid_command".
 func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 	s.t.Helper()
 	return s.WhenCommand(Command{Command: metadata, Body: body})
@@ -87,6 +89,9 @@ var noon = time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)
 func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	s.t.Helper()
 	command.Version = event.Version(len(s.events))
+	if broken := schemas.Validate(command.Body); len(broken) > 0 {
+		return nil, event.Reject("invalid_command", "it violates the rules of its schema: %+v", broken)
+	}
 	return decide(s.t, s.decider, command, s.State())
 }
 

@@ -48,7 +48,7 @@ func BuiltInPolicies(s *Program) []policy.Source {
 		out = append(out, permitting("deadline", d.Name(), schemas.Name(d.Command)))
 	}
 	for i, text := range s.Policies {
-		out = append(out, policy.Source{Name: fmt.Sprintf("cqrsflow.Policies %d", i+1), Text: []byte(text)})
+		out = append(out, policy.Source{Name: fmt.Sprintf("cqrsflow.Policies (call %d)", i+1), Text: []byte(text)})
 	}
 	return out
 }

@@ -48,7 +48,7 @@ func readFile(name string, text []byte, into map[string]string) error {
 	for _, d := range file.Decls {
 		r.read(d, scope)
 	}
-	return nil
+	return checkGenerated(name, scope, text)
 }
 
 type comments struct {

@@ -298,7 +298,7 @@ func (s *step) run(p *partition, c *event.Command, v aggregates.Variant, used, t
 			if s.failed != nil {
 				s.failed(p, c, trial, fmt.Errorf("encode an event: %w", err))
 			}
-			return nil, nil, event.Reject(producer.CodeInternal, "an event could not be encoded")
+			return nil, nil, event.Reject(producer.CodeInternal, "an event could not be recorded; the server's log has the reason")
 		}
 		if len(env.Data) > p.limits.eventBytes {
 			return nil, nil, event.Reject(producer.CodeEventTooLarge, "the event %s would have %d bytes; at most %d are allowed", env.Type, len(env.Data), p.limits.eventBytes)

@@ -1,7 +1,6 @@
 package order_test
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -131,7 +130,7 @@ func TestPlaceRejected(t *testing.T) {
 		"a sku twice":     {[]*orderv1.Line{lineOfPrice("cd", 1, usd("1")), lineOfTotal("cd", 1, usd("1"))}, order.CodeLineExists},
 		"two currencies":  {[]*orderv1.Line{lineOfPrice("cd", 1, usd("1")), lineOfTotal("pen", 1, eur("1"))}, order.CodeCurrencyMismatch},
 		"a line too dear": {[]*orderv1.Line{lineOfPrice("cd", 1_000_000, usd("999999999999.99"))}, order.CodeAmountTooLarge},
-		"too dear in all": {[]*orderv1.Line{lineOfTotal("cd", 1, usd("92233720368547758.07")), lineOfTotal("pen", 1, usd("0.01"))}, order.CodeAmountTooLarge},
+		"too dear in all": {[]*orderv1.Line{lineOfPrice("cd", 92_233, usd("999999999999.99")), lineOfTotal("pen", 1, usd("999999999999.99"))}, order.CodeAmountTooLarge},
 	} {
 		t.Run(name, func(t *testing.T) {
 			given(t, nil).WhenCommand(cmd(1, &orderv1.PlaceOrder{Customer: "ann", Lines: tc.lines})).ThenRejected(tc.code)
@@ -150,8 +149,8 @@ func TestAddLine(t *testing.T) {
 		})
 	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "pen", Quantity: 1, Price: usd("1")})).ThenRejected(order.CodeLineExists)
 	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1, Price: eur("1")})).ThenRejected(order.CodeCurrencyMismatch)
-	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1, Total: usd("92233720368547758.07")})).ThenRejected(order.CodeAmountTooLarge)
-	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: math.MaxInt32, Price: usd("999999999999.99")})).ThenRejected(order.CodeAmountTooLarge)
+	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1, Total: usd("92233720368547758.07")})).ThenRejected("invalid_command")
+	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1_000_000, Price: usd("999999999999.99")})).ThenRejected(order.CodeAmountTooLarge)
 }
 
 // The largest order's units fit, and it takes no further line.

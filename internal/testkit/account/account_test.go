@@ -9,7 +9,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
@@ -30,7 +29,7 @@ func TestDeposit(t *testing.T) {
 	full := decidertest.Given(t, account.Aggregate, &benchv1.Deposited{Amount: math.MaxInt64})
 	full.When(deposit(0, "")).Then(&benchv1.Deposited{Version: 2, Padding: []byte{}})
 	full.When(deposit(1, "")).ThenRejected(account.CodeAmountTooLarge)
-	full.When(deposit(-1, "")).ThenFails(event.ErrInvalid)
+	full.When(deposit(-1, "")).ThenRejected("invalid_command")
 }
 
 func TestLaws(t *testing.T) {

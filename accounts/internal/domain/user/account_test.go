@@ -45,7 +45,7 @@ func TestASVS_6_3_4_LockHoldsOnEveryPath(t *testing.T) {
 		WhenCommand(cmd(4, &userv1.LockUser{Reason: "reported_stolen"})).Then(&userv1.UserLocked{Reason: "reported_stolen", LockedAt: at(4)})
 	s.WhenCommand(cmd(5, begin("b", "password"))).ThenRejected(user.CodeTooManyAttempts)
 	s.WhenCommand(cmd(5, complete("a", "password", "succeeded", 1))).ThenRejected(user.CodeLocked)
-	s.WhenCommand(cmd(5, &userv1.ChangePassword{Attempt: "a", CredentialVersion: 1, Credential: "second"})).ThenRejected(user.CodeLocked)
+	s.WhenCommand(cmd(5, &userv1.ChangePassword{Attempt: "a", CredentialVersion: 1, Credential: "second", Authentication: by(4, "password")})).ThenRejected(user.CodeLocked)
 	s.WhenCommand(cmd(5, &userv1.ResetPassword{Token: hash('t'), Credential: "second"})).ThenRejected(user.CodeLocked)
 	s.WhenCommand(cmd(70, &userv1.RequestPasswordReset{Token: hash('u'), ValidFor: seconds(60)})).ThenRejected(user.CodeLocked)
 	s.WhenCommand(cmd(6, &userv1.UnlockUser{})).Then(&userv1.UserUnlocked{UnlockedAt: at(6)}).

@@ -33,7 +33,7 @@ func TestEnrolTotp(t *testing.T) {
 		WhenCommand(cmd(10, activate(1, step(10)))).ThenRejected(user.CodeCredentialChanged)
 	again := by(11, "password", "totp")
 	given(t, protected).WhenCommand(cmd(12, &userv1.BeginTotpEnrolment{Seed: "other", Authentication: again})).ThenRejected(user.CodeTotpAlreadyActive)
-	given(t, protected).WhenCommand(cmd(12, &userv1.ActivateTotp{SecondFactorVersion: 1, TotpStep: step(42), Authentication: again})).ThenRejected(user.CodeTotpAlreadyActive)
+	given(t, protected).WhenCommand(cmd(12, &userv1.ActivateTotp{SecondFactorVersion: 1, TotpStep: step(42), RecoveryCodes: codes, Authentication: again})).ThenRejected(user.CodeTotpAlreadyActive)
 }
 
 // A code works once. It uses up its time step and all earlier ones, also for parallel attempts, and so does the code

@@ -16,6 +16,7 @@ import (
 	"regexp"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -58,8 +59,12 @@ func (c *initCmd) Run(e *command.Env) error {
 	if err != nil {
 		return command.UsageError{Err: err}
 	}
-	if _, err := exec.LookPath("go"); err != nil {
+	taken, err := exec.Command("go", "list", "std").Output()
+	if err != nil {
 		return fmt.Errorf("init needs Go, to generate the code of the schema: %w", err)
+	}
+	if slices.Contains(append(strings.Fields(string(taken)), "main", "std", "cmd", "all", "tool", "work", library), p.Module) {
+		return command.UsageError{Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s", p.Module, p.Name)}
 	}
 	undo, err := claim(p.Dir)
 	if err != nil {
@@ -144,10 +149,10 @@ func claim(dir string) (undo func() error, err error) {
 		return func() error { return os.RemoveAll(dir) }, os.MkdirAll(dir, 0o755)
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: choose another name", err)
 	}
 	if len(entries) > 1 || len(entries) == 1 && entries[0].Name() != ".git" {
-		return nil, fmt.Errorf("the folder %s is not empty, and init overwrites nothing: choose another name", dir)
+		return nil, fmt.Errorf("the folder %s is not empty, and init overwrites nothing: choose another name, or delete it", dir)
 	}
 	return func() error {
 		entries, err := os.ReadDir(dir)

@@ -48,6 +48,9 @@ func TestNothingIsOverwrittenOrLeftHalfDone(t *testing.T) {
 		}
 	}
 	dir := filepath.Join(t.TempDir(), "desk")
+	if err := (&initCmd{Name: dir, Module: "errors"}).Run(e); err == nil || !strings.Contains(err.Error(), "is taken") {
+		t.Error(err)
+	}
 	if err := (&initCmd{Name: dir}).Run(e); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}

@@ -28,8 +28,7 @@ func main() {
 		log.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/v1/", app) // GET /v1/tickets?q=printer&facets=customer
-	mux.Handle("/console/", app)
+	mux.Handle("/", app) // /v1/tickets?q=printer&facets=customer, /docs, /console/
 	mux.Handle("POST /complaints/{id}", complaints(app))
 	go func() { log.Fatal(http.ListenAndServe("localhost:8000", mux)) }()
 	if err := app.Run(ctx); err != nil {
