@@ -120,7 +120,7 @@ linters:
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
         5-features:
-          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/consumers/elasticsearch/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!$test"]
+          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/consumers/elasticsearch/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/postgrestest/**", "!**/examples/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/accounts, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/oidc, desc: "rule 5: the core imports no feature"}
@@ -136,9 +136,9 @@ linters:
           deny:
             - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/policy imports Cedar"}
         6-pebble:
-          files: ["**/*.go", "!**/processor/internal/store/*.go"]
+          files: ["**/*.go", "!**/processor/internal/store/*.go", "!**/compare/internal/replay/*.go", "!**/testkit/**"]
           deny:
-            - {pkg: github.com/cockroachdb/pebble, desc: "rule 6: only the processor's store imports Pebble"}
+            - {pkg: github.com/cockroachdb/pebble, desc: "rule 6: only the stores of the processor and of compare import Pebble"}
         6-elasticsearch:
           files: ["**/*.go", "!**/internal/elastic/*.go", "!**/integration/internal/containers/*.go"]
           deny:

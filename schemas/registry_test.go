@@ -113,7 +113,7 @@ func TestRegisteredTwice(t *testing.T) {
 }
 
 func TestCodec(t *testing.T) {
-	var codec aggregates.Codec = shoptest.Order.Codec
+	codec := shoptest.Order.Codec
 
 	t.Run("command", func(t *testing.T) {
 		body, err := codec.DecodeCommand("order.v1.RemoveLine", "", []byte(`{"sku":"cd-1"}`))

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 )
 
 // Options returns the options that all Kafka clients of the process share: the brokers' addresses, TLS and the login.
@@ -51,7 +52,7 @@ func (k *Kafka) adopt(own []kgo.Opt) error {
 		}
 	}
 	unset := []string{"unset.invalid:1"}
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(unset...)}, own...)...) // it does not connect
+	client, err := kafkaclient.New(append([]kgo.Opt{kgo.SeedBrokers(unset...)}, own...)...) // it does not connect
 	if err != nil {
 		return err
 	}

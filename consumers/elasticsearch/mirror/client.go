@@ -11,4 +11,7 @@ type (
 )
 
 // Connect returns a Client; AppendDocument renders a Row.
-var Connect, AppendDocument = elastic.Connect, elastic.AppendDocument
+var (
+	Connect        = elastic.Connect
+	AppendDocument = elastic.AppendDocument
+)
