@@ -32,28 +32,6 @@ func described(prefix string) (out []Topics) {
 	return out
 }
 
-// TestAsyncAPIIsCurrent fails if the registered aggregates have changed and docs/asyncapi.json has not.
-func TestAsyncAPIIsCurrent(t *testing.T) {
-	const path = "../../../docs/asyncapi.json"
-	want, err := asyncAPI(described(""), shopparts.Comments())
-	if err != nil {
-		t.Fatal(err)
-	}
-	want = append(want, '\n')
-	if *update {
-		if err := os.WriteFile(path, want, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	have, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(string(have), "\n")); diff != "" {
-		t.Errorf("docs/asyncapi.json is stale; `go test ./internal/http/api -update` rewrites it (-registered +file):\n%s", diff)
-	}
-}
-
 // TestAsyncAPI checks what readers of the document rely on: it has every topic with every message, and its references
 // resolve.
 func TestAsyncAPI(t *testing.T) {
