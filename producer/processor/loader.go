@@ -73,7 +73,7 @@ func (l *loader) outcome(o *event.Outcome) error {
 // load writes everything into the store. If it fails, the store must be rebuilt.
 func (l *loader) load(ctx context.Context) error {
 	if err := l.Load(ctx); err != nil {
-		return fmt.Errorf("restore %s from %s: %w", l.p, l.p.topics.Events, err)
+		return fmt.Errorf("restore %s from %s/%d: %w", l.p, l.p.topics.Events, l.p.number, err)
 	}
 	l.p.cp = l.Checkpoint
 	return nil
