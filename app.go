@@ -3,6 +3,7 @@ package cqrsflow
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -45,6 +46,9 @@ func New(c Config, parts ...Part) (*App, error) {
 		s.Roles.Roles = program.Schema.RoleNames()
 	}
 	a, err := app.New(program, s, o)
+	if err != nil && !o.Embed && !s.Has("kafka.brokers") {
+		err = fmt.Errorf("%w\nfor development, add the part embedded.Servers() instead", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -66,6 +66,9 @@ func start(running *app.Process) error {
 // makeSecrets fills what a local process does not have: keys, and a folder for mails.
 func (p *process) makeSecrets(context.Context) error {
 	c, data := p.cfg, p.Settings.General.Data
+	if c.PublicURL == "" && p.URL == "" {
+		p.Log.Warn("links in mails lead to http://localhost: set accounts.Config.PublicURL to the address of your server")
+	}
 	c.PublicURL = cmp.Or(c.PublicURL, p.URL, "http://localhost")
 	if err := p.Secret(&c.Keys, keysFile, "dev:"); err != nil {
 		return err

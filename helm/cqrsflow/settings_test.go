@@ -107,15 +107,15 @@ func leaves(at string, m map[string]any) (out []string) {
 
 // The chart has the same roles as the program.
 func TestRolesExist(t *testing.T) {
-	b, err := os.ReadFile("../../internal/config/settings.go")
+	b, err := os.ReadFile("../../docs/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := regexp.MustCompile(`key:"roles" oneof:"([^"]+)"`).FindSubmatch(b)
+	m := regexp.MustCompile("Roles of this process. One of `(.*)`").FindSubmatch(b)
 	if m == nil {
-		t.Fatal("internal/config/settings.go has no setting roles")
+		t.Fatal("docs/configuration.md has no setting roles")
 	}
-	want := strings.Split(string(m[1]), ",")
+	want := strings.Split(string(m[1]), "`, `")
 	slices.Sort(want)
 	got := slices.Sorted(maps.Keys(load(t).Values["roles"].(map[string]any)))
 	if !slices.Equal(got, want) {

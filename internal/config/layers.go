@@ -173,7 +173,8 @@ var parts = map[string]string{"identity": "accounts.Part()", "oidc": "oidc.Part(
 // Neither includes the prefix that all names share.
 func (s *Schema) hint(prefix, name string, candidates []string) string {
 	word, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(name, "_", ".")), ".")
-	if parts[word] != "" && !slices.ContainsFunc(s.Settings, func(d Setting) bool { return strings.HasPrefix(d.Key, word+".") }) {
+	ofPart := func(d Setting) bool { return strings.HasPrefix(d.Key, word+".") && d.Key != "dev.password" } // that one belongs to accounts
+	if parts[word] != "" && !slices.ContainsFunc(s.Settings, ofPart) {
 		return " of this program, which does not have " + parts[word]
 	}
 	if near := Nearest(name, candidates); near != "" {

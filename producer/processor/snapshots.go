@@ -72,7 +72,9 @@ func (rs *restorer) fromSnapshots(ctx context.Context, p *partition, begin store
 		return false, fmt.Errorf("restore %s: %w", p, err)
 	}
 	if broken = broken || lacksPages(marker.GetWindow(), pages); broken || marker == nil {
-		rs.log.Info("no usable snapshots: reading all events", "partition", p.String(), "damaged", broken)
+		if last > 0 { // a new system has nothing to read
+			rs.log.Info("no usable snapshots: reading all events", "partition", p.String(), "damaged", broken)
+		}
 		return false, nil
 	}
 	m, cp := marker, begin
