@@ -225,6 +225,28 @@ func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 	}
 }
 
+// A second system with the same prefix and database, but another Kafka, would serve the rows of the first.
+func TestDatabaseOfAnotherKafkaIsRefused(t *testing.T) {
+	t.Parallel()
+	pool, err := pgxpool.ParseConfig(pgtest.URL(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	orders := cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status"))
+	first := runWith(t, cqrsflow.Config{Postgres: pool}, orders)
+	rows(t, cqrsflow.Read(first, order.Aggregate).List(t.Context(), query.After(place(t, first, "o-1", "ada"))))
+	second, err := cqrsflow.New(cqrsflow.Config{Postgres: pool, Data: t.TempDir(), OpsAddr: free, Partitions: 2, Authenticate: login, Logger: slog.New(slog.DiscardHandler)},
+		orders, embedded.Config{Kafka: free}.Part())
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := second.Run(ctx); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "in another Kafka") {
+		t.Errorf("the second system: %v", err)
+	}
+}
+
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // Accounts, the gateway and the console work inside another program, beside its own login.
