@@ -104,7 +104,7 @@ func TestTypedReads(t *testing.T) {
 		"":                              orders.List(eve, after),
 		"read order: permission denied": orders.List(as("eve", "nobody")),
 		"invalid: query.Where":          orders.List(service, query.Where("customer", []string{"ada"})),
-		"read order: invalid: color:":   orders.List(service, query.Where("color", "red")),
+		"read order: invalid: color: there is no such parameter": orders.List(service, query.Where("color", "red")),
 	} {
 		if got := rows(t, list); got != want && (!strings.Contains(want, "invalid") && !strings.HasPrefix(want, "read") || !strings.HasPrefix(got, want)) {
 			t.Errorf("the list is %q, want %q", got, want)

@@ -43,11 +43,11 @@ func headOf(s *Store, id event.StreamID) (h Head, ok bool, err error) {
 // If the process is killed, only the changes of the last seconds have to be read again.
 func TestChangesReachTheDisk(t *testing.T) {
 	s := open(t, Window{Count: 100})
-	if err := s.db.Set([]byte{kCheckpoint}, []byte("1"), pebble.NoSync); err != nil {
+	b := s.NewBatch(Checkpoint{})
+	if err := errors.Join(b.Commit(), b.Close()); err != nil {
 		t.Fatal(err)
 	}
-	now := time.Now()
-	s.changed = now
+	now := s.changed
 	for _, c := range []struct{ after, left time.Duration }{{0, FlushAfter}, {FlushAfter - 1, 1}, {FlushAfter, 0}, {2 * FlushAfter, 0}} {
 		if left := s.FlushDue(now.Add(c.after)); left != c.left {
 			t.Errorf("%v later, there are %v left", c.after, left)
