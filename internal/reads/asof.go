@@ -107,7 +107,11 @@ func (h *History) State(ctx context.Context, aggregate string, stream event.Stre
 		return snapshot, nil
 	}
 	if seen == 0 {
-		if err := h.exists(ctx, aggregate, stream); err != nil {
+		began, err := h.began(ctx, aggregate, stream)
+		if err == nil && (at.RecordedAt.IsZero() || !began.After(at.RecordedAt)) {
+			err = notFound(aggregate, stream) // its first event has arrived since the query above, which would have returned it
+		}
+		if err != nil {
 			return aggregates.Snapshot{}, err
 		}
 	}

@@ -3,7 +3,9 @@ package reads
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -55,9 +57,9 @@ func (h *History) Events(ctx context.Context, aggregate string, stream event.Str
 		return nil, false, StoreError(ctx, fmt.Sprintf("events of %s/%s", aggregate, stream), err)
 	}
 	if len(events) == 0 && after > 0 {
-		err = h.exists(ctx, aggregate, stream)
+		_, err = h.began(ctx, aggregate, stream)
 	} else if len(events) == 0 {
-		err = fmt.Errorf("stream %s/%s: %w", aggregate, stream, event.ErrNotFound)
+		err = notFound(aggregate, stream)
 	}
 	return events, more, err
 }
@@ -90,16 +92,20 @@ func (h *History) typ(aggregate string) (*aggregates.Type, error) {
 	return nil, fmt.Errorf("%w: aggregate type %q", event.ErrUnknownType, aggregate)
 }
 
-func (h *History) exists(ctx context.Context, aggregate string, stream event.StreamID) error {
-	var found bool
-	err := h.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM {views}.history_events WHERE aggregate = $1 AND stream = $2)`, aggregate, string(stream)).Scan(&found)
+// began returns the recorded time of a stream's first event, or event.ErrNotFound.
+func (h *History) began(ctx context.Context, aggregate string, stream event.StreamID) (at time.Time, err error) {
+	err = h.pool.QueryRow(ctx, `SELECT recorded_time FROM {views}.history_events WHERE aggregate = $1 AND stream = $2 ORDER BY version LIMIT 1`, aggregate, string(stream)).Scan(&at)
 	switch {
+	case errors.Is(err, pgx.ErrNoRows):
+		return at, notFound(aggregate, stream)
 	case err != nil:
-		return StoreError(ctx, fmt.Sprintf("look for stream %s/%s", aggregate, stream), err)
-	case !found:
-		return fmt.Errorf("stream %s/%s: %w", aggregate, stream, event.ErrNotFound)
+		return at, StoreError(ctx, fmt.Sprintf("look for stream %s/%s", aggregate, stream), err)
 	}
-	return nil
+	return at, nil
+}
+
+func notFound(aggregate string, stream event.StreamID) error {
+	return fmt.Errorf("stream %s/%s: %w", aggregate, stream, event.ErrNotFound)
 }
 
 // A command ID can have several outcomes, even of different principals. The asker's own come first. Then an accepted

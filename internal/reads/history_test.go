@@ -1,7 +1,9 @@
 package reads_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -9,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -259,6 +263,40 @@ func TestOutcomes(t *testing.T) {
 	for asker, want := range map[string]int64{"user:ada": 105, "user:eve": 106, "user:bea": 102} {
 		if got, err := h.Outcome(t.Context(), "order", "o1", "k", asker); err != nil || got.CommandOffset != want {
 			t.Errorf("for %s: %+v, %v", asker, got, err)
+		}
+	}
+}
+
+// beforeQuery is a tracer that calls a function before each statement.
+type beforeQuery func()
+
+func (f beforeQuery) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	f()
+	return ctx
+}
+
+func (beforeQuery) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+// A stream that begins between the two queries of a read was not found. It is not one that began after the time asked for.
+func TestStreamBeginsDuringRead(t *testing.T) {
+	s, db := side(t)
+	var id event.StreamID
+	queries := 0
+	traced := db.Config()
+	traced.ConnConfig.Tracer = beforeQuery(func() {
+		if queries++; queries%2 == 0 {
+			s.Command("order", string(id), place("c1", "1.00"), day(0))
+		}
+	})
+	var err error
+	if db.Pool, err = pgxpool.NewWithConfig(t.Context(), traced); err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	for i, at := range []reads.At{{}, {Version: 1}, {RecordedAt: time.Now().AddDate(100, 0, 0)}, {EffectiveAt: day(1)}} {
+		id = event.StreamID(fmt.Sprint("o", i))
+		if _, err := reads.NewHistory(db, shoptest.Types()...).State(t.Context(), "order", id, at); !errors.Is(err, event.ErrNotFound) || queries != 2*(i+1) {
+			t.Errorf("%+v: %v, after %d queries", at, err, queries)
 		}
 	}
 }
