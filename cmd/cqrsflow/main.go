@@ -6,6 +6,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench"
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench/search"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/console"
@@ -31,7 +32,7 @@ func main() {
 		elasticsearch.Part(),
 		otlp.Part(),
 		embedded.Servers(),
-		bench.Part(),
+		bench.Part(search.Command),
 		scaffold.Part(),
 	)...)
 }

@@ -33,7 +33,7 @@ type bed struct {
 }
 
 func (r Run) lay(ctx context.Context, kafka []kgo.Opt, typ *aggregates.Type, partitions int, replication int16) (*bed, error) {
-	b := &bed{run: r, kafka: kafka, prefix: name("-"), typ: typ}
+	b := &bed{run: r, kafka: kafka, prefix: Name("-"), typ: typ}
 	b.topics, b.bare = topology.TopicsOf(b.prefix, typ.Name), topology.TopicsOf(b.barePrefix(), typ.Name)
 	cl, err := kafkaclient.New(append(kafka[:len(kafka):len(kafka)], kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(200_000))...)

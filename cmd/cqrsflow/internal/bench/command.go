@@ -9,34 +9,30 @@ import (
 	"sync"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/progress"
 )
 
 type benchCmd struct {
 	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, against a bare transaction loop; or their latency, with one in flight or at a constant rate."`
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
-	Search   benchSearchCmd   `cmd:"" help:"Measure how fast orders are projected into Elasticsearch, against bulk requests with the same documents."`
+	kong.Plugins
 }
 
-// Part adds the subcommand bench.
-func Part() cqrsflow.Part {
+// Part adds the subcommand bench. Each of more returns the grammar of the benchmarks of a feature, which this package does not import.
+func Part(more ...func(*app.Program) any) cqrsflow.Part {
 	return app.Feature{Name: "bench", Commands: func(p *app.Program) []app.Command {
-		return []app.Command{{Name: "bench", Help: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.", Grammar: newBenchCmd(p)}}
+		all := &benchCmd{Commands: benchCommandsCmd{Settings: command.NewSettings("General", "Kafka")},
+			SQL: benchSQLCmd{Settings: command.NewSettings("General", "Postgres")}}
+		for _, grammar := range more {
+			all.Plugins = append(all.Plugins, grammar(p))
+		}
+		return []app.Command{{Name: "bench", Help: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.", Grammar: all}}
 	}}.Part()
-}
-
-func newBenchCmd(p *app.Program) *benchCmd {
-	return &benchCmd{
-		Commands: benchCommandsCmd{Settings: command.NewSettings("General", "Kafka")},
-		SQL:      benchSQLCmd{Settings: command.NewSettings("General", "Postgres")},
-		Search:   benchSearchCmd{Settings: command.SettingsOf(p.Schema, "General", "elasticsearch", "Postgres")},
-	}
 }
 
 // benchFlags are the flags of all benchmarks.
@@ -45,8 +41,8 @@ type benchFlags struct {
 	CPUProfile string `name:"cpu-profile" placeholder:"FILE" help:"Write a CPU profile of this program, for go tool pprof."`
 }
 
-// measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
-func (f *benchFlags) measure(e *command.Env, run func(Run) (*Report, error)) error {
+// Measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
+func (f *benchFlags) Measure(e *command.Env, run func(Run) (*Report, error)) error {
 	if f.CPUProfile != "" {
 		file, err := os.Create(f.CPUProfile)
 		if err != nil {
@@ -146,15 +142,15 @@ func (c *benchCommandsCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	return c.measure(e, func(run Run) (*Report, error) {
+	return c.Measure(e, func(run Run) (*Report, error) {
 		return RunCommands(e.Ctx, Commands{Run: run, Kafka: opts, Count: c.Commands, Partitions: c.Partitions,
 			Workers: c.Workers, Replication: int16(c.Replication), Rounds: c.Rounds,
 			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded})
 	})
 }
 
-// ordersFlags are the flags of benchmarks that project orders.
-type ordersFlags struct {
+// OrdersFlags are the flags of benchmarks that project orders.
+type OrdersFlags struct {
 	benchFlags
 	Orders     int           `default:"100000" help:"Number of orders, each of which is placed and then paid."`
 	Partitions int           `default:"8" help:"Number of partitions, each with its own worker."`
@@ -162,18 +158,19 @@ type ordersFlags struct {
 	Limit      time.Duration `default:"3m" help:"Time after which no round begins."`
 }
 
-func (f *ordersFlags) orders() (Orders, error) {
+// Parse checks the flags.
+func (f *OrdersFlags) Parse() (Orders, error) {
 	return Orders{Count: f.Orders, Partitions: f.Partitions, Rounds: f.Rounds, Limit: f.Limit},
 		positive(map[string]int{"--orders": f.Orders, "--partitions": f.Partitions, "--rounds": f.Rounds})
 }
 
 type benchSQLCmd struct {
-	ordersFlags
+	OrdersFlags
 	Settings command.Settings `embed:""`
 }
 
 func (c *benchSQLCmd) Run(e *command.Env) error {
-	orders, err := c.orders()
+	orders, err := c.Parse()
 	if err != nil {
 		return err
 	}
@@ -181,33 +178,7 @@ func (c *benchSQLCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	return c.measure(e, func(run Run) (*Report, error) {
+	return c.Measure(e, func(run Run) (*Report, error) {
 		return RunSQL(e.Ctx, SQL{Run: run, Orders: orders, URL: s.Postgres.URL})
-	})
-}
-
-type benchSearchCmd struct {
-	ordersFlags
-	Settings command.Settings `embed:""`
-}
-
-func (c *benchSearchCmd) Run(e *command.Env) error {
-	orders, err := c.orders()
-	if err != nil {
-		return err
-	}
-	s, err := c.Settings.Find(e, "bench search", "elasticsearch.url", "postgres.url")
-	if err != nil {
-		return err
-	}
-	given := config.Of[elasticsearch.Config](s)
-	server := mirror.ClientConfig{URLs: given.URL, APIKey: given.APIKey}
-	if given.CA != "" {
-		if server.CA, err = os.ReadFile(given.CA); err != nil {
-			return s.Wrong("elasticsearch.ca_file", err)
-		}
-	}
-	return c.measure(e, func(run Run) (*Report, error) {
-		return RunSearch(e.Ctx, Search{Run: run, Orders: orders, URL: s.Postgres.URL, Elasticsearch: server})
 	})
 }

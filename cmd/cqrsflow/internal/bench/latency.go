@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
@@ -97,16 +98,11 @@ func (t *traffic) atRate(ctx context.Context) (*Report, error) {
 // ones.
 func pace(ctx context.Context, rate, n int, f func(i int, due time.Time) error) error {
 	begin := time.Now()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for i := range n {
 		due := begin.Add(time.Duration(i) * time.Second / time.Duration(rate))
 		if wait := time.Until(due); wait > 0 {
-			timer.Reset(wait)
-			select {
-			case <-timer.C:
-			case <-ctx.Done():
-				return ctx.Err()
+			if err := backoff.Sleep(ctx, wait); err != nil {
+				return err
 			}
 		}
 		if err := f(i, due); err != nil {
@@ -164,7 +160,7 @@ func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Cont
 	defer pub.Close()
 	all, stop := context.WithCancel(ctx)
 	defer stop()
-	return took, each(all, 2, func(ctx context.Context, i int) error {
+	return took, Each(all, 2, func(ctx context.Context, i int) error {
 		if i == 0 {
 			return ended(all, "the decider", run(ctx))
 		}
@@ -176,12 +172,8 @@ func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Cont
 
 // until waits until holds returns true. The time in which workers join their group must not be measured.
 func until(ctx context.Context, holds func() bool) error {
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
 	for !holds() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			return fmt.Errorf("not ready: %w", context.Cause(ctx))
 		}
 	}

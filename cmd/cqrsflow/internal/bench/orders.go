@@ -42,7 +42,7 @@ func (o Orders) withDefaults() Orders {
 	return o
 }
 
-func (o Orders) inputs(log [][]batch, written [][][]row) map[string]any {
+func (o Orders) inputs(log [][]batch, written [][][]Row) map[string]any {
 	events, writes := 0, 0
 	for p, part := range log {
 		for i := range part {
@@ -66,25 +66,25 @@ type batch struct {
 	to     runner.Checkpoint
 }
 
-// row is an order after a batch.
-type row struct {
-	id event.StreamID
+// Row is an order after a batch.
+type Row struct {
+	ID event.StreamID
 	aggregates.Snapshot
-	created time.Time
+	Created time.Time
 }
 
 // rows returns the rows that each batch results in, sorted by ID.
-func rows(typ *aggregates.Type, log [][]batch) ([][][]row, error) {
-	out := make([][][]row, len(log))
+func rows(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
+	out := make([][][]Row, len(log))
 	for p := range log {
-		now := map[event.StreamID]row{}
+		now := map[event.StreamID]Row{}
 		for i := range log[p] {
 			changed := map[event.StreamID]bool{}
 			for j := range log[p][i].events {
 				e := &log[p][i].events[j]
 				r, there := now[e.Stream]
 				if !there {
-					r = row{id: e.Stream, Snapshot: typ.Begin(), created: e.RecordedTime}
+					r = Row{ID: e.Stream, Snapshot: typ.Begin(), Created: e.RecordedTime}
 				}
 				var err error
 				if r.Snapshot, err = typ.Extend(r.Snapshot, e); err != nil {
@@ -92,11 +92,11 @@ func rows(typ *aggregates.Type, log [][]batch) ([][][]row, error) {
 				}
 				now[e.Stream], changed[e.Stream] = r, true
 			}
-			written := make([]row, 0, len(changed))
+			written := make([]Row, 0, len(changed))
 			for id := range changed {
 				written = append(written, now[id])
 			}
-			slices.SortFunc(written, func(a, b row) int { return cmp.Compare(a.id, b.id) })
+			slices.SortFunc(written, func(a, b Row) int { return cmp.Compare(a.ID, b.ID) })
 			out[p] = append(out[p], written)
 		}
 	}
@@ -194,11 +194,11 @@ func partition(p int) runner.Partition {
 	return runner.Partition{Aggregate: "order", Source: runner.Events, Topic: "cqrsflow.order.events", TopicID: topicID, Number: int32(p)}
 }
 
-// project applies the log to a sink like the runner, with one session per partition, all at the same time. It decodes
+// Project applies the log to a sink like the runner, with one session per partition, all at the same time. It decodes
 // the events of each batch just before applying it, unless raw is true.
-func project(ctx context.Context, sink runner.Sink, log [][]batch, raw bool) (time.Duration, error) {
-	sessions := make([]runner.Session, len(log))
-	for p := range log {
+func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (time.Duration, error) {
+	sessions := make([]runner.Session, len(d.log))
+	for p := range d.log {
 		s, err := sink.Open(ctx, partition(p))
 		if err != nil {
 			return 0, err
@@ -207,7 +207,7 @@ func project(ctx context.Context, sink runner.Sink, log [][]batch, raw bool) (ti
 		sessions[p] = s
 	}
 	began := time.Now()
-	err := each(ctx, len(log), func(ctx context.Context, p int) error { return projectPart(ctx, sessions[p], p, log[p], raw) })
+	err := Each(ctx, len(d.log), func(ctx context.Context, p int) error { return projectPart(ctx, sessions[p], p, d.log[p], raw) })
 	return time.Since(began), err
 }
 

@@ -8,8 +8,9 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Run has the options of all benchmarks.
@@ -37,8 +38,8 @@ func def[T comparable](v *T, d T) {
 	}
 }
 
-// name returns a unique name, so that benchmarks do not touch anything else on the servers.
-func name(separator string) string {
+// Name returns a unique name, so that benchmarks do not touch anything else on the servers.
+func Name(separator string) string {
 	return "cqrsflow" + separator + "bench" + separator + strconv.FormatUint(rand.Uint64(), 36)
 }
 
@@ -75,23 +76,13 @@ func (r Run) alternate(ctx context.Context, rounds int, limit time.Duration, n i
 	return nil
 }
 
-// each runs f for every number below n, all at the same time. It returns the first error, which cancels the others.
-func each(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var wg sync.WaitGroup
-	var once sync.Once
-	var first error
+// Each runs f for every number below n, all at the same time. It returns the first error, which cancels the others.
+func Each(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
+	all, ctx := errgroup.WithContext(ctx)
 	for i := range n {
-		wg.Go(func() {
-			if err := f(ctx, i); err != nil {
-				once.Do(func() { first = err })
-				cancel()
-			}
-		})
+		all.Go(func() error { return f(ctx, i) })
 	}
-	wg.Wait()
-	return first
+	return all.Wait()
 }
 
 // median returns the median of rates, or 0 if there are none.

@@ -50,20 +50,16 @@ func TestSQL(t *testing.T) {
 func TestBothSidesLeaveTheSameRows(t *testing.T) {
 	var steps atomic.Int64
 	c := SQL{Run: quiet(&steps), Orders: few, URL: server(t)}
-	log, err := c.log()
+	d, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := openDatabase(t.Context(), c.Run, c.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.close()
-	if _, err := d.throughput(t.Context(), c, log); err != nil {
+	defer d.Close()
+	if _, err := d.throughput(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	var n, different int
-	err = d.store.Pool().QueryRow(t.Context(), `SELECT (SELECT count(*) FROM bare.states),
+	err = d.Store.Pool().QueryRow(t.Context(), `SELECT (SELECT count(*) FROM bare.states),
 		(SELECT count(*) FROM ((TABLE cqrsflow_orders_v1.states EXCEPT TABLE bare.states) UNION ALL (TABLE bare.states EXCEPT TABLE cqrsflow_orders_v1.states)) d)`).Scan(&n, &different)
 	if err != nil || n != 300 || different != 0 {
 		t.Errorf("%d rows, %d of them different, %v", n, different, err)

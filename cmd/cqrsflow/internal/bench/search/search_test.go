@@ -1,26 +1,32 @@
-package bench
+package search
 
 import (
-	"sync/atomic"
+	"log/slog"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
+
+func TestMain(m *testing.M) { pgtest.Main(m) }
+
+func few(t *testing.T) bench.SQL {
+	return bench.SQL{Run: bench.Run{Logger: slog.New(slog.DiscardHandler)}, Orders: bench.Orders{Count: 300, Partitions: 3, Batch: 40, Apart: 30, Rounds: 2}, URL: pgtest.URL(t)}
+}
 
 // Both sides must leave the same documents. Otherwise the ratio would compare different work.
 func TestSearch(t *testing.T) {
 	fake := elastictest.New(t)
-	var steps atomic.Int64
-	r, err := RunSearch(t.Context(), Search{Run: quiet(&steps), Orders: few, URL: server(t), Elasticsearch: mirror.ClientConfig{URLs: []string{fake.URL}}})
+	r, err := measure(t.Context(), few(t), mirror.ClientConfig{URLs: []string{fake.URL}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkReport(t, r, "search", map[string]any{"orders": 300.0, "events": 600.0})
-	if steps.Load() == 0 {
-		t.Error("no progress")
+	if r.Bench != "search" || r.Ratio <= 0 || r.Inputs["orders"] != 300 || r.Inputs["events"] != 600 {
+		t.Errorf("%+v", r)
 	}
 	if left := fake.Names(); len(left) > 0 {
 		t.Errorf("leftover indexes: %v", left)
@@ -40,9 +46,7 @@ func TestSearch(t *testing.T) {
 }
 
 func TestUnreachableElasticsearch(t *testing.T) {
-	var steps atomic.Int64
-	c := Search{Run: quiet(&steps), Orders: few, URL: server(t), Elasticsearch: mirror.ClientConfig{URLs: []string{"http://127.0.0.1:1"}}}
-	if r, err := RunSearch(t.Context(), c); err == nil {
+	if r, err := measure(t.Context(), few(t), mirror.ClientConfig{URLs: []string{"http://127.0.0.1:1"}}); err == nil {
 		t.Errorf("%+v", r)
 	}
 }
