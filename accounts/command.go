@@ -114,17 +114,9 @@ func (c *userListCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	all := []identity.User{}
-	for query := (url.Values{"limit": {"200"}}); ; {
-		var page identity.Users
-		if err := api.Call(e.Ctx, http.MethodGet, "/users", query, nil, &page); err != nil {
-			return err
-		}
-		all = append(all, page.Items...)
-		if page.Cursor == "" {
-			break
-		}
-		query.Set("cursor", page.Cursor)
+	all, err := command.All[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
+	if err != nil {
+		return err
 	}
 	return c.Print(e, all, func(w io.Writer) {
 		fmt.Fprintln(w, "USER\tE-MAIL\tSTATUS\tROLES\tTOTP\tREGISTERED")

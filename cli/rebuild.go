@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/command"
 	"github.com/cqrsflow/cqrsflow/internal/progress"
 )
@@ -179,8 +180,6 @@ func watch(e *command.Env, api command.Client, asked []*rebuilt) error {
 		bars[i] = display.Bar(r.Projection, 0)
 		defer bars[i].Abandon()
 	}
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
 	seen, alone := time.Now(), time.Now()
 	for warned, missed := false, false; ; {
 		list, err := projectionVersions(e.Ctx, api)
@@ -225,10 +224,8 @@ func watch(e *command.Env, api command.Client, asked []*rebuilt) error {
 			warned = true
 			fmt.Fprintln(display, "No process is building it yet. It needs a process with the projection's role and the same schema version.")
 		}
-		select {
-		case <-e.Ctx.Done():
+		if backoff.Sleep(e.Ctx, watchEvery) != nil {
 			return context.Cause(e.Ctx)
-		case <-tick.C:
 		}
 	}
 }

@@ -49,8 +49,8 @@ type variant struct {
 }
 
 func newDefinition(name string, state proto.Message) *definition {
-	return &definition{typ: aggregates.Type{Name: name, Plural: plural(name), Version: 1}, state: state, base: "v1",
-		events: map[protoreflect.FullName]eventHandler{}, owners: map[protoreflect.FullName]func(any) string{}}
+	typ := aggregates.Type{Name: name, Plural: plural(name), Version: 1, Messages: map[string]protoreflect.MessageType{}, Funcs: aggregates.Funcs{Viewed: state}}
+	return &definition{typ: typ, state: state, base: "v1", events: map[protoreflect.FullName]eventHandler{}, owners: map[protoreflect.FullName]func(any) string{}}
 }
 
 func (d *definition) add(options []Option) {
@@ -82,7 +82,7 @@ func (d *definition) claim(option, kind string, m proto.Message) bool {
 		d.mistake("the %s is defined twice", key)
 		return false
 	}
-	d.claimed[key] = true
+	d.claimed[key], d.typ.Messages[string(nameOf(m))] = true, m.ProtoReflect().Type()
 	return true
 }
 

@@ -185,24 +185,13 @@ func (c *experimentListCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	all := []listed{}
 	query := url.Values{"limit": {"200"}}
 	if c.Status != "" {
 		query.Set("status", c.Status)
 	}
-	for {
-		var page struct {
-			Items  []listed `json:"items"`
-			Cursor string   `json:"cursor"`
-		}
-		if err := api.Call(e.Ctx, http.MethodGet, "/v1/experiments", query, nil, &page); err != nil {
-			return err
-		}
-		all = append(all, page.Items...)
-		if page.Cursor == "" {
-			break
-		}
-		query.Set("cursor", page.Cursor)
+	all, err := command.All[listed](e.Ctx, api, "/v1/experiments", query)
+	if err != nil {
+		return err
 	}
 	return c.Print(e, all, func(w io.Writer) {
 		fmt.Fprintln(w, "EXPERIMENT\tSTATUS\tTRIES\tUNIT\tCOVERS\tCONTROL\tCANDIDATE\tSTARTED")

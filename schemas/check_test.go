@@ -59,12 +59,12 @@ func TestRetiredEvents(t *testing.T) {
 		aggregates.Retired(old),
 		aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) { return (*orderv1.OrderPaid)(nil), nil }),
 	} {
-		if m, err := aggregates.NewRegistry(entry).Decode(schemas.Name(old), "", nil); m != nil || err != nil {
+		if m, err := aggregates.NewRegistry(entry).DecodeAt(schemas.Name(old), "", nil, time.Time{}); m != nil || err != nil {
 			t.Errorf("%v, %v", m, err)
 		}
 	}
 	broken := aggregates.NewRegistry(aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) { panic("bug") }))
-	if _, err := broken.Decode(schemas.Name(old), "", nil); !errors.Is(err, event.ErrUndecodable) {
+	if _, err := broken.DecodeAt(schemas.Name(old), "", nil, time.Time{}); !errors.Is(err, event.ErrUndecodable) {
 		t.Errorf("an upcaster that panics: %v", err)
 	}
 }

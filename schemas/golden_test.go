@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
@@ -99,7 +100,7 @@ func TestGoldenBefore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := shoptest.Codec(shoptest.Order).Events.Decode(name, schemas.ContentTypeProtobuf, bin)
+		got, err := shoptest.Codec(shoptest.Order).Events.DecodeAt(name, schemas.ContentTypeProtobuf, bin, time.Time{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +142,7 @@ func TestGoldenEvents(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				got, err := registry.Decode(name, contentType, data)
+				got, err := registry.DecodeAt(name, contentType, data, time.Time{})
 				if err != nil {
 					t.Fatalf("%s%s: %v", name, ext, err)
 				}

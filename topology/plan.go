@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // Action is what a Change does.
@@ -305,10 +306,8 @@ func (t *Topology) awaitLeaders(ctx context.Context, created []string) error {
 			late := fmt.Errorf("%w: the brokers have created the topics %s but do not serve them after %v", event.ErrUnavailable, strings.Join(created, ", "), stallTimeout)
 			return errors.Join(late, err)
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for new topics: %w", ctx.Err())
-		case <-time.After(50 * time.Millisecond):
+		if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return fmt.Errorf("wait for new topics: %w", err)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // assigned records that the group has been joined, and creates workers for the new partitions. The client then calls
@@ -223,14 +225,7 @@ func (r *Runner) watchEnds(ctx context.Context) {
 			return
 		}
 	}
-	t := time.NewTicker(r.cfg.EndsEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
+	for backoff.Sleep(ctx, r.cfg.EndsEvery) == nil {
 		ends, err := r.kafka.ends(ctx, false, r.topics...)
 		if err != nil {
 			continue // lag is out of date until the next attempt

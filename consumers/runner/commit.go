@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // commits commits the sinks' progress to the consumer group. Only lag tools read it, since a runner continues from
@@ -106,14 +108,7 @@ func (c *commits) restore(dirty map[string]map[int32]kgo.EpochOffset) {
 }
 
 func (c *commits) run(ctx context.Context, every time.Duration) {
-	t := time.NewTicker(every)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-			c.flush(ctx)
-		}
+	for backoff.Sleep(ctx, every) == nil {
+		c.flush(ctx)
 	}
 }

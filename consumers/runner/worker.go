@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // worker owns one partition. It builds batches from the records that the poll loop offers, applies them, and keeps
@@ -336,7 +337,7 @@ func (w *worker) reopen() bool {
 	w.state(Opening, "")
 	// Pause, so that two workers that both consider themselves the owner do not fight over the partition in a tight
 	// loop.
-	if !w.sleep(w.r.cfg.RetryMin) {
+	if backoff.Sleep(w.serving, w.r.cfg.RetryMin) != nil {
 		return false
 	}
 	offset, err := w.open(w.serving)
@@ -369,18 +370,6 @@ func (w *worker) seekDone(offset int64) {
 	w.mu.Unlock()
 	if paused {
 		w.r.resume(w.p)
-	}
-}
-
-// sleep waits for d. It reports false if the partition is given up meanwhile.
-func (w *worker) sleep(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-w.serving.Done():
-		return false
 	}
 }
 

@@ -1,12 +1,13 @@
 package decidertest
 
 import (
+	"errors"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // Laws runs a history of commands, such as a property-based test generates, and checks what holds for every aggregate:
@@ -22,7 +23,7 @@ func Laws[S proto.Message](t TB, d *decider.Aggregate[S], commands ...Command) [
 	s := Given(t, d)
 	for _, c := range commands {
 		events, err := s.decide(c)
-		if _, rejected := aggregates.AsRejection(err); err != nil && !rejected {
+		if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
 			t.Fatalf("a command was neither accepted nor rejected: %v", err)
 		}
 		s.extend(events)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -157,7 +156,7 @@ func (d *Decision[S]) ThenRejected(code string) {
 func (d *Decision[S]) ThenFails(want error) {
 	t := d.scenario.t
 	t.Helper()
-	if _, rejected := aggregates.AsRejection(d.err); rejected || !errors.Is(d.err, want) {
+	if _, rejected := errors.AsType[*event.Rejection](d.err); rejected || !errors.Is(d.err, want) {
 		t.Errorf("the command returned %v, want the error %v", d.err, want)
 	}
 }

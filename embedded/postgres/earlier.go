@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // orphanTimeout is how long an orphaned server may take to end without a checkpoint.
@@ -79,25 +81,17 @@ func (cl *cluster) endProcesses(ctx context.Context, postmaster int, logger *slo
 
 // awaitEnd returns when no process is left, or after the timeout.
 func (cl *cluster) awaitEnd(ctx context.Context, postmaster int, timeout time.Duration) error {
-	deadline := time.NewTimer(timeout)
-	defer deadline.Stop()
-	for {
+	for began := time.Now(); time.Since(began) < timeout; {
 		pids, err := cl.processes(ctx, postmaster)
 		if err != nil || len(pids) == 0 {
 			return err
 		}
 		// They are not this process's children, so it can only poll.
-		tick := time.NewTimer(10 * time.Millisecond)
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			tick.Stop()
-			return nil
-		case <-ctx.Done():
-			tick.Stop()
-			return ctx.Err()
+		if err := backoff.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // processes returns the IDs of the server processes that use the directory. On Linux, these are the processes named

@@ -112,15 +112,13 @@ func (p *process) stop(logger *slog.Logger) error {
 		if err := p.os.Signal(try.signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return fmt.Errorf("signal process %d: %w", p.os.Pid, err)
 		}
-		timer := time.NewTimer(try.timeout)
 		select {
 		case <-p.done:
-			timer.Stop()
 			if try.signal == syscall.SIGINT && p.err != nil {
 				return p.ended()
 			}
 			return nil
-		case <-timer.C:
+		case <-time.After(try.timeout):
 		}
 	}
 	return fmt.Errorf("process %d does not end", p.os.Pid)
@@ -152,14 +150,11 @@ func waitReady(ctx context.Context, p *process, socket string) error {
 		if err == nil {
 			return nil
 		}
-		timer := time.NewTimer(pause)
 		select {
-		case <-timer.C:
+		case <-time.After(pause):
 		case <-p.done:
-			timer.Stop()
 			return p.ended()
 		case <-ctx.Done():
-			timer.Stop()
 			return fmt.Errorf("wait until the server answers: %w (last error: %w)", ctx.Err(), err)
 		}
 	}

@@ -57,21 +57,17 @@ func (c Protobuf) DecodeCommand(typ, contentType string, data []byte) (any, erro
 	return m, nil
 }
 
-// ValidateCommand calls Validate. A body that is not a message is an error as well.
+// ValidateCommand calls schemas.Validate.
 func (c Protobuf) ValidateCommand(body any) []event.FieldError {
-	m, err := asMessage(body)
-	if err != nil {
-		return []event.FieldError{{Message: err.Error()}}
-	}
-	return schemas.Validate(m)
+	return schemas.Validate(body.(proto.Message))
 }
 
 // EncodeEvent appends the encoded event to buf. It fails with event.ErrUnknownType if the event's type is not
 // registered, because no reader could decode it, and with event.ErrInvalid if Check objects to it.
 func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error) {
-	m, err := asMessage(body)
-	if err != nil {
-		return "", "", nil, err
+	m, ok := body.(proto.Message)
+	if !ok {
+		return "", "", nil, Unhandled(body) // a handler has returned nil as an event
 	}
 	typ = schemas.Name(m)
 	if e, ok := c.Events.entries[typ]; !ok || e.upcast != nil {
@@ -96,11 +92,7 @@ func (c Protobuf) DecodeEvent(e *event.Envelope) (any, error) {
 
 // EncodeState appends the encoded state to buf.
 func (c Protobuf) EncodeState(buf []byte, state any) ([]byte, error) {
-	m, err := asMessage(state)
-	if err != nil {
-		return buf, err
-	}
-	return schemas.AppendMarshal(buf, m)
+	return schemas.AppendMarshal(buf, state.(proto.Message))
 }
 
 // DecodeState returns a state as a proto.Message. Errors wrap event.ErrUndecodable.
@@ -114,19 +106,11 @@ func (c Protobuf) DecodeState(data []byte) (any, error) {
 
 // JSON renders a command, an event or a state like the function JSON.
 func (c Protobuf) JSON(body any) ([]byte, error) {
-	m, err := asMessage(body)
-	if err != nil {
-		return nil, err
-	}
-	return schemas.JSON(m)
-}
-
-func asMessage(body any) (proto.Message, error) {
 	m, ok := body.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%w: the body is a %T, not a protobuf message", event.ErrInvalid, body)
+		return nil, fmt.Errorf("%w: there is nothing to show", event.ErrInvalid) // a retired event, or a state without a view
 	}
-	return m, nil
+	return schemas.JSON(m)
 }
 
 // unmarshal decodes what cqrsflow has written itself, so an error is not the sender's: it wraps event.ErrUndecodable instead of

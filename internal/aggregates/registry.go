@@ -47,15 +47,11 @@ type Registry struct {
 	entries map[string]Entry
 }
 
-// NewRegistry returns a registry. It panics if a type is registered twice.
+// NewRegistry returns a registry. Package decider sees to it that no type is there twice.
 func NewRegistry(entries ...Entry) *Registry {
 	r := &Registry{entries: make(map[string]Entry, len(entries))}
 	for _, e := range entries {
-		name := string(e.message.Descriptor().FullName())
-		if _, ok := r.entries[name]; ok {
-			panic("aggregates: " + name + " is registered twice")
-		}
-		r.entries[name] = e
+		r.entries[string(e.message.Descriptor().FullName())] = e
 	}
 	return r
 }
@@ -72,11 +68,6 @@ func (r *Registry) New(typ string) (proto.Message, error) {
 		return nil, fmt.Errorf("%w: %.200q", event.ErrUnknownType, typ)
 	}
 	return e.message.New().Interface(), nil
-}
-
-// Decode is DecodeAt for an unknown time.
-func (r *Registry) Decode(typ, contentType string, data []byte) (proto.Message, error) {
-	return r.DecodeAt(typ, contentType, data, time.Time{})
 }
 
 // DecodeAt decodes a message like Unmarshal, and upcasts it to its current type. at is the time at which it happened.

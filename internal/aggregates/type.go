@@ -3,10 +3,12 @@
 package aggregates
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -22,6 +24,8 @@ type Type struct {
 	// Events are the wire names of all events that a stream may contain, sorted. Appended are those that commands can append:
 	// without old types, which are only read.
 	Events, Appended []string
+	// Messages has the protobuf types of all commands and events, by wire name.
+	Messages map[string]protoreflect.MessageType
 	// AnyFirst and OwnedByID are the options of package decider.
 	AnyFirst, OwnedByID bool
 	Funcs               Funcs
@@ -53,7 +57,7 @@ type Funcs struct {
 	Attributes func(state any) map[string]any
 	Owner      func(command any) string
 	View       func(state any) any
-	Viewed     any
+	Viewed     proto.Message
 }
 
 // Variant is one version of an aggregate's decisions.
@@ -130,12 +134,7 @@ func (t *Type) View(state any) any {
 }
 
 // Viewed returns a value of the type that View returns, from which the schema can be read. It may be a nil pointer.
-func (t *Type) Viewed() any {
-	if t.Funcs.View == nil {
-		return t.Initial()
-	}
-	return t.Funcs.Viewed
-}
+func (t *Type) Viewed() proto.Message { return t.Funcs.Viewed }
 
 // Command returns the command with the given Name.
 func (t *Type) Command(name string) (Command, bool) {
@@ -158,11 +157,6 @@ func Appends(types []*Type, name string) (*Type, error) {
 		all = append(all, t.Appended...)
 	}
 	return nil, fmt.Errorf("%w: there is no event %.200q; there are %s", event.ErrUnknownType, name, strings.Join(all, ", "))
-}
-
-// AsRejection returns err as a rejection, if it is one.
-func AsRejection(err error) (*event.Rejection, bool) {
-	return errors.AsType[*event.Rejection](err)
 }
 
 // Must returns t, and panics if there is an error. It is for aggregates that are compiled into cqrsflow.

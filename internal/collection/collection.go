@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -55,11 +54,7 @@ func New(t *aggregates.Type, o Options) (*Collection, error) {
 	bad := func(format string, args ...any) (*Collection, error) {
 		return nil, fmt.Errorf("%w: the list of %s: "+format, append([]any{event.ErrConfig, t.Plural}, args...)...)
 	}
-	view, ok := t.Viewed().(proto.Message)
-	if !ok {
-		return bad("the state, or what View returns, must be a protobuf message; it is a %T", t.Viewed())
-	}
-	c := &Collection{Type: t, Owned: t.Owned(), view: view.ProtoReflect().Descriptor()}
+	c := &Collection{Type: t, Owned: t.Owned(), view: t.Viewed().ProtoReflect().Descriptor()}
 	taken, columns := map[string]string{}, slices.Clone(always)
 	for _, name := range reserved {
 		taken[name] = "every list"

@@ -143,3 +143,20 @@ func API(s *config.Settings) Client {
 func Ops(s *config.Settings) Client {
 	return Client{Base: s.Client.OpsURL, setting: "ops.url", token: s.Client.Token}
 }
+
+// All returns the items of all pages of a list, which may be empty but not nil. query has the parameters of the first page.
+func All[T any](ctx context.Context, c Client, path string, query url.Values) ([]T, error) {
+	for all := []T{}; ; {
+		var page struct {
+			Items  []T    `json:"items"`
+			Cursor string `json:"cursor"`
+		}
+		if err := c.Call(ctx, http.MethodGet, path, query, nil, &page); err != nil {
+			return nil, err
+		}
+		if all = append(all, page.Items...); page.Cursor == "" {
+			return all, nil
+		}
+		query.Set("cursor", page.Cursor)
+	}
+}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/schemas"
@@ -66,21 +67,15 @@ const (
 
 // Run calls Sweep every second until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
 	failing := false
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case now := <-tick.C:
-			err := k.Sweep(ctx, now)
-			if err != nil && !failing && ctx.Err() == nil {
-				k.Logger.Warn("deadlines cannot be met; trying again", "deadline", k.Deadline.Name(), "error", err)
-			}
-			failing = err != nil
+	for backoff.Sleep(ctx, every) == nil {
+		err := k.Sweep(ctx, time.Now())
+		if err != nil && !failing && ctx.Err() == nil {
+			k.Logger.Warn("deadlines cannot be met; trying again", "deadline", k.Deadline.Name(), "error", err)
 		}
+		failing = err != nil
 	}
+	return nil
 }
 
 // Sweep sends the commands that are due at now. It must not be called concurrently. If a command is not decided, the

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // Config configures an Engine.
@@ -91,15 +92,8 @@ func (e *Engine) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	tick := time.NewTicker(e.cfg.Every)
-	defer tick.Stop()
 	failing := false
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, e.cfg.Every) == nil {
 		sources, err := e.read()
 		if err != nil { // logged once, however long it lasts
 			if !failing {
@@ -114,6 +108,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		failing, e.seen = false, sources
 		e.changed(e.use(sources))
 	}
+	return nil
 }
 
 // changed reports whether a change is used.

@@ -53,13 +53,8 @@ func absent(types []*aggregates.Type, name string) string {
 }
 
 // decoded returns the type to which the codec decodes an empty event of a recorded type, or "" if it cannot decode
-// that.
-func decoded(t *aggregates.Type, recorded string) (name string) {
-	defer func() {
-		if recover() != nil { // an upcaster that requires a field
-			name = ""
-		}
-	}()
+// that, as when an upcaster requires a field.
+func decoded(t *aggregates.Type, recorded string) string {
 	body, err := t.Codec.DecodeEvent(&event.Envelope{Aggregate: t.Name, Stream: "s", Version: 1, Type: recorded, ContentType: schemas.ContentTypeProtobuf, Time: time.Unix(0, 0)})
 	m, ok := body.(proto.Message)
 	if err != nil || !ok {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
@@ -149,10 +148,8 @@ func New(b Built, parts ...Part) (*Set, error) {
 		if usedBy(b.Paths, p.Type.Plural) {
 			return nil, bad("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s", p.Type.Name, p.Type.Plural, p.Type.Plural)
 		}
-		if view, ok := p.Type.Viewed().(proto.Message); ok {
-			if err := checkFields(view.ProtoReflect().Descriptor()); err != nil {
-				return nil, err
-			}
+		if err := checkFields(p.Type.Viewed().ProtoReflect().Descriptor()); err != nil {
+			return nil, err
 		}
 		types = append(types, p.Type)
 	}

@@ -160,16 +160,13 @@ func (w *Waiter) follow(ctx context.Context) {
 			if w.waiting.Load() > 0 {
 				every = w.cfg.Recheck
 			}
-			timer := time.NewTimer(time.Until(last.Add(every)))
 			kicked := false
 			select {
 			case <-ctx.Done():
-				timer.Stop()
 				return
 			case <-w.kick:
-				timer.Stop()
 				kicked = true
-			case <-timer.C:
+			case <-time.After(time.Until(last.Add(every))):
 			}
 			if !kicked || w.waiting.Load() > 0 && w.news.Load() || time.Since(last) >= w.cfg.Recheck {
 				break

@@ -77,7 +77,7 @@ func (r *Registry) topics() []topic {
 	return all
 }
 
-// messages returns the messages with these names. An aggregate with a codec of its own may have none.
+// messages returns the messages with these names.
 func messages(names []string) []protoreflect.MessageDescriptor {
 	var all []protoreflect.MessageDescriptor
 	for _, name := range names {

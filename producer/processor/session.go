@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/txn"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
@@ -160,10 +161,8 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 			continue
 		}
 		aborts++
-		select { // the cause of repeated aborts needs time to go away
-		case <-ctx.Done():
-		case <-time.After(min(time.Duration(aborts*aborts)*10*time.Millisecond, time.Second)):
-		}
+		// The cause of repeated aborts needs time to go away.
+		_ = backoff.Sleep(ctx, min(time.Duration(aborts*aborts)*10*time.Millisecond, time.Second))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -22,16 +23,9 @@ var errRecreated = errors.New("topics were recreated since the session began")
 // It also ends transactions of departed owners that hang in the group's offsets. Until that is done, the client neither
 // fetches nor restores their partitions.
 func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.TopicsSet) {
-	tick := time.NewTicker(w.p.cfg.LookEvery)
-	defer tick.Stop()
 	var slow slowest
 	var told string
-	for {
-		select {
-		case <-life.Done():
-			return
-		case <-tick.C:
-		}
+	for backoff.Sleep(life, w.p.cfg.LookEvery) == nil {
 		if r := w.deciding.Load(); slow.look(r, time.Now(), w.p.cfg.TransactionTimeout) {
 			w.stuck.Store(r)
 			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the partitions of this worker wait; "+w.remedy(r),

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // worker is a member of the group. It gathers a batch, decides it, and ends the transaction before it polls
@@ -112,10 +113,8 @@ func (w *worker) run(ctx context.Context) {
 		if time.Since(began) > 30*time.Second {
 			wait = 50 * time.Millisecond
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, wait) != nil {
 			return
-		case <-time.After(wait):
 		}
 	}
 }

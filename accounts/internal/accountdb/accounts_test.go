@@ -20,7 +20,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
@@ -59,7 +58,7 @@ func start(user string) *sessionv1.StartSession {
 }
 
 func code(err error) string {
-	if r, ok := aggregates.AsRejection(err); ok {
+	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code
 	}
 	return ""

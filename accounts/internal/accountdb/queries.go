@@ -2,6 +2,7 @@ package accountdb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
@@ -72,7 +72,7 @@ func (s *Store) Caller(ctx context.Context, id, in string) (*userv1.UserState, *
 	if err == nil {
 		err = counts(u, in, state, s.at(now, time.Time{}))
 	}
-	if r, ok := aggregates.AsRejection(err); ok {
+	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return nil, nil, fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, id, in, r.Code)
 	}
 	return u, state, fault(err)

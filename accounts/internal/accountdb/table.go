@@ -15,7 +15,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -53,7 +52,7 @@ func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (ro
 	for err = errRaced; errors.Is(err, errRaced); {
 		row, err = t.do(ctx, id, command)
 	}
-	if _, rejected := aggregates.AsRejection(err); err != nil && !rejected {
+	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
 		err = fmt.Errorf("%s: %w", schemas.Name(command), err)
 	}
 	return row, err

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
@@ -100,12 +101,6 @@ func (n *notifier) run(ctx context.Context) error {
 		default:
 			pause = quiet
 		}
-		t := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-			t.Stop()
-			return nil
-		case <-t.C:
-		}
+		_ = backoff.Sleep(ctx, pause) // the loop ends with ctx
 	}
 }

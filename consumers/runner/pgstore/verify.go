@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
@@ -153,14 +154,7 @@ func (v *Versions) fill(ctx context.Context, p postgres.Projection, base runner.
 
 // watch stops a verification that cannot go on: the runner itself would wait for better times.
 func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, stop context.CancelCauseFunc) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, time.Second) == nil {
 		for _, p := range r.Status().Partitions {
 			if p.State == runner.Stopped {
 				stop(fmt.Errorf("%s: %s", p.Partition, p.Reason))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // Near is how many records of each partition may be missing when a switch begins to hold the old version still, and
@@ -74,8 +75,6 @@ func Await(ctx context.Context, ends Ends, old []Checkpoint, building func(conte
 	if err != nil {
 		return false, late(ctx, err)
 	}
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
 	for {
 		checkpoints, err := building(ctx)
 		if err != nil {
@@ -88,10 +87,8 @@ func Await(ctx context.Context, ends Ends, old []Checkpoint, building func(conte
 			}
 			return within(log, checkpoints), nil
 		}
-		select {
-		case <-ctx.Done():
-			return false, nil
-		case <-tick.C:
+		if err := backoff.Sleep(ctx, lookEvery); err != nil {
+			return false, late(ctx, err)
 		}
 	}
 }

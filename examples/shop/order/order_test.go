@@ -1,6 +1,7 @@
 package order_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -242,7 +242,7 @@ func TestAnnotate(t *testing.T) {
 func TestNotACommand(t *testing.T) {
 	given(t, placed).WhenCommand(cmd(2, &orderv1.OrderPaid{})).ThenFails(event.ErrUnknownType)
 	_, err := decidertest.Decide(order.Aggregate, cmd(1, &orderv1.PlaceOrder{Lines: []*orderv1.Line{lineOfPrice("cd", 1, usd("free"))}}), order.Aggregate.Fold())
-	if _, rejected := aggregates.AsRejection(err); err == nil || rejected {
+	if _, rejected := errors.AsType[*event.Rejection](err); err == nil || rejected {
 		t.Errorf("an invalid amount led to %v", err)
 	}
 }

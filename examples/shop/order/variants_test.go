@@ -1,6 +1,7 @@
 package order_test
 
 import (
+	"errors"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -8,9 +9,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // v2 is the aggregate with the variant promoted.
@@ -43,8 +45,8 @@ func TestVariantLaws(t *testing.T) {
 		for _, c := range life {
 			a, aerr := decidertest.Decide(order.Aggregate, c, s)
 			b, berr := decidertest.Decide(v2, c, s)
-			ra, _ := aggregates.AsRejection(aerr)
-			rb, _ := aggregates.AsRejection(berr)
+			ra, _ := errors.AsType[*event.Rejection](aerr)
+			rb, _ := errors.AsType[*event.Rejection](berr)
 			if len(a) != len(b) || (ra == nil) != (rb == nil) || ra != nil && *ra != *rb {
 				t.Fatalf("%T: v1 %v, %v; v2 %v, %v", c.Body, a, aerr, b, berr)
 			}

@@ -1,6 +1,7 @@
 package domain_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"strings"
@@ -116,7 +117,7 @@ func TestPlansThatDoNotFit(t *testing.T) {
 		"but event is empty":             func(p *experimentv1.Plan) { p.Primary.Event = "" },
 	} {
 		_, err := decidertest.Decide(domain.Aggregate, cmd(1, define(plan(change))), domain.Aggregate.Fold())
-		if r, ok := aggregates.AsRejection(err); !ok || r.Code != domain.CodePlanInvalid || !strings.Contains(r.Message, want) {
+		if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != domain.CodePlanInvalid || !strings.Contains(r.Message, want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}

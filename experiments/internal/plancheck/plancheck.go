@@ -3,13 +3,11 @@ package plancheck
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
@@ -67,17 +65,10 @@ func Unknown(p *experiment.Plan, types []*aggregates.Type) *event.FieldError {
 		if !slices.Contains(tried.Events, m.Event) {
 			return bad(at+".event", "%s has no event %q, and only its own events are decided under the plan; it has %s", tried.Name, m.Event, strings.Join(tried.Events, ", "))
 		}
-		typ, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(m.Event))
-		switch {
-		case err != nil && m.Field == "":
-			continue
-		case err != nil:
-			return bad(at+".field", "%s has no protobuf schema, so its fields cannot be measured; leave the field out to count the events", m.Event)
-		}
-		if _, _, _, err := tried.Codec.EncodeEvent(nil, typ.New().Interface()); errors.Is(err, event.ErrUnknownType) {
+		if !slices.Contains(tried.Appended, m.Event) {
 			return bad(at+".event", "%s is an old type; use the current one, to which its events are upcast", m.Event)
 		}
-		if known := Numbers(typ.Descriptor()); m.Field != "" && !slices.Contains(known, m.Field) {
+		if known := Numbers(tried.Messages[m.Event].Descriptor()); m.Field != "" && !slices.Contains(known, m.Field) {
 			return bad(at+".field", "%s has no numeric field %q; it has %s", m.Event, m.Field, strings.Join(known, ", "))
 		}
 	}

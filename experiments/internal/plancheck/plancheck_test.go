@@ -9,7 +9,6 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/plancheck"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
@@ -42,25 +41,6 @@ func TestUnknownNames(t *testing.T) {
 			t.Errorf("%s: %+v", tc.with, got)
 		case tc.field != "" && (got == nil || got.Field != tc.field || !strings.Contains(got.Message, tc.message)):
 			t.Errorf("%s: %+v, want %s with %q", tc.with, got, tc.field, tc.message)
-		}
-	}
-}
-
-// Events without a protobuf schema can be counted, but their fields cannot be measured.
-func TestFieldsWithoutASchema(t *testing.T) {
-	order, _ := shoptest.Lookup("order")
-	counter := *order
-	counter.Name, counter.Events = "counter", []string{"v1.Added"}
-	for _, tc := range []struct {
-		metric experiment.Metric
-		field  string
-	}{
-		{experiment.Metric{Event: "v1.Added"}, ""},
-		{experiment.Metric{Event: "v1.Added", Field: "by"}, "plan.guardrails[0].field"},
-	} {
-		got := plancheck.Unknown(&experiment.Plan{Aggregate: "counter", Control: "v1", Candidate: "v2", Guardrails: []experiment.Metric{tc.metric}}, []*aggregates.Type{&counter})
-		if tc.field == "" && got != nil || tc.field != "" && (got == nil || got.Field != tc.field) {
-			t.Errorf("%+v: %+v, want %q", tc.metric, got, tc.field)
 		}
 	}
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
+
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // readyTimeout is how long a server may take until it is ready. Machines can be busy.
@@ -145,11 +147,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		if state, inspectErr := s.docker.ContainerInspect(ctx, s.id, client.ContainerInspectOptions{}); inspectErr == nil && !state.Container.State.Running {
 			return fmt.Errorf("%s ended with exit code %d:\n%s", s.spec.name, state.Container.State.ExitCode, s.Logs(ctx))
 		}
-		pause := time.NewTimer(100 * time.Millisecond)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if backoff.Sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("%s does not answer at %s: %w (last: %w)\n%s", s.spec.name, s.hostPort, ctx.Err(), err, s.Logs(context.WithoutCancel(ctx)))
 		}
 	}

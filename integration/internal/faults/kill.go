@@ -37,10 +37,7 @@ func (b Blow) String() string {
 // late to find any work left, or if not all kills happen within the given time. It must run in the test's goroutine.
 func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []Blow {
 	t.Helper()
-	deadline := time.NewTimer(within)
-	defer deadline.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
+	deadline := time.After(within)
 	var blows []Blow
 	left := 0
 	for _, v := range victims {
@@ -75,9 +72,9 @@ func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []Blow {
 			left--
 		}
 		select {
-		case <-deadline.C:
+		case <-deadline:
 			t.Fatalf("not all kills happened within %v: %s", within, status.String())
-		case <-tick.C:
+		case <-time.After(10 * time.Millisecond):
 		}
 	}
 	return blows

@@ -22,20 +22,17 @@ func Eventually(t testing.TB, within time.Duration, what string, check func() er
 
 // Until is like Eventually, but returns check's last error, for goroutines, which may not end the test.
 func Until(within time.Duration, check func() error) error {
-	began, deadline := time.Now(), time.NewTimer(within)
-	defer deadline.Stop()
-	tick := time.NewTimer(0)
-	defer tick.Stop()
+	began, deadline := time.Now(), time.After(within)
 	for {
-		tick.Reset(min(max(time.Since(began)/100, lookLeast), lookMost))
+		next := time.After(min(max(time.Since(began)/100, lookLeast), lookMost))
 		err := check()
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-deadline.C:
+		case <-deadline:
 			return err
-		case <-tick.C:
+		case <-next:
 		}
 	}
 }

@@ -6,9 +6,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/protofile"
@@ -127,15 +125,11 @@ func asyncAPI(topics []Topics, more map[string]string) ([]byte, error) {
 		t := of.Type
 		commands := doc.channel(t.Name+".commands", of.Commands, "receive", "Commands to "+t.Plural+". Anyone who may write to the topic can publish them; `cqrs-auth` identifies the sender.")
 		for _, c := range t.Commands {
-			if m := commandMessage(t, c); m != nil {
-				doc.add(commands, d.asyncCommand(files, c, m))
-			}
+			doc.add(commands, d.asyncCommand(files, c, t.Messages[c.Type].Descriptor()))
 		}
 		events := doc.channel(t.Name+".events", of.Events, "send", "Events of "+t.Plural+". This topic is their event store.")
 		for _, name := range t.Events {
-			if m, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(name)); err == nil {
-				doc.add(events, asyncRecord(files, m.Descriptor(), d.comments[name], "EventHeaders", eventExample(t.Name, name)))
-			}
+			doc.add(events, asyncRecord(files, t.Messages[name].Descriptor(), d.comments[name], "EventHeaders", eventExample(t.Name, name)))
 		}
 		outcomes := doc.channel(t.Name+".outcomes", of.Outcomes, "send", "Outcomes of the commands to "+t.Plural+".")
 		m := new(cqrsflowv1.Outcome).ProtoReflect()
@@ -167,19 +161,6 @@ func (doc *asyncDocument) channel(name, address, action, about string) *asyncCha
 func (doc *asyncDocument) add(c *asyncChannel, m *asyncMessage) {
 	doc.Components.Messages[m.Name] = m
 	c.Messages[m.Name] = asyncRef{asyncMessages + m.Name}
-}
-
-// commandMessage returns the protobuf message of a command's body; nil if it has none.
-func commandMessage(t *aggregates.Type, c aggregates.Command) protoreflect.MessageDescriptor {
-	empty, err := t.Codec.DecodeCommand(c.Type, schemas.ContentTypeProtobuf, nil)
-	if err != nil {
-		return nil
-	}
-	m, ok := empty.(proto.Message)
-	if !ok {
-		return nil
-	}
-	return m.ProtoReflect().Descriptor()
 }
 
 // asyncCommand describes a command as JSON, which is easier to write by hand. The processor accepts protobuf as well.

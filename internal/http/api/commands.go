@@ -227,7 +227,7 @@ func (a *API) command(c *call, ct aggregates.Command, id event.StreamID, key str
 		TraceParent: c.trace.Parent, ReturnState: !prefer.minimal}
 }
 
-// encodeCommand parses a JSON body. A protobuf message is encoded again, so that a command has the same bytes however
+// encodeCommand parses a JSON body. It is encoded again as protobuf, so that a command has the same bytes however
 // its JSON was formatted.
 func (a *API) encodeCommand(t *aggregates.Type, ct aggregates.Command, data []byte) (contentType string, body []byte, err error) {
 	decoded, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeJSON, data)
@@ -242,11 +242,7 @@ func (a *API) encodeCommand(t *aggregates.Type, ct aggregates.Command, data []by
 			return "", nil, malformed(f.Field, f.Message)
 		}
 	}
-	m, ok := decoded.(proto.Message)
-	if !ok {
-		return schemas.ContentTypeJSON, data, nil
-	}
-	body, err = schemas.Marshal(m)
+	body, err = schemas.Marshal(decoded.(proto.Message))
 	if err == nil && len(body) > maxRecord {
 		err = tooLarge(maxRecord)
 	}

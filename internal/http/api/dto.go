@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // Facet is a value and the number of streams that have it.
@@ -184,10 +185,8 @@ func eventOf(t *aggregates.Type, e *reads.Event) Event {
 	if out.Retired = e.Body == nil; out.Retired {
 		return out
 	}
-	if m, ok := e.Body.(proto.Message); ok {
-		if current := string(m.ProtoReflect().Descriptor().FullName()); current != e.Type {
-			out.Type, out.Recorded = current, e.Type
-		}
+	if current := schemas.Name(e.Body.(proto.Message)); current != e.Type {
+		out.Type, out.Recorded = current, e.Type
 	}
 	data, err := t.Codec.JSON(e.Body)
 	if err != nil {

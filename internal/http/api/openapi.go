@@ -13,12 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // document is the OpenAPI document while it is built from the routes.
@@ -277,9 +273,7 @@ func describeEvents(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
 		data := &huma.Schema{}
 		for _, name := range t.Events {
-			if m, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(name)); err == nil {
-				data.AnyOf = append(data.AnyOf, d.message(m.Descriptor(), received))
-			}
+			data.AnyOf = append(data.AnyOf, d.message(t.Messages[name].Descriptor(), received))
 		}
 		list := d.extend(t.Name+".Events", dtoOf[EventList](d), "items", &huma.Schema{Type: huma.TypeArray,
 			Items: d.extend(t.Name+".Event", dtoOf[Event](d), "data", data)})
@@ -321,14 +315,7 @@ func describeCommands(d *document, rt *route) {
 }
 
 func (d *document) command(t *aggregates.Type, ct aggregates.Command) {
-	body := &huma.Schema{}
-	about := ""
-	if empty, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeProtobuf, nil); err == nil {
-		if m, ok := empty.(proto.Message); ok {
-			body = d.message(m.ProtoReflect().Descriptor(), sent)
-			about = d.comments[ct.Type]
-		}
-	}
+	body, about := d.message(t.Messages[ct.Type].Descriptor(), sent), d.comments[ct.Type]
 	op := &huma.Operation{Method: http.MethodPost, Path: "/v1/" + t.Plural + "/{id}/" + ct.Name, OperationID: strings.ReplaceAll(ct.Name, "-", "_") + "_" + t.Name,
 		Tags: []string{t.Plural}, Summary: summaryOf(ct, about), Description: about, Parameters: append([]*huma.Param{idParam}, commandHeaders...),
 		RequestBody: &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(ct)}}},
@@ -375,11 +362,7 @@ func pathOf(rt *route, t *aggregates.Type) string {
 
 // state returns the schema of an aggregate's state.
 func (d *document) state(t *aggregates.Type) *huma.Schema {
-	m, ok := t.Viewed().(proto.Message)
-	if !ok {
-		return &huma.Schema{}
-	}
-	return &huma.Schema{AllOf: []*huma.Schema{d.message(m.ProtoReflect().Descriptor(), received), {Type: huma.TypeObject, Properties: map[string]*huma.Schema{
+	return &huma.Schema{AllOf: []*huma.Schema{d.message(t.Viewed().ProtoReflect().Descriptor(), received), {Type: huma.TypeObject, Properties: map[string]*huma.Schema{
 		"id": {Type: huma.TypeString}, "version": {Type: huma.TypeInteger, Format: "int64"}}}}}
 }
 

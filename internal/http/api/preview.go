@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -65,7 +66,7 @@ func refusal(t *aggregates.Type, ct aggregates.Command, c event.Command, state a
 	c.ID, c.Time = "preview", time.Now().UTC()
 	c.RecordedTime = c.Time
 	_, err = t.Decide(c, body, state)
-	r, _ = aggregates.AsRejection(err)
+	r, _ = errors.AsType[*event.Rejection](err)
 	return r
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
 // Certificate is a TLS certificate whose files may be replaced while it is in use. Run watches them. It is safe for
@@ -44,14 +45,7 @@ func (c *Certificate) Get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 // Run reads the files again whenever they have changed, until the context ends. If they cannot be used, for example
 // because only one of them has been replaced yet, the last certificate stays in use.
 func (c *Certificate) Run(ctx context.Context) error {
-	tick := time.NewTicker(c.every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, c.every) == nil {
 		switch changed, err := c.read(); {
 		case err != nil:
 			c.log.Warn("the TLS certificate has changed and cannot be used; the last one stays", "error", err)
@@ -59,6 +53,7 @@ func (c *Certificate) Run(ctx context.Context) error {
 			c.log.Info("the TLS certificate has been read again")
 		}
 	}
+	return nil
 }
 
 // read takes the files' certificate, if it is another than the current one. It compares what they contain: a file that

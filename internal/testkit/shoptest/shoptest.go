@@ -2,6 +2,8 @@
 package shoptest
 
 import (
+	"google.golang.org/protobuf/types/known/emptypb"
+
 	"path"
 	"slices"
 	"strings"
@@ -44,7 +46,7 @@ func Codec(t *aggregates.Type) aggregates.Protobuf { return t.Codec.(aggregates.
 
 // Named returns an aggregate type that has nothing but names, for tests of policies and of names.
 func Named(name string, commands ...string) *aggregates.Type {
-	t := &aggregates.Type{Name: name, Plural: name + "s", Funcs: aggregates.Funcs{Initial: func() any { return nil }}}
+	t := &aggregates.Type{Name: name, Plural: name + "s", Funcs: aggregates.Funcs{Initial: func() any { return nil }, Viewed: &emptypb.Empty{}}}
 	for _, c := range commands {
 		t.Commands = append(t.Commands, aggregates.Command{Type: c, Name: strings.ToLower(path.Ext(c)[1:])})
 	}

@@ -2,6 +2,7 @@ package session_test
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/session"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 )
@@ -151,7 +151,7 @@ func TestASVS_10_4_8_RefreshHasAbsoluteExpiry(t *testing.T) {
 		t.Error(err)
 	}
 	_, err := decidertest.Decide(session.Aggregate, cmd(10+86400, refresh(n)), state)
-	if r, ok := aggregates.AsRejection(err); !ok || r.Code != session.CodeExpired {
+	if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != session.CodeExpired {
 		t.Errorf("after 24 hours: %v", err)
 	}
 }

@@ -1,6 +1,7 @@
 package source_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/source"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
@@ -80,7 +80,7 @@ func TestSourceDelaysGrow(t *testing.T) {
 		}
 		s.WhenCommand(cmd(wait, begin("a"))).ThenRejected(source.CodeTooManyAttempts)
 		_, err := decidertest.Decide(source.Aggregate, cmd(1, begin("a")), s.State())
-		if r, _ := aggregates.AsRejection(err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
+		if r, _ := errors.AsType[*event.Rejection](err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
 			t.Errorf("after %d failures the message is %v", n, err)
 		}
 		s.WhenCommand(cmd(1+wait, begin("a"))).Then(begun(1+wait, "a")).
@@ -96,7 +96,7 @@ func TestParallelGuessesFromOneSource(t *testing.T) {
 		events, err := decidertest.Decide(source.Aggregate, cmd(1, begin(fmt.Sprint(i))), s)
 		if err == nil {
 			let++
-		} else if r, ok := aggregates.AsRejection(err); !ok || r.Code != source.CodeTooManyAttempts {
+		} else if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != source.CodeTooManyAttempts {
 			t.Fatal(err)
 		}
 		s = source.Aggregate.Evolve(s, events...)

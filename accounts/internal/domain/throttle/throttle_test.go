@@ -1,13 +1,14 @@
 package throttle_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/throttle"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 var policy = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
@@ -48,7 +49,7 @@ func TestCheck(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			err := policy.Check(tc.failures, now.Add(-tc.ago), now, tc.exempt)
-			r, rejected := aggregates.AsRejection(err)
+			r, rejected := errors.AsType[*event.Rejection](err)
 			switch {
 			case tc.want == "" && err != nil:
 				t.Error(err)

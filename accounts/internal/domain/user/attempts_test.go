@@ -1,6 +1,7 @@
 package user_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/event"
+
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
@@ -124,13 +127,13 @@ func TestASVS_6_1_1_DelaysGrow(t *testing.T) {
 			t.Fatalf("after %d failures the state allows the next attempt in %v, want %v", l.s.GetPassword().GetFailures(), got, wait)
 		}
 		_, err := decidertest.Decide(user.Aggregate, command{Body: begin("now", "password"), Command: cmd(0, nil).Command}, &userv1.UserState{Status: userv1.UserStatus_USER_STATUS_LOCKED})
-		if r, _ := aggregates.AsRejection(err); !strings.HasSuffix(r.Message, "try again in 900 s") {
+		if r, _ := errors.AsType[*event.Rejection](err); !strings.HasSuffix(r.Message, "try again in 900 s") {
 			t.Errorf("a locked user gets %q", r.Message)
 		}
 		c := cmd(0, begin("now", "password"))
 		c.RecordedTime = l.now
 		_, err = decidertest.Decide(user.Aggregate, c, l.s)
-		if r, _ := aggregates.AsRejection(err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait/time.Second)) {
+		if r, _ := errors.AsType[*event.Rejection](err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait/time.Second)) {
 			t.Errorf("the message is %v, want %v in it", r, wait)
 		}
 		l.pass(wait - 1)

@@ -1,6 +1,7 @@
 package user_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -9,8 +10,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/event"
+
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
@@ -121,7 +124,7 @@ func TestLaws(t *testing.T) {
 		reached[s.GetStatus()]++
 		for _, end := range []proto.Message{&userv1.LockUser{Reason: "x"}} {
 			over, err := decidertest.Decide(user.Aggregate, cmd(10_000, end), s)
-			if _, rejected := aggregates.AsRejection(err); err != nil && !rejected {
+			if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
 				t.Fatal(err)
 			}
 			s := user.Aggregate.Evolve(s, over...)

@@ -2,6 +2,7 @@ package user_test
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
@@ -105,7 +105,7 @@ func live(t *testing.T, n int, events []proto.Message) *life {
 func (l *life) do(body proto.Message) string {
 	l.t.Helper()
 	events, err := decidertest.Decide(user.Aggregate, command{Command: event.Command{Stream: "user-1", RecordedTime: l.now}, Body: body}, l.s)
-	if r, ok := aggregates.AsRejection(err); ok {
+	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code
 	}
 	if err != nil {
