@@ -95,7 +95,7 @@ linters:
         2-topology:
           list-mode: strict
           files: ["**/topology/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/kafkaclient, github.com/cqrsflow/cqrsflow/internal/partlog, github.com/twmb/franz-go]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/backoff, github.com/cqrsflow/cqrsflow/internal/kafkaclient, github.com/cqrsflow/cqrsflow/internal/partlog, github.com/twmb/franz-go]
         3-domain:
           list-mode: strict
           files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]

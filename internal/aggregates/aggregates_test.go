@@ -37,7 +37,7 @@ func TestEveryMessageIsRegistered(t *testing.T) {
 				want = append(want, c.Type)
 			}
 			want = append(want, typ.Events...)
-			if view := typ.Viewed().(proto.Message).ProtoReflect().Descriptor(); view != state {
+			if view := typ.Viewed().ProtoReflect().Descriptor(); view != state {
 				want = append(want, string(view.FullName()))
 			}
 			slices.Sort(want)
