@@ -22,7 +22,8 @@ type Command struct {
 	// command that a reactor derives from an event has the event's time. That may be long ago, whereas RecordedTime
 	// is now.
 	Time time.Time
-	// RecordedTime is when it is decided, and zero before that. It never decreases within a stream.
+	// RecordedTime is when it is decided, and zero before that. It never decreases within a stream, and within a partition only after
+	// a wrong clock (MaxClockSkew).
 	RecordedTime time.Time
 	// ExpectedVersion is the version that the stream must have: nil for any, 0 if the aggregate must not exist.
 	ExpectedVersion *Version
@@ -38,6 +39,8 @@ type Command struct {
 	Origin string
 	// Cause is set in the commands of reactors, so that they can be parked and sent again.
 	Cause Cause
+	// After is set in the commands of reactors. It is the recorded time of their cause, and their events get a later one.
+	After time.Time
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
 	// Principal is the user or service that sent the command; empty if anonymous. The processor takes it from Auth.
@@ -81,3 +84,7 @@ func CheckCommandID(id string) error {
 	}
 	return nil
 }
+
+// MaxClockSkew is how far the clocks of processors and brokers may differ. A recorded time that is further ahead comes from a wrong
+// clock: it does not delay the times of other streams, and read models get its event in the order of the broker's time.
+const MaxClockSkew = time.Minute

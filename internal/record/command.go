@@ -13,7 +13,7 @@ import (
 
 // Command returns the record of a command for the given topic and partition. data must not change afterwards.
 func (e *Encoder) Command(c *event.Command, topic string, partition int32, content string, data []byte) *kgo.Record {
-	e.reserve(18, 2*maxNumber+maxTime)
+	e.reserve(19, 2*maxNumber+2*maxTime)
 	from := len(e.headers.cur)
 	e.text(hID, c.ID)
 	e.text(hType, c.Type)
@@ -35,6 +35,9 @@ func (e *Encoder) Command(c *event.Command, topic string, partition int32, conte
 	e.text(hOrigin, c.Origin)
 	if c.Cause.Reactor != "" {
 		e.text(hCause, causeText(c.Cause))
+	}
+	if !c.After.IsZero() {
+		e.time(hAfter, c.After)
 	}
 	if c.ReturnState {
 		e.add(hReturn, returnState)
@@ -118,6 +121,11 @@ func ParseCommand(r *kgo.Record, names *Names) (c event.Command, content string,
 			var ok bool
 			if c.Cause, ok = parseCause(h.Value); !ok {
 				bad(hCause, h.Value, "left to reactors")
+			}
+		case hAfter:
+			var ok bool
+			if c.After, ok = names.recordedTime(h.Value); !ok {
+				bad(hAfter, h.Value, "left to reactors")
 			}
 		case hAuth:
 			c.Auth = string(h.Value) // its length is checked when it is verified

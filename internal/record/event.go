@@ -2,6 +2,7 @@ package record
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -38,6 +39,20 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 		e.add(hAwaited, one)
 	}
 	return e.record(topic, env.Partition, env.Stream, e.body(env.Type, env.ContentType, env.Data), from)
+}
+
+// PeekEvent returns the type and the recorded time of an event, which is much quicker than ParseEvent. It returns false for some, but not all,
+// of the records that are no events.
+func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok bool) {
+	for i := 0; r.Attrs.IsTransactional() && i < len(r.Headers) && (typ == "" || !ok); i++ {
+		switch h := &r.Headers[i]; h.Key {
+		case hType:
+			typ = names.intern(h.Value)
+		case hRecordedTime:
+			recorded, ok = names.recordedTime(h.Value)
+		}
+	}
+	return typ, recorded, ok
 }
 
 // ParseEvent reads a record from an events topic into env, which it reuses. Data aliases the record. The error is

@@ -112,3 +112,13 @@ func cutLast(name string) (before, last string) {
 	i := max(strings.LastIndexByte(name, '.'), 0)
 	return name[:i], strings.TrimPrefix(name[i:], ".")
 }
+
+// Unframe removes the framing of a schema registry from a record's value, which parsing would do otherwise. After that, parsing does not
+// modify the record, so that goroutines can share it.
+func Unframe(r *kgo.Record) {
+	for i := range r.Headers {
+		if h := &r.Headers[i]; h.Key == hContentType {
+			unframe(r, h) // if it fails, parsing does, too
+		}
+	}
+}

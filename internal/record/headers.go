@@ -34,6 +34,7 @@ const (
 	hReactions       = "cqrs-reactions"
 	hOrigin          = "cqrs-origin"
 	hCause           = "cqrs-cause"
+	hAfter           = "cqrs-after"
 	hAwaited         = "cqrs-awaited"
 )
 

@@ -87,11 +87,11 @@ func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcom
 	*c, content, perr = record.ParseCommand(r, &s.names)
 	span := s.traces.begin(c, p, r)
 	*o = event.Outcome{Aggregate: p.typ.Name, Stream: c.Stream, CommandID: c.ID, Partition: r.Partition, CommandOffset: r.Offset,
-		CorrelationID: c.CorrelationID, TraceParent: c.TraceParent, RecordedTime: recorded(now, time.Time{})}
+		CorrelationID: c.CorrelationID, TraceParent: c.TraceParent}
 	if err := s.identify(p, r, c, content, now); err != nil {
 		return *o, err
 	}
-	o.Principal, o.Origin = c.Principal, c.Origin
+	o.Principal, o.Origin, o.RecordedTime = c.Principal, c.Origin, p.recorded(now, r.Timestamp, c.After)
 	if err := s.decide(p, r, c, content, perr, now, o); err != nil {
 		return *o, err
 	}
@@ -166,7 +166,7 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 		return err
 	}
 	o.Version = l.Version
-	o.RecordedTime = recorded(now, l.RecordedTime)
+	o.RecordedTime = latest(o.RecordedTime, l.RecordedTime) // temporal queries rely on it, whatever a clock has said
 	s.scratch.digest = s.scratch.digestOf(c.Type, body, r.Value)
 	o.Digest = s.scratch.digest[:]
 
@@ -229,6 +229,9 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 	if len(events) > 0 {
 		p.over.streams[c.Stream] = next
 		p.over.lastAppend = r.Offset
+		if plausible(o.RecordedTime, now, r.Timestamp) { // the stream may have it from a wrong clock
+			p.over.recorded = o.RecordedTime
+		}
 	}
 	p.remember(key, store.Accepted{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano(), Version: next.Version,
 		Digest: s.scratch.digest, Digested: true, Types: s.scratch.types(events)})
@@ -354,14 +357,4 @@ func clipped(s string) string {
 		return s
 	}
 	return strings.ToValidUTF8(s[:limit], "") + "…"
-}
-
-// recorded returns the time to record: now, but never before the last recorded time of the stream. It is truncated to
-// microseconds, which is the precision of all stores.
-func recorded(now, last time.Time) time.Time {
-	now = now.UTC().Truncate(time.Microsecond)
-	if now.Before(last) {
-		return last
-	}
-	return now
 }

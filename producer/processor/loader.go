@@ -28,6 +28,7 @@ func (l *loader) event(e *event.Envelope, o *event.Outcome) error {
 		return err
 	}
 	l.Checkpoint.Events++
+	l.Checkpoint.Recorded = e.RecordedTime.UnixNano()
 	// A command with events was accepted, even if its outcome is missing.
 	ofLost := e.Offset < l.p.commandsLoss().Events
 	if !ofLost {

@@ -73,6 +73,8 @@ type overlay struct {
 	// nextCommand is the offset after the last decided command.
 	nextCommand int64
 	lastAppend  int64
+	// recorded is the recorded time of the last event.
+	recorded time.Time
 	// round is the transaction's part of a snapshot round.
 	round roundStep
 }
@@ -101,7 +103,7 @@ func (p *partition) begin() {
 	p.over.round = roundStep{}
 	p.over.outcomes = p.over.outcomes[:0]
 	p.over.nextCommand = p.cp.NextCommand
-	p.over.lastAppend = p.cp.LastAppend
+	p.over.lastAppend, p.over.recorded = p.cp.LastAppend, time.Unix(0, p.cp.Recorded)
 }
 
 // abort drops the overlay, but keeps its memory for the next transaction.
@@ -297,7 +299,7 @@ func (p *partition) commit() (err error) {
 		b.PutHead(id, &l.head)
 		l.head.Inline, l.encoded = nil, nil // the cache has the decoded state
 	}
-	cp.NextCommand, cp.LastAppend = p.over.nextCommand, p.over.lastAppend
+	cp.NextCommand, cp.LastAppend, cp.Recorded = p.over.nextCommand, p.over.lastAppend, p.over.recorded.UnixNano()
 	if n := len(p.over.outcomes); n > 0 {
 		cp.NextOutcome = p.over.outcomes[n-1].Offset + 1
 	}

@@ -120,7 +120,7 @@ func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content s
 		from.reactor = from.who.Kind == principal.Service && from.who.ID == event.Reactors
 	}
 	if !from.reactor {
-		c.Origin = ""
+		c.Origin, c.After = "", time.Time{}
 	}
 	return nil
 }

@@ -118,7 +118,7 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	if r.marker == nil {
 		r.last, r.from, r.begun, r.incomplete, r.mark = now, p.cp.NextEvent, false, false, store.FirstMark()
 		r.marker = &cqrsflowv1.CheckpointMarker{EventOffset: p.cp.NextEvent, Events: p.cp.Events, AppendOffset: p.cp.LastAppend + 1, CommandOffset: p.cp.NextCommand,
-			OutcomeOffset: p.cp.NextOutcome, TopicId: fmt.Sprintf("%x", p.cp.EventsID), RecordedTimeUnixNano: now.UnixNano(), StateVersion: p.cp.StateVersion,
+			OutcomeOffset: p.cp.NextOutcome, TopicId: fmt.Sprintf("%x", p.cp.EventsID), RecordedTimeUnixNano: p.cp.Recorded, StateVersion: p.cp.StateVersion,
 			Generation: p.cp.Generation, Window: &cqrsflowv1.KnownWindow{Epoch: p.cp.Epoch, Count: p.cp.EpochCount, BeganUnixNano: p.cp.EpochBegan,
 				Pages: r.done.GetWindow().GetPages(), Checksums: r.done.GetWindow().GetChecksums()}}
 		r.window = store.EpochStart(r.done.GetWindow().GetEpoch())

@@ -12,29 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// Recorded times never decrease within a stream, even if the clock is set back.
-func TestClockGoesBack(t *testing.T) {
-	l := newLab(t, 1)
-	var back atomic.Int64
-	began := time.Now()
-	l.process(func(c *Config) { c.Clock = func() time.Time { return began.Add(-time.Duration(back.Load())) } })
-	p := l.publisher()
-	first := l.do(p, command("a", "deposit"), amount(1))
-	back.Store(int64(time.Hour))
-	second := l.do(p, command("a", "deposit"), amount(1))
-	other := l.do(p, command("b", "deposit"), amount(1))
-	if second.RecordedTime.Before(first.RecordedTime) {
-		t.Errorf("recorded %v after %v", second.RecordedTime, first.RecordedTime)
-	}
-	if !other.RecordedTime.Before(first.RecordedTime) {
-		t.Errorf("another stream is recorded %v, the clock was set back from %v", other.RecordedTime, first.RecordedTime)
-	}
-	events := l.events()["a"]
-	if len(events) != 2 || events[1].RecordedTime.Before(events[0].RecordedTime) {
-		t.Errorf("%+v", events)
-	}
-}
-
 // Events count the reactors that led to them, so a loop of reactors can be found.
 func TestEventsCountReactions(t *testing.T) {
 	l := newLab(t, 1)

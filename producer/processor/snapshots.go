@@ -81,7 +81,7 @@ func (rs *restorer) fromSnapshots(ctx context.Context, p *partition, begin store
 	if first := log.start[p.topics.Events]; first > max(m.EventOffset, p.recovery.FirstEvent()) {
 		return false, headless(p, first)
 	}
-	cp.NextEvent, cp.LastAppend, cp.NextOutcome = m.EventOffset, m.AppendOffset-1, m.OutcomeOffset
+	cp.NextEvent, cp.LastAppend, cp.NextOutcome, cp.Recorded = m.EventOffset, m.AppendOffset-1, m.OutcomeOffset, m.RecordedTimeUnixNano
 	cp.NextCommand, cp.Events, cp.Round = max(cp.NextCommand, m.CommandOffset), m.Events, m.EventOffset
 	cp.Epoch, cp.EpochCount, cp.EpochBegan = m.Window.Epoch, m.Window.Count, m.Window.BeganUnixNano
 	encoded, err := proto.Marshal(m)

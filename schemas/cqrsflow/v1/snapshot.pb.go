@@ -137,7 +137,7 @@ type CheckpointMarker struct {
 	CommandOffset int64 `protobuf:"varint,3,opt,name=command_offset,json=commandOffset,proto3" json:"command_offset,omitempty"`
 	// Identity of the events topic, to detect that it was deleted and recreated.
 	TopicId string `protobuf:"bytes,4,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	// When the round began, in nanoseconds since 1970 UTC.
+	// Recorded time of the last event before event_offset, in nanoseconds since 1970 UTC.
 	RecordedTimeUnixNano int64 `protobuf:"varint,5,opt,name=recorded_time_unix_nano,json=recordedTimeUnixNano,proto3" json:"recorded_time_unix_nano,omitempty"`
 	// The state_version of the round's snapshots.
 	StateVersion uint32 `protobuf:"varint,6,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`

@@ -17,6 +17,8 @@ type Checkpoint struct {
 	NextEvent, NextOutcome, NextCommand int64
 	// LastAppend is the offset of the last command that appended events; -1 before the first.
 	LastAppend int64
+	// Recorded is the recorded time of the last event, in nanoseconds since 1970.
+	Recorded int64
 	// Epoch is the window's current epoch. EpochCount is the number of its entries, EpochBegan the time of the first.
 	Epoch, EpochCount, EpochBegan int64
 	// Generation is that of the log when the store was built (topology.Recovery); 0 if it had never lost data.
@@ -30,12 +32,12 @@ type Checkpoint struct {
 
 const (
 	// storeFormat is the version of the store's format. A store with another one is rebuilt.
-	storeFormat   = 5
-	checkpointLen = 1 + 4 + 16 + 10*8
+	storeFormat   = 6
+	checkpointLen = 1 + 4 + 16 + 11*8
 )
 
-func (c *Checkpoint) numbers() [10]*int64 {
-	return [10]*int64{&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount, &c.EpochBegan, &c.Generation, &c.Events, &c.Round}
+func (c *Checkpoint) numbers() [11]*int64 {
+	return [11]*int64{&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount, &c.EpochBegan, &c.Generation, &c.Events, &c.Round, &c.Recorded}
 }
 
 func (c *Checkpoint) append(b []byte) []byte {
