@@ -94,6 +94,7 @@ func (t *transactor) event(s *step, st *stand, rec *kgo.Record) error {
 	if wanted, err := t.wanted(st, rec, &e); err != nil || !wanted {
 		return err
 	}
+	t.awaited = t.awaited || e.Awaited
 	c := s.change(st)
 	ptr, known := st.parking.at(rec.Offset)
 	switch {
@@ -192,7 +193,7 @@ func (r *Reactor) caused(e *event.Recorded) ([]outgoing, error) {
 		if err := event.CheckStreamID(c.Stream); err != nil {
 			return nil, fmt.Errorf("it caused a %s: %w", c.Type, err)
 		}
-		cmd := event.Command{ID: CommandID(r.cfg.Name, &e.Envelope, i), Type: c.Type, Stream: c.Stream, Time: e.Time,
+		cmd := event.Command{ID: CommandID(r.cfg.Name, &e.Envelope, i), Type: c.Type, Stream: c.Stream, Time: e.Time, After: e.RecordedTime,
 			CausationID: e.ID(), CorrelationID: cmp.Or(e.CorrelationID, e.CausationID),
 			Reactions: e.Reactions + 1, Awaited: e.Awaited, ReturnState: e.Awaited, TraceParent: e.TraceParent, Origin: e.Began(),
 			Cause: event.Cause{Reactor: r.cfg.Name, Event: event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}}}
@@ -311,7 +312,7 @@ func (t *transactor) end(ctx context.Context, s *step, err error) error {
 	defer late()
 	committed, endErr := t.s.End(ending, kgo.TransactionEndTry(err == nil))
 	t.enc.Reset()
-	t.committed = committed && endErr == nil
+	t.committed, t.passed = committed && endErr == nil, time.Time{}
 	switch {
 	case endErr != nil:
 		return fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, endErr)
@@ -339,7 +340,7 @@ func (t *transactor) end(ctx context.Context, s *step, err error) error {
 	return nil
 }
 
-// idle is called when a poll returned nothing. It clears the last error.
+// idle is called when a poll returned nothing to react to. It clears the last error.
 func (r *Reactor) idle() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -153,7 +153,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := event.Command{ID: reactors.CommandID("purchases", &events[1], 0), Type: "customer.v1.RecordPurchase", Stream: "c-9", Time: when,
-		CausationID: "o-1/2", Reactions: 1, Origin: "order/o-1/2",
+		CausationID: "o-1/2", Reactions: 1, Origin: "order/o-1/2", After: events[1].RecordedTime,
 		Cause: event.Cause{Reactor: "purchases", Event: event.Position{Aggregate: "order", Partition: events[1].Partition, Offset: events[1].Offset}}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
@@ -370,5 +370,35 @@ func TestLoopsEnd(t *testing.T) {
 	}
 	if p := parked(t, r); len(p) != 1 || p[0].Stream != "o-2" || !strings.Contains(p[0].Reason, "in a loop") {
 		t.Errorf("%+v", p)
+	}
+}
+
+// Events that the reactor does not want are acknowledged without a transaction. A command says when its cause was recorded.
+func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	cfg := config(t, log)
+	cfg.From = reactor.Start
+	r, _ := start(t, cfg)
+	var last event.Envelope
+	for i := range 20 {
+		last = log.Append(t, "order", logtest.One(fmt.Sprint("o-", i), &orderv1.OrderPlaced{}))[0]
+	}
+	cl, err := kgo.NewClient(log.Client()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	logtest.Until(t, "they are acknowledged", func() bool {
+		offsets, _ := kadm.NewClient(cl).FetchOffsets(t.Context(), "cqrsflow.purchases.v1")
+		o, _ := offsets.Lookup(topology.TopicsOf("", "order").Events, 0)
+		return o.At > last.Offset
+	})
+	if n := r.Status().Transactions; n != 0 {
+		t.Errorf("%d transactions", n)
+	}
+	cause := log.Append(t, "order", paid("o-1", "ada"))[0]
+	logtest.Until(t, "it reacts", func() bool { return r.Status().Commands == 1 })
+	if c, _, err := record.ParseCommand(commands(t, log)[0], nil); err != nil || !c.After.Equal(cause.RecordedTime) {
+		t.Errorf("the command is to be recorded after %v, its cause was recorded %v; %v", c.After, cause.RecordedTime, err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/record"
 	"github.com/cqrsflow/cqrsflow/internal/txn"
@@ -59,8 +60,8 @@ func (r *Reactor) session(ctx context.Context) error {
 		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: r.stands.keep}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		kgo.FetchMaxWait(250*time.Millisecond), // a newly assigned partition waits for the fetch in flight
-		kgo.KeepControlRecords(),               // so that the committed offset passes a transaction's marker and lag becomes 0
+		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
+		kgo.KeepControlRecords(),      // so that the committed offset passes a transaction's marker and lag becomes 0
 		kgo.TransactionalID(r.transactionalID()),
 		kgo.WithHooks(&txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }}),
 		kgo.TransactionTimeout(transactionTimeout),
@@ -187,6 +188,11 @@ type transactor struct {
 	lookedAt time.Time
 	// committed reports whether the last transaction was committed.
 	committed bool
+	// ended is when the last transaction for polled events ended. awaited means that somebody waits for what follows from them.
+	ended   time.Time
+	awaited bool
+	// passed is since when offsets of unwanted events have been waiting to be committed; zero if there are none.
+	passed time.Time
 }
 
 // once polls a batch and processes it in one transaction. Then it retries parked events that operators have marked.
@@ -203,12 +209,12 @@ func (t *transactor) once(ctx context.Context) error {
 			return fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, fe.Topic, fe.Partition, fe.Err)
 		}
 	}
-	if fetches.NumRecords() == 0 {
-		t.r.idle()
+	if t.wantsNone(fetches) {
+		t.pass(ctx, fetches.NumRecords())
+	} else if err := t.batch(ctx, fetches); err != nil || !t.committed {
+		return err
 	} else {
-		if err := t.batch(ctx, fetches); err != nil || !t.committed {
-			return err
-		}
+		t.gather(ctx, fetches.NumRecords())
 	}
 	if t.r.stands.parked() == 0 || time.Since(t.lookedAt) < t.r.cfg.ParkedEvery {
 		return nil
@@ -217,4 +223,20 @@ func (t *transactor) once(ctx context.Context) error {
 		return err
 	}
 	return t.drain(ctx)
+}
+
+const (
+	// A reactor is busy if two transactions end within busyWithin. It then pauses for gatherFor, unless the second had gatherBelow records.
+	busyWithin  = 100 * time.Millisecond
+	gatherFor   = 40 * time.Millisecond
+	gatherBelow = 100
+)
+
+// gather lets the next batch of a busy reactor grow. Each of its transactions causes one of a processor, and one of the read models, and
+// they cost the same for one command as for a hundred. It does not pause while a caller awaits reactions.
+func (t *transactor) gather(ctx context.Context, records int) {
+	busy := time.Since(t.ended) < busyWithin && records < gatherBelow && !t.awaited
+	if t.ended, t.awaited = time.Now(), false; busy {
+		_ = backoff.Sleep(ctx, gatherFor) // the next poll notices if ctx has ended
+	}
 }
