@@ -13,8 +13,8 @@ import (
 )
 
 // ReadModel defines the tables of a read model, and how events change them. Each of its versions (package rebuild)
-// has its own schema, which is the search path when the model's methods run. The batches of a version take turns, unless
-// the model is Parallel. It must still be safe for concurrent use, because two versions can be filled at the same time.
+// has its own schema, which is the search path when the model's methods run. A version is filled by one process at a time, in
+// the order of the events' recorded times, unless the model is Parallel. It must still be safe for concurrent use, because two versions can be filled at the same time.
 type ReadModel interface {
 	// Name returns the projection's name, such as "orders".
 	Name() string
@@ -26,7 +26,8 @@ type ReadModel interface {
 	// Views returns the views through which readers see the active version in the schema <prefix>_views, by name, and the
 	// table or view of the model that each one shows.
 	Views() map[string]string
-	// Apply applies a batch to the tables, which it names without a schema. It must use tx, and neither commit it nor
+	// Apply applies a batch to the tables, which it names without a schema. The batch may have events of several partitions and
+	// aggregate types, so only Events, Outcomes and Gaps are of use. It must use tx, and neither commit it nor
 	// roll it back. Events up to the stored version have been applied before, and must change nothing. To refuse an
 	// event, Apply returns a *runner.Poison. It may return the server's errors as they are. If such an error is
 	// caused by an event's data, or Apply panics, the caller finds the event by calling Apply again with parts of the
@@ -34,11 +35,28 @@ type ReadModel interface {
 	Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 }
 
-// Parallel is a ReadModel whose batches of different partitions may be applied concurrently: each of its rows is changed by
-// one stream only, or it locks shared rows in a fixed order.
+// Parallel is a ReadModel whose partitions may be applied by several processes, concurrently and in any order: each of its rows is changed
+// by one stream or partition only, and it reads no others.
 type Parallel interface {
 	ReadModel
 	Parallel()
+}
+
+// Queued is a ReadModel that can say in advance which statements a batch needs. Its small batches can then share a transaction with those
+// of other read models. If that fails, Apply gets the batch.
+type Queued interface {
+	ReadModel
+	// Queue adds the statements to q that Apply would execute. They name tables without a schema.
+	Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current Tables) error
+}
+
+// Tables are those of a version, outside any transaction. Only the rows that nothing but the batch's streams can change are reliable.
+type Tables struct {
+	DB interface {
+		SendBatch(context.Context, *pgx.Batch) pgx.BatchResults
+	}
+	// Schema must be part of the tables' names.
+	Schema string
 }
 
 // Indexed is a ReadModel with indexes beside its primary keys. They are created once a version has caught up with the

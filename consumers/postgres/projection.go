@@ -25,6 +25,8 @@ type Projection struct {
 // read are left out.
 func (p Projection) Config(base runner.Config) (runner.Config, error) {
 	base.Name, base.Wants, base.Only, base.Sources, base.Raw = p.Model.Name(), p.Wants, p.Only, p.Sources, p.Raw
+	_, parallel := p.Model.(Parallel)
+	base.Ordered = !parallel
 	if len(p.Aggregates) > 0 {
 		all := base.Aggregates
 		base.Aggregates = maps.Clone(all)

@@ -23,6 +23,10 @@ type Spec struct {
 	Views map[string]string
 	// On are the handlers for event types. Events of other types are ignored.
 	On []Handler
+	// Parallel declares that the order of different streams does not matter, and that no two partitions change the same row. Several
+	// processes can then share the work, and one partition does not wait for another. By default, one process applies all events, in the
+	// order of their recorded times.
+	Parallel bool
 }
 
 // Handler determines what events of one type change. Create it with On.
@@ -35,8 +39,9 @@ type Handler struct {
 // On returns a Handler that queues SQL statements for every event with the body E. E must be the current type of the
 // event, because old ones are upcast. The statements for a batch of events are sent together, in order, and are
 // committed with the checkpoint, so each event counts exactly once. If a statement fails because of an event's data,
-// or the function panics, the event and the later events of its stream are parked. Batches take turns, so any
-// number of streams can change the same row, such as a counter.
+// or the function panics, the event and the later events of its stream are parked. Unless the Spec is Parallel, any
+// number of streams can change the same row, such as a counter, and an event finds the rows of all earlier ones. The function may be called more
+// than once for an event.
 func On[E proto.Message](queue func(q *pgx.Batch, e *event.Recorded, body E)) Handler {
 	return Handler{Event: schemas.NameOf[E](), queue: func(q *pgx.Batch, e *event.Recorded) { queue(q, e, e.Body.(E)) }}
 }
@@ -46,8 +51,15 @@ func (s Spec) Model() ReadModel {
 	if s.Views == nil {
 		s.Views = map[string]string{s.Name: s.Name}
 	}
+	if s.Parallel {
+		return parallel{specified{s}}
+	}
 	return specified{s}
 }
+
+type parallel struct{ specified }
+
+func (parallel) Parallel() {}
 
 // specified implements ReadModel for a Spec.
 type specified struct{ spec Spec }
@@ -62,6 +74,13 @@ func (m specified) Views() map[string]string { return m.spec.Views }
 
 func (m specified) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	var q pgx.Batch
+	if err := m.Queue(ctx, &q, b, Tables{}); err != nil || q.Len() == 0 {
+		return err
+	}
+	return tx.SendBatch(ctx, &q).Close()
+}
+
+func (m specified) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ Tables) error {
 	for i := range b.Events {
 		e := &b.Events[i]
 		body, ok := e.Body.(proto.Message)
@@ -71,12 +90,9 @@ func (m specified) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error 
 		name := schemas.Name(body)
 		for _, h := range m.spec.On {
 			if h.Event == name {
-				h.queue(&q, e)
+				h.queue(q, e)
 			}
 		}
-	}
-	if q.Len() == 0 {
-		return nil
 	}
 	for _, s := range q.QueuedQueries {
 		for i, a := range s.Arguments {
@@ -85,7 +101,7 @@ func (m specified) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error 
 			}
 		}
 	}
-	return tx.SendBatch(ctx, &q).Close()
+	return nil
 }
 
 // Declares returns nothing, which stands for the migrations.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -16,75 +18,35 @@ const maxReason = 1000
 // lazyCheckpoint is the number of offsets after which the checkpoint is stored even if there is nothing else to store.
 const lazyCheckpoint = 10_000
 
-// Most of what a busy database does would be to store the checkpoint for commands whose events the read model does not want.
-// So after each transaction, that waits for moveRest times as long as it took, and at most for moveMost: callers may wait, too.
-const (
-	moveRest = 8
-	moveMost = 100 * time.Millisecond
-)
-
-// step builds a batch from the current records and applies it.
-func (w *worker) step() error {
-	b := w.begin(w.checkpoint)
-	b.To.Next, b.To.CommandOffset = w.position.Next, w.position.CommandOffset
-	halted := w.build(b)
-	if !w.matters(b) || halted == nil && w.waits(b) {
-		w.position = b.To
-		w.passed(b.To.Next)
-		return halted
-	}
-	if err := w.submit(b); err != nil {
-		return err
-	}
-	return halted
-}
-
-// begin resets the worker's batch and returns it.
-func (w *worker) begin(from Checkpoint) *Batch {
-	b := &w.batch
-	clear(b.Events)
-	clear(b.Outcomes)
-	clear(b.Park)
-	clear(b.Gaps)
-	clear(w.fresh)
-	clear(w.unpark)
-	p := w.p
-	p.TopicID = w.id
-	*b = Batch{Partition: p, From: from, To: from, Events: b.Events[:0], Outcomes: b.Outcomes[:0],
-		Park: b.Park[:0], Unpark: b.Unpark[:0], Gaps: b.Gaps}
-	b.To.TopicID = w.id
-	return b
-}
-
 // Exact makes the runner store checkpoints whenever they move, and not only with the next change. While a version is
 // being built, this lets the store tell when it has reached the log's end. Exact may be called at any time.
 func (r *Runner) Exact(on bool) { r.exact.Store(on) }
 
-func (w *worker) matters(b *Batch) bool {
-	return w.changes(b) || b.To.CommandOffset != b.From.CommandOffset || b.To.Next-b.From.Next >= lazyCheckpoint ||
-		w.r.exact.Load() && b.To.Next > b.From.Next
-}
-
-// changes reports whether the batch has more than a checkpoint.
-func (w *worker) changes(b *Batch) bool {
-	return len(b.Events)+len(b.Outcomes)+len(b.Park)+len(w.unpark) > 0
-}
-
-// waits reports whether the batch only moves the checkpoint, and may do so later.
-func (w *worker) waits(b *Batch) bool {
-	return !w.changes(b) && b.To.Next-b.From.Next < lazyCheckpoint && !w.r.exact.Load() && time.Now().Before(w.checkpointDue)
-}
-
-// build sorts the current records into the batch. An error stops the partition after the records before it have been
-// applied.
-func (w *worker) build(b *Batch) error {
-	if w.p.Source == Outcomes {
-		w.buildOutcomes(b)
-		return nil
+// draftRecords drafts a batch from the first records of the queue, and reports whether it must be stored. If not, it passes them.
+func (w *worker) draftRecords(recs []*kgo.Record) bool {
+	exact := w.r.exact.Load()
+	if w.fatal != nil || len(recs) == 0 && (!exact || w.position == w.checkpoint) {
+		return false
 	}
-	var nForeign int64
-	defer func() { w.countForeign(nForeign) }()
-	for _, rec := range w.recs {
+	b := w.begin()
+	if b.To, w.records = w.position, len(recs); w.p.Source == Outcomes {
+		w.buildOutcomes(b, recs)
+	} else {
+		w.halt = w.build(b, recs)
+	}
+	// Callers wait for the command offset of events, even if the read model does not want them.
+	w.drafted = len(b.Events)+len(b.Outcomes)+len(b.Park) > 0 || w.p.Source == Events && b.To.CommandOffset != b.From.CommandOffset ||
+		b.To.Next-b.From.Next >= lazyCheckpoint || exact && b.To.Next > b.From.Next
+	if !w.drafted {
+		w.advance()
+	}
+	return w.drafted
+}
+
+// build sorts records into the batch. An error stops the partition after the records before it have been
+// applied.
+func (w *worker) build(b *Batch, recs []*kgo.Record) error {
+	for _, rec := range recs {
 		if rec.Attrs.IsControl() {
 			b.To.Next = rec.Offset + 1
 			continue
@@ -100,7 +62,6 @@ func (w *worker) build(b *Batch) error {
 			b.Events = b.Events[:len(b.Events)-1]
 			return err
 		case foreign:
-			nForeign++
 			w.warnForeign(err)
 		case pass, apply, poison:
 			w.lastRecorded = e.RecordedTime
@@ -110,6 +71,11 @@ func (w *worker) build(b *Batch) error {
 		}
 		if v != apply {
 			b.Events = b.Events[:len(b.Events)-1]
+		} else if at := orderOf(e.RecordedTime, rec); !at.Equal(e.RecordedTime) {
+			if b.corrected == nil {
+				b.corrected = map[int64]time.Time{}
+			}
+			b.corrected[e.Offset] = at
 		}
 		b.To.Next = rec.Offset + 1
 	}
@@ -146,9 +112,8 @@ func (w *worker) allowGap(b *Batch, stream event.StreamID, dropped []int64) {
 	w.unpark[stream] = append(w.unpark[stream], dropped...)
 }
 
-func (w *worker) buildOutcomes(b *Batch) {
-	var nForeign int64
-	for _, rec := range w.recs {
+func (w *worker) buildOutcomes(b *Batch, recs []*kgo.Record) {
+	for _, rec := range recs {
 		b.To.Next = rec.Offset + 1
 		if rec.Attrs.IsControl() {
 			continue
@@ -164,23 +129,19 @@ func (w *worker) buildOutcomes(b *Batch) {
 			b.Park = append(b.Park, refused(event.StreamID(rec.Key), rec.Offset, err, 1))
 			w.log.Error("outcome cannot be decoded; it is parked", "stream", string(rec.Key), "offset", rec.Offset, "error", err)
 		default:
-			nForeign++
 			w.warnForeign(err)
 		}
 	}
-	w.countForeign(nForeign)
 }
 
 // cut removes the refused event and the later events of its stream from the batch, and parks them.
-func (w *worker) cut(b *Batch, p *Poison) error {
+func (w *worker) cut(p *Poison) {
+	b := &w.batch
 	if w.p.Source == Outcomes { // they do not build on each other, so only this one is parked
-		return w.cutOutcome(b, p)
+		w.cutOutcome(b, p)
+		return
 	}
-	at := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Offset == p.Offset })
-	if at < 0 {
-		return fmt.Errorf("the sink refused an event at offset %d that was not in its batch: %w", p.Offset, p.Err)
-	}
-	stream := b.Events[at].Stream
+	stream := p.Stream
 	old := map[int64]DeadLetter{}
 	if l := w.parked.byStream[stream]; l != nil {
 		for _, ptr := range l.pointers {
@@ -218,16 +179,11 @@ func (w *worker) cut(b *Batch, p *Poison) error {
 	}
 	w.settle(b)
 	w.log.Error("event was refused; its stream is parked", "stream", stream, "offset", p.Offset, "error", p.Err)
-	return nil
 }
 
-func (w *worker) cutOutcome(b *Batch, p *Poison) error {
-	at := slices.IndexFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset == p.Offset })
-	if at < 0 {
-		return fmt.Errorf("the sink refused an outcome at offset %d that was not in its batch: %w", p.Offset, p.Err)
-	}
-	stream, attempts := b.Outcomes[at].Stream, 1
-	b.Outcomes = slices.Delete(b.Outcomes, at, at+1)
+func (w *worker) cutOutcome(b *Batch, p *Poison) {
+	stream, attempts := p.Stream, 1
+	b.Outcomes = slices.DeleteFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset == p.Offset })
 	if l := w.parked.byStream[stream]; l != nil {
 		for _, ptr := range l.pointers {
 			if ptr.Offset == p.Offset {
@@ -238,7 +194,6 @@ func (w *worker) cutOutcome(b *Batch, p *Poison) error {
 	w.unpark[stream] = slices.DeleteFunc(w.unpark[stream], func(o int64) bool { return o == p.Offset })
 	b.Park = append(b.Park, refused(stream, p.Offset, p.Err, attempts))
 	w.log.Error("outcome was refused; it is parked", "stream", stream, "offset", p.Offset, "error", p.Err)
-	return nil
 }
 
 // settle removes the operator's marks from the streams that the batch parks again, so that a stream is retried once
@@ -292,6 +247,7 @@ func extend(s []event.Recorded) []event.Recorded {
 
 // warnForeign logs at most one record every ten seconds. The status counts all of them.
 func (w *worker) warnForeign(err error) {
+	w.foreign++
 	if time.Since(w.warned) < 10*time.Second {
 		return
 	}

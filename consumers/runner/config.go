@@ -28,6 +28,9 @@ type Config struct {
 	// Client are options of the Kafka client: seed brokers, TLS, SASL, hooks. The runner's own options, such as group,
 	// isolation level and offsets, override them.
 	Client []kgo.Opt
+	// Shared fetches for all partitions that keep up with the log, so that the runners of a process need one fetch for each record,
+	// not one each. If it is nil, the runner shares with nobody.
+	Shared *Feed
 	// Aggregates are the aggregate types to read, by name.
 	Aggregates map[string]*aggregates.Type
 	// Wants are the event types to apply, by aggregate; none means all of them.
@@ -42,6 +45,9 @@ type Config struct {
 	Raw bool
 	// Sink is the store to write to.
 	Sink Sink
+	// Ordered gives all partitions to one member of the group, which applies their events in the order of their recorded times. The
+	// sink must be Joint. While one partition cannot be read or applied, all others wait.
+	Ordered bool
 	// Once is for sinks that must not get events again, even if their checkpoints are lost. A partition without a
 	// checkpoint then continues at the offset that the consumer group has committed. If there is none, it has never been
 	// processed, and starts at the log's end if FromEnd is true.
@@ -58,7 +64,7 @@ type Config struct {
 	UnreadyAfter time.Duration
 	// ParkedEvery (default 1 s) is how often a partition with parked streams looks for an operator's marks.
 	ParkedEvery time.Duration
-	// CommitEvery (default 200 ms) is how often applied offsets are committed to the group, for lag tools.
+	// CommitEvery (default 1 s) is how often applied offsets are committed to the group, for lag tools.
 	CommitEvery time.Duration
 	// EndsEvery (default 5 s) is how often the log's ends are fetched, so that the lag of a paused partition is
 	// known, too.
@@ -69,7 +75,7 @@ type Config struct {
 	// SessionTimeout (default 10 s) is how long the group waits for a member that does not respond.
 	SessionTimeout time.Duration
 
-	// OnBatch, if set, is called after every applied batch, by the partition's worker.
+	// OnBatch, if set, is called after every applied batch. It may be called concurrently.
 	OnBatch func(Progress)
 	// Tracer, if set, gets a span for every applied event and outcome whose trace is sampled.
 	Tracer trace.Tracer
@@ -99,7 +105,7 @@ func (c Config) withDefaults() Config {
 	c.RetryMax = cmp.Or(c.RetryMax, 10*time.Second)
 	c.UnreadyAfter = cmp.Or(c.UnreadyAfter, 30*time.Second)
 	c.ParkedEvery = cmp.Or(c.ParkedEvery, time.Second)
-	c.CommitEvery = cmp.Or(c.CommitEvery, 200*time.Millisecond)
+	c.CommitEvery = cmp.Or(c.CommitEvery, time.Second)
 	c.EndsEvery = cmp.Or(c.EndsEvery, 5*time.Second)
 	c.RevokeTimeout = cmp.Or(c.RevokeTimeout, 20*time.Second)
 	c.RebalanceTimeout = cmp.Or(c.RebalanceTimeout, 60*time.Second)
@@ -110,6 +116,9 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+	if c.Shared == nil {
+		c.Shared = NewFeed(c.Client, c.Logger)
+	}
 	return c
 }
 
@@ -119,7 +128,7 @@ func (c Config) validate() error {
 	bad := func(field string, value any, bound string) error {
 		return fmt.Errorf("%w: projection %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, bound)
 	}
-	switch {
+	switch _, joint := c.Sink.(Joint); {
 	case !projectionName.MatchString(c.Name):
 		return bad("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.Version < 1:
@@ -128,6 +137,8 @@ func (c Config) validate() error {
 		return bad("Aggregates", "empty", "the aggregate types to read")
 	case c.Sink == nil:
 		return bad("Sink", "nil", "set")
+	case c.Ordered && !joint:
+		return bad("Ordered", true, "false, because the sink is not Joint")
 	case c.BatchRecords < 1:
 		return bad("BatchRecords", c.BatchRecords, "1 or more")
 	case c.QueueBytes < 1:

@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
@@ -23,22 +25,24 @@ func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"}), logtest.One("o-2", &orderv1.OrderPlaced{Customer: "c"}))
 	r, stop := running(t, log, &nothing{})
 	var w *worker
+	var queue []*kgo.Record
 	logtest.Until(t, "both are applied", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for _, w = range r.mu.workers {
 			w.mu.Lock()
 			applied := w.mu.status.Applied
+			queue = w.mu.queue
 			w.mu.Unlock()
-			return applied == 2
+			return applied == 2 && len(queue) == 0
 		}
 		return false
 	})
 	stop() // the worker's goroutine has ended then, so its fields can be read
-	if cap(w.recs) == 0 || cap(w.batch.Events) == 0 {
+	if cap(queue) == 0 || cap(w.batch.Events) == 0 {
 		t.Fatal("nothing was applied")
 	}
-	for _, rec := range w.recs[:cap(w.recs)] {
+	for _, rec := range queue[:cap(queue)] {
 		if rec != nil {
 			t.Error("it holds a record")
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -24,9 +26,21 @@ func (r *Runner) recovered(p Partition, generation int64) error {
 		errLost, p, time.UnixMilli(generation).UTC().Format(time.RFC3339), r.cfg.Name)
 }
 
-// errHalted ends the serving of a partition that was stopped by another goroutine. errReopen makes the worker compare its
-// checkpoint with the log again, because the brokers do not know the topic or the offset.
+// rewound is the error for a record with a lower offset than the one before it.
+type rewound struct{ offset, after int64 }
+
+func (e rewound) Error() string {
+	return fmt.Sprintf("offset %d was read after offset %d", e.offset, e.after)
+}
+
+// isLoss reports whether an error of a feed shows that the log has lost records.
+func isLoss(err error) bool {
+	return errors.As(err, new(*kgo.ErrDataLoss)) || errors.As(err, new(rewound))
+}
+
+// errReopen makes the worker compare its checkpoint with the log again, because the brokers do not know the topic or the offset.
+// errAbandoned is the result of a round of which a partition had to be given up immediately.
 var (
-	errHalted = errors.New("stopped")
-	errReopen = errors.New("the brokers do not know what is to be read")
+	errReopen    = errors.New("the brokers do not know what is to be read")
+	errAbandoned = errors.New("the batch was abandoned")
 )

@@ -21,8 +21,14 @@ var runners atomic.Int64
 // share returns how many bytes a runner may hold.
 func share() int { return maxQueued / int(max(runners.Load(), 1)) }
 
-// queueLimit returns how many bytes the partition may queue. It leaves some of the runner's share to others.
-func (w *worker) queueLimit() int { return min(w.r.cfg.QueueBytes, share()/2) }
+// queueLimit returns how many bytes a partition may queue. It leaves some of the runner's share to others. Partitions that are merged all
+// need their queues at the same time.
+func (r *Runner) queueLimit() int {
+	if r.cfg.Ordered {
+		return min(r.cfg.QueueBytes, max(share()/int(max(r.assigned.Load(), 2)), 256<<10))
+	}
+	return min(r.cfg.QueueBytes, share()/2)
+}
 
 // queuedLocked sets the size of the queue, with the batch that is being applied.
 func (w *worker) queuedLocked(size int) {
@@ -42,11 +48,11 @@ const (
 )
 
 // awaitMemory waits while the workers hold more than the runner's share of the memory. It returns how many records to poll at
-// most; 0 for all.
+// most; 0 for all. An ordered runner does not wait, because its queues are held until the emptiest has been filled.
 func (r *Runner) awaitMemory(ctx context.Context) (most int) {
 	stuck := time.NewTimer(stuckAfter)
 	defer stuck.Stop()
-	for r.queued.Load() > int64(share()) {
+	for !r.cfg.Ordered && r.queued.Load() > int64(share()) {
 		select {
 		case <-r.freed:
 		case <-stuck.C:

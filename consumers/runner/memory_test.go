@@ -92,6 +92,10 @@ func (s *memorySession) Apply(ctx context.Context, b *runner.Batch) error {
 			return err
 		}
 	}
+	return s.store(b)
+}
+
+func (s *memorySession) store(b *runner.Batch) error {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	if s.closed {

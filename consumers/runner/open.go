@@ -20,10 +20,8 @@ func (w *worker) open(ctx context.Context) (int64, error) {
 		case err == nil:
 			return offset, nil
 		case ctx.Err() != nil:
-			w.closeSession()
 			return 0, ctx.Err()
 		case errors.Is(err, event.ErrCorrupt):
-			w.closeSession()
 			return 0, err
 		}
 		w.closeSession()
@@ -35,7 +33,6 @@ func (w *worker) open(ctx context.Context) (int64, error) {
 }
 
 func (w *worker) openOnce(ctx context.Context) (int64, error) {
-	w.closeSession() // left by an attempt that a rebalance interrupted
 	id, err := w.r.kafka.topicID(ctx, w.p)
 	if err != nil {
 		return 0, err
@@ -114,18 +111,16 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	}
 	w.id, w.checkpoint, w.position = id, c, c
 	w.parked.load(pointers)
-	w.lookedAt = time.Now()
-	if found {
-		w.unconfirmed = time.Now()
+	w.lookedAt, w.draining = time.Now(), false
+	if w.unconfirmed, w.witness = found, found && w.r.cfg.Ordered; found {
 		// A killed process may have applied batches without committing their offsets, and no further event may come.
 		w.r.commits.mark(w.p, read)
 	}
 	w.mu.Lock()
-	w.mu.expect = read
 	st := &w.mu.status
 	st.Partition, st.Checkpoint, st.Parked = p, w.checkpoint, w.parked.streams()
 	st.Checkpoint.Next = read
-	st.End = max(st.End, end)
+	st.End = end
 	w.mu.Unlock()
 	return read, nil
 }

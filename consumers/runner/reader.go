@@ -3,6 +3,7 @@ package runner
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -58,17 +59,35 @@ func (r *reader) envelope(rec *kgo.Record, e *event.Envelope) (verdict, error) {
 	if err := record.ParseEvent(rec, r.p.Aggregate, &r.names, e); err != nil {
 		return foreign, err
 	}
-	switch {
-	case r.wants != nil && !r.wants[e.Type]:
-		return pass, nil
-	case !r.raw && !r.known[e.Type]:
+	switch v := r.judge(e.Type); {
+	case v == halt:
 		return halt, fmt.Errorf("%w: event %s of %s at offset %d has type %s, which is not registered; "+
 			"this projection needs every event, so it waits for a program that has the type",
 			event.ErrUnknownType, e.ID(), r.p.Aggregate, e.Offset, e.Type)
-	case r.only != nil && !r.only(e):
+	case v == pass, r.only != nil && !r.only(e):
 		return pass, nil
 	}
 	return apply, nil
+}
+
+// place returns the time by which a record is merged, which is zero for anything but an event, and the verdict that its type alone gives.
+func (r *reader) place(rec *kgo.Record) (time.Time, verdict) {
+	typ, recorded, ok := record.PeekEvent(rec, &r.names)
+	if !ok || r.p.Source != Events {
+		return time.Time{}, pass
+	}
+	return orderOf(recorded, rec), r.judge(typ)
+}
+
+// judge returns the verdict for an event type.
+func (r *reader) judge(typ string) verdict {
+	switch {
+	case r.wants != nil && !r.wants[typ]:
+		return pass
+	case !r.raw && !r.known[typ]:
+		return halt
+	}
+	return apply
 }
 
 // body decodes the event's body, unless the projection is raw.

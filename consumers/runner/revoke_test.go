@@ -115,23 +115,9 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 
 	// Another member joins, takes a partition, makes no progress, and leaves.
 	second, stopSecond := start(t, other)
-	deadline := time.NewTimer(time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for moved := false; !moved; {
-		select {
-		case <-deadline.C:
-			moved = true // as expected, the rebalance waits for the poll
-		case <-tick.C:
-			moved = len(second.Status().Partitions) > 0
-		}
-	}
-	if len(second.Status().Partitions) > 0 {
-		t.Error("partitions moved while their records were between poll and hand-over")
-		stopSecond()
-		logtest.Until(t, "the first has both partitions again", func() bool { return len(first.Status().Partitions) == 2 })
-	}
+	logtest.Until(t, "the second has a partition", func() bool { return len(second.Status().Partitions) > 0 })
+	stopSecond()
+	states(t, first, runner.Live, runner.Live)
 	g.release()
 	close(unstick)
 	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 32 })

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,6 +53,11 @@ func running(t *testing.T, log *logtest.Log, sink Sink, options ...kgo.Opt) (r *
 	return r, stop
 }
 
+// counting is a hook that counts fetched records.
+type counting struct{ atomic.Int64 }
+
+func (c *counting) OnFetchRecordBuffered(*kgo.Record) { c.Add(1) }
+
 // If there are many runners in the process, one reads nothing more while it applies a batch, and still gets everything.
 func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 	const others = 2 * maxQueued // so the share is nothing
@@ -65,7 +71,8 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 			t.Errorf("%d runners and %d bytes are counted after the runner has ended", n, b)
 		}
 	})
-	r, _ = running(t, log, sink)
+	var buffered counting
+	r, _ = running(t, log, sink, kgo.WithHooks(&buffered))
 	free := sync.OnceFunc(func() { close(sink.free) })
 	t.Cleanup(free) // the runner waits for its batch
 	place := func() { log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"})) }
@@ -81,7 +88,9 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 	for range 9 { // these have to wait
 		place()
 	}
-	logtest.Until(t, "the client has fetched more", func() bool { return r.client.BufferedFetchRecords() > 0 })
+	if n := buffered.Load(); n > 4 {
+		t.Errorf("%d records were fetched", n)
+	}
 	if n := r.queued.Load(); n > 3<<10 { // one event and its marker
 		t.Errorf("while its batch is applied, the runner holds %d bytes", n)
 	}

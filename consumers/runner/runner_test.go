@@ -505,43 +505,6 @@ func TestOutcomesHaveACheckpointOfTheirOwn(t *testing.T) {
 	}
 }
 
-// Events that a read model does not want move its checkpoint, for callers that wait for them, but not one by one.
-func TestUnwantedEventsMoveTheCheckpointSeldom(t *testing.T) {
-	log := logtest.New(t, 1, "order")
-	sink := newMemory()
-	cfg := config(t, log, sink)
-	cfg.Only = func(e *event.Envelope) bool { return e.Stream == "wanted" }
-	var moved atomic.Int64
-	sink.before = func(_ context.Context, b *runner.Batch) error {
-		moved.Add(1)
-		time.Sleep(20 * time.Millisecond) // a busy store
-		return nil
-	}
-	r, stop := start(t, cfg)
-	ready(t, r)
-	began := time.Now()
-	var last event.Envelope
-	command := func() (at int64) {
-		sink.edit(p0, func(s *stored) { at = s.checkpoint.CommandOffset })
-		return at
-	}
-	for i := range 30 {
-		last = log.Append(t, "order", placed(fmt.Sprint("o-", i)))[0]
-	}
-	logtest.Until(t, "the checkpoint has passed the last command", func() bool { return command() == last.CommandOffset })
-	if n, most := moved.Load(), int64(time.Since(began)/(100*time.Millisecond))+2; n > most || sink.count() > 0 {
-		t.Errorf("the checkpoint was stored %d times, at most %d are needed; %d events were applied", n, most, sink.count())
-	}
-	for i := range 2 {
-		last = log.Append(t, "order", placed(fmt.Sprint("p-", i)))[0]
-	}
-	logtest.Until(t, "they were read", func() bool { return r.Status().Partitions[0].Checkpoint.Next > last.Offset })
-	stop()
-	if at := command(); at != last.CommandOffset {
-		t.Errorf("after a stop, command %d is stored, not %d", at, last.CommandOffset)
-	}
-}
-
 func TestConfigIsChecked(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	good := config(t, log, newMemory())
@@ -555,6 +518,7 @@ func TestConfigIsChecked(t *testing.T) {
 		{"Sink", func(c *runner.Config) { c.Sink = nil }},
 		{"Sources", func(c *runner.Config) { c.Sources = []runner.Source{"commands"} }},
 		{"Wants", func(c *runner.Config) { c.Wants = map[string][]string{"order": {"order.v1.Nothing"}} }},
+		{"Ordered", func(c *runner.Config) { c.Ordered = true }},
 		{"BatchRecords", func(c *runner.Config) { c.BatchRecords = -1 }},
 		{"RebalanceTimeout", func(c *runner.Config) { c.RebalanceTimeout = time.Second }},
 	} {

@@ -1,9 +1,11 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -34,6 +36,10 @@ func (p Partition) String() string {
 	return fmt.Sprintf("%s.%s/%d", p.Aggregate, p.Source, p.Number)
 }
 
+func (p Partition) compare(q Partition) int {
+	return cmp.Or(cmp.Compare(p.Topic, q.Topic), cmp.Compare(p.Number, q.Number))
+}
+
 // Checkpoint is how far a projection has durably processed a partition. The zero Checkpoint is the start.
 type Checkpoint struct {
 	TopicID [16]byte
@@ -50,6 +56,8 @@ type Batch struct {
 	// From is the checkpoint that the store must still have. To is the one after the batch. They are equal if the batch
 	// retries parked events, and if it is empty, so that the store only compares.
 	From, To Checkpoint
+	// Witness is set in an empty batch that need not make earlier ones durable.
+	Witness bool
 	// Events are the decoded events of the types that the projection wants, in offset order. Outcomes are in offset
 	// order, too.
 	Events   []event.Recorded
@@ -62,6 +70,20 @@ type Batch struct {
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
 	Gaps map[event.StreamID]bool
+
+	// corrected has, by offset, the times by which to merge events whose recorded time is wrong.
+	corrected map[int64]time.Time
+}
+
+// holds reports whether the batch has what was refused.
+func (b *Batch) holds(p *Poison) bool {
+	switch {
+	case p.Aggregate != "" && p.Aggregate != b.Partition.Aggregate:
+		return false
+	case p.Outcome:
+		return slices.ContainsFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset == p.Offset && o.Stream == p.Stream })
+	}
+	return slices.ContainsFunc(b.Events, func(e event.Recorded) bool { return e.Offset == p.Offset && e.Stream == p.Stream })
 }
 
 // DeadLetter is an entry of the dead-letter queue, a parked event: its place in the log, and why it was parked.
@@ -80,10 +102,12 @@ type DeadLetter struct {
 
 // Poison is a sink's error for an event that it refuses. The event's stream is parked from there on.
 type Poison struct {
-	// Offset is the event's offset in the batch's partition.
-	Offset int64
-	Stream event.StreamID
-	Err    error
+	// Aggregate, Stream and Offset identify the event or, if Outcome is true, the outcome.
+	Aggregate string
+	Stream    event.StreamID
+	Offset    int64
+	Outcome   bool
+	Err       error
 }
 
 // Error implements error.
@@ -100,7 +124,7 @@ var ErrHeld = errors.New("the batch must wait")
 
 // Refuse returns the error that Apply must return for an event that the read model cannot apply.
 func Refuse(e *event.Recorded, err error) error {
-	return &Poison{Offset: e.Offset, Stream: e.Stream, Err: err}
+	return &Poison{Aggregate: e.Aggregate, Stream: e.Stream, Offset: e.Offset, Err: err}
 }
 
 // Follows reports whether an event is the next one after the stored version; false means that it has been applied
@@ -121,14 +145,27 @@ type Sink interface {
 	Open(ctx context.Context, p Partition) (Session, error)
 }
 
-// Session is a sink's session for an owned partition. Only one goroutine uses it.
+// Joint is a Sink that can store the batches of several partitions in one step.
+type Joint interface {
+	Sink
+	// ApplyAll is Session.Apply for all steps, or none. It applies their events in the order of Merge.
+	ApplyAll(ctx context.Context, steps []Step) error
+}
+
+// Step is a batch, and the session of its partition.
+type Step struct {
+	Session Session
+	Batch   *Batch
+}
+
+// Session is a sink's session for an owned partition. Only one goroutine uses it at a time.
 type Session interface {
 	// Checkpoint returns where to continue, and false if the partition has never been processed.
 	Checkpoint() (Checkpoint, bool)
 	// Parked returns the pointers of the partition, in offset order.
 	Parked(ctx context.Context) ([]DeadLetter, error)
 	// Apply stores the batch. If the store crashes, it may undo that, with the checkpoint, until a batch whose From
-	// equals its To has been applied.
+	// equals its To, and which is no Witness, has been applied.
 	//
 	// After an error, either nothing has been stored, or only what a repetition corrects. The error is a *Poison (the
 	// runner parks that stream and retries the rest), event.ErrFenced (somebody else owns the partition, so it is

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -18,7 +17,8 @@ const (
 	Live State = "live"
 	// Retrying means that the sink fails, and the current batch is retried.
 	Retrying State = "retrying"
-	// Stopped means that the partition needs an operator or another version of the program. Other partitions continue.
+	// Stopped means that the partition needs an operator or another version of the program. Other partitions continue, unless
+	// the runner is Ordered.
 	Stopped State = "stopped"
 )
 
@@ -45,8 +45,8 @@ type PartitionStatus struct {
 	// Parked counts parked streams. Foreign counts records that cqrsflow did not write.
 	Parked  int
 	Foreign int64
-	// Applied counts the events and outcomes applied since the partition was assigned. Batches counts their batches.
-	Applied, Batches int64
+	// Applied counts the events and outcomes applied since the partition was assigned.
+	Applied int64
 	// AppliedThrough is the recorded time of the last event or outcome that was applied, or is not wanted; zero before the
 	// first.
 	AppliedThrough time.Time
@@ -57,11 +57,8 @@ type PartitionStatus struct {
 // Status returns the projection's status. It does no I/O and is safe for concurrent use.
 func (r *Runner) Status() Status {
 	s := Status{Projection: r.cfg.Name, Version: r.cfg.Version}
+	workers := r.owned()
 	r.mu.Lock()
-	workers := make([]*worker, 0, len(r.mu.workers))
-	for _, w := range r.mu.workers {
-		workers = append(workers, w)
-	}
 	joined, targets, trouble := r.mu.joined, r.mu.targets, r.mu.trouble
 	r.mu.Unlock()
 	s.Ready = true
@@ -73,7 +70,6 @@ func (r *Runner) Status() Status {
 	for _, w := range workers {
 		w.mu.Lock()
 		st := w.mu.status
-		st.Failing = w.mu.failing
 		w.mu.Unlock()
 		st.Lag = -1
 		if st.End >= 0 {
@@ -81,9 +77,7 @@ func (r *Runner) Status() Status {
 		}
 		s.Partitions = append(s.Partitions, st)
 	}
-	slices.SortFunc(s.Partitions, func(a, b PartitionStatus) int {
-		return cmp.Or(cmp.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Number, b.Partition.Number))
-	})
+	slices.SortFunc(s.Partitions, func(a, b PartitionStatus) int { return a.Partition.compare(b.Partition) })
 	for _, st := range s.Partitions {
 		if st.State == Stopped { // first, because the other reasons resolve themselves
 			not("%s stopped: %s", st.Partition, st.Reason)

@@ -47,13 +47,14 @@ func (p *Process) openStore(ctx context.Context) error {
 	p.Store, p.projections = store, nil // an attempt may have failed half-way
 	p.Group.OnClose("PostgreSQL connections", func() error { store.Close(); return nil })
 	p.Group.Go(lifecycle.Last, "checkpoint notifications", store.Run)
+	base := p.runnerConfig()
 	for _, c := range consumers {
 		x := projection{kind: c.Kind, schemaVersion: c.Model.SchemaVersion()}
 		versions, err := store.Versions(c.Model)
 		if err != nil {
 			return err
 		}
-		if x.runner, err = c.Config(p.runnerConfig()); err != nil {
+		if x.runner, err = c.Config(base); err != nil {
 			return err
 		}
 		if x.store = versions; c.Sink != nil {
@@ -86,7 +87,7 @@ func (p *Process) startProjections(context.Context) error {
 // runnerConfig returns the configuration that all projections share. If a slow store does not finish a batch before a
 // process must stop, the batch is abandoned, and applied by the partition's next owner.
 func (p *Process) runnerConfig() runner.Config {
-	return runner.Config{Prefix: p.Settings.General.Prefix, Client: p.Kafka, Aggregates: p.Program.ByName(), Logger: p.Log,
+	return runner.Config{Prefix: p.Settings.General.Prefix, Client: p.Kafka, Shared: runner.NewFeed(p.Kafka, p.Log), Aggregates: p.Program.ByName(), Logger: p.Log,
 		SessionTimeout: p.Settings.Processor.SessionTimeout, RevokeTimeout: lifecycle.DefaultStopTimeout * 4 / 5, OnBatch: p.metrics.onBatch, Tracer: p.Tracer}
 }
 

@@ -10,7 +10,12 @@ import (
 // Wait waits before the next attempt: for least after attempt 0, twice as long after each further one, and never longer
 // than most. The actual wait is random, between half of that and all of it. If ctx ends first, Wait returns its error.
 func Wait(ctx context.Context, least, most time.Duration, attempt int) error {
-	return Sleep(ctx, jittered(pause(least, most, attempt)))
+	return Sleep(ctx, Pause(least, most, attempt))
+}
+
+// Pause returns how long Wait would wait.
+func Pause(least, most time.Duration, attempt int) time.Duration {
+	return jittered(pause(least, most, attempt))
 }
 
 // Sleep waits for d. If ctx ends first, it returns its error.

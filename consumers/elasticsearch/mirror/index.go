@@ -67,6 +67,9 @@ func (x Index) Views() map[string]string { return map[string]string{x.Name(): "d
 // transaction that stores the progress.
 func (x Index) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
+// Queue implements postgres.Queued, and does nothing either.
+func (Index) Queue(context.Context, *pgx.Batch, *runner.Batch, postgres.Tables) error { return nil }
+
 func (x Index) named(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
 
 // Parallel implements postgres.Parallel: it changes no rows.

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -24,6 +26,7 @@ type Model struct{}
 var (
 	_ postgres.Indexed = Model{}
 	_ postgres.Lasting = Model{}
+	_ postgres.Queued  = Model{}
 )
 
 // Projection returns the projection for Model. It reads all events and outcomes.
@@ -100,16 +103,48 @@ func (Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return nil
 }
 
+// Queue implements postgres.Queued.
+func (Model) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ postgres.Tables) error {
+	for i := range b.Events {
+		row := make([]any, len(eventColumns))
+		eventRow(&b.Events[i].Envelope, row)
+		q.Queue(insertEvent, row...)
+	}
+	for i := range b.Outcomes {
+		row := make([]any, len(outcomeColumns))
+		if err := outcomeRow(&b.Outcomes[i], row); err != nil {
+			return err
+		}
+		q.Queue(insertOutcome, row...)
+	}
+	return contiguous(b)
+}
+
+var insertEvent, insertOutcome = insert("events", eventColumns), insert("eventless", outcomeColumns)
+
+// insert returns the statement that adds one row.
+func insert(table string, columns []string) string {
+	values := make([]string, len(columns))
+	for i := range values {
+		values[i] = "$" + strconv.Itoa(i+1)
+	}
+	return "INSERT INTO " + table + " (" + strings.Join(columns, ", ") + ") VALUES (" + strings.Join(values, ", ") + ")"
+}
+
 // contiguous checks that the versions within a batch have no gaps. Across batches, the log's order and the primary
 // key ensure this.
 func contiguous(b *runner.Batch) error {
-	last := make(map[event.StreamID]event.Version, len(b.Events))
+	type stream struct {
+		aggregate string
+		id        event.StreamID
+	}
+	last := make(map[stream]event.Version, len(b.Events))
 	for i := range b.Events {
 		e := &b.Events[i]
-		if v, ok := last[e.Stream]; ok && e.Version != v+1 && !b.Gaps[e.Stream] {
+		if v, ok := last[stream{e.Aggregate, e.Stream}]; ok && e.Version != v+1 && !b.Gaps[e.Stream] {
 			return fmt.Errorf("%w: %s/%s has version %d at offset %d, after %d", event.ErrCorrupt, e.Aggregate, e.Stream, e.Version, e.Offset, v)
 		}
-		last[e.Stream] = e.Version
+		last[stream{e.Aggregate, e.Stream}] = e.Version
 	}
 	return nil
 }

@@ -1,64 +1,49 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// blame finds the event that made a batch fail, and returns a *runner.Poison for it. It applies parts of the batch in
-// transactions that are always rolled back: first halves of its streams, then the first events of the stream that
-// fails. cause is the batch's error, which is returned if no part fails on its own.
-func (s *session) blame(ctx context.Context, b *runner.Batch, cause error) error {
-	streams := streamsOf(b)
-	if len(streams) == 0 {
-		return s.sink.failed(ctx, "apply a batch", cause)
-	}
-	for len(streams) > 1 {
-		half := streams[:len(streams)/2]
-		err := s.rehearse(ctx, b, func(stream event.StreamID, _ int64) bool { return slices.Contains(half, stream) })
-		switch {
-		case err == nil:
-			streams = streams[len(streams)/2:]
-		case s.isData(err):
-			streams = half
-		default:
-			return err
-		}
-	}
-	// The shortest prefix of the stream's events that fails ends with the event at fault.
-	stream := streams[0]
-	offsets := offsetsOf(b, stream)
-	good, bad := 0, len(offsets)
+// blame finds the event that made a batch fail, and returns a *runner.Poison for it. That is the last one of the shortest beginning of the
+// batch that fails, too; beginnings are applied in transactions that are always rolled back. Other parts would not do, because an event
+// may depend on any earlier one. cause is the batch's error, which is returned if it does not fail again.
+func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
+	// The first good events and outcomes pass. The first bad ones fail with fault, once there is one.
+	good, bad := 0, len(b.Events)+len(b.Outcomes)
 	var fault error
-	for good < bad {
+	for good < bad && (fault == nil || good+1 < bad) {
 		n := (good + bad) / 2
-		last := offsets[n]
-		err := s.rehearse(ctx, b, func(id event.StreamID, offset int64) bool { return id == stream && offset <= last })
-		switch {
+		if fault == nil { // short beginnings first: if a read model has a bug, most events fail
+			n = min(2*good+1, bad)
+		}
+		switch err := s.rehearse(ctx, b, n); {
 		case err == nil:
-			good = n + 1
-		case s.isData(err):
+			good = n
+		case isData(err):
 			bad, fault = n, err
 		default:
 			return err
 		}
 	}
-	if fault == nil {
-		return fmt.Errorf("PostgreSQL: a batch of %s fails, but none of its parts does: %w", s.sink.model.Name(), cause)
+	switch {
+	case fault == nil:
+		return s.failed(ctx, "apply a batch, although none of its events fails again", cause)
+	case good < len(b.Events):
+		return runner.Refuse(&b.Events[good], explain(fault))
 	}
-	return &runner.Poison{Offset: offsets[good], Stream: stream, Err: explain(fault)}
+	o := &b.Outcomes[good-len(b.Events)]
+	return &runner.Poison{Aggregate: o.Aggregate, Stream: o.Stream, Offset: o.Offset, Outcome: true, Err: explain(fault)}
 }
 
-func (s *session) isData(err error) bool {
-	var p *runner.Poison
-	return errors.As(err, &p) || classify(err) == data
+func isData(err error) bool {
+	return errors.As(err, new(*runner.Poison)) || classify(err) == data
 }
 
 // explain adds the value of a panic to the error.
@@ -71,74 +56,25 @@ func explain(err error) error {
 
 var errRehearsed = errors.New("rehearsed")
 
-// rehearse applies the chosen part of a batch and rolls it back.
-func (s *session) rehearse(ctx context.Context, b *runner.Batch, choose func(event.StreamID, int64) bool) error {
+// rehearse applies the first n events and outcomes of a batch, and rolls them back.
+func (s *Sink) rehearse(ctx context.Context, b *runner.Batch, n int) error {
 	part := *b
-	part.Events, part.Outcomes = nil, nil
-	for _, e := range b.Events {
-		if choose(e.Stream, e.Offset) {
-			part.Events = append(part.Events, e)
-		}
-	}
-	for _, o := range b.Outcomes {
-		if choose(o.Stream, o.Offset) {
-			part.Outcomes = append(part.Outcomes, o)
-		}
-	}
-	err := pgx.BeginFunc(ctx, s.sink.store.pool, func(tx pgx.Tx) error {
-		if err := began(tx.QueryRow(ctx, begin, s.sink.store.Of(s.sink.model.Name()), s.sink.version, "off")); err != nil {
-			return err
-		}
-		if _, err := tx.Exec(ctx, inside, s.sink.schema); err != nil {
+	part.Events, part.Outcomes = b.Events[:min(n, len(b.Events))], b.Outcomes[:max(n-len(b.Events), 0)]
+	err := pgx.BeginFunc(ctx, s.store.pool, func(tx pgx.Tx) error {
+		if err := s.advance(ctx, tx, nil); err != nil {
 			return err
 		}
 		if err := s.change(ctx, tx, &part); err != nil {
 			return err
 		}
-		return errRehearsed
+		_, err := tx.Exec(ctx, `SET CONSTRAINTS ALL IMMEDIATE`) // as a commit would
+		return cmp.Or(err, errRehearsed)
 	})
 	switch {
 	case errors.Is(err, errRehearsed):
 		return nil
-	case errors.Is(err, runner.ErrHeld):
-		return fmt.Errorf("%w: PostgreSQL: version %d of %s is held still", event.ErrUnavailable, s.sink.version, s.sink.model.Name())
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case err != nil && !s.isData(err):
-		return s.sink.failed(ctx, "find the event at fault", err)
+	case isData(err), isVerdict(err):
+		return err
 	}
-	return err
-}
-
-func streamsOf(b *runner.Batch) []event.StreamID {
-	seen := map[event.StreamID]bool{}
-	var out []event.StreamID
-	add := func(s event.StreamID) {
-		if !seen[s] {
-			seen[s] = true
-			out = append(out, s)
-		}
-	}
-	for i := range b.Events {
-		add(b.Events[i].Stream)
-	}
-	for i := range b.Outcomes {
-		add(b.Outcomes[i].Stream)
-	}
-	return out
-}
-
-func offsetsOf(b *runner.Batch, stream event.StreamID) []int64 {
-	var out []int64
-	for i := range b.Events {
-		if b.Events[i].Stream == stream {
-			out = append(out, b.Events[i].Offset)
-		}
-	}
-	for i := range b.Outcomes {
-		if b.Outcomes[i].Stream == stream {
-			out = append(out, b.Outcomes[i].Offset)
-		}
-	}
-	return out
+	return s.failed(ctx, "find the event at fault", err)
 }

@@ -13,6 +13,6 @@
 // Each batch holds a shared lock on its version; a switch and a drop take it exclusively. A batch that does not get
 // the lock is retried from the beginning, so that it does not occupy a connection while it waits.
 //
-// The batches of a read model take turns unless it is Parallel (turn.go), because they would deadlock on rows that
-// several streams change.
+// At everyday load, a batch has a few events, and a transaction costs more than its rows. So the small batches of all read models
+// share one, which is sent in one round trip (shared.go).
 package pgstore

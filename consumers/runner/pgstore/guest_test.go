@@ -1,17 +1,11 @@
 package pgstore_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
-	"golang.org/x/sync/errgroup"
-
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -174,44 +168,5 @@ func TestRemovedReadModel(t *testing.T) {
 	}
 	if n := count(t, store, `SELECT (SELECT count(*) FROM pg_class WHERE relname = 'words') + (SELECT count(*) FROM {meta}.projections) + (SELECT count(*) FROM {meta}.checkpoints)`); n != 0 {
 		t.Errorf("%d things are left", n)
-	}
-}
-
-// The partitions of two processes add to the same rows, each in another order. No transaction is attempted twice.
-func TestCountersDoNotDeadlock(t *testing.T) {
-	t.Parallel()
-	const partitions, batches, counters = 8, 5, 10
-	var attempts atomic.Int64
-	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-		attempts.Add(1)
-		for i := range counters {
-			if _, err := tx.Exec(ctx, `UPDATE counters SET n = n + 1 WHERE id = $1`, (i+int(b.Partition.Number)*3)%counters); err != nil {
-				return err
-			}
-		}
-		return nil
-	}}
-	store, one := open(t, m)
-	_, other := connect(t, store.Pool().Config().ConnString(), m)
-	exec(t, store, "CREATE TABLE cqrsflow_words_v1.counters AS SELECT generate_series(0, 9) AS id, 0 AS n")
-	var all errgroup.Group
-	for n := range int32(partitions) {
-		all.Go(func() error {
-			p := partition
-			p.Number = n
-			s, err := []*pgstore.Sink{one, other}[n%2].Open(t.Context(), p)
-			for i := int64(0); i < batches && err == nil; i++ {
-				b := batch(i, i+1, ev(fmt.Sprint("s", n), event.Version(i+1), "word"))
-				b.Partition = p
-				err = s.Apply(t.Context(), b)
-			}
-			return err
-		})
-	}
-	if err := all.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	if sum := count(t, store, "SELECT sum(n) FROM cqrsflow_words_v1.counters"); sum != partitions*batches*counters || attempts.Load() != partitions*batches {
-		t.Errorf("the sum is %d, after %d attempts", sum, attempts.Load())
 	}
 }

@@ -3,8 +3,6 @@ package pgstore
 import (
 	"context"
 	"log/slog"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,50 +12,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
-// Channel is the channel on which sinks announce that a projection's checkpoints have moved. The payload is the
-// projection's name.
+// Channel is the channel on which sinks announce that checkpoints have moved.
 const Channel = "cqrsflow_checkpoints"
 
 // quiet is the minimum time between two announcements.
 const quiet = 10 * time.Millisecond
 
-// notifier announces checkpoints. It combines announcements, and sends them on a separate connection, because a
-// transaction with NOTIFY takes a server-wide lock when it commits. So NOTIFY must not be part of the batches'
-// transactions.
+// notifier announces the checkpoints of transactions that are not shared. It combines announcements, and sends them on a separate
+// connection, because a transaction with NOTIFY takes a server-wide lock when it commits, and these run in parallel.
 type notifier struct {
 	cfg  *pgxpool.Config
 	log  *slog.Logger
 	wake chan struct{}
-
-	mu struct {
-		sync.Mutex
-		dirty []string
-	}
 }
 
 func newNotifier(cfg *pgxpool.Config, log *slog.Logger) *notifier {
 	return &notifier{cfg: cfg.Copy(), log: log, wake: make(chan struct{}, 1)}
 }
 
-// moved records that a checkpoint of the projection has been committed.
-func (n *notifier) moved(projection string) {
-	n.mu.Lock()
-	if !slices.Contains(n.mu.dirty, projection) {
-		n.mu.dirty = append(n.mu.dirty, projection)
-	}
-	n.mu.Unlock()
+// moved records that a checkpoint has been committed.
+func (n *notifier) moved() {
 	select {
 	case n.wake <- struct{}{}:
 	default:
 	}
-}
-
-func (n *notifier) take() []string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	dirty := n.mu.dirty
-	n.mu.dirty = nil
-	return dirty
 }
 
 func (n *notifier) run(ctx context.Context) error {
@@ -78,13 +56,12 @@ func (n *notifier) run(ctx context.Context) error {
 			return nil
 		case <-n.wake:
 		}
-		dirty := n.take()
 		var err error
 		if conn == nil {
 			conn, err = pgschema.Connect(ctx, n.cfg)
 		}
-		if err == nil && len(dirty) > 0 {
-			_, err = conn.Exec(ctx, `SELECT pg_notify($1, name) FROM unnest($2::text[]) AS name`, Channel, dirty)
+		if err == nil {
+			_, err = conn.Exec(ctx, "NOTIFY "+Channel)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -95,9 +72,7 @@ func (n *notifier) run(ctx context.Context) error {
 			}
 			hangUp()
 			pause = min(max(2*pause, 100*time.Millisecond), 5*time.Second)
-			for _, name := range dirty {
-				n.moved(name)
-			}
+			n.moved()
 		default:
 			pause = quiet
 		}

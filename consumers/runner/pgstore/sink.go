@@ -7,15 +7,19 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/pgfault"
 )
 
 // Sink keeps one version of a read model up to date. It is safe for concurrent use.
@@ -25,18 +29,17 @@ type Sink struct {
 	version int
 	// schema has the version's tables.
 	schema string
-	// turn is nil for a Parallel model.
-	turn turn
+	bar    bar
 }
 
-var _ runner.Sink = (*Sink)(nil)
+var _ runner.Joint = (*Sink)(nil)
 
 // Sink returns the sink for a version of a read model. Errors wrap event.ErrConfig.
 func (s *Store) Sink(m postgres.ReadModel, version int) (*Sink, error) {
 	if err := postgres.CheckModel(m); err != nil {
 		return nil, err
 	}
-	return &Sink{store: s, model: m, version: version, schema: s.Version(m.Name(), version), turn: turnOf(m)}, nil
+	return &Sink{store: s, model: m, version: version, schema: s.Version(m.Name(), version)}, nil
 }
 
 // Open takes over a partition by reading its checkpoint. If the version was retired or dropped, the error wraps
@@ -114,160 +117,156 @@ func (s *session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
 	return out, nil
 }
 
+// Apply implements runner.Session.
+func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
+	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
+}
+
+// ApplyAll implements runner.Joint. It commits the changes, the pointers and the checkpoints in one transaction, which other sinks may share.
+func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
+	all := runner.Merge(steps)
+	if own := s.share(ctx, steps, all); own == nil || !s.store.shared.commit(own) {
+		if err := s.alone(ctx, steps, all); err != nil {
+			s.bar.extend()
+			return err
+		}
+		s.store.notify.moved()
+	}
+	for _, st := range steps {
+		of := st.Session.(*session)
+		of.checkpoint, of.found = st.Batch.To, true
+	}
+	return nil
+}
+
 // collisions is how often a batch that collided with other transactions is retried before Apply returns an error.
 const collisions = 10
 
-// Apply commits the batch's changes, its pointers and the checkpoint in one transaction.
-func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
-	if len(b.Events)+len(b.Outcomes) > 0 {
-		if err := s.sink.turn.take(ctx); err != nil {
-			return err
-		}
-		defer s.sink.turn.give()
-	}
-	for attempt := 0; ; attempt++ {
-		err := s.transact(ctx, b)
-		var p *runner.Poison
-		switch {
-		case err == nil:
-			s.checkpoint, s.found = b.To, true
-			s.sink.store.notify.moved(s.sink.model.Name())
-			return nil
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case errors.As(err, &p), errors.Is(err, event.ErrFenced), errors.Is(err, event.ErrCorrupt), errors.Is(err, runner.ErrHeld):
-			return err
-		}
-		switch classify(err) {
-		case again:
-			if attempt < collisions {
-				if err := backoff.Sleep(ctx, rand.N(time.Duration(attempt+1)*5*time.Millisecond)); err != nil {
-					return err
-				}
-				continue
-			}
-		case data:
-			return s.blame(ctx, b, err)
-		}
-		return s.sink.failed(ctx, "apply a batch", err)
-	}
-}
-
-// transact applies the batch in one transaction. It updates the checkpoint first. The lock on that row makes another
+// alone applies the steps in their own transaction. It updates the checkpoints first. The locks on their rows make another
 // owner's batch wait, and then fail as a whole.
-func (s *session) transact(ctx context.Context, b *runner.Batch) error {
-	return pgx.BeginFunc(ctx, s.sink.store.pool, func(tx pgx.Tx) error {
-		if err := s.advance(ctx, tx, b); err != nil {
+func (s *Sink) alone(ctx context.Context, steps []runner.Step, all *runner.Batch) error {
+	for attempt := 0; ; attempt++ {
+		err := pgx.BeginFunc(ctx, s.store.pool, func(tx pgx.Tx) error {
+			if err := s.advance(ctx, tx, steps); err != nil {
+				return err
+			}
+			return s.change(ctx, tx, all)
+		})
+		switch class := classify(err); {
+		case err == nil, ctx.Err() == nil && isVerdict(err):
 			return err
+		case class == again && attempt < collisions:
+			if err := backoff.Sleep(ctx, rand.N(time.Duration(attempt+1)*5*time.Millisecond)); err != nil {
+				return err
+			}
+		case class == data:
+			return s.blame(ctx, all, err)
+		default:
+			return s.failed(ctx, "apply a batch", err)
 		}
-		return s.change(ctx, tx, b)
-	})
+	}
 }
 
-// change makes the read model apply the batch, unless it only moves the checkpoint.
-func (s *session) change(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err error) {
+// isVerdict reports whether an error tells the runner what to do.
+func isVerdict(err error) bool {
+	return errors.As(err, new(*runner.Poison)) || errors.Is(err, event.ErrFenced) || errors.Is(err, event.ErrCorrupt) || errors.Is(err, runner.ErrHeld)
+}
+
+// change makes the read model apply the batch, unless it only moves checkpoints.
+func (s *Sink) change(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err error) {
 	if len(b.Events)+len(b.Outcomes) == 0 {
 		return nil
 	}
-	if err := s.sink.turn.lock(ctx, tx, s.sink.schema); err != nil {
-		return err
-	}
 	defer func() {
 		if v := recover(); v != nil {
-			s.sink.store.log.Error("the read model panicked", "projection", s.sink.model.Name(), "panic", v, "stack", string(debug.Stack()))
+			s.store.log.Error("the read model panicked", "projection", s.model.Name(), "panic", v, "stack", string(debug.Stack()))
 			err = &panicked{v}
 		}
 	}()
-	return s.sink.model.Apply(ctx, tx, b)
+	return s.model.Apply(ctx, tx, b)
 }
 
-// begin takes a shared lock on the version, which delays a switch or a drop until the transaction ends. It returns
-// false if one is in progress. It also disables sequential scans. A connection caches the plans of prepared
+// settings begins a transaction. It disables sequential scans. A connection caches the plans of prepared
 // statements, and a plan made while a table was nearly empty would compare each of a batch's keys with every row, for
 // a minute or more while the table fills.
-const begin = `SELECT pg_try_advisory_xact_lock_shared(hashtext($1::text), $2::int),
-	set_config('enable_seqscan', 'off', true) || set_config('synchronous_commit', $3::text, true)`
+const settings = `SELECT set_config('enable_seqscan', 'off', true), set_config('synchronous_commit', $1::text, true)`
 
 // inside sets the search path to the version's schema, for the read model. It comes after the sink's own statements,
 // so that they always have the same search path. Otherwise, PostgreSQL would plan them again.
 const inside = `SELECT set_config('search_path', quote_ident($1), true)`
 
-// live is the condition that the version exists and is not retired.
-const live = `EXISTS (SELECT FROM {meta}.versions v WHERE v.projection = $1 AND v.version = $2 AND v.state <> 'retired')`
-
-// advance updates the checkpoint and the pointers, if they still are as the batch expects.
-func (s *session) advance(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	commit := cmp.Or(s.sink.store.cfg.ConnConfig.RuntimeParams["synchronous_commit"], "off")
-	// If the checkpoint stays where it was, it would not show that a crash has undone the batch.
-	if _, durable := s.sink.model.(postgres.Durable); commit == "off" && (durable || b.From == b.To) {
-		commit = "on"
-	}
-	var q pgx.Batch
-	q.Queue(begin, s.sink.store.Of(s.sink.model.Name()), s.sink.version, commit)
-	key := s.key()
-	if s.found {
-		q.Queue(s.sink.store.SQL(`UPDATE {meta}.checkpoints SET next_offset = $6, command_offset = $7, topic_id = $8, updated_at = now()
-			WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
-			AND next_offset = $9 AND command_offset = $10 AND `+live),
-			append(key, b.To.Next, b.To.CommandOffset, b.To.TopicID, b.From.Next, b.From.CommandOffset)...)
-	} else {
-		q.Queue(s.sink.store.SQL(`INSERT INTO {meta}.checkpoints (projection, version, aggregate, source, partition, next_offset, command_offset, topic_id)
-			SELECT $1, $2, $3, $4, $5, $6, $7, $8 WHERE `+live+` ON CONFLICT DO NOTHING`),
-			append(key, b.To.Next, b.To.CommandOffset, b.To.TopicID)...)
-	}
-	if len(b.Unpark) > 0 {
-		q.Queue(s.sink.store.SQL(`WITH p AS (DELETE FROM {meta}.parked
-				WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
-				RETURNING 1),
-			d AS (DELETE FROM {meta}.dropped
-				WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
-				RETURNING 1)
-			SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(s.key(), b.Unpark)...)
-	}
-	if len(b.Park) > 0 {
-		s.sink.store.queuePark(&q, s.key(), b.Park)
-	}
-	q.Queue(inside, s.sink.schema)
-	results := tx.SendBatch(ctx, &q)
-	defer func() { _ = results.Close() }()
-	if err := began(results.QueryRow()); err != nil {
-		return err
-	}
-	tag, err := results.Exec()
-	if err != nil {
-		return err
-	}
-	if tag.RowsAffected() != 1 {
-		return fmt.Errorf("%w: the checkpoint of %s in %s is no longer %d", event.ErrFenced, b.Partition, s.sink.model.Name(), b.From.Next)
-	}
-	if len(b.Unpark) > 0 {
-		tag, err := results.Exec()
-		if err != nil {
-			return err
-		}
-		if tag.RowsAffected() != int64(len(b.Unpark)) {
-			return fmt.Errorf("%w: of %d parked events of %s in %s, %d are left", event.ErrFenced, len(b.Unpark), b.Partition, s.sink.model.Name(), tag.RowsAffected())
-		}
-	}
-	if len(b.Park) > 0 {
-		if _, err := results.Exec(); err != nil {
-			return err
-		}
-	}
-	return results.Close()
+// durable reports whether the steps must be on disk when they have been applied. If a checkpoint stays where it was, it would not show that a
+// crash has undone its batch.
+func (s *Sink) durable(steps []runner.Step) bool {
+	_, once := s.model.(postgres.Durable)
+	return slices.ContainsFunc(steps, func(st runner.Step) bool {
+		return st.Batch.From == st.Batch.To && !st.Batch.Witness || once && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)
+	})
 }
 
-// began reads the result of begin.
-func began(row pgx.Row) error {
-	var ok bool
-	var settings string
-	switch err := row.Scan(&ok, &settings); {
-	case err != nil:
-		return err
-	case !ok:
-		return runner.ErrHeld
+// commit returns the value of synchronous_commit for a transaction.
+func (s *Store) commit(durable bool) string {
+	commit := cmp.Or(s.cfg.ConnConfig.RuntimeParams["synchronous_commit"], "off")
+	if commit == "off" && durable {
+		return "on"
 	}
-	return nil
+	return commit
+}
+
+// The SQLSTATEs of the function advance.
+const codeHeld, codeFenced = "CQ001", "CQ002"
+
+// queueAdvance queues the statement that compares and sets the checkpoints of the steps: see the function advance in the migrations.
+func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
+	n := len(steps)
+	aggregates, sources, numbers, topics := make([]string, n), make([]string, n), make([]int32, n), make([]pgtype.UUID, n)
+	offsets := make([]int64, 0, 4*n)
+	for i, st := range steps {
+		of, from, to := st.Session.(*session), st.Batch.From, st.Batch.To
+		if !of.found {
+			from.Next = -1
+		}
+		aggregates[i], sources[i], numbers[i], topics[i] = of.p.Aggregate, string(of.p.Source), of.p.Number, pgtype.UUID{Bytes: to.TopicID, Valid: true}
+		offsets = append(offsets, from.Next, from.CommandOffset, to.Next, to.CommandOffset)
+	}
+	q.Queue(s.store.SQL(`SELECT {meta}.advance($1, $2, $3, $4, $5, $6, $7, $8)`), s.store.Of(s.model.Name()), s.model.Name(), s.version,
+		aggregates, sources, numbers, topics, offsets)
+}
+
+// advance updates the checkpoints and the pointers, if they still are as the steps expect, and sets the search path.
+func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) error {
+	var q pgx.Batch
+	q.Queue(settings, s.store.commit(s.durable(steps)))
+	s.queueAdvance(&q, steps)
+	for _, st := range steps {
+		of, b := st.Session.(*session), st.Batch
+		if len(b.Unpark) > 0 {
+			q.Queue(s.store.SQL(`WITH p AS (DELETE FROM {meta}.parked
+					WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
+					RETURNING 1),
+				d AS (DELETE FROM {meta}.dropped
+					WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
+					RETURNING 1)
+				SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(of.key(), b.Unpark)...).Exec(func(tag pgconn.CommandTag) error {
+				if tag.RowsAffected() != int64(len(b.Unpark)) {
+					return fmt.Errorf("%w: of %d parked events of %s in %s, %d are left", event.ErrFenced, len(b.Unpark), b.Partition, s.model.Name(), tag.RowsAffected())
+				}
+				return nil
+			})
+		}
+		if len(b.Park) > 0 {
+			s.store.queuePark(&q, of.key(), b.Park)
+		}
+	}
+	q.Queue(inside, s.schema)
+	switch err := tx.SendBatch(ctx, &q).Close(); pgfault.Code(err) {
+	case codeHeld:
+		return runner.ErrHeld
+	case codeFenced:
+		return fmt.Errorf("%w: %w", event.ErrFenced, err)
+	default:
+		return err
+	}
 }
 
 func (s catalog) queuePark(q *pgx.Batch, key []any, pointers []runner.DeadLetter) {

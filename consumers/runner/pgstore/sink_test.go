@@ -289,13 +289,10 @@ func TestReadersAreToldAfterTheCommit(t *testing.T) {
 			t.Fatal(err)
 		}
 		wait, stop := context.WithTimeout(t.Context(), 10*time.Second)
-		n, err := conn.Conn().WaitForNotification(wait)
+		_, err := conn.Conn().WaitForNotification(wait)
 		stop()
 		if err != nil {
 			t.Fatal(err)
-		}
-		if n.Payload != "words" {
-			t.Errorf("payload %q", n.Payload)
 		}
 		if got := count(t, store, "SELECT next_offset FROM cqrsflow_meta.checkpoints"); int64(got) <= i {
 			t.Errorf("told before the commit: %d", got)

@@ -35,6 +35,7 @@ type Store struct {
 	pool   pgschema.DB
 	cfg    *pgxpool.Config
 	notify *notifier
+	shared shared
 	log    *slog.Logger
 	// making is held while tables are created or migrated. Without it, concurrent calls would wait for the lock in the
 	// server, each with a connection.
@@ -85,7 +86,9 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, pgschema.Unreachable(pc, err)
 	}
 	names := pgschema.Names{Prefix: cfg.Prefix}
-	return &Store{catalog: catalog{names}, pool: pgschema.DB{Pool: pool, Names: names}, cfg: pc.Copy(), log: log, notify: newNotifier(pc, log)}, nil
+	s := &Store{catalog: catalog{names}, pool: pgschema.DB{Pool: pool, Names: names}, cfg: pc.Copy(), log: log, notify: newNotifier(pc, log)}
+	s.shared.store, s.shared.turn = s, make(chan struct{}, 1)
+	return s, nil
 }
 
 // Run notifies waiting readers of new checkpoints until ctx ends. The sinks work without it, but then readers only

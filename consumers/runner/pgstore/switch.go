@@ -69,7 +69,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 	case err != nil:
 		return false, v.failed(fmt.Sprintf("switch readers to version %d", version), err)
 	}
-	v.store.notify.moved(v.model.Name()) // so that waiting readers check the new version's checkpoints
+	v.store.notify.moved() // so that waiting readers check the new version's checkpoints
 	return true, nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 // until is a sink that takes each partition up to a given offset, and ignores what comes later.
 type until struct {
-	runner.Sink
+	runner.Joint
 	progress func(done, total int64)
 	reached  func()
 
@@ -33,8 +33,8 @@ type place struct {
 
 // newUntil returns a sink that calls reached when all partitions are at their checkpoints. It returns nil if they have been
 // from the start.
-func newUntil(s runner.Sink, checkpoints []rebuild.Checkpoint, progress func(done, total int64), reached func()) *until {
-	u := &until{Sink: s, progress: progress, reached: reached}
+func newUntil(s runner.Joint, checkpoints []rebuild.Checkpoint, progress func(done, total int64), reached func()) *until {
+	u := &until{Joint: s, progress: progress, reached: reached}
 	u.mu.ends, u.mu.left = map[place]int64{}, map[place]int64{}
 	for _, c := range checkpoints {
 		if c.Next > 0 {
@@ -51,7 +51,7 @@ func newUntil(s runner.Sink, checkpoints []rebuild.Checkpoint, progress func(don
 
 // Open implements runner.Sink.
 func (u *until) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
-	s, err := u.Sink.Open(ctx, p)
+	s, err := u.Joint.Open(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -72,27 +72,45 @@ type untilSession struct {
 	end   int64
 }
 
-// Apply implements runner.Session. It applies the part of the batch before the end.
+// Apply implements runner.Session.
 func (s *untilSession) Apply(ctx context.Context, b *runner.Batch) error {
-	if b.From.Next >= s.end {
-		return nil // if it were held, it would take the memory of partitions that are behind
-	}
-	part := *b
-	if b.To.Next > s.end {
-		part.To.Next = s.end
-		if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Offset >= s.end }); i >= 0 {
-			part.Events = b.Events[:i]
+	return s.until.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
+}
+
+// ApplyAll implements runner.Joint. It applies the parts of the batches before the ends.
+func (u *until) ApplyAll(ctx context.Context, steps []runner.Step) error {
+	var parts []runner.Step
+	var of []*untilSession
+	for _, st := range steps {
+		// A batch after the end is ignored. If it were held, it would take the memory of partitions that are behind.
+		if s := st.Session.(*untilSession); st.Batch.From.Next < s.end {
+			parts, of = append(parts, runner.Step{Session: s.Session, Batch: before(*st.Batch, s.end)}), append(of, s)
 		}
-		if i := slices.IndexFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset >= s.end }); i >= 0 {
-			part.Outcomes = b.Outcomes[:i]
-		}
-		part.Park = slices.DeleteFunc(slices.Clone(b.Park), func(p runner.DeadLetter) bool { return p.Offset >= s.end })
 	}
-	if err := s.Session.Apply(ctx, &part); err != nil {
+	if len(parts) == 0 {
+		return nil
+	}
+	if err := u.Joint.ApplyAll(ctx, parts); err != nil {
 		return err
 	}
-	s.until.advance(s.at, part.To.Next-part.From.Next, part.To.Next == s.end)
+	for i, s := range of {
+		b := parts[i].Batch
+		u.advance(s.at, b.To.Next-b.From.Next, b.To.Next == s.end)
+	}
 	return nil
+}
+
+// before returns the part of a batch before an offset.
+func before(b runner.Batch, end int64) *runner.Batch {
+	b.To.Next = min(b.To.Next, end)
+	if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
+		b.Events = b.Events[:i]
+	}
+	if i := slices.IndexFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset >= end }); i >= 0 {
+		b.Outcomes = b.Outcomes[:i]
+	}
+	b.Park = slices.DeleteFunc(slices.Clone(b.Park), func(p runner.DeadLetter) bool { return p.Offset >= end })
+	return &b
 }
 
 func (u *until) advance(at place, by int64, reached bool) {

@@ -128,7 +128,7 @@ func (v *Versions) fill(ctx context.Context, p postgres.Projection, base runner.
 	}
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	until := newUntil(sink, ends, progress, func() { stop(nil) })
+	until := newUntil(sink.(runner.Joint), ends, progress, func() { stop(nil) })
 	if until == nil {
 		return nil
 	}

@@ -49,6 +49,8 @@ type bed struct {
 	n     int // orders in the log
 	// every is Config.Every of the drivers.
 	every time.Duration
+	// batch is Config.BatchRecords of the runners.
+	batch int
 	// processes are all that were started.
 	processes []*process
 }
@@ -61,7 +63,7 @@ func projections(t testing.TB) []postgres.Projection {
 
 func newBed(t *testing.T) *bed {
 	t.Helper()
-	b := &bed{t: t, log: logtest.New(t, partitions, "order", "customer"), url: pgtest.URL(t), every: 20 * time.Millisecond}
+	b := &bed{t: t, log: logtest.New(t, partitions, "order", "customer"), url: pgtest.URL(t), every: 20 * time.Millisecond, batch: 20}
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, pgstore.Models(projections(t)...)...); err != nil {
 		t.Fatal(err)
 	}
@@ -135,6 +137,7 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 	}
 	b.t.Cleanup(client.Close)
 	p := &process{drivers: map[string]*rebuild.Driver{}}
+	shared := runner.NewFeed(b.log.Client(), slog.New(slog.NewTextHandler(&p.log, nil)))
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = store.Run(ctx) })
@@ -144,7 +147,7 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 			b.t.Fatal(err)
 		}
 		config, err := projection.Config(runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(b.t, "order", "customer"),
-			BatchRecords: 20, ParkedEvery: 20 * time.Millisecond, EndsEvery: 50 * time.Millisecond, RetryMin: 5 * time.Millisecond,
+			BatchRecords: b.batch, Shared: shared, ParkedEvery: 20 * time.Millisecond, EndsEvery: 50 * time.Millisecond, RetryMin: 5 * time.Millisecond,
 			SessionTimeout: 6 * time.Second, Logger: slog.New(slog.NewTextHandler(&p.log, nil))})
 		if err != nil {
 			b.t.Fatal(err)
@@ -518,9 +521,16 @@ func (l later) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if err := l.Model.Apply(ctx, tx, b); err != nil {
 		return err
 	}
-	_, err := tx.Exec(ctx, `UPDATE states SET state = state || '{"cancelReason": "later"}'`)
+	_, err := tx.Exec(ctx, markLater)
 	return err
 }
+
+func (l later) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current postgres.Tables) error {
+	defer q.Queue(markLater)
+	return l.Model.Queue(ctx, q, b, current)
+}
+
+const markLater = `UPDATE states SET state = state || '{"cancelReason": "later"}'`
 
 // A program with a later schema version starts beside the old one. Readers see the old rows, which the old program keeps up to
 // date, until the new ones are complete. The old program then stops, and Ready returns the command for returning to

@@ -37,6 +37,7 @@ type Model struct{ Collection *collection.Collection }
 var (
 	_ postgres.Indexed  = Model{}
 	_ postgres.Typed    = Model{}
+	_ postgres.Queued   = Model{}
 	_ postgres.Declared = Model{}
 )
 
@@ -115,11 +116,20 @@ const atOnce = 500
 // Apply implements postgres.ReadModel.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	for _, events := range byStreams(b.Events, atOnce) {
-		if err := m.fold(ctx, tx, b, events); err != nil {
+		var q pgx.Batch
+		if err := m.fold(ctx, &q, b, events, postgres.Tables{DB: tx}); err != nil {
 			return err
+		}
+		if err := tx.SendBatch(ctx, &q).Close(); err != nil {
+			return fmt.Errorf("store %s: %w", m.Name(), err)
 		}
 	}
 	return nil
+}
+
+// Queue implements postgres.Queued.
+func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current postgres.Tables) error {
+	return m.fold(ctx, q, b, byStreams(b.Events, len(b.Events))[0], current)
 }
 
 // byStreams divides events into groups with all events of at most n streams, so that each row is written once.
@@ -140,8 +150,9 @@ func byStreams(events []event.Recorded, n int) (groups [][]*event.Recorded) {
 	return groups
 }
 
-func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch, events []*event.Recorded) error {
-	rows, err := m.load(ctx, tx, events)
+// fold queues the statement that stores the rows after the events.
+func (m Model) fold(ctx context.Context, q *pgx.Batch, b *runner.Batch, events []*event.Recorded, current postgres.Tables) error {
+	rows, err := m.load(ctx, current, events)
 	if err != nil {
 		return err
 	}
@@ -160,21 +171,40 @@ func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch, events []*e
 		r.last = e
 		r.Snapshot = aggregates.Snapshot{State: m.Collection.Type.Update(r.State, e.Body), Version: e.Version, RecordedTime: e.RecordedTime}
 	}
-	return m.store(ctx, tx, rows)
+	return m.store(q, rows)
 }
 
-func (m Model) load(ctx context.Context, tx pgx.Tx, events []*event.Recorded) (map[event.StreamID]*row, error) {
-	rows := make(map[event.StreamID]*row, atOnce)
-	ids := make([]string, 0, atOnce)
+// load returns the rows before the events. A stream that begins among them needs no query.
+func (m Model) load(ctx context.Context, from postgres.Tables, events []*event.Recorded) (map[event.StreamID]*row, error) {
+	rows := make(map[event.StreamID]*row, min(len(events), atOnce))
+	var ids []string
 	for _, e := range events {
 		id := e.Stream
 		if rows[id] == nil {
 			rows[id] = &row{id: id, Snapshot: m.Collection.Type.Begin()}
-			ids = append(ids, string(id))
+			if e.Version > 1 {
+				ids = append(ids, string(id))
+			}
 		}
 	}
+	if len(ids) == 0 {
+		return rows, nil
+	}
 	slices.Sort(ids)
-	stored, _ := tx.Query(ctx, `SELECT id, version, snapshot, created_at FROM states WHERE id = ANY($1)`, ids)
+	var q pgx.Batch
+	table := "states"
+	if from.Schema != "" {
+		table = pgx.Identifier{from.Schema, table}.Sanitize()
+		q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`) // a plan made for a nearly empty table would stay for a while
+	}
+	q.Queue(`SELECT id, version, snapshot, created_at FROM `+table+` WHERE id = ANY($1)`, ids).Query(func(stored pgx.Rows) error { return m.scan(stored, rows) })
+	if err := from.DB.SendBatch(ctx, &q).Close(); err != nil {
+		return nil, fmt.Errorf("load %s: %w", m.Name(), err)
+	}
+	return rows, nil
+}
+
+func (m Model) scan(stored pgx.Rows, rows map[event.StreamID]*row) error {
 	var id string
 	var version event.Version
 	var snapshot []byte
@@ -188,13 +218,10 @@ func (m Model) load(ctx context.Context, tx pgx.Tx, events []*event.Recorded) (m
 		r.State, r.Version, r.stored, r.created = state, version, version, created
 		return nil
 	})
-	if err != nil {
-		return nil, fmt.Errorf("load %s: %w", m.Name(), err)
-	}
-	return rows, nil
+	return err
 }
 
-func (m Model) store(ctx context.Context, tx pgx.Tx, rows map[event.StreamID]*row) error {
+func (m Model) store(q *pgx.Batch, rows map[event.StreamID]*row) error {
 	changed := make([]*row, 0, len(rows))
 	for _, r := range rows {
 		if r.Version > r.stored {
@@ -224,15 +251,14 @@ func (m Model) store(ctx context.Context, tx pgx.Tx, rows map[event.StreamID]*ro
 		}
 		ids[i], versions[i], owners[i], created[i], updated[i] = string(r.id), int64(r.Version), postgres.Text(t.OwnerOf(r.id, r.State)), r.created, r.RecordedTime
 	}
-	if _, err := tx.Exec(ctx, `INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes)
+	q.Queue(`INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes)
 		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector, coalesce(octet_length(state), 0)
 		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[], $7::bytea[], $8::text[])
 			AS u (id, version, owner, state, created_at, updated_at, snapshot, words)
 		ON CONFLICT (id) DO UPDATE SET version = excluded.version, owner = excluded.owner, state = excluded.state,
-			updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes`,
-		ids, versions, owners, states, created, updated, snapshots, words); err != nil {
-		return fmt.Errorf("store %s: %w", m.Name(), err)
-	}
+			updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes
+		WHERE states.version < excluded.version`,
+		ids, versions, owners, states, created, updated, snapshots, words)
 	return nil
 }
 

@@ -19,8 +19,8 @@ import (
 //go:embed *.sql
 var tables embed.FS
 
-// Daily is the read model of paid orders by day and currency.
-var Daily = postgres.Spec{Name: "daily_sales", SchemaVersion: 1, Migrations: tables, On: []postgres.Handler{
+// Daily is the read model of paid orders by day and currency. Each partition adds to its own rows, so they need no order.
+var Daily = postgres.Spec{Name: "daily_sales", SchemaVersion: 1, Migrations: tables, Parallel: true, On: []postgres.Handler{
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, paid *orderv1.OrderPaid) {
 		q.Queue(`INSERT INTO partition_sales AS s (day, currency, partition, orders, units, revenue_cents)
 			VALUES ($1::timestamp::date, $2, $3, 1, $4, (100 * $5::text::numeric)::bigint)

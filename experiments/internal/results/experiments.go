@@ -66,6 +66,24 @@ func (Model) Views() map[string]string {
 
 // Apply folds the experiments in the batch, and adds the units and values in its events.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+	parts := map[runner.Partition]*runner.Batch{}
+	for _, e := range b.Events {
+		p := runner.Partition{Aggregate: e.Aggregate, Number: e.Partition}
+		if parts[p] == nil {
+			parts[p] = &runner.Batch{Partition: p, Gaps: b.Gaps}
+		}
+		parts[p].Events = append(parts[p].Events, e)
+	}
+	for _, part := range parts {
+		if err := m.apply(ctx, tx, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// apply is Apply for the events of one partition.
+func (m Model) apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if b.Partition.Aggregate == Aggregate {
 		if err := m.fold(ctx, tx, b); err != nil {
 			return err

@@ -2,6 +2,7 @@
 package logtest
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"testing"
@@ -44,6 +45,8 @@ type Command struct {
 	Data []byte
 	// At is when the events happened; zero means when they are recorded.
 	At time.Time
+	// Recorded is when they are recorded; zero means a second after the last command, from Epoch on.
+	Recorded time.Time
 	// Outcome, if set, is a command ID for which an accepted outcome is written, too.
 	Outcome string
 	// Variant is the variant that decided the command.
@@ -93,6 +96,20 @@ func (l *Log) Abort(t testing.TB, aggregate string, commands ...Command) {
 	l.transaction(t, kgo.TryAbort, aggregate, commands...)
 }
 
+// Begin writes the commands' events in a transaction of another producer, and leaves it open until commit is called.
+func (l *Log) Begin(t testing.TB, aggregate string, commands ...Command) (commit func()) {
+	t.Helper()
+	writer, err := kafkaclient.New(append(l.Client(), kgo.TransactionalID("open"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(writer.Close)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.write(t, writer, true, aggregate, commands)
+	return func() { finish(t, writer, kgo.TryCommit) }
+}
+
 // One returns a command that appends events to a stream.
 func One(stream string, events ...proto.Message) Command {
 	return Command{Stream: stream, Events: events}
@@ -105,18 +122,35 @@ func Raw(stream, typ string, data []byte) Command {
 
 func (l *Log) transaction(t testing.TB, end kgo.TransactionEndTry, aggregate string, commands ...Command) []event.Envelope {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.writer.BeginTransaction(); err != nil {
+	out := l.write(t, l.writer, end == kgo.TryCommit, aggregate, commands)
+	finish(t, l.writer, end)
+	return out
+}
+
+func finish(t testing.TB, writer *kgo.Client, end kgo.TransactionEndTry) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	if err := writer.EndTransaction(ctx, end); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// write begins a transaction with the commands' events. keep says that it will be committed.
+func (l *Log) write(t testing.TB, writer *kgo.Client, keep bool, aggregate string, commands []Command) []event.Envelope {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	if err := writer.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
 	var enc record.Encoder
 	var recs []*kgo.Record
 	var out []event.Envelope
 	for _, c := range commands {
-		events, outcome := l.envelopes(t, aggregate, c, end == kgo.TryCommit)
+		events, outcome := l.envelopes(t, aggregate, c, keep)
 		for i := range events {
 			recs = append(recs, enc.Event(&events[i], topology.TopicsOf("", aggregate).Events))
 		}
@@ -125,11 +159,8 @@ func (l *Log) transaction(t testing.TB, end kgo.TransactionEndTry, aggregate str
 			recs = append(recs, enc.Outcome(outcome, topology.TopicsOf("", aggregate).Outcomes))
 		}
 	}
-	results := l.writer.ProduceSync(ctx, recs...)
+	results := writer.ProduceSync(ctx, recs...)
 	if err := results.FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.writer.EndTransaction(ctx, end); err != nil {
 		t.Fatal(err)
 	}
 	byKey := map[string]int64{}
@@ -150,7 +181,7 @@ func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([
 	t.Helper()
 	partition := topology.PartitionOf(c.Stream, l.Partitions)
 	stream, place := aggregate+"/"+c.Stream, aggregate+"#"+string('0'+partition)
-	recorded := Epoch.Add(time.Duration(l.mu.n) * time.Second)
+	recorded := cmp.Or(c.Recorded, Epoch.Add(time.Duration(l.mu.n)*time.Second))
 	l.mu.n++
 	at := c.At
 	if at.IsZero() {

@@ -78,3 +78,32 @@ BEGIN
         HINT = format('Add it to the program again, or run: cqrsflow projection drop %s', projection);
 END $$;
 -- +goose StatementEnd
+
+-- Compares and sets the checkpoints of some partitions. offsets has four numbers for each: next_offset and command_offset as they must be,
+-- and as they become. The first is -1 if there must be no checkpoint. A failure is an error, so that it aborts a transaction that is sent
+-- in one piece. The shared lock delays a switch or a drop of the version until the transaction ends.
+-- +goose StatementBegin
+CREATE FUNCTION advance(lock_name text, model text, number integer, aggregates text[], sources text[], partitions integer[], topics uuid[], offsets bigint[])
+RETURNS void LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+BEGIN
+    IF NOT pg_try_advisory_xact_lock_shared(hashtext(lock_name), number) THEN
+        RAISE SQLSTATE 'CQ001' USING MESSAGE = format('version %s of %s is being switched or dropped; its batch will be repeated', number, model);
+    END IF;
+    IF NOT EXISTS (SELECT FROM versions v WHERE v.projection = model AND v.version = number AND v.state <> 'retired') THEN
+        RAISE SQLSTATE 'CQ002' USING MESSAGE = format('version %s of %s is retired or dropped', number, model);
+    END IF;
+    FOR i IN 1 .. cardinality(partitions) LOOP
+        IF offsets[4*i - 3] < 0 THEN
+            INSERT INTO checkpoints (projection, version, aggregate, source, partition, topic_id, next_offset, command_offset)
+            VALUES (model, number, aggregates[i], sources[i], partitions[i], topics[i], offsets[4*i - 1], offsets[4*i]) ON CONFLICT DO NOTHING;
+        ELSE
+            UPDATE checkpoints c SET topic_id = topics[i], next_offset = offsets[4*i - 1], command_offset = offsets[4*i], updated_at = now()
+            WHERE c.projection = model AND c.version = number AND c.aggregate = aggregates[i] AND c.source = sources[i] AND c.partition = partitions[i]
+                AND c.next_offset = offsets[4*i - 3] AND c.command_offset = offsets[4*i - 2];
+        END IF;
+        IF NOT FOUND THEN
+            RAISE SQLSTATE 'CQ002' USING MESSAGE = format('the checkpoint of %s.%s/%s in %s has been moved', aggregates[i], sources[i], partitions[i], model);
+        END IF;
+    END LOOP;
+END $$;
+-- +goose StatementEnd

@@ -1,0 +1,152 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// near is how many offsets a partition may be behind the log's end and still use the shared feed, which goes back for it.
+const near = 200
+
+// follow starts to fill the queue from an offset.
+func (w *worker) follow(offset int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.next, w.mu.interrupt = kgo.EpochOffset{Epoch: -1, Offset: offset}, nil
+	w.mu.sub = &subscription{feed: w.r.own, w: w, next: w.mu.next}
+	w.routeLocked(true)
+}
+
+// unfollow stops filling the queue, and empties it.
+func (w *worker) unfollow() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.sub.cancel()
+	w.mu.sub, w.mu.queue, w.mu.full = nil, nil, false
+	w.queuedLocked(0)
+}
+
+// routeLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose queue is full, or whose sink fails, uses
+// its runner's own, where it can be paused without holding anybody up. fresh says that the log's end has just been learned.
+func (w *worker) routeLocked(fresh bool) {
+	if w.mu.sub == nil {
+		return
+	}
+	limit, feed := w.r.queueLimit(), w.mu.sub.feed
+	if w.mu.bytes <= limit/2 {
+		w.mu.full = false
+	}
+	w.mu.full = w.mu.full || w.mu.bytes > limit
+	paused := w.mu.full || w.mu.bytes > 0 && w.mu.status.State == Retrying
+	switch crowded := w.r.queued.Load() > int64(share()); {
+	case paused, crowded && w.mu.bytes > 0:
+		feed = w.r.own
+	case fresh && w.mu.bytes <= limit/2 && w.mu.status.End-w.mu.next.Offset <= near:
+		feed = w.r.cfg.Shared
+	}
+	if feed != w.mu.sub.feed {
+		w.mu.sub.cancel()
+		w.mu.sub = &subscription{feed: feed, w: w, next: w.mu.next}
+	}
+	// A fetch at the log's end would wait, and with it the partitions that are resumed meanwhile.
+	w.mu.sub.start(paused || feed == w.r.own && w.mu.bytes > 0 && w.mu.next.Offset >= w.mu.status.End)
+}
+
+// offer adds records to the queue. end is the partition's high watermark. It never blocks.
+func (w *worker) offer(from *subscription, recs []*kgo.Record, end int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if from != w.mu.sub {
+		return
+	}
+	size := w.mu.bytes
+	for _, rec := range recs {
+		size += weight(rec)
+	}
+	w.mu.queue, w.mu.next, w.mu.status.End = append(w.mu.queue, recs...), from.next, max(w.mu.status.End, end)
+	w.queuedLocked(size)
+	w.routeLocked(true)
+	w.lane.signal()
+}
+
+// keepsUp reports whether the partition uses the shared feed.
+func (w *worker) keepsUp() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.sub != nil && w.mu.sub.feed == w.r.cfg.Shared
+}
+
+// learnEnd records where the log ends, which a paused partition would not notice.
+func (w *worker) learnEnd(end int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.status.End = max(w.mu.status.End, end)
+	w.routeLocked(true)
+}
+
+// fetchFailed handles an error of the feed, which was reading at an offset.
+func (w *worker) fetchFailed(from *subscription, err error, at int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if from != w.mu.sub || w.mu.interrupt != nil {
+		return
+	}
+	switch w.mu.status.Reason = err.Error(); {
+	case isLoss(err):
+		w.mu.interrupt = w.r.lost(w.p, err.Error())
+	case isUnknown(err):
+		if w.mu.interrupt = errReopen; errors.Is(err, kerr.OffsetOutOfRange) {
+			w.mu.outOfRange = at
+		}
+	case errors.Is(err, kgo.ErrMaxDecompress): // the client reads no further
+		w.mu.interrupt = fmt.Errorf("%w: %w", event.ErrCorrupt, err)
+	default:
+		w.log.Warn("reading failed", "error", err)
+	}
+	w.lane.signal()
+}
+
+// batchBytes limits the memory of a partition's batch.
+const batchBytes = 8 << 20
+
+// window is the beginning of a queue, as much as a batch may have.
+type window struct {
+	records []*kgo.Record
+	// through is the offset before which the partition has no others.
+	through int64
+}
+
+// peek returns the records for the next batch. They stay in the queue until they are consumed.
+func (w *worker) peek() window {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	size := 0
+	for n, rec := range w.mu.queue {
+		if size += weight(rec); n > 0 && (n == w.r.cfg.BatchRecords || size > batchBytes) {
+			return window{w.mu.queue[:n], rec.Offset}
+		}
+	}
+	return window{w.mu.queue, w.mu.next.Offset}
+}
+
+// consume removes the first n records from the queue. A record keeps its whole fetch in memory, so no reference to it may remain.
+func (w *worker) consume(n int) {
+	if n == 0 {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	size := w.mu.bytes
+	for _, rec := range w.mu.queue[:n] {
+		size -= weight(rec)
+	}
+	w.mu.queue = slices.Delete(w.mu.queue, 0, n)
+	w.queuedLocked(size)
+	w.routeLocked(false)
+}
