@@ -1,7 +1,9 @@
 package integration_test
 
 import (
+	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -47,4 +49,14 @@ func benchmarkLogin(b *testing.B, p *harness.Person, warmUp int) {
 	report(b, "hash", hashes)
 	middle := (len(logins) - 1) / 2 // both are sorted now
 	b.ReportMetric(float64((logins[middle]-hashes[middle]).Microseconds())/1000, "besides-p50-ms")
+}
+
+// report reports the median and the 99th percentile in place of the time of an iteration.
+func report(b *testing.B, what string, took []time.Duration) {
+	b.Helper()
+	slices.Sort(took)
+	for _, p := range []int{50, 99} {
+		b.ReportMetric(float64(took[p*(len(took)-1)/100].Microseconds())/1000, fmt.Sprintf("%s-p%d-ms", what, p))
+	}
+	b.ReportMetric(0, "ns/op")
 }

@@ -84,18 +84,16 @@ func (b *bed) all() []string { return slices.Concat(b.topics.All(), b.bare.All()
 func (b *bed) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	resp, err := b.adm.DeleteTopics(ctx, b.all()...)
-	if err == nil {
-		err = resp.Error()
+	others := func(name string) bool { return !strings.HasPrefix(name, b.prefix) }
+	there, err := b.adm.ListTopics(ctx)
+	// The list may not have the newest topics yet.
+	if ours := slices.DeleteFunc(append(there.Names(), b.all()...), others); len(ours) > 0 {
+		slices.Sort(ours)
+		resp, derr := b.adm.DeleteTopics(ctx, slices.Compact(ours)...)
+		err = errors.Join(err, derr, resp.Error())
 	}
 	groups, gerr := b.adm.ListGroups(ctx)
-	var ours []string
-	for _, g := range groups.Groups() {
-		if strings.HasPrefix(g, b.prefix) {
-			ours = append(ours, g)
-		}
-	}
-	if len(ours) > 0 {
+	if ours := slices.DeleteFunc(groups.Groups(), others); len(ours) > 0 {
 		_, derr := b.adm.DeleteGroups(ctx, ours...)
 		gerr = errors.Join(gerr, derr)
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime/pprof"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 type benchCmd struct {
 	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, against a bare transaction loop; or their latency, with one in flight or at a constant rate."`
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
+	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, at several loads, against a table of events in PostgreSQL."`
 	kong.Plugins
 }
 
@@ -27,7 +29,7 @@ type benchCmd struct {
 func Part(more ...func(*app.Program) any) cqrsflow.Part {
 	return app.Feature{Name: "bench", Commands: func(p *app.Program) []app.Command {
 		all := &benchCmd{Commands: benchCommandsCmd{Settings: command.NewSettings("General", "Kafka")},
-			SQL: benchSQLCmd{Settings: command.NewSettings("General", "Postgres")}}
+			SQL: benchSQLCmd{Settings: command.NewSettings("General", "Postgres")}, Shop: benchShopCmd{Settings: command.NewSettings("General", "Kafka", "Postgres")}}
 		for _, grammar := range more {
 			all.Plugins = append(all.Plugins, grammar(p))
 		}
@@ -41,8 +43,11 @@ type benchFlags struct {
 	CPUProfile string `name:"cpu-profile" placeholder:"FILE" help:"Write a CPU profile of this program, for go tool pprof."`
 }
 
+// Result is a report, which is written as a table or as JSON.
+type Result interface{ Table(io.Writer) error }
+
 // Measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
-func (f *benchFlags) Measure(e *command.Env, run func(Run) (*Report, error)) error {
+func (f *benchFlags) Measure(e *command.Env, run func(Run) (Result, error)) error {
 	if f.CPUProfile != "" {
 		file, err := os.Create(f.CPUProfile)
 		if err != nil {
@@ -142,7 +147,7 @@ func (c *benchCommandsCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	return c.Measure(e, func(run Run) (*Report, error) {
+	return c.Measure(e, func(run Run) (Result, error) {
 		return RunCommands(e.Ctx, Commands{Run: run, Kafka: opts, Count: c.Commands, Partitions: c.Partitions,
 			Workers: c.Workers, Replication: int16(c.Replication), Rounds: c.Rounds,
 			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded})
@@ -178,7 +183,44 @@ func (c *benchSQLCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	return c.Measure(e, func(run Run) (*Report, error) {
+	return c.Measure(e, func(run Run) (Result, error) {
 		return RunSQL(e.Ctx, SQL{Run: run, Orders: orders, URL: s.Postgres.URL})
+	})
+}
+
+type benchShopCmd struct {
+	benchFlags
+	Clients     []int            `default:"1,32,512" help:"Closed loops: so many clients, each of which sends a command when its last one is done."`
+	Rates       []int            `default:"0,20,100,1000" help:"Open loops: so many commands per second, whether or not earlier ones are done. 0 measures the idle system."`
+	Turns       int              `default:"3" help:"How often each side is measured at each load."`
+	Turn        time.Duration    `default:"5s" help:"Length of a turn."`
+	Replication int              `default:"1" help:"Replicas of the benchmark's topics."`
+	Settings    command.Settings `embed:""`
+}
+
+func (c *benchShopCmd) Run(e *command.Env) error {
+	err := positive(map[string]int{"--turns": c.Turns, "--turn": int(c.Turn), "--clients": slices.Min(append(c.Clients, 0)), "--rates": slices.Min(append(c.Rates, 0))})
+	if err != nil {
+		return err
+	}
+	s, err := c.Settings.Find(e, "bench shop", "kafka.brokers", "postgres.url")
+	if err != nil {
+		return err
+	}
+	shop := Shop{Turns: c.Turns, Turn: c.Turn, Replication: int16(c.Replication)}
+	if shop.Kafka, err = s.Kafka.Options(); err != nil {
+		return err
+	}
+	for _, n := range c.Rates {
+		shop.Loads = append(shop.Loads, Load{Rate: n})
+	}
+	for _, n := range c.Clients {
+		shop.Loads = append(shop.Loads, Load{Clients: n})
+	}
+	// Of the features, only experiments have a part in the shop's commands.
+	shop.Features = slices.DeleteFunc(slices.Clone(e.Program.Features), func(f *app.Feature) bool { return f.Name != "experiments" })
+	return c.Measure(e, func(run Run) (Result, error) {
+		shop.SQL = SQL{Run: run, URL: s.Postgres.URL}
+		return RunShop(e.Ctx, shop)
 	})
 }

@@ -53,7 +53,7 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := d.Store.Pool().Exec(ctx, `CREATE SCHEMA bare; CREATE TABLE bare.states (LIKE cqrsflow_orders_v1.states INCLUDING ALL)`); err != nil {
+	if _, err := d.Store.Pool().Exec(ctx, bareTable); err != nil {
 		return nil, fmt.Errorf("create the bare loop's table: %w", err)
 	}
 	ours := func(ctx context.Context) (time.Duration, error) {
@@ -169,6 +169,9 @@ func (d *Database) Close() {
 // settle makes the server write pending data of one side to disk, so that this does not slow down the next. If the user
 // lacks the permission, the measurements are noisier.
 func (d *Database) settle(ctx context.Context) { _, _ = d.Store.Pool().Exec(ctx, "CHECKPOINT") }
+
+// bareTable creates a table like that of the list.
+const bareTable = `CREATE SCHEMA bare; CREATE TABLE bare.states (LIKE cqrsflow_orders_v1.states INCLUDING ALL)`
 
 // bareUpsert writes the rows of a batch, given as one array per column.
 const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes)

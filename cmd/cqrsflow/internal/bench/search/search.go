@@ -48,7 +48,7 @@ func (c *searchCmd) Run(e *command.Env) error {
 			return s.Wrong("elasticsearch.ca_file", err)
 		}
 	}
-	return c.Measure(e, func(run bench.Run) (*bench.Report, error) {
+	return c.Measure(e, func(run bench.Run) (bench.Result, error) {
 		return measure(e.Ctx, bench.SQL{Run: run, Orders: orders, URL: s.Postgres.URL}, server)
 	})
 }
