@@ -14,7 +14,8 @@ import (
 
 // ReadModel defines the tables of a read model, and how events change them. Each of its versions (package rebuild)
 // has its own schema, which is the search path when the model's methods run. A version is filled by one process at a time, in
-// the order of the events' recorded times, unless the model is Parallel. It must still be safe for concurrent use, because two versions can be filled at the same time.
+// the order of the events' recorded times, unless the model is Parallel. It must still be safe for concurrent use, because two versions can
+// be filled at the same time.
 type ReadModel interface {
 	// Name returns the projection's name, such as "orders".
 	Name() string

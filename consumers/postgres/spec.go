@@ -24,8 +24,8 @@ type Spec struct {
 	// On are the handlers for event types. Events of other types are ignored.
 	On []Handler
 	// Parallel declares that the order of different streams does not matter, and that no two partitions change the same row. Several
-	// processes can then share the work, and one partition does not wait for another. By default, one process applies all events, in the
-	// order of their recorded times.
+	// processes can then share the work, and no partition waits for one that cannot be read. By default, one process applies all events,
+	// in the order of their recorded times.
 	Parallel bool
 }
 

@@ -32,8 +32,9 @@ func (w *worker) unfollow() {
 	w.queuedLocked(0)
 }
 
-// routeLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose queue is full, or whose sink fails, uses
-// its runner's own, where it can be paused without holding anybody up. fresh says that the log's end has just been learned.
+// routeLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose queue is full, or
+// whose sink fails, uses its runner's own, where it can be paused without holding anybody up. fresh says that the log's end has just been
+// learned.
 func (w *worker) routeLocked(fresh bool) {
 	if w.mu.sub == nil {
 		return

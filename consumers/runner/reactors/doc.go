@@ -4,11 +4,10 @@
 // and commits its offsets in the same Kafka transaction.
 //
 // A transaction commits the offsets of everything that was polled. So a reactor polls one batch, produces the
-// commands, checks every record's result, ends the transaction, and only then polls again. A batch without a wanted
-// event needs no transaction (pass.go). If ending a transaction
+// commands, checks every record's result, ends the transaction, and only then polls again. If ending a transaction
 // fails, its outcome is unknown. The session is then closed, and a new one starts from the committed offsets. This
 // may send a command twice, which does no harm: its ID is derived from the event, and the processor answers a
-// repeated command as it did the first time.
+// repeated command as it did the first time. A batch without a wanted event needs no transaction (pass.go).
 //
 // # Parked events
 //
