@@ -33,9 +33,9 @@ func TestCountsOfEverydayLoad(t *testing.T) {
 	if busy.Requests < 2 || busy.Requests > 18 || busy.Transactions <= 0 || busy.Transactions > 5 {
 		t.Errorf("a command takes %v requests to Kafka and %v writing transactions; at most 18 and 5 are allowed", busy.Requests, busy.Transactions)
 	}
-	// The processor's two workers make 60 of them, for the sake of short takeovers.
-	if idle.Requests <= 0 || idle.Requests > 75 {
-		t.Errorf("%v requests a second without load; at most 75 are allowed", idle.Requests)
+	// The processor's two workers make 36 of them, for the sake of short takeovers.
+	if idle.Requests <= 0 || idle.Requests > 45 {
+		t.Errorf("%v requests a second without load; at most 45 are allowed", idle.Requests)
 	}
 	if table.Transactions < 1 || table.P50Ms <= 0 || steps.Load() == 0 {
 		t.Errorf("the table has %+v, after %d steps", table, steps.Load())
