@@ -54,8 +54,9 @@ func (c Config) Part() cqrsflow.Part {
 		Commands: func(*app.Program) []app.Command {
 			return []app.Command{{Name: "user", Help: "Manage users: create, show, lock and erase them, and change their roles.", Grammar: new(newUserCmd())}}
 		},
-		Keys:  makeKeys,
-		Start: start,
+		Keys:   makeKeys,
+		Start:  start,
+		Doctor: doctor,
 	}.Part()
 }
 

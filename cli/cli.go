@@ -32,6 +32,7 @@ type cli struct {
 	Policy     policyCmd       `cmd:"" help:"Check policies, and explain who may do what."`
 	Config     configCmd       `cmd:"" help:"Check files of settings."`
 	Topology   topologyCmd     `cmd:"" help:"Create and check the topics on Kafka."`
+	Doctor     doctorCmd       `cmd:"" help:"Try what the roles need, with the settings of serve: logins, rights, topics, PostgreSQL, search. Changes nothing; exit code 1 if something is missing."`
 	Ready      readyCmd        `cmd:"" help:"Show whether a process is ready, and which of its parts are not; exit code 1 if it is not ready."`
 	Smoke      smokeCmd        `cmd:"" help:"Check that everything works together, over HTTP: commands are decided, and lists and searches answer. Nothing changes."`
 	Recover    recoverCmd      `cmd:"" help:"Continue with the rest of the log after it has lost data, or with a copy that a mirror has made. All roles must be stopped."`
@@ -51,6 +52,7 @@ func newCLI(p *app.Program) *cli {
 		Policy:     newPolicyCmd(),
 		Topology:   newTopologyCmd(),
 		Recover:    newRecoverCmd(p),
+		Doctor:     newDoctorCmd(p),
 		Ready:      newReadyCmd(),
 		Smoke:      newSmokeCmd(),
 	}

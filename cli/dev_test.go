@@ -334,7 +334,7 @@ func TestDev(t *testing.T) {
 	}
 	rebuildsOverHTTP(t, d)
 	smoked := d.client(0, "smoke")
-	for _, want := range []string{"decide a command of orders       refused: ", "list orders", "search orders"} {
+	for _, want := range []string{"decide a command of orders       refused, as intended: ", "list orders", "search orders"} {
 		if !strings.Contains(smoked, want) {
 			t.Errorf("smoke lacks %q:\n%s", want, smoked)
 		}

@@ -37,7 +37,9 @@ func (c *readyCmd) Run(e *command.Env) error {
 	err = c.Print(e, r, func(w io.Writer) {
 		for _, p := range r.Parts {
 			state := "ready"
-			if !p.Ready {
+			if p.Waiting {
+				state = "waiting"
+			} else if !p.Ready {
 				state = "not ready"
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\n", p.Name, state, p.Reason)

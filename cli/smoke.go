@@ -24,6 +24,9 @@ type smokeCmd struct {
 
 func newSmokeCmd() smokeCmd { return smokeCmd{Settings: command.NewSettings("General", "Client")} }
 
+// smokeSlow is how long a step may take without a word.
+const smokeSlow = 5 * time.Second
+
 // smokeStep is a step that has succeeded.
 type smokeStep struct {
 	Step   string  `json:"step"`
@@ -46,7 +49,11 @@ func (c *smokeCmd) Run(e *command.Env) error {
 	var done []smokeStep
 	for _, step := range r.all() {
 		began := time.Now()
+		slow := time.AfterFunc(smokeSlow, func() {
+			fmt.Fprintf(e.Stderr, "still trying to %s; `cqrsflow ready` and `cqrsflow doctor` say what a role is waiting for\n", step.name)
+		})
 		found, err := step.do()
+		slow.Stop()
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
@@ -91,7 +98,7 @@ func (r *smoke) refused(t *aggregates.Type, c aggregates.Command) (string, error
 	var answer *command.Problem
 	switch {
 	case errors.As(err, &answer) && (answer.Code == producer.CodeVersionConflict || answer.Code == producer.CodeInvalid):
-		return "refused: " + answer.Code, nil
+		return "refused, as intended: " + answer.Code, nil
 	case err != nil:
 		return "", err
 	}

@@ -47,10 +47,12 @@ func TestHangingTransactions(t *testing.T) {
 		before    bool // whether an earlier transaction was committed, so the coordinator's log has a decision
 		want      int  // number of records that can be read afterwards
 		ended     bool
+		goesOn    bool // whether the producer keeps its epoch, as with transactions of version 1
 	}{
-		{"unknown", "mine-1", false, 0, true},
-		{"committed", "mine-2", true, 2, true},
-		{"foreign", "yours-1", false, 0, false},
+		{"unknown", "mine-1", false, 0, true, false},
+		{"committed", "mine-2", true, 2, true, false},
+		{"same-epoch", "mine-3", true, 2, true, true},
+		{"foreign", "yours-1", false, 0, false, false},
 	} {
 		t.Run(c.topic, func(t *testing.T) {
 			if r, err := adm.CreateTopic(t.Context(), 1, 1, nil, c.topic); err != nil || r.Err != nil {
@@ -75,8 +77,10 @@ func TestHangingTransactions(t *testing.T) {
 			}
 			produce(t, cl, c.id, c.topic, batchOf(id, epoch, sequence))
 			at := stable(c.topic)
-			if _, next := initialise(t, cl, c.id); next <= epoch {
-				t.Fatalf("the coordinator went from epoch %d to %d", epoch, next)
+			if !c.goesOn {
+				if _, next := initialise(t, cl, c.id); next <= epoch {
+					t.Fatalf("the coordinator went from epoch %d to %d", epoch, next)
+				}
 			}
 			if stable(c.topic) != at {
 				t.Fatal("no transaction hangs")

@@ -20,9 +20,9 @@ import (
 
 // observed describes what exists on Kafka. The pure functions (check, plan, verify) work on it.
 type observed struct {
-	// transactionVersion is the finalized level of the feature transaction.version; 0 if there is none.
-	transactionVersion int16
-	topics             map[string]observedTopic
+	// produce is the latest version of the Produce request that the brokers know.
+	produce int16
+	topics  map[string]observedTopic
 	// recorded has what was recorded for each aggregate type; nil if nothing was.
 	recorded map[string]*recorded
 }
@@ -50,7 +50,7 @@ func (t *Topology) observe(ctx context.Context, settings bool) (*observed, error
 	}
 	o := &observed{recorded: map[string]*recorded{}}
 	var err error
-	if o.transactionVersion, err = t.transactionVersion(ctx); err != nil {
+	if o.produce, err = t.produceVersion(ctx); err != nil {
 		return nil, t.wrap("get the brokers' features", err)
 	}
 	if o.topics, err = t.topics(ctx); err != nil {
@@ -108,8 +108,8 @@ func (t *Topology) wrap(what string, err error) error {
 	return fmt.Errorf("%w: %s: no answer from the brokers %s (setting CQRSFLOW_KAFKA_BROKERS): %v%s", event.ErrUnavailable, what, strings.Join(brokers, ","), err, hint)
 }
 
-// transactionVersion returns the level of transactions (KIP-890, KIP-584). Any broker can answer for the whole cluster.
-func (t *Topology) transactionVersion(ctx context.Context) (int16, error) {
+// produceVersion returns the latest version of Produce that a broker knows.
+func (t *Topology) produceVersion(ctx context.Context) (int16, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "cqrsflow", "1"
 	resp, err := req.RequestWith(ctx, t.client)
@@ -119,9 +119,9 @@ func (t *Topology) transactionVersion(ctx context.Context) (int16, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, f := range resp.FinalizedFeatures {
-		if f.Name == "transaction.version" {
-			return f.MaxVersionLevel, nil
+	for _, k := range resp.ApiKeys {
+		if k.ApiKey == kmsg.Produce.Int16() {
+			return k.MaxVersion, nil
 		}
 	}
 	return 0, nil

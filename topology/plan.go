@@ -10,10 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
@@ -102,11 +98,7 @@ func (c Config) plan(o *observed, aggregates []string) Plan {
 				c.planSettings(&p, a, name, kind(k), found)
 				continue
 			}
-			change := Change{Action: CreateTopic, Aggregate: a, Topic: name, Partitions: c.countFor(o, a, topics), Replication: c.Replication, Settings: map[string]string{}}
-			for _, s := range c.settings(kind(k)) {
-				change.Settings[s.name] = s.value
-			}
-			p.Changes = append(p.Changes, change)
+			p.Changes = append(p.Changes, c.creation(a, name, kind(k), c.countFor(o, a, topics)))
 		}
 		problem := ""
 		if len(o.missing(topics)) == 0 {
@@ -124,6 +116,15 @@ func (c Config) plan(o *observed, aggregates []string) Plan {
 		}
 	}
 	return p
+}
+
+// creation returns the change that creates a topic.
+func (c Config) creation(aggregate, topic string, k kind, partitions int32) Change {
+	change := Change{Action: CreateTopic, Aggregate: aggregate, Topic: topic, Partitions: partitions, Replication: c.Replication, Settings: map[string]string{}}
+	for _, s := range c.settings(k) {
+		change.Settings[s.name] = s.value
+	}
+	return change
 }
 
 // countFor returns the partition count for a new topic: that of the aggregate type's other topics, if there are any.
@@ -185,7 +186,10 @@ func number(s string) int64 {
 
 // Apply makes the changes of a plan, in order. It can be repeated and may run several times concurrently: it leaves
 // topics alone that exist by now, and does not record again what has been recorded by now.
-func (t *Topology) Apply(ctx context.Context, p Plan) error {
+//
+// A provider may forbid a setting, or this user may not change it. Apply then moves it from the plan's changes to its problems, as a note if no
+// promise depends on it, and goes on.
+func (t *Topology) Apply(ctx context.Context, p *Plan) error {
 	if t.err != nil {
 		return t.err
 	}
@@ -195,20 +199,30 @@ func (t *Topology) Apply(ctx context.Context, p Plan) error {
 	if err := t.reach(ctx); err != nil {
 		return err
 	}
-	created, err := t.create(ctx, p)
+	created, reduced, err := t.create(ctx, p.Changes, false)
 	if err != nil {
 		return t.wrap("create topics", err)
 	}
 	if err := t.awaitLeaders(ctx, created); err != nil {
 		return err
 	}
+	if reduced { // the brokers' defaults may do, and not all that was left out is forbidden
+		rest, err := t.Plan(ctx)
+		if err != nil {
+			return err
+		}
+		p.Changes = append(p.Changes, slices.DeleteFunc(rest.Changes, func(c Change) bool { return c.Action != SetConfig || !slices.Contains(created, c.Topic) })...)
+	}
 	for _, c := range p.Changes {
 		if c.Action == SetConfig {
-			if err := t.set(ctx, c); err != nil {
+			refused, err := t.set(ctx, c)
+			if err != nil {
 				return t.wrap("change topic "+c.Topic, err)
 			}
+			p.Problems = append(p.Problems, refused...)
 		}
 	}
+	p.Changes = slices.DeleteFunc(p.Changes, func(c Change) bool { return c.Action == SetConfig && len(c.Settings) == 0 })
 	if !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action == RecordTopology }) {
 		return nil
 	}
@@ -226,61 +240,6 @@ func (t *Topology) Apply(ctx context.Context, p Plan) error {
 		}
 		if err := t.write(ctx, topics.Snapshots, seen.record(c.Aggregate, topics)); err != nil {
 			return err
-		}
-	}
-	return nil
-}
-
-// create creates the topics of a plan in one request and returns their names.
-func (t *Topology) create(ctx context.Context, p Plan) ([]string, error) {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = int32(stallTimeout.Milliseconds())
-	var names []string
-	for _, c := range p.Changes {
-		if c.Action != CreateTopic {
-			continue
-		}
-		topic := kmsg.NewCreateTopicsRequestTopic()
-		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = c.Topic, c.Partitions, c.Replication
-		for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
-			s := kmsg.NewCreateTopicsRequestTopicConfig()
-			s.Name, s.Value = name, kmsg.StringPtr(c.Settings[name])
-			topic.Configs = append(topic.Configs, s)
-		}
-		req.Topics = append(req.Topics, topic)
-		names = append(names, c.Topic)
-	}
-	if len(names) == 0 {
-		return nil, nil
-	}
-	resp, err := req.RequestWith(ctx, t.client)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Topics {
-		if err := kerr.ErrorForCode(r.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			message := ""
-			if r.ErrorMessage != nil {
-				message = ": " + *r.ErrorMessage
-			}
-			return nil, fmt.Errorf("topic %s: %w%s", r.Topic, err, message)
-		}
-	}
-	return names, nil
-}
-
-func (t *Topology) set(ctx context.Context, c Change) error {
-	var alter []kadm.AlterConfig
-	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
-		alter = append(alter, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: kadm.StringPtr(c.Settings[name])})
-	}
-	responses, err := kadm.NewClient(t.client).AlterTopicConfigs(ctx, alter, c.Topic)
-	if err != nil {
-		return err
-	}
-	for _, r := range responses {
-		if r.Err != nil {
-			return fmt.Errorf("%w %s", r.Err, r.ErrMessage)
 		}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 // fine returns a cluster that matches the Config.
 func fine(c Config, aggregate string) *observed {
 	c = c.withDefaults()
-	o := &observed{transactionVersion: 2, topics: map[string]observedTopic{}, recorded: map[string]*recorded{}}
+	o := &observed{produce: produceNeeded, topics: map[string]observedTopic{}, recorded: map[string]*recorded{}}
 	topics := TopicsOf(c.Prefix, aggregate)
 	for k, name := range topics.All() {
 		found := observedTopic{id: [16]byte{1, byte(k)}, partitions: c.Partitions, replicas: 3, insync: 3, settings: map[string]string{}}
@@ -44,7 +44,7 @@ func TestPlanAndVerifyOfWhatIsFine(t *testing.T) {
 }
 
 func TestPlanOfNothing(t *testing.T) {
-	o := &observed{transactionVersion: 2}
+	o := &observed{produce: produceNeeded}
 	p := Config{}.withDefaults().plan(o, []string{"order", "customer"})
 	if len(p.Problems) > 0 {
 		t.Errorf("problems: %v", p.Problems)
@@ -222,9 +222,9 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"old brokers": {
-			break_:   func(o *observed) { o.transactionVersion = 0 },
-			problems: []string{"problem: the brokers' feature transaction.version is 0; at least 2 is needed"},
-			findings: []string{"problem: the brokers' feature transaction.version is 0; at least 2 is needed"},
+			break_:   func(o *observed) { o.produce = 10 },
+			problems: []string{"problem: the brokers are too old"},
+			findings: []string{"problem: the brokers are too old"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -3,7 +3,6 @@ package topology
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,9 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -201,24 +198,9 @@ func (t *Topology) writeRecoveries(ctx context.Context, replicas int, rs Recover
 	}
 	cfg := Config{Prefix: t.cfg.Prefix, Replication: int16(replicas)}.withDefaults()
 	topic := RecoveriesTopic(t.cfg.Prefix)
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = int32(stallTimeout.Milliseconds())
-	create := kmsg.NewCreateTopicsRequestTopic()
-	create.Topic, create.NumPartitions, create.ReplicationFactor = topic, 1, cfg.Replication
-	for _, s := range cfg.settings(snapshots) {
-		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = s.name, kmsg.StringPtr(s.value)
-		create.Configs = append(create.Configs, c)
-	}
-	req.Topics = append(req.Topics, create)
-	resp, err := req.RequestWith(ctx, t.client)
-	if err != nil {
+	create := cfg.creation("", topic, snapshots, 1)
+	if _, _, err := t.create(ctx, []Change{create}, false); err != nil {
 		return t.wrap("create topic "+topic, err)
-	}
-	for _, r := range resp.Topics {
-		if err := kerr.ErrorForCode(r.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			return t.wrap("create topic "+topic, err)
-		}
 	}
 	client, err := t.second(kgo.RecordDeliveryTimeout(stallTimeout))
 	if err != nil {

@@ -28,7 +28,7 @@ func advice(err error) (settings string, final bool) {
 	// A refused token is answered with the reason in JSON (RFC 7628, section 3.2.2). The file may soon contain another
 	// token.
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && strings.Contains(err.Error(), `{"status":`):
-		return "the brokers refuse this token: check kafka.sasl.token_file (CQRSFLOW_KAFKA_SASL_TOKEN_FILE)", false
+		return "the brokers refuse this token: check kafka.sasl.token_file (CQRSFLOW_KAFKA_SASL_TOKEN_FILE) or kafka.sasl.token_url, and which issuer, audience and scopes they expect", false
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return "the brokers refuse this user: check kafka.sasl.username, kafka.sasl.password and kafka.sasl.mechanism (CQRSFLOW_KAFKA_SASL_USERNAME, …)", true
 	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
@@ -40,6 +40,8 @@ func advice(err error) (settings string, final bool) {
 	// text.
 	case err != nil && strings.Contains(err.Error(), "tls alert record"):
 		return "the brokers require TLS: check kafka.tls.enabled and kafka.tls.ca_file (CQRSFLOW_KAFKA_TLS_ENABLED, …)", true
+	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed):
+		return "`cqrsflow doctor` prints the ACLs that this user lacks", true
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		return "there are fewer brokers than replicas: check replication (CQRSFLOW_REPLICATION; topics.replication of the chart)", true
 	case errors.As(err, &eof):

@@ -62,6 +62,8 @@ type Actual struct {
 	Partitions int32
 	// TopicIDs distinguish a topic from a later one with the same name.
 	TopicIDs map[string][16]byte
+	// Unchecked is set if the user may not see the settings of the topics.
+	Unchecked bool
 }
 
 // Check returns the existing topics by aggregate type. Every role calls it when it starts.
@@ -136,7 +138,7 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 		if found := o.expiring(a, topics); len(found) > 0 {
 			return nil, fmt.Errorf("%w: %s", event.ErrConfig, found[0].Message)
 		}
-		actual := Actual{Topics: topics, Partitions: n, TopicIDs: map[string][16]byte{}}
+		actual := Actual{Topics: topics, Partitions: n, TopicIDs: map[string][16]byte{}, Unchecked: o.topics[topics.Events].settings == nil}
 		for _, name := range topics.All() {
 			actual.TopicIDs[name] = o.topics[name].id
 		}

@@ -63,7 +63,7 @@ func apply(t *testing.T, top *Topology) Plan {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := top.Apply(ctxOf(t), p); err != nil {
+	if err := top.Apply(ctxOf(t), &p); err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -124,7 +124,7 @@ func TestApplyThenCheck(t *testing.T) {
 	if err != nil || len(again.Changes) > 0 || len(again.Problems) > 0 {
 		t.Errorf("second plan: %v, %v", again, err)
 	}
-	if err := top.Apply(ctxOf(t), p); err != nil {
+	if err := top.Apply(ctxOf(t), &p); err != nil {
 		t.Errorf("apply the first plan again: %v", err)
 	}
 	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) > 0 {
@@ -379,7 +379,7 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 
 func TestOldBrokers(t *testing.T) {
 	client := start(t, kfake.MaxVersions(kversion.V3_7_0()))
-	refuses(t, New(client, single, []string{"order"}), event.ErrConfig, "transaction.version is 0", "Kafka 4.0")
+	refuses(t, New(client, single, []string{"order"}), event.ErrConfig, "too old", "Kafka 3.9")
 }
 
 // kfake advertises the features of the broker version that it emulates, so this exercises the real check.
@@ -389,7 +389,9 @@ func TestTransactionVersionLowered(t *testing.T) {
 	if err != nil || responses.Error() != nil {
 		t.Fatal(err, responses.Error())
 	}
-	refuses(t, top, event.ErrConfig, "transaction.version is 1", "kafka-features.sh")
+	if _, err := top.Check(ctxOf(t)); err != nil {
+		t.Errorf("transactions of version 1: %v", err)
+	}
 }
 
 func TestUnreachable(t *testing.T) {
@@ -435,7 +437,7 @@ func TestUnfit(t *testing.T) {
 	contains(t, err, event.ErrConfig, "without group")
 	_, err = top.Plan(ctxOf(t))
 	contains(t, err, event.ErrConfig)
-	contains(t, top.Apply(ctxOf(t), Plan{Changes: []Change{{}}}), event.ErrConfig)
+	contains(t, top.Apply(ctxOf(t), &Plan{Changes: []Change{{}}}), event.ErrConfig)
 }
 
 // Kafka may refuse to create a topic. The error names the topic and is not to be retried.
@@ -446,7 +448,7 @@ func TestCreateRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	contains(t, top.Apply(ctxOf(t), p), event.ErrConfig, "create topics", "topic cqrsflow.order.", "INVALID_REPLICATION_FACTOR")
+	contains(t, top.Apply(ctxOf(t), &p), event.ErrConfig, "create topics", "topic cqrsflow.order.", "INVALID_REPLICATION_FACTOR")
 }
 
 func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {

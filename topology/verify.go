@@ -30,20 +30,23 @@ type Finding struct {
 	Message string `json:"message"`
 }
 
+// Existence is the Setting of a Finding about a missing topic.
+const Existence = "existence"
+
 // String returns the level and the message.
 func (f Finding) String() string { return string(f.Level) + ": " + f.Message }
 
-// transactionVersionNeeded is the level of KIP-890's second part, which fences a producer at each transaction. Kafka
-// has it since 4.0.
-const transactionVersionNeeded = 2
+// produceNeeded is the version of Produce that completed the first part of KIP-890, in Kafka 3.8. Such brokers refuse records that arrive after
+// their transaction has ended.
+const produceNeeded = 11
 
 // transactions describes what is wrong with the brokers' transactions; empty if nothing is.
 func (o *observed) transactions() string {
-	if o.transactionVersion >= transactionVersionNeeded {
+	if o.produce >= produceNeeded {
 		return ""
 	}
-	return fmt.Sprintf("the brokers' feature transaction.version is %d; at least %d is needed: use Kafka 4.0 or later, "+
-		"and after upgrading to it, run `kafka-features.sh upgrade --feature transaction.version=%d`", o.transactionVersion, transactionVersionNeeded, transactionVersionNeeded)
+	return fmt.Sprintf("the brokers are too old: they have version %d of the Produce request, not %d, and so may let a late write into another transaction (KIP-890); use Kafka 3.9 or later",
+		o.produce, produceNeeded)
 }
 
 // Verify checks everything that durability depends on. First, the brokers' transactions. Then, for every topic, whether
@@ -86,14 +89,14 @@ func (c Config) verify(o *observed, aggregates []string) []Finding {
 	var out []Finding
 	add := func(f Finding) { out = append(out, f) }
 	if problem := o.transactions(); problem != "" {
-		add(Finding{Level: Problem, Setting: "transaction.version", Want: strconv.Itoa(transactionVersionNeeded), Got: strconv.Itoa(int(o.transactionVersion)), Message: problem})
+		add(Finding{Level: Problem, Setting: "Produce version", Want: strconv.Itoa(produceNeeded), Got: strconv.Itoa(int(o.produce)), Message: problem})
 	}
 	for _, a := range aggregates {
 		topics := TopicsOf(c.Prefix, a)
 		out = append(out, o.lossFindings(a, topics)...)
 		absent := o.missing(topics)
 		for _, name := range absent {
-			add(Finding{Level: Problem, Aggregate: a, Topic: name, Message: fmt.Sprintf("topic %s does not exist; run `cqrsflow topology apply`", name)})
+			add(Finding{Level: Problem, Aggregate: a, Topic: name, Setting: Existence, Message: fmt.Sprintf("topic %s does not exist; run `cqrsflow topology apply`", name)})
 		}
 		if len(absent) == 0 {
 			if _, problem := o.partitions(a, topics); problem != "" {
@@ -138,6 +141,8 @@ func (c Config) verifyTopic(aggregate, name string, k kind, found observedTopic)
 			// stricter than configured
 		case (s.name == retentionMS || s.name == retentionBytes) && longer(got, s.value):
 			add(Note, s.name, s.value, got, "topic %s keeps more than configured: %s is %s, not %s", name, s.name, got, s.value)
+		case harmless(k, s.name, got):
+			add(Note, s.name, s.value, got, "%s of topic %s is %s, not %s; nothing is at risk", s.name, name, got, s.value)
 		default:
 			add(Problem, s.name, s.value, got, "%s of topic %s is %s; it must be %s (%s); run `cqrsflow topology apply`", s.name, name, got, s.value, why[s.name])
 		}
@@ -149,6 +154,17 @@ func (c Config) verifyTopic(aggregate, name string, k kind, found observedTopic)
 		}
 	}
 	return out
+}
+
+// harmless reports whether every promise holds with a value that is not the configured one.
+func harmless(k kind, name, got string) bool {
+	switch name {
+	case timestampType: // cqrsflow itself does not backdate records
+		return k != commands
+	case retentionMS:
+		return k != events && number(got) >= minCommandRetention.Milliseconds()
+	}
+	return false
 }
 
 // why explains why a setting matters.

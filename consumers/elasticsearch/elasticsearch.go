@@ -1,10 +1,12 @@
-// Package elasticsearch projects lists into Elasticsearch 8, for full-text search (cqrsflow.Search). Without it, or while an index is
-// away or behind, PostgreSQL finds the same streams. docs/format/search.md describes the indexes.
+// Package elasticsearch projects lists into Elasticsearch 8 or 9, or OpenSearch, for full-text search (cqrsflow.Search). Without it,
+// or while an index is away or behind, PostgreSQL finds the same streams. docs/format/search.md describes the indexes.
 package elasticsearch
 
 import (
 	"fmt"
 	"os"
+
+	"context"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
@@ -33,8 +35,8 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{Name: "elasticsearch", Consumers: indexes, Start: start,
-		Settings: config.Section{Title: "Elasticsearch", About: "Elasticsearch 8 (elasticsearch.Part), for full-text search.", Struct: c}}.Part()
+	return app.Feature{Name: "elasticsearch", Consumers: indexes, Start: start, Doctor: doctor,
+		Settings: config.Section{Title: "Elasticsearch", About: "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for full-text search.", Struct: c}}.Part()
 }
 
 // connect returns a client. It does not need the server yet.
@@ -65,6 +67,19 @@ func start(p *app.Process) error {
 		p.Searcher = searcher{client}
 	}
 	return err
+}
+
+func doctor(ctx context.Context, p *app.Process) (string, error) {
+	c := config.Of[Config](p.Settings)
+	if len(c.URL) == 0 || !p.Has(config.RoleProject, config.RoleAPI) {
+		return "", nil
+	}
+	client, err := c.connect(p.Settings.General.Prefix)
+	if err == nil {
+		defer client.Close()
+		err = client.Usable(ctx, p.Has(config.RoleProject))
+	}
+	return "search", err
 }
 
 // indexes returns the consumers that mirror the lists that can be searched.

@@ -143,6 +143,7 @@ func (w *worker) failed(s State, err error, attempt int) {
 		w.mu.status.Failing = time.Now()
 	}
 	since := time.Since(w.mu.status.Failing)
+	w.mu.status.Unavailable = errors.Is(err, event.ErrUnavailable)
 	w.mu.Unlock()
 	w.state(s, err.Error())
 	if attempt == 0 || attempt%3 == 0 && since > w.r.cfg.RetryMax {

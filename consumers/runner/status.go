@@ -50,8 +50,9 @@ type PartitionStatus struct {
 	// AppliedThrough is the recorded time of the last event or outcome that was applied, or is not wanted; zero before the
 	// first.
 	AppliedThrough time.Time
-	// Failing is the time since which the sink has been failing; zero if it is not.
-	Failing time.Time
+	// Failing is the time since which the sink has been failing; zero if it is not. Unavailable is set if the last failure was its server's.
+	Failing     time.Time
+	Unavailable bool
 }
 
 // Status returns the projection's status. It does no I/O and is safe for concurrent use.
@@ -120,4 +121,9 @@ func (r *Runner) reached(st PartitionStatus, targets map[key]int64) bool {
 func (r *Runner) Ready() (bool, string) {
 	s := r.Status()
 	return s.Ready, s.Reason
+}
+
+// Waiting reports whether all that can keep the runner from being ready is a server, or a backlog.
+func (r *Runner) Waiting() bool {
+	return !slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool { return p.State == Stopped || !p.Failing.IsZero() && !p.Unavailable })
 }

@@ -91,6 +91,27 @@ identity:
   smtp: {addr: "mail:25"}
 `
 
+// Client credentials for Kafka, and a URL past PostgreSQL's pooler, reach the pods, and the network policies let them through.
+func TestManagedServers(t *testing.T) {
+	objects := render(t, `
+kafka: {sasl: {mechanism: oauthbearer, tokenURL: "https://login.example:8443/token", username: shop, existingSecret: client, scopes: [kafka]}}
+postgres: {port: 6432, directURLKey: direct}`)
+	const api = "shop-cqrsflow-api"
+	want := map[string]any{"mechanism": "oauthbearer", "token_url": "https://login.example:8443/token", "username": "shop", "scopes": []any{"kafka"}}
+	if got := settings(t, objects, api)["kafka"].(map[string]any)["sasl"]; !reflect.DeepEqual(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+	env := find[appsv1.Deployment](t, objects, api).Spec.Template.Spec.Containers[0].Env
+	for name, key := range map[string]string{"CQRSFLOW_KAFKA_SASL_PASSWORD": "password", "CQRSFLOW_POSTGRES_DIRECT_URL": "direct"} {
+		if !slices.ContainsFunc(env, func(e corev1.EnvVar) bool { return e.Name == name && e.ValueFrom.SecretKeyRef.Key == key }) {
+			t.Errorf("%s is not among %v", name, env)
+		}
+	}
+	if !reaches(find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-common"), "8443", "") || !reaches(find[networkingv1.NetworkPolicy](t, objects, api), "5432", "") {
+		t.Error("the token endpoint or the server behind the pooler cannot be reached")
+	}
+}
+
 // The role identity gets its settings, and its keys where the settings expect them.
 func TestIdentity(t *testing.T) {
 	objects := render(t, users)

@@ -23,6 +23,8 @@ func TestRefused(t *testing.T) {
 		"SASL without secret":          {"kafka: {sasl: {mechanism: plain, username: u}}", "kafka.sasl.existingSecret must name a Secret with the key password"},
 		"SASL without user":            {"kafka: {sasl: {mechanism: plain, existingSecret: s}}", "set kafka.sasl.username"},
 		"a token without secret":       {"kafka: {sasl: {mechanism: oauthbearer}}", "with the key token"},
+		"a token URL without OAuth":    {"kafka: {sasl: {tokenURL: 'https://login.example/token'}}", "set kafka.sasl.mechanism=oauthbearer"},
+		"a token URL without client":   {"kafka: {sasl: {mechanism: oauthbearer, tokenURL: 'https://login.example/token', existingSecret: s}}", "set kafka.sasl.username"},
 		"no such mechanism":            {"kafka: {sasl: {mechanism: magic}}", "mechanism"},
 		"TLS that is off":              {"kafka: {tls: {existingSecret: s}}", "set kafka.tls.enabled=true"},
 		"half a certificate":           {"kafka: {tls: {enabled: true, existingSecret: s, certKey: tls.crt}}", "belong together"},

@@ -38,14 +38,20 @@ kafka:
   sasl:
     # One of none, plain, scram-sha-256, scram-sha-512, oauthbearer.
     mechanism: none
-    # User name for plain and scram.
+    # User name for plain and scram; client ID for oauthbearer with tokenURL.
     username: ""
-    # Secret with the password, or the token for oauthbearer.
+    # Secret with the password or client secret, or the token for oauthbearer without tokenURL.
     existingSecret: ""
     # Key of the password in that Secret.
     passwordKey: password
     # Key of the token in that Secret.
     tokenKey: token
+    # Token endpoint for oauthbearer with client credentials. The network policy opens its port.
+    tokenURL: ""
+    # Scopes to ask it for.
+    scopes: []
+    # SASL extensions for oauthbearer, as name=value.
+    extensions: []
 
 postgres:
   # Secret with the connection URL. Required by roles that need postgres. pool_max_conns in the URL limits the
@@ -53,6 +59,10 @@ postgres:
   existingSecret: ""
   # Key of the URL in that Secret.
   urlKey: url
+  # Key of a second URL in that Secret, which bypasses a pooler such as PgBouncer; none if empty.
+  directURLKey: ""
+  # The port in that URL, which the network policy then opens.
+  directPort: 5432
   # Secret with the certificate authorities to trust, for a URL with sslmode=verify-full. If empty, the image's are
   # trusted.
   caSecret: ""

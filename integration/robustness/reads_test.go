@@ -18,7 +18,7 @@ func TestOwnWritesAreRead(t *testing.T) {
 	stopped := make(chan struct{})
 	stop := sync.OnceFunc(func() { close(stopped) })
 	defer stop()
-	b.web.Read, b.web.Stop, b.web.Clients = true, stopped, 6
+	b.web.Read, b.web.Stop, b.web.Clients, b.spares = true, stopped, 6, true
 	b.begin()
 	goesOn := func(when string) {
 		t.Helper()

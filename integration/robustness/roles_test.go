@@ -7,6 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"sync"
+	"sync/atomic"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
@@ -28,13 +32,16 @@ type busy struct {
 	shop     model.Shop
 	err      error
 	progress *validate.Progress
+	// spares is set by a test that makes brokers fail itself. calm ends the faults of three brokers.
+	spares bool
+	calm   func()
 }
 
 // newBusy starts one process per role, the role command with the given flags. It prepares the import of this many
 // purchases, and traffic with this many orders. Call begin to start both.
 func newBusy(t *testing.T, purchases, orders int, command ...string) *busy {
 	t.Helper()
-	b := &busy{System: harness.OnContainers(t), t: t, roles: map[string]*harness.Role{}, traffic: make(chan struct{})}
+	b := &busy{System: harness.OnContainers(t), t: t, roles: map[string]*harness.Role{}, traffic: make(chan struct{}), calm: func() {}}
 	b.file, b.want = model.CDNOW(t, cdnow, purchases)
 	for _, role := range harness.AllRoles {
 		var flags []string
@@ -65,6 +72,31 @@ func (b *busy) begin() {
 		b.shop, b.err = b.web.Run(ctx)
 	}()
 	b.t.Cleanup(func() { cancel(); <-b.traffic })
+	if containers.Platform("three") && !b.spares {
+		b.shake()
+	}
+}
+
+// shaken counts the faults of all tests, so that each goes on with the next.
+var shaken int
+
+// shake kills, freezes and restarts the brokers in turn, until calm is called.
+func (b *busy) shake() {
+	kafka := containers.Kafka(b.t)
+	var shaking sync.WaitGroup
+	var calmed atomic.Bool
+	shaking.Go(func() {
+		for ; !calmed.Load(); shaken++ {
+			f, victim := faults.BrokerFaults[shaken%3], (shaken+shaken/3)%3
+			if _, err := f.Apply(context.Background(), kafka, victim, func() {}); err != nil {
+				b.t.Error(err)
+				return
+			}
+			b.t.Logf("broker %d was %s", victim+1, f.Name)
+		}
+	})
+	b.calm = func() { calmed.Store(true); shaking.Wait() }
+	b.t.Cleanup(b.calm)
 }
 
 // orderEvents returns the total number of events of orders.
@@ -81,7 +113,7 @@ func (b *busy) worked() {
 	case <-time.After(2 * harness.Patience):
 		b.t.Fatalf("the traffic did not end: %d of %d commands were answered", b.web.Acknowledged(), b.web.Total())
 	}
-	if b.err != nil {
+	if b.calm(); b.err != nil {
 		b.t.Error(b.err)
 	}
 	b.want.Add(b.shop)

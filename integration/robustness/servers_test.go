@@ -16,6 +16,7 @@ import (
 // process of cqrsflow ends, nothing is lost, and everything catches up.
 func TestServersFail(t *testing.T) {
 	b := newBusy(t, 10_000, 100, shortly...)
+	b.spares = true
 	r := faults.Random(t)
 	ctx := t.Context()
 	postgres, elasticsearch, kafka := containers.Postgres(t), containers.Elasticsearch(t), containers.Kafka(t)

@@ -266,13 +266,13 @@ func TestFaultsAtRandom(t *testing.T) {
 }
 
 func TestSlowestAnswer(t *testing.T) {
-	events, restart := 0, 500*time.Millisecond
+	events, restart, frozen := 0, 500*time.Millisecond, int64(15)
 	if text := os.Getenv("CQRSFLOW_EVENTS"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 2 {
 			t.Fatalf("CQRSFLOW_EVENTS is %q; it must be a number of events", text)
 		}
-		events, restart = n, 3*time.Second
+		events, restart, frozen = n, 3*time.Second, 60
 	}
 	s := open(t, events)
 	if events >= 2*100_000*harness.Partitions { // then each has more than processor.round_events
@@ -306,9 +306,9 @@ func TestSlowestAnswer(t *testing.T) {
 				f.lasts(9)
 			}
 		}},
-		{"one is frozen for 60 s", 12 * time.Second, 30 * time.Second, func(f *traffic) {
+		{fmt.Sprintf("one is frozen for %d s", frozen), 12 * time.Second, 30 * time.Second, func(f *traffic) {
 			s.signal(first, syscall.SIGSTOP)
-			f.lasts(60)
+			f.lasts(frozen)
 			s.signal(first, syscall.SIGCONT)
 		}},
 		{"both are restarted, one after the other", restart, 9 * time.Second, func(f *traffic) {

@@ -77,7 +77,11 @@ func (p *Process) queries() (api.Config, error) {
 		c.Own = append(c.Own, api.Own{Operation: q.Operation, Reads: q.Reads, Action: q.Action,
 			Handle: func(ctx context.Context, r *query.Request) (any, error) { return q.Run(ctx, pool, r) }})
 	}
-	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: pool, Logger: p.Log})
+	direct, err := p.Settings.Postgres.Direct()
+	if err != nil {
+		return c, err
+	}
+	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: pool, Direct: direct, Logger: p.Log})
 	if err == nil {
 		p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
 		c.ReadPostgres(pool, waiter)

@@ -52,6 +52,9 @@ type Feature struct {
 	Commands func(*Program) []Command
 	// Keys creates the keys that it needs in a folder, unless they exist, and returns their paths. New ones get the ID.
 	Keys func(dir, id string) ([]string, error)
+	// Doctor tries what the feature needs for the roles of a process that does not run, and changes nothing. It returns the name of what it has
+	// tried, or none. Only the process's Program and Settings are set.
+	Doctor func(context.Context, *Process) (subject string, problem error)
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
 	// Offline starts the Kafka of a process that is not running, for `cqrsflow recover`, and sets its address.

@@ -25,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/members"
 	"github.com/cqrsflow/cqrsflow/internal/policy"
@@ -105,6 +106,16 @@ func (p *Process) Public() bool {
 	return slices.ContainsFunc(p.Settings.Running(), func(r config.Role) bool { return r.Public })
 }
 
+// needs reports whether a role of the process needs a setting.
+func (p *Process) needs(key string) bool {
+	return slices.ContainsFunc(p.Settings.Running(), func(r config.Role) bool { return slices.Contains(r.Needs, key) })
+}
+
+// publishes reports whether a role of the process sends its callers' commands.
+func (p *Process) publishes() bool {
+	return slices.ContainsFunc(p.Settings.Running(), func(r config.Role) bool { return r.Public && r.Signs })
+}
+
 // start is the start sequence. The caller must wait for the group, even after an error.
 func (p *Process) start(ctx context.Context) error {
 	type step = func(context.Context) error
@@ -114,9 +125,6 @@ func (p *Process) start(ctx context.Context) error {
 		}
 		return nil
 	}
-	roles := p.Settings.Running()
-	usesKafka := slices.ContainsFunc(roles, func(r config.Role) bool { return slices.Contains(r.Needs, "kafka.brokers") })
-	publishes := slices.ContainsFunc(roles, func(r config.Role) bool { return r.Public && r.Signs })
 	// The ports come first, so that one in use is reported before anything has started.
 	if err := p.open(); err != nil {
 		return err
@@ -125,14 +133,14 @@ func (p *Process) start(ctx context.Context) error {
 		p.steps[Servers],
 		[]step{p.configure},
 		p.steps[Configure],
-		when(usesKafka, p.checkTopics),
+		when(p.needs("kafka.brokers"), p.checkTopics),
 		p.steps[Connect],
 		when(p.Has(config.RoleProject, config.RoleAPI), p.openStore),
 		when(p.Has(config.RoleCommand), p.startProcessor),
 		when(p.Has(config.RoleProject), p.startProjections),
 		when(p.Has(config.RoleReact, config.RoleAPI), p.openReactors),
 		when(p.Has(config.RoleReact), p.startReactors),
-		when(publishes, p.startPublisher),
+		when(p.publishes(), p.startPublisher),
 		p.steps[Serve],
 		[]step{p.startAPI},
 		p.steps[Front],
@@ -200,6 +208,14 @@ func (p *Process) configure(context.Context) error {
 	}
 	self := members.New(s.General.System, s.Processor.Instance, p.opsPort.Addr().String())
 	p.members = members.NewWatcher(self, p.Log)
+	if p.needs("kafka.brokers") && !p.Local {
+		brokers, err := kafkaclient.NewWatcher(opts, p.Log)
+		if err != nil {
+			return s.Wrong("kafka.brokers", err)
+		}
+		p.Group.Go(lifecycle.Last, "dropped brokers", brokers.Run)
+		opts = slices.Concat(opts, brokers.Options())
+	}
 	p.Kafka = slices.Clip(slices.Concat([]kgo.Opt{kgo.WithLogger(&kafkaLog{log: p.Log})}, opts, []kgo.Opt{kgo.ClientID(self.ClientID()), kgo.WithHooks(p.members)}))
 	p.Ops = ops.New(ops.Config{Logger: p.Log, Token: s.Client.Token, Nonce: self.Nonce})
 	p.metrics, p.flow = newMetrics(), newPipeline(p)

@@ -77,7 +77,7 @@ func (p *Process) startProjections(context.Context) error {
 		p.metrics.watch(d)
 		p.Group.Go(lifecycle.Checkpoint, "projection "+d.Name(), d.Run)
 		if x.kind != Index {
-			p.Ops.Register(config.RoleProject+"/"+d.Name(), d.Ready)
+			p.Ops.RegisterDependent(config.RoleProject+"/"+d.Name(), d.Ready, d.Waiting)
 		}
 	}
 	p.Group.Task(lifecycle.Intake, "removed read models", p.withdrawRemoved)
@@ -117,7 +117,7 @@ func (p *Process) startReactors(context.Context) error {
 	for _, r := range p.reactors {
 		p.Group.Go(lifecycle.Drain, "reactor "+r.Name(), r.Run)
 		p.metrics.watchReactor(r)
-		p.Ops.Register(config.RoleReact+"/"+r.Name(), r.Ready)
+		p.Ops.RegisterDependent(config.RoleReact+"/"+r.Name(), r.Ready, r.Waiting)
 	}
 	return nil
 }

@@ -2,10 +2,13 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -32,7 +35,12 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		return err
 	}
 	p.Group.Go(lifecycle.Drain, "command processor", proc.Run)
-	p.Ops.Register(config.RoleCommand, func() (bool, string) { return processorReady(proc.Status()) })
+	p.Ops.RegisterDependent(config.RoleCommand, func() (bool, string) { return processorReady(proc.Status()) }, func() bool {
+		parts, _, _ := proc.Status()
+		return !slices.ContainsFunc(parts, func(part processor.Partition) bool {
+			return part.Err != nil && !errors.Is(part.Err, event.ErrUnavailable)
+		})
+	})
 	return nil
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"slices"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
@@ -46,7 +48,7 @@ func PlanTopology(ctx context.Context, c *config.Settings, t *topology.Topology,
 func ApplyTopology(ctx context.Context, c *config.Settings, t *topology.Topology, types []*aggregates.Type) (topology.Plan, error) {
 	p, err := PlanTopology(ctx, c, t, types)
 	if err == nil {
-		err = t.Apply(ctx, p)
+		err = t.Apply(ctx, &p)
 	}
 	if err != nil {
 		return p, err
@@ -127,6 +129,9 @@ func (p *Process) checkTopics(ctx context.Context) error {
 			break // usually it is the same for all
 		}
 	}
+	if slices.ContainsFunc(p.Program.Names(), func(name string) bool { return found[name].Unchecked }) {
+		p.Log.Warn("this user may not see the settings of the topics, so nothing notices if Kafka lets events expire; `cqrsflow doctor` prints the ACL")
+	}
 	if p.Local && errors.Is(err, event.ErrCorrupt) {
 		p.Log.Error("starting anyway", "error", err)
 		err = nil
@@ -136,6 +141,9 @@ func (p *Process) checkTopics(ctx context.Context) error {
 	}
 	if err == nil {
 		p.topicIDs, err = t.Recorded(ctx)
+	}
+	if err == nil && !p.Local && p.Has(config.RoleCommand, config.RoleReact) && !t.EndsHanging(ctx) {
+		p.Log.Info(topology.HangingStay)
 	}
 	if err == nil && p.Has(config.RoleCommand) {
 		p.Group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error { return p.watchRetention(ctx, t, retentionEvery) })

@@ -17,12 +17,17 @@ func (s *Settings) check(p *problems) {
 	if (k.TLSCert == "") != (k.TLSKey == "") {
 		p.add("kafka.tls.cert_file and kafka.tls.key_file belong together; one of them is missing")
 	}
-	switch m := k.SASLMechanism; m {
-	case "none":
-	case "oauthbearer":
-		if k.SASLTokenFile == "" {
-			p.add("kafka.sasl.mechanism is %q: it needs %s", m, s.Name("kafka.sasl.token_file"))
-		}
+	if k.SASLTokenURL != "" && k.SASLMechanism != "oauthbearer" {
+		p.add("kafka.sasl.token_url is set: it needs %s to be oauthbearer", s.Name("kafka.sasl.mechanism"))
+	}
+	if i := slices.IndexFunc(k.SASLExtensions, func(e string) bool { return strings.Index(e, "=") < 1 }); i >= 0 {
+		p.add("kafka.sasl.extensions has %q: it must be name=value", k.SASLExtensions[i])
+	}
+	switch m := k.SASLMechanism; {
+	case m == "none":
+	case m == "oauthbearer" && (k.SASLTokenFile == "") == (k.SASLTokenURL == ""):
+		p.add("kafka.sasl.mechanism is %q: it needs either %s or %s", m, s.Name("kafka.sasl.token_file"), s.Name("kafka.sasl.token_url"))
+	case m == "oauthbearer" && k.SASLTokenFile != "":
 	default:
 		if k.SASLUsername == "" || k.SASLPassword == "" {
 			p.add("kafka.sasl.mechanism is %q: it needs %s and %s", m, s.Name("kafka.sasl.username"), s.Name("kafka.sasl.password"))

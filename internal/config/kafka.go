@@ -1,18 +1,15 @@
 package config
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
@@ -113,13 +110,7 @@ func (k *Kafka) sasl() sasl.Mechanism {
 	case "scram-sha-512":
 		return scram.Auth{User: k.SASLUsername, Pass: k.SASLPassword}.AsSha512Mechanism()
 	case "oauthbearer":
-		return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
-			b, err := os.ReadFile(k.SASLTokenFile)
-			if err != nil {
-				return oauth.Auth{}, fmt.Errorf("%w: kafka.sasl.token_file: %w", event.ErrConfig, err)
-			}
-			return oauth.Auth{Token: strings.TrimSpace(string(b))}, nil
-		})
+		return k.oauth()
 	}
 	return nil
 }

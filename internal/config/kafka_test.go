@@ -9,11 +9,15 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"math/big"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -113,6 +117,34 @@ func TestOAuthReadsTheFileAtEachLogin(t *testing.T) {
 		_, first, err := m.Authenticate(t.Context(), "broker:9092")
 		if err != nil || !strings.Contains(string(first), "auth=Bearer "+token+"\x01") {
 			t.Errorf("first message %q, %v, want the token %q", first, err, token)
+		}
+	}
+}
+
+func TestClientCredentials(t *testing.T) {
+	var status, asked atomic.Int64
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id, secret, _ := r.BasicAuth()
+		asked.Add(1)
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(int(status.Load()))
+		fmt.Fprintf(w, `{"access_token":"%s:%s:%s:%s","expires_in":300}`, id, secret, r.FormValue("grant_type"), r.FormValue("scope"))
+	}))
+	defer endpoint.Close()
+	m := (&Kafka{SASLMechanism: "oauthbearer", SASLTokenURL: endpoint.URL, SASLUsername: "shop", SASLPassword: "hunter2", SASLScopes: []string{"kafka"},
+		SASLExtensions: []string{"logicalCluster=lkc-1"}}).sasl()
+	for code, category := range map[int64]error{http.StatusUnauthorized: event.ErrConfig, http.StatusBadGateway: event.ErrUnavailable} {
+		status.Store(code)
+		if _, _, err := m.Authenticate(t.Context(), "broker:9092"); !errors.Is(err, category) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%d: %v", code, err)
+		}
+	}
+	status.Store(http.StatusOK)
+	asked.Store(0)
+	for range 2 {
+		_, first, err := m.Authenticate(t.Context(), "broker:9092")
+		if err != nil || !strings.Contains(string(first), "auth=Bearer shop:hunter2:client_credentials:kafka\x01logicalCluster=lkc-1\x01") || asked.Load() != 1 {
+			t.Errorf("first message %q after %d requests, %v", first, asked.Load(), err)
 		}
 	}
 }

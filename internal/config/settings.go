@@ -24,7 +24,7 @@ type Settings struct {
 	General    General    `title:"General" about:"Names, local data and logging."`
 	Roles      Roles      `title:"Roles" about:"What a process of 'cqrsflow serve' does. 'cqrsflow dev' runs all roles."`
 	Client     Client     `title:"Client commands" about:"Where commands such as 'publish' and 'stream' find a running cqrsflow. They find a running 'cqrsflow dev' through its data directory; explicit settings take precedence."`
-	Kafka      Kafka      `title:"Kafka" about:"Kafka 4.0 or newer. TLS is on if any of its settings is given."`
+	Kafka      Kafka      `title:"Kafka" about:"Kafka 3.9 or newer. TLS is on if any of its settings is given."`
 	Postgres   Postgres   `title:"PostgreSQL" about:"PostgreSQL 15 or newer, for the read models and the history."`
 	Topology   Topology   `title:"Topics" about:"Used when 'cqrsflow topology apply' creates the topics. The number of partitions is recorded then and cannot change."`
 	Schemas    Schemas    `title:"Schema registry" about:"A registry with the API of Confluent's, for readers that find schemas there: docs/readers.md. Without a URL, there is none."`
@@ -74,23 +74,27 @@ type Client struct {
 // Kafka is how to reach the brokers.
 type Kafka struct {
 	// Own are the options of a program, which come after those of the settings.
-	Own           []kgo.Opt
-	Brokers       []string `key:"kafka.brokers" format:"hostport" help:"Addresses (host:port) of brokers to connect to first."`
-	TLS           bool     `key:"kafka.tls.enabled" default:"false" help:"Use TLS, with the system's certificate authorities unless a CA file is given."`
-	TLSCA         string   `key:"kafka.tls.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
-	TLSCert       string   `key:"kafka.tls.cert_file" format:"path" help:"PEM file of the client's certificate (mTLS)."`
-	TLSKey        string   `key:"kafka.tls.key_file" format:"path" help:"PEM file of the client's key (mTLS)."`
-	SASLMechanism string   `key:"kafka.sasl.mechanism" default:"none" oneof:"none,plain,scram-sha-256,scram-sha-512,oauthbearer" help:"SASL mechanism to log in with."`
-	SASLUsername  string   `key:"kafka.sasl.username" help:"User name for plain and scram."`
-	SASLPassword  string   `key:"kafka.sasl.password" secret:"true" help:"Password for plain and scram."`
-	SASLTokenFile string   `key:"kafka.sasl.token_file" format:"path" help:"File with the token for oauthbearer. It is read at every login, so it can be rotated."`
+	Own            []kgo.Opt
+	Brokers        []string `key:"kafka.brokers" format:"hostport" help:"Addresses (host:port) of brokers to connect to first."`
+	TLS            bool     `key:"kafka.tls.enabled" default:"false" help:"Use TLS, with the system's certificate authorities unless a CA file is given."`
+	TLSCA          string   `key:"kafka.tls.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
+	TLSCert        string   `key:"kafka.tls.cert_file" format:"path" help:"PEM file of the client's certificate (mTLS)."`
+	TLSKey         string   `key:"kafka.tls.key_file" format:"path" help:"PEM file of the client's key (mTLS)."`
+	SASLMechanism  string   `key:"kafka.sasl.mechanism" default:"none" oneof:"none,plain,scram-sha-256,scram-sha-512,oauthbearer" help:"SASL mechanism to log in with."`
+	SASLUsername   string   `key:"kafka.sasl.username" help:"User name for plain and scram; client ID for oauthbearer with a token URL."`
+	SASLPassword   string   `key:"kafka.sasl.password" secret:"true" help:"Password for plain and scram; client secret for oauthbearer with a token URL."`
+	SASLTokenFile  string   `key:"kafka.sasl.token_file" format:"path" help:"File with the token for oauthbearer. It is read at every login, so it can be rotated."`
+	SASLTokenURL   string   `key:"kafka.sasl.token_url" format:"http" help:"Token endpoint for oauthbearer with client credentials (RFC 6749, section 4.4), in place of a file. Besides the system's certificate authorities, those for Kafka are trusted."`
+	SASLScopes     []string `key:"kafka.sasl.scopes" help:"Scopes to ask the token endpoint for."`
+	SASLExtensions []string `key:"kafka.sasl.extensions" help:"SASL extensions for oauthbearer (KIP-342), as name=value, such as logicalCluster=lkc-1."`
 }
 
 // Postgres is how to reach PostgreSQL.
 type Postgres struct {
 	// Own is the configuration of a program, which replaces the URL.
-	Own *pgxpool.Config
-	URL string `key:"postgres.url" flag:"postgres-url" secret:"true" format:"postgres" help:"Connection URL, such as postgres://user:password@host:5432/cqrsflow?sslmode=verify-full. Its parameter pool_max_conns, 16 by default, limits the connections of this process."`
+	Own       *pgxpool.Config
+	URL       string `key:"postgres.url" flag:"postgres-url" secret:"true" format:"postgres" help:"Connection URL, such as postgres://user:password@host:5432/cqrsflow?sslmode=verify-full. Its parameter pool_max_conns, 16 by default, limits the connections of this process. It may lead to a pooler such as PgBouncer."`
+	DirectURL string `key:"postgres.direct_url" secret:"true" format:"postgres" help:"URL of the same database without the pooler, for one connection of the role api on which it is notified of new rows. Without it, the role polls while callers wait."`
 }
 
 // Topology configures the topics that `topology apply` creates.

@@ -10,8 +10,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/pressly/goose/v3"
+
+	"database/sql"
+
+	"github.com/pressly/goose/v3/database"
 
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
@@ -22,8 +25,6 @@ type Schema struct {
 	Names pgschema.Names
 	// Name is the schema's name. For is what errors say that it is for, such as "the keys".
 	Name, For string
-	// Lock is the key of the advisory lock that lets one process migrate at a time.
-	Lock int64
 	// Files contains the directory "migrations", with goose's files.
 	Files fs.FS
 }
@@ -35,20 +36,30 @@ func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
 	if err != nil {
 		return err
 	}
-	conn, err := pgschema.Connect(ctx, cfg)
-	if err != nil {
-		return fmt.Errorf("%s: %w", s.For, pgschema.Unreachable(cfg, err))
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // this releases the lock
-	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock($1)", s.Lock); err != nil {
-		return fmt.Errorf("wait for another process to finish migrating: %w", err)
-	}
 	files, err := fs.Sub(s.Files, "migrations")
 	if err != nil {
 		return err
 	}
-	_, err = Apply(ctx, conn, cfg, s.Names, s.Name, files)
-	return err
+	err = Alone(ctx, cfg, s.Name, func(_ pgx.Tx, conn *pgx.Conn) error {
+		_, err := Apply(ctx, conn, cfg, s.Names, s.Name, files)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.For, err)
+	}
+	return nil
+}
+
+// Alone is pgschema.Exclusively with a second connection, for the changes.
+func Alone(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx, conn *pgx.Conn) error) error {
+	return pgschema.Exclusively(ctx, cfg, name, func(lock pgx.Tx) error {
+		conn, err := pgschema.Connect(ctx, cfg)
+		if err != nil {
+			return pgschema.Unreachable(cfg, err)
+		}
+		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+		return f(lock, conn)
+	})
 }
 
 // Apply creates a schema and applies the migrations that are missing, which are goose's files. It reports whether there were
@@ -58,21 +69,13 @@ func Apply(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, names pgsch
 	if err := names.Create(ctx, conn, schema); err != nil {
 		return false, err
 	}
-	opts := []stdlib.OptionOpenDB{stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
-		if cfg.AfterConnect != nil { // first, because it may set a search path, too
-			if err := cfg.AfterConnect(ctx, conn); err != nil {
-				return err
-			}
-		}
-		_, err := conn.Exec(ctx, "SET search_path = "+pgx.Identifier{schema}.Sanitize())
-		return err
-	})}
-	if cfg.BeforeConnect != nil {
-		opts = append(opts, stdlib.OptionBeforeConnect(cfg.BeforeConnect))
-	}
-	db := stdlib.OpenDB(*cfg.ConnConfig.Copy(), opts...)
+	db := sql.OpenDB(inSchema(cfg, schema))
 	defer func() { _ = db.Close() }()
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName(pgschema.Migrations), goose.WithDisableGlobalRegistry(true))
+	store, err := database.NewStore(database.DialectPostgres, pgx.Identifier{schema, pgschema.Migrations}.Sanitize())
+	if err != nil {
+		return false, err
+	}
+	p, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versions{store}), goose.WithDisableGlobalRegistry(true))
 	if errors.Is(err, goose.ErrNoMigrations) {
 		err = fmt.Errorf("%w; their names must begin with a number, such as 00001_create.sql", err)
 	}

@@ -2,13 +2,17 @@ package pgschema
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgfault"
 )
 
 // Database is how to connect to PostgreSQL.
@@ -22,7 +26,9 @@ type Database struct {
 // Config returns a configuration that the caller may change. Errors wrap event.ErrConfig.
 func (d Database) Config() (*pgxpool.Config, error) {
 	if d.Own != nil {
-		return d.Own.Copy(), nil
+		cfg := d.Own.Copy()
+		adapt(cfg)
+		return cfg, nil
 	}
 	cfg, err := pgxpool.ParseConfig(d.URL)
 	if err != nil { // pgx redacts the password
@@ -31,6 +37,7 @@ func (d Database) Config() (*pgxpool.Config, error) {
 	if !strings.Contains(d.URL, "pool_max_conns=") {
 		cfg.MaxConns = 16
 	}
+	adapt(cfg)
 	return cfg, nil
 }
 
@@ -51,6 +58,21 @@ func Connect(ctx context.Context, pool *pgxpool.Config) (*pgx.Conn, error) {
 		}
 	}
 	return conn, err
+}
+
+// Connect opens one connection. Errors wrap event.ErrConfig or event.ErrUnavailable.
+func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
+	cfg, err := d.Config()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := Connect(ctx, cfg)
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgfault.Passing(refused.Code) { // without the attempts before it
+		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (CQRSFLOW_POSTGRES_URL): %w", event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, refused)
+	} else if err != nil {
+		return nil, Unreachable(cfg, err)
+	}
+	return conn, nil
 }
 
 // Unreachable returns the error for a failed connection. It names the server, and wraps event.ErrUnavailable.

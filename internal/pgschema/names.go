@@ -61,6 +61,23 @@ func (n Names) SQL(statement string) string {
 type DB struct {
 	*pgxpool.Pool
 	Names
+	// Local is a statement that begins each transaction, with settings that end with it. It may be empty.
+	Local string
+}
+
+// Begin is that of the pool, with Local.
+func (d DB) Begin(ctx context.Context) (pgx.Tx, error) { return d.BeginTx(ctx, pgx.TxOptions{}) }
+
+// BeginTx is that of the pool, with Local in the same round trip.
+func (d DB) BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error) {
+	if o.BeginQuery == "" {
+		o.BeginQuery = "BEGIN " + string(o.AccessMode)
+		if o.IsoLevel != "" {
+			o.BeginQuery += " ISOLATION LEVEL " + string(o.IsoLevel)
+		}
+	}
+	o.BeginQuery += "; " + d.Local
+	return d.Pool.BeginTx(ctx, o)
 }
 
 // Query is that of the pool.

@@ -14,6 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
@@ -39,6 +41,9 @@ func (m Model) reads(aggregate string) bool {
 type WaiterConfig struct {
 	// Pool reads the checkpoints. Required. The Waiter opens one more connection, with the pool's settings.
 	Pool pgschema.DB
+	// Direct replaces the settings of that connection, where the pool's lead to a pooler. Without it, there are no notifications
+	// then, and the checkpoints are read every 10 ms while callers wait.
+	Direct *pgxpool.Config
 	// Recheck is the interval at which the checkpoints are read while callers wait, because notifications can be lost. The
 	// default is 250 ms, the minimum 1 ms.
 	Recheck time.Duration
@@ -74,6 +79,8 @@ type Waiter struct {
 	// news is set if the checkpoints may have moved since the last read began: after a notification, and always while there
 	// are none because listening is false.
 	news, listening atomic.Bool
+	// polls is set if there will never be notifications.
+	polls atomic.Bool
 
 	mu struct {
 		sync.Mutex
@@ -147,6 +154,12 @@ func (w *Waiter) wake() {
 	}
 }
 
+// poll is Recheck without notifications.
+const poll = 10 * time.Millisecond
+
+// errPooled means that LISTEN would stay in a session that others get.
+var errPooled = errors.New("the connection goes through a pooler")
+
 // follow reads the checkpoints when there is news for somebody who waits, and at intervals. While nobody waits, it reads them at
 // most once per Recheck, so that a busy projection does not cost one query per notification.
 func (w *Waiter) follow(ctx context.Context) {
@@ -158,7 +171,9 @@ func (w *Waiter) follow(ctx context.Context) {
 		for {
 			every := w.cfg.IdleRecheck
 			if w.waiting.Load() > 0 {
-				every = w.cfg.Recheck
+				if every = w.cfg.Recheck; w.polls.Load() {
+					every = min(every, poll)
+				}
 			}
 			kicked := false
 			select {
@@ -224,6 +239,12 @@ func (w *Waiter) listen(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		if errors.Is(err, errPooled) {
+			w.polls.Store(true)
+			w.wake()
+			w.cfg.Logger.Info("PostgreSQL is behind a pooler, so waiting for read models polls; postgres.direct_url (CQRSFLOW_POSTGRES_DIRECT_URL) makes it quicker")
+			return
+		}
 		if connected {
 			attempt = 0
 			w.learn(nil, fmt.Errorf("follow the checkpoints: %w: %w", event.ErrUnavailable, err))
@@ -238,7 +259,7 @@ func (w *Waiter) listen(ctx context.Context) {
 func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	dial, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	conn, err := pgschema.Connect(dial, w.cfg.Pool.Config())
+	conn, err := pgschema.Connect(dial, cmp.Or(w.cfg.Direct, w.cfg.Pool.Config()))
 	if err != nil {
 		return false, err
 	}
@@ -247,6 +268,9 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 		defer cancel()
 		_ = conn.Close(bye) // the connection is lost or no longer needed, so an error does not matter
 	}()
+	if pgschema.Pooled(conn) {
+		return false, errPooled
+	}
 	if _, err := conn.Exec(dial, "LISTEN "+Channel); err != nil {
 		return false, err
 	}

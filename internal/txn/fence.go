@@ -19,6 +19,8 @@ type Fence struct {
 	// Session is the client of the transaction, Admin any other.
 	Session, Admin         *kgo.Client
 	Group, TransactionalID string
+	// Late is the session's hook. It knows the version of transactions, once records have been written.
+	Late *Late
 }
 
 // Commit commits the partition's current offset, which the caller knows, again as part of the open transaction. So only
@@ -45,6 +47,17 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 	req.TransactionalID, req.Group = f.TransactionalID, f.Group
 	if req.ProducerID, req.ProducerEpoch, err = f.Session.ProducerID(ctx); err != nil {
 		return fail(err)
+	}
+	if f.Late.old.Load() {
+		add := kmsg.NewPtrAddOffsetsToTxnRequest()
+		add.TransactionalID, add.Group, add.ProducerID, add.ProducerEpoch = f.TransactionalID, f.Group, req.ProducerID, req.ProducerEpoch
+		added, err := add.RequestWith(ctx, f.Session)
+		if err == nil {
+			err = kerr.ErrorForCode(added.ErrorCode)
+		}
+		if err != nil {
+			return fail(err)
+		}
 	}
 	req.MemberID, req.Generation = f.Session.GroupMetadata()
 	rp := kmsg.NewTxnOffsetCommitRequestTopicPartition()

@@ -6,6 +6,8 @@ import (
 	"net"
 	"time"
 
+	"sync/atomic"
+
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,33 +18,51 @@ import (
 // transaction could join the one that hangs.
 type Gate struct {
 	Hanging
+	Late
 	// Committed returns the partitions of the last committed transaction; empty if there was none. It is called from
 	// the client's goroutines.
 	Committed func() kadm.TopicsSet
+	// broken is set if a connection has ended since the last transaction began.
+	broken atomic.Bool
 }
+
+// Begin begins a transaction, or returns an error if the client must not, such as ErrLate. With transactions of version 1, it first looks for
+// one that hangs, if a connection has ended: once the next has begun, the two cannot be told apart.
+func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error {
+	if err := g.Check(); err != nil {
+		return err
+	}
+	if g.broken.Swap(false) && g.old.Load() {
+		if err := g.look(ctx); err != nil {
+			return err
+		}
+	}
+	return sess.Begin()
+}
+
+// OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
+func (g *Gate) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { g.broken.Store(true) }
 
 // gateTime is how long a connection may wait. After that it is closed, and the client tries again.
 const gateTime = 10 * time.Second
 
 // OnBrokerConnect implements kgo.HookBrokerConnect. It runs before anything is sent.
 func (g *Gate) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, conn net.Conn, err error) {
-	if err != nil {
-		return
-	}
-	in := g.Committed()
-	if len(in) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), gateTime)
-	defer cancel()
-	err = g.End(ctx, in)
-	switch {
-	case err == nil:
-	case NeedsAdministrator(err):
-		g.Log.Warn("cannot check whether the last transaction hangs, or cannot end it", "error", err)
-	default: // some brokers are not available yet
+	if err == nil && g.look(context.Background()) != nil {
 		_ = conn.Close()
 	}
+}
+
+// look ends the last transaction if it hangs. An error means that some brokers are not available yet.
+func (g *Gate) look(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, gateTime)
+	defer cancel()
+	err := g.End(ctx, g.Committed())
+	if NeedsAdministrator(err) {
+		g.Log.Warn("cannot check whether the last transaction hangs, or cannot end it", "error", err)
+		return nil
+	}
+	return err
 }
 
 // NeedsAdministrator reports whether an error of End will not go away without an administrator's help: the brokers refuse

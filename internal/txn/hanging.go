@@ -35,8 +35,8 @@ type Hanging struct {
 	Log    *slog.Logger
 }
 
-// transactionLog is the topic with the coordinators' decisions, by transactional ID.
-const transactionLog = "__transaction_state"
+// transactionLog is the topic with the coordinators' decisions, by transactional ID, and offsetsLog that with the offsets of groups.
+const transactionLog, offsetsLog = "__transaction_state", "__consumer_offsets"
 
 // errUndecided: the transaction log no longer contains the decision about a transaction.
 var errUndecided = errors.New("the transaction log no longer shows whether it was committed")
@@ -65,7 +65,8 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 			continue // its markers are being written
 		}
 		over := slices.DeleteFunc(slices.Clone(open), func(p kadm.DescribedProducer) bool {
-			return p.ProducerID != now.ProducerID || p.ProducerEpoch >= now.ProducerEpoch
+			// With transactions of version 1, the epoch stays when one ends.
+			return p.ProducerID != now.ProducerID || p.ProducerEpoch > now.ProducerEpoch || p.ProducerEpoch == now.ProducerEpoch && !strings.HasPrefix(now.State, "Complete")
 		})
 		if len(over) == 0 {
 			continue
@@ -79,7 +80,7 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 			if !slices.ContainsFunc(still, func(s kadm.DescribedProducer) bool { return same(s, p) }) {
 				continue
 			}
-			if err := h.end(ctx, adm, txn.TxnID, p); err != nil {
+			if err := h.end(ctx, adm, txn.TxnID, p, p.ProducerEpoch == now.ProducerEpoch); err != nil {
 				return fmt.Errorf("end the hanging transaction of %s at offset %d of %s/%d: %w", txn.TxnID, p.CurrentTxnStartOffset, p.Topic, p.Partition, err)
 			}
 		}
@@ -106,9 +107,20 @@ func (h Hanging) ours(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet, 
 	return open, ours, nil
 }
 
-// end writes the markers of a transaction to all partitions that lack them.
-func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer) error {
+// end writes the markers of a transaction to all partitions that lack them. If its producer still has the same epoch, it is fenced first:
+// the markers would also end a part of its next transaction.
+func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer, current bool) error {
 	v, err := h.verdict(ctx, adm, id, p)
+	if err == nil && current {
+		// That took long. If the producer has gone on meanwhile, fencing would abort both transactions.
+		var now kadm.DescribedTransactions
+		if now, err = adm.DescribeTransactions(ctx, id); err != nil || !strings.HasPrefix(now[id].State, "Complete") {
+			return err
+		}
+		if err = h.fence(ctx, id); err == nil {
+			v, err = h.verdict(ctx, adm, id, p)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -184,14 +196,17 @@ func (h Hanging) verdict(ctx context.Context, adm *kadm.Client, id string, p kad
 	return decided(states, p)
 }
 
-// decided finds the decision about the producer's transaction among the states of its ID, which are in order.
+// decided finds the decision about the producer's transaction among the states of its ID, which are in order. With transactions of
+// version 1, an epoch has many. It is then the last one about the partition, because a later one would have left a marker.
 func decided(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (verdict, error) {
 	whole := false
-	for _, s := range states {
+	for _, s := range slices.Backward(states) {
 		if s.ProducerID != p.ProducerID {
 			continue
 		}
-		whole = whole || s.ProducerEpoch <= p.ProducerEpoch && s.State != kmsg.TransactionStatePrepareCommit && s.State != kmsg.TransactionStatePrepareAbort
+		began := s.State == kmsg.TransactionStateEmpty || s.ClientTransactionVersion >= 2
+		whole = whole || (s.ProducerEpoch < p.ProducerEpoch || s.ProducerEpoch == p.ProducerEpoch && began) &&
+			s.State != kmsg.TransactionStatePrepareCommit && s.State != kmsg.TransactionStatePrepareAbort
 		// KIP-890: with transactions of version 2, and when a producer is fenced, the decision also raises the epoch.
 		raised := int16(0)
 		if s.ClientTransactionVersion >= 2 {
@@ -233,20 +248,22 @@ func openIn(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]kadm.De
 }
 
 // OffsetsOf returns the partition of __consumer_offsets that has a group's offsets; none if the topic does not exist
-// yet.
+// yet, or this user may not read it.
 func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.TopicsSet, error) {
-	const offsets = "__consumer_offsets"
-	details, err := adm.ListTopics(ctx, offsets)
+	details, err := adm.ListTopics(ctx, offsetsLog)
 	if err == nil {
-		err = details[offsets].Err
+		err = details[offsetsLog].Err
 	}
 	in := kadm.TopicsSet{}
 	switch {
-	case errors.Is(err, kerr.UnknownTopicOrPartition):
+	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.TopicAuthorizationFailed):
 	case err != nil:
-		return nil, fmt.Errorf("describe %s: %w", offsets, err)
+		return nil, fmt.Errorf("describe %s: %w", offsetsLog, err)
 	default:
-		in.Add(offsets, coordinating(group, len(details[offsets].Partitions)))
+		in.Add(offsetsLog, coordinating(group, len(details[offsetsLog].Partitions)))
+		if _, err := openIn(ctx, adm, in); errors.Is(err, kerr.TopicAuthorizationFailed) {
+			clear(in)
+		}
 	}
 	return in, nil
 }

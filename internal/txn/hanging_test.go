@@ -35,6 +35,8 @@ func TestDecided(t *testing.T) {
 		"committed elsewhere":                  {states: []kmsg.TxnMetadataValue{state(3, ongoing, elsewhere, 2), state(4, commits, elsewhere, 2)}},
 		"before KIP-890, committed":            {states: []kmsg.TxnMetadataValue{state(3, ongoing, here, 0), state(3, commits, here, 0)}, commit: true},
 		"before KIP-890, fenced":               {states: []kmsg.TxnMetadataValue{state(3, ongoing, here, 0), state(4, aborts, here, 0)}},
+		"version 1, the last of several":       {states: []kmsg.TxnMetadataValue{state(3, aborts, here, 0), state(3, commits, here, 0), state(3, aborts, elsewhere, 0)}, commit: true},
+		"version 1, the decision is gone":      {states: []kmsg.TxnMetadataValue{state(3, done, nil, 0)}, undecided: true},
 		"only what came later is left":         {states: []kmsg.TxnMetadataValue{state(5, commits, here, 2)}, undecided: true},
 		"only of another producer":             {states: []kmsg.TxnMetadataValue{{ProducerID: 6, ProducerEpoch: 4, State: commits, Topics: here, ClientTransactionVersion: 2}}, undecided: true},
 		"nothing":                              {undecided: true},

@@ -23,16 +23,21 @@ func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) err
 	}
 	for _, txn := range ours {
 		h.Log.Warn("ending a departed owner's open transaction", "transactionalId", txn.TxnID, "topic", topic, "partition", partition)
-		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionalID = kmsg.StringPtr(txn.TxnID)
-		req.TransactionTimeoutMillis = 10_000
-		resp, err := req.RequestWith(ctx, h.Admin)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
-		if err != nil && !kerr.IsRetriable(err) {
+		if err := h.fence(ctx, txn.TxnID); err != nil && !kerr.IsRetriable(err) {
 			return fmt.Errorf("end the transaction of %s: %w", txn.TxnID, err)
 		}
 	}
 	return h.End(ctx, in)
+}
+
+// fence raises the epoch of a transactional ID, which aborts its open transaction.
+func (h Hanging) fence(ctx context.Context, id string) error {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID = kmsg.StringPtr(id)
+	req.TransactionTimeoutMillis = 10_000
+	resp, err := req.RequestWith(ctx, h.Admin)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.ErrorCode)
 }

@@ -71,7 +71,7 @@ func (l *lossLab) apply() {
 	l.t.Helper()
 	plan, err := l.top.Plan(l.context(20 * time.Second))
 	if err == nil {
-		err = l.top.Apply(l.context(20*time.Second), plan)
+		err = l.top.Apply(l.context(20*time.Second), &plan)
 	}
 	if err != nil {
 		l.t.Fatal(err)

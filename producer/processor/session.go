@@ -57,7 +57,8 @@ func (w *worker) session(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: processor: %w", event.ErrUnavailable, err)
 	}
-	sess, err := kafkaclient.NewSession(w.options(alive, life, offsets)...)
+	w.gate = &txn.Gate{Hanging: w.hanging(), Committed: func() kadm.TopicsSet { return w.wrote(offsets) }}
+	sess, err := kafkaclient.NewSession(w.options(alive, life)...)
 	if err != nil {
 		return fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
 	}
@@ -80,13 +81,13 @@ func (w *worker) session(ctx context.Context) error {
 }
 
 // options returns the options of a session's Kafka client, which lives as long as alive.
-func (w *worker) options(alive, life context.Context, offsets kadm.TopicsSet) []kgo.Opt {
+func (w *worker) options(alive, life context.Context) []kgo.Opt {
 	cfg := &w.p.cfg
 	topics := slices.Collect(maps.Keys(w.p.types))
 	opts := append(cfg.Kafka[:len(cfg.Kafka):len(cfg.Kafka)],
 		kgo.WithContext(alive),
 		kgo.TransactionalID(w.id),
-		kgo.WithHooks(&txn.Gate{Hanging: w.hanging(), Committed: func() kadm.TopicsSet { return w.wrote(offsets) }}),
+		kgo.WithHooks(w.gate),
 		kgo.TransactionTimeout(cfg.TransactionTimeout),
 		kgo.ConsumerGroup(cfg.group),
 		kgo.ConsumeTopics(topics...),
@@ -118,6 +119,9 @@ func (w *worker) options(alive, life context.Context, offsets kadm.TopicsSet) []
 func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession) error {
 	aborts := 0
 	for {
+		if err := w.gate.Check(); err != nil { // now, not when the next commands wait
+			return err
+		}
 		flush := w.flushStores(time.Now())
 		o, within := w.nextRound(time.Now())
 		if o != nil && time.Since(o.part.round.stepped) > roundPatience {

@@ -53,7 +53,7 @@ func (w *worker) transaction(ctx, life context.Context, sess *kgo.GroupTransactS
 	w.enter()
 	defer w.leave()
 	defer func() { w.step.traces.end(committed && err == nil) }()
-	if err := sess.Begin(); err != nil {
+	if err := w.gate.Begin(ctx, sess); err != nil {
 		return false, fmt.Errorf("begin a transaction: %w", err)
 	}
 	// If End is cancelled, the client can no longer be used. So when ctx ends, the transaction may still end, within a
@@ -268,7 +268,7 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	if w.serving(o.tp) != o {
 		return nil
 	}
-	if err := sess.Begin(); err != nil {
+	if err := w.gate.Begin(ctx, sess); err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
 	end, cancel := txn.Grace(ctx, endGrace)
@@ -285,7 +285,7 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	ending, late := context.WithTimeout(end, w.p.cfg.TransactionTimeout)
 	defer late()
 	if written && t.failure.Load() == nil { // otherwise there is no transaction to be fenced
-		f := txn.Fence{Session: sess.Client(), Admin: w.p.admin, Group: w.p.cfg.group, TransactionalID: w.id}
+		f := txn.Fence{Session: sess.Client(), Admin: w.p.admin, Group: w.p.cfg.group, TransactionalID: w.id, Late: &w.gate.Late}
 		t.fail(f.Commit(ending, o.tp.topic, o.tp.number, max(o.next, o.reached)))
 	}
 	committed, err := sess.End(ending, kgo.TransactionEndTry(t.failure.Load() == nil))

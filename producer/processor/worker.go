@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/txn"
 )
 
 // worker is a member of the group. It gathers a batch, decides it, and ends the transaction before it polls
@@ -31,6 +32,8 @@ type worker struct {
 	ended time.Time
 	// output is how many commands the last transaction had, and how many bytes they wrote (see resize).
 	output struct{ commands, bytes int }
+	// gate is a hook of the current session's client.
+	gate *txn.Gate
 	// unexplained is the number of consecutive transactions that were aborted for an unknown reason.
 	unexplained int
 	// deciding is the command that is being decided, for watch.
@@ -104,7 +107,7 @@ func (w *worker) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, errRecreated) {
+		if errors.Is(err, errRecreated) || errors.Is(err, txn.ErrLate) {
 			w.log.Info("starting a new session", "why", err)
 			continue
 		}

@@ -43,7 +43,7 @@ func (s *Store) SessionsOf(ctx context.Context, id string, u *userv1.UserState) 
 // EndOtherSessions ends all sessions of a user except one, however many there are.
 func (s *Store) EndOtherSessions(ctx context.Context, id, except string) error {
 	by, _ := ctx.Value(changedBy{}).(string)
-	_, err := s.pool.Exec(ctx, `WITH ended AS (
+	_, err := s.exec(ctx, `WITH ended AS (
 			DELETE FROM {accounts}.sessions WHERE user_id = $1 AND id <> $2 AND state->>'status' = 'SESSION_STATUS_ACTIVE' RETURNING id, user_id)
 		INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by) SELECT clock_timestamp(), user_id, id, 'SessionRevoked', $3::text FROM ended`,
 		id, except, by)

@@ -64,7 +64,7 @@ func (s *Store) Pending(ctx context.Context, id string) ([]Change, error) {
 
 // Sent removes a change that Kafka knows, unless there has been another one since.
 func (s *Store) Sent(ctx context.Context, c Change) error {
-	_, err := s.pool.Exec(ctx, `DELETE FROM {accounts}.outbox WHERE user_id = $1 AND version = $2`, c.User, c.Version)
+	_, err := s.exec(ctx, `DELETE FROM {accounts}.outbox WHERE user_id = $1 AND version = $2`, c.User, c.Version)
 	return fault(err)
 }
 

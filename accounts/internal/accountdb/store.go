@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"embed"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/session"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/source"
@@ -22,14 +24,11 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// migrationLock is the key of the advisory lock that lets one process migrate at a time.
-const migrationLock = 0x6371727361 // "cqrsa"
-
 // Migrate creates or updates the tables, in the schema <prefix>_accounts. If another process is migrating, it waits. Errors wrap
 // event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
 func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
 	names := pgschema.Names{Prefix: prefix}
-	return pgmigrate.Schema{Names: names, Name: names.Accounts(), For: "the accounts", Lock: migrationLock, Files: migrations}.Up(ctx, db)
+	return pgmigrate.Schema{Names: names, Name: names.Accounts(), For: "the accounts", Files: migrations}.Up(ctx, db)
 }
 
 // Store has the tables. It is safe for concurrent use.
@@ -45,16 +44,15 @@ type Store struct {
 	clock func() time.Time
 }
 
-const (
-	// patience is how long a transaction waits for a row that another one has locked.
-	patience = time.Second
-	// pinging is how long an idle connection may take to prove that it still works, and connecting how long a new one may
-	// take to open, unless the URL sets connect_timeout.
-	pinging, connecting = time.Second, 5 * time.Second
-)
+// settings begin every transaction that writes. It is on disk when it returns, also where the server's default is another, because there is
+// no log to repeat it from. It waits at most a second for a row that another one has locked.
+const settings = `SELECT set_config('synchronous_commit', 'on', true), set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`
 
-// PoolConfig returns the configuration of the pool that New takes. A transaction is on disk when it returns, also where the
-// server's default is another, because there is no log to repeat it from. Errors wrap event.ErrConfig.
+// pinging is how long an idle connection may take to prove that it still works, and connecting how long a new one may
+// take to open, unless the URL sets connect_timeout.
+const pinging, connecting = time.Second, 5 * time.Second
+
+// PoolConfig returns the configuration of the pool that New takes. Errors wrap event.ErrConfig.
 func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
 	cfg, err := db.Config()
 	if err != nil {
@@ -62,11 +60,7 @@ func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
 	}
 	cfg.PingTimeout = pinging
 	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, connecting)
-	params := cfg.ConnConfig.RuntimeParams
-	params["application_name"] = "cqrsflow-accounts"
-	params["synchronous_commit"] = "on"
-	params["lock_timeout"] = fmt.Sprint(patience.Milliseconds())
-	params["idle_in_transaction_session_timeout"] = fmt.Sprint((10 * patience).Milliseconds())
+	cfg.ConnConfig.RuntimeParams["application_name"] = "cqrsflow-accounts"
 	return cfg, nil
 }
 
@@ -79,6 +73,15 @@ func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 	s.Sessions = Table[*sessionv1.SessionState]{s, "sessions", session.Aggregate}
 	s.Sources = Table[*sourcev1.SourceState]{s, "sources", source.Aggregate}
 	return s
+}
+
+// exec runs a statement that writes, in a transaction of its own, and returns the number of rows.
+func (s *Store) exec(ctx context.Context, statement string, args ...any) (rows int64, err error) {
+	var b pgx.Batch
+	b.Queue(settings)
+	b.Queue(s.pool.SQL(statement), args...).Exec(func(tag pgconn.CommandTag) error { rows = tag.RowsAffected(); return nil })
+	err = s.pool.SendBatch(ctx, &b).Close()
+	return rows, err
 }
 
 // at returns the time of a decision: now, but never before the last one on the same row.

@@ -72,6 +72,7 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	}()
 	var read pgx.Batch
 	read.Queue("BEGIN")
+	read.Queue(settings)
 	read.Queue(t.store.pool.SQL("SELECT version, changed_at, state FROM {accounts}."+t.name+" WHERE id = $1 FOR NO KEY UPDATE"), id).Query(func(rows pgx.Rows) error {
 		var state []byte
 		_, err := pgx.ForEachRow(rows, []any{&row.Version, &row.At, &state}, func() error { return decode(state, row.State) })

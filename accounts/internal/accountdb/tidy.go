@@ -23,14 +23,14 @@ const (
 func (s *Store) Tidy(ctx context.Context) error {
 	now := s.at(time.Now(), time.Time{})
 	for _, table := range []string{"sessions", "sources"} {
-		if _, err := s.pool.Exec(ctx, "DELETE FROM {accounts}."+table+" WHERE changed_at < $1", now.Add(-kept)); err != nil {
+		if _, err := s.exec(ctx, "DELETE FROM {accounts}."+table+" WHERE changed_at < $1", now.Add(-kept)); err != nil {
 			return fault(err)
 		}
 	}
-	if _, err := s.pool.Exec(ctx, "DELETE FROM {accounts}.audit WHERE session_id IS NOT NULL AND at < $1", now.Add(-sessionsAudited)); err != nil {
+	if _, err := s.exec(ctx, "DELETE FROM {accounts}.audit WHERE session_id IS NOT NULL AND at < $1", now.Add(-sessionsAudited)); err != nil {
 		return fault(err)
 	}
-	_, err := s.pool.Exec(ctx, `DELETE FROM {accounts}.unknown WHERE id IN (SELECT id FROM {accounts}.unknown ORDER BY changed_at DESC OFFSET $1)`, mostUnknown)
+	_, err := s.exec(ctx, `DELETE FROM {accounts}.unknown WHERE id IN (SELECT id FROM {accounts}.unknown ORDER BY changed_at DESC OFFSET $1)`, mostUnknown)
 	return fault(err)
 }
 
@@ -49,11 +49,11 @@ func (s *Store) Reseal(ctx context.Context, current string, reseal func(id, seed
 			continue
 		}
 		// If the factor has been replaced since, nothing is updated.
-		tag, err := s.pool.Exec(ctx, `UPDATE {accounts}.users SET state = jsonb_set(state, '{totp,seed}', to_jsonb($3::text)) WHERE id = $1 AND state#>>'{totp,seed}' = $2`, o.ID, o.Seed, next)
+		n, err := s.exec(ctx, `UPDATE {accounts}.users SET state = jsonb_set(state, '{totp,seed}', to_jsonb($3::text)) WHERE id = $1 AND state#>>'{totp,seed}' = $2`, o.ID, o.Seed, next)
 		if err != nil {
 			return replaced, fault(err)
 		}
-		replaced += int(tag.RowsAffected())
+		replaced += int(n)
 	}
 	return replaced, nil
 }

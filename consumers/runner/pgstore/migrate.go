@@ -23,9 +23,6 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// migrationLock is the key of the advisory lock that lets one process migrate at a time.
-const migrationLock = 0x6371727366 // "cqrsf"
-
 // Migrate creates or updates the tables of the sinks and of the read models, and the views that readers use. If
 // another process is migrating, Migrate waits for it. A projection's first version is active immediately. If the
 // active version's schema version is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
@@ -45,7 +42,7 @@ func Migrate(ctx context.Context, cfg Config, models ...postgres.ReadModel) erro
 }
 
 func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...postgres.ReadModel) error {
-	return migrating(ctx, cfg, func(conn *pgx.Conn) error {
+	return pgmigrate.Alone(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {
 		sub, err := fs.Sub(migrations, "migrations")
 		if err != nil {
 			return err
@@ -63,19 +60,6 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pos
 		}
 		return nil
 	})
-}
-
-// migrating runs f while no other process migrates.
-func migrating(ctx context.Context, cfg *pgxpool.Config, f func(*pgx.Conn) error) error {
-	conn, err := pgschema.Connect(ctx, cfg)
-	if err != nil {
-		return pgschema.Unreachable(cfg, err)
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // this releases the lock
-	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock($1)", int64(migrationLock)); err != nil {
-		return fmt.Errorf("wait for another process to finish migrating: %w", err)
-	}
-	return f(conn)
 }
 
 // migrateModel updates the tables and views of the active version, if it has this program's schema version. For a version that
@@ -105,30 +89,20 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 
 // prepare creates the tables of a requested version.
 func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m postgres.ReadModel, version int) error {
-	return migrating(ctx, cfg, func(conn *pgx.Conn) error {
+	return pgmigrate.Alone(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
-		tx, err := conn.Begin(ctx)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
 		var there bool
-		err = tx.QueryRow(ctx, s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`), m.Name(), version).Scan(&there)
+		err := lock.QueryRow(ctx, s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`), pgx.QueryExecModeSimpleProtocol, m.Name(), version).Scan(&there)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, m.Name())
 		}
 		if err != nil {
 			return err
 		}
-		inside, err := pgschema.Connect(ctx, cfg) // the schema must be seen before the transaction ends
-		if err != nil {
-			return pgschema.Unreachable(cfg, err)
-		}
-		defer func() { _ = inside.Close(context.WithoutCancel(ctx)) }()
-		if _, err = s.makeTables(ctx, inside, cfg, m, version); err != nil {
+		if _, err = s.makeTables(ctx, conn, cfg, m, version); err != nil {
 			return err
 		}
-		return s.unchanged(ctx, inside, m, version)
+		return s.unchanged(ctx, conn, m, version)
 	})
 }
 

@@ -1,10 +1,16 @@
 package pgstore_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync"
 	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -68,5 +74,27 @@ func TestServerThatIsNotThereIsNamed(t *testing.T) {
 	}
 	if _, err := pgstore.Open(t.Context(), pgstore.Config{URL: "postgres://user:secret@host:port/"}); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
 		t.Errorf("a bad URL: %v", err)
+	}
+}
+
+// A migration without a transaction finds its schema, and does not wait for the transaction that has the lock. Through a pooler, it is refused.
+func TestMigrationWithoutTransaction(t *testing.T) {
+	url, m := pgtest.URL(t), waiting
+	m.Migrations = fstest.MapFS{
+		"00001_create.sql": {Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text);")},
+		"00002_index.sql":  {Data: []byte("-- +goose NO TRANSACTION\n-- +goose Up\nCREATE INDEX CONCURRENTLY ON waiting (id);")},
+	}
+	pooled, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // as programs behind one have it
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{Own: pooled}, m.Model()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "through a pooler") {
+		t.Errorf("through a pooler: %v", err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, m.Model()), pgstore.Migrate(ctx, pgstore.Config{Own: pooled}, m.Model())); err != nil {
+		t.Error(err)
 	}
 }

@@ -66,7 +66,7 @@ func (s *Sink) share(ctx context.Context, steps []runner.Step, all *runner.Batch
 		return out
 	}
 	m, ok := s.model.(postgres.Queued)
-	if !ok {
+	if !ok || s.store.pooled { // its statements would have to be prepared
 		return nil
 	}
 	defer func() { _ = recover() }() // the result is then nil, and its own transaction reports the panic

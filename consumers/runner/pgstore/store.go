@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"sync"
 	"time"
 
@@ -33,6 +32,7 @@ type Config struct {
 type Store struct {
 	catalog
 	pool   pgschema.DB
+	pooled bool // see pgschema.Pooled
 	cfg    *pgxpool.Config
 	notify *notifier
 	shared shared
@@ -45,8 +45,9 @@ type Store struct {
 // catalog creates, finds and removes the schemas, views and records of versions of one system.
 type catalog struct{ pgschema.Names }
 
-// stuck is how long a transaction may be idle before the server ends it.
-const stuck = 20 * time.Second
+// impatient makes the server end a transaction that is idle for long. Without it, a process that hangs in one would block the new
+// owner of its partition.
+const impatient = "SET LOCAL idle_in_transaction_session_timeout = '20s'"
 
 // ReleaseIdle makes a pool close idle connections within about a minute, because all pods share the server's limited
 // number of them. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time, that remains
@@ -71,8 +72,6 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if params["application_name"] == "" {
 		params["application_name"] = "cqrsflow-projections"
 	}
-	// Without this, a process that hangs in a transaction would block the new owner of its partition.
-	params["idle_in_transaction_session_timeout"] = strconv.FormatInt(stuck.Milliseconds(), 10)
 	log := cfg.Logger
 	if log == nil {
 		log = slog.Default()
@@ -81,12 +80,13 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
-	if err := pool.Ping(ctx); err != nil {
+	pooled := false
+	if err := pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { pooled = pgschema.Pooled(c.Conn()); return nil }); err != nil {
 		pool.Close()
 		return nil, pgschema.Unreachable(pc, err)
 	}
 	names := pgschema.Names{Prefix: cfg.Prefix}
-	s := &Store{catalog: catalog{names}, pool: pgschema.DB{Pool: pool, Names: names}, cfg: pc.Copy(), log: log, notify: newNotifier(pc, log)}
+	s := &Store{catalog: catalog{names}, pool: pgschema.DB{Pool: pool, Names: names, Local: impatient}, pooled: pooled, cfg: pc.Copy(), log: log, notify: newNotifier(pc, log)}
 	s.shared.store, s.shared.turn = s, make(chan struct{}, 1)
 	return s, nil
 }

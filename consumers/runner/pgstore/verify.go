@@ -59,14 +59,12 @@ func (s *Store) Verify(ctx context.Context, p postgres.Projection, base runner.C
 		return out, err
 	}
 	// This transaction sees the rows as they are now until the end.
-	cfg := s.cfg.Copy()
-	cfg.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "0"
-	conn, err := pgschema.Connect(ctx, cfg)
+	conn, err := pgschema.Connect(ctx, s.cfg)
 	if err != nil {
-		return out, pgschema.Unreachable(cfg, err)
+		return out, pgschema.Unreachable(s.cfg, err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	now, err := conn.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly})
+	now, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL idle_in_transaction_session_timeout = 0"})
 	if err != nil {
 		return out, s.failed("verify "+out.Projection, err)
 	}

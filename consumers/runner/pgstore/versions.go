@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/pgfault"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
 )
 
 // Versions manages the versions of a read model. It is safe for concurrent use, also by several processes.
@@ -54,16 +54,10 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 	if !ok {
 		return nil
 	}
-	conn, err := pgschema.Connect(ctx, v.store.cfg)
-	if err != nil {
-		return pgschema.Unreachable(v.store.cfg, err)
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // this releases the lock
 	// Other processes that want to create them wait. Migrations have another lock, because this can take long.
-	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock(hashtext($1), $2)", v.store.Of(m.Name()), int32(-version)); err != nil {
-		return fmt.Errorf("wait for another process to create the indexes of %s: %w", m.Name(), err)
-	}
-	return v.store.index(ctx, conn, m, version)
+	return pgmigrate.Alone(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version), func(_ pgx.Tx, conn *pgx.Conn) error {
+		return v.store.index(ctx, conn, m, version)
+	})
 }
 
 type querier interface {

@@ -68,7 +68,7 @@ func (t *transactor) batch(ctx context.Context, fetches kgo.Fetches) error {
 	if err != nil {
 		return err
 	}
-	if err := t.s.Begin(); err != nil {
+	if err := t.gate.Begin(ctx, t.s); err != nil {
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
 	s := newStep()
@@ -213,7 +213,7 @@ func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
 	defer time.AfterFunc(transactionTimeout, func() {
 		why := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait", event.OriginOf(aggregate, stream, version), typ)
 		r.cfg.Logger.Error(why)
-		r.fail(why)
+		r.fail(errors.New(why))
 	}).Stop()
 	defer func() {
 		if why := recover(); why != nil {

@@ -66,7 +66,7 @@ func (t *transactor) reread(ctx context.Context, st *stand, due []pointer) (map[
 
 // revisit retries parked events in one transaction. lost is not nil if the log no longer has all of them.
 func (t *transactor) revisit(ctx context.Context, st *stand, due []pointer, recs map[int64]*kgo.Record, lost error) error {
-	if err := t.s.Begin(); err != nil {
+	if err := t.gate.Begin(ctx, t.s); err != nil {
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
 	s := newStep()
@@ -105,7 +105,7 @@ func (t *transactor) revisit(ctx context.Context, st *stand, due []pointer, recs
 		// Finish the transaction even if ctx ends. After the timeout, the broker aborts it.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transactionTimeout)
 		defer cancel()
-		f := txn.Fence{Session: t.s.Client(), Admin: t.admin, Group: t.r.group, TransactionalID: t.r.transactionalID()}
+		f := txn.Fence{Session: t.s.Client(), Admin: t.admin, Group: t.r.group, TransactionalID: t.r.transactionalID(), Late: &t.gate.Late}
 		if at, ok := t.s.Client().CommittedOffsets()[st.topic][st.partition]; ok {
 			err = f.Commit(ctx, st.topic, st.partition, at.Offset)
 		} else {

@@ -13,10 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -38,6 +41,8 @@ type Reactor struct {
 		sync.Mutex
 		status  Status
 		failing time.Time
+		// waits is set if the last error is that of a server.
+		waits bool
 	}
 	stands stands
 	// failed counts the parked commands for events of the assigned partitions.
@@ -111,6 +116,10 @@ func (r *Reactor) Run(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil {
 			break
 		}
+		if errors.Is(err, txn.ErrLate) {
+			r.cfg.Logger.Info("starting a new session", "why", err)
+			continue
+		}
 		if time.Since(started) > time.Minute {
 			attempt = 0
 		}
@@ -125,19 +134,20 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	r.fail(err.Error())
+	r.fail(err)
 	r.cfg.Logger.Log(ctx, topology.LevelOf(err), "the reactor failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
 }
 
 // fail records why the reactor does not work.
-func (r *Reactor) fail(why string) {
+func (r *Reactor) fail(why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.failing.IsZero() {
 		r.mu.failing = time.Now()
 	}
-	r.mu.status.Reason = why
+	_, unreadable := errors.AsType[*kgo.ErrDecompressTooLarge](why)
+	r.mu.status.Reason, r.mu.waits = why.Error(), !unreadable && (errors.Is(why, event.ErrUnavailable) || errors.Is(why, event.ErrOutcomeUnknown))
 }
 
 // prepare finds the targets' partition counts, and ensures that every partition has a valid committed offset, from
@@ -259,4 +269,11 @@ func (r *Reactor) Ready() (bool, string) {
 		return false, "the consumer group is not joined yet"
 	}
 	return true, ""
+}
+
+// Waiting reports whether all that can keep the reactor from being ready is Kafka.
+func (r *Reactor) Waiting() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.failing.IsZero() || r.mu.waits
 }

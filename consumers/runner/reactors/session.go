@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"cmp"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
@@ -48,7 +50,7 @@ func (r *Reactor) session(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t := transactor{r: r, admin: admin}
+	t := transactor{r: r, admin: admin, gate: &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }}}
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	s, err := kafkaclient.NewSession(append(append([]kgo.Opt{}, r.cfg.Client...),
@@ -63,7 +65,7 @@ func (r *Reactor) session(ctx context.Context) error {
 		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
 		kgo.KeepControlRecords(),      // so that the committed offset passes a transaction's marker and lag becomes 0
 		kgo.TransactionalID(r.transactionalID()),
-		kgo.WithHooks(&txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }}),
+		kgo.WithHooks(t.gate),
 		kgo.TransactionTimeout(transactionTimeout),
 		kgo.RecordDeliveryTimeout(transactionTimeout),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -103,7 +105,7 @@ func (r *Reactor) session(ctx context.Context) error {
 	}
 	t.s = s
 	for ctx.Err() == nil {
-		if err := t.once(ctx); err != nil {
+		if err := cmp.Or(t.once(ctx), t.gate.Check()); err != nil {
 			return err
 		}
 	}
@@ -177,6 +179,7 @@ type transactor struct {
 	r     *Reactor
 	s     *kgo.GroupTransactSession
 	admin *kgo.Client
+	gate  *txn.Gate
 	enc   record.Encoder
 	names record.Names
 	// member is its identity in the group. It is only used by the client's callbacks.

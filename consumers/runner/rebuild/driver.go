@@ -356,3 +356,12 @@ func (d *Driver) Ready() (bool, string) {
 	}
 	return r.Ready()
 }
+
+// Waiting is runner.Runner.Waiting for the active version, if this program can fill it.
+func (d *Driver) Waiting() bool {
+	d.mu.Lock()
+	active, _ := Of(d.mu.versions, Active)
+	known, r := d.mu.known, d.mu.running[active.Number]
+	d.mu.Unlock()
+	return !known || active.SchemaVersion == d.cfg.SchemaVersion && (r == nil || r.Waiting())
+}

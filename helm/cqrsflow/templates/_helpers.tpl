@@ -99,10 +99,15 @@ kafka:
   {{- if ne .mechanism "none" }}
   sasl:
     mechanism: {{ .mechanism }}
-    {{- if eq .mechanism "oauthbearer" }}
+    {{- if include "cqrsflow.tokenFile" . }}
     token_file: /etc/cqrsflow/kafka-sasl/{{ .tokenKey }}
     {{- else }}
     username: {{ .username | quote }}
+    {{- end }}
+    {{- range $key, $value := dict "token_url" .tokenURL "scopes" .scopes "extensions" .extensions }}
+    {{- with $value }}
+    {{ $key }}: {{ toJson . }}
+    {{- end }}
     {{- end }}
   {{- end }}
   {{- end }}
@@ -190,9 +195,14 @@ kafka:
 {{- mergeOverwrite $config (deepCopy .root.Values.config) (deepCopy .role.config) | toYaml -}}
 {{- end -}}
 
+{{/* Not empty if the login to Kafka is a token in a Secret. Called with kafka.sasl. */}}
+{{- define "cqrsflow.tokenFile" -}}
+{{- if and (eq .mechanism "oauthbearer") (not .tokenURL) }}true{{ end -}}
+{{- end -}}
+
 {{/* The environment of a container. Called with root, needs and kafka. */}}
 {{- define "cqrsflow.env" -}}
-{{- if and (has "kafka" .needs) (has .kafka.sasl.mechanism (list "plain" "scram-sha-256" "scram-sha-512")) }}
+{{- if and (has "kafka" .needs) (ne .kafka.sasl.mechanism "none") (not (include "cqrsflow.tokenFile" .kafka.sasl)) }}
 - name: CQRSFLOW_KAFKA_SASL_PASSWORD
   valueFrom:
     secretKeyRef: {name: {{ .kafka.sasl.existingSecret | quote }}, key: {{ .kafka.sasl.passwordKey | quote }}}
@@ -201,6 +211,11 @@ kafka:
 - name: CQRSFLOW_POSTGRES_URL
   valueFrom:
     secretKeyRef: {name: {{ .root.Values.postgres.existingSecret | quote }}, key: {{ .root.Values.postgres.urlKey | quote }}}
+{{- with .root.Values.postgres.directURLKey }}
+- name: CQRSFLOW_POSTGRES_DIRECT_URL
+  valueFrom:
+    secretKeyRef: {name: {{ $.root.Values.postgres.existingSecret | quote }}, key: {{ . | quote }}}
+{{- end }}
 {{- if .root.Values.postgres.caSecret }}
 {{- /* libpq's variable for sslrootcert, which applies if the URL has none. */}}
 - {name: PGSSLROOTCERT, value: "/etc/cqrsflow/postgres-ca/{{ .root.Values.postgres.caKey }}"}
@@ -238,7 +253,7 @@ kafka:
 {{- if and .kafka.tls.enabled .kafka.tls.existingSecret }}
 - {name: kafka-tls, mountPath: /etc/cqrsflow/kafka-tls, readOnly: true}
 {{- end }}
-{{- if eq .kafka.sasl.mechanism "oauthbearer" }}
+{{- if include "cqrsflow.tokenFile" .kafka.sasl }}
 - {name: kafka-sasl, mountPath: /etc/cqrsflow/kafka-sasl, readOnly: true}
 {{- end }}
 {{- if and (has "postgres" .needs) .root.Values.postgres.caSecret }}
@@ -271,7 +286,7 @@ kafka:
 - name: kafka-tls
   secret: {secretName: {{ .tls.existingSecret | quote }}, defaultMode: 0440}
 {{- end }}
-{{- if eq .sasl.mechanism "oauthbearer" }}
+{{- if include "cqrsflow.tokenFile" .sasl }}
 - name: kafka-sasl
   secret: {secretName: {{ .sasl.existingSecret | quote }}, defaultMode: 0440}
 {{- end }}
@@ -358,6 +373,9 @@ securityContext:
   {{- with $policy.kafkaTo }}
   to: {{- toYaml . | nindent 4 }}
   {{- end }}
+{{- with .Values.kafka.sasl.tokenURL }}
+- ports: [{protocol: TCP, port: {{ regexFind ":[0-9]+$" (urlParse .).host | trimPrefix ":" | default (ternary "443" "80" (hasPrefix "https:" .)) }}}]
+{{- end }}
 {{- with $policy.extraEgress }}
 {{ toYaml . }}
 {{- end }}

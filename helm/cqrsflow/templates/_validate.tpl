@@ -27,11 +27,14 @@
 {{- end -}}
 {{- end -}}
 {{- with .kafka.sasl -}}
+{{- if and .tokenURL (ne .mechanism "oauthbearer") -}}
+{{- fail "kafka.sasl.tokenURL is set: set kafka.sasl.mechanism=oauthbearer" -}}
+{{- end -}}
 {{- if ne .mechanism "none" -}}
 {{- if not .existingSecret -}}
-{{- fail (printf "kafka.sasl.mechanism is %s, so %s.sasl.existingSecret must name a Secret with the key %s" .mechanism $at (ternary .tokenKey .passwordKey (eq .mechanism "oauthbearer"))) -}}
+{{- fail (printf "kafka.sasl.mechanism is %s, so %s.sasl.existingSecret must name a Secret with the key %s" .mechanism $at (ternary .tokenKey .passwordKey (eq (include "cqrsflow.tokenFile" .) "true"))) -}}
 {{- end -}}
-{{- if and (ne .mechanism "oauthbearer") (not .username) -}}
+{{- if and (not (include "cqrsflow.tokenFile" .)) (not .username) -}}
 {{- fail (printf "kafka.sasl.mechanism is %s: set %s.sasl.username" .mechanism $at) -}}
 {{- end -}}
 {{- end -}}

@@ -131,7 +131,7 @@ spec:
         {{- end }}
     {{- end }}
     {{- if $postgres }}
-    - ports: [{protocol: TCP, port: {{ int $.Values.postgres.port }}}]
+    - ports: [{protocol: TCP, port: {{ int $.Values.postgres.port }}}{{ if $.Values.postgres.directURLKey }}, {protocol: TCP, port: {{ int $.Values.postgres.directPort }}}{{ end }}]
       {{- with $policy.postgresTo }}
       to: {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -14,17 +14,29 @@ import (
 
 const kafkaName = "Kafka"
 
-// KafkaServer is a single broker that is also the controller. It does not create topics automatically.
+// KafkaServer is a broker that is also a controller. It does not create topics automatically.
 type KafkaServer struct {
 	*Server
 	Brokers []string // addresses for clients, host:port
+	// All are the brokers in the order of their addresses and node IDs, from 1 on. Only ThreeBrokers has more than one.
+	All []*Server
 }
 
 // Kafka returns a broker for the test.
 func Kafka(t testing.TB, opts ...Option) *KafkaServer {
 	t.Helper()
-	s := obtain(t, kafkaSpec(), opts)
-	return &KafkaServer{Server: s, Brokers: []string{s.hostPort}}
+	sp := kafkaSpec()
+	if len(opts) == 0 {
+		for _, opt := range platformOptions() {
+			opt(sp)
+		}
+	}
+	s := obtain(t, sp, opts)
+	k := &KafkaServer{Server: s, All: append([]*Server{s}, s.peers...)}
+	for _, b := range k.All {
+		k.Brokers = append(k.Brokers, b.hostPort)
+	}
+	return k
 }
 
 func kafkaSpec() *spec {
@@ -54,13 +66,13 @@ func kafkaSpec() *spec {
 		advertise: func(env map[string]string, hostPort string) {
 			env["KAFKA_ADVERTISED_LISTENERS"] = "CLIENT://" + hostPort + ",BROKER://localhost:9094"
 		},
-		ready: kafkaReady,
+		ready: KafkaReady,
 	}
 }
 
-// kafkaReady asks for the coordinators of a group and of a transactional ID. The broker has them once the internal
+// KafkaReady asks for the coordinators of a group and of a transactional ID. The broker has them once the internal
 // topics exist and have leaders; it answers metadata requests long before that.
-func kafkaReady(ctx context.Context, hostPort string) error {
+func KafkaReady(ctx context.Context, hostPort string) error {
 	cl, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
 	if err != nil {
 		return err
@@ -75,7 +87,7 @@ func kafkaReady(ctx context.Context, hostPort string) error {
 	if len(meta.Brokers) == 0 {
 		return errors.New("the broker has not registered yet")
 	}
-	for kind, key := range []string{"ready-group", "ready-transaction"} {
+	for kind, key := range []string{Permitted + "-group", Permitted + "-transaction"} {
 		find := kmsg.NewPtrFindCoordinatorRequest()
 		find.CoordinatorType, find.CoordinatorKey, find.CoordinatorKeys = int8(kind), key, []string{key}
 		// Ask the broker directly, because the client would answer from its cache, and retry for a long time.

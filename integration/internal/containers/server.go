@@ -19,6 +19,8 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 
+	"sync"
+
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
@@ -44,6 +46,11 @@ type spec struct {
 	advertise func(env map[string]string, hostPort string)
 	// ready returns nil if the server answers.
 	ready func(ctx context.Context, hostPort string) error
+	// prepare, if not nil, runs once, when the server is ready.
+	prepare func(ctx context.Context, hostPort string) error
+	// peers are the other servers of its cluster. alias is the name by which they reach it.
+	peers []*spec
+	alias string
 }
 
 // Server is a running container. Its methods make the server fail, so tests that share it with others must not call
@@ -53,6 +60,7 @@ type Server struct {
 	hostPort string
 	id       string
 	docker   *testcontainers.DockerClient
+	peers    []*Server
 }
 
 // Pause freezes all processes of the server. Connections stay open, but nothing answers.
@@ -87,11 +95,17 @@ func (s *Server) Kill(ctx context.Context) error {
 	}
 }
 
-// Restart stops the server cleanly if it runs, starts it with the same files and address, and returns when it is ready.
-func (s *Server) Restart(ctx context.Context) error {
+// Stop stops the server cleanly if it runs.
+func (s *Server) Stop(ctx context.Context) error {
 	patience := 30 // seconds until it is killed
-	if _, err := s.docker.ContainerStop(ctx, s.id, client.ContainerStopOptions{Timeout: &patience}); err != nil {
-		return s.failed("stop", err)
+	_, err := s.docker.ContainerStop(ctx, s.id, client.ContainerStopOptions{Timeout: &patience})
+	return s.failed("stop", err)
+}
+
+// Restart stops the server, starts it with the same files and address, and returns when it is ready.
+func (s *Server) Restart(ctx context.Context) error {
+	if err := s.Stop(ctx); err != nil {
+		return err
 	}
 	if _, err := s.docker.ContainerStart(ctx, s.id, client.ContainerStartOptions{}); err != nil {
 		return s.failed("start", err)
@@ -153,8 +167,27 @@ func (s *Server) awaitReady(ctx context.Context) error {
 	}
 }
 
-// run starts a server for the named test. If it fails, it leaves no container.
+// run starts a server and its peers for the named test. If it fails, it leaves no container.
 func run(ctx context.Context, sp *spec, test string) (*Server, error) {
+	all := append([]*spec{sp}, sp.peers...)
+	servers, errs := make([]*Server, len(all)), make([]error, len(all))
+	var starting sync.WaitGroup // none is ready without the others
+	for i := range all {
+		starting.Go(func() { servers[i], errs[i] = runOne(ctx, all[i], test) })
+	}
+	starting.Wait()
+	err := errors.Join(errs...)
+	if err == nil && sp.prepare != nil {
+		err = sp.prepare(ctx, servers[0].hostPort)
+	}
+	if err != nil {
+		return nil, errors.Join(err, (&Server{peers: servers}).remove())
+	}
+	servers[0].peers = servers[1:]
+	return servers[0], nil
+}
+
+func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 	cli, err := connect()
 	if err != nil {
 		return nil, err
@@ -192,7 +225,14 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 		files[i] = testcontainers.ContainerFile{Reader: bytes.NewReader(f.content), ContainerFilePath: f.path, FileMode: 0o644}
 	}
 	inside := fmt.Sprintf("%d/tcp", sp.port)
-	c, err := testcontainers.Run(ctx, sp.imageName(),
+	join := testcontainers.CustomizeRequestOption(func(r *testcontainers.GenericContainerRequest) error {
+		if sp.alias == "" {
+			return nil
+		}
+		r.Networks, r.NetworkAliases = []string{clusters}, map[string][]string{clusters: {sp.alias}}
+		return ensureNetwork(ctx, cli)
+	})
+	c, err := testcontainers.Run(ctx, sp.imageName(), join,
 		testcontainers.WithEnv(env),
 		testcontainers.WithLabels(labels(test)),
 		testcontainers.WithCmd(sp.cmd...),
@@ -215,15 +255,36 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 	return s, nil
 }
 
-// remove kills the container and deletes it and its files.
-func (s *Server) remove() error {
-	if s.id == "" {
+// clusters is the network of all servers that have peers. It stays, so that no test has to clean it up after a crash.
+const clusters = "cqrsflow-tests"
+
+var networking sync.Mutex
+
+func ensureNetwork(ctx context.Context, cli *testcontainers.DockerClient) error {
+	networking.Lock()
+	defer networking.Unlock()
+	if _, err := cli.NetworkInspect(ctx, clusters, client.NetworkInspectOptions{}); err == nil {
 		return nil
+	}
+	_, err := cli.NetworkCreate(ctx, clusters, client.NetworkCreateOptions{})
+	return err
+}
+
+// remove kills the container and those of its peers, and deletes them and their files.
+func (s *Server) remove() (err error) {
+	if s == nil {
+		return nil
+	}
+	for _, p := range s.peers {
+		err = errors.Join(err, p.remove())
+	}
+	if s.id == "" {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_, err := s.docker.ContainerRemove(ctx, s.id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
-	return s.failed("remove", err)
+	_, removing := s.docker.ContainerRemove(ctx, s.id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+	return errors.Join(err, s.failed("remove", removing))
 }
 
 func (sp *spec) imageName() string {

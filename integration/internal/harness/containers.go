@@ -3,6 +3,8 @@ package harness
 import (
 	"testing"
 
+	"strings"
+
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 )
 
@@ -12,7 +14,8 @@ func OnContainers(t testing.TB, settings ...string) *System {
 	t.Helper()
 	containers.Require(t)
 	return NewSystem(t, Servers{
-		Brokers:       containers.Kafka(t).Brokers[0],
+		Brokers:       strings.Join(containers.Kafka(t).Brokers, ","),
+		Pooled:        containers.Platform("pgbouncer"),
 		Postgres:      containers.Postgres(t).URL,
 		Elasticsearch: containers.Elasticsearch(t).URL,
 	}, settings...)

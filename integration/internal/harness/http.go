@@ -75,7 +75,7 @@ func readyAt(ctx context.Context, ops string) error {
 	if err != nil {
 		return err
 	}
-	if a.Status != http.StatusOK {
+	if a.Status != http.StatusOK || strings.Contains(string(a.Body), `"waiting":true`) {
 		return fmt.Errorf("not ready: %s", a.Body)
 	}
 	return nil

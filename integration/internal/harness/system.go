@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 )
 
 // Servers are the real servers that a System runs on. Without PostgreSQL and Elasticsearch, it has only commands.
@@ -17,6 +19,8 @@ type Servers struct {
 	Brokers       string
 	Postgres      string
 	Elasticsearch string
+	// Pooled makes the roles use PostgreSQL through PgBouncer, as a user who may only create schemas.
+	Pooled bool
 }
 
 // System is cqrsflow on real servers, with its own topics, database and indexes. Its roles run as separate processes.
@@ -36,47 +40,59 @@ const Partitions = 4
 // NewSystem creates the database and the topics. Serve then starts roles, to which the settings apply.
 func NewSystem(t testing.TB, servers Servers, settings ...string) *System {
 	t.Helper()
-	name := fmt.Sprintf("t%08x", rand.Uint32())
+	s := Unapplied(t, fmt.Sprintf(containers.Permitted+"%08x", rand.Uint32()), servers, settings...)
+	s.Must(t, "topology", "apply")
+	return s
+}
+
+// Unapplied is NewSystem with a prefix, and without topics.
+func Unapplied(t testing.TB, name string, servers Servers, settings ...string) *System {
+	t.Helper()
 	s := &System{Servers: servers, http: FreeAddr(t), dir: t.TempDir()}
 	s.Target = Target{API: "http://" + s.http, Brokers: servers.Brokers, Prefix: name}
 	s.settings = []string{"CQRSFLOW_PREFIX=" + name, "CQRSFLOW_KAFKA_BROKERS=" + servers.Brokers, "CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_MODE=off"}
 	if servers.Postgres != "" {
 		s.Postgres = Database(t, servers.Postgres, name)
-		s.settings = append(s.settings, "CQRSFLOW_POSTGRES_URL="+s.Postgres)
+		url := s.Postgres
+		if servers.Pooled {
+			url = PgBouncer(t, Guest(t, url, "CREATE"))
+		}
+		s.settings = append(s.settings, "CQRSFLOW_POSTGRES_URL="+url)
 	}
 	if servers.Elasticsearch != "" {
 		s.settings = append(s.settings, "CQRSFLOW_ELASTICSEARCH_URL="+servers.Elasticsearch)
 	}
 	s.settings = append(s.settings, settings...)
-	s.Settings = append([]string{"CQRSFLOW_SERVER=" + s.API, "CQRSFLOW_REPLICATION=1", fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", Partitions)}, s.settings...)
-	s.Must(t, "topology", "apply")
+	s.Settings = append([]string{"CQRSFLOW_SERVER=" + s.API, fmt.Sprint("CQRSFLOW_REPLICATION=", len(s.Seeds())), fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", Partitions)}, s.settings...)
 	return s
 }
 
 // Database creates an empty database on the server of the URL, and removes it when the test ends. It returns its URL.
 func Database(t testing.TB, base, name string) string {
 	t.Helper()
-	exec := func(sql string) {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		c, err := pgx.Connect(ctx, base)
-		if err == nil {
-			defer func() { _ = c.Close(ctx) }()
-			_, err = c.Exec(ctx, sql)
-		}
-		if err != nil {
-			t.Errorf("%s: %v", sql, err)
-		}
-	}
-	exec("CREATE DATABASE " + name)
-	t.Cleanup(func() { exec("DROP DATABASE " + name + " WITH (FORCE)") })
+	Exec(t, base, "CREATE DATABASE "+name)
+	t.Cleanup(func() { Exec(t, base, "DROP DATABASE "+name+" WITH (FORCE)") })
 	u, err := url.Parse(base)
 	if err != nil {
 		t.Fatal(err)
 	}
 	u.Path = "/" + name
 	return u.String()
+}
+
+// Exec runs statements in the database of a URL.
+func Exec(t testing.TB, url, sql string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	c, err := pgx.Connect(ctx, url)
+	if err == nil {
+		defer func() { _ = c.Close(ctx) }()
+		_, err = c.Exec(ctx, sql)
+	}
+	if err != nil {
+		t.Errorf("%s: %v", sql, err)
+	}
 }
 
 // Role is a process that serves one or more roles. It keeps its addresses and its data across restarts.

@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"strings"
+
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
@@ -20,7 +22,7 @@ type Target struct {
 	// API is the base URL of the HTTP API, Ops that of the operations port of a process that uses all stores.
 	API string
 	Ops string
-	// Brokers is Kafka's address, Prefix the prefix of the topics, Postgres the connection URL.
+	// Brokers are Kafka's addresses, with commas, Prefix the prefix of the topics, Postgres the connection URL.
 	Brokers  string
 	Prefix   string
 	Postgres string
@@ -66,10 +68,13 @@ func (g Target) Must(t testing.TB, args ...string) Result {
 	return r
 }
 
+// Seeds returns the addresses of the brokers.
+func (g Target) Seeds() []string { return strings.Split(g.Brokers, ",") }
+
 // Kafka returns a plain Kafka client.
 func (g Target) Kafka(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	cl, err := kafkaclient.New(append([]kgo.Opt{kgo.SeedBrokers(g.Brokers), kgo.DisableClientMetrics()}, opts...)...)
+	cl, err := kafkaclient.New(append([]kgo.Opt{kgo.SeedBrokers(g.Seeds()...), kgo.DisableClientMetrics()}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,7 +85,7 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 			targets[topic], topics = target{a, into}, append(topics, topic)
 		}
 	}
-	cl, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(g.Brokers), kgo.DisableClientMetrics()}, kgo.ConsumeTopics(topics...),
+	cl, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(g.Seeds()...), kgo.DisableClientMetrics()}, kgo.ConsumeTopics(topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))
 	if err != nil {
 		return nil, err

@@ -10,10 +10,20 @@ import (
 )
 
 // Register adds a part to /readyz and to the metric cqrsflow_ready. It replaces a part with the same name.
-func (s *Server) Register(name string, check Check) {
+func (s *Server) Register(name string, check Check) { s.RegisterDependent(name, check, nil) }
+
+// RegisterDependent is Register for a part that depends on servers. waiting reports whether it only waits for them, or catches up. Once the process has
+// been ready, it stays so meanwhile: all processes wait at the same time, and a Service without any could not even answer queries.
+func (s *Server) RegisterDependent(name string, check Check, waiting func() bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.checks[name] = check
+	s.mu.checks[name] = probe{check, waiting}
+}
+
+// probe is what has been registered for a part. waiting may be nil.
+type probe struct {
+	check   Check
+	waiting func() bool
 }
 
 // Started marks the end of the start, when every part has been registered. Until then, the process is not ready.
@@ -28,6 +38,8 @@ type Part struct {
 	Name   string `json:"name"`
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason,omitempty"`
+	// Waiting is set if the part is not ready, but the process is all the same.
+	Waiting bool `json:"waiting,omitempty"`
 }
 
 // Readiness is the body of /readyz.
@@ -50,9 +62,14 @@ func (s *Server) Readiness() Readiness {
 		out.Parts = append(out.Parts, start)
 	}
 	for _, name := range slices.Sorted(maps.Keys(checks)) {
-		ok, reason := checks[name]()
-		out.Ready = out.Ready && ok
-		out.Parts = append(out.Parts, Part{Name: name, Ready: ok, Reason: reason})
+		p, part := checks[name], Part{Name: name}
+		part.Ready, part.Reason = p.check()
+		part.Waiting = !part.Ready && s.wasReady.Load() && p.waiting != nil && p.waiting()
+		out.Ready = out.Ready && (part.Ready || part.Waiting)
+		out.Parts = append(out.Parts, part)
+	}
+	if out.Ready {
+		s.wasReady.Store(true)
 	}
 	return out
 }

@@ -44,12 +44,13 @@ type Server struct {
 	registry *prometheus.Registry
 	mux      *http.ServeMux
 	started  atomic.Bool
+	wasReady atomic.Bool
 	// waiting is what the start is waiting for.
 	waiting atomic.Pointer[string]
 
 	mu struct {
 		sync.RWMutex
-		checks map[string]Check
+		checks map[string]probe
 	}
 }
 
@@ -63,7 +64,7 @@ func New(cfg Config) *Server {
 		cfg.Registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	}
 	s := &Server{cfg: cfg, registry: cfg.Registry, mux: http.NewServeMux()}
-	s.mu.checks = map[string]Check{}
+	s.mu.checks = map[string]probe{}
 	cfg.Registry.MustRegister(readiness{s})
 	s.mux.Handle("GET /metrics", promhttp.HandlerFor(cfg.Registry, promhttp.HandlerOpts{Registry: cfg.Registry}))
 	s.mux.HandleFunc("GET /nonce", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, cfg.Nonce) })

@@ -64,6 +64,20 @@ func TestHealth(t *testing.T) {
 	expect("/livez", 200, Readiness{})
 }
 
+// A part that waits for a server keeps a process from becoming ready, but not from staying so. A fault of its own does.
+func TestDependentPart(t *testing.T) {
+	s := New(Config{})
+	ready, waiting := false, true
+	s.RegisterDependent("command", func() (bool, string) { return ready, "" }, func() bool { return waiting })
+	s.Started()
+	for i, step := range []struct{ ready, waiting, want bool }{{false, true, false}, {true, true, true}, {false, true, true}, {false, false, false}, {false, true, true}} {
+		ready, waiting = step.ready, step.waiting
+		if r := s.Readiness(); r.Ready != step.want || r.Parts[0].Ready != ready || r.Parts[0].Waiting != (step.want && !ready) {
+			t.Errorf("step %d: %+v", i, r)
+		}
+	}
+}
+
 func TestMetricsAndProfiles(t *testing.T) {
 	s := New(Config{})
 	s.Register("command", func() (bool, string) { return false, "no" })

@@ -130,7 +130,7 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 	topics := topology.New(cl, topology.Config{Prefix: b.prefix, Partitions: 8, Replication: c.Replication}, program.Names())
 	plan, err := topics.Plan(ctx)
 	if err == nil {
-		err = topics.Apply(ctx, plan)
+		err = topics.Apply(ctx, &plan)
 	}
 	if err != nil {
 		return nil, stop, err

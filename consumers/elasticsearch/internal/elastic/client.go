@@ -13,7 +13,6 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/elastic/elastic-transport-go/v8/elastictransport"
@@ -82,8 +81,6 @@ type Client struct {
 	es     *elastictransport.Client
 	server string
 	pool   *http.Transport
-	// genuine is set once a response had Elasticsearch's product header. Some versions omit it from some responses.
-	genuine *atomic.Bool
 }
 
 // Connect returns a client. It does not contact the server yet. Errors wrap
@@ -130,7 +127,7 @@ func Connect(cfg Config) (*Client, error) {
 	for i, u := range cfg.URLs {
 		servers[i] = redact(u)
 	}
-	return &Client{cfg: cfg, es: es, server: strings.Join(servers, ", "), pool: pool, genuine: new(atomic.Bool)}, nil
+	return &Client{cfg: cfg, es: es, server: strings.Join(servers, ", "), pool: pool}, nil
 }
 
 // Close closes idle connections.
@@ -164,15 +161,11 @@ func (c *Client) Do(ctx context.Context, request esapi.Request, out any) error {
 	if res.StatusCode >= 300 {
 		return c.refused(res.StatusCode, answer)
 	}
-	if !c.genuine.Load() && res.Header.Get("X-Elastic-Product") != "Elasticsearch" {
-		return fmt.Errorf("%w: the server at %s is not Elasticsearch, or is older than 7.14 (set %s to use another)", event.ErrUnavailable, c.server, Setting)
-	}
-	c.genuine.Store(true)
 	if out == nil {
-		return nil
+		out = &struct{}{}
 	}
 	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("%w: Elasticsearch at %s: cannot decode the response to %T: %w", event.ErrUnavailable, c.server, request, err)
+		return fmt.Errorf("%w: the server at %s does not answer %T as Elasticsearch or OpenSearch would (set %s to use another): %w", event.ErrUnavailable, c.server, request, Setting, err)
 	}
 	return nil
 }
@@ -183,6 +176,8 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, errTimeout):
 		err = fmt.Errorf("%w within %v", errTimeout, c.cfg.Timeout)
+	case errors.Is(cause, context.DeadlineExceeded):
+		return fmt.Errorf("request to Elasticsearch at %s, which does not answer in time: %w", c.server, cause)
 	case cause != nil:
 		return fmt.Errorf("request to Elasticsearch: %w", cause)
 	}

@@ -73,7 +73,10 @@ func (c *Client) Create(ctx context.Context, name string, of *collection.Collect
 	if err != nil && !IsType(err, "resource_already_exists_exception") {
 		return "", fmt.Errorf("create search index %s: %w", name, err)
 	}
-	return c.UUID(ctx, name)
+	if uuid, err = c.UUID(ctx, name); err == nil && uuid == "" {
+		err = fmt.Errorf("%w: the server at %s does not have the search index %s that it has just created", event.ErrUnavailable, c.server, name)
+	}
+	return uuid, err
 }
 
 // writes returns the alias through which documents are written. A late request that needs an alias does not make

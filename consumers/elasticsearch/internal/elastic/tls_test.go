@@ -30,7 +30,6 @@ func TestRefusedLogin(t *testing.T) {
 // A node with a certificate of a private authority is trusted only if Config.CA has that authority.
 func TestCA(t *testing.T) {
 	node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("X-Elastic-Product", "Elasticsearch")
 		_, _ = w.Write([]byte("{}"))
 	}))
 	defer node.Close()

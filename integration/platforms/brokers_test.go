@@ -1,0 +1,141 @@
+package platforms_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+)
+
+// steady places 20 orders a second, whether or not earlier ones have been answered.
+type steady struct {
+	mu sync.Mutex
+	// waiting has the time at which each order without a response was sent.
+	waiting map[string]time.Time
+	placed  model.Shop
+	slowest time.Duration
+	slow    int
+}
+
+func (f *steady) run(ctx context.Context, t *testing.T, api string) {
+	var placing sync.WaitGroup
+	defer placing.Wait()
+	for n, tick := 0, time.Tick(time.Second/20); ctx.Err() == nil; n++ {
+		<-tick
+		id, began := fmt.Sprint("o-", n), time.Now()
+		f.mu.Lock()
+		f.waiting[id] = began
+		f.mu.Unlock()
+		placing.Go(func() {
+			const order = `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`
+			err := harness.Until(harness.Patience, func() error {
+				a, err := harness.Ask(t.Context(), http.MethodPost, api+"/v1/orders/"+id+"/place", order, "Idempotency-Key: "+id, "Prefer: wait=30")
+				if err == nil && a.Status != http.StatusOK {
+					err = fmt.Errorf("%s: %s", id, a)
+				}
+				return err
+			})
+			if err != nil {
+				t.Error(err)
+			}
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			delete(f.waiting, id)
+			f.placed[id], f.slowest = model.Order{Customer: "ada", Status: "placed", Version: 1, Units: 1, Cents: 100}, max(f.slowest, time.Since(began))
+			if time.Since(began) > time.Second {
+				f.slow++
+			}
+		})
+	}
+}
+
+// flows waits until that many more orders have been placed, and none has been waiting for a second.
+func (f *steady) flows(t *testing.T, orders int) {
+	t.Helper()
+	f.mu.Lock()
+	orders += len(f.placed) + len(f.waiting)
+	f.mu.Unlock()
+	harness.Eventually(t, harness.Patience, "orders flow", func() error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		for id, since := range f.waiting {
+			if time.Since(since) > time.Second {
+				return fmt.Errorf("%s has been waiting since %s", id, since.Format(time.TimeOnly))
+			}
+		}
+		if len(f.placed) < orders {
+			return fmt.Errorf("%d of %d", len(f.placed), orders)
+		}
+		return nil
+	})
+}
+
+// report returns the slowest response, and how many took more than a second, since the last call.
+func (f *steady) report() (slowest time.Duration, slow int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	slowest, slow, f.slowest, f.slow = f.slowest, f.slow, 0, 0
+	return slowest, slow
+}
+
+// Each of three brokers is killed, frozen and restarted, so that each fault hits every coordinator. Commands are decided again while the broker is
+// still away, no process stops being ready, and nothing is lost or repeated. The test logs the table in docs/operations.md.
+func TestBrokersFail(t *testing.T) {
+	harness.Long(t)
+	kafka := containers.Kafka(t, containers.ThreeBrokers())
+	s := harness.NewSystem(t, harness.Servers{Brokers: strings.Join(kafka.Brokers, ","), Postgres: containers.Postgres(t).URL})
+	roles := []*harness.Role{s.Serve(t, "command,react"), s.Serve(t, "project,api")}
+	for _, r := range roles {
+		r.AwaitReady(t)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	f := &steady{waiting: map[string]time.Time{}, placed: model.Shop{}}
+	running.Go(func() { f.run(ctx, t, s.API) })
+	running.Go(func() {
+		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
+			for _, r := range roles {
+				if a, err := harness.Ask(t.Context(), http.MethodGet, r.Ops+"/readyz", ""); err != nil || a.Status != http.StatusOK {
+					t.Errorf("not ready: %s, %v", a, err)
+					return
+				}
+			}
+		}
+	})
+	f.flows(t, 200) // until the brokers are warm
+	f.report()
+	f.flows(t, 400)
+	slowest, slow := f.report()
+	t.Logf("no fault: slowest response %.1f s, %d of 400 over a second", slowest.Seconds(), slow)
+	for _, fault := range faults.BrokerFaults {
+		for victim := range kafka.All {
+			var away time.Duration
+			began := time.Now()
+			election, err := fault.Apply(ctx, kafka, victim, func() { f.flows(t, 40); away, _ = f.report() })
+			if err != nil {
+				t.Fatal(err)
+			}
+			f.flows(t, 60)
+			back, _ := f.report()
+			t.Logf("%s: broker %d %s: new leaders after %.1f s, slowest response %.1f s; when it came back, %.1f s",
+				began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), away.Seconds(), back.Seconds())
+		}
+	}
+	stop()
+	running.Wait()
+	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error { return validate.Everything(t.Context(), s.Target, f.placed) })
+	if testing.Verbose() {
+		t.Log(roles[0].Stderr.String())
+	}
+}

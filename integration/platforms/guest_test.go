@@ -1,0 +1,110 @@
+package platforms_test
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// A team has no rights at first. It gets exactly those that `doctor` asks for, and topics that somebody else has created. Then everything works,
+// through PgBouncer, and nothing is left in its sessions.
+func TestGuest(t *testing.T) {
+	kafka := containers.Kafka(t, containers.Authorizer(true))
+	database := harness.Database(t, containers.Postgres(t).URL, "company")
+	direct := harness.Guest(t, database)
+	pooled := harness.PgBouncer(t, direct)
+	s := harness.Unapplied(t, "shop", harness.Servers{Brokers: kafka.Brokers[0]}, "CQRSFLOW_POSTGRES_URL="+pooled)
+	s.Postgres = database
+	admin := kadm.NewClient(s.Kafka(t))
+	doctor := func(code int, says ...string) (out string) {
+		t.Helper()
+		harness.Eventually(t, harness.Patience, "the doctor says "+strings.Join(says, "; "), func() error { // ACLs take a moment
+			r := s.CLI(t, "doctor", "--roles", strings.Join(harness.AllRoles, ","))
+			if out = r.Stdout; r.Code != code || slices.ContainsFunc(says, func(text string) bool { return !strings.Contains(out, text) }) {
+				return errors.New(r.String())
+			}
+			return nil
+		})
+		return out
+	}
+	allow := func(b *kadm.ACLBuilder, prefixed bool) *kadm.ACLBuilder {
+		t.Helper()
+		b.Allow("User:ANONYMOUS").AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral)
+		if prefixed {
+			b.ResourcePatternType(kadm.ACLPatternPrefixed)
+		}
+		if made, err := admin.CreateACLs(t.Context(), b); err != nil || made[0].Err != nil {
+			t.Fatal(made, err)
+		}
+		return b
+	}
+	revoke := func(b *kadm.ACLBuilder) {
+		t.Helper()
+		if gone, err := admin.DeleteACLs(t.Context(), b); err != nil || len(gone[0].Deleted) == 0 {
+			t.Fatal(gone, err)
+		}
+	}
+
+	if r := s.CLI(t, "topology", "verify"); r.Code == 0 || !strings.Contains(r.Stderr, "cqrsflow doctor") {
+		t.Errorf("without rights: %s", r)
+	}
+	asks := doctor(1, "Kafka: NOT ok", "PostgreSQL: NOT ok", "--transactional-id shop.")
+	for _, m := range regexp.MustCompile(`--allow-principal 'User:ANONYMOUS' --operation (\w+) --(\S+) (\S+) --resource-pattern-type prefixed`).FindAllStringSubmatch(asks, -1) {
+		op, err := kmsg.ParseACLOperation(m[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := kadm.NewACLs().Operations(op)
+		allow(map[string]func(...string) *kadm.ACLBuilder{"topic": b.Topics, "group": b.Groups, "transactional-id": b.TransactionalIDs}[m[2]](m[3]), true)
+	}
+	harness.Exec(t, database, regexp.MustCompile(`GRANT .*;`).FindString(asks))
+	doctor(1, "20 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
+
+	// The platform team sets what it must, and leaves the rest to its defaults.
+	creates := allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)
+	for _, aggregate := range []string{"user", "experiment", "order", "customer"} {
+		topics := topology.TopicsOf("shop", aggregate)
+		for topic, settings := range map[string]map[string]*string{topics.Commands: {"message.timestamp.type": new("LogAppendTime")}, topics.Events: {"retention.ms": new("-1")},
+			topics.Outcomes: nil, topics.Snapshots: {"cleanup.policy": new("compact")}, topics.Parked: {"cleanup.policy": new("compact")}} {
+			harness.Eventually(t, harness.Patience, "the topic is created", func() error {
+				_, err := admin.CreateTopic(t.Context(), harness.Partitions, 1, settings, topic)
+				return err
+			})
+		}
+	}
+	revoke(creates)
+	revoke(kadm.NewACLs().Clusters().Allow("User:ANONYMOUS").AllowHosts("*").Operations(kadm.OpAlter).ResourcePatternType(kadm.ACLPatternLiteral))
+	doctor(1, "never been recorded")
+	if r := s.Must(t, "topology", "apply"); !strings.Contains(r.Stdout, "note: retention.ms of topic shop.order.outcomes stays 604800000") || strings.Contains(r.Stdout, "change topic") {
+		t.Errorf("topology apply: %s", r)
+	}
+	doctor(0, "Kafka: ok", "hanging transactions is off")
+	if r := s.CLI(t, "doctor", "--roles", "api", "--postgres-direct-url-file", harness.File(t, pooled)); r.Code != 1 || !strings.Contains(r.Stdout, "a pooler, too") {
+		t.Errorf("with a direct URL that is none: %s", r)
+	}
+
+	all := s.Serve(t, strings.Join(harness.AllRoles, ","))
+	all.AwaitReady(t)
+	shop(t, s, 20)
+	s.Must(t, "smoke")
+	s.Must(t, "projection", "rebuild", "orders")
+	s.Must(t, "projection", "verify")
+	s.Must(t, "doctor", "--roles", "api", "--postgres-direct-url-file", harness.File(t, direct))
+	all.Stop(t)
+	if log := all.Stderr.String(); strings.Count(log, "hanging transaction") != 1 || strings.Contains(log, "AUTHORIZATION") {
+		t.Errorf("the log:\n%s", log)
+	}
+	for range 25 { // more than the pooler has sessions
+		harness.Exec(t, pooled, `DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM pg_prepared_statements UNION ALL SELECT FROM pg_listening_channels() UNION ALL SELECT FROM pg_locks WHERE locktype = 'advisory'
+			UNION ALL SELECT FROM pg_class WHERE relnamespace = 'public'::regnamespace) AND current_setting('search_path') = '"$user", public'; END $$`)
+	}
+}

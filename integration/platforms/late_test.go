@@ -1,0 +1,82 @@
+package platforms_test
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+)
+
+// With transactions of version 1, a request of a processor or a reactor gets no response, and arrives at every later moment at which it could do harm
+// (KAFKA-17754). Nothing is lost or repeated. Without CQRSFLOW_FULL, only the requests that end a transaction are tried.
+func TestLateRequests(t *testing.T) {
+	t.Run("3.9", func(t *testing.T) { lateRequests(t, containers.Kafka3()) })
+	t.Run("4 after an upgrade", func(t *testing.T) {
+		harness.Long(t)
+		lateRequests(t, containers.Upgraded())
+	})
+}
+
+func lateRequests(t *testing.T, version containers.Option) {
+	proxy := faults.NewProxy(t)
+	kafka := containers.Kafka(t, version, containers.Advertise(proxy.Addr()), containers.Ready(func(ctx context.Context, hostPort string) error {
+		proxy.Forward(hostPort)
+		return containers.KafkaReady(ctx, hostPort)
+	}))
+	s := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0], Postgres: containers.Postgres(t).URL})
+	all := s.Serve(t, strings.Join(harness.AllRoles, ","))
+	all.AwaitReady(t)
+
+	late := []faults.Late{{Key: kmsg.EndTxn, Aborts: true}, {Key: kmsg.EndTxn}}
+	if os.Getenv("CQRSFLOW_FULL") != "" {
+		for _, key := range []kmsg.Key{kmsg.AddPartitionsToTxn, kmsg.Produce, kmsg.AddOffsetsToTxn, kmsg.TxnOffsetCommit} {
+			late = append(late, faults.Late{Key: key})
+		}
+		for _, l := range late {
+			l.Doubled = true
+			late = append(late, l)
+		}
+	}
+	stop := make(chan struct{})
+	go func() {
+		defer close(stop)
+		for _, l := range late {
+			for _, l.Of = range []string{".processor-", ".purchases."} {
+				select {
+				case <-proxy.Inject(l):
+				case <-time.After(harness.Patience):
+					t.Errorf("%+v was not injected", l)
+					return
+				case <-t.Context().Done():
+					return
+				}
+			}
+		}
+	}()
+	want, err := (&traffic.HTTP{API: s.API, Orders: 100_000, Stop: stop, Clients: 2, Name: "web", Patience: harness.Patience}).Run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error { return validate.Everything(t.Context(), s.Target, want) })
+	// Snapshots that are written without commands need a transaction that has polled nothing.
+	all.Stop(t)
+	log := all.Stderr.String()
+	idle := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0]}, "CQRSFLOW_PROCESSOR_ROUND_EVENTS=20")
+	idle.Fill(t, harness.Partitions, 400)
+	idle.Serve(t, "command")
+	snapshots, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	defer cancel()
+	if err := idle.AwaitSnapshots(snapshots, t, harness.Partitions, context.Cause); err != nil {
+		t.Error(err)
+	}
+	t.Logf("%d orders, %d late requests, %d new epochs", len(want), 2*len(late), strings.Count(log, "got no response"))
+}

@@ -1,0 +1,64 @@
+package pgschema
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// oldest is the oldest supported release, as in server_version_num.
+const oldest = 150000
+
+// Writable returns what keeps a connection's user from creating and changing the system's schemas, with the statement that an administrator has
+// to run. wanted are schemas that the system will need. It changes nothing. Errors of a failed check wrap event.ErrConfig.
+func (n Names) Writable(ctx context.Context, conn *pgx.Conn, wanted ...string) (problems []error) {
+	wrong := func(format string, args ...any) {
+		problems = append(problems, fmt.Errorf("%w: "+format, append([]any{event.ErrConfig}, args...)...))
+	}
+	var version int
+	var readOnly, creates bool
+	var database, user string
+	var owners []string
+	err := conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, current_setting('transaction_read_only')::bool,
+			has_database_privilege(current_database(), 'CREATE'), quote_ident(current_database()), quote_ident(current_user),
+			ARRAY(SELECT DISTINCT nspowner::regrole::text FROM pg_namespace WHERE starts_with(obj_description(oid, 'pg_namespace'), $1) AND NOT pg_has_role(nspowner, 'USAGE'))`,
+		n.Mark()).Scan(&version, &readOnly, &creates, &database, &user, &owners)
+	if err != nil {
+		return []error{fmt.Errorf("ask for the user's privileges: %w", err)}
+	}
+	if version < oldest {
+		wrong("this is PostgreSQL %d; at least %d is needed", version/10000, oldest/10000)
+	}
+	if readOnly {
+		wrong("the database %s is read-only, as on a standby: connect to the primary", database)
+	}
+	if !creates {
+		wrong("this user may not create schemas, of which each version of a read model has one; ask for:\nGRANT CREATE ON DATABASE %s TO %s;", database, user)
+	}
+	for _, owner := range owners {
+		wrong("the schemas %s belong to the user %s; use that one, or ask for:\nGRANT %s TO %s;", n.Of("*"), owner, owner, user)
+	}
+	for _, schema := range wanted {
+		if _, _, err := n.Note(ctx, conn, schema); err != nil {
+			problems = append(problems, err)
+		}
+	}
+	return problems
+}
+
+// Same returns an error unless two connections lead to the same database.
+func Same(ctx context.Context, a, b *pgx.Conn) error {
+	const which = `SELECT current_database() || ' since ' || extract(epoch FROM pg_postmaster_start_time())`
+	var first, second string
+	if err := errors.Join(a.QueryRow(ctx, which).Scan(&first), b.QueryRow(ctx, which).Scan(&second)); err != nil {
+		return err
+	}
+	if first != second {
+		return fmt.Errorf("%w: it leads to another database", event.ErrConfig)
+	}
+	return nil
+}

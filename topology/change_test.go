@@ -1,0 +1,89 @@
+package topology
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// provider returns the topics of a cluster whose policy refuses every request that names one of the settings.
+func provider(t *testing.T, forbids ...string) *Topology {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Close)
+	embedded.LimitByPartition(cluster)
+	cluster.ControlKey(kmsg.CreateTopics.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		req, resp := r.(*kmsg.CreateTopicsRequest), r.ResponseKind().(*kmsg.CreateTopicsResponse)
+		refused := false
+		for _, topic := range req.Topics {
+			refused = refused || slices.ContainsFunc(topic.Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool { return slices.Contains(forbids, c.Name) })
+			resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: kerr.PolicyViolation.Code, ErrorMessage: new("not here")})
+		}
+		return resp, nil, refused
+	})
+	cluster.ControlKey(kmsg.IncrementalAlterConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		of, resp := r.(*kmsg.IncrementalAlterConfigsRequest).Resources[0], r.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+		resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ResourceType: of.ResourceType, ResourceName: of.ResourceName, ErrorCode: kerr.PolicyViolation.Code}}
+		return resp, nil, slices.Contains(forbids, of.Configs[0].Name)
+	})
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	return New(client, single, []string{"order"})
+}
+
+func TestForbiddenSettings(t *testing.T) {
+	for setting, c := range map[string]struct {
+		problems []string // the topics
+		notes    int
+	}{
+		uncleanElect:   {},
+		minISR:         {},
+		retentionBytes: {}, // the default is right
+		timestampType:  {problems: []string{"cqrsflow.order.commands"}, notes: 4},
+		retentionMS:    {problems: []string{"cqrsflow.order.events"}, notes: 2},
+	} {
+		t.Run(setting, func(t *testing.T) {
+			top := provider(t, setting)
+			p := apply(t, top)
+			var problems []string
+			for _, f := range p.Problems {
+				if f.Level == Problem {
+					problems = append(problems, f.Topic)
+				}
+			}
+			if !slices.Equal(problems, c.problems) || len(p.Problems) != len(problems)+c.notes {
+				t.Errorf("%v", p.Problems)
+			}
+			if i := slices.IndexFunc(p.Changes, func(c Change) bool { return strings.Contains(c.String(), setting) }); i >= 0 {
+				t.Errorf("it claims to %s", p.Changes[i])
+			}
+			if _, err := top.Check(ctxOf(t)); (err != nil) != (len(c.problems) > 0) {
+				t.Errorf("a role's check: %v", err)
+			}
+		})
+	}
+}
+
+func TestTopicsThatCannotBeCreatedAtAll(t *testing.T) {
+	top := provider(t, cleanupPolicy)
+	p, err := top.Plan(ctxOf(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	contains(t, top.Creatable(ctxOf(t), "shop", p), event.ErrConfig, "POLICY_VIOLATION", "not here")
+}
