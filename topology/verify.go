@@ -122,7 +122,7 @@ func (c Config) verifyTopic(aggregate, name string, k kind, found observedTopic)
 	}
 	if c.Replication > 0 && found.replicas < int(c.Replication) {
 		add(Problem, "replicas", strconv.Itoa(int(c.Replication)), strconv.Itoa(found.replicas),
-			"topic %s has a partition with %d replicas; %d are configured (add replicas with kafka-reassign-partitions.sh)", name, found.replicas, c.Replication)
+			"topic %s has a partition with %d replicas; %d are configured (add replicas with kafka-reassign-partitions.sh, or correct CQRSFLOW_REPLICATION)", name, found.replicas, c.Replication)
 	}
 	if found.leaderless > 0 {
 		add(Problem, "leaders", "0", strconv.Itoa(found.leaderless), "%d partitions of topic %s have no leader, so they cannot be read or written", found.leaderless, name)

@@ -77,11 +77,7 @@ func (p *Process) queries() (api.Config, error) {
 		c.Own = append(c.Own, api.Own{Operation: q.Operation, Reads: q.Reads, Action: q.Action,
 			Handle: func(ctx context.Context, r *query.Request) (any, error) { return q.Run(ctx, pool, r) }})
 	}
-	direct, err := p.Settings.Postgres.Direct()
-	if err != nil {
-		return c, err
-	}
-	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: pool, Direct: direct, Logger: p.Log})
+	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: pool, Direct: p.Settings.Postgres.Direct(), Logger: p.Log})
 	if err == nil {
 		p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
 		c.ReadPostgres(pool, waiter)

@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
@@ -168,24 +166,12 @@ func (p *Process) diagnosePostgres(ctx context.Context, d *Diagnosis) {
 	}
 	switch {
 	case s.Postgres.DirectURL != "":
-		if err := diagnoseDirect(ctx, conn, s.Postgres.DirectURL); err != nil {
-			d.add(topology.Problem, s.Wrong("postgres.direct_url", err))
+		if direct, err := s.Postgres.Direct().Bypass(ctx, conn); d.add(topology.Problem, err) {
+			_ = direct.Close(ctx)
 		}
 	case pgschema.Pooled(conn) && p.Has(config.RoleAPI):
 		d.add(topology.Note, fmt.Errorf("the URL leads to a pooler, which works; with %s, callers who wait for a read model are answered sooner", s.Name("postgres.direct_url")))
 	}
-}
-
-func diagnoseDirect(ctx context.Context, pooled *pgx.Conn, url string) error {
-	direct, err := pgschema.Database{URL: url}.Connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = direct.Close(ctx) }()
-	if pgschema.Pooled(direct) {
-		return errors.New("it leads to a pooler, too")
-	}
-	return pgschema.Same(ctx, pooled, direct)
 }
 
 func (p *Process) diagnoseRegistry(ctx context.Context, d *Diagnosis) {

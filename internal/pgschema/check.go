@@ -50,15 +50,23 @@ func (n Names) Writable(ctx context.Context, conn *pgx.Conn, wanted ...string) (
 	return problems
 }
 
-// Same returns an error unless two connections lead to the same database.
-func Same(ctx context.Context, a, b *pgx.Conn) error {
+// Bypass opens a connection that leads to the same database as another one, but not through a pooler. If it would not, the error wraps
+// event.ErrConfig.
+func (d Database) Bypass(ctx context.Context, other Querier) (*pgx.Conn, error) {
+	conn, err := d.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
 	const which = `SELECT current_database() || ' since ' || extract(epoch FROM pg_postmaster_start_time())`
-	var first, second string
-	if err := errors.Join(a.QueryRow(ctx, which).Scan(&first), b.QueryRow(ctx, which).Scan(&second)); err != nil {
-		return err
+	var own, wanted string
+	switch err = errors.Join(conn.QueryRow(ctx, which).Scan(&own), other.QueryRow(ctx, which).Scan(&wanted)); {
+	case err != nil:
+	case Pooled(conn):
+		err = fmt.Errorf("%w: %s leads to a pooler, too", event.ErrConfig, d.variable())
+	case own != wanted:
+		err = fmt.Errorf("%w: %s leads to another database", event.ErrConfig, d.variable())
+	default:
+		return conn, nil
 	}
-	if first != second {
-		return fmt.Errorf("%w: it leads to another database", event.ErrConfig)
-	}
-	return nil
+	return nil, errors.Join(err, conn.Close(ctx))
 }

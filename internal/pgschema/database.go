@@ -11,6 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"cmp"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/pgfault"
 )
@@ -21,7 +23,11 @@ type Database struct {
 	URL string
 	// Own is a program's own configuration, which replaces the URL.
 	Own *pgxpool.Config
+	// Variable is where the URL comes from, for errors; CQRSFLOW_POSTGRES_URL by default.
+	Variable string
 }
+
+func (d Database) variable() string { return cmp.Or(d.Variable, "CQRSFLOW_POSTGRES_URL") }
 
 // Config returns a configuration that the caller may change. Errors wrap event.ErrConfig.
 func (d Database) Config() (*pgxpool.Config, error) {
@@ -32,7 +38,7 @@ func (d Database) Config() (*pgxpool.Config, error) {
 	}
 	cfg, err := pgxpool.ParseConfig(d.URL)
 	if err != nil { // pgx redacts the password
-		return nil, fmt.Errorf("%w: the URL of PostgreSQL (CQRSFLOW_POSTGRES_URL): %w", event.ErrConfig, err)
+		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %w", event.ErrConfig, d.variable(), err)
 	}
 	if !strings.Contains(d.URL, "pool_max_conns=") {
 		cfg.MaxConns = 16
@@ -68,15 +74,17 @@ func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
 	}
 	conn, err := Connect(ctx, cfg)
 	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgfault.Passing(refused.Code) { // without the attempts before it
-		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (CQRSFLOW_POSTGRES_URL): %w", event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, refused)
+		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (%s): %w", event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, d.variable(), refused)
 	} else if err != nil {
-		return nil, Unreachable(cfg, err)
+		return nil, d.unreachable(cfg, err)
 	}
 	return conn, nil
 }
 
 // Unreachable returns the error for a failed connection. It names the server, and wraps event.ErrUnavailable.
-func Unreachable(pool *pgxpool.Config, err error) error {
+func Unreachable(pool *pgxpool.Config, err error) error { return Database{}.unreachable(pool, err) }
+
+func (d Database) unreachable(pool *pgxpool.Config, err error) error {
 	c := pool.ConnConfig
-	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (CQRSFLOW_POSTGRES_URL): %w", event.ErrUnavailable, c.Host, c.Port, c.Database, err)
+	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (%s): %w", event.ErrUnavailable, c.Host, c.Port, c.Database, d.variable(), err)
 }

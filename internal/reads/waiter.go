@@ -14,8 +14,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
@@ -41,9 +39,9 @@ func (m Model) reads(aggregate string) bool {
 type WaiterConfig struct {
 	// Pool reads the checkpoints. Required. The Waiter opens one more connection, with the pool's settings.
 	Pool pgschema.DB
-	// Direct replaces the settings of that connection, where the pool's lead to a pooler. Without it, there are no notifications
+	// Direct, if it has a URL, replaces the settings of that connection, where the pool's lead to a pooler. Without it, there are no notifications
 	// then, and the checkpoints are read every 10 ms while callers wait.
-	Direct *pgxpool.Config
+	Direct pgschema.Database
 	// Recheck is the interval at which the checkpoints are read while callers wait, because notifications can be lost. The
 	// default is 250 ms, the minimum 1 ms.
 	Recheck time.Duration
@@ -79,7 +77,7 @@ type Waiter struct {
 	// news is set if the checkpoints may have moved since the last read began: after a notification, and always while there
 	// are none because listening is false.
 	news, listening atomic.Bool
-	// polls is set if there will never be notifications.
+	// polls is set while the pool works, but there are no notifications.
 	polls atomic.Bool
 
 	mu struct {
@@ -239,9 +237,9 @@ func (w *Waiter) listen(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, errPooled) {
-			w.polls.Store(true)
-			w.wake()
+		pooled := errors.Is(err, errPooled)
+		w.polls.Store(pooled || w.cfg.Direct.URL != "")
+		if w.wake(); pooled {
 			w.cfg.Logger.Info("PostgreSQL is behind a pooler, so waiting for read models polls; postgres.direct_url (CQRSFLOW_POSTGRES_DIRECT_URL) makes it quicker")
 			return
 		}
@@ -259,7 +257,12 @@ func (w *Waiter) listen(ctx context.Context) {
 func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	dial, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	conn, err := pgschema.Connect(dial, cmp.Or(w.cfg.Direct, w.cfg.Pool.Config()))
+	var conn *pgx.Conn
+	if w.cfg.Direct.URL != "" {
+		conn, err = w.cfg.Direct.Bypass(dial, w.cfg.Pool)
+	} else {
+		conn, err = pgschema.Connect(dial, w.cfg.Pool.Config())
+	}
 	if err != nil {
 		return false, err
 	}
@@ -274,6 +277,7 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	if _, err := conn.Exec(dial, "LISTEN "+Channel); err != nil {
 		return false, err
 	}
+	w.polls.Store(false)
 	w.listening.Store(true)
 	defer w.listening.Store(false)
 	for {
