@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
-// With transactions of version 1, a request of a processor or a reactor gets no response, and arrives at every later moment at which it could do harm
-// (KAFKA-17754). Nothing is lost or repeated. Without CQRSFLOW_FULL, only the requests that end a transaction are tried.
+// With transactions of version 1, a request of a processor or a reactor gets no response, and arrives later, in its own transaction or the next
+// (KAFKA-17754). Nothing is lost or repeated. Without CQRSFLOW_FULL, only the worst case is tried: an abort between the records and the offsets.
 func TestLateRequests(t *testing.T) {
 	t.Run("3.9", func(t *testing.T) { lateRequests(t, containers.Kafka3()) })
 	t.Run("4 after an upgrade", func(t *testing.T) {
@@ -36,14 +36,15 @@ func lateRequests(t *testing.T, version containers.Option) {
 	all := s.Serve(t, strings.Join(harness.AllRoles, ","))
 	all.AwaitReady(t)
 
-	late := []faults.Late{{Key: kmsg.EndTxn, Aborts: true}, {Key: kmsg.EndTxn}}
+	late := []faults.Late{{Key: kmsg.EndTxn, Aborts: true, At: faults.NextOffsets}}
 	if os.Getenv("CQRSFLOW_FULL") != "" {
-		for _, key := range []kmsg.Key{kmsg.AddPartitionsToTxn, kmsg.Produce, kmsg.AddOffsetsToTxn, kmsg.TxnOffsetCommit} {
-			late = append(late, faults.Late{Key: key})
-		}
-		for _, l := range late {
-			l.Doubled = true
-			late = append(late, l)
+		late = nil
+		for _, l := range []faults.Late{{Key: kmsg.AddPartitionsToTxn}, {Key: kmsg.Produce}, {Key: kmsg.AddOffsetsToTxn}, {Key: kmsg.TxnOffsetCommit}, {Key: kmsg.EndTxn}, {Key: kmsg.EndTxn, Aborts: true}} {
+			for _, l.Doubled = range []bool{false, true} {
+				for l.At = range faults.NextEnd + 1 {
+					late = append(late, l)
+				}
+			}
 		}
 	}
 	stop := make(chan struct{})

@@ -24,11 +24,22 @@ type Late struct {
 	Aborts bool
 	// Doubled lets the request arrive in time as well.
 	Doubled bool
+	// At is when it arrives. It does so only once, because a second time could undo the harm of the first.
+	At Moment
 }
 
-// arrivals is how many requests of the same producer the late one overtakes: those that add the offsets and those that end a transaction, of
-// its own transaction and of the next two.
-const arrivals = 6
+// Moment is the request of the same producer before which a late one arrives.
+type Moment int
+
+// The moments.
+const (
+	// OwnEnd ends the late request's own transaction.
+	OwnEnd Moment = iota
+	// NextOffsets adds the offsets to the next transaction, whose records have been written.
+	NextOffsets
+	// NextEnd ends that.
+	NextEnd
+)
 
 // Proxy is in front of a broker that advertises its address.
 type Proxy struct {
@@ -36,11 +47,11 @@ type Proxy struct {
 
 	mu     sync.Mutex
 	broker string
-	// fault is nil if none is being injected. held is its request once it has been seen, id its transactional ID.
+	// fault is nil if none is being injected. held is its request once it has been seen, id its transactional ID, and next the moment to come.
 	fault *Late
 	held  []byte
 	id    string
-	left  int
+	next  Moment
 	done  chan struct{}
 }
 
@@ -74,11 +85,11 @@ func (p *Proxy) Forward(broker string) {
 	p.broker = broker
 }
 
-// Inject applies a fault to the next such request. The channel is closed when it has arrived for the last time.
+// Inject applies a fault to the next such request. The channel is closed when the transaction after it ends.
 func (p *Proxy) Inject(l Late) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.fault, p.held, p.left, p.done = &l, nil, arrivals, make(chan struct{})
+	p.fault, p.held, p.next, p.done = &l, nil, OwnEnd, make(chan struct{})
 	return p.done
 }
 
@@ -128,14 +139,17 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 	}
 	key := kmsg.Key(req.Key())
 	if p.held != nil {
-		if id != p.id || key != kmsg.AddOffsetsToTxn && key != kmsg.EndTxn {
+		if id != p.id || key != [...]kmsg.Key{kmsg.EndTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn}[p.next] {
 			return nil, frame
 		}
-		if p.left--; p.left == 0 {
+		if p.next == f.At {
+			before = p.held
+		}
+		if p.next++; p.next > NextEnd {
 			p.fault = nil
 			close(p.done)
 		}
-		return p.held, frame
+		return before, frame
 	}
 	switch r := req.(type) {
 	case *kmsg.TxnOffsetCommitRequest:
