@@ -28,7 +28,7 @@ func (p *Publisher) run() {
 	}
 	cl, err := kafkaclient.NewReader(p.cfg.Kafka,
 		kgo.ConsumePartitions(from),
-		kgo.FetchMaxWait(5*time.Second),
+		kgo.FetchMaxWait(time.Second), // a partition with a new leader waits for the fetch in flight
 	)
 	if err != nil {
 		p.cfg.Logger.Error("publisher: outcomes cannot be read", "error", err)

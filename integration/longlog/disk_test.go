@@ -51,7 +51,7 @@ func (l *long) disk(t *testing.T, data string) {
 	defer func() { _ = c.Close(t.Context()) }()
 	var sql, history int64
 	if err := c.QueryRow(t.Context(), `SELECT pg_database_size(current_database()), coalesce(sum(pg_total_relation_size(oid)), 0)::bigint
-		FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text LIKE 'history%'`).Scan(&sql, &history); err != nil {
+		FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text LIKE '%history%'`).Scan(&sql, &history); err != nil {
 		t.Fatal(err)
 	}
 	a, err := harness.Ask(t.Context(), http.MethodGet, l.Servers.Elasticsearch+"/"+l.Prefix+"*/_stats/store", "")

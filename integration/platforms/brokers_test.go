@@ -38,7 +38,10 @@ func (f *steady) run(ctx context.Context, t *testing.T, api string) {
 		placing.Go(func() {
 			const order = `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`
 			err := harness.Until(harness.Patience, func() error {
-				a, err := harness.Ask(t.Context(), http.MethodPost, api+"/v1/orders/"+id+"/place", order, "Idempotency-Key: "+id, "Prefer: wait=30")
+				if t.Failed() {
+					return nil
+				}
+				a, err := harness.Ask(t.Context(), http.MethodPost, api+"/v1/orders/"+id+"/place", order, "Idempotency-Key: "+id, "Prefer: wait=10")
 				if err == nil && a.Status != http.StatusOK {
 					err = fmt.Errorf("%s: %s", id, a)
 				}
@@ -119,23 +122,25 @@ func TestBrokersFail(t *testing.T) {
 	slowest, slow := f.report()
 	t.Logf("no fault: slowest response %.1f s, %d of 400 over a second", slowest.Seconds(), slow)
 	for _, fault := range faults.BrokerFaults {
-		for victim := range kafka.All {
-			var away time.Duration
-			began := time.Now()
-			election, err := fault.Apply(ctx, kafka, victim, func() { f.flows(t, 40); away, _ = f.report() })
-			if err != nil {
-				t.Fatal(err)
+		ok := t.Run(fault.Name, func(t *testing.T) {
+			for victim := range kafka.All {
+				var away time.Duration
+				began := time.Now()
+				election, err := fault.Apply(ctx, kafka, victim, func() { f.flows(t, 40); away, _ = f.report() })
+				if err != nil {
+					t.Fatal(err)
+				}
+				f.flows(t, 60)
+				back, _ := f.report()
+				t.Logf("%s: broker %d %s: new leaders after %.1f s, slowest response %.1f s; when it came back, %.1f s",
+					began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), away.Seconds(), back.Seconds())
 			}
-			f.flows(t, 60)
-			back, _ := f.report()
-			t.Logf("%s: broker %d %s: new leaders after %.1f s, slowest response %.1f s; when it came back, %.1f s",
-				began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), away.Seconds(), back.Seconds())
+		})
+		if !ok {
+			t.FailNow()
 		}
 	}
 	stop()
 	running.Wait()
 	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error { return validate.Everything(t.Context(), s.Target, f.placed) })
-	if testing.Verbose() {
-		t.Log(roles[0].Stderr.String())
-	}
 }

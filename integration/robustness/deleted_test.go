@@ -61,6 +61,9 @@ func deleteDatabase(t *testing.T, s *harness.System) {
 			t.Fatal(sql, err)
 		}
 	}
+	if s.Servers.Pooled {
+		harness.Exec(t, s.Servers.Postgres, "GRANT CREATE ON DATABASE "+s.Prefix+" TO "+s.Prefix+"_guest")
+	}
 }
 
 // deleteIndexes deletes the search indexes of all versions.

@@ -68,12 +68,15 @@ func (w *worker) transaction(ctx, life context.Context, sess *kgo.GroupTransactS
 			}
 		})
 	})
+	patience := w.p.cfg.TransactionTimeout // the client would retry forever
 	if written {
 		defer w.enc.Reset()
 	} else {
 		defer w.enc.Forget() // the client may still use the records
+		// An abort waits for them. A healthy broker holds them for 30 s if it has asked a frozen one; a new session has other connections.
+		patience = patience * 2 / 5
 	}
-	ending, late := context.WithTimeout(end, w.p.cfg.TransactionTimeout) // the client would retry forever
+	ending, late := context.WithTimeout(end, patience)
 	defer late()
 	committed, err = sess.End(ending, kgo.TransactionEndTry(t.failure.Load() == nil))
 	w.ended = time.Now()

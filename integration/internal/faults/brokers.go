@@ -37,10 +37,13 @@ func (f BrokerFault) Apply(ctx context.Context, kafka *containers.KafkaServer, v
 	healthy := kafka.Brokers[(victim+1)%len(kafka.All)]
 	err = partitions(ctx, healthy, func(p partition) bool { return p.Leader > 0 && int(p.Leader) != victim+1 })
 	election = time.Since(began)
-	if err = errors.Join(err, <-begun); err == nil {
-		meanwhile()
-	}
-	if err := errors.Join(err, f.End(kafka.All[victim], ctx)); err != nil {
+	func() {
+		defer func() { err = errors.Join(err, f.End(kafka.All[victim], ctx)) }() // also if the test ends
+		if err = errors.Join(err, <-begun); err == nil {
+			meanwhile()
+		}
+	}()
+	if err != nil {
 		return election, err
 	}
 	if err := partitions(ctx, healthy, func(p partition) bool { return len(p.ISR) == len(p.Replicas) }); err != nil {
