@@ -64,9 +64,13 @@ func (w *worker) session(ctx context.Context) error {
 	}
 	var watching sync.WaitGroup
 	watching.Go(func() { w.watch(life, sess.Client(), offsets) })
+	if former := w.former; former != "" {
+		watching.Go(func() { w.bury(life, former) })
+	}
 	defer func() {
 		stop()
 		watching.Wait()
+		w.former, _ = sess.Client().GroupMetadata()
 		member := txn.Member{Client: sess.Client(), Kill: kill, Kafka: cfg.Kafka, Group: cfg.group, Within: leaveWithin}
 		if err := member.Leave(); err != nil {
 			w.log.Warn("the other members wait for this worker until its session times out", "timeout", cfg.SessionTimeout, "error", err)
@@ -78,6 +82,15 @@ func (w *worker) session(ctx context.Context) error {
 		return fmt.Errorf("%w: initialise the transactional ID %s: %w", event.ErrUnavailable, w.id, err)
 	}
 	return w.serve(ctx, life, sess)
+}
+
+// bury removes the member of an earlier session from the group. If its coordinator was away when that ended, it could not leave, and the
+// next coordinator would wait for it for a whole session timeout.
+func (w *worker) bury(life context.Context, member string) {
+	ctx, cancel := context.WithTimeout(life, 3*w.p.cfg.SessionTimeout)
+	defer cancel()
+	for txn.Remove(ctx, w.p.admin, w.p.cfg.group, "it has a new session", member) != nil && backoff.Sleep(ctx, time.Second) == nil {
+	}
 }
 
 // options returns the options of a session's Kafka client, which lives as long as alive.

@@ -34,6 +34,8 @@ type worker struct {
 	output struct{ commands, bytes int }
 	// gate is a hook of the current session's client.
 	gate *txn.Gate
+	// former is the worker's member ID in its last session.
+	former string
 	// unexplained is the number of consecutive transactions that were aborted for an unknown reason.
 	unexplained int
 	// deciding is the command that is being decided, for watch.
