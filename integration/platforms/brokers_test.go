@@ -9,11 +9,19 @@ import (
 	"testing"
 	"time"
 
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 )
 
 // steady places 20 orders a second, whether or not earlier ones have been answered.
@@ -90,6 +98,35 @@ func (f *steady) report() (slowest time.Duration, slow int) {
 	return slowest, slow
 }
 
+// deciding watches the coordinators on some brokers until stop is called. That returns for how long they were writing the markers of one
+// transaction at most. Meanwhile, no client can read it or begin the next.
+func deciding(t *testing.T, brokers []string) (stop func() time.Duration) {
+	cl, err := kafkaclient.New(kgo.SeedBrokers(brokers...), kgo.DisableClientMetrics())
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	longest := make(chan time.Duration, 1)
+	go func() {
+		defer cl.Close()
+		var most time.Duration
+		for since := map[string]time.Time{}; backoff.Sleep(ctx, 250*time.Millisecond) == nil; {
+			now := map[string]time.Time{}
+			for _, b := range cl.SeedBrokers() {
+				resp, err := (&kmsg.ListTransactionsRequest{StateFilters: []string{"PrepareCommit", "PrepareAbort"}, DurationFilterMillis: -1}).RequestWith(ctx, b)
+				for i := 0; err == nil && i < len(resp.TransactionStates); i++ {
+					id := resp.TransactionStates[i].TransactionalID
+					now[id] = cmp.Or(since[id], time.Now())
+					most = max(most, time.Since(now[id]))
+				}
+			}
+			since = now
+		}
+		longest <- most
+	}()
+	return func() time.Duration { cancel(); return <-longest }
+}
+
 // Each of three brokers is killed, frozen and restarted, so that each fault hits every coordinator. Commands are decided again while the broker is
 // still away, no process stops being ready, and nothing is lost or repeated. The test logs the table in docs/operations.md.
 func TestBrokersFail(t *testing.T) {
@@ -124,16 +161,21 @@ func TestBrokersFail(t *testing.T) {
 	for _, fault := range faults.BrokerFaults {
 		ok := t.Run(fault.Name, func(t *testing.T) {
 			for victim := range kafka.All {
-				var away time.Duration
-				began := time.Now()
-				election, err := fault.Apply(ctx, kafka, victim, func() { f.flows(t, 40); away, _ = f.report() })
+				var away, markers time.Duration
+				began, watched := time.Now(), sync.OnceValue(deciding(t, slices.Delete(slices.Clone(kafka.Brokers), victim, victim+1)))
+				t.Cleanup(func() {
+					if t.Failed() {
+						t.Logf("broker %d: the markers of a transaction took %v", victim+1, watched())
+					}
+				})
+				election, err := fault.Apply(ctx, kafka, victim, func() { f.flows(t, 40); away, _ = f.report(); markers = watched() })
 				if err != nil {
 					t.Fatal(err)
 				}
 				f.flows(t, 60)
 				back, _ := f.report()
-				t.Logf("%s: broker %d %s: new leaders after %.1f s, slowest response %.1f s; when it came back, %.1f s",
-					began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), away.Seconds(), back.Seconds())
+				t.Logf("%s: broker %d %s: new leaders after %.1f s, markers of a transaction %.1f s, slowest response %.1f s; when it came back, %.1f s",
+					began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), markers.Seconds(), away.Seconds(), back.Seconds())
 			}
 		})
 		if !ok {
