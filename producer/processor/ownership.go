@@ -183,10 +183,10 @@ func (w *worker) stop(tp topicPartition, why error) {
 
 // restoreAgain restores a partition from its store and the log, after an abort or when the store has failed.
 func (w *worker) restoreAgain(life context.Context, cl *kgo.Client, o *owned) {
-	cl.PauseFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.owned[o.tp] == o {
+	if w.mu.owned[o.tp] == o { // it may have been lost, and be back by now: nothing would resume it then
+		cl.PauseFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
 		o.state, o.err = restoring, nil
 		w.restoreLocked(life, cl, o, w.p.ask(life, o.tp.topic))
 	}
