@@ -27,9 +27,9 @@ const (
 	// has disappeared. A member that is late simply rejoins.
 	rejoinWithin = 5 * time.Second
 	// heartbeat is how soon a member notices a rebalance. Partitions that move have no owner until all members have.
-	heartbeat = 100 * time.Millisecond
+	heartbeat = 125 * time.Millisecond
 	// fetchWait is how long the broker waits for commands. A partition that has been restored is not fetched until the
-	// current fetch returns. With the heartbeat, it also makes the requests of an idle worker: 18 a second.
+	// current fetch returns. With the heartbeat, it also makes the requests of an idle worker: 16 a second.
 	fetchWait = 125 * time.Millisecond
 	// leaveWithin is how long a session may take to leave the group.
 	leaveWithin = 2 * time.Second

@@ -19,7 +19,7 @@ func TestCountsOfEverydayLoad(t *testing.T) {
 	}
 	var steps atomic.Int64
 	r, err := RunShop(t.Context(), Shop{SQL: SQL{Run: quiet(&steps), URL: server(t)}, Kafka: kafka(t), Features: program.Features,
-		Loads: []Load{{Rate: 20}, {}}, Turns: 1, Turn: 3 * time.Second})
+		Loads: []Load{{Rate: 20}, {}}, Turns: 1, Turn: 5 * time.Second}) // the period of the slow checks
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestCountsOfEverydayLoad(t *testing.T) {
 	if busy.Requests < 2 || busy.Requests > 18 || busy.Transactions <= 0 || busy.Transactions > 5 {
 		t.Errorf("a command takes %v requests to Kafka and %v writing transactions; at most 18 and 5 are allowed", busy.Requests, busy.Transactions)
 	}
-	// The processor's two workers make 36 of them, for the sake of short takeovers.
+	// The processor's two workers make 32 of them, for the sake of short takeovers.
 	if idle.Requests <= 0 || idle.Requests > 45 {
 		t.Errorf("%v requests a second without load; at most 45 are allowed", idle.Requests)
 	}
