@@ -85,7 +85,7 @@ func TestKafka(t *testing.T) {
 
 	t.Run("kill and restart keep address and data", func(t *testing.T) {
 		require.NoError(t, k.Kill(ctx))
-		require.Error(t, kafkaReady(ctx, k.hostPort))
+		require.Error(t, KafkaReady(ctx, k.hostPort))
 		require.NoError(t, k.Restart(ctx))
 		commit(t, k, "events", "two")
 		require.Equal(t, []string{"one", "two"}, read(t, k, "events", 2))
@@ -94,7 +94,7 @@ func TestKafka(t *testing.T) {
 		require.NoError(t, k.Pause(ctx))
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		require.ErrorIs(t, kafkaReady(short, k.hostPort), context.DeadlineExceeded)
+		require.ErrorIs(t, KafkaReady(short, k.hostPort), context.DeadlineExceeded)
 		require.NoError(t, k.Unpause(ctx))
 		commit(t, k, "events", "three")
 		require.Equal(t, []string{"one", "two", "three"}, read(t, k, "events", 3))
