@@ -23,6 +23,9 @@ func (k *Kafka) Options() ([]kgo.Opt, error) {
 	opts := []kgo.Opt{kgo.SeedBrokers(k.Brokers...), kgo.ClientID("cqrsflow"),
 		// Pushing client metrics (KIP-714) delays closing a client by 2 s if the broker is gone; ours are on /metrics.
 		kgo.DisableClientMetrics()}
+	if len(k.Brokers) > 1 { // a proxy in front of a dead broker closes connections at once, which the client takes for a missing login
+		opts = append(opts, kgo.AlwaysRetryEOF())
+	}
 	if k.UsesTLS() {
 		t, err := k.tls()
 		if err != nil {
