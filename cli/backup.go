@@ -118,17 +118,14 @@ func (c *restoreCmd) Run(e *command.Env) error {
 		return command.UsageError{Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`", err, c.Path)}
 	}
 	o.EmptyReadModels = c.EmptyReadModels
-	r, err := restore(e.Ctx, e, s, o, progress.New(e.Stderr))
-	if err != nil {
+	steps := progress.New(e.Stderr).Steps()
+	restorer := backup.NewRestorer(systemOf(e, s, steps), o)
+	defer restorer.Close()
+	r, err := restorer.Run(e.Ctx)
+	if steps.End(); err != nil {
 		return err
 	}
 	return c.Print(e, r, func(w io.Writer) { printRestored(w, r) })
-}
-
-func restore(ctx context.Context, e *command.Env, s *config.Settings, o backup.Options, display *progress.Display) (*backup.Restored, error) {
-	steps := display.Steps()
-	defer steps.End()
-	return backup.Restore(ctx, systemOf(e, s, steps), o)
 }
 
 func printRestored(w io.Writer, r *backup.Restored) {

@@ -52,16 +52,19 @@ func (c *devCmd) Run(e *command.Env) error {
 	case err != nil:
 		return err
 	case c.Restore != "":
+		steps := d.display.Steps()
+		restorer := backup.NewRestorer(systemOf(e, s, steps), from)
+		defer restorer.Close()
 		if c.Reset { // it must not delete anything for a restore that would be refused
-			steps := d.display.Steps()
-			err := backup.Check(e.Ctx, systemOf(e, s, steps), from)
+			err := restorer.Check(e.Ctx)
 			if steps.End(); err != nil {
 				return err
 			}
 		}
-		options.Restore = func(ctx context.Context, s *config.Settings) error {
-			r, err := restore(ctx, e, s, from, d.display)
-			if err == nil {
+		options.Restore = func(ctx context.Context) error {
+			defer restorer.Close() // now, because dev goes on
+			r, err := restorer.Run(ctx)
+			if steps.End(); err == nil {
 				printRestored(e.Stdout, r)
 			}
 			return err

@@ -119,10 +119,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 	live := harness.NewSystem(t, servers, "FAULTY=1")
 	processors := []*harness.Role{live.Serve(t, "command"), live.Serve(t, "command")}
 	reactor, b := live.Serve(t, "react"), connect(t, live)
-	share := func() {
-		harness.Eventually(t, harness.Patience, "both processors serve their share", func() error { return harness.Shared(t, processors...) })
-	}
-	share()
+	harness.AwaitShared(t, processors...)
 	for n := range purses {
 		b.do(order{"open", strconv.Itoa(n), &schoolv1.OpenWallet{}})
 	}
@@ -165,13 +162,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 	}
 	var before []int // how many commands had their response when each backup began
 	for n := range backups {
-		until := answered() + 100 + random.IntN(400)
-		harness.Eventually(t, harness.Patience, "the transfers go on", func() error {
-			if now := answered(); now < until {
-				return fmt.Errorf("%d of %d", now, until)
-			}
-			return nil
-		})
+		harness.AwaitMore(t, "the transfers go on", 100+random.Int64N(400), func() int64 { return int64(answered()) })
 		frozen := map[int]*harness.Role{1: processors[0], 5: reactor}[n%8]
 		signal := func(s syscall.Signal) {
 			if frozen != nil {

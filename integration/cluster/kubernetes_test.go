@@ -154,12 +154,17 @@ type release struct {
 func install(t *testing.T) *release {
 	t.Helper()
 	r := prepare(t)
+	r.install(t)
+	return r
+}
+
+func (r *release) install(t *testing.T) {
+	t.Helper()
 	began := time.Now()
 	r.must(t, "helm", append([]string{"install", r.name, "--set", "image.tag=cluster-1", "--wait", "--timeout", "8m"}, r.args...)...)
 	t.Logf("helm install --wait took %.0f s", time.Since(began).Seconds())
 	r.find(t)
 	r.routed(t)
-	return r
 }
 
 // prepare creates what an install needs, and removes both when the test ends.

@@ -30,20 +30,6 @@ func (l *long) disk(t *testing.T, data string) {
 			}
 		}
 	})
-	var store int64
-	err = filepath.WalkDir(data, func(_ string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) || err == nil && d.IsDir() {
-			return nil // a running processor deletes files
-		}
-		info, err := d.Info()
-		if err == nil {
-			store += info.Size()
-		}
-		return err
-	})
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		t.Fatal(err)
-	}
 	c, err := l.SQL(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -75,9 +61,28 @@ func (l *long) disk(t *testing.T, data string) {
 		bytes int64
 	}{
 		{"commands", topics[l.Topic("order.commands")]}, {"events", topics[l.Topic("order.events")]}, {"outcomes", topics[l.Topic("order.outcomes")]},
-		{"snapshots", topics[l.Topic("order.snapshots")]}, {"a processor's stores", store}, {"history", history}, {"other read models in SQL", sql - history},
+		{"snapshots", topics[l.Topic("order.snapshots")]}, {"a processor's stores", size(t, data)}, {"history", history}, {"other read models in SQL", sql - history},
 		{"Elasticsearch", search.All.Total.Store.Size},
 	} {
 		l.disks = append(l.disks, fmt.Sprintf("%s %d MiB", d.what, d.bytes>>20))
 	}
+}
+
+// size returns the bytes of all files below a folder.
+func size(t *testing.T, dir string) (bytes int64) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) || err == nil && d.IsDir() {
+			return nil // a running processor deletes files
+		}
+		info, err := d.Info()
+		if err == nil {
+			bytes += info.Size()
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.Fatal(err)
+	}
+	return bytes
 }

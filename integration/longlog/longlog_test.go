@@ -313,10 +313,17 @@ func (l *long) verify(t *testing.T) {
 // client runs a command that reads whole topics.
 func (l *long) client(t *testing.T, args ...string) {
 	t.Helper()
+	l.measure(t, strings.Join(args, " "), l.System, t.TempDir(), args...)
+}
+
+// measure runs a command of a system with a folder, adds it to the table, and returns its output.
+func (l *long) measure(t *testing.T, what string, s *harness.System, dir string, args ...string) string {
+	t.Helper()
 	began := time.Now()
-	out, peak, err := l.RunLimited(t, l.memory, l.within, args...)
+	out, peak, err := s.RunLimited(t, l.memory, dir, l.within, args...)
 	if exit, ok := errors.AsType[*containers.Exit](err); !ok || exit.Code != 0 {
 		t.Errorf("cqrsflow %v: %v\n%s", args, err, out)
 	}
-	l.add(t, strings.Join(args, " "), time.Since(began), peak)
+	l.add(t, what, time.Since(began), peak)
+	return out
 }

@@ -99,7 +99,16 @@ func TestGuest(t *testing.T) {
 	s.Must(t, "projection", "rebuild", "orders")
 	s.Must(t, "projection", "verify")
 	s.Must(t, "doctor", "--roles", "api", "--postgres-direct-url-file", harness.File(t, direct))
+	backup := t.TempDir()
+	s.Must(t, "backup", backup)
 	all.Stop(t)
+	restore := []string{"restore", backup, "--prefix", "shop.copy"}
+	if r := s.CLI(t, restore...); r.Code == 0 || !strings.Contains(r.Stderr, "Create") {
+		t.Errorf("a restore without the right to create topics: %s", r)
+	}
+	allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)
+	doctor(0) // it has taken effect
+	t.Log(s.Must(t, restore...))
 	if log := all.Stderr.String(); strings.Count(log, "hanging transaction") != 1 || strings.Contains(log, "AUTHORIZATION") {
 		t.Errorf("the log:\n%s", log)
 	}

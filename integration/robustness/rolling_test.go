@@ -53,7 +53,7 @@ func TestRollingUpdate(t *testing.T) {
 	first, second := b.roles["command"], b.second()
 	b.begun()
 	for _, restarted := range []*harness.Role{first, second} {
-		harness.Eventually(t, harness.Patience, "every partition is served", func() error { return harness.Shared(t, first, second) })
+		harness.AwaitShared(t, first, second)
 		restarted.Terminate(t)
 		restarted.Start(t)
 		restarted.AwaitReady(t)

@@ -77,16 +77,8 @@ func (r *run) do(o op) {
 	r.calls[c.key] = c
 }
 
-// lasts waits until there have been more calls.
-func (r *run) lasts(calls int64) {
-	until := r.clock.Load() + 2*calls
-	harness.Eventually(r.t, harness.Patience, "the calls go on", func() error {
-		if now := r.clock.Load(); now < until {
-			return fmt.Errorf("%d of %d", now, until)
-		}
-		return nil
-	})
-}
+// lasts waits for that many more calls.
+func (r *run) lasts(calls int64) { harness.AwaitMore(r.t, "the calls go on", 2*calls, r.clock.Load) }
 
 // credit returns the number of a tenant's wallets and their sum, from one read of their list.
 func (r *run) credit(tenant string) (wallets, sum int) {
@@ -112,10 +104,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 	}
 	processors := []*harness.Role{r.Serve(t, "command"), r.Serve(t, "command")} // each with its own store, so a takeover restores
 	r.Serve(t, "api,project").AwaitReady(t)
-	share := func() {
-		harness.Eventually(t, harness.Patience, "both processors serve their share", func() error { return harness.Shared(t, processors...) })
-	}
-	share()
+	harness.AwaitShared(t, processors...)
 	var work sync.WaitGroup
 	for _, tenant := range r.tenants {
 		work.Go(func() {
@@ -163,7 +152,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		}
 		r.lasts(500)
 		p.Start(t)
-		share()
+		harness.AwaitShared(t, processors...)
 	}
 	r.lasts(500)
 	if err := syscall.Kill(processors[0].PID(), syscall.SIGSTOP); err != nil {
@@ -173,7 +162,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 	if err := syscall.Kill(processors[0].PID(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	share()
+	harness.AwaitShared(t, processors...)
 	r.lasts(500)
 	stop()
 	work.Wait()

@@ -158,12 +158,6 @@ func (f *traffic) end() (took []time.Duration) {
 	return took
 }
 
-// share waits until both processors serve half of the partitions.
-func (s *shop) share() {
-	s.t.Helper()
-	harness.Eventually(s.t, harness.Patience, "both processors serve their share", func() error { return harness.Shared(s.t, s.processors[:]...) })
-}
-
 func (s *shop) signal(r *harness.Role, what syscall.Signal) {
 	s.t.Helper()
 	if err := syscall.Kill(r.PID(), what); err != nil {
@@ -211,7 +205,7 @@ func open(t *testing.T, events int) *shop {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.publisher.Close)
-	s.share()
+	harness.AwaitShared(s.t, s.processors[:]...)
 	return s
 }
 
@@ -223,7 +217,7 @@ func TestFaultsAtRandom(t *testing.T) {
 	for ended := time.After(10 * time.Minute); ; {
 		select {
 		case <-ended:
-			s.share()
+			harness.AwaitShared(s.t, s.processors[:]...)
 			took := f.end()
 			t.Logf("%d orders; the slowest answer took %v", len(took), slices.Max(took))
 			l, err := validate.ReadLog(t.Context(), s.Target)
@@ -315,7 +309,7 @@ func TestSlowestAnswer(t *testing.T) {
 			for _, r := range []*harness.Role{first, second} {
 				r.Terminate(t)
 				r.Start(t)
-				s.share()
+				harness.AwaitShared(s.t, s.processors[:]...)
 				f.lasts(2) // a rolling update waits until the new process is ready
 			}
 		}},
@@ -325,7 +319,7 @@ func TestSlowestAnswer(t *testing.T) {
 			f := s.begin()
 			f.lasts(3)
 			c.fault(f)
-			s.share()
+			harness.AwaitShared(s.t, s.processors[:]...)
 			f.lasts(3)
 			took := f.end()
 			slices.Sort(took)

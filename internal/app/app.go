@@ -34,8 +34,8 @@ type Options struct {
 	Metrics prometheus.Registerer
 	// Started runs beside the process once that has started. It may be nil.
 	Started func(context.Context, *Process) error
-	// Restore runs once the embedded servers have started, before there are topics. It may be nil.
-	Restore func(context.Context, *config.Settings) error
+	// Restore runs once the embedded servers have started, and the settings have their addresses, before there are topics. It may be nil.
+	Restore func(context.Context) error
 }
 
 // local reports whether Kafka is embedded. Then the process is the whole system: it creates its topics and its secrets.

@@ -122,7 +122,7 @@ func (p *Process) checkTopics(ctx context.Context) error {
 	}
 	t := p.Program.Topology(client, p.Settings)
 	if p.Restore != nil {
-		if err := p.Restore(ctx, p.Settings); err != nil {
+		if err := p.Restore(ctx); err != nil {
 			return err
 		}
 	}

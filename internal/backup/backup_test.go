@@ -55,7 +55,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 		t.Errorf("%+v, %+v, %+v", first, second, third)
 	}
 	stop()
-	_, err := Restore(t.Context(), live.System, Options{Path: dir})
+	_, err := restore(t.Context(), live.System, Options{Path: dir})
 	live.fails(err, event.ErrConfig, "has records")
 
 	earlier := newLab(t, 1, school.Parts())
@@ -63,7 +63,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 	if diff := cmp.Diff(early, earlier.events(), placeless); diff != "" {
 		t.Error(diff)
 	}
-	_, err = Restore(t.Context(), earlier.System, Options{Path: dir})
+	_, err = restore(t.Context(), earlier.System, Options{Path: dir})
 	earlier.fails(err, event.ErrConfig, "another restore")
 	_, err = Take(t.Context(), earlier.System, dir)
 	earlier.fails(err, event.ErrConfig, "a backup of other topics")
@@ -194,7 +194,7 @@ func TestInterruptionsAreContinued(t *testing.T) {
 	_, err := Take(t.Context(), live.System, dir)
 	live.fails(err, syscall.ENOSPC, third)
 	_, err = Verify(t.Context(), dir, live.Progress)
-	live.fails(err, event.ErrCorrupt, "no complete backup")
+	live.fails(err, event.ErrNotFound, "no complete backup")
 	kept, err := os.Stat(filepath.Join(dir, unfinished, "school-0-2.jsonl.zst"))
 	live.must(errors.Join(err, os.Remove(third)))
 	live.take(dir)
@@ -211,13 +211,13 @@ func TestInterruptionsAreContinued(t *testing.T) {
 				interrupt()
 			}
 		}
-		_, err := Restore(ctx, s, Options{Path: dir})
+		_, err := restore(ctx, s, Options{Path: dir})
 		interrupt()
 		l.fails(err, context.Canceled, "Repeat the command")
 		_, err = l.topology.Check(t.Context())
 		l.fails(err, event.ErrConfig, "was interrupted")
 	}
-	_, err = Restore(t.Context(), l.System, Options{Path: dir, Without: []string{"gone"}})
+	_, err = restore(t.Context(), l.System, Options{Path: dir, Without: []string{"gone"}})
 	l.fails(err, event.ErrConfig, "other files or flags")
 	l.restore(Options{Path: dir})
 	if diff := cmp.Diff(live.events(), l.events(), placeless); diff != "" || !l.restore(Options{Path: dir}).Before {
@@ -282,10 +282,12 @@ func TestWhatCannotBeRestored(t *testing.T) {
 	l.refuses(Options{Path: good + "/000001"}, event.ErrInvalid, "the folder above")
 	l.refuses(Options{Path: t.TempDir()}, event.ErrInvalid, "neither a complete backup")
 	l.refuses(Options{Path: good, Without: []string{"amce"}}, event.ErrInvalid, `no tenant "amce"`)
-	l.fails(Check(t.Context(), l.System, Options{Path: good, Without: []string{"amce"}}), event.ErrInvalid, `no tenant "amce"`)
+	l.fails(NewRestorer(l.System, Options{Path: good, Without: []string{"amce"}}).Check(t.Context()), event.ErrInvalid, `no tenant "amce"`)
 	_, err := Take(t.Context(), l.System, filepath.Dir(written(t)))
 	l.fails(err, event.ErrInvalid, "has other files")
 	l.refuses(Options{Path: good, Tenant: "acme"}, event.ErrInvalid, "has no effect")
+	l.Settings.Processor.EventBytes = 10
+	l.refuses(Options{Path: good}, event.ErrInvalid, "processor.event_bytes allows 10")
 
 	tenants, students, invoices := cqrsflow.Tenants(), cqrsflow.Aggregate(school.Students), cqrsflow.Aggregate(school.Invoices)
 	courses, counters := cqrsflow.Aggregate(school.Courses), cqrsflow.Aggregate(school.Counters)

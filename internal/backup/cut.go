@@ -126,21 +126,6 @@ func (c *copier) locate(ctx context.Context) error {
 // errEnough ends a read early.
 var errEnough = errors.New("enough")
 
-func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[event.Outcome, error] {
-	return func(yield func(event.Outcome, error) bool) {
-		var names record.Names
-		err := partlog.Read(ctx, c.kafka, partlog.Span{Topic: c.topics(c.Log).Outcomes, Partition: c.Partition, From: from, To: to}, nil, func(r *kgo.Record) error {
-			if o, err := record.ParseOutcome(r, c.Log, &names); err == nil && !yield(o, nil) { // others are not the processor's
-				return errEnough
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, errEnough) {
-			yield(event.Outcome{}, err)
-		}
-	}
-}
-
 // copy copies whole commands up to the ends. If it is limited, it stops before the first one that was recorded after until. It calls gained
 // with the number of offsets of each command that has events.
 func (c *copier) copy(ctx context.Context, ends offsets, limited bool, until time.Time, gained func(offsets int64)) (err error) {
@@ -156,34 +141,10 @@ func (c *copier) copy(ctx context.Context, ends offsets, limited bool, until tim
 	}()
 	pull, stop := iter.Pull2(c.outcomes(ctx, c.NextOutcome, ends.of(topics.Outcomes, c.Partition)))
 	defer stop()
-	var next *event.Outcome
-	// through copies the commands without events up to an offset, and returns the digest of the command there.
-	through := func(offset int64) (digest []byte, err error) {
-		for ; err == nil; next = nil {
-			if next == nil {
-				o, err, more := pull()
-				if next = &o; !more || err != nil {
-					next = nil
-					return digest, err
-				}
-			}
-			if next.CommandOffset > offset {
-				break
-			}
-			if c.NextOutcome = next.Offset + 1; next.CommandOffset == offset {
-				digest = next.Digest
-			}
-			if o := next; o.Kind == event.Accepted && !o.Replayed && len(o.Events) == 0 {
-				err = c.write(&command{digest: o.Digest, events: []event.Envelope{{Tenant: o.Tenant, Aggregate: o.Aggregate, Stream: o.Stream, Version: o.Version, Type: record.OutcomeType,
-					RecordedTime: o.RecordedTime, CausationID: o.CommandID, CorrelationID: o.CorrelationID, Principal: o.Principal, Partition: o.Partition, CommandOffset: o.CommandOffset}}})
-			}
-		}
-		return digest, err
-	}
+	join := &outcomeJoin{to: c, pull: pull}
 	var names record.Names
 	var current command
-	plausible := time.Now().Add(event.MaxClockSkew) // a time from a wrong clock must not keep the cut open
-	err = partlog.Read(ctx, c.kafka, span, nil, func(r *kgo.Record) (err error) {
+	err = partlog.Read(ctx, c.kafka, span, nil, func(r *kgo.Record) error {
 		var e event.Envelope
 		if err := record.ParseEvent(r, c.Log, &names, &e); err != nil {
 			c.Logger.Warn("skipping a record", "error", err)
@@ -196,34 +157,45 @@ func (c *copier) copy(ctx context.Context, ends offsets, limited bool, until tim
 		if current.events = append(current.events, e); !e.LastOfCommand {
 			return nil
 		}
-		if current.digest = nil; e.Offset >= c.loss.Events { // otherwise its command offset is from before a loss
-			current.digest, err = through(e.CommandOffset)
-			c.nextCommand = max(c.nextCommand, e.CommandOffset+1)
-		}
-		if err == nil {
-			err = c.write(&current)
-		}
 		gained(e.Offset + 1 - c.NextEvent)
-		if c.NextEvent, current.events = e.Offset+1, current.events[:0]; e.RecordedTime.After(plausible) {
-			c.warned.Do(func() {
-				c.Logger.Warn("an event was recorded in this machine's future; if this clock is the wrong one, the backup may have an effect without its cause", "event", e.Address().Origin(e.Version))
-			})
-		} else if e.RecordedTime.After(c.Latest) {
-			c.Latest = e.RecordedTime
-		}
-		if err == nil && c.out.Events >= fileEvents {
-			err = c.closeFile()
-		}
+		err := c.add(&current, join)
+		current = command{events: current.events[:0]}
 		return err
 	})
 	if err == nil || errors.Is(err, errEnough) {
-		_, err = through(c.nextCommand - 1)
+		_, err = join.through(c.nextCommand - 1)
 	}
 	if err == nil {
 		err = c.closeFile()
 	}
 	if err != nil {
 		return fmt.Errorf("copy %s/%d: %w", topics.Events, c.Partition, err)
+	}
+	return nil
+}
+
+// add copies a command with events, after the eventless ones before it.
+func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
+	last := &cmd.events[len(cmd.events)-1]
+	if last.Offset >= c.loss.Events { // otherwise its command offset is from before a loss
+		if cmd.digest, err = join.through(last.CommandOffset); err != nil {
+			return err
+		}
+		c.nextCommand = max(c.nextCommand, last.CommandOffset+1)
+	}
+	if err := c.write(cmd); err != nil {
+		return err
+	}
+	c.NextEvent = last.Offset + 1
+	if time.Until(last.RecordedTime) > event.MaxClockSkew { // a time from a wrong clock must not keep the cut open
+		c.warned.Do(func() {
+			c.Logger.Warn("an event was recorded in this machine's future; if this clock is the wrong one, the backup may have an effect without its cause", "event", last.Address().Origin(last.Version))
+		})
+	} else if last.RecordedTime.After(c.Latest) {
+		c.Latest = last.RecordedTime
+	}
+	if c.out.Events >= fileEvents {
+		return c.closeFile()
 	}
 	return nil
 }

@@ -14,7 +14,7 @@
 //
 // # Restore
 //
-// [Restore] reads its source twice, as one sequence of commands in the order of their recorded times (merge.go). The first time it only checks
+// A [Restorer] reads its source twice, as one sequence of commands in the order of their recorded times (merge.go). The first time it only checks
 // them, and adds up a checksum for each new partition (place.go). The second time it writes them, in Kafka transactions that also have its
 // progress (write.go). What was owed becomes dead letters that are due, so the reactors derive and sign the commands themselves. Then it reads the
 // topics back, compares the checksums, and sets the consumers' offsets (finish.go). Until then, no role starts.

@@ -42,10 +42,14 @@ func createFile(path, prefix string) (*fileWriter, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &fileWriter{file: file{Name: filepath.Base(path)}, prefix: prefix, out: out, sum: sha256.New()}
+	return newFileWriter(out, prefix), nil
+}
+
+func newFileWriter(out *os.File, prefix string) *fileWriter {
+	w := &fileWriter{file: file{Name: filepath.Base(out.Name())}, prefix: prefix, out: out, sum: sha256.New()}
 	w.zip, _ = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithWindowSize(window), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)) // the options are valid
 	w.json = json.NewEncoder(w.zip)
-	return w, nil
+	return w
 }
 
 func (w *fileWriter) write(c *command) error {
@@ -111,15 +115,18 @@ func eachLine(path string, f func([]byte) error) error {
 		return err
 	}
 	defer in.Close()
-	var text io.Reader = in
+	return eachLineOf(in, path, f)
+}
+
+func eachLineOf(text io.Reader, path string, f func([]byte) error) error {
 	if strings.HasSuffix(path, ".zst") {
-		zip, _ := zstd.NewReader(in, zstd.WithDecoderConcurrency(1)) // the options are valid
+		zip, _ := zstd.NewReader(text, zstd.WithDecoderConcurrency(1)) // the options are valid
 		defer zip.Close()
 		text = zip
 	}
 	lines, n := bufio.NewScanner(text), 1
-	for lines.Buffer(nil, maxLine); err == nil && lines.Scan(); n++ {
-		if err = f(lines.Bytes()); err != nil {
+	for lines.Buffer(nil, maxLine); lines.Scan(); n++ {
+		if err := f(lines.Bytes()); err != nil {
 			return fmt.Errorf("%s, line %d: %w", path, n, err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -39,8 +39,8 @@ type manifest struct {
 	Parts    []*part   `json:"partitions"`
 	Schemas  file      `json:"schemas"`
 	// Reactors and Subscribers are what these had not done yet, by name.
-	Reactors    map[string]reactors.Debt `json:"reactors"`
-	Subscribers map[string]reactors.Debt `json:"subscribers"`
+	Reactors    map[string]runner.Debt `json:"reactors"`
+	Subscribers map[string]runner.Debt `json:"subscribers"`
 	// Elsewhere is what the system had that is not in the log.
 	Elsewhere []string `json:"elsewhere,omitempty"`
 
@@ -135,11 +135,12 @@ func damaged(number int, err error) error {
 	return fmt.Errorf("%w: increment %d of the backup is damaged or incomplete: %w", event.ErrCorrupt, number, err)
 }
 
-// Verify checks that a backup has all its files, unchanged, and returns its increments. It needs no server. If not, the error wraps event.ErrCorrupt.
+// Verify checks that a backup has all its files, unchanged, and returns its increments. It needs no server. The error wraps event.ErrCorrupt, or
+// event.ErrNotFound if there is no increment.
 func Verify(ctx context.Context, dir string, progress Progress) (all []Increment, err error) {
 	manifests, err := open(dir, 0)
 	if err == nil && len(manifests) == 0 {
-		err = fmt.Errorf("%w: %s has no complete backup", event.ErrCorrupt, dir)
+		err = fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir)
 	}
 	if err != nil {
 		return nil, err
@@ -173,8 +174,12 @@ func (f file) check(dir string) error {
 	defer in.Close()
 	sum := sha256.New()
 	size, err := io.Copy(sum, in)
-	if err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
-		err = fmt.Errorf("%s does not have its checksum (it has %d of %d bytes)", in.Name(), size, f.Bytes)
+	switch {
+	case err != nil:
+	case size != f.Bytes:
+		err = fmt.Errorf("%s has %d bytes instead of %d", in.Name(), size, f.Bytes)
+	case hex.EncodeToString(sum.Sum(nil)) != f.SHA256:
+		err = fmt.Errorf("%s does not have its checksum", in.Name())
 	}
 	return err
 }

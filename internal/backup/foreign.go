@@ -43,7 +43,6 @@ func foreignFiles(path string) (files []string, err error) {
 // sorter checks another store's events, and sorts them into runs by recorded time.
 type sorter struct {
 	*layout
-	dir string
 	// streams has the last event of each. They are known by a hash, so that ten million fit into memory. A collision would
 	// be reported as a wrong version; there is about one in 400,000 imports of that size, and none the next time.
 	streams map[uint64]lastEvent
@@ -59,16 +58,16 @@ type lastEvent struct {
 	recorded int64 // µs
 }
 
-// sortForeign writes the runs into dir. An error names the file and the line.
-func sortForeign(ctx context.Context, l *layout, files []string, dir string, progress Progress) ([]*run, error) {
-	s := &sorter{layout: l, dir: dir, streams: map[uint64]lastEvent{}, seed: maphash.MakeSeed()}
+// sortForeign returns the runs, also with an error, because their files must be closed. An error names the file and the line.
+func sortForeign(ctx context.Context, l *layout, files []string, progress Progress) ([]*run, error) {
+	s := &sorter{layout: l, streams: map[uint64]lastEvent{}, seed: maphash.MakeSeed()}
 	for i, path := range files {
 		progress("reading files", int64(i), int64(len(files)))
 		if err := eachLine(path, func(text []byte) error { return cmp.Or(ctx.Err(), s.add(text)) }); err != nil {
-			return nil, err
+			return s.runs, err
 		}
 		if len(s.current.events) > 0 {
-			return nil, fmt.Errorf(`%w: %s: the last line is "continued"`, event.ErrInvalid, path)
+			return s.runs, fmt.Errorf(`%w: %s: the last line is "continued"`, event.ErrInvalid, path)
 		}
 	}
 	progress("reading files", int64(len(files)), int64(len(files)))
@@ -165,9 +164,6 @@ func (s *sorter) parse(text []byte) (event.Envelope, error) {
 			e.Data, err = schemas.Marshal(m)
 		}
 	}
-	if err == nil && len(e.Data) > s.eventBytes {
-		err = fmt.Errorf("%w: it has %d bytes; processor.event_bytes allows %d", event.ErrInvalid, len(e.Data), s.eventBytes)
-	}
 	if err != nil {
 		return e, fmt.Errorf("the data of %s: %w", e.Type, err)
 	}
@@ -176,16 +172,18 @@ func (s *sorter) parse(text []byte) (event.Envelope, error) {
 
 func (s *sorter) flush() error {
 	slices.SortStableFunc(s.sorted, func(a, b *command) int { return a.recorded().Compare(b.recorded()) })
-	path := filepath.Join(s.dir, fmt.Sprint(len(s.runs), ".jsonl.zst"))
-	w, err := createFile(path, "")
+	out, err := os.CreateTemp("", "cqrsflow-restore-*.jsonl.zst")
 	if err != nil {
 		return err
 	}
+	s.runs = append(s.runs, &run{sorted: out})
+	_ = os.Remove(out.Name()) // where an open file cannot be removed, Close does it
+	w := newFileWriter(out, "")
 	for _, c := range s.sorted {
-		if err == nil {
-			err = w.write(c)
+		if err := w.write(c); err != nil {
+			return err
 		}
 	}
-	s.runs, s.sorted, s.bytes = append(s.runs, &run{paths: []string{path}}), nil, 0
-	return errors.Join(err, w.close())
+	s.sorted, s.bytes = nil, 0
+	return w.zip.Close()
 }

@@ -46,7 +46,7 @@ func TestAWrongLineIsNamed(t *testing.T) {
 		"unexpected EOF": {"}}", "}"}, "more than one": {"}}", "}} {}"}, "user:ID": {"{", `{"principal": "ada", `}, "have none": {"{", `{"tenant": "acme", `},
 	} {
 		path := written(t, good, "", strings.Replace(strings.Replace(good, ": 1,", ": 2,", 1), change[0], change[1], 1))
-		if _, err := Restore(t.Context(), l.System, Options{Path: path}); err == nil || !strings.Contains(err.Error(), path+", line 3: ") || !strings.Contains(err.Error(), want) {
+		if _, err := restore(t.Context(), l.System, Options{Path: path}); err == nil || !strings.Contains(err.Error(), path+", line 3: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}

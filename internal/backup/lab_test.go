@@ -173,7 +173,7 @@ func (l *lab) take(dir string) Increment {
 
 func (l *lab) restore(o Options) *Restored {
 	l.t.Helper()
-	r, err := Restore(l.t.Context(), l.System, o)
+	r, err := restore(l.t.Context(), l.System, o)
 	l.must(err)
 	return r
 }
@@ -181,9 +181,15 @@ func (l *lab) restore(o Options) *Restored {
 // refuses checks that a restore fails, and has not even created a topic.
 func (l *lab) refuses(o Options, category error, text string) {
 	l.t.Helper()
-	_, err := Restore(l.t.Context(), l.System, o)
+	_, err := restore(l.t.Context(), l.System, o)
 	l.fails(err, category, text)
 	if topics, err := l.admin.ListTopics(l.t.Context()); err != nil || len(topics) > 0 {
 		l.t.Fatalf("%v, %v", topics.Names(), err)
 	}
+}
+
+func restore(ctx context.Context, s System, o Options) (*Restored, error) {
+	r := NewRestorer(s, o)
+	defer r.Close()
+	return r.Run(ctx)
 }

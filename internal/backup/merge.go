@@ -4,7 +4,10 @@ import (
 	"container/heap"
 	"encoding/json"
 	"errors"
+	"io"
 	"iter"
+	"math"
+	"os"
 	"path/filepath"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -15,6 +18,20 @@ type run struct {
 	log       string
 	partition int32
 	paths     []string
+	// sorted replaces paths for another store's events. It has no name, so it is gone with the process, however that ends.
+	sorted *os.File
+}
+
+func (r *run) eachLine(f func([]byte) error) error {
+	if r.sorted != nil {
+		return eachLineOf(io.NewSectionReader(r.sorted, 0, math.MaxInt64), r.sorted.Name(), f)
+	}
+	for _, path := range r.paths {
+		if err := eachLine(path, f); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // runsOf returns a run for each partition in the increments.
@@ -37,25 +54,23 @@ func runsOf(manifests []*manifest) (runs []*run) {
 
 func (r *run) commands(yield func(*command, error) bool) {
 	c := &command{log: r.log}
-	for _, path := range r.paths {
-		err := eachLine(path, func(text []byte) error {
-			var l line
-			if err := json.Unmarshal(text, &l); err != nil {
-				return err
-			}
-			c.events, c.digest = append(c.events, l.envelope()), l.Digest
-			if c.events[len(c.events)-1].Partition = r.partition; l.Continued {
-				return nil
-			}
-			if !yield(c, nil) {
-				return errEnough
-			}
-			c = &command{log: r.log}
-			return nil
-		})
-		if errors.Is(err, errEnough) || err != nil && !yield(nil, err) {
-			return
+	err := r.eachLine(func(text []byte) error {
+		var l line
+		if err := json.Unmarshal(text, &l); err != nil {
+			return err
 		}
+		c.events, c.digest = append(c.events, l.envelope()), l.Digest
+		if c.events[len(c.events)-1].Partition = r.partition; l.Continued {
+			return nil
+		}
+		if !yield(c, nil) {
+			return errEnough
+		}
+		c = &command{log: r.log}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errEnough) {
+		yield(nil, err)
 	}
 }
 

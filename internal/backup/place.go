@@ -50,6 +50,9 @@ func (l *layout) place(e event.Envelope) (event.Envelope, error) {
 		return e, fmt.Errorf("%w: %s has an event of the type %.100q, which this program does not know; its %s have %s",
 			event.ErrUnknownType, a, e.Type, l.types[a.Aggregate].Plural, strings.Join(l.types[a.Aggregate].Events, ", "))
 	}
+	if len(e.Data) > l.eventBytes {
+		return e, fmt.Errorf("%w: version %d of %s has %d bytes; processor.event_bytes allows %d", event.ErrInvalid, e.Version, a, len(e.Data), l.eventBytes)
+	}
 	if e.Transaction.Type != "" {
 		subject, err := l.address(e.Subject())
 		if err != nil {

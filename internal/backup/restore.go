@@ -53,8 +53,8 @@ type state struct {
 	Subscribers map[string]*resumption `json:"subscribers"`
 }
 
-// restorer is a restore.
-type restorer struct {
+// Restorer is one restore. It is not safe for concurrent use, nor of any use after an error.
+type Restorer struct {
 	*system
 	Options
 	layout
@@ -66,39 +66,44 @@ type restorer struct {
 	want    map[event.Position]tally
 	numbers map[event.Position]int64
 	total   int64
+	// planned is the checksum of the plan; empty before Check.
+	planned string
 	state   state
 }
 
-// Check returns the errors that Restore would have because of the files, the options or the program. It needs no server.
-func Check(ctx context.Context, s System, o Options) error {
-	scratch, err := os.MkdirTemp("", "cqrsflow-restore-")
-	if err != nil {
-		return err
+// NewRestorer returns a Restorer, which must be closed.
+func NewRestorer(s System, o Options) *Restorer {
+	return &Restorer{system: &system{System: s}, Options: o, layout: layout{types: program.ByName(s.Program.Types), partitions: int32(s.Settings.Topology.Partitions),
+		eventBytes: int(s.Settings.Processor.EventBytes), tenant: o.Tenant, without: o.Without}}
+}
+
+// Close removes its temporary files. It may be repeated.
+func (r *Restorer) Close() {
+	for _, run := range r.runs {
+		if run.sorted != nil { // nothing in it is needed, so errors do not matter
+			_, _ = run.sorted.Close(), os.Remove(run.sorted.Name())
+		}
 	}
-	defer func() { _ = os.RemoveAll(scratch) }()
-	r := newRestorer(&system{System: s}, o)
-	if err = r.open(ctx, scratch); err == nil {
-		_, err = r.plan(ctx)
+	r.runs = nil
+}
+
+// Check returns the errors that Run would have because of the files, the options or the program. It needs no server, and Run does not repeat it.
+func (r *Restorer) Check(ctx context.Context) (err error) {
+	if err = r.open(ctx); err == nil {
+		r.planned, err = r.plan(ctx)
 	}
 	return err
 }
 
-func newRestorer(s *system, o Options) *restorer {
-	return &restorer{system: s, Options: o, layout: layout{types: program.ByName(s.Program.Types), partitions: int32(s.Settings.Topology.Partitions),
-		eventBytes: int(s.Settings.Processor.EventBytes), tenant: o.Tenant, without: o.Without}}
-}
-
-// Restore fills a system that has no events, and creates its topics. Everything is checked before anything is written. No role starts until it
-// has returned nil; after an interruption, a call with the same arguments continues, and after a success, it does nothing.
-func Restore(ctx context.Context, s System, o Options) (*Restored, error) {
-	sys, err := s.connect()
-	if err != nil {
+// Run fills a system that has no events, and creates its topics. Everything is checked before anything is written. No role starts until it
+// has returned nil; after an interruption, another Restorer with the same arguments continues, and after a success, it does nothing.
+func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
+	if r.system, err = r.connect(); err != nil {
 		return nil, err
 	}
-	defer sys.client.Close()
-	r := newRestorer(sys, o)
-	if len(s.Program.Subscribers) > 0 || o.EmptyReadModels {
-		if err := s.Settings.RequireKeys("a restore of subscribers, or with --empty-read-models,", "postgres.url"); err != nil {
+	defer r.client.Close()
+	if len(r.Program.Subscribers) > 0 || r.EmptyReadModels {
+		if err := r.Settings.RequireKeys("a restore of subscribers, or with --empty-read-models,", "postgres.url"); err != nil {
 			return nil, err
 		}
 	}
@@ -106,27 +111,18 @@ func Restore(ctx context.Context, s System, o Options) (*Restored, error) {
 	if err == nil && !begun { // first, because it is quick
 		err = r.vacant(ctx)
 	}
-	if err != nil {
-		return nil, err
+	if err == nil && r.planned == "" {
+		err = r.Check(ctx)
 	}
-	scratch, err := os.MkdirTemp("", "cqrsflow-restore-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = os.RemoveAll(scratch) }()
-	if err := r.open(ctx, scratch); err != nil {
-		return nil, err
-	}
-	plan, err := r.plan(ctx)
 	r.Partitions, r.Before = r.partitions, r.state.Done
 	switch {
 	case err != nil:
-	case begun && r.state.Plan != plan && r.state.Done:
+	case begun && r.state.Plan != r.planned && r.state.Done:
 		err = fmt.Errorf("%w: the system has the events of another restore: choose another prefix, or an empty Kafka", event.ErrConfig)
-	case begun && r.state.Plan != plan:
+	case begun && r.state.Plan != r.planned:
 		err = fmt.Errorf("%w: a restore with other files or flags was interrupted: repeat that one, choose another prefix, or delete the topics %s.*", event.ErrConfig, r.prefix)
 	case !begun:
-		err = r.begin(ctx, plan)
+		err = r.begin(ctx)
 	case r.state.Done: // its topics may have been lost since
 		_, err = r.topology.Check(ctx)
 	}
@@ -140,7 +136,7 @@ func Restore(ctx context.Context, s System, o Options) (*Restored, error) {
 }
 
 // load reads the state of a restore that has begun.
-func (r *restorer) load(ctx context.Context) (begun bool, err error) {
+func (r *Restorer) load(ctx context.Context) (begun bool, err error) {
 	text, err := r.topology.Restore(ctx)
 	if text == nil || err != nil {
 		return false, err
@@ -149,7 +145,7 @@ func (r *restorer) load(ctx context.Context) (begun bool, err error) {
 }
 
 // vacant returns an error if the restore would overwrite or contradict anything.
-func (r *restorer) vacant(ctx context.Context) error {
+func (r *Restorer) vacant(ctx context.Context) error {
 	if err := r.topology.Vacant(ctx); err != nil || !r.Settings.Has("postgres.url") || r.EmptyReadModels {
 		return err
 	}
@@ -166,7 +162,7 @@ func (r *restorer) vacant(ctx context.Context) error {
 }
 
 // open finds the runs, and checks the files.
-func (r *restorer) open(ctx context.Context, scratch string) error {
+func (r *Restorer) open(ctx context.Context) error {
 	files, err := foreignFiles(r.Path)
 	if err != nil {
 		return err
@@ -187,12 +183,12 @@ func (r *restorer) open(ctx context.Context, scratch string) error {
 	case len(files) == 0:
 		return fmt.Errorf("%w: %s has neither a complete backup nor files *.jsonl", event.ErrInvalid, r.Path)
 	}
-	r.runs, err = sortForeign(ctx, &r.layout, files, scratch, r.Progress)
+	r.runs, err = sortForeign(ctx, &r.layout, files, r.Progress)
 	return err
 }
 
 // each calls f with every command that is restored: as it was, and its events as they will be. The commands of each partition are numbered from 0.
-func (r *restorer) each(ctx context.Context, left func(*command), f func(c *command, placed []event.Envelope) error) error {
+func (r *Restorer) each(ctx context.Context, left func(*command), f func(c *command, placed []event.Envelope) error) error {
 	r.numbers = map[event.Position]int64{}
 	return merge(r.runs, func(c *command) (err error) {
 		if slices.Contains(r.without, c.events[0].Tenant) {
@@ -212,7 +208,7 @@ func (r *restorer) each(ctx context.Context, left func(*command), f func(c *comm
 }
 
 // plan checks all events without writing any, and returns a checksum of what would be written.
-func (r *restorer) plan(ctx context.Context) (string, error) {
+func (r *Restorer) plan(ctx context.Context) (string, error) {
 	r.want = map[event.Position]tally{}
 	var buf []byte
 	assigned, absent := r.tenant == "", slices.Clone(r.without)
@@ -260,7 +256,7 @@ func (r *restorer) plan(ctx context.Context) (string, error) {
 }
 
 // begin records that a restore is under way, before there are topics that a role could start on.
-func (r *restorer) begin(ctx context.Context, plan string) error {
+func (r *Restorer) begin(ctx context.Context) error {
 	if err := r.vacant(ctx); err != nil { // again, because the plan may have taken long
 		return err
 	}
@@ -269,7 +265,7 @@ func (r *restorer) begin(ctx context.Context, plan string) error {
 			return err
 		}
 	}
-	r.state = state{Plan: plan, Owed: map[string]int64{}, Subscribers: map[string]*resumption{}}
+	r.state = state{Plan: r.planned, Owed: map[string]int64{}, Subscribers: map[string]*resumption{}}
 	return r.topology.BeginRestore(ctx, r.state.text())
 }
 

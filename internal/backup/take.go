@@ -145,7 +145,7 @@ func (t *taker) askReactors(ctx context.Context) error {
 	for _, c := range t.copiers {
 		decided[c.at(0)] = c.nextCommand
 	}
-	t.Reactors = map[string]reactors.Debt{}
+	t.Reactors = map[string]runner.Debt{}
 	for _, spec := range t.Program.Reactors {
 		r, err := reactors.New(spec.Configure(reactors.Config{Prefix: t.prefix, Client: t.kafka, Aggregates: t.Program.ByName(), Logger: t.Logger}))
 		if err == nil {
@@ -160,7 +160,7 @@ func (t *taker) askReactors(ctx context.Context) error {
 
 // askSubscribers reads their offsets in Kafka, which may be a little behind, and then their dead letters in PostgreSQL.
 func (t *taker) askSubscribers(ctx context.Context) error {
-	t.Subscribers = map[string]reactors.Debt{}
+	t.Subscribers = map[string]runner.Debt{}
 	for _, s := range t.Program.Subscribers {
 		committed, err := t.admin.FetchOffsets(ctx, runner.GroupID(t.prefix, s.Name, 1))
 		if err == nil {
@@ -169,7 +169,7 @@ func (t *taker) askSubscribers(ctx context.Context) error {
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 			return fmt.Errorf("%w: the offsets of the subscriber %s: %w", event.ErrUnavailable, s.Name, err)
 		}
-		var debt reactors.Debt
+		var debt runner.Debt
 		for _, p := range t.Parts {
 			if o, ok := committed.Lookup(t.topics(p.Log).Events, p.Partition); ok && o.At >= 0 {
 				debt.Offsets = append(debt.Offsets, p.at(o.At))
@@ -182,7 +182,7 @@ func (t *taker) askSubscribers(ctx context.Context) error {
 		} else if err := t.withStore(ctx, func(store *pgstore.Store) error {
 			parked, err := store.Parked(ctx, pgstore.Selection{Projection: s.Name})
 			for _, e := range parked {
-				debt.Events = append(debt.Events, reactors.OwedEvent{Event: event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}})
+				debt.Events = append(debt.Events, runner.OwedEvent{Event: event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}})
 			}
 			return err
 		}); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -34,7 +35,7 @@ type debt struct {
 	wants map[string][]string
 }
 
-func debtOf(name string, d reactors.Debt, fromStart bool, wants map[string][]string) *debt {
+func debtOf(name string, d runner.Debt, fromStart bool, wants map[string][]string) *debt {
 	out := &debt{name: name, offsets: map[event.Position]int64{}, events: map[event.Position][]string{}, wants: wants}
 	if !fromStart {
 		out.otherwise = math.MaxInt64
@@ -66,9 +67,9 @@ func (d *debt) has(log string, was, placed *event.Envelope) (unread, aside bool,
 }
 
 // debts returns those of the program's reactors and subscribers that get offsets. For another store's events, all do, and owe nothing.
-func (r *restorer) debts() (ofReactors, ofSubscribers []*debt) {
+func (r *Restorer) debts() (ofReactors, ofSubscribers []*debt) {
 	recorded := cmp.Or(r.last, &manifest{})
-	add := func(to []*debt, name string, d reactors.Debt, fromStart bool, wants map[string][]string) []*debt {
+	add := func(to []*debt, name string, d runner.Debt, fromStart bool, wants map[string][]string) []*debt {
 		if r.last != nil && len(d.Offsets)+len(d.Events) == 0 { // it had never run, so it starts as it does in any system
 			return to
 		}
@@ -113,7 +114,7 @@ func (s *resumption) from(partition event.Position) (offset int64, found bool) {
 
 // writer writes the commands in transactions.
 type writer struct {
-	*restorer
+	*Restorer
 	producer              *kgo.Client
 	enc                   record.Encoder
 	reactors, subscribers []*debt
@@ -132,14 +133,14 @@ type pendingEvent struct {
 }
 
 // fill does all that changes the system.
-func (r *restorer) fill(ctx context.Context) error {
+func (r *Restorer) fill(ctx context.Context) error {
 	if _, err := app.ApplyTopology(ctx, r.Settings, r.topology, r.Program.Logs); err != nil {
 		return err
 	}
 	if err := r.topology.Idle(ctx); err != nil {
 		return err
 	}
-	w := &writer{restorer: r, letters: map[eventKey]*deadLetter{}}
+	w := &writer{Restorer: r, letters: map[eventKey]*deadLetter{}}
 	w.reactors, w.subscribers = r.debts()
 	var err error
 	if w.enc.Format, err = app.RecordFormat(ctx, r.Settings, r.Program.Logs); err != nil {
@@ -193,7 +194,7 @@ func (w *writer) noteLetters(c *command, placed []event.Envelope) {
 }
 
 // producing returns the options of a client that writes.
-func (r *restorer) producing() []kgo.Opt {
+func (r *Restorer) producing() []kgo.Opt {
 	return append(slices.Clip(r.kafka), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5*time.Millisecond), kgo.RecordDeliveryTimeout(30*time.Second),
 		kgo.ProducerBatchMaxBytes(int32(max(1<<20, r.eventBytes+64<<10))))
 }

@@ -19,26 +19,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Debt is what a consumer has not done yet, as a backup records it. Its positions are those of events.
-type Debt struct {
-	// Offsets has the first event of each partition that it has not read. It is empty if the consumer has never run.
-	Offsets []event.Position `json:"offsets"`
-	// Events are earlier ones that are not done.
-	Events []OwedEvent `json:"events,omitempty"`
-}
-
-// OwedEvent is an event whose reactions have not all happened. Commands has the IDs of those that have not; nil means all.
-type OwedEvent struct {
-	Event    event.Position `json:"event"`
-	Commands []string       `json:"commands,omitempty"`
-}
-
 // Owed returns what the reactor has not done for the events of a cut of the log, which must have been read before the call. decided has,
 // for each partition (with the offset 0), the first command that is not decided within the cut. The reactor may be running.
 //
 // Work moves from the events to the parked topics, and from both to the commands. Owed looks in that order, so it misses nothing that moves
 // meanwhile. It never looks at outcomes, which expire.
-func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d Debt, err error) {
+func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d runner.Debt, err error) {
 	cl, err := r.writer()
 	if err != nil {
 		return d, err
@@ -100,7 +86,7 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 		}
 	}
 	for _, at := range slices.SortedFunc(maps.Keys(owed), comparePositions) {
-		d.Events = append(d.Events, OwedEvent{at, owed[at]})
+		d.Events = append(d.Events, runner.OwedEvent{Event: at, Commands: owed[at]})
 	}
 	return d, nil
 }
@@ -113,7 +99,7 @@ func comparePositions(a, b event.Position) int {
 const maxCaused = 100_000
 
 // Owe returns the record that makes a reactor react to a restored event although its offset is beyond it. It must be written in a transaction. was is
-// the event in the backup, and commands those of its OwedEvent.
+// the event in the backup, and commands those of its runner.OwedEvent.
 func Owe(prefix, reactor string, was, restored *event.Envelope, commands []string) *kgo.Record {
 	ptr := pointer{version: restored.Version, only: commands,
 		DeadLetter: runner.DeadLetter{Stream: restored.Key(), Offset: restored.Offset, Reason: "its reactions had not happened at the time of the backup", Retry: true, ParkedAt: time.Now()}}

@@ -50,11 +50,11 @@ func (l *Limited) AwaitReady(t testing.TB, within time.Duration) {
 	l.Await(t, within, l.role.name+" becomes ready", func() error { return readyAt(t.Context(), l.Ops) })
 }
 
-// RunLimited runs a client command with limited memory until it ends. It returns its output, its peak resident memory
-// in bytes, and how it has ended.
-func (s *System) RunLimited(t testing.TB, memory int64, within time.Duration, args ...string) (out string, peak int64, err error) {
+// RunLimited runs a client command with limited memory until it ends. It may use the folder dir, and is given that for its temporary files. It returns
+// its output, its peak resident memory in bytes, and how it has ended.
+func (s *System) RunLimited(t testing.TB, memory int64, dir string, within time.Duration, args ...string) (out string, peak int64, err error) {
 	t.Helper()
-	p := containers.Run(t, args[0], containers.Limits{Memory: memory, Env: s.Settings}, Binary(t), args...)
+	p := containers.Run(t, args[0], containers.Limits{Memory: memory, Env: append([]string{"TMPDIR=" + dir}, s.Settings...), Dirs: []string{dir}}, Binary(t), args...)
 	Eventually(t, within, fmt.Sprintf("%v ends", args), func() error {
 		p.Peak()
 		if err = p.Ended(t.Context()); err == nil {

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -35,4 +36,16 @@ func Until(within time.Duration, check func() error) error {
 		case <-next:
 		}
 	}
+}
+
+// AwaitMore waits until a count has grown by n.
+func AwaitMore(t testing.TB, what string, n int64, count func() int64) {
+	t.Helper()
+	until := count() + n
+	Eventually(t, Patience, what, func() error {
+		if now := count(); now < until {
+			return fmt.Errorf("%d of %d", now, until)
+		}
+		return nil
+	})
 }

@@ -11,8 +11,13 @@ import (
 // served matches the number of partitions in the answer of a command processor's /readyz.
 var served = regexp.MustCompile(`"(\d+) partitions"`)
 
-// Shared returns an error until each command processor serves an equal share of all partitions.
-func Shared(t testing.TB, processors ...*Role) error {
+// AwaitShared waits until each command processor serves an equal share of all partitions.
+func AwaitShared(t testing.TB, processors ...*Role) {
+	t.Helper()
+	Eventually(t, Patience, "the processors serve equal shares", func() error { return shared(t, processors) })
+}
+
+func shared(t testing.TB, processors []*Role) error {
 	all := Partitions * Aggregates
 	for _, r := range processors {
 		a, err := Ask(t.Context(), http.MethodGet, r.Ops+"/readyz", "")
