@@ -29,7 +29,7 @@ type Config struct {
 	Postgres *pgxpool.Config `key:"postgres.url" own:"true"`
 
 	// Authenticate returns who sends a request to the App's handler, or an error, which refuses the request with 401; with 503 if it
-	// wraps event.ErrUnavailable. It is called concurrently. The principal's ID must be valid as a stream ID, so it cannot be an e-mail
+	// wraps event.ErrUnavailable. It is called concurrently, and again with the same request before each message of a live query, which ends if the result differs. The principal's ID must be valid as a stream ID, so it cannot be an e-mail
 	// address. With [Tenants], it needs a Tenant, too. Access tokens of the parts accounts and oidc are accepted before it is asked. Being authenticated permits nothing yet:
 	// what no policy permits is denied (see [Policies]).
 	Authenticate func(*http.Request) (principal.Principal, error)
@@ -69,6 +69,9 @@ type Config struct {
 	TrustedProxies []string `key:"http.trusted_proxies"`
 	// MaxBody is the size limit of a request's body, in bytes; 1 MiB by default.
 	MaxBody int64 `key:"http.max_body"`
+	// LiveQueries limits the live queries that are open in this process, LiveQueriesPerCaller those of one principal; 5,000 and 32 by default.
+	LiveQueries          int `key:"http.live_queries"`
+	LiveQueriesPerCaller int `key:"http.live_queries_per_caller"`
 	// StartWait is how long Run waits for servers that do not answer and topics that do not exist. By default, it fails at once.
 	StartWait time.Duration `key:"start_wait"`
 	// ReactFrom is where reactors begin that have lost their position: reactor.Start or reactor.End. By default, they refuse to start.

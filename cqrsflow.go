@@ -64,6 +64,9 @@ type AggregateOption struct{ apply func(*program.Part) }
 // ("address.city"). The values of a field can be counted (?facets=). Each field gets an index, so adding one needs no new
 // rows. A time that is not set matches no filter; other fields count as their zero value.
 //
+// A filter can have several values, of which a stream needs any: ?status=open&status=waiting. Repeated texts, enums and integers ("tags",
+// "lines.sku") can be filtered and counted, but not sorted by. Each stream counts once for each of its distinct values.
+//
 // Policies about the action "tickets.read" decide who may see which rows. Users own the rows whose attribute "owner" is
 // their ID (see decider.Attributes).
 func List(fields ...string) AggregateOption {

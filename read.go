@@ -73,16 +73,32 @@ func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[
 	return ListViews[S](ctx, r, options...)
 }
 
+// Count counts the streams that [Reader.List] finds with the same options and, with query.Facets, their values (faceted search).
+func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Counts, error) {
+	q, err := r.begin(ctx, "", options)
+	if err != nil {
+		return query.Counts{}, err
+	}
+	q.Params.Set("limit", "1")
+	found, err := q.api.List(q.ctx, q.Direct, true)
+	if err != nil {
+		return query.Counts{}, fmt.Errorf("count %s: %w", q.typ.Plural, err)
+	}
+	return query.Counts{Total: found.Total, More: found.More, Facets: found.Facets}, nil
+}
+
 // ListViews is [Reader.List] for an aggregate whose decider.View returns a V, which is all that its list has.
 func ListViews[V, S proto.Message](ctx context.Context, r Reader[S], options ...query.Option) iter.Seq2[query.Row[V], error] {
 	q, err := r.begin(ctx, "", options)
 	if err == nil {
 		if _, ok := q.typ.Viewed().(V); !ok {
 			err = fmt.Errorf("%w: the list of %s has the message %T: use cqrsflow.ListViews with that type", event.ErrConfig, q.typ.Plural, q.typ.Viewed())
+		} else if q.Params.Has("facets") {
+			err = fmt.Errorf("%w: query.Facets is an option of Count", event.ErrInvalid)
 		}
 	}
 	return pages(q, err, "cursor", func(q asked) (page []query.Row[V], next string, err error) {
-		found, err := q.api.List(q.ctx, q.Direct)
+		found, err := q.api.List(q.ctx, q.Direct, false)
 		for _, s := range found.Items {
 			view := q.typ.Viewed().(V).ProtoReflect().New().Interface().(V)
 			if err := schemas.Unmarshal(schemas.ContentTypeJSON, s.JSON, view); err != nil {

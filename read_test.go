@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -103,7 +104,11 @@ func TestTypedReads(t *testing.T) {
 		"b-1":                           orders.List(as("bea", "customer"), after, query.Search("blu")),
 		"":                              orders.List(eve, after),
 		"read order: permission denied": orders.List(as("eve", "nobody")),
-		"invalid: query.Where":          orders.List(service, query.Where("customer", []string{"ada"})),
+		"invalid: query.Where":          orders.List(service, query.Where("customer", []string{})),
+		"b-1 a-2 a-1":                   orders.List(service, after, query.Sort("-id"), single, query.Where("customer", []string{"ada", "bea"})),
+		"a-2 b-1":                       orders.List(service, after, byID, query.Where("status", orderv1.OrderStatus_ORDER_STATUS_PLACED, "shipped")),
+		"read order: invalid: The query has 10001 parameters":    orders.List(service, query.Where("customer", slices.Repeat([]string{"ada"}, 10_000))),
+		"invalid: query.Facets":                                  orders.List(service, query.Facets("status")),
 		"read order: invalid: color: there is no such parameter": orders.List(service, query.Where("color", "red")),
 	} {
 		if got := rows(t, list); got != want && (!strings.Contains(want, "invalid") && !strings.HasPrefix(want, "read") || !strings.HasPrefix(got, want)) {

@@ -112,6 +112,7 @@ func (c *streamShowCmd) Run(e *command.Env) error {
 // shownEvent has the fields of an event that are printed.
 type shownEvent struct {
 	Type         string          `json:"type"`
+	RecordedType string          `json:"recordedType"`
 	Sequence     int64           `json:"sequence"`
 	Time         string          `json:"time"`
 	RecordedTime string          `json:"recordedTime"`
@@ -133,6 +134,9 @@ func showEvents(w io.Writer, events []shownEvent) {
 	}
 	fmt.Fprintln(w, "VERSION\tTYPE\tTIME\tRECORDED\t"+variant("VARIANT")+"DATA")
 	for _, e := range events {
+		if e.RecordedType != "" && string(e.Data) == "null" { // retired or unreadable
+			e.Type = e.RecordedType + " (" + e.Type + ")"
+		}
 		decided := "-"
 		if e.Assignment != nil {
 			decided = e.Assignment.Experiment + "=" + e.Assignment.Variant

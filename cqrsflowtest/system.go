@@ -127,6 +127,7 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 
 // close ends the system and removes its data.
 func (s *System) close() error {
+	s.server.CloseClientConnections() // Close would wait for live queries
 	s.server.Close()
 	s.stop()
 	return errors.Join(<-s.ended, os.RemoveAll(s.dir))

@@ -51,7 +51,7 @@ func serve(p *app.Process) error {
 	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_gateway_request_seconds",
 		Help: "Duration of requests at the gateway, by route, method and status.", Buckets: app.Seconds}, []string{"route", "method", "status"})
 	made := proxy.Config{Table: routes(p.Program).WithBodies(int64(p.Settings.Roles.MaxBody)), Backends: backends(p, c),
-		Origins: p.Settings.Roles.Origins, Proxies: p.Proxies(), Limiter: limit.New(nil), Tracer: p.Tracer, Logger: p.Log,
+		Origins: p.Settings.Roles.Origins, Proxies: p.Proxies(), Limiter: limit.New(nil), Streams: p.Streams, Tracer: p.Tracer, Logger: p.Log,
 		OnAnswer: func(a proxy.Answered) {
 			requests.WithLabelValues(a.Route, a.Method, strconv.Itoa(a.Status)).Observe(a.Took.Seconds())
 		}}

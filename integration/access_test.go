@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
 
 // Every operation works for the users to whom the policies permit it, and for nobody else. The test sends requests
@@ -224,6 +225,19 @@ func (a *accessible) operation(op operation) {
 // revoked checks that lost roles and locked users are refused, even if their token has not expired.
 func (a *accessible) revoked() {
 	note := "/v1/orders/" + a.customer.id + "-1/annotate"
+	var live []*livetest.Stream
+	for _, p := range []person{a.clerk, a.admin, a.auditor} {
+		live = append(live, livetest.Open(a.t, 200, a.API+"/v1/orders?customer=nobody", "Authorization: Bearer "+p.token))
+		live[len(live)-1].Until(a.t, `"total":0`)
+	}
+	defer func() { // although nothing changes
+		for _, s := range live {
+			s.Ends(a.t, "unauthenticated")
+		}
+	}()
+	if got := a.as(a.auditor, http.MethodPost, "/v1/auth/logout", ""); got.Status != http.StatusNoContent {
+		a.t.Errorf("logout: %s", got)
+	}
 	a.Must(a.t, "user", "roles", a.clerk.id, "customer")
 	if got := a.as(a.clerk, http.MethodPost, note, `{"text":"still here"}`); got.Status != 401 && got.Status != 403 {
 		a.t.Errorf("a user who is no longer a clerk: %s", got)

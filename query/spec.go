@@ -23,7 +23,7 @@ type Spec[T any] struct {
 	// name.
 	Summary string
 	Params  map[string]string
-	// Handle reads the response. Errors that wrap event.ErrMalformed or event.ErrInvalid are answered with 400 and their text,
+	// Handle reads the response. For a live query, it is called again when Model has changed. Errors that wrap event.ErrMalformed or event.ErrInvalid are answered with 400 and their text,
 	// so callers see it. Those that wrap event.ErrNotFound are answered with 404, event.ErrUnavailable with 503, and others
 	// with 500.
 	Handle func(ctx context.Context, r *Request) (T, error)

@@ -100,7 +100,8 @@ func samples() []proto.Message {
 
 		&benchv1.Deposit{Amount: 5, Padding: []byte("xxx")},
 		&benchv1.Deposited{Amount: 5, Version: 3, Padding: []byte("xxx")},
-		&samplev1.Sample{Status: samplev1.SampleStatus_SAMPLE_STATUS_RUNNING, Owner: "ada", Note: "slow", Number: 7, Value: 1.5, Flag: true, MeasuredAt: minutes(1)},
+		&samplev1.Sample{Status: samplev1.SampleStatus_SAMPLE_STATUS_RUNNING, Owner: "ada", Note: "slow", Number: 7, Value: 1.5, Flag: true, MeasuredAt: minutes(1),
+			Tags: []string{"red"}, Phases: []samplev1.SampleStatus{1}, Counts: []int64{2}, Parts: []*samplev1.Sample{{Number: 3}}},
 		&benchv1.AccountState{Balance: 15, Padding: []byte("xxx")},
 	}...)
 }

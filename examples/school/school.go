@@ -25,7 +25,7 @@ var protos embed.FS
 func Parts() []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Tenants(),
-		cqrsflow.Aggregate(Students, cqrsflow.List("email"), cqrsflow.Search("name", "email")),
+		cqrsflow.Aggregate(Students, cqrsflow.List("email", "courses"), cqrsflow.Search("name", "email")),
 		cqrsflow.Aggregate(Courses, cqrsflow.List("price"), cqrsflow.Search("title")),
 		cqrsflow.Aggregate(Invoices, cqrsflow.List("student", "course")),
 		cqrsflow.Aggregate(Counters),

@@ -41,7 +41,7 @@ func (p *Process) startAPI(context.Context) error {
 		return err
 	}
 	c.Commands, c.Partitions, c.Signer, c.ForeignLogin = p.publisher, p.publisher.Partitions, p.signer(""), p.Login != nil
-	c.MaxBody = int64(p.Settings.Roles.MaxBody)
+	c.MaxBody, c.Live.Streams = int64(p.Settings.Roles.MaxBody), p.Streams
 	c.MaxBatchBody = max(16<<20, c.MaxBody)
 	for _, t := range p.Program.Logs {
 		names := topology.TopicsOf(p.Settings.General.Prefix, t.Name)

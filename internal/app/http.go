@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -13,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
@@ -41,6 +44,18 @@ func (p *Process) route(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.Backends[config.RoleAPI].ServeHTTP(w, r)
+}
+
+// openStreams prepares live queries. They end first when the process stops, and their clients connect to another.
+func (p *Process) openStreams(context.Context) error {
+	p.Streams = sse.New(sse.Config{Max: p.Settings.Roles.Live, PerCaller: p.Settings.Roles.LivePerCaller, Proxies: p.Proxies()})
+	p.Group.Go(lifecycle.Intake, "live queries", func(ctx context.Context) error {
+		<-ctx.Done()
+		p.Streams.Close()
+		return nil
+	})
+	return p.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "cqrsflow_live_queries", Help: "Open live queries, and other server-sent events through the gateway."},
+		func() float64 { return float64(p.Streams.Len()) }))
 }
 
 // startHTTP starts to serve the backends on the public port, through this process's gateway or for one on another host.

@@ -25,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/members"
@@ -57,6 +58,8 @@ type Process struct {
 	// These exist from the phase Serve on, if a role needs them.
 	Client *kgo.Client
 	Store  *pgstore.Store
+	// Streams are the open live queries.
+	Streams *sse.Streams
 	// API has what features add to the role api.
 	API api.Extensions
 	// Backends are the handlers behind the gateway by name, and Handler is that of the public port.
@@ -141,6 +144,7 @@ func (p *Process) start(ctx context.Context) error {
 		when(p.Has(config.RoleReact, config.RoleAPI), p.openReactors),
 		when(p.Has(config.RoleReact), p.startReactors),
 		when(p.publishes(), p.startPublisher),
+		[]step{p.openStreams},
 		p.steps[Serve],
 		[]step{p.startAPI},
 		p.steps[Front],

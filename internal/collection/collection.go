@@ -35,7 +35,8 @@ type Collection struct {
 // Options say what a collection has. Fields are named as in JSON or in the schema, with dots for those of messages in
 // messages: "dueAt", "address.city".
 type Options struct {
-	// List are the fields to filter and sort by: texts, numbers, bools, enums, times and money.
+	// List are the fields to filter and sort by: texts, numbers, bools, enums, times and money. Repeated texts, enums and integers
+	// can be filtered by, too.
 	List []string
 	// Search are the texts to search, the most important first, also those in lists: "title", "notes.text". Nil turns
 	// searching off; with an empty slice, all texts are searched.
@@ -131,13 +132,16 @@ func (c *Collection) field(name string) (Field, error) {
 	}
 	d := p.last()
 	k, ok := kindOf(d)
-	if !ok || !p.single() {
-		return Field{}, fmt.Errorf("it cannot be filtered or sorted by the field %q: that must be one string, number, bool, enum, google.protobuf.Timestamp or cqrsflow.type.v1.Money. "+
-			"Texts in lists can be searched (Search)", name)
+	switch {
+	case !ok:
+		return Field{}, fmt.Errorf("it cannot be filtered or sorted by the field %q: that must be a string, number, bool, enum, google.protobuf.Timestamp or cqrsflow.type.v1.Money. "+
+			"Of another message, name a field, as in \"lines.sku\"", name)
+	case !p.single() && k != Text && k != Enum && k != Integer:
+		return Field{}, fmt.Errorf("it cannot be filtered by the field %q: the values of a repeated field must be strings, enums or integers", name)
 	}
 	var column []string
 	for _, f := range p {
 		column = append(column, strings.ToLower(string(f.Name())))
 	}
-	return Field{Name: p.name(), Kind: k, Schema: d, Column: strings.Join(column, "_")}, nil
+	return Field{Name: p.name(), Kind: k, Schema: d, Column: strings.Join(column, "_"), Repeated: !p.single(), path: p}, nil
 }

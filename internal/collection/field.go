@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -25,7 +27,7 @@ const (
 	Money
 )
 
-// Field is a field by which a collection can be filtered and sorted.
+// Field is a field by which a collection can be filtered and, unless it is Repeated, sorted.
 type Field struct {
 	// Name is the field's JSON name, with dots if it is in another message: "dueAt", "address.city".
 	Name string
@@ -34,6 +36,11 @@ type Field struct {
 	Schema protoreflect.FieldDescriptor
 	// Column is the field's name in the SQL view, such as "due_at".
 	Column string
+	// Repeated means that the field, or a message that it is in, is a list: "tags", "lines.sku". A stream then has any number of values.
+	// It matches a filter if one of them does, and cannot be sorted by them.
+	Repeated bool
+
+	path path
 }
 
 func kindOf(d protoreflect.FieldDescriptor) (Kind, bool) {
@@ -105,6 +112,25 @@ func (f Field) SQL() (expression, cast string) {
 	return "left(" + f.Whole() + ", " + Prefix + ")", "text"
 }
 
+// Elements returns the expression for the values of a Repeated field, as a JSON array, exactly as in its index. Unset fields of
+// messages have none.
+func (f Field) Elements() string {
+	return `jsonb_path_query_array(state, 'lax $."` + strings.ReplaceAll(f.Name, ".", `"."`) + `"[*]')`
+}
+
+// Element returns a value of a Repeated field as JSON, as Elements has it.
+func (f Field) Element(text string) string {
+	wide := f.Schema.Kind() == protoreflect.Int64Kind || f.Schema.Kind() == protoreflect.Sint64Kind || f.Schema.Kind() == protoreflect.Sfixed64Kind ||
+		f.Schema.Kind() == protoreflect.Uint64Kind || f.Schema.Kind() == protoreflect.Fixed64Kind
+	if f.Kind == Integer && (!wide || schemas.IsNumber(f.Schema)) {
+		return text
+	}
+	return string(gjson.AppendJSONString(nil, text))
+}
+
+// Values calls each with the values of a Repeated field in a row.
+func (f Field) Values(row gjson.Result, each func(string)) { f.path.inJSON(row, each) }
+
 // Whole returns the expression for a text that SQL truncates, at its full length, or for the word of an enum.
 func (f Field) Whole() string {
 	unset := ""
@@ -116,6 +142,13 @@ func (f Field) Whole() string {
 
 // columns returns the columns that the SQL view has for the field.
 func (f Field) columns() []string {
+	if f.Repeated {
+		cast := "text"
+		if f.Kind == Integer {
+			cast = "numeric"
+		}
+		return []string{fmt.Sprintf("ARRAY(SELECT jsonb_array_elements_text(%s)::%s) AS %s", f.Elements(), cast, f.Column)}
+	}
 	value, _ := f.SQL()
 	switch f.Kind {
 	case Text, Enum:
@@ -155,13 +188,16 @@ func Instant(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.99
 // Param is a request parameter that filters rows: by values equal to it, at least it, or at most it.
 type Param struct {
 	Name string
-	// Compare is "=", ">=" or "<=".
+	// Compare is "=", ">=" or "<=". With "=", the parameter may be repeated, and a row needs one of its values.
 	Compare string
 }
 
 // Params returns the parameters that filter by the field, such as customer; total, minTotal and maxTotal; or
 // openedFrom and openedTo for openedAt.
 func (f Field) Params() []Param {
+	if f.Repeated {
+		return []Param{{f.Name, "="}}
+	}
 	switch f.Kind {
 	case Integer, Float, Money:
 		capital := strings.ToUpper(f.Name[:1]) + f.Name[1:]

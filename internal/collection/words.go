@@ -69,8 +69,8 @@ func (p path) in(m protoreflect.Message, f func(string)) {
 // inJSON is in for a message as JSON.
 func (p path) inJSON(value gjson.Result, f func(string)) {
 	switch {
-	case value.Type == gjson.String:
-		f(value.Str)
+	case value.Type == gjson.String, value.Type == gjson.Number:
+		f(value.String())
 	case value.IsArray():
 		value.ForEach(func(_, element gjson.Result) bool {
 			p.inJSON(element, f)

@@ -52,16 +52,18 @@ type General struct {
 
 // Roles configures what a process serves, and where.
 type Roles struct {
-	Roles     []string      `key:"roles" help:"Roles of this process."`
-	HTTP      string        `key:"http.addr" flag:"http" env:"HTTP" default:"127.0.0.1:8080" format:"listen" help:"Address of the public HTTP API (roles gateway, api and identity). An empty host listens on all interfaces. If another process has the default port, the next free one is used, and logged."`
-	TLSCert   string        `key:"http.tls.cert_file" format:"path" help:"PEM file of the certificate, with its chain, for the public HTTP API. Without it there is no TLS. Reloaded when it changes."`
-	TLSKey    string        `key:"http.tls.key_file" format:"path" help:"PEM file of the certificate's key."`
-	From      string        `key:"react.from" flag:"from" oneof:"start,end" help:"Where reactors (role react) begin if they have lost their position, or have never run and do not define it themselves: start reacts to all past events, end only to new ones. Without it, they refuse to start. It applies at every start, so remove it afterwards."`
-	MaxBody   Size          `key:"http.max_body" default:"1MiB" min:"1KiB" max:"64MiB" help:"Largest request body."`
-	Proxies   []string      `key:"http.trusted_proxies" format:"network" help:"Addresses or networks, such as 10.0.0.0/8, of proxies in front of this process that are trusted to report the client's address in X-Forwarded-For."`
-	Origins   []string      `key:"http.origins" format:"http" help:"Origins, such as https://shop.example, whose pages may use the HTTP API (CORS). Set it where requests arrive first: in the role gateway or, without one, in the roles api and identity."`
-	StartWait time.Duration `key:"start_wait" default:"0s" min:"0s" max:"24h" help:"How long 'serve' waits at its start for servers that do not answer and topics that do not exist; /readyz shows what it is waiting for. With 0s it fails immediately."`
-	Ops       string        `key:"ops.addr" flag:"ops" default:"127.0.0.1:9080" format:"listen" help:"Address of the operations port, with metrics, health and profiles. Never make it public. If another process has the default port, the next free one is used, and logged."`
+	Roles         []string      `key:"roles" help:"Roles of this process."`
+	HTTP          string        `key:"http.addr" flag:"http" env:"HTTP" default:"127.0.0.1:8080" format:"listen" help:"Address of the public HTTP API (roles gateway, api and identity). An empty host listens on all interfaces. If another process has the default port, the next free one is used, and logged."`
+	TLSCert       string        `key:"http.tls.cert_file" format:"path" help:"PEM file of the certificate, with its chain, for the public HTTP API. Without it there is no TLS. Reloaded when it changes."`
+	TLSKey        string        `key:"http.tls.key_file" format:"path" help:"PEM file of the certificate's key."`
+	From          string        `key:"react.from" flag:"from" oneof:"start,end" help:"Where reactors (role react) begin if they have lost their position, or have never run and do not define it themselves: start reacts to all past events, end only to new ones. Without it, they refuse to start. It applies at every start, so remove it afterwards."`
+	MaxBody       Size          `key:"http.max_body" default:"1MiB" min:"1KiB" max:"64MiB" help:"Largest request body."`
+	Live          int           `key:"http.live_queries" default:"5000" min:"1" max:"1000000" help:"Most live queries that are open in this process (roles gateway and api)."`
+	LivePerCaller int           `key:"http.live_queries_per_caller" default:"32" min:"1" max:"1000000" help:"Most live queries of one user or service in this process; of one address if callers are anonymous."`
+	Proxies       []string      `key:"http.trusted_proxies" format:"network" help:"Addresses or networks, such as 10.0.0.0/8, of proxies in front of this process that are trusted to report the client's address in X-Forwarded-For."`
+	Origins       []string      `key:"http.origins" format:"http" help:"Origins, such as https://shop.example, whose pages may use the HTTP API (CORS). Set it where requests arrive first: in the role gateway or, without one, in the roles api and identity."`
+	StartWait     time.Duration `key:"start_wait" default:"0s" min:"0s" max:"24h" help:"How long 'serve' waits at its start for servers that do not answer and topics that do not exist; /readyz shows what it is waiting for. With 0s it fails immediately."`
+	Ops           string        `key:"ops.addr" flag:"ops" default:"127.0.0.1:9080" format:"listen" help:"Address of the operations port, with metrics, health and profiles. Never make it public. If another process has the default port, the next free one is used, and logged."`
 }
 
 // Client is where client commands find the servers.

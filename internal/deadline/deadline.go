@@ -91,7 +91,7 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 		mu     sync.Mutex
 		seen   = map[string]try{}
 		failed error
-		f      = reads.StateFilter{AllTenants: true, Sort: d.Field.Name, Limit: page, Where: []reads.Condition{{Field: d.Field, Compare: "<=", Value: now}}}
+		f      = reads.StateFilter{AllTenants: true, Sort: d.Field.Name, Limit: page, Where: []reads.Condition{{Field: d.Field, Compare: "<=", Values: []any{now}}}}
 	)
 	for {
 		rows, err := k.States.List(ctx, f)

@@ -87,7 +87,7 @@ func TestSweep(t *testing.T) {
 		return ids
 	}
 	first := sweep(0, "o-1", "o-2")
-	if f := w.asked[0]; f.Sort != "placedAt" || len(f.Where) != 1 || f.Where[0].Compare != "<=" || f.Where[0].Value != now {
+	if f := w.asked[0]; f.Sort != "placedAt" || len(f.Where) != 1 || f.Where[0].Compare != "<=" || f.Where[0].Values[0] != now {
 		t.Errorf("asked for %+v", f)
 	}
 	sweep(every / 2)

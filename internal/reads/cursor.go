@@ -77,7 +77,7 @@ func (k sortKey) valid(text string) bool {
 	switch k.cast {
 	case "timestamptz":
 		t, err := time.Parse(time.RFC3339Nano, text)
-		return err == nil && t.Year() >= 1
+		return err == nil && t.Year() >= 1 && text == t.UTC().Format(time.RFC3339Nano)
 	case "date":
 		t, err := time.Parse(time.DateOnly, text)
 		return err == nil && t.Year() >= 1
@@ -87,7 +87,9 @@ func (k sortKey) valid(text string) bool {
 	case "numeric":
 		return whole.MatchString(text)
 	case "double precision", "real":
-		return float.MatchString(text)
+		// PostgreSQL refuses numbers that are too large or too small for the type.
+		f, err := strconv.ParseFloat(text, map[string]int{"real": 32, "double precision": 64}[k.cast])
+		return float.MatchString(text) && err == nil && (f != 0 || strings.TrimPrefix(text, "-") == "0")
 	case "boolean":
 		return text == "true" || text == "false"
 	case "text":

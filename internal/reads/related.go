@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -42,7 +43,7 @@ func (h *History) Related(ctx context.Context, correlation string, aggregates []
 	query, after := fingerprint("related", correlation, tenant), relatedCursor{}
 	if cursor != "" {
 		b, err := base64.RawURLEncoding.Strict().DecodeString(cursor)
-		if err != nil || len(b) > maxCursor || json.Unmarshal(b, &after) != nil || after.String() != cursor || after.Query != query {
+		if err != nil || len(b) > maxCursor || json.Unmarshal(b, &after) != nil || after.String() != cursor || after.Query != query || strings.ContainsRune(after.Aggregate+after.Stream, 0) {
 			return Page[Event]{}, ErrBadCursor
 		}
 	}

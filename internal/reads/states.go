@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/pgfault"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/words"
+	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // State is a row of the read model that lists the streams of an aggregate type.
@@ -58,15 +59,6 @@ type StateFilter struct {
 	Cursor string
 }
 
-// Condition compares a field of the list with a value: a string for texts, enums and integers, a float64, a bool, or a
-// time.Time.
-type Condition struct {
-	Field collection.Field
-	// Compare is =, >=, <= or <. A time that is not set meets no condition; other fields count as their zero value.
-	Compare string
-	Value   any
-}
-
 // Found is a page of streams. Total and Facets are those of all pages.
 type Found struct {
 	Page[State]
@@ -78,12 +70,8 @@ type Found struct {
 	Facets map[string][]Facet
 }
 
-// Facet is a value and the number of streams that have it. Texts are not counted if they are empty or have more than 100
-// characters.
-type Facet struct {
-	Value string
-	Count int64
-}
+// Facet is a value and the number of streams that have it.
+type Facet = query.Facet
 
 const (
 	// MaxTotal is up to where matches are counted.
@@ -109,8 +97,10 @@ func NewStates(pool pgschema.DB, l *collection.Collection) *States {
 		keys:   map[string]sortKey{"id": {column: "id"}, collection.CreatedAt: {"created_at", "timestamptz"}, collection.UpdatedAt: {"updated_at", "timestamptz"}},
 		parked: fmt.Sprintf(ParkedIn, "'"+l.Name()+"'", keyOf(l.Type), "'"+l.Type.Log()+"'")} // names are checked when they are registered
 	for _, f := range l.Fields {
-		column, cast := f.SQL()
-		s.keys[f.Name] = sortKey{column, cast}
+		if !f.Repeated {
+			column, cast := f.SQL()
+			s.keys[f.Name] = sortKey{column, cast}
+		}
 	}
 	return s
 }
@@ -236,7 +226,7 @@ func (s *States) conditions(tenant string, f StateFilter) (*where, []any) {
 		w.add("words @@ ?::text::tsquery", text)
 	}
 	for _, c := range f.Where {
-		parts = append(parts, c.Field.Name, c.Compare, c.Value)
+		parts = append(append(parts, c.Field.Name, c.Compare, len(c.Values)), c.Values...)
 		c.add(w)
 	}
 	return w, parts
@@ -246,12 +236,8 @@ func (s *States) conditions(tenant string, f StateFilter) (*where, []any) {
 func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found) error {
 	var q pgx.Batch
 	for _, field := range f.Facets {
-		value, _ := field.SQL()
-		if field.Kind == collection.Text || field.Kind == collection.Enum {
-			value = field.Whole()
-		}
-		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM (SELECT (%s)::text AS value%s%s LIMIT %d) AS found WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT %d",
-			value, s.from, w, MaxCounted, collection.Prefix, MaxFacet), w.args...).Query(func(rows pgx.Rows) error {
+		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT %d",
+			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), collection.Prefix, MaxFacet), w.args...).Query(func(rows pgx.Rows) error {
 			counts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Facet])
 			if out.Facets == nil {
 				out.Facets = map[string][]Facet{}
@@ -270,6 +256,23 @@ func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found)
 	return s.failed(StoreError(ctx, "count rows", s.pool.SendBatch(ctx, &q).Close()))
 }
 
+// values returns a table with the column value, which has each value of a field once for each row that has it. from selects the rows.
+func values(f collection.Field, from string) string {
+	value, _ := f.SQL()
+	switch {
+	case f.Repeated && f.Kind == collection.Enum:
+		value = "(" + f.Elements() + " - '" + collection.Unspecified + "')"
+	case f.Repeated:
+		value = f.Elements()
+	case f.Kind == collection.Text || f.Kind == collection.Enum:
+		value = f.Whole()
+	}
+	if f.Repeated {
+		return "(SELECT " + value + " AS elements" + from + ") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
+	}
+	return "(SELECT (" + value + ")::text AS value" + from + ") AS found"
+}
+
 // failed wraps an error of a list.
 func (s *States) failed(err error) error {
 	if pgfault.Code(err) == undefinedColumn {
@@ -279,26 +282,6 @@ func (s *States) failed(err error) error {
 		err = fmt.Errorf("list %s: %w", s.of.Type.Plural, err)
 	}
 	return err
-}
-
-// add adds the condition. It uses the same expression as the field's index.
-func (c Condition) add(w *where) {
-	column, cast := c.Field.SQL()
-	value := c.Value
-	if t, ok := value.(time.Time); ok {
-		value = collection.Instant(t)
-	}
-	if c.Field.Kind == collection.Enum {
-		value = c.Field.Number(fmt.Sprint(value))
-	}
-	if c.Field.Kind == collection.Text {
-		w.add(column+" = left(?, "+collection.Prefix+")", value)
-		column = c.Field.Whole()
-	}
-	if c.Field.Kind == collection.Time {
-		w.add(column+" > ?", "") // unset times sort before all others
-	}
-	w.add(fmt.Sprintf("%s %s ?::text::%s", column, c.Compare, cast), fmt.Sprint(value))
 }
 
 // stateRow is a row with the text form of what it is sorted by.

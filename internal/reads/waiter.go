@@ -31,6 +31,8 @@ type Model struct {
 	Aggregates []string
 	// Tenanted reports whether its rows belong to tenants.
 	Tenanted bool
+	// Mirrors is, for a search index, the name of the read model whose rows it has.
+	Mirrors string
 }
 
 func (m Model) reads(aggregate string) bool {
@@ -87,6 +89,7 @@ type Waiter struct {
 		marks   marks         // nil after an error
 		err     error         // of the last attempt to read
 		changed chan struct{} // closed and replaced after every attempt
+		watches []watch
 	}
 }
 
@@ -160,7 +163,7 @@ const poll = 10 * time.Millisecond
 // errPooled means that LISTEN would stay in a session that others get.
 var errPooled = errors.New("the connection goes through a pooler")
 
-// follow reads the checkpoints when there is news for somebody who waits, and at intervals. While nobody waits, it reads them at
+// follow reads the checkpoints when there is news for somebody who waits, and at intervals. While nobody waits, or only watches, it reads them at
 // most once per Recheck, so that a busy projection does not cost one query per notification.
 func (w *Waiter) follow(ctx context.Context) {
 	var last time.Time
@@ -174,6 +177,9 @@ func (w *Waiter) follow(ctx context.Context) {
 				if every = w.cfg.Recheck; w.polls.Load() {
 					every = min(every, poll)
 				}
+			}
+			if w.news.Load() && w.watched() {
+				every = min(every, w.cfg.Recheck)
 			}
 			kicked := false
 			select {
@@ -226,6 +232,7 @@ func (w *Waiter) learn(known marks, err error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.notify(known)
 	w.mu.marks, w.mu.err = known, err
 	close(w.mu.changed)
 	w.mu.changed = make(chan struct{})

@@ -48,13 +48,16 @@ type filter struct {
 
 // Choices returns the possible values, or nil if there are too many.
 func (f filter) Choices() []string {
-	switch {
-	case f.Schema == nil:
-		return nil
-	case f.Schema.Type == "boolean":
+	if f.value().Type == "boolean" {
 		return []string{"true", "false"}
 	}
-	return f.Schema.Enum
+	return f.value().Enum
+}
+
+// value returns the schema of one value, also if the filter takes several.
+func (f filter) value() *schema {
+	s := cmp.Or(f.Schema, &schema{})
+	return cmp.Or(s.Items, s)
 }
 
 // command is a command that the API accepts.
@@ -242,14 +245,14 @@ func (d *document) catalog() *catalog {
 			for _, f := range op.Parameters {
 				switch {
 				case f.In != "query" || f.Name == "limit" || f.Name == "cursor":
-				case f.Name == "facets" && f.Schema != nil && f.Schema.Items != nil:
-					a.Facets = f.Schema.Items.Enum
+				case f.Name == "facets":
+					a.Facets = f.Choices()
 				default:
 					a.Filters = append(a.Filters, f)
 				}
 			}
 			a.Facets = slices.DeleteFunc(slices.Clone(a.Facets), func(name string) bool {
-				return slices.ContainsFunc(a.Filters, func(f filter) bool { return f.Name == name && f.Schema != nil && f.Schema.Type == "integer" })
+				return slices.ContainsFunc(a.Filters, func(f filter) bool { return f.Name == name && f.value().Type == "integer" })
 			})
 		}
 		slices.SortFunc(a.Commands, func(a, b command) int { return cmp.Compare(a.Name, b.Name) })

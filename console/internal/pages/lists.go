@@ -81,6 +81,14 @@ func (d *listData) With(name, value string) string {
 	return strings.TrimSuffix(Root+"/lists/"+url.PathEscape(d.Aggregate.Name)+"?"+q.Encode(), "?")
 }
 
+// Controls returns the value of each control of a filter. If it takes several values, there is an empty one for one more.
+func (d *listData) Controls(f filter) []string {
+	if values := d.Values[f.Name]; len(values) > 0 && f.value() == f.Schema {
+		return values
+	}
+	return append(slices.Clip(d.Values[f.Name]), "")
+}
+
 // Narrowed reports whether the list is filtered or sorted by more than words.
 func (d *listData) Narrowed() bool {
 	return len(d.Values) > 1 || len(d.Values) == 1 && !d.Values.Has("q")
@@ -117,8 +125,10 @@ func (c *Console) list(p *call) error {
 	}
 	d := newList(a)
 	for _, f := range a.Filters {
-		if v := strings.TrimSpace(p.r.URL.Query().Get(f.Name)); v != "" {
-			d.Values.Set(f.Name, v)
+		for _, v := range p.r.URL.Query()[f.Name] {
+			if v = strings.TrimSpace(v); v != "" {
+				d.Values.Add(f.Name, v)
+			}
 		}
 	}
 	ask := maps.Clone(d.Values)

@@ -34,7 +34,13 @@ type streamEvent struct {
 func (e *streamEvent) Correlation() string { return cmp.Or(e.CorrelationID, e.CausationID) }
 
 // Name returns the type without its package, such as OrderPlaced.
-func (e *streamEvent) Name() string { return e.Type[strings.LastIndexByte(e.Type, '.')+1:] }
+func (e *streamEvent) Name() string {
+	name := e.Type
+	if !strings.Contains(name, ".") { // retired or unreadable
+		name = cmp.Or(e.RecordedType, name)
+	}
+	return name[strings.LastIndexByte(name, '.')+1:]
+}
 
 // Backdated reports whether the event happened more than a minute before it was recorded.
 func (e *streamEvent) Backdated() bool { return e.RecordedTime.Sub(e.Time) > time.Minute }

@@ -42,7 +42,7 @@ func NewStates(rows *reads.States, index *elastic.Client) *States {
 func (s *States) Model(search bool) reads.Model {
 	m := s.States.Model(false)
 	if search {
-		m.Name += postgres.Mirror
+		m.Name, m.Mirrors = m.Name+postgres.Mirror, m.Name
 	}
 	return m
 }
@@ -166,15 +166,18 @@ func (s *States) request(tenant string, f reads.StateFilter, after []json.RawMes
 		filters = append(filters, object{"term": object{elastic.Owner: f.Owner}})
 	}
 	for _, c := range f.Where {
-		value := elastic.Value(c.Field, c.Value)
+		values := make([]json.RawMessage, len(c.Values))
+		for i, v := range c.Values {
+			values[i] = elastic.Value(c.Field, v)
+		}
 		if c.Field.Kind == collection.Time { // unset times sort before all others
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"gt": ""}}})
 		}
 		if c.Compare == "=" {
-			filters = append(filters, object{"term": object{elastic.Field(c.Field): value}})
+			filters = append(filters, object{"terms": object{elastic.Field(c.Field): values}})
 		} else {
 			name := map[string]string{">=": "gte", "<=": "lte", "<": "lt"}[c.Compare]
-			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{name: value}}})
+			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{name: values[0]}}})
 		}
 	}
 	musts := []object{}

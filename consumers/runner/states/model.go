@@ -83,17 +83,17 @@ func (m Model) Declares() string {
 	return strings.Join(names, " ")
 }
 
-// Indexes returns an index for each column or field by which rows can be sorted, and those for owners and words.
+// Indexes returns an index for each column or field by which rows can be filtered or sorted, and those for owners and words.
 func (m Model) Indexes() map[string]string {
 	out := map[string]string{}
 	if len(m.Collection.Texts) > 0 {
 		// With fastupdate, a transaction would now and then write the words of thousands of others, for half a second.
 		out["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
 	}
-	index := func(columns string) {
-		definition := "states (" + columns + ")"
+	define := func(definition string) {
 		out[fmt.Sprintf("states_%08x", crc32.ChecksumIEEE([]byte(definition)))] = definition
 	}
+	index := func(columns string) { define("states (" + columns + ")") }
 	tenant := ""
 	if m.Collection.Type.Tenanted {
 		tenant = "tenant, "
@@ -106,6 +106,10 @@ func (m Model) Indexes() map[string]string {
 		add("owner")
 	}
 	for _, f := range m.Collection.Fields {
+		if f.Repeated { // jsonb_path_ops has hashes, so values of any length fit
+			define("states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)")
+			continue
+		}
 		by, _ := f.SQL()
 		if add(by); tenant != "" && f.Kind == collection.Time { // for deadlines, which look at all tenants
 			index("(" + by + ")")

@@ -102,18 +102,21 @@ func asPoison(err error, into **runner.Poison) bool {
 
 // Each field of a list has an index that the planner can use.
 func TestIndexesAreUsed(t *testing.T) {
-	b := open(t, "number", "owner", "value", "flag", "measuredAt")
+	b := open(t, "number", "owner", "value", "flag", "measuredAt", "parts.tags")
 	versions, err := b.Store.Versions(states.Model{Collection: b.Collection})
 	must(t, err)
 	must(t, versions.Index(t.Context(), 1)) // they exist already
 	for _, f := range b.Collection.Fields {
 		by, _ := f.SQL()
+		if by = "ORDER BY " + by + ", id LIMIT 1"; f.Repeated {
+			by = "WHERE " + f.Elements() + ` @> ANY (ARRAY['["a"]', '["b"]']::jsonb[])`
+		}
 		conn, err := b.Store.Pool().Acquire(t.Context())
 		must(t, err)
 		_, err = conn.Exec(t.Context(), "SET enable_seqscan = off; SET enable_sort = off")
 		must(t, err)
 		var plan string
-		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests ORDER BY "+by+", id LIMIT 1").Scan(&plan))
+		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests "+by).Scan(&plan))
 		if !strings.Contains(plan, `"Index Name": "states_`) || strings.Contains(plan, "states_pkey") {
 			t.Errorf("%s has no index: %s", f.Name, plan)
 		}

@@ -28,12 +28,12 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 		return
 	}
 	b := c.route.backend
-	p, err := g.enter(c, b)
-	if err != nil {
+	var err error
+	if c.slot, err = g.enter(c, b); err != nil {
 		g.fail(c, w, err)
 		return
 	}
-	defer p.leave()
+	defer c.slot.leave()
 	if b.Handler != nil {
 		b.Handler.ServeHTTP(w, c.inside())
 		return

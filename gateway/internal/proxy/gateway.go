@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
 // Config configures a Gateway.
@@ -32,6 +33,8 @@ type Config struct {
 	Unguarded bool
 	// Limiter counts requests. If it is nil, there are no limits.
 	Limiter *limit.Limiter
+	// Streams limits and checks server-sent events. The default has the default limits.
+	Streams *sse.Streams
 	// Proxies are those in front of the gateway.
 	Proxies httpserver.Proxies
 	// Origins are the sites whose pages may read answers and change things, such as https://shop.example.
@@ -55,7 +58,8 @@ type Answered struct {
 	// Method is the request's method, or "other" if it is an unusual one.
 	Method string
 	Status int
-	Took   time.Duration
+	// Took is the time until its end or, for server-sent events, until their beginning.
+	Took time.Duration
 }
 
 // Gateway is an http.Handler in front of all backends. It is safe for concurrent use. Close it after its last request.
@@ -77,6 +81,9 @@ func New(cfg Config) (*Gateway, error) {
 	}
 	if g.cfg.Audit == nil {
 		g.cfg.Audit = g.cfg.Logger
+	}
+	if g.cfg.Streams == nil {
+		g.cfg.Streams = sse.New(sse.Config{Proxies: cfg.Proxies})
 	}
 	if g.cfg.Now == nil {
 		g.cfg.Now = time.Now

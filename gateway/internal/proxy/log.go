@@ -25,7 +25,11 @@ func (g *Gateway) done(c *call) {
 	}
 	trace.End(c.span, m, pattern, c.w.status)
 	if g.cfg.OnAnswer != nil {
-		g.cfg.OnAnswer(Answered{Route: pattern, Method: m, Status: c.w.status, Took: took})
+		a := Answered{Route: pattern, Method: m, Status: c.w.status, Took: took}
+		if !c.streamed.IsZero() {
+			a.Took = c.streamed.Sub(c.began)
+		}
+		g.cfg.OnAnswer(a)
 	}
 	refused := c.w.status == http.StatusUnauthorized || c.w.status == http.StatusForbidden || c.w.status == http.StatusTooManyRequests
 	audit := refused || c.route != nil && c.route.Audit

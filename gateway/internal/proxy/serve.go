@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/tracing"
 )
@@ -36,6 +37,10 @@ type call struct {
 	commandID string
 	// cancel ends the request before its time, as if the client had gone.
 	cancel context.CancelFunc
+	// slot is its place within the backend's concurrency limit.
+	slot *slot
+	// streamed is when its response began, if that is a stream.
+	streamed time.Time
 	// code is the code of the gateway's own problem, and err its cause. They are for the log.
 	code string
 	err  error
@@ -72,7 +77,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !sse.Wanted(r) {
 		g.compress(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { g.serve(c, w) }))(c.w, r)
 	} else {
 		g.serve(c, c.w)
@@ -84,21 +89,34 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serve writes to w, which may compress the answer before it reaches c.w.
 func (g *Gateway) serve(c *call, w http.ResponseWriter) {
+	var sent *http.Request
+	if sse.Wanted(c.r) {
+		sent = c.r.Clone(c.r.Context())
+	}
 	if err := g.admit(c, w); err != nil {
 		g.fail(c, w, err)
+		return
+	}
+	if sent != nil {
+		g.serveStream(c, w, sent)
 		return
 	}
 	patience := c.route.patience(c.r.Header)
 	ctx, cancel := context.WithTimeout(context.WithValue(c.r.Context(), callKey{}, c), patience)
 	defer cancel()
-	c.cancel = cancel
+	defer c.bound(ctx, cancel, patience)()
+	g.forward(c, w)
+}
+
+// bound makes the request end with ctx, which lasts for patience. The result must be called when the request has been answered.
+func (c *call) bound(ctx context.Context, cancel context.CancelFunc, patience time.Duration) (answered func() bool) {
+	c.r, c.cancel = c.r.WithContext(ctx), cancel
 	// The server's write timeout may be shorter than the route's. If it cannot be changed, there is none.
 	_ = http.NewResponseController(c.conn).SetWriteDeadline(time.Now().Add(patience + writing))
-	c.r = c.r.WithContext(ctx)
 	if b, ok := c.r.Body.(*body); ok && !b.whole.Load() {
-		defer b.bound(ctx, c.conn)()
+		return b.bound(ctx, c.conn)
 	}
-	g.forward(c, w)
+	return func() bool { return false }
 }
 
 // writing is how long a client may take to read an answer after the route's timeout.

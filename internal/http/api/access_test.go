@@ -162,7 +162,7 @@ func TestAskingForSomebodyElsesFindsNothing(t *testing.T) {
 	f := guarded(t)
 	for _, path := range []string{"/v1/orders?customer=ada", "/v1/orders?q=x&customer=ada"} {
 		f.as("bea/customer", http.MethodGet, path, "").want(200)
-		if got := f.orders.filter; got.Owner != "bea" || len(got.Where) != 1 || got.Where[0].Value != "ada" {
+		if got := f.orders.filter; got.Owner != "bea" || len(got.Where) != 1 || got.Where[0].Values[0] != "ada" {
 			t.Errorf("%s reads %+v", path, got)
 		}
 	}

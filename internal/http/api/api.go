@@ -21,6 +21,8 @@ type API struct {
 	tenanted map[string]bool
 	// bodyMemory bounds the memory of large request bodies, in bytes.
 	bodyMemory *semaphore.Weighted
+	// turns limits the live queries that are run again at the same time.
+	turns *semaphore.Weighted
 }
 
 // New returns an API. Its errors wrap event.ErrConfig.
@@ -37,6 +39,7 @@ func undocumented(cfg Config) (*API, error) {
 		return nil, err
 	}
 	a := &API{cfg: cfg, collections: map[string]bool{}, bodyMemory: semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody)}
+	a.turns = semaphore.NewWeighted(int64(max(1, cfg.Live.Runs)))
 	a.findTenanted()
 	a.route()
 	for i := range a.routes {
@@ -74,8 +77,8 @@ func (a *API) route() {
 	a.routeComposites()
 	if a.cfg.History != nil {
 		get("/v1/events", a.listRelated, describeRelated, relatedParams...)
-		get("/v1/{aggregates}/{id}/events", a.listEvents, describeEvents, eventParams...)
-		get("/v1/{aggregates}/{id}/state", a.getState, describeState, stateParams...)
+		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/events", handle: a.listEvents, describe: describeEvents, query: eventParams, live: true})
+		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/state", handle: a.getState, describe: describeState, query: stateParams, live: true})
 		get("/v1/{aggregates}/{id}/preview", a.preview, describePreview)
 		get("/v1/{aggregates}/{id}/commands", a.listCommands, describeOutcomes, outcomeParams...)
 		get("/v1/{aggregates}/{id}/commands/{commandId}", a.getCommand, describeOutcome, choice("content", "With `true`, the answer has the command itself, too.", "true"))

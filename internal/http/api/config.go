@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -88,6 +89,7 @@ type Config struct {
 	Composites []compose.Route
 	// Pipeline reports on all processes.
 	Pipeline Pipeline
+	Live     Live
 	Extensions
 	// Reactions returns the IDs of the commands that reactors may have sent for an event; nil if there are no reactors.
 	Reactions func(e *event.Envelope) []string
@@ -113,10 +115,12 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// ReadPostgres sets what is read from Postgres for all aggregates: the history, and the progress of all read models.
+// ReadPostgres sets what is read from Postgres for all aggregates: the history, and the progress of all read models. Live queries get
+// a quarter of the connections.
 func (c *Config) ReadPostgres(pool pgschema.DB, w *reads.Waiter) {
 	h := reads.NewHistory(pool, c.Aggregates...)
 	c.History, c.Parked = h, h
+	c.Live.Watch, c.Live.Runs = w.Watch, int(pool.Config().MaxConns)/4
 	c.follow(w, slices.Concat([]reads.Model{reads.HistoryModel}, c.Models, c.MoreModels)...)
 	for _, l := range c.Lists {
 		c.Progress[l.States.Model(true).Name] = l.States.Searched(w) // of an index, or of the rows again
@@ -137,6 +141,9 @@ func (c *Config) validate() error {
 	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, 16<<20)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
+	}
+	if c.Live.Streams == nil {
+		c.Live.Streams = sse.New(sse.Config{})
 	}
 	if c.WaitFor == nil {
 		var sql []string

@@ -44,10 +44,6 @@ func direct[T any](ctx context.Context, a *API, q Direct, path string, f func(*c
 		return out, fmt.Errorf("%w: this program has no query GET %s: add its part, such as cqrsflow.Aggregate with cqrsflow.List", event.ErrConfig, strings.Replace(path, "{aggregates}", q.Aggregate, 1))
 	}
 	params := maps.Clone(q.Params)
-	var known []string
-	for _, p := range a.routes[i].query {
-		known = append(known, p.name)
-	}
 	for _, v := range pathVariable.FindAllStringSubmatch(path, -1) {
 		if q.Aggregate == "" { // of a program's own query
 			if c.vars[v[1]] = params.Get(v[1]); c.vars[v[1]] == "" {
@@ -56,7 +52,7 @@ func direct[T any](ctx context.Context, a *API, q Direct, path string, f func(*c
 			delete(params, v[1])
 		}
 	}
-	if c.params, err = parseParams(params.Encode(), known); err == nil && q.Aggregate != "" && strings.Contains(path, "{id}") {
+	if c.params, err = parseParams(params.Encode(), a.routes[i].query); err == nil && q.Aggregate != "" && strings.Contains(path, "{id}") {
 		err = event.CheckStreamID(q.Stream)
 	}
 	if err == nil {
@@ -123,14 +119,14 @@ func (a *API) Events(ctx context.Context, q Direct) (events []reads.Event, more 
 	return events, more, err
 }
 
-// List returns a page of a list.
-func (a *API) List(ctx context.Context, q Direct) (reads.Found, error) {
+// List returns a page of a list; with count, also the total and the facets.
+func (a *API) List(ctx context.Context, q Direct, count bool) (reads.Found, error) {
 	i := slices.IndexFunc(a.cfg.Lists, func(l Listed) bool { return l.Type.Name == q.Aggregate })
 	if i < 0 {
 		return reads.Found{}, fmt.Errorf("%w: this program has no list of the aggregate %s: add cqrsflow.List to it", event.ErrConfig, q.Aggregate)
 	}
 	l := a.cfg.Lists[i]
-	return direct(ctx, a, q, "/v1/"+l.Type.Plural, func(c *call) (reads.Found, error) { return a.findStates(c, l, false) })
+	return direct(ctx, a, q, "/v1/"+l.Type.Plural, func(c *call) (reads.Found, error) { return a.findStates(c, l, count) })
 }
 
 // Ask answers the program's own query with a path. The variables of the path are among the parameters.

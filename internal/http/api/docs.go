@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
 //go:embed docs.html
@@ -152,7 +154,9 @@ func statusesOf(op *huma.Operation) []status {
 	for code, r := range op.Responses {
 		s := status{Code: code, Response: r}
 		for media, m := range r.Content {
-			s.Media, s.Schema = media, m.Schema
+			if media != sse.ContentType { // it is the same again
+				s.Media, s.Schema = media, m.Schema
+			}
 		}
 		out = append(out, s)
 	}
@@ -202,6 +206,14 @@ func (d *document) example(s *huma.Schema, name string, depth int) any {
 		return s.Examples[0]
 	case len(s.Enum) > 0:
 		return s.Enum[0]
+	case s.Type == nullSchema.Type:
+		return nil
+	case len(s.AnyOf) > 0:
+		return d.example(s.AnyOf[0], name, depth)
+	case len(s.OneOf) > 0:
+		base := *s
+		base.OneOf = nil
+		return d.example(&huma.Schema{AllOf: []*huma.Schema{&base, s.OneOf[0]}}, name, depth)
 	case len(s.AllOf) > 0:
 		out := map[string]any{}
 		for _, part := range s.AllOf {

@@ -31,8 +31,8 @@ type Principal struct {
 // Event is an event of a stream.
 type Event struct {
 	ID            string          `json:"id" doc:"Stream ID and sequence."`
-	Type          string          `json:"type" doc:"Type of data."`
-	Recorded      string          `json:"recordedType,omitempty" doc:"The older type that the event was recorded as, if data has been upcast to the current one."`
+	Type          string          `json:"type" doc:"The type of data. Without any, it is retired (such events mean nothing any more) or unreadable (see problem)."`
+	Recorded      string          `json:"recordedType,omitempty" doc:"The type that the event was recorded as, if that is another: because data has been upcast, or is null."`
 	Sequence      int64           `json:"sequence" doc:"Version of the stream after the event, from 1."`
 	Time          string          `json:"time" format:"date-time" doc:"When the event happened."`
 	RecordedTime  string          `json:"recordedTime" format:"date-time" doc:"When it was appended."`
@@ -42,10 +42,15 @@ type Event struct {
 	Assignment    *Assignment     `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
 	Transaction   *Transaction    `json:"transaction,omitempty" doc:"The command, if it was a transaction. All its events have the same position."`
 	Position      string          `json:"position" doc:"What to send as Cqrs-After." example:"order/3@1024"`
-	Data          json.RawMessage `json:"data" doc:"The event's body; null if this version of the server cannot read it, or its type is retired."`
-	Retired       bool            `json:"retired,omitempty" doc:"True if events of this type mean nothing any more."`
-	Problem       *Problem        `json:"problem,omitempty" doc:"Why data is null."`
+	Data          json.RawMessage `json:"data" doc:"The event's body."`
+	Problem       *Problem        `json:"problem,omitempty" doc:"Why this version of the server cannot read the event."`
 }
+
+// The types of events without data.
+const (
+	typeRetired    = "retired"
+	typeUnreadable = "unreadable"
+)
 
 // Transaction is a command that may have changed several streams.
 type Transaction struct {
@@ -204,26 +209,27 @@ type Attempt struct {
 
 // eventOf renders an event. An event that cannot be read gets a Problem, so that the others can still be shown.
 func eventOf(t *aggregates.Type, e *reads.Event) Event {
-	out := Event{ID: e.ID(), Type: e.Type, Sequence: int64(e.Version), Time: stamp(e.Time), RecordedTime: stamp(e.RecordedTime),
+	out := Event{ID: e.ID(), Sequence: int64(e.Version), Time: stamp(e.Time), RecordedTime: stamp(e.RecordedTime),
 		CausationID: e.CausationID, CorrelationID: e.CorrelationID, Principal: e.Principal, Assignment: assignmentOf(e.Variant), Position: e.Position().String(), Data: null}
 	if tx := e.Transaction; tx.Type != "" {
 		out.Transaction = &Transaction{Type: tx.Type, Aggregate: tx.Aggregate, Stream: string(tx.Stream)}
 	}
+	out.Type, out.Recorded = typeUnreadable, e.Type
 	if e.Err != nil {
 		out.Problem = problem(codeUndecodable, fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", e.Type))
 		return out
 	}
-	if out.Retired = e.Body == nil; out.Retired {
+	if e.Body == nil {
+		out.Type = typeRetired
 		return out
-	}
-	if current := schemas.Name(e.Body.(proto.Message)); current != e.Type {
-		out.Type, out.Recorded = current, e.Type
 	}
 	data, err := t.Codec.JSON(e.Body)
 	if err != nil {
 		out.Problem = problem(codeUndecodable, fmt.Sprintf("The event, which has the type %s, has a value that JSON cannot express.", e.Type))
 		return out
 	}
-	out.Data = data
+	if out.Type, out.Data = schemas.Name(e.Body.(proto.Message)), data; out.Type == e.Type {
+		out.Recorded = ""
+	}
 	return out
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
+	"math/big"
 	"net/http"
 	"slices"
 	"strconv"
@@ -51,8 +53,8 @@ func (a *API) routeLists() {
 	for _, l := range a.cfg.Lists {
 		path := "/v1/" + l.Type.Plural
 		a.routes = append(a.routes,
-			route{method: http.MethodGet, path: path, query: l.params(), describe: l.describeList, handle: func(c *call) error { return a.listStates(c, l) }},
-			route{method: http.MethodGet, path: path + "/{id}", describe: l.describeOne, handle: func(c *call) error { return a.getOne(c, l) }})
+			route{method: http.MethodGet, path: path, query: l.params(), live: true, describe: l.describeList, handle: func(c *call) error { return a.listStates(c, l) }},
+			route{method: http.MethodGet, path: path + "/{id}", live: true, describe: l.describeOne, handle: func(c *call) error { return a.getOne(c, l) }})
 	}
 }
 
@@ -189,30 +191,41 @@ func (l Listed) conditions(p *params) []reads.Condition {
 				continue
 			}
 			c := reads.Condition{Field: f, Compare: param.Compare}
-			switch f.Kind {
-			case collection.Text:
-				c.Value = p.text(param.Name)
-			case collection.Enum:
-				c.Value = p.oneOf(param.Name, enumWords(f)...)
-			case collection.Bool:
-				c.Value = p.oneOf(param.Name, "true", "false") == "true"
-			case collection.Integer:
-				c.Value = p.integer(param.Name)
-			case collection.Float:
-				c.Value = p.float(param.Name)
-			case collection.Money:
-				c.Value = p.amount(param.Name)
-			case collection.Time:
-				from, before := p.span(param.Name)
-				c.Value = from
-				if param.Compare == "<=" { // the day, or the microsecond, is included
-					c.Compare, c.Value = "<", before
-				}
+			if f.Kind == collection.Time && param.Compare == "<=" {
+				c.Compare = "<"
 			}
+			p.each(param.Name, func(one *params) { c.Values = append(c.Values, one.operand(f, param)) })
 			out = append(out, c)
 		}
 	}
 	return out
+}
+
+// operand returns what a filter compares its field with.
+func (p *params) operand(f collection.Field, param collection.Param) any {
+	name := param.Name
+	if f.Kind != collection.Text && param.Compare == "=" && strings.Contains(p.values.Get(name), ",") {
+		p.fail(name, fmt.Sprintf("it has a comma; for several values, repeat the parameter: %[1]s=…&%[1]s=…", name))
+	}
+	switch f.Kind {
+	case collection.Enum:
+		return p.oneOf(name, enumWords(f)...)
+	case collection.Bool:
+		return p.oneOf(name, "true", "false") == "true"
+	case collection.Integer:
+		return p.integer(name)
+	case collection.Float:
+		return p.float(name)
+	case collection.Money:
+		return p.amount(name)
+	case collection.Time:
+		from, before := p.span(name)
+		if param.Compare == "<=" { // the day, or the microsecond, is included
+			return before
+		}
+		return from
+	}
+	return p.text(name)
 }
 
 func enumWords(f collection.Field) []string {
@@ -229,8 +242,10 @@ func (p *params) integer(name string) string {
 	digits := strings.TrimPrefix(s, "-")
 	if digits == "" || len(digits) > 20 || strings.Trim(digits, "0123456789") != "" {
 		p.fail(name, clip(s)+" is not a whole number")
+		return ""
 	}
-	return s
+	n, _ := new(big.Int).SetString(s, 10)
+	return n.String() // without leading zeros, which JSON does not have
 }
 
 // amount returns a decimal number with at most 12 digits before the point and 2 after it, as text.

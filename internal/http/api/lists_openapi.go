@@ -20,23 +20,7 @@ func (l Listed) params() []param {
 	}
 	for _, f := range l.Fields {
 		for _, p := range f.Params() {
-			about := map[string]string{"=": "Only those whose `" + f.Name + "` has this value.", ">=": "Only those whose `" + f.Name + "` is at least this.", "<=": "Only those whose `" + f.Name + "` is at most this."}[p.Compare]
-			switch f.Kind {
-			case collection.Enum:
-				out = append(out, choice(p.Name, about, enumWords(f)...))
-			case collection.Bool:
-				out = append(out, param{p.Name, about, huma.Schema{Type: huma.TypeBoolean}})
-			case collection.Integer:
-				out = append(out, param{p.Name, about, huma.Schema{Type: huma.TypeInteger, Format: "int64"}})
-			case collection.Money:
-				out = append(out, text(p.Name, about+" An amount, such as 11.77; currencies are not converted."))
-			case collection.Float:
-				out = append(out, param{p.Name, about, huma.Schema{Type: huma.TypeNumber}})
-			case collection.Time:
-				out = append(out, text(p.Name, about+" A date or a time; a date includes the whole day."))
-			default:
-				out = append(out, text(p.Name, about))
-			}
+			out = append(out, filter(f, p))
 		}
 	}
 	var sorts []string
@@ -44,9 +28,7 @@ func (l Listed) params() []param {
 		sorts = append(sorts, s, "-"+s)
 	}
 	if facets := l.facets(); len(facets) > 0 {
-		least := 1
-		out = append(out, param{"facets", "Fields whose most frequent values are counted, over all pages; separated by commas.",
-			huma.Schema{Type: huma.TypeArray, MinItems: &least, Items: choice("", "", facets...).schemaOf()}})
+		out = append(out, choice("facets", "Fields whose most frequent values are counted, over all pages. Repeat the parameter, or separate them by commas.", facets...).repeated())
 	}
 	return append(out, choice("sort", "What to sort by. A - in front sorts in descending order. The default is the best match or, without words to find, -"+collection.CreatedAt+".", sorts...), limitParam, cursorParam)
 }
@@ -69,4 +51,27 @@ func (l Listed) describeList(d *document, rt *route) {
 
 func (l Listed) describeOne(d *document, rt *route) {
 	d.queryOp(rt, rt.path, "get_"+l.Type.Name, l.Type.Plural, "Get one of the "+l.Type.Plural, "The ETag is its version.", l.schema(d), []*huma.Param{idParam}, codeNotFound)
+}
+
+// filter describes a parameter that filters by a field.
+func filter(f collection.Field, p collection.Param) param {
+	out := text(p.Name, "Only those whose `"+f.Name+"` "+map[string]string{"=": "has one of these values. Repeat the parameter for each.", ">=": "is at least this.", "<=": "is at most this."}[p.Compare])
+	switch f.Kind {
+	case collection.Enum:
+		out = choice(out.name, out.text, enumWords(f)...)
+	case collection.Bool:
+		out.schema = huma.Schema{Type: huma.TypeBoolean}
+	case collection.Integer:
+		out.schema = huma.Schema{Type: huma.TypeInteger, Format: "int64"}
+	case collection.Float:
+		out.schema = huma.Schema{Type: huma.TypeNumber}
+	case collection.Money:
+		out.text += " An amount, such as 11.77; currencies are not converted."
+	case collection.Time:
+		out.text += " A date or a time; a date includes the whole day."
+	}
+	if p.Compare == "=" {
+		return out.repeated()
+	}
+	return out
 }

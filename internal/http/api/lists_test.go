@@ -87,15 +87,29 @@ func TestLists(t *testing.T) {
 	f.as("root/admin", http.MethodGet, "/v1/trials?q=%22on%20fire%22&status=running&minNumber=3&measuredTo=1997-01-31&note=x&limit=3&cursor=c", "").want(200)
 	var got []string
 	for _, c := range rows.filter.Where {
-		got = append(got, fmt.Sprint(c.Field.Name, c.Compare, c.Value))
+		got = append(got, fmt.Sprint(c.Field.Name, c.Compare, c.Values))
 	}
-	want := []string{"status=running", "number>=3", "measuredAt<1997-02-01 00:00:00 +0000 UTC", "note=x"}
+	want := []string{"status=[running]", "number>=[3]", "measuredAt<[1997-02-01 00:00:00 +0000 UTC]", "note=[x]"}
 	if diff := cmp.Diff(want, got); diff != "" || rows.filter.Limit != 3 || rows.filter.Cursor != "c" || len(rows.filter.Words) != 1 {
 		t.Errorf("%+v: %s", rows.filter, diff)
 	}
-	for _, bad := range []string{"status=asleep", "number=1.5", "number=--1", "measuredFrom=soon", "colour=red", "note=", "status=", "sort=", "facets=", "limit=", "note=%00", "limit=0", "q=%ff", "facets=measuredAt", "q=" + strings.Repeat("w+", 33)} {
+	for _, bad := range []string{"status=asleep", "number=1.5", "number=--1", "measuredFrom=soon", "colour=red", "note=", "status=", "sort=", "facets=", "limit=", "note=%00", "limit=0", "q=%ff", "facets=measuredAt", "status=running&status=", "status=running&status=asleep", "status=running,running", "minNumber=1&minNumber=2",
+		"note=x" + strings.Repeat("&note=x", MaxValues), "q=" + strings.Repeat("w+", 33)} {
 		if p := f.as("root/admin", http.MethodGet, "/v1/trials?"+bad, "").want(400).problem(); len(p.Errors) != 1 || p.Errors[0].Field != strings.Split(bad, "=")[0] {
 			t.Errorf("%s: %+v", bad, p)
+		}
+	}
+}
+
+func TestFiltersWithSeveralValues(t *testing.T) {
+	f, rows := listed(t)
+	f.as("root/admin", http.MethodGet, "/v1/trials?number=007&note=a,b&number=-0&note=c&facets=status&facets=note,status", "").want(200)
+	if got := fmt.Sprint(rows.filter.Where[0].Values, rows.filter.Where[1].Values, len(rows.filter.Facets)); got != "[7 0] [a,b c] 2" {
+		t.Error(got)
+	}
+	for _, n := range []int{MaxValues + 1, 10_000, 10_001} {
+		if p := f.as("root/admin", http.MethodGet, "/v1/trials?note=x"+strings.Repeat("&note=x", n-1), "").want(400).problem(); !strings.Contains(p.Detail, fmt.Sprint("has ", n)) || !strings.Contains(p.Detail, "100") {
+			t.Errorf("%d values: %s", n, p.Detail)
 		}
 	}
 }

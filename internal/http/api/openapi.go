@@ -15,6 +15,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
 // document is the OpenAPI document while it is built from the routes.
@@ -31,6 +32,8 @@ const about = `Commands change aggregates; queries read the results.
 
 The answer to a command has the aggregate's state, whether the command was accepted or rejected. If it was accepted, the answer also has a position. Send it with a query, as ` + "`Cqrs-After`" + `, and the result includes what the command did. If the read model does not get that far in time, the query fails.
 
+With ` + "`Accept: text/event-stream`" + `, a list, a state or a query of the program is a live query: its result comes as a server-sent event, and again whenever it has changed. An event of the type ` + "`problem`" + ` says why it ends.
+
 Times are UTC in RFC 3339, dates YYYY-MM-DD. Names are camelCase. Unknown fields and parameters are errors. Every error is an RFC 9457 problem with a stable ` + "`code`" + `. A ` + "`traceparent`" + ` in the request is continued. An ` + "`X-Request-Id`" + ` becomes the correlation ID of the command, of its events and of everything that follows from them; ` + "`GET /v1/events?correlation=`" + ` lists these events.`
 
 func (a *API) document() error {
@@ -45,6 +48,7 @@ func (a *API) document() error {
 		d.openapi.Components.SecuritySchemes = map[string]*huma.SecurityScheme{bearer: {Type: "http", Scheme: "bearer",
 			Description: "An access token from POST /v1/auth/login or from a provider of OpenID Connect, or the operator's token."}}
 	}
+	d.narrow()
 	d.kinds = slices.Clone(problemKinds)
 	for _, p := range a.cfg.Problems {
 		if !slices.ContainsFunc(d.kinds, func(k kind) bool { return k.Code == p.Code }) {
@@ -102,6 +106,11 @@ type param struct {
 }
 
 func (p param) schemaOf() *huma.Schema { return &p.schema }
+
+// repeated returns the parameter as one that may be given several times.
+func (p param) repeated() param {
+	return param{p.name, p.text, huma.Schema{Type: huma.TypeArray, Items: p.schemaOf(), MinItems: new(1), MaxItems: new(MaxValues)}}
+}
 
 func text(name, about string) param {
 	return param{name, about, huma.Schema{Type: huma.TypeString}}
@@ -221,8 +230,8 @@ func (d *document) examples(op *huma.Operation) {
 		}
 	}
 	for _, content := range contents {
-		for _, m := range content {
-			if m.Schema != nil && m.Example == nil && len(m.Examples) == 0 {
+		for media, m := range content {
+			if media != sse.ContentType && m.Schema != nil && m.Example == nil && len(m.Examples) == 0 {
 				m.Example = d.example(m.Schema, "", 0)
 			}
 		}
@@ -252,16 +261,16 @@ func jsonBody(s *huma.Schema) map[string]*huma.MediaType {
 func (d *document) queryOp(rt *route, path, id, tag, summary, about string, body *huma.Schema, vars []*huma.Param, problems ...string) {
 	op := &huma.Operation{Method: rt.method, Path: path, OperationID: id, Tags: []string{tag}, Summary: summary, Description: about, Parameters: slices.Clone(vars)}
 	for _, p := range rt.query {
-		q := &huma.Param{Name: p.name, In: "query", Description: p.text, Schema: p.schemaOf()}
-		if p.schema.Type == huma.TypeArray {
-			q.Explode = new(false) // with commas
-		}
-		op.Parameters = append(op.Parameters, q)
+		op.Parameters = append(op.Parameters, &huma.Param{Name: p.name, In: "query", Description: p.text, Schema: p.schemaOf()})
 	}
 	op.Parameters = append(op.Parameters, queryHeaders...)
 	op.Responses = map[string]*huma.Response{
 		"200": {Description: "OK", Content: jsonBody(body), Headers: responseHeaders("ETag", "Cqrs-Position", "Cqrs-Stale")},
 		"304": {Description: "An entity tag in If-None-Match is still current."},
+	}
+	if rt.live { // the same schema, so that generated clients have one type for both
+		op.Responses["200"].Content[sse.ContentType] = &huma.MediaType{Schema: body}
+		op.Responses["200"].Description = "OK. With `Accept: text/event-stream`, this is a live query: the response is the data of each server-sent event."
 	}
 	d.operation(op, append(problems, codeBehind)...)
 }
@@ -275,12 +284,7 @@ func describePrincipal(d *document, rt *route) {
 
 func describeEvents(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
-		data := &huma.Schema{}
-		for _, name := range t.Events {
-			data.AnyOf = append(data.AnyOf, d.message(t.Messages[name].Descriptor(), received))
-		}
-		list := d.extend(t.Name+".Events", dtoOf[EventList](d), "items", &huma.Schema{Type: huma.TypeArray,
-			Items: d.extend(t.Name+".Event", dtoOf[Event](d), "data", data)})
+		list := d.extend(t.Name+".Events", dtoOf[EventList](d), "items", &huma.Schema{Type: huma.TypeArray, Items: d.union(t.Name+".Event", dtoOf[Event](d), d.events(t))})
 		d.queryOp(rt, pathOf(rt, t), "listEventsOf_"+t.Name, t.Plural, "List the stream's events", "Oldest first.", list, []*huma.Param{idParam}, codeNotFound)
 	}
 }
@@ -371,7 +375,7 @@ func pathOf(rt *route, t *aggregates.Type) string {
 
 // state returns the schema of an aggregate's state.
 func (d *document) state(t *aggregates.Type) *huma.Schema {
-	return &huma.Schema{AllOf: []*huma.Schema{d.message(t.Viewed().ProtoReflect().Descriptor(), received), {Type: huma.TypeObject, Properties: map[string]*huma.Schema{
+	return &huma.Schema{AllOf: []*huma.Schema{d.message(t.Viewed().ProtoReflect().Descriptor(), received), {Type: huma.TypeObject, Required: []string{"id", "version"}, Properties: map[string]*huma.Schema{
 		"id": {Type: huma.TypeString}, "version": {Type: huma.TypeInteger, Format: "int64"}}}}}
 }
 

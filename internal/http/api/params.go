@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -18,7 +20,14 @@ const (
 	MaxLimit     = 200
 )
 
-const maxText = 1000
+// MaxValues limits the values of one filter.
+const MaxValues = 100
+
+// Limits of a text, in bytes, and of all values in a query string.
+const (
+	maxText   = 1000
+	maxParams = 1000
+)
 
 // params are the query parameters of a request. The methods that read them remember the first malformed one, for err.
 type params struct {
@@ -26,31 +35,47 @@ type params struct {
 	bad    error
 }
 
-// parseParams refuses unknown, repeated and empty parameters. A filter that is empty by mistake, such as an unset variable
-// of a shell, would select everything. Only q may be empty, because a search form sends it, and the cursor, for the first
+// parseParams refuses unknown and empty parameters, and repeated ones that are no arrays. A filter that is empty by mistake, such as an
+// unset variable of a shell, would select everything. Only q may be empty, because a search form sends it, and the cursor, for the first
 // page.
-func parseParams(raw string, known []string) (*params, error) {
+func parseParams(raw string, known []param) (*params, error) {
+	if n := strings.Count(raw, "&") + 1; n > maxParams { // first, because url.ParseQuery has a limit, too
+		return nil, problem(codeMalformed, fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.", n, maxParams, MaxValues))
+	}
 	values, err := url.ParseQuery(raw)
 	if err != nil {
 		return nil, problem(codeMalformed, "The query string cannot be parsed: it has a broken percent-encoding or a semicolon.")
 	}
-	names := slices.Sorted(maps.Keys(values))
-	for _, name := range names {
-		if !slices.Contains(known, name) {
-			message := "there is no such parameter"
-			if len(known) > 0 {
-				message += "; there are " + strings.Join(known, ", ")
-			}
-			return nil, malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
-		}
-		if len(values[name]) > 1 {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		switch i, n := slices.IndexFunc(known, func(p param) bool { return p.name == name }), len(values[name]); {
+		case i < 0:
+			return nil, unknownParam(name, known)
+		case n > 1 && known[i].schema.Type != huma.TypeArray:
 			return nil, malformed(name, "it may be given only once")
-		}
-		if values.Get(name) == "" && name != "q" && name != "cursor" {
+		case n > MaxValues:
+			return nil, malformed(name, fmt.Sprintf("it has %d values; at most %d are allowed", n, MaxValues))
+		case slices.Contains(values[name], "") && name != "q" && name != "cursor":
 			return nil, malformed(name, "it is empty; give it a value, or leave it out")
 		}
 	}
 	return &params{values: values}, nil
+}
+
+func unknownParam(name string, known []param) *Problem {
+	message, before := "there is no such parameter", "; there are "
+	for _, p := range known {
+		message, before = message+before+p.name, ", "
+	}
+	return malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
+}
+
+// each calls read for each value of a parameter, with params that have only this one.
+func (p *params) each(name string, read func(one *params)) {
+	for _, value := range p.values[name] {
+		one := &params{values: url.Values{name: {value}}, bad: p.bad}
+		read(one)
+		p.bad = one.bad
+	}
 }
 
 func (p *params) fail(name, message string) {
@@ -111,10 +136,10 @@ func (p *params) oneOf(name string, allowed ...string) string {
 	return s
 }
 
-// manyOf returns a comma-separated list without duplicates.
+// manyOf returns the values of a parameter that is repeated, or has commas, without duplicates.
 func (p *params) manyOf(name string, allowed ...string) []string {
 	var out []string
-	for part := range strings.SplitSeq(p.values.Get(name), ",") {
+	for part := range strings.SplitSeq(strings.Join(p.values[name], ","), ",") {
 		switch part = strings.TrimSpace(part); {
 		case part == "" || slices.Contains(out, part):
 		case !slices.Contains(allowed, part):

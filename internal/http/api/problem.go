@@ -49,6 +49,7 @@ const (
 	codeCommandNotFound  = "command_not_found"
 	codeNotYet           = "not_yet"
 	codeMethod           = "method_not_allowed"
+	codeNotAcceptable    = "not_acceptable"
 	codeTooLarge         = "request_too_large"
 	codeMediaType        = "unsupported_media_type"
 	codeConflict         = "version_conflict"
@@ -97,6 +98,7 @@ var problemKinds = []kind{
 	{codeCommandNotFound, 404, "Command not found", "There is no outcome for that command, or not yet."},
 	{codeNotYet, 404, "Not yet", "The aggregate exists, but not at the requested version or time."},
 	{codeMethod, 405, "Method not allowed", "The path does not support that method; the header Allow lists those that it does."},
+	{codeNotAcceptable, 406, "Not acceptable", "The request asks for server-sent events, but the operation cannot be a live query."},
 	{"request_timeout", 408, "Request timeout", "The body did not arrive in time."},
 	{codeRejected, 409, "Rejected", "The aggregate's rules do not allow the command in its current state. The code comes from the aggregate, or is not_unique or transaction_too_large; version and state show what the command was decided on."},
 	{codeConflict, 412, "Version conflict", "The aggregate is not at the expected version; version and state are its current ones."},
@@ -109,7 +111,7 @@ var problemKinds = []kind{
 	{codeInvalid, 422, "Invalid command", "The command breaks rules of its schema; errors names the fields."},
 	{codeStepOnly, 422, "Step only", "The command is only a step of transactions. It was not sent over HTTP, where it has no endpoint."},
 	{codeReused, 422, "Command ID reused", "The idempotency key has already been used for another command."},
-	{"rate_limited", 429, "Too many requests", "There were too many requests. The header Retry-After says when to try again, RateLimit how many requests are left."},
+	{"rate_limited", 429, "Too many requests", "There were too many requests, or the caller has too many live queries. The header Retry-After says when to try again, RateLimit how many requests are left."},
 	{codeInternal, 500, "Internal error", "The server failed. Quote the traceId when you report it."},
 	{codeOutsideBoundary, 500, "Outside the boundary", "The transaction uses an aggregate type that is not in its consistency boundary. That is a mistake in the program; nothing was changed."},
 	{codeUndecodable, 500, "Undecodable event", "This version of the server cannot read an event of the stream."},

@@ -33,7 +33,7 @@ type Own struct {
 
 func (a *API) routeOwn() {
 	for _, o := range a.cfg.Own {
-		rt := route{method: http.MethodGet, path: o.Path, describe: o.describe, handle: func(c *call) error { return a.ask(c, o) }}
+		rt := route{method: http.MethodGet, path: o.Path, live: true, describe: o.describe, handle: func(c *call) error { return a.ask(c, o) }}
 		for _, name := range slices.Sorted(maps.Keys(o.Params)) {
 			rt.query = append(rt.query, text(name, o.Params[name]))
 		}

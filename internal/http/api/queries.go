@@ -32,6 +32,9 @@ func (a *API) caughtUp(c *call, m reads.Model) (context.Context, context.CancelF
 	wait, stop := context.WithTimeout(c.r.Context(), prefer.patience())
 	defer stop()
 	through, err := progress.Wait(wait, after)
+	if err == nil && c.live != nil {
+		err = c.live.takeTurn(c.r.Context(), m)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

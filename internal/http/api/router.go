@@ -22,7 +22,9 @@ type route struct {
 	segments []string
 	query    []param
 	// open operations need no token.
-	open   bool
+	open bool
+	// live operations can be live queries. They read one model, after one call of caughtUp.
+	live   bool
 	handle func(*call) error
 	// describe adds the operation to the OpenAPI document; nil leaves it out.
 	describe func(*document, *route)
@@ -47,6 +49,8 @@ type call struct {
 	// aggregate is set if the path has {aggregates}, stream if it has {id}.
 	aggregate *aggregates.Type
 	stream    event.StreamID
+	// live is nil unless this is a run of a live query.
+	live *liveQuery
 	// releaseMemory releases the memory that the body took; nil if it took none.
 	releaseMemory func()
 }
@@ -123,12 +127,8 @@ func (a *API) bind(c *call, rt *route, segments []string) error {
 			c.stream = id
 		}
 	}
-	known := make([]string, len(rt.query))
-	for i, p := range rt.query {
-		known[i] = p.name
-	}
 	var err error
-	c.params, err = parseParams(c.r.URL.RawQuery, known)
+	c.params, err = parseParams(c.r.URL.RawQuery, rt.query)
 	return err
 }
 

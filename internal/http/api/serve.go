@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
@@ -55,6 +56,7 @@ func (a *API) serve(c *call) error {
 		return err
 	}
 	c.pattern = rt.path
+	unauthenticated := c.r
 	if !rt.open {
 		if err := a.authenticated(c); err != nil {
 			return err
@@ -66,11 +68,14 @@ func (a *API) serve(c *call) error {
 	if err := a.bind(c, rt, segments); err != nil {
 		return err
 	}
+	if sse.Wanted(c.r) {
+		return a.serveLive(c, rt, segments, unauthenticated)
+	}
 	return rt.handle(c)
 }
 
-// fail answers with the problem for err.
-func (a *API) fail(c *call, out *recorder, err error) {
+// reported returns the problem for err, and logs it if it is the server's.
+func (a *API) reported(c *call, err error) Problem {
 	p := *problemOf(err)
 	if p.Status >= http.StatusInternalServerError && c.r.Context().Err() == nil {
 		level := slog.LevelWarn
@@ -80,10 +85,16 @@ func (a *API) fail(c *call, out *recorder, err error) {
 		a.cfg.Logger.LogAttrs(c.r.Context(), level, "request failed", slog.String("method", c.r.Method), slog.String("path", c.r.URL.Path),
 			slog.String("code", p.Code), slog.String("traceId", c.trace.TraceID), slog.Any("error", err))
 	}
+	p.TraceID, p.Instance = c.trace.TraceID, c.r.URL.EscapedPath()
+	return p
+}
+
+// fail answers with the problem for err.
+func (a *API) fail(c *call, out *recorder, err error) {
+	p := a.reported(c, err)
 	if out.status != 0 {
 		panic(http.ErrAbortHandler) // the answer has begun: only a broken connection shows that it is incomplete
 	}
-	p.TraceID, p.Instance = c.trace.TraceID, c.r.URL.EscapedPath()
 	h := out.Header()
 	for name, values := range p.header {
 		h[name] = values

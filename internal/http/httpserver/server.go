@@ -39,11 +39,8 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-const (
-	maxHeader = 32 << 10
-	// lastWords is how long requests may still answer after their contexts have ended.
-	lastWords = 2 * time.Second
-)
+// lastWords is how long requests may still answer after their contexts have ended.
+const lastWords = 2 * time.Second
 
 func (c *Config) validate() error {
 	if c.Handler == nil || c.Listener == nil {
@@ -92,8 +89,8 @@ func (s *Server) Run(ctx context.Context) error {
 	base, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	srv := &http.Server{
-		Handler: s.cfg.Handler, ReadHeaderTimeout: s.cfg.HeaderTimeout, ReadTimeout: s.cfg.ReadTimeout, WriteTimeout: s.cfg.WriteTimeout,
-		IdleTimeout: s.cfg.IdleTimeout, MaxHeaderBytes: maxHeader, BaseContext: func(net.Listener) context.Context { return base },
+		Handler: limitHead(s.cfg.Handler), ReadHeaderTimeout: s.cfg.HeaderTimeout, ReadTimeout: s.cfg.ReadTimeout, WriteTimeout: s.cfg.WriteTimeout,
+		IdleTimeout: s.cfg.IdleTimeout, MaxHeaderBytes: readHead, ConnContext: withConn, BaseContext: func(net.Listener) context.Context { return base },
 		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // mostly mistakes of clients, which they are told about
 	}
 	served := make(chan error, 1)

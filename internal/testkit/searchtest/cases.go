@@ -46,6 +46,7 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mir
 		limitBytes(t, s)
 	})
 	t.Run("tenants", func(t *testing.T) { separateTenants(t, url(t), client(t)) })
+	t.Run("several values", func(t *testing.T) { filterBySeveral(t, url(t), client(t)) })
 	t.Run("fields", func(t *testing.T) {
 		typ := readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 		compareFields(t, New(t, url(t), client(t), typ, collection.Options{List: []string{"number", "owner", "value", "flag", "measuredAt"}, Search: []string{"note"}}))
@@ -204,11 +205,11 @@ func describeMatches(t *testing.T, s *Side) {
 		where []reads.Condition
 		want  string
 	}{
-		{[]reads.Condition{{Field: total, Compare: ">=", Value: "10"}}, "b d"},
-		{[]reads.Condition{{Field: total, Compare: "=", Value: "9.5"}}, "a"},
-		{[]reads.Condition{{Field: total, Compare: "<=", Value: "10"}, {Field: currency, Compare: "=", Value: "USD"}}, "a"},
-		{[]reads.Condition{{Field: s.field("customer"), Compare: "=", Value: "ada"}}, "a d"},
-		{[]reads.Condition{{Field: s.field("status"), Compare: "=", Value: "placed"}}, ""},
+		{[]reads.Condition{{Field: total, Compare: ">=", Values: []any{"10"}}}, "b d"},
+		{[]reads.Condition{{Field: total, Compare: "=", Values: []any{"9.5"}}}, "a"},
+		{[]reads.Condition{{Field: total, Compare: "<=", Values: []any{"10"}}, {Field: currency, Compare: "=", Values: []any{"USD"}}}, "a"},
+		{[]reads.Condition{{Field: s.field("customer"), Compare: "=", Values: []any{"ada"}}}, "a d"},
+		{[]reads.Condition{{Field: s.field("status"), Compare: "=", Values: []any{"placed"}}}, ""},
 	} {
 		if _, got := s.find(reads.StateFilter{Sort: "id", Where: tc.where}, "blue"); got != tc.want {
 			t.Errorf("%+v finds %s, not %s", tc.where, got, tc.want)
@@ -303,7 +304,7 @@ func compareFields(t *testing.T, s *Side) {
 			{"flag", "=", false, "a c e f"}, {"flag", "=", true, "b d"},
 			{"measuredAt", ">=", at(5), "b c d f"}, {"measuredAt", "<", at(5), "e"}, {"measuredAt", "<", at(5).Add(time.Microsecond), "b c e"},
 		} {
-			where := []reads.Condition{{Field: s.field(tc.name), Compare: tc.compare, Value: tc.value}}
+			where := []reads.Condition{{Field: s.field(tc.name), Compare: tc.compare, Values: []any{tc.value}}}
 			if got := strings.Join(s.pages(reads.StateFilter{Sort: "id", Where: where, Limit: 2}, q), " "); got != tc.want {
 				t.Errorf("%q with %s %s %.20v: %s, want %s", q, tc.name, tc.compare, tc.value, got, tc.want)
 			}

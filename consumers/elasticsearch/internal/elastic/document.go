@@ -1,6 +1,7 @@
 package elastic
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -42,6 +43,12 @@ func AppendDocument(b []byte, of *collection.Collection, r Row) []byte {
 	b = strconv.AppendInt(member(b, Updated), r.Updated.UnixMicro(), 10)
 	b = append(member(b, "fields"), '{')
 	for _, f := range of.Fields {
+		if f.Repeated {
+			b = append(member(b, f.Column), '[')
+			f.Values(state, func(text string) { b = append(appendValue(b, f, text), ',') })
+			b = append(bytes.TrimSuffix(b, []byte(",")), ']')
+			continue
+		}
 		value := state.Get(f.Name)
 		if f.Kind == collection.Money {
 			value = value.Get("amount")

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"embed"
 	"errors"
 	"log"
 	"net/http"
@@ -20,6 +21,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 )
+
+// pages has a roster that updates itself by a live query. It is a static file.
+//
+//go:embed roster.html
+var pages embed.FS
 
 func main() {
 	parts := append(school.Parts(), console.Part(), embedded.Servers())
@@ -39,7 +45,8 @@ func serve(parts []cqrsflow.Part) error {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", app)
-	mux.HandleFunc("GET /login", askBrowser)
+	mux.Handle("GET /login", askBrowser(http.RedirectHandler("/console/", http.StatusSeeOther)))
+	mux.Handle("GET /roster.html", askBrowser(http.FileServerFS(pages)))
 	server := &http.Server{Addr: "localhost:8000", Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	go func() { log.Fatal(server.ListenAndServe()) }()
 	return app.Run(ctx)
@@ -59,12 +66,14 @@ func login(r *http.Request) (principal.Principal, error) {
 	return who, nil
 }
 
-// askBrowser makes a browser ask for a name, and then opens the console.
-func askBrowser(w http.ResponseWriter, r *http.Request) {
-	if _, err := login(r); err != nil {
-		w.Header().Set("WWW-Authenticate", `Basic realm="user@organisation"`)
-		http.Error(w, "Log in as ada@acme or admin@acme, with any password.", http.StatusUnauthorized)
-		return
-	}
-	http.Redirect(w, r, "/console/", http.StatusSeeOther)
+// askBrowser makes a browser ask for a name before it gets a page.
+func askBrowser(page http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := login(r); err != nil {
+			w.Header().Set("WWW-Authenticate", `Basic realm="user@organisation"`)
+			http.Error(w, "Log in as ada@acme or admin@acme, with any password.", http.StatusUnauthorized)
+			return
+		}
+		page.ServeHTTP(w, r)
+	})
 }

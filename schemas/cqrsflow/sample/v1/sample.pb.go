@@ -87,7 +87,15 @@ type Sample struct {
 	// A boolean.
 	Flag bool `protobuf:"varint,6,opt,name=flag,proto3" json:"flag,omitempty"`
 	// A time.
-	MeasuredAt    *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=measured_at,json=measuredAt,proto3" json:"measured_at,omitempty"`
+	MeasuredAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=measured_at,json=measuredAt,proto3" json:"measured_at,omitempty"`
+	// Repeated texts.
+	Tags []string `protobuf:"bytes,8,rep,name=tags,proto3" json:"tags,omitempty"`
+	// Repeated enums.
+	Phases []SampleStatus `protobuf:"varint,9,rep,packed,name=phases,proto3,enum=cqrsflow.sample.v1.SampleStatus" json:"phases,omitempty"`
+	// Repeated integers, which are texts in JSON.
+	Counts []int64 `protobuf:"varint,10,rep,packed,name=counts,proto3" json:"counts,omitempty"`
+	// Repeated messages.
+	Parts         []*Sample `protobuf:"bytes,11,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,11 +179,39 @@ func (x *Sample) GetMeasuredAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Sample) GetTags() []string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *Sample) GetPhases() []SampleStatus {
+	if x != nil {
+		return x.Phases
+	}
+	return nil
+}
+
+func (x *Sample) GetCounts() []int64 {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+func (x *Sample) GetParts() []*Sample {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
 var File_cqrsflow_sample_v1_sample_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_sample_v1_sample_proto_rawDesc = "" +
 	"\n" +
-	"\x1fcqrsflow/sample/v1/sample.proto\x12\x12cqrsflow.sample.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\x01\n" +
+	"\x1fcqrsflow/sample/v1/sample.proto\x12\x12cqrsflow.sample.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x83\x03\n" +
 	"\x06Sample\x128\n" +
 	"\x06status\x18\x01 \x01(\x0e2 .cqrsflow.sample.v1.SampleStatusR\x06status\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
@@ -184,7 +220,12 @@ const file_cqrsflow_sample_v1_sample_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\x01R\x05value\x12\x12\n" +
 	"\x04flag\x18\x06 \x01(\bR\x04flag\x12;\n" +
 	"\vmeasured_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"measuredAt*H\n" +
+	"measuredAt\x12\x12\n" +
+	"\x04tags\x18\b \x03(\tR\x04tags\x128\n" +
+	"\x06phases\x18\t \x03(\x0e2 .cqrsflow.sample.v1.SampleStatusR\x06phases\x12\x16\n" +
+	"\x06counts\x18\n" +
+	" \x03(\x03R\x06counts\x120\n" +
+	"\x05parts\x18\v \x03(\v2\x1a.cqrsflow.sample.v1.SampleR\x05parts*H\n" +
 	"\fSampleStatus\x12\x1d\n" +
 	"\x19SAMPLE_STATUS_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15SAMPLE_STATUS_RUNNING\x10\x01BBZ@github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1;samplev1b\x06proto3"
@@ -211,11 +252,13 @@ var file_cqrsflow_sample_v1_sample_proto_goTypes = []any{
 var file_cqrsflow_sample_v1_sample_proto_depIdxs = []int32{
 	0, // 0: cqrsflow.sample.v1.Sample.status:type_name -> cqrsflow.sample.v1.SampleStatus
 	2, // 1: cqrsflow.sample.v1.Sample.measured_at:type_name -> google.protobuf.Timestamp
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	0, // 2: cqrsflow.sample.v1.Sample.phases:type_name -> cqrsflow.sample.v1.SampleStatus
+	1, // 3: cqrsflow.sample.v1.Sample.parts:type_name -> cqrsflow.sample.v1.Sample
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_cqrsflow_sample_v1_sample_proto_init() }

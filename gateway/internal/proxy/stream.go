@@ -1,0 +1,43 @@
+package proxy
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+)
+
+// serveStream forwards a request that asks for server-sent events. It is an ordinary one until the backend responds with a stream. From then on,
+// Config.Streams limits it, instead of the route's timeout and the backend's concurrency limit. sent is the request before the gateway changed its header.
+func (g *Gateway) serveStream(c *call, w http.ResponseWriter, sent *http.Request) {
+	if c.route.Parts != nil {
+		g.fail(c, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable", "A composite route cannot be a live query; its parts can."))
+		return
+	}
+	ctx, cancel := context.WithCancel(context.WithValue(c.r.Context(), callKey{}, c))
+	defer cancel()
+	patience := c.route.patience(c.r.Header)
+	late := time.AfterFunc(patience, cancel)
+	defer late.Stop()
+	defer c.bound(ctx, cancel, patience)()
+	r := sse.Request{Request: c.r, Caller: c.caller.Principal, TraceID: c.trace.TraceID, Began: func() {
+		late.Stop()
+		c.slot.leave()
+		c.streamed = g.cfg.Now()
+	}}
+	if c.caller.Kind != principal.Anonymous {
+		r.Authenticate = func(ctx context.Context) (principal.Principal, error) {
+			caller, err := g.cfg.Authenticator.Authenticate(ctx, sent)
+			return caller.Principal, err
+		}
+	}
+	if p := g.cfg.Streams.Serve(w, r, func(ctx context.Context, w http.ResponseWriter) {
+		c.r = c.r.WithContext(ctx)
+		g.forward(c, w)
+	}); p != nil {
+		g.fail(c, w, p)
+	}
+}

@@ -1,0 +1,78 @@
+package proxy_test
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+)
+
+// session is a login by a header that the gateway removes, until it has ended.
+type session struct{ ended atomic.Bool }
+
+func (s *session) Authenticate(_ context.Context, r *http.Request) (auth.Caller, error) {
+	if s.ended.Load() || r.Header.Get("X-Auth-User") == "" {
+		return auth.Caller{}, auth.ErrUnauthenticated
+	}
+	return user(r.Header.Get("X-Auth-User")), nil
+}
+
+// A stream outlives its route's timeout and takes no place of its backend, but it ends with the session. Asking for one gets no other request anything.
+func TestStreams(t *testing.T) {
+	t.Parallel()
+	for _, place := range []string{"here", "elsewhere"} {
+		login, next, began := &session{}, make(chan string), make(chan struct{})
+		backend := func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/hangs" {
+				close(began)
+				<-r.Context().Done()
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			for sse.Begin(w); http.NewResponseController(w).Flush() == nil; {
+				select {
+				case text := <-next:
+					_ = sse.Send(w, "", []byte(text))
+				case <-r.Context().Done():
+					return
+				}
+			}
+		}
+		b := newBed(t, func(c *proxy.Config) {
+			c.Authenticator, c.Streams = login, sse.New(sse.Config{PerCaller: 1})
+			c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(backend), MaxInFlight: 1}}
+			if place == "elsewhere" {
+				c.Backends[0].Handler, c.Backends[0].URL = nil, remote(t, backend)
+			}
+			c.Table.Routes = []proxy.Route{everything("one")}
+			c.Table.Routes[0].Timeout = time.Second
+		})
+		ada := livetest.Open(t, 200, b.url+"/live", "X-Auth-User: ada", "Accept-Encoding: gzip")
+		livetest.Open(t, 429, b.url+"/live", "X-Auth-User: ada")
+		if got := b.ask("GET", "/hangs", "", "X-Auth-User", "bea", "Accept", sse.ContentType); got.status != 503 {
+			t.Errorf("%s, a request that is no stream: %s", place, got)
+		}
+		<-began // so it had the only place, and the timeout has passed
+		next <- strings.Repeat("x", 100_000) + "end"
+		ada.Until(t, "xend")
+		login.ended.Store(true)
+		next <- "secret"
+		ada.Ends(t, "unauthenticated")
+	}
+}
+
+func TestAFilterWithTooManyValuesGetsAReason(t *testing.T) {
+	b := newBed(t, func(*proxy.Config) {})
+	got := b.ask("GET", "/v1/orders?limit=1"+strings.Repeat("&customer=0198f0d2-6a51-7c3e-9d44-52b1e7a0c6f3", 10_000), "")
+	if got.problem(t, 400, "malformed_request"); !strings.Contains(string(got.body), "at most 100 values") {
+		t.Error(got)
+	}
+	b.ask("GET", "/", "", "Cookie", strings.Repeat("x", 33<<10)).problem(t, 431, "malformed_request")
+}

@@ -1,0 +1,161 @@
+package integration_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+)
+
+// A thousand live queries are open, through a gateway of its own, while a hundred orders change, each once a second. It lasts five seconds; with
+// CQRSFLOW_FULL, three minutes. Each command adds or removes a line, so that the results do not grow.
+func TestAThousandLiveQueries(t *testing.T) {
+	const orders, queries = 100, 1000
+	rounds := 4
+	if os.Getenv("CQRSFLOW_FULL") != "" {
+		rounds = 180
+	}
+	s := harness.OnContainers(t, "CQRSFLOW_HTTP_LIVE_QUERIES_PER_CALLER="+strconv.Itoa(queries))
+	s.Serve(t, "command,project").AwaitReady(t)
+	api, door := s.Serve(t, "api"), harness.FreeAddr(t)
+	gateway := s.Serve(t, "gateway", "--http", door, "--gateway-api", s.API)
+	api.AwaitReady(t)
+	gateway.AwaitReady(t)
+
+	var mu sync.Mutex
+	var took []time.Duration
+	// round sends a command to each order within a second, and reads it. It returns when all have their responses.
+	round := func(command, body string) {
+		var all errgroup.Group
+		tick := time.NewTicker(time.Second / orders)
+		defer tick.Stop()
+		for n := range orders {
+			<-tick.C
+			all.Go(func() error {
+				began, order := time.Now(), fmt.Sprintf("%s/v1/orders/o-%d", s.API, n)
+				a, err := harness.Ask(t.Context(), http.MethodPost, order+"/"+command, strings.ReplaceAll(body, "#", strconv.Itoa(n)))
+				if err == nil && a.Status == http.StatusOK {
+					a, err = harness.Ask(t.Context(), http.MethodGet, order, "", "Cqrs-After: "+a.Header.Get("Cqrs-Position"))
+				}
+				if err == nil && a.Status != http.StatusOK {
+					err = fmt.Errorf("%s of order %d: %s", command, n, a)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				took = append(took, time.Since(began))
+				return err
+			})
+		}
+		if err := all.Wait(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const line = `{"sku": "%s", "name": "%[1]s", "quantity": 1, "price": {"amount": "1.00", "currency": "USD"}}`
+	load := func(what string, rounds int) {
+		took = nil
+		began := time.Now()
+		for range rounds / 2 {
+			round("add-line", fmt.Sprintf(line, "more"))
+			round("remove-line", `{"sku": "more"}`)
+		}
+		slices.Sort(took)
+		t.Logf("%s: %.0f commands a second; a command and its read take %v, 99 %% within %v", what, float64(len(took))/time.Since(began).Seconds(),
+			took[len(took)/2].Round(time.Millisecond), took[len(took)*99/100].Round(time.Millisecond))
+	}
+	round("place", `{"customer": "c#", "lines": [`+fmt.Sprintf(line, "first")+`]}`)
+	s.Do(t, http.MethodPost, "/v1/orders/o-0/annotate", `{"text": "ready"}`, "Cqrs-Wait-For: history, search", "Prefer: wait=60")
+	load("without live queries", rounds/6+2)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer cancel()
+	var messages, complete atomic.Int64
+	for n := range queries {
+		// Searches find nothing before the last change, and only once the index shows it.
+		path := fmt.Sprintf([]string{"/o-%d", "/o-%d", "/o-%d", "/o-%d/state", "?customer=c%d", "?customer=c%d&customer=nobody", "?customer=c%d&status=placed&status=paid&facets=status",
+			"?customer=c%d&sort=-total", "/o-%d", "?customer=c%d&q=final"}[n/orders], n%orders)
+		stream, err := livetest.Dial(ctx, "http://"+door+"/v1/orders"+path, "Authorization: Bearer "+harness.Token)
+		if err != nil || stream.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %+v, %v", path, stream, err)
+		}
+		readers.Go(func() {
+			for done := false; ; {
+				text, err := stream.Next()
+				if ctx.Err() != nil {
+					return
+				} else if err != nil || strings.HasPrefix(text, "problem") {
+					t.Errorf("%s has ended: %s %v", path, text, err)
+					return
+				}
+				if messages.Add(1); !done && strings.Contains(text, `"final"`) {
+					done = true
+					complete.Add(1)
+				}
+			}
+		})
+	}
+	livetest.Open(t, http.StatusTooManyRequests, "http://"+door+"/v1/orders", "Authorization: Bearer "+harness.Token)
+
+	heap := func(r *harness.Role) float64 {
+		_, _ = harness.Ask(ctx, http.MethodGet, r.Ops+"/debug/pprof/heap?gc=1", "") // if this fails, so does the next
+		return (metric(t, r, "go_memstats_heap_alloc_bytes") + metric(t, r, "go_memstats_stack_inuse_bytes")) / (1 << 20)
+	}
+	load("first half", rounds/2)
+	before := [...]float64{heap(api), heap(gateway)}
+	load("second half", rounds/2)
+	round("add-line", fmt.Sprintf(line, "final"))
+	began := time.Now()
+	harness.Eventually(t, 25*time.Second, "the last change arrives, and not only with the refresh after 30 s", func() error {
+		if n := complete.Load(); n < queries {
+			return fmt.Errorf("at %d", n)
+		}
+		return nil
+	})
+	t.Logf("%d messages; all had the last change after %v", messages.Load(), time.Since(began).Round(10*time.Millisecond))
+	for i, r := range []*harness.Role{api, gateway} {
+		now := heap(r)
+		t.Logf("%s: heap and stacks of %.0f MiB after the first half, %.0f at the end; %.0f MiB resident", r.Name, before[i], now, metric(t, r, "process_resident_memory_bytes")/(1<<20))
+		if open := metric(t, r, "cqrsflow_live_queries"); now > 1.5*before[i] || open != queries {
+			t.Errorf("%s: its memory grows, or it counts %v live queries", r.Name, open)
+		}
+	}
+	cancel()
+	harness.Eventually(t, harness.Patience, "the API notices that the clients have gone", func() error {
+		if open := metric(t, api, "cqrsflow_live_queries"); open > 0 {
+			return fmt.Errorf("%v are open", open)
+		}
+		return nil
+	})
+	for _, r := range []*harness.Role{gateway, api} {
+		open := livetest.Open(t, http.StatusOK, map[*harness.Role]string{api: s.API, gateway: "http://" + door}[r]+"/v1/orders/o-0", "Authorization: Bearer "+harness.Token)
+		open.Until(t, "final")
+		r.Terminate(t) // which fails if it has to wait
+		open.Ends(t, "")
+	}
+}
+
+// metric returns the value of one without labels.
+func metric(t *testing.T, r *harness.Role, name string) float64 {
+	t.Helper()
+	a, err := harness.Ask(t.Context(), http.MethodGet, r.Ops+"/metrics", "")
+	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(a.Body)
+	if found == nil {
+		t.Fatalf("%s has no %s: %v", r.Name, name, err)
+	}
+	value, _ := strconv.ParseFloat(string(found[1]), 64) // it is a number
+	return value
+}

@@ -1,0 +1,168 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// counter is a read model with one number, and a query of it. It permits everything until it is forbidden.
+type counter struct {
+	Access
+	api       *API
+	forbidden atomic.Bool
+	// takes is how long a query reads. runs counts them, and busiest is the most that were reading at once.
+	takes time.Duration
+
+	mu                            sync.Mutex
+	value, runs, reading, busiest int
+	moved                         chan struct{}
+}
+
+func newCounter(t *testing.T, takes time.Duration) *counter {
+	m := &counter{takes: takes, moved: make(chan struct{})}
+	o := reads.OperationOf(query.Spec[int]{Path: "/v1/counter", Model: "counter"})
+	m.api = newFixture(t, func(c *Config) {
+		c.Logger, c.Authenticate, c.Access, c.Progress["counter"] = slog.New(slog.DiscardHandler), byName, m, m
+		c.Live = Live{Runs: 2, Watch: m.watch}
+		c.Own = []Own{{Operation: o, Action: "counter.read", Reads: reads.Model{Name: "counter"}, Handle: m.read}}
+	}).api
+	t.Cleanup(func() { <-time.After(time.Minute) }) // the bubble's clock must let everything end
+	return m
+}
+
+func (m *counter) Scope(principal.Principal, string) policy.Scope {
+	if m.forbidden.Load() {
+		return policy.None
+	}
+	return policy.All
+}
+
+func (*counter) Refusal(principal.Principal, string, bool) string { return "" }
+
+func (*counter) Wait(context.Context, []event.Position) ([]event.Position, error) { return nil, nil }
+
+func (m *counter) watch(reads.Model) ([]event.Position, <-chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return nil, m.moved
+}
+
+func (m *counter) read(context.Context, *query.Request) (any, error) {
+	m.mu.Lock()
+	value := m.value
+	m.runs, m.reading, m.busiest = m.runs+1, m.reading+1, max(m.busiest, m.reading+1)
+	m.mu.Unlock()
+	<-time.After(m.takes)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.reading--
+	return value, nil
+}
+
+// set moves the read model, lets some time pass, and returns how many queries were run meanwhile.
+func (m *counter) set(value int, then time.Duration) (runs int) {
+	m.mu.Lock()
+	m.value, m.runs = value, 0
+	close(m.moved)
+	m.moved = make(chan struct{})
+	m.mu.Unlock()
+	<-time.After(then)
+	synctest.Wait()
+	return m.runs
+}
+
+func (m *counter) open(t *testing.T, who string) *httptest.ResponseRecorder {
+	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/counter", nil), httptest.NewRecorder()
+	r.Header = http.Header{"Accept": {"text/event-stream"}, "Authorization": {"Bearer " + who}, "If-None-Match": {"*"}}
+	go m.api.ServeHTTP(w, r)
+	return w
+}
+
+// messages returns what has been written since the last call, without heartbeats.
+func messages(w *httptest.ResponseRecorder) string {
+	synctest.Wait()
+	defer w.Body.Reset()
+	return strings.NewReplacer(":\n\n", "", "data: ", "", "\n\n", ";").Replace(w.Body.String())
+}
+
+func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newCounter(t, 10*time.Millisecond)
+		w := m.open(t, "ada")
+		synctest.Wait()
+		if m.set(1, time.Second); messages(w) != "0;1;" || w.Header().Get("ETag") != "" {
+			t.Fatalf("a change during the first run is lost: %v", w.Header())
+		}
+		if runs := m.set(1, liveRefresh-time.Second); runs != 1 || strings.Count(w.Body.String(), ":\n\n") != 5 || messages(w) != "" {
+			t.Errorf("the same result, and then nothing: %d runs, %q", runs, w.Body)
+		}
+		runs := 0
+		for n := range 100 {
+			runs += m.set(100+n, 10*time.Millisecond)
+		}
+		if <-time.After(time.Second); runs > 5 || !strings.HasSuffix(messages(w), ";199;") {
+			t.Errorf("100 changes in a second: %d runs", runs)
+		}
+		m.value = 7 // as by a rebuild
+		if <-time.After(liveRefresh); messages(w) != "7;" {
+			t.Error("a change without a move is lost")
+		}
+		m.forbidden.Store(true)
+		m.set(8, time.Second)
+		if got := messages(w); !strings.HasPrefix(got, "event: problem\n") || !strings.Contains(got, codeDenied) || m.api.cfg.Live.Streams.Len() != 0 {
+			t.Errorf("once it is forbidden: %s", got)
+		}
+		if w := m.open(t, "ada"); !strings.Contains(messages(w), codeDenied) || w.Code != 403 {
+			t.Errorf("a new one: %d", w.Code)
+		}
+	})
+}
+
+func TestLiveQueriesTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newCounter(t, 10*time.Millisecond)
+		var all []*httptest.ResponseRecorder
+		for n := range 200 {
+			all = append(all, m.open(t, fmt.Sprint("user-", n/33)))
+		}
+		m.set(1, 5*time.Second)
+		m.busiest = 0
+		if runs := m.set(2, time.Second); m.busiest != 2 || runs > 102 {
+			t.Errorf("%d runs in a second, %d at once; want two at once, half of the time", runs, m.busiest)
+		}
+		m.set(3, 5*time.Second)
+		refused := 0
+		for _, w := range all {
+			if got := messages(w); w.Code == 429 && w.Header().Get("Retry-After") != "" {
+				refused++
+			} else if !strings.HasSuffix(got, ";3;") {
+				t.Errorf("it lacks the last change: %s", got)
+			}
+		}
+		if refused != 6 {
+			t.Errorf("%d were refused, want the 33rd of each user", refused)
+		}
+	})
+}
+
+func TestWhatCannotBeLive(t *testing.T) {
+	f := newFixture(t, func(c *Config) { c.Live.Watch = new(counter).watch })
+	for path, status := range map[string]int{"/v1/principal": 406, "/v1/orders/o-1/commands": 406, "/v1/orders/none": 404, "/v1/orders?colour=red": 400} {
+		f.do(http.MethodGet, path, "", "Accept", "text/event-stream").want(status).problem()
+	}
+}

@@ -1,0 +1,165 @@
+package sse
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+)
+
+func TestWanted(t *testing.T) {
+	for accept, want := range map[string]bool{"": false, "*/*": false, ContentType: true, "Text/Event-Stream; charset=utf-8": true, "*/*, text/event-stream": true,
+		"text/event-stream;q=0": false, "text/event-streams": false, "application/json, text/event-stream": false, "text/event-stream, application/json": true,
+		"application/json;q=0.5, text/event-stream": true} {
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		if r.Header.Set("Accept", accept); Wanted(r) != want {
+			t.Errorf("%q: want %v", accept, want)
+		}
+	}
+}
+
+var ada = principal.Principal{Kind: principal.User, ID: "ada", Roles: []string{"a", "b"}, Session: "s", Tenant: "acme"}
+
+func request(who principal.Principal) Request {
+	return Request{Request: httptest.NewRequest(http.MethodGet, "/", nil), Caller: who}
+}
+
+func TestEachMessageNeedsTheSameCaller(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*principal.Principal)
+		err    error
+		want   string
+	}{
+		"the same":       {change: func(p *principal.Principal) { p.Roles = []string{"b", "a"} }, want: "data: 2\n\n"},
+		"fewer roles":    {change: func(p *principal.Principal) { p.Roles = p.Roles[:1] }, want: `"status":401`},
+		"another tenant": {change: func(p *principal.Principal) { p.Tenant = "other" }, want: `"status":401`},
+		"logged out":     {change: func(*principal.Principal) {}, err: errors.New("secret"), want: `"status":401`},
+		"unknown":        {change: func(*principal.Principal) {}, err: event.ErrUnavailable, want: `"status":503`},
+	} {
+		r, w, now, failure := request(ada), httptest.NewRecorder(), ada, error(nil)
+		r.Authenticate = func(context.Context) (principal.Principal, error) { return now, failure }
+		_ = New(Config{}).Serve(w, r, func(_ context.Context, w http.ResponseWriter) {
+			Begin(w)
+			_ = Send(w, "", []byte("1\n"))
+			tc.change(&now)
+			failure = tc.err
+			_ = Send(w, "", []byte("2"))
+		})
+		if rest, first := strings.CutPrefix(w.Body.String(), "data: 1\n\n"); !first || !strings.Contains(rest, tc.want) || strings.Count(rest, "data:") != 1 || strings.Contains(rest, "secret") {
+			t.Errorf("%s: %q", name, w.Body)
+		}
+	}
+}
+
+// idle writes nothing but heartbeats, at an interval, until it is ended.
+func idle(every time.Duration) func(context.Context, http.ResponseWriter) {
+	return func(ctx context.Context, w http.ResponseWriter) {
+		for Begin(w); Heartbeat(w) == nil; {
+			select {
+			case <-ctx.Done():
+			case <-time.After(every):
+			}
+		}
+	}
+}
+
+func TestLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Config{Max: 5, PerCaller: 2})
+		open := func(who principal.Principal, every time.Duration) (status int) {
+			go func() {
+				if p := s.Serve(httptest.NewRecorder(), request(who), idle(every)); p != nil {
+					status = p.Status
+				}
+			}()
+			synctest.Wait()
+			return status
+		}
+		namesake, nobody := ada, principal.Principal{}
+		namesake.Tenant = "other"
+		got := []int{open(ada, time.Second), open(ada, 2*maxSilence), open(ada, 0), open(nobody, time.Second), open(nobody, time.Second), open(nobody, 0), open(namesake, time.Second), open(namesake, 0)}
+		if fmt.Sprint(got) != "[0 0 429 0 0 429 0 503]" {
+			t.Error(got)
+		}
+		if <-time.After(maxSilence + time.Second); s.Len() != 4 || open(ada, time.Second) != 0 {
+			t.Errorf("the silent one is not replaced: %d are open", s.Len())
+		}
+		if <-time.After(lifetime - time.Second); s.Len() != 1 {
+			t.Errorf("%d are open, want only the last", s.Len())
+		}
+		s.Close()
+		if synctest.Wait(); s.Len() != 0 || len(s.byCaller) != 0 || open(ada, 0) != 503 {
+			t.Errorf("after Close: %v", s.byCaller)
+		}
+	})
+}
+
+func TestAWriterThatCannotFlushIsRefused(t *testing.T) {
+	if p := New(Config{}).Serve(struct{ http.ResponseWriter }{httptest.NewRecorder()}, request(ada), idle(time.Second)); p == nil || !strings.Contains(p.Error(), "Unwrap") {
+		t.Error(p)
+	}
+}
+
+// A stream outlives the server's timeouts, but not its shutdown. A client that does not read is dropped after little more than its own buffer.
+func TestConnections(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	streams, dropped, more := New(Config{}), make(chan int), make(chan string)
+	server, err := httpserver.New(httpserver.Config{Listener: listener, ReadTimeout: time.Second, WriteTimeout: time.Second, Grace: time.Hour, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = streams.Serve(w, Request{Request: r}, func(ctx context.Context, w http.ResponseWriter) {
+			Begin(w)
+			if r.URL.Path == "/flood" {
+				n := 0
+				for ; Send(w, "", make([]byte, 1000)) == nil; n += 1000 {
+				}
+				dropped <- n
+				return
+			}
+			_ = Send(w, "", []byte(<-more))
+			<-ctx.Done()
+		})
+	})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	stopped := make(chan error)
+	go func() { stopped <- server.Run(ctx) }()
+	reads := livetest.Open(t, 200, "http://"+server.Addr())
+	stalled, err := net.Dial("tcp", server.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stalled.Close()
+	_, _ = io.WriteString(stalled, "GET /flood HTTP/1.1\r\nHost: x\r\n\r\n")
+	select {
+	case n := <-dropped:
+		if n > 1<<20 {
+			t.Errorf("%d bytes were kept for a client that does not read", n)
+		}
+	case <-time.After(time.Minute):
+		t.Fatal("a client that does not read is not dropped")
+	}
+	more <- "still here"
+	reads.Until(t, "still here")
+	stop()
+	reads.Ends(t, "")
+	if err := <-stopped; err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,156 @@
+package sse
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+)
+
+const (
+	// A client is dropped if sendBuffer is full, and it does not read a chunk within patience. That also limits authenticating it.
+	sendBuffer = 64 << 10
+	chunk      = 32 << 10
+	patience   = 5 * time.Second
+	// maxSilence ends a stream whose handler does not even write heartbeats, such as a backend that is frozen.
+	maxSilence = time.Minute
+)
+
+// stream is the ResponseWriter of a handler within Streams.Serve.
+type stream struct {
+	http.ResponseWriter
+	of      *Streams
+	request Request
+	caller  string
+	server  *http.Server
+	ctx     context.Context
+	end     context.CancelFunc
+
+	wroteHeader bool
+	// silence is nil unless the response is a stream.
+	silence *time.Timer
+	// within is set if the last write has not ended a message. checked is when the caller was last authenticated.
+	within  bool
+	checked time.Time
+	// refused is why the caller gets no more messages.
+	refused *httpproblem.Problem
+}
+
+func (s *stream) WriteHeader(status int) {
+	begins := !s.wroteHeader && status == http.StatusOK && strings.HasPrefix(s.Header().Get("Content-Type"), ContentType)
+	if s.wroteHeader = s.wroteHeader || status >= http.StatusOK; !begins {
+		s.ResponseWriter.WriteHeader(status)
+		return
+	}
+	s.silence = time.AfterFunc(maxSilence, s.end)
+	if s.request.Began != nil {
+		s.request.Began()
+	}
+	httpserver.LimitSendBuffer(s.request.Request, sendBuffer)
+	if s.request.ProtoMajor == 1 {
+		s.Header().Set("Connection", "close") // other responses should not get that buffer
+	}
+	s.ResponseWriter.WriteHeader(status)
+	if s.send(nil) != nil {
+		s.end()
+	}
+}
+
+// Write passes a message on if the caller is still the same. A proxy may write parts of messages, or several at once.
+func (s *stream) Write(b []byte) (n int, err error) {
+	if !s.wroteHeader {
+		s.WriteHeader(http.StatusOK)
+	}
+	if s.silence == nil {
+		return s.ResponseWriter.Write(b)
+	}
+	s.silence.Reset(maxSilence)
+	if !s.within || time.Since(s.checked) > time.Second {
+		err = s.check()
+	}
+	for part := range slices.Chunk(b, chunk) {
+		if err = cmp.Or(err, s.ctx.Err()); err == nil {
+			s.within = !bytes.HasSuffix(part, []byte("\n\n"))
+			err = s.send(part)
+		}
+	}
+	if err != nil {
+		s.end()
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// Flush does nothing, because every write of a stream is flushed.
+func (*stream) Flush() {}
+
+// send writes and flushes. Its deadline replaces the server's, which is for whole responses; where there are none, the errors do not matter.
+func (s *stream) send(b []byte) error {
+	conn := http.NewResponseController(s.ResponseWriter)
+	_ = conn.SetWriteDeadline(time.Now().Add(patience))
+	_, err := s.ResponseWriter.Write(b)
+	if err == nil {
+		err = conn.Flush()
+	}
+	if err == nil {
+		_ = conn.SetWriteDeadline(time.Time{}) // in HTTP/2, it would end an idle stream, too
+	}
+	return err
+}
+
+// check returns an error unless the request's credentials still identify the same caller, with the same roles and tenant.
+func (s *stream) check() error {
+	if s.request.Authenticate == nil {
+		return nil
+	}
+	select {
+	case s.of.checks <- struct{}{}:
+		defer func() { <-s.of.checks }()
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	s.checked = time.Now()
+	switch now, err := s.request.Authenticate(ctx); {
+	case s.ctx.Err() != nil:
+		return s.ctx.Err()
+	case errors.Is(err, event.ErrUnavailable) || ctx.Err() != nil:
+		s.refused = unavailable("The caller cannot be authenticated at present.")
+	case err != nil || !same(now, s.request.Caller):
+		s.refused = httpproblem.Unauthenticated()
+		s.refused.Detail = "The token or the session has ended, or the caller's roles have changed."
+	default:
+		return nil
+	}
+	return s.refused
+}
+
+func same(a, b principal.Principal) bool {
+	return a.Kind == b.Kind && a.ID == b.ID && a.Session == b.Session && a.Tenant == b.Tenant &&
+		slices.Equal(slices.Sorted(slices.Values(a.Roles)), slices.Sorted(slices.Values(b.Roles)))
+}
+
+// finish follows the handler's last write. It tells the caller why they were refused, unless that would complete half a message.
+func (s *stream) finish() {
+	if s.silence == nil {
+		return
+	}
+	s.silence.Stop()
+	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(patience)) // also for what the server writes at the end
+	if p := s.refused; p != nil && !s.within {
+		p.Instance, p.TraceID = s.request.URL.EscapedPath(), s.request.TraceID
+		text, _ := json.Marshal(p)                // it has only texts and numbers
+		_ = Send(s.ResponseWriter, Problem, text) // fails only if the caller has gone
+	}
+}

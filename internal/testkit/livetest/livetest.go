@@ -1,0 +1,102 @@
+// Package livetest is a client of live queries, for tests.
+package livetest
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+// patience only ends a test that fails.
+const patience = 2 * time.Minute
+
+// Stream is the response to a request for server-sent events.
+type Stream struct {
+	*http.Response
+	lines *bufio.Reader
+}
+
+// Dial sends the request, with headers such as "Name: value". The stream ends with ctx.
+func Dial(ctx context.Context, url string, headers ...string) (*Stream, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, h := range append(headers, "Accept: text/event-stream") {
+		name, value, _ := strings.Cut(h, ": ")
+		r.Header.Set(name, value)
+	}
+	resp, err := http.DefaultClient.Do(r) //nolint:bodyclose // ctx does
+	if err != nil {
+		return nil, err
+	}
+	return &Stream{resp, bufio.NewReader(resp.Body)}, nil
+}
+
+// Open is Dial for a stream that ends with the test. It fails unless the response has that status.
+func Open(t testing.TB, status int, url string, headers ...string) *Stream {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	s, err := Dial(ctx, url, headers...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.StatusCode != status {
+		text, _ := s.lines.ReadString('\n')
+		t.Fatalf("%s: %s, want %d: %s", url, s.Status, status, text)
+	}
+	return s
+}
+
+// Next returns the data of the next event; after its type and a space, unless it is a message. At the end, the error is io.EOF.
+func (s *Stream) Next() (text string, err error) {
+	for {
+		line, err := s.lines.ReadString('\n')
+		if err != nil {
+			return "", err
+		}
+		switch name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": "); {
+		case name == "event":
+			text = value + " "
+		case name == "data":
+			text += value
+		case line == "\n" && text != "":
+			return text, nil
+		}
+	}
+}
+
+// Until returns the first event that contains want.
+func (s *Stream) Until(t testing.TB, want string) string {
+	t.Helper()
+	for last := ""; ; {
+		text, err := s.Next()
+		if err != nil {
+			t.Fatalf("no event has %s: %v, after %s", want, err, last)
+		}
+		if last = text; strings.Contains(text, want) {
+			return text
+		}
+	}
+}
+
+// Ends fails unless there is only a problem with that code before the end; nothing if code is empty.
+func (s *Stream) Ends(t testing.TB, code string) {
+	t.Helper()
+	text, err := s.Next()
+	if code != "" && strings.HasPrefix(text, "problem ") && strings.Contains(text, fmt.Sprintf(`"code":%q`, code)) {
+		text, err = s.Next()
+	} else if code != "" {
+		t.Fatalf("want the problem %s, got %q, %v", code, text, err)
+	}
+	if !errors.Is(err, io.EOF) {
+		t.Fatalf("want the end, got %q, %v", text, err)
+	}
+}
