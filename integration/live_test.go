@@ -21,12 +21,12 @@ import (
 )
 
 // A thousand live queries are open, through a gateway of its own, while a hundred orders change, each once a second. It lasts five seconds; with
-// CQRSFLOW_FULL, three minutes. Each command adds or removes a line, so that the results do not grow.
+// CQRSFLOW_FULL, two minutes. Each command adds or removes a line, so that the results do not grow.
 func TestAThousandLiveQueries(t *testing.T) {
 	const orders, queries = 100, 1000
-	rounds := 4
-	if os.Getenv("CQRSFLOW_FULL") != "" {
-		rounds = 180
+	seconds, full := 2, os.Getenv("CQRSFLOW_FULL") != "" // of each half
+	if full {
+		seconds = 60
 	}
 	s := harness.OnContainers(t, "CQRSFLOW_HTTP_LIVE_QUERIES_PER_CALLER="+strconv.Itoa(queries))
 	s.Serve(t, "command,project").AwaitReady(t)
@@ -35,49 +35,45 @@ func TestAThousandLiveQueries(t *testing.T) {
 	api.AwaitReady(t)
 	gateway.AwaitReady(t)
 
-	var mu sync.Mutex
-	var took []time.Duration
-	// round sends a command to each order within a second, and reads it. It returns when all have their responses.
-	round := func(command, body string) {
+	// load sends the commands to each order, one a second, and reads the order after each. # in a body is the order's number.
+	load := func(what string, commands ...string) {
 		var all errgroup.Group
-		tick := time.NewTicker(time.Second / orders)
-		defer tick.Stop()
+		began, took := time.Now(), make([]time.Duration, orders*len(commands))
 		for n := range orders {
-			<-tick.C
 			all.Go(func() error {
-				began, order := time.Now(), fmt.Sprintf("%s/v1/orders/o-%d", s.API, n)
-				a, err := harness.Ask(t.Context(), http.MethodPost, order+"/"+command, strings.ReplaceAll(body, "#", strconv.Itoa(n)))
-				if err == nil && a.Status == http.StatusOK {
-					a, err = harness.Ask(t.Context(), http.MethodGet, order, "", "Cqrs-After: "+a.Header.Get("Cqrs-Position"))
+				for i, command := range commands {
+					due := began.Add(time.Duration(i*orders+n) * time.Second / orders)
+					<-time.After(time.Until(due))
+					name, body, _ := strings.Cut(strings.ReplaceAll(command, "#", strconv.Itoa(n)), " ")
+					order := fmt.Sprintf("%s/v1/orders/o-%d", s.API, n)
+					a, err := harness.Ask(t.Context(), http.MethodPost, order+"/"+name, body, "Prefer: wait=60")
+					if err == nil && a.Status == http.StatusOK {
+						a, err = harness.Ask(t.Context(), http.MethodGet, order, "", "Cqrs-After: "+a.Header.Get("Cqrs-Position"), "Prefer: wait=60")
+					}
+					if took[i*orders+n] = time.Since(due); err != nil || a.Status != http.StatusOK {
+						return fmt.Errorf("%s of order %d: %s %w", name, n, a, err)
+					}
 				}
-				if err == nil && a.Status != http.StatusOK {
-					err = fmt.Errorf("%s of order %d: %s", command, n, a)
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				took = append(took, time.Since(began))
-				return err
+				return nil
 			})
 		}
 		if err := all.Wait(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	const line = `{"sku": "%s", "name": "%[1]s", "quantity": 1, "price": {"amount": "1.00", "currency": "USD"}}`
-	load := func(what string, rounds int) {
-		took = nil
-		began := time.Now()
-		for range rounds / 2 {
-			round("add-line", fmt.Sprintf(line, "more"))
-			round("remove-line", `{"sku": "more"}`)
-		}
 		slices.Sort(took)
 		t.Logf("%s: %.0f commands a second; a command and its read take %v, 99 %% within %v", what, float64(len(took))/time.Since(began).Seconds(),
 			took[len(took)/2].Round(time.Millisecond), took[len(took)*99/100].Round(time.Millisecond))
 	}
-	round("place", `{"customer": "c#", "lines": [`+fmt.Sprintf(line, "first")+`]}`)
+	line := func(sku string) string {
+		return fmt.Sprintf(`{"sku": %q, "name": %[1]q, "quantity": 1, "price": {"amount": "1.00", "currency": "USD"}}`, sku)
+	}
+	changes := slices.Repeat([]string{"add-line " + line("more"), `remove-line {"sku": "more"}`}, seconds/2)
+	load("placing", `place {"customer": "c#", "lines": [`+line("first")+`]}`)
 	s.Do(t, http.MethodPost, "/v1/orders/o-0/annotate", `{"text": "ready"}`, "Cqrs-Wait-For: history, search", "Prefer: wait=60")
-	load("without live queries", rounds/6+2)
+	if full {
+		load("warming up", changes...)
+		load("without live queries", changes...)
+	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var readers sync.WaitGroup
@@ -114,10 +110,10 @@ func TestAThousandLiveQueries(t *testing.T) {
 		_, _ = harness.Ask(ctx, http.MethodGet, r.Ops+"/debug/pprof/heap?gc=1", "") // if this fails, so does the next
 		return (metric(t, r, "go_memstats_heap_alloc_bytes") + metric(t, r, "go_memstats_stack_inuse_bytes")) / (1 << 20)
 	}
-	load("first half", rounds/2)
+	load("first half", changes...)
 	before := [...]float64{heap(api), heap(gateway)}
-	load("second half", rounds/2)
-	round("add-line", fmt.Sprintf(line, "final"))
+	load("second half", changes...)
+	load("the last change", "add-line "+line("final"))
 	began := time.Now()
 	harness.Eventually(t, 25*time.Second, "the last change arrives, and not only with the refresh after 30 s", func() error {
 		if n := complete.Load(); n < queries {

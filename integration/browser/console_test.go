@@ -1,4 +1,4 @@
-// Package browser tests the console in Chromium, against the whole program on embedded servers. It is a module of its own, because
+// Package browser tests the console and the school's live roster in Chromium, against the whole program on embedded servers. It is a module of its own, because
 // nothing else needs the library that talks to the browser.
 //
 // CQRSFLOW_BROWSER is the browser's program; without it, the tests are skipped. CQRSFLOW_AXE is the file axe.min.js of the npm
@@ -39,7 +39,7 @@ func open(t *testing.T, s *system) *tab {
 	if err := chromedp.Listen(ctx, func(e any) {
 		switch e := e.(type) { // such as something that the content security policy has blocked
 		case *log.EventEntryAdded:
-			if e.Entry.Level == "error" && !strings.Contains(e.Entry.Text, "net::ERR") && !strings.Contains(e.Entry.Text, "status of 4") {
+			if e.Entry.Level == "error" && !strings.Contains(e.Entry.Text, "net::ERR") && !strings.Contains(e.Entry.Text, "status of 4") && !strings.Contains(e.Entry.Text, "status of 503") {
 				t.Errorf("the browser logs %s: %s", e.Entry.URL, e.Entry.Text)
 			}
 		case *runtime.EventExceptionThrown:

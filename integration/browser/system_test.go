@@ -26,18 +26,27 @@ type system struct {
 	url, token, data string
 }
 
+func build(t *testing.T, pkg, dir string) {
+	t.Helper()
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-o", dir, pkg).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// environ is without the variables of this test, which a program would refuse.
+func environ() []string {
+	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CQRSFLOW_") })
+}
+
 // start builds the program and runs it until the test ends.
 func start(t *testing.T) *system {
 	t.Helper()
 	dir := t.TempDir()
 	program := filepath.Join(dir, "cqrsflow")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-o", program, "./cmd/cqrsflow").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	build(t, "./cmd/cqrsflow", dir)
 	s := &system{t: t, data: filepath.Join(dir, "data")}
 	s.command = exec.Command(program, "dev", "--data", s.data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0", "--kafka", "127.0.0.1:0")
-	others := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CQRSFLOW_") }) // it refuses those of this test
-	s.command.Env = append(others, "CQRSFLOW_DEV_PASSWORD="+password)
+	s.command.Env = append(environ(), "CQRSFLOW_DEV_PASSWORD="+password)
 	out, err := s.command.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -236,8 +236,12 @@ func (s *States) conditions(tenant string, f StateFilter) (*where, []any) {
 func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found) error {
 	var q pgx.Batch
 	for _, field := range f.Facets {
-		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT %d",
-			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), collection.Prefix, MaxFacet), w.args...).Query(func(rows pgx.Rows) error {
+		ties := `value COLLATE "C"` // as in a search index
+		if field.Kind == collection.Integer {
+			ties = "value::numeric"
+		}
+		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER BY 2 DESC, %s LIMIT %d",
+			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), collection.Prefix, ties, MaxFacet), w.args...).Query(func(rows pgx.Rows) error {
 			counts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Facet])
 			if out.Facets == nil {
 				out.Facets = map[string][]Facet{}

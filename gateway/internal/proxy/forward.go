@@ -38,7 +38,12 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 		b.Handler.ServeHTTP(w, c.inside())
 		return
 	}
-	c.route.proxy.ServeHTTP(w, c.r)
+	proxy := c.route.proxy
+	if c.stream {
+		proxy = new(*proxy)
+		proxy.BufferPool = streamBuffers{}
+	}
+	proxy.ServeHTTP(w, c.r)
 }
 
 // inside returns the request for a handler in this process. Its RemoteAddr is the client's address, and its context has

@@ -39,7 +39,8 @@ type call struct {
 	cancel context.CancelFunc
 	// slot is its place within the backend's concurrency limit.
 	slot *slot
-	// streamed is when its response began, if that is a stream.
+	// stream is set if it asks for server-sent events, and streamed is when they began.
+	stream   bool
 	streamed time.Time
 	// code is the code of the gateway's own problem, and err its cause. They are for the log.
 	code string
@@ -52,7 +53,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
 // ServeHTTP answers a request, or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := &call{w: &answer{ResponseWriter: w}, conn: w, r: r, trace: trace.Of(r.Header), source: g.cfg.Proxies.SourceOf(r), began: g.cfg.Now()}
+	c := &call{w: &answer{ResponseWriter: w}, conn: w, r: r, trace: trace.Of(r.Header), source: g.cfg.Proxies.SourceOf(r), began: g.cfg.Now(), stream: sse.Wanted(r)}
 	c.span = c.trace.Begin(g.cfg.Tracer, r, "gateway")
 	h := c.w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -77,7 +78,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !sse.Wanted(r) {
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !c.stream {
 		g.compress(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { g.serve(c, w) }))(c.w, r)
 	} else {
 		g.serve(c, c.w)
@@ -90,14 +91,14 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // serve writes to w, which may compress the answer before it reaches c.w.
 func (g *Gateway) serve(c *call, w http.ResponseWriter) {
 	var sent *http.Request
-	if sse.Wanted(c.r) {
+	if c.stream {
 		sent = c.r.Clone(c.r.Context())
 	}
 	if err := g.admit(c, w); err != nil {
 		g.fail(c, w, err)
 		return
 	}
-	if sent != nil {
+	if c.stream {
 		g.serveStream(c, w, sent)
 		return
 	}

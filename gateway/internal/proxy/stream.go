@@ -41,3 +41,9 @@ func (g *Gateway) serveStream(c *call, w http.ResponseWriter, sent *http.Request
 		g.fail(c, w, p)
 	}
 }
+
+// streamBuffers are small, because a stream keeps its buffer while it is open.
+type streamBuffers struct{}
+
+func (streamBuffers) Get() []byte { return make([]byte, 4<<10) }
+func (streamBuffers) Put([]byte)  {}

@@ -206,8 +206,6 @@ func (d *document) example(s *huma.Schema, name string, depth int) any {
 		return s.Examples[0]
 	case len(s.Enum) > 0:
 		return s.Enum[0]
-	case s.Type == nullSchema.Type:
-		return nil
 	case len(s.AnyOf) > 0:
 		return d.example(s.AnyOf[0], name, depth)
 	case len(s.OneOf) > 0:

@@ -26,9 +26,9 @@ func variant(properties map[string]*huma.Schema) *huma.Schema {
 
 func literal(values ...string) *huma.Schema { return choice("", "", values...).schemaOf() }
 
-var nullSchema = &huma.Schema{Type: "null"}
-
-func orNull(s *huma.Schema) *huma.Schema { return &huma.Schema{AnyOf: []*huma.Schema{s, nullSchema}} }
+func orNull(s *huma.Schema) *huma.Schema {
+	return &huma.Schema{AnyOf: []*huma.Schema{s, {Type: "null"}}}
+}
 
 // events returns the variants of an Event of these aggregate types. Old types are not among them, because they are upcast.
 func (d *document) events(of ...*aggregates.Type) (variants []*huma.Schema) {
@@ -41,7 +41,8 @@ func (d *document) events(of ...*aggregates.Type) (variants []*huma.Schema) {
 			}
 		}
 	}
-	return append(variants, variant(map[string]*huma.Schema{"type": literal(typeRetired, typeUnreadable), "data": nullSchema}))
+	// With the type null, openapi-fetch would drop the property, and it could not be used on any event before narrowing.
+	return append(variants, variant(map[string]*huma.Schema{"type": literal(typeRetired, typeUnreadable), "data": {Description: "It is null."}}))
 }
 
 // narrow makes unions of the schemas that can be about any aggregate type.

@@ -46,7 +46,7 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 			}
 		}
 		page, _ := s.find(reads.StateFilter{Where: []reads.Condition{is("number", "1", "3")}, Facets: s.Collection.Fields[5:]}, q)
-		const want = "map[counts:[{1152921504606846976 1} {7 1}] parts.number:[{4 1}] parts.tags:[{x 1} {y 1} {z 1}] phases:[{running 1}] tags:[{7 1} {blue 1} {red 1}]]"
+		const want = "map[counts:[{7 1} {1152921504606846976 1}] parts.number:[{4 1}] parts.tags:[{x 1} {y 1} {z 1}] phases:[{running 1}] tags:[{7 1} {blue 1} {red 1}]]"
 		if got := fmt.Sprint(page.Facets); got != want {
 			t.Errorf("%q has the facets\n%s, want\n%s", q, got, want)
 		}
