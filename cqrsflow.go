@@ -62,7 +62,7 @@ type AggregateOption struct{ apply func(*program.Part) }
 // The list can be sorted by the times at which streams were created and updated, and filtered and sorted by the given
 // fields, named as in the schema: texts, numbers, bools, enums, times and money, also those of messages in messages
 // ("address.city"). The values of a field can be counted (?facets=). Each field gets an index, so adding one needs no new
-// rows. A time that is not set matches no filter; other fields count as their zero value.
+// rows. A time that is not set matches no filter; numbers and bools count as their zero value.
 //
 // A filter can have several values, of which a stream needs any: ?status=open&status=waiting. Repeated texts, enums and integers ("tags",
 // "lines.sku") can be filtered and counted, but not sorted by. Each stream counts once for each of its distinct values.

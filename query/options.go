@@ -129,7 +129,7 @@ type Counts struct {
 	Facets map[string][]Facet
 }
 
-// Facet is a value of a field, as [Where] takes it, and the number of streams that have it. Texts are not counted if they are empty or
+// Facet is a value of a field, as text, and the number of streams that have it. Texts are not counted if they are empty or
 // have more than 100 characters.
 type Facet struct {
 	Value string

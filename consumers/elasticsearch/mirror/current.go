@@ -63,6 +63,9 @@ func (s Searched) Wait(ctx context.Context, after []event.Position) ([]event.Pos
 	if len(after) == 0 {
 		return s.index.Wait(ctx, after)
 	}
+	if last := s.of.fresh.last.Load(); last != nil && reads.Covers(last.through, s.of.Model(true), after) {
+		return s.rows.Wait(ctx, after) // it shows them already; should it have been replaced since, PostgreSQL will find the words
+	}
 	if s.of.refresh(ctx) == nil { // it answers
 		if through, err := s.index.Wait(ctx, after); err != nil || s.of.refresh(ctx) == nil {
 			return through, err

@@ -17,10 +17,11 @@ func (g *Gateway) serveStream(c *call, w http.ResponseWriter, sent *http.Request
 		g.fail(c, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable", "A composite route cannot be a live query; its parts can."))
 		return
 	}
-	ctx, cancel := context.WithCancel(context.WithValue(c.r.Context(), callKey{}, c))
+	ctx, end := context.WithCancelCause(context.WithValue(c.r.Context(), callKey{}, c))
+	cancel := func() { end(nil) }
 	defer cancel()
 	patience := c.route.patience(c.r.Header)
-	late := time.AfterFunc(patience, cancel)
+	late := time.AfterFunc(patience, func() { end(context.DeadlineExceeded) })
 	defer late.Stop()
 	defer c.bound(ctx, cancel, patience)()
 	r := sse.Request{Request: c.r, Caller: c.caller.Principal, TraceID: c.trace.TraceID, Began: func() {
@@ -30,7 +31,7 @@ func (g *Gateway) serveStream(c *call, w http.ResponseWriter, sent *http.Request
 	}}
 	if c.caller.Kind != principal.Anonymous {
 		r.Authenticate = func(ctx context.Context) (principal.Principal, error) {
-			caller, err := g.cfg.Authenticator.Authenticate(ctx, sent)
+			caller, err := g.cfg.Authenticator.Authenticate(ctx, sent.WithContext(ctx))
 			return caller.Principal, err
 		}
 	}

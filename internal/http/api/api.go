@@ -21,8 +21,8 @@ type API struct {
 	tenanted map[string]bool
 	// bodyMemory bounds the memory of large request bodies, in bytes.
 	bodyMemory *semaphore.Weighted
-	// turns limits the live queries that are run again at the same time.
-	turns *semaphore.Weighted
+	// turns are those of live queries.
+	turns *turns
 }
 
 // New returns an API. Its errors wrap event.ErrConfig.
@@ -39,7 +39,7 @@ func undocumented(cfg Config) (*API, error) {
 		return nil, err
 	}
 	a := &API{cfg: cfg, collections: map[string]bool{}, bodyMemory: semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody)}
-	a.turns = semaphore.NewWeighted(int64(max(1, cfg.Live.Runs)))
+	a.turns = newTurns(cfg.Live.Runs)
 	a.findTenanted()
 	a.route()
 	for i := range a.routes {

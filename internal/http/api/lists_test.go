@@ -104,7 +104,7 @@ func TestLists(t *testing.T) {
 func TestFiltersWithSeveralValues(t *testing.T) {
 	f, rows := listed(t)
 	f.as("root/admin", http.MethodGet, "/v1/trials?number=007&note=a,b&number=-0&note=c&facets=status&facets=note,status", "").want(200)
-	if got := fmt.Sprint(rows.filter.Where[0].Values, rows.filter.Where[1].Values, len(rows.filter.Facets)); got != "[7 0] [a,b c] 2" {
+	if got := fmt.Sprint(rows.filter.Where[0].Values, rows.filter.Where[1].Values, len(rows.filter.Facets)); got != "[0 7] [a,b c] 2" {
 		t.Error(got)
 	}
 	for _, n := range []int{MaxValues + 1, 10_000, 10_001} {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // A live query is the ordinary query, with its policies and its tenant. It is run again when its read model has moved, and its response is
@@ -22,9 +24,10 @@ import (
 // Package sse sees to the connection and the login.
 
 const (
-	// livePause is the least time between two runs.
-	livePause = 250 * time.Millisecond
-	// liveHeartbeat is the longest time between two writes. With each, the caller is authenticated again.
+	// livePause is the least time between two runs, searchPause if they make a search index refresh.
+	livePause   = 250 * time.Millisecond
+	searchPause = time.Second
+	// liveHeartbeat is the time after a write at which a comment is sent. With each write, the caller is authenticated again.
 	liveHeartbeat = 5 * time.Second
 	// liveRefresh is the longest time between two runs. Rebuilds, policies and the clock change results, too.
 	liveRefresh = 30 * time.Second
@@ -46,9 +49,10 @@ type liveQuery struct {
 	request  *call
 	route    *route
 	segments []string
-	// model is what the query reads; caughtUp sets it. began is when the current run got its turn; zero if it has none.
-	model reads.Model
-	began time.Time
+	w        http.ResponseWriter
+	// model is what the query reads; caughtUp sets it. endTurn is nil unless the current run has a turn.
+	model   reads.Model
+	endTurn func()
 	// sent is the hash of the last message, nil before the first. wrote is when that or a heartbeat was written.
 	sent  *[sha256.Size]byte
 	wrote time.Time
@@ -74,7 +78,7 @@ func (a *API) serveLive(c *call, rt *route, segments []string, unauthenticated *
 		}
 	}
 	refused := a.cfg.Live.Streams.Serve(c.w, r, func(ctx context.Context, w http.ResponseWriter) {
-		err = (&liveQuery{api: a, request: c, route: rt, segments: segments}).serve(ctx, w)
+		err = (&liveQuery{api: a, request: c, route: rt, segments: segments, w: w}).serve(ctx)
 	})
 	if refused != nil {
 		p := problem(refused.Code, refused.Detail)
@@ -86,84 +90,107 @@ func (a *API) serveLive(c *call, rt *route, segments []string, unauthenticated *
 	return err
 }
 
-func (q *liveQuery) serve(ctx context.Context, w http.ResponseWriter) error {
-	header := q.request.r.Header.Clone()
-	header.Del("If-None-Match")
-	result, err := q.run(ctx, header)
+func (q *liveQuery) serve(ctx context.Context) error {
+	result, err := q.run(ctx, q.request.r.Header.Values("Cqrs-After")...)
 	if err != nil {
 		return err
 	}
-	maps.Copy(w.Header(), result.header)
-	w.Header().Del("ETag")
-	sse.Begin(w)
-	header.Del("Cqrs-After")
+	maps.Copy(q.w.Header(), result.header)
+	q.w.Header().Del("ETag")
+	sse.Begin(q.w)
 	// The model was not known before the first run, so it may have moved unseen: the second run waits for nothing.
 	var moved <-chan struct{}
-	for q.send(w, result.Bytes()) == nil && q.await(ctx, w, moved) == nil {
-		var at []event.Position
-		if at, moved = q.api.cfg.Live.Watch(reads.Model{Name: cmp.Or(q.model.Mirrors, q.model.Name), Aggregates: q.model.Aggregates}); q.model.Mirrors != "" {
-			header.Set("Cqrs-After", event.FormatPositions(at)) // a search index follows the rows, and shows nothing before it is refreshed
-		}
-		if result, err = q.run(ctx, header); err != nil {
-			q.fail(ctx, w, err)
+	for q.send(result.Bytes()) == nil && q.await(ctx, moved) == nil {
+		if result, moved, err = q.again(ctx); err != nil {
+			q.fail(ctx, err)
 			break
 		}
 	}
 	return nil
 }
 
-// run runs the ordinary query.
-func (q *liveQuery) run(ctx context.Context, header http.Header) (*buffered, error) {
-	defer q.endTurn()
+// again runs the query again. moved is closed when its result may be out of date; nil if it may be so already.
+func (q *liveQuery) again(ctx context.Context) (result *buffered, moved <-chan struct{}, err error) {
+	at, moved := q.api.cfg.Live.Watch(reads.Model{Name: cmp.Or(q.model.Mirrors, q.model.Name), Aggregates: q.model.Aggregates})
+	if q.model.Mirrors != "" { // a search index follows the rows, and shows nothing before it is refreshed
+		if result, err = q.run(ctx, event.FormatPositions(at)); !errors.Is(err, query.ErrBehind) {
+			return result, moved, err
+		}
+		moved = nil
+	}
+	result, err = q.run(ctx)
+	return result, moved, err
+}
+
+// run runs the ordinary query, with these values of Cqrs-After.
+func (q *liveQuery) run(ctx context.Context, after ...string) (*buffered, error) {
+	defer func() {
+		if q.endTurn != nil {
+			q.endTurn()
+			q.endTurn = nil
+		}
+	}()
 	out, c := &buffered{header: http.Header{}}, *q.request
 	c.w, c.live, c.r = out, q, c.r.WithContext(ctx)
-	c.r.Header = header
-	if err := q.api.bind(&c, q.route, q.segments); err != nil { // again, because a program's query may change its parameters
+	c.r.Header = http.Header{"Cqrs-After": after, "Prefer": c.r.Header["Prefer"]} // not If-None-Match
+	if err := q.api.bind(&c, q.route, q.segments); err != nil {                   // again, because a program's query may change its parameters
 		return nil, err
 	}
 	return out, q.route.handle(&c)
 }
 
-// takeTurn is called when a run is about to read a model. Runs after the first wait for their turn, in the order of their arrival.
-func (q *liveQuery) takeTurn(ctx context.Context, m reads.Model) error {
+// takeTurn is called when a run is about to read a model. Runs after the first wait for their turn, with heartbeats.
+func (q *liveQuery) takeTurn(ctx context.Context, m reads.Model) (err error) {
 	if q.model = m; q.sent == nil {
 		return nil
 	}
-	err := q.api.turns.Acquire(ctx, 1)
-	if err == nil {
-		q.began = time.Now()
-	}
-	return err
-}
-
-// endTurn passes the turn on after as long again as the run took. So live queries leave time to the rest of the system, however many are due.
-func (q *liveQuery) endTurn() {
-	if !q.began.IsZero() {
-		time.AfterFunc(min(time.Since(q.began), livePause), func() { q.api.turns.Release(1) })
-		q.began = time.Time{}
+	taken := make(chan struct{})
+	go func() {
+		defer close(taken)
+		q.endTurn, err = q.api.turns.take(ctx, principal.FromContext(ctx).Outside().String())
+	}()
+	for {
+		select {
+		case <-taken:
+			return err
+		case <-q.heartbeatDue():
+			q.heartbeat()
+		}
 	}
 }
 
 // send sends a result, unless the client has it.
-func (q *liveQuery) send(w http.ResponseWriter, result []byte) error {
+func (q *liveQuery) send(result []byte) error {
 	sum := sha256.Sum256(result)
 	if q.sent != nil && *q.sent == sum {
 		return nil
 	}
 	q.sent, q.wrote = &sum, time.Now()
-	return sse.Send(w, "", result)
+	return sse.Send(q.w, "", result)
+}
+
+func (q *liveQuery) heartbeatDue() <-chan time.Time {
+	return time.After(time.Until(q.wrote.Add(liveHeartbeat)))
+}
+
+// heartbeat writes one if it is due.
+func (q *liveQuery) heartbeat() {
+	if time.Since(q.wrote) >= liveHeartbeat {
+		q.wrote = time.Now()
+		_ = sse.Heartbeat(q.w) // if it fails, the context ends
+	}
 }
 
 // await returns when the next run is due, and writes heartbeats until then. A nil channel counts as closed.
-func (q *liveQuery) await(ctx context.Context, w http.ResponseWriter, moved <-chan struct{}) error {
-	if err := backoff.Sleep(ctx, livePause); err != nil || moved == nil {
-		return err
+func (q *liveQuery) await(ctx context.Context, moved <-chan struct{}) error {
+	pause := livePause
+	if q.model.Mirrors != "" {
+		pause = searchPause
 	}
+	_ = backoff.Sleep(ctx, pause) // it ends with ctx
 	for refresh := time.After(liveRefresh); ; {
-		if time.Since(q.wrote) >= liveHeartbeat {
-			if q.wrote = time.Now(); sse.Heartbeat(w) != nil {
-				return context.Canceled
-			}
+		if q.heartbeat(); moved == nil || ctx.Err() != nil {
+			return ctx.Err()
 		}
 		select {
 		case <-moved:
@@ -171,17 +198,16 @@ func (q *liveQuery) await(ctx context.Context, w http.ResponseWriter, moved <-ch
 		case <-refresh:
 			return nil
 		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Until(q.wrote.Add(liveHeartbeat))):
+		case <-q.heartbeatDue():
 		}
 	}
 }
 
 // fail sends the problem that the ordinary query would have been answered with.
-func (q *liveQuery) fail(ctx context.Context, w http.ResponseWriter, err error) {
+func (q *liveQuery) fail(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		text, _ := json.Marshal(q.api.reported(q.request, err)) // a query's problem has only texts and numbers
-		_ = sse.Send(w, sse.Problem, text)                      // fails only if the caller has gone
+		_ = sse.Send(q.w, sse.Problem, text)                    // fails only if the caller has gone
 	}
 }
 

@@ -160,6 +160,25 @@ func TestLiveQueriesTakeTurns(t *testing.T) {
 	})
 }
 
+// One caller's queries wait for minutes, with heartbeats. That of another one does not.
+func TestACallerCannotTakeAllTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newCounter(t, 10*time.Second)
+		for range 32 {
+			m.open(t, "greedy")
+		}
+		w := m.open(t, "ada")
+		m.set(0, 30*time.Second)
+		m.set(1, 25*time.Second)
+		if got := messages(w); got != "0;1;" {
+			t.Errorf("the other caller has %s", got)
+		}
+		if m.set(2, 3*time.Minute); m.api.cfg.Live.Streams.Len() != 33 {
+			t.Errorf("only %d are open", m.api.cfg.Live.Streams.Len())
+		}
+	})
+}
+
 func TestWhatCannotBeLive(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Live.Watch = new(counter).watch })
 	for path, status := range map[string]int{"/v1/principal": 406, "/v1/orders/o-1/commands": 406, "/v1/orders/none": 404, "/v1/orders?colour=red": 400} {

@@ -69,9 +69,9 @@ func unknownParam(name string, known []param) *Problem {
 	return malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
 }
 
-// each calls read for each value of a parameter, with params that have only this one.
+// each calls read for each value of a parameter, with params that have only this one. They are sorted, so that a cursor fits any order.
 func (p *params) each(name string, read func(one *params)) {
-	for _, value := range p.values[name] {
+	for _, value := range slices.Sorted(slices.Values(p.values[name])) {
 		one := &params{values: url.Values{name: {value}}, bad: p.bad}
 		read(one)
 		p.bad = one.bad

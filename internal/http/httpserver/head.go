@@ -12,7 +12,7 @@ import (
 // read without a reason, and a client whose filter has too many values needs one.
 const (
 	maxHead  = 32 << 10
-	readHead = http.DefaultMaxHeaderBytes
+	readHead = 512 << 10 // half of what net/http reads by default; enough for 10,000 UUIDs
 )
 
 // limitHead refuses requests whose URL or header is larger than maxHead.

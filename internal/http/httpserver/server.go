@@ -39,6 +39,9 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// stalled closes a connection of HTTP/2 that accepts no bytes. Write deadlines do not end its handlers, because they only queue a frame.
+const stalled = 8 * time.Second
+
 // lastWords is how long requests may still answer after their contexts have ended.
 const lastWords = 2 * time.Second
 
@@ -91,6 +94,7 @@ func (s *Server) Run(ctx context.Context) error {
 	srv := &http.Server{
 		Handler: limitHead(s.cfg.Handler), ReadHeaderTimeout: s.cfg.HeaderTimeout, ReadTimeout: s.cfg.ReadTimeout, WriteTimeout: s.cfg.WriteTimeout,
 		IdleTimeout: s.cfg.IdleTimeout, MaxHeaderBytes: readHead, ConnContext: withConn, BaseContext: func(net.Listener) context.Context { return base },
+		HTTP2:    &http.HTTP2Config{WriteByteTimeout: stalled},
 		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // mostly mistakes of clients, which they are told about
 	}
 	served := make(chan error, 1)

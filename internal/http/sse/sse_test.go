@@ -50,12 +50,16 @@ func TestEachMessageNeedsTheSameCaller(t *testing.T) {
 	} {
 		r, w, now, failure := request(ada), httptest.NewRecorder(), ada, error(nil)
 		r.Authenticate = func(context.Context) (principal.Principal, error) { return now, failure }
-		_ = New(Config{}).Serve(w, r, func(_ context.Context, w http.ResponseWriter) {
-			Begin(w)
-			_ = Send(w, "", []byte("1\n"))
-			tc.change(&now)
-			failure = tc.err
-			_ = Send(w, "", []byte("2"))
+		s := New(Config{})
+		_ = s.Serve(w, request(principal.Principal{}), func(ctx context.Context, w http.ResponseWriter) { // an open route of a gateway
+			r.Request = r.WithContext(ctx)
+			_ = s.Serve(w, r, func(_ context.Context, w http.ResponseWriter) {
+				Begin(w)
+				_ = Send(w, "", []byte("1\n"))
+				tc.change(&now)
+				failure = tc.err
+				_ = Send(w, "", []byte("2"))
+			})
 		})
 		if rest, first := strings.CutPrefix(w.Body.String(), "data: 1\n\n"); !first || !strings.Contains(rest, tc.want) || strings.Count(rest, "data:") != 1 || strings.Contains(rest, "secret") {
 			t.Errorf("%s: %q", name, w.Body)

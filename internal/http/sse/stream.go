@@ -39,9 +39,8 @@ type stream struct {
 	wroteHeader bool
 	// silence is nil unless the response is a stream.
 	silence *time.Timer
-	// within is set if the last write has not ended a message. checked is when the caller was last authenticated.
-	within  bool
-	checked time.Time
+	// within is set if the last write has not ended a message.
+	within bool
 	// refused is why the caller gets no more messages.
 	refused *httpproblem.Problem
 }
@@ -75,12 +74,12 @@ func (s *stream) Write(b []byte) (n int, err error) {
 		return s.ResponseWriter.Write(b)
 	}
 	s.silence.Reset(maxSilence)
-	if !s.within || time.Since(s.checked) > time.Second {
+	if !s.within || bytes.ContainsAny(b, "\r\n") { // only the middle of a line needs no check of its own
 		err = s.check()
 	}
 	for part := range slices.Chunk(b, chunk) {
 		if err = cmp.Or(err, s.ctx.Err()); err == nil {
-			s.within = !bytes.HasSuffix(part, []byte("\n\n"))
+			s.within = !bytes.HasSuffix(part, []byte("\n\n")) && !bytes.HasSuffix(part, []byte("\r\n\r\n"))
 			err = s.send(part)
 		}
 	}
@@ -121,7 +120,6 @@ func (s *stream) check() error {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
-	s.checked = time.Now()
 	switch now, err := s.request.Authenticate(ctx); {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()

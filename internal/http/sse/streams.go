@@ -59,26 +59,29 @@ type Request struct {
 	TraceID string
 }
 
-// served marks the context of a request within Serve.
+// served is the context key of the stream within Serve.
 type served struct{}
 
 // Serve calls handle, which must return when its context ends. If handle responds with a stream, each of its writes is checked and flushed; another
 // response is passed on. If the request is refused, Serve writes nothing and returns why.
 func (s *Streams) Serve(w http.ResponseWriter, r Request, handle func(context.Context, http.ResponseWriter)) *httpproblem.Problem {
-	if r.Context().Value(served{}) != nil { // by a gateway in this process
+	if outer, ok := r.Context().Value(served{}).(*stream); ok { // by a gateway in this process
+		if outer.request.Authenticate == nil { // its route is open, but the backend has a caller
+			outer.request.Caller, outer.request.Authenticate = r.Caller, r.Authenticate
+		}
 		handle(r.Context(), w)
 		return nil
 	}
 	if !flushes(w) {
 		return httpproblem.Internal().Because(fmt.Errorf("a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", w))
 	}
-	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), served{}, true), lifetime)
-	defer cancel()
-	one := &stream{ResponseWriter: w, of: s, request: r, ctx: ctx, end: cancel, caller: r.Caller.Outside().String()}
+	one := &stream{ResponseWriter: w, of: s, request: r, caller: r.Caller.Outside().String()}
+	one.ctx, one.end = context.WithTimeout(context.WithValue(r.Context(), served{}, one), lifetime)
+	defer one.end()
 	if r.Caller.Kind == principal.Anonymous {
 		one.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
 	}
-	one.server, _ = ctx.Value(http.ServerContextKey).(*http.Server)
+	one.server, _ = r.Context().Value(http.ServerContextKey).(*http.Server)
 	if p := s.add(one); p != nil {
 		return p
 	}
@@ -91,7 +94,7 @@ func (s *Streams) Serve(w http.ResponseWriter, r Request, handle func(context.Co
 		}
 		one.finish()
 	}()
-	handle(ctx, one)
+	handle(one.ctx, one)
 	return nil
 }
 
