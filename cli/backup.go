@@ -69,10 +69,15 @@ func (c *backupCmd) take(e *command.Env, steps *progress.Steps) (_ backup.Increm
 		return backup.Increment{}, missing
 	}
 	taken, err := backup.Take(e.Ctx, systemOf(e, s, steps), c.Dir)
+	return taken, command.FromKafka(continuable(err))
+}
+
+// continuable replaces the error of an interruption, which would only be reported as a stop.
+func continuable(err error) error {
 	if errors.Is(err, context.Canceled) {
-		err = fmt.Errorf("%w; repeat the command to continue", err)
+		return errors.New("interrupted before the end; repeat the command to continue")
 	}
-	return taken, command.FromKafka(err)
+	return err
 }
 
 func systemOf(e *command.Env, s *config.Settings, steps *progress.Steps) backup.System {
@@ -123,7 +128,7 @@ func (c *restoreCmd) Run(e *command.Env) error {
 	defer restorer.Close()
 	r, err := restorer.Run(e.Ctx)
 	if steps.End(); err != nil {
-		return err
+		return continuable(err)
 	}
 	return c.Print(e, r, func(w io.Writer) { printRestored(w, r) })
 }
@@ -138,6 +143,9 @@ func printRestored(w io.Writer, r *backup.Restored) {
 		fmt.Fprintf(w, "; %s are left out", progress.Count(r.LeftOut))
 	}
 	fmt.Fprintln(w, ".")
+	if r.FormerPartitions != 0 && r.FormerPartitions != r.Partitions {
+		fmt.Fprintf(w, "The system of the backup had %d partitions. From now on, the setting partitions must be %d.\n", r.FormerPartitions, r.Partitions)
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.Owed)) {
 		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n", name, progress.Count(r.Owed[name]))
 	}

@@ -67,7 +67,7 @@ func (c *devCmd) Run(e *command.Env) error {
 			if steps.End(); err == nil {
 				printRestored(e.Stdout, r)
 			}
-			return err
+			return continuable(err)
 		}
 	case c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0:
 		return command.UsageError{Err: errors.New("--increment, --tenant and --without-tenant need --restore")}

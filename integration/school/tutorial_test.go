@@ -60,7 +60,8 @@ func TestDrill(t *testing.T) {
 	drill := exec.CommandContext(ctx, "bash", "-ec", "trap 'kill $! 2> /dev/null || true' EXIT\n"+all[len(all)-1])
 	drill.Dir, drill.Env, drill.WaitDelay = dir, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH")), time.Second
 	out, err := drill.CombinedOutput()
-	if err != nil || strings.Count(string(out), `"name":"Ada","since"`) != 1 || !strings.Contains(string(out), "6 events, in 8 partitions; 6 are left out") {
+	if err != nil || strings.Count(string(out), `"name":"Ada","since"`) != 1 || !strings.Contains(string(out), "CourseLeft") || strings.Contains(string(out), "lost data") ||
+		!strings.Contains(string(out), "6 events, in 8 partitions; 6 are left out") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

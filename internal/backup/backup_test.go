@@ -278,12 +278,16 @@ func TestWhatCannotBeRestored(t *testing.T) {
 			l.refuses(Options{Path: dir}, event.ErrCorrupt, "is damaged or incomplete")
 		}
 	}
+	broken := filepath.Join(t.TempDir(), "backup")
+	l.must(errors.Join(os.CopyFS(broken, os.DirFS(good)), halve(filepath.Join(broken, strings.TrimPrefix(events[0], good)))))
+	_, err := Take(t.Context(), l.System, broken)
+	l.fails(err, event.ErrCorrupt, "bytes instead of")
 	l.refuses(Options{Path: good, Increment: 3}, event.ErrInvalid, "it has 2")
 	l.refuses(Options{Path: good + "/000001"}, event.ErrInvalid, "the folder above")
 	l.refuses(Options{Path: t.TempDir()}, event.ErrInvalid, "neither a complete backup")
 	l.refuses(Options{Path: good, Without: []string{"amce"}}, event.ErrInvalid, `no tenant "amce"`)
 	l.fails(NewRestorer(l.System, Options{Path: good, Without: []string{"amce"}}).Check(t.Context()), event.ErrInvalid, `no tenant "amce"`)
-	_, err := Take(t.Context(), l.System, filepath.Dir(written(t)))
+	_, err = Take(t.Context(), l.System, filepath.Dir(written(t)))
 	l.fails(err, event.ErrInvalid, "has other files")
 	l.refuses(Options{Path: good, Tenant: "acme"}, event.ErrInvalid, "has no effect")
 	l.Settings.Processor.EventBytes = 10

@@ -106,7 +106,10 @@ func (w *writer) skipCommands(ctx context.Context) error {
 	if foreign > 0 {
 		w.Logger.Warn("commands that were published during the restore are never decided; their senders must repeat them", "commands", foreign)
 	}
-	_, _ = w.admin.DeleteRecords(ctx, next) // without the right to, they expire
+	// The last one stays, because the embedded Kafka forgets the offsets of an empty partition when it stops.
+	var unneeded kadm.Offsets
+	next.Each(func(o kadm.Offset) { unneeded.AddOffset(o.Topic, o.Partition, max(0, o.At-1), -1) })
+	_, _ = w.admin.DeleteRecords(ctx, unneeded) // without the right to, they expire
 	return w.commitOffsets(ctx, w.processors(), next)
 }
 

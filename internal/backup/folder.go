@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -135,12 +136,30 @@ func damaged(number int, err error) error {
 	return fmt.Errorf("%w: increment %d of the backup is damaged or incomplete: %w", event.ErrCorrupt, number, err)
 }
 
+// whole returns an error if a file is missing or has another size, because no further increment could be restored. It reads none of them.
+func whole(manifests []*manifest) error {
+	for i, m := range manifests {
+		for _, f := range m.files() {
+			path := filepath.Join(m.dir, filepath.Base(f.Name))
+			info, err := os.Stat(path)
+			if err == nil && info.Size() != f.Bytes {
+				err = fmt.Errorf("%s has %d bytes instead of %d", path, info.Size(), f.Bytes)
+			}
+			if err != nil {
+				return damaged(i+1, err)
+			}
+		}
+	}
+	return nil
+}
+
 // Verify checks that a backup has all its files, unchanged, and returns its increments. It needs no server. The error wraps event.ErrCorrupt, or
 // event.ErrNotFound if there is no increment.
 func Verify(ctx context.Context, dir string, progress Progress) (all []Increment, err error) {
 	manifests, err := open(dir, 0)
 	if err == nil && len(manifests) == 0 {
-		err = fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir)
+		_, err = foreignFiles(dir) // it knows a single increment
+		err = cmp.Or(err, fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir))
 	}
 	if err != nil {
 		return nil, err
@@ -173,12 +192,8 @@ func (f file) check(dir string) error {
 	}
 	defer in.Close()
 	sum := sha256.New()
-	size, err := io.Copy(sum, in)
-	switch {
-	case err != nil:
-	case size != f.Bytes:
-		err = fmt.Errorf("%s has %d bytes instead of %d", in.Name(), size, f.Bytes)
-	case hex.EncodeToString(sum.Sum(nil)) != f.SHA256:
+	_, err = io.Copy(sum, in)
+	if err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
 		err = fmt.Errorf("%s does not have its checksum", in.Name())
 	}
 	return err

@@ -129,7 +129,13 @@ func (s *sorter) parse(text []byte) (event.Envelope, error) {
 	err := d.Decode(&l)
 	e := l.envelope()
 	e.Time, e.RecordedTime = e.Time.UTC().Truncate(time.Microsecond), e.RecordedTime.UTC().Truncate(time.Microsecond)
+	badTime, _ := errors.AsType[*time.ParseError](err)
+	badType, _ := errors.AsType[*json.UnmarshalTypeError](err)
 	switch {
+	case badTime != nil:
+		err = fmt.Errorf("%.100q is not a time with a zone, such as 2020-01-31T12:00:00Z or …+01:00", badTime.Value)
+	case badType != nil && badType.Field != "":
+		err = fmt.Errorf("%q cannot be a JSON %s; see docs/format/backup.md", badType.Field, badType.Value)
 	case err != nil:
 	case d.More():
 		err = errors.New("it has more than one JSON object")

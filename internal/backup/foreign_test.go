@@ -42,7 +42,8 @@ func TestAWrongLineIsNamed(t *testing.T) {
 	for want, change := range map[string][2]string{
 		"next version of purse/a is 2": {": 2,", ": 3,"}, "is 1, but": {": 2,", ": 1,"}, "AGGREGATE/ID": {"purse/a", "a"}, `no aggregate type "pures"`: {"purse", "pures"},
 		"a b": {"purse/a", "purse/a b"}, "does not know": {"Credited", "Credit"}, `unknown field "version"`: {"streamversion", "version"}, "amuont": {"amount", "amuont"},
-		`"time" is missing`: {`"time": "2020-01-01T00:00:00Z",`, ""}, "in the future": {"2020", "2200"}, "parsing time": {"T00", " 00"}, `"data" is missing`: {`{"amount": 1}`, "null"},
+		`"time" is missing`: {`"time": "2020-01-01T00:00:00Z",`, ""}, "in the future": {"2020", "2200"}, "not a time with a zone": {":00Z", ":00"},
+		`"subject" cannot be a JSON number`: {`"purse/a"`, "7"}, `"data" is missing`: {`{"amount": 1}`, "null"},
 		"unexpected EOF": {"}}", "}"}, "more than one": {"}}", "}} {}"}, "user:ID": {"{", `{"principal": "ada", `}, "have none": {"{", `{"tenant": "acme", `},
 	} {
 		path := written(t, good, "", strings.Replace(strings.Replace(good, ": 1,", ": 2,", 1), change[0], change[1], 1))

@@ -47,7 +47,7 @@ func (l *layout) place(e event.Envelope) (event.Envelope, error) {
 		return e, err
 	}
 	if e.Type != record.OutcomeType && !slices.Contains(l.types[a.Aggregate].Events, e.Type) {
-		return e, fmt.Errorf("%w: %s has an event of the type %.100q, which this program does not know; its %s have %s",
+		return e, fmt.Errorf("%w: %s has an event of the type %.100q, which this program does not know for its %s; they have %s",
 			event.ErrUnknownType, a, e.Type, l.types[a.Aggregate].Plural, strings.Join(l.types[a.Aggregate].Events, ", "))
 	}
 	if len(e.Data) > l.eventBytes {

@@ -36,6 +36,8 @@ type Restored struct {
 	Events     int64      `json:"events"`
 	LeftOut    int64      `json:"leftOut"`
 	Partitions int32      `json:"partitions"`
+	// FormerPartitions is the number that the system of the backup had; 0 for another store's events.
+	FormerPartitions int32 `json:"formerPartitions,omitempty"`
 	// Owed is the number of events that each reactor still has to react to.
 	Owed map[string]int64 `json:"owed"`
 	// Before means that the restore had been completed earlier, and nothing was done now.
@@ -118,7 +120,7 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 	switch {
 	case err != nil:
 	case begun && r.state.Plan != r.planned && r.state.Done:
-		err = fmt.Errorf("%w: the system has the events of another restore: choose another prefix, or an empty Kafka", event.ErrConfig)
+		err = fmt.Errorf("%w: the system has the events of another restore: choose another prefix, or an empty Kafka; for dev, add --reset", event.ErrConfig)
 	case begun && r.state.Plan != r.planned:
 		err = fmt.Errorf("%w: a restore with other files or flags was interrupted: repeat that one, choose another prefix, or delete the topics %s.*", event.ErrConfig, r.prefix)
 	case !begun:
@@ -177,6 +179,9 @@ func (r *Restorer) open(ctx context.Context) error {
 	case len(manifests) > 0:
 		r.last, r.runs = manifests[len(manifests)-1], runsOf(manifests)
 		r.Restored.Increment = new(r.last.describe(len(manifests)))
+		for _, p := range r.last.Parts {
+			r.FormerPartitions = max(r.FormerPartitions, p.Partition+1)
+		}
 		return verify(ctx, manifests, r.Progress)
 	case r.Options.Increment != 0:
 		return fmt.Errorf("%w: %s is no backup, so it has no increments", event.ErrInvalid, r.Path)

@@ -60,6 +60,9 @@ func Take(ctx context.Context, s System, dir string) (Increment, error) {
 	}
 	defer func() { _ = lock.Release() }() // it also ends with the process
 	earlier, err := open(dir, 0)
+	if err == nil {
+		err = whole(earlier)
+	}
 	if err != nil {
 		return Increment{}, err
 	}
@@ -83,7 +86,7 @@ func Take(ctx context.Context, s System, dir string) (Increment, error) {
 func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 	actual, err := t.topology.Check(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("back up this program's topics with the prefix %s: %w", t.prefix, err)
 	}
 	recoveries, err := topology.ReadRecoveries(ctx, t.client, t.kafka, t.prefix)
 	if err != nil {
