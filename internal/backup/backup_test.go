@@ -120,6 +120,7 @@ func TestWhatWasOwedHappensOnce(t *testing.T) {
 	stopReactor()
 	live.take(dir)
 	live.process(t.TempDir())
+	live.await(2, &schoolv1.Credited{})
 	transfer("a", "d", 3) // a/9: not read
 	live.take(dir)
 
