@@ -57,7 +57,7 @@ func TestStreams(t *testing.T) {
 		ada := livetest.Open(t, 200, b.url+"/live", "X-Auth-User: ada", "Accept-Encoding: gzip")
 		livetest.Open(t, 429, b.url+"/live", "X-Auth-User: ada")
 		if got := b.ask("GET", "/hangs", "", "X-Auth-User", "bea", "Accept", sse.ContentType); got.status != map[string]int{"here": 503, "elsewhere": 504}[place] {
-			t.Errorf("%s, a request that is no stream: %s", place, got)
+			t.Fatalf("%s, a request that is no stream: %s", place, got)
 		}
 		<-began // so it had the only place, and the timeout has passed
 		next <- strings.Repeat("x", 100_000) + "end"

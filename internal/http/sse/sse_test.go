@@ -2,6 +2,7 @@ package sse
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -165,5 +166,65 @@ func TestConnections(t *testing.T) {
 	reads.Ends(t, "")
 	if err := <-stopped; err != nil {
 		t.Error(err)
+	}
+}
+
+// deaf is a connection that reads nothing from the time at which stalled is closed, until done is.
+type deaf struct {
+	net.Conn
+	stalled, done <-chan struct{}
+}
+
+func (c deaf) Read(b []byte) (int, error) {
+	select {
+	case <-c.stalled:
+		<-c.done
+	default:
+	}
+	return c.Conn.Read(b)
+}
+
+// In HTTP/2, the client's flow control can permit more than it reads. A write deadline does not end that.
+func TestAStalledConnectionOfHTTP2IsDropped(t *testing.T) {
+	t.Parallel()
+	donor := httptest.NewUnstartedServer(nil) // of a certificate, and a client that trusts it
+	donor.EnableHTTP2 = true
+	donor.StartTLS()
+	defer donor.Close()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	stalled, dropped := make(chan struct{}), make(chan int, 1)
+	server, err := httpserver.New(httpserver.Config{Listener: listener, Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &donor.TLS.Certificates[0], nil },
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_ = New(Config{}).Serve(w, Request{Request: r}, func(_ context.Context, w http.ResponseWriter) {
+				Begin(w)
+				for <-stalled; Send(w, "", make([]byte, chunk)) == nil; {
+				}
+				dropped <- r.ProtoMajor
+			})
+		})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = server.Run(t.Context()) }()
+	client := donor.Client().Transport.(*http.Transport)
+	client.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 1 << 30}
+	client.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+		return deaf{conn, stalled, t.Context().Done()}, err
+	}
+	if _, err := donor.Client().Get("https://" + server.Addr()); err != nil { //nolint:bodyclose,noctx // the server ends it
+		t.Fatal(err)
+	}
+	close(stalled)
+	select {
+	case version := <-dropped:
+		if version != 2 {
+			t.Errorf("it was HTTP/%d", version)
+		}
+	case <-time.After(time.Minute):
+		t.Error("it is not dropped")
 	}
 }
