@@ -120,7 +120,7 @@ func (c *restoreCmd) Run(e *command.Env) error {
 		return err
 	}
 	if err := s.RequireKeys("restore", "kafka.brokers"); err != nil {
-		return command.UsageError{Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`", err, c.Path)}
+		return command.UsageError{Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`, with the same flags", err, c.Path)}
 	}
 	o.EmptyReadModels = c.EmptyReadModels
 	steps := progress.New(e.Stderr).Steps()
@@ -144,7 +144,7 @@ func printRestored(w io.Writer, r *backup.Restored) {
 	}
 	fmt.Fprintln(w, ".")
 	if r.FormerPartitions != 0 && r.FormerPartitions != r.Partitions {
-		fmt.Fprintf(w, "The system of the backup had %d partitions. From now on, the setting partitions must be %d.\n", r.FormerPartitions, r.Partitions)
+		fmt.Fprintf(w, "The system of the backup had %d partitions; this one keeps %d.\n", r.FormerPartitions, r.Partitions)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Owed)) {
 		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n", name, progress.Count(r.Owed[name]))

@@ -132,14 +132,16 @@ func (p *Process) checkTopics(ctx context.Context) error {
 			return err
 		}
 		for _, f := range plan.Problems {
-			p.Log.Error("a topic cannot be as configured", "topic", f.Topic, "problem", f.Message)
+			if f.Level != topology.Note || f.Setting != "partitions" { // that has a warning below
+				p.Log.Error("a topic cannot be as configured", "topic", f.Topic, "problem", f.Message)
+			}
 		}
 	}
 	found, err := t.Check(ctx)
 	for _, name := range p.Program.Names() {
 		if n := found[name].Partitions; n != 0 && int(n) != p.Settings.Topology.Partitions {
-			p.Log.Warn("the topics have another number of partitions than configured; it cannot change, and no more processes of a role than that can work",
-				"aggregate", name, "has", n, "configured", p.Settings.Topology.Partitions)
+			p.Log.Warn("the topics have another number of partitions than configured; they keep theirs, and no more processes of a role than that can work",
+				"aggregate", name, "has", n, "configured", p.Settings.Topology.Partitions, "setting", p.Settings.Name("partitions"))
 			break // usually it is the same for all
 		}
 	}

@@ -131,7 +131,7 @@ func open(dir string, upTo int) (all []*manifest, err error) {
 
 func damaged(number int, err error) error {
 	if number > 1 {
-		err = fmt.Errorf("%w; `restore --increment %d` does not need it", err, number-1)
+		err = fmt.Errorf("%w; a restore with --increment %d does not need it", err, number-1)
 	}
 	return fmt.Errorf("%w: increment %d of the backup is damaged or incomplete: %w", event.ErrCorrupt, number, err)
 }

@@ -112,7 +112,7 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 			recovery := recoveries.Of(log, n)
 			p := &part{Log: log, Partition: n, TopicID: hex.EncodeToString(id[:]), Generation: recovery.Number()}
 			if before := known[p.at(0)]; before != nil && (before.TopicID != p.TopicID || before.Generation != p.Generation) {
-				return fmt.Errorf("%w: %s has a backup of other topics than %s, or of these before they were recovered: keep it, and choose an empty folder",
+				return fmt.Errorf("%w: %s has a backup of other topics than the present %s, as after a restore or a recovery: keep it, and choose an empty folder",
 					event.ErrConfig, filepath.Dir(t.dir), t.topics(log).Events)
 			} else if before != nil {
 				p = before

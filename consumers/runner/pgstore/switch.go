@@ -207,6 +207,9 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, vers
 		if err == nil {
 			_, err = tx.Exec(ctx, s.Comment("VIEW "+name, m.Name()))
 		}
+		if pgfault.Code(err) == "42P01" { // undefined_table
+			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
+		}
 		if err != nil {
 			return fmt.Errorf("view %s: %w", view, err)
 		}

@@ -215,7 +215,7 @@ func TestAStalledConnectionOfHTTP2IsDropped(t *testing.T) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		return deaf{conn, stalled, t.Context().Done()}, err
 	}
-	if _, err := donor.Client().Get("https://" + server.Addr()); err != nil { //nolint:bodyclose,noctx // the server ends it
+	if _, err := donor.Client().Get("https://" + server.Addr()); err != nil { //nolint:noctx // the server ends it
 		t.Fatal(err)
 	}
 	close(stalled)

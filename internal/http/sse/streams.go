@@ -72,7 +72,7 @@ func (s *Streams) Serve(w http.ResponseWriter, r Request, handle func(context.Co
 		handle(r.Context(), w)
 		return nil
 	}
-	if !flushes(w) {
+	if w := withoutFlush(w); w != nil {
 		return httpproblem.Internal().Because(fmt.Errorf("a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", w))
 	}
 	one := &stream{ResponseWriter: w, of: s, request: r, caller: r.Caller.Outside().String()}
@@ -98,14 +98,15 @@ func (s *Streams) Serve(w http.ResponseWriter, r Request, handle func(context.Co
 	return nil
 }
 
-func flushes(w http.ResponseWriter) bool {
+// withoutFlush returns the writer at which an http.ResponseController would give up flushing; nil if there is none.
+func withoutFlush(w http.ResponseWriter) http.ResponseWriter {
 	switch w := w.(type) {
 	case http.Flusher, interface{ FlushError() error }:
-		return true
+		return nil
 	case interface{ Unwrap() http.ResponseWriter }:
-		return flushes(w.Unwrap())
+		return withoutFlush(w.Unwrap())
 	}
-	return false
+	return w
 }
 
 func (s *Streams) add(one *stream) *httpproblem.Problem {
