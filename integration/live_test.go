@@ -106,9 +106,10 @@ func TestAThousandLiveQueries(t *testing.T) {
 	}
 	livetest.Open(t, http.StatusTooManyRequests, "http://"+door+"/v1/orders", "Authorization: Bearer "+harness.Token)
 
+	// heap is the goal of the garbage collector: twice what is in use. Unlike what is allocated, it has no garbage.
 	heap := func(r *harness.Role) float64 {
 		_, _ = harness.Ask(ctx, http.MethodGet, r.Ops+"/debug/pprof/heap?gc=1", "") // if this fails, so does the next
-		return (metric(t, r, "go_memstats_heap_alloc_bytes") + metric(t, r, "go_memstats_stack_inuse_bytes")) / (1 << 20)
+		return metric(t, r, "go_memstats_next_gc_bytes") / (1 << 20)
 	}
 	load("first half", changes...)
 	before := [...]float64{heap(api), heap(gateway)}
@@ -124,7 +125,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	t.Logf("%d messages; all had the last change after %v", messages.Load(), time.Since(began).Round(10*time.Millisecond))
 	for i, r := range []*harness.Role{api, gateway} {
 		now := heap(r)
-		t.Logf("%s: heap and stacks of %.0f MiB after the first half, %.0f at the end; %.0f MiB resident", r.Name, before[i], now, metric(t, r, "process_resident_memory_bytes")/(1<<20))
+		t.Logf("%s: a heap of %.0f MiB after the first half, %.0f at the end; %.0f MiB resident", r.Name, before[i], now, metric(t, r, "process_resident_memory_bytes")/(1<<20))
 		if open := metric(t, r, "cqrsflow_live_queries"); now > 1.5*before[i] || open != queries {
 			t.Errorf("%s: its memory grows, or it counts %v live queries", r.Name, open)
 		}
