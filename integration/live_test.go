@@ -20,13 +20,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
 
-// A thousand live queries are open, through a gateway of its own, while a hundred orders change, each once a second. It lasts five seconds; with
-// CQRSFLOW_FULL, two minutes. Each command adds or removes a line, so that the results do not grow.
+// A thousand live queries are open, through a gateway of its own, while a hundred orders change, each once a second. That lasts two minutes, so
+// without CQRSFLOW_FULL there are only 200, for five seconds. Each command adds or removes a line, so that the results do not grow.
 func TestAThousandLiveQueries(t *testing.T) {
-	const orders, queries = 100, 1000
-	seconds, full := 2, os.Getenv("CQRSFLOW_FULL") != "" // of each half
+	const orders = 100
+	queries, seconds, full := 200, 2, os.Getenv("CQRSFLOW_FULL") != "" // seconds of each half
 	if full {
-		seconds = 60
+		queries, seconds = 1000, 60
 	}
 	s := harness.OnContainers(t, "CQRSFLOW_HTTP_LIVE_QUERIES_PER_CALLER="+strconv.Itoa(queries))
 	s.Serve(t, "command,project").AwaitReady(t)
@@ -83,7 +83,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	for n := range queries {
 		// Searches find nothing before the last change, and only once the index shows it.
 		path := fmt.Sprintf([]string{"/o-%d", "/o-%d", "/o-%d", "/o-%d/state", "?customer=c%d", "?customer=c%d&customer=nobody", "?customer=c%d&status=placed&status=paid&facets=status",
-			"?customer=c%d&sort=-total", "/o-%d", "?customer=c%d&q=final"}[n/orders], n%orders)
+			"?customer=c%d&sort=-total", "/o-%d", "?customer=c%d&q=final"}[n%10], n/10)
 		stream, err := livetest.Dial(ctx, "http://"+door+"/v1/orders"+path, "Authorization: Bearer "+harness.Token)
 		if err != nil || stream.StatusCode != http.StatusOK {
 			t.Fatalf("%s: %+v, %v", path, stream, err)
@@ -106,10 +106,9 @@ func TestAThousandLiveQueries(t *testing.T) {
 	}
 	livetest.Open(t, http.StatusTooManyRequests, "http://"+door+"/v1/orders", "Authorization: Bearer "+harness.Token)
 
-	// heap is the goal of the garbage collector: twice what is in use. Unlike what is allocated, it has no garbage.
 	heap := func(r *harness.Role) float64 {
 		_, _ = harness.Ask(ctx, http.MethodGet, r.Ops+"/debug/pprof/heap?gc=1", "") // if this fails, so does the next
-		return metric(t, r, "go_memstats_next_gc_bytes") / (1 << 20)
+		return metric(t, r, "go_memstats_heap_alloc_bytes") / (1 << 20)
 	}
 	load("first half", changes...)
 	before := [...]float64{heap(api), heap(gateway)}
@@ -117,7 +116,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	load("the last change", "add-line "+line("final"))
 	began := time.Now()
 	harness.Eventually(t, 25*time.Second, "the last change arrives, and not only with the refresh after 30 s", func() error {
-		if n := complete.Load(); n < queries {
+		if n := complete.Load(); n < int64(queries) {
 			return fmt.Errorf("at %d", n)
 		}
 		return nil
@@ -126,7 +125,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	for i, r := range []*harness.Role{api, gateway} {
 		now := heap(r)
 		t.Logf("%s: a heap of %.0f MiB after the first half, %.0f at the end; %.0f MiB resident", r.Name, before[i], now, metric(t, r, "process_resident_memory_bytes")/(1<<20))
-		if open := metric(t, r, "cqrsflow_live_queries"); now > 1.5*before[i] || open != queries {
+		if open := metric(t, r, "cqrsflow_live_queries"); now > 1.2*before[i]+10 || open != float64(queries) {
 			t.Errorf("%s: its memory grows, or it counts %v live queries", r.Name, open)
 		}
 	}

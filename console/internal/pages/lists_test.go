@@ -43,6 +43,18 @@ func TestLists(t *testing.T) {
 	}
 }
 
+func TestAFilterWithSeveralValues(t *testing.T) {
+	b := newBed(t)
+	b.login()
+	b.api.answers["/v1/orders"] = `{"items":[]}`
+	p := b.get("/console/lists/order?status=paid&status=&status=shipped&minTotal=5")
+	asked := b.api.paths()
+	if !strings.Contains(asked[len(asked)-1].path, "minTotal=5&status=paid&status=shipped") || strings.Count(p.body, " selected>") != 2 ||
+		strings.Count(p.body, `name="status"`) != 3 || strings.Count(p.body, `name="minTotal"`) != 1 {
+		t.Errorf("it asks for %s, and shows\n%s", asked[len(asked)-1].path, p.body)
+	}
+}
+
 // Any valid document of the API can be read: paths with more than operations, schemas that are booleans, several types,
 // enums of any values, and parameters without a schema.
 func TestAnyValidDocument(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"runtime"
+
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 )
 
@@ -29,6 +31,9 @@ func profile(w http.ResponseWriter, r *http.Request) {
 	case pprof.Lookup(name) == nil:
 		Problem(w, http.StatusNotFound, "not_found", "there is no such profile; /debug/pprof/ lists them")
 	default:
+		if name == "heap" && r.FormValue("gc") == "1" { // otherwise the profile is that of the last collection
+			runtime.GC()
+		}
 		debug, _ := strconv.Atoi(r.FormValue("debug")) // without it, the format is binary
 		_ = pprof.Lookup(name).WriteTo(w, debug)       // fails only if the caller has gone
 	}
