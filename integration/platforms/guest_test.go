@@ -82,6 +82,7 @@ func TestGuest(t *testing.T) {
 		}
 	}
 	revoke(creates)
+	allow(kadm.NewACLs().Topics("shop.copy.").Operations(kadm.OpCreate), true) // for a restore
 	revoke(kadm.NewACLs().Clusters().Allow("User:ANONYMOUS").AllowHosts("*").Operations(kadm.OpAlter).ResourcePatternType(kadm.ACLPatternLiteral))
 	doctor(1, "never been recorded")
 	if r := s.Must(t, "topology", "apply"); !strings.Contains(r.Stdout, "note: retention.ms of topic shop.order.outcomes stays 604800000") || strings.Contains(r.Stdout, "change topic") {
@@ -102,13 +103,10 @@ func TestGuest(t *testing.T) {
 	backup := t.TempDir()
 	s.Must(t, "backup", backup)
 	all.Stop(t)
-	restore := []string{"restore", backup, "--prefix", "shop.copy"}
-	if r := s.CLI(t, restore...); r.Code == 0 || !strings.Contains(r.Stderr, "Create") {
+	if r := s.CLI(t, "restore", backup, "--prefix", "shop.other"); r.Code == 0 || !strings.Contains(r.Stderr, "create topic") {
 		t.Errorf("a restore without the right to create topics: %s", r)
 	}
-	allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)
-	doctor(0) // it has taken effect
-	t.Log(s.Must(t, restore...))
+	s.Must(t, "restore", backup, "--prefix", "shop.copy")
 	if log := all.Stderr.String(); strings.Count(log, "hanging transaction") != 1 || strings.Contains(log, "AUTHORIZATION") {
 		t.Errorf("the log:\n%s", log)
 	}
