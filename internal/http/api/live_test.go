@@ -83,21 +83,49 @@ func (m *counter) set(value int, then time.Duration) (runs int) {
 	m.mu.Unlock()
 	<-time.After(then)
 	synctest.Wait()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	return m.runs
 }
 
-func (m *counter) open(t *testing.T, who string) *httptest.ResponseRecorder {
-	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/counter", nil), httptest.NewRecorder()
+// change changes the read model without moving it.
+func (m *counter) change(f func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f()
+}
+
+// screen is a client. Its header and status can be read once something has been written.
+type screen struct {
+	*httptest.ResponseRecorder
+	mu sync.Mutex
+}
+
+func (s *screen) Write(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ResponseRecorder.Write(b)
+}
+
+// text returns what has been written since the last call.
+func (s *screen) text() string {
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.Body.Reset()
+	return s.Body.String()
+}
+
+func (m *counter) open(t *testing.T, who string) *screen {
+	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/counter", nil), &screen{ResponseRecorder: httptest.NewRecorder()}
 	r.Header = http.Header{"Accept": {"text/event-stream"}, "Authorization": {"Bearer " + who}, "If-None-Match": {"*"}}
 	go m.api.ServeHTTP(w, r)
 	return w
 }
 
 // messages returns what has been written since the last call, without heartbeats.
-func messages(w *httptest.ResponseRecorder) string {
-	synctest.Wait()
-	defer w.Body.Reset()
-	return strings.NewReplacer(":\n\n", "", "data: ", "", "\n\n", ";").Replace(w.Body.String())
+func messages(w *screen) string {
+	return strings.NewReplacer(":\n\n", "", "data: ", "", "\n\n", ";").Replace(w.text())
 }
 
 func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
@@ -108,8 +136,8 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 		if m.set(1, time.Second); messages(w) != "0;1;" || w.Header().Get("ETag") != "" {
 			t.Fatalf("a change during the first run is lost: %v", w.Header())
 		}
-		if runs := m.set(1, liveRefresh-time.Second); runs != 1 || strings.Count(w.Body.String(), ":\n\n") != 5 || messages(w) != "" {
-			t.Errorf("the same result, and then nothing: %d runs, %q", runs, w.Body)
+		if runs := m.set(1, liveRefresh-time.Second); runs != 1 || w.text() != strings.Repeat(":\n\n", 5) {
+			t.Errorf("the same result, and then nothing: %d runs, or more than heartbeats", runs)
 		}
 		runs := 0
 		for n := range 100 {
@@ -118,7 +146,7 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 		if <-time.After(time.Second); runs > 5 || !strings.HasSuffix(messages(w), ";199;") {
 			t.Errorf("100 changes in a second: %d runs", runs)
 		}
-		m.value = 7 // as by a rebuild
+		m.change(func() { m.value = 7 }) // as by a rebuild
 		if <-time.After(liveRefresh); messages(w) != "7;" {
 			t.Error("a change without a move is lost")
 		}
@@ -136,15 +164,18 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 func TestLiveQueriesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newCounter(t, 10*time.Millisecond)
-		var all []*httptest.ResponseRecorder
+		var all []*screen
 		for n := range 200 {
 			all = append(all, m.open(t, fmt.Sprint("user-", n/33)))
 		}
 		m.set(1, 5*time.Second)
-		m.busiest = 0
-		if runs := m.set(2, time.Second); m.busiest != 2 || runs > 102 {
-			t.Errorf("%d runs in a second, %d at once; want two at once, half of the time", runs, m.busiest)
-		}
+		m.change(func() { m.busiest = 0 })
+		runs := m.set(2, time.Second)
+		m.change(func() {
+			if m.busiest != 2 || runs > 102 {
+				t.Errorf("%d runs in a second, %d at once; want two at once, half of the time", runs, m.busiest)
+			}
+		})
 		m.set(3, 5*time.Second)
 		refused := 0
 		for _, w := range all {
