@@ -125,11 +125,12 @@ func TestAsk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer frozen.Close()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	// Nobody listens at the port of a client, and no other test can get it, as it could a closed one.
+	client, err := net.Dial("tcp", frozen.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = closed.Close()
+	defer client.Close()
 	for name, c := range map[string]struct {
 		addr string
 		want answer
@@ -138,7 +139,7 @@ func TestAsk(t *testing.T) {
 		"something else":        {says(200, "welcome"), answer{}},
 		"something that fails":  {says(500, nonce), answer{}},
 		"a frozen process":      {frozen.Addr().String(), answer{}},
-		"nobody":                {closed.Addr().String(), answer{refused: true}},
+		"nobody":                {client.LocalAddr().String(), answer{refused: true}},
 		"an address without IP": {"nobody.invalid:1", answer{}},
 	} {
 		if got := w.ask(t.Context(), c.addr); got != c.want {
