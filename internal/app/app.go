@@ -89,8 +89,7 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case <-a.started:
 		a.process.Handler.ServeHTTP(w, r)
 	default:
-		w.Header().Set("Retry-After", "1")
-		httpproblem.New(http.StatusServiceUnavailable, "unavailable", "Unavailable", "This has not started yet.").Write(w, r, httptrace.Of(r.Header).TraceID)
+		httpproblem.Unavailable("This has not started yet.").Write(w, r, httptrace.Of(r.Header).TraceID)
 	}
 }
 

@@ -262,17 +262,16 @@ func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found)
 
 // values returns a table with the column value, which has each value of a field once for each row that has it. from selects the rows.
 func values(f collection.Field, from string) string {
-	value, _ := f.SQL()
-	switch {
-	case f.Repeated && f.Kind == collection.Enum:
-		value = "(" + f.Elements() + " - '" + collection.Unspecified + "')"
-	case f.Repeated:
-		value = f.Elements()
-	case f.Kind == collection.Text || f.Kind == collection.Enum:
-		value = f.Whole()
-	}
 	if f.Repeated {
-		return "(SELECT " + value + " AS elements" + from + ") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
+		elements := f.Elements()
+		if f.Kind == collection.Enum {
+			elements += " - '" + collection.Unspecified + "'"
+		}
+		return "(SELECT " + elements + " AS elements" + from + ") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
+	}
+	value, _ := f.SQL()
+	if f.Kind == collection.Text || f.Kind == collection.Enum {
+		value = f.Whole()
 	}
 	return "(SELECT (" + value + ")::text AS value" + from + ") AS found"
 }

@@ -98,7 +98,7 @@ func problemOf(err error) *problem {
 	case code == codeUserNotFound, code == codeUserLocked, code == codeSessionNotFound:
 		return httpproblem.Unauthenticated()
 	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return newProblem(http.StatusServiceUnavailable, "unavailable", "Unavailable", "A server that this one depends on does not answer; try again.").With("Retry-After", "1")
+		return httpproblem.Unavailable("A server that this one depends on does not answer; try again.")
 	}
 	return httpproblem.Internal()
 }

@@ -33,12 +33,12 @@ func tooSlow() *problem {
 }
 
 func limited() *problem {
-	return newProblem(http.StatusTooManyRequests, "rate_limited", "Too many requests", "There were too many requests. Try again later.")
+	return httpproblem.RateLimited("There were too many requests. Try again later.")
 }
 
 // unavailable means that the request was not forwarded, or that it certainly had no effect.
 func unavailable() *problem {
-	return newProblem(http.StatusServiceUnavailable, "unavailable", "Unavailable", "A server that this one depends on does not answer; nothing was changed.").With("Retry-After", "1")
+	return httpproblem.Unavailable("A server that this one depends on does not answer; nothing was changed.")
 }
 
 // unknown means that the request was forwarded, and that nobody knows whether it was accepted.

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
-// serveStream forwards a request that asks for server-sent events. It is an ordinary one until the backend responds with a stream. From then on,
-// Config.Streams limits it, instead of the route's timeout and the backend's concurrency limit. sent is the request before the gateway changed its header.
+// serveStream forwards a request that asks for server-sent events. Config.Streams limits it. Once the backend responds with a stream,
+// the route's timeout and the backend's concurrency limit no longer do. sent is the request before the gateway changed its header.
 func (g *Gateway) serveStream(c *call, w http.ResponseWriter, sent *http.Request) {
 	if c.route.Parts != nil {
 		g.fail(c, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable", "A composite route cannot be a live query; its parts can."))

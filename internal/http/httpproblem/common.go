@@ -26,6 +26,16 @@ func NotFound(detail string) *Problem {
 	return New(http.StatusNotFound, "not_found", "Not found", detail)
 }
 
+// RateLimited is for callers who have exceeded a limit. Add Retry-After to it.
+func RateLimited(detail string) *Problem {
+	return New(http.StatusTooManyRequests, "rate_limited", "Too many requests", detail)
+}
+
+// Unavailable is for requests that were not carried out, and can be repeated after a second.
+func Unavailable(detail string) *Problem {
+	return New(http.StatusServiceUnavailable, "unavailable", "Unavailable", detail).With("Retry-After", "1")
+}
+
 // Internal is for errors that callers can do nothing about, and learn nothing of.
 func Internal() *Problem {
 	return New(http.StatusInternalServerError, "internal", "Internal error", "Something went wrong in the server.")

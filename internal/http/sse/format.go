@@ -18,8 +18,11 @@ const Problem = "problem"
 
 // Wanted reports whether a request asks for a stream: it is a GET whose Accept prefers that to JSON, by weight or else by order.
 func Wanted(r *http.Request) bool {
+	if r.Method != http.MethodGet {
+		return false
+	}
 	accept := strings.ToLower(strings.Join(r.Header["Accept"], ","))
-	if r.Method != http.MethodGet || !strings.Contains(accept, ContentType) {
+	if !strings.Contains(accept, ContentType) {
 		return false
 	}
 	best, most := "", 0.0

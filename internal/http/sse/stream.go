@@ -124,7 +124,7 @@ func (s *stream) check() error {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
 	case errors.Is(err, event.ErrUnavailable) || ctx.Err() != nil:
-		s.refused = unavailable("The caller cannot be authenticated at present.")
+		s.refused = httpproblem.Unavailable("The caller cannot be authenticated at present.")
 	case err != nil || !same(now, s.request.Caller):
 		s.refused = httpproblem.Unauthenticated()
 		s.refused.Detail = "The token or the session has ended, or the caller's roles have changed."

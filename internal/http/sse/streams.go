@@ -115,12 +115,11 @@ func (s *Streams) add(one *stream) *httpproblem.Problem {
 	closed, known := s.closed[one.server]
 	switch {
 	case closed || s.closed[nil]:
-		return unavailable("This server is stopping.")
+		return httpproblem.Unavailable("This server is stopping.")
 	case s.byCaller[one.caller] >= s.cfg.PerCaller:
-		return httpproblem.New(http.StatusTooManyRequests, "rate_limited", "Too many requests",
-			fmt.Sprintf("You have %d live queries open, which is the limit; close one.", s.cfg.PerCaller)).With("Retry-After", "5")
+		return httpproblem.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.", s.cfg.PerCaller)).With("Retry-After", "5")
 	case len(s.open) >= s.cfg.Max:
-		return unavailable("This server has its maximum of live queries.").Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
+		return httpproblem.Unavailable("This server has its maximum of live queries.").Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
 	case !known && one.server != nil: // Shutdown would wait for its streams for ever
 		server := one.server
 		s.closed[server] = false
@@ -159,8 +158,4 @@ func (s *Streams) close(server *http.Server) {
 			one.end()
 		}
 	}
-}
-
-func unavailable(detail string) *httpproblem.Problem {
-	return httpproblem.New(http.StatusServiceUnavailable, "unavailable", "Unavailable", detail).With("Retry-After", "1")
 }
