@@ -2,6 +2,7 @@ package cqrsflow
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -102,12 +103,34 @@ func ListViews[V, S proto.Message](ctx context.Context, r Reader[S], options ...
 		for _, s := range found.Items {
 			view := q.typ.Viewed().(V).ProtoReflect().New().Interface().(V)
 			if err := schemas.Unmarshal(schemas.ContentTypeJSON, s.JSON, view); err != nil {
-				return page, "", fmt.Errorf("%w: the row of %s may be of another release: %w", event.ErrUnavailable, s.ID, err)
+				row, shown, err := foldRow[V](q, event.StreamID(s.ID))
+				if err != nil {
+					return page, "", err
+				}
+				if shown {
+					page = append(page, row)
+				}
+				continue
 			}
 			page = append(page, query.Row[V]{ID: event.StreamID(s.ID), Version: s.Version, State: view, Updated: s.Updated, Highlights: s.Highlights})
 		}
 		return page, found.Cursor, err
 	})
+}
+
+// foldRow replaces a row that was written with another schema, as during a rebuild. It folds the stream's events,
+// because ignoring the row's unknown fields would return zero values for the renamed ones.
+func foldRow[V proto.Message](q asked, id event.StreamID) (row query.Row[V], shown bool, err error) {
+	s, err := q.api.State(q.ctx, api.Direct{Aggregate: q.Aggregate, Stream: id, After: q.After})
+	if errors.Is(err, event.ErrNotFound) {
+		return row, false, fmt.Errorf("%w: the list and the history disagree on %s; try again", event.ErrUnavailable, id)
+	}
+	if err != nil {
+		return row, false, err
+	}
+
+	view, shown := q.typ.View(s.State).(V)
+	return query.Row[V]{ID: id, Version: s.Version, State: view, Updated: s.RecordedTime.UTC()}, shown, nil
 }
 
 // Ask answers a [Query] of the App, like a read of a [Reader]. query.Where sets its parameters, and the variables of its path.
