@@ -53,6 +53,8 @@ func (c Condition) add(w *where) {
 	case collection.Text:
 		compare(column, "left(?, "+collection.Prefix+")")
 		column = f.Whole()
+	case collection.Float:
+		w.add(column + " <> 'NaN'") // PostgreSQL treats NaN as greater than all numbers
 	case collection.Time:
 		w.add(column+" > ?", "") // unset times sort before all others
 	}

@@ -173,6 +173,9 @@ func (s *States) request(tenant string, f reads.StateFilter, after []json.RawMes
 		if c.Field.Kind == collection.Time { // unset times sort before all others
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"gt": ""}}})
 		}
+		if c.Field.Kind == collection.Float {
+			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"lt": elastic.NaN}}})
+		}
 		if c.Compare == "=" {
 			filters = append(filters, object{"terms": object{elastic.Field(c.Field): values}})
 		} else {

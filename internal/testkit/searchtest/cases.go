@@ -316,4 +316,12 @@ func compareFields(t *testing.T, s *Side) {
 			t.Errorf("%q has %d: %s", q, page.Total, diff)
 		}
 	}
+
+	s.Put("nan", &samplev1.Sample{Value: math.NaN(), Note: "found"})
+	atLeastOne := []reads.Condition{{Field: s.field("value"), Compare: ">=", Values: []any{1.0}}}
+	for _, q := range []string{"", "found"} {
+		if _, got := s.find(reads.StateFilter{Sort: "id", Where: atLeastOne}, q); got != "d" {
+			t.Errorf("%q with value >= 1: %s, want only d, which is infinite", q, got)
+		}
+	}
 }

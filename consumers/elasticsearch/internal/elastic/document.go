@@ -139,11 +139,14 @@ func short(text string) string {
 	return text
 }
 
+// NaN is the indexed value of NaN, and of no number.
+const NaN = math.MaxFloat64
+
 // float returns a number, or the closest one that JSON can hold. NaN is greater than all others, as in PostgreSQL.
 func float(text string) float64 {
 	f, _ := strconv.ParseFloat(text, 64) // 0 if it is not a number, and infinite if it is too large
 	if math.IsNaN(f) {
-		return math.MaxFloat64
+		return NaN
 	}
-	return min(max(f, -math.MaxFloat64), math.MaxFloat64)
+	return min(max(f, -math.MaxFloat64), math.Nextafter(NaN, 0))
 }

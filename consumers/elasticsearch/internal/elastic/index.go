@@ -14,7 +14,7 @@ import (
 )
 
 // Definition numbers the mapping and the documents. Raise it when they change, and the indexes are built anew.
-const Definition = 4
+const Definition = 5
 
 type object = map[string]any
 
