@@ -60,6 +60,9 @@ func (t *Type) unite() {
 		fmt.Fprintln(sum, m.Name, m.Version)
 		for _, u := range m.Unique {
 			fmt.Fprintln(sum, u.Field, u.IgnoreCase)
+			if u.IgnoreCase {
+				fmt.Fprintln(sum, "NFKC_Casefold") // stores with another form of the values must be rebuilt
+			}
 		}
 	}
 	t.Version, t.Events, t.Appended = sum.Sum32(), slices.Compact(slices.Sorted(slices.Values(t.Events))), slices.Compact(slices.Sorted(slices.Values(t.Appended)))

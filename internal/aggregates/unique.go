@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
@@ -67,8 +68,8 @@ func (u *Unique) collect(v protoreflect.Value, path []protoreflect.FieldDescript
 		text, isText := v.Interface().(string)
 		if !isText {
 			text = strings.TrimPrefix(v.String(), "0") // no other number begins with it
-		} else if u.IgnoreCase { // compatibility caseless matching: The Unicode Standard, section 3.13, D146
-			text = norm.NFKC.String(cases.Fold().String(norm.NFKC.String(text)))
+		} else if u.IgnoreCase {
+			text = caseless(text)
 		}
 		if text != "" {
 			into[Claim{u.Field, text}] = true
@@ -88,4 +89,16 @@ func (u *Unique) collect(v protoreflect.Value, path []protoreflect.FieldDescript
 func (t *Type) Duplicate(c Claim) *event.Rejection {
 	return &event.Rejection{Code: CodeNotUnique, Message: "another " + t.Name + " has the same " + c.Field,
 		Fields: []event.FieldError{{Field: c.Field, Message: "must be unique"}}}
+}
+
+// caseless returns the form in which IgnoreCase compares a text: without case, compatibility forms and invisible
+// characters, like Unicode's NFKC_Casefold.
+func caseless(text string) string {
+	visible := strings.Map(func(r rune) rune {
+		if unicode.In(r, unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point) {
+			return -1
+		}
+		return r
+	}, text)
+	return norm.NFKC.String(cases.Fold().String(norm.NFKC.String(visible)))
 }

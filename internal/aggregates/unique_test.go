@@ -1,0 +1,11 @@
+package aggregates
+
+import "testing"
+
+func TestCaselessIgnoresInvisibleCharacters(t *testing.T) {
+	for _, text := range []string{"ADMIN", "ad\u200bmin", "ad\u00admin", "admin\ufe0f", "\u3164admin", "\uff41dmin"} {
+		if got := caseless(text); got != "admin" {
+			t.Errorf("caseless(%+q) = %+q, want admin", text, got)
+		}
+	}
+}
