@@ -67,6 +67,21 @@ func (h *History) Events(ctx context.Context, aggregate string, stream event.Str
 	return events, more, err
 }
 
+// LastPage returns the version after which Events, with the same limit, returns the stream's latest events.
+func (h *History) LastPage(ctx context.Context, aggregate string, stream event.StreamID, limit int) (event.Version, error) {
+	_, at, err := h.find(ctx, aggregate, stream)
+	if err != nil {
+		return 0, err
+	}
+
+	rows, _ := h.pool.Query(ctx, eventSelect+ofStream+`ORDER BY version DESC LIMIT $4`, aggregate, string(stream), at.Tenant, limit)
+	events, _, err := collect(rows, limit, h.scanEvent, eventBytes)
+	if err != nil || len(events) == 0 {
+		return 0, StoreError(ctx, fmt.Sprintf("latest events of %s/%s", aggregate, stream), err)
+	}
+	return events[len(events)-1].Version - 1, nil
+}
+
 func eventBytes(e *Event) int { return len(e.Data) }
 
 func (h *History) scanEvent(row pgx.CollectableRow) (e Event, err error) {

@@ -23,6 +23,8 @@ type API struct {
 	bodyMemory *semaphore.Weighted
 	// turns are those of live queries.
 	turns *turns
+	// callerReads and tenantReads keep one caller or tenant from taking all connections to PostgreSQL.
+	callerReads, tenantReads *quota
 }
 
 // New returns an API. Its errors wrap event.ErrConfig.
@@ -40,6 +42,8 @@ func undocumented(cfg Config) (*API, error) {
 	}
 	a := &API{cfg: cfg, collections: map[string]bool{}, bodyMemory: semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody)}
 	a.turns = newTurns(cfg.Live.Runs)
+	a.callerReads = newQuota(cfg.Connections / 4)
+	a.tenantReads = newQuota(cfg.Connections / 2)
 	a.findTenanted()
 	a.route()
 	for i := range a.routes {

@@ -43,6 +43,7 @@ type Progress = reads.Progress
 // History reads streams; *query.History implements it.
 type History interface {
 	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]reads.Event, bool, error)
+	LastPage(ctx context.Context, aggregate string, stream event.StreamID, limit int) (event.Version, error)
 	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
 	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int) ([]event.Outcome, bool, error)
 	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
@@ -109,6 +110,8 @@ type Config struct {
 	Comments map[string]string
 	// MaxBody limits the body of a command, MaxBatchBody that of a batch, in bytes. The defaults are 1 MiB and 16 MiB.
 	MaxBody, MaxBatchBody int64
+	// Connections is the size of the PostgreSQL pool. A caller may use a quarter, a tenant half; 0 means no limits.
+	Connections int
 	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
 	Tracer oteltrace.Tracer
 	// Logger defaults to slog.Default().
@@ -120,6 +123,7 @@ type Config struct {
 func (c *Config) ReadPostgres(pool pgschema.DB, w *reads.Waiter) {
 	h := reads.NewHistory(pool, c.Aggregates...)
 	c.History, c.Parked = h, h
+	c.Connections = int(pool.Config().MaxConns)
 	c.Live.Watch, c.Live.Runs = w.Watch, int(pool.Config().MaxConns)/4
 	c.follow(w, slices.Concat([]reads.Model{reads.HistoryModel}, c.Models, c.MoreModels)...)
 	for _, l := range c.Lists {

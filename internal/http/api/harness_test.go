@@ -277,6 +277,10 @@ func (h *history) Events(_ context.Context, _ string, _ event.StreamID, after ev
 	return h.events, h.more, h.err
 }
 
+func (h *history) LastPage(context.Context, string, event.StreamID, int) (event.Version, error) {
+	return 0, h.err
+}
+
 func (h *history) Outcomes(_ context.Context, _ string, _ event.StreamID, kinds []event.Kind, before int64, limit int) (out []event.Outcome, more bool, err error) {
 	o := h.outcome
 	if h.err != nil || kinds != nil && !slices.Contains(kinds, o.Kind) || before <= o.CommandOffset {

@@ -216,3 +216,21 @@ func TestWhatCannotBeLive(t *testing.T) {
 		f.do(http.MethodGet, path, "", "Accept", "text/event-stream").want(status).problem()
 	}
 }
+
+func TestACallerGetsAQuarterOfTheConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newCounter(t, time.Second)
+		m.api.cfg.Connections = 16
+		m.api.callerReads = newQuota(4)
+		for range 32 {
+			m.open(t, "greedy")
+		}
+		m.open(t, "ada")
+		synctest.Wait()
+		m.change(func() {
+			if m.reading != 5 {
+				t.Errorf("%d queries are reading, want 4 of one caller and 1 of the other", m.reading)
+			}
+		})
+	})
+}

@@ -45,7 +45,38 @@ func (a *API) caughtUp(c *call, m reads.Model) (context.Context, context.CancelF
 		c.w.Header().Set("Cqrs-Position", event.FormatPositions(through))
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), queryTimeout)
-	return ctx, cancel, nil
+	if a.cfg.Connections == 0 || c.live != nil && c.live.endTurn != nil || ctx.Value(admitted{}) != nil {
+		return ctx, cancel, nil
+	}
+
+	release, err := a.admit(ctx)
+	if err != nil {
+		cancel()
+		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w", event.ErrUnavailable, err)
+	}
+	context.AfterFunc(ctx, release)
+	return context.WithValue(ctx, admitted{}, true), cancel, nil
+}
+
+// admitted marks the context of a read that has its slots, so that a nested read does not wait for the outer one.
+type admitted struct{}
+
+// admit waits until the caller and the tenant are within their quotas. Anonymous callers share one.
+func (a *API) admit(ctx context.Context) (release func(), err error) {
+	tenant := principal.Tenant(ctx)
+	releaseCaller, err := a.callerReads.acquire(ctx, tenant+"/"+principal.FromContext(ctx).String())
+	if err != nil {
+		return nil, err
+	}
+	releaseTenant, err := a.tenantReads.acquire(ctx, tenant)
+	if err != nil {
+		releaseCaller()
+		return nil, err
+	}
+	return func() {
+		releaseTenant()
+		releaseCaller()
+	}, nil
 }
 
 // stale marks an answer that includes a parked stream.
@@ -119,6 +150,12 @@ func (a *API) listEvents(c *call) error {
 		return err
 	}
 	defer cancel()
+	if c.live != nil && p.text("cursor") == "" {
+		after, err = a.latestPage(ctx, c, after, limit)
+		if err != nil {
+			return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
+		}
+	}
 	events, more, err := a.cfg.History.Events(ctx, c.aggregate.Name, c.stream, after, limit)
 	if err != nil {
 		return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
@@ -134,6 +171,13 @@ func (a *API) listEvents(c *call) error {
 		list.Cursor = fmt.Sprint(events[len(events)-1].Version)
 	}
 	return c.writeTagged("", list)
+}
+
+// latestPage returns the version after which the stream's last page begins. A live query shows that page, because a
+// full first page never changes.
+func (a *API) latestPage(ctx context.Context, c *call, after event.Version, limit int) (event.Version, error) {
+	begins, err := a.cfg.History.LastPage(ctx, c.aggregate.Name, c.stream, limit)
+	return max(after, begins), err
 }
 
 func (a *API) getState(c *call) error {

@@ -29,6 +29,7 @@ const (
 // stream is the ResponseWriter of a handler within Streams.Serve.
 type stream struct {
 	http.ResponseWriter
+	tenant  string
 	of      *Streams
 	request Request
 	caller  string

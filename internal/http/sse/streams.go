@@ -37,6 +37,7 @@ type Streams struct {
 	mu       sync.Mutex
 	open     map[*stream]struct{}
 	byCaller map[string]int
+	byTenant map[string]int
 	// closed has the servers that streams have come through, and whether they have been shut down. nil stands for all.
 	closed map[*http.Server]bool
 }
@@ -44,7 +45,8 @@ type Streams struct {
 // New returns Streams.
 func New(cfg Config) *Streams {
 	cfg.Max, cfg.PerCaller = cmp.Or(cfg.Max, 5000), cmp.Or(cfg.PerCaller, 32)
-	return &Streams{cfg: cfg, checks: make(chan struct{}, checksAtOnce), open: map[*stream]struct{}{}, byCaller: map[string]int{}, closed: map[*http.Server]bool{}}
+	return &Streams{cfg: cfg, checks: make(chan struct{}, checksAtOnce), open: map[*stream]struct{}{},
+		byCaller: map[string]int{}, byTenant: map[string]int{}, closed: map[*http.Server]bool{}}
 }
 
 // Request is an authenticated request that asks for a stream.
@@ -76,6 +78,7 @@ func (s *Streams) Serve(w http.ResponseWriter, r Request, handle func(context.Co
 		return httpproblem.Internal().Because(fmt.Errorf("a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", w))
 	}
 	one := &stream{ResponseWriter: w, of: s, request: r, caller: r.Caller.Outside().String()}
+	one.tenant = r.Caller.Tenant
 	one.ctx, one.end = context.WithTimeout(context.WithValue(r.Context(), served{}, one), lifetime)
 	defer one.end()
 	if r.Caller.Kind == principal.Anonymous {
@@ -118,6 +121,8 @@ func (s *Streams) add(one *stream) *httpproblem.Problem {
 		return httpproblem.Unavailable("This server is stopping.")
 	case s.byCaller[one.caller] >= s.cfg.PerCaller:
 		return httpproblem.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.", s.cfg.PerCaller)).With("Retry-After", "5")
+	case one.tenant != "" && s.byTenant[one.tenant] >= (s.cfg.Max+1)/2:
+		return httpproblem.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
 	case len(s.open) >= s.cfg.Max:
 		return httpproblem.Unavailable("This server has its maximum of live queries.").Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
 	case !known && one.server != nil: // Shutdown would wait for its streams for ever
@@ -127,6 +132,7 @@ func (s *Streams) add(one *stream) *httpproblem.Problem {
 	}
 	s.open[one] = struct{}{}
 	s.byCaller[one.caller]++
+	s.byTenant[one.tenant]++
 	return nil
 }
 
@@ -134,6 +140,10 @@ func (s *Streams) remove(one *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, one)
+	s.byTenant[one.tenant]--
+	if s.byTenant[one.tenant] == 0 {
+		delete(s.byTenant, one.tenant)
+	}
 	if s.byCaller[one.caller]--; s.byCaller[one.caller] == 0 {
 		delete(s.byCaller, one.caller)
 	}
