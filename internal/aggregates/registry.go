@@ -90,7 +90,7 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 			return m, nil
 		}
 		if m, err = e.upcast.call(m, at); err != nil {
-			return nil, fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err)
+			return nil, event.OneCategory(fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err))
 		}
 		if m == nil || !m.ProtoReflect().IsValid() { // also a nil pointer of a generated type
 			return nil, nil

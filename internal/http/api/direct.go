@@ -58,7 +58,7 @@ func direct[T any](ctx context.Context, a *API, q Direct, path string, f func(*c
 	if err == nil {
 		out, err = f(c)
 	}
-	return out, categorized(err)
+	return out, event.OneCategory(categorized(err))
 }
 
 // categorized returns a problem as an error for Go programs.
