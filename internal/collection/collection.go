@@ -65,6 +65,9 @@ func New(t *aggregates.Type, o Options) (*Collection, error) {
 		if err != nil {
 			return bad("%w", err)
 		}
+		f.IgnoreCase = f.Kind == Text && slices.ContainsFunc(t.Unique, func(u aggregates.Unique) bool {
+			return u.IgnoreCase && u.Field == f.Name
+		})
 		for _, p := range f.Params() {
 			if by, twice := taken[p.Name]; twice {
 				return bad("the field %q would add a parameter %q, which %s already has", name, p.Name, by)

@@ -33,6 +33,10 @@ func (c Condition) add(w *where) {
 			texts[i] = fmt.Sprint(v)
 		}
 	}
+	if f.IgnoreCase {
+		c.addCaseless(w)
+		return
+	}
 	if f.Repeated {
 		w.add(f.Elements()+" @> ANY (?::text[]::jsonb[])", texts)
 		return
@@ -59,4 +63,20 @@ func (c Condition) add(w *where) {
 		w.add(column+" > ?", "") // unset times sort before all others
 	}
 	compare(column, "?::text::"+cast)
+}
+
+// addCaseless adds the condition for a text that ignores case. Only a field that is not repeated has an index for it.
+func (c Condition) addCaseless(w *where) {
+	wanted := make([]string, len(c.Values))
+	for i, v := range c.Values {
+		wanted[i] = collection.Caseless(w.arg(v) + "::text")
+	}
+	in := " IN (" + strings.Join(wanted, ", ") + ")"
+
+	if c.Field.Repeated {
+		elements := "jsonb_array_elements_text(" + c.Field.Elements() + ") AS element"
+		w.add("EXISTS (SELECT FROM " + elements + " WHERE " + collection.Caseless("element") + in + ")")
+		return
+	}
+	w.add(collection.Caseless(c.Field.Whole()) + in)
 }

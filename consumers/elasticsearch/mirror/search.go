@@ -49,7 +49,9 @@ func (s *States) Model(search bool) reads.Model {
 
 // List is that of reads.States.
 func (s *States) List(ctx context.Context, f reads.StateFilter) (reads.Found, error) {
-	if len(f.Words) > 0 {
+	// The index has the values as they were written, so only PostgreSQL can ignore their case.
+	caseless := slices.ContainsFunc(f.Where, func(c reads.Condition) bool { return c.Field.IgnoreCase })
+	if len(f.Words) > 0 && !caseless {
 		if out, err := s.search(ctx, f); !errors.Is(err, errNotIndexed) {
 			return out, err
 		}

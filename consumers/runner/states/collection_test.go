@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -50,5 +51,20 @@ func TestTypedColumns(t *testing.T) {
 	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT total, total_currency, status, paid_at FROM cqrsflow_views.lab_tests WHERE paid_at >= '2026-01-01' AND total > 9`).Scan(&amount, &currency, &status, &paid))
 	if amount != 9.5 || currency != "USD" || status != "paid" || paid.IsZero() {
 		t.Error(amount, currency, status, paid)
+	}
+}
+
+func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
+	typ := new(*searchtest.Sales(t))
+	typ.Unique = []aggregates.Unique{{Field: "customer", IgnoreCase: true}, {Field: "lines.name", IgnoreCase: true}}
+	b := searchtest.New(t, pgtest.URL(t), nil, typ, collection.Options{List: []string{"customer", "lines.name"}})
+	b.Put("a", searchtest.Sale("A\u200bda", "1.00", "USD", "\uff21DA", ""))
+	b.Put("b", searchtest.Sale("Bea", "1.00", "USD", "Bea", ""))
+	for _, field := range b.Collection.Fields {
+		where := []reads.Condition{{Field: field, Compare: "=", Values: []any{"ada"}}}
+		page, err := b.States.List(t.Context(), reads.StateFilter{Where: where, Limit: 9})
+		if err != nil || len(page.Items) != 1 {
+			t.Errorf("%s=ada finds %d rows (%v), want 1", field.Name, len(page.Items), err)
+		}
 	}
 }

@@ -110,6 +110,9 @@ func (m Model) Indexes() map[string]string {
 			define("states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)")
 			continue
 		}
+		if f.IgnoreCase { // a hash index, so that values of any length fit
+			define("states USING hash ((" + collection.Caseless(f.Whole()) + "))")
+		}
 		by, _ := f.SQL()
 		if add(by); tenant != "" && f.Kind == collection.Time { // for deadlines, which look at all tenants
 			index("(" + by + ")")
