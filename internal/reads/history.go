@@ -67,14 +67,16 @@ func (h *History) Events(ctx context.Context, aggregate string, stream event.Str
 	return events, more, err
 }
 
-// LastPage returns the version after which Events, with the same limit, returns the stream's latest events.
-func (h *History) LastPage(ctx context.Context, aggregate string, stream event.StreamID, limit int) (event.Version, error) {
+// LastPage returns the version after which Events, with the same limit, returns the stream's latest events
+// before a version. If before is 0, they are the latest of all.
+func (h *History) LastPage(ctx context.Context, aggregate string, stream event.StreamID, before event.Version, limit int) (event.Version, error) {
 	_, at, err := h.find(ctx, aggregate, stream)
 	if err != nil {
 		return 0, err
 	}
 
-	rows, _ := h.pool.Query(ctx, eventSelect+ofStream+`ORDER BY version DESC LIMIT $4`, aggregate, string(stream), at.Tenant, limit)
+	rows, _ := h.pool.Query(ctx, eventSelect+ofStream+`AND ($5::bigint = 0 OR version < $5) ORDER BY version DESC LIMIT $4`,
+		aggregate, string(stream), at.Tenant, limit, int64(before))
 	events, _, err := collect(rows, limit, h.scanEvent, eventBytes)
 	if err != nil || len(events) == 0 {
 		return 0, StoreError(ctx, fmt.Sprintf("latest events of %s/%s", aggregate, stream), err)

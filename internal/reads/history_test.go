@@ -51,8 +51,8 @@ func TestEvents(t *testing.T) {
 	if diff := cmp.Diff([]event.Version{1, 2, 3, 4, 5}, versions); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if after, err := h.LastPage(t.Context(), "order", "o1", 2); after != 3 || err != nil {
-		t.Errorf("the last page begins after %d (%v), want 3", after, err)
+	if after, err := h.LastPage(t.Context(), "order", "o1", 5, 2); after != 2 || err != nil {
+		t.Errorf("the last page begins after %d (%v), want 2", after, err)
 	}
 	if events, more, err := h.Events(t.Context(), "order", "o1", 5, 2); len(events) != 0 || more || err != nil {
 		t.Errorf("after the last: %v, %v, %v", events, more, err)

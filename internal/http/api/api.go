@@ -84,7 +84,8 @@ func (a *API) route() {
 		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/events", handle: a.listEvents, describe: describeEvents, query: eventParams, live: true})
 		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/state", handle: a.getState, describe: describeState, query: stateParams, live: true})
 		get("/v1/{aggregates}/{id}/preview", a.preview, describePreview)
-		get("/v1/{aggregates}/{id}/commands", a.listCommands, describeOutcomes, outcomeParams...)
+		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/commands", handle: a.listCommands,
+			describe: describeOutcomes, query: outcomeParams, live: true})
 		get("/v1/{aggregates}/{id}/commands/{commandId}", a.getCommand, describeOutcome, choice("content", "With `true`, the answer has the command itself, too.", "true"))
 	}
 	if a.cfg.Commands != nil {

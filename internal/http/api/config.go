@@ -43,7 +43,7 @@ type Progress = reads.Progress
 // History reads streams; *query.History implements it.
 type History interface {
 	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]reads.Event, bool, error)
-	LastPage(ctx context.Context, aggregate string, stream event.StreamID, limit int) (event.Version, error)
+	LastPage(ctx context.Context, aggregate string, stream event.StreamID, before event.Version, limit int) (event.Version, error)
 	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
 	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int) ([]event.Outcome, bool, error)
 	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)

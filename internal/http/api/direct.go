@@ -105,6 +105,9 @@ func (a *API) State(ctx context.Context, q Direct) (aggregates.Snapshot, error) 
 func (a *API) Events(ctx context.Context, q Direct) (events []reads.Event, more bool, err error) {
 	events, err = direct(ctx, a, q, "/v1/{aggregates}/{id}/events", func(c *call) (events []reads.Event, err error) {
 		after, limit := c.params.version("after", 0), c.params.limit()
+		if c.params.has("order") {
+			c.params.fail("order", "it is only supported over HTTP")
+		}
 		if err := c.params.err(); err != nil {
 			return nil, err
 		}

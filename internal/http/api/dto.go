@@ -182,7 +182,7 @@ func stamp(t time.Time) string { return t.UTC().Truncate(time.Microsecond).Forma
 
 // EventList is a page of events.
 type EventList struct {
-	Items  []Event `json:"items" doc:"Oldest first." nullable:"false"`
+	Items  []Event `json:"items" doc:"Oldest first, unless order is newest." nullable:"false"`
 	Cursor string  `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 

@@ -277,7 +277,7 @@ func (h *history) Events(_ context.Context, _ string, _ event.StreamID, after ev
 	return h.events, h.more, h.err
 }
 
-func (h *history) LastPage(context.Context, string, event.StreamID, int) (event.Version, error) {
+func (h *history) LastPage(context.Context, string, event.StreamID, event.Version, int) (event.Version, error) {
 	return 0, h.err
 }
 

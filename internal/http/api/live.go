@@ -61,7 +61,7 @@ type liveQuery struct {
 // serveLive responds with a stream. If the first run fails, so does the request. unauthenticated is the request as it came.
 func (a *API) serveLive(c *call, rt *route, segments []string, unauthenticated *http.Request) (err error) {
 	if !rt.live || a.cfg.Live.Watch == nil {
-		return problem(codeNotAcceptable, "This cannot be a live query. Lists, their items, states, a stream's events and the program's own queries can.")
+		return problem(codeNotAcceptable, "This cannot be a live query. Lists, their items, states, a stream's events and commands, and the program's own queries can.")
 	}
 	r := sse.Request{Request: c.r, Caller: principal.FromContext(c.r.Context()), TraceID: c.trace.TraceID}
 	if a.cfg.Authenticate != nil {

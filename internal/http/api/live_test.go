@@ -212,7 +212,7 @@ func TestACallerCannotTakeAllTurns(t *testing.T) {
 
 func TestWhatCannotBeLive(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Live.Watch = new(counter).watch })
-	for path, status := range map[string]int{"/v1/principal": 406, "/v1/orders/o-1/commands": 406, "/v1/orders/none": 404, "/v1/orders?colour=red": 400} {
+	for path, status := range map[string]int{"/v1/principal": 406, "/v1/orders/o-1/preview": 406, "/v1/orders/none": 404, "/v1/orders?colour=red": 400} {
 		f.do(http.MethodGet, path, "", "Accept", "text/event-stream").want(status).problem()
 	}
 }

@@ -136,10 +136,15 @@ func (a *API) mayLookBack(c *call) (context.Context, context.CancelFunc, error) 
 func (a *API) listEvents(c *call) error {
 	p := c.params
 	after, limit := p.version("after", 0), p.limit()
-	if p.text("cursor") != "" {
-		if p.has("after") {
-			p.fail("cursor", "it cannot be given together with after")
-		}
+	newest := p.oneOf("order", "oldest", "newest") == "newest"
+	var before event.Version
+	switch {
+	case p.text("cursor") == "":
+	case newest:
+		before = p.version("cursor", 1)
+	case p.has("after"):
+		p.fail("cursor", "it cannot be given together with after")
+	default:
 		after = p.version("cursor", 0)
 	}
 	if err := p.err(); err != nil {
@@ -150,8 +155,9 @@ func (a *API) listEvents(c *call) error {
 		return err
 	}
 	defer cancel()
-	if c.live != nil && p.text("cursor") == "" {
-		after, err = a.latestPage(ctx, c, after, limit)
+	lowest := after
+	if newest || c.live != nil && p.text("cursor") == "" {
+		after, err = a.latestPage(ctx, c, after, before, limit)
 		if err != nil {
 			return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
 		}
@@ -162,6 +168,11 @@ func (a *API) listEvents(c *call) error {
 	}
 	if err := a.staleStream(ctx, c, reads.HistoryModel.Name, c.aggregate.Name); err != nil {
 		return err
+	}
+	if newest {
+		events = slices.DeleteFunc(events, func(e reads.Event) bool { return before > 0 && e.Version >= before })
+		slices.Reverse(events)
+		more = after > lowest && len(events) > 0
 	}
 	list := EventList{Items: make([]Event, 0, len(events))}
 	for i := range events {
@@ -175,8 +186,8 @@ func (a *API) listEvents(c *call) error {
 
 // latestPage returns the version after which the stream's last page begins. A live query shows that page, because a
 // full first page never changes.
-func (a *API) latestPage(ctx context.Context, c *call, after event.Version, limit int) (event.Version, error) {
-	begins, err := a.cfg.History.LastPage(ctx, c.aggregate.Name, c.stream, limit)
+func (a *API) latestPage(ctx context.Context, c *call, after, before event.Version, limit int) (event.Version, error) {
+	begins, err := a.cfg.History.LastPage(ctx, c.aggregate.Name, c.stream, before, limit)
 	return max(after, begins), err
 }
 
