@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // definition collects the options of an aggregate.
@@ -59,9 +60,21 @@ func newDefinition(name string, state proto.Message) *definition {
 
 func (d *definition) add(options []Option) {
 	d.claimed = map[string]bool{}
-	for _, o := range options {
+	for i, o := range options {
+		if o == nil {
+			d.mistake("option %d is nil", i+1)
+			continue
+		}
 		o(d)
 	}
+}
+
+// given reports whether an option has received a function, and records a mistake if the function is nil.
+func (d *definition) given(option string, isNil bool) bool {
+	if isNil {
+		d.mistake("the function of %s is nil", option)
+	}
+	return !isNil
 }
 
 func (d *definition) mistake(format string, args ...any) {
@@ -185,16 +198,52 @@ func (d *definition) check() {
 		named[h.Name] = h.Type
 	}
 	for _, old := range slices.Sorted(maps.Keys(d.events)) {
-		if next := d.events[old].next; next != "" {
-			if _, known := d.events[next]; !known {
-				d.mistake("%s is upcast to %s, which has no handler: add decider.Apply", old, next)
-			}
-		}
+		d.checkUpcast(old)
+	}
+	for _, h := range d.commands {
+		d.checkExample(h)
 	}
 	for _, command := range slices.Sorted(maps.Keys(d.owners)) {
 		if d.index(string(command)) < 0 {
 			d.mistake("Owner takes %s, which is not one of its commands", command)
 		}
+	}
+}
+
+// checkUpcast follows the upcasters that begin at an event type. The chain must end at a type with a handler.
+func (d *definition) checkUpcast(old protoreflect.FullName) {
+	next := d.events[old].next
+	if next == "" {
+		return
+	}
+	if _, known := d.events[next]; !known {
+		d.mistake("%s is upcast to %s, which has no handler: add decider.Apply", old, next)
+		return
+	}
+
+	chain := string(old)
+	for range len(d.events) {
+		chain += " → " + string(next)
+		if next == old {
+			d.mistake("the upcasters form a cycle (%s), so these events could never be read: "+
+				"upcast to a new message type that has decider.Apply", chain)
+			return
+		}
+		next = d.events[next].next
+		if next == "" {
+			return
+		}
+	}
+}
+
+// checkExample verifies that the example of a command can be decoded.
+func (d *definition) checkExample(h handler) {
+	if h.Example == "" {
+		return
+	}
+	empty := h.message.ProtoReflect().New().Interface()
+	if err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(h.Example), empty); err != nil {
+		d.mistake("the Example of %s is not valid: %v", h.Type, err)
 	}
 }
 

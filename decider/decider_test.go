@@ -167,26 +167,40 @@ func TestVariants(t *testing.T) {
 func TestMistakesAreReported(t *testing.T) {
 	with := account.With
 	for want, a := range map[string]*decider.Aggregate[state]{
-		`the name is "Account"`:               decider.New[state]("Account", times(1)),
-		"it has no commands":                  decider.New[state]("account"),
-		`the plural is ""`:                    with(decider.Plural("")),
-		"Version must be at least 1":          with(decider.Version(0)),
-		"Deposit is defined twice":            with(times(1), times(2)),
-		"Deposited is defined twice":          with(decider.Ignore[deposited](), decider.Retire[deposited]()),
-		`are both named "deposit"`:            with(nothing[*orderv1.PayOrder](decider.Named("deposit"))),
-		`order.v1.PayOrder is "Pay"`:          with(nothing[*orderv1.PayOrder](decider.Named("Pay"))),
-		"Handle needs a generated type":       with(nothing[proto.Message]()),
-		"takes the state *orderv1.OrderState": with(decider.Apply(func(*orderv1.OrderState, deposited) {})),
-		"Owner takes order.v1.PlaceOrder":     with(decider.Owner((*orderv1.PlaceOrder).GetCustomer)),
-		"OrderShipped, which has no handler":  with(decider.Upcast(func(*orderv1.OrderPaid, time.Time) (*orderv1.OrderShipped, error) { return nil, nil })),
-		`"v1" is defined twice`:               with(decider.Variant("v1", times(2))),
-		`a variant is "a=b"`:                  with(decider.Variant("a=b", times(2))),
-		"can only have decider.Handle":        with(decider.Variant("v2", decider.Ignore[deposited]())),
-		`"v2" handles order.v1.PayOrder`:      with(decider.Variant("v2", nothing[*orderv1.PayOrder]())),
-		`DefaultVariant "v9"`:                 with(decider.DefaultVariant("v9")),
+		`the name is "Account"`:                    decider.New[state]("Account", times(1)),
+		"it has no commands":                       decider.New[state]("account"),
+		`the plural is ""`:                         with(decider.Plural("")),
+		"Version must be at least 1":               with(decider.Version(0)),
+		"Deposit is defined twice":                 with(times(1), times(2)),
+		"Deposited is defined twice":               with(decider.Ignore[deposited](), decider.Retire[deposited]()),
+		`are both named "deposit"`:                 with(nothing[*orderv1.PayOrder](decider.Named("deposit"))),
+		`order.v1.PayOrder is "Pay"`:               with(nothing[*orderv1.PayOrder](decider.Named("Pay"))),
+		"Handle needs a generated type":            with(nothing[proto.Message]()),
+		"takes the state *orderv1.OrderState":      with(decider.Apply(func(*orderv1.OrderState, deposited) {})),
+		"Owner takes order.v1.PlaceOrder":          with(decider.Owner((*orderv1.PlaceOrder).GetCustomer)),
+		"OrderShipped, which has no handler":       with(decider.Upcast(func(*orderv1.OrderPaid, time.Time) (*orderv1.OrderShipped, error) { return nil, nil })),
+		`"v1" is defined twice`:                    with(decider.Variant("v1", times(2))),
+		`a variant is "a=b"`:                       with(decider.Variant("a=b", times(2))),
+		"can only have decider.Handle":             with(decider.Variant("v2", decider.Ignore[deposited]())),
+		`"v2" handles order.v1.PayOrder`:           with(decider.Variant("v2", nothing[*orderv1.PayOrder]())),
+		`DefaultVariant "v9"`:                      with(decider.DefaultVariant("v9")),
+		"Deposited → cqrsflow.bench.v1.Deposited)": with(upcast[deposited, deposited]()),
+		"cycle (order.v1.OrderPaid → order.v1.OrderShipped → order.v1.OrderPaid)": with(
+			upcast[*orderv1.OrderPaid, *orderv1.OrderShipped](), upcast[*orderv1.OrderShipped, *orderv1.OrderPaid]()),
+		"option 1 is nil":                      with(nil),
+		"Handle for order.v1.PayOrder is nil":  with(decider.Handle[state, *orderv1.PayOrder](nil)),
+		"Apply for order.v1.OrderPaid is nil":  with(decider.Apply[state, *orderv1.OrderPaid](nil)),
+		"Upcast for order.v1.OrderPaid is nil": with(decider.Upcast[*orderv1.OrderPaid, deposited](nil)),
+		"Attributes is nil":                    with(decider.Attributes[state](nil)),
+		"Example of order.v1.PayOrder":         with(nothing[*orderv1.PayOrder](decider.Example(`{"typo": 1}`))),
 	} {
 		if _, err := a.Type(); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
+}
+
+// upcast returns an upcaster that is never called.
+func upcast[Old, New proto.Message]() decider.Option {
+	return decider.Upcast(func(Old, time.Time) (next New, err error) { return next, nil })
 }

@@ -25,6 +25,9 @@ func Handle[S, C proto.Message](f func(c Command, state S, command C) (Events, e
 		if !d.claim("Handle", "command", command) || !d.fits("the handler of "+string(nameOf(command)), state) {
 			return
 		}
+		if !d.given("Handle for "+string(nameOf(command)), f == nil) {
+			return
+		}
 		d.handle(handler{message: command, decide: func(c Command, state, command any) (Events, error) { return f(c, state.(S), command.(C)) }}, options)
 	}
 }
@@ -49,7 +52,8 @@ func Apply[S, E proto.Message](f func(state S, e E)) Option {
 	return func(d *definition) {
 		var state S
 		var e E
-		if d.claim("Apply", "event", e) && d.fits("the handler of "+string(nameOf(e)), state) {
+		if d.claim("Apply", "event", e) && d.fits("the handler of "+string(nameOf(e)), state) &&
+			d.given("Apply for "+string(nameOf(e)), f == nil) {
 			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Current(e), apply: func(state, e any) { f(state.(S), e.(E)) }}
 		}
 	}
@@ -67,6 +71,7 @@ func Ignore[E proto.Message]() Option {
 
 // Upcast is for schema evolution: it converts events of the type Old, which are still in the log, whenever they are read. Handlers,
 // read models, reactors and subscribers get only the result. New needs an [Apply], or another Upcast.
+// Old and New must be different types, and upcasters must not form a cycle.
 //
 // at is when the event happened. f must be pure, and may modify old. If it returns nil, the event is skipped as by [Retire]. An error
 // or a panic makes the event undecodable, and its stream with it.
@@ -74,7 +79,7 @@ func Upcast[Old, New proto.Message](f func(old Old, at time.Time) (New, error)) 
 	return func(d *definition) {
 		var old Old
 		var next New
-		if d.claim("Upcast", "event", old) {
+		if d.claim("Upcast", "event", old) && d.given("Upcast for "+string(nameOf(old)), f == nil) {
 			d.events[nameOf(old)] = eventHandler{next: nameOf(next),
 				Entry: aggregates.Old(old, func(m proto.Message, at time.Time) (proto.Message, error) { return f(m.(Old), at) })}
 		}

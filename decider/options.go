@@ -19,7 +19,7 @@ func Plural(name string) Option { return func(d *definition) { d.typ.Plural = na
 func Attributes[S proto.Message](f func(state S) map[string]any) Option {
 	return func(d *definition) {
 		var state S
-		if d.fits("Attributes", state) {
+		if d.fits("Attributes", state) && d.given("Attributes", f == nil) {
 			d.typ.Funcs.Attributes = func(state any) map[string]any { return f(state.(S)) }
 		}
 	}
@@ -30,7 +30,7 @@ func Attributes[S proto.Message](f func(state S) map[string]any) Option {
 func Owner[C proto.Message](f func(command C) string) Option {
 	return func(d *definition) {
 		var command C
-		if d.claim("Owner", "owner", command) {
+		if d.claim("Owner", "owner", command) && d.given("Owner", f == nil) {
 			d.owners[nameOf(command)] = func(command any) string { return f(command.(C)) }
 		}
 	}
@@ -51,7 +51,7 @@ func View[S, V proto.Message](f func(state S) V) Option {
 	return func(d *definition) {
 		var state S
 		var none V
-		if !d.fits("View", state) || !d.concrete("View", none) {
+		if !d.fits("View", state) || !d.concrete("View", none) || !d.given("View", f == nil) {
 			return
 		}
 		d.typ.Funcs.Viewed = none

@@ -43,7 +43,7 @@ func Shared() Option { return func(d *definition) { d.typ.Shared = true } }
 func Transaction[C proto.Message](f func(tx *Tx, command C) error, options ...CommandOption) Option {
 	return func(d *definition) {
 		var command C
-		if d.claim("Transaction", "command", command) {
+		if d.claim("Transaction", "command", command) && d.given("Transaction for "+string(nameOf(command)), f == nil) {
 			d.handle(handler{message: command, Command: aggregates.Command{Transaction: true},
 				transact: func(tx *aggregates.Tx, command any) error { return f(&Tx{tx.Command, tx}, command.(C)) }}, options)
 		}

@@ -2,6 +2,7 @@ package schemas
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"buf.build/go/protovalidate"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -65,6 +67,41 @@ func Validate(m proto.Message) []event.FieldError {
 		})
 	}
 	return found
+}
+
+// CheckRules returns an error if the validation rules of m's type, or of a message type that it contains, do not
+// compile, for example because of a mistake in a CEL expression. Validate rejects every message that such a rule
+// applies to. The content of m does not matter.
+func CheckRules(m proto.Message) error {
+	return checkRules(m.ProtoReflect(), map[protoreflect.FullName]bool{})
+}
+
+func checkRules(m protoreflect.Message, checked map[protoreflect.FullName]bool) error {
+	name := m.Descriptor().FullName()
+	if checked[name] {
+		return nil
+	}
+	checked[name] = true
+
+	v, err := validator()
+	if err != nil {
+		return err
+	}
+	if invalid, ok := errors.AsType[*protovalidate.CompilationError](v.Validate(m.New().Interface())); ok {
+		return fmt.Errorf("the validation rules of %s do not compile: %w", name, invalid)
+	}
+
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		nested := fields.Get(i).Message()
+		if nested == nil {
+			continue
+		}
+		if err := checkRules(dynamicpb.NewMessage(nested), checked); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // broken rejects a message whose rules could not be applied. Accepting it would be worse.

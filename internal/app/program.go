@@ -79,7 +79,8 @@ func (p *Program) Feature(name string) *Feature {
 	return nil
 }
 
-// Check returns the settings that the roles of a process need, but do not have. Errors wrap event.ErrConfig.
+// Check returns the settings that the roles of a process need, but do not have, and the validation rules that do not
+// compile. Errors wrap event.ErrConfig.
 func (p *Program) Check(s *config.Settings, o Options) error {
 	var later []string
 	if o.Embed {
@@ -88,7 +89,7 @@ func (p *Program) Check(s *config.Settings, o Options) error {
 	if o.local(s) {
 		later = append(later, "principal.keys")
 	}
-	errs := []error{s.Require(later...)}
+	errs := []error{s.Require(later...), p.CheckRules()}
 	for _, f := range p.Features {
 		if f.Check != nil {
 			errs = append(errs, f.Check(s, o.local(s)))

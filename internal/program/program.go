@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -122,6 +123,20 @@ func (s *Set) Open() []*aggregates.Type {
 
 // Names returns the names of the logs, as topology.New takes them.
 func (s *Set) Names() []string { return namesOf(s.Logs) }
+
+// CheckRules compiles the validation rules of all commands. A rule that does not compile would reject every command of
+// its type. New does not call CheckRules, because only a program that starts should pay for the compilation. Errors
+// wrap event.ErrConfig.
+func (s *Set) CheckRules() error {
+	for _, t := range s.Types {
+		for _, c := range t.Commands {
+			if err := schemas.CheckRules(t.Messages[c.Type].New().Interface()); err != nil {
+				return bad("aggregate %q: %v", t.Name, err)
+			}
+		}
+	}
+	return nil
+}
 
 // TypeNames returns the names of the aggregate types.
 func (s *Set) TypeNames() []string { return namesOf(s.Types) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
@@ -167,6 +168,35 @@ func TestMistakes(t *testing.T) {
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nlacks %s", err, want)
 		}
+	}
+}
+
+// Each of these mistakes used to appear only when a command was sent.
+func TestCommandsThatCannotWorkFailAtTheStart(t *testing.T) {
+	order, _ := shoptest.Lookup("order")
+	withDeadlines := func(commands ...proto.Message) Part {
+		part := withList(order, "placedAt")
+		for _, command := range commands {
+			part.Deadlines = append(part.Deadlines, Deadline{Field: "placedAt", Command: command})
+		}
+		return part
+	}
+	twin := *order
+	twin.Name = "twin"
+	twin.Plural = "twins"
+
+	for want, parts := range map[string][]Part{
+		"has no command":             {withDeadlines(nil)},
+		"violates the rules":         {withDeadlines(&orderv1.PlaceOrder{})},
+		"is defined twice":           {withDeadlines(&orderv1.PayOrder{}, &orderv1.ShipOrder{})},
+		"both order and twin handle": {{Type: order}, {Type: &twin}, {Reactor: new(shipping())}},
+	} {
+		t.Run(want, func(t *testing.T) {
+			_, err := New(Built{}, parts...)
+			if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got the error %v, want one that contains %q", err, want)
+			}
+		})
 	}
 }
 

@@ -108,6 +108,10 @@ func (r *resolver) list(p Part) error {
 		if err != nil {
 			return err
 		}
+		sameField := func(other deadline.Deadline) bool { return other.Name() == made.Name() }
+		if slices.ContainsFunc(r.set.Deadlines, sameField) { // both commands would get the same ID
+			return bad("the deadline %s of %s is defined twice: a field can have only one command", d.Field, l.Type.Plural)
+		}
 		r.set.Deadlines = append(r.set.Deadlines, made)
 	}
 	r.set.Lists = append(r.set.Lists, l)
@@ -121,6 +125,9 @@ func (r *resolver) list(p Part) error {
 
 func resolveDeadline(l *collection.Collection, d Deadline) (deadline.Deadline, error) {
 	made := deadline.Deadline{List: l, Command: d.Command}
+	if d.Command == nil {
+		return made, bad("the deadline %s of %s has no command", d.Field, l.Type.Plural)
+	}
 	for _, f := range l.Fields {
 		if f.Name == d.Field || f.Column == d.Field {
 			made.Field = f
@@ -135,6 +142,11 @@ func resolveDeadline(l *collection.Collection, d Deadline) (deadline.Deadline, e
 		return made, bad("the deadline %s of %s sends %s, which is not one of their commands", d.Field, l.Type.Plural, schemas.Name(d.Command))
 	case c.Step:
 		return made, bad("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction", d.Field, l.Type.Plural, c.Type)
+	}
+
+	if broken := l.Type.Codec.ValidateCommand(d.Command); len(broken) > 0 {
+		return made, bad("the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
+			d.Field, l.Type.Plural, broken[0].Field, broken[0].Message)
 	}
 	return made, nil
 }
@@ -220,11 +232,18 @@ func (r *resolver) reactor(p Part) error {
 	for _, h := range made.On {
 		events = append(events, h.Event)
 		for _, t := range r.set.Types {
-			if c, ok := t.CommandOf(h.Command); ok && c.Step {
-				return bad("the reactor %s sends %s, which is only a decider.Step: send a transaction", made.Name, h.Command)
-			} else if ok {
-				made.Targets[h.Command] = t
+			c, ok := t.CommandOf(h.Command)
+			if !ok {
+				continue
 			}
+			if c.Step {
+				return bad("the reactor %s sends %s, which is only a decider.Step: send a transaction", made.Name, h.Command)
+			}
+			if other := made.Targets[h.Command]; other != nil && other != t {
+				return bad("the reactor %s sends %s, which both %s and %s handle: give each aggregate its own command",
+					made.Name, h.Command, other.Name, t.Name)
+			}
+			made.Targets[h.Command] = t
 		}
 		target := made.Targets[h.Command]
 		if target == nil {
