@@ -90,9 +90,9 @@ func Search(fields ...string) AggregateOption {
 // set, nothing is due, so an event handler clears it when the deadline no longer applies. Streams that decider.View hides have no
 // deadlines.
 //
-// The command usually arrives within a second or two after the time. It can arrive more than once, so its handler must check
-// whether it still applies. If it leaves the time as it is, it is sent again within a minute. The role api sends it
-// as service:react, and it is decided like any other command.
+// The command usually arrives within a second or two after the time. Its handler is called only if the
+// stream's current state is due, however far the list lags behind. If the command leaves the time as it is, it is sent
+// again within a minute. The role api sends it as service:react.
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})

@@ -29,6 +29,9 @@ type Command struct {
 	RecordedTime time.Time
 	// ExpectedVersion is the version that the stream must have: nil for any, 0 if the aggregate must not exist.
 	ExpectedVersion *Version
+	// Deadline is set in the commands of deadlines. It is the JSON path of a timestamp in the stream's view, such as
+	// "payUntil". The command is decided only if that timestamp is set and not later than RecordedTime.
+	Deadline string
 	// CausationID is the ID of what caused it, CorrelationID that of the whole conversation. Both are optional. The
 	// default correlation ID is the ID of the command that began the conversation.
 	CausationID   string

@@ -26,6 +26,8 @@ const (
 	CodeStepOnly = "step_only"
 	// The streams belong to tenants, but the command names none.
 	CodeTenantRequired = "tenant_required"
+	// A deadline has sent the command, but the stream's current state is not due: the time was moved or cleared.
+	CodeNotDue = "not_due"
 	// An operator has named the command in the setting processor.reject.
 	CodeRejectedByOperator = "rejected_by_operator"
 )

@@ -26,6 +26,8 @@ type Message struct {
 	Variant string
 	// Origin is that of a reactor's command; empty for others.
 	Origin string
+	// Deadline is the field that must be due; empty unless a deadline sends the command.
+	Deadline string
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte
 }
@@ -37,7 +39,7 @@ func MessageOf(c *event.Command, contentType string, body []byte) Message {
 		contentType = "application/json"
 	}
 	return Message{CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
-		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Body: body}
+		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline, Body: body}
 }
 
 // signedFor is the prefix of what is signed. It keeps other uses of the same key from signing the same bytes.
@@ -64,6 +66,9 @@ func appendSigned(b []byte, m *Message, p *Principal, keyID string, expires int6
 	b = binary.BigEndian.AppendUint64(b, uint64(expected))
 	b = appendText(b, m.Variant)
 	b = appendText(b, m.Origin)
+	if m.Deadline != "" { // unambiguous, because only the hash follows, and its length is fixed
+		b = appendText(b, m.Deadline)
+	}
 	return append(b, body[:]...)
 }
 

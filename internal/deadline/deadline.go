@@ -1,6 +1,9 @@
 // Package deadline sends commands when they are due. A field of a stream's state has the time, and the rows of the
 // type's list are the only record of it. So nothing is lost when a process ends, and changing the state is all it
 // takes to move or cancel a deadline.
+//
+// Rows can lag behind the log by any amount, so they only select candidates. Each command names its deadline, and the
+// processor decides the command only if the stream's current state is due.
 package deadline
 
 import (
@@ -141,6 +144,7 @@ func (k *Keeper) send(ctx context.Context, row reads.State, times int, body []by
 	d := k.Deadline
 	latest := event.Envelope{Tenant: row.Tenant, Boundary: d.List.Type.Boundary, Aggregate: d.List.Type.Name, Stream: event.StreamID(row.ID), Version: row.Version}
 	c := event.Command{ID: reactors.CommandID(d.Name(), &latest, times), Type: schemas.Name(d.Command), CausationID: latest.ID()}
+	c.Deadline = d.Field.Name
 	c.SendTo(latest.Address())
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

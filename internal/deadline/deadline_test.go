@@ -113,6 +113,17 @@ func TestSweep(t *testing.T) {
 	}
 }
 
+// A row may be stale, so the processor must be told which field to check.
+func TestCommandsNameTheirDeadline(t *testing.T) {
+	w := &world{rows: []reads.State{{ID: "o-1", Version: 1}}}
+	if err := keeper(t, w).Sweep(t.Context(), now); err != nil {
+		t.Fatal(err)
+	}
+	if got := w.sent[0].Deadline; got != "placedAt" {
+		t.Errorf("the command has the deadline %q, want placedAt", got)
+	}
+}
+
 func TestSweepAfterAFailure(t *testing.T) {
 	w := &world{rows: []reads.State{{ID: "o-1", Version: 1}, {ID: "o-2", Version: 1}}, refuses: "o-1"}
 	k := keeper(t, w)

@@ -12,7 +12,7 @@ import (
 
 // Command returns the record of a command for the given topic and partition. data must not change afterwards.
 func (e *Encoder) Command(c *event.Command, topic string, partition int32, content string, data []byte) *kgo.Record {
-	e.reserve(20, 2*maxNumber+2*maxTime)
+	e.reserve(21, 2*maxNumber+2*maxTime)
 	from := len(e.headers.cur)
 	e.text(hID, c.ID)
 	e.text(hType, c.Type)
@@ -23,6 +23,7 @@ func (e *Encoder) Command(c *event.Command, topic string, partition int32, conte
 	if c.ExpectedVersion != nil {
 		e.number(hExpectedVersion, int64(*c.ExpectedVersion))
 	}
+	e.text(hDeadline, c.Deadline)
 	e.text(hCausationID, c.CausationID)
 	e.text(hCorrelationID, c.CorrelationID)
 	e.text(hTraceParent, c.TraceParent)
@@ -104,7 +105,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 				continue
 			}
 			c.ExpectedVersion = new(event.Version(v))
-		case hCausationID, hCorrelationID, hTraceParent, hOrigin:
+		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline:
 			if len(h.Value) > maxText {
 				bad(h.Key, h.Value, "at most 256 bytes")
 				continue
@@ -118,6 +119,8 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 				c.TraceParent = string(h.Value)
 			case hOrigin:
 				c.Origin = string(h.Value)
+			case hDeadline:
+				c.Deadline = string(h.Value)
 			}
 		case hCause:
 			var ok bool

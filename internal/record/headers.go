@@ -37,6 +37,7 @@ const (
 	hOrigin          = "cqrs-origin"
 	hCause           = "cqrs-cause"
 	hAfter           = "cqrs-after"
+	hDeadline        = "cqrs-deadline"
 	hAwaited         = "cqrs-awaited"
 )
 

@@ -186,12 +186,27 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 		s.withState(p, c, l, o)
 		return s.withStreams(p, c, othersOf(o), o)
 	}
-	// 5. Check the expected version.
+	// 5. Check the preconditions: the expected version, and the time of a deadline.
 	if c.ExpectedVersion != nil && *c.ExpectedVersion != l.Version {
 		o.Kind, o.Code = event.Conflict, producer.CodeVersionConflict
 		o.Message = fmt.Sprintf("expected version %d of %s, but it is %d", *c.ExpectedVersion, c.Stream, l.Version)
 		s.withState(p, c, l, o)
 		return nil
+	}
+	if c.Deadline != "" {
+		due, err := t.Due(l.State, c.Deadline, o.RecordedTime)
+		if err != nil {
+			if s.failed != nil {
+				s.failed(p, c, "", err)
+			}
+			o.Kind, o.Code, o.Message = event.Rejected, producer.CodeInternal, "the deadline cannot be read"
+			return nil
+		}
+		if !due {
+			o.Kind, o.Code = event.Conflict, producer.CodeNotDue
+			o.Message = fmt.Sprintf("the deadline %s of %s is not due", c.Deadline, c.Stream)
+			return nil
+		}
 	}
 	// 6. Decide.
 	c.RecordedTime, c.Version = o.RecordedTime, l.Version

@@ -21,6 +21,9 @@ func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, b
 	if o.Kind == event.Accepted || c.CausationID == "" {
 		return rejectedReaction{}, false
 	}
+	if o.Kind == event.Conflict && o.Code == producer.CodeNotDue { // expected whenever a list lags behind the log
+		return rejectedReaction{}, false
+	}
 	return rejectedReaction{o.Address().Log(), o.Code, []any{"aggregate", o.Aggregate, "stream", string(o.Address().Key()), "command", c.Type, "commandId", o.CommandID,
 		"causationId", c.CausationID, "outcome", o.Kind.String(), "code", o.Code, "message", o.Message, "parked", o.Parked}}, true
 }
