@@ -132,14 +132,21 @@ func (t *Topology) produceVersion(ctx context.Context) (int16, error) {
 // topics describes the topics that exist. It queries the brokers, because the client's cache takes seconds to notice
 // that a topic was recreated.
 func (t *Topology) topics(ctx context.Context) (map[string]observedTopic, error) {
+	var names []string
+	for _, a := range t.aggregates {
+		names = append(names, TopicsOf(t.cfg.Prefix, a).All()...)
+	}
+	return t.describe(ctx, names)
+}
+
+// describe describes those of the named topics that exist.
+func (t *Topology) describe(ctx context.Context, names []string) (map[string]observedTopic, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
-	for _, a := range t.aggregates {
-		for _, name := range TopicsOf(t.cfg.Prefix, a).All() {
-			topic := kmsg.NewMetadataRequestTopic()
-			topic.Topic = kmsg.StringPtr(name)
-			req.Topics = append(req.Topics, topic)
-		}
+	for _, name := range names {
+		topic := kmsg.NewMetadataRequestTopic()
+		topic.Topic = kmsg.StringPtr(name)
+		req.Topics = append(req.Topics, topic)
 	}
 	resp, err := req.RequestWith(ctx, t.client)
 	if err != nil {

@@ -255,7 +255,7 @@ func (t *Topology) awaitLeaders(ctx context.Context, created []string) error {
 	}
 	deadline := time.Now().Add(stallTimeout)
 	for {
-		topics, err := t.topics(ctx)
+		topics, err := t.describe(ctx, created)
 		ready := err == nil
 		for _, name := range created {
 			found, ok := topics[name]

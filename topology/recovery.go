@@ -116,7 +116,7 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 		}
 		return nil, fmt.Errorf("%w: recoveries in %s: %w", event.ErrUnavailable, topic, err)
 	}
-	there, err := exists(ctx, client, topic)
+	there, err := Exists(ctx, client, topic)
 	if err != nil {
 		return fail(err)
 	}
@@ -166,9 +166,9 @@ func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to 
 	return out, err
 }
 
-// exists reports whether the topic exists. It queries the brokers instead of the client's cache, and does not create
+// Exists reports whether the topic exists. It queries the brokers instead of the client's cache, and does not create
 // the topic.
-func exists(ctx context.Context, client *kgo.Client, topic string) (bool, error) {
+func Exists(ctx context.Context, client *kgo.Client, topic string) (bool, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	t := kmsg.NewMetadataRequestTopic()

@@ -32,7 +32,7 @@ func (t *Topology) Restore(ctx context.Context) (progress []byte, err error) {
 		return nil, err
 	}
 	topic := RecoveriesTopic(t.cfg.Prefix)
-	there, err := exists(ctx, t.client, topic)
+	there, err := Exists(ctx, t.client, topic)
 	if there {
 		var ends map[string]int64
 		if ends, err = partlog.Ends(ctx, kadm.NewClient(t.client), 0, topic); err == nil {

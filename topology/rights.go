@@ -54,11 +54,15 @@ func (t *Topology) Rights(ctx context.Context, user string, use Use) (found []Fi
 			}
 		}
 	}
+	if use.Decides { // the role command records the program's schemas
+		all = append(all, SchemasTopic(t.cfg.Prefix))
+		written = append(written, SchemasTopic(t.cfg.Prefix))
+	}
 	may, broker, err := t.allowed(ctx, all)
 	if err != nil {
 		return nil, t.wrap("ask for the allowed operations", err)
 	}
-	if len(may.not(kmsg.ACLOperationRead, append(all, RecoveriesTopic(t.cfg.Prefix)))) > 0 {
+	if len(may.not(kmsg.ACLOperationRead, append(all, RecoveriesTopic(t.cfg.Prefix), SchemasTopic(t.cfg.Prefix)))) > 0 {
 		lacks("this user may not read the topics", "--operation Read --topic"+below)
 	}
 	if topics := may.not(kmsg.ACLOperationWrite, written); len(topics) == len(all) {

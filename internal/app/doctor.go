@@ -106,6 +106,7 @@ func (p *Process) diagnoseKafka(ctx context.Context, d *Diagnosis) {
 	}
 	if d.add(topology.Problem, diagnoseTopics(ctx, t, principalOf(&s.Kafka), d)) && d.add(topology.Problem, p.ownPrefix(ctx)) {
 		p.topicIDs, _ = t.Recorded(ctx) // it has just been read
+		p.diagnoseSchemas(ctx, t, d)
 	}
 }
 
@@ -135,6 +136,9 @@ func diagnoseTopics(ctx context.Context, t *topology.Topology, user string, d *D
 		return err
 	}
 	plan, err := t.Plan(ctx)
+	if err == nil {
+		err = t.PlanSchemasTopic(ctx, &plan)
+	}
 	if err == nil {
 		err = t.Creatable(ctx, user, plan)
 	}

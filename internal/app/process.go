@@ -136,7 +136,7 @@ func (p *Process) start(ctx context.Context) error {
 		p.steps[Servers],
 		[]step{p.configure},
 		p.steps[Configure],
-		when(p.needs("kafka.brokers"), p.checkTopics),
+		when(p.needs("kafka.brokers"), p.checkTopics, p.checkSchemas),
 		p.steps[Connect],
 		when(p.Has(config.RoleProject, config.RoleAPI), p.openStore),
 		when(p.Has(config.RoleCommand), p.startProcessor),

@@ -47,9 +47,13 @@ func PlanTopology(ctx context.Context, c *config.Settings, t *topology.Topology,
 		return topology.Plan{}, err
 	}
 	p, err := t.Plan(ctx)
-	if err == nil {
-		err = r.Plan(ctx, &p)
+	if err != nil {
+		return p, err
 	}
+	if err := t.PlanSchemasTopic(ctx, &p); err != nil {
+		return p, err
+	}
+	err = r.Plan(ctx, &p)
 	return p, err
 }
 

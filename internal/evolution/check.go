@@ -1,0 +1,136 @@
+package evolution
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+)
+
+// Check returns an error that wraps event.ErrConfig, and names each field, if a program with these aggregate types
+// would misread recorded events or stored states. It changes nothing. Other errors wrap event.ErrUnavailable, or
+// event.ErrCorrupt if a record of the history cannot be decoded.
+//
+// A release that has run before may lack event types and fields of later releases, so that a rollback works. Check
+// returns a warning for each of them.
+//
+// Check reads events only if the schemas differ incompatibly, to find out whether any event is affected.
+func (h History) Check(ctx context.Context, types []*aggregates.Type) (warnings []string, err error) {
+	result, err := h.check(ctx, types)
+	return result.warnings, err
+}
+
+// Record is Check, and then adds the program's schemas to the history. A process must call it before it appends events.
+func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings []string, err error) {
+	result, err := h.check(ctx, types)
+	if err != nil || len(result.changed) == 0 {
+		return result.warnings, err
+	}
+	return result.warnings, h.write(ctx, result.changed)
+}
+
+// checkResult is the result of a check that has passed.
+type checkResult struct {
+	warnings []string
+	// changed has the releases that Record must write, by key.
+	changed map[string]*release
+}
+
+func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResult, error) {
+	recorded, err := h.releases(ctx)
+	if err != nil {
+		return checkResult{}, err
+	}
+
+	result := checkResult{changed: map[string]*release{}}
+	for _, t := range types {
+		own, err := releaseOf(t)
+		if err != nil {
+			return checkResult{}, err
+		}
+
+		conflicts, tolerated := compareWithHistory(own, recorded)
+		if err := h.checkUnused(ctx, t, conflicts); err != nil {
+			return checkResult{}, err
+		}
+
+		// No event was written with the conflicting schemas. They must be discarded, because the program is about to
+		// write events of the same types, which would then appear to have those schemas.
+		for _, conflict := range conflicts {
+			conflict.discard()
+			result.changed[conflict.recorded.key()] = conflict.recorded
+		}
+		if !reflect.DeepEqual(recorded[own.key()], own) {
+			result.changed[own.key()] = own
+		}
+		result.warnings = append(result.warnings, messagesOf(tolerated)...)
+	}
+	return result, nil
+}
+
+// compareWithHistory compares the program's release with all recorded releases of the same aggregate type. If the
+// release has run before, the findings that are Missing are tolerated.
+func compareWithHistory(own *release, recorded map[string]*release) (conflicts, tolerated []finding) {
+	_, ranBefore := recorded[own.key()]
+	for _, key := range slices.Sorted(maps.Keys(recorded)) {
+		if recorded[key].Aggregate != own.Aggregate {
+			continue
+		}
+		for _, f := range own.compareWith(recorded[key]) {
+			if f.Missing && ranBefore {
+				tolerated = append(tolerated, f)
+			} else {
+				conflicts = append(conflicts, f)
+			}
+		}
+	}
+	return conflicts, tolerated
+}
+
+// checkUnused returns an error if the log has an event that a conflict affects, or if a running process could still
+// append an event that would be misread.
+func (h History) checkUnused(ctx context.Context, t *aggregates.Type, conflicts []finding) error {
+	if len(conflicts) == 0 {
+		return nil
+	}
+	list := "\n  " + strings.Join(messagesOf(conflicts), "\n  ")
+
+	affected := map[string]bool{}
+	for _, conflict := range conflicts {
+		affected[conflict.eventType] = true
+	}
+	example, err := h.findEvent(ctx, t, func(eventType string) bool { return affected[eventType] || affected[anyEvent] })
+	if err != nil {
+		return fmt.Errorf("find the events of %s that these schema changes affect:%s\n%w", t.Name, list, err)
+	}
+	if example != "" {
+		return fmt.Errorf("%w: this program would misread the recorded data of the aggregate %s, such as %s:%s\n"+
+			"In development, `dev --reset` deletes all events instead", event.ErrConfig, t.Name, example, list)
+	}
+
+	misreads := slices.ContainsFunc(conflicts, func(f finding) bool { return !f.Missing })
+	if !misreads || h.Writing == nil {
+		return nil
+	}
+	writing, err := h.Writing(ctx)
+	if err != nil || !writing {
+		return err
+	}
+	return fmt.Errorf("%w: this program would misread data of the aggregate %s that running processes can still write:%s\n"+
+		"No such event exists yet, so you can also stop the role command first", event.ErrConfig, t.Name, list)
+}
+
+// messagesOf returns the messages of findings, sorted. Several releases usually cause the same message.
+func messagesOf(findings []finding) []string {
+	messages := make([]string, len(findings))
+	for i, f := range findings {
+		messages[i] = f.Message
+	}
+	slices.Sort(messages)
+	return slices.Compact(messages)
+}

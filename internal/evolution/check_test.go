@@ -1,0 +1,165 @@
+package evolution
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// program describes a release of an aggregate type by the bodies of its messages.
+type program struct {
+	version uint32
+	state   string
+	events  map[string]string
+}
+
+func firstRelease() program {
+	return program{version: 1, state: `int64 balance = 1;`, events: map[string]string{"Paid": `int64 cents = 2;`}}
+}
+
+// with returns the program with another or an additional event type.
+func (p program) with(eventType, body string) program {
+	p.events = maps.Clone(p.events)
+	p.events[eventType] = body
+	return p
+}
+
+func (p program) types(t *testing.T) []*aggregates.Type {
+	state := dynamicpb.NewMessage(compile(t, "message E {"+p.state+"}"))
+	account := &aggregates.Type{
+		Name:     "account",
+		Version:  p.version,
+		Events:   slices.Sorted(maps.Keys(p.events)),
+		Messages: map[string]protoreflect.MessageType{},
+		Funcs:    aggregates.Funcs{Initial: func() any { return state }, Viewed: state},
+	}
+	for name, body := range p.events {
+		account.Messages[name] = dynamicpb.NewMessageType(compile(t, "message E {"+body+"}"))
+	}
+	return []*aggregates.Type{account}
+}
+
+// system is an empty Kafka in which the first release has started.
+type system struct {
+	t *testing.T
+	History
+	brokers []string
+}
+
+const eventsTopic = "cqrsflow.account.events"
+
+func newSystem(t *testing.T) *system {
+	t.Parallel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, eventsTopic, topology.SchemasTopic("")))
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+
+	s := &system{t: t, History: History{Client: client}, brokers: cluster.ListenAddrs()}
+	s.requireStarts(firstRelease())
+	return s
+}
+
+// appendEvent commits an event of a type.
+func (s *system) appendEvent(eventType string) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.TransactionalID("test"))
+	require.NoError(s.t, err)
+	defer client.Close()
+
+	envelope := event.Envelope{Aggregate: "account", Stream: "a", Version: 1, Type: eventType, CausationID: "c",
+		Time: time.Now(), RecordedTime: time.Now(), ContentType: record.Protobuf, LastOfCommand: true}
+	require.NoError(s.t, client.BeginTransaction())
+	require.NoError(s.t, client.ProduceSync(s.t.Context(), new(record.Encoder).Event(&envelope, eventsTopic)).FirstErr())
+	require.NoError(s.t, client.EndTransaction(s.t.Context(), kgo.TryCommit))
+}
+
+func (s *system) requireStarts(p program) (warnings []string) {
+	s.t.Helper()
+	warnings, err := s.Record(s.t.Context(), p.types(s.t))
+	require.NoError(s.t, err)
+	return warnings
+}
+
+func (s *system) requireRefused(p program, want string) {
+	s.t.Helper()
+	_, err := s.Record(s.t.Context(), p.types(s.t))
+	require.ErrorIs(s.t, err, event.ErrConfig)
+	require.ErrorContains(s.t, err, want)
+}
+
+func TestHistory(t *testing.T) {
+	renumbered := firstRelease().with("Paid", `int64 cents = 3;`)
+	extended := firstRelease().with("Paid", `int64 cents = 2; string note = 3;`).with("Frozen", ``)
+
+	t.Run("a refused release is not recorded", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Paid")
+		s.requireRefused(renumbered, "cents has the number 3")
+		s.requireRefused(renumbered, "cents has the number 3")
+		require.Empty(t, s.requireStarts(firstRelease()))
+	})
+
+	t.Run("a rollback starts with warnings", func(t *testing.T) {
+		s := newSystem(t)
+		require.Empty(t, s.requireStarts(extended))
+		s.appendEvent("Paid")
+		s.appendEvent("Frozen")
+		require.Len(t, s.requireStarts(firstRelease()), 2)
+		require.Empty(t, s.requireStarts(extended))
+	})
+
+	t.Run("a new release needs every recorded event type", func(t *testing.T) {
+		s := newSystem(t)
+		s.requireStarts(extended)
+		s.appendEvent("Frozen")
+		s.requireRefused(firstRelease().with("Closed", ``), "the event type Frozen is missing")
+	})
+
+	t.Run("a number is remembered after its field was removed", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Paid")
+		s.requireStarts(firstRelease().with("Paid", `reserved 2;`))
+		s.requireRefused(firstRelease().with("Paid", `int64 fee = 2;`), "cents was recorded with the number 2")
+	})
+
+	t.Run("a type without events can change", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Other")
+		s.requireStarts(renumbered)
+		s.appendEvent("Paid")
+		s.requireStarts(renumbered)
+		s.requireRefused(firstRelease(), "cents has the number 2")
+	})
+
+	t.Run("a type without events cannot change beside a running writer", func(t *testing.T) {
+		s := newSystem(t)
+		s.Writing = func(context.Context) (bool, error) { return true, nil }
+		s.requireRefused(renumbered, "running processes")
+	})
+
+	t.Run("a changed state needs a new version", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Paid")
+		changed := firstRelease()
+		changed.state = `int64 total = 1;`
+		s.requireRefused(changed, "raise decider.Version")
+		changed.version = 2
+		s.requireStarts(changed)
+		s.requireStarts(firstRelease())
+	})
+}

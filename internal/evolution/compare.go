@@ -1,0 +1,152 @@
+package evolution
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Difference is one way in which a program would not read recorded data as it was written.
+type Difference struct {
+	// Message names the field, the change and the remedy.
+	Message string
+	// Missing is true if the program only lacks something: an event type, a field or an enum value. That is expected
+	// after a rollback. If Missing is false, the program would read a wrong value.
+	Missing bool
+}
+
+// CompareEvent returns the reasons why a program with the schema current cannot read an event that was written with the
+// schema recorded.
+//
+// Except for differences that are Missing, the rules are symmetric. So if a release is accepted, its predecessor can
+// still run beside it, and can replace it again.
+func CompareEvent(recorded, current Schema) []Difference {
+	c := comparison{recorded: recorded, current: current, visited: map[[2]string]bool{}}
+	c.compareTypes(recorded.Name, current.Name)
+	return c.differences
+}
+
+// compareState returns the changes that make stored states or rows differ from new ones. It is stricter than
+// CompareEvent, because rows are JSON, and because a new field is empty in old snapshots. A new enum value is permitted.
+func compareState(recorded, current Schema) []Difference {
+	c := comparison{recorded: recorded, current: current, visited: map[[2]string]bool{}, exact: true}
+	c.compareTypes(recorded.Name, current.Name)
+	return c.differences
+}
+
+// comparison walks two schemas in parallel. It follows field numbers, so nested types may be renamed.
+type comparison struct {
+	recorded, current Schema
+	// exact also reports added, removed and renamed fields, and omits the remedies, which apply only to events.
+	exact       bool
+	visited     map[[2]string]bool
+	differences []Difference
+}
+
+func (c *comparison) compareTypes(recordedName, currentName string) {
+	pair := [2]string{recordedName, currentName}
+	if c.visited[pair] {
+		return
+	}
+	c.visited[pair] = true
+
+	before := c.recorded.Types[recordedName]
+	after := c.current.Types[currentName]
+	for _, old := range before.Members {
+		c.compareMember(currentName+"."+old.Name, old, before, after)
+	}
+	c.compareOneofs(currentName, before, after)
+
+	if !c.exact {
+		return
+	}
+	for _, member := range after.Members {
+		if _, existed := before.byNumber(member.Number); !existed && !member.isEnumValue() {
+			c.conflict(fmt.Sprintf("%s.%s was added", currentName, member.Name), "")
+		}
+	}
+}
+
+func (c *comparison) compareMember(path string, old Member, before, after Type) {
+	now, found := after.byName(old.Name)
+	if found && now.Number != old.Number {
+		c.conflict(fmt.Sprintf("%s has the number %d, but was recorded with %d", path, now.Number, old.Number),
+			"restore the number")
+		return
+	}
+
+	if !found {
+		now, found = after.byNumber(old.Number)
+	}
+	if !found {
+		c.removed(path, old, after)
+		return
+	}
+
+	// A rename and a reused number look alike. Reserving the old name while its number stays in use declares a rename.
+	// The recorded schema has that declaration if the program is a rollback.
+	declared := after.reservesName(old.Name) || before.reservesName(now.Name)
+	if now.Name != old.Name && (c.exact || !declared) {
+		c.conflict(fmt.Sprintf("%s was recorded with the number %d, which is now %s", path, old.Number, now.Name),
+			fmt.Sprintf("give %s an unused number or, if only the name has changed, add `reserved %q;`", now.Name, old.Name))
+		return
+	}
+
+	if !sameType(old, now) {
+		c.conflict(fmt.Sprintf("%s has the type %s, but was recorded as %s", path, now.typeText(), old.typeText()),
+			"restore the type, and add a field with an unused number")
+		return
+	}
+	if c.exact && now.JSONName != old.JSONName {
+		c.conflict(fmt.Sprintf("%s has the JSON name %s, but had %s", path, now.JSONName, old.JSONName), "")
+	}
+	if old.TypeName != "" {
+		c.compareTypes(old.TypeName, now.TypeName)
+	}
+}
+
+// removed reports a member that the current schema lacks, unless the schema reserves its number. Without that
+// declaration, a field that got both a new name and a new number would silently be read as empty.
+func (c *comparison) removed(path string, old Member, after Type) {
+	switch {
+	case c.exact && old.isEnumValue(): // the counterpart of a new value, in a rollback
+	case c.exact:
+		c.conflict(path+" was removed", "")
+	case !after.reservesNumber(old.Number):
+		message := fmt.Sprintf("%s = %d is missing: restore it or, to ignore its recorded values, add `reserved %d;`",
+			path, old.Number, old.Number)
+		c.differences = append(c.differences, Difference{Message: message, Missing: true})
+	}
+}
+
+// compareOneofs reports two fields that exclude each other in only one of the schemas. Decoding keeps only the last
+// field of a oneof.
+func (c *comparison) compareOneofs(name string, before, after Type) {
+	exclusive := func(a, b Member) bool { return a.Oneof != "" && a.Oneof == b.Oneof }
+	for i, first := range before.Members {
+		for _, second := range before.Members[i+1:] {
+			firstNow, hasFirst := after.byNumber(first.Number)
+			secondNow, hasSecond := after.byNumber(second.Number)
+			if hasFirst && hasSecond && exclusive(first, second) != exclusive(firstNow, secondNow) {
+				c.conflict(fmt.Sprintf("%s.%s and %s were moved into or out of a oneof", name, first.Name, second.Name),
+					"move them back")
+			}
+		}
+	}
+}
+
+func (c *comparison) conflict(problem, remedy string) {
+	if !c.exact {
+		problem += ": " + remedy
+	}
+	c.differences = append(c.differences, Difference{Message: problem})
+}
+
+// sameType reports whether two fields have the same type, apart from the content of nested types. Well-known types must
+// match by name, because some have the same fields, like Timestamp and Duration.
+func sameType(a, b Member) bool {
+	const wellKnown = "google.protobuf."
+	if strings.HasPrefix(a.TypeName, wellKnown) || strings.HasPrefix(b.TypeName, wellKnown) {
+		return a.Kind == b.Kind && a.TypeName == b.TypeName
+	}
+	return a.Kind == b.Kind
+}

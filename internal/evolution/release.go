@@ -1,0 +1,104 @@
+package evolution
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+)
+
+// releaseFormat is the version of a release's JSON. Readers refuse later versions.
+const releaseFormat = 1
+
+// release has the schemas of one aggregate type in one release of a program.
+type release struct {
+	Format    int    `json:"format"`
+	Aggregate string `json:"aggregate"`
+	// Fingerprint identifies the release: it is a hash of the version and of all schemas, including those of commands.
+	Fingerprint string `json:"fingerprint"`
+	// Version is the aggregate's decider.Version.
+	Version uint32 `json:"version"`
+	// States are the schemas of the state and of its view.
+	States []Schema `json:"states,omitempty"`
+	// Events are the schemas of all event types by name, including those that are upcast or retired.
+	Events map[string]Schema `json:"events"`
+}
+
+// releaseOf describes an aggregate type of the running program.
+func releaseOf(t *aggregates.Type) (*release, error) {
+	r := &release{Format: releaseFormat, Aggregate: t.Name, Version: t.Version, Events: map[string]Schema{}}
+	for _, state := range []any{t.Initial(), t.Viewed()} {
+		r.States = append(r.States, Describe(state.(proto.Message).ProtoReflect().Descriptor()))
+	}
+	for _, name := range t.Events {
+		r.Events[name] = Describe(t.Messages[name].Descriptor())
+	}
+
+	commands := map[string]Schema{}
+	for _, command := range t.Commands {
+		commands[command.Type] = Describe(t.Messages[command.Type].Descriptor())
+	}
+	encoded, err := json.Marshal([]any{r, commands})
+	if err != nil {
+		return nil, fmt.Errorf("encode the schemas of %s: %w", t.Name, err)
+	}
+	sum := sha256.Sum256(encoded)
+	r.Fingerprint = fmt.Sprintf("%x", sum[:16])
+	return r, nil
+}
+
+// key returns the key of the release's record.
+func (r *release) key() string { return r.Aggregate + "/" + r.Fingerprint }
+
+// anyEvent is the subject of a finding about the state, which matters as soon as the aggregate has any event.
+const anyEvent = ""
+
+// finding is a difference between the program and a recorded release.
+type finding struct {
+	Difference
+	// eventType is the type of the affected events, or anyEvent.
+	eventType string
+	recorded  *release
+}
+
+// compareWith returns the differences between the program's release r and a recorded one.
+func (r *release) compareWith(recorded *release) []finding {
+	var findings []finding
+	for _, name := range slices.Sorted(maps.Keys(recorded.Events)) {
+		current, registered := r.Events[name]
+		if !registered {
+			message := fmt.Sprintf("the event type %s is missing: add decider.Apply, decider.Upcast or decider.Retire", name)
+			findings = append(findings, finding{Difference{Message: message, Missing: true}, name, recorded})
+			continue
+		}
+		for _, difference := range CompareEvent(recorded.Events[name], current) {
+			findings = append(findings, finding{difference, name, recorded})
+		}
+	}
+
+	if recorded.Version != r.Version {
+		return findings
+	}
+	for i := range min(len(recorded.States), len(r.States)) {
+		for _, difference := range compareState(recorded.States[i], r.States[i]) {
+			difference.Message = fmt.Sprintf("%s, but the aggregate still has version %d: raise decider.Version, "+
+				"so that snapshots and lists are rebuilt", difference.Message, r.Version)
+			findings = append(findings, finding{difference, anyEvent, recorded})
+		}
+	}
+	return findings
+}
+
+// discard removes the schema that a finding is about from its recorded release.
+func (f finding) discard() {
+	if f.eventType == anyEvent {
+		f.recorded.States = nil
+		return
+	}
+	delete(f.recorded.Events, f.eventType)
+}
