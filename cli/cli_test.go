@@ -169,7 +169,7 @@ func TestTopology(t *testing.T) {
 	}
 	var plan topology.Plan
 	code, out, _ = runCLI(t, "", kafka, on("plan", "--json", "--prefix", "other")...)
-	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || len(plan.Changes) != 6*len(shop().Names()) {
+	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || len(plan.Changes) != 6*len(shop().Names())+1 { // and the schemas topic
 		t.Errorf("plan --json: %d, %v\n%s", code, err, out)
 	}
 	if code, out, _ = runCLI(t, "", kafka, "recover"); code != 0 || !strings.Contains(out, "Kafka shows no loss") {

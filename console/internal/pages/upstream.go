@@ -102,6 +102,11 @@ func (c *call) ask(method, path string, in, out any, header ...string) (http.Hea
 	for i := 0; i+1 < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
+	if method == http.MethodGet { // read-your-writes applies to a page as it does to a query
+		for _, position := range c.r.Header.Values("Cqrs-After") {
+			r.Header.Add("Cqrs-After", position)
+		}
+	}
 	c.introduce(r)
 	if c.session != nil && c.session.Own != nil {
 		r = r.WithContext(auth.Vouch(r.Context(), *c.session.Own))
