@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 )
 
 // What is known here of kfake's files, besides Kafka's own format of batches. TestFormat fails if it changes.
@@ -114,7 +116,7 @@ func cutPartition(dir string, c *commit) error {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	f, err := os.OpenFile(path+".dat", os.O_RDWR, 0)
+	f, err := nofollow.OpenFile(path+".dat", os.O_RDWR)
 	if err != nil {
 		return err
 	}
@@ -173,7 +175,7 @@ func appendEntry(log []byte, v any) ([]byte, error) {
 }
 
 func replaceFile(path string, data []byte) error {
-	if err := os.WriteFile(path+".tmp", data, 0o600); err != nil {
+	if err := nofollow.WriteFile(path+".tmp", data); err != nil {
 		return err
 	}
 	return os.Rename(path+".tmp", path)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/internal/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 )
 
 // Names inside DataDir. kfake's own files are in brokerDir.
@@ -101,7 +102,7 @@ func open(cfg Config, lock *dirlock.Lock) (_ *Server, err error) {
 		}
 		log.slog.Info("the broker was not closed last time: recovered its data", "dir", dir)
 	}
-	journal, err := os.OpenFile(journalPath, os.O_CREATE|os.O_RDWR, 0o600)
+	journal, err := nofollow.OpenFile(journalPath, os.O_CREATE|os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}

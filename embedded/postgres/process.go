@@ -16,6 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 	"github.com/cqrsflow/cqrsflow/internal/pgfault"
 )
 
@@ -66,7 +67,7 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 	}
 	defer done()
 	p := &process{logPath: filepath.Join(cl.dir, logName), done: make(chan struct{})}
-	log, err := os.OpenFile(p.logPath, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|os.O_APPEND, 0o600)
+	log, err := nofollow.OpenFile(p.logPath, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|os.O_APPEND)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 )
 
 const (
@@ -41,7 +43,7 @@ func (cl *cluster) makeSocketDir() (string, error) {
 			errs = append(errs, err)
 			continue
 		}
-		err = errors.Join(cl.account.own(dir), os.WriteFile(filepath.Join(cl.dir, socketName), []byte(dir), 0o600))
+		err = errors.Join(cl.account.own(dir), nofollow.WriteFile(filepath.Join(cl.dir, socketName), []byte(dir)))
 		if err != nil {
 			return "", errors.Join(err, os.Remove(dir))
 		}

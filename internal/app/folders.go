@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 )
 
 // folderMark is the file that marks a folder in the data directory as cqrsflow's. The data directory can be any folder, such as
@@ -44,7 +45,7 @@ func ClaimFolders(cfg *config.Settings, names ...string) error {
 		}
 		err := os.MkdirAll(dir, 0o700)
 		if err == nil {
-			err = os.WriteFile(filepath.Join(dir, folderMark), nil, 0o600)
+			err = nofollow.Touch(filepath.Join(dir, folderMark))
 		}
 		if err != nil {
 			return unwritable(cfg, err)

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 )
 
 const holdEnv = "DIRLOCK_TEST_HOLD"
@@ -65,4 +68,14 @@ func TestKilledHolderLeavesNoLock(t *testing.T) {
 func TestMissingDirectory(t *testing.T) {
 	_, err := Acquire(t.TempDir()+"/missing", "lock")
 	require.ErrorIs(t, err, os.ErrNotExist)
+}
+
+func TestALinkIsNotFollowed(t *testing.T) {
+	dir := t.TempDir()
+	target := filepath.Join(t.TempDir(), "target")
+	require.NoError(t, os.Symlink(target, filepath.Join(dir, "lock")))
+
+	_, err := Acquire(dir, "lock")
+	require.ErrorIs(t, err, nofollow.ErrNotRegular)
+	require.NoFileExists(t, target)
 }

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+
+	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 )
 
 // mapFile maps the first bytes of a file into memory, and creates it if necessary. unmap also removes the file.
 func mapFile(path string, size int) (mapped []byte, unmap func(), err error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := nofollow.OpenFile(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,0 +1,65 @@
+// Package nofollow opens files with fixed names in directories that others may have prepared, such as a backup volume
+// or a data directory in a cloned repository. A link under such a name must not redirect a write to another file.
+//
+// Only the last element of a path is checked. The directory itself may be reached through links.
+package nofollow
+
+import (
+	"errors"
+	"fmt"
+	"os"
+)
+
+// ErrNotRegular is wrapped by the errors for a link, a directory, a pipe or a device.
+var ErrNotRegular = errors.New("is a link or a special file, not a regular file; remove it")
+
+// Check returns an error that wraps ErrNotRegular if path exists and is not a regular file.
+func Check(path string) error {
+	info, err := os.Lstat(path)
+	if err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s %w", path, ErrNotRegular)
+	}
+	return nil
+}
+
+// OpenFile is os.OpenFile for regular files only. A new file has the mode 0600.
+func OpenFile(path string, flag int) (*os.File, error) {
+	if err := Check(path); err != nil {
+		return nil, err
+	}
+	return os.OpenFile(path, flag|Flags, 0o600)
+}
+
+// Touch creates an empty file, unless a regular file exists at path.
+func Touch(path string) error {
+	f, err := OpenFile(path, os.O_WRONLY|os.O_CREATE)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// WriteFile is os.WriteFile for regular files only. It also refuses a file with a second hard link.
+func WriteFile(path string, data []byte) error {
+	f, err := OpenFile(path, os.O_WRONLY|os.O_CREATE)
+	if err != nil {
+		return err
+	}
+	return errors.Join(overwrite(f, data), f.Close())
+}
+
+func overwrite(f *os.File, data []byte) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if hardLinked(info) {
+		return fmt.Errorf("%s %w", f.Name(), ErrNotRegular)
+	}
+
+	if err := f.Truncate(0); err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return err
+}
