@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -21,6 +22,7 @@ type backupCmd struct {
 	command.OutputFlags
 	Dir      string           `arg:"" type:"path" help:"The folder of the backup. If it has one, only what is new is added."`
 	Verify   bool             `help:"Only check the files, and list the increments. It needs no server."`
+	Without  []string         `name:"without-aggregate" placeholder:"TYPE" help:"Leave out the topics of an aggregate type or boundary that this program has dropped."`
 	Settings command.Settings `embed:""`
 }
 
@@ -33,7 +35,7 @@ func (c *backupCmd) Run(e *command.Env) (err error) {
 	defer steps.End()
 	var all []backup.Increment
 	if c.Verify {
-		all, err = backup.Verify(e.Ctx, c.Dir, steps.Show)
+		all, err = c.verify(e, steps)
 	} else {
 		all = make([]backup.Increment, 1)
 		all[0], err = c.take(e, steps)
@@ -52,6 +54,14 @@ func (c *backupCmd) Run(e *command.Env) (err error) {
 	})
 }
 
+func (c *backupCmd) verify(e *command.Env, steps *progress.Steps) ([]backup.Increment, error) {
+	s, err := c.Settings.Load(e, false)
+	if err != nil {
+		return nil, err
+	}
+	return backup.Verify(e.Ctx, systemOf(e, s, steps), c.Dir)
+}
+
 // take uses the configured servers, or else those of a dev, whether that is running or not.
 func (c *backupCmd) take(e *command.Env, steps *progress.Steps) (_ backup.Increment, err error) {
 	s, missing := c.Settings.Find(e, "backup", "kafka.brokers")
@@ -68,7 +78,7 @@ func (c *backupCmd) take(e *command.Env, steps *progress.Steps) (_ backup.Increm
 	if s == nil || !s.Has("kafka.brokers") {
 		return backup.Increment{}, missing
 	}
-	taken, err := backup.Take(e.Ctx, systemOf(e, s, steps), c.Dir)
+	taken, err := backup.Take(e.Ctx, systemOf(e, s, steps), c.Dir, c.Without...)
 	return taken, command.FromKafka(continuable(err))
 }
 
@@ -86,16 +96,23 @@ func systemOf(e *command.Env, s *config.Settings, steps *progress.Steps) backup.
 
 // restoreFlags are shared with dev.
 type restoreFlags struct {
-	Increment     int      `placeholder:"N" help:"Restore up to this increment, instead of the latest. 'backup --verify' lists them."`
-	Tenant        string   `help:"The tenant of the restored streams that have none, but need one in this program."`
-	WithoutTenant []string `placeholder:"TENANT" help:"Leave the streams of this tenant out of the restore."`
+	Increment        int      `placeholder:"N" help:"Restore up to this increment, instead of the latest. 'backup --verify' lists them."`
+	Tenant           string   `help:"The tenant of the restored streams that have none, but need one in this program."`
+	WithoutTenant    []string `placeholder:"TENANT" help:"Leave the streams of this tenant out of the restore, and anonymize its events in shared streams."`
+	WithoutAggregate []string `placeholder:"TYPE" help:"Leave the streams of this aggregate type out of the restore, for example because this program has dropped it."`
 }
 
 func (f restoreFlags) options(path string) (backup.Options, error) {
 	if f.Increment < 0 {
 		return backup.Options{}, command.UsageError{Err: fmt.Errorf("--increment is %d; they are counted from 1", f.Increment)}
 	}
-	return backup.Options{Path: path, Increment: f.Increment, Tenant: f.Tenant, Without: f.WithoutTenant}, nil
+	return backup.Options{
+		Path:              path,
+		Increment:         f.Increment,
+		Tenant:            f.Tenant,
+		Without:           f.WithoutTenant,
+		WithoutAggregates: f.WithoutAggregate,
+	}, nil
 }
 
 type restoreCmd struct {
@@ -149,10 +166,38 @@ func printRestored(w io.Writer, r *backup.Restored) {
 	for _, name := range slices.Sorted(maps.Keys(r.Owed)) {
 		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n", name, progress.Count(r.Owed[name]))
 	}
+	printConsumers(w, r)
+	printExclusions(w, r.Exclusions)
 	if i := r.Increment; i != nil {
 		fmt.Fprintf(w, "This is increment %d, of %s.\n", i.Number, i.Taken.Format(time.RFC3339))
 		for _, what := range i.Elsewhere {
 			fmt.Fprintln(w, "Not in this backup:", what)
 		}
+	}
+}
+
+// printConsumers announces the side effects that follow a restore, while the operator can still prevent them.
+func printConsumers(w io.Writer, r *backup.Restored) {
+	for _, name := range slices.Sorted(maps.Keys(r.Pending)) {
+		fmt.Fprintf(w, "The subscriber %s will be called for %s events that it had not handled at the backup. "+
+			"If the former system has handled them since, these calls are repeats.\n", name, progress.Count(r.Pending[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.FromStart)) {
+		fmt.Fprintf(w, "Warning: the backup has no progress of %s, which will handle all its %s events from the start. "+
+			"If it has run before, also under another name, these are repeats.\n", name, progress.Count(r.FromStart[name]))
+	}
+	for _, name := range r.MissingConsumers {
+		fmt.Fprintf(w, "Warning: this program has no reactor or subscriber %s; its pending events are skipped.\n", name)
+	}
+}
+
+func printExclusions(w io.Writer, x backup.Exclusions) {
+	if x.Anonymized > 0 {
+		fmt.Fprintf(w, "Removed the tenant's principals and IDs from %s events in shared streams; their data is unchanged.\n",
+			progress.Count(x.Anonymized))
+	}
+	if x.Mentions > 0 {
+		fmt.Fprintf(w, "Warning: %s events in shared streams have the tenant's name in their data or stream ID, such as in %s.\n",
+			progress.Count(x.Mentions), strings.Join(x.MentionedIn, ", "))
 	}
 }

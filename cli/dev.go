@@ -69,8 +69,8 @@ func (c *devCmd) Run(e *command.Env) error {
 			}
 			return continuable(err)
 		}
-	case c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0:
-		return command.UsageError{Err: errors.New("--increment, --tenant and --without-tenant need --restore")}
+	case c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0:
+		return command.UsageError{Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore")}
 	}
 	a, err := app.New(e.Program, s, options)
 	if err != nil {

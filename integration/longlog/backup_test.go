@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -55,14 +53,15 @@ func TestKilledBackupAndRestore(t *testing.T) {
 	l, dir := newLong(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
 	first := filepath.Join(dir, "unfinished", "order-0-1.jsonl.zst")
-	must(t, os.Mkdir(filepath.Dir(first), 0o700))
-	must(t, exec.Command("mkfifo", first).Run()) // the backup cannot get further than the test has read
+	obstacle := filepath.Join(dir, "unfinished", "manifest.json.new") // the backup cannot end before it is killed
+	must(t, os.MkdirAll(filepath.Join(obstacle, "content"), 0o700))
 	p := harness.Start(t, "backup", l.Settings, "backup", dir)
-	pipe, err := os.Open(first)
-	must(t, err)
-	half := make([]byte, 1000)
-	_, err = io.ReadFull(pipe, half)
-	must(t, errors.Join(err, p.Kill9(), pipe.Close(), os.Remove(first), os.WriteFile(first, half, 0o600)))
+	harness.Eventually(t, harness.Patience, "the backup has begun its first file", func() error {
+		_, err := os.Stat(first)
+		return err
+	})
+	_ = p.Kill9() // it may have failed at the obstacle already
+	must(t, errors.Join(os.RemoveAll(obstacle), os.Truncate(first, 1000)))
 	if r := l.CLI(t, "backup", dir, "--verify"); r.Code == 0 {
 		t.Errorf("half a backup is verified: %s", r)
 	}

@@ -186,18 +186,15 @@ func TestInterruptionsAreContinued(t *testing.T) {
 	live, dir := newLab(t, 1, school.Parts()), t.TempDir()
 	live.process(t.TempDir())
 	enrol(live, 0, 4)
-	// The disk is full at the third file.
+	// The third file cannot be written.
 	third := filepath.Join(dir, unfinished, "school-0-3.jsonl.zst")
-	live.must(errors.Join(os.Mkdir(filepath.Dir(third), 0o700), os.Symlink("/dev/full", third)))
-	if _, err := os.Stat(third); err != nil {
-		t.Skip("this system has no /dev/full")
-	}
+	live.must(os.MkdirAll(filepath.Join(third, "obstacle"), 0o700))
 	_, err := Take(t.Context(), live.System, dir)
-	live.fails(err, syscall.ENOSPC, third)
-	_, err = Verify(t.Context(), dir, live.Progress)
+	live.fails(err, syscall.ENOTEMPTY, third)
+	_, err = Verify(t.Context(), live.System, dir)
 	live.fails(err, event.ErrNotFound, "no complete backup")
 	kept, err := os.Stat(filepath.Join(dir, unfinished, "school-0-2.jsonl.zst"))
-	live.must(errors.Join(err, os.Remove(third)))
+	live.must(errors.Join(err, os.RemoveAll(third)))
 	live.take(dir)
 	if now, err := os.Stat(filepath.Join(dir, "000001", kept.Name())); err != nil || now.ModTime() != kept.ModTime() {
 		t.Errorf("what had been copied was copied again: %v", err)
@@ -274,7 +271,7 @@ func TestWhatCannotBeRestored(t *testing.T) {
 			if l.must(os.CopyFS(dir, os.DirFS(good))); damage(filepath.Join(dir, name)) != nil { // a folder can only be removed
 				continue
 			}
-			_, err := Verify(t.Context(), dir, l.Progress)
+			_, err := Verify(t.Context(), l.System, dir)
 			l.fails(err, event.ErrCorrupt, "is damaged or incomplete")
 			l.refuses(Options{Path: dir}, event.ErrCorrupt, "is damaged or incomplete")
 		}

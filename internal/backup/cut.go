@@ -87,6 +87,8 @@ type copier struct {
 	complete bool
 	out      *fileWriter
 	warned   sync.Once
+	// eventTypes are the types of the events that have been copied.
+	eventTypes map[string]bool
 }
 
 // locate finds out what has been decided, and whether the log still has what is to be copied.
@@ -153,6 +155,7 @@ func (c *copier) copy(ctx context.Context, ends offsets, limited bool, until tim
 		if c.complete = limited && e.RecordedTime.After(until); c.complete {
 			return errEnough
 		}
+		c.eventTypes[e.Type] = true
 		e.Data = bytes.Clone(e.Data)
 		if current.events = append(current.events, e); !e.LastOfCommand {
 			return nil

@@ -10,11 +10,13 @@
 //  3. Copy further events up to T, in rounds, until a round finds none. A cause is recorded before its effect and committed before it, so
 //     the causes of all that is copied are copied now (cut.go).
 //  4. Ask what each reactor has not done for these events: those that it has not read or has parked, and its commands that
-//     were not decided within the cut (reactors.Reactor.Owed). Note how far the subscribers are.
+//     were not decided within the cut (reactors.Reactor.Owed). Note how far the subscribers are (consumers.go).
 //
 // # Restore
 //
-// A [Restorer] reads its source twice, as one sequence of commands in the order of their recorded times (merge.go). The first time it only checks
+// A backup is first checked as by [Verify]: its manifests (validate.go), its checksums and its lines (verify.go, sequence.go).
+//
+// A [Restorer] then reads its source twice, as one sequence of commands in the order of their recorded times (merge.go). The first time it only checks
 // them, and adds up a checksum for each new partition (place.go). The second time it writes them, in Kafka transactions that also have its
 // progress (write.go). What was owed becomes dead letters that are due, so the reactors derive and sign the commands themselves. Then it reads the
 // topics back, compares the checksums, and sets the consumers' offsets (finish.go). Until then, no role starts.

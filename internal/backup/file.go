@@ -22,6 +22,8 @@ type file struct {
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
 	Events int64  `json:"events,omitempty"`
+	// Lines includes the commands without events. It is 0 in backups of earlier versions.
+	Lines int64 `json:"lines,omitempty"`
 }
 
 // window is that of the compression. It is small, because a restore has a file of every partition open.
@@ -37,8 +39,16 @@ type fileWriter struct {
 	json   *json.Encoder
 }
 
+// createAnew replaces whatever has the name, so that a link that was planted there is never followed.
+func createAnew(path string) (*os.File, error) {
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+}
+
 func createFile(path, prefix string) (*fileWriter, error) {
-	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	out, err := createAnew(path)
 	if err != nil {
 		return nil, err
 	}
@@ -58,6 +68,7 @@ func (w *fileWriter) write(c *command) error {
 			return err
 		}
 	}
+	w.Lines += int64(len(c.events))
 	if !c.eventless() {
 		w.Events += int64(len(c.events))
 	}
@@ -78,7 +89,7 @@ func (w *fileWriter) close() (err error) {
 
 // writeFile replaces a small file, atomically and durably.
 func writeFile(path string, data []byte) error {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := createAnew(path + ".new")
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -132,8 +131,8 @@ func (w *writer) compare(ctx context.Context) (offsets, error) {
 				span := partlog.Span{Topic: w.topics(log).Events, Partition: n, To: ends.of(w.topics(log).Events, n)}
 				err := partlog.Read(ctx, w.kafka, span, nil, func(r *kgo.Record) error {
 					err := record.ParseEvent(r, log, &names, &e)
-					if l := w.letters[eventKey{e.Address(), e.Version}]; l != nil {
-						l.at = event.Position{Aggregate: log, Partition: n, Offset: e.Offset}
+					for _, b := range w.backlogs {
+						b.locate(&e)
 					}
 					buf = got.add(&e, buf)
 					return err
@@ -161,30 +160,21 @@ func (w *writer) resume(ctx context.Context, s program.Subscriber, ends offsets)
 		return err
 	}
 	return w.withStore(ctx, func(store *pgstore.Store) error {
-		if err := store.Reset(ctx, model, 1); err != nil || !slices.ContainsFunc(w.subscribers, func(d *debt) bool { return d.name == s.Name }) {
+		i := slices.IndexFunc(w.backlogs, func(b *backlog) bool { return b.name == s.Name })
+		if err := store.Reset(ctx, model, 1); err != nil || i < 0 {
 			return err
 		}
 		sink, err := store.Sink(model, 1)
 		if err != nil {
 			return err
 		}
-		where, next := w.state.Subscribers[s.Name], kadm.Offsets{}
-		if where == nil {
-			where = &resumption{}
-		}
+		next := kadm.Offsets{}
 		for log := range s.Projection.Wants {
 			for n := range w.partitions {
 				topic := w.topics(log).Events
 				b := &runner.Batch{Partition: runner.Partition{Aggregate: log, Source: runner.Events, Topic: topic, Number: n, TopicID: ids[topic]},
 					To: runner.Checkpoint{TopicID: ids[topic], Next: ends.of(topic, n), CommandOffset: -1}}
-				if from, found := where.from(event.Position{Aggregate: log, Partition: n}); found {
-					b.To.Next = from
-				}
-				for key, l := range w.letters { // it gets later ones anyway
-					if l.at.Aggregate == log && l.at.Partition == n && l.at.Offset < b.To.Next && slices.Contains(l.subscribers, s.Name) {
-						b.Park = append(b.Park, runner.DeadLetter{Stream: key.stream.Key(), Offset: l.at.Offset, Reason: "it was parked at the time of the backup", Attempts: 1, ParkedAt: time.Now()})
-					}
-				}
+				w.backlogs[i].fillBatch(b)
 				session, err := sink.Open(ctx, b.Partition)
 				if err != nil {
 					return err

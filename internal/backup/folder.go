@@ -42,6 +42,8 @@ type manifest struct {
 	// Reactors and Subscribers are what these had not done yet, by name.
 	Reactors    map[string]runner.Debt `json:"reactors"`
 	Subscribers map[string]runner.Debt `json:"subscribers"`
+	// Others is the same for consumers that the program did not have. They can be of any kind.
+	Others map[string]runner.Debt `json:"others,omitempty"`
 	// Elsewhere is what the system had that is not in the log.
 	Elsewhere []string `json:"elsewhere,omitempty"`
 
@@ -106,8 +108,8 @@ func open(dir string, upTo int) (all []*manifest, err error) {
 	previous := ""
 	for i := 0; i < len(entries) && (upTo == 0 || i < upTo); i++ {
 		m := &manifest{dir: filepath.Join(dir, incrementName(i+1))}
-		text, err := os.ReadFile(filepath.Join(m.dir, manifestFile))
-		sum, sumErr := os.ReadFile(filepath.Join(m.dir, sumFile))
+		text, err := readSmallFile(filepath.Join(m.dir, manifestFile))
+		sum, sumErr := readSmallFile(filepath.Join(m.dir, sumFile))
 		if m.sum = checksum(text); errors.Join(err, sumErr) != nil {
 			return nil, damaged(i+1, errors.Join(err, sumErr))
 		}
@@ -120,6 +122,9 @@ func open(dir string, upTo int) (all []*manifest, err error) {
 			return nil, damaged(i+1, err)
 		case m.Previous != previous:
 			return nil, damaged(i+1, fmt.Errorf("%s is from another backup than the increment before it", m.dir))
+		}
+		if err := m.validate(all); err != nil {
+			return nil, damaged(i+1, fmt.Errorf("%s: %w", filepath.Join(m.dir, manifestFile), err))
 		}
 		all, previous = append(all, m), m.sum
 	}
@@ -153,9 +158,9 @@ func whole(manifests []*manifest) error {
 	return nil
 }
 
-// Verify checks that a backup has all its files, unchanged, and returns its increments. It needs no server. The error wraps event.ErrCorrupt, or
-// event.ErrNotFound if there is no increment.
-func Verify(ctx context.Context, dir string, progress Progress) (all []Increment, err error) {
+// Verify checks that a backup has all its files, unchanged, and that their lines form a complete log. It returns the
+// increments, and needs no server. The error wraps event.ErrCorrupt, or event.ErrNotFound if there is no increment.
+func Verify(ctx context.Context, s System, dir string) (all []Increment, err error) {
 	manifests, err := open(dir, 0)
 	if err == nil && len(manifests) == 0 {
 		_, err = foreignFiles(dir) // it knows a single increment
@@ -167,30 +172,19 @@ func Verify(ctx context.Context, dir string, progress Progress) (all []Increment
 	for i, m := range manifests {
 		all = append(all, m.describe(i+1))
 	}
-	return all, verify(ctx, manifests, progress)
-}
-
-func verify(ctx context.Context, manifests []*manifest, progress Progress) error {
-	for i, m := range manifests {
-		for _, f := range m.files() {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			if err := f.check(m.dir); err != nil {
-				return damaged(i+1, err)
-			}
-		}
-		progress("verifying increments", int64(i+1), int64(len(manifests)))
-	}
-	return nil
+	return all, verify(ctx, s, manifests)
 }
 
 func (f file) check(dir string) error {
-	in, err := os.Open(filepath.Join(dir, filepath.Base(f.Name)))
+	in, size, err := openRegular(filepath.Join(dir, filepath.Base(f.Name)))
 	if err != nil {
 		return err
 	}
 	defer in.Close()
+	if size != f.Bytes {
+		return fmt.Errorf("%s has %d bytes instead of %d", in.Name(), size, f.Bytes)
+	}
+
 	sum := sha256.New()
 	_, err = io.Copy(sum, in)
 	if err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {

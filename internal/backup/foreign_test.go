@@ -150,6 +150,8 @@ func TestWithPostgres(t *testing.T) {
 		}
 	})
 
+	t.Run("merged partitions repeat no mails", func(t *testing.T) { testMergedPartitions(t, server, db) })
+
 	t.Run("subscribers go on where they were, after only Kafka was lost", func(t *testing.T) {
 		live, dir := newMails(t, server, "cqrsflow", 2), t.TempDir()
 		live.process(t.TempDir())

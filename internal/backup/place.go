@@ -18,9 +18,8 @@ type layout struct {
 	types      map[string]*aggregates.Type
 	partitions int32
 	eventBytes int
-	// tenant is that of streams that need one and have none. without are the tenants to leave out.
-	tenant  string
-	without []string
+	// tenant is that of streams that need one and have none.
+	tenant string
 }
 
 // address returns where a stream of the source is in the program.

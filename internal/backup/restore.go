@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -25,6 +24,8 @@ type Options struct {
 	// Tenant is that of the streams that have none, but need one in this program. Without are tenants to leave out.
 	Tenant  string
 	Without []string
+	// WithoutAggregates are aggregate types to leave out, such as those that the program has dropped.
+	WithoutAggregates []string
 	// EmptyReadModels permits emptying the read models that PostgreSQL has from another log.
 	EmptyReadModels bool
 }
@@ -34,12 +35,19 @@ type Restored struct {
 	// Increment is nil for another store's events.
 	Increment  *Increment `json:"increment,omitempty"`
 	Events     int64      `json:"events"`
-	LeftOut    int64      `json:"leftOut"`
 	Partitions int32      `json:"partitions"`
 	// FormerPartitions is the number that the system of the backup had; 0 for another store's events.
 	FormerPartitions int32 `json:"formerPartitions,omitempty"`
 	// Owed is the number of events that each reactor still has to react to.
 	Owed map[string]int64 `json:"owed"`
+	// Pending is the number of events that each subscriber had not read, and will be called for.
+	Pending map[string]int64 `json:"pending,omitempty"`
+	// FromStart is the number of events for each reactor or subscriber that has no progress in the backup, and begins
+	// with the first event.
+	FromStart map[string]int64 `json:"fromStart,omitempty"`
+	// MissingConsumers are the reactors and subscribers of the backup that the program does not have.
+	MissingConsumers []string `json:"missingConsumers,omitempty"`
+	Exclusions
 	// Before means that the restore had been completed earlier, and nothing was done now.
 	Before bool `json:"before,omitempty"`
 }
@@ -51,8 +59,6 @@ type state struct {
 	Plan     string           `json:"plan"`
 	Commands int64            `json:"commands"`
 	Owed     map[string]int64 `json:"owed"`
-	// Subscribers has, for each, the first event in each partition that it has not handled.
-	Subscribers map[string]*resumption `json:"subscribers"`
 }
 
 // Restorer is one restore. It is not safe for concurrent use, nor of any use after an error.
@@ -71,12 +77,14 @@ type Restorer struct {
 	// planned is the checksum of the plan; empty before Check.
 	planned string
 	state   state
+	// backlogs are those of the subscribers that get checkpoints.
+	backlogs []*backlog
 }
 
 // NewRestorer returns a Restorer, which must be closed.
 func NewRestorer(s System, o Options) *Restorer {
 	return &Restorer{system: &system{System: s}, Options: o, layout: layout{types: program.ByName(s.Program.Types), partitions: int32(s.Settings.Topology.Partitions),
-		eventBytes: int(s.Settings.Processor.EventBytes), tenant: o.Tenant, without: o.Without}}
+		eventBytes: int(s.Settings.Processor.EventBytes), tenant: o.Tenant}}
 }
 
 // Close removes its temporary files. It may be repeated.
@@ -182,7 +190,7 @@ func (r *Restorer) open(ctx context.Context) error {
 		for _, p := range r.last.Parts {
 			r.FormerPartitions = max(r.FormerPartitions, p.Partition+1)
 		}
-		return verify(ctx, manifests, r.Progress)
+		return verify(ctx, r.System, manifests)
 	case r.Options.Increment != 0:
 		return fmt.Errorf("%w: %s is no backup, so it has no increments", event.ErrInvalid, r.Path)
 	case len(files) == 0:
@@ -193,17 +201,16 @@ func (r *Restorer) open(ctx context.Context) error {
 }
 
 // each calls f with every command that is restored: as it was, and its events as they will be. The commands of each partition are numbered from 0.
-func (r *Restorer) each(ctx context.Context, left func(*command), f func(c *command, placed []event.Envelope) error) error {
+func (r *Restorer) each(ctx context.Context, x *excluder, f func(c *command, placed []event.Envelope) error) error {
 	r.numbers = map[event.Position]int64{}
 	return merge(r.runs, func(c *command) (err error) {
-		if slices.Contains(r.without, c.events[0].Tenant) {
-			left(c)
+		if !x.apply(c) {
 			return ctx.Err()
 		}
 		placed := make([]event.Envelope, len(c.events))
 		for i := range placed {
 			if placed[i], err = r.place(c.events[i]); err != nil {
-				return err
+				return r.withExclusionHint(err, &c.events[i])
 			}
 			placed[i].CommandOffset = r.numbers[partitionOf(&placed[i])]
 		}
@@ -212,16 +219,24 @@ func (r *Restorer) each(ctx context.Context, left func(*command), f func(c *comm
 	})
 }
 
+// withExclusionHint adds the option for dropped aggregate types to an error about an event of such a type.
+func (r *Restorer) withExclusionHint(err error, e *event.Envelope) error {
+	for _, name := range []string{e.Aggregate, e.Subject().Aggregate} {
+		if r.types[name] == nil {
+			return fmt.Errorf("%w; to restore without its events, add --without-aggregate %s", err, name)
+		}
+	}
+	return err
+}
+
 // plan checks all events without writing any, and returns a checksum of what would be written.
 func (r *Restorer) plan(ctx context.Context) (string, error) {
 	r.want = map[event.Position]tally{}
 	var buf []byte
-	assigned, absent := r.tenant == "", slices.Clone(r.without)
-	err := r.each(ctx, func(c *command) {
-		if absent = slices.DeleteFunc(absent, func(t string) bool { return t == c.events[0].Tenant }); !c.eventless() {
-			r.LeftOut += int64(len(c.events))
-		}
-	}, func(c *command, placed []event.Envelope) error {
+	assigned := r.tenant == ""
+	excluded, effects := newExcluder(r.Options), r.newForecast()
+	err := r.each(ctx, excluded, func(c *command, placed []event.Envelope) error {
+		effects.add(c, placed)
 		if r.total++; r.total%1000 == 0 {
 			r.Progress("checking", r.total, 0)
 		}
@@ -235,27 +250,30 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 		return nil
 	})
 	r.Progress("checking", r.total, r.total)
+	if err == nil {
+		err = excluded.checkUsed()
+	}
 	switch {
 	case err != nil:
 		return "", err
-	case len(absent) > 0 || slices.Contains(r.without, ""):
-		return "", fmt.Errorf("%w: there is no tenant %q to leave out", event.ErrInvalid, strings.Join(absent, ", "))
 	case r.last == nil && r.total == 0: // as after an export that has failed
 		return "", fmt.Errorf("%w: %s has no events", event.ErrInvalid, r.Path)
 	case !assigned:
 		return "", fmt.Errorf("%w: --tenant %s has no effect: it is for streams that had no tenant, and need one in this program", event.ErrInvalid, r.tenant)
 	}
+
+	r.Exclusions = excluded.Exclusions
+	r.backlogs = effects.backlogs
+	r.Pending = effects.pending
+	r.FromStart = effects.fromStart
+	r.MissingConsumers = r.missingConsumers()
+
 	lines := []string{fmt.Sprint(r.total, r.partitions)}
 	for at, t := range r.want {
 		lines = append(lines, fmt.Sprint(at, t))
 	}
 	if r.last != nil {
 		lines = append(lines, r.last.sum)
-		for _, name := range slices.Sorted(maps.Keys(r.last.Reactors)) {
-			if !slices.ContainsFunc(r.Program.Reactors, func(x program.Reactor) bool { return x.Name == name }) {
-				r.Logger.Warn("this program lacks a reactor of the backup, so what that one still had to do is not done", "reactor", name)
-			}
-		}
 	}
 	return checksum([]byte(strings.Join(slices.Sorted(slices.Values(lines)), "\n"))), nil
 }
@@ -270,7 +288,7 @@ func (r *Restorer) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	r.state = state{Plan: r.planned, Owed: map[string]int64{}, Subscribers: map[string]*resumption{}}
+	r.state = state{Plan: r.planned, Owed: map[string]int64{}}
 	return r.topology.BeginRestore(ctx, r.state.text())
 }
 

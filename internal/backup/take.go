@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -13,15 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/dirlock"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -38,6 +33,10 @@ const (
 type taker struct {
 	*system
 	copiers []*copier
+	// withoutLogs are the logs that may be left out, because the program has dropped them.
+	withoutLogs []string
+	// logIDs has, for each partition, the ID by which checkpoints refer to its events.
+	logIDs map[event.Position][16]byte
 	// mu guards the parts of the manifest while they are copied.
 	mu sync.Mutex
 	manifest
@@ -45,14 +44,15 @@ type taker struct {
 
 // Take adds an increment to the backup in a folder, which it creates if necessary. It has everything that was committed when Take began. The system may be
 // running, and is only read. After an error, the earlier increments are unchanged, and the next call keeps what has been copied.
-func Take(ctx context.Context, s System, dir string) (Increment, error) {
+//
+// Take fails with event.ErrConfig if the prefix has events of aggregate types or boundaries that the program does not
+// have, unless withoutLogs names them.
+func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Increment, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Increment{}, err
 	}
-	if found, _ := os.ReadDir(dir); len(found) > 0 && !slices.ContainsFunc(found, func(e os.DirEntry) bool {
-		return isIncrement(e.Name()) || e.Name() == unfinished || e.Name() == lockFile
-	}) {
-		return Increment{}, fmt.Errorf("%w: %s has other files, and no backup: name a folder that is empty, or a new one", event.ErrInvalid, dir)
+	if err := checkFolder(dir); err != nil {
+		return Increment{}, err
 	}
 	lock, err := dirlock.Acquire(dir, lockFile)
 	if err != nil {
@@ -72,7 +72,16 @@ func Take(ctx context.Context, s System, dir string) (Increment, error) {
 	}
 	defer sys.client.Close()
 	t := &taker{system: sys, manifest: manifest{Format: format, Prefix: sys.prefix, Taken: time.Now().UTC().Truncate(time.Second), dir: filepath.Join(dir, unfinished)}}
-	for _, step := range []func(context.Context) error{func(ctx context.Context) error { return t.begin(ctx, earlier) }, t.cut, t.askReactors, t.askSubscribers} {
+	t.withoutLogs = withoutLogs
+	t.logIDs = map[event.Position][16]byte{}
+	steps := []func(context.Context) error{
+		t.checkCoverage,
+		func(ctx context.Context) error { return t.begin(ctx, earlier) },
+		t.cut,
+		t.checkCoverage, // again, because a release may have added a log during the cut
+		t.recordConsumers,
+	}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return Increment{}, err
 		}
@@ -80,6 +89,50 @@ func Take(ctx context.Context, s System, dir string) (Increment, error) {
 	number := len(earlier) + 1
 	err = t.finish(filepath.Join(dir, incrementName(number)))
 	return t.describe(number), err
+}
+
+// volumeEntries are the names that file systems put into an empty volume.
+var volumeEntries = []string{"lost+found", ".snapshot", ".snapshots", ".zfs", ".DS_Store"}
+
+// checkFolder returns an error unless a folder is empty or has a backup.
+func checkFolder(dir string) error {
+	// Through a link, files would be written and removed in another folder.
+	if info, err := os.Lstat(filepath.Join(dir, unfinished)); err == nil && !info.IsDir() {
+		return fmt.Errorf("%w: %s is a link or a file, not a folder: remove it",
+			event.ErrInvalid, filepath.Join(dir, unfinished))
+	}
+
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return slices.Contains(volumeEntries, e.Name()) })
+	hasBackup := slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		return isIncrement(e.Name()) || e.Name() == unfinished || e.Name() == lockFile
+	})
+	if len(entries) > 0 && !hasBackup {
+		return fmt.Errorf("%w: %s has other files, and no backup: name a folder that is empty, or a new one",
+			event.ErrInvalid, dir)
+	}
+	return nil
+}
+
+// resumable returns the partitions of an interrupted increment whose files are intact. Others are copied again.
+func (t *taker) resumable() []*part {
+	text, err := readSmallFile(filepath.Join(t.dir, progressFile))
+	if err != nil {
+		return nil
+	}
+	var begun manifest
+	if json.Unmarshal(text, &begun) != nil || begun.Previous != t.Previous {
+		return nil
+	}
+	if _, err := begun.partsByPosition(); err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(begun.Parts, func(p *part) bool {
+		return slices.ContainsFunc(p.Files, func(f file) bool { return f.check(t.dir) != nil })
+	})
 }
 
 // begin finds where each partition goes on.
@@ -98,13 +151,8 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 			known[p.at(0)], p.Files, t.Previous = p, nil, m.sum
 		}
 	}
-	var begun manifest
-	if text, err := os.ReadFile(filepath.Join(t.dir, progressFile)); err == nil && json.Unmarshal(text, &begun) == nil && begun.Previous == t.Previous {
-		for _, p := range begun.Parts {
-			if !slices.ContainsFunc(p.Files, func(f file) bool { return f.check(t.dir) != nil }) {
-				known[p.at(0)] = p
-			}
-		}
+	for _, p := range t.resumable() {
+		known[p.at(0)] = p
 	}
 	for _, log := range t.Program.Names() {
 		id := actual[log].TopicIDs[t.topics(log).Events]
@@ -118,7 +166,8 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 				p = before
 			}
 			delete(known, p.at(0))
-			c := &copier{taker: t, saved: p, part: *p}
+			t.logIDs[p.at(0)] = recovery.Identify(t.topics(log).Events, id)
+			c := &copier{taker: t, saved: p, part: *p, eventTypes: map[string]bool{}}
 			if recovery != nil && recovery.Commands != nil {
 				c.loss = *recovery.Commands
 			}
@@ -143,61 +192,9 @@ func (t *taker) save(c *copier) error {
 	return writeFile(filepath.Join(t.dir, progressFile), text)
 }
 
-func (t *taker) askReactors(ctx context.Context) error {
-	decided := map[event.Position]int64{}
-	for _, c := range t.copiers {
-		decided[c.at(0)] = c.nextCommand
-	}
-	t.Reactors = map[string]runner.Debt{}
-	for _, spec := range t.Program.Reactors {
-		r, err := reactors.New(spec.Configure(reactors.Config{Prefix: t.prefix, Client: t.kafka, Aggregates: t.Program.ByName(), Logger: t.Logger}))
-		if err == nil {
-			t.Reactors[spec.Name], err = r.Owed(ctx, decided)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// askSubscribers reads their offsets in Kafka, which may be a little behind, and then their dead letters in PostgreSQL.
-func (t *taker) askSubscribers(ctx context.Context) error {
-	t.Subscribers = map[string]runner.Debt{}
-	for _, s := range t.Program.Subscribers {
-		committed, err := t.admin.FetchOffsets(ctx, runner.GroupID(t.prefix, s.Name, 1))
-		if err == nil {
-			err = committed.Error()
-		}
-		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-			return fmt.Errorf("%w: the offsets of the subscriber %s: %w", event.ErrUnavailable, s.Name, err)
-		}
-		var debt runner.Debt
-		for _, p := range t.Parts {
-			if o, ok := committed.Lookup(t.topics(p.Log).Events, p.Partition); ok && o.At >= 0 {
-				debt.Offsets = append(debt.Offsets, p.at(o.At))
-			}
-		}
-		if len(debt.Offsets) == 0 { // it has never run
-			continue
-		} else if !t.Settings.Has("postgres.url") {
-			t.Elsewhere = append(t.Elsewhere, fmt.Sprintf("the dead-letter queue of the subscriber %s, unless the backup has the setting postgres.url", s.Name))
-		} else if err := t.withStore(ctx, func(store *pgstore.Store) error {
-			parked, err := store.Parked(ctx, pgstore.Selection{Projection: s.Name})
-			for _, e := range parked {
-				debt.Events = append(debt.Events, runner.OwedEvent{Event: event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}})
-			}
-			return err
-		}); err != nil {
-			return err
-		}
-		t.Subscribers[s.Name] = debt
-	}
-	return nil
-}
-
 // finish writes the rest, and gives the increment its name.
 func (t *taker) finish(name string) error {
+	t.noteUnknownTypes()
 	if t.Program.Feature("accounts") != nil {
 		t.Elsewhere = append(t.Elsewhere, "users' accounts in PostgreSQL, and the keys of the configuration (docs/operations.md#users-accounts)")
 	}

@@ -49,9 +49,14 @@ func debtOf(name string, d runner.Debt, fromStart bool, wants map[string][]strin
 	return out
 }
 
+// wantsEvent reports whether the consumer needs events of this type.
+func (d *debt) wantsEvent(placed *event.Envelope) bool {
+	return slices.Contains(d.wants[placed.Address().Log()], placed.Type)
+}
+
 // has reports whether the consumer had not read an event of a former log yet, or else had set it aside, with these commands.
 func (d *debt) has(log string, was, placed *event.Envelope) (unread, aside bool, commands []string) {
-	if !slices.Contains(d.wants[placed.Address().Log()], was.Type) {
+	if !d.wantsEvent(placed) {
 		return false, false, nil
 	}
 	at := event.Position{Aggregate: log, Partition: was.Partition}
@@ -70,6 +75,9 @@ func (d *debt) has(log string, was, placed *event.Envelope) (unread, aside bool,
 func (r *Restorer) debts() (ofReactors, ofSubscribers []*debt) {
 	recorded := cmp.Or(r.last, &manifest{})
 	add := func(to []*debt, name string, d runner.Debt, fromStart bool, wants map[string][]string) []*debt {
+		if len(d.Offsets)+len(d.Events) == 0 { // the program that took the backup may not have had it
+			d = recorded.Others[name]
+		}
 		if r.last != nil && len(d.Offsets)+len(d.Events) == 0 { // it had never run, so it starts as it does in any system
 			return to
 		}
@@ -84,42 +92,12 @@ func (r *Restorer) debts() (ofReactors, ofSubscribers []*debt) {
 	return ofReactors, ofSubscribers
 }
 
-// resumption is where a subscriber goes on in the new log.
-type resumption struct {
-	// From has its first unhandled event in each partition that has one.
-	From []event.Position `json:"from"`
-}
-
-// eventKey identifies a restored event.
-type eventKey struct {
-	stream  event.Address
-	version event.Version
-}
-
-// deadLetter is an event that some subscribers had parked. The comparison finds its offset.
-type deadLetter struct {
-	subscribers []string
-	at          event.Position
-}
-
-func (s *resumption) from(partition event.Position) (offset int64, found bool) {
-	i := slices.IndexFunc(s.From, func(at event.Position) bool {
-		return at.Aggregate == partition.Aggregate && at.Partition == partition.Partition
-	})
-	if i < 0 {
-		return 0, false
-	}
-	return s.From[i].Offset, true
-}
-
 // writer writes the commands in transactions.
 type writer struct {
 	*Restorer
-	producer              *kgo.Client
-	enc                   record.Encoder
-	reactors, subscribers []*debt
-	// letters are not in the state, because they may be too many for a record.
-	letters map[eventKey]*deadLetter
+	producer *kgo.Client
+	enc      record.Encoder
+	reactors []*debt
 	// records are those of the next transaction, and pending those among them that a consumer may not have handled.
 	records []*kgo.Record
 	pending []pendingEvent
@@ -140,8 +118,8 @@ func (r *Restorer) fill(ctx context.Context) error {
 	if err := r.topology.Idle(ctx); err != nil {
 		return err
 	}
-	w := &writer{Restorer: r, letters: map[eventKey]*deadLetter{}}
-	w.reactors, w.subscribers = r.debts()
+	w := &writer{Restorer: r}
+	w.reactors, _ = r.debts()
 	var err error
 	if w.enc.Format, err = app.RecordFormat(ctx, r.Settings, r.Program.Logs); err != nil {
 		return err
@@ -159,8 +137,10 @@ func (r *Restorer) fill(ctx context.Context) error {
 	}
 	var n int64
 	remembered := r.windowBegins()
-	err = r.each(ctx, func(*command) {}, func(c *command, placed []event.Envelope) error {
-		w.noteLetters(c, placed)
+	err = r.each(ctx, newExcluder(r.Options), func(c *command, placed []event.Envelope) error {
+		for _, b := range r.backlogs {
+			b.mark(c, placed)
+		}
 		if n++; n <= r.state.Commands {
 			return nil
 		}
@@ -178,19 +158,6 @@ func (r *Restorer) fill(ctx context.Context) error {
 		return fmt.Errorf("%w\nThe restore is incomplete, and no role starts. Repeat the command to continue", err)
 	}
 	return nil
-}
-
-// noteLetters notes the events of a command that subscribers had parked.
-func (w *writer) noteLetters(c *command, placed []event.Envelope) {
-	for _, d := range w.subscribers {
-		for i := range placed {
-			if _, aside, _ := d.has(c.log, &c.events[i], &placed[i]); aside {
-				key := eventKey{placed[i].Address(), placed[i].Version}
-				w.letters[key] = cmp.Or(w.letters[key], &deadLetter{})
-				w.letters[key].subscribers = append(w.letters[key].subscribers, d.name)
-			}
-		}
-	}
 }
 
 // producing returns the options of a client that writes.
@@ -239,7 +206,7 @@ func (w *writer) commit(ctx context.Context) error {
 	return nil
 }
 
-// owed notes which of the written events the consumers had not handled, and returns the dead letters for reactors.
+// owed returns the dead letters for the written events that reactors had not handled.
 func (w *writer) owed() (records []*kgo.Record) {
 	for _, p := range w.pending {
 		p.placed.Offset = p.record.Offset
@@ -247,19 +214,6 @@ func (w *writer) owed() (records []*kgo.Record) {
 			if unread, aside, commands := d.has(p.log, p.was, p.placed); unread || aside {
 				records = append(records, reactors.Owe(w.prefix, d.name, p.was, p.placed, commands))
 				w.state.Owed[d.name]++
-			}
-		}
-		for _, d := range w.subscribers {
-			if w.state.Subscribers[d.name] == nil {
-				w.state.Subscribers[d.name] = &resumption{}
-			}
-			s, at := w.state.Subscribers[d.name], partitionOf(p.placed)
-			if unread, _, _ := d.has(p.log, p.was, p.placed); !unread {
-				continue
-			}
-			if _, found := s.from(at); !found {
-				at.Offset = p.placed.Offset
-				s.From = append(s.From, at)
 			}
 		}
 	}

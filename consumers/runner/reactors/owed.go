@@ -72,9 +72,14 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 			continue
 		}
 		topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Commands
+		starts, err := partlog.Starts(ctx, adm, at.Partition, topic)
+		if err != nil {
+			return d, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
+		}
+		from := max(decided[at], starts[topic]) // the commands of an idle log may have expired
 		ends, err := partlog.Ends(ctx, adm, at.Partition, topic)
 		if err == nil {
-			err = partlog.Read(ctx, r.cfg.Client, partlog.Span{Topic: topic, Partition: at.Partition, From: decided[at], To: ends[topic]}, nil, func(rec *kgo.Record) error {
+			err = partlog.Read(ctx, r.cfg.Client, partlog.Span{Topic: topic, Partition: at.Partition, From: from, To: ends[topic]}, nil, func(rec *kgo.Record) error {
 				if c, _, err := record.ParseCommand(rec, at.Aggregate, r.cfg.Aggregates[at.Aggregate].Members != nil, nil); err == nil {
 					add(c.Cause, c.ID)
 				}

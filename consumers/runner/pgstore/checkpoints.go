@@ -1,0 +1,34 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+)
+
+// EventCheckpoint is how far a projection has processed a partition of an events topic.
+type EventCheckpoint struct {
+	Aggregate string
+	Partition int32
+	// TopicID identifies the log that Next refers to, as in runner.Partition.
+	TopicID [16]byte
+	// Next is the offset to read next.
+	Next int64
+}
+
+// EventCheckpoints returns the checkpoints of a version of a projection. There are none if the database has never
+// been migrated.
+func (s *Store) EventCheckpoints(ctx context.Context, projection string, version int) ([]EventCheckpoint, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, topic_id, next_offset FROM {meta}.checkpoints
+		WHERE projection = $1 AND version = $2 AND source = 'events'`, projection, version)
+	checkpoints, err := pgx.CollectRows(rows, pgx.RowToStructByPos[EventCheckpoint])
+	if pgfault.Code(err) == "42P01" { // undefined_table
+		return nil, nil
+	}
+	if err != nil {
+		return nil, s.failed("read the checkpoints of "+projection, err)
+	}
+	return checkpoints, nil
+}

@@ -1,0 +1,197 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// recordConsumers records the progress of all reactors and subscribers: step 4 of the package's description.
+func (t *taker) recordConsumers(ctx context.Context) error {
+	t.Reactors = map[string]runner.Debt{}
+	for _, r := range t.Program.Reactors {
+		progress, err := t.reactorProgress(ctx, r.Name)
+		if err != nil {
+			return err
+		}
+		t.Reactors[r.Name] = progress
+	}
+
+	t.Subscribers = map[string]runner.Debt{}
+	for _, s := range t.Program.Subscribers {
+		progress, err := t.subscriberProgress(ctx, s.Name)
+		if err != nil {
+			return err
+		}
+		if len(progress.Offsets) > 0 { // otherwise it has never run
+			t.Subscribers[s.Name] = progress
+		}
+	}
+
+	return t.recordUnknownConsumers(ctx)
+}
+
+// recordUnknownConsumers records the progress of the consumers that only another release has. Without it, a restore
+// with that release would repeat or skip their work. A group's name does not tell the kind of its consumer, so both
+// kinds of dead letters are read.
+func (t *taker) recordUnknownConsumers(ctx context.Context) error {
+	names, err := t.unknownConsumers(ctx)
+	if err != nil {
+		return err
+	}
+
+	t.Others = map[string]runner.Debt{}
+	for _, name := range names {
+		// The offsets are read first and the dead letters after them, so no event is missed while it is being parked.
+		progress, err := t.subscriberProgress(ctx, name)
+		if err != nil {
+			return err
+		}
+		asReactor, err := t.reactorProgress(ctx, name)
+		if err != nil {
+			return err
+		}
+		progress.Events = append(progress.Events, asReactor.Events...)
+		if len(progress.Offsets) > 0 {
+			t.Others[name] = progress
+		}
+	}
+	return nil
+}
+
+// unknownConsumers returns the names of the consumers that have a group under the prefix, but are not in the program.
+func (t *taker) unknownConsumers(ctx context.Context) ([]string, error) {
+	groups, err := t.admin.ListGroups(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w: list the consumer groups: %w", event.ErrUnavailable, err)
+	}
+
+	var known []string
+	for _, r := range t.Program.Reactors {
+		known = append(known, r.Name)
+	}
+	for _, c := range t.Program.Consumers(t.Settings) {
+		known = append(known, c.Model.Name())
+	}
+
+	// Reactors and subscribers always have the version 1. A name with a dot belongs to a longer prefix.
+	pattern := regexp.MustCompile(`^` + regexp.QuoteMeta(t.prefix) + `\.([a-z][a-z0-9_]{0,40})\.v1$`)
+	var names []string
+	for _, group := range groups.Groups() {
+		match := pattern.FindStringSubmatch(group)
+		if match != nil && !slices.Contains(known, match[1]) {
+			names = append(names, match[1])
+		}
+	}
+	return names, nil
+}
+
+// reactorProgress looks in all logs, because the release that runs may read and command more of them than this one.
+func (t *taker) reactorProgress(ctx context.Context, name string) (runner.Debt, error) {
+	decided := map[event.Position]int64{}
+	wants := map[string][]string{}
+	for _, c := range t.copiers {
+		decided[c.at(0)] = c.nextCommand
+		wants[c.Log] = nil
+	}
+
+	r, err := reactors.New(reactors.Config{
+		Name:       name,
+		Prefix:     t.prefix,
+		Client:     t.kafka,
+		Aggregates: t.Program.ByName(),
+		Wants:      wants,
+		Targets:    t.Program.Names(),
+		React:      func(*event.Recorded) ([]reactors.Command, error) { return nil, nil }, // it is never run
+		Logger:     t.Logger,
+	})
+	if err != nil {
+		return runner.Debt{}, err
+	}
+	return r.Owed(ctx, decided)
+}
+
+// subscriberProgress reads a subscriber's offsets, and then its dead letters. The checkpoints in PostgreSQL are exact.
+// The offsets in Kafka follow them with a delay and can expire, so alone they lead to repeats.
+func (t *taker) subscriberProgress(ctx context.Context, name string) (runner.Debt, error) {
+	next, err := t.committedOffsets(ctx, name)
+	if err != nil {
+		return runner.Debt{}, err
+	}
+
+	var progress runner.Debt
+	if t.Settings.Has("postgres.url") {
+		err = t.withStore(ctx, func(store *pgstore.Store) (err error) {
+			progress.Events, err = t.readSubscriberStore(ctx, store, name, next)
+			return err
+		})
+		if err != nil {
+			return runner.Debt{}, err
+		}
+	} else if len(next) > 0 {
+		t.noteOmission(fmt.Sprintf("the checkpoints and dead letters that %s has in PostgreSQL, "+
+			"unless the backup has the setting postgres.url", name))
+	}
+
+	for _, p := range t.Parts {
+		if offset, found := next[p.at(0)]; found {
+			progress.Offsets = append(progress.Offsets, p.at(offset))
+		}
+	}
+	return progress, nil
+}
+
+// committedOffsets returns the offsets of a consumer's group by partition.
+func (t *taker) committedOffsets(ctx context.Context, name string) (map[event.Position]int64, error) {
+	committed, err := t.admin.FetchOffsets(ctx, runner.GroupID(t.prefix, name, 1))
+	if err == nil {
+		err = committed.Error()
+	}
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("%w: read the offsets of %s: %w", event.ErrUnavailable, name, err)
+	}
+
+	next := map[event.Position]int64{}
+	for _, p := range t.Parts {
+		if o, ok := committed.Lookup(t.topics(p.Log).Events, p.Partition); ok && o.At >= 0 {
+			next[p.at(0)] = o.At
+		}
+	}
+	return next, nil
+}
+
+// readSubscriberStore raises the offsets in next to the subscriber's checkpoints, and returns its dead letters.
+func (t *taker) readSubscriberStore(
+	ctx context.Context, store *pgstore.Store, name string, next map[event.Position]int64,
+) ([]runner.OwedEvent, error) {
+	checkpoints, err := store.EventCheckpoints(ctx, name, 1)
+	if err != nil || len(checkpoints) == 0 {
+		return nil, err
+	}
+	for _, checkpoint := range checkpoints {
+		at := event.Position{Aggregate: checkpoint.Aggregate, Partition: checkpoint.Partition}
+		if checkpoint.TopicID == t.logIDs[at] { // otherwise it is from a former log
+			next[at] = max(next[at], checkpoint.Next)
+		}
+	}
+
+	parked, err := store.Parked(ctx, pgstore.Selection{Projection: name})
+	if err != nil {
+		return nil, err
+	}
+	var letters []runner.OwedEvent
+	for _, e := range parked {
+		at := event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}
+		letters = append(letters, runner.OwedEvent{Event: at})
+	}
+	return letters, nil
+}

@@ -1,0 +1,86 @@
+package backup
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/school"
+	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/record"
+)
+
+func TestATenantIsRemovedFromSharedStreams(t *testing.T) {
+	t.Parallel()
+	var lines []string
+	for i, metadata := range []string{
+		`"principal": "user:gone/ada", "causationid": "gone-1", "correlationid": "gone-2", "variant": "x=b@gone/ada"`,
+		`"principal": "service:react", "origin": "gone/student/ada/3", "causationid": "gone-3", "traceparent": "gone-4"`,
+		`"principal": "service:react", "origin": "ticket/t/1", "correlationid": "gone-2"`,
+		`"principal": "user:acme/ada", "causationid": "kept", "correlationid": "kept"`,
+	} {
+		lines = append(lines, fmt.Sprintf(`{"subject": "ticket/t", "streamversion": %d, "type": "school.v1.NumberDrawn", `+
+			`"time": "2020-01-01T00:00:00Z", "data": {}, %s}`, i+1, metadata))
+	}
+	l := newLab(t, 1, []cqrsflow.Part{cqrsflow.Tenants(), tickets(decider.Shared())})
+
+	restored := l.restore(Options{Path: written(t, lines...), Without: []string{"gone"}})
+	require.Equal(t, Exclusions{Anonymized: 3}, restored.Exclusions)
+
+	events := l.events()
+	require.Len(t, events, 4)
+	text, err := json.Marshal(events)
+	require.NoError(t, err)
+	require.NotContains(t, string(text), "gone")
+	require.Equal(t, "x=b", events[0].Variant)
+	require.Equal(t, "ticket/t/1", events[2].Origin)
+	require.Equal(t, "user:acme/ada", events[3].Principal)
+	require.Equal(t, "kept", events[3].CausationID)
+
+	l.process(t.TempDir())
+	require.EqualValues(t, 5, l.do("", "ticket/t", &schoolv1.DrawNumber{}).Version)
+}
+
+func TestRemainsOfATenant(t *testing.T) {
+	t.Parallel()
+	shared := func(e event.Envelope) *command {
+		e.Aggregate, e.Stream = "ticket", "t"
+		return &command{events: []event.Envelope{e}, digest: []byte{1}}
+	}
+
+	t.Run("its commands without events are dropped", func(t *testing.T) {
+		x := newExcluder(Options{Without: []string{"gone"}})
+		require.False(t, x.apply(shared(event.Envelope{Type: record.OutcomeType, Principal: "user:gone/ada"})))
+	})
+
+	t.Run("the digests of its commands are dropped", func(t *testing.T) {
+		c := shared(event.Envelope{Principal: "user:gone/ada"})
+		require.True(t, newExcluder(Options{Without: []string{"gone"}}).apply(c))
+		require.Nil(t, c.digest)
+	})
+
+	t.Run("its name in the data is reported", func(t *testing.T) {
+		x := newExcluder(Options{Without: []string{"gone"}})
+		x.apply(shared(event.Envelope{Data: []byte("\x0a\x08gone/ada")}))
+		require.Equal(t, Exclusions{Mentions: 1, MentionedIn: []string{"ticket/t"}}, x.Exclusions)
+	})
+}
+
+// An enrolment is sent to a student, and changes the student, a course, a counter and an invoice, in this order.
+func TestAggregatesAreRemovedFromTransactions(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, school.Parts())
+	restored := l.restore(Options{Path: "testdata/format-1", WithoutAggregates: []string{"student", "invoice"}})
+	require.EqualValues(t, 12, restored.LeftOut)
+
+	for _, e := range l.events() {
+		require.Contains(t, []string{"course", "counter"}, e.Aggregate)
+		require.Equal(t, "course", e.Subject().Aggregate)
+		require.Equal(t, e.Type != "school.v1.SeatTaken", e.LastOfCommand, e.Type)
+	}
+}

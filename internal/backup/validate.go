@@ -1,0 +1,151 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// maxManifestBytes is enough for a manifest that lists about two million dead letters.
+const maxManifestBytes = 256 << 20
+
+// eventsFileName matches the names of files with events. Its groups are the log and the partition.
+var eventsFileName = regexp.MustCompile(`^([A-Za-z0-9_-]+)-([0-9]+)-[0-9]+\.jsonl\.zst$`)
+
+// openRegular opens a file of a backup for reading. A pipe or a device in its place would never end.
+func openRegular(path string) (f *os.File, size int64, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, 0, fmt.Errorf("%s is not a regular file", path)
+	}
+	f, err = os.Open(path)
+	return f, info.Size(), err
+}
+
+// readSmallFile reads a manifest, its checksum or the progress of an increment.
+func readSmallFile(path string) ([]byte, error) {
+	f, size, err := openRegular(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if size > maxManifestBytes {
+		return nil, fmt.Errorf("%s has %d bytes; at most %d are allowed", path, size, maxManifestBytes)
+	}
+
+	text := make([]byte, size)
+	_, err = f.ReadAt(text, 0)
+	return text, err
+}
+
+// validate checks a manifest by itself and against those before it. A checksum only shows that a manifest is
+// unchanged since the checksum was computed.
+func (m *manifest) validate(earlier []*manifest) error {
+	switch {
+	case m.Format < 1:
+		return errors.New("it has no format")
+	case m.Schemas.Name != schemasFile:
+		return fmt.Errorf("it names the schemas %.100q instead of %s", m.Schemas.Name, schemasFile)
+	case len(m.Parts) == 0:
+		return errors.New("it has no partitions")
+	}
+	parts, err := m.partsByPosition()
+	if err != nil {
+		return err
+	}
+	if err := m.checkUnlistedPartitions(parts); err != nil {
+		return err
+	}
+	if len(earlier) == 0 {
+		return nil
+	}
+
+	previous := earlier[len(earlier)-1]
+	for _, before := range previous.Parts {
+		p := parts[before.at(0)]
+		if p == nil {
+			return fmt.Errorf("it lacks %s, which the increment before it has", before)
+		}
+		if p.TopicID != before.TopicID || p.Generation != before.Generation {
+			return fmt.Errorf("it has %s from another topic than the increment before it", p)
+		}
+	}
+	counts := m.partitionCounts()
+	for log, before := range previous.partitionCounts() {
+		if counts[log] != before {
+			return fmt.Errorf("it has %d partitions of %s, and the increment before it %d", counts[log], log, before)
+		}
+	}
+	return nil
+}
+
+// partsByPosition checks the partitions and the names of their files.
+func (m *manifest) partsByPosition() (map[event.Position]*part, error) {
+	parts := map[event.Position]*part{}
+	next := map[string]int32{}
+	names := map[string]bool{}
+	for _, p := range m.Parts {
+		if p == nil {
+			return nil, errors.New("one of its partitions is null")
+		}
+		if p.Partition != next[p.Log] {
+			return nil, fmt.Errorf("it has %s where partition %d must be", p, next[p.Log])
+		}
+		next[p.Log]++
+		parts[p.at(0)] = p
+
+		for _, f := range p.Files {
+			if at, ok := partitionOfFile(f.Name); !ok || at != p.at(0) {
+				return nil, fmt.Errorf("%.100q is not the name of a file of %s", f.Name, p)
+			}
+			if names[f.Name] {
+				return nil, fmt.Errorf("it lists %s twice", f.Name)
+			}
+			names[f.Name] = true
+		}
+	}
+	return parts, nil
+}
+
+// checkUnlistedPartitions finds a partition that was removed from the manifest, but not from the folder.
+func (m *manifest) checkUnlistedPartitions(parts map[event.Position]*part) error {
+	entries, err := os.ReadDir(m.dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if at, ok := partitionOfFile(e.Name()); ok && parts[at] == nil {
+			return fmt.Errorf("it lacks the partition of %s", filepath.Join(m.dir, e.Name()))
+		}
+	}
+	return nil
+}
+
+func partitionOfFile(name string) (at event.Position, ok bool) {
+	match := eventsFileName.FindStringSubmatch(name)
+	if match == nil {
+		return at, false
+	}
+	partition, err := strconv.ParseInt(match[2], 10, 32)
+	return event.Position{Aggregate: match[1], Partition: int32(partition)}, err == nil
+}
+
+// partitionCounts returns the number of partitions of each log.
+func (m *manifest) partitionCounts() map[string]int32 {
+	counts := map[string]int32{}
+	for _, p := range m.Parts {
+		counts[p.Log]++
+	}
+	return counts
+}
+
+// String returns, for example, "order/3".
+func (p *part) String() string { return fmt.Sprintf("%.100s/%d", p.Log, p.Partition) }

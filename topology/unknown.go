@@ -1,0 +1,51 @@
+package topology
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// UnknownLogs returns the sorted names of the aggregate types and boundaries that have events under the prefix, but
+// that the program does not have. Another release has added them, or this one has dropped them.
+func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
+	if t.err != nil {
+		return nil, t.err
+	}
+	all, err := kadm.NewClient(t.client).ListTopics(ctx)
+	if err != nil {
+		return nil, t.wrap("list the topics", err)
+	}
+
+	var unknown []string
+	for topic := range all {
+		name, ok := logOfEvents(t.cfg.Prefix, topic)
+		if !ok || slices.Contains(t.aggregates, name) {
+			continue
+		}
+		// Another application may have a topic with such a name, but not the topics that accompany a log.
+		topics := TopicsOf(t.cfg.Prefix, name)
+		if !slices.ContainsFunc([]string{topics.Outcomes, topics.Snapshots, topics.Parked}, all.Has) {
+			continue
+		}
+
+		used, err := t.used(ctx, topic)
+		if err != nil {
+			return nil, t.wrap("list the offsets of "+topic, err)
+		}
+		if used {
+			unknown = append(unknown, name)
+		}
+	}
+	slices.Sort(unknown)
+	return unknown, nil
+}
+
+// logOfEvents returns the name of the log whose events topic is topic. Names of logs have no dots, so
+// "shop.eu.order.events" belongs to the prefix "shop.eu", and not to "shop".
+func logOfEvents(prefix, topic string) (name string, ok bool) {
+	name = strings.TrimSuffix(strings.TrimPrefix(topic, prefix+"."), ".events")
+	return name, topic == TopicsOf(prefix, name).Events && !strings.Contains(name, ".")
+}
