@@ -70,6 +70,8 @@ type Restorer struct {
 	runs []*run
 	// last is the manifest of the last increment; nil for another store's events.
 	last *manifest
+	// misread has an error for each event type whose schema is incompatible with the one in the backup.
+	misread map[string]error
 	// want is what each new partition gets, and numbers how many commands. total is the sum of these.
 	want    map[event.Position]tally
 	numbers map[event.Position]int64
@@ -190,7 +192,11 @@ func (r *Restorer) open(ctx context.Context) error {
 		for _, p := range r.last.Parts {
 			r.FormerPartitions = max(r.FormerPartitions, p.Partition+1)
 		}
-		return verify(ctx, r.System, manifests)
+		if err := verify(ctx, r.System, manifests); err != nil {
+			return err
+		}
+		r.misread, err = misreadTypes(r.last, r.Program.Types)
+		return err
 	case r.Options.Increment != 0:
 		return fmt.Errorf("%w: %s is no backup, so it has no increments", event.ErrInvalid, r.Path)
 	case len(files) == 0:
@@ -209,6 +215,9 @@ func (r *Restorer) each(ctx context.Context, x *excluder, f func(c *command, pla
 		}
 		placed := make([]event.Envelope, len(c.events))
 		for i := range placed {
+			if err := r.misread[c.events[i].Type]; err != nil {
+				return err
+			}
 			if placed[i], err = r.place(c.events[i]); err != nil {
 				return r.withExclusionHint(err, &c.events[i])
 			}

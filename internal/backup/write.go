@@ -118,6 +118,9 @@ func (r *Restorer) fill(ctx context.Context) error {
 	if err := r.topology.Idle(ctx); err != nil {
 		return err
 	}
+	if _, err := app.SchemaHistory(r.client, r.Settings).Record(ctx, r.Program.Types); err != nil {
+		return err
+	}
 	w := &writer{Restorer: r}
 	w.reactors, _ = r.debts()
 	var err error

@@ -129,10 +129,13 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 	}
 	topics := topology.New(cl, topology.Config{Prefix: b.prefix, Partitions: 8, Replication: c.Replication}, program.Names())
 	plan, err := topics.Plan(ctx)
-	if err == nil {
-		err = topics.Apply(ctx, &plan)
-	}
 	if err != nil {
+		return nil, stop, err
+	}
+	if err := topics.PlanSchemasTopic(ctx, &plan); err != nil {
+		return nil, stop, err
+	}
+	if err := topics.Apply(ctx, &plan); err != nil {
 		return nil, stop, err
 	}
 	t := &target{kafka: new(requests)}
