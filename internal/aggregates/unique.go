@@ -69,7 +69,7 @@ func (u *Unique) collect(v protoreflect.Value, path []protoreflect.FieldDescript
 		if !isText {
 			text = strings.TrimPrefix(v.String(), "0") // no other number begins with it
 		} else if u.IgnoreCase {
-			text = caseless(text)
+			text = Caseless(text)
 		}
 		if text != "" {
 			into[Claim{u.Field, text}] = true
@@ -91,11 +91,16 @@ func (t *Type) Duplicate(c Claim) *event.Rejection {
 		Fields: []event.FieldError{{Field: c.Field, Message: "must be unique"}}}
 }
 
-// caseless returns the form in which IgnoreCase compares a text: without case, compatibility forms and invisible
+// Invisible are the characters that IgnoreCase ignores.
+var Invisible = []*unicode.RangeTable{
+	unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point,
+}
+
+// Caseless returns the form in which IgnoreCase compares a text: without case, compatibility forms and invisible
 // characters, like Unicode's NFKC_Casefold.
-func caseless(text string) string {
+func Caseless(text string) string {
 	visible := strings.Map(func(r rune) rune {
-		if unicode.In(r, unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point) {
+		if unicode.In(r, Invisible...) {
 			return -1
 		}
 		return r

@@ -4,8 +4,8 @@ import "testing"
 
 func TestCaselessIgnoresInvisibleCharacters(t *testing.T) {
 	for _, text := range []string{"ADMIN", "ad\u200bmin", "ad\u00admin", "admin\ufe0f", "\u3164admin", "\uff41dmin"} {
-		if got := caseless(text); got != "admin" {
-			t.Errorf("caseless(%+q) = %+q, want admin", text, got)
+		if got := Caseless(text); got != "admin" {
+			t.Errorf("Caseless(%+q) = %+q, want admin", text, got)
 		}
 	}
 }

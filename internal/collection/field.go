@@ -212,11 +212,3 @@ func (f Field) Params() []Param {
 	}
 	return []Param{{f.Name, "="}}
 }
-
-// Caseless returns the SQL expression for a text without case, compatibility forms and invisible characters. It
-// approximates the comparison of unique values: PostgreSQL has no full case folding, and lower depends on the locale.
-func Caseless(text string) string {
-	const invisible = `[\u00ad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b-\u200f\u202a-\u202e` +
-		`\u2060-\u206f\u3164\ufe00-\ufe0f\ufeff\uffa0\U000e0000-\U000e0fff]`
-	return "lower(normalize(regexp_replace(" + text + ", '" + invisible + "', '', 'g'), NFKC))"
-}

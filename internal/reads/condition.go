@@ -69,7 +69,7 @@ func (c Condition) add(w *where) {
 func (c Condition) addCaseless(w *where) {
 	wanted := make([]string, len(c.Values))
 	for i, v := range c.Values {
-		wanted[i] = collection.Caseless(w.arg(v) + "::text")
+		wanted[i] = w.arg(collection.CaselessValue(fmt.Sprint(v))) + "::text"
 	}
 	in := " IN (" + strings.Join(wanted, ", ") + ")"
 
