@@ -2,7 +2,6 @@ package cqrsflow
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -103,34 +102,12 @@ func ListViews[V, S proto.Message](ctx context.Context, r Reader[S], options ...
 		for _, s := range found.Items {
 			view := q.typ.Viewed().(V).ProtoReflect().New().Interface().(V)
 			if err := schemas.Unmarshal(schemas.ContentTypeJSON, s.JSON, view); err != nil {
-				row, shown, err := foldRow[V](q, event.StreamID(s.ID))
-				if err != nil {
-					return page, "", err
-				}
-				if shown {
-					page = append(page, row)
-				}
-				continue
+				return page, "", fmt.Errorf("%w: the row of %s may be of another release: %w", event.ErrUnavailable, s.ID, err)
 			}
 			page = append(page, query.Row[V]{ID: event.StreamID(s.ID), Version: s.Version, State: view, Updated: s.Updated, Highlights: s.Highlights})
 		}
 		return page, found.Cursor, err
 	})
-}
-
-// foldRow replaces a row that was written with another schema, as during a rebuild. It folds the stream's events,
-// because ignoring the row's unknown fields would return zero values for the renamed ones.
-func foldRow[V proto.Message](q asked, id event.StreamID) (row query.Row[V], shown bool, err error) {
-	s, err := q.api.State(q.ctx, api.Direct{Aggregate: q.Aggregate, Stream: id, After: q.After})
-	if errors.Is(err, event.ErrNotFound) {
-		return row, false, fmt.Errorf("%w: the list and the history disagree on %s; try again", event.ErrUnavailable, id)
-	}
-	if err != nil {
-		return row, false, err
-	}
-
-	view, shown := q.typ.View(s.State).(V)
-	return query.Row[V]{ID: id, Version: s.Version, State: view, Updated: s.RecordedTime.UTC()}, shown, nil
 }
 
 // Ask answers a [Query] of the App, like a read of a [Reader]. query.Where sets its parameters, and the variables of its path.
@@ -165,13 +142,13 @@ func (a *App) begin(ctx context.Context, options []query.Option) (q asked, err e
 	}
 	q.Params, q.After = o.Params, o.After
 	q.api, q.ctx, err = a.app.Reads(ctx)
-	return q, err
+	return q, event.OneCategory(err)
 }
 
 func (r Reader[S]) begin(ctx context.Context, id event.StreamID, options []query.Option) (asked, error) {
 	typ, err := r.aggregate.Type()
 	if err != nil {
-		return asked{}, err
+		return asked{}, event.OneCategory(err)
 	}
 	q, err := r.app.begin(ctx, options)
 	q.Aggregate, q.Stream, q.typ = typ.Name, id, typ
@@ -187,7 +164,7 @@ func pages[T any](first asked, failed error, cursor string, read func(asked) (pa
 	return func(yield func(T, error) bool) {
 		var none T
 		if failed != nil {
-			yield(none, failed)
+			yield(none, event.OneCategory(failed))
 			return
 		}
 		q := first
@@ -203,7 +180,7 @@ func pages[T any](first asked, failed error, cursor string, read func(asked) (pa
 				}
 			}
 			if err != nil {
-				yield(none, fmt.Errorf("read %s: %w", strings.TrimSuffix(q.Aggregate+"/"+string(q.Stream), "/"), err))
+				yield(none, fmt.Errorf("read %s: %w", strings.TrimSuffix(q.Aggregate+"/"+string(q.Stream), "/"), event.OneCategory(err)))
 			}
 			if err != nil || next == "" {
 				return

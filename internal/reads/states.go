@@ -31,6 +31,8 @@ type State struct {
 	Created, Updated time.Time
 	// Parked reports whether the stream is parked, so that the row is stale.
 	Parked bool
+	// OtherSchema reports whether the row was written for another version of the aggregate type, as during a rebuild.
+	OtherSchema bool
 	// Highlights are the passages in which words were found: see collection.Collection.Highlights.
 	Highlights map[string][]string
 }
@@ -89,6 +91,8 @@ type States struct {
 	from   string
 	keys   map[string]sortKey
 	parked string
+	// otherSchema is otherSchemaSQL for this list.
+	otherSchema string
 }
 
 // NewStates returns a States that reads through the pool.
@@ -96,6 +100,7 @@ func NewStates(pool pgschema.DB, l *collection.Collection) *States {
 	s := &States{pool: pool, of: l, from: " FROM " + pgx.Identifier{pool.Views(), l.AllRows()}.Sanitize() + " AS listed ",
 		keys:   map[string]sortKey{"id": {column: "id"}, collection.CreatedAt: {"created_at", "timestamptz"}, collection.UpdatedAt: {"updated_at", "timestamptz"}},
 		parked: fmt.Sprintf(ParkedIn, "'"+l.Name()+"'", keyOf(l.Type), "'"+l.Type.Log()+"'")} // names are checked when they are registered
+	s.otherSchema = fmt.Sprintf(otherSchemaSQL, l.Name(), l.SchemaVersion())
 	for _, f := range l.Fields {
 		if !f.Repeated {
 			column, cast := f.SQL()
@@ -163,6 +168,9 @@ func (s *States) List(ctx context.Context, f StateFilter) (Found, error) {
 		if by, err = parseSort(cmp.Or(f.Sort, "id"), s.keys); err != nil {
 			return Found{}, err
 		}
+	}
+	if err := s.CheckFields(ctx, f); err != nil {
+		return Found{}, err
 	}
 	var out Found
 	if f.Cursor == "" && (f.Count || len(f.Facets) > 0) {
@@ -307,12 +315,13 @@ func (s *States) read(ctx context.Context, by sortKey, rest string, args ...any)
 	if by.cast != "" && by.cast != "timestamptz" {
 		key = "(" + by.column + ")::text"
 	}
-	rows, _ := s.pool.Query(ctx, `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= `+strconv.Itoa(PageBytes)+` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked
+	rows, _ := s.pool.Query(ctx, `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= `+strconv.Itoa(PageBytes)+` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
+			EXISTS (`+s.otherSchema+`)
 		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, `+key+" AS key, "+s.parked+" AS parked"+s.from+rest+`) AS found
 		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`, args...) // CollectRows returns its error
 	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
 		var r stateRow
-		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.Parked)
+		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.Parked, &r.OtherSchema)
 		r.Created, r.Updated = r.Created.UTC(), r.Updated.UTC()
 		switch by.column {
 		case "created_at":

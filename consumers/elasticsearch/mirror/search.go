@@ -52,6 +52,9 @@ func (s *States) List(ctx context.Context, f reads.StateFilter) (reads.Found, er
 	// The index has the values as they were written, so only PostgreSQL can ignore their case.
 	caseless := slices.ContainsFunc(f.Where, func(c reads.Condition) bool { return c.Field.IgnoreCase })
 	if len(f.Words) > 0 && !caseless {
+		if err := s.CheckFields(ctx, f); err != nil {
+			return reads.Found{}, err
+		}
 		if out, err := s.search(ctx, f); !errors.Is(err, errNotIndexed) {
 			return out, err
 		}

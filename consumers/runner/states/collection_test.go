@@ -1,10 +1,12 @@
 package states_test
 
 import (
+	"encoding/hex"
 	"errors"
 	"strings"
 	"testing"
 	"time"
+	"unicode"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
@@ -58,13 +60,71 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 	typ := new(*searchtest.Sales(t))
 	typ.Unique = []aggregates.Unique{{Field: "customer", IgnoreCase: true}, {Field: "lines.name", IgnoreCase: true}}
 	b := searchtest.New(t, pgtest.URL(t), nil, typ, collection.Options{List: []string{"customer", "lines.name"}})
-	b.Put("a", searchtest.Sale("A\u200bda", "1.00", "USD", "\uff21DA", ""))
-	b.Put("b", searchtest.Sale("Bea", "1.00", "USD", "Bea", ""))
+	wanted := map[string]string{
+		"Bea": "bEA", "A\u200bda": "\uff21DA", "Straße": "STRASSE", "MASSE": "maße", "ÉMILE": "e\u0301mile",
+		"Emile": "emile", "ΟΔΟΣ": "οδος", "İz": "i\u0307Z", "Иван": "иВАН",
+	}
+	for stored := range wanted {
+		b.Put(hex.EncodeToString([]byte(stored)), searchtest.Sale(stored, "1.00", "USD", stored, ""))
+	}
+
 	for _, field := range b.Collection.Fields {
-		where := []reads.Condition{{Field: field, Compare: "=", Values: []any{"ada"}}}
-		page, err := b.States.List(t.Context(), reads.StateFilter{Where: where, Limit: 9})
-		if err != nil || len(page.Items) != 1 {
-			t.Errorf("%s=ada finds %d rows (%v), want 1", field.Name, len(page.Items), err)
+		for stored, value := range wanted {
+			where := []reads.Condition{{Field: field, Compare: "=", Values: []any{value}}}
+			page, err := b.States.List(t.Context(), reads.StateFilter{Where: where, Limit: 9})
+			if err != nil || len(page.Items) != 1 {
+				t.Errorf("%s=%s finds %d rows (%v), want only %s", field.Name, value, len(page.Items), err, stored)
+			}
 		}
+	}
+
+	t.Run("the index fits into the catalog with either compression", func(t *testing.T) {
+		expression := collection.Caseless("coalesce(state->'a'->'b'->'c'->>'d', '')")
+		for _, method := range []string{"pglz", "lz4"} {
+			_, err := b.Store.Pool().Exec(t.Context(), `BEGIN; SET LOCAL default_toast_compression = `+method+`;
+				CREATE TEMPORARY TABLE sample (state jsonb); CREATE INDEX ON sample USING hash ((`+expression+`)); ROLLBACK`)
+			if err != nil {
+				t.Errorf("%s: %v", method, err)
+			}
+		}
+	})
+
+	t.Run("every letter", func(t *testing.T) {
+		var letters, folded []string
+		for r := range rune(unicode.MaxRune) {
+			cased := collection.Folds(r) && unicode.SimpleFold(r) != r
+			if cased || r == 'İ' || unicode.In(r, aggregates.Invisible...) {
+				letters = append(letters, string(r))
+				folded = append(folded, collection.CaselessValue(string(r)))
+			}
+		}
+		var different []string
+		err := b.Store.Pool().QueryRow(t.Context(), `SELECT array_agg(letter)
+			FROM unnest($1::text[], $2::text[]) AS u (letter, folded)
+			WHERE `+collection.Caseless("letter")+` <> folded`, letters, folded).Scan(&different)
+		if err != nil || len(different) > 0 {
+			t.Errorf("PostgreSQL folds %+q differently (%v)", different, err)
+		}
+	})
+}
+
+func TestUnchangedFieldsCanBeUsedDuringARebuild(t *testing.T) {
+	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), collection.Options{List: []string{"customer"}})
+	old.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
+	typ := new(*searchtest.Sales(t))
+	typ.Version++
+	next, err := collection.New(typ, collection.Options{List: []string{"customer", "total"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := reads.NewStates(old.Store.Pool(), next)
+
+	page, err := list.List(t.Context(), reads.StateFilter{Sort: "customer", Limit: 9})
+	if err != nil || len(page.Items) != 1 {
+		t.Errorf("sorting by the old field finds %d rows (%v), want 1", len(page.Items), err)
+	}
+	_, err = list.List(t.Context(), reads.StateFilter{Sort: "total", Limit: 9})
+	if !errors.Is(err, event.ErrUnavailable) {
+		t.Errorf("sorting by the new field returns %v, want ErrUnavailable", err)
 	}
 }

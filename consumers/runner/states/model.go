@@ -9,7 +9,6 @@ import (
 	"context"
 	"embed"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"slices"
 	"strings"
@@ -27,9 +26,6 @@ import (
 
 //go:embed migrations
 var migrations embed.FS
-
-// tables is the number of the tables' layout. Raise it when they change.
-const tables = 8
 
 // Model is the read model of a collection.
 type Model struct{ Collection *collection.Collection }
@@ -51,7 +47,7 @@ func (m Model) Name() string { return m.Collection.Name() }
 
 // SchemaVersion returns a number that grows with the type's version, so that raising it rebuilds the rows.
 func (m Model) SchemaVersion() int {
-	return tables + int(m.Collection.Type.Version)
+	return m.Collection.SchemaVersion()
 }
 
 // Migrations returns the migrations that create the table.
@@ -90,32 +86,24 @@ func (m Model) Indexes() map[string]string {
 		// With fastupdate, a transaction would now and then write the words of thousands of others, for half a second.
 		out["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
 	}
-	define := func(definition string) {
-		out[fmt.Sprintf("states_%08x", crc32.ChecksumIEEE([]byte(definition)))] = definition
+	define := func(definition string) { out[collection.IndexName(definition)] = definition }
+	tenanted := m.Collection.Type.Tenanted
+	if tenanted {
+		define("states (tenant, id)")
 	}
-	index := func(columns string) { define("states (" + columns + ")") }
-	tenant := ""
-	if m.Collection.Type.Tenanted {
-		tenant = "tenant, "
-		index("tenant, id")
-	}
-	add := func(by string) { index(tenant + "(" + by + "), id") }
-	add("created_at")
-	add("updated_at")
+	define(m.Collection.SortIndex("created_at"))
+	define(m.Collection.SortIndex("updated_at"))
 	if m.Collection.Owned {
-		add("owner")
+		define(m.Collection.SortIndex("owner"))
 	}
 	for _, f := range m.Collection.Fields {
-		if f.Repeated { // jsonb_path_ops has hashes, so values of any length fit
-			define("states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)")
-			continue
-		}
-		if f.IgnoreCase { // a hash index, so that values of any length fit
+		define(m.Collection.FieldIndex(f))
+		if f.IgnoreCase && !f.Repeated { // a hash index, so that values of any length fit
 			define("states USING hash ((" + collection.Caseless(f.Whole()) + "))")
 		}
-		by, _ := f.SQL()
-		if add(by); tenant != "" && f.Kind == collection.Time { // for deadlines, which look at all tenants
-			index("(" + by + ")")
+		if tenanted && f.Kind == collection.Time { // for deadlines, which look at all tenants
+			by, _ := f.SQL()
+			define("states ((" + by + "))")
 		}
 	}
 	return out

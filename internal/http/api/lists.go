@@ -75,6 +75,13 @@ func (a *API) getOne(c *call, l Listed) error {
 	if err != nil {
 		return a.absent(ctx, c, l.Name(), l.Type.Name, err)
 	}
+	visible, err := a.refold(ctx, l, &s)
+	if err != nil {
+		return err
+	}
+	if !visible {
+		return event.ErrNotFound
+	}
 	c.stale(s.Parked)
 	c.unstored = l.Type.Tenanted
 	return c.writeTagged(versionTag(s.Version), l.item(s))
@@ -108,7 +115,12 @@ func (a *API) findStates(c *call, l Listed, count bool) (reads.Found, error) {
 		return reads.Found{}, err
 	}
 	defer cancel()
-	return l.States.List(ctx, f)
+	found, err := l.States.List(ctx, f)
+	if err != nil {
+		return reads.Found{}, err
+	}
+	found.Items, err = a.refoldAll(ctx, l, found.Items)
+	return found, err
 }
 
 func (a *API) listStates(c *call, l Listed) error {

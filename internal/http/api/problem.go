@@ -158,6 +158,8 @@ func problemOf(err error) *Problem {
 	var sort *reads.BadSortError
 	var unread *reads.EventError
 	var large *http.MaxBytesError
+	var rebuilding *reads.RebuildingError
+	err = event.OneCategory(err)
 	switch {
 	case errors.As(err, &p):
 		return p
@@ -165,6 +167,9 @@ func problemOf(err error) *Problem {
 		return tooLarge(large.Limit)
 	case errors.As(err, &sort):
 		return malformed("sort", sort.Error())
+	case errors.As(err, &rebuilding):
+		detail := "The field " + rebuilding.Field + " cannot be used until the list is rebuilt. Try again later."
+		return problem(codeUnavailable, detail).with("Retry-After", "5")
 	case errors.Is(err, event.ErrNoTenant):
 		return problem(codeNoTenant, "Your login has no tenant. A service names one in the header "+TenantHeader+".")
 	case errors.Is(err, reads.ErrBadCursor):

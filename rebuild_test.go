@@ -1,0 +1,97 @@
+package cqrsflow_test
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// notes returns an aggregate type that keeps the text of its last command in a state of type S.
+func notes[S proto.Message](version uint32, set func(S, string)) *decider.Aggregate[S] {
+	return decider.New[S]("note", decider.Plural("notes"), decider.Version(version),
+		decider.Handle(func(_ decider.Command, _ S, c *orderv1.AnnotateOrder) (decider.Events, error) {
+			return decider.Events{&orderv1.OrderCancelled{Reason: c.Text}}, nil
+		}),
+		decider.Apply(func(s S, e *orderv1.OrderCancelled) { set(s, e.Reason) }))
+}
+
+func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	policies := cqrsflow.Policies(`@id("all") permit (principal, action, resource);`)
+	before := notes(1, func(s *orderv1.CancelOrder, text string) { s.Reason = text })
+	after := notes(2, func(s *orderv1.AnnotateOrder, text string) { s.Text = text })
+
+	t.Run("the old release writes a row", func(t *testing.T) {
+		app := runWith(t, cqrsflow.Config{Data: data}, cqrsflow.Aggregate(before, cqrsflow.List("reason")), policies)
+		client, err := cqrsflow.Client(app, before)
+		if err != nil {
+			t.Fatal(err)
+		}
+		done, err := client.Do(t.Context(), "n-1", &orderv1.AnnotateOrder{Text: "hello"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		reader := cqrsflow.Read(app, before)
+		if _, err := reader.State(t.Context(), "n-1", query.After(done.Position)); err != nil {
+			t.Fatal(err)
+		}
+		if got := rows(t, reader.List(t.Context(), query.After(done.Position))); got != "n-1" {
+			t.Fatalf("the list is %q, want n-1", got)
+		}
+	})
+
+	// Without the role project, the rebuild never ends.
+	config := cqrsflow.Config{Data: data, Roles: []string{"api"}}
+	app := runWith(t, config, cqrsflow.Aggregate(after, cqrsflow.List("text")), policies)
+	reader := cqrsflow.Read(app, after)
+
+	t.Run("List", func(t *testing.T) {
+		var texts []string
+		for row, err := range reader.List(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			texts = append(texts, row.State.Text)
+		}
+		if got := strings.Join(texts, " "); got != "hello" {
+			t.Errorf("the texts are %q, want hello", got)
+		}
+	})
+	t.Run("Count", func(t *testing.T) {
+		if counts, err := reader.Count(t.Context()); counts.Total != 1 || err != nil {
+			t.Errorf("the total is %d (%v), want 1", counts.Total, err)
+		}
+	})
+	t.Run("HTTP", func(t *testing.T) {
+		for _, path := range []string{"/v1/notes", "/v1/notes/n-1"} {
+			if _, body := ask(app, path, "ada"); !strings.Contains(body, `"text":"hello"`) {
+				t.Errorf("%s lacks the new name: %s", path, body)
+			}
+		}
+		status, body := ask(app, "/v1/notes?text=hello", "ada")
+		if status != http.StatusServiceUnavailable || !strings.Contains(body, "The field text") {
+			t.Errorf("the filter gets %d %s, want a 503 that names the field", status, body)
+		}
+	})
+	for name, option := range map[string]query.Option{
+		"filter": query.Where("text", "hello"),
+		"sort":   query.Sort("-text"),
+		"facet":  query.Facets("text"),
+	} {
+		t.Run(name+" on the renamed field", func(t *testing.T) {
+			if counts, err := reader.Count(t.Context(), option); !errors.Is(err, event.ErrUnavailable) {
+				t.Errorf("got %+v, %v; want ErrUnavailable", counts, err)
+			}
+		})
+	}
+}
