@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -26,6 +27,11 @@ type App struct{ app *app.App }
 // New returns an App with these parts. It starts nothing yet. Errors wrap event.ErrConfig, and name the part, the field or the variable
 // that is wrong.
 func New(c Config, parts ...Part) (*App, error) {
+	a, err := newApp(c, parts)
+	return a, event.OneCategory(err)
+}
+
+func newApp(c Config, parts []Part) (*App, error) {
 	program, err := app.NewProgram(parts...)
 	if err != nil {
 		return nil, err
@@ -66,11 +72,11 @@ func FromContext(ctx context.Context) *App {
 
 // Run runs everything until ctx ends: it decides commands, fills read models, and runs reactors, subscribers and deadlines.
 // It returns nil after an orderly stop. Stop your HTTP server first. Run can be called once.
-func (a *App) Run(ctx context.Context) error { return a.app.Run(ctx) }
+func (a *App) Run(ctx context.Context) error { return event.OneCategory(a.app.Run(ctx)) }
 
 // Ready returns when commands are decided and read models are up to date. Its errors are that of ctx, or
 // event.ErrUnavailable if Run has returned.
-func (a *App) Ready(ctx context.Context) error { return a.app.Ready(ctx) }
+func (a *App) Ready(ctx context.Context) error { return event.OneCategory(a.app.Ready(ctx)) }
 
 // ServeHTTP implements http.Handler. It answers 503 until Run has started everything.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.app.ServeHTTP(w, r) }

@@ -11,7 +11,8 @@ var categories = []error{
 }
 
 // OneCategory returns an error that matches only the first, outermost category in err. Its text and its other causes
-// stay the same for errors.Is and errors.As. An error with at most one category, or nil, is returned unchanged.
+// stay the same for errors.Is and errors.As, except that errors.Is no longer finds sentinels of other categories, such
+// as ErrNoTenant. An error with at most one category, or nil, is returned unchanged.
 func OneCategory(err error) error {
 	first := firstCategory(err)
 	for _, other := range categories {
@@ -48,8 +49,8 @@ func (c *categorized) Error() string      { return c.err.Error() }
 func (c *categorized) As(target any) bool { return errors.As(c.err, target) }
 
 func (c *categorized) Is(target error) bool {
-	if slices.Contains(categories, target) {
-		return target == c.category
+	if category := firstCategory(target); category != nil && category != c.category {
+		return false
 	}
 	return errors.Is(c.err, target)
 }

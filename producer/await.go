@@ -99,8 +99,9 @@ func (p *Publisher) Await(ctx context.Context, c event.Command, aggregate, conte
 			outcomes, unread = u.Past(ctx, first, u.Events)
 			look.Reset(lookEvery)
 		case <-ctx.Done():
-			return first, last, fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w", event.ErrOutcomeUnknown, c.ID, strings.Join(u.Events, " or "),
+			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w", event.ErrOutcomeUnknown, c.ID, strings.Join(u.Events, " or "),
 				errors.Join(ctx.Err(), unread))
+			return first, last, event.OneCategory(err) // unread may be ErrUnavailable, which means that nothing was accepted
 		case <-p.open.Done():
 			return first, last, fmt.Errorf("%w: command %s was accepted: %w", event.ErrOutcomeUnknown, c.ID, context.Cause(p.open))
 		}

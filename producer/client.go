@@ -38,7 +38,7 @@ type Client[S proto.Message] struct {
 func NewClient[S proto.Message](p Commands, a *decider.Aggregate[S]) (*Client[S], error) {
 	typ, err := a.Type()
 	if err != nil {
-		return nil, err
+		return nil, event.OneCategory(err)
 	}
 	if p.Partitions(typ.Log()) == 0 {
 		return nil, fmt.Errorf("%w: client of %s: %s is missing from the publisher's Aggregates", event.ErrConfig, typ.Plural, typ.Log())
@@ -100,7 +100,7 @@ func (c *Client[S]) State(o event.Outcome) (s S, err error) {
 		state, err = c.typ.Codec.DecodeState(o.State)
 	}
 	s, _ = state.(S)
-	return s, err
+	return s, event.OneCategory(err)
 }
 
 // States returns the states of this client's aggregate type among the other streams that a transaction has commanded, by their IDs. Those
@@ -111,7 +111,7 @@ func (c *Client[S]) States(o event.Outcome) (map[event.StreamID]S, error) {
 		if s.Aggregate == c.typ.Name && s.State != nil {
 			state, err := c.typ.Codec.DecodeState(s.State)
 			if err != nil {
-				return nil, fmt.Errorf("state of %s/%s: %w", s.Aggregate, s.Stream, err)
+				return nil, fmt.Errorf("state of %s/%s: %w", s.Aggregate, s.Stream, event.OneCategory(err))
 			}
 			states[s.Stream] = state.(S)
 		}
@@ -132,7 +132,7 @@ func (c *Client[S]) Events(o event.Outcome) (bodies []any, err error) {
 		}
 		body, err := c.typ.Codec.DecodeEvent(e)
 		if err != nil {
-			return nil, err
+			return nil, event.OneCategory(err)
 		}
 		bodies = append(bodies, body)
 	}
@@ -141,7 +141,9 @@ func (c *Client[S]) Events(o event.Outcome) (bodies []any, err error) {
 
 func (c *Client[S]) send(ctx context.Context, stream event.StreamID, body proto.Message, events []string, options []CommandOption) (r Result[S], last event.Outcome, err error) {
 	typ := schemas.Name(body)
-	doing := func(err error) error { return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, err) }
+	doing := func(err error) error {
+		return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, event.OneCategory(err))
+	}
 	cmd := event.Command{ID: NewCommandID(), Type: typ, Boundary: c.typ.Boundary, Aggregate: c.typ.Name, Stream: stream, ReturnState: true}
 	if !c.typ.Shared {
 		cmd.Tenant = principal.Tenant(ctx)

@@ -319,6 +319,7 @@ func unknownCommand(t *aggregates.Type, name string) *Problem {
 // commandProblem distinguishes a command that was not published from one whose outcome did not arrive in time.
 func commandProblem(id string, err error) error {
 	var p *Problem
+	err = event.OneCategory(err)
 	switch {
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		p = problem(codeUnknownOutcome, "The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key.")

@@ -44,6 +44,7 @@ func (a *API) routeOwn() {
 // ask answers with a program's own query.
 func (a *API) ask(c *call, o Own) error {
 	answer, err := a.answerOwn(c, o)
+	err = event.OneCategory(err)
 	if (errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid)) && !errors.Is(err, event.ErrNoTenant) { // the query's author wrote the text for callers
 		return problem(codeMalformed, err.Error())
 	}

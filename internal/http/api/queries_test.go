@@ -247,3 +247,10 @@ func TestOutcome(t *testing.T) {
 		t.Errorf("of a parked stream: %s", r.body)
 	}
 }
+
+func TestTheOutermostCategoryDecidesTheStatus(t *testing.T) {
+	err := fmt.Errorf("%w: %w", event.ErrUnavailable, event.ErrNotFound)
+	if got := problemOf(err).Status; got != http.StatusServiceUnavailable {
+		t.Errorf("the status is %d, want 503", got)
+	}
+}

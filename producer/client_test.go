@@ -1,0 +1,37 @@
+package producer_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// failing returns err for every command.
+type failing struct {
+	producer.Commands
+	err error
+}
+
+func (failing) Partitions(string) int32 { return 1 }
+
+func (f failing) Do(context.Context, event.Command, string, string, []byte) (event.Outcome, error) {
+	return event.Outcome{}, f.err
+}
+
+func TestErrorsOfAClientHaveOneCategory(t *testing.T) {
+	publisher := failing{err: errors.Join(event.ErrOutcomeUnknown, event.ErrUnavailable)}
+	client, err := producer.NewClient(publisher, order.Aggregate)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, err = client.Do(t.Context(), "o-1", &orderv1.PayOrder{})
+	if !errors.Is(err, event.ErrOutcomeUnknown) || errors.Is(err, event.ErrUnavailable) {
+		t.Errorf("got %v, want an error that matches only ErrOutcomeUnknown", err)
+	}
+}
