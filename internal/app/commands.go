@@ -143,6 +143,7 @@ func (a *App) Reads(ctx context.Context) (*api.API, context.Context, error) {
 	}
 	if _, known := principal.Lookup(ctx); !known {
 		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: ownService})
+		ctx = api.WithoutQuota(ctx)
 	}
 	reads, err := a.process.reads()
 	return reads, ctx, err

@@ -42,8 +42,7 @@ func undocumented(cfg Config) (*API, error) {
 	}
 	a := &API{cfg: cfg, collections: map[string]bool{}, bodyMemory: semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody)}
 	a.turns = newTurns(cfg.Live.Runs)
-	a.callerReads = newQuota(cfg.Connections / 4)
-	a.tenantReads = newQuota(cfg.Connections / 2)
+	a.limitReads()
 	a.findTenanted()
 	a.route()
 	for i := range a.routes {

@@ -221,7 +221,7 @@ func TestACallerGetsAQuarterOfTheConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newCounter(t, time.Second)
 		m.api.cfg.Connections = 16
-		m.api.callerReads = newQuota(4)
+		m.api.limitReads()
 		for range 32 {
 			m.open(t, "greedy")
 		}

@@ -55,16 +55,29 @@ func (a *API) caughtUp(c *call, m reads.Model) (context.Context, context.CancelF
 		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w", event.ErrUnavailable, err)
 	}
 	context.AfterFunc(ctx, release)
-	return context.WithValue(ctx, admitted{}, true), cancel, nil
+	return WithoutQuota(ctx), cancel, nil
 }
 
 // admitted marks the context of a read that has its slots, so that a nested read does not wait for the outer one.
 type admitted struct{}
 
-// admit waits until the caller and the tenant are within their quotas. Anonymous callers share one.
+// WithoutQuota returns a context whose reads may use all connections. It is for the program's own reads, which are
+// often made for many users.
+func WithoutQuota(ctx context.Context) context.Context {
+	return context.WithValue(ctx, admitted{}, true)
+}
+
+// admit waits until the caller and the tenant are within their quotas. Anonymous callers share one, unless the
+// program has no login, so that all callers are anonymous.
 func (a *API) admit(ctx context.Context) (release func(), err error) {
 	tenant := principal.Tenant(ctx)
-	releaseCaller, err := a.callerReads.acquire(ctx, tenant+"/"+principal.FromContext(ctx).String())
+	who := principal.FromContext(ctx)
+	caller := tenant + "/" + who.String()
+	if who.Kind == principal.Anonymous && a.cfg.Authenticate == nil {
+		caller = ""
+	}
+
+	releaseCaller, err := a.callerReads.acquire(ctx, caller)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,12 @@ type share struct {
 	users int
 }
 
+// limitReads gives each caller a quarter of the connections, and each tenant half.
+func (a *API) limitReads() {
+	a.callerReads = newQuota(a.cfg.Connections / 4)
+	a.tenantReads = newQuota(a.cfg.Connections / 2)
+}
+
 func newQuota(limit int) *quota {
 	return &quota{limit: max(1, limit), shares: map[string]*share{}}
 }

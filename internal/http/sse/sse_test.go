@@ -80,6 +80,30 @@ func idle(every time.Duration) func(context.Context, http.ResponseWriter) {
 	}
 }
 
+func TestATenantGetsHalfOfTheStreams(t *testing.T) {
+	for tenant, want := range map[string]int{"acme": 4, "": 8} {
+		t.Run("tenant="+tenant, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := New(Config{Max: 8})
+				defer s.Close()
+				for n := range 8 {
+					who := principal.Principal{Kind: principal.User, ID: fmt.Sprint(n), Tenant: tenant}
+					go func() {
+						p := s.Serve(httptest.NewRecorder(), request(who), idle(time.Second))
+						if p != nil && p.Status != http.StatusTooManyRequests {
+							t.Errorf("the status is %d, want 429", p.Status)
+						}
+					}()
+				}
+				synctest.Wait()
+				if s.Len() != want {
+					t.Errorf("%d streams are open, want %d", s.Len(), want)
+				}
+			})
+		})
+	}
+}
+
 func TestLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Config{Max: 5, PerCaller: 2})
