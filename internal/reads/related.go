@@ -19,6 +19,12 @@ const relatedSQL = eventSelect + `
 WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '') AND (recorded_time, aggregate, stream, version) > ($3, $4, $5, $6)
 ORDER BY recorded_time, aggregate, stream, version LIMIT $7`
 
+// newestRelatedSQL is relatedSQL in reverse. The first page has the version 0, which no event has.
+const newestRelatedSQL = eventSelect + `
+WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
+	AND ($6::bigint = 0 OR (recorded_time, aggregate, stream, version) < ($3, $4, $5, $6))
+ORDER BY recorded_time DESC, aggregate DESC, stream DESC, version DESC LIMIT $7`
+
 // relatedCursor is the last event of a page.
 type relatedCursor struct {
 	// Query ties the cursor to the requested ID.
@@ -39,15 +45,28 @@ func (c relatedCursor) String() string {
 // correlation ID of the events that they follow from, so their events are included as well. If no event has the ID, the
 // page is empty. A cursor from another query is ErrBadCursor.
 func (h *History) Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (Page[Event], error) {
+	return h.related(ctx, relatedSQL, correlation, aggregates, cursor, limit)
+}
+
+// NewestRelated is Related with the newest event first.
+func (h *History) NewestRelated(
+	ctx context.Context, correlation string, aggregates []string, cursor string, limit int,
+) (Page[Event], error) {
+	return h.related(ctx, newestRelatedSQL, correlation, aggregates, cursor, limit)
+}
+
+func (h *History) related(
+	ctx context.Context, sql, correlation string, aggregates []string, cursor string, limit int,
+) (Page[Event], error) {
 	tenant := principal.Tenant(ctx)
-	query, after := fingerprint("related", correlation, tenant), relatedCursor{}
+	query, after := fingerprint("related", correlation, tenant, sql == newestRelatedSQL), relatedCursor{}
 	if cursor != "" {
 		b, err := base64.RawURLEncoding.Strict().DecodeString(cursor)
 		if err != nil || len(b) > maxCursor || json.Unmarshal(b, &after) != nil || after.String() != cursor || after.Query != query || strings.ContainsRune(after.Aggregate+after.Stream, 0) {
 			return Page[Event]{}, ErrBadCursor
 		}
 	}
-	rows, _ := h.pool.Query(ctx, relatedSQL, correlation, aggregates, after.Time, after.Aggregate, after.Stream, int64(after.Version), limit+1, tenant)
+	rows, _ := h.pool.Query(ctx, sql, correlation, aggregates, after.Time, after.Aggregate, after.Stream, int64(after.Version), limit+1, tenant)
 	events, more, err := collect(rows, limit, h.scanEvent, eventBytes)
 	if err != nil {
 		return Page[Event]{}, StoreError(ctx, fmt.Sprintf("events related by %q", correlation), err)

@@ -46,6 +46,7 @@ type History interface {
 	LastPage(ctx context.Context, aggregate string, stream event.StreamID, before event.Version, limit int) (event.Version, error)
 	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
 	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int) ([]event.Outcome, bool, error)
+	NewestRelated(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
 	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
 	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)

@@ -305,6 +305,12 @@ func (h *history) Related(_ context.Context, correlation string, aggregates []st
 	return reads.Page[reads.Event]{Items: h.events, Cursor: "next"}, h.err
 }
 
+func (h *history) NewestRelated(
+	ctx context.Context, correlation string, aggregates []string, cursor string, limit int,
+) (reads.Page[reads.Event], error) {
+	return h.Related(ctx, correlation, aggregates, cursor, limit)
+}
+
 func (h *history) Followed(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
 	return nil, h.err
 }

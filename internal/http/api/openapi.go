@@ -145,10 +145,11 @@ func number(name, about string, least, most, preset int) param {
 var (
 	limitParam  = number("limit", "Maximum number of items to return.", 1, MaxLimit, DefaultLimit)
 	cursorParam = text("cursor", "The cursor of the previous page. All other parameters must be the same.")
+	orderParam  = choice("order", "Which events come first; oldest by default.", "oldest", "newest")
 
-	relatedParams = []param{text("correlation", "The correlation ID, which is the ID of the first command if its request had none, or the ID of any command. Required."), limitParam, cursorParam}
+	relatedParams = []param{text("correlation", "The correlation ID, which is the ID of the first command if its request had none, or the ID of any command. Required."), limitParam, cursorParam, orderParam}
 	eventParams   = []param{number("after", "Only events after this sequence.", 0, 0, 0), limitParam, text("cursor", "The cursor of the previous page. Unless the order is newest, it cannot be combined with after."),
-		choice("order", "Which events come first; oldest by default.", "oldest", "newest")}
+		orderParam}
 	outcomeParams = []param{choice("outcome", "Only commands with this outcome; refused stands for all but accepted.", append(kindNames(), refused)...), limitParam, cursorParam}
 	stateParams   = []param{number("version", "The state after this many events.", 1, 0, 0),
 		formatted("recordedAt", "The state as it was known at this time: from the events that had been recorded by then.", "date-time"),

@@ -22,13 +22,17 @@ type RefusedCommand struct {
 // RelatedList is a page of events of several streams.
 type RelatedList struct {
 	Refused []RefusedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were refused, at most 100; only on the first page."`
-	Items   []Related        `json:"items" doc:"In the order of recording." nullable:"false"`
+	Items   []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
 	Cursor  string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
 // listRelated is GET /v1/events: the events with one correlation ID, from all streams.
 func (a *API) listRelated(c *call) error {
 	id, limit, cursor := c.params.text("correlation"), c.params.limit(), c.params.text("cursor")
+	related := a.cfg.History.Related
+	if c.params.oneOf("order", "oldest", "newest") == "newest" {
+		related = a.cfg.History.NewestRelated
+	}
 	if id == "" {
 		c.params.fail("correlation", "it is missing; it must be a correlation ID, or the ID of a command")
 	}
@@ -44,7 +48,7 @@ func (a *API) listRelated(c *call) error {
 		return err
 	}
 	defer cancel()
-	events, err := a.cfg.History.Related(ctx, id, aggregates, cursor, limit)
+	events, err := related(ctx, id, aggregates, cursor, limit)
 	if err != nil {
 		return err
 	}
