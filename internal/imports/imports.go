@@ -73,7 +73,7 @@ func Run(ctx context.Context, p Publisher, types []*aggregates.Type, all []produ
 			im.aggregates[c.Type] = t
 		}
 	}
-	var err error
+	err := im.check()
 	todo := im.unfinished()
 	for n := 0; n < rounds && len(todo) > 0 && err == nil; n++ {
 		err = im.publish(ctx, todo)
@@ -110,6 +110,33 @@ type result struct {
 	code   string
 }
 
+// check finds the mistakes that are known before anything is published. A second command with the same ID for a
+// stream would be taken for a repeat, and counted as imported before.
+func (im *importer) check() error {
+	type identity struct {
+		stream event.Address
+		id     string
+	}
+	numbers := make(map[identity]int, len(im.all))
+	for i := range im.all {
+		c := &im.all[i]
+		typ := schemas.Name(c.Body)
+		aggregate := im.aggregates[typ]
+		if aggregate == nil {
+			return fmt.Errorf("%w: the import sends %s, a command that no aggregate of this program registers",
+				event.ErrConfig, typ)
+		}
+
+		key := identity{aggregate.At(c.Tenant, c.Stream), c.ID}
+		if first, repeated := numbers[key]; repeated && c.ID != "" {
+			return fmt.Errorf("%w: commands %d and %d of the import have the same ID %q for %s; each needs its own",
+				event.ErrConfig, first, i+1, c.ID, key.stream)
+		}
+		numbers[key] = i + 1
+	}
+	return nil
+}
+
 // key is the same for commands that may depend on each other: those of a stream or, in a boundary, of a tenant.
 func (im *importer) key(c *producer.Imported) string {
 	if t := im.aggregates[schemas.Name(c.Body)]; t != nil {
@@ -129,9 +156,6 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 		}
 		typ := schemas.Name(c.Body)
 		aggregate := im.aggregates[typ]
-		if aggregate == nil {
-			return fmt.Errorf("%w: the import sends %s, a command that no aggregate of this program registers", event.ErrConfig, typ)
-		}
 		body, err := schemas.Marshal(c.Body)
 		if err != nil {
 			return fmt.Errorf("encode %s: %w", c.ID, err)

@@ -203,3 +203,17 @@ func TestImportStopsWithItsContext(t *testing.T) {
 		t.Errorf("%s, %v, want it cancelled half-way", &r, err)
 	}
 }
+
+func TestRepeatedIDIsRefusedBeforeAnythingIsPublished(t *testing.T) {
+	s := newShop(t)
+	all := orders(2)
+	all[3].ID = all[2].ID
+
+	_, err := Run(t.Context(), s, shoptest.Types(), all, nil)
+	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "commands 3 and 4") {
+		t.Errorf("got %v, want an error that names commands 3 and 4", err)
+	}
+	if len(s.seen) > 0 {
+		t.Errorf("%d commands were published, want none", len(s.seen))
+	}
+}
