@@ -168,6 +168,9 @@ func printRestored(w io.Writer, r *backup.Restored) {
 	}
 	printConsumers(w, r)
 	printExclusions(w, r.Exclusions)
+	if r.Import != nil {
+		printImportReport(w, r.Import)
+	}
 	if i := r.Increment; i != nil {
 		fmt.Fprintf(w, "This is increment %d, of %s.\n", i.Number, i.Taken.Format(time.RFC3339))
 		for _, what := range i.Elsewhere {

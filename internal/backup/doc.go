@@ -21,5 +21,6 @@
 // progress (write.go). What was owed becomes dead letters that are due, so the reactors derive and sign the commands themselves. Then it reads the
 // topics back, compares the checksums, and sets the consumers' offsets (finish.go). Until then, no role starts.
 //
-// The events of another store take the same way, once they are checked and sorted (foreign.go).
+// The events of another store take the same way, once they are checked and sorted (foreign.go). Their recorded times are raised
+// where these would not keep the order of the source (foreign_order.go).
 package backup

@@ -74,9 +74,9 @@ func (r *run) commands(yield func(*command, error) bool) {
 	}
 }
 
-// merge calls f with the commands of all runs, by recorded time. Each run keeps its order, and so each stream does. With equal times, the
-// earlier run comes first, so the order is the same every time.
-func merge(runs []*run, f func(*command) error) error {
+// merge calls f with the commands of all runs, in the order of compare. Each run keeps its order, and so each stream
+// does. Of equal commands, that of the earlier run comes first, so the order is the same every time.
+func merge(runs []*run, compare func(a, b *command) int, f func(*command) error) error {
 	var h heads
 	for i, r := range runs {
 		next, stop := iter.Pull2(r.commands)
@@ -84,7 +84,7 @@ func merge(runs []*run, f func(*command) error) error {
 		if c, err, more := next(); err != nil {
 			return err
 		} else if more {
-			heap.Push(&h, &head{c, i, next})
+			heap.Push(&h, &head{c, i, next, compare})
 		}
 	}
 	for len(h) > 0 {
@@ -106,8 +106,9 @@ func merge(runs []*run, f func(*command) error) error {
 // head is the next command of a run.
 type head struct {
 	*command
-	run  int
-	next func() (*command, error, bool)
+	run     int
+	next    func() (*command, error, bool)
+	compare func(a, b *command) int
 }
 
 // heads implements heap.Interface.
@@ -118,7 +119,7 @@ func (h heads) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 func (h *heads) Push(x any)   { *h = append(*h, x.(*head)) }
 
 func (h heads) Less(i, j int) bool {
-	order := h[i].recorded().Compare(h[j].recorded())
+	order := h[i].compare(h[i].command, h[j].command)
 	return order < 0 || order == 0 && h[i].run < h[j].run
 }
 

@@ -50,6 +50,8 @@ type Restored struct {
 	Exclusions
 	// Before means that the restore had been completed earlier, and nothing was done now.
 	Before bool `json:"before,omitempty"`
+	// Import is nil for a backup.
+	Import *ImportReport `json:"import,omitempty"`
 }
 
 // state is the record of a restore in Kafka (topology.Topology.Restore).
@@ -180,7 +182,7 @@ func (r *Restorer) open(ctx context.Context) error {
 		return err
 	}
 	var manifests []*manifest
-	if len(files) != 1 || files[0] != r.Path {
+	if len(files) == 0 {
 		if manifests, err = open(r.Path, r.Options.Increment); err != nil {
 			return err
 		}
@@ -202,14 +204,13 @@ func (r *Restorer) open(ctx context.Context) error {
 	case len(files) == 0:
 		return fmt.Errorf("%w: %s has neither a complete backup nor files *.jsonl", event.ErrInvalid, r.Path)
 	}
-	r.runs, err = sortForeign(ctx, &r.layout, files, r.Progress)
-	return err
+	return r.sortForeign(ctx, files)
 }
 
 // each calls f with every command that is restored: as it was, and its events as they will be. The commands of each partition are numbered from 0.
 func (r *Restorer) each(ctx context.Context, x *excluder, f func(c *command, placed []event.Envelope) error) error {
 	r.numbers = map[event.Position]int64{}
-	return merge(r.runs, func(c *command) (err error) {
+	return r.eachCommand(func(c *command) (err error) {
 		if !x.apply(c) {
 			return ctx.Err()
 		}
@@ -242,6 +243,7 @@ func (r *Restorer) withExclusionHint(err error, e *event.Envelope) error {
 func (r *Restorer) plan(ctx context.Context) (string, error) {
 	r.want = map[event.Position]tally{}
 	var buf []byte
+	survey := newImportSurvey(r.types)
 	assigned := r.tenant == ""
 	excluded, effects := newExcluder(r.Options), r.newForecast()
 	err := r.each(ctx, excluded, func(c *command, placed []event.Envelope) error {
@@ -256,6 +258,9 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 			r.Events++
 		}
 		r.want[partitionOf(&placed[0])] = t
+		if r.Import != nil {
+			survey.add(placed)
+		}
 		return nil
 	})
 	r.Progress("checking", r.total, r.total)
@@ -276,6 +281,9 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 	r.Pending = effects.pending
 	r.FromStart = effects.fromStart
 	r.MissingConsumers = r.missingConsumers()
+	if r.Import != nil {
+		survey.complete(r.Import)
+	}
 
 	lines := []string{fmt.Sprint(r.total, r.partitions)}
 	for at, t := range r.want {

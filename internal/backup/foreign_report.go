@@ -1,0 +1,150 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+)
+
+// ImportReport describes an import of another store's events, for a comparison with that store.
+type ImportReport struct {
+	// Files are all files of the input, in the order in which they were read.
+	Files []ImportedFile `json:"files"`
+	// Streams counts the imported streams by aggregate type, and Events the imported events by event type.
+	Streams map[string]int64 `json:"streams"`
+	Events  map[string]int64 `json:"events"`
+	// OutcomeLines counts the lines of the type cqrsflow.v1.Outcome, which are not events and are not imported.
+	OutcomeLines int64 `json:"outcomeLines"`
+	// Reordered counts the events that, without source positions, were moved before an earlier line of their file.
+	Reordered int64 `json:"reordered"`
+	// TruncatedTimes counts the events with a time that was more precise than a microsecond.
+	TruncatedTimes int64       `json:"truncatedTimes"`
+	Raised         RaisedTimes `json:"raisedTimes"`
+	// Duplicates are the violations of unique constraints in the states after the last event.
+	Duplicates []Duplicate `json:"duplicates,omitempty"`
+	// Unchecked has an error for each stream with unique fields whose state could not be computed.
+	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+// ImportedFile is a file of an import. Lines does not count blank lines.
+type ImportedFile struct {
+	Path  string `json:"path"`
+	Lines int64  `json:"lines"`
+}
+
+// RaisedTimes describes the events whose recorded times were raised to keep their order.
+type RaisedTimes struct {
+	Events int64 `json:"events"`
+	// Largest is the largest increase, in JSON in nanoseconds. LargestAt is its event, as stream/version.
+	Largest   time.Duration `json:"largestNanoseconds,omitempty"`
+	LargestAt string        `json:"largestAt,omitempty"`
+}
+
+func (r *RaisedTimes) add(e *event.Envelope, increase time.Duration) {
+	if increase == 0 {
+		return
+	}
+	r.Events++
+	if increase > r.Largest {
+		r.Largest = increase
+		r.LargestAt = fmt.Sprintf("%s/%d", e.Address(), e.Version)
+	}
+}
+
+// Duplicate names the streams that have the same value in a unique field. It omits the value, which is often personal.
+type Duplicate struct {
+	Field   string   `json:"field"`
+	Streams []string `json:"streams"`
+}
+
+// importSurvey counts the imported events, and folds the streams of types with unique fields to find duplicates.
+type importSurvey struct {
+	types   map[string]*aggregates.Type
+	streams map[string]int64
+	events  map[string]int64
+	states  map[event.Address]any
+	// failed has the error of each stream that could not be folded.
+	failed map[event.Address]string
+}
+
+func newImportSurvey(types map[string]*aggregates.Type) *importSurvey {
+	return &importSurvey{
+		types:   types,
+		streams: map[string]int64{},
+		events:  map[string]int64{},
+		states:  map[event.Address]any{},
+		failed:  map[event.Address]string{},
+	}
+}
+
+func (s *importSurvey) add(placed []event.Envelope) {
+	for i := range placed {
+		e := &placed[i]
+		s.events[e.Type]++
+		if e.Version == 1 {
+			s.streams[e.Aggregate]++
+		}
+
+		t, stream := s.types[e.Aggregate], e.Address()
+		if len(t.Unique) == 0 || s.failed[stream] != "" {
+			continue
+		}
+		if err := s.fold(t, e); err != nil {
+			s.failed[stream] = fmt.Sprintf("%s, version %d: %v", stream, e.Version, err)
+			delete(s.states, stream)
+		}
+	}
+}
+
+func (s *importSurvey) fold(t *aggregates.Type, e *event.Envelope) (err error) {
+	defer func() { // the program's handlers may not expect another store's data
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("the handler of %s panicked: %v", e.Type, reason)
+		}
+	}()
+
+	state, known := s.states[e.Address()]
+	if !known {
+		state = t.Initial()
+	}
+	s.states[e.Address()], err = t.Replay(state, e)
+	return err
+}
+
+// complete adds the results to a report.
+func (s *importSurvey) complete(report *ImportReport) {
+	report.Streams, report.Events = s.streams, s.events
+	report.Unchecked = slices.Sorted(maps.Values(s.failed))
+	report.Duplicates = s.duplicates()
+}
+
+func (s *importSurvey) duplicates() []Duplicate {
+	type value struct {
+		tenant, aggregate string
+		claim             aggregates.Claim
+	}
+	holders := map[value][]string{}
+	for stream, state := range s.states {
+		for claim := range s.types[stream.Aggregate].Claims(state) {
+			v := value{stream.Tenant, stream.Aggregate, claim}
+			holders[v] = append(holders[v], stream.String())
+		}
+	}
+
+	var all []Duplicate
+	for v, streams := range holders {
+		if len(streams) > 1 {
+			slices.Sort(streams)
+			all = append(all, Duplicate{Field: v.claim.Field, Streams: streams})
+		}
+	}
+	slices.SortFunc(all, func(a, b Duplicate) int {
+		return cmp.Or(slices.Compare(a.Streams, b.Streams), cmp.Compare(a.Field, b.Field))
+	})
+	return all
+}
