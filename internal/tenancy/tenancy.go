@@ -3,6 +3,8 @@
 // Each table of a read model is renamed to all_<name>, and an updatable view takes its name. That view has the rows whose column tenant
 // equals the setting cqrsflow.tenant of the SQL transaction, and new rows get that value. Events and queries set it. Row-level security
 // would not do, because it binds neither a table's owner nor a superuser, and that is who most programs connect as.
+//
+// Some objects bypass a view, such as a function that is bound to the table. check.sql refuses them (docs/adr/0045).
 package tenancy
 
 import (
@@ -21,8 +23,14 @@ import (
 //go:embed tenants.sql
 var migration []byte
 
-// last is the name of that migration. Its number is higher than any time stamp.
+// last is the name of that migration. Its number is higher than any time stamp in seconds.
 const last = "999999999999999_tenants.sql"
+
+//go:embed check.sql
+var check []byte
+
+// checkName has the highest number that a migration can have, so that the check sees the objects of all others.
+const checkName = "9223372036854775807_check_tenants.sql"
 
 // Enter sets the tenant until the end of the SQL transaction.
 const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
@@ -59,11 +67,11 @@ func (durable) Durable()         {}
 func (parallel) Parallel()       {}
 func (parallelQueued) Parallel() {}
 
-// Migrations returns those of the program, followed by the one that restricts their tables.
+// Migrations returns those of the program, followed by one that restricts their tables and one that checks the result.
 func (m model) Migrations() fs.FS {
 	own := m.ReadModel.Migrations()
 	names, _ := fs.Glob(own, "*.sql") // postgres.CheckModel has found them
-	all := fstest.MapFS{last: {Data: migration}}
+	all := fstest.MapFS{last: {Data: migration}, checkName: {Data: check}}
 	for _, name := range names {
 		text, err := fs.ReadFile(own, name)
 		if err != nil {

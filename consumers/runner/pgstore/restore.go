@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/pgfault"
 	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
 )
 
@@ -42,7 +44,7 @@ func (s catalog) makeTables(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Co
 			return false, err
 		}
 	}
-	changed, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
+	changed, err := s.applyMigrations(ctx, conn, cfg, m, schema)
 	if err != nil {
 		return false, err
 	}
@@ -56,7 +58,19 @@ func (s catalog) makeTables(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Co
 	if err := s.clearVersion(ctx, conn, m, version); err != nil {
 		return false, err
 	}
-	return pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
+	return s.applyMigrations(ctx, conn, cfg, m, schema)
+}
+
+// applyMigrations reports whether it has applied any. An exception that a migration raises, as the check of tenants
+// does, wraps event.ErrConfig.
+func (s catalog) applyMigrations(
+	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel, schema string,
+) (bool, error) {
+	changed, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
+	if pgfault.Code(err) == "P0001" { // raise_exception
+		return false, fmt.Errorf("%w: %w", event.ErrConfig, err)
+	}
+	return changed, err
 }
 
 func has(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (whole bool, err error) {
