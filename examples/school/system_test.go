@@ -139,8 +139,9 @@ func TestEnrolment(t *testing.T) {
 	// A payer needs no right to the other wallet, and does not see it.
 	ask(t, admin, `POST /v1/wallets/ada/open {"balance": 100}`).is(t, 200)
 	ask(t, admin, `POST /v1/wallets/bob/open {"balance": 7000}`).is(t, 200)
-	paid := ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t, 200, `"balance":70`, `!"balance":7030`)
-	ask(t, ada, "GET /v1/wallets/ada/commands/pay", paid.after()).is(t, 200, `!"balance":7030`)
+	paid := ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t, 200, `"balance":70`, `!"bob"`)
+	ask(t, ada, "GET /v1/wallets/ada/commands/pay", paid.after()).is(t, 200, `!"bob"`)
+	ask(t, bob, "GET /v1/wallets/bob/commands/pay?content=true", paid.after()).is(t, 200, `!"sent"`)
 	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "nobody", "amount": 30}`).is(t, 409, "wallet_unknown", `"balance":70`)
 	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "../bob", "amount": 30}`).is(t, 422, "invalid_command")
 
@@ -148,6 +149,14 @@ func TestEnrolment(t *testing.T) {
 	others, _ := cqrsflowtest.Client(t, school.Wallets).States(result.Outcome)
 	if err != nil || result.State.Balance != 7000 || others["ada"].GetBalance() != 100 {
 		t.Errorf("%v, %v, %v", result.State, others, err)
+	}
+	asAda, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/ada"), "ada", &schoolv1.Transfer{To: "bob", Amount: 1})
+	if err != nil || len(asAda.Events) != 1 {
+		t.Errorf("the payer's result has the events %v, %v; want only the payer's own", asAda.Events, err)
+	}
+	result, err = cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/bob"), "bob", &schoolv1.Transfer{To: "ada", Amount: 1})
+	if err != nil {
+		t.Fatal(err)
 	}
 	if row, err := cqrsflowtest.Read(t, school.Wallets).State(cqrsflowtest.As(t, "one/ada"), "ada", query.After(result.Position)); err != nil || row.State.Balance != 100 {
 		t.Errorf("%+v, %v", row, err)

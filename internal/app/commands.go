@@ -66,6 +66,13 @@ func (a *App) shown(ctx context.Context, o event.Outcome) event.Outcome {
 	o.Streams = slices.DeleteFunc(slices.Clone(o.Streams), func(s event.StreamState) bool {
 		return !a.sees(ctx, whole.About(whole.AddressOf(event.Ref{Aggregate: s.Aggregate, Stream: s.Stream})), "read")
 	})
+	o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(r event.Ref) bool {
+		address := whole.AddressOf(r)
+		return address != whole.Address() && !a.sees(ctx, whole.About(address), "read")
+	})
+	if len(o.Events) < len(whole.Events) { // Bodies are matched with Events by their index
+		o.Bodies = nil
+	}
 	if o.State != nil && !a.sees(ctx, o, "read") {
 		o.State = nil
 	}

@@ -238,7 +238,7 @@ func TestOutcomes(t *testing.T) {
 
 	// Outcomes are listed latest first, in pages, and optionally of one kind.
 	list := func(kinds []event.Kind, before int64, limit int) (offsets []int64, more bool) {
-		found, more, err := h.Outcomes(t.Context(), "order", "o1", kinds, before, limit)
+		found, more, err := h.Outcomes(t.Context(), "order", "o1", kinds, before, limit, "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -263,6 +263,15 @@ func TestOutcomes(t *testing.T) {
 	// Another user uses the same ID and is denied. Each sees their own outcome.
 	attempt(105, func(o *event.Outcome) { o.Kind, o.Code, o.Principal = event.Rejected, "order_not_paid", "user:ada" })
 	attempt(106, func(o *event.Outcome) { o.Kind, o.Code, o.Principal = event.Denied, "permission_denied", "user:eve" })
+	attempt(107, func(o *event.Outcome) { o.Principal, o.CommandID = "user:eve", "nothing to do" })
+	ofAda, _, err := h.Outcomes(t.Context(), "order", "o1", nil, math.MaxInt64, 3, "user:ada")
+	var offsets []int64
+	for _, o := range ofAda {
+		offsets = append(offsets, o.CommandOffset)
+	}
+	if want := []int64{105, 103, 102}; err != nil || !slices.Equal(offsets, want) {
+		t.Errorf("the list for user:ada is %v, %v; want %v", offsets, err, want)
+	}
 	for asker, want := range map[string]int64{"user:ada": 105, "user:eve": 106, "user:bea": 102} {
 		if got, err := h.Outcome(t.Context(), "order", "o1", "k", asker); err != nil || got.CommandOffset != want {
 			t.Errorf("for %s: %+v, %v", asker, got, err)

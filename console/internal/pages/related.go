@@ -74,7 +74,7 @@ func chain(events []*relatedEvent) (first []*cause) {
 	commands := map[key]*cause{}
 	for _, e := range events {
 		k := key{e.Aggregate, e.Stream, e.CausationID}
-		if e.Transaction != nil {
+		if e.Transaction != nil && e.Transaction.Stream != "" { // the API leaves out a subject that the user may not read
 			k.aggregate, k.stream = e.Transaction.Aggregate, e.Transaction.Stream
 		}
 		command := commands[k]

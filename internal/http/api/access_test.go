@@ -138,7 +138,8 @@ func TestQueriesShowWhatTheCallerMaySee(t *testing.T) {
 			f.orders.one["o1"], f.orders.owner = reads.State{ID: "o1", Version: 1, JSON: []byte("{}")}, "ada"
 			f.customers.one["ada"], f.customers.owner = reads.State{ID: "ada", Version: 1, JSON: []byte("{}")}, "ada"
 			f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
-			f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Rejected, Principal: "service:cli"}
+			f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Accepted, Principal: "service:cli",
+				Events: []event.Ref{{Version: 1}}}
 			r := f.as(who, http.MethodGet, tc.path, "")
 			if r.status != want {
 				t.Errorf("%s for %s: %d, want %d: %s", tc.path, who, r.status, want, r.body)

@@ -120,7 +120,7 @@ func (a *API) answer(ctx context.Context, s submission, o event.Outcome, waitFor
 	if s.command.ReturnState {
 		state = a.stateOf(ctx, s.aggregate, o)
 	}
-	ans := answerOf(o, state)
+	ans := a.disclosedAnswer(ctx, o, state)
 	if ans.accepted != nil {
 		ans.accepted.Streams, ans.accepted.Behind = a.streamsOf(ctx, o), a.behind(ctx, through, waitFor)
 	} else {

@@ -45,7 +45,7 @@ type History interface {
 	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]reads.Event, bool, error)
 	LastPage(ctx context.Context, aggregate string, stream event.StreamID, before event.Version, limit int) (event.Version, error)
 	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
-	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int) ([]event.Outcome, bool, error)
+	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int, sender string) ([]event.Outcome, bool, error)
 	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
 	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)

@@ -55,8 +55,8 @@ const (
 // Transaction is a command that may have changed several streams.
 type Transaction struct {
 	Type      string `json:"type" example:"school.v1.Enrol"`
-	Aggregate string `json:"aggregate" doc:"The type of its subject, the stream that it was sent to." example:"student"`
-	Stream    string `json:"stream" doc:"The ID of its subject. Its outcome there lists all its events." example:"s-1"`
+	Aggregate string `json:"aggregate,omitempty" doc:"The type of its subject, the stream that it was sent to; absent if the caller may not know it." example:"student"`
+	Stream    string `json:"stream,omitempty" doc:"The ID of its subject. Its outcome there lists all its events." example:"s-1"`
 }
 
 // StreamState is another stream of a transaction.
@@ -104,7 +104,7 @@ type Accepted struct {
 	Outcome   string          `json:"outcome" enum:"accepted"`
 	Version   int64           `json:"version" doc:"Version of the aggregate after the command."`
 	Position  string          `json:"position,omitempty" doc:"What to send as Cqrs-After." example:"order/3@1024"`
-	Events    []EventRef      `json:"events" doc:"The events that were appended; empty if there was nothing to do." nullable:"false"`
+	Events    []EventRef      `json:"events" doc:"The events that were appended; empty if there was nothing to do. Those in other streams are listed only if the caller may read these." nullable:"false"`
 	State     json.RawMessage `json:"state" doc:"State of the aggregate after the command; null if the caller may not read it, and with Prefer: return=minimal. A state that is too large for Kafka (processor.event_bytes, 900 KiB by default) is read from the history, and is null if that is late."`
 	Streams   []StreamState   `json:"streams,omitempty" doc:"The other streams that a transaction has commanded, as far as the caller may read them."`
 	Awaited   *Awaited        `json:"awaited,omitempty" doc:"The event that Cqrs-Await has waited for."`

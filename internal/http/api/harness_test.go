@@ -281,8 +281,11 @@ func (h *history) LastPage(context.Context, string, event.StreamID, event.Versio
 	return 0, h.err
 }
 
-func (h *history) Outcomes(_ context.Context, _ string, _ event.StreamID, kinds []event.Kind, before int64, limit int) (out []event.Outcome, more bool, err error) {
+func (h *history) Outcomes(_ context.Context, _ string, _ event.StreamID, kinds []event.Kind, before int64, limit int, sender string) (out []event.Outcome, more bool, err error) {
 	o := h.outcome
+	if sender != "" && o.Principal != sender && len(o.Events) == 0 {
+		return nil, false, h.err
+	}
 	if h.err != nil || kinds != nil && !slices.Contains(kinds, o.Kind) || before <= o.CommandOffset {
 		return nil, false, h.err
 	}

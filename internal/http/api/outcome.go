@@ -168,7 +168,8 @@ func kindNames() (names []string) {
 	return names
 }
 
-// listCommands is GET /v1/{aggregates}/{id}/commands: every command that was sent to the stream, accepted or not.
+// listCommands is GET /v1/{aggregates}/{id}/commands: the commands that were sent to the stream, accepted or not,
+// as far as the caller may see them.
 func (a *API) listCommands(c *call) error {
 	limit, before := c.params.limit(), int64(math.MaxInt64)
 	var kinds []event.Kind
@@ -190,13 +191,14 @@ func (a *API) listCommands(c *call) error {
 		return err
 	}
 	defer cancel()
-	found, more, err := a.cfg.History.Outcomes(ctx, c.aggregate.Name, c.stream, kinds, before, limit)
+	sender := a.senderFilter(ctx, c.aggregate)
+	found, more, err := a.cfg.History.Outcomes(ctx, c.aggregate.Name, c.stream, kinds, before, limit, sender)
 	if err != nil {
 		return err
 	}
 	list := CommandList{Items: make([]Attempt, 0, len(found))}
 	for _, o := range found {
-		list.Items = append(list.Items, attemptOf(o))
+		list.Items = append(list.Items, attemptOf(o, a.disclosedRefs(ctx, o)))
 	}
 	if more {
 		list.Cursor = strconv.FormatInt(found[len(found)-1].CommandOffset, 10)
@@ -204,9 +206,9 @@ func (a *API) listCommands(c *call) error {
 	return c.writeTagged("", list)
 }
 
-func attemptOf(o event.Outcome) Attempt {
+func attemptOf(o event.Outcome, events []EventRef) Attempt {
 	out := Attempt{CommandID: o.CommandID, Command: o.Command, Outcome: o.Kind.String(), Version: int64(o.Version), RecordedTime: stamp(o.RecordedTime), Principal: o.Principal,
-		CorrelationID: o.CorrelationID, Assignment: assignmentOf(o.Variant), Events: refsOf(&o)}
+		CorrelationID: o.CorrelationID, Assignment: assignmentOf(o.Variant), Events: events}
 	if o.Kind != event.Accepted {
 		p := problemOfOutcome(o)
 		out.Code, out.Detail = p.Code, p.Detail

@@ -64,7 +64,7 @@ func TestTheCommandItself(t *testing.T) {
 	if got := decode[Problem](t, ask("eve/auditor").body).Sent; got == nil || string(got.Data) != `{"text":"ring twice"}` || got.Principal != "user:ada" || got.Time != start.Format(time.RFC3339Nano) {
 		t.Errorf("%+v", got)
 	}
-	if r := ask("eve/clerk"); strings.Contains(r.body, "ring twice") {
+	if r := ask("ada/clerk"); strings.Contains(r.body, "ring twice") {
 		t.Errorf("a clerk may not see the history: %s", r.body)
 	}
 	f.processor.sent = nil

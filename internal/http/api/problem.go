@@ -27,7 +27,7 @@ type Problem struct {
 
 	CommandID string          `json:"commandId,omitempty" doc:"ID of the command."`
 	Outcome   string          `json:"outcome,omitempty" doc:"The command's outcome." enum:"rejected,conflict,denied,invalid"`
-	Version   *int64          `json:"version,omitempty" doc:"Version of the aggregate that refused the command; 0 if it does not exist."`
+	Version   *int64          `json:"version,omitempty" doc:"Version of the aggregate that refused the command; 0 if it does not exist, absent if the caller may not read it."`
 	State     json.RawMessage `json:"state,omitempty" doc:"State of the aggregate that refused the command; null if it does not exist, if the caller may not read it, and with Prefer: return=minimal. A large one is read as that of an accepted command."`
 
 	Streams  []StreamState `json:"streams,omitempty" doc:"The other streams that a rejected transaction has commanded, unchanged, as far as the caller may read them."`

@@ -176,7 +176,9 @@ func (a *API) listEvents(c *call) error {
 	}
 	list := EventList{Items: make([]Event, 0, len(events))}
 	for i := range events {
-		list.Items = append(list.Items, eventOf(c.aggregate, &events[i]))
+		item := eventOf(c.aggregate, &events[i])
+		a.hideSubject(ctx, &item, &events[i].Envelope)
+		list.Items = append(list.Items, item)
 	}
 	if more {
 		list.Cursor = fmt.Sprint(events[len(events)-1].Version)
@@ -258,21 +260,18 @@ func (a *API) getCommand(c *call) error {
 		}
 		return err
 	}
-	// Users may see the outcomes of their own commands, even if the stream does not belong to them.
-	if owner != "" && o.Principal != (principal.Principal{Kind: principal.User, ID: owner}).String() {
-		owns, err := a.ownsStream(ctx, c, owner)
-		if err != nil {
-			return err
-		}
-		if !owns {
-			return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
-		}
+	visible, err := a.maySeeOutcome(ctx, c, o, owner)
+	if err != nil {
+		return err
+	}
+	if !visible {
+		return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
 	}
 	state, err := a.stateAfter(ctx, c, o)
 	if err != nil {
 		return err
 	}
-	ans := answerOf(o, state)
+	ans := a.disclosedAnswer(ctx, o, state)
 	var sent *Sent
 	if content {
 		sent = a.sent(ctx, c, o)
@@ -313,6 +312,9 @@ func (a *API) sent(ctx context.Context, c *call, o event.Outcome) *Sent {
 		if !errors.Is(err, event.ErrNotFound) {
 			a.cfg.Logger.Warn("a command cannot be read from the log", "aggregate", o.Aggregate, "command", o.CommandID, "error", err)
 		}
+		return nil
+	}
+	if o.Boundary != "" && s.Stream != o.Stream { // a transaction that was sent to another stream of the same type
 		return nil
 	}
 	out := &Sent{Type: s.Type, Time: stamp(s.At), Principal: o.Principal, CorrelationID: s.CorrelationID, Data: null}

@@ -61,6 +61,7 @@ func (a *API) listRelated(c *call) error {
 	for i := range events.Items {
 		e := &events.Items[i]
 		item := eventOf(a.named(e.Aggregate), e)
+		a.hideSubject(ctx, &item, &e.Envelope)
 		if a.cfg.Reactions != nil {
 			for _, command := range a.cfg.Reactions(&e.Envelope) {
 				causes[command] = e.Aggregate + "/" + e.ID()

@@ -1,0 +1,97 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/policy"
+)
+
+// This file decides which outcomes a caller sees, and which parts of them. The permission to read a stream is not
+// enough: anybody can address a command to any stream, and a transaction's outcome describes other streams, too.
+
+// senderFilter returns the caller's name as outcomes record it. The caller sees commands without events only if they
+// have that sender. It returns "" for a caller who may see the history of all streams, and so every command.
+//
+// Anonymous callers cannot be told apart. Their commands are recorded without a sender, so their name matches none.
+func (a *API) senderFilter(ctx context.Context, t *aggregates.Type) string {
+	caller := t.Caller(principal.FromContext(ctx))
+	if a.cfg.Access == nil || a.cfg.Access.Scope(caller, t.Plural+".history") == policy.All {
+		return ""
+	}
+	return caller.String()
+}
+
+// maySeeOutcome reports whether the caller may know of a command to the request's stream. owner is the result of
+// API.owner for reading that stream.
+func (a *API) maySeeOutcome(ctx context.Context, c *call, o event.Outcome, owner string) (bool, error) {
+	sender := a.senderFilter(ctx, c.aggregate)
+	if sender != "" && o.Principal == sender {
+		return true, nil
+	}
+	if sender != "" && len(o.Events) == 0 {
+		return false, nil
+	}
+	return a.ownsStream(ctx, c, owner)
+}
+
+// disclosedAnswer is answerOf without the versions of streams that the caller may not read.
+func (a *API) disclosedAnswer(ctx context.Context, o event.Outcome, state []byte) answer {
+	ans := answerOf(o, state)
+	if ans.accepted != nil {
+		ans.accepted.Events = a.disclosedRefs(ctx, o)
+		return ans
+	}
+
+	hasState := !bytes.Equal(state, null)
+	if a.cfg.Access == nil || ans.problem.Version == nil || hasState || a.mayKnow(ctx, o, "read") {
+		return ans
+	}
+	ans.problem.Version = nil
+	if o.Kind == event.Conflict { // the processor's message has the version
+		ans.problem.Detail = "The stream does not have the expected version."
+	}
+	return ans
+}
+
+// disclosedRefs returns the events of an outcome, without those in other streams that the caller may not read.
+func (a *API) disclosedRefs(ctx context.Context, o event.Outcome) []EventRef {
+	inOtherStream := func(r event.Ref) bool { return o.AddressOf(r) != o.Address() }
+	if a.cfg.Access == nil || !slices.ContainsFunc(o.Events, inOtherStream) {
+		return refsOf(&o)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, readWithin) // for all owners that have to be read from the history
+	defer cancel()
+	readable := map[event.Address]bool{o.Address(): true}
+	for _, r := range o.Events {
+		address := o.AddressOf(r)
+		if _, checked := readable[address]; !checked {
+			readable[address] = a.mayKnow(ctx, o.About(address), "read")
+		}
+	}
+
+	o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(r event.Ref) bool { return !readable[o.AddressOf(r)] })
+	return refsOf(&o)
+}
+
+// hideSubject removes the subject of a transaction from an event in another stream, unless the caller has sent the
+// transaction or may read the subject. It loads no state, so an owner that only the state names does not count.
+func (a *API) hideSubject(ctx context.Context, e *Event, in *event.Envelope) {
+	subject := in.Transaction
+	if a.cfg.Access == nil || e.Transaction == nil || subject.Aggregate == in.Aggregate && subject.Stream == in.Stream {
+		return
+	}
+
+	if t := a.named(subject.Aggregate); t != nil {
+		caller := principal.FromContext(ctx)
+		if in.Principal == t.Caller(caller).String() || a.sees(caller, t, "read", subject.Stream, t.Initial()) {
+			return
+		}
+	}
+	e.Transaction = &Transaction{Type: subject.Type}
+}
