@@ -130,7 +130,7 @@ func unique(s []string) []string {
 
 // complete replaces the subject by the user's ID, and adds the roles. Its errors wrap ErrRefused.
 func (p *Provider) complete(c *Claims, h header, said map[string]any) error {
-	if why := notAccess(h, said); why != "" {
+	if why := p.notAccess(h, said); why != "" {
 		return refuse("%s", why)
 	}
 	c.Subject = p.userID(c.Subject)
@@ -161,29 +161,6 @@ func tenantIn(claim any) string {
 func (p *Provider) userID(subject string) string {
 	sum := sha256.Sum256([]byte(p.Issuer + "\n" + subject))
 	return p.Name + "-" + strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:16]))
-}
-
-// notAccess returns why a token of a provider is no access token that anybody may use who has it, or "". Few providers set
-// the header typ for access tokens. But ID tokens lack what access tokens have: the client, or what it may do.
-func notAccess(h header, said map[string]any) string {
-	typ := strings.ToLower(strings.TrimPrefix(strings.ToLower(h.Type), "application/"))
-	kind, _ := said["typ"].(string) // Keycloak's
-	has := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return said[name] != nil })
-	}
-	switch {
-	case has("cnf"):
-		return "it is bound to a key of its client, which is not supported"
-	case typ == mediaType:
-		return ""
-	case typ != "" && typ != "jwt":
-		return fmt.Sprintf("it is a %.20q", h.Type)
-	case kind == "Bearer":
-		return ""
-	case kind != "", has("nonce", "at_hash", "c_hash"), !has("scope", "scp", "azp", "appid", "cid", "client_id"):
-		return "it is an ID token, or another one that is no access token"
-	}
-	return ""
 }
 
 // Metadata returns what the provider says about itself. Errors wrap event.ErrUnavailable.
