@@ -469,7 +469,12 @@ func TestDevRecovers(t *testing.T) {
 	d = startDev(t, dir)
 	until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
 	readyz := func(part string) string {
-		resp, err := http.Get(d.file().Ops + "/readyz")
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, d.file().Ops+"/readyz", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Authorization", "Bearer "+d.file().Token)
+		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -262,9 +262,9 @@ func (r *Reactor) Ready() (bool, string) {
 	s := r.Status()
 	switch {
 	case !s.Failing.IsZero() && time.Since(s.Failing) > r.cfg.UnreadyAfter:
-		return false, s.Reason
+		return false, "the reactor is failing: " + s.Reason
 	case !s.Joined && s.Reason != "":
-		return false, s.Reason
+		return false, "the consumer group is not joined: " + s.Reason
 	case !s.Joined:
 		return false, "the consumer group is not joined yet"
 	}

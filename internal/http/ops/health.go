@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -33,6 +34,9 @@ func (s *Server) Started() { s.started.Store(true) }
 // particular.
 func (s *Server) Starting(reason string) { s.waiting.Store(&reason) }
 
+// startPart is the name of the part that stands for the start of the process.
+const startPart = "start"
+
 // Part is the readiness of a part of the process.
 type Part struct {
 	Name   string `json:"name"`
@@ -55,7 +59,7 @@ func (s *Server) Readiness() Readiness {
 	s.mu.RUnlock()
 	out := Readiness{Ready: s.started.Load(), Parts: []Part{}}
 	if !out.Ready {
-		start := Part{Name: "start", Reason: "starting"}
+		start := Part{Name: startPart, Reason: "starting"}
 		if why := s.waiting.Load(); why != nil && *why != "" {
 			start.Reason = "waiting: " + *why
 		}
@@ -74,9 +78,29 @@ func (s *Server) Readiness() Readiness {
 	return out
 }
 
-func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
-	r := s.Readiness()
-	answer(w, r.Ready, r)
+// readyz answers everybody, because probes have no token. Only callers with the token get the errors of parts, which
+// can quote data, such as the address that a mail was for.
+func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
+	readiness := s.Readiness()
+	if !s.knows(r) {
+		for i, part := range readiness.Parts {
+			readiness.Parts[i].Reason = publicReason(part, r)
+		}
+	}
+	answer(w, readiness.Ready, readiness)
+}
+
+// publicReason returns as much of a part's reason as a request without the token may see.
+func publicReason(part Part, r *http.Request) string {
+	if hasDomainName(r) {
+		return ""
+	}
+
+	summary, _, quotesError := strings.Cut(part.Reason, ": ")
+	if !quotesError || part.Name == startPart { // the start only waits for servers and topics, and has read no data
+		return part.Reason
+	}
+	return summary + "; the log has the error, and so has this response with the operator's token"
 }
 
 // livez only shows that the process answers. A process must not be restarted because a server that it depends on is

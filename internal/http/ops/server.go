@@ -36,6 +36,7 @@ type Config struct {
 }
 
 // Check reports whether a part is ready. The reason says why not, or has details of its state. A Check must not block.
+// A reason that quotes an error must have the form "summary: error", because only the summary is shown without the token.
 type Check func() (ok bool, reason string)
 
 // Server is the operations port. Its methods are safe for concurrent use.
@@ -82,16 +83,21 @@ func (s *Server) Registry() *prometheus.Registry { return s.registry }
 // name here, and read profiles through the browser of somebody who can reach this port (DNS rebinding).
 func (s *Server) direct(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		host, _, err := net.SplitHostPort(r.Host)
-		if err != nil {
-			host = r.Host
-		}
-		if strings.Contains(host, ".") && net.ParseIP(host) == nil && !s.knows(r) {
+		if hasDomainName(r) && !s.knows(r) {
 			Problem(w, http.StatusForbidden, "permission_denied", "ask for profiles by IP address, or with the token")
 			return
 		}
 		h(w, r)
 	}
+}
+
+// hasDomainName reports whether a request's Host is a name that a website could own.
+func hasDomainName(r *http.Request) bool {
+	host, _, err := net.SplitHostPort(r.Host)
+	if err != nil {
+		host = r.Host
+	}
+	return strings.Contains(host, ".") && net.ParseIP(host) == nil
 }
 
 // knows reports whether a request has the token.

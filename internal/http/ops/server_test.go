@@ -118,6 +118,40 @@ func TestRebinding(t *testing.T) {
 	}
 }
 
+func TestReadinessQuotesErrorsOnlyWithTheToken(t *testing.T) {
+	const reason = "order.events/3 stopped: no mailbox ada@example.org"
+	s := New(Config{Token: "s3cret"})
+	s.Register("project/mails", func() (bool, string) { return false, reason })
+	s.Started()
+
+	for name, tc := range map[string]struct {
+		host, token    string
+		summary, whole bool
+	}{
+		"by address":         {host: "10.0.0.7:9080", summary: true},
+		"with a wrong token": {host: "localhost:9080", token: "guess", summary: true},
+		"by a domain name":   {host: "evil.example.com"},
+		"with the token":     {host: "ops.example.com", token: "s3cret", summary: true, whole: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := httptest.NewRequest(http.MethodGet, "http://"+tc.host+"/readyz", nil)
+			r.Header.Set("Authorization", "Bearer "+tc.token)
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, r)
+
+			if w.Code != http.StatusServiceUnavailable {
+				t.Errorf("the status is %d, want 503", w.Code)
+			}
+			if got := strings.Contains(w.Body.String(), "order.events/3 stopped"); got != tc.summary {
+				t.Errorf("it has the summary: %v, want %v: %s", got, tc.summary, w.Body)
+			}
+			if got := strings.Contains(w.Body.String(), "ada@example.org"); got != tc.whole {
+				t.Errorf("it has the error: %v, want %v: %s", got, tc.whole, w.Body)
+			}
+		})
+	}
+}
+
 // Other processes ask for the nonce, without a token.
 func TestNonce(t *testing.T) {
 	if code, body := get(t, New(Config{Token: "s3cret", Nonce: "n-1"}), "/nonce"); code != 200 || body != "n-1" {
