@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // Exit codes.
@@ -100,7 +101,7 @@ func run(ctx context.Context, e *command.Env) (code int) {
 		if k, ok := errors.AsType[*kong.ParseError](err); ok && k.Context != nil && k.Context.Selected() != nil {
 			help = k.Context.Selected().FullPath() + " --help"
 		}
-		fmt.Fprintf(e.Stderr, "cqrsflow: %v\nSee %s\n", err, help)
+		fmt.Fprintf(e.Stderr, "cqrsflow: %v\nSee %s\n", secret.RedactError(err), help)
 		return exitUsage
 	}
 	err = parsed.Run()

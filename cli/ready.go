@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/command"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // readyCmd is the health check for containers without a shell and curl.
@@ -30,7 +31,7 @@ func (c *readyCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	r, err := readiness(e, s.Client.OpsURL)
+	r, err := readiness(e, s.Client.OpsURL, s.Client.Token)
 	if err != nil {
 		return err
 	}
@@ -51,19 +52,23 @@ func (c *readyCmd) Run(e *command.Env) error {
 	return err
 }
 
-// readiness queries /readyz, whose answer has the same form for every status.
-func readiness(e *command.Env, base string) (r ops.Readiness, err error) {
+// readiness queries /readyz, whose answer has the same form for every status. With the token, which is
+// optional, the reasons include errors.
+func readiness(e *command.Env, base, token string) (r ops.Readiness, err error) {
 	req, err := http.NewRequestWithContext(e.Ctx, http.MethodGet, strings.TrimRight(base, "/")+"/readyz", nil)
 	if err != nil {
 		return r, err
 	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
 	resp, err := (&http.Client{Timeout: readyTimeout}).Do(req)
 	if err != nil {
-		return r, fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, err, config.Name("ops.url"))
+		return r, fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err), config.Name("ops.url"))
 	}
 	defer resp.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(resp.Body, command.MaxAnswer)).Decode(&r); err != nil {
-		return r, fmt.Errorf("%s answers %s with unexpected JSON: %w", req.URL, resp.Status, err)
+		return r, fmt.Errorf("%s answers %s with unexpected JSON: %w", secret.RedactURL(req.URL.String()), resp.Status, err)
 	}
 	return r, nil
 }

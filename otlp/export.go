@@ -92,6 +92,9 @@ func wanted(signal string) (bool, error) {
 	if x := os.Getenv("OTEL_" + signal + "_EXPORTER"); x != "" && x != "otlp" {
 		return false, fmt.Errorf("%w: OTEL_%s_EXPORTER is %s, but only otlp and none are supported", event.ErrConfig, signal, x)
 	}
+	if err := checkCredentials(signal); err != nil {
+		return false, err
+	}
 	return true, nil
 }
 

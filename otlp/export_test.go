@@ -26,6 +26,8 @@ func TestVariables(t *testing.T) {
 		"gRPC":               {set: []string{endpoint, "OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}, wrong: "http/protobuf"},
 		"gRPC for one":       {set: []string{endpoint, "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=grpc"}, wrong: "http/protobuf"},
 		"another exporter":   {set: []string{endpoint, "OTEL_TRACES_EXPORTER=zipkin"}, wrong: "OTEL_TRACES_EXPORTER is zipkin"},
+		"unescaped password": {set: []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://u:a/hunter2@host"}, wrong: "%2F"},
+		"malformed header":   {set: []string{endpoint, "OTEL_EXPORTER_OTLP_HEADERS=Authorization: hunter2"}, wrong: "name=value"},
 		"invalid attributes": {set: []string{endpoint, "OTEL_RESOURCE_ATTRIBUTES=x"}, wrong: "OTEL_RESOURCE_ATTRIBUTES"},
 	} {
 		t.Run(name, func(t *testing.T) {

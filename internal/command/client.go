@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // Client calls one of cqrsflow's HTTP servers. setting is the key of the setting with its address.
@@ -93,7 +94,7 @@ func (c Client) Send(ctx context.Context, method, path string, query url.Values,
 		if errors.Is(err, context.Canceled) {
 			return err
 		}
-		return fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, err, config.Name(c.setting))
+		return fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err), config.Name(c.setting))
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, MaxAnswer))
@@ -103,7 +104,7 @@ func (c Client) Send(ctx context.Context, method, path string, query url.Values,
 	if resp.StatusCode >= 400 {
 		p := &Problem{}
 		if json.Unmarshal(answer, p) != nil || p.Code == "" {
-			return fmt.Errorf("%s %s answers %s: check that %s is a process with the required role", method, u, resp.Status, config.Name(c.setting))
+			return fmt.Errorf("%s %s answers %s: check that %s is a process with the required role", method, secret.RedactURL(u), resp.Status, config.Name(c.setting))
 		}
 		if resp.StatusCode == http.StatusUnauthorized {
 			return fmt.Errorf("%w; check the setting %s", p, config.Name("token"))
@@ -118,7 +119,7 @@ func (c Client) Send(ctx context.Context, method, path string, query url.Values,
 		return err
 	}
 	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("%s %s: unexpected JSON in the answer: %w", method, u, err)
+		return fmt.Errorf("%s %s: unexpected JSON in the answer: %w", method, secret.RedactURL(u), err)
 	}
 	return nil
 }

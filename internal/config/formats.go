@@ -82,6 +82,10 @@ func hostport(s string, listen bool) error {
 }
 
 func scheme(s string, allowed ...string) error {
+	if err := secret.CheckUserinfo(s); err != nil {
+		return err
+	}
+
 	u, err := url.Parse(s)
 	ok := err == nil && u.Host != ""
 	if ok {
@@ -94,5 +98,16 @@ func scheme(s string, allowed ...string) error {
 	if err == nil && !ok && allowed[0] == "postgres" && (u.Scheme == "postgres" || u.Scheme == "postgresql") {
 		ok = u.Query().Get("host") != ""
 	}
-	return refuse(!ok, "a URL that starts with "+strings.Join(allowed, ":// or ")+"://")
+	if ok && allowed[0] == "postgres" { // pgx takes a scheme in upper case for a keyword, and quotes it
+		ok = strings.HasPrefix(s, u.Scheme)
+	}
+	return refuse(!ok, "a URL that starts with "+strings.Join(allowed, ":// or ")+"://"+escapeHint(s))
+}
+
+// escapeHint names the usual mistake in a URL with a password, which errors cannot show.
+func escapeHint(url string) string {
+	if !strings.Contains(url, "@") {
+		return ""
+	}
+	return ", with a percent-encoded password"
 }

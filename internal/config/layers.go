@@ -103,6 +103,9 @@ func (s *Schema) readEnv(environ []string, p *problems) *layer {
 	return l
 }
 
+// quotedByYAML matches the values in errors of the YAML parser. It takes a password that begins with * for an alias.
+var quotedByYAML = regexp.MustCompile("(unknown anchor |cannot (?:unmarshal|decode) !!\\w+ )(?:'.*'|`.*`)")
+
 func (s *Schema) readFile(path string, p *problems) *layer {
 	l := &layer{source: FromFile, values: map[string]string{}, name: func(d *Setting, file bool) string {
 		if file {
@@ -119,7 +122,7 @@ func (s *Schema) readFile(path string, p *problems) *layer {
 		err = yaml.Unmarshal(text, &tree)
 	}
 	if err != nil {
-		p.add("the file %s: %w", path, err)
+		p.add("the file %s: %s", path, quotedByYAML.ReplaceAllString(err.Error(), "$1***"))
 		return l
 	}
 	var known []string

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"os"
 	"reflect"
-	"regexp"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // Source is where a setting's value came from.
@@ -27,9 +27,6 @@ const (
 	FromFlag
 	FromProgram
 )
-
-// userinfo matches the part of a URL that may contain a password, in settings that are not secrets themselves.
-var userinfo = regexp.MustCompile(`://[^/]*@`)
 
 // Input is what Load reads. The zero Input results in the defaults.
 type Input struct {
@@ -99,7 +96,7 @@ func Load(in Input) (*Settings, error) {
 			if d.Secret {
 				raw = "***"
 			}
-			p.add("%s is %q: it %w", name, userinfo.ReplaceAllString(raw, "://***@"), err)
+			p.add("%s is %q: it %w", name, secret.RedactURL(raw), err)
 			continue
 		}
 		s.values[d.section].Field(d.field).Set(value)
@@ -148,7 +145,7 @@ func (l *layer) find(d *Setting, p *problems) (raw, where string, ok bool) {
 	where = l.name(d, true)
 	b, err := os.ReadFile(path)
 	if err != nil {
-		p.add("%s: %w", where, err)
+		p.add("%s: %w", where, secret.RedactError(err)) // the URL may have been given instead of its file
 		return "", where, false
 	}
 	return strings.TrimRight(string(b), "\r\n"), where, true

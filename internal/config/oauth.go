@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // tokenTimeout is how long the token endpoint may take. The library tries twice, which has to fit into the time for reaching Kafka.
@@ -69,6 +70,6 @@ func (k *Kafka) clientCredentials() func() (string, error) {
 			}
 			err = errors.New(refused.Response.Status) // not the whole page
 		}
-		return "", fmt.Errorf("%w: get a token for Kafka from kafka.sasl.token_url: %w", event.ErrUnavailable, err)
+		return "", fmt.Errorf("%w: get a token for Kafka from kafka.sasl.token_url: %w", event.ErrUnavailable, secret.RedactError(err))
 	}
 }

@@ -33,18 +33,51 @@ func (d Database) variable() string { return cmp.Or(d.Variable, "CQRSFLOW_POSTGR
 func (d Database) Config() (*pgxpool.Config, error) {
 	if d.Own != nil {
 		cfg := d.Own.Copy()
+		if hasStrayPassword(cfg) {
+			return nil, fmt.Errorf("%w: the program's configuration of PostgreSQL: %s", event.ErrConfig, malformedURL)
+		}
 		adapt(cfg)
 		return cfg, nil
 	}
 	cfg, err := pgxpool.ParseConfig(d.URL)
-	if err != nil { // pgx redacts the password
-		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %w", event.ErrConfig, d.variable(), err)
+	if err != nil {
+		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %s", event.ErrConfig, d.variable(), parseFailure(err))
+	}
+	if hasStrayPassword(cfg) {
+		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %s", event.ErrConfig, d.variable(), malformedURL)
 	}
 	if !strings.Contains(d.URL, "pool_max_conns=") {
 		cfg.MaxConns = 16
 	}
 	adapt(cfg)
 	return cfg, nil
+}
+
+const malformedURL = "it must have the form postgres://user:password@host:5432/database?name=value, " +
+	"with a percent-encoded password, such as %40 for @"
+
+// parseFailure describes an error of pgxpool.ParseConfig without quoting the URL. pgx masks a password only if the URL
+// is well-formed.
+func parseFailure(err error) string {
+	parseErr, ok := errors.AsType[*pgconn.ParseConfigError](err)
+	if !ok {
+		return malformedURL
+	}
+
+	withoutURL := *parseErr
+	withoutURL.ConnString = ""
+	reason := strings.TrimPrefix(withoutURL.Error(), "cannot parse ``: ")
+	if strings.HasPrefix(reason, "failed to parse as") { // syntax errors quote the text at fault
+		return malformedURL
+	}
+	return reason
+}
+
+// hasStrayPassword reports whether a malformed URL has put a password, or its end, into a field that errors quote.
+func hasStrayPassword(pool *pgxpool.Config) bool {
+	c := pool.ConnConfig
+	network, _ := pgconn.NetworkAddress(c.Host, c.Port)
+	return network == "tcp" && strings.Contains(c.Host, "@") || strings.Contains(c.Host+c.User+c.Database, "password=")
 }
 
 // Connect opens a connection outside any pool, but with the pool's hooks: a program may get its password in BeforeConnect, or set

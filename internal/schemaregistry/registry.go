@@ -43,8 +43,8 @@ type Registry struct {
 
 // New returns a registry without connecting to it. Errors wrap event.ErrConfig.
 func New(cfg Config) (*Registry, error) {
-	if u, err := url.Parse(cfg.URL); err != nil || u.User != nil {
-		return nil, fmt.Errorf("%w: the URL of the schema registry must have no password, because records have it in ce_dataschema: use the settings for it", event.ErrConfig)
+	if u, err := url.Parse(cfg.URL); err != nil || u.User != nil || u.RawQuery != "" {
+		return nil, fmt.Errorf("%w: the URL of the schema registry must have no password or query, because records have it in ce_dataschema: use the settings for it", event.ErrConfig)
 	}
 	opts := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow")}
 	if cfg.Username != "" {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // RemoteConfig configures where the public keys come from.
@@ -105,7 +106,7 @@ func (cfg *RemoteConfig) check(text string) (*url.URL, error) {
 		return nil, fmt.Errorf("%w: the URL of the keys or of their issuer must be https://<host>/…", event.ErrConfig)
 	}
 	if u.Scheme == "http" && !cfg.PlainHTTP && !isThisHost(u.Hostname()) {
-		return nil, fmt.Errorf("%w: %w: %s", event.ErrConfig, ErrPlainHTTP, text)
+		return nil, fmt.Errorf("%w: %w: %s", event.ErrConfig, ErrPlainHTTP, secret.RedactURL(text))
 	}
 	return u, nil
 }
@@ -117,7 +118,7 @@ func isThisHost(host string) bool { return host == "localhost" || host == "127.0
 func (r *Remote) Key(ctx context.Context, id string) (crypto.PublicKey, error) {
 	key, err := r.find(ctx, id)
 	if err == nil && key == nil {
-		err = fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, clip(id), r.cfg.URL+r.cfg.Issuer)
+		err = fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, clip(id), secret.RedactURL(r.cfg.URL+r.cfg.Issuer))
 	}
 	return key, err
 }
@@ -142,7 +143,7 @@ func (r *Remote) find(ctx context.Context, id string) (crypto.PublicKey, error) 
 	if must { // still
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return nil, fmt.Errorf("%w: the keys of %s: %w", event.ErrUnavailable, r.cfg.URL+r.cfg.Issuer, r.failure)
+		return nil, secret.RedactError(fmt.Errorf("%w: the keys of %s: %w", event.ErrUnavailable, r.cfg.URL+r.cfg.Issuer, r.failure))
 	}
 	return key, nil
 }

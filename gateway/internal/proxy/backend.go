@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // backend is a Backend in use, with the requests in progress.
@@ -40,7 +41,7 @@ func newBackend(b Backend) (*backend, error) {
 			out.url, err = url.Parse(text)
 		}
 		if err != nil {
-			return nil, bad("the address %q %w", b.URL, err)
+			return nil, bad("the address %q %w", secret.RedactURL(b.URL), err)
 		}
 	}
 	out.transport = &http.Transport{

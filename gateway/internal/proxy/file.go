@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // Table is the content of a routes file.
@@ -187,9 +187,6 @@ func (f *file) list(n *yaml.Node, what string, read func(*yaml.Node)) {
 	}
 }
 
-// userinfo is the part of a URL that errors must not show.
-var userinfo = regexp.MustCompile(`://[^/@]*@`)
-
 // value returns a function that reads a scalar with parse.
 func value[T any](f *file, into *T, what string, parse func(string) (T, error)) func(*yaml.Node) {
 	return func(n *yaml.Node) {
@@ -199,7 +196,7 @@ func value[T any](f *file, into *T, what string, parse func(string) (T, error)) 
 		}
 		v, err := parse(n.Value)
 		if err != nil {
-			f.bad(n, "%s is %q; it %v", what, userinfo.ReplaceAllString(n.Value, "://***@"), err)
+			f.bad(n, "%s is %q; it %v", what, secret.RedactURL(n.Value), err)
 			return
 		}
 		*into = v

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 )
 
 // SQL configures the benchmark "sql". Zero values mean the defaults, which are in the comments.
@@ -124,9 +124,9 @@ func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 	if d.List, err = collection.New(orderType, listed); err != nil {
 		return nil, err
 	}
-	admin, err := pgxpool.ParseConfig(c.URL) // the URL may contain parameters of a pool
+	admin, err := pgschema.Database{URL: c.URL}.Config() // the URL may contain parameters of a pool
 	if err != nil {
-		return nil, fmt.Errorf("%w: the PostgreSQL URL: %w", event.ErrConfig, err)
+		return nil, err
 	}
 	if d.admin, err = pgx.ConnectConfig(ctx, admin.ConnConfig); err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", event.ErrUnavailable, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/elastic/go-elasticsearch/v8/esapi"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/secret"
 )
 
 // Setting is the variable with the server's URLs. Errors name it.
@@ -65,7 +66,7 @@ func (c *Config) nodes() ([]*url.URL, error) {
 	for i, u := range c.URLs {
 		parsed, err := url.Parse(strings.TrimRight(u, "/"))
 		if err != nil || parsed.Host == "" || parsed.Scheme != "http" && parsed.Scheme != "https" {
-			return nil, fmt.Errorf("%w: Elasticsearch: URLs is %s; it must be http or https URLs (%s)", event.ErrConfig, redact(u), Setting)
+			return nil, fmt.Errorf("%w: Elasticsearch: URLs is %s; it must be http or https URLs (%s)", event.ErrConfig, secret.RedactURL(u), Setting)
 		}
 		nodes[i] = parsed
 		if parsed.User == nil && c.APIKey == "" {
@@ -125,23 +126,13 @@ func Connect(cfg Config) (*Client, error) {
 	}
 	servers := make([]string, len(cfg.URLs))
 	for i, u := range cfg.URLs {
-		servers[i] = redact(u)
+		servers[i] = secret.RedactURL(u)
 	}
 	return &Client{cfg: cfg, es: es, server: strings.Join(servers, ", "), pool: pool}, nil
 }
 
 // Close closes idle connections.
 func (c *Client) Close() { c.pool.CloseIdleConnections() }
-
-// redact removes user and password from a URL.
-func redact(u string) string {
-	parsed, err := url.Parse(u)
-	if err != nil {
-		return "not a URL"
-	}
-	parsed.User = nil
-	return parsed.String()
-}
 
 // Do sends a request and decodes the response into out, unless out is nil. The error is a *Refused for an error
 // response. It wraps event.ErrUnavailable if the same request may succeed later: the server cannot be reached, is
