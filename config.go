@@ -40,7 +40,8 @@ type Config struct {
 	PolicyMode string `key:"policy.mode"`
 	// PolicyDir is a folder of Cedar policies that replace all others, and are reloaded when they change.
 	PolicyDir string `key:"policy.dir"`
-	// AnonymousRoles are the roles of callers for whom Authenticate returns the zero principal.
+	// AnonymousRoles are the roles of callers for whom Authenticate returns the zero principal. Without Authenticate,
+	// they are those of requests without a token. Unsigned commands in Kafka have them, too.
 	AnonymousRoles []string `key:"policy.anonymous_roles"`
 
 	// Logger defaults to slog.Default().

@@ -201,6 +201,9 @@ func (x *explained) write(w io.Writer) {
 	if x.Scope != "" {
 		fmt.Fprintf(w, "rows\t%s\n", x.Scope)
 	}
+	if x.Principal == "anonymous" && x.Decision == "allow" {
+		fmt.Fprintln(w, "note\tbehind a gateway, the route also needs auth: open")
+	}
 	if x.Error != "" {
 		fmt.Fprintf(w, "error\t%s\n", x.Error)
 	}

@@ -99,7 +99,7 @@ policies:
   files: {}
   # ConfigMap of such files, to use instead.
   existingConfigMap: ""
-  # Roles of anonymous callers, whose commands are not signed.
+  # Roles of anonymous callers: unsigned commands, and requests without a token that reach the role api.
   anonymousRoles: []
 
 # Settings of the role identity: docs/identity.md.

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/policy"
@@ -103,10 +104,16 @@ func (p *Process) readPolicies() (err error) {
 	}
 	p.Policies, err = policy.New(policy.Config{Vocabulary: words, Dir: c.Dir, BuiltIn: BuiltInPolicies(p.Program), Anonymous: c.AnonymousRoles,
 		Reloaded: p.metrics.reloaded, Logger: p.Log})
-	if err == nil {
-		p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // it watches their files
+	if err != nil {
+		return err
 	}
-	return err
+
+	if p.Has(config.RoleAPI) && p.Policies.PermitsAnonymous() {
+		p.Log.Warn("the policies permit anonymous callers, so the HTTP API accepts some requests without a token",
+			"anonymousRoles", c.AnonymousRoles)
+	}
+	p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // it watches their files
+	return nil
 }
 
 // authorizer returns the processor's authorizer, or nil if policies are off.

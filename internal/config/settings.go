@@ -123,7 +123,7 @@ type Principals struct {
 type Policies struct {
 	Mode           string   `key:"policy.mode" default:"enforce" oneof:"enforce,off" help:"Whether policies are enforced for commands and queries. With off, anyone who has a token may do everything. Enforcing them needs principal.keys."`
 	Dir            string   `key:"policy.dir" format:"path" help:"Folder of Cedar policies, *.cedar. They replace the built-in ones, and are reloaded when they change."`
-	AnonymousRoles []string `key:"policy.anonymous_roles" help:"Roles of anonymous callers. Without any, they may do only what a policy permits to Anonymous."`
+	AnonymousRoles []string `key:"policy.anonymous_roles" help:"Roles of anonymous callers: of unsigned commands in Kafka, and of HTTP requests without a token. Without any, they may do only what a policy permits to Anonymous."`
 }
 
 // Processor configures the role command.

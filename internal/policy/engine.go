@@ -146,3 +146,6 @@ func (e *Engine) Refusal(p principal.Principal, query string, own bool) string {
 func (e *Engine) Scope(p principal.Principal, query string) Scope {
 	return e.set.Load().Scope(p, query)
 }
+
+// PermitsAnonymous is Set.PermitsAnonymous with the current policies.
+func (e *Engine) PermitsAnonymous() bool { return e.set.Load().PermitsAnonymous() }

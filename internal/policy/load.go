@@ -169,7 +169,7 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 		}
 		return nil, errors.Join(errs...)
 	}
-	return s, nil
+	return s.WithAnonymous(nil)
 }
 
 var parsedUntil = regexp.MustCompile(`<input>:(\d+):(\d+)`)

@@ -25,6 +25,8 @@ type Set struct {
 	possible []named
 	// anonymous has the roles of principals who have not signed.
 	anonymous []string
+	// permitsAnonymous is computed once, because every request without credentials needs it.
+	permitsAnonymous bool
 }
 
 type named struct {
@@ -157,5 +159,15 @@ func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 	}
 	c := *s
 	c.anonymous = slices.Clone(roles)
+	c.permitsAnonymous = c.permitsAnything(principal.Principal{})
 	return &c, nil
+}
+
+// PermitsAnonymous reports whether the anonymous principal may send any query, or any command in some state.
+func (s *Set) PermitsAnonymous() bool { return s.permitsAnonymous }
+
+func (s *Set) permitsAnything(p principal.Principal) bool {
+	mayQuery := func(query string) bool { return s.Scope(p, query) != None }
+	mayCommand := func(command string) bool { return s.Possible(p, command).Allowed }
+	return slices.ContainsFunc(s.vocabulary.Queries(), mayQuery) || slices.ContainsFunc(s.vocabulary.Commands(), mayCommand)
 }

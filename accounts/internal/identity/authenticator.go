@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/policy"
 	"github.com/cqrsflow/cqrsflow/internal/secret"
@@ -60,6 +61,8 @@ func (c *caller) authentication() *typev1.Authentication {
 func (s *Service) mayRead(c *call) error {
 	ctx, err := s.cfg.Authenticate(c.r)
 	switch {
+	case errors.Is(err, auth.ErrNoCredentials) && s.anonymousMayRead():
+		return nil
 	case errors.Is(err, event.ErrUnavailable):
 		return err
 	case err != nil:
@@ -77,4 +80,9 @@ func (s *Service) mayRead(c *call) error {
 	}
 	s.cfg.Logger.Warn("denied", "principal", p.String(), "method", c.r.Method, "path", c.r.URL.Path)
 	return denied()
+}
+
+// anonymousMayRead reports whether a policy permits the anonymous principal to see all users.
+func (s *Service) anonymousMayRead() bool {
+	return s.cfg.Access != nil && s.cfg.Access.Scope(principal.Principal{}, "users.read") == policy.All
 }

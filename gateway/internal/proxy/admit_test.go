@@ -168,3 +168,25 @@ func TestMethods(t *testing.T) {
 		b.ask(m, "/a", "").problem(t, 405, "method_not_allowed")
 	}
 }
+
+// Opening a route to anonymous callers does not keep services from naming a tenant there.
+func TestTenantOnOpenRoutes(t *testing.T) {
+	tenants := make(chan string, 1)
+	record := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { tenants <- r.Header.Get("Cqrs-Tenant") })
+	b := newBed(t, func(c *proxy.Config) {
+		c.Authenticator = byToken{"service": {Principal: principal.Principal{Kind: principal.Service, ID: "cli"}}}
+		c.Backends = []proxy.Backend{{Name: "one", Handler: record}}
+		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/open", Backend: "one", Open: true}}
+	})
+
+	for token, want := range map[string]string{"service": "acme", "invalid": ""} {
+		t.Run(token, func(t *testing.T) {
+			if g := b.ask("GET", "/open", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "acme"); g.status != 200 {
+				t.Fatalf("got %s, want 200", g)
+			}
+			if got := <-tenants; got != want {
+				t.Errorf("the backend gets the tenant %q, want %q", got, want)
+			}
+		})
+	}
+}

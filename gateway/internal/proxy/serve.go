@@ -160,15 +160,19 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 
 // authenticate identifies the caller, and refuses callers who may not use the route.
 func (g *Gateway) authenticate(c *call) error {
-	if c.route.Open || g.cfg.Unguarded {
+	// An open route needs the caller only to decide whether the header Cqrs-Tenant is passed on.
+	if g.cfg.Unguarded || c.route.Open && c.r.Header.Get("Cqrs-Tenant") == "" {
 		return nil
 	}
 	caller, err := g.cfg.Authenticator.Authenticate(c.r.Context(), c.r)
+	if c.route.Open && err != nil {
+		return nil
+	}
 	_, token, _ := strings.Cut(c.r.Header.Get("Authorization"), " ")
 	switch {
 	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
 		return tokenRefused().Because(err)
-	case errors.Is(err, auth.ErrUnauthenticated), err == nil && caller.Kind == principal.Anonymous:
+	case errors.Is(err, auth.ErrUnauthenticated), err == nil && caller.Kind == principal.Anonymous && !c.route.Open:
 		return httpproblem.Unauthenticated().Because(err)
 	case err != nil: // callers that cannot be identified are refused
 		return unavailable().Because(err)

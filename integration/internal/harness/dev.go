@@ -45,7 +45,7 @@ func NewDev(t testing.TB, flags ...string) *Dev {
 // Launch starts the process without waiting until it is ready.
 func (d *Dev) Launch(t testing.TB, flags ...string) {
 	t.Helper()
-	// Tests publish unsigned commands to Kafka, which are anonymous. Over HTTP, nobody is.
+	// Tests publish unsigned commands to Kafka, which are anonymous. Over HTTP, the gateway's routes need a token.
 	settings := []string{"CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_ANONYMOUS_ROLES=admin"}
 	d.Process = Start(t, "dev", settings, append(d.args[:len(d.args):len(d.args)], flags...)...)
 }

@@ -23,10 +23,12 @@ type Access interface {
 	Scope(p principal.Principal, query string) policy.Scope
 	// Refusal returns the ID of the policy that keeps a principal from rows, their own or those of others, for the audit.
 	Refusal(p principal.Principal, query string, own bool) string
+	// PermitsAnonymous reports whether the anonymous principal may do anything at all.
+	PermitsAnonymous() bool
 }
 
 // authenticated puts the principal into the request's context. Operations that are not open need it.
-func (a *API) authenticated(c *call) error {
+func (a *API) authenticated(c *call, rt *route) error {
 	if a.cfg.Authenticate == nil {
 		return nil
 	}
@@ -34,15 +36,24 @@ func (a *API) authenticated(c *call) error {
 	switch {
 	case errors.Is(err, event.ErrUnavailable): // without a check, the caller is not let in
 		return &causedProblem{problem(codeUnavailable, "The caller cannot be authenticated at present; nothing was done.").with("Retry-After", "1"), err}
-	case err != nil && a.cfg.ForeignLogin:
-		a.denied(c, "", codeUnauthenticated, err.Error())
-		return &causedProblem{problem(codeUnauthenticated, "You are not logged in."), err}
+	case a.admitsAnonymous(rt, err):
+		c.noCredentials = true
+		ctx = principal.NewContext(c.r.Context(), principal.Principal{})
 	case err != nil:
 		a.denied(c, "", codeUnauthenticated, err.Error())
-		return &causedProblem{problem(codeUnauthenticated, "This needs a valid access token, sent as Authorization: Bearer …").with("WWW-Authenticate", `Bearer realm="cqrsflow"`), err}
+		return a.unauthenticated(err)
 	}
 	c.r = c.r.WithContext(ctx)
 	return nil
+}
+
+// unauthenticated returns the problem 401. Only the log shows its cause.
+func (a *API) unauthenticated(cause error) error {
+	if a.cfg.ForeignLogin {
+		return &causedProblem{problem(codeUnauthenticated, "You are not logged in."), cause}
+	}
+	p := problem(codeUnauthenticated, "This needs a valid access token, sent as Authorization: Bearer …")
+	return &causedProblem{p.with("WWW-Authenticate", `Bearer realm="cqrsflow"`), cause}
 }
 
 func (a *API) getPrincipal(c *call) error {

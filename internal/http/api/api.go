@@ -89,15 +89,17 @@ func (a *API) route() {
 		get("/v1/{aggregates}/{id}/commands/{commandId}", a.getCommand, describeOutcome, choice("content", "With `true`, the answer has the command itself, too.", "true"))
 	}
 	if a.cfg.Commands != nil {
-		add(route{method: http.MethodPost, path: "/v1/commands", handle: a.postBatch, describe: describeBatch})
+		add(route{method: http.MethodPost, path: "/v1/commands", handle: a.postBatch, describe: describeBatch,
+			anonymous: a.anonymousMayCommand})
 	}
-	get("/v1/principal", a.getPrincipal, describePrincipal)
+	add(route{method: http.MethodGet, path: "/v1/principal", handle: a.getPrincipal, describe: describePrincipal,
+		anonymous: noAnonymous})
 	open := func(path string, handle func(*call) error) {
 		add(route{method: http.MethodGet, path: path, handle: handle, open: true})
 	}
 	open("/openapi.json", a.serveOpenAPI)
 	if len(a.cfg.Topics) > 0 {
-		get("/asyncapi.json", a.serveAsyncAPI, nil)
+		add(route{method: http.MethodGet, path: "/asyncapi.json", handle: a.serveAsyncAPI, anonymous: noAnonymous})
 	}
 	open("/docs", a.serveDocs)
 }

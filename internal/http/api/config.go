@@ -72,6 +72,7 @@ type Config struct {
 	Commands Commands
 	// Authenticate finds the principal of a request to an operation that needs a token. An error that wraps
 	// event.ErrUnavailable means that it cannot be found at present, any other that the request is not authenticated.
+	// After auth.ErrNoCredentials, the request is anonymous as far as Access permits that.
 	// If nil, the principal is the one in the request's context.
 	Authenticate Authenticate
 	// ForeignLogin tells that Authenticate is that of another program, which may want something else than an access token.

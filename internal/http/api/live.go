@@ -64,7 +64,7 @@ func (a *API) serveLive(c *call, rt *route, segments []string, unauthenticated *
 		return problem(codeNotAcceptable, "This cannot be a live query. Lists, their items, states, a stream's events and commands, and the program's own queries can.")
 	}
 	r := sse.Request{Request: c.r, Caller: principal.FromContext(c.r.Context()), TraceID: c.trace.TraceID}
-	if a.cfg.Authenticate != nil {
+	if a.cfg.Authenticate != nil && !c.noCredentials {
 		r.Authenticate = func(ctx context.Context) (principal.Principal, error) {
 			// The login must see the request's first context, which does not have the principal yet.
 			bounded, cancel := context.WithCancel(unauthenticated.Context())

@@ -300,7 +300,7 @@ func describeState(d *document, rt *route) {
 
 func describeOutcomes(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
-		d.queryOp(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream", "Every command with its outcome, latest first. Get a single outcome to see the state that refused the command.",
+		d.queryOp(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream", "The commands with their outcomes, latest first. Those of others that appended no events need the permission for the history of all streams. Get a single outcome to see the state that refused the command.",
 			dtoOf[CommandList](d), []*huma.Param{idParam})
 	}
 }

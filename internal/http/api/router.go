@@ -23,6 +23,9 @@ type route struct {
 	query    []param
 	// open operations need no token.
 	open bool
+	// anonymous reports whether a request without credentials may reach the handler. If nil, it may, and the handler
+	// must check the policies.
+	anonymous func() bool
 	// live operations can be live queries. They read one model, after one call of caughtUp.
 	live   bool
 	handle func(*call) error
@@ -34,6 +37,8 @@ type route struct {
 type call struct {
 	// unstored keeps the response out of caches, because its entity tag, a version, means another state in each tenant.
 	unstored bool
+	// noCredentials is set if the request is anonymous because it has no credentials.
+	noCredentials bool
 
 	w http.ResponseWriter
 	// conn is the server's own ResponseWriter, which http.MaxBytesReader needs to close the connection after a body that

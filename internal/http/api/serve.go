@@ -45,7 +45,11 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			c.releaseMemory()
 		}
 	}()
-	if failed = a.serve(c); failed != nil {
+	failed = a.serve(c)
+	if failed != nil && c.noCredentials {
+		failed = a.askForLogin(failed)
+	}
+	if failed != nil {
 		a.fail(c, out, failed)
 	}
 }
@@ -58,7 +62,7 @@ func (a *API) serve(c *call) error {
 	c.pattern = rt.path
 	unauthenticated := c.r
 	if !rt.open {
-		if err := a.authenticated(c); err != nil {
+		if err := a.authenticated(c, rt); err != nil {
 			return err
 		}
 		if err := a.enterTenant(c); err != nil {

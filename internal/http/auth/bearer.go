@@ -64,12 +64,16 @@ func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, erro
 	if c.cfg.Login == nil || !errors.Is(err, ErrUnauthenticated) {
 		return caller, err
 	}
+	tokenErr := err
+
 	who, err := c.cfg.Login(r)
 	switch {
 	case errors.Is(err, event.ErrUnavailable):
 		return Caller{}, err
 	case err != nil:
 		return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
+	case who.Kind == principal.Anonymous && len(c.cfg.Verifiers) > 0 && bearerToken(r) != "":
+		return Caller{}, tokenErr // the client must learn that its token has expired, and not get an anonymous response
 	case who.Kind != principal.Anonymous:
 		if err := event.CheckStreamID(who.ID); err != nil {
 			return Caller{}, Refuse("the user's ID from Config.Authenticate must be valid as a stream ID; use a key or a hash: %w", err)
@@ -85,11 +89,14 @@ func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, erro
 
 func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 	values := r.Header.Values("Authorization")
-	if len(values) != 1 {
+	if len(values) == 0 {
+		return Caller{}, ErrNoCredentials
+	}
+	if len(values) > 1 {
 		return Caller{}, Refuse("the request has %d headers Authorization", len(values))
 	}
-	scheme, value, _ := strings.Cut(values[0], " ")
-	if value = strings.TrimSpace(value); !strings.EqualFold(scheme, "Bearer") || value == "" {
+	value := bearerToken(r)
+	if value == "" {
 		return Caller{}, Refuse("the header Authorization has no bearer token")
 	}
 	if given := sha256.Sum256([]byte(value)); subtle.ConstantTimeCompare(given[:], c.operator[:]) == 1 {
@@ -107,6 +114,15 @@ func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 		refusals = append(refusals, err)
 	}
 	return Caller{}, errors.Join(refusals...)
+}
+
+// bearerToken returns the token in a request's header Authorization, or "".
+func bearerToken(r *http.Request) string {
+	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return ""
+	}
+	return strings.TrimSpace(value)
 }
 
 // Refuse returns an error that wraps ErrUnauthenticated.

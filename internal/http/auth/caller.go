@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -18,6 +19,10 @@ type Authenticator interface {
 
 // ErrUnauthenticated means that a request's credentials are missing or invalid.
 var ErrUnauthenticated = errors.New("not authenticated")
+
+// ErrNoCredentials means that a request has no credentials at all, so that policies may permit it as anonymous. It wraps
+// ErrUnauthenticated.
+var ErrNoCredentials = fmt.Errorf("%w: the request has no credentials", ErrUnauthenticated)
 
 // Caller is the sender of a request. The zero value is an anonymous one, as in requests to open routes.
 type Caller struct {
