@@ -45,8 +45,8 @@ type History interface {
 	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]reads.Event, bool, error)
 	LastPage(ctx context.Context, aggregate string, stream event.StreamID, before event.Version, limit int) (event.Version, error)
 	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
-	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int) ([]event.Outcome, bool, error)
 	NewestRelated(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
+	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int, sender string) ([]event.Outcome, bool, error)
 	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
 	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
@@ -73,6 +73,7 @@ type Config struct {
 	Commands Commands
 	// Authenticate finds the principal of a request to an operation that needs a token. An error that wraps
 	// event.ErrUnavailable means that it cannot be found at present, any other that the request is not authenticated.
+	// After auth.ErrNoCredentials, the request is anonymous as far as Access permits that.
 	// If nil, the principal is the one in the request's context.
 	Authenticate Authenticate
 	// ForeignLogin tells that Authenticate is that of another program, which may want something else than an access token.
