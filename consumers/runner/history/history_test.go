@@ -47,6 +47,10 @@ func project(t *testing.T, log *logtest.Log, store *pgstore.Store) {
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
 	logtest.Until(t, "history is ready", func() bool { ok, _ := r.Ready(); return ok })
+	// Ready does not wait for this: the checkpoint after outcomes that leave nothing to store is written later.
+	logtest.Until(t, "the checkpoints of events and of outcomes are stored", func() bool {
+		return count(t, store, "SELECT count(DISTINCT source) FROM cqrsflow_meta.checkpoints") == 2
+	})
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -103,9 +107,6 @@ func TestEventsAndOutcomesAreKeptAsTheyAre(t *testing.T) {
 	}
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.history_outcomes"); n != 2 {
 		t.Errorf("%d outcomes, want 2", n)
-	}
-	if n := count(t, store, "SELECT count(DISTINCT source) FROM cqrsflow_meta.checkpoints WHERE projection = 'history'"); n != 2 {
-		t.Errorf("checkpoints of %d sources, want 2", n)
 	}
 }
 
