@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/textdiff"
 )
 
 // Report is the result of a comparison.
@@ -103,7 +104,8 @@ func differing(log, history *event.Envelope) (out []string) {
 	field("the offset", log.Offset, history.Offset)
 	field("the content type", log.ContentType, history.ContentType)
 	if !bytes.Equal(log.Data, history.Data) {
-		out = append(out, "the body differs")
+		got, want := textdiff.Excerpts(string(history.Data), string(log.Data))
+		out = append(out, fmt.Sprintf("the body differs: it is %q, but %q in the log", got, want))
 	}
 	return out
 }

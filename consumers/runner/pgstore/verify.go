@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/textdiff"
 )
 
 // Comparison is the result of Verify.
@@ -267,7 +268,8 @@ func columns(seen, expected string) string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(should)) {
 		if string(is[name]) != string(should[name]) {
-			out = append(out, fmt.Sprintf("%s is %.100s, not %.100s", name, is[name], should[name]))
+			got, want := textdiff.Excerpts(string(is[name]), string(should[name]))
+			out = append(out, fmt.Sprintf("%s is %s, not %s", name, got, want))
 		}
 	}
 	return strings.Join(out, "; ")
