@@ -74,7 +74,8 @@ func FromContext(ctx context.Context) *App {
 // It returns nil after an orderly stop. Stop your HTTP server first. Run can be called once.
 func (a *App) Run(ctx context.Context) error { return event.OneCategory(a.app.Run(ctx)) }
 
-// Ready returns when commands are decided and read models are up to date. Its errors are that of ctx, or
+// Ready returns when commands are decided and read models are up to date. It does not wait for the backlog of a
+// subscriber, nor for a read model or reactor that keeps failing; /readyz reports these. Its errors are that of ctx, or
 // event.ErrUnavailable if Run has returned.
 func (a *App) Ready(ctx context.Context) error { return event.OneCategory(a.app.Ready(ctx)) }
 

@@ -26,7 +26,9 @@ const (
 type Status struct {
 	Projection string
 	Version    int
-	Ready      bool
+	// Ordered is Config.Ordered.
+	Ordered bool
+	Ready   bool
 	// Reason is why it is not ready.
 	Reason string
 	// Partitions are the partitions that this member owns, ordered by topic and number.
@@ -57,7 +59,7 @@ type PartitionStatus struct {
 
 // Status returns the projection's status. It does no I/O and is safe for concurrent use.
 func (r *Runner) Status() Status {
-	s := Status{Projection: r.cfg.Name, Version: r.cfg.Version}
+	s := Status{Projection: r.cfg.Name, Version: r.cfg.Version, Ordered: r.cfg.Ordered}
 	workers := r.owned()
 	r.mu.Lock()
 	joined, targets, trouble := r.mu.joined, r.mu.targets, r.mu.trouble
@@ -126,4 +128,24 @@ func (r *Runner) Ready() (bool, string) {
 // Waiting reports whether all that can keep the runner from being ready is a server, or a backlog.
 func (r *Runner) Waiting() bool {
 	return !slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool { return p.State == Stopped || !p.Failing.IsZero() && !p.Unavailable })
+}
+
+// Degraded reports whether an open partition is not expected to catch up without help: it has stopped, its sink fails
+// for a reason other than a server, or it has been failing for longer than Config.UnreadyAfter.
+func (r *Runner) Degraded() bool {
+	return slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool {
+		if p.State == Retrying {
+			return !p.Unavailable || time.Since(p.Failing) > r.cfg.UnreadyAfter
+		}
+		return p.State == Stopped
+	})
+}
+
+// Opened reports whether the runner has joined its group and knows the checkpoints of all its partitions.
+func (r *Runner) Opened() bool {
+	r.mu.Lock()
+	joined := r.mu.joined
+	r.mu.Unlock()
+	opening := func(p PartitionStatus) bool { return p.State == Opening }
+	return joined && !slices.ContainsFunc(r.Status().Partitions, opening)
 }

@@ -109,7 +109,7 @@ func (a *App) begun(ctx context.Context) error {
 	}
 }
 
-// Ready returns when every part is ready. Its errors are that of ctx, or event.ErrUnavailable if Run has returned.
+// Ready returns when the process is ready. Its errors are that of ctx, or event.ErrUnavailable if Run has returned.
 func (a *App) Ready(ctx context.Context) error {
 	for {
 		if err := a.begun(ctx); err != nil || a.process.Ops.Readiness().Ready {

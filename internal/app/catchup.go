@@ -62,10 +62,13 @@ const lookEvery = 25 * time.Millisecond
 // Finishing begins the names of the parts of /readyz that steps of the phase Ready register, and so are not ready before.
 const Finishing = "after the start: "
 
-// AwaitReady blocks until every part is ready, and then runs the steps of the phase Ready. Meanwhile it reports the progress of the
-// projections.
+// AwaitReady blocks until every part that the process needs is ready, and then runs the steps of the phase Ready.
+// Meanwhile it reports the progress of the projections.
 func (p *Process) AwaitReady(ctx context.Context, progress func(done, total int64)) error {
-	for slices.ContainsFunc(p.Ops.Readiness().Parts, func(part ops.Part) bool { return !part.Ready && !strings.HasPrefix(part.Name, Finishing) }) {
+	pending := func(part ops.Part) bool {
+		return !part.Ready && !part.Waiting && !strings.HasPrefix(part.Name, Finishing)
+	}
+	for slices.ContainsFunc(p.Ops.Readiness().Parts, pending) {
 		progress(p.progress())
 		if err := backoff.Sleep(ctx, lookEvery); err != nil {
 			return err

@@ -76,8 +76,15 @@ func (p *Process) startProjections(context.Context) error {
 		p.drivers = append(p.drivers, d)
 		p.metrics.watch(d)
 		p.Group.Go(lifecycle.Checkpoint, "projection "+d.Name(), d.Run)
-		if x.kind != Index {
-			p.Ops.RegisterDependent(config.RoleProject+"/"+d.Name(), d.Ready, d.Waiting)
+		part := config.RoleProject + "/" + d.Name()
+		switch x.kind {
+		case Rows:
+			p.Ops.RegisterConsumer(part, d.Ready, d.Waiting, d.Degraded)
+		case Subscriber:
+			// No request reads from a subscriber, so its backlog does not matter. But a new one starts at the log's
+			// end, and would miss the events of commands that were accepted before its partitions were open.
+			p.Ops.RegisterConsumer(part, d.Ready, d.Waiting, d.Opened)
+		case Index: // PostgreSQL searches meanwhile
 		}
 	}
 	p.Group.Task(lifecycle.Intake, "removed read models", p.withdrawRemoved)
@@ -117,7 +124,7 @@ func (p *Process) startReactors(context.Context) error {
 	for _, r := range p.reactors {
 		p.Group.Go(lifecycle.Drain, "reactor "+r.Name(), r.Run)
 		p.metrics.watchReactor(r)
-		p.Ops.RegisterDependent(config.RoleReact+"/"+r.Name(), r.Ready, r.Waiting)
+		p.Ops.RegisterConsumer(config.RoleReact+"/"+r.Name(), r.Ready, r.Waiting, r.Degraded)
 	}
 	return nil
 }

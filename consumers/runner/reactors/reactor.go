@@ -277,3 +277,14 @@ func (r *Reactor) Waiting() bool {
 	defer r.mu.Unlock()
 	return r.mu.failing.IsZero() || r.mu.waits
 }
+
+// Degraded reports whether the reactor is not expected to recover without help: it fails for a reason other than
+// Kafka, or it has been failing for longer than Config.UnreadyAfter.
+func (r *Reactor) Degraded() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.failing.IsZero() {
+		return false
+	}
+	return !r.mu.waits || time.Since(r.mu.failing) > r.cfg.UnreadyAfter
+}

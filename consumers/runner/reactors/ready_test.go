@@ -38,3 +38,17 @@ func TestReadyAfterARecovery(t *testing.T) {
 		}
 	}
 }
+
+func TestDegradedByAnEventOfAnUnknownType(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	cfg := config(t, log)
+	cfg.From = reactor.Start
+	r, _ := start(t, cfg)
+	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
+	if r.Degraded() {
+		t.Errorf("a working reactor is degraded: %s", r.Status().Reason)
+	}
+
+	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", nil))
+	logtest.Until(t, "the reactor is degraded", r.Degraded)
+}

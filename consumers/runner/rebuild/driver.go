@@ -365,3 +365,23 @@ func (d *Driver) Waiting() bool {
 	d.mu.Unlock()
 	return !known || active.SchemaVersion == d.cfg.SchemaVersion && (r == nil || r.Waiting())
 }
+
+// Degraded is runner.Runner.Degraded for the active version. It is false if this process does not feed that version.
+func (d *Driver) Degraded() bool {
+	r := d.activeRunner()
+	return r != nil && r.Degraded()
+}
+
+// Opened is runner.Runner.Opened for the active version. It is false if this process does not feed that version.
+func (d *Driver) Opened() bool {
+	r := d.activeRunner()
+	return r != nil && r.Opened()
+}
+
+// activeRunner returns the runner of the active version, or nil.
+func (d *Driver) activeRunner() *running {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	active, _ := Of(d.mu.versions, Active)
+	return d.mu.running[active.Number]
+}

@@ -15,15 +15,31 @@ func (s *Server) Register(name string, check Check) { s.RegisterDependent(name, 
 // RegisterDependent is Register for a part that depends on servers. waiting reports whether it only waits for them, or catches up. Once the process has
 // been ready, it stays so meanwhile: all processes wait at the same time, and a Service without any could not even answer queries.
 func (s *Server) RegisterDependent(name string, check Check, waiting func() bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.checks[name] = probe{check, waiting}
+	s.RegisterConsumer(name, check, waiting, nil)
 }
 
-// probe is what has been registered for a part. waiting may be nil.
+// RegisterConsumer is RegisterDependent for a consumer of events. While optional reports true, the process is ready
+// without the part, even if it has never been ready. A consumer that fails does so in every process, and would
+// otherwise keep all of them from serving after a restart.
+func (s *Server) RegisterConsumer(name string, check Check, waiting, optional func() bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.checks[name] = probe{check, waiting, optional}
+}
+
+// probe is what has been registered for a part. waiting and optional may be nil.
 type probe struct {
-	check   Check
-	waiting func() bool
+	check    Check
+	waiting  func() bool
+	optional func() bool
+}
+
+// tolerated reports whether the process may be ready although the part is not.
+func (p probe) tolerated(wasReady bool) bool {
+	if p.optional != nil && p.optional() {
+		return true
+	}
+	return wasReady && p.waiting != nil && p.waiting()
 }
 
 // Started marks the end of the start, when every part has been registered. Until then, the process is not ready.
@@ -64,7 +80,7 @@ func (s *Server) Readiness() Readiness {
 	for _, name := range slices.Sorted(maps.Keys(checks)) {
 		p, part := checks[name], Part{Name: name}
 		part.Ready, part.Reason = p.check()
-		part.Waiting = !part.Ready && s.wasReady.Load() && p.waiting != nil && p.waiting()
+		part.Waiting = !part.Ready && p.tolerated(s.wasReady.Load())
 		out.Ready = out.Ready && (part.Ready || part.Waiting)
 		out.Parts = append(out.Parts, part)
 	}

@@ -64,6 +64,21 @@ func TestHealth(t *testing.T) {
 	expect("/livez", 200, Readiness{})
 }
 
+func TestOptionalPart(t *testing.T) {
+	s := New(Config{})
+	optional := false
+	s.RegisterConsumer("project/mails", func() (bool, string) { return false, "" }, nil, func() bool { return optional })
+	s.Started()
+	if r := s.Readiness(); r.Ready {
+		t.Errorf("ready without a part that is needed: %+v", r)
+	}
+
+	optional = true
+	if r := s.Readiness(); !r.Ready || r.Parts[0].Ready || !r.Parts[0].Waiting {
+		t.Errorf("got %+v, want a ready process with a part that is waiting", r)
+	}
+}
+
 // A part that waits for a server keeps a process from becoming ready, but not from staying so. A fault of its own does.
 func TestDependentPart(t *testing.T) {
 	s := New(Config{})
