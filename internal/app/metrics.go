@@ -172,6 +172,10 @@ var (
 		"Records between the checkpoint and the end of the log.", []string{"projection", "version", "aggregate", "source", "partition"}, nil)
 	ageDesc = prometheus.NewDesc("cqrsflow_projection_applied_through_seconds",
 		"Unix time at which the last applied event was recorded.", []string{"projection", "version", "aggregate", "source", "partition"}, nil)
+	checkpointDesc = prometheus.NewDesc("cqrsflow_projection_checkpoint_offset",
+		"Offset of the next record to process.", []string{"projection", "version", "aggregate", "source", "partition"}, nil)
+	orderedDesc = prometheus.NewDesc("cqrsflow_projection_ordered",
+		"1 if the projection's partitions wait for each other, otherwise 0.", []string{"projection", "version"}, nil)
 	parkedDesc = prometheus.NewDesc("cqrsflow_projection_parked_streams",
 		"Streams that projections and reactors have parked.", []string{"projection", "version"}, nil)
 	foreignDesc = prometheus.NewDesc("cqrsflow_projection_foreign_records",
@@ -183,7 +187,7 @@ var (
 )
 
 func (s progress) Describe(c chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{lagDesc, ageDesc, parkedDesc, foreignDesc, reactedDesc, sentDesc} {
+	for _, d := range []*prometheus.Desc{lagDesc, ageDesc, checkpointDesc, orderedDesc, parkedDesc, foreignDesc, reactedDesc, sentDesc} {
 		c <- d
 	}
 }
@@ -214,6 +218,7 @@ func collectRunner(st runner.Status, gauge func(d *prometheus.Desc, v float64, l
 		labels := []string{st.Projection, version, p.Partition.Aggregate, string(p.Partition.Source), strconv.Itoa(int(p.Partition.Number))}
 		if p.Lag >= 0 {
 			gauge(lagDesc, float64(p.Lag), labels...)
+			gauge(checkpointDesc, float64(p.Checkpoint.Next), labels...)
 		}
 		if !p.AppliedThrough.IsZero() {
 			gauge(ageDesc, float64(p.AppliedThrough.UnixMilli())/1e3, labels...)
@@ -223,4 +228,10 @@ func collectRunner(st runner.Status, gauge func(d *prometheus.Desc, v float64, l
 	}
 	gauge(parkedDesc, float64(parked), st.Projection, version)
 	gauge(foreignDesc, float64(foreign), st.Projection, version)
+
+	ordered := 0.0
+	if st.Ordered {
+		ordered = 1
+	}
+	gauge(orderedDesc, ordered, st.Projection, version)
 }

@@ -34,11 +34,17 @@ CqrsflowProjectionBehind:
   severity: warning
   summary: '{{ "{{ $labels.projection }} version {{ $labels.version }} is {{ $value }} records behind" }}'
   runbook: projection-behind
+# Each partition must move, with two exceptions. A partition of an ordered projection waits while others have earlier
+# events. A search index waits while its rows are rebuilt.
 CqrsflowProjectionStuck:
-  expr: (sum by (namespace, projection) (cqrsflow_projection_lag_records) > {{ mul 10 (int .Values.topics.partitions) }}) unless (sum by (namespace, projection) (rate(cqrsflow_projection_batch_seconds_count[10m])) > 0)
+  expr: >-
+    max by (namespace, projection, version, aggregate, source, partition) (cqrsflow_projection_lag_records) > 0
+    unless on (namespace, projection, version, aggregate, source, partition) changes(cqrsflow_projection_checkpoint_offset[10m]) > 0
+    unless on (namespace, projection, version) (cqrsflow_projection_ordered == 1 and on (namespace, projection, version) changes(cqrsflow_projection_checkpoint_offset[10m]) > 0)
+    unless on (namespace, projection) label_replace(count by (namespace, projection) (count by (namespace, projection, version) (cqrsflow_projection_lag_records)) > 1, "projection", "${1}_search", "projection", "(.+)")
   for: 10m
   severity: critical
-  summary: '{{ "{{ $labels.projection }} is behind and does not move" }}'
+  summary: '{{ "{{ $labels.projection }} version {{ $labels.version }} is behind and does not move in {{ $labels.aggregate }}.{{ $labels.source }}/{{ $labels.partition }}" }}'
   runbook: projection-behind
 CqrsflowParkedStreams:
   expr: sum by (namespace, projection) (cqrsflow_projection_parked_streams) > 0
@@ -63,30 +69,31 @@ CqrsflowTopicExpires:
   summary: '{{ "Kafka would delete records of {{ $labels.topic }} that must be kept, because of its {{ $labels.setting }}" }}'
   runbook: topic-expires
 CqrsflowTransactionsAbort:
-  expr: sum by (namespace) (rate(cqrsflow_transaction_seconds_count{committed="false"}[10m])) / sum by (namespace) (rate(cqrsflow_transaction_seconds_count[10m])) > 0.1
+  expr: sum by (namespace, pod) (rate(cqrsflow_transaction_seconds_count{committed="false"}[10m])) / sum by (namespace, pod) (rate(cqrsflow_transaction_seconds_count[10m])) > 0.1
   for: 10m
   severity: warning
-  summary: '{{ "{{ $value | humanizePercentage }} of the transactions are aborted" }}'
+  summary: '{{ "{{ $value | humanizePercentage }} of the transactions of {{ $labels.pod }} are aborted" }}'
   runbook: transactions-abort
 CqrsflowCausedCommandsRefused:
   expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_refused_total[15m]) > 0 or (cqrsflow_caused_commands_refused_total unless cqrsflow_caused_commands_refused_total offset 15m)) > 0
   severity: warning
   summary: '{{ "commands that a reactor sent to {{ $labels.aggregate }} were refused: {{ $labels.code }}" }}'
   runbook: caused-commands-refused
+# Many fast restores would hide a slow one in the average. The quantile is the upper bound of the slowest one's bucket.
 CqrsflowRestoresSlow:
-  expr: sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_sum[30m])) / sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_count[30m])) > 60
+  expr: sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_sum[30m])) / sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_count[30m])) > 60 or histogram_quantile(1, sum by (namespace, aggregate, le) (increase(cqrsflow_restore_seconds_bucket[30m]))) > 82
   severity: warning
   summary: '{{ "restoring a partition of {{ $labels.aggregate }} takes {{ $value | humanizeDuration }}" }}'
   runbook: restores-slow
 CqrsflowGatewayErrors:
-  expr: sum by (namespace) (rate(cqrsflow_gateway_request_seconds_count{status=~"5.."}[5m])) / sum by (namespace) (rate(cqrsflow_gateway_request_seconds_count[5m])) > 0.05
+  expr: sum by (namespace, route) (rate(cqrsflow_gateway_request_seconds_count{status=~"5.."}[5m])) / sum by (namespace, route) (rate(cqrsflow_gateway_request_seconds_count[5m])) > 0.05
   for: 10m
   severity: critical
-  summary: '{{ "{{ $value | humanizePercentage }} of the requests at the gateway fail" }}'
+  summary: '{{ "{{ $value | humanizePercentage }} of the requests to the gateway route {{ $labels.route }} fail" }}'
   runbook: gateway
 CqrsflowGatewaySlow:
-  expr: histogram_quantile(0.95, sum by (namespace, le) (rate(cqrsflow_gateway_request_seconds_bucket[5m]))) > 2
+  expr: histogram_quantile(0.95, sum by (namespace, route, le) (rate(cqrsflow_gateway_request_seconds_bucket[5m]))) > 2
   for: 10m
   severity: warning
-  summary: '{{ "5% of the requests at the gateway take more than {{ $value | humanizeDuration }}" }}'
+  summary: '{{ "5% of the requests to the gateway route {{ $labels.route }} take more than {{ $value | humanizeDuration }}" }}'
   runbook: gateway

@@ -26,16 +26,73 @@ tests:
     promql_expr_test:
       - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 29m}
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 35m, exp_samples: [{labels: '{alertname="CqrsflowDeciderPanics"}', value: 1}, {labels: '{alertname="CqrsflowCausedCommandsRefused"}', value: 1}]}
-  - name: a projection that has applied nothing since its pod began, one that applies events, and one that has stopped
+  - name: one partition does not move while the others do, and one has never moved; one is idle
     interval: 30s
     input_series:
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="never",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="works",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_batch_seconds_count{namespace="n",projection="works"}', values: '0+9x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="stopped",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_batch_seconds_count{namespace="n",projection="stopped"}', values: '7x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="mails",version="1",partition="0"}', values: '2x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="mails",version="1",partition="0"}', values: '0+9x10 90x190'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="mails",version="1",partition="1"}', values: '5000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="mails",version="1",partition="1"}', values: '0+9x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="mails",version="1",partition="2"}', values: '0x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="mails",version="1",partition="2"}', values: '7x200'}
+      - {series: 'cqrsflow_projection_batch_seconds_count{namespace="n",projection="mails"}', values: '0+9x200'}
+      - {series: 'cqrsflow_projection_ordered{namespace="n",projection="mails",version="1"}', values: '0x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="never",version="1",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="never",version="1",partition="0"}', values: '0x200'}
+      - {series: 'cqrsflow_projection_ordered{namespace="n",projection="never",version="1"}', values: '1x200'}
     promql_expr_test:
-      - {expr: 'count by (projection) (ALERTS{alertname="CqrsflowProjectionStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{projection="never"}', value: 1}, {labels: '{projection="stopped"}', value: 1}]}
+      - {expr: 'count by (projection, partition) (ALERTS{alertname="CqrsflowProjectionStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{projection="mails",partition="0"}', value: 1}, {labels: '{projection="never",partition="0"}', value: 1}]}
+  - name: a rebuild moves while the active version does not; a search index waits for it; an ordered partition waits for its turn
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="orders",version="1",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="orders",version="1",partition="0"}', values: '7x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="orders",version="2",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="orders",version="2",partition="0"}', values: '0+9x200'}
+      - {series: 'cqrsflow_projection_batch_seconds_count{namespace="n",projection="orders"}', values: '0+9x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="orders_search",version="2",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="orders_search",version="2",partition="0"}', values: '0x200'}
+      - {series: 'cqrsflow_projection_ordered{namespace="n",projection="report",version="1"}', values: '1x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="report",version="1",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="report",version="1",partition="0"}', values: '0x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="report",version="1",partition="1"}', values: '5000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="report",version="1",partition="1"}', values: '0+9x200'}
+    promql_expr_test:
+      - {expr: 'count by (projection, version) (ALERTS{alertname="CqrsflowProjectionStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{projection="orders",version="1"}', value: 1}]}
+  - name: one pod aborts all its transactions, one small route fails and is slow, and one of many restores is slow
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_transaction_seconds_count{namespace="n",pod="c-0",committed="true"}', values: '0+1000x100'}
+      - {series: 'cqrsflow_transaction_seconds_count{namespace="n",pod="c-1",committed="false"}', values: '0+10x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_count{namespace="n",route="a",status="200"}', values: '0+1000x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_bucket{namespace="n",route="a",le="1"}', values: '0+1000x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_bucket{namespace="n",route="a",le="4"}', values: '0+1000x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_bucket{namespace="n",route="a",le="+Inf"}', values: '0+1000x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_count{namespace="n",route="b",status="504"}', values: '0+10x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_bucket{namespace="n",route="b",le="1"}', values: '0x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_bucket{namespace="n",route="b",le="4"}', values: '0+10x100'}
+      - {series: 'cqrsflow_gateway_request_seconds_bucket{namespace="n",route="b",le="+Inf"}', values: '0+10x100'}
+      - {series: 'cqrsflow_restore_seconds_sum{namespace="n",pod="c-0",aggregate="order"}', values: '0x4 315x60'}
+      - {series: 'cqrsflow_restore_seconds_count{namespace="n",pod="c-0",aggregate="order"}', values: '0x4 16x60'}
+      - {series: 'cqrsflow_restore_seconds_bucket{namespace="n",pod="c-0",aggregate="order",le="81.92"}', values: '0x4 15x60'}
+      - {series: 'cqrsflow_restore_seconds_bucket{namespace="n",pod="c-0",aggregate="order",le="327.68"}', values: '0x4 16x60'}
+      - {series: 'cqrsflow_restore_seconds_bucket{namespace="n",pod="c-0",aggregate="order",le="+Inf"}', values: '0x4 16x60'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pod, route) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="CqrsflowTransactionsAbort",pod="c-1"}', value: 1}
+          - {labels: '{alertname="CqrsflowGatewayErrors",route="b"}', value: 1}
+          - {labels: '{alertname="CqrsflowGatewaySlow",route="b"}', value: 1}
+          - {labels: '{alertname="CqrsflowRestoresSlow"}', value: 1}
+  - name: all restores are fast
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_restore_seconds_bucket{namespace="n",pod="c-0",aggregate="order",le="81.92"}', values: '0x4 16x60'}
+      - {series: 'cqrsflow_restore_seconds_bucket{namespace="n",pod="c-0",aggregate="order",le="327.68"}', values: '0x4 16x60'}
+      - {series: 'cqrsflow_restore_seconds_bucket{namespace="n",pod="c-0",aggregate="order",le="+Inf"}', values: '0x4 16x60'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 20m}
   - name: the first restore of a pod is slow; before it, the metrics are 0
     interval: 30s
     input_series:
