@@ -33,7 +33,7 @@ type ReadModel interface {
 	// roll it back. Events up to the stored version have been applied before, and must change nothing. To refuse an
 	// event, Apply returns a *runner.Poison. It may return the server's errors as they are. If such an error is
 	// caused by an event's data, or Apply panics, the caller finds the event by calling Apply again with parts of the
-	// batch.
+	// batch, possibly several times in one transaction.
 	Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 }
 

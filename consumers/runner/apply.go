@@ -18,6 +18,10 @@ type draft struct {
 	records, foreign int
 	fresh            map[event.StreamKey]int64   // streams that the batch parks, with the offset from which they are parked
 	unpark           map[event.StreamKey][]int64 // becomes Batch.Unpark
+	// retried is how many of the worker's retries the batch stands for.
+	retried int
+	// hadRefusal reports whether the sink has refused an event of the batch.
+	hadRefusal bool
 	// halt is why the partition cannot continue after the batch, fatal why it cannot continue now.
 	halt, fatal error
 	// attempts counts the failures in a row, held how often the sink has returned ErrHeld. retryAt is when to try again.
@@ -39,12 +43,14 @@ func (w *worker) begin() *Batch {
 	*b = Batch{Partition: p, From: w.checkpoint, To: w.checkpoint, Events: b.Events[:0], Outcomes: b.Outcomes[:0],
 		Park: b.Park[:0], Unpark: b.Unpark[:0], Gaps: b.Gaps}
 	w.drafted, w.records, w.foreign, w.halt = false, 0, 0, nil
+	w.retried, w.hadRefusal = 0, false
 	return b
 }
 
 // discard drops the batch and what is known about its attempts, when a session ends.
 func (w *worker) discard() {
 	w.begin()
+	w.retries = nil
 	w.fatal, w.attempts, w.held, w.retryAt = nil, 0, 0, time.Time{}
 }
 
@@ -69,6 +75,8 @@ func (w *worker) conclude(err error, began time.Time) {
 		w.applied(&w.batch, time.Since(began))
 	case errors.Is(err, event.ErrFenced), errors.Is(err, event.ErrCorrupt):
 		w.fatal = err
+	case errors.Is(err, errThrottled):
+		w.throttle()
 	case errors.Is(err, ErrHeld):
 		w.retryAt, w.held = time.Now().Add(backoff.Pause(heldLeast, heldMost, w.held)), w.held+1
 	case !errors.Is(err, errAbandoned):
@@ -117,6 +125,8 @@ func (w *worker) advance() {
 	w.mu.Unlock()
 	w.r.commits.mark(w.p, next)
 	w.consume(w.records)
+	w.consumeRetries(w.retried)
+	w.growBatchLimit()
 	w.fatal = w.halt
 	w.begin()
 }

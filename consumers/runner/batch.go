@@ -140,51 +140,62 @@ func (w *worker) buildOutcomes(b *Batch, recs []*kgo.Record) {
 	}
 }
 
-// cut removes the refused event and the later events of its stream from the batch, and parks them.
-func (w *worker) cut(p *Poison) {
+// cut removes the refused events and the later events of their streams from the batch, and parks them.
+func (w *worker) cut(refusals []*Poison) {
 	b := &w.batch
-	if w.p.Source == Outcomes { // they do not build on each other, so only this one is parked
-		w.cutOutcome(b, p)
+	w.hadRefusal = true
+	if w.p.Source == Outcomes { // they do not build on each other, so only the refused ones are parked
+		for _, p := range refusals {
+			w.cutOutcome(b, p)
+		}
 		return
 	}
-	stream := p.Stream
-	old := map[int64]DeadLetter{}
-	if l := w.parked.byStream[stream]; l != nil {
-		for _, ptr := range l.pointers {
-			old[ptr.Offset] = ptr
+
+	first := map[event.StreamKey]*Poison{}
+	for _, p := range refusals {
+		if known := first[p.Stream]; known == nil || p.Offset < known.Offset {
+			first[p.Stream] = p
 		}
 	}
-	w.fresh[stream] = p.Offset
-	kept, left := b.Events[:0], 0
+
+	hasEarlier := map[event.StreamKey]bool{} // refused streams that keep events in the batch
+	kept := b.Events[:0]
 	for _, e := range b.Events {
+		stream := e.Key()
+		p := first[stream]
 		switch {
-		case e.Key() != stream:
+		case p == nil:
+			kept = append(kept, e)
 		case e.Offset < p.Offset:
-			left++
+			hasEarlier[stream] = true
+			kept = append(kept, e)
 		case e.Offset == p.Offset:
-			b.Park = append(b.Park, refused(stream, e.Offset, p.Err, old[e.Offset].Attempts+1))
-			continue
+			old, _ := w.parked.find(stream, e.Offset)
+			b.Park = append(b.Park, refused(stream, e.Offset, p.Err, old.Attempts+1))
 		default:
+			old, _ := w.parked.find(stream, e.Offset)
 			ptr := behind(stream, e.Offset, p.Offset)
-			ptr.Attempts = old[e.Offset].Attempts
+			ptr.Attempts = old.Attempts
 			b.Park = append(b.Park, ptr)
-			continue
 		}
-		kept = append(kept, e)
 	}
 	clear(b.Events[len(kept):])
 	b.Events = kept
-	w.unpark[stream] = slices.DeleteFunc(w.unpark[stream], func(o int64) bool {
-		if _, drained := old[o]; drained {
-			return o >= p.Offset // these stay parked
+
+	for stream, p := range first {
+		w.fresh[stream] = p.Offset
+		w.unpark[stream] = slices.DeleteFunc(w.unpark[stream], func(o int64) bool {
+			if _, drained := w.parked.find(stream, o); drained {
+				return o >= p.Offset // these stay parked
+			}
+			return !hasEarlier[stream] // the gap is still ahead
+		})
+		if !hasEarlier[stream] {
+			delete(b.Gaps, stream)
 		}
-		return left == 0 // the gap is still ahead
-	})
-	if left == 0 {
-		delete(b.Gaps, stream)
+		w.log.Error("event was refused; its stream is parked", "stream", stream, "offset", p.Offset, "error", p.Err)
 	}
 	w.settle(b)
-	w.log.Error("event was refused; its stream is parked", "stream", stream, "offset", p.Offset, "error", p.Err)
 }
 
 func (w *worker) cutOutcome(b *Batch, p *Poison) {
@@ -205,7 +216,9 @@ func (w *worker) cutOutcome(b *Batch, p *Poison) {
 // settle removes the operator's marks from the streams that the batch parks again, so that a stream is retried once
 // per mark, and not forever.
 func (w *worker) settle(b *Batch) {
+	inBatch := make(map[int64]bool, len(b.Park))
 	for i := range b.Park {
+		inBatch[b.Park[i].Offset] = true
 		if _, fresh := w.fresh[b.Park[i].Stream]; fresh {
 			b.Park[i].Retry = false
 		}
@@ -216,8 +229,7 @@ func (w *worker) settle(b *Batch) {
 			continue
 		}
 		for _, ptr := range l.pointers {
-			again := func(q DeadLetter) bool { return q.Offset == ptr.Offset }
-			if ptr.Retry && ptr.Offset >= from && !slices.ContainsFunc(b.Park, again) {
+			if ptr.Retry && ptr.Offset >= from && !inBatch[ptr.Offset] {
 				ptr.Retry = false
 				b.Park = append(b.Park, ptr)
 			}

@@ -13,6 +13,7 @@
 // many read models there are. A partition that is behind uses its runner's own feed, which pauses it while its queue is full.
 //
 // A lane takes what its partitions have queued, and applies it in one step. Meanwhile the queues fill, so batches grow with the load.
+// While the sink refuses many events, batches are kept small, so that progress is committed (throttle.go).
 //
 // # States
 //

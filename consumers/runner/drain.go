@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/partlog"
 )
@@ -18,9 +20,18 @@ const (
 	drainWithin = time.Minute
 )
 
-// draftParked looks for parked streams that an operator has marked. If there are any, it reads their events from the log again, drafts
-// a batch of them, and reports true.
-func (w *worker) draftParked() bool {
+// retry is a parked event that is due to be retried. rec is nil if the record has expired.
+type retry struct {
+	DeadLetter
+	rec *kgo.Record
+}
+
+// loadRetries looks for parked streams that an operator has marked, and reads their events from the log again. It
+// reports whether w.retries has any. They are kept for the next batches, because a throttled batch takes only a few.
+func (w *worker) loadRetries() bool {
+	if len(w.retries) > 0 {
+		return true
+	}
 	if !w.draining && (!w.parked.any() || time.Since(w.lookedAt) < w.r.cfg.ParkedEvery) {
 		return false
 	}
@@ -32,16 +43,71 @@ func (w *worker) draftParked() bool {
 	}
 	if due := w.parked.due(drainLimit); len(due) > 0 {
 		began := time.Now()
-		err := w.revisit(ctx, due)
-		if w.drafted = err == nil; errors.Is(err, event.ErrCorrupt) {
+		var err error
+		w.retries, err = w.reread(ctx, due)
+		if errors.Is(err, event.ErrCorrupt) {
 			w.fatal = err
 		} else if err != nil && w.serving.Err() == nil {
 			w.log.Warn("parked events could not be read again", "error", err)
 			w.lookedAt = time.Now().Add(time.Since(began)) // the lane's other partitions have waited that long
 		}
 	}
-	w.draining = w.drafted
-	return w.drafted
+	w.draining = len(w.retries) > 0
+	return w.draining
+}
+
+// consumeRetries removes the first n retries, which have been stored, and those of streams that were parked again.
+func (w *worker) consumeRetries(n int) {
+	if n == 0 {
+		return
+	}
+	w.retries = slices.Delete(w.retries, 0, n)
+	w.retries = slices.DeleteFunc(w.retries, func(r retry) bool { return !w.parked.byStream[r.Stream].isDue() })
+}
+
+// retryCounts returns how many of its retries each worker may put into its next batch. In an ordered lane, no event
+// passes an earlier one that a throttled partition has left for a later round. At least one count is positive.
+func (l *lane) retryCounts(workers []*worker) []int {
+	counts := make([]int, len(workers))
+	for i, w := range workers {
+		n := 1
+		for n < len(w.retries) && (w.retries[n-1].rec == nil || !w.throttledAt(n, w.retries[n-1].rec)) {
+			n++
+		}
+		counts[i] = n
+	}
+	if !l.r.cfg.Ordered {
+		return counts
+	}
+
+	times := make([][]time.Time, len(workers))
+	horizon := never
+	for i, w := range workers {
+		times[i] = w.retryTimes()
+		if counts[i] < len(w.retries) {
+			horizon = earlier(horizon, times[i][counts[i]])
+		}
+	}
+	for i := range workers {
+		for counts[i] > 0 && times[i][counts[i]-1].After(horizon) {
+			counts[i]--
+		}
+	}
+	return counts
+}
+
+// retryTimes returns the times by which the retries are merged. They do not decrease.
+func (w *worker) retryTimes() []time.Time {
+	times := make([]time.Time, len(w.retries))
+	var latest time.Time
+	for i, r := range w.retries {
+		if r.rec != nil {
+			at, _ := w.read.place(r.rec)
+			latest = later(latest, at)
+		}
+		times[i] = latest
+	}
+	return times
 }
 
 // look reads the parked pointers again, and reports whether it could. If the store is down, the next batch shows it.
@@ -60,11 +126,11 @@ func (w *worker) look(ctx context.Context) bool {
 	return true
 }
 
-// revisit builds a batch from parked events. Its From and To are equal.
-func (w *worker) revisit(ctx context.Context, due []DeadLetter) error {
+// reread reads the records of parked events.
+func (w *worker) reread(ctx context.Context, due []DeadLetter) ([]retry, error) {
 	due, expired, err := w.unexpired(ctx, due)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	offsets := make([]int64, len(due))
 	for i, ptr := range due {
@@ -72,14 +138,31 @@ func (w *worker) revisit(ctx context.Context, due []DeadLetter) error {
 	}
 	recs, err := partlog.At(ctx, w.r.cfg.Client, w.p.Topic, w.p.Number, offsets)
 	if err != nil {
-		return fmt.Errorf("parked events: %w", err)
+		return nil, fmt.Errorf("parked events: %w", err)
 	}
-	b := w.begin()
+
+	var retries []retry
 	for _, ptr := range expired {
-		w.unpark[ptr.Stream] = append(w.unpark[ptr.Stream], ptr.Offset)
+		retries = append(retries, retry{DeadLetter: ptr})
 	}
 	for i, rec := range recs {
-		ptr := due[i]
+		retries = append(retries, retry{DeadLetter: due[i], rec: rec})
+	}
+	return retries, nil
+}
+
+// draftRetries drafts a batch from the first n retries. Its From and To are equal.
+func (w *worker) draftRetries(n int) {
+	b := w.begin()
+	w.drafted, w.retried = true, n
+	var due []DeadLetter
+	for _, r := range w.retries[:n] {
+		ptr, rec := r.DeadLetter, r.rec
+		if rec == nil {
+			w.unpark[ptr.Stream] = append(w.unpark[ptr.Stream], ptr.Offset)
+			continue
+		}
+		due = append(due, ptr)
 		if w.p.Source == Outcomes {
 			o, v, err := w.read.outcome(rec)
 			switch v {
@@ -123,7 +206,6 @@ func (w *worker) revisit(ctx context.Context, due []DeadLetter) error {
 	}
 	w.carryMarks(b, due)
 	w.settle(b)
-	return nil
 }
 
 // unexpired splits the pointers into those whose records the log still has, and those whose records have expired. Only

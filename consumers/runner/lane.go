@@ -3,7 +3,6 @@ package runner
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -112,18 +111,29 @@ func (l *lane) run() {
 // plan drafts the batches of the next round, and returns their partitions. If there are none, it returns how long to wait.
 func (l *lane) plan(workers []*worker, now time.Time) (round []*worker, idle time.Duration) {
 	idle = min(l.r.cfg.ParkedEvery, quiet)
-	var free []*worker
+	var free, retrying []*worker
 	for _, w := range workers {
 		switch wait := w.retryAt.Sub(now); {
 		case wait > 0 && l.r.cfg.Ordered:
 			return nil, wait
 		case wait > 0:
 			idle = min(idle, wait)
-		case w.drafted || w.draftParked():
+		case w.drafted:
 			round = append(round, w)
+		case w.loadRetries():
+			retrying = append(retrying, w)
 		default:
 			free = append(free, w)
 		}
+	}
+	for i, n := range l.retryCounts(retrying) {
+		w := retrying[i]
+		if n == 0 { // an ordered lane retries earlier events of other partitions first
+			free = append(free, w)
+			continue
+		}
+		w.draftRetries(n)
+		round = append(round, w)
 	}
 	if l.r.cfg.Ordered && len(round) > 0 { // parked events are older than all others
 		return l.tidy(round, free, now), 0
@@ -225,17 +235,20 @@ func (l *lane) applyInOrder(round, all []*worker) {
 			w.witness = moved >= 0 && w == round[moved]
 		} else if errors.Is(err, event.ErrFenced) { // any checkpoint may have gone back
 			w.fatal = err
+		} else if errors.Is(err, errThrottled) { // any partition may be part of the next round
+			w.throttle()
 		}
 	}
 }
 
-// submit passes batches to the sink, as one step. It parks the events that the sink refuses.
+// submit passes batches to the sink, as one step. It parks the events that the sink refuses, or returns
+// errThrottled if there are too many.
 func (l *lane) submit(round []*worker) error {
 	steps := make([]Step, len(round))
 	for i, w := range round {
 		steps[i] = Step{w.session, &w.batch}
 	}
-	for {
+	for attempt := 0; ; attempt++ {
 		for _, w := range round {
 			w.listUnparked()
 		}
@@ -245,17 +258,17 @@ func (l *lane) submit(round []*worker) error {
 		} else {
 			err = l.r.cfg.Sink.(Joint).ApplyAll(l.ctx, steps)
 		}
-		p, refused := errors.AsType[*Poison](err)
+		refusals := Refusals(err)
 		switch {
 		case err != nil && l.ctx.Err() != nil:
 			return errAbandoned
-		case !refused:
+		case len(refusals) == 0:
+			return err
+		case attempt > 0 && canThrottle(round):
+			return errThrottled
+		}
+		if err := parkRefused(round, refusals); err != nil {
 			return err
 		}
-		at := slices.IndexFunc(steps, func(s Step) bool { return s.Batch.holds(p) })
-		if at < 0 {
-			return fmt.Errorf("%w: the sink refused an event at offset %d that was not in its batch: %s", event.ErrCorrupt, p.Offset, p.Err.Error())
-		}
-		round[at].cut(p)
 	}
 }

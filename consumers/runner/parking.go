@@ -68,6 +68,21 @@ func (p *parking) remove(stream event.StreamKey, offsets []int64) {
 	}
 }
 
+// find returns the pointer to an event that is parked and not dropped.
+func (p *parking) find(stream event.StreamKey, offset int64) (DeadLetter, bool) {
+	l := p.byStream[stream]
+	if l == nil {
+		return DeadLetter{}, false
+	}
+	at, found := slices.BinarySearchFunc(l.pointers, offset, func(q DeadLetter, o int64) int {
+		return cmp.Compare(q.Offset, o)
+	})
+	if !found {
+		return DeadLetter{}, false
+	}
+	return l.pointers[at], true
+}
+
 // holds reports whether the stream is parked.
 func (p *parking) holds(stream event.StreamKey) bool {
 	if p.parked == 0 {
@@ -100,7 +115,7 @@ func (p *parking) streams() int { return p.parked }
 func (p *parking) due(limit int) []DeadLetter {
 	var out []DeadLetter
 	for _, l := range p.byStream {
-		if len(l.pointers) > 0 && (l.pointers[0].Attempts == 0 || slices.ContainsFunc(l.pointers, func(q DeadLetter) bool { return q.Retry })) {
+		if l.isDue() {
 			out = append(out, l.pointers...)
 		}
 	}
@@ -109,4 +124,12 @@ func (p *parking) due(limit int) []DeadLetter {
 		out = out[:limit]
 	}
 	return out
+}
+
+// isDue reports whether the stream is to be retried: see parking.due. l may be nil.
+func (l *lot) isDue() bool {
+	if l == nil || len(l.pointers) == 0 {
+		return false
+	}
+	return l.pointers[0].Attempts == 0 || slices.ContainsFunc(l.pointers, func(q DeadLetter) bool { return q.Retry })
 }

@@ -150,6 +150,9 @@ func (w *worker) peek() window {
 		if size += weight(rec); n > 0 && (n >= w.r.cfg.BatchRecords || size > batchBytes) && !record.Continues(w.mu.queue[n-1]) {
 			return window{w.mu.queue[:n], rec.Offset}
 		}
+		if n > 0 && w.throttledAt(n, w.mu.queue[n-1]) {
+			return window{w.mu.queue[:n], rec.Offset}
+		}
 	}
 	if len(w.mu.partial) > 0 {
 		return window{w.mu.queue, w.mu.partial[0].Offset}

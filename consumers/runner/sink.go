@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"sort"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -82,9 +82,11 @@ func (b *Batch) holds(p *Poison) bool {
 	case p.Aggregate != "" && p.Aggregate != b.Partition.Aggregate:
 		return false
 	case p.Outcome:
-		return slices.ContainsFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset == p.Offset && o.Address().Key() == p.Stream })
+		at := sort.Search(len(b.Outcomes), func(i int) bool { return b.Outcomes[i].Offset >= p.Offset })
+		return at < len(b.Outcomes) && b.Outcomes[at].Offset == p.Offset && b.Outcomes[at].Address().Key() == p.Stream
 	}
-	return slices.ContainsFunc(b.Events, func(e event.Recorded) bool { return e.Offset == p.Offset && e.Key() == p.Stream })
+	at := sort.Search(len(b.Events), func(i int) bool { return b.Events[i].Offset >= p.Offset })
+	return at < len(b.Events) && b.Events[at].Offset == p.Offset && b.Events[at].Key() == p.Stream
 }
 
 // DeadLetter is an entry of the dead-letter queue, a parked event: its place in the log, and why it was parked.
@@ -170,7 +172,8 @@ type Session interface {
 	//
 	// After an error, either nothing has been stored, or only what a repetition corrects. The error is a *Poison (the
 	// runner parks that stream and retries the rest), event.ErrFenced (somebody else owns the partition, so it is
-	// reopened), ErrHeld, or event.ErrUnavailable (the runner retries the batch, and never skips it).
+	// reopened), ErrHeld, or event.ErrUnavailable (the runner retries the batch, and never skips it). A sink that knows of
+	// several refused events should return all of them with errors.Join, which saves an attempt for each.
 	Apply(ctx context.Context, b *Batch) error
 	// Close gives up the partition. No batch is applied after it.
 	Close() error

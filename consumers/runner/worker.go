@@ -45,6 +45,8 @@ type worker struct {
 	parked               parking
 	lookedAt             time.Time // when the parked pointers were last read
 	draining             bool      // some of them may be due
+	retries              []retry   // the parked events that are being retried, in offset order
+	batchLimit           int       // how many records the next batch may have; see throttle.go
 	warned               time.Time
 	draft
 
@@ -76,6 +78,7 @@ func newWorker(r *Runner, p Partition) *worker {
 		w.lane = newLane(r)
 	}
 	w.fresh, w.unpark = map[event.StreamKey]int64{}, map[event.StreamKey][]int64{}
+	w.batchLimit = r.cfg.BatchRecords
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.serving, w.release = context.WithCancel(w.ctx)
 	w.mu.status = PartitionStatus{Partition: p, State: Opening, Checkpoint: Checkpoint{CommandOffset: -1}, End: -1}

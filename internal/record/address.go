@@ -80,6 +80,11 @@ func Continues(r *kgo.Record) bool {
 	return r.Attrs.IsTransactional() && header(r, hTransaction) != nil && header(r, hLastOfCommand) == nil
 }
 
+// MidCommand reports whether a record of an events topic is followed by another event of the same command.
+func MidCommand(r *kgo.Record) bool {
+	return header(r, hStreamVersion) != nil && header(r, hLastOfCommand) == nil
+}
+
 // header returns the value of a header, which aliases the record, or nil.
 func header(r *kgo.Record, key string) []byte {
 	for i := range r.Headers {

@@ -102,6 +102,10 @@ func TestRefusedDocuments(t *testing.T) {
 	if err := s.Mirror.Apply(t.Context(), batch); !errors.As(err, &poison) || poison.Stream != "b" || poison.Offset != 1 {
 		t.Errorf("a refused document: %v", err)
 	}
+	server.Refuse(func(string) int { return http.StatusBadRequest })
+	if refused := runner.Refusals(s.Mirror.Apply(t.Context(), batch)); len(refused) != len(events) {
+		t.Errorf("one attempt refused %v, want all %d events", refused, len(events))
+	}
 	if at, found := s.Mirror.Checkpoint(); found {
 		t.Errorf("the checkpoint is %+v", at)
 	}

@@ -78,19 +78,23 @@ func (s session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
 	return all, err
 }
 
-// refuse refuses the first event that a row does not include because its stream is parked.
+// refuse refuses the events that the rows do not include because their streams are parked.
 func (s session) refuse(ctx context.Context, b *runner.Batch) error {
 	ids := make([]string, len(b.Events))
 	for i := range b.Events {
 		ids[i] = string(b.Events[i].Key())
 	}
 	parked, err := s.parkedRows(ctx, ids)
+	if err != nil {
+		return err
+	}
+	var refusals []error
 	for i := range b.Events {
 		if from, is := parked[b.Events[i].Key()]; is && b.Events[i].Offset >= from {
-			return runner.Refuse(&b.Events[i], errors.New(rowIsParked))
+			refusals = append(refusals, runner.Refuse(&b.Events[i], errors.New(rowIsParked)))
 		}
 	}
-	return err
+	return errors.Join(refusals...)
 }
 
 // parkedRows returns which of the streams are parked in the rows, and from which offset.
@@ -181,6 +185,7 @@ func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) err
 	all := searched || len(b.Unpark) > 0 // later events of these streams may have been read before
 	var bulk elastic.Bulk
 	var document []byte
+	rejected := map[event.StreamKey]error{}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(last)), atOnce) {
 		rows, err := s.rows(ctx, ids, last)
 		if err != nil {
@@ -196,14 +201,29 @@ func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) err
 				document = elastic.AppendDocument(document, s.index.Collection, row)
 			}
 			if bulk.Bytes()+len(document) > bulkBytes {
-				if err := s.send(ctx, &bulk, last); err != nil {
+				if err := s.send(ctx, &bulk, rejected); err != nil {
 					return err
 				}
 			}
 			bulk.Add(event.StreamKey(id), max(e.Version, row.Version), document)
 		}
 	}
-	return s.send(ctx, &bulk, last)
+	if err := s.send(ctx, &bulk, rejected); err != nil {
+		return err
+	}
+	return refuseRejected(b, rejected)
+}
+
+// refuseRejected refuses the events of the streams whose documents the index has rejected. Each of a stream's events
+// would send the same document.
+func refuseRejected(b *runner.Batch, rejected map[event.StreamKey]error) error {
+	var refusals []error
+	for i := range b.Events {
+		if why := rejected[b.Events[i].Key()]; why != nil {
+			refusals = append(refusals, runner.Refuse(&b.Events[i], why))
+		}
+	}
+	return errors.Join(refusals...)
 }
 
 func (s session) rows(ctx context.Context, keys []string, last map[string]*event.Recorded) (map[event.StreamKey]elastic.Row, error) {
@@ -230,19 +250,20 @@ func (s session) rows(ctx context.Context, keys []string, last map[string]*event
 	return out, nil
 }
 
-// send sends a request. An event whose document is refused is refused, too. Everything else may pass: the server has no
+// send sends a request. It adds invalid documents to rejected. Everything else may pass: the server has no
 // room, or the index was deleted, or cannot be written because a disk is full.
-func (s session) send(ctx context.Context, bulk *elastic.Bulk, last map[string]*event.Recorded) error {
+func (s session) send(ctx context.Context, bulk *elastic.Bulk, rejected map[event.StreamKey]error) error {
 	failures, err := bulk.Send(ctx, s.index.Client, s.name)
-	if len(failures) == 0 {
+	if err != nil {
 		return err
 	}
 	for _, f := range failures {
 		if f.Status != http.StatusBadRequest {
 			return fmt.Errorf("%w: the search index %s takes no documents: %d %w", event.ErrUnavailable, s.name, f.Status, f.Error)
 		}
+		rejected[f.ID] = fmt.Errorf("the search index refuses it: %w", f.Error)
 	}
-	return runner.Refuse(last[string(failures[0].ID)], fmt.Errorf("the search index refuses it: %w", failures[0].Error))
+	return nil
 }
 
 func (s session) failed(ctx context.Context, doing string, err error) error {

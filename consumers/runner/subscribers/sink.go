@@ -65,24 +65,45 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 	}
 	var calls errgroup.Group // without a context: one failure does not end the calls for other streams
 	calls.SetLimit(atOnce)
+	var refusals []error // guarded by s.mu
 	for _, events := range streams {
 		calls.Go(func() error {
-			for _, e := range events {
-				if err := s.handle(ctx, e); err != nil {
-					return err
-				}
+			err := s.handleAll(ctx, events)
+			if !errors.As(err, new(*runner.Poison)) {
+				return err
 			}
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			refusals = append(refusals, err)
 			return nil
 		})
 	}
-	if err := calls.Wait(); err != nil {
+	err := calls.Wait()
+	if len(refusals) > 0 { // all of them, and before other failures, so that no refused event is handled again
+		return errors.Join(refusals...)
+	}
+	if err != nil {
 		return err
 	}
-	err := s.Session.Apply(ctx, b)
-	if err == nil {
-		clear(s.done)
+
+	if err := s.Session.Apply(ctx, b); err != nil {
+		return err
 	}
-	return err
+	// The batch may be smaller than an earlier attempt, whose other events must stay done.
+	for i := range b.Events {
+		delete(s.done, b.Events[i].Offset)
+	}
+	return nil
+}
+
+// handleAll handles the events of one stream in order, up to the first failure.
+func (s *session) handleAll(ctx context.Context, events []*event.Recorded) error {
+	for _, e := range events {
+		if err := s.handle(ctx, e); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *session) handle(ctx context.Context, e *event.Recorded) error {

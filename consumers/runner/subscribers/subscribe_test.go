@@ -269,3 +269,22 @@ func TestCallsThatHang(t *testing.T) {
 	b.run(w, true)
 	logtest.Until(t, "the others are told", w.has("a/1", "b/1", "c/1", "d/1", "slow/1"))
 }
+
+func TestEachRefusedEventIsHandledOnce(t *testing.T) {
+	b, w := newBed(t), &world{}
+	calls := 0
+	w.fails = func(string) error {
+		calls++
+		return subscribe.DeadLetter(errors.New("no such address"))
+	}
+	var commands []logtest.Command
+	for _, id := range "abcdefghijklmnop" {
+		commands = append(commands, logtest.One(string(id), &orderv1.OrderShipped{}))
+	}
+	b.log.Append(t, "order", commands...)
+	stop := b.run(w, true)
+	stop()
+	if calls != len(commands) {
+		t.Errorf("%d calls for %d events", calls, len(commands))
+	}
+}
