@@ -45,6 +45,8 @@ type eventHandler struct {
 	aggregates.Entry
 	apply func(state, e any)
 	next  protoreflect.FullName
+	// retired is set by Retire.
+	retired bool
 }
 
 type variant struct {
@@ -151,6 +153,9 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 		t.Events, events = append(t.Events, string(name)), append(events, d.events[name].Entry)
 		if d.events[name].apply != nil {
 			t.Appended = append(t.Appended, string(name))
+		}
+		if d.events[name].retired {
+			t.Retired = append(t.Retired, string(name))
 		}
 	}
 	for _, field := range slices.Sorted(maps.Keys(d.unique)) {

@@ -87,12 +87,12 @@ func Upcast[Old, New proto.Message](f func(old Old, at time.Time) (New, error)) 
 }
 
 // Retire adds an event type that means nothing any more. Its events stay in the log and keep their versions, but no function gets
-// them.
+// them. Raise the [Version] when you retire a type.
 func Retire[E proto.Message]() Option {
 	return func(d *definition) {
 		var e E
 		if d.claim("Retire", "event", e) {
-			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Retired(e)}
+			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Retired(e), retired: true}
 		}
 	}
 }

@@ -47,8 +47,14 @@ type Handler struct {
 // number of streams can change the same row, such as a counter, and an event finds the rows of all earlier ones. The function may be called more
 // than once for an event.
 func On[E proto.Message](queue func(q *pgx.Batch, e *event.Recorded, body E)) Handler {
+	if queue == nil {
+		return Handler{Event: schemas.NameOf[E]()} // reported when the program starts
+	}
 	return Handler{Event: schemas.NameOf[E](), queue: func(q *pgx.Batch, e *event.Recorded) { queue(q, e, e.Body.(E)) }}
 }
+
+// HasFunc reports whether the handler was made by [On] with a function. A program with any other does not start.
+func (h Handler) HasFunc() bool { return h.queue != nil }
 
 // Model returns the read model for the spec.
 func (s Spec) Model() ReadModel {

@@ -39,6 +39,9 @@ type Handler struct {
 // The command may be a transaction. It stays in the event's tenant, and its Time is that of the event. Nobody waits for its outcome. If the sender needs to know about a refusal,
 // the command's aggregate should not reject the command, but record the refusal as an event.
 func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamID, C)) Handler {
+	if react == nil {
+		return OnEach[E, C](nil)
+	}
 	return OnEach(func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C] {
 		return func(yield func(event.StreamID, C) bool) {
 			if stream, command := react(e, body); stream != "" {
@@ -51,6 +54,9 @@ func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamI
 // OnEach is like On, but for an event that causes several commands, such as one for each line of an order. The
 // commands' IDs depend on their order, too.
 func OnEach[E, C proto.Message](react func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C]) Handler {
+	if react == nil {
+		return Handler{Event: schemas.NameOf[E](), Command: schemas.NameOf[C]()} // reported when the program starts
+	}
 	return Handler{
 		Event: schemas.NameOf[E](), Command: schemas.NameOf[C](),
 		react: func(e *event.Recorded) iter.Seq2[event.StreamID, proto.Message] {
@@ -103,3 +109,6 @@ const (
 	Start  From = "start" // it reacts to everything that has ever happened
 	End    From = "end"   // it reacts only to what happens from now on
 )
+
+// HasFunc reports whether the handler was made by [On] or [OnEach] with a function. A program with any other does not start.
+func (h Handler) HasFunc() bool { return h.react != nil }

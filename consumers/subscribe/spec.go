@@ -46,6 +46,9 @@ type Handler struct {
 // Spec.Timeout, and when the process must stop. To read states, lists and queries, f gets the App from cqrsflow.FromContext; with ctx,
 // it acts in the event's tenant.
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
+	if f == nil {
+		return Handler{Event: schemas.NameOf[E]()} // reported when the program starts
+	}
 	return Handler{Event: schemas.NameOf[E](), Call: func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) }}
 }
 

@@ -24,6 +24,8 @@ type Type struct {
 	// Events are the wire names of all events that a stream may contain, sorted. Appended are those that commands can append:
 	// without old types, which are only read.
 	Events, Appended []string
+	// Retired are the wire names of the events that decider.Retire has registered, sorted.
+	Retired []string
 	// Messages has the protobuf types of all commands and events, by wire name.
 	Messages map[string]protoreflect.MessageType
 	// AnyFirst and OwnedByID are the options of package decider.

@@ -16,7 +16,7 @@ import (
 )
 
 // rollbackWarning introduces what a program lacks compared with a later release.
-const rollbackWarning = "a later release has schemas that this program lacks; events that use them cannot be read completely"
+const rollbackWarning = "this program is older than a release that has run"
 
 // SchemaHistory returns the recorded schemas of the system that the settings describe.
 func SchemaHistory(client *kgo.Client, s *config.Settings) evolution.History {

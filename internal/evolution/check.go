@@ -69,8 +69,27 @@ func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResu
 			result.changed[own.key()] = own
 		}
 		result.warnings = append(result.warnings, messagesOf(tolerated)...)
+		if highest := highestVersion(t.Name, recorded); highest > t.Version {
+			result.warnings = append(result.warnings, fmt.Sprintf(lowerVersionWarning, t.Name, t.Version, highest))
+		}
 	}
 	return result, nil
+}
+
+// lowerVersionWarning is for a rollback across decider.Version. Lists do not switch back automatically, because old and
+// new processes would undo each other's switch during a rolling update.
+const lowerVersionWarning = "the aggregate %s has decider.Version %d, but a release with %d has run; if its list was " +
+	"rebuilt, the list and its deadlines stand still until you run `cqrsflow projection rebuild` with this release"
+
+// highestVersion returns the highest recorded decider.Version of an aggregate type; 0 if there is none.
+func highestVersion(aggregate string, recorded map[string]*release) uint32 {
+	var highest uint32
+	for _, r := range recorded {
+		if r.Aggregate == aggregate {
+			highest = max(highest, r.Version)
+		}
+	}
+	return highest
 }
 
 // compareWithHistory compares the program's release with all recorded releases of the same aggregate type. If the

@@ -24,6 +24,7 @@ type program struct {
 	version uint32
 	state   string
 	events  map[string]string
+	retired []string
 }
 
 func firstRelease() program {
@@ -42,6 +43,7 @@ func (p program) types(t *testing.T) []*aggregates.Type {
 	account := &aggregates.Type{
 		Name:     "account",
 		Version:  p.version,
+		Retired:  p.retired,
 		Events:   slices.Sorted(maps.Keys(p.events)),
 		Messages: map[string]protoreflect.MessageType{},
 		Funcs:    aggregates.Funcs{Initial: func() any { return state }, Viewed: state},
@@ -159,7 +161,20 @@ func TestHistory(t *testing.T) {
 		changed.state = `int64 total = 1;`
 		s.requireRefused(changed, "raise decider.Version")
 		changed.version = 2
+		require.Empty(t, s.requireStarts(changed))
+
+		warnings := s.requireStarts(firstRelease())
+		require.Len(t, warnings, 1)
+		require.Contains(t, warnings[0], "projection rebuild")
+	})
+
+	t.Run("a retired event type needs a new version", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Paid")
+		changed := firstRelease()
+		changed.retired = []string{"Paid"}
+		s.requireRefused(changed, "raise decider.Version")
+		changed.version = 2
 		s.requireStarts(changed)
-		s.requireStarts(firstRelease())
 	})
 }

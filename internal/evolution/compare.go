@@ -60,7 +60,9 @@ func (c *comparison) compareTypes(recordedName, currentName string) {
 		return
 	}
 	for _, member := range after.Members {
-		if _, existed := before.byNumber(member.Number); !existed && !member.isEnumValue() {
+		_, hadNumber := before.byNumber(member.Number)
+		_, hadName := before.byName(member.Name)
+		if !hadNumber && !hadName && !member.isEnumValue() {
 			c.conflict(fmt.Sprintf("%s.%s was added", currentName, member.Name), "")
 		}
 	}

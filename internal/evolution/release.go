@@ -27,11 +27,14 @@ type release struct {
 	States []Schema `json:"states,omitempty"`
 	// Events are the schemas of all event types by name, including those that are upcast or retired.
 	Events map[string]Schema `json:"events"`
+	// Retired are the names of the event types that do not reach the state.
+	Retired []string `json:"retired,omitempty"`
 }
 
 // releaseOf describes an aggregate type of the running program.
 func releaseOf(t *aggregates.Type) (*release, error) {
 	r := &release{Format: releaseFormat, Aggregate: t.Name, Version: t.Version, Events: map[string]Schema{}}
+	r.Retired = t.Retired
 	for _, state := range []any{t.Initial(), t.Viewed()} {
 		r.States = append(r.States, Describe(state.(proto.Message).ProtoReflect().Descriptor()))
 	}
@@ -79,6 +82,9 @@ func (r *release) compareWith(recorded *release) []finding {
 		for _, difference := range CompareEvent(recorded.Events[name], current) {
 			findings = append(findings, finding{difference, name, recorded})
 		}
+		if recorded.Version == r.Version && slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name) {
+			findings = append(findings, finding{r.needsVersion("decider.Retire was added or removed for " + name), name, recorded})
+		}
 	}
 
 	if recorded.Version != r.Version {
@@ -86,12 +92,16 @@ func (r *release) compareWith(recorded *release) []finding {
 	}
 	for i := range min(len(recorded.States), len(r.States)) {
 		for _, difference := range compareState(recorded.States[i], r.States[i]) {
-			difference.Message = fmt.Sprintf("%s, but the aggregate still has version %d: raise decider.Version, "+
-				"so that snapshots and lists are rebuilt", difference.Message, r.Version)
-			findings = append(findings, finding{difference, anyEvent, recorded})
+			findings = append(findings, finding{r.needsVersion(difference.Message), anyEvent, recorded})
 		}
 	}
 	return findings
+}
+
+// needsVersion returns the difference for a change that makes stored states outdated.
+func (r *release) needsVersion(change string) Difference {
+	const format = "%s, but the aggregate still has version %d: raise decider.Version, so that snapshots and lists are rebuilt"
+	return Difference{Message: fmt.Sprintf(format, change, r.Version)}
 }
 
 // discard removes the schema that a finding is about from its recorded release.

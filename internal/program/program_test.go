@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -171,8 +172,8 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// Each of these mistakes used to appear only when a command was sent.
-func TestCommandsThatCannotWorkFailAtTheStart(t *testing.T) {
+// Without a check at the start, these mistakes would appear only when a command is sent or an event arrives.
+func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
 	withDeadlines := func(commands ...proto.Message) Part {
 		part := withList(order, "placedAt")
@@ -185,11 +186,20 @@ func TestCommandsThatCannotWorkFailAtTheStart(t *testing.T) {
 	twin.Name = "twin"
 	twin.Plural = "twins"
 
+	nilReactor := shipping()
+	nilReactor.On[0] = reactor.On[*orderv1.OrderPaid, *orderv1.ShipOrder](nil)
+	nilModel := notes()
+	nilModel.On[0] = postgres.On[*orderv1.OrderPaid](nil)
+	nilSubscriber := subscribe.Spec{Name: "mails", On: []subscribe.Handler{subscribe.On[*orderv1.OrderPaid](nil)}}
+
 	for want, parts := range map[string][]Part{
-		"has no command":             {withDeadlines(nil)},
-		"violates the rules":         {withDeadlines(&orderv1.PlaceOrder{})},
-		"is defined twice":           {withDeadlines(&orderv1.PayOrder{}, &orderv1.ShipOrder{})},
-		"both order and twin handle": {{Type: order}, {Type: &twin}, {Reactor: new(shipping())}},
+		"reactor shipping has no function": {{Type: order}, {Reactor: &nilReactor}},
+		"read model notes has no function": {{Type: order}, {ReadModel: &nilModel}},
+		"subscriber mails has no function": {{Type: order}, {Subscriber: &nilSubscriber}},
+		"has no command":                   {withDeadlines(nil)},
+		"violates the rules":               {withDeadlines(&orderv1.PlaceOrder{})},
+		"is defined twice":                 {withDeadlines(&orderv1.PayOrder{}, &orderv1.ShipOrder{})},
+		"both order and twin handle":       {{Type: order}, {Type: &twin}, {Reactor: new(shipping())}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			_, err := New(Built{}, parts...)

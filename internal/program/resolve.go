@@ -168,6 +168,9 @@ func (r *resolver) readModel(p Part) error {
 	if p.ReadModel != nil {
 		var events []string
 		for _, h := range p.ReadModel.On {
+			if !h.HasFunc() {
+				return bad("the read model %s has no function for %s: pass one to postgres.On", name, h.Event)
+			}
 			events = append(events, h.Event)
 		}
 		if len(events) == 0 {
@@ -206,6 +209,9 @@ func (r *resolver) subscriber(p Part) error {
 	}
 	var events []string
 	for _, h := range made.On {
+		if h.Call == nil {
+			return bad("the subscriber %s has no function for %s: pass one to subscribe.On", made.Name, h.Event)
+		}
 		events = append(events, h.Event)
 	}
 	if made.Timeout < 0 {
@@ -230,6 +236,9 @@ func (r *resolver) reactor(p Part) error {
 	made := Reactor{Spec: *p.Reactor, Targets: map[string]*aggregates.Type{}}
 	var events []string
 	for _, h := range made.On {
+		if !h.HasFunc() {
+			return bad("the reactor %s has no function for %s: pass one to reactor.On", made.Name, h.Event)
+		}
 		events = append(events, h.Event)
 		for _, t := range r.set.Types {
 			c, ok := t.CommandOf(h.Command)
