@@ -121,7 +121,8 @@ func TestEnrolment(t *testing.T) {
 	const admin, ada, bob = "admin@one", "ada@one", "bob@one"
 	ask(t, admin, `POST /v1/courses/go/open {"title": "Go", "capacity": 1, "price": 500}`).is(t, 200)
 	ask(t, ada, `POST /v1/students/ada/register {"name": "Ada", "email": "ada@example.org"}`).is(t, 200)
-	ask(t, bob, `POST /v1/students/bob/register {"name": "Bob", "email": "ADA@example.org"}`).is(t, 409, `"not_unique"`, `"email"`, "!ada")
+	ask(t, bob, `POST /v1/students/bob/register {"name": "Bob", "email": "ADA@example.org"}`).
+		is(t, 409, `"not_unique"`, `"email"`, `!"ada"`, "!/ada", "!ada@", "! ada") // a hexadecimal ID may contain "ada"
 	ask(t, bob, `POST /v1/students/bob/register {"name": "Bob", "email": "bob@example.org"}`).is(t, 200)
 	ask(t, bob, `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 403)
 	ask(t, admin, `POST /v1/courses/go/take-seat {}`).is(t, 404)
