@@ -16,6 +16,8 @@ DECLARE
     -- The views that tenants.sql has put in place of the tables.
     filters    oid[] := ARRAY(SELECT v.oid FROM pg_class v JOIN pg_class t ON t.relname = ('all_' || v.relname)::name
                               WHERE v.relnamespace = here AND v.relkind = 'v' AND t.oid = ANY (tables) AND NOT t.relispartition);
+    -- Matches calls of the built-in functions that change the tenant, or that run a query or read a table given as a value.
+    indirect   text := '\m(set_config|(query|table|cursor|schema|database)_to_xml\w*|ts_stat|ts_rewrite)\s*\(';
     problems   text;
 BEGIN
     WITH
@@ -40,6 +42,21 @@ BEGIN
           AND (d.refclassid = 'pg_class'::regclass AND d.refobjid = ANY (unfiltered)
                OR d.refclassid = 'pg_proc'::regclass
                   AND d.refobjid IN (SELECT oid FROM pg_proc WHERE pronamespace = here AND starts_with(proname, 'all_')))
+    ),
+    -- The expressions that run when rows of a tenant are read or written. Functions are checked more closely below.
+    expressions (classid, objid, definition) AS (
+        SELECT tableoid, oid, pg_get_viewdef(oid) FROM pg_class
+        WHERE relnamespace = here AND relkind = 'v' AND NOT starts_with(relname, 'all_')
+        UNION ALL
+        SELECT tableoid, oid, pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = ANY (tables)
+        UNION ALL
+        SELECT tableoid, oid, pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = here AND contype = 'c'
+        UNION ALL
+        SELECT tableoid, oid, pg_get_triggerdef(oid) FROM pg_trigger WHERE tgrelid = ANY (tables) AND NOT tgisinternal
+        UNION ALL
+        SELECT tableoid, oid, typdefault FROM pg_type WHERE typnamespace = here
+        UNION ALL
+        SELECT 'pg_proc'::regclass, oid, coalesce(pg_get_function_sqlbody(oid), prosrc) FROM functions
     ),
     found (classid, objid, reason) AS (
         -- The kinds of objects.
@@ -120,6 +137,20 @@ BEGIN
         UNION ALL
         SELECT b.classid, b.objid, 'is bound to the rows of all tenants; write its body as a string (AS ''...'') that names no all_ object'
         FROM bound b JOIN functions f ON b.classid = 'pg_proc'::regclass AND b.objid = f.oid
+
+        -- An operator, an aggregate, a default or a check would call such a function under another name.
+        UNION ALL
+        SELECT b.classid, b.objid, format('uses %s, which is for all tenants', pg_describe_object(b.refclassid, b.refobjid, 0))
+        FROM bound b
+        WHERE b.refclassid = 'pg_proc'::regclass
+          AND (b.classid = ANY ('{pg_operator, pg_attrdef, pg_constraint, pg_type, pg_cast}'::regclass[])
+               OR b.classid = 'pg_proc'::regclass
+                  AND b.objid IN (SELECT oid FROM pg_proc WHERE prokind = 'a' AND NOT starts_with(proname, 'all_')))
+
+        -- PostgreSQL records no dependencies on its own functions, so they are found in the text of expressions.
+        UNION ALL
+        SELECT classid, objid, 'must not change the tenant, or read tables through a function such as query_to_xml'
+        FROM expressions WHERE definition ~* indirect
 
         -- A body that is a string finds the views by name, each time it runs.
         UNION ALL

@@ -61,6 +61,12 @@ func TestObjectsThatCanCrossTenantsAreRefused(t *testing.T) {
 			`CREATE VIEW all_report AS SELECT * FROM note; CREATE VIEW report AS SELECT * FROM all_report`},
 		{`view total uses function all_total`, `CREATE FUNCTION all_total() RETURNS bigint RETURN (SELECT count(*) FROM note);
 			CREATE VIEW total AS SELECT all_total()`},
+		{`operator @@@\(NONE,text\) uses function all_wipe`, `CREATE FUNCTION all_wipe(text) RETURNS void
+			BEGIN ATOMIC DELETE FROM note; END; CREATE OPERATOR @@@ (RIGHTARG = text, FUNCTION = all_wipe)`},
+		{`view switching must not change`, `CREATE VIEW switching AS SELECT set_config('cqrsflow.tenant', 'a', true)`},
+		{`view dumping must not change`, `CREATE VIEW dumping AS SELECT query_to_xml('TABLE all_note', true, true, '')`},
+		{`column copy of table all_dump must not change`,
+			`CREATE TABLE dump (tenant text NOT NULL, copy xml DEFAULT table_to_xml('note', true, true, ''))`},
 		{`view public.notes uses table all_note`, `CREATE VIEW public.notes AS SELECT * FROM note`},
 		{`table public.copy is outside`, `CREATE TABLE public.copy (id text)`},
 		{`constraint swapped on table all_link must refer`, `CREATE TABLE link (tenant text NOT NULL, note text,

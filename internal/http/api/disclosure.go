@@ -29,14 +29,42 @@ func (a *API) senderFilter(ctx context.Context, t *aggregates.Type) string {
 // maySeeOutcome reports whether the caller may know of a command to the request's stream. owner is the result of
 // API.owner for reading that stream.
 func (a *API) maySeeOutcome(ctx context.Context, c *call, o event.Outcome, owner string) (bool, error) {
+	// A transaction is recorded for each stream that it has changed, including streams that its sender may not read.
+	transaction := len(o.Events) > 0 && o.Events[0].Aggregate != ""
 	sender := a.senderFilter(ctx, c.aggregate)
-	if sender != "" && o.Principal == sender {
+	if sender != "" && o.Principal == sender && !transaction {
 		return true, nil
 	}
 	if sender != "" && len(o.Events) == 0 {
 		return false, nil
 	}
 	return a.ownsStream(ctx, c, owner)
+}
+
+// maySeeHistory reports whether the caller may see the events and earlier states of the request's stream.
+func (a *API) maySeeHistory(ctx context.Context, c *call) (bool, error) {
+	if a.cfg.Access == nil {
+		return true, nil
+	}
+
+	caller := c.aggregate.Caller(principal.FromContext(ctx))
+	scope := a.cfg.Access.Scope(caller, c.aggregate.Plural+".history")
+	if scope == policy.Own && caller.ID != "" {
+		return a.ownsStream(ctx, c, caller.ID)
+	}
+	return scope == policy.All, nil
+}
+
+// disclosedState returns the state after a recorded command. That is an earlier state of the stream, so callers other
+// than the sender need the permission for the history.
+func (a *API) disclosedState(ctx context.Context, c *call, o event.Outcome) ([]byte, error) {
+	if o.Principal != a.senderFilter(ctx, c.aggregate) {
+		permitted, err := a.maySeeHistory(ctx, c)
+		if err != nil || !permitted {
+			return null, err
+		}
+	}
+	return a.stateAfter(ctx, c, o)
 }
 
 // disclosedAnswer is answerOf without the versions of streams that the caller may not read.

@@ -162,3 +162,34 @@ func TestTransactionsOfOthers(t *testing.T) {
 		}
 	})
 }
+
+func TestRecordedOutcomesNeedThePermissionsOfTheirContent(t *testing.T) {
+	f := ownedByAda(t)
+	const path = "/v1/orders/o1/commands/k"
+
+	t.Run("an earlier state needs the history", func(t *testing.T) {
+		f.history.outcome = event.Outcome{
+			Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 1, Principal: "user:bea",
+			Events: []event.Ref{{Version: 1}},
+		}
+		reader := guarded(t, `@id("reads") permit (principal in Role::"reader", action == Action::"orders.read", resource);`)
+		reader.history.outcome = f.history.outcome
+		reader.history.snapshot = f.history.snapshot
+		for who, want := range map[string]bool{"rita/reader": false, "ann/auditor": true} {
+			r := reader.as(who, http.MethodGet, path, "")
+			if got := strings.Contains(r.body, `"customer":"ada"`); r.status != 200 || got != want {
+				t.Errorf("%s sees the state: %v, want %v: %d %s", who, got, want, r.status, r.body)
+			}
+		}
+	})
+
+	t.Run("a transaction does not show its sender the streams that it has changed", func(t *testing.T) {
+		f.history.outcome = event.Outcome{
+			Boundary: "shop", Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 9,
+			Principal: "user:bea", Events: []event.Ref{{Aggregate: "order", Stream: "o1", Version: 9}},
+		}
+		if r := f.as("bea/customer", http.MethodGet, path, ""); r.status != 404 {
+			t.Errorf("got %d, want 404: %s", r.status, r.body)
+		}
+	})
+}

@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
@@ -280,7 +279,7 @@ func (a *API) getCommand(c *call) error {
 	if !visible {
 		return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
 	}
-	state, err := a.stateAfter(ctx, c, o)
+	state, err := a.disclosedState(ctx, c, o)
 	if err != nil {
 		return err
 	}
@@ -306,17 +305,8 @@ func (a *API) sent(ctx context.Context, c *call, o event.Outcome) *Sent {
 	if _, own := c.aggregate.CommandOf(o.Command); a.cfg.Commands == nil || o.Command != "" && o.Boundary != "" && !own {
 		return nil // a transaction is shown where it was sent to
 	}
-	if a.cfg.Access != nil {
-		p := c.aggregate.Caller(principal.FromContext(ctx))
-		switch a.cfg.Access.Scope(p, c.aggregate.Plural+".history") {
-		case policy.All:
-		case policy.Own:
-			if owns, err := a.ownsStream(ctx, c, p.ID); p.ID == "" || err != nil || !owns {
-				return nil
-			}
-		default:
-			return nil
-		}
+	if permitted, err := a.maySeeHistory(ctx, c); err != nil || !permitted {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
