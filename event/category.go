@@ -16,7 +16,7 @@ var categories = []error{
 func OneCategory(err error) error {
 	first := firstCategory(err)
 	for _, other := range categories {
-		if other != first && errors.Is(err, other) {
+		if !errors.Is(other, first) && errors.Is(err, other) {
 			return &categorized{err: err, category: first}
 		}
 	}
@@ -27,7 +27,7 @@ func firstCategory(err error) error {
 	if slices.Contains(categories, err) {
 		return err
 	}
-	switch err := err.(type) {
+	switch err := err.(type) { //nolint:errorlint // this function walks the tree itself, one level at a time
 	case *categorized:
 		return err.category
 	case interface{ Unwrap() error }:

@@ -44,6 +44,6 @@ func TestCheckRules(t *testing.T) {
 		require.NoError(t, schemas.CheckRules(commandWithRule(t, "this > 0")))
 	})
 	t.Run("a rule that does not compile", func(t *testing.T) {
-		require.ErrorContains(t, schemas.CheckRules(commandWithRule(t, "thsi > 0")), "do not compile")
+		require.ErrorContains(t, schemas.CheckRules(commandWithRule(t, "unknown > 0")), "do not compile")
 	})
 }
