@@ -64,6 +64,8 @@ func classOf(code string) class {
 	switch code[:2] {
 	case "58", "XX", "28": // system, internal, authorization
 		return unavailable
+	case "P0": // PL/pgSQL: a trigger or function of the read model has raised an exception
+		return data
 	case "22", "23", "44", "54": // data exception, integrity constraint violation, a row of another tenant, program limit exceeded (a text too long for an index)
 		return data
 	}

@@ -17,3 +17,11 @@ func TestClasses(t *testing.T) {
 		}
 	}
 }
+
+// Retrying cannot help if a trigger rejects an event, and would block all other streams.
+func TestExceptionsOfTriggersConcernTheEvent(t *testing.T) {
+	const raiseException = "P0001"
+	if got := classOf(raiseException); got != data {
+		t.Errorf("the class of %s is %v, want %v", raiseException, got, data)
+	}
+}
