@@ -81,6 +81,10 @@ func TestGuest(t *testing.T) {
 			})
 		}
 	}
+	compacted := map[string]*string{"cleanup.policy": new("compact")}
+	if _, err := admin.CreateTopic(t.Context(), 1, 1, compacted, topology.SchemasTopic("shop")); err != nil {
+		t.Fatal(err)
+	}
 	revoke(creates)
 	allow(kadm.NewACLs().Topics("shop.copy.").Operations(kadm.OpCreate), true) // for a restore
 	revoke(kadm.NewACLs().Clusters().Allow("User:ANONYMOUS").AllowHosts("*").Operations(kadm.OpAlter).ResourcePatternType(kadm.ACLPatternLiteral))
