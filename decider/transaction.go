@@ -117,6 +117,6 @@ func Unique(field string, options ...UniqueOption) Option {
 // UniqueOption is an option of [Unique].
 type UniqueOption func(*aggregates.Unique)
 
-// IgnoreCase makes [Unique] compare strings without regard to case, invisible characters and Unicode
+// IgnoreCase makes [Unique] compare strings without regard to case, invisible and control characters, and Unicode
 // normalization (NFKC). The state keeps what was written.
 func IgnoreCase(u *aggregates.Unique) { u.IgnoreCase = true }

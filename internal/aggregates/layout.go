@@ -61,7 +61,8 @@ func (t *Type) unite() {
 		for _, u := range m.Unique {
 			fmt.Fprintln(sum, u.Field, u.IgnoreCase)
 			if u.IgnoreCase {
-				fmt.Fprintln(sum, "NFKC_Casefold") // stores with another form of the values must be rebuilt
+				// Stores with another form of the values must be rebuilt.
+				fmt.Fprintln(sum, "NFKC_Casefold without controls and U+2800")
 			}
 		}
 	}

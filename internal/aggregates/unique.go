@@ -91,16 +91,17 @@ func (t *Type) Duplicate(c Claim) *event.Rejection {
 		Fields: []event.FieldError{{Field: c.Field, Message: "must be unique"}}}
 }
 
-// Invisible are the characters that IgnoreCase ignores.
+// Invisible are the characters that IgnoreCase ignores, besides control characters.
 var Invisible = []*unicode.RangeTable{
 	unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point,
+	{R16: []unicode.Range16{{Lo: 0x2800, Hi: 0x2800, Stride: 1}}}, // the blank Braille pattern
 }
 
-// Caseless returns the form in which IgnoreCase compares a text: without case, compatibility forms and invisible
-// characters, like Unicode's NFKC_Casefold.
+// Caseless returns the form in which IgnoreCase compares a text: without case, compatibility forms, and invisible or
+// control characters. Local stores have hashes of this form, so a change also needs a new checksum in Type.unite.
 func Caseless(text string) string {
 	visible := strings.Map(func(r rune) rune {
-		if unicode.In(r, Invisible...) {
+		if unicode.IsControl(r) || unicode.In(r, Invisible...) {
 			return -1
 		}
 		return r

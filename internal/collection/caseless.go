@@ -18,13 +18,13 @@ func CaselessValue(text string) string { return norm.NFKD.String(aggregates.Case
 // locale and does not fold ß, so the expression has its own table. After decomposition, only ß folds to two letters.
 func Caseless(text string) string {
 	tables := foldTables()
-	visible := fmt.Sprintf("regexp_replace(%s, '[%s]', '', 'g')", text, tables.invisible)
+	visible := fmt.Sprintf("regexp_replace(%s, '[[:cntrl:]%s]', '', 'g')", text, tables.invisible)
 	folded := fmt.Sprintf("translate(normalize(%s, NFKD), '%s', '%s')", visible, tables.from, tables.to)
 	folded = fmt.Sprintf("replace(replace(%s, 'ß', 'ss'), 'ẞ', 'ss')", folded)
 
 	// translate searches its table for each character, so ASCII texts avoid it.
-	const format = `CASE WHEN octet_length(%[1]s) = length(%[1]s) THEN lower(%[1]s COLLATE "C") ELSE %[2]s END`
-	return fmt.Sprintf(format, text, folded)
+	ascii := fmt.Sprintf(`lower(regexp_replace(%s COLLATE "C", '[[:cntrl:]]', '', 'g'))`, text)
+	return fmt.Sprintf("CASE WHEN octet_length(%[1]s) = length(%[1]s) THEN %[2]s ELSE %[3]s END", text, ascii, folded)
 }
 
 // Folds reports whether Caseless ignores the case of a letter. A table of all letters would exceed the 8 kB that

@@ -69,7 +69,8 @@ func (c Condition) add(w *where) {
 func (c Condition) addCaseless(w *where) {
 	wanted := make([]string, len(c.Values))
 	for i, v := range c.Values {
-		wanted[i] = w.arg(collection.CaselessValue(fmt.Sprint(v))) + "::text"
+		// A value of only invisible characters must not find the rows in which the field is empty.
+		wanted[i] = "nullif(" + w.arg(collection.CaselessValue(fmt.Sprint(v))) + "::text, '')"
 	}
 	in := " IN (" + strings.Join(wanted, ", ") + ")"
 

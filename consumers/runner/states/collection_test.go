@@ -63,6 +63,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 	wanted := map[string]string{
 		"Bea": "bEA", "A\u200bda": "\uff21DA", "Straße": "STRASSE", "MASSE": "maße", "ÉMILE": "e\u0301mile",
 		"Emile": "emile", "ΟΔΟΣ": "οδος", "İz": "i\u0307Z", "Иван": "иВАН",
+		"Ri\u2800gel": "rigel", "De\x01neb": "deneb", "Vega": "ve\x7fga",
 	}
 	for stored := range wanted {
 		b.Put(hex.EncodeToString([]byte(stored)), searchtest.Sale(stored, "1.00", "USD", stored, ""))
@@ -77,6 +78,17 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 			}
 		}
 	}
+
+	t.Run("an invisible value does not find empty texts", func(t *testing.T) {
+		b.Put("empty", searchtest.Sale("", "1.00", "USD", "", ""))
+		for _, field := range b.Collection.Fields {
+			where := []reads.Condition{{Field: field, Compare: "=", Values: []any{"\u200b"}}}
+			page, err := b.States.List(t.Context(), reads.StateFilter{Where: where, Limit: 9})
+			if err != nil || len(page.Items) != 0 {
+				t.Errorf("%s finds %d rows (%v), want none", field.Name, len(page.Items), err)
+			}
+		}
+	})
 
 	t.Run("the index fits into the catalog with either compression", func(t *testing.T) {
 		expression := collection.Caseless("coalesce(state->'a'->'b'->'c'->>'d', '')")
@@ -93,7 +105,8 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 		var letters, folded []string
 		for r := range rune(unicode.MaxRune) {
 			cased := collection.Folds(r) && unicode.SimpleFold(r) != r
-			if cased || r == 'İ' || unicode.In(r, aggregates.Invisible...) {
+			control := r != 0 && unicode.IsControl(r) // PostgreSQL cannot store NUL
+			if cased || control || r == 'İ' || unicode.In(r, aggregates.Invisible...) {
 				letters = append(letters, string(r))
 				folded = append(folded, collection.CaselessValue(string(r)))
 			}
