@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -93,6 +94,8 @@ type States struct {
 	parked string
 	// otherSchema is otherSchemaSQL for this list.
 	otherSchema string
+	// rebuilding reports whether the last result of otherSchema had a version.
+	rebuilding atomic.Bool
 }
 
 // NewStates returns a States that reads through the pool.
@@ -169,13 +172,15 @@ func (s *States) List(ctx context.Context, f StateFilter) (Found, error) {
 			return Found{}, err
 		}
 	}
-	if err := s.CheckFields(ctx, f); err != nil {
-		return Found{}, err
+	if s.rebuilding.Load() { // a changed field has no index yet, so it is rejected before the whole table is read
+		if err := s.CheckFields(ctx, f); err != nil {
+			return Found{}, err
+		}
 	}
 	var out Found
 	if f.Cursor == "" && (f.Count || len(f.Facets) > 0) {
 		if err := s.count(ctx, f, w, &out); err != nil {
-			return out, err
+			return out, s.explain(ctx, f, err)
 		}
 	}
 	if text := collection.Query(f.Words); text != "" && f.Sort == "" {
@@ -188,9 +193,10 @@ func (s *States) List(ctx context.Context, f StateFilter) (Found, error) {
 		}
 		by.after(c, id, w)
 	}
-	rows, err := s.read(ctx, by.key, fmt.Sprintf("%s ORDER BY %s LIMIT %s", w, by.by(id), w.arg(f.Limit+1)), w.args...)
+	rest := fmt.Sprintf("%s ORDER BY %s LIMIT %s", w, by.by(id), w.arg(f.Limit+1))
+	rows, err := s.readChecked(ctx, f, by.key, rest, w.args)
 	if err != nil {
-		return Found{}, s.failed(err)
+		return Found{}, err
 	}
 	keyed := page(rows, fitting(rows, f.Limit), hash, func(r stateRow) (string, string) {
 		if across {
@@ -311,15 +317,26 @@ func fitting(rows []stateRow, limit int) int {
 
 // read returns rows. Those beyond PageBytes have no JSON: the server does not even read their states.
 func (s *States) read(ctx context.Context, by sortKey, rest string, args ...any) ([]stateRow, error) {
+	rows, _ := s.pool.Query(ctx, s.rowsSQL(by, rest), args...) // collectStates returns its error
+	out, err := collectStates(rows, by)
+	return out, StoreError(ctx, "read rows", err)
+}
+
+// rowsSQL returns the statement of read. rest has its conditions, order and limit.
+func (s *States) rowsSQL(by sortKey, rest string) string {
 	key := "''"
 	if by.cast != "" && by.cast != "timestamptz" {
 		key = "(" + by.column + ")::text"
 	}
-	rows, _ := s.pool.Query(ctx, `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= `+strconv.Itoa(PageBytes)+` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
-			EXISTS (`+s.otherSchema+`)
-		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, `+key+" AS key, "+s.parked+" AS parked"+s.from+rest+`) AS found
-		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`, args...) // CollectRows returns its error
-	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
+	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) + ` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
+			EXISTS (` + s.otherSchema + `)
+		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.parked + " AS parked" + s.from + rest + `) AS found
+		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`
+}
+
+// collectStates reads the result of rowsSQL.
+func collectStates(rows pgx.Rows, by sortKey) ([]stateRow, error) {
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
 		var r stateRow
 		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.Parked, &r.OtherSchema)
 		r.Created, r.Updated = r.Created.UTC(), r.Updated.UTC()
@@ -331,5 +348,4 @@ func (s *States) read(ctx context.Context, by sortKey, rest string, args ...any)
 		}
 		return r, err
 	})
-	return out, StoreError(ctx, "read rows", err)
 }
