@@ -268,7 +268,7 @@ func columns(seen, expected string) string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(should)) {
 		if string(is[name]) != string(should[name]) {
-			got, want := textdiff.Excerpts(string(is[name]), string(should[name]))
+			got, want := textdiff.Escape(textdiff.Excerpts(string(is[name]), string(should[name])))
 			out = append(out, fmt.Sprintf("%s is %s, not %s", name, got, want))
 		}
 	}
