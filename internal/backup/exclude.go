@@ -29,7 +29,7 @@ type excluder struct {
 	tenants, aggregates []string
 	// The tenants and aggregate types that the source has.
 	foundTenants, foundAggregates map[string]bool
-	// origins are the anonymized events. Reactions to them have inherited their correlation ID and trace.
+	// origins are the shared events of excluded principals. Reactions have inherited their correlation ID and trace.
 	origins map[string]bool
 }
 
@@ -55,6 +55,7 @@ func (x *excluder) apply(c *command) bool {
 		}
 		return false
 	}
+	x.noteOrigins(c) // first, because reactions to an excluded aggregate type can stay
 	if len(x.aggregates) > 0 && !x.dropAggregates(c) {
 		return false
 	}
@@ -151,10 +152,18 @@ func (x *excluder) causedByTenant(e *event.Envelope) bool {
 	return x.principalOfTenant(e.Principal) || x.originInTenant(e.Origin) || x.origins[e.Origin]
 }
 
-func (x *excluder) removeCause(e *event.Envelope) {
-	if e.Origin == "" {
-		x.origins[e.Began()] = true
+// noteOrigins remembers the shared events with which a principal of an excluded tenant has begun a chain of reactions.
+func (x *excluder) noteOrigins(c *command) {
+	first := &c.events[0]
+	if c.eventless() || first.Tenant != "" || first.Origin != "" || !x.principalOfTenant(first.Principal) {
+		return
 	}
+	for i := range c.events {
+		x.origins[c.events[i].Began()] = true
+	}
+}
+
+func (x *excluder) removeCause(e *event.Envelope) {
 	if x.originInTenant(e.Origin) {
 		e.Origin = ""
 	}

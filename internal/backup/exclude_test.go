@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -58,6 +59,24 @@ func TestRemainsOfATenant(t *testing.T) {
 		require.False(t, x.apply(shared(event.Envelope{Type: record.OutcomeType, Principal: "user:gone/ada"})))
 	})
 
+	t.Run("reactions to its events are dropped if they have no events", func(t *testing.T) {
+		outcome := event.Outcome{Aggregate: "ticket", Stream: "t", Principal: "service:react", Origin: "gone/student/ada/3"}
+		l := eventless(&outcome).line(0, "cqrsflow")
+		read := &command{events: []event.Envelope{l.envelope()}}
+		require.False(t, newExcluder(Options{Without: []string{"gone"}}).apply(read))
+	})
+
+	t.Run("reactions to its events in an excluded aggregate type are anonymized", func(t *testing.T) {
+		x := newExcluder(Options{Without: []string{"gone"}, WithoutAggregates: []string{"vote"}})
+		vote := event.Envelope{Aggregate: "vote", Stream: "v", Version: 1, Principal: "user:gone/ada"}
+		require.False(t, x.apply(&command{events: []event.Envelope{vote}}))
+
+		reaction := shared(event.Envelope{Principal: "service:react", Origin: "vote/v/1", CorrelationID: "secret"})
+		require.True(t, x.apply(reaction))
+		require.Empty(t, reaction.events[0].CorrelationID)
+		require.Equal(t, Exclusions{LeftOut: 1, Anonymized: 1}, x.Exclusions)
+	})
+
 	t.Run("the digests of its commands are dropped", func(t *testing.T) {
 		c := shared(event.Envelope{Principal: "user:gone/ada"})
 		require.True(t, newExcluder(Options{Without: []string{"gone"}}).apply(c))
@@ -83,4 +102,34 @@ func TestAggregatesAreRemovedFromTransactions(t *testing.T) {
 		require.Equal(t, "course", e.Subject().Aggregate)
 		require.Equal(t, e.Type != "school.v1.SeatTaken", e.LastOfCommand, e.Type)
 	}
+}
+
+// A tenant can be erased from the backup of a system that was itself restored.
+func TestARestoreKeepsTheOriginsOfOutcomes(t *testing.T) {
+	t.Parallel()
+	const origin = "acme/course/go/1"
+	f := newForgery(t)
+	f.edit(1, 1, func(lines []string) []string {
+		outcome, err := parseOwnLine([]byte(lines[0]))
+		require.NoError(t, err)
+		outcome.Origin = origin
+		outcome.RecordedTime = time.Now() // within the deduplication window
+		text, err := json.Marshal(outcome)
+		require.NoError(t, err)
+		return []string{string(text)}
+	})
+	f.seal()
+	l := newLab(t, 1, school.Parts())
+	l.restore(Options{Path: f.dir})
+
+	dir := t.TempDir()
+	l.take(dir)
+	manifests, err := open(dir, 0)
+	require.NoError(t, err)
+	var origins []string
+	require.NoError(t, merge(runsOf(manifests), byRecordedTime, func(c *command) error {
+		origins = append(origins, c.events[0].Origin)
+		return nil
+	}))
+	require.Contains(t, origins, origin)
 }

@@ -66,5 +66,6 @@ func (j *outcomeJoin) through(offset int64) (digest []byte, err error) {
 // eventless returns the command of an outcome without events.
 func eventless(o *event.Outcome) *command {
 	return &command{digest: o.Digest, events: []event.Envelope{{Tenant: o.Tenant, Aggregate: o.Aggregate, Stream: o.Stream, Version: o.Version, Type: record.OutcomeType,
-		RecordedTime: o.RecordedTime, CausationID: o.CommandID, CorrelationID: o.CorrelationID, Principal: o.Principal, Partition: o.Partition, CommandOffset: o.CommandOffset}}}
+		RecordedTime: o.RecordedTime, CausationID: o.CommandID, CorrelationID: o.CorrelationID, Principal: o.Principal,
+		Origin: o.Origin, Partition: o.Partition, CommandOffset: o.CommandOffset}}}
 }

@@ -175,6 +175,7 @@ func (w *writer) add(c *command, placed []event.Envelope, remembered time.Time) 
 	topics, subject := w.topics(last.Address().Log()), last.Subject()
 	o := event.Outcome{Tenant: subject.Tenant, Boundary: subject.Boundary, Aggregate: subject.Aggregate, Stream: subject.Stream, CommandID: last.CausationID, Kind: event.Accepted,
 		Version: last.Version, Digest: c.digest, CorrelationID: last.CorrelationID, Principal: last.Principal, RecordedTime: last.RecordedTime, Partition: last.Partition, CommandOffset: last.CommandOffset}
+	o.Origin = last.Origin
 	for i := 0; i < len(placed) && !c.eventless(); i++ {
 		e := &placed[i]
 		if e.Data == nil {
