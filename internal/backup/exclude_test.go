@@ -133,3 +133,24 @@ func TestARestoreKeepsTheOriginsOfOutcomes(t *testing.T) {
 	}))
 	require.Contains(t, origins, origin)
 }
+
+func TestAnImportLeavesOutWhatTheProgramCannotHave(t *testing.T) {
+	t.Parallel()
+	line := func(subject string, version int, members string) string {
+		return fmt.Sprintf(`{"subject": %q, "streamversion": %d, "time": %q, %s}`, subject, version, noon, members)
+	}
+	const drawn = `"type": "school.v1.NumberDrawn", "data": {}`
+	path := written(t,
+		line("coupon/c", 1, `"type": "old.v1.Issued", "data": {"code": 1}`),
+		line("coupon/c", 2, `"type": "old.v1.Used", "data": {}, "transaction": "old.v1.Use;coupon/c", "continued": true`),
+		line("ticket/t", 1, drawn+`, "transaction": "old.v1.Use;coupon/c"`),
+		line("ticket/t", 1, drawn+`, "tenant": "gone"`),
+	)
+	l := newLab(t, 1, []cqrsflow.Part{tickets()})
+	l.refuses(Options{Path: path}, event.ErrInvalid, "add --without-aggregate coupon")
+
+	restored := l.restore(Options{Path: path, WithoutAggregates: []string{"coupon"}, Without: []string{"gone"}})
+	require.EqualValues(t, 3, restored.LeftOut)
+	require.Equal(t, map[string]int64{"school.v1.NumberDrawn": 1}, restored.Import.Events)
+	require.Len(t, l.events(), 1)
+}

@@ -28,6 +28,8 @@ type sorter struct {
 	*layout
 	logger *slog.Logger
 	report *ImportReport
+	// without and withoutAggregates are the tenants and aggregate types that the restore leaves out.
+	without, withoutAggregates []string
 	// streams has the last event of each. They are known by a hash, so that ten million fit into memory. A collision would
 	// be reported as a wrong version; there is about one in 400,000 imports of that size, and none the next time.
 	streams map[uint64]lastEvent
@@ -60,6 +62,9 @@ func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 		report:  r.Import,
 		streams: map[uint64]lastEvent{},
 		seed:    maphash.MakeSeed(),
+
+		without:           r.Without,
+		withoutAggregates: r.WithoutAggregates,
 	}
 	defer func() { r.runs = s.runs }() // also after an error, because their files must be closed
 
@@ -137,17 +142,14 @@ func (s *sorter) add(text []byte) error {
 		return err
 	}
 
-	e, err := l.event(s.types)
-	if err != nil {
-		return err
-	}
-	placed, err := s.place(e)
+	e, err := s.eventOf(&l)
 	if err != nil {
 		return err
 	}
 	if e.Version != previous.version+1 {
+		stream, _ := s.address(e.Address()) // it fails only for a stream that is left out
 		return fmt.Errorf(`"streamversion" is %d, but the next version of %s is %d: `+
-			`they begin at 1, and follow each other without gaps`, e.Version, placed.Address(), previous.version+1)
+			`they begin at 1, and follow each other without gaps`, e.Version, stream, previous.version+1)
 	}
 	if len(s.current.events) > 0 {
 		first := &s.current.events[0]
@@ -166,6 +168,27 @@ func (s *sorter) add(text []byte) error {
 		s.endCommand()
 	}
 	return nil
+}
+
+// eventOf returns the event of a line, and checks that the program can have it, unless it will be left out.
+func (s *sorter) eventOf(l *foreignLine) (event.Envelope, error) {
+	e := l.envelope()
+	if slices.Contains(s.without, e.Tenant) || slices.Contains(s.withoutAggregates, e.Aggregate) {
+		return e, nil
+	}
+
+	e, err := l.event(s.types)
+	if err != nil {
+		return e, err
+	}
+	checked := e
+	if slices.Contains(s.withoutAggregates, e.Subject().Aggregate) {
+		checked.Transaction = event.Transaction{} // it will get another subject, which the plan checks
+	}
+	if _, err := s.place(checked); err != nil {
+		return e, s.withExclusionHint(err, &checked)
+	}
+	return e, nil
 }
 
 // streamKey returns the key of an event's stream in s.streams.

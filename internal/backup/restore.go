@@ -230,9 +230,9 @@ func (r *Restorer) each(ctx context.Context, x *excluder, f func(c *command, pla
 }
 
 // withExclusionHint adds the option for dropped aggregate types to an error about an event of such a type.
-func (r *Restorer) withExclusionHint(err error, e *event.Envelope) error {
+func (l *layout) withExclusionHint(err error, e *event.Envelope) error {
 	for _, name := range []string{e.Aggregate, e.Subject().Aggregate} {
-		if r.types[name] == nil {
+		if l.types[name] == nil {
 			return fmt.Errorf("%w; to restore without its events, add --without-aggregate %s", err, name)
 		}
 	}
