@@ -89,7 +89,10 @@ func checkMemberNames(text []byte) error {
 // timeLayouts are RFC 3339, and the other offsets that PostgreSQL prints: hours only, and with seconds.
 var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05Z07:00:00"}
 
-// parseTime returns the zero time for nil. The years are those whose nanoseconds fit into an int64.
+// fitsNanoseconds reports whether a time is in a year whose nanoseconds since 1970 fit into an int64, as in the stores.
+func fitsNanoseconds(t time.Time) bool { return t.Year() >= 1678 && t.Year() <= 2261 }
+
+// parseTime returns the zero time for nil.
 func parseTime(text *string) (time.Time, error) {
 	if text == nil {
 		return time.Time{}, nil
@@ -100,7 +103,7 @@ func parseTime(text *string) (time.Time, error) {
 			continue
 		}
 		t = t.UTC()
-		if t.Year() < 1678 || t.Year() > 2261 {
+		if !fitsNanoseconds(t) {
 			return time.Time{}, fmt.Errorf("the time %.100q must be after 1677 and before 2262", *text)
 		}
 		return t, nil

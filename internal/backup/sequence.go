@@ -101,6 +101,8 @@ func parseOwnLine(text []byte) (*line, error) {
 		return nil, errors.New(`"type" is missing`)
 	case l.RecordedTime.IsZero():
 		return nil, errors.New(`"recordedtime" is missing`)
+	case !fitsNanoseconds(l.RecordedTime):
+		return nil, errors.New(`"recordedtime" must be after 1677 and before 2262`)
 	case l.Data != nil:
 		return nil, errors.New(`it has "data", but a backup has "data_base64"`)
 	case l.Reactions < 0 || l.Version < 0:

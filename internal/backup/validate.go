@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -62,6 +63,9 @@ func (m *manifest) validate(earlier []*manifest) error {
 		return err
 	}
 	if err := m.checkUnlistedPartitions(parts); err != nil {
+		return err
+	}
+	if err := m.checkProgress(parts); err != nil {
 		return err
 	}
 	if len(earlier) == 0 {
@@ -124,6 +128,28 @@ func (m *manifest) checkUnlistedPartitions(parts map[event.Position]*part) error
 	for _, e := range entries {
 		if at, ok := partitionOfFile(e.Name()); ok && parts[at] == nil {
 			return fmt.Errorf("it lacks the partition of %s", filepath.Join(m.dir, e.Name()))
+		}
+	}
+	return nil
+}
+
+// checkProgress checks the offsets of the consumers. With a misplaced one, a restore would repeat or skip their work.
+// An offset may be beyond the partition's last event in the backup, because consumers go on while it is taken.
+func (m *manifest) checkProgress(parts map[event.Position]*part) error {
+	for _, consumers := range []map[string]runner.Debt{m.Reactors, m.Subscribers, m.Others} {
+		for name, progress := range consumers {
+			seen := map[*part]bool{}
+			for _, at := range progress.Offsets {
+				p := parts[event.Position{Aggregate: at.Aggregate, Partition: at.Partition}]
+				if p == nil {
+					return fmt.Errorf("%.100s has an offset in %.100s/%d, which is not in the backup",
+						name, at.Aggregate, at.Partition)
+				}
+				if seen[p] {
+					return fmt.Errorf("%.100s has two offsets in %s", name, p)
+				}
+				seen[p] = true
+			}
 		}
 	}
 	return nil
