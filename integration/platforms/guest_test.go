@@ -67,7 +67,7 @@ func TestGuest(t *testing.T) {
 		allow(map[string]func(...string) *kadm.ACLBuilder{"topic": b.Topics, "group": b.Groups, "transactional-id": b.TransactionalIDs}[m[2]](m[3]), true)
 	}
 	harness.Exec(t, database, regexp.MustCompile(`GRANT .*;`).FindString(asks))
-	doctor(1, "20 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
+	doctor(1, "21 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
 
 	// The platform team sets what it must, and leaves the rest to its defaults.
 	creates := allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)

@@ -137,7 +137,9 @@ func diagnoseTopics(ctx context.Context, t *topology.Topology, user string, d *D
 	}
 	plan, err := t.Plan(ctx)
 	if err == nil {
+		planned := len(plan.Changes)
 		err = t.PlanSchemasTopic(ctx, &plan)
+		absent += len(plan.Changes) - planned // Verify does not report the schemas topic
 	}
 	if err == nil {
 		err = t.Creatable(ctx, user, plan)
