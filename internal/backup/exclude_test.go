@@ -60,7 +60,7 @@ func TestRemainsOfATenant(t *testing.T) {
 	})
 
 	t.Run("reactions to its events are dropped if they have no events", func(t *testing.T) {
-		outcome := event.Outcome{Aggregate: "ticket", Stream: "t", Principal: "service:react", Origin: "gone/student/ada/3"}
+		outcome := event.Outcome{Aggregate: "ticket", Stream: "t", Origin: "gone/student/ada/3"}
 		l := eventless(&outcome).line(0, "cqrsflow")
 		read := &command{events: []event.Envelope{l.envelope()}}
 		require.False(t, newExcluder(Options{Without: []string{"gone"}}).apply(read))
@@ -140,10 +140,11 @@ func TestAnImportLeavesOutWhatTheProgramCannotHave(t *testing.T) {
 		return fmt.Sprintf(`{"subject": %q, "streamversion": %d, "time": %q, %s}`, subject, version, noon, members)
 	}
 	const drawn = `"type": "school.v1.NumberDrawn", "data": {}`
+	const transaction = `"transaction": "old.v1.Use;coupon/c"`
 	path := written(t,
 		line("coupon/c", 1, `"type": "old.v1.Issued", "data": {"code": 1}`),
-		line("coupon/c", 2, `"type": "old.v1.Used", "data": {}, "transaction": "old.v1.Use;coupon/c", "continued": true`),
-		line("ticket/t", 1, drawn+`, "transaction": "old.v1.Use;coupon/c"`),
+		line("coupon/c", 2, `"type": "old.v1.Used", "data": {}, "continued": true, `+transaction),
+		line("ticket/t", 1, drawn+", "+transaction),
 		line("ticket/t", 1, drawn+`, "tenant": "gone"`),
 	)
 	l := newLab(t, 1, []cqrsflow.Part{tickets()})
