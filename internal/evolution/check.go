@@ -13,7 +13,7 @@ import (
 )
 
 // Check returns an error that wraps event.ErrConfig, and names each field, if a program with these aggregate types
-// would misread recorded events or stored states. It changes nothing. Other errors wrap event.ErrUnavailable, or
+// would misread events, commands or stored states. It changes nothing. Other errors wrap event.ErrUnavailable, or
 // event.ErrCorrupt if a record of the history cannot be decoded.
 //
 // A release that has run before may lack event types and fields of later releases, so that a rollback works. Check
@@ -111,21 +111,17 @@ func compareWithHistory(own *release, recorded map[string]*release) (conflicts, 
 	return conflicts, tolerated
 }
 
-// checkUnused returns an error if the log has an event that a conflict affects, or if a running process could still
-// append an event that would be misread.
+// checkUnused returns an error if the log has an event or a command that a conflict affects, or if a running process
+// could still write one that would be misread.
 func (h History) checkUnused(ctx context.Context, t *aggregates.Type, conflicts []finding) error {
 	if len(conflicts) == 0 {
 		return nil
 	}
 	list := "\n  " + strings.Join(messagesOf(conflicts), "\n  ")
 
-	affected := map[string]bool{}
-	for _, conflict := range conflicts {
-		affected[conflict.eventType] = true
-	}
-	example, err := h.findEvent(ctx, t, func(eventType string) bool { return affected[eventType] || affected[anyEvent] })
+	example, err := h.findAffected(ctx, t, conflicts)
 	if err != nil {
-		return fmt.Errorf("find the events of %s that these schema changes affect:%s\n%w", t.Name, list, err)
+		return fmt.Errorf("find the records of %s that these schema changes affect:%s\n%w", t.Name, list, err)
 	}
 	if example != "" {
 		return fmt.Errorf("%w: this program would misread the recorded data of the aggregate %s, such as %s:%s\n"+
@@ -141,7 +137,31 @@ func (h History) checkUnused(ctx context.Context, t *aggregates.Type, conflicts 
 		return err
 	}
 	return fmt.Errorf("%w: this program would misread data of the aggregate %s that running processes can still write:%s\n"+
-		"No such event exists yet, so you can also stop the role command first", event.ErrConfig, t.Name, list)
+		"No such record exists yet, so you can also stop the role command first", event.ErrConfig, t.Name, list)
+}
+
+// findAffected returns a description of an event or a command that a conflict affects, or "" if there is none.
+func (h History) findAffected(ctx context.Context, t *aggregates.Type, conflicts []finding) (string, error) {
+	events := map[string]bool{}
+	commands := map[string]bool{}
+	for _, conflict := range conflicts {
+		if conflict.isCommand {
+			commands[conflict.messageType] = true
+		} else {
+			events[conflict.messageType] = true
+		}
+	}
+
+	if len(events) > 0 {
+		example, err := h.findEvent(ctx, t, func(eventType string) bool { return events[eventType] || events[anyEvent] })
+		if err != nil || example != "" {
+			return example, err
+		}
+	}
+	if len(commands) == 0 {
+		return "", nil
+	}
+	return h.findCommand(ctx, t, commands)
 }
 
 // messagesOf returns the messages of findings, sorted. Several releases usually cause the same message.

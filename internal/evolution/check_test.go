@@ -25,6 +25,8 @@ type program struct {
 	state   string
 	events  map[string]string
 	retired []string
+	// pay is the body of the command Pay; empty if the program has no such command.
+	pay string
 }
 
 func firstRelease() program {
@@ -51,6 +53,10 @@ func (p program) types(t *testing.T) []*aggregates.Type {
 	for name, body := range p.events {
 		account.Messages[name] = dynamicpb.NewMessageType(compile(t, "message E {"+body+"}"))
 	}
+	if p.pay != "" {
+		account.Commands = append(account.Commands, aggregates.Command{Type: "Pay"})
+		account.Messages["Pay"] = dynamicpb.NewMessageType(compile(t, "message E {"+p.pay+"}"))
+	}
 	return []*aggregates.Type{account}
 }
 
@@ -61,11 +67,15 @@ type system struct {
 	brokers []string
 }
 
-const eventsTopic = "cqrsflow.account.events"
+const (
+	eventsTopic   = "cqrsflow.account.events"
+	commandsTopic = "cqrsflow.account.commands"
+)
 
 func newSystem(t *testing.T) *system {
 	t.Parallel()
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, eventsTopic, topology.SchemasTopic("")))
+	topics := kfake.SeedTopics(1, eventsTopic, commandsTopic, topology.SchemasTopic(""))
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), topics)
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
@@ -88,6 +98,13 @@ func (s *system) appendEvent(eventType string) {
 	require.NoError(s.t, client.BeginTransaction())
 	require.NoError(s.t, client.ProduceSync(s.t.Context(), new(record.Encoder).Event(&envelope, eventsTopic)).FirstErr())
 	require.NoError(s.t, client.EndTransaction(s.t.Context(), kgo.TryCommit))
+}
+
+// sendCommand publishes a command of a type.
+func (s *system) sendCommand(commandType string) {
+	command := event.Command{ID: "c", Stream: "a", Type: commandType}
+	r := new(record.Encoder).Command(&command, commandsTopic, 0, record.Protobuf, nil)
+	require.NoError(s.t, s.Client.ProduceSync(s.t.Context(), r).FirstErr())
 }
 
 func (s *system) requireStarts(p program) (warnings []string) {
@@ -176,5 +193,55 @@ func TestHistory(t *testing.T) {
 		s.requireRefused(changed, "raise decider.Version")
 		changed.version = 2
 		s.requireStarts(changed)
+	})
+}
+
+func TestCommandSchemas(t *testing.T) {
+	withPay := func(body string) program {
+		p := firstRelease()
+		p.pay = body
+		return p
+	}
+	original := withPay(`int64 cents = 1; int64 fee = 2;`)
+	swapped := withPay(`int64 cents = 2; int64 fee = 1;`)
+
+	t.Run("a command in the topic must not be misread", func(t *testing.T) {
+		s := newSystem(t)
+		s.requireStarts(original)
+		s.sendCommand("Pay")
+		s.requireRefused(swapped, "cents has the number 2")
+	})
+
+	t.Run("a command cannot change beside a running processor", func(t *testing.T) {
+		s := newSystem(t)
+		s.requireStarts(original)
+		s.Writing = func(context.Context) (bool, error) { return true, nil }
+		s.requireRefused(swapped, "running processes")
+	})
+
+	t.Run("an unused command can change", func(t *testing.T) {
+		s := newSystem(t)
+		s.requireStarts(original)
+		s.appendEvent("Paid")
+		s.sendCommand("Other")
+		s.requireStarts(swapped)
+		s.sendCommand("Pay")
+		s.requireStarts(swapped)
+		s.requireRefused(original, "cents has the number 1")
+	})
+
+	t.Run("compatible changes and rollbacks start", func(t *testing.T) {
+		s := newSystem(t)
+		s.requireStarts(original)
+		s.sendCommand("Pay")
+		s.requireStarts(withPay(`int64 amount = 1; string note = 3; reserved "cents"; reserved 2;`))
+		s.requireStarts(original)
+	})
+
+	t.Run("a command can be removed", func(t *testing.T) {
+		s := newSystem(t)
+		s.requireStarts(original)
+		s.sendCommand("Pay")
+		require.Empty(t, s.requireStarts(firstRelease().with("Frozen", ``)))
 	})
 }

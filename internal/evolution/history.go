@@ -104,6 +104,27 @@ func (h History) findEvent(ctx context.Context, t *aggregates.Type, wanted func(
 	return "", err
 }
 
+// findCommand is findEvent for the commands that Kafka still retains. Commands that were decided count, too, because
+// `compare` decides them again.
+func (h History) findCommand(ctx context.Context, t *aggregates.Type, wanted map[string]bool) (string, error) {
+	var (
+		names record.Names
+		found string
+	)
+	err := h.readTopic(ctx, topology.TopicsOf(h.Prefix, t.Log()).Commands, func(r *kgo.Record) error {
+		command, _, _ := record.ParseCommand(r, t.Log(), t.Boundary != "", &names) // only the type is needed
+		if !wanted[command.Type] {
+			return nil
+		}
+		found = fmt.Sprintf("%s at %s/%d@%d", command.Type, r.Topic, r.Partition, r.Offset)
+		return errFound
+	})
+	if errors.Is(err, errFound) {
+		return found, nil
+	}
+	return "", err
+}
+
 // readTopic calls visit with the committed records of all partitions of a topic. A missing topic has no records.
 func (h History) readTopic(ctx context.Context, topic string, visit func(*kgo.Record) error) error {
 	exists, err := topology.Exists(ctx, h.Client, topic)

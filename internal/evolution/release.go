@@ -29,6 +29,8 @@ type release struct {
 	Events map[string]Schema `json:"events"`
 	// Retired are the names of the event types that do not reach the state.
 	Retired []string `json:"retired,omitempty"`
+	// Commands are the schemas of all command types by name.
+	Commands map[string]Schema `json:"commands,omitempty"`
 }
 
 // releaseOf describes an aggregate type of the running program.
@@ -52,6 +54,9 @@ func releaseOf(t *aggregates.Type) (*release, error) {
 	}
 	sum := sha256.Sum256(encoded)
 	r.Fingerprint = fmt.Sprintf("%x", sum[:16])
+	if len(commands) > 0 {
+		r.Commands = commands
+	}
 	return r, nil
 }
 
@@ -64,26 +69,30 @@ const anyEvent = ""
 // finding is a difference between the program and a recorded release.
 type finding struct {
 	Difference
-	// eventType is the type of the affected events, or anyEvent.
-	eventType string
-	recorded  *release
+	// messageType is the type of the affected events or commands, or anyEvent.
+	messageType string
+	isCommand   bool
+	recorded    *release
 }
 
 // compareWith returns the differences between the program's release r and a recorded one.
 func (r *release) compareWith(recorded *release) []finding {
-	var findings []finding
+	findings := r.compareCommands(recorded)
+	add := func(d Difference, eventType string) {
+		findings = append(findings, finding{Difference: d, messageType: eventType, recorded: recorded})
+	}
 	for _, name := range slices.Sorted(maps.Keys(recorded.Events)) {
 		current, registered := r.Events[name]
 		if !registered {
 			message := fmt.Sprintf("the event type %s is missing: add decider.Apply, decider.Upcast or decider.Retire", name)
-			findings = append(findings, finding{Difference{Message: message, Missing: true}, name, recorded})
+			add(Difference{Message: message, Missing: true}, name)
 			continue
 		}
 		for _, difference := range CompareEvent(recorded.Events[name], current) {
-			findings = append(findings, finding{difference, name, recorded})
+			add(difference, name)
 		}
 		if recorded.Version == r.Version && slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name) {
-			findings = append(findings, finding{r.needsVersion("decider.Retire was added or removed for " + name), name, recorded})
+			add(r.needsVersion("decider.Retire was added or removed for "+name), name)
 		}
 	}
 
@@ -92,7 +101,24 @@ func (r *release) compareWith(recorded *release) []finding {
 	}
 	for i := range min(len(recorded.States), len(r.States)) {
 		for _, difference := range compareState(recorded.States[i], r.States[i]) {
-			findings = append(findings, finding{r.needsVersion(difference.Message), anyEvent, recorded})
+			add(r.needsVersion(difference.Message), anyEvent)
+		}
+	}
+	return findings
+}
+
+// compareCommands returns the differences between the commands that both releases have. One process can encode a
+// command and another decode it, so their schemas must agree like those of events. A command type may be removed,
+// because the processor refuses a type that it does not know.
+func (r *release) compareCommands(recorded *release) []finding {
+	var findings []finding
+	for _, name := range slices.Sorted(maps.Keys(recorded.Commands)) {
+		current, registered := r.Commands[name]
+		if !registered {
+			continue
+		}
+		for _, d := range CompareEvent(recorded.Commands[name], current) {
+			findings = append(findings, finding{Difference: d, messageType: name, isCommand: true, recorded: recorded})
 		}
 	}
 	return findings
@@ -106,9 +132,12 @@ func (r *release) needsVersion(change string) Difference {
 
 // discard removes the schema that a finding is about from its recorded release.
 func (f finding) discard() {
-	if f.eventType == anyEvent {
+	switch {
+	case f.isCommand:
+		delete(f.recorded.Commands, f.messageType)
+	case f.messageType == anyEvent:
 		f.recorded.States = nil
-		return
+	default:
+		delete(f.recorded.Events, f.messageType)
 	}
-	delete(f.recorded.Events, f.eventType)
 }
