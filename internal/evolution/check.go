@@ -108,7 +108,7 @@ func compareWithHistory(own *release, recorded map[string]*release) (conflicts, 
 			}
 		}
 	}
-	return conflicts, tolerated
+	return append(conflicts, reusedNumbers(own, recorded)...), tolerated
 }
 
 // checkUnused returns an error if the log has an event or a command that a conflict affects, or if a running process

@@ -156,6 +156,22 @@ func TestHistory(t *testing.T) {
 		s.requireRefused(firstRelease().with("Paid", `int64 fee = 2;`), "cents was recorded with the number 2")
 	})
 
+	t.Run("a reserved name does not permit reusing a removed number", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Paid")
+		s.requireStarts(firstRelease().with("Paid", `reserved 2; reserved "cents";`))
+		s.requireRefused(firstRelease().with("Paid", `int64 fee = 2; reserved "cents";`), "fee reuses the number 2")
+		s.requireStarts(firstRelease().with("Paid", `int64 cents = 2; string note = 3;`))
+	})
+
+	t.Run("a field that was renamed and then removed can be restored", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Paid")
+		s.requireStarts(firstRelease().with("Paid", `int64 amount = 2; reserved "cents";`))
+		s.requireStarts(firstRelease().with("Paid", `reserved 2; reserved "cents";`))
+		s.requireStarts(firstRelease().with("Paid", `int64 amount = 2; string note = 3; reserved "cents";`))
+	})
+
 	t.Run("a type without events can change", func(t *testing.T) {
 		s := newSystem(t)
 		s.appendEvent("Other")
