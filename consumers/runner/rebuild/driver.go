@@ -329,8 +329,11 @@ func (d *Driver) Runners() map[int]*runner.Runner {
 
 // older explains why this program cannot feed the active version.
 func (d *Driver) older(active Version) string {
-	return fmt.Sprintf("version %d has schema version %d, of a later program than this one, which has %d, so it is not updated; raise its SchemaVersion, or decider.Version of its aggregate, above what it was or, to return to this program, run `cqrsflow projection rebuild %s`",
-		active.Number, active.SchemaVersion, d.cfg.SchemaVersion, d.cfg.Runner.Name)
+	// The schema versions are omitted, because that of a list is not the decider.Version that its author knows.
+	return fmt.Sprintf("a later program, with a higher decider.Version or SchemaVersion, has built version %d, "+
+		"which this program cannot update; that is expected during a rolling update; "+
+		"after a rollback, run `cqrsflow projection rebuild %s` with this program",
+		active.Number, d.cfg.Runner.Name)
 }
 
 // Ready reports whether this process feeds the version that readers see and has caught up; if not, it also returns
