@@ -142,6 +142,7 @@ func TestEnrolment(t *testing.T) {
 	ask(t, admin, `POST /v1/wallets/bob/open {"balance": 7000}`).is(t, 200)
 	paid := ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t, 200, `"balance":70`, `!"bob"`)
 	ask(t, ada, "GET /v1/wallets/ada/commands/pay", paid.after()).is(t, 200, `!"bob"`)
+	ask(t, ada, "GET /v1/wallets/bob/commands/pay", paid.after()).is(t, 404)
 	ask(t, bob, "GET /v1/wallets/bob/commands/pay?content=true", paid.after()).is(t, 200, `!"sent"`)
 	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "nobody", "amount": 30}`).is(t, 409, "wallet_unknown", `"balance":70`)
 	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "../bob", "amount": 30}`).is(t, 422, "invalid_command")

@@ -29,16 +29,24 @@ func (a *API) senderFilter(ctx context.Context, t *aggregates.Type) string {
 // maySeeOutcome reports whether the caller may know of a command to the request's stream. owner is the result of
 // API.owner for reading that stream.
 func (a *API) maySeeOutcome(ctx context.Context, c *call, o event.Outcome, owner string) (bool, error) {
-	// A transaction is recorded for each stream that it has changed, including streams that its sender may not read.
-	transaction := len(o.Events) > 0 && o.Events[0].Aggregate != ""
 	sender := a.senderFilter(ctx, c.aggregate)
-	if sender != "" && o.Principal == sender && !transaction {
+	// A transaction is recorded for each stream that it has changed, including streams that its sender may not read.
+	if sender != "" && o.Principal == sender && !hasTransactionEvents(o) {
 		return true, nil
 	}
 	if sender != "" && len(o.Events) == 0 {
 		return false, nil
 	}
 	return a.ownsStream(ctx, c, owner)
+}
+
+// hasTransactionEvents reports whether an outcome from the history is that of a transaction that appended events. At
+// the subject, the events name their streams. At the other streams they do not, and only Command marks the transaction.
+func hasTransactionEvents(o event.Outcome) bool {
+	if len(o.Events) == 0 {
+		return false
+	}
+	return o.Events[0].Aggregate != "" || o.Command != "" && !o.Replayed
 }
 
 // maySeeHistory reports whether the caller may see the events and earlier states of the request's stream.

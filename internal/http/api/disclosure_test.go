@@ -192,4 +192,14 @@ func TestRecordedOutcomesNeedThePermissionsOfTheirContent(t *testing.T) {
 			t.Errorf("got %d, want 404: %s", r.status, r.body)
 		}
 	})
+
+	t.Run("nor if the history has derived the outcome from the events of one stream", func(t *testing.T) {
+		f.history.outcome = event.Outcome{
+			Boundary: "shop", Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 9,
+			Principal: "user:bea", Command: "customer.v1.Refund", Events: []event.Ref{{Version: 9}},
+		}
+		if r := f.as("bea/customer", http.MethodGet, path, ""); r.status != 404 {
+			t.Errorf("got %d, want 404: %s", r.status, r.body)
+		}
+	})
 }
