@@ -151,6 +151,9 @@ BEGIN
         UNION ALL
         SELECT classid, objid, 'must not change the tenant, or read tables through a function such as query_to_xml'
         FROM expressions WHERE definition ~* indirect
+        UNION ALL
+        SELECT classid, objid, 'reads statistics, which have values of all tenants'
+        FROM expressions WHERE definition ~* '\mpg_(stats|statistic)(_ext\w*)?\M'
 
         -- A body that is a string finds the views by name, each time it runs.
         UNION ALL
@@ -162,6 +165,12 @@ BEGIN
                 'must have no SET clause but SET search_path FROM CURRENT'),
             (f.words && '{set_config, tg_table_name, tg_relname, tg_relid}' OR f.prosrc ~* '\m(re)?set\s+(local\s+|session\s+)?"?cqrsflow\M',
                 'must not change the tenant, or use the name of its trigger''s table'),
+            -- A type, a regclass value or a catalog can supply the name of the unfiltered table.
+            (f.lanname = 'plpgsql' AND 'execute' = ANY (f.words),
+                'must not run dynamic SQL (EXECUTE), because the tables that it uses cannot be checked'),
+            -- A temporary table stays on the connection, which serves the next tenant, too.
+            (f.prosrc ~* '\m(create\s+(\w+\s+){0,4}(table|view|sequence)|into\s+(\w+\s+)?temp(orary)?\s+(?!from\M)\w+)\M',
+                'must not create tables, not even temporary ones, because all tenants would share them'),
             (f.prosqlbody IS NULL AND f.words && ARRAY(
                     SELECT lower(relname) COLLATE "default" FROM pg_class WHERE oid = ANY (unfiltered)
                     UNION SELECT lower(proname) COLLATE "default" FROM pg_proc WHERE pronamespace = here AND starts_with(proname, 'all_')),

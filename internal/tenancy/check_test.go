@@ -50,6 +50,13 @@ func TestObjectsThatCanCrossTenantsAreRefused(t *testing.T) {
 		{`function named\(\) names an object`, `CREATE FUNCTION named()` + trigger + `'BEGIN TRUNCATE all_note; END'`},
 		{`function dynamic\(\) must not change`,
 			`CREATE FUNCTION dynamic()` + trigger + `$$BEGIN EXECUTE 'DELETE FROM ' || TG_TABLE_NAME; END$$`},
+		{`function typed\(all_note\) must not run dynamic SQL`, `CREATE FUNCTION typed(n note) RETURNS void
+			LANGUAGE plpgsql AS $$BEGIN EXECUTE format('DELETE FROM %s', pg_typeof(n)); END$$`},
+		{`function staged\(\) must not create`, `CREATE FUNCTION staged()` + trigger +
+			`'BEGIN CREATE TEMP TABLE IF NOT EXISTS seen AS TABLE note; RETURN NEW; END'`},
+		{`function copied\(\) must not create`,
+			`CREATE FUNCTION copied() RETURNS void LANGUAGE sql AS 'SELECT * INTO TEMP seen FROM note'`},
+		{`view frequent reads statistics`, `CREATE VIEW frequent AS SELECT most_common_vals::text FROM pg_stats`},
 		{`function native\(integer\) must be written`,
 			`CREATE FUNCTION native(int) RETURNS int LANGUAGE internal AS 'int4abs'`},
 		{`trigger late on table all_note can be deferred`, `CREATE FUNCTION noop()` + trigger + `'BEGIN RETURN NEW; END';
