@@ -43,6 +43,7 @@ func (a *API) authenticated(c *call, rt *route) error {
 		a.denied(c, "", codeUnauthenticated, err.Error())
 		return a.unauthenticated(err)
 	}
+	c.anonymous = principal.FromContext(ctx).Kind == principal.Anonymous
 	c.r = c.r.WithContext(ctx)
 	return nil
 }

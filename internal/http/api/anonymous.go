@@ -33,7 +33,7 @@ func (a *API) anonymousMayCommand() bool {
 	return false
 }
 
-// askForLogin turns the denial of a request without credentials into 401, because a login may help. It returns other
+// askForLogin turns the denial of an anonymous request into 401, because a login may help. It returns other
 // errors, and the recorded outcomes of commands, unchanged.
 func (a *API) askForLogin(err error) error {
 	p := problemOf(err)

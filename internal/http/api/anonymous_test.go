@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
@@ -76,4 +77,22 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 			t.Errorf("%d, want 404: %s", r.status, r.body)
 		}
 	})
+}
+
+// A program's own login reports a visitor by the zero principal, not by an error.
+func TestAnonymousCallersOfAForeignLoginAreAskedToLogIn(t *testing.T) {
+	const read = `@id("read") permit (principal is Anonymous, action == Action::"orders.read", resource);`
+	f := newFixture(t, func(c *Config) {
+		c.Access = policies(t, read)
+		c.ForeignLogin = true
+		c.Authenticate = func(r *http.Request) (context.Context, error) {
+			return principal.NewContext(r.Context(), principal.Principal{}), nil
+		}
+	})
+
+	for path, want := range map[string]int{"/v1/orders": http.StatusOK, "/v1/customers": http.StatusUnauthorized} {
+		if r := f.do(http.MethodGet, path, ""); r.status != want {
+			t.Errorf("%s: %d, want %d: %s", path, r.status, want, r.body)
+		}
+	}
 }

@@ -39,6 +39,8 @@ type call struct {
 	unstored bool
 	// noCredentials is set if the request is anonymous because it has no credentials.
 	noCredentials bool
+	// anonymous is set in that case, too, and if Authenticate has returned the anonymous principal.
+	anonymous bool
 
 	w http.ResponseWriter
 	// conn is the server's own ResponseWriter, which http.MaxBytesReader needs to close the connection after a body that

@@ -46,7 +46,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	failed = a.serve(c)
-	if failed != nil && c.noCredentials {
+	if failed != nil && c.anonymous {
 		failed = a.askForLogin(failed)
 	}
 	if failed != nil {
