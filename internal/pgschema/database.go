@@ -49,6 +49,7 @@ func (d Database) Config() (*pgxpool.Config, error) {
 	if !strings.Contains(d.URL, "pool_max_conns=") {
 		cfg.MaxConns = 16
 	}
+	hideUnknownParameters(&cfg.ConnConfig.Config, d.URL)
 	adapt(cfg)
 	return cfg, nil
 }
