@@ -1,8 +1,6 @@
 package cqrsflow_test
 
 import (
-	"context"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,7 +10,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/accounts"
-	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
@@ -37,7 +34,7 @@ func TestAnonymousCallersThroughTheGateway(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts servers")
 	}
-	app := runWithoutLogin(t)
+	app := runWithOpenRoutes(t)
 
 	body := `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"total":{"amount":"1.00","currency":"USD"}}]}`
 	placed := httptest.NewRecorder()
@@ -71,29 +68,15 @@ func TestAnonymousCallersThroughTheGateway(t *testing.T) {
 	})
 }
 
-// runWithoutLogin runs an App that authenticates by tokens alone, like a program with cli.Main.
-func runWithoutLogin(t *testing.T) *cqrsflow.App {
+// runWithOpenRoutes runs an App with openRoutes and publicPolicy, and waits until it is ready.
+func runWithOpenRoutes(t *testing.T) *cqrsflow.App {
 	t.Helper()
 	routes := filepath.Join(t.TempDir(), "routes.yaml")
 	if err := os.WriteFile(routes, []byte(openRoutes), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	config := cqrsflow.Config{Logger: slog.New(slog.DiscardHandler), Data: t.TempDir(), OpsAddr: free, Partitions: 1}
-	app, err := cqrsflow.New(config, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()), cqrsflow.Policies(publicPolicy),
-		accounts.Part(), gateway.Config{Routes: routes}.Part(), embedded.Config{Kafka: free}.Part())
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- app.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
+	app := runApp(t, cqrsflow.Config{}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()),
+		cqrsflow.Policies(publicPolicy), accounts.Part(), gateway.Config{Routes: routes}.Part())
 	if err := app.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}

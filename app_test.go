@@ -63,7 +63,17 @@ func run(t *testing.T, parts ...cqrsflow.Part) *cqrsflow.App {
 // runWith is run with more in the Config.
 func runWith(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.App {
 	t.Helper()
-	c.Authenticate, c.Logger, c.Data, c.OpsAddr, c.Partitions = login, slog.New(slog.DiscardHandler), cmp.Or(c.Data, t.TempDir()), free, 2
+	c.Authenticate = login
+	return runApp(t, c, parts...)
+}
+
+// runApp is runWith without the login, so the App authenticates by tokens alone, like a program with cli.Main.
+func runApp(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.App {
+	t.Helper()
+	c.Logger = slog.New(slog.DiscardHandler)
+	c.Data = cmp.Or(c.Data, t.TempDir())
+	c.OpsAddr = free
+	c.Partitions = 2
 	app, err := cqrsflow.New(c, append(parts, embedded.Config{Kafka: free}.Part())...)
 	if err != nil {
 		t.Fatal(err)
