@@ -24,7 +24,10 @@ type API struct {
 	// turns are those of live queries.
 	turns *turns
 	// callerReads and tenantReads keep one caller or tenant from taking all connections to PostgreSQL.
-	callerReads, tenantReads *quota
+	callerReads *quota
+	tenantReads *tenantQuota
+	// waits counts the queries that wait for Cqrs-After.
+	waits tenantWaits
 }
 
 // New returns an API. Its errors wrap event.ErrConfig.

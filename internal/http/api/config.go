@@ -112,7 +112,7 @@ type Config struct {
 	Comments map[string]string
 	// MaxBody limits the body of a command, MaxBatchBody that of a batch, in bytes. The defaults are 1 MiB and 16 MiB.
 	MaxBody, MaxBatchBody int64
-	// Connections is the size of the PostgreSQL pool. A caller may use a quarter, a tenant half; 0 means no limits.
+	// Connections is the size of the PostgreSQL pool. A caller may use a quarter, a tenant at most half; 0 means no limits.
 	Connections int
 	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
 	Tracer oteltrace.Tracer

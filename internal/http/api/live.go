@@ -147,7 +147,7 @@ func (q *liveQuery) takeTurn(ctx context.Context, m reads.Model) (err error) {
 	taken := make(chan struct{})
 	go func() {
 		defer close(taken)
-		q.endTurn, err = q.api.turns.take(ctx, principal.FromContext(ctx).Outside().String())
+		q.endTurn, err = q.api.turns.take(ctx)
 	}()
 	for {
 		select {

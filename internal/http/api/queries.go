@@ -28,9 +28,7 @@ func (a *API) caughtUp(c *call, m reads.Model) (context.Context, context.CancelF
 	if progress == nil {
 		return nil, nil, fmt.Errorf("no progress of read model %s is configured", m.Name)
 	}
-	wait, stop := context.WithTimeout(c.r.Context(), prefer.patience())
-	defer stop()
-	through, err := progress.Wait(wait, after)
+	through, err := a.waitForPositions(c, progress, after, prefer.patience())
 	if err == nil && c.live != nil {
 		err = c.live.takeTurn(c.r.Context(), m)
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// quota limits the concurrent reads of each caller or tenant. It is safe for concurrent use.
+// quota limits the concurrent reads of each caller. It is safe for concurrent use.
 type quota struct {
 	limit int
 
@@ -19,10 +19,10 @@ type share struct {
 	users int
 }
 
-// limitReads gives each caller a quarter of the connections, and each tenant half.
+// limitReads gives each caller a quarter of the connections, and each tenant half of those that other tenants leave.
 func (a *API) limitReads() {
 	a.callerReads = newQuota(a.cfg.Connections / 4)
-	a.tenantReads = newQuota(a.cfg.Connections / 2)
+	a.tenantReads = newTenantQuota(a.cfg.Connections)
 }
 
 func newQuota(limit int) *quota {

@@ -2,12 +2,17 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/query"
 )
 
 func TestSharesOfTheConnections(t *testing.T) {
@@ -21,9 +26,6 @@ func TestSharesOfTheConnections(t *testing.T) {
 	}{
 		"one tenant": {want: 8, caller: func(ctx context.Context, n int) context.Context {
 			return user(ctx, n, "acme")
-		}},
-		"two tenants": {want: 16, caller: func(ctx context.Context, n int) context.Context {
-			return user(ctx, n, fmt.Sprint("tenant-", n%2))
 		}},
 		"no tenants": {want: 20, caller: func(ctx context.Context, n int) context.Context {
 			return user(ctx, n, "")
@@ -60,4 +62,109 @@ func TestSharesOfTheConnections(t *testing.T) {
 			})
 		})
 	}
+}
+
+func userOf(ctx context.Context, tenant, id string) context.Context {
+	return principal.NewContext(ctx, principal.Principal{Kind: principal.User, ID: id, Tenant: tenant})
+}
+
+func TestBusyTenantsLeaveConnectionsToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newCounter(t, time.Second)
+		m.api.cfg.Connections = 16
+		m.api.limitReads()
+
+		for i, want := range []int{8, 12, 14, 15} {
+			for n := range 16 {
+				ctx := userOf(t.Context(), fmt.Sprint("tenant-", i), fmt.Sprint(n))
+				go func() { _, _ = m.api.Ask(ctx, "/v1/counter", Direct{}) }()
+			}
+			synctest.Wait()
+			m.change(func() {
+				if m.reading != want {
+					t.Errorf("%d tenants use %d connections, want %d", i+1, m.reading, want)
+				}
+			})
+		}
+
+		<-time.After(queryTimeout - time.Second)
+		m.change(func() {
+			if m.runs != 64 {
+				t.Errorf("%d queries have run, want all 64", m.runs)
+			}
+		})
+	})
+}
+
+func TestSlowLiveQueriesDoNotDelayOthers(t *testing.T) {
+	for name, tc := range map[string]struct {
+		greedy func(n int) string
+		other  string
+	}{
+		"another tenant": {other: "ada@acme", greedy: func(n int) string { return fmt.Sprintf("user-%d@greedy", n) }},
+		"a colleague":    {other: "ada@acme", greedy: func(int) string { return "greedy@acme" }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newCounter(t, 10*time.Second)
+				m.api.turns = newTurns(4)
+				m.api.tenanted = map[string]bool{"counter.read": true}
+				m.api.cfg.Authenticate = func(r *http.Request) (context.Context, error) {
+					id, tenant, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), "@")
+					return userOf(r.Context(), tenant, id), nil
+				}
+				for n := range 32 {
+					m.open(t, tc.greedy(n))
+				}
+				w := m.open(t, tc.other)
+
+				m.set(0, 30*time.Second)
+				m.set(1, 25*time.Second)
+				if got := messages(w); got != "0;1;" {
+					t.Errorf("the other caller has received %q, want %q", got, "0;1;")
+				}
+			})
+		})
+	}
+}
+
+// stalled is the Progress of a read model that never reaches a position.
+type stalled struct{}
+
+func (stalled) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
+	if len(after) == 0 {
+		return nil, nil
+	}
+	<-ctx.Done()
+	return nil, query.ErrBehind
+}
+
+func TestWaitsOfATenantAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newCounter(t, 0)
+		m.api.cfg.Progress["counter"] = stalled{}
+		wait := func(tenant string) time.Duration {
+			began := time.Now()
+			after := []event.Position{{Aggregate: "order", Offset: 99}}
+			_, err := m.api.Ask(userOf(t.Context(), tenant, "ada"), "/v1/counter", Direct{After: after})
+			if !errors.Is(err, query.ErrBehind) {
+				t.Errorf("the error is %v, want ErrBehind", err)
+			}
+			return time.Since(began)
+		}
+		for range 1000 {
+			go wait("greedy")
+		}
+		synctest.Wait()
+
+		if got := wait("greedy"); got != minWait {
+			t.Errorf("above its limit, the tenant waits for %v, want %v", got, minWait)
+		}
+		if got := wait("acme"); got != DefaultWait {
+			t.Errorf("another tenant waits for %v, want %v", got, DefaultWait)
+		}
+		if got := wait("greedy"); got != DefaultWait {
+			t.Errorf("after its waits have ended, the tenant waits for %v, want %v", got, DefaultWait)
+		}
+	})
 }

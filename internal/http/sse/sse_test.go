@@ -104,6 +104,23 @@ func TestATenantGetsHalfOfTheStreams(t *testing.T) {
 	}
 }
 
+func TestBusyTenantsLeaveStreamsToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Config{Max: 16})
+		defer s.Close()
+		for i, want := range []int{8, 12, 14, 15} {
+			who := principal.Principal{Kind: principal.User, ID: "ada", Tenant: fmt.Sprint("tenant-", i)}
+			for range 16 {
+				go func() { _ = s.Serve(httptest.NewRecorder(), request(who), idle(time.Second)) }()
+			}
+			synctest.Wait()
+			if s.Len() != want {
+				t.Errorf("%d tenants have %d streams, want %d", i+1, s.Len(), want)
+			}
+		}
+	})
+}
+
 func TestLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Config{Max: 5, PerCaller: 2})
@@ -116,6 +133,7 @@ func TestLimits(t *testing.T) {
 			synctest.Wait()
 			return status
 		}
+		ada := principal.Principal{Kind: principal.User, ID: "ada"} // without a tenant, so only her own limit applies
 		namesake, nobody := ada, principal.Principal{}
 		namesake.Tenant = "other"
 		got := []int{open(ada, time.Second), open(ada, 2*maxSilence), open(ada, 0), open(nobody, time.Second), open(nobody, time.Second), open(nobody, 0), open(namesake, time.Second), open(namesake, 0)}

@@ -121,10 +121,10 @@ func (s *Streams) add(one *stream) *httpproblem.Problem {
 		return httpproblem.Unavailable("This server is stopping.")
 	case s.byCaller[one.caller] >= s.cfg.PerCaller:
 		return httpproblem.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.", s.cfg.PerCaller)).With("Retry-After", "5")
-	case one.tenant != "" && s.byTenant[one.tenant] >= (s.cfg.Max+1)/2:
-		return httpproblem.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
 	case len(s.open) >= s.cfg.Max:
 		return httpproblem.Unavailable("This server has its maximum of live queries.").Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
+	case one.tenant != "" && s.byTenant[one.tenant] >= s.cfg.Max-len(s.open): // half of what other tenants leave
+		return httpproblem.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
 	case !known && one.server != nil: // Shutdown would wait for its streams for ever
 		server := one.server
 		s.closed[server] = false

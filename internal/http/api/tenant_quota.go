@@ -1,0 +1,90 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"sync"
+)
+
+// tenantQuota divides a number of slots among tenants. A tenant gets a slot only while it has fewer than are free, so
+// it can use half of the slots that the other tenants leave. With a fixed half, two tenants could take all slots.
+// It is safe for concurrent use.
+type tenantQuota struct {
+	mu   sync.Mutex
+	free int
+	used map[string]int
+	// waiting has the requests in the order of their arrival.
+	waiting []*slotRequest
+}
+
+// slotRequest is a tenant's request for one slot. granted is closed when it has the slot.
+type slotRequest struct {
+	tenant  string
+	granted chan struct{}
+}
+
+func newTenantQuota(slots int) *tenantQuota {
+	return &tenantQuota{free: max(1, slots), used: map[string]int{}}
+}
+
+// acquire waits for a slot. The empty tenant has no limit.
+func (q *tenantQuota) acquire(ctx context.Context, tenant string) (release func(), err error) {
+	if tenant == "" {
+		return func() {}, nil
+	}
+
+	r := q.request(tenant)
+	select {
+	case <-r.granted:
+		return func() { q.release(r) }, nil
+	case <-ctx.Done():
+		q.release(r)
+		return nil, ctx.Err()
+	}
+}
+
+func (q *tenantQuota) request(tenant string) *slotRequest {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r := &slotRequest{tenant: tenant, granted: make(chan struct{})}
+	if !q.tryGrant(r) {
+		q.waiting = append(q.waiting, r)
+	}
+	return r
+}
+
+// release withdraws a request that still waits, or else passes its slot on.
+func (q *tenantQuota) release(r *slotRequest) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if i := slices.Index(q.waiting, r); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		return
+	}
+
+	q.free++
+	q.used[r.tenant]--
+	if q.used[r.tenant] == 0 {
+		delete(q.used, r.tenant)
+	}
+
+	remaining := q.waiting[:0]
+	for _, next := range q.waiting {
+		if !q.tryGrant(next) {
+			remaining = append(remaining, next)
+		}
+	}
+	clear(q.waiting[len(remaining):])
+	q.waiting = remaining
+}
+
+// tryGrant grants a request if its tenant is within its share. The caller holds mu.
+func (q *tenantQuota) tryGrant(r *slotRequest) bool {
+	if q.used[r.tenant] >= q.free {
+		return false
+	}
+	q.free--
+	q.used[r.tenant]++
+	close(r.granted)
+	return true
+}
