@@ -208,7 +208,17 @@ func (s progress) Collect(c chan<- prometheus.Metric) {
 		st := r.Status()
 		c <- prometheus.MustNewConstMetric(reactedDesc, prometheus.CounterValue, float64(st.Events), st.Name)
 		c <- prometheus.MustNewConstMetric(sentDesc, prometheus.CounterValue, float64(st.Commands), st.Name)
-		gauge(parkedDesc, float64(st.Parked), st.Name, "")
+		collectReactor(st, gauge)
+	}
+}
+
+// collectReactor reports a reactor as a projection without a version, so that the same alerts cover it.
+func collectReactor(st reactors.Status, gauge func(d *prometheus.Desc, v float64, labels ...string)) {
+	gauge(parkedDesc, float64(st.Parked), st.Name, "")
+	for _, p := range st.Partitions {
+		labels := []string{st.Name, "", p.Aggregate, string(runner.Events), strconv.Itoa(int(p.Partition))}
+		gauge(lagDesc, float64(p.Lag), labels...)
+		gauge(checkpointDesc, float64(p.Next), labels...)
 	}
 }
 

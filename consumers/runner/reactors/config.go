@@ -75,6 +75,8 @@ type Config struct {
 	UnreadyAfter time.Duration
 	// ParkedEvery (default 1 s) is how often the reactor looks for operators' marks while any event is parked.
 	ParkedEvery time.Duration
+	// LagEvery (default 15 s) is how often the lag of the consumer group is measured.
+	LagEvery time.Duration
 
 	// ResendAfter (default 5 s) is how long a parked command waits for its first retry, and how often the reactor looks for such
 	// commands. The pause doubles with each of the ten retries; after these, an operator must ask for more.
@@ -96,6 +98,7 @@ func (c Config) withDefaults() Config {
 	c.RetryMin = cmp.Or(c.RetryMin, 100*time.Millisecond)
 	c.RetryMax = cmp.Or(c.RetryMax, 10*time.Second)
 	c.ParkedEvery = cmp.Or(c.ParkedEvery, time.Second)
+	c.LagEvery = cmp.Or(c.LagEvery, 15*time.Second)
 	c.ResendAfter = cmp.Or(c.ResendAfter, 5*time.Second)
 	c.UnreadyAfter = cmp.Or(c.UnreadyAfter, 30*time.Second)
 	if c.Logger == nil {
@@ -130,6 +133,8 @@ func (c Config) validate() error {
 		return bad("BatchRecords", c.BatchRecords, "1 or more")
 	case c.ResendAfter < 0:
 		return bad("ResendAfter", c.ResendAfter, "more than 0")
+	case c.LagEvery < 0:
+		return bad("LagEvery", c.LagEvery, "more than 0")
 	case c.ParkedEvery < 0:
 		return bad("ParkedEvery", c.ParkedEvery, "more than 0")
 	}

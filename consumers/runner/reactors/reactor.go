@@ -66,6 +66,8 @@ type Status struct {
 	// zero while it works.
 	Reason  string
 	Failing time.Time
+	// Partitions has the latest measurement of the whole group's lag; it is empty if that failed. It must not be modified.
+	Partitions []PartitionLag
 }
 
 // New returns a Reactor for cfg. Errors wrap event.ErrConfig.
@@ -98,11 +100,12 @@ func (r *Reactor) Run(ctx context.Context) error {
 	if r.cfg.Instance == "" {
 		return fmt.Errorf("%w: reactor %q: Instance is empty", event.ErrConfig, r.cfg.Name)
 	}
-	var retrying sync.WaitGroup
-	defer retrying.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	retrying.Go(func() { r.retryCommands(ctx) })
+	background.Go(func() { r.retryCommands(ctx) })
+	background.Go(func() { r.watchLag(ctx) })
 	began := false
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		started := time.Now()

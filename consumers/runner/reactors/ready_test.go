@@ -52,3 +52,23 @@ func TestDegradedByAnEventOfAnUnknownType(t *testing.T) {
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", nil))
 	logtest.Until(t, "the reactor is degraded", r.Degraded)
 }
+
+func TestLag(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	log.Append(t, "order", paid("o-1", "c-1"))
+	cfg := config(t, log)
+	cfg.From = reactor.Start
+	cfg.LagEvery = 20 * time.Millisecond
+	r, _ := start(t, cfg)
+	logtest.Until(t, "the reactor has no lag", func() bool {
+		partitions := r.Status().Partitions
+		return len(partitions) == 1 && partitions[0].Next > 0 && partitions[0].Lag == 0
+	})
+
+	log.Append(t, "order", logtest.Raw("o-2", "order.v9.Unheard", nil))
+	logtest.Until(t, "the reactor is degraded", r.Degraded)
+	logtest.Until(t, "the failing reactor has a lag", func() bool {
+		partitions := r.Status().Partitions
+		return len(partitions) == 1 && partitions[0].Aggregate == "order" && partitions[0].Lag > 0
+	})
+}

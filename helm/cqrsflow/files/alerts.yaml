@@ -28,8 +28,9 @@ CqrsflowCommandsUnanswered:
   severity: critical
   summary: '{{ "commands to {{ $labels.aggregate }} get no answer" }}'
   runbook: commands-unanswered
+# Every pod of a reactor reports all of its partitions, so each partition is counted once.
 CqrsflowProjectionBehind:
-  expr: sum by (namespace, projection, version) (cqrsflow_projection_lag_records) > {{ int .Values.monitoring.rules.lag }}
+  expr: sum by (namespace, projection, version) (max by (namespace, projection, version, aggregate, source, partition) (cqrsflow_projection_lag_records)) > {{ int .Values.monitoring.rules.lag }}
   for: 10m
   severity: warning
   summary: '{{ "{{ $labels.projection }} version {{ $labels.version }} is {{ $value }} records behind" }}'

@@ -42,6 +42,15 @@ tests:
       - {series: 'cqrsflow_projection_ordered{namespace="n",projection="never",version="1"}', values: '1x200'}
     promql_expr_test:
       - {expr: 'count by (projection, partition) (ALERTS{alertname="CqrsflowProjectionStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{projection="mails",partition="0"}', value: 1}, {labels: '{projection="never",partition="0"}', value: 1}]}
+  - name: a reactor does not move, and two pods report it
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",pod="r-0",projection="purchases",partition="0"}', values: '6000x200'}
+      - {series: 'cqrsflow_projection_lag_records{namespace="n",pod="r-1",projection="purchases",partition="0"}', values: '6000x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",pod="r-0",projection="purchases",partition="0"}', values: '7x200'}
+      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",pod="r-1",projection="purchases",partition="0"}', values: '7x200'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{projection="purchases",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{alertname="CqrsflowProjectionStuck"}', value: 1}]}
   - name: a rebuild moves while the active version does not; a search index waits for it; an ordered partition waits for its turn
     interval: 30s
     input_series:

@@ -1,0 +1,71 @@
+package reactors
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+)
+
+// PartitionLag is the progress of a reactor's consumer group in one partition of an events topic.
+type PartitionLag struct {
+	Aggregate string
+	Partition int32
+	// Next is the committed offset. Lag counts the records from there to the end of the log.
+	Next, Lag int64
+}
+
+// watchLag keeps Status.Partitions up to date until ctx ends. It is independent of the session, and covers all
+// partitions, because a reactor that keeps failing has none assigned.
+func (r *Reactor) watchLag(ctx context.Context) {
+	for backoff.Sleep(ctx, r.cfg.LagEvery) == nil {
+		partitions, err := r.measureLag(ctx)
+		if err != nil && ctx.Err() == nil {
+			r.cfg.Logger.Warn("cannot measure the reactor's lag", "error", err)
+		}
+
+		r.mu.Lock()
+		r.mu.status.Partitions = partitions
+		r.mu.Unlock()
+	}
+}
+
+func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
+	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
+	defer cancel()
+	cl, err := kafkaclient.New(r.cfg.Client...)
+	if err != nil {
+		return nil, fmt.Errorf("create a Kafka client: %w", err)
+	}
+	defer cl.Close()
+	adm := kadm.NewClient(cl)
+
+	committed, err := adm.FetchOffsets(ctx, r.group)
+	if err != nil {
+		return nil, fmt.Errorf("read the offsets of group %s: %w", r.group, err)
+	}
+	ends, err := adm.ListCommittedOffsets(ctx, slices.Collect(maps.Keys(r.topics))...)
+	if err != nil {
+		return nil, fmt.Errorf("list the ends of the log: %w", err)
+	}
+
+	var partitions []PartitionLag
+	ends.Each(func(end kadm.ListedOffset) {
+		next, ok := committed.Lookup(end.Topic, end.Partition)
+		if !ok || next.Err != nil || next.At < 0 || end.Err != nil {
+			return
+		}
+		partitions = append(partitions, PartitionLag{
+			Aggregate: r.topics[end.Topic],
+			Partition: end.Partition,
+			Next:      next.At,
+			Lag:       max(0, end.Offset-next.At),
+		})
+	})
+	return partitions, nil
+}
