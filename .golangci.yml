@@ -38,7 +38,7 @@ linters:
     forbidigo:
       forbid:
         - pattern: ^kgo\.(NewClient|NewGroupTransactSession)$
-          msg: "use internal/kafkaclient, which bounds the memory that fetched records take"
+          msg: "use internal/kafka/kafkaclient, which bounds the memory that fetched records take"
     govet:
       enable:
         - nilness
@@ -82,12 +82,12 @@ linters:
       rules:
         1-event:
           list-mode: strict
-          files: ["**/event/*.go", "**/internal/secret/*.go", "!$test"]
+          files: ["**/event/*.go", "**/internal/security/secret/*.go", "!$test"]
           allow: [$gostd]
         1-principal:
           list-mode: strict
           files: ["**/event/principal/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event$, github.com/cqrsflow/cqrsflow/internal/secret]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event$, github.com/cqrsflow/cqrsflow/internal/security/secret]
         2-decider:
           list-mode: strict
           files: ["**/decider/*.go", "!$test"]
@@ -95,7 +95,7 @@ linters:
         2-topology:
           list-mode: strict
           files: ["**/topology/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/backoff, github.com/cqrsflow/cqrsflow/internal/kafkaclient, github.com/cqrsflow/cqrsflow/internal/partlog, github.com/twmb/franz-go]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/base/backoff, github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient, github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog, github.com/twmb/franz-go]
         3-domain:
           list-mode: strict
           files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]
@@ -114,9 +114,9 @@ linters:
           files: ["**/producer/**/*.go", "**/producer/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/consumers, desc: "rule 4: the write side and the read side meet only in the log"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/reads, desc: "rule 4: the write side and the read side meet only in the log"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/readside/readstore, desc: "rule 4: the write side and the read side meet only in the log"}
         4-consumers:
-          files: ["**/consumers/runner/**/*.go", "**/consumers/runner/*.go", "**/internal/reads/*.go", "**/compare/internal/**/*.go", "!$test"]
+          files: ["**/consumers/runner/**/*.go", "**/consumers/runner/*.go", "**/internal/readside/readstore/*.go", "**/compare/internal/**/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
         5-features:
@@ -132,9 +132,9 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/embedded, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/elasticsearch, desc: "rule 5: the core imports no feature"}
         6-cedar:
-          files: ["**/*.go", "!**/internal/policy/*.go", "!$test"]
+          files: ["**/*.go", "!**/internal/security/policy/*.go", "!$test"]
           deny:
-            - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/policy imports Cedar"}
+            - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/security/policy imports Cedar"}
         6-pebble:
           files: ["**/*.go", "!**/processor/internal/store/*.go", "!**/compare/internal/replay/*.go", "!**/testkit/**"]
           deny:
@@ -155,7 +155,7 @@ linters:
       # Comments may also begin like "BrokerDefault, as Config.Replication, …".
       - linters: [revive]
         text: "should be of the form"
-      - path: _test\.go|internal/kafkaclient/client\.go
+      - path: _test\.go|internal/kafka/kafkaclient/client\.go
         linters: [forbidigo]
       - path: _test\.go
         linters: [errcheck, bodyclose, errorlint]

@@ -34,7 +34,7 @@ test:
 
 # Prints the packages that start goroutines, for the race detector.
 race-packages:
-	@echo ./producer/... ./consumers/... ./topology ./internal/reads ./compare/... ./accounts/... ./gateway/... ./internal/http/... ./internal/policy ./internal/token ./internal/lifecycle ./embedded/...
+	@echo ./producer/... ./consumers/... ./topology ./internal/readside/readstore ./compare/... ./accounts/... ./gateway/... ./internal/http/... ./internal/security/policy ./internal/security/token ./internal/base/lifecycle ./embedded/...
 
 .PHONY: chart binary image release
 

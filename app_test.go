@@ -40,7 +40,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"

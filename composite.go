@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/program"
 )
 
 // Composite is a route for response aggregation (API composition): its response is a JSON object with the responses of several

@@ -32,8 +32,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/program"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -116,7 +116,7 @@ func Subscriber(s subscribe.Spec) Part { return app.PartOf(program.Part{Subscrib
 // Query adds an HTTP query of a read model that the program adds. It has the same authentication, policies and limits
 // as the built-in queries.
 func Query[T any](s query.Spec[T]) Part {
-	o := reads.OperationOf(s)
+	o := readstore.OperationOf(s)
 	return app.PartOf(program.Part{Query: &o})
 }
 

@@ -15,11 +15,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/user"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/token"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 var (
@@ -46,7 +46,7 @@ func (c Config) Part() cqrsflow.Part {
 		Role:     config.Role{Name: role, Needs: []string{"kafka.brokers", "postgres.url"}, Public: true, Signs: true},
 		Check:    check,
 		Closed:   []*aggregates.Type{aggregates.Must(user.Aggregate.Type())},
-		Consumers: func(_ []*aggregates.Type, _ []*collection.Collection, s *config.Settings) []app.Consumer {
+		Consumers: func(_ []*aggregates.Type, _ []*listing.Collection, s *config.Settings) []app.Consumer {
 			return []app.Consumer{{Projection: erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}), Kind: app.Rows, Unverifiable: true}}
 		},
 		Policies: []policy.Source{{Name: "identity.cedar", Text: policies}},

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // userCmd has the commands about users. They use the operations port of a process with the role identity.
@@ -26,7 +26,9 @@ type userCmd struct {
 }
 
 func newUserCmd() userCmd {
-	f := func() command.OpsFlags { return command.OpsFlags{Settings: command.NewSettings("General", "Client")} }
+	f := func() subcommand.OpsFlags {
+		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
+	}
 	one := func() oneUserFlags { return oneUserFlags{OpsFlags: f()} }
 	return userCmd{Create: userCreateCmd{OpsFlags: f()}, List: userListCmd{OpsFlags: f()}, Roles: userRolesCmd{oneUserFlags: one()},
 		Lock: userLockCmd{oneUserFlags: one()}, Unlock: userUnlockCmd{oneUserFlags: one()}, ResetFactor: userResetFactorCmd{oneUserFlags: one()},
@@ -35,15 +37,15 @@ func newUserCmd() userCmd {
 
 // oneUserFlags are the flags of commands about one user.
 type oneUserFlags struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	User string `arg:"" help:"The user's ID, as in 'user list', or e-mail address."`
 }
 
 // act sends a request about the user, whom it looks up first if an address is given.
-func (f *oneUserFlags) act(e *command.Env, what string, in, out any) error {
+func (f *oneUserFlags) act(e *subcommand.Env, what string, in, out any) error {
 	byAddress := strings.Contains(f.User, "@")
 	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
-		return command.UsageError{Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User)}
+		return subcommand.UsageError{Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User)}
 	}
 	api, err := f.Ops(e, "user "+what)
 	if err != nil {
@@ -66,14 +68,14 @@ func (f *oneUserFlags) act(e *command.Env, what string, in, out any) error {
 }
 
 type userCreateCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Email         string   `arg:"" help:"E-mail address of the user."`
 	Name          string   `required:"" help:"Name of the user."`
 	Roles         []string `help:"Roles of the user: admin, auditor, clerk, customer, and those in identity.roles."`
 	PasswordStdin bool     `name:"password-stdin" help:"Read the password from standard input. Otherwise a password is generated and printed."`
 }
 
-func (c *userCreateCmd) Run(e *command.Env) error {
+func (c *userCreateCmd) Run(e *subcommand.Env) error {
 	api, err := c.Ops(e, "user create")
 	if err != nil {
 		return err
@@ -90,7 +92,7 @@ func (c *userCreateCmd) Run(e *command.Env) error {
 		}
 		plain, made.Password = strings.TrimRight(string(b), "\r\n"), ""
 		if plain == "" {
-			return command.UsageError{Err: errors.New("no password on standard input")}
+			return subcommand.UsageError{Err: errors.New("no password on standard input")}
 		}
 	}
 	in := map[string]any{"email": c.Email, "name": c.Name, "password": plain, "roles": c.Roles}
@@ -106,15 +108,15 @@ func (c *userCreateCmd) Run(e *command.Env) error {
 }
 
 type userListCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 }
 
-func (c *userListCmd) Run(e *command.Env) error {
+func (c *userListCmd) Run(e *subcommand.Env) error {
 	api, err := c.Ops(e, "user list")
 	if err != nil {
 		return err
 	}
-	all, err := command.All[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
+	all, err := subcommand.All[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
 	if err != nil {
 		return err
 	}
@@ -131,7 +133,7 @@ type userRolesCmd struct {
 	Roles []string `arg:"" optional:"" help:"The new roles: admin, auditor, clerk, customer, and those in identity.roles; without any, all roles are removed."`
 }
 
-func (c *userRolesCmd) Run(e *command.Env) error {
+func (c *userRolesCmd) Run(e *subcommand.Env) error {
 	return c.act(e, "roles", map[string]any{"roles": append([]string{}, c.Roles...)}, nil)
 }
 
@@ -140,17 +142,17 @@ type userLockCmd struct {
 	Reason string `default:"locked_by_operator" help:"The reason, as one word such as reported_stolen."`
 }
 
-func (c *userLockCmd) Run(e *command.Env) error {
+func (c *userLockCmd) Run(e *subcommand.Env) error {
 	return c.act(e, "lock", map[string]string{"reason": c.Reason}, nil)
 }
 
 type userUnlockCmd struct{ oneUserFlags }
 
-func (c *userUnlockCmd) Run(e *command.Env) error { return c.act(e, "unlock", struct{}{}, nil) }
+func (c *userUnlockCmd) Run(e *subcommand.Env) error { return c.act(e, "unlock", struct{}{}, nil) }
 
 type userResetFactorCmd struct{ oneUserFlags }
 
-func (c *userResetFactorCmd) Run(e *command.Env) error {
+func (c *userResetFactorCmd) Run(e *subcommand.Env) error {
 	return c.act(e, "reset-factor", struct{}{}, nil)
 }
 
@@ -159,9 +161,9 @@ type userForgetCmd struct {
 	Yes bool `help:"Confirm that the user is erased. This cannot be undone."`
 }
 
-func (c *userForgetCmd) Run(e *command.Env) error {
+func (c *userForgetCmd) Run(e *subcommand.Env) error {
 	if !c.Yes {
-		return command.UsageError{Err: fmt.Errorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User)}
+		return subcommand.UsageError{Err: fmt.Errorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User)}
 	}
 	var r identity.Receipt
 	if err := c.act(e, "forget", struct{}{}, &r); err != nil {

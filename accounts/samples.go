@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // sampleUsers are the roles of the users that dev creates, one for each role.

@@ -17,10 +17,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
-	"github.com/cqrsflow/cqrsflow/internal/token"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // audience is the claim aud of access tokens.

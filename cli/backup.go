@@ -12,25 +12,25 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/backup"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
 )
 
 type backupCmd struct {
-	command.OutputFlags
-	Dir      string           `arg:"" type:"path" help:"The folder of the backup. If it has one, only what is new is added."`
-	Verify   bool             `help:"Only check the files, and list the increments. It needs no server."`
-	Without  []string         `name:"without-aggregate" placeholder:"TYPE" help:"Leave out the topics of an aggregate type or boundary that this program has dropped."`
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Dir      string              `arg:"" type:"path" help:"The folder of the backup. If it has one, only what is new is added."`
+	Verify   bool                `help:"Only check the files, and list the increments. It needs no server."`
+	Without  []string            `name:"without-aggregate" placeholder:"TYPE" help:"Leave out the topics of an aggregate type or boundary that this program has dropped."`
+	Settings subcommand.Settings `embed:""`
 }
 
 func newBackupCmd(p *app.Program) backupCmd {
-	return backupCmd{Settings: command.SettingsOf(p.Schema, "General", "Kafka", "Postgres")}
+	return backupCmd{Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres")}
 }
 
-func (c *backupCmd) Run(e *command.Env) (err error) {
+func (c *backupCmd) Run(e *subcommand.Env) (err error) {
 	steps := progress.New(e.Stderr).Steps()
 	defer steps.End()
 	var all []backup.Increment
@@ -54,7 +54,7 @@ func (c *backupCmd) Run(e *command.Env) (err error) {
 	})
 }
 
-func (c *backupCmd) verify(e *command.Env, steps *progress.Steps) ([]backup.Increment, error) {
+func (c *backupCmd) verify(e *subcommand.Env, steps *progress.Steps) ([]backup.Increment, error) {
 	s, err := c.Settings.Load(e, false)
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (c *backupCmd) verify(e *command.Env, steps *progress.Steps) ([]backup.Incr
 }
 
 // take uses the configured servers, or else those of a dev, whether that is running or not.
-func (c *backupCmd) take(e *command.Env, steps *progress.Steps) (_ backup.Increment, err error) {
+func (c *backupCmd) take(e *subcommand.Env, steps *progress.Steps) (_ backup.Increment, err error) {
 	s, missing := c.Settings.Find(e, "backup", "kafka.brokers")
 	if f := e.Program.Feature("embedded"); missing != nil && f != nil {
 		if s, err = c.Settings.Load(e, false); err != nil {
@@ -79,7 +79,7 @@ func (c *backupCmd) take(e *command.Env, steps *progress.Steps) (_ backup.Increm
 		return backup.Increment{}, missing
 	}
 	taken, err := backup.Take(e.Ctx, systemOf(e, s, steps), c.Dir, c.Without...)
-	return taken, command.FromKafka(continuable(err))
+	return taken, subcommand.FromKafka(continuable(err))
 }
 
 // continuable replaces the error of an interruption, which would only be reported as a stop.
@@ -90,7 +90,7 @@ func continuable(err error) error {
 	return err
 }
 
-func systemOf(e *command.Env, s *config.Settings, steps *progress.Steps) backup.System {
+func systemOf(e *subcommand.Env, s *config.Settings, steps *progress.Steps) backup.System {
 	return backup.System{Program: e.Program, Settings: s, Progress: steps.Show, Logger: slog.New(slog.NewTextHandler(steps.Display, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 }
 
@@ -104,7 +104,7 @@ type restoreFlags struct {
 
 func (f restoreFlags) options(path string) (backup.Options, error) {
 	if f.Increment < 0 {
-		return backup.Options{}, command.UsageError{Err: fmt.Errorf("--increment is %d; they are counted from 1", f.Increment)}
+		return backup.Options{}, subcommand.UsageError{Err: fmt.Errorf("--increment is %d; they are counted from 1", f.Increment)}
 	}
 	return backup.Options{
 		Path:              path,
@@ -116,18 +116,18 @@ func (f restoreFlags) options(path string) (backup.Options, error) {
 }
 
 type restoreCmd struct {
-	command.OutputFlags
+	subcommand.OutputFlags
 	restoreFlags
-	Path            string           `arg:"" type:"path" help:"The folder of a backup; or the events of another store: a file of JSON lines, or a folder of them."`
-	EmptyReadModels bool             `help:"Empty the read models that PostgreSQL has from the former log. They are filled again. Users' accounts stay."`
-	Settings        command.Settings `embed:""`
+	Path            string              `arg:"" type:"path" help:"The folder of a backup; or the events of another store: a file of JSON lines, or a folder of them."`
+	EmptyReadModels bool                `help:"Empty the read models that PostgreSQL has from the former log. They are filled again. Users' accounts stay."`
+	Settings        subcommand.Settings `embed:""`
 }
 
 func newRestoreCmd(p *app.Program) restoreCmd {
-	return restoreCmd{Settings: command.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology", "Schemas")}
+	return restoreCmd{Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology", "Schemas")}
 }
 
-func (c *restoreCmd) Run(e *command.Env) error {
+func (c *restoreCmd) Run(e *subcommand.Env) error {
 	o, err := c.options(c.Path)
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (c *restoreCmd) Run(e *command.Env) error {
 		return err
 	}
 	if err := s.RequireKeys("restore", "kafka.brokers"); err != nil {
-		return command.UsageError{Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`, with the same flags", err, c.Path)}
+		return subcommand.UsageError{Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`, with the same flags", err, c.Path)}
 	}
 	o.EmptyReadModels = c.EmptyReadModels
 	steps := progress.New(e.Stderr).Steps()

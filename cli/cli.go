@@ -11,8 +11,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // Exit codes.
@@ -23,24 +23,24 @@ const (
 
 // cli is the grammar of the command line.
 type cli struct {
-	Dev        devCmd          `cmd:"" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
-	Serve      serveCmd        `cmd:"" help:"Run roles that use real servers."`
-	Import     importCmd       `cmd:"" help:"Send the commands that a file contains."`
-	Parked     parkedCmd       `cmd:"" help:"Show, retry or drop events that a projection or reactor could not handle."`
-	Publish    command.Publish `cmd:"" help:"Publish a command and show its outcome."`
-	Projection projectionCmd   `cmd:"" help:"Show read models and their progress, compare them with the log, and repair or rebuild them."`
-	Stream     streamCmd       `cmd:"" help:"Show the stream of an aggregate: its events, and its state now or earlier."`
-	Policy     policyCmd       `cmd:"" help:"Check policies, and explain who may do what."`
-	Config     configCmd       `cmd:"" help:"Check files of settings."`
-	Topology   topologyCmd     `cmd:"" help:"Create and check the topics on Kafka."`
-	Doctor     doctorCmd       `cmd:"" help:"Try what the roles need, with the settings of serve: logins, rights, topics, PostgreSQL, search. Changes nothing; exit code 1 if something is missing."`
-	Ready      readyCmd        `cmd:"" help:"Show whether a process is ready, and which of its parts are not; exit code 1 if it is not ready."`
-	Smoke      smokeCmd        `cmd:"" help:"Check that everything works together, over HTTP: commands are decided, and lists and searches answer. Nothing changes."`
-	Backup     backupCmd       `cmd:"" help:"Copy the events into a folder, consistently, while everything runs. Later calls add what is new."`
-	Restore    restoreCmd      `cmd:"" help:"Fill an empty system from a backup, or with the events of another store. It may have other partitions, boundaries and tenants."`
-	Recover    recoverCmd      `cmd:"" help:"Continue with the rest of the log after it has lost data, or with a copy that a mirror has made. All roles must be stopped."`
-	Keys       keysCmd         `cmd:"" help:"Create missing keys: for accounts, access tokens, principals and the console."`
-	Version    versionCmd      `cmd:"" help:"Print the version; --version does the same."`
+	Dev        devCmd             `cmd:"" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
+	Serve      serveCmd           `cmd:"" help:"Run roles that use real servers."`
+	Import     importCmd          `cmd:"" help:"Send the commands that a file contains."`
+	Parked     parkedCmd          `cmd:"" help:"Show, retry or drop events that a projection or reactor could not handle."`
+	Publish    subcommand.Publish `cmd:"" help:"Publish a command and show its outcome."`
+	Projection projectionCmd      `cmd:"" help:"Show read models and their progress, compare them with the log, and repair or rebuild them."`
+	Stream     streamCmd          `cmd:"" help:"Show the stream of an aggregate: its events, and its state now or earlier."`
+	Policy     policyCmd          `cmd:"" help:"Check policies, and explain who may do what."`
+	Config     configCmd          `cmd:"" help:"Check files of settings."`
+	Topology   topologyCmd        `cmd:"" help:"Create and check the topics on Kafka."`
+	Doctor     doctorCmd          `cmd:"" help:"Try what the roles need, with the settings of serve: logins, rights, topics, PostgreSQL, search. Changes nothing; exit code 1 if something is missing."`
+	Ready      readyCmd           `cmd:"" help:"Show whether a process is ready, and which of its parts are not; exit code 1 if it is not ready."`
+	Smoke      smokeCmd           `cmd:"" help:"Check that everything works together, over HTTP: commands are decided, and lists and searches answer. Nothing changes."`
+	Backup     backupCmd          `cmd:"" help:"Copy the events into a folder, consistently, while everything runs. Later calls add what is new."`
+	Restore    restoreCmd         `cmd:"" help:"Fill an empty system from a backup, or with the events of another store. It may have other partitions, boundaries and tenants."`
+	Recover    recoverCmd         `cmd:"" help:"Continue with the rest of the log after it has lost data, or with a copy that a mirror has made. All roles must be stopped."`
+	Keys       keysCmd            `cmd:"" help:"Create missing keys: for accounts, access tokens, principals and the console."`
+	Version    versionCmd         `cmd:"" help:"Print the version; --version does the same."`
 }
 
 func newCLI(p *app.Program) *cli {
@@ -49,7 +49,7 @@ func newCLI(p *app.Program) *cli {
 		Serve:      newServeCmd(p),
 		Import:     newImportCmd(),
 		Parked:     newParkedCmd(),
-		Publish:    command.NewPublish(),
+		Publish:    subcommand.NewPublish(),
 		Projection: newProjectionCmd(),
 		Stream:     newStreamCmd(),
 		Policy:     newPolicyCmd(),
@@ -66,7 +66,7 @@ func newCLI(p *app.Program) *cli {
 // exit is the panic value with which kong's own exits, such as after --help, reach run.
 type exit int
 
-func run(ctx context.Context, e *command.Env) (code int) {
+func run(ctx context.Context, e *subcommand.Env) (code int) {
 	e.Ctx = ctx
 	defer func() {
 		switch p := recover().(type) {
@@ -105,10 +105,10 @@ func run(ctx context.Context, e *command.Env) (code int) {
 		return exitUsage
 	}
 	err = parsed.Run()
-	switch usage := (command.UsageError{}); {
+	switch usage := (subcommand.UsageError{}); {
 	case err == nil:
 		return 0
-	case errors.Is(err, command.Failed{}):
+	case errors.Is(err, subcommand.Failed{}):
 		return exitFailure
 	case errors.As(err, &usage):
 		fmt.Fprintf(e.Stderr, "cqrsflow: %v\nSee %s --help\n", indent(err), parsed.Selected().FullPath())
@@ -125,11 +125,11 @@ func run(ctx context.Context, e *command.Env) (code int) {
 func indent(err error) string { return strings.ReplaceAll(err.Error(), "\n", "\n  ") }
 
 // newParser returns the parser of the subcommands of the core and of the features.
-func newParser(e *command.Env) (*kong.Kong, error) {
+func newParser(e *subcommand.Env) (*kong.Kong, error) {
 	options := []kong.Option{kong.Name("cqrsflow"),
 		kong.Description("CQRS and event sourcing on Kafka."),
 		kong.Writers(e.Stdout, e.Stderr), kong.Exit(func(code int) { panic(exit(code)) }),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}), command.Times(), kong.Bind(e)}
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}), subcommand.Times(), kong.Bind(e)}
 	for _, f := range e.Program.Features {
 		if f.Commands != nil {
 			for _, c := range f.Commands(e.Program) {

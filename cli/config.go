@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -15,7 +15,7 @@ type configCmd struct {
 
 // configCheckCmd lets an upgrade check its settings before it replaces anything.
 type configCheckCmd struct {
-	command.OutputFlags
+	subcommand.OutputFlags
 	Files []string `arg:"" help:"YAML files, as for --config. Missing settings, such as secrets, are not errors."`
 }
 
@@ -23,7 +23,7 @@ type checkedConfig struct {
 	Files []string `json:"files"`
 }
 
-func (c *configCheckCmd) Run(e *command.Env) error {
+func (c *configCheckCmd) Run(e *subcommand.Env) error {
 	var wrong []error
 	for _, file := range c.Files {
 		if _, err := config.Load(config.Input{Schema: e.Program.Schema, File: file, Environ: e.Environ}); err != nil {
@@ -31,7 +31,7 @@ func (c *configCheckCmd) Run(e *command.Env) error {
 		}
 	}
 	if err := errors.Join(wrong...); err != nil {
-		return command.UsageError{Err: err}
+		return subcommand.UsageError{Err: err}
 	}
 	return c.Print(e, checkedConfig{c.Files}, func(w io.Writer) {
 		for _, f := range c.Files {

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/backup"
-	"github.com/cqrsflow/cqrsflow/internal/catchup"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/imports"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -25,13 +25,13 @@ type devCmd struct {
 	Import  string `type:"path" placeholder:"FILE" help:"Import a file once everything is ready, like the command import with the first name that it knows."`
 	Restore string `type:"path" placeholder:"DIR" help:"Start from a backup, like the command restore. The data directory must have no events, or those of this restore."`
 	restoreFlags
-	Settings command.Settings `embed:""`
+	Settings subcommand.Settings `embed:""`
 }
 
 func newDevCmd(p *app.Program) devCmd { return devCmd{Settings: allSettings(p, "Client", "Kafka")} }
 
 // Run runs all roles on embedded servers. The data stays for the next start.
-func (c *devCmd) Run(e *command.Env) error {
+func (c *devCmd) Run(e *subcommand.Env) error {
 	if e.Program.Feature("embedded") == nil {
 		return errors.New("dev needs servers of its own: add embedded.Servers() to this program, or use serve")
 	}
@@ -70,18 +70,18 @@ func (c *devCmd) Run(e *command.Env) error {
 			return continuable(err)
 		}
 	case c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0:
-		return command.UsageError{Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore")}
+		return subcommand.UsageError{Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore")}
 	}
 	a, err := app.New(e.Program, s, options)
 	if err != nil {
-		return command.UsageError{Err: err}
+		return subcommand.UsageError{Err: err}
 	}
 	return a.Run(e.Ctx)
 }
 
 // dev is what the command dev does once the roles have started.
 type dev struct {
-	*command.Env
+	*subcommand.Env
 	began   time.Time
 	display *progress.Display
 	// commands are those to import.
@@ -130,16 +130,16 @@ func (d *dev) started(ctx context.Context, p *app.Process) error {
 }
 
 // importAll publishes the commands and waits until everything that results from them has been processed.
-func (d *dev) importAll(ctx context.Context, p *app.Process) (*imports.Report, error) {
+func (d *dev) importAll(ctx context.Context, p *app.Process) (*importer.Report, error) {
 	importing, catching := d.display.Bar("import", int64(len(d.commands))), d.display.Bar("projections", 0)
 	defer importing.Abandon()
 	defer catching.Abandon()
 	var published atomic.Bool
 	following, ctx := errgroup.WithContext(ctx)
 	following.Go(func() error {
-		return catchup.Wait(ctx, p.Client, app.Groups(p.Settings, p.Program, kadm.NewClient(p.Client)), func() bool { return !published.Load() }, catching.Set)
+		return consumerlag.Wait(ctx, p.Client, app.Groups(p.Settings, p.Program, kadm.NewClient(p.Client)), func() bool { return !published.Load() }, catching.Set)
 	})
-	report, err := imports.Run(ctx, p.As(app.CommandLine), p.Program.Types, d.commands, importing.Add)
+	report, err := importer.Run(ctx, p.As(app.CommandLine), p.Program.Types, d.commands, importing.Add)
 	if err == nil {
 		importing.Done()
 	}

@@ -24,8 +24,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 )
 
@@ -90,7 +90,7 @@ func startDev(t *testing.T, dir string, more ...string) *running {
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &running{t: t, dir: dir, stdout: newOutput(), stderr: newOutput(), ended: make(chan int, 1), stop: cancel, kill: cancel}
 	go func() {
-		r.ended <- run(ctx, &command.Env{Program: shop(), Args: devArgs(dir, more...), Stdin: strings.NewReader(""), Stdout: r.stdout, Stderr: r.stderr})
+		r.ended <- run(ctx, &subcommand.Env{Program: shop(), Args: devArgs(dir, more...), Stdin: strings.NewReader(""), Stdout: r.stdout, Stderr: r.stderr})
 	}()
 	t.Cleanup(func() { cancel(); r.wait() })
 	return r

@@ -6,19 +6,19 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // doctorCmd has the settings of serve, so that it can take its place in any command line.
 type doctorCmd struct {
-	command.OutputFlags
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Settings subcommand.Settings `embed:""`
 }
 
 func newDoctorCmd(p *app.Program) doctorCmd { return doctorCmd{Settings: allSettings(p, "embedded")} }
 
-func (c *doctorCmd) Run(e *command.Env) error {
+func (c *doctorCmd) Run(e *subcommand.Env) error {
 	s, err := c.Settings.Load(e, false)
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/shoppers"
 	"github.com/cqrsflow/cqrsflow/experiments"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -107,7 +107,7 @@ func simulate(t *testing.T, d *running, id string, v shoppers.Visits) *experimen
 	}
 	results := new(experiments.Report)
 	header := http.Header{"Prefer": {"wait=60"}, "Cqrs-After": {event.FormatPositions(slices.Collect(maps.Values(visits.Latest)))}}
-	err = command.API(&config.Settings{Client: config.Client{Server: d.file().Server, Token: d.file().Token}}).Call(t.Context(), http.MethodGet, "/v1/experiments/"+id+"/results", nil, header, results)
+	err = subcommand.API(&config.Settings{Client: config.Client{Server: d.file().Server, Token: d.file().Token}}).Call(t.Context(), http.MethodGet, "/v1/experiments/"+id+"/results", nil, header, results)
 	if err != nil {
 		t.Fatal(err)
 	}

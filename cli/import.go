@@ -13,27 +13,27 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/catchup"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/imports"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 type importCmd struct {
-	command.OutputFlags
-	Name     string           `arg:"" help:"What the file contains, such as cdnow: one of the program's imports."`
-	File     string           `arg:"" help:"The file; - for standard input." type:"path"`
-	NoWait   bool             `name:"no-wait" help:"Do not wait for the read models of running projections to catch up."`
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Name     string              `arg:"" help:"What the file contains, such as cdnow: one of the program's imports."`
+	File     string              `arg:"" help:"The file; - for standard input." type:"path"`
+	NoWait   bool                `name:"no-wait" help:"Do not wait for the read models of running projections to catch up."`
+	Settings subcommand.Settings `embed:""`
 }
 
 func newImportCmd() importCmd {
-	return importCmd{Settings: command.NewSettings("General", "Kafka", "Principals")}
+	return importCmd{Settings: subcommand.NewSettings("General", "Kafka", "Principals")}
 }
 
-func (c *importCmd) Run(e *command.Env) error {
+func (c *importCmd) Run(e *subcommand.Env) error {
 	s, err := c.Settings.Find(e, "import", "kafka.brokers")
 	if err != nil {
 		return err
@@ -44,8 +44,8 @@ func (c *importCmd) Run(e *command.Env) error {
 	}
 	bar := progress.New(e.Stderr).Bar("import", int64(len(all)))
 	defer bar.Abandon()
-	err = command.WithPublisher(e.Ctx, s, e.Program.Names(), func(ctx context.Context, p *producer.Publisher) error {
-		report, err := imports.Run(ctx, p, e.Program.Types, all, bar.Add)
+	err = subcommand.WithPublisher(e.Ctx, s, e.Program.Names(), func(ctx context.Context, p *producer.Publisher) error {
+		report, err := importer.Run(ctx, p, e.Program.Types, all, bar.Add)
 		if err == nil {
 			bar.Done()
 		}
@@ -62,15 +62,15 @@ func (c *importCmd) Run(e *command.Env) error {
 }
 
 // waitForAll waits until the running roles have processed everything that results from the published commands.
-func waitForAll(e *command.Env, s *config.Settings) error {
-	client, err := command.Kafka(s)
+func waitForAll(e *subcommand.Env, s *config.Settings) error {
+	client, err := subcommand.Kafka(s)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	bar := progress.New(e.Stderr).Bar("projections", 0)
 	defer bar.Abandon()
-	if err := catchup.Wait(e.Ctx, client, app.Groups(s, e.Program, kadm.NewClient(client)), nil, bar.Set); err != nil {
+	if err := consumerlag.Wait(e.Ctx, client, app.Groups(s, e.Program, kadm.NewClient(client)), nil, bar.Set); err != nil {
 		return err
 	}
 	bar.Done()
@@ -79,9 +79,9 @@ func waitForAll(e *command.Env, s *config.Settings) error {
 
 // readImport reads a file, or standard input if path is "-", with the program's import of that name, or with its first one if
 // name is empty.
-func readImport(e *command.Env, name, path string) ([]producer.Imported, error) {
+func readImport(e *subcommand.Env, name, path string) ([]producer.Imported, error) {
 	if len(e.Program.Imports) == 0 {
-		return nil, command.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
+		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
 	}
 	chosen := e.Program.Imports[0]
 	if name != "" {
@@ -91,7 +91,7 @@ func readImport(e *command.Env, name, path string) ([]producer.Imported, error) 
 		}
 		i := slices.Index(names, name)
 		if i < 0 {
-			return nil, command.UsageError{Err: fmt.Errorf("there is no import %q; there are %s", name, strings.Join(names, ", "))}
+			return nil, subcommand.UsageError{Err: fmt.Errorf("there is no import %q; there are %s", name, strings.Join(names, ", "))}
 		}
 		chosen = e.Program.Imports[i]
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/backup"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 )
 
 // printImportReport prints the counts of an import of another store's events, and everything that it has changed.

@@ -5,13 +5,13 @@ import (
 	"io"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // keysCmd creates files with keys, from which Kubernetes Secrets or mounts can be made. It needs no server and no
 // settings.
 type keysCmd struct {
-	command.OutputFlags
+	subcommand.OutputFlags
 	Dir string `arg:"" type:"path" help:"Folder for principal-keys, console-keys and, for accounts, token-keys and identity-keys. Existing keys are kept."`
 }
 
@@ -19,7 +19,7 @@ type keysAnswer struct {
 	Files []string `json:"files"`
 }
 
-func (c *keysCmd) Run(e *command.Env) error {
+func (c *keysCmd) Run(e *subcommand.Env) error {
 	files, err := e.Program.MakeKeys(c.Dir, time.Now())
 	if err != nil {
 		return err

@@ -4,8 +4,8 @@ import (
 	"io"
 	"log/slog"
 
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
 )
 
 // newLogger returns a logger that writes to w with the level and format of the settings. terminal is true if w is a

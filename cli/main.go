@@ -16,8 +16,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // Main runs the command in os.Args and exits with its exit code. It never returns. If a part is invalid, because its name is taken
@@ -33,7 +33,7 @@ func Main(parts ...cqrsflow.Part) {
 		fmt.Fprintln(os.Stderr, "cqrsflow: stopped immediately by a second signal")
 		os.Exit(exitFailure)
 	})
-	code := run(ctx, &command.Env{Program: program, Args: os.Args[1:], Environ: os.Environ(), Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
+	code := run(ctx, &subcommand.Env{Program: program, Args: os.Args[1:], Environ: os.Environ(), Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
 	stop()
 	os.Exit(code)
 }

@@ -13,10 +13,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -29,19 +29,19 @@ type parkedCmd struct {
 
 func newParkedCmd() parkedCmd {
 	return parkedCmd{
-		List:  parkedListCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
-		Show:  parkedShowCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client", "Kafka")}},
-		Retry: parkedRetryCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
-		Drop:  parkedDropCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
+		List:  parkedListCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Show:  parkedShowCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka")}},
+		Retry: parkedRetryCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Drop:  parkedDropCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
 	}
 }
 
 type parkedListCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projection string `arg:"" optional:"" help:"Only this projection or reactor."`
 }
 
-func (c *parkedListCmd) Run(e *command.Env) error {
+func (c *parkedListCmd) Run(e *subcommand.Env) error {
 	api, err := c.Ops(e, "parked list")
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (c *parkedListCmd) Run(e *command.Env) error {
 	})
 }
 
-func parked(e *command.Env, api command.Client, keep func(app.Parked) bool) ([]app.Parked, error) {
+func parked(e *subcommand.Env, api subcommand.Client, keep func(app.Parked) bool) ([]app.Parked, error) {
 	var all []app.Parked
 	if err := api.Call(e.Ctx, http.MethodGet, "/parked", nil, nil, &all); err != nil {
 		return nil, err
@@ -94,12 +94,12 @@ type parkedEvent struct {
 }
 
 type parkedShowCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection or reactor."`
 	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
 }
 
-func (c *parkedShowCmd) Run(e *command.Env) error {
+func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 	t, id, err := e.Target(c.Stream)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (c *parkedShowCmd) Run(e *command.Env) error {
 	if err != nil {
 		return err
 	}
-	api := command.Ops(s)
+	api := subcommand.Ops(s)
 	list, err := parked(e, api, func(p app.Parked) bool {
 		return p.Projection == c.Projection && p.Stream.In(p.Aggregate) == id
 	})
@@ -133,7 +133,7 @@ func (c *parkedShowCmd) Run(e *command.Env) error {
 		err = ends.Error()
 	}
 	if err != nil {
-		return command.FromKafka(fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err))
+		return subcommand.FromKafka(fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err))
 	}
 	out := []parkedEvent{}
 	for _, p := range list {
@@ -141,7 +141,7 @@ func (c *parkedShowCmd) Run(e *command.Env) error {
 			out = append(out, withEvent(e, p, event.Envelope{}, fmt.Errorf("%w: %s/%d ends at offset %d", event.ErrNotFound, topic, p.Partition, end.Offset)))
 			continue
 		}
-		recs, err := partlog.At(e.Ctx, opts, topic, p.Partition, []int64{p.Offset})
+		recs, err := partitionlog.At(e.Ctx, opts, topic, p.Partition, []int64{p.Offset})
 		if err != nil && !errors.Is(err, event.ErrCorrupt) {
 			return err
 		}
@@ -165,7 +165,7 @@ func (c *parkedShowCmd) Run(e *command.Env) error {
 	})
 }
 
-func withEvent(e *command.Env, p app.Parked, env event.Envelope, err error) parkedEvent {
+func withEvent(e *subcommand.Env, p app.Parked, env event.Envelope, err error) parkedEvent {
 	out := parkedEvent{Parked: p}
 	if err != nil {
 		out.Problem = err.Error()
@@ -184,12 +184,12 @@ func withEvent(e *command.Env, p app.Parked, env event.Envelope, err error) park
 }
 
 type parkedRetryCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection or reactor."`
 	Stream     string `arg:"" optional:"" help:"[TENANT/]AGGREGATE/ID; all streams if it is missing."`
 }
 
-func (c *parkedRetryCmd) Run(e *command.Env) error {
+func (c *parkedRetryCmd) Run(e *subcommand.Env) error {
 	r := app.ParkedRequest{Projection: c.Projection}
 	if c.Stream != "" {
 		t, id, err := e.Target(c.Stream)
@@ -206,12 +206,12 @@ func (c *parkedRetryCmd) Run(e *command.Env) error {
 }
 
 type parkedDropCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection or reactor."`
 	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
 }
 
-func (c *parkedDropCmd) Run(e *command.Env) error {
+func (c *parkedDropCmd) Run(e *subcommand.Env) error {
 	t, id, err := e.Target(c.Stream)
 	if err != nil {
 		return err
@@ -223,7 +223,7 @@ func (c *parkedDropCmd) Run(e *command.Env) error {
 	return act(c.OpsFlags, e, api, "/parked/drop", app.ParkedRequest{Projection: c.Projection, Aggregate: t.Log(), Stream: id.Key()}, "%d events dropped\n")
 }
 
-func act(f command.OpsFlags, e *command.Env, api command.Client, path string, r app.ParkedRequest, done string) error {
+func act(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, path string, r app.ParkedRequest, done string) error {
 	var result app.ParkedResult
 	if err := api.Post(e.Ctx, path, r, &result); err != nil {
 		return err

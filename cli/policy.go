@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 type policyCmd struct {
@@ -24,12 +24,12 @@ type policyCmd struct {
 }
 
 func newPolicyCmd() policyCmd {
-	return policyCmd{Check: policyCheckCmd{Settings: command.NewSettings("Policies")}, Explain: policyExplainCmd{Settings: command.NewSettings("Policies")}}
+	return policyCmd{Check: policyCheckCmd{Settings: subcommand.NewSettings("Policies")}, Explain: policyExplainCmd{Settings: subcommand.NewSettings("Policies")}}
 }
 
 // policySources returns the policies in the given files, or else those in the settings' folder, or else the built-in
 // ones.
-func policySources(e *command.Env, s *command.Settings, files []string) (sources []policy.Source, anonymous []string, err error) {
+func policySources(e *subcommand.Env, s *subcommand.Settings, files []string) (sources []policy.Source, anonymous []string, err error) {
 	c, err := s.Load(e, false)
 	switch {
 	case err != nil:
@@ -45,9 +45,9 @@ func policySources(e *command.Env, s *command.Settings, files []string) (sources
 }
 
 type policyCheckCmd struct {
-	command.OutputFlags
-	Files    []string         `arg:"" optional:"" type:"path" help:"Files or folders of Cedar policies, which are checked together. The default is policy.dir."`
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Files    []string            `arg:"" optional:"" type:"path" help:"Files or folders of Cedar policies, which are checked together. The default is policy.dir."`
+	Settings subcommand.Settings `embed:""`
 }
 
 // checked is the result; Problems is never null.
@@ -56,7 +56,7 @@ type checked struct {
 	Problems []*policy.Problem `json:"problems"`
 }
 
-func (c *policyCheckCmd) Run(e *command.Env) error {
+func (c *policyCheckCmd) Run(e *subcommand.Env) error {
 	words, err := app.Vocabulary(e.Program.Set)
 	if err != nil {
 		return err
@@ -81,22 +81,22 @@ func (c *policyCheckCmd) Run(e *command.Env) error {
 		}
 	})
 	if perr == nil && err != nil {
-		return command.Failed{}
+		return subcommand.Failed{}
 	}
 	return perr
 }
 
 type policyExplainCmd struct {
-	command.OutputFlags
-	Principal string            `default:"anonymous" help:"The principal: user:ID, service:NAME or anonymous."`
-	Roles     []string          `help:"Roles of the principal."`
-	Action    string            `arg:"" help:"A command, such as pay or order.v1.PayOrder, or a query, such as orders.read."`
-	Resource  string            `arg:"" optional:"" help:"Stream of the command: AGGREGATE/ID, such as order/o-1."`
-	Attr      map[string]string `help:"Attributes of the stream's state, such as owner=u-1 or status=paid. The others have the values of an empty stream."`
-	New       bool              `help:"The stream does not exist yet."`
-	Owner     string            `help:"The user that becomes the owner through the command."`
-	Backdated bool              `help:"The command sets the time at which it happened."`
-	Settings  command.Settings  `embed:""`
+	subcommand.OutputFlags
+	Principal string              `default:"anonymous" help:"The principal: user:ID, service:NAME or anonymous."`
+	Roles     []string            `help:"Roles of the principal."`
+	Action    string              `arg:"" help:"A command, such as pay or order.v1.PayOrder, or a query, such as orders.read."`
+	Resource  string              `arg:"" optional:"" help:"Stream of the command: AGGREGATE/ID, such as order/o-1."`
+	Attr      map[string]string   `help:"Attributes of the stream's state, such as owner=u-1 or status=paid. The others have the values of an empty stream."`
+	New       bool                `help:"The stream does not exist yet."`
+	Owner     string              `help:"The user that becomes the owner through the command."`
+	Backdated bool                `help:"The command sets the time at which it happened."`
+	Settings  subcommand.Settings `embed:""`
 }
 
 // explained is the result.
@@ -113,10 +113,10 @@ type explained struct {
 	Policies []policy.Considered `json:"policies"`
 }
 
-func (c *policyExplainCmd) Run(e *command.Env) error {
+func (c *policyExplainCmd) Run(e *subcommand.Env) error {
 	who, err := principalOf(c.Principal, c.Roles)
 	if err != nil {
-		return command.UsageError{Err: err}
+		return subcommand.UsageError{Err: err}
 	}
 	words, err := app.Vocabulary(e.Program.Set)
 	if err != nil {
@@ -131,7 +131,7 @@ func (c *policyExplainCmd) Run(e *command.Env) error {
 		return err
 	}
 	if set, err = set.WithAnonymous(anonymous); err != nil {
-		return command.UsageError{Err: err}
+		return subcommand.UsageError{Err: err}
 	}
 	out := explained{Principal: who.String(), Roles: who.Roles, Action: c.Action, Resource: c.Resource, Decision: "deny"}
 	if who.Kind == principal.Anonymous {
@@ -165,7 +165,7 @@ func (c *policyExplainCmd) Run(e *command.Env) error {
 // query explains the decision about the user's own rows, unless the user may see all rows.
 func (c *policyExplainCmd) query(set *policy.Set, who principal.Principal, out *explained) (policy.Explanation, error) {
 	if c.Resource != "" || len(c.Attr) > 0 || c.New || c.Owner != "" || c.Backdated {
-		return policy.Explanation{}, command.UsageError{Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action)}
+		return policy.Explanation{}, subcommand.UsageError{Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action)}
 	}
 	scope := set.Scope(who, c.Action)
 	out.Resource, _, _ = strings.Cut(c.Action, ".")
@@ -175,21 +175,21 @@ func (c *policyExplainCmd) query(set *policy.Set, who principal.Principal, out *
 	return set.ExplainQuery(who, c.Action, scope != policy.All && who.Kind == principal.User)
 }
 
-func (c *policyExplainCmd) command(e *command.Env, set *policy.Set, who principal.Principal, out *explained) (policy.Explanation, error) {
+func (c *policyExplainCmd) command(e *subcommand.Env, set *policy.Set, who principal.Principal, out *explained) (policy.Explanation, error) {
 	if c.Resource == "" {
-		return policy.Explanation{}, command.UsageError{Err: fmt.Errorf("%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action)}
+		return policy.Explanation{}, subcommand.UsageError{Err: fmt.Errorf("%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action)}
 	}
 	t, stream, err := e.Target(c.Resource)
 	if err != nil {
 		return policy.Explanation{}, err
 	}
-	ct, err := command.CommandType(t, c.Action)
+	ct, err := subcommand.CommandType(t, c.Action)
 	if err != nil {
 		return policy.Explanation{}, err
 	}
 	attributes, err := attributesOf(t, c.Attr)
 	if err != nil {
-		return policy.Explanation{}, command.UsageError{Err: err}
+		return policy.Explanation{}, subcommand.UsageError{Err: err}
 	}
 	out.Action = ct.Type
 	return set.ExplainCommand(&policy.Request{Principal: who, Command: ct.Type, Stream: stream.Stream, Exists: !c.New, Attributes: attributes,
@@ -218,7 +218,7 @@ func (x *explained) write(w io.Writer) {
 
 type policySchemaCmd struct{}
 
-func (c *policySchemaCmd) Run(e *command.Env) error {
+func (c *policySchemaCmd) Run(e *subcommand.Env) error {
 	words, err := app.Vocabulary(e.Program.Set)
 	if err != nil {
 		return err
@@ -229,7 +229,7 @@ func (c *policySchemaCmd) Run(e *command.Env) error {
 
 type policyBuiltInCmd struct{}
 
-func (c *policyBuiltInCmd) Run(e *command.Env) error {
+func (c *policyBuiltInCmd) Run(e *subcommand.Env) error {
 	for i, s := range app.BuiltInPolicies(e.Program) {
 		if i > 0 {
 			fmt.Fprintln(e.Stdout)

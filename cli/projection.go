@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
 )
 
 type projectionCmd struct {
@@ -30,20 +30,20 @@ type projectionCmd struct {
 
 func newProjectionCmd() projectionCmd {
 	return projectionCmd{
-		List:     projectionListCmd{command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
-		Verify:   projectionVerifyCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client", "Kafka", "Postgres")}},
+		List:     projectionListCmd{subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Verify:   projectionVerifyCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka", "Postgres")}},
 		Rebuild:  newRebuildCmd(),
-		Rollback: rollbackCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
-		Cancel:   projectionCancelCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
-		Drop:     projectionDropCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}},
+		Rollback: rollbackCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Cancel:   projectionCancelCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Drop:     projectionDropCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
 	}
 }
 
 type projectionListCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 }
 
-func (c *projectionListCmd) Run(e *command.Env) error {
+func (c *projectionListCmd) Run(e *subcommand.Env) error {
 	api, err := c.Ops(e, "projection list")
 	if err != nil {
 		return err
@@ -70,16 +70,16 @@ func (c *projectionListCmd) Run(e *command.Env) error {
 
 func percent(v app.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
 
-func projectionVersions(ctx context.Context, api command.Client) (list []app.ProjectionVersion, err error) {
+func projectionVersions(ctx context.Context, api subcommand.Client) (list []app.ProjectionVersion, err error) {
 	return list, api.Call(ctx, http.MethodGet, "/projections", nil, nil, &list)
 }
 
 type projectionCancelCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection."`
 }
 
-func (c *projectionCancelCmd) Run(e *command.Env) error {
+func (c *projectionCancelCmd) Run(e *subcommand.Env) error {
 	api, err := c.Ops(e, "projection cancel")
 	if err != nil {
 		return err
@@ -88,12 +88,12 @@ func (c *projectionCancelCmd) Run(e *command.Env) error {
 }
 
 type projectionDropCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection."`
 	Version    int    `help:"The version to remove. It must be retired. Leave it out to remove all of a read model that the program no longer has."`
 }
 
-func (c *projectionDropCmd) Run(e *command.Env) error {
+func (c *projectionDropCmd) Run(e *subcommand.Env) error {
 	api, err := c.Ops(e, "projection drop")
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func (c *projectionDropCmd) Run(e *command.Env) error {
 	return ask(c.OpsFlags, e, api, "/projections/drop", app.VersionRequest{Projection: c.Projection, Version: c.Version}, done)
 }
 
-func ask(f command.OpsFlags, e *command.Env, api command.Client, path string, r app.VersionRequest, done string) error {
+func ask(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, path string, r app.VersionRequest, done string) error {
 	var result app.VersionResult
 	if err := api.Post(e.Ctx, path, r, &result); err != nil {
 		return err
@@ -114,12 +114,12 @@ func ask(f command.OpsFlags, e *command.Env, api command.Client, path string, r 
 }
 
 type projectionVerifyCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projections []string `arg:"" optional:"" name:"projection" help:"Only these projections, such as orders; 'cqrsflow projection list' shows their names."`
 	Heal        bool     `help:"Rebuild the projections that differ."`
 }
 
-func (c *projectionVerifyCmd) Run(e *command.Env) error {
+func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 	given, err := c.Settings.Load(e, false)
 	if err != nil {
 		return err
@@ -132,10 +132,10 @@ func (c *projectionVerifyCmd) Run(e *command.Env) error {
 		}
 		for _, name := range c.Projections {
 			if rows, mirror := strings.CutSuffix(name, postgres.Mirror); mirror && slices.Contains(names, rows) {
-				return command.UsageError{Err: fmt.Errorf("%s has no data of its own, but mirrors %s: verify that, or `cqrsflow projection rebuild %s`", name, rows, name)}
+				return subcommand.UsageError{Err: fmt.Errorf("%s has no data of its own, but mirrors %s: verify that, or `cqrsflow projection rebuild %s`", name, rows, name)}
 			}
 			if !slices.Contains(names, name) {
-				return command.UsageError{Err: fmt.Errorf("unknown projection %q; there are %s", name, strings.Join(names, ", "))}
+				return subcommand.UsageError{Err: fmt.Errorf("unknown projection %q; there are %s", name, strings.Join(names, ", "))}
 			}
 		}
 		chosen = slices.DeleteFunc(chosen, func(p postgres.Projection) bool { return !slices.Contains(c.Projections, p.Model.Name()) })
@@ -179,13 +179,13 @@ func (c *projectionVerifyCmd) Run(e *command.Env) error {
 		return err
 	case !c.Heal:
 		fmt.Fprintf(e.Stderr, "cqrsflow: `cqrsflow projection rebuild %s` replaces the rows with those from the log.\n", strings.Join(drifted, " "))
-		return command.Failed{}
+		return subcommand.Failed{}
 	}
-	return (&rebuildCmd{OpsFlags: command.OpsFlags{OutputFlags: command.OutputFlags{JSON: c.JSON}, Settings: c.Settings}, Projections: drifted}).Run(e)
+	return (&rebuildCmd{OpsFlags: subcommand.OpsFlags{OutputFlags: subcommand.OutputFlags{JSON: c.JSON}, Settings: c.Settings}, Projections: drifted}).Run(e)
 }
 
 // verifyAll compares projections with the log, one after the other.
-func verifyAll(e *command.Env, s *config.Settings, chosen []postgres.Projection) ([]pgstore.Comparison, error) {
+func verifyAll(e *subcommand.Env, s *config.Settings, chosen []postgres.Projection) ([]pgstore.Comparison, error) {
 	quiet := slog.New(slog.DiscardHandler)
 	store, err := pgstore.Open(e.Ctx, app.StoreConfig(s, quiet))
 	if err != nil {

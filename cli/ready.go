@@ -9,24 +9,24 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // readyCmd is the health check for containers without a shell and curl.
 type readyCmd struct {
-	command.OutputFlags
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Settings subcommand.Settings `embed:""`
 }
 
-func newReadyCmd() readyCmd { return readyCmd{Settings: command.NewSettings("General", "Client")} }
+func newReadyCmd() readyCmd { return readyCmd{Settings: subcommand.NewSettings("General", "Client")} }
 
 // readyTimeout is the timeout of the request. /readyz answers without waiting for anything.
 const readyTimeout = 5 * time.Second
 
-func (c *readyCmd) Run(e *command.Env) error {
+func (c *readyCmd) Run(e *subcommand.Env) error {
 	s, err := c.Settings.Find(e, "ready", "ops.url")
 	if err != nil {
 		return err
@@ -47,14 +47,14 @@ func (c *readyCmd) Run(e *command.Env) error {
 		}
 	})
 	if err == nil && !r.Ready {
-		return command.Failed{}
+		return subcommand.Failed{}
 	}
 	return err
 }
 
 // readiness queries /readyz, whose answer has the same form for every status. With the token, which is
 // optional, the reasons include errors.
-func readiness(e *command.Env, base, token string) (r ops.Readiness, err error) {
+func readiness(e *subcommand.Env, base, token string) (r ops.Readiness, err error) {
 	req, err := http.NewRequestWithContext(e.Ctx, http.MethodGet, strings.TrimRight(base, "/")+"/readyz", nil)
 	if err != nil {
 		return r, err
@@ -67,7 +67,7 @@ func readiness(e *command.Env, base, token string) (r ops.Readiness, err error) 
 		return r, fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err), config.Name("ops.url"))
 	}
 	defer resp.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(resp.Body, command.MaxAnswer)).Decode(&r); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, subcommand.MaxAnswer)).Decode(&r); err != nil {
 		return r, fmt.Errorf("%s answers %s with unexpected JSON: %w", secret.RedactURL(req.URL.String()), resp.Status, err)
 	}
 	return r, nil

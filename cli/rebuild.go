@@ -13,20 +13,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 type rebuildCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projections []string `arg:"" optional:"" name:"projection" help:"The projections, such as orders; 'cqrsflow projection list' shows their names."`
 	All         bool     `help:"Rebuild all projections."`
 	NoWait      bool     `name:"no-wait" help:"Do not wait until readers see the new versions."`
 }
 
 func newRebuildCmd() rebuildCmd {
-	return rebuildCmd{OpsFlags: command.OpsFlags{Settings: command.NewSettings("General", "Client")}}
+	return rebuildCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}}
 }
 
 // rebuilt is the result of a rebuild.
@@ -50,9 +50,9 @@ const (
 	restart = 3 * time.Second
 )
 
-func (c *rebuildCmd) Run(e *command.Env) error {
+func (c *rebuildCmd) Run(e *subcommand.Env) error {
 	if c.All == (len(c.Projections) > 0) {
-		return command.UsageError{Err: errors.New("name projections, or use --all")}
+		return subcommand.UsageError{Err: errors.New("name projections, or use --all")}
 	}
 	api, err := c.Ops(e, "projection rebuild")
 	if err != nil {
@@ -85,11 +85,11 @@ func (c *rebuildCmd) Run(e *command.Env) error {
 }
 
 type rollbackCmd struct {
-	command.OpsFlags
+	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection."`
 }
 
-func (c *rollbackCmd) Run(e *command.Env) error {
+func (c *rollbackCmd) Run(e *subcommand.Env) error {
 	api, err := c.Ops(e, "projection rollback")
 	if err != nil {
 		return err
@@ -102,12 +102,12 @@ func (c *rollbackCmd) Run(e *command.Env) error {
 }
 
 // report prints what has become of the requested versions; with wait, once readers see them.
-func report(f command.OpsFlags, e *command.Env, api command.Client, asked []*rebuilt, wait bool) error {
+func report(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, asked []*rebuilt, wait bool) error {
 	if wait {
 		if err := watch(e, api, asked); err != nil {
 			if e.Ctx.Err() != nil {
 				unfinished(e.Stderr, asked)
-				return command.Failed{}
+				return subcommand.Failed{}
 			}
 			return err
 		}
@@ -173,7 +173,7 @@ func unfinished(w io.Writer, asked []*rebuilt) {
 }
 
 // watch waits until readers see all versions.
-func watch(e *command.Env, api command.Client, asked []*rebuilt) error {
+func watch(e *subcommand.Env, api subcommand.Client, asked []*rebuilt) error {
 	display := progress.New(e.Stderr)
 	bars := make([]*progress.Bar, len(asked))
 	for i, r := range asked {
@@ -240,6 +240,6 @@ func find(list []app.ProjectionVersion, r *rebuilt) (app.ProjectionVersion, bool
 
 // transient reports whether a retry may help.
 func transient(err error) bool {
-	var p *command.Problem
+	var p *subcommand.Problem
 	return errors.Is(err, event.ErrUnavailable) || errors.As(err, &p) && p.Code == "unavailable"
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // operations implements the parts of the operations port that a rebuild uses.
@@ -55,7 +55,7 @@ func (o *operations) run(ctx context.Context, t *testing.T, args ...string) (cod
 	server := httptest.NewServer(o)
 	defer server.Close()
 	var out, errs strings.Builder
-	code = run(ctx, &command.Env{Program: shop(), Args: append(args, "--ops-url", server.URL, "--token", "t"), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs})
+	code = run(ctx, &subcommand.Env{Program: shop(), Args: append(args, "--ops-url", server.URL, "--token", "t"), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs})
 	return code, out.String(), errs.String()
 }
 

@@ -6,25 +6,25 @@ import (
 	"io"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // recoverCmd lets roles continue after the log has lost data, or on a copy of it.
 type recoverCmd struct {
-	command.OutputFlags
-	Lost     []string         `placeholder:"TOPIC[/PARTITION]" help:"Also recover from this loss, which Kafka itself does not show. A partition that has stopped reports the value to use."`
-	Copied   bool             `help:"The topics are copies that a mirror has made. Everything is rebuilt from them."`
-	Yes      bool             `help:"With --copied, confirm that the read models are emptied."`
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Lost     []string            `placeholder:"TOPIC[/PARTITION]" help:"Also recover from this loss, which Kafka itself does not show. A partition that has stopped reports the value to use."`
+	Copied   bool                `help:"The topics are copies that a mirror has made. Everything is rebuilt from them."`
+	Yes      bool                `help:"With --copied, confirm that the read models are emptied."`
+	Settings subcommand.Settings `embed:""`
 }
 
 func newRecoverCmd(p *app.Program) recoverCmd {
-	return recoverCmd{Settings: command.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology")}
+	return recoverCmd{Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology")}
 }
 
-func (c *recoverCmd) Run(e *command.Env) (err error) {
+func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 	s, err := c.Settings.Load(e, false)
 	if err != nil {
 		return err
@@ -38,15 +38,15 @@ func (c *recoverCmd) Run(e *command.Env) (err error) {
 		defer func() { err = errors.Join(err, stop()) }()
 	}
 	if err := s.RequireKeys("recover", "kafka.brokers"); err != nil {
-		return command.UsageError{Err: err}
+		return subcommand.UsageError{Err: err}
 	}
 	switch {
 	case c.Copied && len(c.Lost) > 0:
-		return command.UsageError{Err: errors.New("--copied already covers all topics: leave --lost out")}
+		return subcommand.UsageError{Err: errors.New("--copied already covers all topics: leave --lost out")}
 	case c.Copied && !c.Yes:
-		return command.UsageError{Err: errors.New("recover --copied empties the read models in the configured PostgreSQL and Elasticsearch, and everything is rebuilt from the log; add --yes to confirm")}
+		return subcommand.UsageError{Err: errors.New("recover --copied empties the read models in the configured PostgreSQL and Elasticsearch, and everything is rebuilt from the log; add --yes to confirm")}
 	}
-	client, err := command.Kafka(s)
+	client, err := subcommand.Kafka(s)
 	if err != nil {
 		return err
 	}

@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -33,7 +33,7 @@ func startServe(t *testing.T, environ []string) (stop func()) {
 	errs, ended := newOutput(), make(chan int, 1)
 	dir := t.TempDir()
 	go func() {
-		ended <- run(ctx, &command.Env{Program: shop(), Environ: environ, Stdin: strings.NewReader(""), Stdout: newOutput(), Stderr: errs,
+		ended <- run(ctx, &subcommand.Env{Program: shop(), Environ: environ, Stdin: strings.NewReader(""), Stdout: newOutput(), Stderr: errs,
 			Args: []string{"serve", "--policy-mode", "off", "--roles", "command,project", "--ops", "127.0.0.1:0", "--data", dir, "--log-format", "json"}})
 	}()
 	stop = sync.OnceFunc(func() {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // Operators copy commands from the runbook, so each must be valid. Every page with commands must show how to run them
@@ -37,7 +37,7 @@ func TestRunbookCommands(t *testing.T) {
 // command gets its own.
 func parses(t *testing.T, page, args string) {
 	t.Helper()
-	parser, err := newParser(&command.Env{Program: shop()})
+	parser, err := newParser(&subcommand.Env{Program: shop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
@@ -33,7 +33,7 @@ func TestServeWaits(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	dir, errs, ended := t.TempDir(), newOutput(), make(chan int, 1)
 	go func() {
-		ended <- run(ctx, &command.Env{Program: shop(), Stdin: strings.NewReader(""), Stdout: newOutput(), Stderr: errs, Args: []string{"serve", "--policy-mode", "off", "--roles", "command",
+		ended <- run(ctx, &subcommand.Env{Program: shop(), Stdin: strings.NewReader(""), Stdout: newOutput(), Stderr: errs, Args: []string{"serve", "--policy-mode", "off", "--roles", "command",
 			"--kafka-brokers", kafka, "--start-wait", "5m", "--ops", "127.0.0.1:0", "--data", dir, "--log-format", "json"}})
 	}()
 	stop := sync.OnceFunc(func() { // before its Kafka ends

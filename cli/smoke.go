@@ -12,18 +12,18 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // smokeCmd tests every part once that a request can reach, and leaves nothing behind.
 type smokeCmd struct {
-	command.OutputFlags
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Settings subcommand.Settings `embed:""`
 }
 
-func newSmokeCmd() smokeCmd { return smokeCmd{Settings: command.NewSettings("General", "Client")} }
+func newSmokeCmd() smokeCmd { return smokeCmd{Settings: subcommand.NewSettings("General", "Client")} }
 
 // smokeSlow is how long a step may take without a word.
 const smokeSlow = 5 * time.Second
@@ -41,12 +41,12 @@ type step struct {
 	do   func() (found string, err error)
 }
 
-func (c *smokeCmd) Run(e *command.Env) error {
+func (c *smokeCmd) Run(e *subcommand.Env) error {
 	s, err := c.Settings.Find(e, "smoke", "server")
 	if err != nil {
 		return err
 	}
-	r := &smoke{e: e, api: command.API(s)}
+	r := &smoke{e: e, api: subcommand.API(s)}
 	var done []smokeStep
 	for _, step := range r.all() {
 		began := time.Now()
@@ -68,8 +68,8 @@ func (c *smokeCmd) Run(e *command.Env) error {
 }
 
 type smoke struct {
-	e   *command.Env
-	api command.Client
+	e   *subcommand.Env
+	api subcommand.Client
 }
 
 func (r *smoke) all() (steps []step) {
@@ -99,7 +99,7 @@ func (r *smoke) refused(t *aggregates.Type, c aggregates.Command) (string, error
 	header := http.Header{"Content-Type": {"application/json"}, "If-Match": {`"9007199254740991"`}, "Prefer": {"wait=60"}}
 	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", t.Plural, producer.NewCommandID(), c.Name)
 	err := r.api.Send(r.e.Ctx, http.MethodPost, path, nil, header, []byte(cmp.Or(c.Example, "{}")), new(rawBody))
-	var answer *command.Problem
+	var answer *subcommand.Problem
 	switch {
 	case errors.As(err, &answer) && (answer.Code == producer.CodeVersionConflict || answer.Code == producer.CodeInvalid):
 		return "refused, as intended: " + answer.Code, nil
@@ -109,7 +109,7 @@ func (r *smoke) refused(t *aggregates.Type, c aggregates.Command) (string, error
 	return "", errors.New("there is no outcome: check the role command")
 }
 
-func (r *smoke) list(l *collection.Collection, q url.Values) (string, error) {
+func (r *smoke) list(l *listing.Collection, q url.Values) (string, error) {
 	var page struct {
 		Total int64
 		More  bool

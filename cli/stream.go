@@ -15,10 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/jsondiff"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
-	"github.com/cqrsflow/cqrsflow/internal/verify"
+	"github.com/cqrsflow/cqrsflow/internal/cli/jsondiff"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/streamcheck"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 type streamCmd struct {
@@ -29,19 +29,19 @@ type streamCmd struct {
 }
 
 func newStreamCmd() streamCmd {
-	s := func() streamFlags { return streamFlags{Settings: command.NewSettings("General", "Client")} }
+	s := func() streamFlags { return streamFlags{Settings: subcommand.NewSettings("General", "Client")} }
 	return streamCmd{Show: streamShowCmd{streamFlags: s()}, State: streamStateCmd{streamFlags: s()}, Diff: streamDiffCmd{streamFlags: s()},
-		Verify: streamVerifyCmd{streamFlags{Settings: command.NewSettings("General", "Kafka", "Postgres")}}}
+		Verify: streamVerifyCmd{streamFlags{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")}}}
 }
 
 type streamFlags struct {
-	command.OutputFlags
-	Stream   string           `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Stream   string              `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
+	Settings subcommand.Settings `embed:""`
 }
 
 // open returns a client for the HTTP API and the stream's path there.
-func (f *streamFlags) open(e *command.Env, what string) (c command.Client, path string, err error) {
+func (f *streamFlags) open(e *subcommand.Env, what string) (c subcommand.Client, path string, err error) {
 	t, id, err := e.Target(f.Stream)
 	if err != nil {
 		return c, "", err
@@ -50,7 +50,7 @@ func (f *streamFlags) open(e *command.Env, what string) (c command.Client, path 
 	if err != nil {
 		return c, "", err
 	}
-	return command.API(s), streamPath(t, id.Stream), nil
+	return subcommand.API(s), streamPath(t, id.Stream), nil
 }
 
 func streamPath(t *aggregates.Type, id event.StreamID) string {
@@ -66,7 +66,7 @@ type streamShowCmd struct {
 // pageSize is the number of events per request.
 const pageSize = 200
 
-func (c *streamShowCmd) Run(e *command.Env) error {
+func (c *streamShowCmd) Run(e *subcommand.Env) error {
 	api, path, err := c.open(e, "stream show")
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ type stateAt struct {
 	State      json.RawMessage `json:"state"`
 }
 
-func (c *streamStateCmd) Run(e *command.Env) error {
+func (c *streamStateCmd) Run(e *subcommand.Env) error {
 	api, path, err := c.open(e, "stream state")
 	if err != nil {
 		return err
@@ -195,13 +195,13 @@ type streamDiffCmd struct {
 	To   int64 `arg:"" help:"Another version."`
 }
 
-func (c *streamDiffCmd) Run(e *command.Env) error {
+func (c *streamDiffCmd) Run(e *subcommand.Env) error {
 	api, path, err := c.open(e, "stream diff")
 	if err != nil {
 		return err
 	}
 	if c.From < 0 || c.To < 0 {
-		return command.UsageError{Err: errors.New("versions must be at least 0")}
+		return subcommand.UsageError{Err: errors.New("versions must be at least 0")}
 	}
 	state := func(version int64) (v any, err error) {
 		if version == 0 {
@@ -234,7 +234,7 @@ func (c *streamDiffCmd) Run(e *command.Env) error {
 
 type streamVerifyCmd struct{ streamFlags }
 
-func (c *streamVerifyCmd) Run(e *command.Env) error {
+func (c *streamVerifyCmd) Run(e *subcommand.Env) error {
 	t, id, err := e.Target(c.Stream)
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (c *streamVerifyCmd) Run(e *command.Env) error {
 	}
 	bar := progress.New(e.Stderr).Bar("reading the log", 0)
 	defer bar.Abandon()
-	r, err := verify.Stream(e.Ctx, verify.Log{Kafka: kafka, Prefix: s.General.Prefix, Progress: bar.Set}, store.Pool(), t, id)
+	r, err := streamcheck.Stream(e.Ctx, streamcheck.Log{Kafka: kafka, Prefix: s.General.Prefix, Progress: bar.Set}, store.Pool(), t, id)
 	if err != nil {
 		return err
 	}
@@ -268,7 +268,7 @@ func (c *streamVerifyCmd) Run(e *command.Env) error {
 		}
 	}
 	if err == nil && len(r.Differences) > 0 {
-		return command.Failed{}
+		return subcommand.Failed{}
 	}
 	return err
 }

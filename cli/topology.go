@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -21,23 +21,23 @@ type topologyCmd struct {
 
 func newTopologyCmd() topologyCmd {
 	s := func() topologyFlags {
-		return topologyFlags{Settings: command.NewSettings("General", "Kafka", "Topology", "Schemas")}
+		return topologyFlags{Settings: subcommand.NewSettings("General", "Kafka", "Topology", "Schemas")}
 	}
 	return topologyCmd{Plan: planCmd{s()}, Apply: applyCmd{s()}, Verify: verifyCmd{s()}}
 }
 
 type topologyFlags struct {
-	command.OutputFlags
-	Settings command.Settings `embed:""`
+	subcommand.OutputFlags
+	Settings subcommand.Settings `embed:""`
 }
 
 // open connects to Kafka. closeFn must be called at the end.
-func (f *topologyFlags) open(e *command.Env, what string) (t *topology.Topology, c *config.Settings, closeFn func(), err error) {
+func (f *topologyFlags) open(e *subcommand.Env, what string) (t *topology.Topology, c *config.Settings, closeFn func(), err error) {
 	c, err = f.Settings.Find(e, what, "kafka.brokers")
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	client, err := command.Kafka(c)
+	client, err := subcommand.Kafka(c)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -46,7 +46,7 @@ func (f *topologyFlags) open(e *command.Env, what string) (t *topology.Topology,
 
 type planCmd struct{ topologyFlags }
 
-func (c *planCmd) Run(e *command.Env) error {
+func (c *planCmd) Run(e *subcommand.Env) error {
 	t, s, done, err := c.open(e, "topology plan")
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (c *planCmd) Run(e *command.Env) error {
 
 type applyCmd struct{ topologyFlags }
 
-func (c *applyCmd) Run(e *command.Env) error {
+func (c *applyCmd) Run(e *subcommand.Env) error {
 	t, s, done, err := c.open(e, "topology apply")
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (c *applyCmd) Run(e *command.Env) error {
 	defer done()
 	p, err := app.ApplyTopology(e.Ctx, s, t, e.Program.Logs)
 	if errors.Is(err, event.ErrConfig) && !errors.Is(err, event.ErrUnavailable) {
-		return command.UsageError{Err: err} // retrying does not help, which this exit code tells the chart's Job
+		return subcommand.UsageError{Err: err} // retrying does not help, which this exit code tells the chart's Job
 	}
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (c *applyCmd) Run(e *command.Env) error {
 }
 
 // report prints a plan. It returns failed if the plan has problems.
-func (f *topologyFlags) report(e *command.Env, p topology.Plan, nothing string) error {
+func (f *topologyFlags) report(e *subcommand.Env, p topology.Plan, nothing string) error {
 	err := f.Print(e, p, func(w io.Writer) {
 		for _, change := range p.Changes {
 			fmt.Fprintln(w, change)
@@ -95,7 +95,7 @@ func (f *topologyFlags) report(e *command.Env, p topology.Plan, nothing string) 
 
 type verifyCmd struct{ topologyFlags }
 
-func (c *verifyCmd) Run(e *command.Env) error {
+func (c *verifyCmd) Run(e *subcommand.Env) error {
 	t, _, done, err := c.open(e, "topology verify")
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (c *verifyCmd) Run(e *command.Env) error {
 
 func failIf(err error, found []topology.Finding) error {
 	if err == nil && slices.ContainsFunc(found, func(f topology.Finding) bool { return f.Level == topology.Problem }) {
-		return command.Failed{}
+		return subcommand.Failed{}
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // Set by the linker when an image or a release is built, because `go build` may not know the commit there.
@@ -17,7 +17,7 @@ var (
 )
 
 type versionCmd struct {
-	command.OutputFlags
+	subcommand.OutputFlags
 }
 
 type versionInfo struct {
@@ -56,7 +56,7 @@ func version() versionInfo {
 	return v
 }
 
-func (c *versionCmd) Run(e *command.Env) error {
+func (c *versionCmd) Run(e *subcommand.Env) error {
 	v := version()
 	return c.Print(e, v, func(w io.Writer) {
 		fmt.Fprintf(w, "cqrsflow %s %s %s", v.Version, v.Go, v.Platform)

@@ -13,32 +13,32 @@ import (
 	"github.com/cqrsflow/cqrsflow/compare/internal/replay"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 type compareCmd struct {
-	command.OutputFlags
-	Aggregate   string           `arg:"" help:"The aggregate type, such as order."`
-	Control     string           `help:"Variant to compare with. The default is that of --served."`
-	Candidate   string           `help:"Variant to judge. The default is the first other one."`
-	Served      string           `help:"Variant that was the default when the commands were decided. The default is the current one."`
-	From        time.Time        `help:"Only commands decided at this time or later (RFC 3339)."`
-	To          time.Time        `help:"Only commands decided before this time."`
-	Streams     int              `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
-	Diverge     bool             `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
-	Metric      []string         `help:"Metrics to compare. The default is all metrics of the aggregate type."`
-	HTML        string           `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
-	MaxDiff     string           `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
-	MaxSlowdown string           `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
-	Budget      time.Duration    `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
-	Examples    int              `default:"3" help:"Number of examples to show for each difference."`
-	Settings    command.Settings `embed:""`
+	subcommand.OutputFlags
+	Aggregate   string              `arg:"" help:"The aggregate type, such as order."`
+	Control     string              `help:"Variant to compare with. The default is that of --served."`
+	Candidate   string              `help:"Variant to judge. The default is the first other one."`
+	Served      string              `help:"Variant that was the default when the commands were decided. The default is the current one."`
+	From        time.Time           `help:"Only commands decided at this time or later (RFC 3339)."`
+	To          time.Time           `help:"Only commands decided before this time."`
+	Streams     int                 `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
+	Diverge     bool                `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
+	Metric      []string            `help:"Metrics to compare. The default is all metrics of the aggregate type."`
+	HTML        string              `name:"html" type:"path" placeholder:"FILE" help:"Also write the report to an HTML page."`
+	MaxDiff     string              `name:"max-diff" placeholder:"SHARE" help:"Exit with code 1 if a larger share of commands is decided differently, such as 0.01 or 1%."`
+	MaxSlowdown string              `name:"max-slowdown" placeholder:"RATIO" help:"Exit with code 1 if the candidate is significantly slower than this, such as 1.1 (times) or 10%."`
+	Budget      time.Duration       `default:"1s" help:"Time limit of one decision. A variant that exceeds it is left out."`
+	Examples    int                 `default:"3" help:"Number of examples to show for each difference."`
+	Settings    subcommand.Settings `embed:""`
 
 	metrics []Metric
 }
 
-func (c *compareCmd) Run(e *command.Env) error {
+func (c *compareCmd) Run(e *subcommand.Env) error {
 	cfg, thresholds, err := c.config(e)
 	if err != nil {
 		return err
@@ -56,10 +56,10 @@ func (c *compareCmd) Run(e *command.Env) error {
 	cfg.Progress = bar.Set
 	r, err := replay.Run(e.Ctx, cfg)
 	if errors.Is(err, event.ErrConfig) {
-		return command.UsageError{Err: err}
+		return subcommand.UsageError{Err: err}
 	}
 	if err != nil {
-		return command.FromKafka(err)
+		return subcommand.FromKafka(err)
 	}
 	bar.Done()
 	r.Judge(thresholds)
@@ -72,13 +72,13 @@ func (c *compareCmd) Run(e *command.Env) error {
 		err = errors.Join(err, writeWhole(c.HTML, r.HTML))
 	}
 	if err == nil && r.Verdict != nil && !r.Verdict.Passed {
-		return command.Failed{}
+		return subcommand.Failed{}
 	}
 	return err
 }
 
 // config returns the configuration from all flags except the settings.
-func (c *compareCmd) config(e *command.Env) (cfg replay.Config, thresholds replay.Thresholds, err error) {
+func (c *compareCmd) config(e *subcommand.Env) (cfg replay.Config, thresholds replay.Thresholds, err error) {
 	t, err := e.Aggregate(c.Aggregate)
 	if err != nil {
 		return cfg, thresholds, err
@@ -111,9 +111,9 @@ func threshold(flag, text string, low, high float64, want string) (*float64, err
 	if text == "" {
 		return nil, nil
 	}
-	var v command.Fraction
+	var v subcommand.Fraction
 	if err := v.UnmarshalText([]byte(text)); err != nil || !(float64(v) >= low && float64(v) <= high) {
-		return nil, command.UsageError{Err: fmt.Errorf("%s is %q; it must be %s", flag, text, want)}
+		return nil, subcommand.UsageError{Err: fmt.Errorf("%s is %q; it must be %s", flag, text, want)}
 	}
 	return (*float64)(&v), nil
 }
@@ -132,7 +132,7 @@ func chosenMetrics(t *aggregates.Type, own []replay.Metric, names []string) ([]r
 	for _, n := range names {
 		i := slices.Index(known, n)
 		if i < 0 {
-			return nil, command.UsageError{Err: fmt.Errorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))}
+			return nil, subcommand.UsageError{Err: fmt.Errorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))}
 		}
 		out = append(out, all[i])
 	}

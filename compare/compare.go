@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // Metric is a number by which variants are compared, such as revenue. The rate of rejections is always compared.
@@ -31,12 +31,12 @@ type Metric struct {
 func Part(metrics ...Metric) cqrsflow.Part {
 	return app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
 		return []app.Command{{Name: "compare", Help: "Compare two variants of an aggregate's decisions on recorded commands.",
-			Grammar: &compareCmd{Settings: command.NewSettings("General", "Kafka"), metrics: metrics}}}
+			Grammar: &compareCmd{Settings: subcommand.NewSettings("General", "Kafka"), metrics: metrics}}}
 	}}.Part()
 }
 
 // metricsOf returns the program's metrics of an aggregate type.
-func (c *compareCmd) metricsOf(e *command.Env, t *aggregates.Type) (out []replay.Metric, err error) {
+func (c *compareCmd) metricsOf(e *subcommand.Env, t *aggregates.Type) (out []replay.Metric, err error) {
 	for _, m := range c.metrics {
 		if _, known := e.Program.Lookup(m.Aggregate); !known || m.Of == nil {
 			return nil, fmt.Errorf("%w: the compare.Metric %q needs Of, and one of the program's aggregate types instead of %q", event.ErrConfig, m.Name, m.Aggregate)

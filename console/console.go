@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/console/internal/pages"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
-	"github.com/cqrsflow/cqrsflow/internal/token"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // Config configures the console. A field that is zero is read from its variable or the file: see docs/configuration.md.

@@ -7,11 +7,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/results"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // endpoints returns the queries of the HTTP API.
-func endpoints(model reads.Model, rows results.Reader, running *assignments.Follower) []api.Endpoint {
+func endpoints(model readstore.Model, rows results.Reader, running *assignments.Follower) []api.Endpoint {
 	all := []api.Endpoint{{
 		Path: "/v1/experiments", ID: "listExperiments", Summary: "List experiments", Reads: model, Paged: true,
 		Params: []api.Param{{Name: "status", About: "Only experiments with this status.", OneOf: []string{experiment.Defined, experiment.Running, experiment.Stopped}}},

@@ -15,17 +15,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiments/internal/plancheck"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/results"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	_ "embed"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/program"
 )
 
 //go:embed routes.yaml
@@ -42,7 +42,7 @@ func Part() cqrsflow.Part {
 	return app.Feature{
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
-		Consumers: func(open []*aggregates.Type, _ []*collection.Collection, _ *config.Settings) []app.Consumer {
+		Consumers: func(open []*aggregates.Type, _ []*listing.Collection, _ *config.Settings) []app.Consumer {
 			return []app.Consumer{{Projection: projection(open), Kind: app.Rows}}
 		},
 		Routes: routes,
@@ -81,7 +81,7 @@ func serve(p *app.Process) error {
 	p.Group.Go(lifecycle.Last, "experiments", f.Run)
 	p.Ops.Register("experiments", f.Ready)
 	open := p.Program.Open()
-	model := reads.Model{Name: results.Name, Aggregates: projection(open).Aggregates}
+	model := readstore.Model{Name: results.Name, Aggregates: projection(open).Aggregates}
 	p.API.MoreModels = append(p.API.MoreModels, model)
 	p.API.Endpoints = append(p.API.Endpoints, endpoints(model, results.NewReader(p.Store.Pool()), f)...)
 	p.API.Assigner = assigner{f}

@@ -17,8 +17,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/txn"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
 // A hanging transaction (KIP-664) is open in a partition, but its coordinator has already decided it or does not know
@@ -93,8 +93,8 @@ func TestHangingTransactions(t *testing.T) {
 				t.Errorf("before, the log was stable up to %d; afterwards up to %d", at, now)
 			}
 			read := 0
-			span := partlog.Span{Topic: c.topic, To: stable(c.topic)}
-			if err := partlog.Read(t.Context(), opts, span, nil, func(*kgo.Record) error { read++; return nil }); err != nil || read != c.want {
+			span := partitionlog.Span{Topic: c.topic, To: stable(c.topic)}
+			if err := partitionlog.Read(t.Context(), opts, span, nil, func(*kgo.Record) error { read++; return nil }); err != nil || read != c.want {
 				t.Errorf("%d records are read, want %d (%v)", read, c.want, err)
 			}
 		})

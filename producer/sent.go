@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
 // Sent is a command as it is in the log.
@@ -31,8 +31,8 @@ func (p *Publisher) Sent(ctx context.Context, o event.Outcome) (*Sent, error) {
 	}
 	var found *Sent
 	var malformed error
-	span := partlog.Span{Topic: t.topics.Commands, Partition: partition, From: offset, To: offset + 1}
-	err := partlog.Read(ctx, p.cfg.Kafka, span, nil, func(r *kgo.Record) error {
+	span := partitionlog.Span{Topic: t.topics.Commands, Partition: partition, From: offset, To: offset + 1}
+	err := partitionlog.Read(ctx, p.cfg.Kafka, span, nil, func(r *kgo.Record) error {
 		var names record.Names
 		c, content, err := record.ParseCommand(r, aggregate, o.Boundary != "", &names)
 		found, malformed = &Sent{Command: c, ContentType: content, Data: append([]byte{}, r.Value...), At: r.Timestamp}, err

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // RecoveriesTopic returns the name of the topic with the recoveries of logs that lost data. It has one compacted
@@ -149,7 +149,7 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 
 func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to int64) (Recoveries, error) {
 	out := Recoveries{}
-	err := partlog.Read(ctx, opts, partlog.Span{Topic: topic, From: from, To: to}, nil, func(r *kgo.Record) error {
+	err := partitionlog.Read(ctx, opts, partitionlog.Span{Topic: topic, From: from, To: to}, nil, func(r *kgo.Record) error {
 		if r.Value == nil || string(r.Key) == restoreKey {
 			return nil
 		}

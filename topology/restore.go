@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // restoreKey is the key of the record in the recoveries topic that has the progress of `cqrsflow restore`.
@@ -35,8 +35,8 @@ func (t *Topology) Restore(ctx context.Context) (progress []byte, err error) {
 	there, err := Exists(ctx, t.client, topic)
 	if there {
 		var ends map[string]int64
-		if ends, err = partlog.Ends(ctx, kadm.NewClient(t.client), 0, topic); err == nil {
-			err = partlog.Read(ctx, t.client.Opts(), partlog.Span{Topic: topic, To: ends[topic]}, nil, func(r *kgo.Record) error {
+		if ends, err = partitionlog.Ends(ctx, kadm.NewClient(t.client), 0, topic); err == nil {
+			err = partitionlog.Read(ctx, t.client.Opts(), partitionlog.Span{Topic: topic, To: ends[topic]}, nil, func(r *kgo.Record) error {
 				if string(r.Key) == restoreKey {
 					progress = bytes.Clone(r.Value)
 				}

@@ -19,7 +19,7 @@ import (
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -17,10 +17,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Config is how to reach Elasticsearch. A field that is zero is read from its variable or the file: see docs/configuration.md.
@@ -54,7 +54,7 @@ func (c Config) connect(prefix string) (*elastic.Client, error) {
 // searcher is the app.Searcher of a process.
 type searcher struct{ client *elastic.Client }
 
-func (s searcher) Search(rows *reads.States) api.States { return mirror.NewStates(rows, s.client) }
+func (s searcher) Search(rows *readstore.States) api.States { return mirror.NewStates(rows, s.client) }
 
 func start(p *app.Process) error {
 	c := config.Of[Config](p.Settings)
@@ -83,7 +83,7 @@ func doctor(ctx context.Context, p *app.Process) (string, error) {
 }
 
 // indexes returns the consumers that mirror the lists that can be searched.
-func indexes(_ []*aggregates.Type, lists []*collection.Collection, s *config.Settings) (out []app.Consumer) {
+func indexes(_ []*aggregates.Type, lists []*listing.Collection, s *config.Settings) (out []app.Consumer) {
 	for _, l := range lists {
 		if len(l.Texts) == 0 {
 			continue

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // drainLimit is how many parked events are retried in one batch, drainWithin how long it may take to read them.
@@ -136,7 +136,7 @@ func (w *worker) reread(ctx context.Context, due []DeadLetter) ([]retry, error) 
 	for i, ptr := range due {
 		offsets[i] = ptr.Offset
 	}
-	recs, err := partlog.At(ctx, w.r.cfg.Client, w.p.Topic, w.p.Number, offsets)
+	recs, err := partitionlog.At(ctx, w.r.cfg.Client, w.p.Topic, w.p.Number, offsets)
 	if err != nil {
 		return nil, fmt.Errorf("parked events: %w", err)
 	}
@@ -214,7 +214,7 @@ func (w *worker) unexpired(ctx context.Context, due []DeadLetter) (there, expire
 	if w.p.Source != Outcomes {
 		return due, nil, nil
 	}
-	starts, err := partlog.Starts(ctx, w.r.kafka.adm, w.p.Number, w.p.Topic)
+	starts, err := partitionlog.Starts(ctx, w.r.kafka.adm, w.p.Number, w.p.Topic)
 	if err != nil {
 		return nil, nil, fmt.Errorf("parked outcomes: %w", err)
 	}

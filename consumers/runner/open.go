@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -52,11 +52,11 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	w.session = s
 	c, found := s.Checkpoint()
 	// This must follow the reading of the checkpoint, which the previous owner may have moved up to the log's end.
-	starts, err := partlog.Starts(ctx, w.r.kafka.adm, p.Number, p.Topic)
+	starts, err := partitionlog.Starts(ctx, w.r.kafka.adm, p.Number, p.Topic)
 	if err != nil {
 		return 0, err
 	}
-	ends, err := partlog.Ends(ctx, w.r.kafka.adm, p.Number, p.Topic)
+	ends, err := partitionlog.Ends(ctx, w.r.kafka.adm, p.Number, p.Topic)
 	if err != nil {
 		return 0, err
 	}
@@ -142,7 +142,7 @@ func (r *Runner) first(ctx context.Context, p Partition, start, end int64) (int6
 // afterLoss moves the checkpoint of a sink that cannot be filled again past a loss of the log's last records: to the first
 // one after the recovery, unless some before it were still to be read. at is the recovery's generation.
 func (w *worker) afterLoss(ctx context.Context, p Partition, c Checkpoint, at int64) (Checkpoint, error) {
-	after, err := partlog.Since(ctx, w.r.kafka.adm, p.Number, at, p.Topic)
+	after, err := partitionlog.Since(ctx, w.r.kafka.adm, p.Number, at, p.Topic)
 	if err != nil {
 		return c, err
 	}

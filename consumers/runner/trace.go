@@ -5,7 +5,7 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 
-	"github.com/cqrsflow/cqrsflow/internal/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // traced adds a span to the trace of each event and outcome that was just stored, retried ones included. The span

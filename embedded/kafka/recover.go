@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 )
 
 // What is known here of kfake's files, besides Kafka's own format of batches. TestFormat fails if it changes.

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/cqrsflow/cqrsflow/internal/dirlock"
-	"github.com/cqrsflow/cqrsflow/internal/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 )
 
 // Names inside DataDir. kfake's own files are in brokerDir.

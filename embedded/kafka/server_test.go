@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
-	"github.com/cqrsflow/cqrsflow/internal/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 )
 
 const serveEnv = "EMBEDDED_KAFKA_TEST_SERVE"

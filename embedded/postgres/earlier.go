@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
 // orphanTimeout is how long an orphaned server may take to end without a checkpoint.

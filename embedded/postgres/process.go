@@ -16,8 +16,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/nofollow"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
 const (
@@ -163,7 +163,7 @@ func waitReady(ctx context.Context, p *process, socket string) error {
 
 func ensureDatabase(ctx context.Context, socket string) error {
 	conn, err := pgx.Connect(ctx, socketURL(socket, databaseName))
-	if pgfault.Code(err) == "3D000" { // no such database
+	if pgerror.Code(err) == "3D000" { // no such database
 		if conn, err = pgx.Connect(ctx, socketURL(socket, "postgres")); err != nil {
 			return err
 		}

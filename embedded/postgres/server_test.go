@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/cqrsflow/cqrsflow/internal/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 )
 
 func TestRestartKeepsData(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // The reasons why a header is refused. All of them wrap event.ErrInvalid. A header that cannot be parsed is

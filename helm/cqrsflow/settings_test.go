@@ -64,14 +64,14 @@ func TestSettingsExist(t *testing.T) {
 // No pod is killed while it still writes checkpoints or leaves a group: the minimum grace period is the sleep before the
 // stop plus the maximum time that the program takes to stop.
 func TestTimeToStop(t *testing.T) {
-	b, err := os.ReadFile("../../internal/lifecycle/group.go")
+	b, err := os.ReadFile("../../internal/base/lifecycle/group.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	each := regexp.MustCompile(`DefaultStopTimeout = (\d+) \* time\.Second`).FindSubmatch(b)
 	names := regexp.MustCompile(`\[stages\]string\{([^}]+)\}`).FindSubmatch(b)
 	if each == nil || names == nil {
-		t.Fatal("internal/lifecycle/group.go has no stages, or no DefaultStopTimeout")
+		t.Fatal("internal/base/lifecycle/group.go has no stages, or no DefaultStopTimeout")
 	}
 	seconds, err := strconv.Atoi(string(each[1]))
 	if err != nil {

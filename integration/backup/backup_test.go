@@ -22,8 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/schemas"
@@ -76,7 +76,7 @@ func (b *bank) settled() (ids map[string]bool, err error) {
 	ends, err := kadm.NewClient(b.Kafka(b.t)).ListCommittedOffsets(b.t.Context(), topic)
 	ids, open, sum := map[string]bool{}, map[string]int{}, 0
 	ends.Each(func(end kadm.ListedOffset) {
-		err = errors.Join(err, partlog.Read(b.t.Context(), []kgo.Opt{kgo.SeedBrokers(b.Brokers)}, partlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}, nil, func(r *kgo.Record) error {
+		err = errors.Join(err, partitionlog.Read(b.t.Context(), []kgo.Opt{kgo.SeedBrokers(b.Brokers)}, partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}, nil, func(r *kgo.Record) error {
 			var e event.Envelope
 			var transfer schoolv1.Transfer
 			var credit schoolv1.Credited

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // The log goes into files and back, into other partitions. Its lines also come in as those of another store. All commands are in the
@@ -139,7 +139,7 @@ func (l *long) readBare(t *testing.T, dir string) {
 			}
 			zip, _ := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 			var text []byte
-			err = partlog.Read(t.Context(), []kgo.Opt{kgo.SeedBrokers(l.Brokers)}, partlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}, nil, func(r *kgo.Record) error {
+			err = partitionlog.Read(t.Context(), []kgo.Opt{kgo.SeedBrokers(l.Brokers)}, partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}, nil, func(r *kgo.Record) error {
 				text = append(append(text[:0], r.Key...), r.Value...)
 				for _, h := range r.Headers {
 					text = append(append(text, h.Key...), h.Value...)

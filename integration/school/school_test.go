@@ -22,8 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -244,7 +244,7 @@ func (r *run) read(name string, f func(*kgo.Record) error) {
 	ends, err := kadm.NewClient(r.Kafka(r.t)).ListEndOffsets(ctx, topic)
 	for p := int32(0); p < harness.Partitions && err == nil; p++ {
 		end, _ := ends.Lookup(topic, p)
-		err = partlog.Read(ctx, []kgo.Opt{kgo.SeedBrokers(r.Brokers)}, partlog.Span{Topic: topic, Partition: p, To: end.Offset}, nil, f)
+		err = partitionlog.Read(ctx, []kgo.Opt{kgo.SeedBrokers(r.Brokers)}, partitionlog.Span{Topic: topic, Partition: p, To: end.Offset}, nil, f)
 	}
 	if err != nil {
 		r.t.Fatal(err)

@@ -28,8 +28,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -142,8 +142,8 @@ func (f *traffic) end() (took []time.Duration) {
 	}
 	for p := range int32(harness.Partitions) {
 		end, _ := ends.Lookup(topic, p)
-		span := partlog.Span{Topic: topic, Partition: p, To: end.Offset}
-		if err := partlog.Read(f.t.Context(), []kgo.Opt{kgo.SeedBrokers(f.Brokers)}, span, nil, func(r *kgo.Record) error {
+		span := partitionlog.Span{Topic: topic, Partition: p, To: end.Offset}
+		if err := partitionlog.Read(f.t.Context(), []kgo.Opt{kgo.SeedBrokers(f.Brokers)}, span, nil, func(r *kgo.Record) error {
 			events[event.StreamID(r.Key)]++
 			return nil
 		}); err != nil {

@@ -7,12 +7,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -66,7 +66,7 @@ func (p *Process) queries() (api.Config, error) {
 		c.Access = p.Policies
 	}
 	for _, l := range all.Lists {
-		rows := reads.NewStates(pool, l)
+		rows := readstore.NewStates(pool, l)
 		listed := api.Listed{Collection: l, States: rows}
 		if p.Searcher != nil && len(l.Texts) > 0 {
 			listed.States = p.Searcher.Search(rows)
@@ -77,7 +77,7 @@ func (p *Process) queries() (api.Config, error) {
 		c.Own = append(c.Own, api.Own{Operation: q.Operation, Reads: q.Reads, Action: q.Action,
 			Handle: func(ctx context.Context, r *query.Request) (any, error) { return q.Run(ctx, pool, r) }})
 	}
-	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: pool, Direct: p.Settings.Postgres.Direct(), Logger: p.Log})
+	waiter, err := readstore.NewWaiter(readstore.WaiterConfig{Pool: pool, Direct: p.Settings.Postgres.Direct(), Logger: p.Log})
 	if err == nil {
 		p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
 		c.ReadPostgres(pool, waiter)
@@ -89,7 +89,7 @@ func (p *Process) queries() (api.Config, error) {
 // and the keys.
 func (p *Process) keepDeadlines(pool pgschema.DB) {
 	for _, d := range p.Program.Deadlines {
-		k := &deadline.Keeper{Deadline: d, States: reads.NewStates(pool, d.List), Do: p.As(reactors.ServiceName).Do, Logger: p.Log}
+		k := &deadline.Keeper{Deadline: d, States: readstore.NewStates(pool, d.List), Do: p.As(reactors.ServiceName).Do, Logger: p.Log}
 		p.Group.Go(lifecycle.Drain, "deadline "+d.Name(), k.Run)
 	}
 }

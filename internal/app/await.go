@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -53,5 +53,5 @@ func mayCome(err error) bool {
 	case errors.Is(err, event.ErrConfig):
 		return false
 	}
-	return pgfault.Unreachable(err) || pgfault.Passing(pgfault.Code(err))
+	return pgerror.Unreachable(err) || pgerror.Passing(pgerror.Code(err))
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -45,7 +45,7 @@ func (a *App) Await(ctx context.Context, c event.Command, aggregate, contentType
 		return first, last, err
 	}
 	if a.process.Store != nil {
-		u.Past = reads.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
+		u.Past = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
 	}
 	u.Sees = func(ctx context.Context, o event.Outcome) bool {
 		return o.Kind != event.Accepted || a.sees(ctx, o, "read")
@@ -97,7 +97,7 @@ func (a *App) sees(ctx context.Context, o event.Outcome, what string) bool {
 		state, err = t.Codec.DecodeState(o.State)
 	case o.Version > 0 && a.process.Store != nil: // it is large, or from before a repeat
 		var past aggregates.Snapshot
-		past, err = reads.NewHistory(a.process.Store.Pool(), t).State(ctx, t.Name, o.Stream, reads.At{})
+		past, err = readstore.NewHistory(a.process.Store.Pool(), t).State(ctx, t.Name, o.Stream, readstore.At{})
 		state = past.State
 	}
 	return err == nil && t.OwnerOf(o.Stream, state) == who.ID

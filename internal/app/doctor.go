@@ -14,9 +14,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -68,7 +68,7 @@ func Doctor(ctx context.Context, program *Program, s *config.Settings) []Diagnos
 	if database := &all[2]; p.topicIDs != nil && p.Store != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // another check may have used up the time
 		defer cancel()
-		if err := p.ownDatabase(ctx, p.Store); !pgfault.Missing(pgfault.Code(err)) { // before the first start, there are no tables
+		if err := p.ownDatabase(ctx, p.Store); !pgerror.Missing(pgerror.Code(err)) { // before the first start, there are no tables
 			database.add(topology.Problem, err)
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/program"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // Part is something that a program adds to cqrsflow: an aggregate, a read model, or a feature such as the console.
@@ -44,7 +44,7 @@ type Feature struct {
 	// Aggregates are served by the HTTP API like those of the program; Closed ones are not.
 	Aggregates, Closed []*aggregates.Type
 	// Consumers returns its consumers of the log. open are the aggregate types that the HTTP API serves.
-	Consumers func(open []*aggregates.Type, lists []*collection.Collection, s *config.Settings) []Consumer
+	Consumers func(open []*aggregates.Type, lists []*listing.Collection, s *config.Settings) []Consumer
 	Policies  []policy.Source
 	// Routes are its routes at the gateway, in YAML. No part of the program can have their paths.
 	Routes string
@@ -70,7 +70,7 @@ func (f Feature) Part() Part {
 // Searcher is a search index.
 type Searcher interface {
 	// Search returns a list whose words it finds.
-	Search(rows *reads.States) api.States
+	Search(rows *readstore.States) api.States
 }
 
 // Command is a subcommand. Grammar points to a struct for kong.

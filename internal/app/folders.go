@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/nofollow"
 )
 
 // folderMark is the file that marks a folder in the data directory as cqrsflow's. The data directory can be any folder, such as

@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/dirlock"
 )
 
 // takeInstance gives the process a name that no other process has at the same time, so that several can share a data

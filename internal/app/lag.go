@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/catchup"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/members"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // group is a consumer group with the topics that it reads.
@@ -52,7 +52,7 @@ func (f *pipeline) owners(ctx context.Context, ids []string) (map[string]group, 
 		for _, m := range described[id].Members {
 			g.found = true
 			name := m.ClientID
-			if process, ok := members.Parse(name); ok {
+			if process, ok := deadmembers.Parse(name); ok {
 				name = cmp.Or(process.Instance, process.Ops)
 			}
 			assigned, ok := m.Assigned.AsConsumer()
@@ -102,7 +102,7 @@ func (f *pipeline) left(ctx context.Context, at spot, next, end int64) int64 {
 		return known.lag
 	}
 	if !moves && now.lag > 0 {
-		there, err := catchup.Unread(ctx, f.p.Client, partlog.Span{Topic: at.topic, Partition: at.partition, From: next, To: end})
+		there, err := consumerlag.Unread(ctx, f.p.Client, partitionlog.Span{Topic: at.topic, Partition: at.partition, From: next, To: end})
 		if now.sure = err == nil; now.sure && !there {
 			now.lag = 0
 		}

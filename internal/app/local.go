@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/devfile"
-	"github.com/cqrsflow/cqrsflow/internal/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 )
 
 // Folders in the data directory. Only these are ever emptied, and only if they are marked (folderMark).

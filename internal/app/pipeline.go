@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/traffic"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/commandstats"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -42,7 +42,7 @@ const (
 type pipeline struct {
 	p *Process
 	// decided measures by aggregate type, visible by projection.
-	decided, visible traffic.Meter
+	decided, visible commandstats.Meter
 	// progress has the projections whose events can be timed.
 	progress map[string]api.Progress
 	// asked is when somebody last asked for the status, in nanoseconds since 1970. latest passes on an outcome to time.

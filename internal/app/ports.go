@@ -10,9 +10,9 @@ import (
 	"syscall"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
 )
 
 // Listen opens the port at addr, the value of the setting key. If another process uses the default port, it takes the

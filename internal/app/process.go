@@ -20,16 +20,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/members"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -85,7 +85,7 @@ type Process struct {
 	drivers     []*rebuild.Driver
 	admin       *kadm.Client
 	// members removes dead processes from the consumer groups that this one is in.
-	members *members.Watcher
+	members *deadmembers.Watcher
 	// reactors run in the role react. The role api has them to manage their parked events.
 	reactors []*reactors.Reactor
 	// publisher is nil until something publishes commands. connecting guards it.
@@ -210,8 +210,8 @@ func (p *Process) configure(context.Context) error {
 	if err != nil {
 		return err
 	}
-	self := members.New(s.General.System, s.Processor.Instance, p.opsPort.Addr().String())
-	p.members = members.NewWatcher(self, p.Log)
+	self := deadmembers.New(s.General.System, s.Processor.Instance, p.opsPort.Addr().String())
+	p.members = deadmembers.NewWatcher(self, p.Log)
 	if p.needs("kafka.brokers") && !p.Local {
 		brokers, err := kafkaclient.NewWatcher(opts, p.Log)
 		if err != nil {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/members"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -49,7 +49,7 @@ func (p *Process) ownPrefix(ctx context.Context) error {
 		return nil
 	}
 	for _, m := range g.Members {
-		if other, _ := members.Parse(m.ClientID); other.System != "" && other.System != p.Settings.General.System {
+		if other, _ := deadmembers.Parse(m.ClientID); other.System != "" && other.System != p.Settings.General.System {
 			return fmt.Errorf("%w: the prefix %s belongs to the running system %s: choose another with %s, or, if this process is part of that system, set %s",
 				event.ErrUnavailable, p.Settings.General.Prefix, other.System, p.Settings.Name("prefix"), p.Settings.Name("system"))
 		}

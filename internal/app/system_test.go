@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/members"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 )
 
 // If a named system decides the commands of a prefix, no other system starts with it.
@@ -31,7 +31,7 @@ func TestOwnPrefix(t *testing.T) {
 	defer cancel()
 	joined := make(chan struct{})
 	member, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumerGroup("cqrsflow.processor"), kgo.ConsumeTopics(topic),
-		kgo.ClientID(members.New("shop.prod", "pod-0", "127.0.0.1:9080").ClientID()),
+		kgo.ClientID(deadmembers.New("shop.prod", "pod-0", "127.0.0.1:9080").ClientID()),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { close(joined) }))
 	if err != nil {
 		t.Fatal(err)

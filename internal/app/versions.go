@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 )
 
 // ProjectionVersion is a version of a projection in the operations port's API.

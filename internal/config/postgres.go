@@ -1,7 +1,7 @@
 package config
 
 import (
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // Database returns how to connect to PostgreSQL.

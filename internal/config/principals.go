@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Keyring returns the keys that sign and verify principals, or nil if none are set. Errors wrap event.ErrConfig and do

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 )
 
 // Two processes share a folder. A partition that moves from one to the other brings its store along, unless its last

@@ -26,9 +26,9 @@ import (
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -330,7 +330,7 @@ func (l *lab) logged(topic string) []*kgo.Record {
 	var out []*kgo.Record
 	for n := range l.partitions {
 		end, _ := listed.Lookup(topic, n)
-		err := partlog.Read(ctx, l.kafka, partlog.Span{Topic: topic, Partition: n, To: end.Offset}, nil, func(r *kgo.Record) error {
+		err := partitionlog.Read(ctx, l.kafka, partitionlog.Span{Topic: topic, Partition: n, To: end.Offset}, nil, func(r *kgo.Record) error {
 			out = append(out, kafkaclient.Own(r))
 			return nil
 		})

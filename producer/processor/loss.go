@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -137,7 +137,7 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int6
 func (rs *restorer) has(ctx context.Context, p *partition, w *wrote) (bool, error) {
 	once, cancel := context.WithTimeout(ctx, readAgain)
 	defer cancel()
-	found, err := partlog.At(once, rs.opts, p.topics.Events, p.number, []int64{w.offset})
+	found, err := partitionlog.At(once, rs.opts, p.topics.Events, p.number, []int64{w.offset})
 	if errors.Is(err, event.ErrCorrupt) {
 		return false, nil
 	}

@@ -21,7 +21,7 @@ import (
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -131,7 +131,7 @@ func (l *lossLab) serves(p *Processor) {
 
 func (l *lossLab) end(topic string) int64 {
 	l.t.Helper()
-	end, err := partlog.Ends(l.context(10*time.Second), l.adm, 0, topic)
+	end, err := partitionlog.Ends(l.context(10*time.Second), l.adm, 0, topic)
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/cqrsflow/cqrsflow/internal/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 )
 
 // mapFile maps the first bytes of a file into memory, and creates it if necessary. unmap also removes the file.

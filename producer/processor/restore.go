@@ -14,8 +14,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
@@ -33,7 +33,7 @@ type restorer struct {
 }
 
 // restore reads what the log has beyond the partition's checkpoint, behind a barrier: when it returns, the store has
-// every event of every transaction that former owners of the partition could commit. Package partlog explains the order
+// every event of every transaction that former owners of the partition could commit. Package partitionlog explains the order
 // of the steps.
 //
 // It returns the offset of the next command. Errors wrap event.ErrUnavailable, and the caller should retry, or
@@ -43,16 +43,16 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		return 0, lost(p, topic, "topic %s was deleted and recreated", topic)
 	}
 	adm := kadm.NewClient(rs.admin)
-	decided, err := partlog.StableOffset(ctx, adm, rs.group, p.topics.Commands, p.number, rs.stuck(p, p.topics.Events, p.topics.Outcomes, p.topics.Snapshots))
+	decided, err := partitionlog.StableOffset(ctx, adm, rs.group, p.topics.Commands, p.number, rs.stuck(p, p.topics.Events, p.topics.Outcomes, p.topics.Snapshots))
 	if err != nil {
 		return 0, err
 	}
 	committed := decided.At
-	end, err := partlog.Ends(ctx, adm, p.number, p.topics.All()...)
+	end, err := partitionlog.Ends(ctx, adm, p.number, p.topics.All()...)
 	if err != nil {
 		return 0, err
 	}
-	start, err := partlog.Starts(ctx, adm, p.number, p.topics.Events, p.topics.Outcomes)
+	start, err := partitionlog.Starts(ctx, adm, p.number, p.topics.Events, p.topics.Outcomes)
 	if err != nil {
 		return 0, err
 	}
@@ -196,7 +196,7 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds, snaps
 		// The window needs the outcomes of recent commands only. Without a committed offset, the last outcome determines
 		// where to continue, however old it is.
 		since := time.Now().Add(-p.limits.window.Age).UnixMilli()
-		recent, err := partlog.Since(ctx, kadm.NewClient(rs.admin), p.number, since, p.topics.Outcomes)
+		recent, err := partitionlog.Since(ctx, kadm.NewClient(rs.admin), p.number, since, p.topics.Outcomes)
 		if err != nil {
 			return err
 		}
@@ -215,7 +215,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 	const batch = 256 // one outcome at a time would take longer to hand over than to read
 	outcomes := make(chan []event.Outcome, 4)
 	read := make(chan error, 1)
-	so := partlog.Span{Topic: p.topics.Outcomes, Partition: p.number, From: max(l.Checkpoint.NextOutcome, log.start[p.topics.Outcomes]), To: log.end[p.topics.Outcomes]}
+	so := partitionlog.Span{Topic: p.topics.Outcomes, Partition: p.number, From: max(l.Checkpoint.NextOutcome, log.start[p.topics.Outcomes]), To: log.end[p.topics.Outcomes]}
 	go func() {
 		defer close(outcomes)
 		var names record.Names
@@ -229,7 +229,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 				return reading.Err()
 			}
 		}
-		err := partlog.Read(reading, rs.opts, so, rs.stuck(p, so.Topic), func(r *kgo.Record) error {
+		err := partitionlog.Read(reading, rs.opts, so, rs.stuck(p, so.Topic), func(r *kgo.Record) error {
 			o, err := record.ParseOutcome(r, p.typ.Name, &names)
 			if err != nil {
 				rs.log.Warn("skipping a record", "error", err)
@@ -281,8 +281,8 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 	}
 	var names record.Names
 	var env event.Envelope
-	s := partlog.Span{Topic: p.topics.Events, Partition: p.number, From: max(from, log.start[p.topics.Events]), To: log.end[p.topics.Events]}
-	err := partlog.Read(reading, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) error {
+	s := partitionlog.Span{Topic: p.topics.Events, Partition: p.number, From: max(from, log.start[p.topics.Events]), To: log.end[p.topics.Events]}
+	err := partitionlog.Read(reading, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) error {
 		if err := record.ParseEvent(r, p.typ.Name, &names, &env); err != nil {
 			rs.log.Warn("skipping a record", "error", err)
 			return nil

@@ -21,8 +21,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -53,7 +53,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	end, err := partlog.Ends(ctx, kadm.NewClient(cl), 0, accountTopics.Events, accountTopics.Snapshots)
+	end, err := partitionlog.Ends(ctx, kadm.NewClient(cl), 0, accountTopics.Events, accountTopics.Snapshots)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,10 +71,10 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	// The events after the marker follow the snapshots without a gap.
 	adm := kadm.NewClient(cl)
 	log := bounds{eventsID: eventsID, committed: 41}
-	if log.start, err = partlog.Starts(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes); err != nil {
+	if log.start, err = partitionlog.Starts(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes); err != nil {
 		t.Fatal(err)
 	}
-	if log.end, err = partlog.Ends(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes, accountTopics.Snapshots); err != nil {
+	if log.end, err = partitionlog.Ends(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes, accountTopics.Snapshots); err != nil {
 		t.Fatal(err)
 	}
 	if err := rs.rebuild(ctx, part, log, true); err != nil {
@@ -138,7 +138,7 @@ func TestOutcomesAreGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	end, err := partlog.Ends(l.context(5*time.Second), kadm.NewClient(cl), 0, accountTopics.Outcomes)
+	end, err := partitionlog.Ends(l.context(5*time.Second), kadm.NewClient(cl), 0, accountTopics.Outcomes)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -28,8 +28,8 @@ func (rs *restorer) fromSnapshots(ctx context.Context, p *partition, begin store
 	var marker *cqrsflowv1.CheckpointMarker // of the last complete round
 	pages := map[uint32]bool{}              // the checksums of those that were read
 	broken, last := false, log.end[p.topics.Events]
-	s := partlog.Span{Topic: p.topics.Snapshots, Partition: p.number, To: log.end[p.topics.Snapshots]}
-	err = partlog.Read(ctx, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) (err error) {
+	s := partitionlog.Span{Topic: p.topics.Snapshots, Partition: p.number, To: log.end[p.topics.Snapshots]}
+	err = partitionlog.Read(ctx, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) (err error) {
 		if broken || !r.Attrs.IsTransactional() {
 			return nil
 		}

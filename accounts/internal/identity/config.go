@@ -17,9 +17,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
-	"github.com/cqrsflow/cqrsflow/internal/token"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // Commands sends commands and returns their outcomes. *producer.Publisher implements it.

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // guesses is the number of parallel guesses. It is smaller in short tests, because the race detector makes them five

@@ -18,9 +18,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
-	"github.com/cqrsflow/cqrsflow/internal/strictjson"
 )
 
 // maxBody is the maximum size of a request's body, in bytes.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 

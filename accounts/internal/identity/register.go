@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // Paths are the prefixes and paths that the Service serves.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // work lists what takes time before an answer: queries and hashes. Tasks after an answer do not count.

@@ -20,7 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

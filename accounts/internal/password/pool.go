@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // ErrOverloaded means that the pool is full. Nothing was computed; try again after a second.

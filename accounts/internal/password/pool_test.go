@@ -15,7 +15,7 @@ import (
 	"golang.org/x/crypto/argon2"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -14,7 +14,7 @@ import (
 	"net/url"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // RFC 6238: HMAC-SHA-1 is what apps know, and SHA-1's collisions do not break it

@@ -6,7 +6,7 @@ import (
 	"hash/fnv"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
 // choose selects cfg.Streams of the streams that have decisions in the range: those whose IDs have the smallest

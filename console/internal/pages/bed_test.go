@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/console/internal/pages"
-	"github.com/cqrsflow/cqrsflow/internal/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // fake is the part of the API that the console uses. Answers can be replaced by path. Tokens are at1, at2, … and rt1,

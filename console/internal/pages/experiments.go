@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/plot"
+	"github.com/cqrsflow/cqrsflow/internal/base/svgchart"
 )
 
 // listedExperiment is an experiment in the list.
@@ -59,16 +59,16 @@ func (r *results) Lines() ([]line, error) {
 
 // Chart shows the relative differences and their intervals.
 func (r *results) Chart() template.HTML {
-	var all []plot.Estimate
+	var all []svgchart.Estimate
 	for _, m := range r.Metrics {
 		if x := m.Relative; x != nil {
-			all = append(all, plot.Estimate{Label: m.Metric.Name, Low: x.Low, Value: x.Value, High: x.High, Text: fmt.Sprintf("%+.1f %%", x.Value*100)})
+			all = append(all, svgchart.Estimate{Label: m.Metric.Name, Low: x.Low, Value: x.Value, High: x.High, Text: fmt.Sprintf("%+.1f %%", x.Value*100)})
 		}
 	}
 	if len(all) == 0 {
 		return ""
 	}
-	return plot.Estimates("Differences from the control, with their intervals", 0, all, func(v float64) string { return fmt.Sprintf("%+.0f %%", v*100) })
+	return svgchart.Estimates("Differences from the control, with their intervals", 0, all, func(v float64) string { return fmt.Sprintf("%+.0f %%", v*100) })
 }
 
 // experiment shows an experiment's results, or its plan if it has not started.

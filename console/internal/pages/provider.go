@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/cqrsflow/cqrsflow/internal/token"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // with is the path of logins with a provider. Its name follows, and the result is the redirect URI.

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cqrsflow/cqrsflow/console/internal/pages"
-	"github.com/cqrsflow/cqrsflow/internal/token"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // idp is a provider of OpenID Connect: the part of it that the console uses.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/plot"
+	"github.com/cqrsflow/cqrsflow/internal/base/svgchart"
 )
 
 // queryData is the data of the page of a query that the program adds.
@@ -117,14 +117,14 @@ func (d *queryData) draw(items []map[string]json.RawMessage) {
 		}
 		d.each(items, i, func(title string, values []float64) {
 			if dated {
-				d.Charts = append(d.Charts, chart{title, plot.Columns(title, overTime(days, values), short)})
+				d.Charts = append(d.Charts, chart{title, svgchart.Columns(title, overTime(days, values), short)})
 				return
 			}
-			var bars []plot.Bar
+			var bars []svgchart.Bar
 			for j, v := range values {
-				bars = append(bars, plot.Bar{Label: d.Rows[j].Cells[i].Text, Value: v, Text: figure(v)})
+				bars = append(bars, svgchart.Bar{Label: d.Rows[j].Cells[i].Text, Value: v, Text: figure(v)})
 			}
-			d.Charts = append(d.Charts, chart{title, plot.Bars(title, bars)})
+			d.Charts = append(d.Charts, chart{title, svgchart.Bars(title, bars)})
 		})
 		return
 	}
@@ -157,7 +157,7 @@ func (d *queryData) each(items []map[string]json.RawMessage, not int, f func(tit
 
 // overTime sums values by day, month or year, whatever is the shortest that fits. Times without a value have a place, too, so that
 // June 1998 does not stand next to December 2026.
-func overTime(days []time.Time, values []float64) []plot.Bar {
+func overTime(days []time.Time, values []float64) []svgchart.Bar {
 	first, last := slices.MinFunc(days, time.Time.Compare), slices.MaxFunc(days, time.Time.Compare)
 	for _, unit := range []struct {
 		layout      string
@@ -165,12 +165,12 @@ func overTime(days []time.Time, values []float64) []plot.Bar {
 		day         int
 	}{{time.DateOnly, 0, 0, 1}, {"2006-01", 0, 1, 0}, {"2006", 1, 0, 0}} {
 		begin, _ := time.Parse(unit.layout, first.Format(unit.layout)) // it was just formatted
-		var bars []plot.Bar
+		var bars []svgchart.Bar
 		at := map[string]int{}
 		for t := begin; !t.After(last) && (len(bars) < most || unit.year > 0); t = t.AddDate(unit.year, unit.month, unit.day) {
 			label := t.Format(unit.layout)
 			at[label] = len(bars)
-			bars = append(bars, plot.Bar{Label: label})
+			bars = append(bars, svgchart.Bar{Label: label})
 		}
 		if _, all := at[last.Format(unit.layout)]; !all {
 			continue

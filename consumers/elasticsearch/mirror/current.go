@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // tolerated is how many records of a partition the index may be behind the rows.
@@ -43,17 +43,17 @@ func (s *States) current(ctx context.Context) (indexAt, error) {
 	if errors.Is(err, pgx.ErrNoRows) {
 		return indexAt{}, fmt.Errorf("%w: the search index is being filled", event.ErrUnavailable)
 	}
-	return indexAt{s.index.Name(name + "-" + suffix), through}, reads.StoreError(ctx, "find the index", err)
+	return indexAt{s.index.Name(name + "-" + suffix), through}, readstore.StoreError(ctx, "find the index", err)
 }
 
 // Searched tells how far a list is for searches by words.
 type Searched struct {
-	index, rows reads.Tracker
+	index, rows readstore.Tracker
 	of          *States
 }
 
 // Searched returns how far the list is for searches by words.
-func (s *States) Searched(w *reads.Waiter) reads.Progress {
+func (s *States) Searched(w *readstore.Waiter) readstore.Progress {
 	return Searched{w.Of(s.Model(true)), w.Of(s.Model(false)), s}
 }
 
@@ -63,7 +63,7 @@ func (s Searched) Wait(ctx context.Context, after []event.Position) ([]event.Pos
 	if len(after) == 0 {
 		return s.index.Wait(ctx, after)
 	}
-	if last := s.of.fresh.last.Load(); last != nil && reads.Covers(last.through, s.of.Model(true), after) {
+	if last := s.of.fresh.last.Load(); last != nil && readstore.Covers(last.through, s.of.Model(true), after) {
 		return s.rows.Wait(ctx, after) // it shows them already; should it have been replaced since, PostgreSQL will find the words
 	}
 	if s.of.refresh(ctx) == nil { // it answers

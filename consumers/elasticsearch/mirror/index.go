@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 //go:embed migrations
@@ -20,7 +20,7 @@ var migrations embed.FS
 
 // Index is the read model that mirrors the rows of a collection.
 type Index struct {
-	Collection *collection.Collection
+	Collection *listing.Collection
 	Client     *elastic.Client
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
@@ -28,7 +28,7 @@ func open(t *testing.T) (*searchtest.Side, *elastictest.Server) {
 	t.Helper()
 	server := elastictest.New(t)
 	return searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t),
-		collection.Options{List: []string{"customer", "total"}, Search: []string{"lines.name"}}), server
+		listing.Options{List: []string{"customer", "total"}, Search: []string{"lines.name"}}), server
 }
 
 func blue(customer string) *orderv1.OrderState {

@@ -16,30 +16,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/words"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // States is a list whose words the index finds, unless it is far behind or does not answer. It is safe for concurrent use.
 type States struct {
-	*reads.States
-	of    *collection.Collection
+	*readstore.States
+	of    *listing.Collection
 	pool  pgschema.DB
 	index *elastic.Client
 	fresh refresher
 }
 
 // NewStates returns the States for a list that can be searched.
-func NewStates(rows *reads.States, index *elastic.Client) *States {
+func NewStates(rows *readstore.States, index *elastic.Client) *States {
 	s := &States{States: rows, index: index}
 	s.of, s.pool = rows.Of()
 	return s
 }
 
 // Model returns the read model to wait for: that of the rows or, to search them, that of the index.
-func (s *States) Model(search bool) reads.Model {
+func (s *States) Model(search bool) readstore.Model {
 	m := s.States.Model(false)
 	if search {
 		m.Name, m.Mirrors = m.Name+postgres.Mirror, m.Name
@@ -47,13 +47,13 @@ func (s *States) Model(search bool) reads.Model {
 	return m
 }
 
-// List is that of reads.States.
-func (s *States) List(ctx context.Context, f reads.StateFilter) (reads.Found, error) {
+// List is that of readstore.States.
+func (s *States) List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error) {
 	// The index has the values as they were written, so only PostgreSQL can ignore their case.
-	caseless := slices.ContainsFunc(f.Where, func(c reads.Condition) bool { return c.Field.IgnoreCase })
+	caseless := slices.ContainsFunc(f.Where, func(c readstore.Condition) bool { return c.Field.IgnoreCase })
 	if len(f.Words) > 0 && !caseless {
 		if err := s.CheckFields(ctx, f); err != nil {
-			return reads.Found{}, err
+			return readstore.Found{}, err
 		}
 		if out, err := s.search(ctx, f); !errors.Is(err, errNotIndexed) {
 			return out, err
@@ -95,22 +95,22 @@ const patience = 3 * time.Second
 // search finds streams by words in the index, and reads their rows. The same streams match as in PostgreSQL, but in another
 // order, so the following pages come from where the first one came from. The error is errNotIndexed if that is PostgreSQL, or
 // must be.
-func (s *States) search(ctx context.Context, f reads.StateFilter) (reads.Found, error) {
+func (s *States) search(ctx context.Context, f readstore.StateFilter) (readstore.Found, error) {
 	tenant, err := s.of.Type.Tenant(ctx)
 	if err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	key, ours, err := s.After(tenant, f)
 	if err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	var after []json.RawMessage
 	if f.Cursor != "" && (!ours || json.Unmarshal([]byte(key), &after) != nil) {
-		return reads.Found{}, errNotIndexed
+		return readstore.Found{}, errNotIndexed
 	}
 	body, err := s.request(tenant, f, after)
 	if err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	asking, stop := ctx, func() {}
 	if f.Cursor == "" { // then PostgreSQL still has the time to answer
@@ -119,42 +119,42 @@ func (s *States) search(ctx context.Context, f reads.StateFilter) (reads.Found, 
 	defer stop()
 	a, err := s.ask(asking, f, body)
 	if f.Cursor == "" && ctx.Err() == nil && (errors.Is(err, event.ErrUnavailable) || asking.Err() != nil) {
-		return reads.Found{}, errNotIndexed
+		return readstore.Found{}, errNotIndexed
 	}
 	if err != nil {
-		return reads.Found{}, fmt.Errorf("search %s: %w", s.of.Type.Plural, err)
+		return readstore.Found{}, fmt.Errorf("search %s: %w", s.of.Type.Plural, err)
 	}
-	out := reads.Found{Total: min(a.Hits.Total.Value, reads.MaxTotal), More: a.Hits.Total.Value > reads.MaxTotal, Facets: s.facets(f, a)}
-	hits := make([]reads.Hit, len(a.Hits.Hits))
+	out := readstore.Found{Total: min(a.Hits.Total.Value, readstore.MaxTotal), More: a.Hits.Total.Value > readstore.MaxTotal, Facets: s.facets(f, a)}
+	hits := make([]readstore.Hit, len(a.Hits.Hits))
 	for i, h := range a.Hits.Hits {
 		key, err := json.Marshal(h.Sort)
 		if err != nil {
-			return reads.Found{}, err
+			return readstore.Found{}, err
 		}
-		hits[i] = reads.Hit{ID: string(event.StreamKey(h.ID).In("").Stream), Key: string(key)}
+		hits[i] = readstore.Hit{ID: string(event.StreamKey(h.ID).In("").Stream), Key: string(key)}
 	}
 	out.Page, err = s.Rows(ctx, tenant, f, hits)
 	return out, err
 }
 
 // ask sends the search to the index of the active version.
-func (s *States) ask(ctx context.Context, f reads.StateFilter, body []byte) (a answer, err error) {
+func (s *States) ask(ctx context.Context, f readstore.StateFilter, body []byte) (a answer, err error) {
 	now, err := s.current(ctx)
 	if err != nil {
 		return a, err
 	}
 	// The caller may have waited for the rows, because the index could not be used, or for the index of an earlier version.
-	if !reads.Covers(s.fresh.shown(now.name), s.Model(true), f.After) {
+	if !readstore.Covers(s.fresh.shown(now.name), s.Model(true), f.After) {
 		return a, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
 	}
 	same := fnv.New32a() // all pages of a search ask the same replicas
-	_, _ = same.Write([]byte(collection.Query(f.Words)))
+	_, _ = same.Write([]byte(listing.Query(f.Words)))
 	err = s.index.Search(ctx, now.name, "q"+strconv.FormatUint(uint64(same.Sum32()), 36), body, &a)
 	switch {
 	case elastic.IsStatus(err, http.StatusNotFound):
 		return a, fmt.Errorf("%w: the search index is being built: %w", event.ErrUnavailable, err)
 	case elastic.IsStatus(err, http.StatusBadRequest) && f.Cursor != "":
-		return a, fmt.Errorf("%w: %w", reads.ErrBadCursor, err)
+		return a, fmt.Errorf("%w: %w", readstore.ErrBadCursor, err)
 	case err == nil && (a.TimedOut || a.Shards.Failed > 0):
 		return a, fmt.Errorf("%w: %d shards of the index do not answer", event.ErrUnavailable, a.Shards.Failed)
 	}
@@ -162,7 +162,7 @@ func (s *States) ask(ctx context.Context, f reads.StateFilter, body []byte) (a a
 }
 
 // request translates a filter.
-func (s *States) request(tenant string, f reads.StateFilter, after []json.RawMessage) ([]byte, error) {
+func (s *States) request(tenant string, f readstore.StateFilter, after []json.RawMessage) ([]byte, error) {
 	filters := []object{}
 	if tenant != "" {
 		filters = append(filters, object{"term": object{elastic.Tenant: tenant}})
@@ -175,10 +175,10 @@ func (s *States) request(tenant string, f reads.StateFilter, after []json.RawMes
 		for i, v := range c.Values {
 			values[i] = elastic.Value(c.Field, v)
 		}
-		if c.Field.Kind == collection.Time { // unset times sort before all others
+		if c.Field.Kind == listing.Time { // unset times sort before all others
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"gt": ""}}})
 		}
-		if c.Field.Kind == collection.Float {
+		if c.Field.Kind == listing.Float {
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"lt": elastic.NaN}}})
 		}
 		if c.Compare == "=" {
@@ -195,7 +195,7 @@ func (s *States) request(tenant string, f reads.StateFilter, after []json.RawMes
 		}
 		musts = append(musts, found(w)...)
 	}
-	r := object{"query": object{"bool": object{"filter": filters, "must": musts}}, "size": f.Limit + 1, "track_total_hits": reads.MaxTotal + 1, "_source": false}
+	r := object{"query": object{"bool": object{"filter": filters, "must": musts}}, "size": f.Limit + 1, "track_total_hits": readstore.MaxTotal + 1, "_source": false}
 	by := []object{{"_score": object{"order": "desc"}}, {elastic.ID: object{"order": "desc"}}}
 	if f.Sort != "" {
 		name, desc := strings.CutPrefix(f.Sort, "-")
@@ -210,9 +210,9 @@ func (s *States) request(tenant string, f reads.StateFilter, after []json.RawMes
 		counts := object{}
 		for _, field := range f.Facets {
 			// Each shard counts more values than are needed, so that the sums are right for all but the rarest.
-			terms := object{"field": elastic.Field(field), "size": reads.MaxFacet, "shard_size": 100 * reads.MaxFacet, "order": []object{{"_count": "desc"}, {"_key": "asc"}}}
-			if field.Kind == collection.Text {
-				terms["include"] = ".{1," + collection.Prefix + "}"
+			terms := object{"field": elastic.Field(field), "size": readstore.MaxFacet, "shard_size": 100 * readstore.MaxFacet, "order": []object{{"_count": "desc"}, {"_key": "asc"}}}
+			if field.Kind == listing.Text {
+				terms["include"] = ".{1," + listing.Prefix + "}"
 			}
 			counts[field.Column] = object{"terms": terms}
 		}
@@ -228,16 +228,16 @@ func (s *States) sorted(name string) string {
 			return elastic.Field(f)
 		}
 	}
-	return map[string]string{"id": elastic.ID, collection.CreatedAt: elastic.Created, collection.UpdatedAt: elastic.Updated}[name]
+	return map[string]string{"id": elastic.ID, listing.CreatedAt: elastic.Created, listing.UpdatedAt: elastic.Updated}[name]
 }
 
 // weights are how much a word counts in a text of each rank, as in PostgreSQL's ts_rank.
-var weights = [collection.Ranks]float64{10, 4, 2, 1}
+var weights = [listing.Ranks]float64{10, 4, 2, 1}
 
 // found returns queries that must all match for a word to be found, in any text. Within a rank, all texts count the same.
 // If rare words counted more, the order would change between two pages, and reveal to callers who may see only some rows
 // what the others contain.
-func found(w words.Word) (all []object) {
+func found(w fulltext.Word) (all []object) {
 	anywhere := func(q func(field string) object) {
 		var places []object
 		for rank, weight := range weights {
@@ -261,27 +261,27 @@ func found(w words.Word) (all []object) {
 	return all
 }
 
-func (s *States) facets(f reads.StateFilter, a answer) map[string][]reads.Facet {
+func (s *States) facets(f readstore.StateFilter, a answer) map[string][]readstore.Facet {
 	if len(f.Facets) == 0 || f.Cursor != "" {
 		return nil
 	}
-	out := map[string][]reads.Facet{}
+	out := map[string][]readstore.Facet{}
 	for _, field := range f.Facets {
-		out[field.Name] = []reads.Facet{}
+		out[field.Name] = []readstore.Facet{}
 		for _, b := range a.Aggregations[field.Column].Buckets {
 			var text string
 			if json.Unmarshal(b.Key, &text) != nil { // a number or a bool
 				text = cmp.Or(b.Text, string(b.Key))
 			}
-			if field.Kind == collection.Enum {
+			if field.Kind == listing.Enum {
 				text = field.Word(text)
 			}
 			if text != "" {
-				out[field.Name] = append(out[field.Name], reads.Facet{Value: text, Count: b.Count})
+				out[field.Name] = append(out[field.Name], readstore.Facet{Value: text, Count: b.Count})
 			}
 		}
-		if field.Kind == collection.Enum { // equal counts in the order of the words, as in PostgreSQL
-			slices.SortFunc(out[field.Name], func(a, b reads.Facet) int {
+		if field.Kind == listing.Enum { // equal counts in the order of the words, as in PostgreSQL
+			slices.SortFunc(out[field.Name], func(a, b readstore.Facet) int {
 				return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value))
 			})
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
-	"github.com/cqrsflow/cqrsflow/internal/words"
 )
 
 const twoHits = `{"_shards":{"failed":0},"hits":{"total":{"value":2},"hits":[{"_id":"b","sort":[1.25,"b"]},{"_id":"a","sort":[0.5,"a"]}]},
@@ -25,7 +25,7 @@ const twoHits = `{"_shards":{"failed":0},"hits":{"total":{"value":2},"hits":[{"_
 func indexed(t *testing.T) (*searchtest.Side, *elastictest.Server, func() string) {
 	t.Helper()
 	server := elastictest.New(t)
-	s := searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t), collection.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
+	s := searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t), listing.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
 	s.Put("a", searchtest.Sale("ada", "1.00", "USD", "Kind of Blue", ""))
 	s.Put("b", searchtest.Sale("bea", "1.00", "USD", "Blue Train", ""))
 	s.Refresh()
@@ -34,16 +34,16 @@ func indexed(t *testing.T) (*searchtest.Side, *elastictest.Server, func() string
 	return s, server, func() string { return asked }
 }
 
-func forBlue(t *testing.T, f reads.StateFilter) reads.StateFilter {
+func forBlue(t *testing.T, f readstore.StateFilter) readstore.StateFilter {
 	t.Helper()
 	var err error
-	if f.Words, err = words.Parse("blue"); err != nil {
+	if f.Words, err = fulltext.Parse("blue"); err != nil {
 		t.Fatal(err)
 	}
 	return f
 }
 
-func listed(rows []reads.State) string {
+func listed(rows []readstore.State) string {
 	var ids []string
 	for _, r := range rows {
 		ids = append(ids, r.ID)
@@ -54,18 +54,18 @@ func listed(rows []reads.State) string {
 // The index finds and counts streams, and their rows come from PostgreSQL.
 func TestSearchInAnIndex(t *testing.T) {
 	s, _, asked := indexed(t)
-	page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 2, Count: true, Facets: s.Collection.Fields}))
+	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 2, Count: true, Facets: s.Collection.Fields}))
 	if err != nil || listed(page.Items) != "b a" || page.Total != 2 || page.Cursor != "" || page.Items[0].Highlights["lines.name"][0] != "<em>Blue</em> Train" {
 		t.Errorf("%+v, %v", page, err)
 	}
-	if diff := cmp.Diff(map[string][]reads.Facet{"customer": {{Value: "bea", Count: 1}, {Value: "ada", Count: 1}}}, page.Facets); diff != "" {
+	if diff := cmp.Diff(map[string][]readstore.Facet{"customer": {{Value: "bea", Count: 1}, {Value: "ada", Count: 1}}}, page.Facets); diff != "" {
 		t.Error(diff)
 	}
-	page, err = s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1}))
+	page, err = s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1}))
 	if err != nil || listed(page.Items) != "b" || page.Cursor == "" {
 		t.Fatalf("a page of one: %+v, %v", page, err)
 	}
-	if _, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Cursor: page.Cursor})); err != nil || !strings.Contains(asked(), `"search_after":[1.25,"b"]`) {
+	if _, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Cursor: page.Cursor})); err != nil || !strings.Contains(asked(), `"search_after":[1.25,"b"]`) {
 		t.Errorf("the next page is asked for as %s, %v", asked(), err)
 	}
 }
@@ -73,7 +73,7 @@ func TestSearchInAnIndex(t *testing.T) {
 // Without a usable index, PostgreSQL finds the words. Only the following pages of what the index has found need it.
 func TestSearchWithoutTheIndex(t *testing.T) {
 	s, server, asked := indexed(t)
-	first, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1}))
+	first, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1}))
 	if err != nil || first.Cursor == "" {
 		t.Fatalf("%+v, %v", first, err)
 	}
@@ -97,15 +97,15 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 		{"nothing answers", server.Stop, func() {}},
 	} {
 		c.break_()
-		page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Count: true}))
+		page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Count: true}))
 		if err != nil || len(page.Items) != 1 || page.Total != 2 {
 			t.Errorf("%s: %+v, %v", c.what, page, err)
 		}
-		next, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Cursor: page.Cursor}))
+		next, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Cursor: page.Cursor}))
 		if err != nil || len(next.Items) != 1 || next.Items[0].ID == page.Items[0].ID || next.Cursor != "" {
 			t.Errorf("%s: the next page is %+v, %v", c.what, next, err)
 		}
-		if _, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 1, Cursor: first.Cursor})); !errors.Is(err, event.ErrUnavailable) {
+		if _, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Cursor: first.Cursor})); !errors.Is(err, event.ErrUnavailable) {
 			t.Errorf("%s: the next page of the index: %v", c.what, err)
 		}
 		c.fix()
@@ -118,7 +118,7 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 // A search sees what was waited for, although an index shows documents only after a while.
 func TestWaitedForIsFound(t *testing.T) {
 	s, server, _ := indexed(t)
-	ctx, w := t.Context(), waiter(t, reads.WaiterConfig{Pool: s.Store.Pool()})
+	ctx, w := t.Context(), waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool()})
 	before := server.Refreshes()
 	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{{Aggregate: "lab-test", Offset: 1}}); err != nil || server.Refreshes() != before+2 { // one shows that it answers
 		t.Errorf("%d refreshes, not two: %v", server.Refreshes()-before, err)
@@ -132,7 +132,7 @@ func TestWaitedForIsFound(t *testing.T) {
 // While the index cannot be used, callers wait for the rows. It may be back for their search, and still lack what they wrote.
 func TestIndexComesBackAfterTheWait(t *testing.T) {
 	s, server, _ := indexed(t)
-	searched := s.States.Searched(waiter(t, reads.WaiterConfig{Pool: s.Store.Pool(), Recheck: time.Millisecond}))
+	searched := s.States.Searched(waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool(), Recheck: time.Millisecond}))
 	e := s.Event("c", 1, searchtest.Sale("cleo", "1.00", "USD", "Blue Moon", ""))
 	must(t, s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)))
 	after := []event.Position{e.Position()}
@@ -149,7 +149,7 @@ func TestIndexComesBackAfterTheWait(t *testing.T) {
 	const byRows, byIndex = "a b c", "b a" // see twoHits
 	finds := func(when, want string) {
 		t.Helper()
-		page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{After: after, Sort: "id", Limit: 5}))
+		page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{After: after, Sort: "id", Limit: 5}))
 		if got := listed(page.Items); err != nil || got != want {
 			t.Errorf("%s, a search finds %q, not %q: %v", when, got, want, err)
 		}
@@ -183,7 +183,7 @@ func must(t *testing.T, err error) {
 // A word counts the same however many others have it, and a row that belongs to somebody else by now is left out.
 func TestScoresTellNothingAboutOthers(t *testing.T) {
 	s, _, asked := indexed(t)
-	page, err := s.States.List(t.Context(), forBlue(t, reads.StateFilter{Limit: 2, Owner: "ada"}))
+	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 2, Owner: "ada"}))
 	if err != nil || listed(page.Items) != "a" {
 		t.Errorf("%+v, %v", page, err)
 	}
@@ -193,9 +193,9 @@ func TestScoresTellNothingAboutOthers(t *testing.T) {
 }
 
 // waiter returns a Waiter that runs until the test ends.
-func waiter(t *testing.T, cfg reads.WaiterConfig) *reads.Waiter {
+func waiter(t *testing.T, cfg readstore.WaiterConfig) *readstore.Waiter {
 	t.Helper()
-	w, err := reads.NewWaiter(cfg)
+	w, err := readstore.NewWaiter(cfg)
 	must(t, err)
 	var running sync.WaitGroup
 	running.Go(func() { _ = w.Run(t.Context()) })

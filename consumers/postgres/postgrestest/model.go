@@ -24,7 +24,7 @@ import (
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/tenancy"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/tenancy"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
 //go:embed migrations/*.sql
@@ -157,7 +157,7 @@ func appendRows(ctx context.Context, tx pgx.Tx, table string, columns []string, 
 			at++
 			return row, fill(at-1, row)
 		}))
-	if pgfault.Code(err) == "23505" { // unique_violation
+	if pgerror.Code(err) == "23505" { // unique_violation
 		return fmt.Errorf("%w: append to history %s: the log repeats rows that are already there: %w", event.ErrCorrupt, table, err)
 	}
 	if err != nil {

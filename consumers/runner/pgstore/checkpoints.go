@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
 // EventCheckpoint is how far a projection has processed a partition of an events topic.
@@ -24,7 +24,7 @@ func (s *Store) EventCheckpoints(ctx context.Context, projection string, version
 	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, topic_id, next_offset FROM {meta}.checkpoints
 		WHERE projection = $1 AND version = $2 AND source = 'events'`, projection, version)
 	checkpoints, err := pgx.CollectRows(rows, pgx.RowToStructByPos[EventCheckpoint])
-	if pgfault.Code(err) == "42P01" { // undefined_table
+	if pgerror.Code(err) == "42P01" { // undefined_table
 		return nil, nil
 	}
 	if err != nil {

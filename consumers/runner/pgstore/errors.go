@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
 // class determines how an error of a transaction is handled.
@@ -30,12 +30,12 @@ func (p *panicked) Error() string { return "the read model panicked" }
 
 func classify(err error) class {
 	var pan *panicked
-	switch code := pgfault.Code(err); {
+	switch code := pgerror.Code(err); {
 	case errors.As(err, &pan):
 		return data
 	case code != "":
 		return classOf(code)
-	case pgfault.Unreachable(err), pgconn.Timeout(err):
+	case pgerror.Unreachable(err), pgconn.Timeout(err):
 		return unavailable
 	case err != nil && strings.Contains(err.Error(), unwritable):
 		return data
@@ -50,9 +50,9 @@ const unwritable = "failed to encode args["
 // classOf classifies SQLSTATEs (PostgreSQL documentation, appendix A).
 func classOf(code string) class {
 	switch {
-	case pgfault.Collided(code):
+	case pgerror.Collided(code):
 		return again
-	case pgfault.Passing(code):
+	case pgerror.Passing(code):
 		return unavailable
 	case len(code) != 5:
 		return other

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
-	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 )
 
 // Restore implements rebuild.Store.
@@ -67,7 +67,7 @@ func (s catalog) applyMigrations(
 	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel, schema string,
 ) (bool, error) {
 	changed, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
-	if pgfault.Code(err) == "P0001" { // raise_exception
+	if pgerror.Code(err) == "P0001" { // raise_exception
 		return false, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
 	return changed, err

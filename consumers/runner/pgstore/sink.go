@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
 // Sink keeps one version of a read model up to date. It is safe for concurrent use.
@@ -259,7 +259,7 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 		}
 	}
 	q.Queue(inside, s.schema)
-	switch err := tx.SendBatch(ctx, &q).Close(); pgfault.Code(err) {
+	switch err := tx.SendBatch(ctx, &q).Close(); pgerror.Code(err) {
 	case codeHeld:
 		return runner.ErrHeld
 	case codeFenced:

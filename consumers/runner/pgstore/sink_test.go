@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
@@ -280,7 +280,7 @@ func TestReadersAreToldAfterTheCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Release()
-	if _, err := conn.Exec(t.Context(), "LISTEN "+reads.Channel); err != nil {
+	if _, err := conn.Exec(t.Context(), "LISTEN "+readstore.Channel); err != nil {
 		t.Fatal(err)
 	}
 	s := session(t, sink)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
 // errBehind ends a transaction that cannot switch yet.
@@ -199,7 +199,7 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, vers
 			_, err := tx.Exec(ctx, "CREATE OR REPLACE "+of)
 			return err
 		})
-		if pgfault.Code(err) == "42P16" { // invalid_table_definition
+		if pgerror.Code(err) == "42P16" { // invalid_table_definition
 			if _, err = tx.Exec(ctx, "DROP VIEW "+name); err == nil {
 				_, err = tx.Exec(ctx, "CREATE "+of)
 			}
@@ -207,7 +207,7 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, vers
 		if err == nil {
 			_, err = tx.Exec(ctx, s.Comment("VIEW "+name, m.Name()))
 		}
-		if pgfault.Code(err) == "42P01" { // undefined_table
+		if pgerror.Code(err) == "42P01" { // undefined_table
 			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
 		}
 		if err != nil {
@@ -225,4 +225,4 @@ func computed(m postgres.ReadModel) []string {
 	return nil
 }
 
-func timedOut(err error) bool { return pgfault.Code(err) == "55P03" } // lock_not_available
+func timedOut(err error) bool { return pgerror.Code(err) == "55P03" } // lock_not_available

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pgfault"
-	"github.com/cqrsflow/cqrsflow/internal/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 )
 
 // Versions manages the versions of a read model. It is safe for concurrent use, also by several processes.
@@ -39,7 +39,7 @@ const versionColumns = `version, schema_version, state, began_at, coalesce(switc
 // Versions implements rebuild.Store.
 func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 	out, err := v.store.versionsOf(ctx, v.store.pool, v.model)
-	if pgfault.Missing(pgfault.Code(err)) {
+	if pgerror.Missing(pgerror.Code(err)) {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
 	}
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
-	"github.com/cqrsflow/cqrsflow/internal/txn"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
 // drainLimit is how many parked events are retried in one transaction.
@@ -56,7 +56,7 @@ func (t *transactor) reread(ctx context.Context, st *stand, due []pointer) (map[
 			offsets = append(offsets, ptr.Offset)
 		}
 	}
-	recs, err := partlog.At(ctx, t.r.cfg.Client, st.topic, st.partition, offsets)
+	recs, err := partitionlog.At(ctx, t.r.cfg.Client, st.topic, st.partition, offsets)
 	out := map[int64]*kgo.Record{}
 	for _, rec := range recs {
 		out[rec.Offset] = rec

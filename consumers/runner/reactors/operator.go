@@ -12,9 +12,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -189,8 +189,8 @@ func (r *Reactor) read(ctx context.Context, upTo lister, f func(aggregate string
 				at topicPartition
 				p  *parking
 			}{at, p})
-			span := partlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}
-			reading.Go(func() error { return partlog.Read(ctx, r.cfg.Client, span, nil, p.fold) })
+			span := partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}
+			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, p.fold) })
 		})
 		if err := reading.Wait(); err != nil {
 			return fmt.Errorf("reactor %s: parked events: %w", r.cfg.Name, err)

@@ -14,8 +14,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -36,7 +36,7 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 		if r.wants[at.Aggregate] == nil {
 			continue
 		}
-		o, err := partlog.StableOffset(ctx, adm, r.group, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events, at.Partition, func(context.Context) error { return nil })
+		o, err := partitionlog.StableOffset(ctx, adm, r.group, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events, at.Partition, func(context.Context) error { return nil })
 		if err != nil {
 			return d, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 		}
@@ -72,14 +72,14 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 			continue
 		}
 		topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Commands
-		starts, err := partlog.Starts(ctx, adm, at.Partition, topic)
+		starts, err := partitionlog.Starts(ctx, adm, at.Partition, topic)
 		if err != nil {
 			return d, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 		}
 		from := max(decided[at], starts[topic]) // the commands of an idle log may have expired
-		ends, err := partlog.Ends(ctx, adm, at.Partition, topic)
+		ends, err := partitionlog.Ends(ctx, adm, at.Partition, topic)
 		if err == nil {
-			err = partlog.Read(ctx, r.cfg.Client, partlog.Span{Topic: topic, Partition: at.Partition, From: from, To: ends[topic]}, nil, func(rec *kgo.Record) error {
+			err = partitionlog.Read(ctx, r.cfg.Client, partitionlog.Span{Topic: topic, Partition: at.Partition, From: from, To: ends[topic]}, nil, func(rec *kgo.Record) error {
 				if c, _, err := record.ParseCommand(rec, at.Aggregate, r.cfg.Aggregates[at.Aggregate].Members != nil, nil); err == nil {
 					add(c.Cause, c.ID)
 				}

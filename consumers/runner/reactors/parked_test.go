@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -581,7 +581,7 @@ func TestThePointersAreOneRecordEach(t *testing.T) {
 	stop()
 	last := map[string]string{} // what compaction leaves
 	topic := topology.TopicsOf("", "order").Parked
-	err := partlog.Read(t.Context(), log.Client(), partlog.Span{Topic: topic, To: log.Cluster.PartitionInfo(topic, 0).HighWatermark}, nil, func(rec *kgo.Record) error {
+	err := partitionlog.Read(t.Context(), log.Client(), partitionlog.Span{Topic: topic, To: log.Cluster.PartitionInfo(topic, 0).HighWatermark}, nil, func(rec *kgo.Record) error {
 		if last[string(rec.Key)] = string(rec.Value); rec.Value == nil {
 			delete(last, string(rec.Key))
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
 // acknowledgeAfter is how long the offsets of events that the reactor does not want wait for a transaction that commits them, too.

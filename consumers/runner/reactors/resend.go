@@ -14,9 +14,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
-	"github.com/cqrsflow/cqrsflow/internal/record"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -59,11 +59,11 @@ func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) err
 		if err != nil || end.Offset == d.next[at] {
 			return
 		}
-		span := partlog.Span{Topic: end.Topic, Partition: end.Partition, From: d.next[at], To: end.Offset}
+		span := partitionlog.Span{Topic: end.Topic, Partition: end.Partition, From: d.next[at], To: end.Offset}
 		if span.From > span.To { // the topic was recreated
 			span.From = 0
 		}
-		err = partlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
+		err = partitionlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
 			switch key := (letterKey{at, string(rec.Key)}); {
 			case !record.IsParkedCommand(rec, d.r.cfg.Name):
 			case rec.Value == nil:
@@ -205,7 +205,7 @@ func (r *Reactor) causes(ctx context.Context, parked []record.ParkedCommand) (ma
 	out := map[event.Position]*kgo.Record{}
 	for at, all := range offsets {
 		slices.Sort(all)
-		recs, err := partlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events, at.Partition, slices.Compact(all))
+		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events, at.Partition, slices.Compact(all))
 		if err != nil && !errors.Is(err, event.ErrCorrupt) {
 			return nil, fmt.Errorf("reactor %s: the events of parked commands: %w", r.cfg.Name, err)
 		}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/partlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -120,7 +120,7 @@ func (t *transactor) catchUp(ctx context.Context, st *stand, stuck func(context.
 		return err
 	}
 	if span.To > span.From {
-		if err := partlog.Read(ctx, t.r.cfg.Client, span, stuck, st.parking.fold); err != nil {
+		if err := partitionlog.Read(ctx, t.r.cfg.Client, span, stuck, st.parking.fold); err != nil {
 			return fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
 		}
 		st.parking.next = span.To
@@ -131,13 +131,13 @@ func (t *transactor) catchUp(ctx context.Context, st *stand, stuck func(context.
 }
 
 // ahead returns the unread part of the partition's parked topic, including open transactions.
-func (t *transactor) ahead(ctx context.Context, st *stand) (partlog.Span, error) {
+func (t *transactor) ahead(ctx context.Context, st *stand) (partitionlog.Span, error) {
 	p := st.parked
-	end, err := partlog.Ends(ctx, kadm.NewClient(t.admin), p.partition, p.topic)
+	end, err := partitionlog.Ends(ctx, kadm.NewClient(t.admin), p.partition, p.topic)
 	if err != nil {
-		return partlog.Span{}, fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
+		return partitionlog.Span{}, fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
 	}
-	span := partlog.Span{Topic: p.topic, Partition: p.partition, From: st.parking.next, To: end[p.topic]}
+	span := partitionlog.Span{Topic: p.topic, Partition: p.partition, From: st.parking.next, To: end[p.topic]}
 	if span.To < span.From {
 		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers to parked events; check the brokers first",
 			event.ErrCorrupt, t.r.cfg.Name, p.topic, p.partition, span.To, span.From)
@@ -166,7 +166,7 @@ func (t *transactor) look(ctx context.Context) error {
 		span, err := t.ahead(ctx, st)
 		if err == nil && span.To > span.From {
 			var settled bool
-			if settled, err = partlog.Settled(ctx, kadm.NewClient(t.admin), span); err == nil && settled {
+			if settled, err = partitionlog.Settled(ctx, kadm.NewClient(t.admin), span); err == nil && settled {
 				err = t.catchUp(ctx, st, nil)
 			}
 		}

@@ -23,7 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 
@@ -581,7 +581,7 @@ func TestQueriesFollowASwitch(t *testing.T) {
 	b.sell(10)
 	p := b.process()
 	p.await(t)
-	waiter, err := reads.NewWaiter(reads.WaiterConfig{Pool: b.store.Pool(), Recheck: time.Minute, IdleRecheck: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+	waiter, err := readstore.NewWaiter(readstore.WaiterConfig{Pool: b.store.Pool(), Recheck: time.Minute, IdleRecheck: time.Minute, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -594,7 +594,7 @@ func TestQueriesFollowASwitch(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	parked := reads.NewHistory(b.store.Pool(), shoptest.Order)
+	parked := readstore.NewHistory(b.store.Pool(), shoptest.Order)
 	isParked := func() bool {
 		ok, err := parked.ParkedStream(t.Context(), "orders", "order", "o-1")
 		if err != nil {
@@ -617,7 +617,7 @@ func TestQueriesFollowASwitch(t *testing.T) {
 	e := b.log.Append(t, "order", logtest.One("o-1", &orderv1.OrderShipped{}))[0]
 	waiting, stop := context.WithTimeout(t.Context(), 20*time.Second)
 	defer stop()
-	through, err := waiter.Wait(waiting, reads.Model{Name: "orders", Aggregates: []string{"order"}}, []event.Position{e.Position()})
+	through, err := waiter.Wait(waiting, readstore.Model{Name: "orders", Aggregates: []string{"order"}}, []event.Position{e.Position()})
 	if err != nil || len(through) == 0 {
 		t.Errorf("%v, %v", through, err)
 	}

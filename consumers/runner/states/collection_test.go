@@ -12,20 +12,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
 // A stream whose View is nil has no row. It gets one when it has a View, and loses it again.
 func TestNotShown(t *testing.T) {
-	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), collection.Options{List: []string{"total"}, Search: []string{}})
+	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"total"}, Search: []string{}})
 	hidden := &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_CANCELLED}
 	b.Put("a", hidden)
-	if page, err := b.States.List(t.Context(), reads.StateFilter{Limit: 1}); err != nil || len(page.Items) > 0 {
+	if page, err := b.States.List(t.Context(), readstore.StateFilter{Limit: 1}); err != nil || len(page.Items) > 0 {
 		t.Errorf("there is %+v, %v", page.Items, err)
 	}
 	b.Apply(b.Event("a", 2, searchtest.Sale("ada", "1.00", "USD", "", "")))
@@ -42,9 +42,9 @@ func TestNotShown(t *testing.T) {
 func TestTypedColumns(t *testing.T) {
 	typ := searchtest.Sales(t)
 	url := pgtest.URL(t)
-	b := searchtest.New(t, url, nil, typ, collection.Options{List: []string{"total"}})
+	b := searchtest.New(t, url, nil, typ, listing.Options{List: []string{"total"}})
 	b.Put("a", searchtest.Sale("ada", "9.50", "USD", "", ""))
-	l, err := collection.New(typ, collection.Options{List: []string{"total", "paid_at", "status"}})
+	l, err := listing.New(typ, listing.Options{List: []string{"total", "paid_at", "status"}})
 	must(t, err)
 	must(t, pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, states.Model{Collection: l}))
 	var amount float64
@@ -59,7 +59,7 @@ func TestTypedColumns(t *testing.T) {
 func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 	typ := new(*searchtest.Sales(t))
 	typ.Unique = []aggregates.Unique{{Field: "customer", IgnoreCase: true}, {Field: "lines.name", IgnoreCase: true}}
-	b := searchtest.New(t, pgtest.URL(t), nil, typ, collection.Options{List: []string{"customer", "lines.name"}})
+	b := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{List: []string{"customer", "lines.name"}})
 	wanted := map[string]string{
 		"Bea": "bEA", "A\u200bda": "\uff21DA", "Straße": "STRASSE", "MASSE": "maße", "ÉMILE": "e\u0301mile",
 		"Emile": "emile", "ΟΔΟΣ": "οδος", "İz": "i\u0307Z", "Иван": "иВАН",
@@ -71,8 +71,8 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 
 	for _, field := range b.Collection.Fields {
 		for stored, value := range wanted {
-			where := []reads.Condition{{Field: field, Compare: "=", Values: []any{value}}}
-			page, err := b.States.List(t.Context(), reads.StateFilter{Where: where, Limit: 9})
+			where := []readstore.Condition{{Field: field, Compare: "=", Values: []any{value}}}
+			page, err := b.States.List(t.Context(), readstore.StateFilter{Where: where, Limit: 9})
 			if err != nil || len(page.Items) != 1 {
 				t.Errorf("%s=%s finds %d rows (%v), want only %s", field.Name, value, len(page.Items), err, stored)
 			}
@@ -82,8 +82,8 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 	t.Run("an invisible value does not find empty texts", func(t *testing.T) {
 		b.Put("empty", searchtest.Sale("", "1.00", "USD", "", ""))
 		for _, field := range b.Collection.Fields {
-			where := []reads.Condition{{Field: field, Compare: "=", Values: []any{"\u200b"}}}
-			page, err := b.States.List(t.Context(), reads.StateFilter{Where: where, Limit: 9})
+			where := []readstore.Condition{{Field: field, Compare: "=", Values: []any{"\u200b"}}}
+			page, err := b.States.List(t.Context(), readstore.StateFilter{Where: where, Limit: 9})
 			if err != nil || len(page.Items) != 0 {
 				t.Errorf("%s finds %d rows (%v), want none", field.Name, len(page.Items), err)
 			}
@@ -91,7 +91,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 	})
 
 	t.Run("the index fits into the catalog with either compression", func(t *testing.T) {
-		expression := collection.Caseless("coalesce(state->'a'->'b'->'c'->>'d', '')")
+		expression := listing.Caseless("coalesce(state->'a'->'b'->'c'->>'d', '')")
 		for _, method := range []string{"pglz", "lz4"} {
 			_, err := b.Store.Pool().Exec(t.Context(), `BEGIN; SET LOCAL default_toast_compression = `+method+`;
 				CREATE TEMPORARY TABLE sample (state jsonb); CREATE INDEX ON sample USING hash ((`+expression+`)); ROLLBACK`)
@@ -104,17 +104,17 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 	t.Run("every letter", func(t *testing.T) {
 		var letters, folded []string
 		for r := range rune(unicode.MaxRune) {
-			cased := collection.Folds(r) && unicode.SimpleFold(r) != r
+			cased := listing.Folds(r) && unicode.SimpleFold(r) != r
 			control := r != 0 && unicode.IsControl(r) // PostgreSQL cannot store NUL
 			if cased || control || r == 'İ' || unicode.In(r, aggregates.Invisible...) {
 				letters = append(letters, string(r))
-				folded = append(folded, collection.CaselessValue(string(r)))
+				folded = append(folded, listing.CaselessValue(string(r)))
 			}
 		}
 		var different []string
 		err := b.Store.Pool().QueryRow(t.Context(), `SELECT array_agg(letter)
 			FROM unnest($1::text[], $2::text[]) AS u (letter, folded)
-			WHERE `+collection.Caseless("letter")+` <> folded`, letters, folded).Scan(&different)
+			WHERE `+listing.Caseless("letter")+` <> folded`, letters, folded).Scan(&different)
 		if err != nil || len(different) > 0 {
 			t.Errorf("PostgreSQL folds %+q differently (%v)", different, err)
 		}
@@ -122,21 +122,21 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 }
 
 func TestUnchangedFieldsCanBeUsedDuringARebuild(t *testing.T) {
-	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), collection.Options{List: []string{"customer"}})
+	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	old.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	typ := new(*searchtest.Sales(t))
 	typ.Version++
-	next, err := collection.New(typ, collection.Options{List: []string{"customer", "total"}})
+	next, err := listing.New(typ, listing.Options{List: []string{"customer", "total"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := reads.NewStates(old.Store.Pool(), next)
+	list := readstore.NewStates(old.Store.Pool(), next)
 
-	page, err := list.List(t.Context(), reads.StateFilter{Sort: "customer", Limit: 9})
+	page, err := list.List(t.Context(), readstore.StateFilter{Sort: "customer", Limit: 9})
 	if err != nil || len(page.Items) != 1 {
 		t.Errorf("sorting by the old field finds %d rows (%v), want 1", len(page.Items), err)
 	}
-	_, err = list.List(t.Context(), reads.StateFilter{Sort: "total", Limit: 9})
+	_, err = list.List(t.Context(), readstore.StateFilter{Sort: "total", Limit: 9})
 	if !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("sorting by the new field returns %v, want ErrUnavailable", err)
 	}

@@ -21,14 +21,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 //go:embed migrations
 var migrations embed.FS
 
 // Model is the read model of a collection.
-type Model struct{ Collection *collection.Collection }
+type Model struct{ Collection *listing.Collection }
 
 var (
 	_ postgres.Indexed  = Model{}
@@ -38,7 +38,7 @@ var (
 )
 
 // Projection returns the projection for the collection's Model.
-func Projection(c *collection.Collection) postgres.Projection {
+func Projection(c *listing.Collection) postgres.Projection {
 	return postgres.Projection{Model: Model{c}, Aggregates: []string{c.Type.Name}}
 }
 
@@ -86,7 +86,7 @@ func (m Model) Indexes() map[string]string {
 		// With fastupdate, a transaction would now and then write the words of thousands of others, for half a second.
 		out["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
 	}
-	define := func(definition string) { out[collection.IndexName(definition)] = definition }
+	define := func(definition string) { out[listing.IndexName(definition)] = definition }
 	tenanted := m.Collection.Type.Tenanted
 	if tenanted {
 		define("states (tenant, id)")
@@ -99,9 +99,9 @@ func (m Model) Indexes() map[string]string {
 	for _, f := range m.Collection.Fields {
 		define(m.Collection.FieldIndex(f))
 		if f.IgnoreCase && !f.Repeated { // a hash index, so that values of any length fit
-			define("states USING hash ((" + collection.Caseless(f.Whole()) + "))")
+			define("states USING hash ((" + listing.Caseless(f.Whole()) + "))")
 		}
-		if tenanted && f.Kind == collection.Time { // for deadlines, which look at all tenants
+		if tenanted && f.Kind == listing.Time { // for deadlines, which look at all tenants
 			by, _ := f.SQL()
 			define("states ((" + by + "))")
 		}
@@ -272,7 +272,7 @@ func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 				var json []byte
 				json, err = t.Codec.JSON(view)
 				text := string(postgres.JSON(json))
-				states[i], words[i] = &text, m.Collection.Vector(r.id, view.(proto.Message)) // see collection.New
+				states[i], words[i] = &text, m.Collection.Vector(r.id, view.(proto.Message)) // see listing.New
 			}
 		}
 		if err != nil { // such as a time after the year 9999

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
@@ -35,14 +35,14 @@ func countRequests(t *testing.T, db pgschema.DB) (pgschema.DB, *atomic.Int64) {
 }
 
 func TestFilteredListTakesOneRoundTrip(t *testing.T) {
-	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), collection.Options{List: []string{"customer"}})
+	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	b.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	db, requests := countRequests(t, b.Store.Pool())
-	list := reads.NewStates(db, b.Collection)
+	list := readstore.NewStates(db, b.Collection)
 
 	for customer, want := range map[string]int{"ada": 1, "nobody": 0} {
-		where := []reads.Condition{{Field: b.Collection.Fields[0], Compare: "=", Values: []any{customer}}}
-		page, err := list.List(t.Context(), reads.StateFilter{Where: where, Limit: 9})
+		where := []readstore.Condition{{Field: b.Collection.Fields[0], Compare: "=", Values: []any{customer}}}
+		page, err := list.List(t.Context(), readstore.StateFilter{Where: where, Limit: 9})
 		if err != nil || len(page.Items) != want {
 			t.Errorf("%s has %d rows (%v), want %d", customer, len(page.Items), err, want)
 		}
@@ -53,23 +53,23 @@ func TestFilteredListTakesOneRoundTrip(t *testing.T) {
 }
 
 func TestFirstListOfARebuildDetectsAChangedField(t *testing.T) {
-	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), collection.Options{List: []string{"customer"}})
+	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	old.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	typ := new(*searchtest.Sales(t))
 	typ.Version++
-	next, err := collection.New(typ, collection.Options{List: []string{"customer", "total"}})
+	next, err := listing.New(typ, listing.Options{List: []string{"customer", "total"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	retyped := next.Fields[0]
-	retyped.Kind = collection.Integer
+	retyped.Kind = listing.Integer
 
-	for name, field := range map[string]collection.Field{"no row matches": next.Fields[1], "a cast fails": retyped} {
+	for name, field := range map[string]listing.Field{"no row matches": next.Fields[1], "a cast fails": retyped} {
 		t.Run(name, func(t *testing.T) {
-			where := []reads.Condition{{Field: field, Compare: "=", Values: []any{"7"}}}
-			filter := reads.StateFilter{Where: where, Count: true, Limit: 9}
-			_, err := reads.NewStates(old.Store.Pool(), next).List(t.Context(), filter)
-			if !errors.As(err, new(*reads.RebuildingError)) {
+			where := []readstore.Condition{{Field: field, Compare: "=", Values: []any{"7"}}}
+			filter := readstore.StateFilter{Where: where, Count: true, Limit: 9}
+			_, err := readstore.NewStates(old.Store.Pool(), next).List(t.Context(), filter)
+			if !errors.As(err, new(*readstore.RebuildingError)) {
 				t.Errorf("got %v, want a RebuildingError", err)
 			}
 		})

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
@@ -34,7 +34,7 @@ func measured(t testing.TB) *aggregates.Type {
 
 func open(t testing.TB, fields ...string) *searchtest.Side {
 	t.Helper()
-	return searchtest.New(t, pgtest.URL(t), nil, measured(t), collection.Options{List: fields, Search: []string{}})
+	return searchtest.New(t, pgtest.URL(t), nil, measured(t), listing.Options{List: fields, Search: []string{}})
 }
 
 var began = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -67,7 +67,7 @@ func TestStates(t *testing.T) {
 	}
 	for owner, there := range map[string]bool{"": true, "cleo\uFFFD": true, "ada": false} {
 		_, err := b.States.Get(t.Context(), "a", owner)
-		page, lerr := b.States.List(t.Context(), reads.StateFilter{Owner: owner, Limit: 5})
+		page, lerr := b.States.List(t.Context(), readstore.StateFilter{Owner: owner, Limit: 5})
 		if (err == nil) != there || lerr != nil || len(page.Items) == 1 != there {
 			t.Errorf("for the owner %q: %v, %v, %v", owner, err, page, lerr)
 		}
@@ -132,7 +132,7 @@ func TestIndexesAreUsed(t *testing.T) {
 // A connection caches plans that it makes while a table is nearly empty. If such a plan scans the whole table for a
 // batch's keys, a batch takes minutes once the table has grown.
 func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
-	b := searchtest.New(t, pgtest.URL(t)+"&pool_max_conns=1", nil, measured(t), collection.Options{})
+	b := searchtest.New(t, pgtest.URL(t)+"&pool_max_conns=1", nil, measured(t), listing.Options{})
 	scans := func() (n int) {
 		t.Helper()
 		// The only connection publishes its counts at the end of the next transaction.
@@ -160,7 +160,7 @@ func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
 func TestShape(t *testing.T) {
 	typ := measured(t)
 	schemaVersion := func() int {
-		l, err := collection.New(typ, collection.Options{})
+		l, err := listing.New(typ, listing.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Results judges an experiment by what has been measured so far. If there is no such experiment, the error is
@@ -42,7 +42,7 @@ func (q Reader) Results(ctx context.Context, id event.StreamID) (*experiment.Rep
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, fmt.Errorf("results of experiment %s: %w", id, event.ErrNotFound)
 	case err != nil:
-		return nil, reads.StoreError(ctx, "results of experiment "+string(id), err)
+		return nil, readstore.StoreError(ctx, "results of experiment "+string(id), err)
 	}
 	return report, nil
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Reader reads the read model.
@@ -18,15 +18,15 @@ type Reader struct{ pool pgschema.DB }
 // NewReader returns a Reader that reads through the pool.
 func NewReader(pool pgschema.DB) Reader { return Reader{pool} }
 
-var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " + fmt.Sprintf(reads.ParkedIn, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
+var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " + fmt.Sprintf(readstore.ParkedIn, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
 
-// List returns a page of experiments, latest first: those with a status, or all. A cursor from another query is reads.ErrBadCursor.
-func (q Reader) List(ctx context.Context, status, cursor string, limit int) (reads.Page[reads.State], error) {
+// List returns a page of experiments, latest first: those with a status, or all. A cursor from another query is readstore.ErrBadCursor.
+func (q Reader) List(ctx context.Context, status, cursor string, limit int) (readstore.Page[readstore.State], error) {
 	return latest("? IN ('', e.status)", status).Page(ctx, q.pool, cursor, limit)
 }
 
 // Get returns an experiment, or event.ErrNotFound.
-func (q Reader) Get(ctx context.Context, id event.StreamID) ([]reads.State, error) {
+func (q Reader) Get(ctx context.Context, id event.StreamID) ([]readstore.State, error) {
 	found, err := latest("e.id = ?", string(id)).Page(ctx, q.pool, "", 1)
 	if err == nil && len(found.Items) == 0 {
 		err = fmt.Errorf("experiment %s: %w", id, event.ErrNotFound)
@@ -34,10 +34,10 @@ func (q Reader) Get(ctx context.Context, id event.StreamID) ([]reads.State, erro
 	return found.Items, err
 }
 
-func latest(where, value string) reads.Latest[reads.State] {
-	return reads.Latest[reads.State]{Select: selectExperiments, Time: "e.defined_at", ID: "e.id", Where: where, Args: []any{value},
-		Key: func(s reads.State) (time.Time, string) { return s.Created, s.ID },
-		Scan: func(row pgx.CollectableRow) (s reads.State, err error) {
+func latest(where, value string) readstore.Latest[readstore.State] {
+	return readstore.Latest[readstore.State]{Select: selectExperiments, Time: "e.defined_at", ID: "e.id", Where: where, Args: []any{value},
+		Key: func(s readstore.State) (time.Time, string) { return s.Created, s.ID },
+		Scan: func(row pgx.CollectableRow) (s readstore.State, err error) {
 			var document string
 			err = row.Scan(&s.ID, &s.Version, &document, &s.Created, &s.Parked)
 			s.JSON = []byte(document)

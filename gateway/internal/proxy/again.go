@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
 // pauses are the pauses before a harmless request is sent again. In the meantime, a load balancer in front of several

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
-	"github.com/cqrsflow/cqrsflow/internal/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // call is a request on its way through the gateway.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Platform reports whether CQRSFLOW_PLATFORM, a list with commas, has a name. With "acl", "kafka3" or "three", a Kafka without options is one with

@@ -21,7 +21,7 @@ import (
 
 	"sync"
 
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
 // readyTimeout is how long a server may take until it is ready. Machines can be busy.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 )
 
 // Dev is a `cqrsflow dev` that keeps its data directory and its addresses across restarts.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/token"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
 // Identity has the settings that the role identity needs on real servers, with keys and secrets in files, and mails in

@@ -13,8 +13,8 @@ import (
 
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // Target has the addresses of a running cqrsflow, on any kind of servers.

@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // Access decides who may do and see what; *policy.Engine implements it.
@@ -109,7 +109,7 @@ func (a *API) ownsStream(ctx context.Context, c *call, owner string) (bool, erro
 	if owner == "" {
 		return true, nil
 	}
-	s, err := a.cfg.History.State(ctx, c.aggregate.Name, c.stream, reads.At{})
+	s, err := a.cfg.History.State(ctx, c.aggregate.Name, c.stream, readstore.At{})
 	if errors.Is(err, event.ErrNotFound) {
 		return false, nil
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // byName authenticates by a bearer token of the form "user/role".
@@ -135,8 +135,8 @@ func TestQueriesShowWhatTheCallerMaySee(t *testing.T) {
 	} {
 		for who, want := range map[string]int{"cleo/clerk": tc.clerk, "ann/auditor": tc.auditor, "ada/customer": tc.own, "bea/customer": tc.other, "eve/": tc.nobody} {
 			f := guarded(t)
-			f.orders.one["o1"], f.orders.owner = reads.State{ID: "o1", Version: 1, JSON: []byte("{}")}, "ada"
-			f.customers.one["ada"], f.customers.owner = reads.State{ID: "ada", Version: 1, JSON: []byte("{}")}, "ada"
+			f.orders.one["o1"], f.orders.owner = readstore.State{ID: "o1", Version: 1, JSON: []byte("{}")}, "ada"
+			f.customers.one["ada"], f.customers.owner = readstore.State{ID: "ada", Version: 1, JSON: []byte("{}")}, "ada"
 			f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
 			f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Accepted, Principal: "service:cli",
 				Events: []event.Ref{{Version: 1}}}

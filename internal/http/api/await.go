@@ -8,8 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -90,7 +90,7 @@ func (a *API) dataOf(ctx context.Context, o event.Outcome, i int) []byte {
 		return null
 	}
 	if o.Bodies != nil {
-		e := reads.Event{Recorded: event.Recorded{Envelope: *o.Envelope(i)}}
+		e := readstore.Event{Recorded: event.Recorded{Envelope: *o.Envelope(i)}}
 		e.Body, e.Err = t.Codec.DecodeEvent(&e.Envelope)
 		return eventOf(t, &e).Data
 	}
@@ -99,7 +99,7 @@ func (a *API) dataOf(ctx context.Context, o event.Outcome, i int) []byte {
 	}
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
-	if _, err := a.cfg.Progress[reads.HistoryModel.Name].Wait(ctx, []event.Position{o.Position}); err != nil {
+	if _, err := a.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{o.Position}); err != nil {
 		return null
 	}
 	found, _, err := a.cfg.History.Events(ctx, t.Name, o.Stream, o.Events[i].Version-1, 1)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 )
 
 // MaxBatch is the largest number of commands in one request.

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -38,19 +38,19 @@ type Commands interface {
 }
 
 // Progress reports how far a read model is.
-type Progress = reads.Progress
+type Progress = readstore.Progress
 
 // History reads streams; *query.History implements it.
 type History interface {
-	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]reads.Event, bool, error)
+	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]readstore.Event, bool, error)
 	LastPage(ctx context.Context, aggregate string, stream event.StreamID, before event.Version, limit int) (event.Version, error)
 	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
-	NewestRelated(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
+	NewestRelated(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (readstore.Page[readstore.Event], error)
 	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int, sender string) ([]event.Outcome, bool, error)
-	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error)
+	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (readstore.Page[readstore.Event], error)
 	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
-	State(ctx context.Context, aggregate string, stream event.StreamID, at reads.At) (aggregates.Snapshot, error)
+	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
 }
 
 // Parked reports which streams a projection has parked; *query.History implements it.
@@ -97,7 +97,7 @@ type Config struct {
 	// Reactions returns the IDs of the commands that reactors may have sent for an event; nil if there are no reactors.
 	Reactions func(e *event.Envelope) []string
 	// Models are further read models in Postgres, including those of Lists and Own.
-	Models []reads.Model
+	Models []readstore.Model
 	// Parked is required if anything is read from SQL.
 	Parked Parked
 	// Progress has every read model that is read or can be waited for, by the projection's name.
@@ -122,18 +122,18 @@ type Config struct {
 
 // ReadPostgres sets what is read from Postgres for all aggregates: the history, and the progress of all read models. Live queries get
 // a quarter of the connections.
-func (c *Config) ReadPostgres(pool pgschema.DB, w *reads.Waiter) {
-	h := reads.NewHistory(pool, c.Aggregates...)
+func (c *Config) ReadPostgres(pool pgschema.DB, w *readstore.Waiter) {
+	h := readstore.NewHistory(pool, c.Aggregates...)
 	c.History, c.Parked = h, h
 	c.Connections = int(pool.Config().MaxConns)
 	c.Live.Watch, c.Live.Runs = w.Watch, int(pool.Config().MaxConns)/4
-	c.follow(w, slices.Concat([]reads.Model{reads.HistoryModel}, c.Models, c.MoreModels)...)
+	c.follow(w, slices.Concat([]readstore.Model{readstore.HistoryModel}, c.Models, c.MoreModels)...)
 	for _, l := range c.Lists {
 		c.Progress[l.States.Model(true).Name] = l.States.Searched(w) // of an index, or of the rows again
 	}
 }
 
-func (c *Config) follow(w *reads.Waiter, models ...reads.Model) {
+func (c *Config) follow(w *readstore.Waiter, models ...readstore.Model) {
 	if c.Progress == nil {
 		c.Progress = map[string]Progress{}
 	}
@@ -156,7 +156,7 @@ func (c *Config) validate() error {
 		for _, m := range slices.Concat(c.MoreModels, c.Models) {
 			sql = append(sql, m.Name)
 		}
-		c.WaitFor = map[string][]string{"sql": sql, "history": {reads.HistoryModel.Name}}
+		c.WaitFor = map[string][]string{"sql": sql, "history": {readstore.HistoryModel.Name}}
 		for _, l := range c.Lists {
 			if len(l.Texts) > 0 {
 				c.WaitFor["search"] = append(c.WaitFor["search"], l.States.Model(true).Name)
@@ -176,7 +176,7 @@ func (c *Config) validate() error {
 	case c.Parked == nil && (len(c.Lists) > 0 || c.History != nil):
 		return bad("Parked is missing")
 	}
-	needed := map[string]bool{reads.HistoryModel.Name: c.History != nil}
+	needed := map[string]bool{readstore.HistoryModel.Name: c.History != nil}
 	for _, l := range c.Lists {
 		needed[l.States.Model(false).Name], needed[l.States.Model(true).Name] = true, true
 	}

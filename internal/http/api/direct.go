@@ -14,7 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -102,8 +102,8 @@ func (a *API) State(ctx context.Context, q Direct) (aggregates.Snapshot, error) 
 }
 
 // Events returns a page of a stream's events, and whether more follow.
-func (a *API) Events(ctx context.Context, q Direct) (events []reads.Event, more bool, err error) {
-	events, err = direct(ctx, a, q, "/v1/{aggregates}/{id}/events", func(c *call) (events []reads.Event, err error) {
+func (a *API) Events(ctx context.Context, q Direct) (events []readstore.Event, more bool, err error) {
+	events, err = direct(ctx, a, q, "/v1/{aggregates}/{id}/events", func(c *call) (events []readstore.Event, err error) {
 		after, limit := c.params.version("after", 0), c.params.limit()
 		if c.params.has("order") {
 			c.params.fail("order", "it is only supported over HTTP")
@@ -123,13 +123,13 @@ func (a *API) Events(ctx context.Context, q Direct) (events []reads.Event, more 
 }
 
 // List returns a page of a list; with count, also the total and the facets.
-func (a *API) List(ctx context.Context, q Direct, count bool) (reads.Found, error) {
+func (a *API) List(ctx context.Context, q Direct, count bool) (readstore.Found, error) {
 	i := slices.IndexFunc(a.cfg.Lists, func(l Listed) bool { return l.Type.Name == q.Aggregate })
 	if i < 0 {
-		return reads.Found{}, fmt.Errorf("%w: this program has no list of the aggregate %s: add cqrsflow.List to it", event.ErrConfig, q.Aggregate)
+		return readstore.Found{}, fmt.Errorf("%w: this program has no list of the aggregate %s: add cqrsflow.List to it", event.ErrConfig, q.Aggregate)
 	}
 	l := a.cfg.Lists[i]
-	return direct(ctx, a, q, "/v1/"+l.Type.Plural, func(c *call) (reads.Found, error) { return a.findStates(c, l, count) })
+	return direct(ctx, a, q, "/v1/"+l.Type.Plural, func(c *call) (readstore.Found, error) { return a.findStates(c, l, count) })
 }
 
 // Ask answers the program's own query with a path. The variables of the path are among the parameters.

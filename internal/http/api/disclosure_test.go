@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -153,7 +153,7 @@ func TestTransactionsOfOthers(t *testing.T) {
 		e := event.Envelope{Aggregate: "order", Stream: "o1", Version: 1, Principal: "user:bea"}
 		e.Transaction.Type = "customer.v1.Refund"
 		e.Transaction.Aggregate, e.Transaction.Stream = "customer", "bea"
-		f.history.events = []reads.Event{{Recorded: event.Recorded{Envelope: e}}}
+		f.history.events = []readstore.Event{{Recorded: event.Recorded{Envelope: e}}}
 		for who, want := range map[string]string{"ada/customer": "", "ann/auditor": "bea"} {
 			list := decode[EventList](t, f.as(who, http.MethodGet, "/v1/orders/o1/events", "").body)
 			if got := list.Items[0].Transaction.Stream; got != want {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -208,7 +208,7 @@ type Attempt struct {
 }
 
 // eventOf renders an event. An event that cannot be read gets a Problem, so that the others can still be shown.
-func eventOf(t *aggregates.Type, e *reads.Event) Event {
+func eventOf(t *aggregates.Type, e *readstore.Event) Event {
 	out := Event{ID: e.ID(), Sequence: int64(e.Version), Time: stamp(e.Time), RecordedTime: stamp(e.RecordedTime),
 		CausationID: e.CausationID, CorrelationID: e.CorrelationID, Principal: e.Principal, Assignment: assignmentOf(e.Variant), Position: e.Position().String(), Data: null}
 	if tx := e.Transaction; tx.Type != "" {

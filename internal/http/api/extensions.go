@@ -14,14 +14,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Extensions are what features add to the API. The zero value adds nothing.
 type Extensions struct {
 	// Endpoints are further queries, and MoreModels the read models behind them.
 	Endpoints  []Endpoint
-	MoreModels []reads.Model
+	MoreModels []readstore.Model
 	// Check refuses a decoded command before it is published.
 	Check func(t *aggregates.Type, command any) *event.FieldError
 	// Assigner chooses the variants that decide commands.
@@ -54,7 +54,7 @@ type Endpoint struct {
 	// Action is the query that policies must permit for all rows. Users need no permission if the parameter Self is their ID.
 	Action, Self string
 	// Reads is the read model that Cqrs-After waits for; the zero value if there is none.
-	Reads reads.Model
+	Reads readstore.Model
 	// Of is the aggregate type of the streams.
 	Of *aggregates.Type
 	// Paged endpoints have the parameters limit and cursor, and answer with a page of states.
@@ -82,7 +82,7 @@ type Request struct {
 // Response is the response of an Endpoint: a Body, or States with the Cursor of the next page.
 type Response struct {
 	Body   any
-	States []reads.State
+	States []readstore.State
 	Cursor string
 }
 
@@ -133,7 +133,7 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 		}
 	}
 	if e.Reads.Name != "" {
-		reading, cancel, err := a.caughtUp(c, reads.Model{Name: e.Reads.Name})
+		reading, cancel, err := a.caughtUp(c, readstore.Model{Name: e.Reads.Name})
 		if err != nil {
 			return err
 		}

@@ -21,9 +21,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -194,19 +194,19 @@ func (m *readModel) Wait(ctx context.Context, after []event.Position) ([]event.P
 
 // rows is a list that a test fills.
 type rows struct {
-	model reads.Model
+	model readstore.Model
 	// indexed is set if another read model finds words.
 	indexed bool
-	one     map[event.StreamID]reads.State
+	one     map[event.StreamID]readstore.State
 	owner   string // of all of them
-	found   reads.Found
+	found   readstore.Found
 	err     error
 	// filter and asked are the latest requests.
-	filter reads.StateFilter
+	filter readstore.StateFilter
 	asked  string
 }
 
-func (r *rows) Model(search bool) reads.Model {
+func (r *rows) Model(search bool) readstore.Model {
 	m := r.model
 	if search && r.indexed {
 		m.Name += "_search"
@@ -214,37 +214,37 @@ func (r *rows) Model(search bool) reads.Model {
 	return m
 }
 
-func (*rows) Searched(*reads.Waiter) Progress { return nil }
+func (*rows) Searched(*readstore.Waiter) Progress { return nil }
 
 func (*rows) Sorts() []string { return []string{"createdAt", "id", "total"} }
 
-func (r *rows) Get(_ context.Context, id event.StreamID, owner string) (reads.State, error) {
+func (r *rows) Get(_ context.Context, id event.StreamID, owner string) (readstore.State, error) {
 	r.asked = owner
 	if s, ok := r.one[id]; ok && (owner == "" || owner == r.owner) || r.err != nil {
 		return s, r.err
 	}
-	return reads.State{}, event.ErrNotFound
+	return readstore.State{}, event.ErrNotFound
 }
 
-func (r *rows) List(_ context.Context, f reads.StateFilter) (reads.Found, error) {
+func (r *rows) List(_ context.Context, f readstore.StateFilter) (readstore.Found, error) {
 	r.filter = f
 	return r.found, r.err
 }
 
 // listOf returns the list of a type.
-func listOf(t testing.TB, typ *aggregates.Type, o collection.Options, r *rows) Listed {
+func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) Listed {
 	t.Helper()
-	c, err := collection.New(typ, o)
+	c, err := listing.New(typ, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.model, r.one = reads.Model{Name: c.Name(), Aggregates: []string{typ.Name}}, map[event.StreamID]reads.State{}
+	r.model, r.one = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}, map[event.StreamID]readstore.State{}
 	return Listed{c, r}
 }
 
 // salesOf returns the query of the shop's sales. Without a pool, there are none.
 func salesOf(pool pgschema.DB) Own {
-	q := reads.OperationOf(sales.ByDay)
+	q := readstore.OperationOf(sales.ByDay)
 	return Own{Operation: q, Reads: salesModel, Action: "daily_sales.read", Handle: func(ctx context.Context, r *query.Request) (any, error) {
 		if pool.Pool == nil {
 			return sales.Days{Items: []sales.Day{}}, nil
@@ -253,7 +253,7 @@ func salesOf(pool pgschema.DB) Own {
 	}}
 }
 
-var salesModel = reads.Model{Name: "daily_sales", Aggregates: []string{"order"}}
+var salesModel = readstore.Model{Name: "daily_sales", Aggregates: []string{"order"}}
 
 type parked map[event.StreamID]bool
 
@@ -262,17 +262,17 @@ func (p parked) ParkedStream(_ context.Context, _, _ string, stream event.Stream
 }
 
 type history struct {
-	events   []reads.Event
+	events   []readstore.Event
 	more     bool
 	after    event.Version
 	related  []string // the latest request: correlation ID, cursor, aggregate types
 	outcome  event.Outcome
 	snapshot aggregates.Snapshot
-	at       reads.At
+	at       readstore.At
 	err      error
 }
 
-func (h *history) Events(_ context.Context, _ string, _ event.StreamID, after event.Version, _ int) ([]reads.Event, bool, error) {
+func (h *history) Events(_ context.Context, _ string, _ event.StreamID, after event.Version, _ int) ([]readstore.Event, bool, error) {
 	h.after = after
 	return h.events, h.more, h.err
 }
@@ -303,14 +303,14 @@ func (h *history) RefusedCommands(_ context.Context, id string, _ []string) ([]e
 	return []event.Outcome{h.outcome}, nil
 }
 
-func (h *history) Related(_ context.Context, correlation string, aggregates []string, cursor string, limit int) (reads.Page[reads.Event], error) {
+func (h *history) Related(_ context.Context, correlation string, aggregates []string, cursor string, limit int) (readstore.Page[readstore.Event], error) {
 	h.related = append([]string{correlation, cursor}, aggregates...)
-	return reads.Page[reads.Event]{Items: h.events, Cursor: "next"}, h.err
+	return readstore.Page[readstore.Event]{Items: h.events, Cursor: "next"}, h.err
 }
 
 func (h *history) NewestRelated(
 	ctx context.Context, correlation string, aggregates []string, cursor string, limit int,
-) (reads.Page[reads.Event], error) {
+) (readstore.Page[readstore.Event], error) {
 	return h.Related(ctx, correlation, aggregates, cursor, limit)
 }
 
@@ -318,7 +318,7 @@ func (h *history) Followed(context.Context, event.Outcome, []string) ([]event.Ou
 	return nil, h.err
 }
 
-func (h *history) State(_ context.Context, _ string, _ event.StreamID, at reads.At) (aggregates.Snapshot, error) {
+func (h *history) State(_ context.Context, _ string, _ event.StreamID, at readstore.At) (aggregates.Snapshot, error) {
 	h.at = at
 	return h.snapshot, h.err
 }
@@ -349,7 +349,7 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		Lists:  []Listed{listOf(t, all[0], shopparts.Orders, f.orders), listOf(t, all[1], shopparts.Customers, f.customers)},
 		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	cfg.Comments = shopparts.Comments()
-	cfg.Models = []reads.Model{f.orders.model, f.customers.model, salesModel}
+	cfg.Models = []readstore.Model{f.orders.model, f.customers.model, salesModel}
 	for _, change := range changes {
 		change(&cfg)
 	}

@@ -13,27 +13,27 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
-	"github.com/cqrsflow/cqrsflow/internal/words"
+	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // States reads the read model of a list; *query.States implements it.
 type States interface {
 	// Model is the read model to wait for, with or without words to find.
-	Model(search bool) reads.Model
+	Model(search bool) readstore.Model
 	// Searched tells how far Model(true) is.
-	Searched(w *reads.Waiter) Progress
+	Searched(w *readstore.Waiter) Progress
 	// Get finds a stream. If owner is not empty, it finds only that owner's streams.
-	Get(ctx context.Context, id event.StreamID, owner string) (reads.State, error)
-	List(ctx context.Context, f reads.StateFilter) (reads.Found, error)
+	Get(ctx context.Context, id event.StreamID, owner string) (readstore.State, error)
+	List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error)
 	// Sorts returns what List can sort by.
 	Sorts() []string
 }
 
 // Listed is an aggregate type with a list of its streams.
 type Listed struct {
-	*collection.Collection
+	*listing.Collection
 	States States
 }
 
@@ -88,36 +88,36 @@ func (a *API) getOne(c *call, l Listed) error {
 }
 
 // findStates returns the page of a list that the request's parameters select.
-func (a *API) findStates(c *call, l Listed, count bool) (reads.Found, error) {
+func (a *API) findStates(c *call, l Listed, count bool) (readstore.Found, error) {
 	p := c.params
-	f := reads.StateFilter{Where: l.conditions(p), Sort: p.text("sort"), Limit: p.limit(), Cursor: p.text("cursor"), Count: count}
+	f := readstore.StateFilter{Where: l.conditions(p), Sort: p.text("sort"), Limit: p.limit(), Cursor: p.text("cursor"), Count: count}
 	for _, name := range p.manyOf("facets", l.facets()...) {
-		f.Facets = append(f.Facets, l.Fields[slices.IndexFunc(l.Fields, func(f collection.Field) bool { return f.Name == name })])
+		f.Facets = append(f.Facets, l.Fields[slices.IndexFunc(l.Fields, func(f listing.Field) bool { return f.Name == name })])
 	}
 	var err error
-	if f.Words, err = words.Parse(p.text("q")); err != nil {
-		return reads.Found{}, unreadableWords(err)
+	if f.Words, err = fulltext.Parse(p.text("q")); err != nil {
+		return readstore.Found{}, unreadableWords(err)
 	}
 	if f.Sort == "" && len(f.Words) == 0 {
-		f.Sort = "-" + collection.CreatedAt
+		f.Sort = "-" + listing.CreatedAt
 	}
 	if err := p.err(); err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	if f.Owner, err = a.owner(c, l.Type.Plural+".read"); err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	if f.After, err = a.positions(c.r.Header); err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	ctx, cancel, err := a.caughtUp(c, l.States.Model(len(f.Words) > 0))
 	if err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	defer cancel()
 	found, err := l.States.List(ctx, f)
 	if err != nil {
-		return reads.Found{}, err
+		return readstore.Found{}, err
 	}
 	found.Items, err = a.refoldAll(ctx, l, found.Items)
 	return found, err
@@ -152,7 +152,7 @@ func unreadableWords(err error) *Problem {
 	return p
 }
 
-func facetsOf(found map[string][]reads.Facet) map[string][]Facet {
+func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
 	if len(found) == 0 {
 		return nil
 	}
@@ -170,7 +170,7 @@ func facetsOf(found map[string][]reads.Facet) map[string][]Facet {
 func (l Listed) facets() []string {
 	var out []string
 	for _, f := range l.Fields {
-		if f.Kind != collection.Time && f.Kind != collection.Float && f.Kind != collection.Money {
+		if f.Kind != listing.Time && f.Kind != listing.Float && f.Kind != listing.Money {
 			out = append(out, f.Name)
 		}
 	}
@@ -179,9 +179,9 @@ func (l Listed) facets() []string {
 
 // item renders a state as everywhere else, with the times of its first and latest event unless it has fields of the
 // same names.
-func (l Listed) item(s reads.State) json.RawMessage {
+func (l Listed) item(s readstore.State) json.RawMessage {
 	body := bytes.TrimPrefix(s.JSON, []byte("{"))
-	for _, t := range []struct{ name, value string }{{collection.UpdatedAt, stamp(s.Updated)}, {collection.CreatedAt, stamp(s.Created)}} {
+	for _, t := range []struct{ name, value string }{{listing.UpdatedAt, stamp(s.Updated)}, {listing.CreatedAt, stamp(s.Created)}} {
 		if l.Has(t.name) {
 			continue
 		}
@@ -195,15 +195,15 @@ func (l Listed) item(s reads.State) json.RawMessage {
 }
 
 // conditions reads the parameters that filter the list.
-func (l Listed) conditions(p *params) []reads.Condition {
-	var out []reads.Condition
+func (l Listed) conditions(p *params) []readstore.Condition {
+	var out []readstore.Condition
 	for _, f := range l.Fields {
 		for _, param := range f.Params() {
 			if !p.has(param.Name) {
 				continue
 			}
-			c := reads.Condition{Field: f, Compare: param.Compare}
-			if f.Kind == collection.Time && param.Compare == "<=" {
+			c := readstore.Condition{Field: f, Compare: param.Compare}
+			if f.Kind == listing.Time && param.Compare == "<=" {
 				c.Compare = "<"
 			}
 			p.each(param.Name, func(one *params) { c.Values = append(c.Values, one.operand(f, param)) })
@@ -214,23 +214,23 @@ func (l Listed) conditions(p *params) []reads.Condition {
 }
 
 // operand returns what a filter compares its field with.
-func (p *params) operand(f collection.Field, param collection.Param) any {
+func (p *params) operand(f listing.Field, param listing.Param) any {
 	name := param.Name
-	if f.Kind != collection.Text && param.Compare == "=" && strings.Contains(p.values.Get(name), ",") {
+	if f.Kind != listing.Text && param.Compare == "=" && strings.Contains(p.values.Get(name), ",") {
 		p.fail(name, fmt.Sprintf("it has a comma; for several values, repeat the parameter: %[1]s=…&%[1]s=…", name))
 	}
 	switch f.Kind {
-	case collection.Enum:
+	case listing.Enum:
 		return p.oneOf(name, enumWords(f)...)
-	case collection.Bool:
+	case listing.Bool:
 		return p.oneOf(name, "true", "false") == "true"
-	case collection.Integer:
+	case listing.Integer:
 		return p.integer(name)
-	case collection.Float:
+	case listing.Float:
 		return p.float(name)
-	case collection.Money:
+	case listing.Money:
 		return p.amount(name)
-	case collection.Time:
+	case listing.Time:
 		from, before := p.span(name)
 		if param.Compare == "<=" { // the day, or the microsecond, is included
 			return before
@@ -240,7 +240,7 @@ func (p *params) operand(f collection.Field, param collection.Param) any {
 	return p.text(name)
 }
 
-func enumWords(f collection.Field) []string {
+func enumWords(f listing.Field) []string {
 	var out []string
 	for _, v := range enum(f.Schema.Enum()).Enum {
 		out = append(out, v.(string))
@@ -262,7 +262,7 @@ func (p *params) integer(name string) string {
 
 // amount returns a decimal number with at most 12 digits before the point and 2 after it, as text.
 func (p *params) amount(name string) string {
-	return reads.Money{Cents: p.cents(name)}.Amount()
+	return readstore.Money{Cents: p.cents(name)}.Amount()
 }
 
 func (p *params) float(name string) float64 {

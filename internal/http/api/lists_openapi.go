@@ -5,7 +5,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 // params returns the query parameters of the list.
@@ -30,13 +30,13 @@ func (l Listed) params() []param {
 	if facets := l.facets(); len(facets) > 0 {
 		out = append(out, choice("facets", "Fields whose most frequent values are counted, over all pages. Repeat the parameter, or separate them by commas.", facets...).repeated())
 	}
-	return append(out, choice("sort", "What to sort by. A - in front sorts in descending order. The default is the best match or, without words to find, -"+collection.CreatedAt+".", sorts...), limitParam, cursorParam)
+	return append(out, choice("sort", "What to sort by. A - in front sorts in descending order. The default is the best match or, without words to find, -"+listing.CreatedAt+".", sorts...), limitParam, cursorParam)
 }
 
 // schema returns the schema of an item.
 func (l Listed) schema(d *document) *huma.Schema {
 	times := map[string]*huma.Schema{}
-	for name, about := range map[string]string{collection.CreatedAt: "When its first event was recorded.", collection.UpdatedAt: "When its latest event was recorded."} {
+	for name, about := range map[string]string{listing.CreatedAt: "When its first event was recorded.", listing.UpdatedAt: "When its latest event was recorded."} {
 		if !l.Has(name) {
 			times[name] = &huma.Schema{Type: huma.TypeString, Format: "date-time", Description: about}
 		}
@@ -54,20 +54,20 @@ func (l Listed) describeOne(d *document, rt *route) {
 }
 
 // filter describes a parameter that filters by a field.
-func filter(f collection.Field, p collection.Param) param {
+func filter(f listing.Field, p listing.Param) param {
 	out := text(p.Name, "Only those whose `"+f.Name+"` "+map[string]string{"=": "has one of these values. Repeat the parameter for each.", ">=": "is at least this.", "<=": "is at most this."}[p.Compare])
 	switch f.Kind {
-	case collection.Enum:
+	case listing.Enum:
 		out = choice(out.name, out.text, enumWords(f)...)
-	case collection.Bool:
+	case listing.Bool:
 		out.schema = huma.Schema{Type: huma.TypeBoolean}
-	case collection.Integer:
+	case listing.Integer:
 		out.schema = huma.Schema{Type: huma.TypeInteger, Format: "int64"}
-	case collection.Float:
+	case listing.Float:
 		out.schema = huma.Schema{Type: huma.TypeNumber}
-	case collection.Money:
+	case listing.Money:
 		out.text += " An amount, such as 11.77; currencies are not converted."
-	case collection.Time:
+	case listing.Time:
 		out.text += " A date or a time; a date includes the whole day."
 	}
 	if p.Compare == "=" {

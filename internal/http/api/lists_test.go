@@ -14,9 +14,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
 	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
@@ -32,10 +32,10 @@ func trial(t testing.TB) *aggregates.Type {
 func listed(t *testing.T) (*fixture, *rows) {
 	t.Helper()
 	typ, trials := trial(t), &rows{owner: "ada"}
-	l := listOf(t, typ, collection.Options{List: []string{"status", "number", "measured_at", "note"}, Search: []string{}}, trials)
-	trials.one["t-1"] = reads.State{ID: "t-1", Version: 7, JSON: []byte(`{"status": "running"}`), Created: start, Updated: start.Add(time.Second), Parked: true}
-	trials.found = reads.Found{Total: 1000, More: true, Facets: map[string][]reads.Facet{"status": {{Value: "running", Count: 3}}}, Page: reads.Page[reads.State]{Cursor: "next",
-		Items: []reads.State{{ID: "t-2", Version: 1, JSON: []byte(`{}`), Created: start, Updated: start, Highlights: map[string][]string{"note": {"on <em>fire</em>"}}}}}}
+	l := listOf(t, typ, listing.Options{List: []string{"status", "number", "measured_at", "note"}, Search: []string{}}, trials)
+	trials.one["t-1"] = readstore.State{ID: "t-1", Version: 7, JSON: []byte(`{"status": "running"}`), Created: start, Updated: start.Add(time.Second), Parked: true}
+	trials.found = readstore.Found{Total: 1000, More: true, Facets: map[string][]readstore.Facet{"status": {{Value: "running", Count: 3}}}, Page: readstore.Page[readstore.State]{Cursor: "next",
+		Items: []readstore.State{{ID: "t-2", Version: 1, JSON: []byte(`{}`), Created: start, Updated: start, Highlights: map[string][]string{"note": {"on <em>fire</em>"}}}}}}
 	words, err := policy.NewVocabulary(append(types(t), typ), "daily_sales", "busy")
 	if err != nil {
 		t.Fatal(err)
@@ -46,8 +46,8 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		t.Fatal(err)
 	}
 	ask := func(path string, owned bool) Own {
-		o := reads.OperationOf(query.Spec[[]string]{Path: path, Model: "busy", Owned: owned, Params: map[string]string{"why": "Why."}})
-		return Own{Operation: o, Action: "busy.read", Reads: reads.Model{Name: "busy"}, Handle: func(_ context.Context, r *query.Request) (any, error) {
+		o := readstore.OperationOf(query.Spec[[]string]{Path: path, Model: "busy", Owned: owned, Params: map[string]string{"why": "Why."}})
+		return Own{Operation: o, Action: "busy.read", Reads: readstore.Model{Name: "busy"}, Handle: func(_ context.Context, r *query.Request) (any, error) {
 			switch r.Path["who"] {
 			case "nobody":
 				return nil, fmt.Errorf("who: %w", event.ErrNotFound)
@@ -65,7 +65,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		c.Lists = []Listed{l}
 		c.Own = []Own{ask("/v1/busy/{who}", true), ask("/v1/busy", false)}
 		c.Progress["trials"], c.Progress["busy"] = &readModel{}, &readModel{}
-		c.Models = []reads.Model{trials.model, {Name: "busy"}}
+		c.Models = []readstore.Model{trials.model, {Name: "busy"}}
 	})
 	return f, trials
 }
@@ -131,7 +131,7 @@ func TestListsShowWhatTheCallerMaySee(t *testing.T) {
 		if status == 404 {
 			status = 200 // the list is there, without that trial
 		}
-		rows.filter = reads.StateFilter{}
+		rows.filter = readstore.StateFilter{}
 		f.as(who, http.MethodGet, "/v1/trials", "").want(status)
 		owner, _, _ := strings.Cut(who, "/customer")
 		if strings.HasSuffix(who, "customer") && rows.filter.Owner != owner || strings.HasSuffix(who, "auditor") && rows.filter.Owner != "" || status != 200 && rows.filter.Limit != 0 {

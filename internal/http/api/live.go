@@ -13,9 +13,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -37,8 +37,8 @@ const (
 type Live struct {
 	// Streams are shared with a gateway in the same process. The default has the default limits.
 	Streams *sse.Streams
-	// Watch is reads.Waiter.Watch.
-	Watch func(reads.Model) (at []event.Position, moved <-chan struct{})
+	// Watch is readstore.Waiter.Watch.
+	Watch func(readstore.Model) (at []event.Position, moved <-chan struct{})
 	// Runs is how many live queries are run again at the same time; at least 1. The other connections to PostgreSQL stay free.
 	Runs int
 }
@@ -51,7 +51,7 @@ type liveQuery struct {
 	segments []string
 	w        http.ResponseWriter
 	// model is what the query reads; caughtUp sets it. endTurn is nil unless the current run has a turn.
-	model   reads.Model
+	model   readstore.Model
 	endTurn func()
 	// sent is the hash of the last message, nil before the first. wrote is when that or a heartbeat was written.
 	sent  *[sha256.Size]byte
@@ -111,7 +111,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 
 // again runs the query again. moved is closed when its result may be out of date; nil if it may be so already.
 func (q *liveQuery) again(ctx context.Context) (result *buffered, moved <-chan struct{}, err error) {
-	at, moved := q.api.cfg.Live.Watch(reads.Model{Name: cmp.Or(q.model.Mirrors, q.model.Name), Aggregates: q.model.Aggregates})
+	at, moved := q.api.cfg.Live.Watch(readstore.Model{Name: cmp.Or(q.model.Mirrors, q.model.Name), Aggregates: q.model.Aggregates})
 	if q.model.Mirrors != "" { // a search index follows the rows, and shows nothing before it is refreshed
 		if result, err = q.run(ctx, event.FormatPositions(at)); !errors.Is(err, query.ErrBehind) {
 			return result, moved, err
@@ -140,7 +140,7 @@ func (q *liveQuery) run(ctx context.Context, after ...string) (*buffered, error)
 }
 
 // takeTurn is called when a run is about to read a model. Runs after the first wait for their turn, with heartbeats.
-func (q *liveQuery) takeTurn(ctx context.Context, m reads.Model) (err error) {
+func (q *liveQuery) takeTurn(ctx context.Context, m readstore.Model) (err error) {
 	if q.model = m; q.sent == nil {
 		return nil
 	}

@@ -15,8 +15,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -35,11 +35,11 @@ type counter struct {
 
 func newCounter(t *testing.T, takes time.Duration) *counter {
 	m := &counter{takes: takes, moved: make(chan struct{})}
-	o := reads.OperationOf(query.Spec[int]{Path: "/v1/counter", Model: "counter"})
+	o := readstore.OperationOf(query.Spec[int]{Path: "/v1/counter", Model: "counter"})
 	m.api = newFixture(t, func(c *Config) {
 		c.Logger, c.Authenticate, c.Access, c.Progress["counter"] = slog.New(slog.DiscardHandler), byName, m, m
 		c.Live = Live{Runs: 2, Watch: m.watch}
-		c.Own = []Own{{Operation: o, Action: "counter.read", Reads: reads.Model{Name: "counter"}, Handle: m.read}}
+		c.Own = []Own{{Operation: o, Action: "counter.read", Reads: readstore.Model{Name: "counter"}, Handle: m.read}}
 	}).api
 	t.Cleanup(func() { <-time.After(time.Minute) }) // the bubble's clock must let everything end
 	return m
@@ -56,7 +56,7 @@ func (*counter) Refusal(principal.Principal, string, bool) string { return "" }
 
 func (*counter) Wait(context.Context, []event.Position) ([]event.Position, error) { return nil, nil }
 
-func (m *counter) watch(reads.Model) ([]event.Position, <-chan struct{}) {
+func (m *counter) watch(readstore.Model) ([]event.Position, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return nil, m.moved

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -123,7 +123,7 @@ func (d *document) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 func enum(e protoreflect.EnumDescriptor) *huma.Schema {
 	s := &huma.Schema{Type: huma.TypeString}
 	for i := range e.Values().Len() {
-		if word := schemas.WordOf(e, e.Values().Get(i).Number()); word != collection.Unspecified {
+		if word := schemas.WordOf(e, e.Values().Get(i).Number()); word != listing.Unspecified {
 			s.Enum = append(s.Enum, word)
 		}
 	}

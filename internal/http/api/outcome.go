@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -145,9 +145,9 @@ func (a *API) stateIn(ctx context.Context, t *aggregates.Type, o event.Outcome) 
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
 	var snapshot aggregates.Snapshot
-	_, err := a.cfg.Progress[reads.HistoryModel.Name].Wait(ctx, []event.Position{o.Position})
+	_, err := a.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{o.Position})
 	if err == nil {
-		snapshot, err = a.cfg.History.State(ctx, t.Name, o.Stream, reads.At{Version: o.Version})
+		snapshot, err = a.cfg.History.State(ctx, t.Name, o.Stream, readstore.At{Version: o.Version})
 	}
 	if err != nil { // the command has its outcome all the same
 		a.cfg.Logger.Warn("a state that did not come with its outcome could not be read from the history", "aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 
@@ -42,7 +42,7 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	t.Helper()
 	side := readtest.New(t)
 	pool := side.Pool()
-	w, err := reads.NewWaiter(reads.WaiterConfig{Pool: pool, Logger: slog.New(slog.DiscardHandler)})
+	w, err := readstore.NewWaiter(readstore.WaiterConfig{Pool: pool, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,8 +58,8 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	cfg := Config{Aggregates: shoptest.Types(), Logger: slog.New(slog.DiscardHandler)}
 	for _, name := range []string{"order", "customer"} {
 		c := readtest.Collection(t, name)
-		cfg.Lists = append(cfg.Lists, Listed{c, reads.NewStates(pool, c)})
-		cfg.Models = append(cfg.Models, reads.Model{Name: c.Name(), Aggregates: []string{name}})
+		cfg.Lists = append(cfg.Lists, Listed{c, readstore.NewStates(pool, c)})
+		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
 	}
 	cfg.Models = append(cfg.Models, salesModel)
 	cfg.ReadPostgres(pool, w)

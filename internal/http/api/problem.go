@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -155,10 +155,10 @@ func (p *Problem) with(header, value string) *Problem {
 // drivers and the system stay in the log.
 func problemOf(err error) *Problem {
 	var p *Problem
-	var sort *reads.BadSortError
-	var unread *reads.EventError
+	var sort *readstore.BadSortError
+	var unread *readstore.EventError
 	var large *http.MaxBytesError
-	var rebuilding *reads.RebuildingError
+	var rebuilding *readstore.RebuildingError
 	err = event.OneCategory(err)
 	switch {
 	case errors.As(err, &p):
@@ -172,7 +172,7 @@ func problemOf(err error) *Problem {
 		return problem(codeUnavailable, detail).with("Retry-After", "5")
 	case errors.Is(err, event.ErrNoTenant):
 		return problem(codeNoTenant, "Your login has no tenant. A service names one in the header "+TenantHeader+".")
-	case errors.Is(err, reads.ErrBadCursor):
+	case errors.Is(err, readstore.ErrBadCursor):
 		return malformed("cursor", "it does not belong to this query; leave it out to start from the beginning")
 	case errors.Is(err, query.ErrBehind):
 		return problem(codeBehind, "The read model did not reach the requested positions in time.").with("Retry-After", "1")

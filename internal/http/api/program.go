@@ -16,15 +16,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // Own is a query that a program adds. Its path has variables in braces; {id} is a stream ID.
 type Own struct {
-	reads.Operation
+	readstore.Operation
 	// Reads is the read model behind it.
-	Reads reads.Model
+	Reads readstore.Model
 	// Action is its name in policies, such as "open_tickets.read".
 	Action string
 	// Handle sets the request's Tx and calls the Operation.

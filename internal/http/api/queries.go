@@ -10,12 +10,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // caughtUp waits until a read model has applied the positions in the request's Cqrs-After, and sets Cqrs-Position to how
 // far it is. What is read afterwards is at least as new. The returned context has the deadline for reading.
-func (a *API) caughtUp(c *call, m reads.Model) (context.Context, context.CancelFunc, error) {
+func (a *API) caughtUp(c *call, m readstore.Model) (context.Context, context.CancelFunc, error) {
 	after, err := a.positions(c.r.Header)
 	if err != nil {
 		return nil, nil, err
@@ -114,8 +114,8 @@ func (a *API) absent(ctx context.Context, c *call, model, aggregate string, err 
 }
 
 // historyOf returns the history read model, limited to the aggregate types that a request reads.
-func (a *API) historyOf(aggregates ...string) reads.Model {
-	m := reads.Model{Name: reads.HistoryModel.Name}
+func (a *API) historyOf(aggregates ...string) readstore.Model {
+	m := readstore.Model{Name: readstore.HistoryModel.Name}
 	for _, name := range aggregates {
 		m.Aggregates = append(m.Aggregates, a.named(name).Log())
 	}
@@ -169,18 +169,18 @@ func (a *API) listEvents(c *call) error {
 	if newest || c.live != nil && p.text("cursor") == "" {
 		after, err = a.latestPage(ctx, c, after, before, limit)
 		if err != nil {
-			return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
+			return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
 		}
 	}
 	events, more, err := a.cfg.History.Events(ctx, c.aggregate.Name, c.stream, after, limit)
 	if err != nil {
-		return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
+		return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
 	}
-	if err := a.staleStream(ctx, c, reads.HistoryModel.Name, c.aggregate.Name); err != nil {
+	if err := a.staleStream(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name); err != nil {
 		return err
 	}
 	if newest {
-		events = slices.DeleteFunc(events, func(e reads.Event) bool { return before > 0 && e.Version >= before })
+		events = slices.DeleteFunc(events, func(e readstore.Event) bool { return before > 0 && e.Version >= before })
 		slices.Reverse(events)
 		more = after > lowest && len(events) > 0
 	}
@@ -215,9 +215,9 @@ func (a *API) getState(c *call) error {
 	defer cancel()
 	snapshot, err := a.cfg.History.State(ctx, c.aggregate.Name, c.stream, at)
 	if err != nil {
-		return a.absent(ctx, c, reads.HistoryModel.Name, c.aggregate.Name, err)
+		return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
 	}
-	if err := a.staleStream(ctx, c, reads.HistoryModel.Name, c.aggregate.Name); err != nil {
+	if err := a.staleStream(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name); err != nil {
 		return err
 	}
 	state, err := StateJSON(c.aggregate, c.stream, snapshot.Version, snapshot.State)
@@ -227,8 +227,8 @@ func (a *API) getState(c *call) error {
 	return c.writeTagged("", StateAt{Version: int64(snapshot.Version), RecordedAt: stamp(snapshot.RecordedTime), State: state})
 }
 
-func pointInTime(p *params) (reads.At, error) {
-	at := reads.At{Version: p.version("version", 1), RecordedAt: p.instant("recordedAt"), EffectiveAt: p.instant("effectiveAt")}
+func pointInTime(p *params) (readstore.At, error) {
+	at := readstore.At{Version: p.version("version", 1), RecordedAt: p.instant("recordedAt"), EffectiveAt: p.instant("effectiveAt")}
 	if err := p.err(); err != nil {
 		return at, err
 	}
@@ -333,7 +333,7 @@ func (a *API) stateAfter(ctx context.Context, c *call, o event.Outcome) ([]byte,
 	if o.Version == 0 || o.Kind != event.Accepted && o.Kind != event.Rejected && o.Kind != event.Conflict {
 		return null, nil
 	}
-	parked, err := a.cfg.Parked.ParkedStream(ctx, reads.HistoryModel.Name, o.Aggregate, o.Stream)
+	parked, err := a.cfg.Parked.ParkedStream(ctx, readstore.HistoryModel.Name, o.Aggregate, o.Stream)
 	if err != nil {
 		return nil, err
 	}
@@ -347,11 +347,11 @@ func (a *API) stateAfter(ctx context.Context, c *call, o event.Outcome) ([]byte,
 	}
 	wait, stop := context.WithTimeout(ctx, prefer.patience())
 	defer stop()
-	if _, err := a.cfg.Progress[reads.HistoryModel.Name].Wait(wait, []event.Position{o.Position}); err != nil {
+	if _, err := a.cfg.Progress[readstore.HistoryModel.Name].Wait(wait, []event.Position{o.Position}); err != nil {
 		return nil, err
 	}
-	snapshot, err := a.cfg.History.State(ctx, o.Aggregate, o.Stream, reads.At{Version: o.Version})
-	if _, unreadable := errors.AsType[*reads.EventError](err); unreadable { // the outcome is known all the same
+	snapshot, err := a.cfg.History.State(ctx, o.Aggregate, o.Stream, readstore.At{Version: o.Version})
+	if _, unreadable := errors.AsType[*readstore.EventError](err); unreadable { // the outcome is known all the same
 		return null, nil
 	}
 	if err != nil {
@@ -374,7 +374,7 @@ func (a *API) current(c *call) (s aggregates.Snapshot, err error) {
 		return s, err
 	}
 	defer cancel()
-	s, err = a.cfg.History.State(ctx, c.aggregate.Name, c.stream, reads.At{})
+	s, err = a.cfg.History.State(ctx, c.aggregate.Name, c.stream, readstore.At{})
 	if err != nil {
 		return s, err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 
@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-func someOrder() reads.State {
-	return reads.State{ID: "o1", Version: 7, Created: start, Updated: start.Add(time.Hour),
+func someOrder() readstore.State {
+	return readstore.State{ID: "o1", Version: 7, Created: start, Updated: start.Add(time.Hour),
 		JSON: []byte(`{"status":"paid","customer":"c1","lines":[{"sku":"cd","name":"A <CD>","quantity":2}],"total":{"amount":"11.00","currency":"USD"}}`)}
 }
 
@@ -69,7 +69,7 @@ func TestStamp(t *testing.T) {
 func TestConditionalGet(t *testing.T) {
 	f := newFixture(t)
 	f.orders.one["o1"] = someOrder()
-	f.orders.found.Items = []reads.State{someOrder()}
+	f.orders.found.Items = []readstore.State{someOrder()}
 	hash := f.do(http.MethodGet, "/v1/orders", "").want(200).header.Get("ETag")
 	for _, tc := range []struct {
 		path, match string
@@ -123,8 +123,8 @@ func TestStale(t *testing.T) {
 	o := someOrder()
 	o.Parked = true
 	f.orders.one["o1"], f.parked["o1"], f.parked["o2"] = o, true, true
-	f.orders.found.Items = []reads.State{someOrder(), o, someOrder()}
-	f.customers.one["c1"] = reads.State{ID: "c1", JSON: []byte("{}"), Parked: true}
+	f.orders.found.Items = []readstore.State{someOrder(), o, someOrder()}
+	f.customers.one["c1"] = readstore.State{ID: "c1", JSON: []byte("{}"), Parked: true}
 	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{}, Version: 1}
 	for path, status := range map[string]int{"/v1/orders/o1": 200, "/v1/orders": 200, "/v1/orders?q=x": 200, "/v1/customers/c1": 200, "/v1/orders/o1/events": 200, "/v1/orders/o1/state": 200, "/v1/orders/o2": 404} {
 		if got := f.do(http.MethodGet, path, "").want(status).header.Get("Cqrs-Stale"); got != "parked" {
@@ -154,8 +154,8 @@ func (r reply) json() map[string]any {
 	return decode[map[string]any](r.t, r.body)
 }
 
-func recorded(v event.Version, typ string, body any) reads.Event {
-	e := reads.Event{}
+func recorded(v event.Version, typ string, body any) readstore.Event {
+	e := readstore.Event{}
 	e.Aggregate, e.Stream, e.Version, e.Type, e.Body = "order", "o1", v, typ, body
 	e.Time, e.RecordedTime, e.Partition, e.CommandOffset, e.CausationID = start, start.Add(time.Second), 3, 40+int64(v), "key"
 	return e
@@ -167,7 +167,7 @@ func TestEvents(t *testing.T) {
 	unread.Err = event.ErrUnknownType
 	unread.Variant = "shipping=v2@c1"
 	f.history.more = true
-	f.history.events = []reads.Event{recorded(1, "order.v1.OrderShipped", &orderv1.OrderShipped{}),
+	f.history.events = []readstore.Event{recorded(1, "order.v1.OrderShipped", &orderv1.OrderShipped{}),
 		recorded(2, "order.v1.OrderAnnotated", &orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "hello"}}), unread}
 	r := f.do(http.MethodGet, "/v1/orders/o1/events?cursor=0&limit=3", "").want(200)
 	golden(t, "events.json", r.masked())
@@ -179,7 +179,7 @@ func TestEvents(t *testing.T) {
 func TestState(t *testing.T) {
 	f := newFixture(t)
 	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Customer: "c1"}, Version: 4, RecordedTime: start}
-	for path, want := range map[string]reads.At{
+	for path, want := range map[string]readstore.At{
 		"":                                 {},
 		"?version=4":                       {Version: 4},
 		"?recordedAt=2026-01-31T12:00:00Z": {RecordedAt: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)},
@@ -225,7 +225,7 @@ func TestOutcome(t *testing.T) {
 		Events: []event.Ref{{Type: "order.v1.OrderShipped", Version: 4}}}
 	r := f.do(http.MethodGet, "/v1/orders/o1/commands/a%2Fb", "").want(200)
 	golden(t, "outcome_accepted.json", r.masked())
-	if diff := cmp.Diff(reads.At{Version: 4}, f.history.at); diff != "" {
+	if diff := cmp.Diff(readstore.At{Version: 4}, f.history.at); diff != "" {
 		t.Errorf("state at (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]event.Position{position}, f.models["history"].asked); diff != "" {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -22,7 +22,7 @@ const historyRetry = 50 * time.Millisecond
 // refold replaces the state of a row that does not match this program's schema, as during the rebuild after a rename.
 // It folds the stream's events, because a client would read the renamed fields as unset. visible is false if the
 // aggregate's view now hides the stream.
-func (a *API) refold(ctx context.Context, l Listed, row *reads.State) (visible bool, err error) {
+func (a *API) refold(ctx context.Context, l Listed, row *readstore.State) (visible bool, err error) {
 	if !row.OtherSchema {
 		return true, nil
 	}
@@ -45,9 +45,9 @@ func (a *API) refold(ctx context.Context, l Listed, row *reads.State) (visible b
 
 // stateOfRow folds a stream up to the row's version, which is the one whose owner and fields the query has checked.
 // It waits for the history, which is projected independently of the list.
-func (a *API) stateOfRow(ctx context.Context, l Listed, row *reads.State) (aggregates.Snapshot, error) {
+func (a *API) stateOfRow(ctx context.Context, l Listed, row *readstore.State) (aggregates.Snapshot, error) {
 	for {
-		snapshot, err := a.cfg.History.State(ctx, l.Type.Name, event.StreamID(row.ID), reads.At{Version: row.Version})
+		snapshot, err := a.cfg.History.State(ctx, l.Type.Name, event.StreamID(row.ID), readstore.At{Version: row.Version})
 		if !errors.Is(err, event.ErrNotFound) && !errors.Is(err, query.ErrNotYet) {
 			return snapshot, err
 		}
@@ -59,8 +59,8 @@ func (a *API) stateOfRow(ctx context.Context, l Listed, row *reads.State) (aggre
 }
 
 // refoldAll is refold for a page. It returns the visible rows.
-func (a *API) refoldAll(ctx context.Context, l Listed, rows []reads.State) ([]reads.State, error) {
-	kept := make([]reads.State, 0, len(rows))
+func (a *API) refoldAll(ctx context.Context, l Listed, rows []readstore.State) ([]readstore.State, error) {
+	kept := make([]readstore.State, 0, len(rows))
 	for _, row := range rows {
 		visible, err := a.refold(ctx, l, &row)
 		if err != nil {

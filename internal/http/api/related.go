@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/policy"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // Related is an event of one of several streams.

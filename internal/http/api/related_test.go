@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 
@@ -21,7 +21,7 @@ func TestRelated(t *testing.T) {
 	})
 	purchase := recorded(7, "customer.v1.PurchaseRecorded", &customerv1.PurchaseRecorded{})
 	purchase.Aggregate, purchase.Stream, purchase.CausationID = "customer", "c1", "to o1/2"
-	f.history.events = []reads.Event{purchase, recorded(2, "order.v1.OrderPaid", &orderv1.OrderPaid{})} // listed after its effect, because of a clock that is slow
+	f.history.events = []readstore.Event{purchase, recorded(2, "order.v1.OrderPaid", &orderv1.OrderPaid{})} // listed after its effect, because of a clock that is slow
 	list := decode[RelatedList](t, f.do(http.MethodGet, "/v1/events?correlation=a%2Fb&cursor=x", "").want(200).body)
 	if len(list.Items) != 2 || list.Cursor != "next" {
 		t.Fatalf("%+v", list)

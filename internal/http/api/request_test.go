@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -159,10 +159,10 @@ func TestReadFailures(t *testing.T) {
 		{"absent state", "/v1/customers/c1/state", event.ErrNotFound, 404, "not_found"},
 		{"absent command", "/v1/orders/o1/commands/x", event.ErrNotFound, 404, "command_not_found"},
 		{"not yet", "/v1/orders/o1/state?version=9", query.ErrNotYet, 404, "not_yet"},
-		{"bad cursor", "/v1/orders?cursor=abc", reads.ErrBadCursor, 400, "malformed_request"},
-		{"bad sort", "/v1/customers?sort=age", &reads.BadSortError{Sort: "age", Allowed: []string{"id"}}, 400, "malformed_request"},
-		{"bad search", "/v1/orders?q=x&cursor=abc", reads.ErrBadCursor, 400, "malformed_request"},
-		{"undecodable", "/v1/orders/o1/state", &reads.EventError{Version: 7, Type: "order.v9.X", Err: event.ErrUnknownType}, 500, "undecodable_event"},
+		{"bad cursor", "/v1/orders?cursor=abc", readstore.ErrBadCursor, 400, "malformed_request"},
+		{"bad sort", "/v1/customers?sort=age", &readstore.BadSortError{Sort: "age", Allowed: []string{"id"}}, 400, "malformed_request"},
+		{"bad search", "/v1/orders?q=x&cursor=abc", readstore.ErrBadCursor, 400, "malformed_request"},
+		{"undecodable", "/v1/orders/o1/state", &readstore.EventError{Version: 7, Type: "order.v9.X", Err: event.ErrUnknownType}, 500, "undecodable_event"},
 		{"gap", "/v1/orders/o1/state", fmt.Errorf("%w: version 3 follows 1", event.ErrCorrupt), 500, "history_incomplete"},
 		{"store down", "/v1/orders/o1", fmt.Errorf("%w: %w", event.ErrUnavailable, secret), 503, "unavailable"},
 		{"search down", "/v1/orders?q=x", fmt.Errorf("%w: %w", event.ErrUnavailable, secret), 503, "unavailable"},

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
-	"github.com/cqrsflow/cqrsflow/internal/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // route is an operation: its path, its parameters and its handler. http.ServeMux could do the matching, but it answers

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
 // Certificate is a TLS certificate whose files may be replaced while it is in use. Run watches them. It is safe for

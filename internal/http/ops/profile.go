@@ -12,7 +12,7 @@ import (
 
 	"runtime"
 
-	"github.com/cqrsflow/cqrsflow/internal/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
 // profile serves the profiles for `go tool pprof` at the paths of net/http/pprof. To import that package would also put them on

@@ -31,7 +31,7 @@ type Config struct {
 	// Token is the token that the endpoints of Handle require, as "Authorization: Bearer TOKEN". If it is empty, they
 	// always answer 403, so that nobody can change anything.
 	Token string
-	// Nonce is the answer of /nonce, by which other processes see that this one lives (see internal/members).
+	// Nonce is the answer of /nonce, by which other processes see that this one lives (see internal/kafka/deadmembers).
 	Nonce string
 }
 

@@ -8,7 +8,7 @@ import (
 
 	oteltrace "go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/internal/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // Context is the W3C trace context of a request (https://www.w3.org/TR/trace-context/): the caller's trace or a new

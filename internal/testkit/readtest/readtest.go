@@ -20,8 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
@@ -45,13 +45,13 @@ type Side struct {
 var Projections = []string{"orders", "customers", "daily_sales", "history"}
 
 // Collection returns the collection of the shop's orders or customers.
-func Collection(t testing.TB, aggregate string) *collection.Collection {
+func Collection(t testing.TB, aggregate string) *listing.Collection {
 	t.Helper()
 	typ, ok := shoptest.Lookup(aggregate)
 	if !ok {
 		t.Fatalf("there is no aggregate type %s", aggregate)
 	}
-	c, err := collection.New(typ, map[string]collection.Options{"order": shopparts.Orders, "customer": shopparts.Customers}[aggregate])
+	c, err := listing.New(typ, map[string]listing.Options{"order": shopparts.Orders, "customer": shopparts.Customers}[aggregate])
 	if err != nil {
 		t.Fatal(err)
 	}

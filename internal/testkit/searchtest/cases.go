@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	gocmp "github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
@@ -24,9 +24,9 @@ import (
 
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
-	"github.com/cqrsflow/cqrsflow/internal/words"
 
 	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 
@@ -49,7 +49,7 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mir
 	t.Run("several values", func(t *testing.T) { filterBySeveral(t, url(t), client(t)) })
 	t.Run("fields", func(t *testing.T) {
 		typ := readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
-		compareFields(t, New(t, url(t), client(t), typ, collection.Options{List: []string{"number", "owner", "value", "flag", "measuredAt"}, Search: []string{"note"}}))
+		compareFields(t, New(t, url(t), client(t), typ, listing.Options{List: []string{"number", "owner", "value", "flag", "measuredAt"}, Search: []string{"note"}}))
 	})
 }
 
@@ -74,7 +74,7 @@ func Sale(customer, amount, currency, article, note string) *orderv1.OrderState 
 
 func articles(t testing.TB, url string, client *mirror.Client) *Side {
 	t.Helper()
-	s := New(t, url, client, Sales(t), collection.Options{List: []string{"customer", "status", "total", "total.currency", "paid_at"}, Search: []string{"lines.name", "notes.text"}})
+	s := New(t, url, client, Sales(t), listing.Options{List: []string{"customer", "status", "total", "total.currency", "paid_at"}, Search: []string{"lines.name", "notes.text"}})
 	s.Put("a", Sale("ada", "9.50", "USD", "Kind of Blue", "a gift"))
 	s.Put("b", Sale("bea", "10.00", "EUR", "Ascension", "blue paper, blue ribbon"))
 	s.Put("c", Sale("cleo", "not a number", "USD", "Smørrebrød", "Łódź, Đà Nẵng, straße"))
@@ -88,9 +88,9 @@ func articles(t testing.TB, url string, client *mirror.Client) *Side {
 }
 
 // find returns a page, and the IDs in it.
-func (s *Side) find(f reads.StateFilter, q string) (reads.Found, string) {
+func (s *Side) find(f readstore.StateFilter, q string) (readstore.Found, string) {
 	s.t.Helper()
-	asked, err := words.Parse(q)
+	asked, err := fulltext.Parse(q)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -120,17 +120,17 @@ func findWords(t *testing.T, s *Side) {
 		"secret": "", "ada": "", "x": "", // what is not shown, and what is not searched
 		"&": "", "water": "", `the \ ' "`: "",
 	} {
-		_, got := s.find(reads.StateFilter{Sort: "id"}, q)
+		_, got := s.find(readstore.StateFilter{Sort: "id"}, q)
 		if got != want {
 			t.Errorf("%s finds %q, not %q", q, got, want)
 		}
 	}
 	// The first text counts more than the second.
-	if _, got := s.find(reads.StateFilter{}, "blue"); !strings.HasSuffix(got, " b") {
+	if _, got := s.find(readstore.StateFilter{}, "blue"); !strings.HasSuffix(got, " b") {
 		t.Errorf("the best matches are %s", got)
 	}
 	for owner, want := range map[string]string{"ada": "a d", "bea": "b", "cleo": ""} {
-		page, got := s.find(reads.StateFilter{Owner: owner, Sort: "id", Count: true}, "blue")
+		page, got := s.find(readstore.StateFilter{Owner: owner, Sort: "id", Count: true}, "blue")
 		if got != want || page.Total != len(strings.Fields(want)) {
 			t.Errorf("%s finds %q of %d", owner, got, page.Total)
 		}
@@ -141,22 +141,22 @@ func findWords(t *testing.T, s *Side) {
 func separateTenants(t *testing.T, url string, client *mirror.Client) {
 	typ := new(*Sales(t))
 	typ.Tenanted = true
-	s := New(t, url, client, typ, collection.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
+	s := New(t, url, client, typ, listing.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
 	for _, row := range [][3]string{{"one", "a", "Blue"}, {"two", "a", "Blue secret"}, {"two", "b", "Blue secret"}, {"one", "c", "Blue"}} {
 		e := s.Event(row[1], 1, Sale(row[0], "1.00", "USD", row[2], ""))
 		e.Tenant = row[0]
 		s.Apply(e)
 	}
-	if _, err := s.States.List(t.Context(), reads.StateFilter{Limit: 1}); !errors.Is(err, event.ErrNoTenant) {
+	if _, err := s.States.List(t.Context(), readstore.StateFilter{Limit: 1}); !errors.Is(err, event.ErrNoTenant) {
 		t.Errorf("without a tenant: %v", err)
 	}
 	s.tenant = "one"
-	page, _ := s.find(reads.StateFilter{Count: true, Facets: []collection.Field{s.field("customer")}}, "blue")
-	if page.Total != 2 || !slices.Equal(page.Facets["customer"], []reads.Facet{{Value: "one", Count: 2}}) {
+	page, _ := s.find(readstore.StateFilter{Count: true, Facets: []listing.Field{s.field("customer")}}, "blue")
+	if page.Total != 2 || !slices.Equal(page.Facets["customer"], []readstore.Facet{{Value: "one", Count: 2}}) {
 		t.Errorf("%+v", page)
 	}
 	for q, want := range map[string]string{"": "a c", "blue": "a c", "secret": ""} {
-		if got := strings.Join(s.pages(reads.StateFilter{Sort: "id", Limit: 1}, q), " "); got != want {
+		if got := strings.Join(s.pages(readstore.StateFilter{Sort: "id", Limit: 1}, q), " "); got != want {
 			t.Errorf("%q finds %q, not %q", q, got, want)
 		}
 	}
@@ -167,7 +167,7 @@ func sortEnums(t *testing.T, s *Side) {
 	placed := Sale("ada", "1.00", "USD", "Blue", "")
 	placed.Status = orderv1.OrderStatus_ORDER_STATUS_PLACED
 	s.Put("g", placed)
-	if _, got := s.find(reads.StateFilter{Sort: "status"}, "blue"); got != "g a b d" {
+	if _, got := s.find(readstore.StateFilter{Sort: "status"}, "blue"); got != "g a b d" {
 		t.Errorf("by status: %s; want the placed order before the paid ones", got)
 	}
 }
@@ -175,12 +175,12 @@ func sortEnums(t *testing.T, s *Side) {
 // A page ends at its byte budget, and the next one continues there.
 func limitBytes(t *testing.T, s *Side) {
 	large := Sale("zoe", "1.00", "USD", "Anvil", "")
-	large.Lines[0].Sku = strings.Repeat("x", reads.PageBytes*2/5)
+	large.Lines[0].Sku = strings.Repeat("x", readstore.PageBytes*2/5)
 	for _, id := range []string{"x", "y", "z"} {
 		s.Put(id, large)
 	}
 	for _, q := range []string{"", "anvil"} {
-		f := reads.StateFilter{Owner: "zoe", Sort: "id"}
+		f := readstore.StateFilter{Owner: "zoe", Sort: "id"}
 		if _, first := s.find(f, q); first != "x y" {
 			t.Errorf("the first page of %q has %s", q, first)
 		}
@@ -191,45 +191,45 @@ func limitBytes(t *testing.T, s *Side) {
 }
 
 func describeMatches(t *testing.T, s *Side) {
-	page, _ := s.find(reads.StateFilter{Count: true, Facets: []collection.Field{s.field("total.currency"), s.field("status"), s.field("customer")}}, "blue")
-	want := map[string][]reads.Facet{"total.currency": {{Value: "USD", Count: 2}, {Value: "EUR", Count: 1}}, "status": {{Value: "paid", Count: 3}},
+	page, _ := s.find(readstore.StateFilter{Count: true, Facets: []listing.Field{s.field("total.currency"), s.field("status"), s.field("customer")}}, "blue")
+	want := map[string][]readstore.Facet{"total.currency": {{Value: "USD", Count: 2}, {Value: "EUR", Count: 1}}, "status": {{Value: "paid", Count: 3}},
 		"customer": {{Value: "ada", Count: 2}, {Value: "bea", Count: 1}}}
 	if diff := gocmp.Diff(want, page.Facets); diff != "" || page.Total != 3 || page.More {
 		t.Errorf("%d, %v: %s", page.Total, page.More, diff)
 	}
-	if page, _ := s.find(reads.StateFilter{}, "ribbon"); len(page.Items) != 1 || gocmp.Diff(map[string][]string{"notes.text": {"blue paper, blue <em>ribbon</em>"}}, page.Items[0].Highlights) != "" {
+	if page, _ := s.find(readstore.StateFilter{}, "ribbon"); len(page.Items) != 1 || gocmp.Diff(map[string][]string{"notes.text": {"blue paper, blue <em>ribbon</em>"}}, page.Items[0].Highlights) != "" {
 		t.Errorf("the highlights are %+v", page.Items)
 	}
 	total, currency := s.field("total"), s.field("total.currency")
 	for _, tc := range []struct {
-		where []reads.Condition
+		where []readstore.Condition
 		want  string
 	}{
-		{[]reads.Condition{{Field: total, Compare: ">=", Values: []any{"10"}}}, "b d"},
-		{[]reads.Condition{{Field: total, Compare: "=", Values: []any{"9.5"}}}, "a"},
-		{[]reads.Condition{{Field: total, Compare: "<=", Values: []any{"10"}}, {Field: currency, Compare: "=", Values: []any{"USD"}}}, "a"},
-		{[]reads.Condition{{Field: s.field("customer"), Compare: "=", Values: []any{"ada"}}}, "a d"},
-		{[]reads.Condition{{Field: s.field("status"), Compare: "=", Values: []any{"placed"}}}, ""},
+		{[]readstore.Condition{{Field: total, Compare: ">=", Values: []any{"10"}}}, "b d"},
+		{[]readstore.Condition{{Field: total, Compare: "=", Values: []any{"9.5"}}}, "a"},
+		{[]readstore.Condition{{Field: total, Compare: "<=", Values: []any{"10"}}, {Field: currency, Compare: "=", Values: []any{"USD"}}}, "a"},
+		{[]readstore.Condition{{Field: s.field("customer"), Compare: "=", Values: []any{"ada"}}}, "a d"},
+		{[]readstore.Condition{{Field: s.field("status"), Compare: "=", Values: []any{"placed"}}}, ""},
 	} {
-		if _, got := s.find(reads.StateFilter{Sort: "id", Where: tc.where}, "blue"); got != tc.want {
+		if _, got := s.find(readstore.StateFilter{Sort: "id", Where: tc.where}, "blue"); got != tc.want {
 			t.Errorf("%+v finds %s, not %s", tc.where, got, tc.want)
 		}
 	}
-	_, best := s.find(reads.StateFilter{}, "blue")
+	_, best := s.find(readstore.StateFilter{}, "blue")
 	for sort, want := range map[string]string{"": best, "id": "a b d", "-id": "d b a", "total": "a b d", "-total": "d b a", "createdAt": "a b d", "-updatedAt": "d b a", "customer": "a d b", "paidAt": "a b d"} {
-		if got := strings.Join(s.pages(reads.StateFilter{Sort: sort, Limit: 1}, "blue"), " "); got != want {
+		if got := strings.Join(s.pages(readstore.StateFilter{Sort: sort, Limit: 1}, "blue"), " "); got != want {
 			t.Errorf("sorted by %q, the pages have %s, not %s", sort, got, want)
 		}
 	}
-	page, _ = s.find(reads.StateFilter{Sort: "id", Limit: 1}, "blue")
-	asked, _ := words.Parse("train")
-	if _, err := s.States.List(t.Context(), reads.StateFilter{Sort: "id", Limit: 1, Words: asked, Cursor: page.Cursor}); !errors.Is(err, reads.ErrBadCursor) {
+	page, _ = s.find(readstore.StateFilter{Sort: "id", Limit: 1}, "blue")
+	asked, _ := fulltext.Parse("train")
+	if _, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "id", Limit: 1, Words: asked, Cursor: page.Cursor}); !errors.Is(err, readstore.ErrBadCursor) {
 		t.Errorf("a cursor of another search: %v", err)
 	}
 }
 
 // pages returns the IDs on all pages.
-func (s *Side) pages(f reads.StateFilter, q string) (ids []string) {
+func (s *Side) pages(f readstore.StateFilter, q string) (ids []string) {
 	s.t.Helper()
 	for {
 		page, on := s.find(f, q)
@@ -240,9 +240,9 @@ func (s *Side) pages(f reads.StateFilter, q string) (ids []string) {
 	}
 }
 
-func (s *Side) field(name string) collection.Field {
+func (s *Side) field(name string) listing.Field {
 	s.t.Helper()
-	i := slices.IndexFunc(s.Collection.Fields, func(f collection.Field) bool { return f.Name == name })
+	i := slices.IndexFunc(s.Collection.Fields, func(f listing.Field) bool { return f.Name == name })
 	if i < 0 {
 		s.t.Fatalf("there is no field %s", name)
 	}
@@ -280,16 +280,16 @@ func compareFields(t *testing.T, s *Side) {
 			},
 		} {
 			want := slices.SortedFunc(slices.Values(ids), func(a, b string) int { return cmp.Or(compare(bodies[a], bodies[b]), cmp.Compare(a, b)) })
-			if got := s.pages(reads.StateFilter{Sort: by, Limit: 2}, q); !slices.Equal(got, want) {
+			if got := s.pages(readstore.StateFilter{Sort: by, Limit: 2}, q); !slices.Equal(got, want) {
 				t.Errorf("%q by %s: %v, want %v", q, by, got, want)
 			}
 			slices.Reverse(want)
-			if got := s.pages(reads.StateFilter{Sort: "-" + by, Limit: 2}, q); !slices.Equal(got, want) {
+			if got := s.pages(readstore.StateFilter{Sort: "-" + by, Limit: 2}, q); !slices.Equal(got, want) {
 				t.Errorf("%q by -%s: %v, want %v", q, by, got, want)
 			}
 		}
 		for _, by := range []string{"owner", "-owner"} { // the order depends on the server's locale
-			if got := s.pages(reads.StateFilter{Sort: by, Limit: 2}, q); !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
+			if got := s.pages(readstore.StateFilter{Sort: by, Limit: 2}, q); !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
 				t.Errorf("%q by %s: %v", q, by, got)
 			}
 		}
@@ -304,13 +304,13 @@ func compareFields(t *testing.T, s *Side) {
 			{"flag", "=", false, "a c e f"}, {"flag", "=", true, "b d"},
 			{"measuredAt", ">=", at(5), "b c d f"}, {"measuredAt", "<", at(5), "e"}, {"measuredAt", "<", at(5).Add(time.Microsecond), "b c e"},
 		} {
-			where := []reads.Condition{{Field: s.field(tc.name), Compare: tc.compare, Values: []any{tc.value}}}
-			if got := strings.Join(s.pages(reads.StateFilter{Sort: "id", Where: where, Limit: 2}, q), " "); got != tc.want {
+			where := []readstore.Condition{{Field: s.field(tc.name), Compare: tc.compare, Values: []any{tc.value}}}
+			if got := strings.Join(s.pages(readstore.StateFilter{Sort: "id", Where: where, Limit: 2}, q), " "); got != tc.want {
 				t.Errorf("%q with %s %s %.20v: %s, want %s", q, tc.name, tc.compare, tc.value, got, tc.want)
 			}
 		}
-		page, _ := s.find(reads.StateFilter{Count: true, Facets: []collection.Field{s.field("number"), s.field("flag"), s.field("owner")}}, q)
-		want := map[string][]reads.Facet{"number": {{Value: "9", Count: 3}, {Value: "-1", Count: 1}, {Value: "0", Count: 1}, {Value: "10", Count: 1}},
+		page, _ := s.find(readstore.StateFilter{Count: true, Facets: []listing.Field{s.field("number"), s.field("flag"), s.field("owner")}}, q)
+		want := map[string][]readstore.Facet{"number": {{Value: "9", Count: 3}, {Value: "-1", Count: 1}, {Value: "0", Count: 1}, {Value: "10", Count: 1}},
 			"flag": {{Value: "false", Count: 4}, {Value: "true", Count: 2}}, "owner": {{Value: "a\x01<&>", Count: 1}, {Value: "b", Count: 1}}}
 		if diff := gocmp.Diff(want, page.Facets); diff != "" || page.Total != len(ids) {
 			t.Errorf("%q has %d: %s", q, page.Total, diff)
@@ -318,9 +318,9 @@ func compareFields(t *testing.T, s *Side) {
 	}
 
 	s.Put("nan", &samplev1.Sample{Value: math.NaN(), Note: "found"})
-	atLeastOne := []reads.Condition{{Field: s.field("value"), Compare: ">=", Values: []any{1.0}}}
+	atLeastOne := []readstore.Condition{{Field: s.field("value"), Compare: ">=", Values: []any{1.0}}}
 	for _, q := range []string{"", "found"} {
-		if _, got := s.find(reads.StateFilter{Sort: "id", Where: atLeastOne}, q); got != "d" {
+		if _, got := s.find(readstore.StateFilter{Sort: "id", Where: atLeastOne}, q); got != "d" {
 			t.Errorf("%q with value >= 1: %s, want only d, which is infinite", q, got)
 		}
 	}

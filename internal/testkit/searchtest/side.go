@@ -18,16 +18,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
-	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Side is a collection in PostgreSQL and, if there is a client, its index in Elasticsearch. States are those of a type
 // such as readtest.Latest, whose events are its states.
 type Side struct {
 	t          testing.TB
-	Collection *collection.Collection
+	Collection *listing.Collection
 	Store      *pgstore.Store
 	// Index is the read model of the index. Without a client, there are no Versions of it.
 	Index    mirror.Index
@@ -41,9 +41,9 @@ type Side struct {
 }
 
 // New creates the tables in an empty database. client is nil if PostgreSQL finds the words.
-func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, o collection.Options) *Side {
+func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, o listing.Options) *Side {
 	t.Helper()
-	c, err := collection.New(typ, o)
+	c, err := listing.New(typ, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 		t.Fatal(err)
 	}
 	t.Cleanup(s.Store.Close)
-	list := reads.NewStates(s.Store.Pool(), c)
+	list := readstore.NewStates(s.Store.Pool(), c)
 	s.States = list
 	rows, err := s.Store.Versions(models[0])
 	if err != nil {

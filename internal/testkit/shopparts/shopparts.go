@@ -7,14 +7,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 // The lists of the shop's streams.
 var (
-	Orders    = collection.Options{List: order.Fields, Search: order.Texts}
-	Customers = collection.Options{List: customer.Fields}
+	Orders    = listing.Options{List: order.Fields, Search: order.Texts}
+	Customers = listing.Options{List: customer.Fields}
 )
 
 // Sales is the read model of daily sales.

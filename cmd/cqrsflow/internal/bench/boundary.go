@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -120,13 +120,13 @@ func medians(all []Figures) Figures {
 
 type benchBoundaryCmd struct {
 	benchFlags
-	Commands int              `default:"300000" help:"Number of commands, and of transactions."`
-	Values   int              `default:"1000000" help:"Number of unique values."`
-	Rounds   int              `default:"3" help:"How often commands and transactions are measured; the figures are medians."`
-	Settings command.Settings `embed:""`
+	Commands int                 `default:"300000" help:"Number of commands, and of transactions."`
+	Values   int                 `default:"1000000" help:"Number of unique values."`
+	Rounds   int                 `default:"3" help:"How often commands and transactions are measured; the figures are medians."`
+	Settings subcommand.Settings `embed:""`
 }
 
-func (c *benchBoundaryCmd) Run(e *command.Env) error {
+func (c *benchBoundaryCmd) Run(e *subcommand.Env) error {
 	if err := positive(map[string]int{"--commands": c.Commands, "--values": c.Values, "--rounds": c.Rounds}); err != nil {
 		return err
 	}

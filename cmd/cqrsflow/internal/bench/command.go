@@ -13,8 +13,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
-	"github.com/cqrsflow/cqrsflow/internal/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 type benchCmd struct {
@@ -28,9 +28,9 @@ type benchCmd struct {
 // Part adds the subcommand bench. Each of more returns the grammar of the benchmarks of a feature, which this package does not import.
 func Part(more ...func(*app.Program) any) cqrsflow.Part {
 	return app.Feature{Name: "bench", Commands: func(p *app.Program) []app.Command {
-		all := &benchCmd{Commands: benchCommandsCmd{Settings: command.NewSettings("General", "Kafka")},
-			Boundary: benchBoundaryCmd{Settings: command.NewSettings("General", "Kafka")},
-			SQL:      benchSQLCmd{Settings: command.NewSettings("General", "Postgres")}, Shop: benchShopCmd{Settings: command.NewSettings("General", "Kafka", "Postgres")}}
+		all := &benchCmd{Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
+			Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},
+			SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")}, Shop: benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")}}
 		for _, grammar := range more {
 			all.Plugins = append(all.Plugins, grammar(p))
 		}
@@ -40,7 +40,7 @@ func Part(more ...func(*app.Program) any) cqrsflow.Part {
 
 // benchFlags are the flags of all benchmarks.
 type benchFlags struct {
-	command.OutputFlags
+	subcommand.OutputFlags
 	CPUProfile string `name:"cpu-profile" placeholder:"FILE" help:"Write a CPU profile of this program, for go tool pprof."`
 }
 
@@ -48,7 +48,7 @@ type benchFlags struct {
 type Result interface{ Table(io.Writer) error }
 
 // Measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
-func (f *benchFlags) Measure(e *command.Env, run func(Run) (Result, error)) error {
+func (f *benchFlags) Measure(e *subcommand.Env, run func(Run) (Result, error)) error {
 	if f.CPUProfile != "" {
 		file, err := os.Create(f.CPUProfile)
 		if err != nil {
@@ -80,7 +80,7 @@ func (f *benchFlags) Measure(e *command.Env, run func(Run) (Result, error)) erro
 func positive(flags map[string]int) error {
 	for name, v := range flags {
 		if v < 0 {
-			return command.UsageError{Err: fmt.Errorf("%s is %d; it must be at least 1", name, v)}
+			return subcommand.UsageError{Err: fmt.Errorf("%s is %d; it must be at least 1", name, v)}
 		}
 	}
 	return nil
@@ -88,19 +88,19 @@ func positive(flags map[string]int) error {
 
 type benchCommandsCmd struct {
 	benchFlags
-	Commands    int              `help:"Number of commands. The default is 1,000,000, or with --rate as many as are sent in 20 s."`
-	Rate        int              `xor:"latency" help:"Measure latency at that many commands per second, whether or not earlier ones have been answered (an open loop)."`
-	Latency     int              `xor:"latency" help:"Measure the latency of that many commands, with one in flight at a time."`
-	Guarded     bool             `help:"Sign the commands as a user, so that signature and permission are checked before they are decided."`
-	Partitions  int              `default:"8" help:"Partitions of each topic."`
-	Workers     int              `default:"2" help:"Concurrent transactions of the processor."`
-	Replication int              `default:"1" help:"Replicas of the benchmark's topics."`
-	Rounds      int              `default:"3" help:"How often each side is measured; the figures are medians."`
-	Limit       time.Duration    `default:"3m" help:"Time limit of the whole benchmark. If it is too short, fewer commands are measured."`
-	Settings    command.Settings `embed:""`
+	Commands    int                 `help:"Number of commands. The default is 1,000,000, or with --rate as many as are sent in 20 s."`
+	Rate        int                 `xor:"latency" help:"Measure latency at that many commands per second, whether or not earlier ones have been answered (an open loop)."`
+	Latency     int                 `xor:"latency" help:"Measure the latency of that many commands, with one in flight at a time."`
+	Guarded     bool                `help:"Sign the commands as a user, so that signature and permission are checked before they are decided."`
+	Partitions  int                 `default:"8" help:"Partitions of each topic."`
+	Workers     int                 `default:"2" help:"Concurrent transactions of the processor."`
+	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
+	Rounds      int                 `default:"3" help:"How often each side is measured; the figures are medians."`
+	Limit       time.Duration       `default:"3m" help:"Time limit of the whole benchmark. If it is too short, fewer commands are measured."`
+	Settings    subcommand.Settings `embed:""`
 }
 
-func (c *benchCommandsCmd) Run(e *command.Env) error {
+func (c *benchCommandsCmd) Run(e *subcommand.Env) error {
 	err := positive(map[string]int{"--commands": c.Commands, "--partitions": c.Partitions, "--workers": c.Workers, "--rounds": c.Rounds, "--latency": c.Latency, "--rate": c.Rate})
 	if err != nil {
 		return err
@@ -137,10 +137,10 @@ func (f *OrdersFlags) Parse() (Orders, error) {
 
 type benchSQLCmd struct {
 	OrdersFlags
-	Settings command.Settings `embed:""`
+	Settings subcommand.Settings `embed:""`
 }
 
-func (c *benchSQLCmd) Run(e *command.Env) error {
+func (c *benchSQLCmd) Run(e *subcommand.Env) error {
 	orders, err := c.Parse()
 	if err != nil {
 		return err
@@ -156,15 +156,15 @@ func (c *benchSQLCmd) Run(e *command.Env) error {
 
 type benchShopCmd struct {
 	benchFlags
-	Clients     []int            `default:"1,32,512" help:"Closed loops: so many clients, each of which sends a command when its last one is done."`
-	Rates       []int            `default:"0,20,100,1000" help:"Open loops: so many commands per second, whether or not earlier ones are done. 0 measures the idle system."`
-	Turns       int              `default:"3" help:"How often each side is measured at each load."`
-	Turn        time.Duration    `default:"5s" help:"Length of a turn."`
-	Replication int              `default:"1" help:"Replicas of the benchmark's topics."`
-	Settings    command.Settings `embed:""`
+	Clients     []int               `default:"1,32,512" help:"Closed loops: so many clients, each of which sends a command when its last one is done."`
+	Rates       []int               `default:"0,20,100,1000" help:"Open loops: so many commands per second, whether or not earlier ones are done. 0 measures the idle system."`
+	Turns       int                 `default:"3" help:"How often each side is measured at each load."`
+	Turn        time.Duration       `default:"5s" help:"Length of a turn."`
+	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
+	Settings    subcommand.Settings `embed:""`
 }
 
-func (c *benchShopCmd) Run(e *command.Env) error {
+func (c *benchShopCmd) Run(e *subcommand.Env) error {
 	err := positive(map[string]int{"--turns": c.Turns, "--turn": int(c.Turn), "--clients": slices.Min(append(c.Clients, 0)), "--rates": slices.Min(append(c.Rates, 0))})
 	if err != nil {
 		return err

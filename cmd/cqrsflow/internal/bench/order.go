@@ -10,7 +10,7 @@ import (
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -18,7 +18,7 @@ import (
 var orderType = aggregates.Must(shop.Aggregate.Type())
 
 // listed is how the orders are listed and searched.
-var listed = collection.Options{List: shop.Fields, Search: shop.Texts}
+var listed = listing.Options{List: shop.Fields, Search: shop.Texts}
 
 func money(cents int64, currency string) *typev1.Money {
 	amount := strconv.AppendInt(make([]byte, 0, 24), cents/100, 10)

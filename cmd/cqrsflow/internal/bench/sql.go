@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 // SQL configures the benchmark "sql". Zero values mean the defaults, which are in the comments.
@@ -98,7 +98,7 @@ type Database struct {
 	// SQL has the URL of this database.
 	SQL
 	Store *pgstore.Store
-	List  *collection.Collection
+	List  *listing.Collection
 	// Written has the rows that result from the log, by partition and batch.
 	Written [][][]Row
 
@@ -121,7 +121,7 @@ func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 	if d.Written, err = rows(orderType, d.log); err != nil {
 		return nil, err
 	}
-	if d.List, err = collection.New(orderType, listed); err != nil {
+	if d.List, err = listing.New(orderType, listed); err != nil {
 		return nil, err
 	}
 	admin, err := pgschema.Database{URL: c.URL}.Config() // the URL may contain parameters of a pool
@@ -182,7 +182,7 @@ const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_
 		updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes`
 
 // columnsOf returns what the read model stores of the rows, as one array per column.
-func columnsOf(of *collection.Collection, rows []Row) ([]any, error) {
+func columnsOf(of *listing.Collection, rows []Row) ([]any, error) {
 	n := len(rows)
 	ids, versions, owners, shown := make([]string, n), make([]int64, n), make([]string, n), make([]string, n)
 	created, updated, snapshots, words := make([]time.Time, n), make([]time.Time, n), make([][]byte, n), make([]string, n)

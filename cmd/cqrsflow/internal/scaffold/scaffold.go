@@ -25,7 +25,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 const library = "github.com/cqrsflow/cqrsflow"
@@ -54,17 +54,17 @@ type project struct {
 	Version, Replace string
 }
 
-func (c *initCmd) Run(e *command.Env) error {
+func (c *initCmd) Run(e *subcommand.Env) error {
 	p, err := c.project()
 	if err != nil {
-		return command.UsageError{Err: err}
+		return subcommand.UsageError{Err: err}
 	}
 	taken, err := exec.Command("go", "list", "std").Output()
 	if err != nil {
 		return fmt.Errorf("init needs Go, to generate the code of the schema: %w", err)
 	}
 	if slices.Contains(append(strings.Fields(string(taken)), "main", "std", "cmd", "all", "tool", "work", library), p.Module) {
-		return command.UsageError{Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s", p.Module, p.Name)}
+		return subcommand.UsageError{Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s", p.Module, p.Name)}
 	}
 	undo, err := claim(p.Dir)
 	if err != nil {
@@ -181,7 +181,7 @@ func (p project) write() error {
 }
 
 // complete generates the code of the schema, and adds the module's requirements.
-func (p project) complete(e *command.Env) error {
+func (p project) complete(e *subcommand.Env) error {
 	for _, args := range [][]string{{"run", "-mod=mod", library + "/cmd/protogo"}, {"mod", "tidy"}, {"fmt", "./..."}} {
 		fmt.Fprintln(e.Stderr, "go", strings.Join(args, " "))
 		cmd := exec.CommandContext(e.Ctx, "go", args...)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // That the module builds and passes its tests needs a module proxy, so .ci/run checks it.
@@ -36,7 +36,7 @@ func TestNames(t *testing.T) {
 func TestNothingIsOverwrittenOrLeftHalfDone(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	e := &command.Env{Ctx: ctx, Stdout: io.Discard, Stderr: io.Discard}
+	e := &subcommand.Env{Ctx: ctx, Stdout: io.Discard, Stderr: io.Discard}
 	for entry, want := range map[string]string{"notes": "is not empty", ".git": context.Canceled.Error()} {
 		dir := filepath.Join(t.TempDir(), "desk")
 		if err := os.MkdirAll(filepath.Join(dir, entry), 0o755); err != nil {

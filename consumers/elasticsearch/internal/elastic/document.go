@@ -14,8 +14,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
-	"github.com/cqrsflow/cqrsflow/internal/words"
+	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 // Row is a row of a collection.
@@ -31,7 +31,7 @@ type Row struct {
 
 // AppendDocument appends what is indexed of a row, as JSON. It reads only what it needs of the state: decoding all of it would
 // take a third as long as Elasticsearch needs to index it.
-func AppendDocument(b []byte, of *collection.Collection, r Row) []byte {
+func AppendDocument(b []byte, of *listing.Collection, r Row) []byte {
 	state := gjson.Parse(r.State)
 	b = append(b, '{')
 	b = gjson.AppendJSONString(member(b, ID), string(r.ID))
@@ -50,14 +50,14 @@ func AppendDocument(b []byte, of *collection.Collection, r Row) []byte {
 			continue
 		}
 		value := state.Get(f.Name)
-		if f.Kind == collection.Money {
+		if f.Kind == listing.Money {
 			value = value.Get("amount")
 		}
 		b = appendValue(member(b, f.Column), f, value.String())
 	}
 	b = append(member(append(b, '}'), "texts"), '{')
 	last := -1
-	of.Words(r.ID, collection.InJSON(state), func(rank int, terms []words.Token) {
+	of.Words(r.ID, listing.InJSON(state), func(rank int, terms []fulltext.Token) {
 		if rank == last {
 			b[len(b)-1] = ',' // the list goes on
 		} else {
@@ -76,8 +76,8 @@ func member(b []byte, name string) []byte {
 	return append(gjson.AppendJSONString(b, name), ':')
 }
 
-// appendTerms appends one text with spaces between the terms. They need no escaping (words.Token).
-func appendTerms(b []byte, terms []words.Token) []byte {
+// appendTerms appends one text with spaces between the terms. They need no escaping (fulltext.Token).
+func appendTerms(b []byte, terms []fulltext.Token) []byte {
 	b = append(b, '"')
 	for i, t := range terms {
 		if i > 0 {
@@ -89,27 +89,27 @@ func appendTerms(b []byte, terms []words.Token) []byte {
 }
 
 // Value returns the value of a condition as the field is indexed.
-func Value(f collection.Field, value any) json.RawMessage {
+func Value(f listing.Field, value any) json.RawMessage {
 	if t, ok := value.(time.Time); ok {
-		value = collection.Instant(t)
+		value = listing.Instant(t)
 	}
 	return appendValue(nil, f, fmt.Sprint(value))
 }
 
 // appendValue appends a field's value as it is indexed. The text of an unset field is empty, and counts as the type's zero value,
 // as in SQL.
-func appendValue(b []byte, f collection.Field, text string) []byte {
+func appendValue(b []byte, f listing.Field, text string) []byte {
 	switch f.Kind {
-	case collection.Enum:
+	case listing.Enum:
 		return strconv.AppendInt(b, int64(f.Number(text)), 10)
-	case collection.Bool:
+	case listing.Bool:
 		return strconv.AppendBool(b, text == "true")
-	case collection.Integer:
+	case listing.Integer:
 		n, _ := strconv.ParseInt(text, 10, 64) // 0 if it is not a number, and the closest one if it is too large
 		return strconv.AppendInt(b, n, 10)
-	case collection.Float, collection.Money:
+	case listing.Float, listing.Money:
 		return strconv.AppendFloat(b, float(text), 'g', -1, 64)
-	case collection.Time:
+	case listing.Time:
 		return gjson.AppendJSONString(b, strings.TrimRight(text, "Z"))
 	}
 	return gjson.AppendJSONString(b, Term(text))

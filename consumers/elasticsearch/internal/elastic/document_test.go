@@ -8,15 +8,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
-func orders(t testing.TB) *collection.Collection {
+func orders(t testing.TB) *listing.Collection {
 	t.Helper()
 	typ, ok := shoptest.Lookup("order")
 	require.True(t, ok)
-	c, err := collection.New(typ, collection.Options{List: []string{"customer", "total", "total.currency", "paidAt"},
+	c, err := listing.New(typ, listing.Options{List: []string{"customer", "total", "total.currency", "paidAt"},
 		Search: []string{"lines.name", "lines.sku", "customer", "notes.text", "total.currency"}})
 	require.NoError(t, err)
 	return c

@@ -10,7 +10,7 @@ import (
 	"github.com/elastic/go-elasticsearch/v8/esapi"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/collection"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 // Definition numbers the mapping and the documents. Raise it when they change, and the indexes are built anew.
@@ -28,10 +28,10 @@ const (
 )
 
 // ranks names the fields with the texts of each rank.
-var ranks = [collection.Ranks]string{"a", "b", "c", "d"}
+var ranks = [listing.Ranks]string{"a", "b", "c", "d"}
 
 // Field returns the name of a collection's field in documents.
-func Field(f collection.Field) string { return "fields." + f.Column }
+func Field(f listing.Field) string { return "fields." + f.Column }
 
 // Texts returns the name of the field with the texts of a rank.
 func Texts(rank int) string { return "texts." + ranks[rank] }
@@ -40,16 +40,16 @@ func Texts(rank int) string { return "texts." + ranks[rank] }
 func (c *Client) Name(suffix string) string { return c.cfg.Prefix + "-" + suffix }
 
 // Create creates an index for the documents of a collection, unless it exists, and returns its UUID.
-func (c *Client) Create(ctx context.Context, name string, of *collection.Collection) (uuid string, err error) {
+func (c *Client) Create(ctx context.Context, name string, of *listing.Collection) (uuid string, err error) {
 	fields := object{}
 	for _, f := range of.Fields {
 		kind := "keyword"
 		switch f.Kind {
-		case collection.Bool:
+		case listing.Bool:
 			kind = "boolean"
-		case collection.Integer, collection.Enum:
+		case listing.Integer, listing.Enum:
 			kind = "long"
-		case collection.Float, collection.Money:
+		case listing.Float, listing.Money:
 			kind = "double"
 		}
 		fields[f.Column] = object{"type": kind}

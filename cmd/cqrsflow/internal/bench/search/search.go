@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/command"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -24,15 +24,15 @@ import (
 func Command(p *app.Program) any {
 	return &struct {
 		Search searchCmd `cmd:"" help:"Measure how fast orders are projected into Elasticsearch, against bulk requests with the same documents."`
-	}{searchCmd{Settings: command.SettingsOf(p.Schema, "General", "elasticsearch", "Postgres")}}
+	}{searchCmd{Settings: subcommand.SettingsOf(p.Schema, "General", "elasticsearch", "Postgres")}}
 }
 
 type searchCmd struct {
 	bench.OrdersFlags
-	Settings command.Settings `embed:""`
+	Settings subcommand.Settings `embed:""`
 }
 
-func (c *searchCmd) Run(e *command.Env) error {
+func (c *searchCmd) Run(e *subcommand.Env) error {
 	orders, err := c.Parse()
 	if err != nil {
 		return err

@@ -1,0 +1,237 @@
+package program
+
+import (
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Set is a whole program: cqrsflow's own parts, and those that were added. It never changes.
+type Set struct {
+	// Types are all aggregate types. Closed are those among them that the HTTP API does not serve.
+	Types, Closed []*aggregates.Type
+	// Tenants reports whether the program has them.
+	Tenants bool
+	// Logs are what has topics: the aggregate types outside of boundaries, and the boundaries (see aggregates.Logs).
+	Logs  []*aggregates.Type
+	Lists []*listing.Collection
+	// Projections are those of the read models, except those of Lists.
+	Projections []postgres.Projection
+	Reactors    []Reactor
+	Subscribers []Subscriber
+	Deadlines   []deadline.Deadline
+	Queries     []Query
+	Composites  []compose.Route
+	Imports     []producer.Import
+	// Policies are the texts of Cedar policies.
+	Policies []string
+	// Comments are the comments of schemas, by the full names of messages, fields and enums.
+	Comments map[string]string
+}
+
+// Reactor is a reactor with the aggregate types that it reads and commands.
+type Reactor struct {
+	reactor.Spec
+	// Wants are the event types that it reads, by log. Targets are the aggregate types that accept its
+	// commands, by command type.
+	Wants   map[string][]string
+	Targets map[string]*aggregates.Type
+}
+
+// Subscriber is a subscriber with what it reads.
+type Subscriber struct {
+	subscribe.Spec
+	Projection postgres.Projection
+}
+
+// Query is a query with its read model.
+type Query struct {
+	readstore.Operation
+	Reads readstore.Model
+	// Action is its name in policies.
+	Action string
+}
+
+// Models returns all read models, including those of lists, with the aggregate types that they read.
+func (s *Set) Models() []readstore.Model {
+	var out []readstore.Model
+	for _, p := range s.ReadModels() {
+		m := readstore.Model{Name: p.Model.Name(), Tenanted: s.tenanted(p.Aggregates)}
+		for _, name := range p.Aggregates {
+			m.Aggregates = append(m.Aggregates, aggregates.LogOf(s.Logs, name).Name)
+		}
+		out = append(out, m)
+	}
+	return out
+}
+
+// tenanted reports whether any of these aggregate types or boundaries has tenants. None stands for all.
+func (s *Set) tenanted(names []string) bool {
+	return slices.ContainsFunc(s.Logs, func(log *aggregates.Type) bool {
+		return log.Tenanted && (len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return aggregates.LogOf(s.Logs, name) == log }))
+	})
+}
+
+// Layouts returns how the streams are laid out in each log, for the topology.
+func (s *Set) Layouts() map[string]topology.Layout {
+	out := map[string]topology.Layout{}
+	for _, log := range s.Logs {
+		out[log.Name] = topology.Layout{Tenants: log.Tenanted, Members: namesOf(log.Members)}
+	}
+	return out
+}
+
+// ReadModels returns the projections of all read models, including those of lists.
+func (s *Set) ReadModels() []postgres.Projection {
+	var out []postgres.Projection
+	for _, l := range s.Lists {
+		out = append(out, states.Projection(l))
+	}
+	return append(out, s.Projections...)
+}
+
+// Paths returns the paths of the program's lists and queries.
+func (s *Set) Paths() []string {
+	var out []string
+	for _, l := range s.Lists {
+		out = append(out, "/v1/"+l.Type.Plural, "/v1/"+l.Type.Plural+"/{id}")
+	}
+	for _, q := range s.Queries {
+		out = append(out, q.Path)
+	}
+	return out
+}
+
+// Open returns the aggregate types whose streams are open to every caller of the API.
+func (s *Set) Open() []*aggregates.Type {
+	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool { return slices.Contains(s.Closed, t) })
+}
+
+// Names returns the names of the logs, as topology.New takes them.
+func (s *Set) Names() []string { return namesOf(s.Logs) }
+
+// CheckRules compiles the validation rules of all commands. A rule that does not compile would reject every command of
+// its type. New does not call CheckRules, because only a program that starts should pay for the compilation. Errors
+// wrap event.ErrConfig.
+func (s *Set) CheckRules() error {
+	for _, t := range s.Types {
+		for _, c := range t.Commands {
+			if err := schemas.CheckRules(t.Messages[c.Type].New().Interface()); err != nil {
+				return bad("aggregate %q: %v", t.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// TypeNames returns the names of the aggregate types.
+func (s *Set) TypeNames() []string { return namesOf(s.Types) }
+
+func namesOf(types []*aggregates.Type) (names []string) {
+	for _, t := range types {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// ByName returns the logs by their names.
+func (s *Set) ByName() map[string]*aggregates.Type { return ByName(s.Logs) }
+
+// ByName returns types by their names.
+func ByName(types []*aggregates.Type) map[string]*aggregates.Type {
+	out := make(map[string]*aggregates.Type, len(types))
+	for _, t := range types {
+		out[t.Name] = t
+	}
+	return out
+}
+
+// Lookup returns the aggregate type with that name, singular or plural.
+func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
+	for _, t := range s.Types {
+		if t.Name == name || t.Plural == name {
+			return t, true
+		}
+	}
+	return nil, false
+}
+
+// Built describes what cqrsflow has without additions.
+type Built struct {
+	Types, Closed []*aggregates.Type
+	Projections   []postgres.Projection
+	// Others are further names of consumer groups. Paths are the paths of the HTTP API. Both are taken.
+	Others, Paths []string
+}
+
+// New returns the program with the parts that it adds. Their order does not matter. Errors wrap event.ErrConfig, and
+// explain which part is wrong and how to correct it.
+func New(b Built, parts ...Part) (*Set, error) {
+	types, parts := slices.Clone(b.Types), slices.Clone(parts)
+	tenants := slices.ContainsFunc(parts, func(p Part) bool { return p.Tenants })
+	for i, p := range parts {
+		if p.Err != nil {
+			return nil, p.Err
+		}
+		if p.Type == nil {
+			continue
+		}
+		if err := free(types, p.Type); err != nil {
+			return nil, err
+		}
+		if usedBy(b.Paths, p.Type.Plural) {
+			return nil, bad("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s", p.Type.Name, p.Type.Plural, p.Type.Plural)
+		}
+		if err := checkFields(p.Type.Viewed().ProtoReflect().Descriptor()); err != nil {
+			return nil, err
+		}
+		if tenants && !p.Type.Shared { // the same aggregate may be in another program, too
+			parts[i].Type = new(*p.Type)
+			parts[i].Type.Tenanted = true
+		}
+		types = append(types, parts[i].Type)
+	}
+	set, err := resolve(b, types, parts)
+	if err != nil {
+		return nil, err
+	}
+	set.Tenants = tenants
+	return &set, nil
+}
+
+// checkFields returns an error if what the outside sees of a state has a field with a name that answers need for the stream.
+func checkFields(view protoreflect.MessageDescriptor) error {
+	for _, name := range []string{"id", "version"} {
+		if view.Fields().ByJSONName(name) != nil {
+			return bad("%s has a field %q, but answers have the stream's %s under this name: give the field another one in JSON, such as [json_name = \"own%s\"], or leave it out with decider.View",
+				view.FullName(), name, name, strings.ToUpper(name[:1])+name[1:])
+		}
+	}
+	return nil
+}
+
+// free returns an error if one of the type's names is taken.
+func free(types []*aggregates.Type, t *aggregates.Type) error {
+	for _, other := range types {
+		for _, name := range []string{t.Name, t.Plural} {
+			if name == other.Name || name == other.Plural {
+				return bad("the aggregate types %s (%s) and %s (%s) cannot both be called %q: rename the one that you add", other.Name, other.Plural, t.Name, t.Plural, name)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,56 @@
+package backup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
+)
+
+// misreadTypes compares the program's event schemas with those in a backup's increment. It returns an error for each
+// event type that the program would misread. The caller reports such an error only if the backup has an event of that type.
+func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, error) {
+	path := filepath.Join(m.dir, m.Schemas.Name)
+	encoded, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var set descriptorpb.FileDescriptorSet
+	if err := proto.Unmarshal(encoded, &set); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", event.ErrCorrupt, path, err)
+	}
+	files, err := protodesc.NewFiles(&set)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", event.ErrCorrupt, path, err)
+	}
+
+	misread := map[string]error{}
+	for _, t := range types {
+		for _, name := range t.Events {
+			found, _ := files.FindDescriptorByName(protoreflect.FullName(name)) // nil if the type is newer than the backup
+			recorded, ok := found.(protoreflect.MessageDescriptor)
+			if !ok {
+				continue
+			}
+
+			list := ""
+			current := evolution.Describe(t.Messages[name].Descriptor())
+			for _, difference := range evolution.CompareEvent(evolution.Describe(recorded), current) {
+				list += "\n  " + difference.Message
+			}
+			if list != "" {
+				misread[name] = fmt.Errorf("%w: this program would misread the backup's events of the type %s:%s",
+					event.ErrConfig, name, list)
+			}
+		}
+	}
+	return misread, nil
+}

@@ -1,0 +1,194 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"strconv"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// maxMetadataBytes is far more than the headers of any event have, and fits into a Kafka record beside its data.
+const maxMetadataBytes = 16 << 10
+
+// sequence checks that the lines of a partition are complete and in order.
+type sequence struct {
+	*verifier
+	at event.Position
+	// versions has the last version of each stream. Its keys are hashes, so that millions fit into memory.
+	versions map[[2]uint64]event.Version
+	events   int64
+	// nextOffset is the lowest offset that the next event may have, and nextEventless the lowest command offset of the
+	// next command without events.
+	nextOffset, nextEventless int64
+	// continued is the event before, if its command has more events.
+	continued *event.Envelope
+	// The sizes, in bytes, from which the memory for a restore is estimated.
+	commandBytes, largestCommand, largestLine, largestWindow int64
+}
+
+func newSequence(v *verifier, at event.Position) *sequence {
+	return &sequence{verifier: v, at: at, versions: map[[2]uint64]event.Version{}}
+}
+
+// mergeNeed returns the most memory that the partition takes while a restore merges it with the others.
+func (s *sequence) mergeNeed() int64 { return s.largestWindow + s.largestLine + s.largestCommand }
+
+// add checks the next line.
+func (s *sequence) add(text []byte) error {
+	if err := s.checkSize(int64(len(text))); err != nil {
+		return err
+	}
+	l, err := parseOwnLine(text)
+	if err != nil {
+		return err
+	}
+	e := l.envelope()
+	if e.Aggregate != s.at.Aggregate {
+		e.Boundary = s.at.Aggregate
+	}
+	if err := s.checkAddress(&e); err != nil {
+		return err
+	}
+	if err := s.checkCommand(&e); err != nil {
+		return err
+	}
+
+	if e.Type == record.OutcomeType {
+		return s.addEventless(l)
+	}
+	return s.addEvent(&e)
+}
+
+func (s *sequence) checkSize(lineBytes int64) error {
+	if s.continued == nil {
+		s.commandBytes = 0
+	}
+	s.commandBytes += lineBytes + eventOverhead
+	s.largestCommand = max(s.largestCommand, s.commandBytes)
+	s.largestLine = max(s.largestLine, lineBytes)
+	if s.mergeBytes+s.mergeNeed() > s.mergeLimit {
+		return fmt.Errorf("a restore would need more than %d bytes for one command of each partition%s",
+			s.mergeLimit, largeEventsHint)
+	}
+	return nil
+}
+
+// parseOwnLine parses a line as a backup writes it.
+func parseOwnLine(text []byte) (*line, error) {
+	var l line
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&l); err != nil {
+		return nil, fmt.Errorf("it is not an event in JSON: %.200s", err.Error())
+	}
+
+	metadataBytes := len(l.Type) + len(l.Subject) + len(l.CausationID) + len(l.CorrelationID) + len(l.TraceParent) +
+		len(l.Principal) + len(l.Variant) + len(l.Origin) + len(l.Transaction) + len(l.Digest) + len(l.ContentType)
+	switch {
+	case len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0:
+		return nil, errors.New("it has text after its JSON object")
+	case metadataBytes > maxMetadataBytes:
+		return nil, fmt.Errorf("its metadata has %d bytes; at most %d are allowed", metadataBytes, maxMetadataBytes)
+	case l.Type == "":
+		return nil, errors.New(`"type" is missing`)
+	case l.RecordedTime.IsZero():
+		return nil, errors.New(`"recordedtime" is missing`)
+	case !fitsNanoseconds(l.RecordedTime):
+		return nil, errors.New(`"recordedtime" must be after 1677 and before 2262`)
+	case l.Data != nil:
+		return nil, errors.New(`it has "data", but a backup has "data_base64"`)
+	case l.Reactions < 0 || l.Version < 0:
+		return nil, errors.New(`"reactions" or "streamversion" is negative`)
+	case l.Principal != "" && !strings.HasPrefix(l.Principal, "user:") && !strings.HasPrefix(l.Principal, "service:"):
+		return nil, fmt.Errorf(`"principal" is %.200q; it must be user:ID or service:ID`, l.Principal)
+	}
+	return &l, nil
+}
+
+// checkAddress checks that the stream belongs to this partition. So no stream is in two partitions, and the versions
+// of one partition can be forgotten before the next.
+func (s *sequence) checkAddress(e *event.Envelope) error {
+	stream := e.Address()
+	if err := errors.Join(stream.Check(), e.Subject().Check()); err != nil {
+		return err
+	}
+	if err := event.CheckStreamID(event.StreamID(e.Aggregate)); err != nil {
+		return fmt.Errorf("%.100q is not the name of an aggregate type", e.Aggregate)
+	}
+
+	log := s.at.Aggregate
+	if first, found := s.logs[e.Aggregate]; found && first != log {
+		return fmt.Errorf("%s is in the files of %s, but other streams of its type are in those of %s", stream, log, first)
+	}
+	s.logs[e.Aggregate] = log
+	if want := topology.PartitionOf(stream.RecordKey(), s.partitions[log]); want != s.at.Partition {
+		return fmt.Errorf("%s belongs to partition %d of %d", stream, want, s.partitions[log])
+	}
+	return nil
+}
+
+// checkCommand checks that the events of one command agree.
+func (s *sequence) checkCommand(e *event.Envelope) error {
+	before := s.continued
+	s.continued = nil
+	if !e.LastOfCommand {
+		s.continued = e
+	}
+
+	if e.Type == record.OutcomeType && (before != nil || !e.LastOfCommand) {
+		return errors.New("a command without events is part of another command")
+	}
+	if before == nil {
+		return nil
+	}
+	if before.Subject() != e.Subject() || before.Transaction != e.Transaction || !before.RecordedTime.Equal(e.RecordedTime) {
+		return errors.New(`the line before is "continued", but this one is of another command`)
+	}
+	return nil
+}
+
+func (s *sequence) addEventless(l *line) error {
+	_, number, _ := strings.Cut(l.ID, "-")
+	offset, err := strconv.ParseInt(number, 10, 64)
+	if err != nil || offset < s.nextEventless {
+		return fmt.Errorf("the command %.100q is repeated or out of order", l.ID)
+	}
+	s.nextEventless = offset + 1
+	return nil
+}
+
+func (s *sequence) addEvent(e *event.Envelope) error {
+	stream := e.Address()
+	key := [2]uint64{maphash.Comparable(s.seeds[0], stream), maphash.Comparable(s.seeds[1], stream)}
+	if next := s.versions[key] + 1; e.Version != next {
+		return fmt.Errorf("it has version %d of %s, but the next version is %d: a line is missing, repeated or moved",
+			e.Version, stream, next)
+	}
+	if e.Offset < s.nextOffset {
+		return fmt.Errorf("it has offset %d after offset %d: a line is repeated or moved", e.Offset, s.nextOffset-1)
+	}
+	s.versions[key] = e.Version
+	s.nextOffset = e.Offset + 1
+	s.events++
+	return s.checkData(e)
+}
+
+// checkData decodes the data of an event. It leaves out those that a restore refuses for their type or size.
+func (s *sequence) checkData(e *event.Envelope) error {
+	t := s.types[e.Aggregate]
+	if t == nil || t.Messages[e.Type] == nil || len(e.Data) > s.eventBytes {
+		return nil
+	}
+	if err := schemas.Unmarshal(e.ContentType, e.Data, t.Messages[e.Type].New().Interface()); err != nil {
+		return fmt.Errorf("this program cannot decode its data: %w", err)
+	}
+	return nil
+}

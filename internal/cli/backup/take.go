@@ -1,0 +1,251 @@
+package backup
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// An increment is written in the folder unfinished, which gets its number at the end. There, progressFile lists the files that are complete.
+const (
+	unfinished   = "unfinished"
+	progressFile = "progress.json"
+	lockFile     = "backup.lock"
+)
+
+// taker takes an increment.
+type taker struct {
+	*system
+	copiers []*copier
+	// withoutLogs are the logs that may be left out, because the program has dropped them.
+	withoutLogs []string
+	// logIDs has, for each partition, the ID by which checkpoints refer to its events.
+	logIDs map[event.Position][16]byte
+	// mu guards the parts of the manifest while they are copied.
+	mu sync.Mutex
+	manifest
+}
+
+// Take adds an increment to the backup in a folder, which it creates if necessary. It has everything that was committed when Take began. The system may be
+// running, and is only read. After an error, the earlier increments are unchanged, and the next call keeps what has been copied.
+//
+// Take fails with event.ErrConfig if the prefix has events of aggregate types or boundaries that the program does not
+// have, unless withoutLogs names them.
+func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Increment, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return Increment{}, err
+	}
+	if err := checkFolder(dir); err != nil {
+		return Increment{}, err
+	}
+	lock, err := dirlock.Acquire(dir, lockFile)
+	if err != nil {
+		return Increment{}, fmt.Errorf("%s: %w", dir, err)
+	}
+	defer func() { _ = lock.Release() }() // it also ends with the process
+	earlier, err := open(dir, 0)
+	if err == nil {
+		err = whole(earlier)
+	}
+	if err != nil {
+		return Increment{}, err
+	}
+	sys, err := s.connect()
+	if err != nil {
+		return Increment{}, err
+	}
+	defer sys.client.Close()
+	t := &taker{system: sys, manifest: manifest{Format: format, Prefix: sys.prefix, Taken: time.Now().UTC().Truncate(time.Second), dir: filepath.Join(dir, unfinished)}}
+	t.withoutLogs = withoutLogs
+	t.logIDs = map[event.Position][16]byte{}
+	steps := []func(context.Context) error{
+		t.checkCoverage,
+		func(ctx context.Context) error { return t.begin(ctx, earlier) },
+		t.cut,
+		t.checkCoverage, // again, because a release may have added a log during the cut
+		t.recordConsumers,
+	}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return Increment{}, err
+		}
+	}
+	number := len(earlier) + 1
+	err = t.finish(filepath.Join(dir, incrementName(number)))
+	return t.describe(number), err
+}
+
+// volumeEntries are the names that file systems put into an empty volume.
+var volumeEntries = []string{"lost+found", ".snapshot", ".snapshots", ".zfs", ".DS_Store"}
+
+// checkFolder returns an error unless a folder is empty or has a backup.
+func checkFolder(dir string) error {
+	// Through a link, files would be written and removed in another folder.
+	if info, err := os.Lstat(filepath.Join(dir, unfinished)); err == nil && !info.IsDir() {
+		return fmt.Errorf("%w: %s is a link or a file, not a folder: remove it",
+			event.ErrInvalid, filepath.Join(dir, unfinished))
+	}
+
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return slices.Contains(volumeEntries, e.Name()) })
+	hasBackup := slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		return isIncrement(e.Name()) || e.Name() == unfinished || e.Name() == lockFile
+	})
+	if len(entries) > 0 && !hasBackup {
+		return fmt.Errorf("%w: %s has other files, and no backup: name a folder that is empty, or a new one",
+			event.ErrInvalid, dir)
+	}
+	return nil
+}
+
+// resumable returns the partitions of an interrupted increment whose files are intact. Others are copied again.
+func (t *taker) resumable() []*part {
+	text, err := readSmallFile(filepath.Join(t.dir, progressFile))
+	if err != nil {
+		return nil
+	}
+	var begun manifest
+	if json.Unmarshal(text, &begun) != nil || begun.Previous != t.Previous {
+		return nil
+	}
+	if _, err := begun.partsByPosition(); err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(begun.Parts, func(p *part) bool {
+		return slices.ContainsFunc(p.Files, func(f file) bool { return f.check(t.dir) != nil })
+	})
+}
+
+// begin finds where each partition goes on.
+func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
+	actual, err := t.topology.Check(ctx)
+	if err != nil {
+		return fmt.Errorf("back up this program's topics with the prefix %s: %w", t.prefix, err)
+	}
+	recoveries, err := topology.ReadRecoveries(ctx, t.client, t.kafka, t.prefix)
+	if err != nil {
+		return err
+	}
+	known := map[event.Position]*part{}
+	for _, m := range earlier {
+		for _, p := range m.Parts {
+			known[p.at(0)], p.Files, t.Previous = p, nil, m.sum
+		}
+	}
+	for _, p := range t.resumable() {
+		known[p.at(0)] = p
+	}
+	for _, log := range t.Program.Names() {
+		id := actual[log].TopicIDs[t.topics(log).Events]
+		for n := range actual[log].Partitions {
+			recovery := recoveries.Of(log, n)
+			p := &part{Log: log, Partition: n, TopicID: hex.EncodeToString(id[:]), Generation: recovery.Number()}
+			if before := known[p.at(0)]; before != nil && (before.TopicID != p.TopicID || before.Generation != p.Generation) {
+				return fmt.Errorf("%w: %s has a backup of other topics than the present %s, as after a restore or a recovery: keep it, and choose an empty folder",
+					event.ErrConfig, filepath.Dir(t.dir), t.topics(log).Events)
+			} else if before != nil {
+				p = before
+			}
+			delete(known, p.at(0))
+			t.logIDs[p.at(0)] = recovery.Identify(t.topics(log).Events, id)
+			c := &copier{taker: t, saved: p, part: *p, eventTypes: map[string]bool{}}
+			if recovery != nil && recovery.Commands != nil {
+				c.loss = *recovery.Commands
+			}
+			t.Parts, t.copiers = append(t.Parts, p), append(t.copiers, c)
+		}
+	}
+	for at := range known {
+		return fmt.Errorf("%w: the backup has %s, but this program does not: use the one that runs, or choose an empty folder", event.ErrConfig, at.Aggregate)
+	}
+	return os.MkdirAll(t.dir, 0o700)
+}
+
+// save notes how far a partition has been copied.
+func (t *taker) save(c *copier) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	*c.saved = c.part
+	text, err := json.Marshal(&t.manifest)
+	if err != nil {
+		return err
+	}
+	return writeFile(filepath.Join(t.dir, progressFile), text)
+}
+
+// finish writes the rest, and gives the increment its name.
+func (t *taker) finish(name string) error {
+	t.noteUnknownTypes()
+	if t.Program.Feature("accounts") != nil {
+		t.Elsewhere = append(t.Elsewhere, "users' accounts in PostgreSQL, and the keys of the configuration (docs/operations.md#users-accounts)")
+	}
+	schemas, err := proto.Marshal(t.schemas())
+	if err != nil {
+		return err
+	}
+	t.Schemas = file{Name: schemasFile, SHA256: checksum(schemas), Bytes: int64(len(schemas))}
+	text, err := json.MarshalIndent(&t.manifest, "", " ")
+	if err != nil {
+		return err
+	}
+	keep := map[string][]byte{schemasFile: schemas, manifestFile: text, sumFile: []byte(checksum(text) + "  " + manifestFile + "\n")}
+	for name, data := range keep {
+		if err := writeFile(filepath.Join(t.dir, name), data); err != nil {
+			return err
+		}
+	}
+	if err := rename(t.dir, name); err != nil {
+		return err
+	}
+	for _, f := range t.files() {
+		keep[f.Name] = nil
+	}
+	all, _ := os.ReadDir(name) // what an interruption has left does no harm
+	for _, e := range all {
+		if _, kept := keep[e.Name()]; !kept {
+			_ = os.Remove(filepath.Join(name, e.Name()))
+		}
+	}
+	return nil
+}
+
+// schemas returns the files of all events, each after those that it imports, so that the backup can be read without the program.
+func (t *taker) schemas() *descriptorpb.FileDescriptorSet {
+	set, seen := &descriptorpb.FileDescriptorSet{}, map[string]bool{}
+	var add func(protoreflect.FileDescriptor)
+	add = func(f protoreflect.FileDescriptor) {
+		if seen[f.Path()] {
+			return
+		}
+		seen[f.Path()] = true
+		for i := range f.Imports().Len() {
+			add(f.Imports().Get(i).FileDescriptor)
+		}
+		set.File = append(set.File, protodesc.ToFileDescriptorProto(f))
+	}
+	for _, log := range t.Program.Logs {
+		for _, name := range slices.Sorted(maps.Keys(log.Messages)) {
+			add(log.Messages[name].Descriptor().ParentFile())
+		}
+	}
+	return set
+}

@@ -1,0 +1,190 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"path/filepath"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+)
+
+// Limits that keep a small file from taking much memory. The limits of a line and of the merge grow with
+// processor.event_bytes.
+const (
+	// minLineLimit lets --verify read the events of almost any system without that system's settings.
+	minLineLimit = 16 << 20
+	// maxWindow is the largest zstd window. It is what the zstd tool uses at most, unless it is asked for more.
+	maxWindow = 8 << 20
+	// minWindow stands for the fixed memory of a decoder.
+	minWindow = 64 << 10
+	// A restore has one command of each partition in memory. All of them together may take minMergeLimit, and
+	// mergeBytesPerFileByte for each byte of the backup.
+	minMergeLimit         = 256 << 20
+	mergeBytesPerFileByte = 8
+	// eventOverhead is the approximate memory that an event takes besides its line.
+	eventOverhead = 1 << 10
+)
+
+// verifier checks the lines of a backup. It has one line in memory at a time, and the versions of the streams of one
+// partition.
+type verifier struct {
+	types      map[string]*aggregates.Type
+	eventBytes int
+	// partitions has the number of partitions of each log, and logs the log in which each aggregate type was found.
+	partitions map[string]int32
+	logs       map[string]string
+	// mergeLimit is the memory that a restore may need for all partitions, and mergeBytes the need of those checked.
+	mergeLimit, mergeBytes int64
+	seeds                  [2]maphash.Seed
+}
+
+func newSeeds() [2]maphash.Seed { return [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()} }
+
+// verify checks the checksums of all files, and then that their lines form a log that a processor could have written.
+// An event of a type that the program does not have is checked except for its data.
+func verify(ctx context.Context, s System, manifests []*manifest) error {
+	v := &verifier{
+		types:      program.ByName(s.Program.Types),
+		eventBytes: int(s.Settings.Processor.EventBytes),
+		logs:       map[string]string{},
+		mergeLimit: max(minMergeLimit, 32*int64(s.Settings.Processor.EventBytes)),
+		seeds:      newSeeds(),
+	}
+
+	history := map[event.Position][]partInIncrement{}
+	for i, m := range manifests {
+		for _, f := range m.files() {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := f.check(m.dir); err != nil {
+				return damaged(i+1, err)
+			}
+			v.mergeLimit += mergeBytesPerFileByte * f.Bytes
+		}
+		for _, p := range m.Parts {
+			history[p.at(0)] = append(history[p.at(0)], partInIncrement{part: p, dir: m.dir, number: i + 1})
+		}
+		s.Progress("verifying increments", int64(i+1), int64(len(manifests)))
+	}
+
+	last := manifests[len(manifests)-1]
+	v.partitions = last.partitionCounts()
+	for i, p := range last.Parts {
+		if err := v.checkPartition(ctx, history[p.at(0)]); err != nil {
+			return err
+		}
+		s.Progress("verifying partitions", int64(i+1), int64(len(last.Parts)))
+	}
+	return nil
+}
+
+// partInIncrement is a partition as one increment has it.
+type partInIncrement struct {
+	*part
+	dir    string
+	number int
+}
+
+// checkPartition checks the lines of one partition through all increments.
+func (v *verifier) checkPartition(ctx context.Context, increments []partInIncrement) error {
+	seq := newSequence(v, increments[0].at(0))
+	for _, p := range increments {
+		for _, f := range p.Files {
+			err := seq.checkFile(ctx, filepath.Join(p.dir, f.Name), f)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			if err != nil {
+				return damaged(p.number, err)
+			}
+		}
+		if seq.nextOffset != p.NextEvent {
+			return damaged(p.number, fmt.Errorf("the events of %s end before offset %d, but the manifest says %d",
+				p.part, seq.nextOffset, p.NextEvent))
+		}
+	}
+	v.mergeBytes += seq.mergeNeed()
+	return nil
+}
+
+// checkFile checks the lines of a file, and compares their numbers with the manifest.
+func (s *sequence) checkFile(ctx context.Context, path string, listed file) error {
+	in, _, err := openRegular(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	windowBytes, err := windowOf(in)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	s.largestWindow = max(s.largestWindow, int64(windowBytes))
+	text, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes))
+	if err != nil {
+		return err
+	}
+	defer text.Close()
+
+	lineLimit := max(minLineLimit, s.eventBytes/3*4+2*maxMetadataBytes)
+	scanner := bufio.NewScanner(text)
+	scanner.Buffer(nil, lineLimit)
+	var lines int64
+	eventsBefore := s.events
+	for scanner.Scan() {
+		lines++
+		if err := errors.Join(ctx.Err(), s.add(scanner.Bytes())); err != nil {
+			// Not wrapped, because the only category of a damaged backup is event.ErrCorrupt.
+			return fmt.Errorf("%s, line %d: %s", path, lines, err.Error())
+		}
+	}
+
+	switch err := scanner.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return fmt.Errorf("%s, line %d: it has more than %d bytes%s", path, lines+1, lineLimit, largeEventsHint)
+	case err != nil:
+		return fmt.Errorf("%s, line %d: %w", path, lines+1, err)
+	case s.continued != nil:
+		return fmt.Errorf("%s ends within a command", path)
+	case s.events-eventsBefore != listed.Events:
+		return fmt.Errorf("%s has %d events, but the manifest says %d", path, s.events-eventsBefore, listed.Events)
+	case listed.Lines != 0 && lines != listed.Lines:
+		return fmt.Errorf("%s has %d lines, but the manifest says %d", path, lines, listed.Lines)
+	}
+	return nil
+}
+
+const largeEventsHint = " (if the system has such large events, raise processor.event_bytes)"
+
+// windowOf returns the memory that the first zstd frame of a file asks for. No later frame may ask for more.
+func windowOf(in io.ReaderAt) (uint64, error) {
+	start := make([]byte, zstd.HeaderMaxSize)
+	n, err := in.ReadAt(start, 0)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return 0, err
+	}
+	if n == 0 {
+		return minWindow, nil
+	}
+	var header zstd.Header
+	if err := header.Decode(start[:n]); err != nil {
+		return 0, fmt.Errorf("it is not compressed with zstd: %w", err)
+	}
+
+	size := header.WindowSize
+	if header.SingleSegment {
+		size = header.FrameContentSize
+	}
+	if size > maxWindow {
+		return 0, fmt.Errorf("its zstd window has %d bytes; at most %d are allowed", size, maxWindow)
+	}
+	return max(size, minWindow), nil
+}

@@ -1,0 +1,55 @@
+package streamcheck
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+)
+
+func TestCompare(t *testing.T) {
+	typ := shoptest.Order
+	day := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	var log []event.Envelope
+	for i, body := range []proto.Message{&orderv1.OrderPlaced{Customer: "ada"}, &orderv1.OrderPaid{Customer: "ada"}} {
+		name, content, data, err := typ.Codec.EncodeEvent(nil, body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		log = append(log, event.Envelope{Aggregate: "order", Stream: "a", Version: event.Version(i + 1), Type: name, ContentType: content, Data: data,
+			Time: day, RecordedTime: day, CausationID: "c", Offset: int64(i)})
+	}
+	with := func(change func([]event.Envelope)) []event.Envelope {
+		c := slices.Clone(log)
+		change(c)
+		return c
+	}
+	for name, c := range map[string]struct {
+		history []event.Envelope
+		want    []string
+		newer   int
+	}{
+		"alike":                    {log, []string{}, 0},
+		"times with less accuracy": {with(func(e []event.Envelope) { e[0].Time = e[0].Time.Add(999) }), []string{}, 0},
+		"newer":                    {append(slices.Clone(log), log[1]), []string{}, 1},
+		"missing":                  {log[:1], []string{"a/2: it is missing"}, 0},
+		"changed": {with(func(e []event.Envelope) { e[0].Data, e[1].CausationID, e[1].Offset = nil, "x", 9 }), []string{
+			`a/1: the body differs: it is "", but "\n\x03ada" in the log`,
+			"a/2: the causation ID is x, but c in the log", "a/2: the offset is 9, but 1 in the log"}, 0},
+	} {
+		r := compare(typ, log, c.history)
+		if d := cmp.Diff(c.want, r.Differences); d != "" || r.Newer != c.newer {
+			t.Errorf("%s: %d newer (-want +got):\n%s", name, r.Newer, d)
+		}
+	}
+	broken := with(func(e []event.Envelope) { e[1].Type = "order.v9.Unheard" })
+	if r := compare(typ, broken, broken); len(r.Differences) != 1 {
+		t.Errorf("an event that nobody can read: %+v", r)
+	}
+}

@@ -1,0 +1,124 @@
+// Package devfile reads and writes dev.json. A running `cqrsflow dev` keeps it in its data directory, so that client
+// commands on the same machine can find it.
+package devfile
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+)
+
+// Name is the file's name in the data directory. Lock is the name of the lock file that dev holds while it runs.
+const (
+	Name = "dev.json"
+	Lock = "dev.lock"
+)
+
+// File is the content of dev.json. It contains secrets, so only its owner can read it.
+type File struct {
+	PID int `json:"pid"`
+	// Server and Ops are base URLs, Kafka is a broker's host:port.
+	Server string `json:"server"`
+	Ops    string `json:"ops"`
+	Kafka  string `json:"kafka"`
+	Prefix string `json:"prefix"`
+	// Postgres is the embedded server's connection URL.
+	Postgres string `json:"postgres"`
+	// Token is accepted at the operations port and, as service:cli, by the HTTP API. PrincipalKeys sign commands as
+	// service:cli.
+	Token         string    `json:"token"`
+	PrincipalKeys string    `json:"principalKeys"`
+	Started       time.Time `json:"started"`
+}
+
+// ours returns an error if dir has a file of that name that is somebody else's: the data directory can be any folder.
+func ours(dir string) error {
+	path := filepath.Join(dir, Name)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var f File
+	if err == nil && len(b) > 0 && (json.Unmarshal(b, &f) != nil || f.PID == 0 || f.Started.IsZero()) { // a power cut can leave it empty
+		return fmt.Errorf("%w: cqrsflow needs the file %s, but has not made it, so it is left alone: move it, or choose another data directory", event.ErrConfig, path)
+	}
+	return err
+}
+
+// Write writes the file into dir atomically. It does not replace a file of somebody else.
+func Write(dir string, f File) error {
+	if err := ours(dir); err != nil {
+		return err
+	}
+	b, err := json.MarshalIndent(f, "", "  ")
+	if err != nil {
+		return err
+	}
+	t, err := os.CreateTemp(dir, Name+".*") // mode 0600
+	if err != nil {
+		return err
+	}
+	_, err = t.Write(append(b, '\n'))
+	if err = errors.Join(err, t.Close()); err == nil {
+		err = os.Rename(t.Name(), filepath.Join(dir, Name))
+	}
+	if err != nil {
+		_ = os.Remove(t.Name())
+	}
+	return err
+}
+
+// Remove deletes the file, if it exists and is not somebody else's.
+func Remove(dir string) error {
+	if err := ours(dir); err != nil {
+		return err
+	}
+	err := os.Remove(filepath.Join(dir, Name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Find returns the file of the dev that runs on dir, or nil if none does. It ignores a file that a killed dev has left:
+// the lock must be held, and the operations port must answer.
+func Find(dir string) (*File, error) {
+	path := filepath.Join(dir, Name)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	f := &File{}
+	if err := json.Unmarshal(b, f); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	u, err := url.Parse(f.Ops)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if dirlock.Free(dir, Lock) { // another directory's dev may answer at that port
+		return nil, nil
+	}
+	c, err := net.DialTimeout("tcp", u.Host, time.Second)
+	if err != nil {
+		return nil, nil
+	}
+	return f, c.Close()
+}
+
+// Settings returns the settings of a client that connects to this dev, by key. Explicit settings take precedence.
+func (f *File) Settings() map[string]string {
+	return map[string]string{"server": f.Server, "ops.url": f.Ops, "token": f.Token, "principal.keys": f.PrincipalKeys, "kafka.brokers": f.Kafka, "prefix": f.Prefix, "postgres.url": f.Postgres}
+}

@@ -1,0 +1,230 @@
+package deadmembers
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// at returns the n-th process that was started. Its operations port listens on all addresses.
+func at(n int) Process {
+	return Process{System: "shop", Instance: "p" + strconv.Itoa(n), Ops: "[::]:9080", Nonce: "nonce-" + strconv.Itoa(n)}
+}
+
+// on returns a member of the n-th process on the host 10.0.0.n.
+func on(n int, id string) member {
+	return member{Process: at(n), id: id, host: netip.AddrFrom4([4]byte{10, 0, 0, byte(n)})}
+}
+
+func TestClientID(t *testing.T) {
+	for _, want := range []Process{New("shop.prod", "cqrsflow-command-0", "[::]:9080"), New("", "", "127.0.0.1:9080")} {
+		if got, ok := Parse(want.ClientID()); !ok || got != want {
+			t.Errorf("%s is parsed as %+v, %v", want.ClientID(), got, ok)
+		}
+	}
+	if first, second := New("", "", ""), New("", "", ""); first.Nonce >= second.Nonce {
+		t.Errorf("the later nonce, %s, is not greater than %s", second.Nonce, first.Nonce)
+	}
+	for _, foreign := range []string{"", "cqrsflow", "kcat", "cqrsflow/a/b/c/d", "other/a/b/c/" + New("", "", "").Nonce} {
+		if p, ok := Parse(foreign); ok {
+			t.Errorf("%q is parsed as %+v", foreign, p)
+		}
+	}
+}
+
+// Each process of a group is asked by exactly one other, the one before it.
+func TestNext(t *testing.T) {
+	group := []member{on(2, "c"), on(1, "b"), on(3, "d"), on(1, "a"), on(3, "e")} // two have several members
+	for self, want := range map[int]string{1: "10.0.0.2:9080", 2: "10.0.0.3:9080", 3: "10.0.0.1:9080"} {
+		if p, ok := newDetector(at(self)).next(group); !ok || p.addr != want {
+			t.Errorf("%d asks %s, %v; want %s", self, p.addr, ok, want)
+		}
+	}
+	for name, members := range map[string][]member{"nobody": nil, "only others": {on(2, "a")}, "alone": {on(4, "a"), on(4, "b")}} {
+		if p, ok := newDetector(at(4)).next(members); ok {
+			t.Errorf("%s: it asks %+v", name, p)
+		}
+	}
+	// The same process in several groups is asked once.
+	if got := newDetector(at(1)).peers(map[string][]member{"x": group, "y": group, "z": {on(1, "z"), on(3, "z")}}, time.Now()); len(got) != 2 {
+		t.Errorf("it asks %+v", got)
+	}
+}
+
+// A loopback address proves nothing about another host.
+func TestAddress(t *testing.T) {
+	const here, there, loopback = "10.0.0.1", "10.0.0.2", "127.0.0.1"
+	for _, c := range []struct{ ops, host, self, want string }{
+		{"[::]:9080", there, here, "10.0.0.2:9080"},
+		{"0.0.0.0:9080", there, here, "10.0.0.2:9080"},
+		{"[::]:9080", "fd00::2", "fd00::1", "[fd00::2]:9080"},
+		{"192.168.0.7:9081", there, here, "192.168.0.7:9081"},
+		{"127.0.0.1:9080", here, here, "127.0.0.1:9080"},
+		{"127.0.0.1:9080", there, here, ""},
+		{"[::1]:9080", there, here, ""},
+		{"[::]:9080", loopback, here, ""}, // it runs beside its broker
+		{"[::]:9080", loopback, loopback, "127.0.0.1:9080"},
+		{"[::]:9080", "", here, ""},
+		{"127.0.0.1:9080", "", "", "127.0.0.1:9080"},
+		{"nonsense", there, here, ""},
+		{"shop.example:9080", there, here, ""},
+	} {
+		host, _ := netip.ParseAddr(c.host)
+		self, _ := netip.ParseAddr(c.self)
+		got, ok := address(member{Process: Process{Ops: c.ops}, host: host}, self)
+		if !ok {
+			got = ""
+		}
+		if got != c.want {
+			t.Errorf("%s on %q is asked by %q at %q, want %q", c.ops, c.host, c.self, got, c.want)
+		}
+	}
+}
+
+func TestHostOf(t *testing.T) {
+	for text, want := range map[string]string{
+		"/172.17.0.1": "172.17.0.1", "node-1/10.0.0.7": "10.0.0.7", "/0:0:0:0:0:0:0:1": "::1", "127.0.0.1:54321": "127.0.0.1",
+		"[::ffff:127.0.0.1]:54321": "127.0.0.1", "": "invalid IP", "somewhere": "invalid IP",
+	} {
+		if got := hostOf(text).String(); got != want {
+			t.Errorf("%q is %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestProof(t *testing.T) {
+	p := peer{at(2), "10.0.0.2:9080"}
+	hello, refused, other, timeout := answer{nonce: p.Nonce}, answer{refused: true}, answer{nonce: "nonce-3"}, answer{}
+	for name, c := range map[string]struct {
+		answers []answer
+		dead    bool
+	}{
+		"it lives":                            {[]answer{hello, hello}, false},
+		"one refusal":                         {[]answer{hello, refused}, false},
+		"two refusals":                        {[]answer{hello, refused, refused}, true},
+		"two refusals, an answer between":     {[]answer{hello, refused, hello, refused}, false},
+		"two refusals, a timeout between":     {[]answer{hello, refused, timeout, refused}, false},
+		"timeouts, as of a frozen process":    {[]answer{hello, timeout, timeout, timeout, timeout}, false},
+		"another process has its address":     {[]answer{hello, other}, true},
+		"it never answered, and refuses":      {[]answer{refused, refused, refused}, false},
+		"it never answered, and another does": {[]answer{other, other}, false},
+	} {
+		d := newDetector(at(1))
+		d.peers(map[string][]member{"g": {on(1, "a"), on(2, "b")}}, time.Now())
+		dead := false
+		for _, a := range c.answers {
+			dead = d.died(p, a)
+		}
+		if dead != c.dead {
+			t.Errorf("%s: dead is %v", name, dead)
+		}
+	}
+}
+
+// What an address has answered counts only while the same process is asked there.
+func TestProofIsForgotten(t *testing.T) {
+	d := newDetector(at(1))
+	p := peer{at(2), "10.0.0.2:9080"}
+	d.died(p, answer{nonce: p.Nonce})
+	d.died(p, answer{refused: true})
+	if !d.doubtful() {
+		t.Error("a refusal is not followed up")
+	}
+	d.peers(map[string][]member{"g": {on(1, "a"), on(3, "c")}}, time.Now())
+	if d.doubtful() || d.died(p, answer{refused: true}) {
+		t.Error("it is removed for what it answered long ago")
+	}
+}
+
+func TestReplaced(t *testing.T) {
+	self := at(2)
+	for name, c := range map[string]struct {
+		change func(*Process)
+		want   bool
+	}{
+		"an earlier one of its name": {func(p *Process) { p.Nonce = "nonce-1" }, true},
+		"a later one of its name":    {func(p *Process) { p.Nonce = "nonce-3" }, false},
+		"itself":                     {func(*Process) {}, false},
+		"another name":               {func(p *Process) { p.Nonce, p.Instance = "nonce-1", "p1" }, false},
+		"another system":             {func(p *Process) { p.Nonce, p.System = "nonce-1", "other" }, false},
+	} {
+		p := self
+		c.change(&p)
+		if got := newDetector(self).replaced(p); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+	if newDetector(Process{Nonce: "nonce-2"}).replaced(Process{Nonce: "nonce-1"}) {
+		t.Error("a process without a name was replaced by another one")
+	}
+}
+
+// All members of a dead process are removed at once. If one returns, the proof was wrong, and nobody is removed for ten
+// minutes.
+func TestRemoveAndReturn(t *testing.T) {
+	d, now := newDetector(at(1)), time.Now()
+	group := []member{on(1, "a"), on(2, "b"), on(2, "c"), on(3, "d")}
+	if ids := d.toRemove("g", group, []Process{at(2)}, now); !slices.Equal(ids, []string{"b", "c"}) {
+		t.Fatalf("removes %v", ids)
+	}
+	if p, ok := d.returned("g", group, now); ok { // they are still listed
+		t.Fatalf("%+v has returned", p)
+	}
+	if p, ok := d.returned("another", []member{on(1, "f"), on(2, "g")}, now); ok { // it has not been removed there yet
+		t.Fatalf("%+v has returned", p)
+	}
+	group = []member{on(1, "a"), on(2, "e"), on(3, "d")}
+	if p, ok := d.returned("g", group, now); !ok || p != at(2) {
+		t.Fatalf("%+v has returned, %v", p, ok)
+	}
+	if _, ok := d.returned("g", group, now); ok {
+		t.Error("it is reported twice")
+	}
+	for after, want := range map[time.Duration]int{0: 0, careful - 1: 0, careful: 1} {
+		if ids := d.toRemove("g", group, []Process{at(3)}, now.Add(after)); len(ids) != want {
+			t.Errorf("%v later, it removes %v", after, ids)
+		}
+	}
+}
+
+// A process whose operations port is out of reach, although it lives, is removed once, not whenever proofs count again.
+// Meanwhile, there is nobody to ask and nothing to follow up.
+func TestLivingProcessIsRemovedOnce(t *testing.T) {
+	self := at(1)
+	self.Instance = "p2" // so the other one also seems to have been replaced
+	d, now := newDetector(self), time.Now()
+	other := at(0)
+	other.Instance = self.Instance
+	lives := func(id string) map[string][]member {
+		return map[string][]member{"g": {{Process: self, id: "a", host: netip.MustParseAddr("10.0.0.1")}, {Process: other, id: id, host: netip.MustParseAddr("10.0.0.2")}}}
+	}
+	before := lives("b")
+	asked := d.peers(before, now)
+	if len(asked) != 1 {
+		t.Fatalf("it asks %+v", asked)
+	}
+	dead := false
+	for _, a := range []answer{{nonce: other.Nonce}, {refused: true}, {refused: true}} {
+		dead = d.died(asked[0], a)
+	}
+	if !dead || !d.replaced(other) || len(d.toRemove("g", before["g"], []Process{other}, now)) != 1 {
+		t.Fatal("it is not removed")
+	}
+	after := lives("c")
+	if _, ok := d.returned("g", after["g"], now); !ok {
+		t.Fatal("nobody notices that it lives")
+	}
+	for _, later := range []time.Duration{0, careful - 1, careful, 2 * careful} {
+		if asked := d.peers(after, now.Add(later)); len(asked) > 0 || d.doubtful() || d.replaced(other) {
+			t.Errorf("%v later, it asks %+v, or suspects the other one", later, asked)
+		}
+	}
+	third := map[string][]member{"g": {{Process: self, id: "a"}, on(3, "d")}}
+	for later, want := range map[time.Duration]int{careful - 1: 0, careful: 1} {
+		if asked := d.peers(third, now.Add(later)); len(asked) != want {
+			t.Errorf("%v later, it asks %+v, want %d others", later, asked, want)
+		}
+	}
+}

@@ -1,0 +1,54 @@
+// Package deadmembers removes dead processes from the consumer groups of the living, so that nobody waits for their session
+// timeout.
+//
+// A process's Kafka client ID names the address of its operations port and a nonce, with which that port answers. Each
+// process asks the next one in each of its groups about every second. It removes a member only on proof: an address that
+// has answered with the member's nonce refuses two connections, or answers with another nonce. A timeout proves nothing.
+// If the proof is wrong all the same, no harm is done: what the removed process still writes is refused, and it joins
+// again ([ADR 29]).
+//
+// Only clients with that client ID take part. The groups must fence their members, as transactions that commit offsets
+// and sinks that compare checkpoints do.
+//
+// [ADR 29]: https://github.com/cqrsflow/cqrsflow/blob/main/docs/adr/0029-dead-members-are-removed-on-proof.md
+package deadmembers
+
+import (
+	"strings"
+
+	"github.com/google/uuid"
+)
+
+// Process identifies a process to the other members of its consumer groups.
+type Process struct {
+	// System is the name of the system that the process belongs to; it may be empty.
+	System string
+	// Instance is the name of the process, which no other has at the same time. If it is empty, the process has none.
+	Instance string
+	// Ops is the address on which the operations port listens, such as 127.0.0.1:9080 or [::]:9080.
+	Ops string
+	// Nonce is a UUID of version 7, so that of two processes, the later one has the greater nonce.
+	Nonce string
+}
+
+// New identifies this process. system and instance must not contain slashes.
+func New(system, instance, ops string) Process {
+	return Process{System: system, Instance: instance, Ops: ops, Nonce: uuid.Must(uuid.NewV7()).String()}
+}
+
+// clientIDs is the beginning of all client IDs.
+const clientIDs = "cqrsflow"
+
+// ClientID returns the client ID for the process's Kafka clients.
+func (p Process) ClientID() string {
+	return strings.Join([]string{clientIDs, p.System, p.Instance, p.Ops, p.Nonce}, "/")
+}
+
+// Parse returns the process that has the client ID. It returns false for clients that are not processes of cqrsflow.
+func Parse(clientID string) (Process, bool) {
+	parts := strings.Split(clientID, "/")
+	if len(parts) != 5 || parts[0] != clientIDs || uuid.Validate(parts[4]) != nil {
+		return Process{}, false
+	}
+	return Process{System: parts[1], Instance: parts[2], Ops: parts[3], Nonce: parts[4]}, true
+}

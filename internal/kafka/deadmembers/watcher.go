@@ -1,0 +1,224 @@
+package deadmembers
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+)
+
+const (
+	// every is how often the next members are asked, soon how long after a refusal.
+	every, soon = time.Second, 200 * time.Millisecond
+	// within is how long a peer has to answer, requesting how long the brokers have.
+	within, requesting = time.Second, 5 * time.Second
+)
+
+// Watcher watches the other members of the groups that this process is in, and removes those that have died. It is a hook
+// of the process's Kafka clients (kgo.WithHooks), which tells it the groups.
+type Watcher struct {
+	log    *slog.Logger
+	client *http.Client
+
+	mu      sync.Mutex
+	clients map[*kgo.Client]string // their groups
+
+	// Only Run uses the rest.
+	kafka    *kgo.Client
+	detector *detector
+	// groups has the members of each group, and described its generation when they were read. They are read again only
+	// when it has changed, which causes no traffic while nothing happens.
+	groups    map[string][]member
+	described map[string]int32
+}
+
+// NewWatcher returns a Watcher for the process self, whose Kafka clients must have its client ID.
+func NewWatcher(self Process, log *slog.Logger) *Watcher {
+	return &Watcher{log: log, detector: newDetector(self), clients: map[*kgo.Client]string{}, groups: map[string][]member{}, described: map[string]int32{},
+		// Each request needs a connection of its own, because only a new one can be refused.
+		client: &http.Client{Timeout: within, Transport: &http.Transport{DisableKeepAlives: true}}}
+}
+
+// OnNewClient implements kgo.HookNewClient.
+func (w *Watcher) OnNewClient(cl *kgo.Client) {
+	if group, _ := cl.OptValue(kgo.ConsumerGroup).(string); group != "" {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.clients[cl] = group
+	}
+}
+
+// OnClientClosed implements kgo.HookClientClosed.
+func (w *Watcher) OnClientClosed(cl *kgo.Client) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.clients, cl)
+}
+
+// Run watches until ctx ends, and then returns nil. kafka is any client for the same brokers. Whatever fails is tried
+// again a second later.
+func (w *Watcher) Run(ctx context.Context, kafka *kgo.Client) error {
+	w.kafka = kafka
+	for wait := every; ; wait = every {
+		if w.detector.doubtful() {
+			wait = soon
+		}
+		if backoff.Sleep(ctx, wait) != nil {
+			return nil
+		}
+		if err := w.round(ctx); err != nil && ctx.Err() == nil {
+			w.log.Debug("cannot look for dead members of the consumer groups", "error", err)
+		}
+	}
+}
+
+// generations returns the generation of each group. It is negative while this process has not joined yet.
+func (w *Watcher) generations() map[string]int32 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	out := map[string]int32{}
+	for cl, group := range w.clients {
+		_, generation := cl.GroupMetadata()
+		if latest, ok := out[group]; !ok || generation > latest {
+			out[group] = generation
+		}
+	}
+	return out
+}
+
+func (w *Watcher) round(ctx context.Context) error {
+	now := w.generations()
+	maps.DeleteFunc(w.groups, func(group string, _ []member) bool { _, in := now[group]; return !in })
+	var changed []string
+	for group, generation := range now {
+		// Before it has joined, it may be waiting for dead members.
+		if _, known := w.groups[group]; !known || generation < 0 || generation != w.described[group] {
+			changed = append(changed, group)
+		}
+	}
+	if err := w.describe(ctx, changed); err != nil {
+		return err
+	}
+	maps.Copy(w.described, now)
+
+	var dead []Process
+	for _, members := range w.groups {
+		for _, m := range members {
+			if w.detector.replaced(m.Process) {
+				dead = append(dead, m.Process)
+			}
+		}
+	}
+	peers := w.detector.peers(w.groups, time.Now())
+	answers := make([]answer, len(peers))
+	var asking sync.WaitGroup
+	for i, p := range peers {
+		asking.Go(func() { answers[i] = w.ask(ctx, p.addr) })
+	}
+	asking.Wait()
+	for i, p := range peers {
+		if w.detector.died(p, answers[i]) {
+			dead = append(dead, p.Process)
+		}
+	}
+	if len(dead) == 0 || ctx.Err() != nil {
+		return nil
+	}
+	return w.remove(ctx, dead)
+}
+
+// describe reads the members of groups.
+func (w *Watcher) describe(ctx context.Context, groups []string) error {
+	if len(groups) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requesting)
+	defer cancel()
+	described, err := kadm.NewClient(w.kafka).DescribeGroups(ctx, groups...)
+	if err != nil {
+		return err
+	}
+	for group, g := range described {
+		if g.Err != nil { // it does not exist yet, or its coordinator is moving; the next round reads it again
+			delete(w.groups, group)
+			continue
+		}
+		members := make([]member, 0, len(g.Members))
+		for _, m := range g.Members {
+			if p, ok := Parse(m.ClientID); ok {
+				members = append(members, member{Process: p, id: m.MemberID, host: hostOf(m.ClientHost)})
+			}
+		}
+		w.groups[group] = members
+		if p, ok := w.detector.returned(group, members, time.Now()); ok {
+			w.log.Warn("a process was removed from a consumer group although it lives; for a while, only session timeouts remove members",
+				"group", group, "instance", p.Instance, "ops", p.Ops, "for", careful)
+		}
+	}
+	return nil
+}
+
+// hostOf parses a client's host as brokers write it: "name/address" or "/address".
+func hostOf(text string) netip.Addr {
+	text = text[strings.LastIndexByte(text, '/')+1:]
+	if with, err := netip.ParseAddrPort(text); err == nil { // the embedded Kafka adds the port
+		return with.Addr().Unmap()
+	}
+	addr, _ := netip.ParseAddr(text) // the zero value is no host's
+	return addr.Unmap()
+}
+
+// ask asks for the nonce of the process at addr.
+func (w *Watcher) ask(ctx context.Context, addr string) answer {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/nonce", nil)
+	if err != nil {
+		return answer{}
+	}
+	resp, err := w.client.Do(req)
+	if err != nil {
+		return answer{refused: errors.Is(err, syscall.ECONNREFUSED)}
+	}
+	defer resp.Body.Close()
+	nonce, err := io.ReadAll(io.LimitReader(resp.Body, 100))
+	if err != nil || resp.StatusCode != http.StatusOK || uuid.Validate(string(nonce)) != nil {
+		return answer{}
+	}
+	return answer{nonce: string(nonce)}
+}
+
+// remove removes the dead from all groups. It reads the members again, because some may have left or joined meanwhile.
+func (w *Watcher) remove(ctx context.Context, dead []Process) error {
+	if err := w.describe(ctx, slices.Collect(maps.Keys(w.groups))); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requesting)
+	defer cancel()
+	var errs []error
+	for group, members := range w.groups {
+		ids := w.detector.toRemove(group, members, dead, time.Now())
+		if len(ids) == 0 {
+			continue
+		}
+		if err := txn.Remove(ctx, w.kafka, group, "its process has died", ids...); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		w.log.Warn("removed a dead process from a consumer group", "group", group, "members", ids)
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,149 @@
+package deadmembers
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// process is a member of the group "g", with an operations port.
+type process struct {
+	Process
+	// owns receives the number of partitions after each assignment, asked a value for each request for the nonce.
+	owns  chan int
+	asked chan struct{}
+	// kill ends it as kill -9 does.
+	kill func()
+}
+
+// join starts a process whose session does not time out during the test.
+func join(t *testing.T, brokers []string, instance string) *process {
+	t.Helper()
+	p := &process{owns: make(chan int, 100), asked: make(chan struct{}, 100)}
+	ops := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/nonce" {
+			_, _ = io.WriteString(w, p.Nonce)
+			p.asked <- struct{}{}
+		}
+	}))
+	p.Process = New("", instance, ops.Listener.Addr().String())
+	w := NewWatcher(p.Process, slog.New(slog.DiscardHandler))
+	ctx, cancel := context.WithCancel(context.Background())
+	owned := 0
+	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ClientID(p.ClientID()), kgo.WithHooks(w), kgo.WithContext(ctx),
+		kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.Balancers(kgo.CooperativeStickyBalancer()),
+		kgo.SessionTimeout(5*time.Minute), kgo.RebalanceTimeout(5*time.Minute), kgo.HeartbeatInterval(50*time.Millisecond),
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
+			owned += len(got["t"])
+			p.owns <- owned
+		}),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { owned -= len(lost["t"]) }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = w.Run(ctx, cl)
+	}()
+	p.kill = func() {
+		cancel()
+		<-ended
+		ops.Close()
+		cl.Close()
+	}
+	t.Cleanup(p.kill)
+	return p
+}
+
+// await waits until the process owns that many partitions.
+func (p *process) await(t *testing.T, partitions int) {
+	t.Helper()
+	deadline := time.After(30 * time.Second)
+	for n := -1; n != partitions; {
+		select {
+		case n = <-p.owns:
+		case <-deadline:
+			t.Fatalf("it does not get %d partitions", partitions)
+		}
+	}
+}
+
+func cluster(t *testing.T) []string {
+	t.Helper()
+	t.Parallel()
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c.ListenAddrs()
+}
+
+// The living take over from a dead process without waiting for its session timeout.
+func TestDeadProcessIsRemoved(t *testing.T) {
+	brokers := cluster(t)
+	first := join(t, brokers, "first")
+	first.await(t, 2)
+	second := join(t, brokers, "second")
+	second.await(t, 1)
+	for range 2 { // so that the first answer has been read
+		<-second.asked
+	}
+	second.kill()
+	first.await(t, 2)
+}
+
+// A process that restarts does not wait for the session timeout of the one that it replaces, although nobody else lives.
+func TestRestartedProcessIsNotKeptWaiting(t *testing.T) {
+	brokers := cluster(t)
+	first := join(t, brokers, "same")
+	first.await(t, 2)
+	first.kill()
+	join(t, brokers, "same").await(t, 2)
+}
+
+func TestAsk(t *testing.T) {
+	t.Parallel()
+	w := NewWatcher(New("", "", ""), slog.New(slog.DiscardHandler))
+	nonce := New("", "", "").Nonce
+	says := func(status int, body string) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status); _, _ = io.WriteString(w, body) }))
+		t.Cleanup(s.Close)
+		return s.Listener.Addr().String()
+	}
+	frozen, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but nobody answers
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	// Nobody listens at the port of a client, and no other test can get it, as it could a closed one.
+	client, err := net.Dial("tcp", frozen.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for name, c := range map[string]struct {
+		addr string
+		want answer
+	}{
+		"a process":             {says(200, nonce), answer{nonce: nonce}},
+		"something else":        {says(200, "welcome"), answer{}},
+		"something that fails":  {says(500, nonce), answer{}},
+		"a frozen process":      {frozen.Addr().String(), answer{}},
+		"nobody":                {client.LocalAddr().String(), answer{refused: true}},
+		"an address without IP": {"nobody.invalid:1", answer{}},
+	} {
+		if got := w.ask(t.Context(), c.addr); got != c.want {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}

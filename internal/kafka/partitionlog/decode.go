@@ -1,0 +1,151 @@
+package partitionlog
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// batchOverhead is the size of a batch up to its length, which does not count it.
+const batchOverhead = 8 + 4
+
+// end returns the offset after the last complete batch.
+func end(batches []byte, next int64) (int64, error) {
+	for {
+		b, rest, err := first(batches)
+		if b == nil || err != nil {
+			return next, err
+		}
+		r := kbin.Reader{Src: b}
+		base := r.Int64()
+		r.Src = b[23:] // last offset delta
+		next = max(next, base+int64(r.Int32())+1)
+		batches = rest
+	}
+}
+
+// first returns the first complete batch; nil if there is none. The broker may cut the last one off.
+func first(batches []byte) (batch, rest []byte, err error) {
+	const headerBytes = 61
+	if len(batches) < headerBytes {
+		return nil, nil, nil
+	}
+	r := kbin.Reader{Src: batches[8:]}
+	size := batchOverhead + int(r.Int32())
+	if magic := batches[16]; magic != 2 || size < headerBytes {
+		return nil, nil, fmt.Errorf("a batch of format %d and %d bytes", magic, size)
+	}
+	if size > len(batches) {
+		return nil, nil, nil
+	}
+	return batches[:size], batches[size:], nil
+}
+
+// decoder decodes batches into one record, which it reuses.
+type decoder struct {
+	decompress kgo.Decompressor
+	buf        []byte
+	record     kgo.Record
+	batch      kmsg.RecordBatch
+	// open are the producers whose current transaction is aborted.
+	open map[int64]bool
+}
+
+func newDecoder(s Span) *decoder {
+	d := &decoder{record: kgo.Record{Topic: s.Topic, Partition: s.Partition}, open: map[int64]bool{}}
+	d.decompress = kgo.DefaultDecompressor(d)
+	return d
+}
+
+// GetDecompressBytes and PutDecompressBytes implement kgo.PoolDecompressBytes.
+func (d *decoder) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { return d.buf }
+
+// PutDecompressBytes is called if decompressing fails.
+func (d *decoder) PutDecompressBytes([]byte) {}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// each calls f with the committed records of a response, in order. The record is valid only during the call.
+func (d *decoder) each(r response, f func(*kgo.Record) error) error {
+	clear(d.open)
+	for batches := r.batches; ; {
+		raw, rest, err := first(batches)
+		if raw == nil || err != nil {
+			return err
+		}
+		batches = rest
+		b := &d.batch
+		if err := b.UnsafeReadFrom(raw); err != nil {
+			return fmt.Errorf("a batch of %d bytes: %w", len(raw), err)
+		}
+		if sum := crc32.Checksum(raw[21:], castagnoli); uint32(b.CRC) != sum {
+			return fmt.Errorf("the batch at offset %d is damaged: its checksum is %x, not %x", b.FirstOffset, sum, uint32(b.CRC))
+		}
+		for len(r.aborted) > 0 && r.aborted[0].FirstOffset <= b.FirstOffset+int64(b.LastOffsetDelta) {
+			d.open[r.aborted[0].ProducerID] = true
+			r.aborted = r.aborted[1:]
+		}
+		attrs := uint16(b.Attributes)
+		if control := attrs&(1<<5) != 0; control {
+			delete(d.open, b.ProducerID) // whether it commits or aborts, the transaction has ended
+			continue
+		}
+		transactional := attrs&(1<<4) != 0
+		if transactional && d.open[b.ProducerID] {
+			continue
+		}
+		d.record.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Transactional: transactional, TimestampType: int8(attrs >> 3 & 1)})
+		if err := d.records(f); err != nil {
+			return err
+		}
+	}
+}
+
+// records decodes the current batch (KIP-98, "RecordBatch" and "Record").
+func (d *decoder) records(f func(*kgo.Record) error) error {
+	b, rec := &d.batch, &d.record
+	data := b.Records
+	if codec := kgo.CompressionCodecType(b.Attributes & 7); codec != kgo.CodecNone {
+		var err error
+		if data, err = d.decompress.Decompress(data, codec); err != nil {
+			return fmt.Errorf("the batch at offset %d: %w", b.FirstOffset, err)
+		}
+		d.buf = data[:0]
+	}
+	all := kbin.Reader{Src: data}
+	for range b.NumRecords {
+		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
+		r.Int8() // attributes, which are not used
+		elapsed := r.Varlong()
+		rec.Offset = b.FirstOffset + int64(r.Varint())
+		rec.Timestamp = time.UnixMilli(b.FirstTimestamp + elapsed)
+		if rec.Attrs.TimestampType() == 1 {
+			rec.Timestamp = time.UnixMilli(b.MaxTimestamp)
+		}
+		rec.Key, rec.Value = r.VarintBytes(), r.VarintBytes()
+		headers := int(r.VarintArrayLen())
+		if headers > len(r.Src) {
+			return fmt.Errorf("the record at offset %d has %d headers in %d bytes", rec.Offset, headers, len(r.Src))
+		}
+		rec.Headers = slices.Grow(rec.Headers[:0], headers)[:headers]
+		for i := range rec.Headers {
+			h := &rec.Headers[i]
+			if key := r.VarintBytes(); h.Key != string(key) { // mostly it is the same as in the last record
+				h.Key = string(key)
+			}
+			h.Value = r.VarintBytes()
+		}
+		if !all.Ok() || !r.Ok() {
+			return fmt.Errorf("the record at offset %d is damaged", rec.Offset)
+		}
+		if err := f(rec); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+// Package pgerror classifies PostgreSQL errors. The caller decides how to handle them.
+package pgerror
+
+import (
+	"errors"
+	"io"
+	"net"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/puddle/v2"
+)
+
+// Code returns the SQLSTATE of the server's error (PostgreSQL documentation, appendix A). It is empty if err is nil,
+// or is not from the server.
+func Code(err error) string {
+	var refused *pgconn.PgError
+	if !errors.As(err, &refused) {
+		return ""
+	}
+	return refused.Code
+}
+
+// Unreachable reports whether the server could not be reached, or did not accept the connection.
+func Unreachable(err error) bool {
+	var (
+		unconnected *pgconn.ConnectError
+		network     net.Error
+	)
+	switch {
+	case errors.As(err, &unconnected):
+		return true
+	case err == nil, Code(err) != "":
+		return false
+	case errors.As(err, &network), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
+		errors.Is(err, net.ErrClosed), errors.Is(err, puddle.ErrClosedPool):
+		return true
+	}
+	return pgconn.SafeToRetry(err)
+}
+
+// Passing reports whether a SQLSTATE is of a temporary failure: a connection exception (class 08), insufficient
+// resources (53), or an operator's intervention, which includes a server that starts up or shuts down (57).
+func Passing(code string) bool {
+	return strings.HasPrefix(code, "08") || strings.HasPrefix(code, "53") || strings.HasPrefix(code, "57")
+}
+
+// Collided reports whether a transaction failed because of another one, and can be retried immediately:
+// serialization_failure and deadlock_detected.
+func Collided(code string) bool { return code == "40001" || code == "40P01" }
+
+// Missing reports whether a table, its schema or the database does not exist: undefined_table, invalid_schema_name and
+// invalid_catalog_name.
+func Missing(code string) bool { return code == "42P01" || code == "3F000" || code == "3D000" }

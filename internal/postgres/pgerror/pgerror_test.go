@@ -1,0 +1,50 @@
+package pgerror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/puddle/v2"
+)
+
+func TestUnreachable(t *testing.T) {
+	_, connect := pgconn.Connect(t.Context(), "postgres://127.0.0.1:1/nowhere")
+	for _, err := range []error{connect, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, puddle.ErrClosedPool, &net.OpError{Err: errors.New("refused")}} {
+		if err = fmt.Errorf("ask: %w", err); !Unreachable(err) || Code(err) != "" {
+			t.Errorf("%v: %v %q", err, Unreachable(err), Code(err))
+		}
+	}
+	for _, err := range []error{nil, context.Canceled, errors.New("a mistake of ours"), &pgconn.PgError{Code: "57P03"}} {
+		if Unreachable(err) {
+			t.Errorf("%v is an answer", err)
+		}
+	}
+}
+
+func TestCodes(t *testing.T) {
+	if got := Code(fmt.Errorf("ask: %w", &pgconn.PgError{Code: "40001"})); got != "40001" {
+		t.Errorf("%q", got)
+	}
+	for code, want := range map[string][3]bool{
+		"":      {},
+		"08006": {true, false, false},
+		"53300": {true, false, false},
+		"57P01": {true, false, false},
+		"40001": {false, true, false},
+		"40P01": {false, true, false},
+		"42P01": {false, false, true},
+		"3D000": {false, false, true},
+		"3F000": {false, false, true},
+		"42P16": {},
+		"23505": {},
+	} {
+		if got := [3]bool{Passing(code), Collided(code), Missing(code)}; got != want {
+			t.Errorf("%s: %v, not %v", code, got, want)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package pgmigrate
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/pressly/goose/v3/database"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+)
+
+// connector opens connections on which migrations find and create their tables in one schema.
+type connector struct {
+	driver.Connector
+	path string
+}
+
+func inSchema(cfg *pgxpool.Config, schema string) connector {
+	return connector{
+		stdlib.GetConnector(*cfg.ConnConfig.Copy(), stdlib.OptionBeforeConnect(cfg.BeforeConnect), stdlib.OptionAfterConnect(cfg.AfterConnect)),
+		"search_path = " + pgx.Identifier{schema}.Sanitize(),
+	}
+}
+
+// Connect implements driver.Connector.
+func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
+	opened, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	conn := opened.(*stdlib.Conn)
+	if pgschema.Pooled(conn.Conn()) {
+		return pooled{conn, c.path}, nil
+	}
+	if _, err := conn.Conn().Exec(ctx, "SET "+c.path); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
+// pooled is a connection through a pooler. A search path that it set for the session would go to somebody else.
+type pooled struct {
+	*stdlib.Conn
+	path string
+}
+
+// BeginTx implements driver.ConnBeginTx.
+func (c pooled) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	tx, err := c.Conn.BeginTx(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.Conn.Conn().Exec(ctx, "SET LOCAL "+c.path); err != nil {
+		return nil, errors.Join(err, tx.Rollback())
+	}
+	return tx, nil
+}
+
+// ExecContext implements driver.ExecerContext. It refuses a statement that would end up in another schema.
+func (c pooled) ExecContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Result, error) {
+	if c.Conn.Conn().PgConn().TxStatus() == 'I' {
+		return nil, fmt.Errorf("%w: a migration with NO TRANSACTION cannot run through a pooler: remove that line, or start one process with the server's own URL in CQRSFLOW_POSTGRES_URL", event.ErrConfig)
+	}
+	return c.Conn.ExecContext(ctx, statement, args)
+}
+
+// versions is goose's table in a schema. goose itself cannot look for one whose name is quoted.
+type versions struct{ database.Store }
+
+// TableExists implements database.StoreExtender.
+func (v versions) TableExists(ctx context.Context, db database.DBTxConn) (exists bool, err error) {
+	err = db.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", v.Tablename()).Scan(&exists)
+	return exists, err
+}

@@ -1,0 +1,124 @@
+package pgschema
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"cmp"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+)
+
+// Database is how to connect to PostgreSQL.
+type Database struct {
+	// URL is in libpq's format. Its parameter pool_max_conns, 16 by default, limits the connections of a pool.
+	URL string
+	// Own is a program's own configuration, which replaces the URL.
+	Own *pgxpool.Config
+	// Variable is where the URL comes from, for errors; CQRSFLOW_POSTGRES_URL by default.
+	Variable string
+}
+
+func (d Database) variable() string { return cmp.Or(d.Variable, "CQRSFLOW_POSTGRES_URL") }
+
+// Config returns a configuration that the caller may change. Errors wrap event.ErrConfig.
+func (d Database) Config() (*pgxpool.Config, error) {
+	if d.Own != nil {
+		cfg := d.Own.Copy()
+		if hasStrayPassword(cfg) {
+			return nil, fmt.Errorf("%w: the program's configuration of PostgreSQL: %s", event.ErrConfig, malformedURL)
+		}
+		adapt(cfg)
+		return cfg, nil
+	}
+	cfg, err := pgxpool.ParseConfig(d.URL)
+	if err != nil {
+		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %s", event.ErrConfig, d.variable(), parseFailure(err))
+	}
+	if hasStrayPassword(cfg) {
+		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %s", event.ErrConfig, d.variable(), malformedURL)
+	}
+	if !strings.Contains(d.URL, "pool_max_conns=") {
+		cfg.MaxConns = 16
+	}
+	hideUnknownParameters(&cfg.ConnConfig.Config, d.URL)
+	adapt(cfg)
+	return cfg, nil
+}
+
+const malformedURL = "it must have the form postgres://user:password@host:5432/database?name=value, " +
+	"with a percent-encoded password, such as %40 for @"
+
+// parseFailure describes an error of pgxpool.ParseConfig without quoting the URL. pgx masks a password only if the URL
+// is well-formed.
+func parseFailure(err error) string {
+	parseErr, ok := errors.AsType[*pgconn.ParseConfigError](err)
+	if !ok {
+		return malformedURL
+	}
+
+	withoutURL := *parseErr
+	withoutURL.ConnString = ""
+	reason := strings.TrimPrefix(withoutURL.Error(), "cannot parse ``: ")
+	if strings.HasPrefix(reason, "failed to parse as") { // syntax errors quote the text at fault
+		return malformedURL
+	}
+	return reason
+}
+
+// hasStrayPassword reports whether a malformed URL has put a password, or its end, into a field that errors quote.
+func hasStrayPassword(pool *pgxpool.Config) bool {
+	c := pool.ConnConfig
+	network, _ := pgconn.NetworkAddress(c.Host, c.Port)
+	return network == "tcp" && strings.Contains(c.Host, "@") || strings.Contains(c.Host+c.User+c.Database, "password=")
+}
+
+// Connect opens a connection outside any pool, but with the pool's hooks: a program may get its password in BeforeConnect, or set
+// its role in AfterConnect.
+func Connect(ctx context.Context, pool *pgxpool.Config) (*pgx.Conn, error) {
+	cfg := pool.ConnConfig.Copy()
+	if pool.BeforeConnect != nil {
+		if err := pool.BeforeConnect(ctx, cfg); err != nil {
+			return nil, err
+		}
+	}
+	conn, err := pgx.ConnectConfig(ctx, cfg)
+	if err == nil && pool.AfterConnect != nil {
+		if err = pool.AfterConnect(ctx, conn); err != nil {
+			_ = conn.Close(ctx)
+			return nil, err
+		}
+	}
+	return conn, err
+}
+
+// Connect opens one connection. Errors wrap event.ErrConfig or event.ErrUnavailable.
+func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
+	cfg, err := d.Config()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := Connect(ctx, cfg)
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgerror.Passing(refused.Code) { // without the attempts before it
+		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (%s): %w", event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, d.variable(), refused)
+	} else if err != nil {
+		return nil, d.unreachable(cfg, err)
+	}
+	return conn, nil
+}
+
+// Unreachable returns the error for a failed connection. It names the server, and wraps event.ErrUnavailable.
+func Unreachable(pool *pgxpool.Config, err error) error { return Database{}.unreachable(pool, err) }
+
+func (d Database) unreachable(pool *pgxpool.Config, err error) error {
+	c := pool.ConnConfig
+	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (%s): %w", event.ErrUnavailable, c.Host, c.Port, c.Database, d.variable(), err)
+}

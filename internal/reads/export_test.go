@@ -1,8 +1,0 @@
-package reads
-
-// These are exported for tests of PostgreSQL's plans for them.
-const (
-	RelatedSQL         = relatedSQL
-	RefusedSQL         = refusedSQL
-	RefusedCommandsSQL = refusedCommandsSQL
-)

@@ -1,0 +1,258 @@
+package readstore
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+)
+
+// cursor is the end of a page: the sort key and the ID of its last row. The next page has the rows after both. So pages
+// neither repeat nor skip a row that keeps its place, whatever is written in between. Callers must treat the text form
+// as opaque.
+type cursor struct {
+	// Query ties the cursor to its filters and its order.
+	Query uint32 `json:"q"`
+	Key   string `json:"k"`
+	ID    string `json:"i"`
+}
+
+// maxCursor limits what is decoded. The longest key and ID fit easily.
+const maxCursor = 1 << 10
+
+func (c cursor) String() string {
+	b, _ := json.Marshal(c) // cannot fail: strings and a number
+	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+// parseCursor parses a cursor that String returned for the same query. Everything else is ErrBadCursor.
+func parseCursor(text string, query uint32, key sortKey) (cursor, error) {
+	var c cursor
+	if len(text) > maxCursor {
+		return c, ErrBadCursor
+	}
+	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	if err != nil || json.Unmarshal(b, &c) != nil || c.String() != text {
+		return c, ErrBadCursor
+	}
+	if c.Query != query || event.StreamKey(c.ID).In("").Check() != nil || !key.valid(c.Key) {
+		return c, ErrBadCursor
+	}
+	return c, nil
+}
+
+// fingerprint returns a hash of a query: of the read model, the order and every filter.
+func fingerprint(parts ...any) uint32 {
+	h := fnv.New32a()
+	for _, p := range parts {
+		if t, ok := p.(time.Time); ok {
+			p = t.UTC().Format(time.RFC3339Nano)
+		}
+		fmt.Fprintf(h, "%v\x00", p)
+	}
+	return h.Sum32()
+}
+
+// sortKey is a column that a list can be sorted by. Ties are broken by ID, in the same direction.
+type sortKey struct {
+	column string
+	// cast is the SQL type to which a cursor's text is cast.
+	cast string
+}
+
+func (k sortKey) valid(text string) bool {
+	switch k.cast {
+	case "timestamptz":
+		t, err := time.Parse(time.RFC3339Nano, text)
+		return err == nil && t.Year() >= 1 && text == t.UTC().Format(time.RFC3339Nano)
+	case "date":
+		t, err := time.Parse(time.DateOnly, text)
+		return err == nil && t.Year() >= 1
+	case "bigint":
+		_, err := strconv.ParseInt(text, 10, 64)
+		return err == nil
+	case "numeric":
+		return whole.MatchString(text)
+	case "double precision", "real":
+		// PostgreSQL refuses numbers that are too large or too small for the type.
+		f, err := strconv.ParseFloat(text, map[string]int{"real": 32, "double precision": 64}[k.cast])
+		return float.MatchString(text) && err == nil && (f != 0 || strings.TrimPrefix(text, "-") == "0")
+	case "boolean":
+		return text == "true" || text == "false"
+	case "text":
+		return utf8.ValidString(text) && !strings.Contains(text, "\x00")
+	}
+	return text == "" // sorted by ID alone
+}
+
+// Numbers as PostgreSQL writes them.
+var (
+	whole = regexp.MustCompile(`^-?[0-9]{1,80}([.][0-9]{1,20})?$`)
+	float = regexp.MustCompile(`^(-?[0-9]{1,20}(\.[0-9]{1,20})?(e[-+][0-9]{1,3})?|NaN|-?Infinity)$`)
+)
+
+// BadSortError means that a list does not have the sort order. It wraps event.ErrInvalid.
+type BadSortError struct {
+	Sort string
+	// Allowed has the valid names. Each may have a leading "-" for descending order.
+	Allowed []string
+}
+
+// Error returns a message that lists the valid names.
+func (e *BadSortError) Error() string {
+	return fmt.Sprintf("%q is not a sort order; it must be one of %s, with a leading - for descending order", e.Sort, strings.Join(e.Allowed, ", "))
+}
+
+// Unwrap returns event.ErrInvalid.
+func (e *BadSortError) Unwrap() error { return event.ErrInvalid }
+
+// order is a parsed sort order.
+type order struct {
+	key  sortKey
+	desc bool
+}
+
+func parseSort(text string, keys map[string]sortKey) (order, error) {
+	name, desc := strings.CutPrefix(text, "-")
+	key, ok := keys[name]
+	if !ok {
+		allowed := slices.Sorted(maps.Keys(keys))
+		return order{}, &BadSortError{Sort: text, Allowed: allowed}
+	}
+	return order{key: key, desc: desc}, nil
+}
+
+func (o order) by(id string) string {
+	dir := ""
+	if o.desc {
+		dir = " DESC"
+	}
+	if o.key.cast == "" {
+		return id + dir
+	}
+	return o.key.column + dir + ", " + id + dir
+}
+
+// after adds the condition that selects the rows after the cursor.
+func (o order) after(c cursor, id string, w *where) {
+	op := ">"
+	if o.desc {
+		op = "<"
+	}
+	if o.key.cast == "" {
+		w.add(id+" "+op+" ?", c.ID)
+		return
+	}
+	w.add(fmt.Sprintf("(%s, %s) %s (?::text::%s, ?)", o.key.column, id, op, o.key.cast), c.Key, c.ID)
+}
+
+// where collects conditions and their arguments; ? stands for the next argument.
+type where struct {
+	conditions []string
+	args       []any
+}
+
+func (w *where) add(condition string, args ...any) {
+	for _, a := range args {
+		condition = strings.Replace(condition, "?", w.arg(a), 1)
+	}
+	w.conditions = append(w.conditions, condition)
+}
+
+// arg adds an argument and returns its placeholder.
+func (w *where) arg(a any) string {
+	w.args = append(w.args, a)
+	return fmt.Sprintf("$%d", len(w.args))
+}
+
+func (w *where) String() string {
+	if len(w.conditions) == 0 {
+		return ""
+	}
+	return "WHERE " + strings.Join(w.conditions, " AND ")
+}
+
+// Page is a page of a list. Cursor is that of the next page; it is empty on the last one.
+type Page[T any] struct {
+	Items  []T
+	Cursor string
+}
+
+// PageBytes is about how large the items of a page may be together, in bytes. A page ends before the item that would exceed that,
+// whatever its limit, but it has at least one. So only the absence of a cursor tells that a page is the last.
+const PageBytes = 1 << 20
+
+// collect reads a page from the rows of a query with a limit of limit+1, and reports whether there are more. size returns the bytes of an item.
+func collect[T any](rows pgx.Rows, limit int, scan pgx.RowToFunc[T], size func(*T) int) (items []T, more bool, err error) {
+	defer rows.Close()
+	for bytes := 0; rows.Next(); {
+		if len(items) == limit {
+			return items, true, nil
+		}
+		item, err := scan(rows)
+		if err != nil {
+			return nil, false, err
+		}
+		if bytes += size(&item); bytes > PageBytes && len(items) > 0 {
+			return items, true, nil
+		}
+		items = append(items, item)
+	}
+	return items, false, rows.Err()
+}
+
+// page returns a page with the first limit rows, and a cursor if there are more.
+func page[T any](rows []T, limit int, query uint32, last func(T) (key, id string)) Page[T] {
+	if len(rows) <= limit {
+		return Page[T]{Items: rows}
+	}
+	rows = rows[:limit]
+	key, id := last(rows[limit-1])
+	return Page[T]{Items: rows, Cursor: cursor{Query: query, Key: key, ID: id}.String()}
+}
+
+// Latest is a query for a page of rows, latest first.
+type Latest[T any] struct {
+	// Select has no WHERE. Time and ID are the columns to sort by, and Key returns their values in a row.
+	Select, Time, ID string
+	Key              func(T) (time.Time, string)
+	Scan             pgx.RowToFunc[T]
+	// Where is a condition with a ? for each of Args; empty for none.
+	Where string
+	Args  []any
+}
+
+// Page returns the page after a cursor, or the first. A cursor from another query is ErrBadCursor.
+func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, after string, limit int) (Page[T], error) {
+	by, hash := order{key: sortKey{column: l.Time, cast: "timestamptz"}, desc: true}, fingerprint(append([]any{l.Select}, l.Args...)...)
+	var w where
+	if l.Where != "" {
+		w.add(l.Where, l.Args...)
+	}
+	if after != "" {
+		c, err := parseCursor(after, hash, by.key)
+		if err != nil {
+			return Page[T]{}, err
+		}
+		by.after(c, l.ID, &w)
+	}
+	rows, _ := pool.Query(ctx, fmt.Sprintf("%s %s ORDER BY %s LIMIT %s", l.Select, &w, by.by(l.ID), w.arg(limit+1)), w.args...)
+	list, err := pgx.CollectRows(rows, l.Scan)
+	return page(list, limit, hash, func(row T) (string, string) {
+		at, id := l.Key(row)
+		return at.UTC().Format(time.RFC3339Nano), id
+	}), StoreError(ctx, "read a page", err)
+}

@@ -1,0 +1,8 @@
+package readstore
+
+// These are exported for tests of PostgreSQL's plans for them.
+const (
+	RelatedSQL         = relatedSQL
+	RefusedSQL         = refusedSQL
+	RefusedCommandsSQL = refusedCommandsSQL
+)

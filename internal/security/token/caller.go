@@ -1,0 +1,24 @@
+package token
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+// Caller verifies a token like Verify, for an auth.Verifier: its errors wrap auth.ErrUnauthenticated or event.ErrUnavailable.
+func (v *Verifier) Caller(ctx context.Context, token secret.Text) (auth.Caller, error) {
+	c, err := v.Verify(ctx, token)
+	switch {
+	case errors.Is(err, ErrRefused):
+		return auth.Caller{}, auth.Refuse("%w", err)
+	case err != nil:
+		return auth.Caller{}, fmt.Errorf("%w: verify a token: %w", event.ErrUnavailable, err)
+	}
+	return auth.Caller{Principal: principal.Principal{Kind: principal.User, ID: c.Subject, Session: c.Session, Roles: c.Roles, Tenant: c.Tenant}, Factors: c.Methods}, nil
+}

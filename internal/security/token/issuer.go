@@ -1,0 +1,91 @@
+package token
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lestrrat-go/jwx/v3/jwa"
+	"github.com/lestrrat-go/jwx/v3/jws"
+	"github.com/lestrrat-go/jwx/v3/jwt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+// IssuerConfig configures access tokens.
+type IssuerConfig struct {
+	// Issuer and Audience are the claims iss and aud, such as "https://shop.example". Both are required.
+	Issuer, Audience string
+	// Lifetime is that of a token, in whole seconds (default 5 minutes, at most an hour).
+	Lifetime time.Duration
+	// Keys returns the current keys, like (*Folder).Keys. Required.
+	Keys func() *KeySet
+}
+
+// Issuer creates access tokens. It is safe for concurrent use.
+type Issuer struct{ cfg IssuerConfig }
+
+// NewIssuer checks the configuration. Errors wrap event.ErrConfig.
+func NewIssuer(cfg IssuerConfig) (*Issuer, error) {
+	if cfg.Lifetime == 0 {
+		cfg.Lifetime = Lifetime
+	}
+	switch {
+	case cfg.Issuer == "" || cfg.Audience == "":
+		return nil, fmt.Errorf("%w: access tokens need an issuer and an audience", event.ErrConfig)
+	case cfg.Lifetime < time.Second || cfg.Lifetime > MaxLifetime:
+		return nil, fmt.Errorf("%w: the lifetime of access tokens is %v; it must be 1s to %v", event.ErrConfig, cfg.Lifetime, MaxLifetime)
+	case cfg.Keys == nil:
+		return nil, fmt.Errorf("%w: access tokens need keys", event.ErrConfig)
+	}
+	return &Issuer{cfg}, nil
+}
+
+// Issue signs a token for a user in a session that was authenticated with these methods. It is valid from now on. Issue
+// also returns the token's claims. Errors wrap event.ErrInvalid.
+func (i *Issuer) Issue(subject, session string, roles, methods []string, now time.Time) (secret.Text, Claims, error) {
+	var id [16]byte
+	_, _ = rand.Read(id[:]) // never fails
+	now = now.UTC().Truncate(time.Second)
+	c := Claims{
+		ID: base64.RawURLEncoding.EncodeToString(id[:]), Subject: subject, Issuer: i.cfg.Issuer, Session: session,
+		Roles: slices.Compact(slices.Sorted(slices.Values(roles))), Methods: methods, IssuedAt: now, Expires: now.Add(i.cfg.Lifetime).Truncate(time.Second),
+	}
+	if err := c.check(); err != nil {
+		return secret.Text{}, Claims{}, fmt.Errorf("issue an access token: %w", err)
+	}
+	signed, err := i.sign(&c)
+	if err != nil {
+		return secret.Text{}, Claims{}, fmt.Errorf("issue an access token: %w", err)
+	}
+	return secret.Of(string(signed)), c, nil
+}
+
+func (i *Issuer) sign(c *Claims) ([]byte, error) {
+	rolesClaim := c.Roles
+	if rolesClaim == nil {
+		rolesClaim = []string{}
+	}
+	b := jwt.NewBuilder().Issuer(c.Issuer).Audience([]string{i.cfg.Audience}).Subject(c.Subject).JwtID(c.ID).
+		IssuedAt(c.IssuedAt).NotBefore(c.IssuedAt).Expiration(c.Expires).
+		Claim(claimSession, c.Session).Claim(claimRoles, rolesClaim)
+	if len(c.Methods) > 0 {
+		b = b.Claim(claimMethods, c.Methods)
+	}
+	t, err := b.Build()
+	if err != nil {
+		return nil, err
+	}
+	keys := i.cfg.Keys()
+	h := jws.NewHeaders()
+	if err := h.Set(jws.TypeKey, mediaType); err != nil {
+		return nil, err
+	}
+	if err := h.Set(jws.KeyIDKey, keys.signer); err != nil {
+		return nil, err
+	}
+	return jwt.Sign(t, jwt.WithKey(jwa.EdDSA(), keys.private.Reveal(), jws.WithProtectedHeaders(h)))
+}

@@ -1,0 +1,121 @@
+package token
+
+import (
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+const (
+	refreshBytes  = 32
+	refreshPrefix = "cqrt_" // lets scanners find leaked tokens, and distinguishes them from JWTs
+	sealInfo      = "cqrsflow refresh successor v1"
+)
+
+// Refresh is a refresh token: 256 random bits. It is masked wherever it is printed.
+type Refresh struct {
+	secret.Value[[refreshBytes]byte]
+}
+
+// RefreshHash is the stored hash of a refresh token, from which the token cannot be recovered. It is neither keyed nor
+// slow, because a token has too many random bits to be guessed.
+type RefreshHash [sha256.Size]byte
+
+// String returns the hash in base64url, which is usable as an ID.
+func (h RefreshHash) String() string { return base64.RawURLEncoding.EncodeToString(h[:]) }
+
+// NewRefresh returns a new random token.
+func NewRefresh() Refresh {
+	var b [refreshBytes]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return Refresh{secret.Of(b)}
+}
+
+// ParseRefresh parses a token that a client presents. It accepts only the canonical spelling. Its error wraps
+// event.ErrInvalid and does not quote the token.
+func ParseRefresh(s secret.Text) (Refresh, error) {
+	text, ok := strings.CutPrefix(s.Reveal(), refreshPrefix)
+	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	if !ok || err != nil || len(b) != refreshBytes || strings.ContainsAny(text, "\r\n") {
+		return Refresh{}, fmt.Errorf("%w: not a refresh token", event.ErrInvalid)
+	}
+	return Refresh{secret.Of([refreshBytes]byte(b))}, nil
+}
+
+// Text returns the token as the client gets it.
+func (r Refresh) Text() secret.Text {
+	b := r.Reveal()
+	return secret.Of(refreshPrefix + base64.RawURLEncoding.EncodeToString(b[:]))
+}
+
+// Hash returns the hash to store.
+func (r Refresh) Hash() RefreshHash {
+	b := r.Reveal()
+	return sha256.Sum256(b[:])
+}
+
+// Mark returns the proof that a refresh token was issued for a session. With it, a token that has been replaced can be told
+// from an invented one, however old it is, and none of them has to be stored.
+func (r Refresh) Mark(keys secret.Keys, session string) string {
+	_, key := keys.Current()
+	return base64.RawURLEncoding.EncodeToString(r.mac(key, session))
+}
+
+// Marked reports whether mark is the proof for the session, with any of the keys.
+func (r Refresh) Marked(keys secret.Keys, session, mark string) bool {
+	given, err := base64.RawURLEncoding.Strict().DecodeString(mark)
+	return err == nil && slices.ContainsFunc(keys.IDs(), func(id string) bool {
+		key, _ := keys.Get(id)
+		return hmac.Equal(given, r.mac(key, session))
+	})
+}
+
+func (r Refresh) mac(key []byte, session string) []byte {
+	hash, sum := r.Hash(), hmac.New(sha256.New, key)
+	sum.Write(hash[:])
+	sum.Write([]byte(session))
+	return sum.Sum(nil)
+}
+
+// Seal encrypts the successor of r so that only the holder of r can read it. The result is stored beside the hashes,
+// for clients that missed the answer. It consists of a 12-byte nonce, followed by AES-256-GCM with a key derived from r
+// by HKDF-SHA-256.
+func (r Refresh) Seal(successor Refresh) []byte {
+	aead := r.aead()
+	nonce := make([]byte, aead.NonceSize(), aead.NonceSize()+refreshBytes+aead.Overhead())
+	_, _ = rand.Read(nonce) // never fails
+	hash, plain := r.Hash(), successor.Reveal()
+	return aead.Seal(nonce, nonce, plain[:], hash[:])
+}
+
+// Open returns the successor that Seal has sealed for this token. The error is event.ErrInvalid if it was sealed for
+// another one, or is damaged.
+func (r Refresh) Open(sealed []byte) (Refresh, error) {
+	aead := r.aead()
+	n := aead.NonceSize()
+	if len(sealed) == n+refreshBytes+aead.Overhead() {
+		hash := r.Hash()
+		if plain, err := aead.Open(nil, sealed[:n], sealed[n:], hash[:]); err == nil {
+			return Refresh{secret.Of([refreshBytes]byte(plain))}, nil
+		}
+	}
+	return Refresh{}, fmt.Errorf("%w: the successor was not sealed for this refresh token", event.ErrInvalid)
+}
+
+func (r Refresh) aead() cipher.AEAD {
+	b := r.Reveal()
+	key, err := hkdf.Key(sha256.New, b[:], nil, sealInfo, 32)
+	if err != nil {
+		panic(err) // only fails for other lengths
+	}
+	return secret.AEAD(key)
+}
