@@ -164,3 +164,9 @@ linters:
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
+
+formatters:
+  enable:
+    - gofumpt
+  exclusions:
+    generated: strict

@@ -34,6 +34,7 @@ func TestAnonymousCallersThroughTheGateway(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts servers")
 	}
+
 	app := runWithOpenRoutes(t)
 
 	body := `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"total":{"amount":"1.00","currency":"USD"}}]}`
@@ -42,6 +43,7 @@ func TestAnonymousCallersThroughTheGateway(t *testing.T) {
 	if placed.Code != http.StatusOK {
 		t.Fatalf("the command: %d %s", placed.Code, placed.Body)
 	}
+
 	after := "Cqrs-After: " + placed.Header().Get("Cqrs-Position")
 
 	for name, tc := range map[string]struct {
@@ -75,10 +77,12 @@ func runWithOpenRoutes(t *testing.T) *cqrsflow.App {
 	if err := os.WriteFile(routes, []byte(openRoutes), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	app := runApp(t, cqrsflow.Config{}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()),
 		cqrsflow.Policies(publicPolicy), accounts.Part(), gateway.Config{Routes: routes}.Part())
 	if err := app.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	return app
 }

@@ -1,21 +1,20 @@
 package cqrsflow_test
 
 import (
-	"encoding/json"
-	"fmt"
-	"regexp"
-
-	"go.opentelemetry.io/otel/sdk/trace/tracetest"
-
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -51,6 +50,7 @@ func login(r *http.Request) (principal.Principal, error) {
 	if name, _, ok := r.BasicAuth(); ok {
 		return principal.Principal{Kind: principal.User, ID: name, Roles: []string{"customer"}}, nil
 	}
+
 	return principal.Principal{}, errors.New("who are you?")
 }
 
@@ -78,6 +78,7 @@ func runApp(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.A
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- app.Run(ctx) }()
@@ -97,25 +98,29 @@ func ask(h http.Handler, path, as string, headers ...string) (status int, body s
 	if as != "" {
 		r.SetBasicAuth(as, "")
 	}
+
 	for _, text := range headers {
 		name, value, _ := strings.Cut(text, ": ")
 		r.Header.Set(name, value)
 	}
+
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w.Code, w.Body.String()
 }
 
-// Two programs' worth of cqrsflow run in one process, each with its own parts, the login of the program, and no server that
-// was installed.
+// Two programs' worth of cqrsflow run in one process, each with its own parts, the login of the program, and no server
+// that was installed.
 func TestApps(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("it starts servers")
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	orders := run(t, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status"), cqrsflow.Search("lines.name")), cqrsflow.Policies(order.Policies))
+	orders := run(t, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status"), cqrsflow.Search("lines.name")),
+		cqrsflow.Policies(order.Policies))
 	cutting := customer.Aggregate.With(decider.Apply(func(s *customerv1.CustomerState, e *customerv1.PurchaseRecorded) {
 		if e.Order == "cut" {
 			s.OrderIds = []string{"ü"[:1]}
@@ -126,58 +131,87 @@ func TestApps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	placed, err := shop.Do(ctx, "o-1", &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{{Sku: "x", Name: "Kind of Blue", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}}})
+
+	placed, err := shop.Do(ctx, "o-1", &orderv1.PlaceOrder{
+		Customer: "ada",
+		Lines: []*orderv1.Line{
+			{Sku: "x", Name: "Kind of Blue", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}},
+		},
+	})
 	if err != nil || placed.State.GetCustomer() != "ada" {
 		t.Fatalf("%+v, %v", placed, err)
 	}
-	if status, body := ask(orders, "/v1/orders?q=blue&facets=status", "ada", "Cqrs-After: "+placed.Position.String()); status != http.StatusOK || !strings.Contains(body, `"id":"o-1"`) {
+
+	if status, body := ask(orders, "/v1/orders?q=blue&facets=status", "ada",
+		"Cqrs-After: "+placed.Position.String()); status != http.StatusOK || !strings.Contains(body, `"id":"o-1"`) {
 		t.Errorf("the search answers %d %s", status, body)
 	}
-	if status, body := ask(orders, "/v1/orders", ""); status != http.StatusUnauthorized || strings.Contains(body, "token") {
+
+	if status, body := ask(orders, "/v1/orders", ""); status != http.StatusUnauthorized ||
+		strings.Contains(body, "token") {
 		t.Errorf("for somebody who has not logged in: %d %s", status, body)
 	}
+
 	if status, body := ask(orders, "/v1/orders/o-1", "eve"); status != http.StatusNotFound {
 		t.Errorf("policies need no keys; the order of somebody else: %d %s", status, body)
 	}
 	if placed.Principal != "service:app" {
 		t.Errorf("the principal is recorded as %q", placed.Principal)
 	}
+
 	for _, path := range []string{"/openapi.json", "/docs"} {
-		if status, body := ask(orders, path, "ada"); status != http.StatusOK || strings.Contains(body, "accessToken") || strings.Contains(body, "Bearer $access") {
+		if status, body := ask(orders, path, "ada"); status != http.StatusOK || strings.Contains(body, "accessToken") ||
+			strings.Contains(body, "Bearer $access") {
 			t.Errorf("%s answers %d, or describes a login that the program does not have", path, status)
 		}
 	}
+
 	foreign := httptest.NewRequest(http.MethodPost, "/v1/orders/o-1/pay", nil)
 	foreign.SetBasicAuth("ada", "")
 	foreign.Header.Set("Sec-Fetch-Site", "cross-site")
 	w := httptest.NewRecorder()
-	if orders.ServeHTTP(w, foreign); w.Code != http.StatusForbidden {
+	orders.ServeHTTP(w, foreign)
+	if w.Code != http.StatusForbidden {
 		t.Errorf("a request that another site makes a browser send: %d %s", w.Code, w.Body)
 	}
+
 	book, err := cqrsflow.Client(customers, customer.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := book.Do(ctx, "ada", &customerv1.RecordPurchase{Order: "o-1", Total: &typev1.Money{Amount: "1.00", Currency: "USD"}, PurchasedAt: timestamppb.Now()}); err != nil {
+
+	if _, err := book.Do(ctx, "ada", &customerv1.RecordPurchase{
+		Order:       "o-1",
+		Total:       &typev1.Money{Amount: "1.00", Currency: "USD"},
+		PurchasedAt: timestamppb.Now(),
+	}); err != nil {
 		t.Error(err)
 	}
-	cut, err := book.Do(ctx, "ada", &customerv1.RecordPurchase{Order: "cut", Total: &typev1.Money{Amount: "1.00", Currency: "USD"}, PurchasedAt: timestamppb.Now()})
+
+	cut, err := book.Do(ctx, "ada", &customerv1.RecordPurchase{
+		Order:       "cut",
+		Total:       &typev1.Money{Amount: "1.00", Currency: "USD"},
+		PurchasedAt: timestamppb.Now(),
+	})
 	if err == nil || cut.Kind != event.Rejected || cut.Version != 1 {
 		t.Errorf("a command after which the state has a text that is not UTF-8: %+v, %v", cut, err)
 	}
+
 	if err := customers.Ready(ctx); err != nil {
 		t.Error(err)
 	}
+
 	if status, _ := ask(customers, "/v1/orders", "ada"); status != http.StatusNotFound {
 		t.Errorf("the other App's orders: %d", status)
 	}
+
 	if _, err := cqrsflow.Client(customers, order.Aggregate); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("a client of the other App's orders: %v", err)
 	}
 }
 
-// A service has a PostgreSQL, a tracer and metrics of its own, but no Kafka yet. It gets nothing of the features that it leaves out,
-// and the command line finds its servers as it finds those of dev.
+// A service has a PostgreSQL, a tracer and metrics of its own, but no Kafka yet. It gets nothing of the features that
+// it leaves out, and the command line finds its servers as it finds those of dev.
 func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
@@ -185,30 +219,44 @@ func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	database := pool.ConnConfig.Database
-	pool.ConnConfig.Database, pool.MaxConns = "wrong", 4 // every connection needs the hook, as for a password that expires
+	pool.ConnConfig.Database = "wrong"
+	pool.MaxConns = 4 // every connection needs the hook, as for a password that expires
 	pool.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error { c.Database = database; return nil }
 	pool.AfterConnect = func(ctx context.Context, c *pgx.Conn) error {
 		_, err := c.Exec(ctx, "SET search_path = public")
 		return err
 	}
-	metrics, spans := prometheus.NewRegistry(), tracetest.NewSpanRecorder()
-	c := cqrsflow.Config{Data: t.TempDir(), Postgres: pool, Metrics: metrics, TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
+	metrics := prometheus.NewRegistry()
+	spans := tracetest.NewSpanRecorder()
+	c := cqrsflow.Config{
+		Data:           t.TempDir(),
+		Postgres:       pool,
+		Metrics:        metrics,
+		TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)),
+	}
 	app := runWith(t, c, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))
 	placed := place(t, app, "o-1", "ada")
-	if status, body := ask(app, "/v1/orders", "ada", "Cqrs-After: "+placed.String()); status != http.StatusForbidden || len(spans.Ended()) == 0 {
+	if status, body := ask(app, "/v1/orders", "ada", "Cqrs-After: "+placed.String()); status != http.StatusForbidden ||
+		len(spans.Ended()) == 0 {
 		t.Errorf("without a policy: %d %s; %d spans", status, body, len(spans.Ended()))
 	}
+
 	if got := rows(t, cqrsflow.Read(app, order.Aggregate).List(t.Context(), query.After(placed))); got != "o-1" {
 		t.Errorf("the list has %q", got)
 	}
-	if all, err := metrics.Gather(); err != nil || !strings.Contains(fmt.Sprint(all), "cqrsflow_command_outcomes_total") {
+
+	if all, err := metrics.Gather(); err != nil ||
+		!strings.Contains(fmt.Sprint(all), "cqrsflow_command_outcomes_total") {
 		t.Errorf("the metrics are %v, %v", all, err)
 	}
+
 	f, err := devfile.Find(c.Data)
 	if f == nil {
 		t.Fatal("the command line does not find it:", err)
 	}
+
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(f.Kafka))
 	if err != nil {
 		t.Fatal(err)
@@ -218,16 +266,20 @@ func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	db, err := pgx.Connect(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close(t.Context())
-	found, _ := db.Query(t.Context(), "SELECT table_schema || '.' || table_name FROM information_schema.tables WHERE table_schema NOT IN ('pg_catalog', 'information_schema')")
+	found, _ := db.Query(t.Context(),
+		"SELECT table_schema || '.' || table_name FROM information_schema.tables WHERE table_schema NOT IN "+
+			"('pg_catalog', 'information_schema')")
 	tables, err := pgx.CollectRows(found, pgx.RowTo[string])
 	if err != nil || len(topics) < 3 || len(tables) < 3 {
 		t.Fatalf("there are only the topics %v and the tables %v: %v", topics.Names(), tables, err)
 	}
+
 	for _, name := range append(topics.Names(), tables...) {
 		if regexp.MustCompile(`user|account|experiment|erasure|session|^public`).MatchString(name) {
 			t.Errorf("it has %s", name)
@@ -242,14 +294,23 @@ func TestDatabaseOfAnotherKafkaIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	orders := cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status"))
 	first := runWith(t, cqrsflow.Config{Postgres: pool}, orders)
 	rows(t, cqrsflow.Read(first, order.Aggregate).List(t.Context(), query.After(place(t, first, "o-1", "ada"))))
-	second, err := cqrsflow.New(cqrsflow.Config{Postgres: pool, Data: t.TempDir(), OpsAddr: free, Partitions: 2, Authenticate: login, Logger: slog.New(slog.DiscardHandler)},
+	second, err := cqrsflow.New(cqrsflow.Config{
+		Postgres:     pool,
+		Data:         t.TempDir(),
+		OpsAddr:      free,
+		Partitions:   2,
+		Authenticate: login,
+		Logger:       slog.New(slog.DiscardHandler),
+	},
 		orders, embedded.Config{Kafka: free}.Part())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := second.Run(ctx); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "in another Kafka") {
@@ -269,31 +330,43 @@ func TestFeaturesUnderNew(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			app := run(t, append(parts, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")), cqrsflow.Policies(order.Policies))...)
+			app := run(
+				t, append(parts, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")),
+					cqrsflow.Policies(order.Policies))...)
 			if err := app.Ready(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+
 			after := "Cqrs-After: " + place(t, app, "of-ada", "ada").String()
 			ask(app, "/v1/orders", "ada", after)
 			for user, sees := range map[string]bool{"ada": true, "eve": false} {
-				if status, body := ask(app, "/console/lists/order", user); status != http.StatusOK || strings.Contains(body, "of-ada") != sees {
+				if status, body := ask(app, "/console/lists/order", user); status != http.StatusOK ||
+					strings.Contains(body, "of-ada") != sees {
 					t.Errorf("the console for %s: %d %s", user, status, body)
 				}
 			}
-			if status, body := ask(app, "/console/lists/order", ""); status == http.StatusOK || strings.Contains(body, "of-ada") {
+
+			if status, body := ask(app, "/console/lists/order", ""); status == http.StatusOK ||
+				strings.Contains(body, "of-ada") {
 				t.Errorf("the console for nobody: %d %s", status, body)
 			}
+
 			if len(parts) == 1 {
 				return
 			}
-			r, w := httptest.NewRequest(http.MethodPost, "/v1/auth/login", strings.NewReader(`{"email":"clerk@example.com","password":"`+password+`"}`)), httptest.NewRecorder()
+
+			r := httptest.NewRequest(http.MethodPost, "/v1/auth/login",
+				strings.NewReader(`{"email":"clerk@example.com","password":"`+password+`"}`))
+			w := httptest.NewRecorder()
 			r.Header.Set("Content-Type", "application/json")
 			app.ServeHTTP(w, r)
 			var tokens struct{ AccessToken string }
 			if err := json.Unmarshal(w.Body.Bytes(), &tokens); err != nil || w.Code != http.StatusOK {
 				t.Fatalf("a login: %d %s", w.Code, w.Body)
 			}
-			if status, body := ask(app, "/v1/orders/of-ada", "", "Authorization: Bearer "+tokens.AccessToken); status != http.StatusOK {
+
+			if status, body := ask(app, "/v1/orders/of-ada", "",
+				"Authorization: Bearer "+tokens.AccessToken); status != http.StatusOK {
 				t.Errorf("with the access token: %d %s", status, body)
 			}
 		})
@@ -307,6 +380,7 @@ func TestEnded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	waiting := make(chan error, 1)
 	go func() { waiting <- app.Ready(context.Background()) }()
 	ended, cancel := context.WithCancel(t.Context())
@@ -314,6 +388,7 @@ func TestEnded(t *testing.T) {
 	if err := app.Run(ended); err != nil {
 		t.Errorf("stopped before it has started: %v", err)
 	}
+
 	if err := <-waiting; !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("Ready: %v", err)
 	}
@@ -328,22 +403,37 @@ func TestNewReportsMistakes(t *testing.T) {
 		part     cqrsflow.Part
 		variable string
 	}{
-		"need cqrsflow.Config.Kafka (or CQRSFLOW_KAFKA_BROKERS)":   {Config: cqrsflow.Config{Kafka: []kgo.Opt{kgo.DialTLS()}}},
+		"need cqrsflow.Config.Kafka (or CQRSFLOW_KAFKA_BROKERS)": {
+			Config: cqrsflow.Config{Kafka: []kgo.Opt{kgo.DialTLS()}},
+		},
 		"need cqrsflow.Config.Postgres (or CQRSFLOW_POSTGRES_URL)": {Config: cqrsflow.Config{Kafka: seeds}},
-		"needs cqrsflow.Config.PrincipalKeys":                      {Config: cqrsflow.Config{Kafka: seeds}, part: embedded.Servers()},
-		"pass only those for connections":                          {Config: cqrsflow.Config{Kafka: append(seeds, kgo.ConsumerGroup("mine"))}},
-		`cqrsflow.Config.Processor.Workers is "99"`:                {Config: cqrsflow.Config{Processor: cqrsflow.ProcessorConfig{Workers: 99}}},
-		`cqrsflow.Config.Roles is "identity"`:                      {Config: cqrsflow.Config{Roles: []string{"identity"}}},
-		"needs accounts.Config.Issuer (or":                         {part: accounts.Part()},
-		`accounts.Config.Idle is "48h0m0s"`:                        {part: accounts.Config{Idle: 48 * time.Hour}.Part()},
-		"did you mean CQRSFLOW_KAFKA_BROKERS?":                     {variable: "CQRSFLOW_KAFKA_BROKER"},
-		"does not have elasticsearch.Part()":                       {variable: "CQRSFLOW_ELASTICSEARCH_URL"},
+		"needs cqrsflow.Config.PrincipalKeys": {
+			Config: cqrsflow.Config{Kafka: seeds},
+			part:   embedded.Servers(),
+		},
+		"pass only those for connections": {
+			Config: cqrsflow.Config{Kafka: append(seeds, kgo.ConsumerGroup("mine"))},
+		},
+		`cqrsflow.Config.Processor.Workers is "99"`: {
+			Config: cqrsflow.Config{Processor: cqrsflow.ProcessorConfig{Workers: 99}},
+		},
+		`cqrsflow.Config.Roles is "identity"`: {
+			Config: cqrsflow.Config{Roles: []string{"identity"}},
+		},
+		"needs accounts.Config.Issuer (or": {part: accounts.Part()},
+		`accounts.Config.Idle is "48h0m0s"`: {
+			part: accounts.Config{Idle: 48 * time.Hour}.Part(),
+		},
+		"did you mean CQRSFLOW_KAFKA_BROKERS?": {variable: "CQRSFLOW_KAFKA_BROKER"},
+		"does not have elasticsearch.Part()":   {variable: "CQRSFLOW_ELASTICSEARCH_URL"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			if c.variable != "" {
 				t.Setenv(c.variable, "x")
 			}
-			if _, err := cqrsflow.New(c.Config, orders, c.part); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "--") {
+
+			if _, err := cqrsflow.New(c.Config, orders, c.part); !errors.Is(err, event.ErrConfig) ||
+				!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "--") {
 				t.Error(err)
 			}
 		})

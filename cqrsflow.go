@@ -1,6 +1,6 @@
-// Package cqrsflow is CQRS and event sourcing on Kafka. Commands are records on partitioned topics. The partition's owner decides
-// them, and appends the events exactly once to the topics that are the event store. Consumer groups project the events into read
-// models in PostgreSQL.
+// Package cqrsflow is CQRS and event sourcing on Kafka. Commands are records on partitioned topics. The partition's
+// owner decides them, and appends the events exactly once to the topics that are the event store. Consumer groups
+// project the events into read models in PostgreSQL.
 //
 // [New] adds it to a program that has a router and a login of its own:
 //
@@ -13,13 +13,14 @@
 //
 // Package cli gives the same parts a whole command line instead. `cqrsflow init` writes such a program.
 //
-// An aggregate is a state with typed handlers (package decider). Other parts use its events: a list of its streams with filters,
-// pagination and full-text search ([List], [Search]), projections into SQL tables ([ReadModel]) with queries ([Query]), reactors,
-// also known as process managers or sagas ([Reactor]), and subscribers, which call other systems ([Subscriber]). From Go, [Client]
-// sends commands, and [Read] and [Ask] query.
+// An aggregate is a state with typed handlers (package decider). Other parts use its events: a list of its streams with
+// filters, pagination and full-text search ([List], [Search]), projections into SQL tables ([ReadModel]) with queries
+// ([Query]), reactors, also known as process managers or sagas ([Reactor]), and subscribers, which call other systems
+// ([Subscriber]). From Go, [Client] sends commands, and [Read] and [Ask] query.
 //
-// Each feature is a package with a function Part, and is linked only into programs that import it: accounts, oidc, gateway, console,
-// experiments, compare, consumers/elasticsearch, otlp and embedded. docs/compatibility.md lists the packages that are promised.
+// Each feature is a package with a function Part, and is linked only into programs that import it: accounts, oidc,
+// gateway, console, experiments, compare, consumers/elasticsearch, otlp and embedded. docs/compatibility.md lists the
+// packages that are promised.
 package cqrsflow
 
 import (
@@ -48,6 +49,7 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 	for _, o := range options {
 		o.apply(&p)
 	}
+
 	return app.PartOf(p)
 }
 
@@ -56,16 +58,17 @@ type AggregateOption struct{ apply func(*program.Part) }
 
 // List adds a list of the aggregate's streams as the outside sees them (see decider.View): GET /v1/tickets and
 // /v1/tickets/{id}, and the view tickets in PostgreSQL (id, version, owner, state, created_at, updated_at, and a typed
-// column for each field). It needs no code, because the decider folds the states. When the aggregate's decider.Version is
-// raised, new rows are built next to the old ones.
+// column for each field). It needs no code, because the decider folds the states. When the aggregate's decider.Version
+// is raised, new rows are built next to the old ones.
 //
 // The list can be sorted by the times at which streams were created and updated, and filtered and sorted by the given
 // fields, named as in the schema: texts, numbers, bools, enums, times and money, also those of messages in messages
-// ("address.city"). The values of a field can be counted (?facets=). Each field gets an index, so adding one needs no new
-// rows. A time that is not set matches no filter; numbers and bools count as their zero value.
+// ("address.city"). The values of a field can be counted (?facets=). Each field gets an index, so adding one needs no
+// new rows. A time that is not set matches no filter; numbers and bools count as their zero value.
 //
-// A filter can have several values, of which a stream needs any: ?status=open&status=waiting. Repeated texts, enums and integers ("tags",
-// "lines.sku") can be filtered and counted, but not sorted by. Each stream counts once for each of its distinct values.
+// A filter can have several values, of which a stream needs any: ?status=open&status=waiting. Repeated texts, enums and
+// integers ("tags", "lines.sku") can be filtered and counted, but not sorted by. Each stream counts once for each of
+// its distinct values.
 //
 // Policies about the action "tickets.read" decide who may see which rows. Users own the rows whose attribute "owner" is
 // their ID (see decider.Attributes).
@@ -73,9 +76,10 @@ func List(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) { p.Options.List = append([]string{}, fields...) }}
 }
 
-// Search adds full-text search to the [List]: ?q= finds words, phrases and prefixes in the IDs and in the given texts (the first
-// 10,000 words of each stream), the best matches first, with highlights. The first text counts most; texts can be in
-// lists, such as "notes.text". Without fields, all texts are searched. Raise the aggregate's decider.Version when they change.
+// Search adds full-text search to the [List]: ?q= finds words, phrases and prefixes in the IDs and in the given texts
+// (the first 10,000 words of each stream), the best matches first, with highlights. The first text counts most; texts
+// can be in lists, such as "notes.text". Without fields, all texts are searched. Raise the aggregate's decider.Version
+// when they change.
 func Search(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Options.Search = append([]string{}, fields...)
@@ -87,8 +91,8 @@ func Search(fields ...string) AggregateOption {
 
 // Deadline sends a command to a stream when the time in a field of its state has come, so that an unpaid booking
 // expires, for example. The field is a google.protobuf.Timestamp, and one of the fields of the [List]. If it is not
-// set, nothing is due, so an event handler clears it when the deadline no longer applies. Streams that decider.View hides have no
-// deadlines.
+// set, nothing is due, so an event handler clears it when the deadline no longer applies. Streams that decider.View
+// hides have no deadlines.
 //
 // The command usually arrives within a second or two after the time. Its handler is called only if the
 // stream's current state is due, however far the list lags behind. If the command leaves the time as it is, it is sent
@@ -109,8 +113,8 @@ func Projection(p postgres.Projection) Part { return app.PartOf(program.Part{Pro
 // Reactor adds a reactor, which runs in the role react.
 func Reactor(s reactor.Spec) Part { return app.PartOf(program.Part{Reactor: &s}) }
 
-// Subscriber adds functions that are called for events, at least once, to send mails or to call other systems. It runs in
-// the role project.
+// Subscriber adds functions that are called for events, at least once, to send mails or to call other systems. It runs
+// in the role project.
 func Subscriber(s subscribe.Spec) Part { return app.PartOf(program.Part{Subscriber: &s}) }
 
 // Query adds an HTTP query of a read model that the program adds. It has the same authentication, policies and limits
@@ -125,19 +129,20 @@ func Query[T any](s query.Spec[T]) Part {
 // beforehand.
 func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}) }
 
-// Tenants adds multi-tenancy: every stream belongs to a tenant, unless its aggregate is decider.Shared, and the same ID in two tenants is two
-// streams. A caller's tenant is principal.Principal.Tenant, from [Config].Authenticate or a provider's claim. A service names one with
-// principal.WithTenant, or the header Cqrs-Tenant. A caller without a tenant gets event.ErrNoTenant, over HTTP 403.
+// Tenants adds multi-tenancy: every stream belongs to a tenant, unless its aggregate is decider.Shared, and the same ID
+// in two tenants is two streams. A caller's tenant is principal.Principal.Tenant, from [Config].Authenticate or a
+// provider's claim. A service names one with principal.WithTenant, or the header Cqrs-Tenant. A caller without a tenant
+// gets event.ErrNoTenant, over HTTP 403.
 //
-// Commands, lists, search, history, reactors, deadlines, subscribers, and the program's own SQL (see postgres.Spec) stay within the tenant.
-// Tenants need not be created. The part cannot be added to, or removed from, a system that has topics. docs/tenants.md has the rest.
+// Commands, lists, search, history, reactors, deadlines, subscribers, and the program's own SQL (see postgres.Spec)
+// stay within the tenant. Tenants need not be created. The part cannot be added to, or removed from, a system that has
+// topics. docs/tenants.md has the rest.
 func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
 
-// Schema adds the comments of all .proto files below schemas to the API's documents. Generated Go code has them only as Go
-// comments.
-// The program does not start if a file has changed since its code was generated.
+// Schema adds the comments of all .proto files below schemas to the API's documents. Generated Go code has them only as
+// Go comments. The program does not start if a file has changed since its code was generated.
 func Schema(schemas fs.FS) Part { return app.PartOf(program.Part{Schema: schemas}) }
 
-// Import adds the command `import NAME FILE`, which sends the commands that a file contains and waits until the read models
-// have applied them. `dev --import FILE` does the same with the first Import of the program.
+// Import adds the command `import NAME FILE`, which sends the commands that a file contains and waits until the read
+// models have applied them. `dev --import FILE` does the same with the first Import of the program.
 func Import(i producer.Import) Part { return app.PartOf(program.Part{Import: &i}) }

@@ -51,6 +51,7 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts servers")
 	}
+
 	data := t.TempDir()
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()
@@ -70,6 +71,7 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 		if !errors.As(err, new(*event.Rejection)) {
 			require.NoError(t, err)
 		}
+
 		return result.Outcome
 	}
 

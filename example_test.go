@@ -34,6 +34,7 @@ func ExampleNew() {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	http.Handle("/v1/", app) // GET /v1/orders?customer=ada
 
 	ctx, stop := context.WithCancel(context.Background())
@@ -44,10 +45,13 @@ func ExampleNew() {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	placed, err := orders.Do(ctx, "o-1", &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{
-		{Sku: "cd-1", Name: "Kind of Blue", Quantity: 2, Price: &typev1.Money{Amount: "11.77", Currency: "USD"}}}})
+		{Sku: "cd-1", Name: "Kind of Blue", Quantity: 2, Price: &typev1.Money{Amount: "11.77", Currency: "USD"}},
+	}})
 	fmt.Println(placed.State.GetTotal().GetAmount(), err)
-	for row, err := range cqrsflow.Read(app, order.Aggregate).List(ctx, query.Where("customer", "ada"), query.After(placed.Position)) {
+	for row, err := range cqrsflow.Read(app, order.Aggregate).List(ctx, query.Where("customer", "ada"),
+		query.After(placed.Position)) {
 		fmt.Println(row.ID, row.State.GetStatus(), err)
 	}
 

@@ -17,6 +17,7 @@ func list(t *testing.T, args ...string) []string {
 	if err != nil {
 		t.Fatalf("go list %v: %v", args, err)
 	}
+
 	return slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
 }
 
@@ -30,9 +31,11 @@ func TestWhatAnImportLinks(t *testing.T) {
 		".":          {70, features},
 		"./producer": {25, features + "|pebble|pgx|cedar"},
 	} {
-		if modules := list(t, "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}", pkg); len(modules) > limit.modules {
+		if modules := list(t, "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}",
+			pkg); len(modules) > limit.modules {
 			t.Errorf("%s links %d modules, more than %d: %v", pkg, len(modules), limit.modules, modules)
 		}
+
 		for _, linked := range list(t, "-deps", pkg) {
 			if regexp.MustCompile(limit.forbidden).MatchString(linked) {
 				t.Errorf("%s links %s", pkg, linked)
@@ -48,16 +51,20 @@ func TestImportablePackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./..."),
+
+	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`,
+		"./..."),
 		regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`).MatchString)
 	if len(importable) > 35 {
 		t.Errorf("%d packages can be imported, more than 35: %v", len(importable), importable)
 	}
+
 	for _, pkg := range importable {
 		dir := strings.TrimPrefix(pkg, module+"/")
 		if pkg == module || strings.Contains(string(promised), "`"+dir+"`") {
 			continue
 		}
+
 		files, _ := filepath.Glob(dir + "/*.go")
 		if !slices.ContainsFunc(files, func(file string) bool {
 			text, _ := os.ReadFile(file)

@@ -25,9 +25,11 @@ func TestLinks(t *testing.T) {
 			return err
 		case d.IsDir() && path != "." && d.Name()[0] == '.':
 			return fs.SkipDir
-		case filepath.Ext(path) != ".md" || d.Name() == "README.head.md": // that is checked as a part of the chart's README
+		// that is checked as a part of the chart's README
+		case filepath.Ext(path) != ".md" || d.Name() == "README.head.md":
 			return nil
 		}
+
 		for _, m := range link.FindAllStringSubmatch(prose(t, path), -1) {
 			checked++
 			file, anchor, _ := strings.Cut(m[1], "#")
@@ -35,12 +37,14 @@ func TestLinks(t *testing.T) {
 			if file == "" {
 				target = path
 			}
+
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s links to %s: %v", path, m[1], err)
 			} else if anchor != "" && !hasAnchor(prose(t, target), anchor) {
 				t.Errorf("%s links to %s, which is no heading", path, m[1])
 			}
 		}
+
 		return nil
 	})
 	if err != nil || checked == 0 {
@@ -55,6 +59,7 @@ func prose(t *testing.T, path string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return fenced.ReplaceAllString(string(text), "")
 }
 
@@ -65,5 +70,6 @@ func hasAnchor(text, anchor string) bool {
 			return true
 		}
 	}
+
 	return false
 }

@@ -32,16 +32,23 @@ func send(t *testing.T, app *cqrsflow.App, id event.StreamID, command proto.Mess
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	done, err := orders.Do(t.Context(), id, command)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return done.Position
 }
 
 func place(t *testing.T, app *cqrsflow.App, id event.StreamID, customer string) event.Position {
 	t.Helper()
-	return send(t, app, id, &orderv1.PlaceOrder{Customer: customer, Lines: []*orderv1.Line{{Sku: "x", Name: "Kind of Blue", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}}})
+	return send(t, app, id, &orderv1.PlaceOrder{
+		Customer: customer,
+		Lines: []*orderv1.Line{
+			{Sku: "x", Name: "Kind of Blue", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}},
+		},
+	})
 }
 
 // rows returns the IDs in a list, or its error.
@@ -51,24 +58,38 @@ func rows[S any](_ *testing.T, list iter.Seq2[query.Row[S], error]) string {
 		if err != nil {
 			return err.Error()
 		}
+
 		ids = append(ids, string(row.ID))
 	}
+
 	return strings.Join(ids, " ")
 }
 
 func TestTypedReads(t *testing.T) {
 	t.Parallel()
 	seen := make(chan string, 1)
-	app := run(t, append(shop.Parts(), cqrsflow.Subscriber(subscribe.Spec{Name: "receipts", FromStart: true, On: []subscribe.Handler{
-		subscribe.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderPaid) error {
-			row, err := cqrsflow.Read(cqrsflow.FromContext(ctx), order.Aggregate).State(ctx, e.Stream, query.After(e.Position()))
-			seen <- fmt.Sprint(row.State.GetStatus(), err)
-			return nil
-		})}}))...)
+	app := run(t, append(shop.Parts(), cqrsflow.Subscriber(subscribe.Spec{
+		Name:      "receipts",
+		FromStart: true,
+		On: []subscribe.Handler{
+			subscribe.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderPaid) error {
+				row, err := cqrsflow.Read(cqrsflow.FromContext(ctx), order.Aggregate).State(ctx, e.Stream,
+					query.After(e.Position()))
+				seen <- fmt.Sprint(row.State.GetStatus(), err)
+				return nil
+			}),
+		},
+	}))...)
 	as := func(user, role string) context.Context {
-		return principal.NewContext(t.Context(), principal.Principal{Kind: principal.User, ID: user, Roles: []string{role}})
+		return principal.NewContext(t.Context(), principal.Principal{
+			Kind:  principal.User,
+			ID:    user,
+			Roles: []string{role},
+		})
 	}
-	ada, eve, service := as("ada", "customer"), as("eve", "customer"), t.Context()
+	ada := as("ada", "customer")
+	eve := as("eve", "customer")
+	service := t.Context()
 	all := []event.Position{place(t, app, "a-1", "ada"), place(t, app, "a-2", "ada"), place(t, app, "b-1", "bea")}
 	unpaid := time.Now()
 	after := query.After(append(all, send(t, app, "a-1", &orderv1.PayOrder{}))...)
@@ -87,58 +108,82 @@ func TestTypedReads(t *testing.T) {
 		"too early":               {service, "a-1", query.EffectiveAt(unpaid.Add(-time.Hour)), 0, query.ErrNotYet},
 		"of somebody else":        {eve, "a-1", after, 0, event.ErrNotFound},
 		"the past, as a customer": {ada, "a-1", query.AtVersion(1), 0, query.ErrDenied},
-		"anonymous":               {principal.NewContext(service, principal.Principal{}), "a-1", after, 0, query.ErrDenied},
-		"none":                    {service, "none", after, 0, event.ErrNotFound},
-		"no ID":                   {service, "no ID", after, 0, event.ErrInvalid},
-		"an option of lists":      {service, "a-1", query.Search("blue"), 0, event.ErrInvalid},
+		"anonymous": {
+			principal.NewContext(service, principal.Principal{}),
+			"a-1",
+			after,
+			0,
+			query.ErrDenied,
+		},
+		"none":               {service, "none", after, 0, event.ErrNotFound},
+		"no ID":              {service, "no ID", after, 0, event.ErrInvalid},
+		"an option of lists": {service, "a-1", query.Search("blue"), 0, event.ErrInvalid},
 	} {
-		if row, err := orders.State(c.ctx, c.id, after, c.option); !errors.Is(err, c.err) || row.Version != c.version || (row.State.GetPaidAt() != nil) != (c.version == 2) {
+		if row, err := orders.State(c.ctx, c.id, after, c.option); !errors.Is(err, c.err) || row.Version != c.version ||
+			(row.State.GetPaidAt() != nil) != (c.version == 2) {
 			t.Errorf("the state %s: %+v, %v", name, row, err)
 		}
 	}
-	byID, single := query.Sort("id"), query.Where("limit", 1)
+
+	byID := query.Sort("id")
+	single := query.Where("limit", 1)
 	for want, list := range map[string]iter.Seq2[query.Row[*orderv1.OrderState], error]{
-		"a-1 a-2 b-1":                   orders.List(service, after, byID, single),
-		"a-2 a-1":                       orders.List(ada, after, query.Sort("-id")),
-		"a-1":                           orders.List(service, after, query.Where("status", orderv1.OrderStatus_ORDER_STATUS_PAID), query.Where("paidFrom", unpaid)),
+		"a-1 a-2 b-1": orders.List(service, after, byID, single),
+		"a-2 a-1":     orders.List(ada, after, query.Sort("-id")),
+		"a-1": orders.List(service, after,
+			query.Where("status", orderv1.OrderStatus_ORDER_STATUS_PAID), query.Where("paidFrom", unpaid)),
 		"b-1":                           orders.List(as("bea", "customer"), after, query.Search("blu")),
 		"":                              orders.List(eve, after),
 		"read order: permission denied": orders.List(as("eve", "nobody")),
 		"invalid: query.Where":          orders.List(service, query.Where("customer", []string{})),
-		"b-1 a-2 a-1":                   orders.List(service, after, query.Sort("-id"), single, query.Where("customer", []string{"ada", "bea"})),
-		"a-2 b-1":                       orders.List(service, after, byID, query.Where("status", orderv1.OrderStatus_ORDER_STATUS_PLACED, "shipped")),
-		"read order: invalid: The query has 10001 parameters":    orders.List(service, query.Where("customer", slices.Repeat([]string{"ada"}, 10_000))),
+		"b-1 a-2 a-1": orders.List(service, after, query.Sort("-id"), single,
+			query.Where("customer", []string{"ada", "bea"})),
+		"a-2 b-1": orders.List(service, after, byID,
+			query.Where("status", orderv1.OrderStatus_ORDER_STATUS_PLACED, "shipped")),
+		"read order: invalid: The query has 10001 parameters": orders.List(service,
+			query.Where("customer", slices.Repeat([]string{"ada"}, 10_000))),
 		"invalid: query.Facets":                                  orders.List(service, query.Facets("status")),
 		"read order: invalid: color: there is no such parameter": orders.List(service, query.Where("color", "red")),
 	} {
-		if got := rows(t, list); got != want && (!strings.Contains(want, "invalid") && !strings.HasPrefix(want, "read") || !strings.HasPrefix(got, want)) {
+		if got := rows(t, list); got != want &&
+			(!strings.Contains(want, "invalid") && !strings.HasPrefix(want, "read") || !strings.HasPrefix(got, want)) {
 			t.Errorf("the list is %q, want %q", got, want)
 		}
 	}
+
 	var history []string
 	for e, err := range orders.Events(service, "a-1", after, single) {
 		history = append(history, fmt.Sprintf("%d %T %v", e.Version, e.Body, err))
 	}
+
 	for _, err := range orders.Events(ada, "a-1") {
 		history = append(history, fmt.Sprint(errors.Is(err, query.ErrDenied)))
 	}
+
 	if got := strings.Join(history, ", "); got != "1 *orderv1.OrderPlaced <nil>, 2 *orderv1.OrderPaid <nil>, true" {
 		t.Error(got)
 	}
+
 	if days, err := cqrsflow.Ask(service, app, sales.ByDay, after); err != nil || len(days.Items) != 1 {
 		t.Errorf("the program's own query: %+v, %v", days, err)
 	}
+
 	if _, err := cqrsflow.Ask(ada, app, sales.ByDay); !errors.Is(err, query.ErrDenied) {
 		t.Errorf("the same, as a customer: %v", err)
 	}
+
 	if got := <-seen; got != "ORDER_STATUS_PAID <nil>" {
 		t.Errorf("the subscriber read %s", got)
 	}
+
 	customers := cqrsflow.Read(app, customer.Aggregate)
 	if got := rows(t, customers.List(service)); !strings.Contains(got, "use cqrsflow.ListViews") {
 		t.Errorf("the states of a list that has views: %s", got)
 	}
-	for got := ""; got != "ada"; got = rows(t, cqrsflow.ListViews[*customerv1.Customer](service, customers, query.Where("minOrders", 1))) { // a reactor sends it
+
+	// a reactor sends it
+	for got := ""; got != "ada"; got = rows(t,
+		cqrsflow.ListViews[*customerv1.Customer](service, customers, query.Where("minOrders", 1))) {
 		if got != "" {
 			t.Fatal(got)
 		}

@@ -47,6 +47,7 @@ func TestReadyAfterARestartWithFailingConsumers(t *testing.T) {
 	if err := app.Ready(ctx); err != nil {
 		t.Fatalf("the process did not become ready: %v", err)
 	}
+
 	if status, body := ask(app, "/v1/orders/o-1", "ada"); status != http.StatusOK {
 		t.Errorf("reading the order: %d %s", status, body)
 	}

@@ -37,14 +37,17 @@ func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		done, err := client.Do(t.Context(), "n-1", &orderv1.AnnotateOrder{Text: "hello"})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		reader := cqrsflow.Read(app, before)
 		if _, err := reader.State(t.Context(), "n-1", query.After(done.Position)); err != nil {
 			t.Fatal(err)
 		}
+
 		if got := rows(t, reader.List(t.Context(), query.After(done.Position))); got != "n-1" {
 			t.Fatalf("the list is %q, want n-1", got)
 		}
@@ -61,8 +64,10 @@ func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			texts = append(texts, row.State.Text)
 		}
+
 		if got := strings.Join(texts, " "); got != "hello" {
 			t.Errorf("the texts are %q, want hello", got)
 		}
@@ -78,6 +83,7 @@ func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
 				t.Errorf("%s lacks the new name: %s", path, body)
 			}
 		}
+
 		status, body := ask(app, "/v1/notes?text=hello", "ada")
 		if status != http.StatusServiceUnavailable || !strings.Contains(body, "The field text") {
 			t.Errorf("the filter gets %d %s, want a 503 that names the field", status, body)

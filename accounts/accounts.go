@@ -1,7 +1,7 @@
-// Package accounts adds user authentication: the role identity, where users register, log in with a password and a second factor
-// (MFA, by TOTP), get JWTs and sessions, and have roles. Failed attempts are tracked and throttled, and users can be erased (GDPR).
-// It also adds the aggregate "user", which tells reactors who there is, and the subcommand `user`. docs/identity.md and
-// docs/users.md describe it.
+// Package accounts adds user authentication: the role identity, where users register, log in with a password and a
+// second factor (MFA, by TOTP), get JWTs and sessions, and have roles. Failed attempts are tracked and throttled, and
+// users can be erased (GDPR). It also adds the aggregate "user", which tells reactors who there is, and the subcommand
+// `user`. docs/identity.md and docs/users.md describe it.
 //
 // Leave it out if another login tells who sends a request: see package oidc and cqrsflow.Config.Authenticate.
 package accounts
@@ -41,18 +41,35 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.Feature{
-		Name:     "accounts",
-		Settings: config.Section{Title: "Accounts", Struct: c, About: "The role 'identity' (accounts.Part), where users log in: docs/identity.md. 'cqrsflow dev' creates the keys in its data directory and writes mails to its outbox."},
-		Role:     config.Role{Name: role, Needs: []string{"kafka.brokers", "postgres.url"}, Public: true, Signs: true},
-		Check:    check,
-		Closed:   []*aggregates.Type{aggregates.Must(user.Aggregate.Type())},
+		Name: "accounts",
+		Settings: config.Section{
+			Title:  "Accounts",
+			Struct: c,
+			About: "The role 'identity' (accounts.Part), where users log in: docs/identity.md. 'cqrsflow dev' " +
+				"creates the keys in its data directory and writes mails to its outbox.",
+		},
+		Role:   config.Role{Name: role, Needs: []string{"kafka.brokers", "postgres.url"}, Public: true, Signs: true},
+		Check:  check,
+		Closed: []*aggregates.Type{aggregates.Must(user.Aggregate.Type())},
 		Consumers: func(_ []*aggregates.Type, _ []*listing.Collection, s *config.Settings) []app.Consumer {
-			return []app.Consumer{{Projection: erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}), Kind: app.Rows, Unverifiable: true}}
+			return []app.Consumer{
+				{
+					Projection:   erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}),
+					Kind:         app.Rows,
+					Unverifiable: true,
+				},
+			}
 		},
 		Policies: []policy.Source{{Name: "identity.cedar", Text: policies}},
 		Routes:   routes,
 		Commands: func(*app.Program) []app.Command {
-			return []app.Command{{Name: "user", Help: "Manage users: create, show, lock and erase them, and change their roles.", Grammar: new(newUserCmd())}}
+			return []app.Command{
+				{
+					Name:    "user",
+					Help:    "Manage users: create, show, lock and erase them, and change their roles.",
+					Grammar: new(newUserCmd()),
+				},
+			}
 		},
 		Keys:   makeKeys,
 		Start:  start,
@@ -65,6 +82,7 @@ func makeKeys(dir, id string) ([]string, error) {
 	if err := token.EnsureKey(tokens, id); err != nil {
 		return nil, err
 	}
+
 	paths, err := app.MakeKey(dir, keysFile, id)
 	return append(paths, tokens), err
 }

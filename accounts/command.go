@@ -30,9 +30,15 @@ func newUserCmd() userCmd {
 		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
 	}
 	one := func() oneUserFlags { return oneUserFlags{OpsFlags: f()} }
-	return userCmd{Create: userCreateCmd{OpsFlags: f()}, List: userListCmd{OpsFlags: f()}, Roles: userRolesCmd{oneUserFlags: one()},
-		Lock: userLockCmd{oneUserFlags: one()}, Unlock: userUnlockCmd{oneUserFlags: one()}, ResetFactor: userResetFactorCmd{oneUserFlags: one()},
-		Forget: userForgetCmd{oneUserFlags: one()}}
+	return userCmd{
+		Create:      userCreateCmd{OpsFlags: f()},
+		List:        userListCmd{OpsFlags: f()},
+		Roles:       userRolesCmd{oneUserFlags: one()},
+		Lock:        userLockCmd{oneUserFlags: one()},
+		Unlock:      userUnlockCmd{oneUserFlags: one()},
+		ResetFactor: userResetFactorCmd{oneUserFlags: one()},
+		Forget:      userForgetCmd{oneUserFlags: one()},
+	}
 }
 
 // oneUserFlags are the flags of commands about one user.
@@ -45,12 +51,16 @@ type oneUserFlags struct {
 func (f *oneUserFlags) act(e *subcommand.Env, what string, in, out any) error {
 	byAddress := strings.Contains(f.User, "@")
 	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
-		return subcommand.UsageError{Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User)}
+		return subcommand.UsageError{
+			Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User),
+		}
 	}
+
 	api, err := f.Ops(e, "user "+what)
 	if err != nil {
 		return err
 	}
+
 	if byAddress {
 		var found identity.Users
 		if err := api.Call(e.Ctx, http.MethodGet, "/users", url.Values{"email": {f.User}}, nil, &found); err != nil {
@@ -59,12 +69,17 @@ func (f *oneUserFlags) act(e *subcommand.Env, what string, in, out any) error {
 		if len(found.Items) == 0 {
 			return fmt.Errorf("%w: no user with the address %s", event.ErrNotFound, f.User)
 		}
+
 		f.User = found.Items[0].ID
 	}
+
 	if err := api.Post(e.Ctx, "/users/"+url.PathEscape(f.User)+"/"+what, in, out); err != nil || out != nil {
 		return err
 	}
-	return f.Print(e, map[string]string{"user": f.User, "done": what}, func(w io.Writer) { fmt.Fprintf(w, "%s: done\n", f.User) })
+
+	return f.Print(e, map[string]string{"user": f.User, "done": what}, func(w io.Writer) {
+		fmt.Fprintf(w, "%s: done\n", f.User)
+	})
 }
 
 type userCreateCmd struct {
@@ -80,6 +95,7 @@ func (c *userCreateCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	made := struct {
 		ID       string `json:"id"`
 		Password string `json:"password,omitempty"`
@@ -90,15 +106,19 @@ func (c *userCreateCmd) Run(e *subcommand.Env) error {
 		if err != nil {
 			return fmt.Errorf("read the password: %w", err)
 		}
-		plain, made.Password = strings.TrimRight(string(b), "\r\n"), ""
+
+		plain = strings.TrimRight(string(b), "\r\n")
+		made.Password = ""
 		if plain == "" {
 			return subcommand.UsageError{Err: errors.New("no password on standard input")}
 		}
 	}
+
 	in := map[string]any{"email": c.Email, "name": c.Name, "password": plain, "roles": c.Roles}
 	if err := api.Post(e.Ctx, "/users", in, &made); err != nil {
 		return err
 	}
+
 	return c.Print(e, made, func(w io.Writer) {
 		fmt.Fprintf(w, "user\t%s\n", made.ID)
 		if made.Password != "" {
@@ -116,14 +136,17 @@ func (c *userListCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	all, err := subcommand.All[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
 	if err != nil {
 		return err
 	}
+
 	return c.Print(e, all, func(w io.Writer) {
 		fmt.Fprintln(w, "USER\tE-MAIL\tSTATUS\tROLES\tTOTP\tREGISTERED")
 		for _, u := range all {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%t\t%s\n", u.ID, u.Email, u.Status, strings.Join(u.Roles, ","), u.TOTP, u.RegisteredAt.UTC().Format("2006-01-02T15:04:05Z"))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%t\t%s\n", u.ID, u.Email, u.Status, strings.Join(u.Roles, ","), u.TOTP,
+				u.RegisteredAt.UTC().Format("2006-01-02T15:04:05Z"))
 		}
 	})
 }
@@ -163,12 +186,16 @@ type userForgetCmd struct {
 
 func (c *userForgetCmd) Run(e *subcommand.Env) error {
 	if !c.Yes {
-		return subcommand.UsageError{Err: fmt.Errorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User)}
+		return subcommand.UsageError{
+			Err: fmt.Errorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User),
+		}
 	}
+
 	var r identity.Receipt
 	if err := c.act(e, "forget", struct{}{}, &r); err != nil {
 		return err
 	}
+
 	return c.Print(e, r, func(w io.Writer) {
 		fmt.Fprintf(w, "user\t%s\nerased\t%s\n", r.User, r.ErasedAt.Format("2006-01-02T15:04:05.000Z"))
 		if r.Again {

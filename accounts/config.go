@@ -10,8 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Config configures the accounts. A field that is zero is read from its variable or the file: see docs/configuration.md.
-// With the embedded Kafka, keys are generated in the data directory, and mails are written to its folder "outbox".
+// Config configures the accounts. A field that is zero is read from its variable or the file: see
+// docs/configuration.md. With the embedded Kafka, keys are generated in the data directory, and mails are written to
+// its folder "outbox".
 type Config struct {
 	Issuer         string        `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. It never changes."`
 	PublicURL      string        `key:"identity.public_url" format:"http" help:"Base URL of the links in mails, such as https://shop.example. In dev it is the HTTP address."`
@@ -39,28 +40,38 @@ func (c *Config) Check() error {
 	if c.Outbox != "" && c.SMTPAddr != "" {
 		return errors.New("both identity.outbox and identity.smtp.addr are given; set only one of them")
 	}
+
 	return nil
 }
 
 // check reports what the roles of a process need, but do not have. A local process makes its own keys and outbox.
 func check(s *config.Settings, local bool) error {
-	c, has := config.Of[Config](s), func(role string) bool { return slices.Contains(s.Roles.Roles, role) }
+	c := config.Of[Config](s)
+	has := func(role string) bool { return slices.Contains(s.Roles.Roles, role) }
 	var errs []error
 	if has(role) {
 		keys := []string{"identity.issuer", "identity.mail_from"}
 		if !local {
 			keys = append(keys, "identity.public_url", "identity.token_keys", "identity.keys")
 		}
+
 		errs = append(errs, s.RequireKeys("the role "+role, keys...))
 		if c.Outbox == "" && c.SMTPAddr == "" && !local {
-			errs = append(errs, fmt.Errorf("%w: the role %s needs %s, or, to write mails into a folder, %s", event.ErrConfig, role, s.Name("identity.smtp.addr"), s.Name("identity.outbox")))
+			errs = append(errs,
+				fmt.Errorf("%w: the role %s needs %s, or, to write mails into a folder, %s",
+					event.ErrConfig, role, s.Name("identity.smtp.addr"), s.Name("identity.outbox")))
 		}
 	}
+
 	if has("gateway") && !local {
 		errs = append(errs, s.RequireKeys("the role gateway", "postgres.url"))
 	}
+
 	if has("gateway") && s.Has("gateway.identity") && c.JWKS == "" && c.TokenKeys == "" {
-		errs = append(errs, fmt.Errorf("%w: the role gateway with gateway.identity needs %s: without the public keys it would refuse every access token", event.ErrConfig, s.Name("identity.jwks_url")))
+		errs = append(errs,
+			fmt.Errorf("%w: the role gateway with gateway.identity needs %s: without the public keys it would "+
+				"refuse every access token", event.ErrConfig, s.Name("identity.jwks_url")))
 	}
+
 	return errors.Join(errs...)
 }

@@ -11,13 +11,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// doctor checks the accounts' schema. The core checks whether roles may write to the database; the role gateway only reads two tables.
+// doctor checks the accounts' schema. The core checks whether roles may write to the database; the role gateway only
+// reads two tables.
 func doctor(ctx context.Context, p *app.Process) (string, error) {
 	const subject = "accounts in PostgreSQL"
 	migrates := p.Has(config.RoleProject, config.RoleAPI, role)
 	if !p.Settings.Has("postgres.url") || !migrates && !p.Public() {
 		return "", nil
 	}
+
 	conn, err := p.Settings.Postgres.Database().Connect(ctx)
 	if err != nil && migrates {
 		return "", nil // the core says so
@@ -32,12 +34,16 @@ func doctor(ctx context.Context, p *app.Process) (string, error) {
 	} else if migrates {
 		return "", nil
 	}
+
 	if !exists {
 		return subject, errors.New("the accounts' tables do not exist yet: start the role identity first")
 	}
+
 	if _, err := conn.Exec(ctx, names.SQL("SELECT FROM {accounts}.users, {accounts}.sessions LIMIT 0")); err != nil {
 		return subject, fmt.Errorf("%w: %w; ask for:\n%s", event.ErrConfig, err,
-			fmt.Sprintf(names.SQL("GRANT USAGE ON SCHEMA {accounts} TO %[1]q;\nGRANT SELECT ON {accounts}.users, {accounts}.sessions TO %[1]q;"), conn.Config().User))
+			fmt.Sprintf(names.SQL("GRANT USAGE ON SCHEMA {accounts} TO %[1]q;\nGRANT SELECT ON {accounts}.users, "+
+				"{accounts}.sessions TO %[1]q;"), conn.Config().User))
 	}
+
 	return subject, nil
 }

@@ -17,24 +17,37 @@ func TestOnlyIdentityRecordsUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	words, err := app.Vocabulary(program.Set)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	set, err := policy.Parse(words, app.BuiltInPolicies(program))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, typ := range program.Types {
 		for _, c := range typ.Commands {
 			may := func(p principal.Principal) bool {
-				return set.Command(&policy.Request{Principal: p, Command: c.Type, Stream: "s-1", Attributes: typ.Attributes(typ.Initial())}).Allowed
+				return set.Command(&policy.Request{
+					Principal:  p,
+					Command:    c.Type,
+					Stream:     "s-1",
+					Attributes: typ.Attributes(typ.Initial()),
+				}).Allowed
 			}
 			records := c.Type == "cqrsflow.user.v1.RecordUser"
 			if may(principal.Principal{Kind: principal.Service, ID: "identity"}) != records {
 				t.Errorf("identity may send %s: %v", c.Type, !records)
 			}
-			if records && (may(principal.Principal{Kind: principal.User, ID: "s-1", Roles: []string{"clerk", "auditor", "customer"}}) ||
+
+			if records && (may(principal.Principal{
+				Kind:  principal.User,
+				ID:    "s-1",
+				Roles: []string{"clerk", "auditor", "customer"},
+			}) ||
 				may(principal.Principal{Kind: principal.Service, ID: "react"}) || may(principal.Principal{})) {
 				t.Errorf("somebody else may send %s", c.Type)
 			}

@@ -22,14 +22,18 @@ var sampleUsers = []string{"admin", "clerk", "auditor", "customer"}
 func (p *process) addSampleUsers() {
 	var done atomic.Bool
 	p.At(app.Serve, func(context.Context) error {
-		p.Ops.Register(app.Finishing+"sample users", func() (bool, string) { return done.Load(), "they are created at the end of the start" })
+		p.Ops.Register(app.Finishing+"sample users", func() (bool, string) {
+			return done.Load(), "they are created at the end of the start"
+		})
 		return nil
 	})
 	p.At(app.Ready, func(ctx context.Context) error {
 		password, err := p.makeSampleUsers(ctx)
-		if done.Store(true); err != nil && ctx.Err() == nil {
+		done.Store(true)
+		if err != nil && ctx.Err() == nil {
 			p.Log.Error("could not create the sample users; the next start tries again", "error", err)
 		}
+
 		p.Notes = append(p.Notes, sampleText(password))
 		return ctx.Err()
 	})
@@ -43,13 +47,21 @@ func (p *process) makeSampleUsers(ctx context.Context) (made string, err error) 
 	if plain == "" {
 		plain = rand.Text()
 	}
+
 	for _, role := range sampleUsers {
-		r := identity.Registration{Email: role + "@example.com", Name: "Sample " + role, Password: secret.Of(plain), Roles: []string{role}}
+		r := identity.Registration{
+			Email:    role + "@example.com",
+			Name:     "Sample " + role,
+			Password: secret.Of(plain),
+			Roles:    []string{role},
+		}
 		_, existed, err := p.service.CreateUser(ctx, r)
-		for attempt := 0; errors.Is(err, event.ErrUnavailable) && ctx.Err() == nil; attempt++ { // the start may be slow on a busy machine
+		// the start may be slow on a busy machine
+		for attempt := 0; errors.Is(err, event.ErrUnavailable) && ctx.Err() == nil; attempt++ {
 			_ = backoff.Wait(ctx, 100*time.Millisecond, 2*time.Second, attempt)
 			_, existed, err = p.service.CreateUser(ctx, r)
 		}
+
 		if err != nil {
 			return made, err
 		}
@@ -57,13 +69,17 @@ func (p *process) makeSampleUsers(ctx context.Context) (made string, err error) 
 			made = plain
 		}
 	}
+
 	return made, nil
 }
 
 // sampleText explains how to log in. password is empty unless it has just been generated.
 func sampleText(password string) string {
 	if password == "" {
-		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first start\n(if it is lost, the subcommand `user create` creates another user)\n\n"
+		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first " +
+			"start\n(if it is lost, the subcommand `user create` creates another user)\n\n"
 	}
-	return fmt.Sprintf("Sample users admin@example.com, clerk@…, auditor@…, customer@… have the password %s\n(it is not shown again; set your own with CQRSFLOW_DEV_PASSWORD)\n\n", password)
+
+	return fmt.Sprintf("Sample users admin@example.com, clerk@…, auditor@…, customer@… have the password %s\n(it is "+
+		"not shown again; set your own with CQRSFLOW_DEV_PASSWORD)\n\n", password)
 }

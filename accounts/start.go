@@ -40,19 +40,23 @@ type process struct {
 
 func start(running *app.Process) error {
 	p := &process{Process: running, cfg: config.Of[Config](running.Settings)}
-	p.API.Described, p.API.Problems = identity.Operations(), identity.Problems()
+	p.API.Described = identity.Operations()
+	p.API.Problems = identity.Problems()
 	if p.Local {
 		p.At(app.Configure, p.makeSecrets)
 	}
+
 	if p.Public() {
 		p.At(app.Configure, p.openAccounts)
 		p.At(app.Configure, p.verifyTokens)
 	}
+
 	if p.Has(config.RoleProject, config.RoleAPI, role) {
 		p.At(app.Connect, func(ctx context.Context) error {
 			return accountdb.Migrate(ctx, p.Settings.Postgres.Database(), p.Settings.General.Prefix)
 		})
 	}
+
 	if p.Has(role) {
 		p.At(app.Configure, p.prepare)
 		p.At(app.Serve, p.serve)
@@ -60,6 +64,7 @@ func start(running *app.Process) error {
 			p.addSampleUsers()
 		}
 	}
+
 	return nil
 }
 
@@ -67,41 +72,49 @@ func start(running *app.Process) error {
 func (p *process) makeSecrets(context.Context) error {
 	c, data := p.cfg, p.Settings.General.Data
 	if c.PublicURL == "" && p.URL == "" {
-		p.Log.Warn("links in mails lead to http://localhost: set accounts.Config.PublicURL to the address of your server")
+		p.Log.Warn(
+			"links in mails lead to http://localhost: set accounts.Config.PublicURL to the address of your server")
 	}
+
 	c.PublicURL = cmp.Or(c.PublicURL, p.URL, "http://localhost")
 	if err := p.Secret(&c.Keys, keysFile, "dev:"); err != nil {
 		return err
 	}
+
 	if c.TokenKeys == "" {
 		c.TokenKeys = filepath.Join(data, app.SecretsDir, tokenKeysDir)
 		if err := app.ClaimFolders(p.Settings, app.SecretsDir); err != nil {
 			return err
 		}
+
 		if err := token.EnsureKey(c.TokenKeys, "dev"); err != nil {
 			return err
 		}
 	}
+
 	if c.Outbox == "" && c.SMTPAddr == "" {
 		c.Outbox = filepath.Join(data, app.OutboxDir)
 		return app.ClaimFolders(p.Settings, app.OutboxDir)
 	}
+
 	return nil
 }
 
-// openAccounts opens the accounts, for roles that authenticate users. Their connections are separate from those for read
-// models. It does not connect yet, and needs only to read, so that the role gateway can have a database user that cannot
-// write.
+// openAccounts opens the accounts, for roles that authenticate users. Their connections are separate from those for
+// read models. It does not connect yet, and needs only to read, so that the role gateway can have a database user that
+// cannot write.
 func (p *process) openAccounts(ctx context.Context) error {
 	cfg, err := accountdb.PoolConfig(p.Settings.Postgres.Database())
 	if err != nil {
 		return err
 	}
+
 	pgstore.ReleaseIdle(cfg)
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
+
 	p.Group.OnClose("PostgreSQL connections for accounts", func() error { pool.Close(); return nil })
 	p.db = accountdb.New(pool, p.Settings.General.Prefix, nil)
 	return nil
@@ -115,22 +128,31 @@ func (p *process) verifyTokens(context.Context) (err error) {
 		if p.keys, err = token.OpenFolder(p.cfg.TokenKeys, p.Log); err != nil {
 			return s.Wrong("identity.token_keys", err)
 		}
+
 		p.Group.Go(lifecycle.Last, "signing keys", p.keys.Run)
 		keys = p.keys
 	case p.cfg.JWKS != "":
 		keys, err = token.NewRemote(token.RemoteConfig{URL: p.cfg.JWKS, PlainHTTP: p.cfg.JWKSPlainHTTP})
 		if errors.Is(err, token.ErrPlainHTTP) {
-			err = fmt.Errorf("%w; in a network that you trust, permit it with %s", err, s.Name("identity.jwks_plain_http"))
+			err = fmt.Errorf("%w; in a network that you trust, permit it with %s",
+				err, s.Name("identity.jwks_plain_http"))
 		}
+
 		if err != nil {
 			return s.Wrong("identity.jwks_url", err)
 		}
 	default:
 		return nil
 	}
-	if p.prepared.Verifier, err = token.NewVerifier(token.VerifierConfig{Issuer: p.cfg.Issuer, Audience: audience, Keys: keys}); err != nil {
+
+	if p.prepared.Verifier, err = token.NewVerifier(token.VerifierConfig{
+		Issuer:   p.cfg.Issuer,
+		Audience: audience,
+		Keys:     keys,
+	}); err != nil {
 		return p.Settings.Wrong("identity.issuer", err)
 	}
+
 	p.Verifiers = append(p.Verifiers, identity.Verifier{Tokens: p.prepared.Verifier, Sessions: p.db})
 	return nil
 }
@@ -138,23 +160,44 @@ func (p *process) verifyTokens(context.Context) (err error) {
 // prepare reads the settings of the role identity.
 func (p *process) prepare(context.Context) (err error) {
 	c := p.cfg
-	attempts := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_authentication_attempts_total",
-		Help: "Authentication attempts, by factor and result: succeeded, failed, refused, or withdrawn if nothing could be verified."}, []string{"factor", "result"})
-	made := identity.Config{Keys: p.keys.Keys, Verifier: p.prepared.Verifier, Product: c.Product, PublicURL: c.PublicURL, Roles: c.Roles, Proxies: p.Proxies(),
-		SessionLifetime: c.Lifetime, SessionIdle: c.Idle, WithoutSecondFactor: !*c.SecondFactor, Logger: p.Log,
-		OnAttempt: func(factor, result string) { attempts.WithLabelValues(factor, result).Inc() }}
+	attempts := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "cqrsflow_authentication_attempts_total",
+		Help: "Authentication attempts, by factor and result: succeeded, failed, refused, or withdrawn if nothing " +
+			"could be verified.",
+	}, []string{"factor", "result"})
+	made := identity.Config{
+		Keys:                p.keys.Keys,
+		Verifier:            p.prepared.Verifier,
+		Product:             c.Product,
+		PublicURL:           c.PublicURL,
+		Roles:               c.Roles,
+		Proxies:             p.Proxies(),
+		SessionLifetime:     c.Lifetime,
+		SessionIdle:         c.Idle,
+		WithoutSecondFactor: !*c.SecondFactor,
+		Logger:              p.Log,
+		OnAttempt:           func(factor, result string) { attempts.WithLabelValues(factor, result).Inc() },
+	}
 	if made.Secrets, err = secret.ParseKeys(c.Keys); err != nil {
 		return p.Settings.Wrong("identity.keys", err)
 	}
+
 	if made.Passwords, err = password.NewPool(password.Config{Concurrent: c.Hashing}); err != nil {
 		return err
 	}
-	if made.Issuer, err = token.NewIssuer(token.IssuerConfig{Issuer: c.Issuer, Audience: audience, Keys: p.keys.Keys}); err != nil {
+
+	if made.Issuer, err = token.NewIssuer(token.IssuerConfig{
+		Issuer:   c.Issuer,
+		Audience: audience,
+		Keys:     p.keys.Keys,
+	}); err != nil {
 		return p.Settings.Wrong("identity.issuer", err)
 	}
+
 	if made.Mailer, err = p.mailer(); err != nil {
 		return err
 	}
+
 	p.prepared = made
 	return p.Register(attempts)
 }
@@ -165,36 +208,49 @@ func (p *process) mailer() (m mail.Mailer, err error) {
 		m, err = mail.NewOutbox(c.Outbox, c.MailFrom)
 	} else {
 		key = "identity.smtp.addr"
-		m, err = mail.NewSMTP(mail.SMTPConfig{Addr: c.SMTPAddr, From: c.MailFrom, Username: c.SMTPUsername, Password: secret.Of(c.SMTPPassword),
-			Encryption: mail.Encryption(c.SMTPEncryption)})
+		m, err = mail.NewSMTP(mail.SMTPConfig{
+			Addr:       c.SMTPAddr,
+			From:       c.MailFrom,
+			Username:   c.SMTPUsername,
+			Password:   secret.Of(c.SMTPPassword),
+			Encryption: mail.Encryption(c.SMTPEncryption),
+		})
 	}
+
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s, with %s: %w", event.ErrConfig, p.Settings.Name(key), p.Settings.Name("identity.mail_from"), err)
+		return nil, fmt.Errorf("%w: %s, with %s: %w", event.ErrConfig, p.Settings.Name(key),
+			p.Settings.Name("identity.mail_from"), err)
 	}
+
 	return m, nil
 }
 
 // serve starts the role identity, where users register and log in.
 func (p *process) serve(context.Context) (err error) {
 	made := p.prepared
-	made.Accounts, made.Commands = p.db, p.As(identity.ServiceName)
+	made.Accounts = p.db
+	made.Commands = p.As(identity.ServiceName)
 	if p.Policies != nil {
 		made.Access = p.Policies
 	}
+
 	if made.Authenticate, err = p.Authenticate(); err != nil {
 		return err
 	}
+
 	if p.service, err = identity.New(made); err != nil {
 		return err
 	}
+
 	p.Group.Go(lifecycle.Intake, role, func(ctx context.Context) error {
 		err := p.service.Run(ctx)
 		if ctx.Err() != nil {
-			// The last requests may have begun tasks, such as mails. Some publish commands, so they must end before the publisher
-			// and the processor.
+			// The last requests may have begun tasks, such as mails. Some publish commands, so they must end before the
+			// publisher and the processor.
 			p.AwaitRequests()
 			p.service.Wait()
 		}
+
 		return err
 	})
 	p.Mount(role, p.service, identity.Paths...)
@@ -202,5 +258,6 @@ func (p *process) serve(context.Context) (err error) {
 	for _, path := range identity.OperatorPaths {
 		p.Ops.Handle(path, operator)
 	}
+
 	return nil
 }

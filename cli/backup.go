@@ -40,14 +40,19 @@ func (c *backupCmd) Run(e *subcommand.Env) (err error) {
 		all = make([]backup.Increment, 1)
 		all[0], err = c.take(e, steps)
 	}
-	if steps.End(); err != nil {
+
+	steps.End()
+	if err != nil {
 		return err
 	}
+
 	return c.Print(e, all, func(w io.Writer) {
 		fmt.Fprintln(w, "INCREMENT\tTAKEN\tEVENTS\tBYTES")
 		for _, i := range all {
-			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", i.Number, i.Taken.Format(time.RFC3339), progress.Count(i.Events), progress.Count(i.Bytes))
+			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", i.Number, i.Taken.Format(time.RFC3339), progress.Count(i.Events),
+				progress.Count(i.Bytes))
 		}
+
 		for _, what := range all[len(all)-1].Elsewhere {
 			fmt.Fprintln(w, "Not in this backup:", what)
 		}
@@ -59,6 +64,7 @@ func (c *backupCmd) verify(e *subcommand.Env, steps *progress.Steps) ([]backup.I
 	if err != nil {
 		return nil, err
 	}
+
 	return backup.Verify(e.Ctx, systemOf(e, s, steps), c.Dir)
 }
 
@@ -69,15 +75,18 @@ func (c *backupCmd) take(e *subcommand.Env, steps *progress.Steps) (_ backup.Inc
 		if s, err = c.Settings.Load(e, false); err != nil {
 			return backup.Increment{}, err
 		}
+
 		stop, failed := f.Offline(e.Ctx, s, slog.New(slog.DiscardHandler))
 		if failed != nil {
 			return backup.Increment{}, failed
 		}
 		defer func() { err = errors.Join(err, stop()) }()
 	}
+
 	if s == nil || !s.Has("kafka.brokers") {
 		return backup.Increment{}, missing
 	}
+
 	taken, err := backup.Take(e.Ctx, systemOf(e, s, steps), c.Dir, c.Without...)
 	return taken, subcommand.FromKafka(continuable(err))
 }
@@ -87,11 +96,17 @@ func continuable(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return errors.New("interrupted before the end; repeat the command to continue")
 	}
+
 	return err
 }
 
 func systemOf(e *subcommand.Env, s *config.Settings, steps *progress.Steps) backup.System {
-	return backup.System{Program: e.Program, Settings: s, Progress: steps.Show, Logger: slog.New(slog.NewTextHandler(steps.Display, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	return backup.System{
+		Program:  e.Program,
+		Settings: s,
+		Progress: steps.Show,
+		Logger:   slog.New(slog.NewTextHandler(steps.Display, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	}
 }
 
 // restoreFlags are shared with dev.
@@ -104,8 +119,11 @@ type restoreFlags struct {
 
 func (f restoreFlags) options(path string) (backup.Options, error) {
 	if f.Increment < 0 {
-		return backup.Options{}, subcommand.UsageError{Err: fmt.Errorf("--increment is %d; they are counted from 1", f.Increment)}
+		return backup.Options{}, subcommand.UsageError{
+			Err: fmt.Errorf("--increment is %d; they are counted from 1", f.Increment),
+		}
 	}
+
 	return backup.Options{
 		Path:              path,
 		Increment:         f.Increment,
@@ -124,7 +142,10 @@ type restoreCmd struct {
 }
 
 func newRestoreCmd(p *app.Program) restoreCmd {
-	return restoreCmd{Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology", "Schemas")}
+	return restoreCmd{
+		Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
+			"Schemas"),
+	}
 }
 
 func (c *restoreCmd) Run(e *subcommand.Env) error {
@@ -132,21 +153,28 @@ func (c *restoreCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Load(e, false)
 	if err != nil {
 		return err
 	}
+
 	if err := s.RequireKeys("restore", "kafka.brokers"); err != nil {
-		return subcommand.UsageError{Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`, with the same flags", err, c.Path)}
+		return subcommand.UsageError{
+			Err: fmt.Errorf("%w\nOn this machine, use `dev --restore %s`, with the same flags", err, c.Path),
+		}
 	}
+
 	o.EmptyReadModels = c.EmptyReadModels
 	steps := progress.New(e.Stderr).Steps()
 	restorer := backup.NewRestorer(systemOf(e, s, steps), o)
 	defer restorer.Close()
 	r, err := restorer.Run(e.Ctx)
-	if steps.End(); err != nil {
+	steps.End()
+	if err != nil {
 		return continuable(err)
 	}
+
 	return c.Print(e, r, func(w io.Writer) { printRestored(w, r) })
 }
 
@@ -155,22 +183,28 @@ func printRestored(w io.Writer, r *backup.Restored) {
 		fmt.Fprintln(w, "This had been restored before; nothing has changed.")
 		return
 	}
+
 	fmt.Fprintf(w, "Restored and compared %s events, in %d partitions", progress.Count(r.Events), r.Partitions)
 	if r.LeftOut > 0 {
 		fmt.Fprintf(w, "; %s are left out", progress.Count(r.LeftOut))
 	}
+
 	fmt.Fprintln(w, ".")
 	if r.FormerPartitions != 0 && r.FormerPartitions != r.Partitions {
-		fmt.Fprintf(w, "The system of the backup had %d partitions; this one keeps %d.\n", r.FormerPartitions, r.Partitions)
+		fmt.Fprintf(w, "The system of the backup had %d partitions; this one keeps %d.\n",
+			r.FormerPartitions, r.Partitions)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.Owed)) {
 		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n", name, progress.Count(r.Owed[name]))
 	}
+
 	printConsumers(w, r)
 	printExclusions(w, r.Exclusions)
 	if r.Import != nil {
 		printImportReport(w, r.Import)
 	}
+
 	if i := r.Increment; i != nil {
 		fmt.Fprintf(w, "This is increment %d, of %s.\n", i.Number, i.Taken.Format(time.RFC3339))
 		for _, what := range i.Elsewhere {
@@ -183,12 +217,17 @@ func printRestored(w io.Writer, r *backup.Restored) {
 func printConsumers(w io.Writer, r *backup.Restored) {
 	for _, name := range slices.Sorted(maps.Keys(r.Pending)) {
 		fmt.Fprintf(w, "The subscriber %s will be called for %s events that it had not handled at the backup. "+
-			"If the former system has handled them since, these calls are repeats.\n", name, progress.Count(r.Pending[name]))
+			"If the former system has handled them since, these calls are repeats.\n",
+			name, progress.Count(r.Pending[name]))
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.FromStart)) {
-		fmt.Fprintf(w, "Warning: the backup has no progress of %s, which will handle all its %s events from the start. "+
-			"If it has run before, also under another name, these are repeats.\n", name, progress.Count(r.FromStart[name]))
+		fmt.Fprintf(
+			w, "Warning: the backup has no progress of %s, which will handle all its %s events from the start. "+
+				"If it has run before, also under another name, these are repeats.\n",
+			name, progress.Count(r.FromStart[name]))
 	}
+
 	for _, name := range r.MissingConsumers {
 		fmt.Fprintf(w, "Warning: this program has no reactor or subscriber %s; its pending events are skipped.\n", name)
 	}
@@ -196,11 +235,15 @@ func printConsumers(w io.Writer, r *backup.Restored) {
 
 func printExclusions(w io.Writer, x backup.Exclusions) {
 	if x.Anonymized > 0 {
-		fmt.Fprintf(w, "Removed the tenant's principals and IDs from %s events in shared streams; their data is unchanged.\n",
+		fmt.Fprintf(
+			w, "Removed the tenant's principals and IDs from %s events in shared streams; their data is unchanged.\n",
 			progress.Count(x.Anonymized))
 	}
+
 	if x.Mentions > 0 {
-		fmt.Fprintf(w, "Warning: %s events in shared streams have the tenant's name in their data or stream ID, such as in %s.\n",
+		fmt.Fprintf(
+			w, "Warning: %s events in shared streams have the tenant's name in their data or stream ID, such as "+
+				"in %s.\n",
 			progress.Count(x.Mentions), strings.Join(x.MentionedIn, ", "))
 	}
 }

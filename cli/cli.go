@@ -82,28 +82,36 @@ func run(ctx context.Context, e *subcommand.Env) (code int) {
 		fmt.Fprintln(e.Stderr, "cqrsflow:", err)
 		return exitFailure
 	}
+
 	for _, n := range parser.Model.Children {
 		n.Hidden = n.Name == "import" && len(e.Program.Imports) == 0
 	}
+
 	args := e.Args
 	if len(args) > 0 && args[0] == "--version" {
 		// As a flag of the root, --version would conflict with commands that have their own flag --version.
 		args = slices.Concat([]string{"version"}, args[1:])
 	}
+
 	if i := slices.Index(args, ""); i >= 0 {
 		// `parked retry orders "$STREAM"` would retry all streams if the variable is not set.
-		fmt.Fprintf(e.Stderr, "cqrsflow: the argument after %q is empty; is a variable of the shell not set? To give a flag an empty value, write --flag=\n", strings.Join(args[:i], " "))
+		fmt.Fprintf(e.Stderr,
+			"cqrsflow: the argument after %q is empty; is a variable of the shell not set? To give a flag an empty "+
+				"value, write --flag=\n", strings.Join(args[:i], " "))
 		return exitUsage
 	}
+
 	parsed, err := parser.Parse(args)
 	if err != nil {
 		help := "cqrsflow --help"
 		if k, ok := errors.AsType[*kong.ParseError](err); ok && k.Context != nil && k.Context.Selected() != nil {
 			help = k.Context.Selected().FullPath() + " --help"
 		}
+
 		fmt.Fprintf(e.Stderr, "cqrsflow: %v\nSee %s\n", secret.RedactError(err), help)
 		return exitUsage
 	}
+
 	err = parsed.Run()
 	switch usage := (subcommand.UsageError{}); {
 	case err == nil:
@@ -113,10 +121,12 @@ func run(ctx context.Context, e *subcommand.Env) (code int) {
 	case errors.As(err, &usage):
 		fmt.Fprintf(e.Stderr, "cqrsflow: %v\nSee %s --help\n", indent(err), parsed.Selected().FullPath())
 		return exitUsage
-	case ctx.Err() != nil && errors.Is(err, context.Canceled) && !errors.Is(err, event.ErrOutcomeUnknown): // that one says how to go on
+	// that one says how to go on
+	case ctx.Err() != nil && errors.Is(err, context.Canceled) && !errors.Is(err, event.ErrOutcomeUnknown):
 		fmt.Fprintln(e.Stderr, "cqrsflow: stopped:", context.Cause(ctx))
 		return exitFailure
 	}
+
 	fmt.Fprintln(e.Stderr, "cqrsflow:", indent(err))
 	return exitFailure
 }
@@ -126,10 +136,15 @@ func indent(err error) string { return strings.ReplaceAll(err.Error(), "\n", "\n
 
 // newParser returns the parser of the subcommands of the core and of the features.
 func newParser(e *subcommand.Env) (*kong.Kong, error) {
-	options := []kong.Option{kong.Name("cqrsflow"),
+	options := []kong.Option{
+		kong.Name("cqrsflow"),
 		kong.Description("CQRS and event sourcing on Kafka."),
-		kong.Writers(e.Stdout, e.Stderr), kong.Exit(func(code int) { panic(exit(code)) }),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}), subcommand.Times(), kong.Bind(e)}
+		kong.Writers(e.Stdout, e.Stderr),
+		kong.Exit(func(code int) { panic(exit(code)) }),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
+		subcommand.Times(),
+		kong.Bind(e),
+	}
 	for _, f := range e.Program.Features {
 		if f.Commands != nil {
 			for _, c := range f.Commands(e.Program) {
@@ -137,5 +152,6 @@ func newParser(e *subcommand.Env) (*kong.Kong, error) {
 			}
 		}
 	}
+
 	return kong.New(newCLI(e.Program), options...)
 }

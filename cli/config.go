@@ -30,9 +30,11 @@ func (c *configCheckCmd) Run(e *subcommand.Env) error {
 			wrong = append(wrong, err)
 		}
 	}
+
 	if err := errors.Join(wrong...); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
+
 	return c.Print(e, checkedConfig{c.Files}, func(w io.Writer) {
 		for _, f := range c.Files {
 			fmt.Fprintf(w, "%s\tis valid\n", f)

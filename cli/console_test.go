@@ -17,11 +17,13 @@ func consoleShows(t *testing.T, d *running, stream string, want ...string) {
 	if password == nil {
 		t.Fatalf("the first screen has no password:\n%s", d.stdout)
 	}
+
 	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	ask := func(r *http.Request, err error) (*http.Response, string) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		resp, err := client.Do(r)
 		if err != nil {
 			t.Fatal(err)
@@ -31,29 +33,37 @@ func consoleShows(t *testing.T, d *running, stream string, want ...string) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return resp, string(body)
 	}
 	root := d.file().Server + "/console"
-	if resp, _ := ask(http.NewRequest(http.MethodGet, root+"/streams/"+stream, nil)); !strings.HasPrefix(resp.Header.Get("Location"), "/console/login") {
+	if resp, _ := ask(
+		http.NewRequest(http.MethodGet, root+"/streams/"+stream, nil)); !strings.HasPrefix(
+		resp.Header.Get("Location"), "/console/login") {
 		t.Errorf("without a login: %s to %q", resp.Status, resp.Header.Get("Location"))
 	}
+
 	form := url.Values{"email": {"admin@example.com"}, "password": {password[1]}}
 	in, err := http.NewRequest(http.MethodPost, root+"/login", strings.NewReader(form.Encode()))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	in.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	resp, body := ask(in, nil)
 	page, err := http.NewRequest(http.MethodGet, root+"/streams/"+stream, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range resp.Cookies() { // a cookie jar would send them only over https
 		page.AddCookie(c)
 	}
+
 	if resp.StatusCode != http.StatusSeeOther || len(resp.Cookies()) != 2 {
 		t.Fatalf("login: %s, %v\n%s", resp.Status, resp.Cookies(), body)
 	}
+
 	resp, body = ask(page, nil)
 	for _, w := range want {
 		if resp.StatusCode != http.StatusOK || !strings.Contains(body, w) {

@@ -35,18 +35,28 @@ func (c *devCmd) Run(e *subcommand.Env) error {
 	if e.Program.Feature("embedded") == nil {
 		return errors.New("dev needs servers of its own: add embedded.Servers() to this program, or use serve")
 	}
+
 	d := &dev{Env: e, began: time.Now(), display: progress.New(e.Stderr)}
 	s, err := c.Settings.Load(e, true)
 	if err != nil {
 		return err
 	}
+
 	if c.Import != "" {
 		if d.commands, err = readImport(e, "", c.Import); err != nil {
 			return err
 		}
 	}
-	s.Roles.Roles, s.Kafka = e.Program.Schema.RoleNames(), config.Kafka{} // variables may be meant for a real one
-	options := app.Options{Standalone: true, Embed: true, Reset: c.Reset, Started: d.started, Logger: displayLogger(s, d.display, e.Stderr)}
+
+	s.Roles.Roles = e.Program.Schema.RoleNames()
+	s.Kafka = config.Kafka{} // variables may be meant for a real one
+	options := app.Options{
+		Standalone: true,
+		Embed:      true,
+		Reset:      c.Reset,
+		Started:    d.started,
+		Logger:     displayLogger(s, d.display, e.Stderr),
+	}
 	from, err := c.options(c.Restore)
 	switch {
 	case err != nil:
@@ -57,25 +67,33 @@ func (c *devCmd) Run(e *subcommand.Env) error {
 		defer restorer.Close()
 		if c.Reset { // it must not delete anything for a restore that would be refused
 			err := restorer.Check(e.Ctx)
-			if steps.End(); err != nil {
+			steps.End()
+			if err != nil {
 				return err
 			}
 		}
+
 		options.Restore = func(ctx context.Context) error {
 			defer restorer.Close() // now, because dev goes on
 			r, err := restorer.Run(ctx)
-			if steps.End(); err == nil {
+			steps.End()
+			if err == nil {
 				printRestored(e.Stdout, r)
 			}
+
 			return continuable(err)
 		}
 	case c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0:
-		return subcommand.UsageError{Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore")}
+		return subcommand.UsageError{
+			Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore"),
+		}
 	}
+
 	a, err := app.New(e.Program, s, options)
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
+
 	return a.Run(e.Ctx)
 }
 
@@ -104,15 +122,19 @@ func (d *dev) started(ctx context.Context, p *app.Process) error {
 		if err == nil {
 			bar.Done()
 		}
+
 		bar.Abandon()
 	}
+
 	if err != nil {
 		return err
 	}
+
 	d.welcome(p)
 	if len(d.commands) == 0 {
 		return nil
 	}
+
 	report, err := d.importAll(ctx, p)
 	if ctx.Err() != nil {
 		return nil
@@ -120,34 +142,42 @@ func (d *dev) started(ctx context.Context, p *app.Process) error {
 	if report != nil {
 		fmt.Fprintf(d.Stdout, "import: %s\n", report)
 	}
+
 	if err != nil {
 		// A failed import does not end dev: the data can still be used, and the import repeated.
 		fmt.Fprintf(d.Stderr, "import: %v\n", err)
 		return nil
 	}
+
 	fmt.Fprintf(d.Stdout, "All read models are complete, %.1f s after the start.\n", time.Since(d.began).Seconds())
 	return nil
 }
 
 // importAll publishes the commands and waits until everything that results from them has been processed.
 func (d *dev) importAll(ctx context.Context, p *app.Process) (*importer.Report, error) {
-	importing, catching := d.display.Bar("import", int64(len(d.commands))), d.display.Bar("projections", 0)
+	importing := d.display.Bar("import", int64(len(d.commands)))
+	catching := d.display.Bar("projections", 0)
 	defer importing.Abandon()
 	defer catching.Abandon()
 	var published atomic.Bool
 	following, ctx := errgroup.WithContext(ctx)
 	following.Go(func() error {
-		return consumerlag.Wait(ctx, p.Client, app.Groups(p.Settings, p.Program, kadm.NewClient(p.Client)), func() bool { return !published.Load() }, catching.Set)
+		return consumerlag.Wait(ctx, p.Client, app.Groups(p.Settings, p.Program, kadm.NewClient(p.Client)),
+			func() bool {
+				return !published.Load()
+			}, catching.Set)
 	})
 	report, err := importer.Run(ctx, p.As(app.CommandLine), p.Program.Types, d.commands, importing.Add)
 	if err == nil {
 		importing.Done()
 	}
+
 	importing.Abandon()
 	published.Store(true)
 	if werr := following.Wait(); werr != nil {
 		return &report, errors.Join(err, werr)
 	}
+
 	catching.Done()
 	return &report, err
 }

@@ -36,10 +36,12 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		Main(allParts()...)
 	}
+
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
 		_ = f.Value.Set("4") // half of the time, a program waits for its servers
 	}
+
 	os.Exit(m.Run())
 }
 
@@ -59,6 +61,7 @@ func (o *output) Write(p []byte) (int, error) {
 	case o.news <- struct{}{}:
 	default:
 	}
+
 	return o.b.Write(p)
 }
 
@@ -81,16 +84,33 @@ type running struct {
 }
 
 func devArgs(dir string, more ...string) []string {
-	return append([]string{"dev", "--data", dir, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0", "--kafka", "127.0.0.1:0", "--partitions", "4"}, more...)
+	return append([]string{
+		"dev", "--data", dir, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0", "--kafka",
+		"127.0.0.1:0", "--partitions", "4",
+	}, more...)
 }
 
 // startDev runs dev within the test.
 func startDev(t *testing.T, dir string, more ...string) *running {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &running{t: t, dir: dir, stdout: newOutput(), stderr: newOutput(), ended: make(chan int, 1), stop: cancel, kill: cancel}
+	r := &running{
+		t:      t,
+		dir:    dir,
+		stdout: newOutput(),
+		stderr: newOutput(),
+		ended:  make(chan int, 1),
+		stop:   cancel,
+		kill:   cancel,
+	}
 	go func() {
-		r.ended <- run(ctx, &subcommand.Env{Program: shop(), Args: devArgs(dir, more...), Stdin: strings.NewReader(""), Stdout: r.stdout, Stderr: r.stderr})
+		r.ended <- run(ctx, &subcommand.Env{
+			Program: shop(),
+			Args:    devArgs(dir, more...),
+			Stdin:   strings.NewReader(""),
+			Stdout:  r.stdout,
+			Stderr:  r.stderr,
+		})
 	}()
 	t.Cleanup(func() { cancel(); r.wait() })
 	return r
@@ -118,6 +138,7 @@ func spawnCommand(t *testing.T, program, dir string, args ...string) *running {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	r.pid = cmd.Process.Pid
 	r.stop = func() { _ = cmd.Process.Signal(os.Interrupt) }
 	r.kill = func() { _ = cmd.Process.Kill() }
@@ -150,9 +171,11 @@ func (r *running) await(text string) {
 		case <-r.stdout.news:
 		case code := <-r.ended:
 			r.ended <- code
-			if strings.Contains(r.stderr.String(), postgres.ErrNoBinaries.Error()) && os.Getenv("CQRSFLOW_INTEGRATION") != "require" {
+			if strings.Contains(r.stderr.String(), postgres.ErrNoBinaries.Error()) &&
+				os.Getenv("CQRSFLOW_INTEGRATION") != "require" {
 				r.t.Skipf("PostgreSQL is not installed and could not be downloaded:\n%s", r.stderr)
 			}
+
 			r.t.Fatalf("dev ended with %d before it printed %q\n%s%s", code, text, r.stdout, r.stderr)
 		case <-deadline:
 			r.t.Fatalf("dev does not print %q\n%s%s", text, r.stdout, r.stderr)
@@ -166,6 +189,7 @@ func (r *running) file() *devfile.File {
 	if err != nil || f == nil {
 		r.t.Fatalf("dev.json: %+v, %v", f, err)
 	}
+
 	return f
 }
 
@@ -184,6 +208,7 @@ func (r *running) ask(path string, out any) (status int) {
 	if err := json.NewDecoder(resp.Body).Decode(out); err != nil {
 		r.t.Fatalf("%s: %v", path, err)
 	}
+
 	return resp.StatusCode
 }
 
@@ -195,17 +220,21 @@ func (r *running) send(method, path, body, token string, headers ...string) *htt
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	for i := 0; i+1 < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	return resp
 }
 
@@ -216,6 +245,7 @@ func (r *running) client(code int, args ...string) string {
 	if got != code {
 		r.t.Errorf("%v: exit code %d, want %d\n%s%s", args, got, code, out, errs)
 	}
+
 	return out
 }
 
@@ -231,15 +261,18 @@ func cdnowFile(t *testing.T, n int) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all, err := io.ReadAll(z)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lines := strings.SplitAfter(string(all), "\n")
 	path := filepath.Join(t.TempDir(), "cdnow.txt")
 	if err := os.WriteFile(path, []byte(strings.Join(lines[:n+1], "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	return path
 }
 
@@ -249,16 +282,23 @@ func TestRunningDev(t *testing.T) {
 	if err := os.WriteFile(password, []byte("seven lamps over the quay"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c := collect(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", c.url) // so this test cannot run beside others
 	t.Setenv("OTEL_SERVICE_NAME", "shop")
 	t.Setenv("OTEL_METRIC_EXPORT_INTERVAL", "500")
-	d := startDev(t, filepath.Join(t.TempDir(), "data"), "--dev-password-file", password, "--log-level", "info", "--import", cdnowFile(t, 2))
+	d := startDev(t, filepath.Join(t.TempDir(), "data"), "--dev-password-file", password, "--log-level", "info",
+		"--import", cdnowFile(t, 2))
 	d.await("All read models are complete")
 	for _, part := range []struct {
 		name string
 		test func(*running)
-	}{{"policies", enforcesPolicies}, {"users", administersUsers}, {"traces", c.followsACommand}, {"metrics", c.countsCommands}} {
+	}{
+		{"policies", enforcesPolicies},
+		{"users", administersUsers},
+		{"traces", c.followsACommand},
+		{"metrics", c.countsCommands},
+	} {
 		t.Run(part.name, func(t *testing.T) {
 			within := *d
 			within.t = t
@@ -274,14 +314,20 @@ func TestDev(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	d := startDev(t, dir)
 	d.await("Ctrl-C stops")
-	for _, want := range []string{"cqrsflow dev is ready", d.file().Server + "/docs", d.file().Server + "/console", d.file().Kafka, "/v1/orders/o-1/place"} {
+	for _, want := range []string{
+		"cqrsflow dev is ready", d.file().Server + "/docs", d.file().Server + "/console",
+		d.file().Kafka, "/v1/orders/o-1/place",
+	} {
 		if !strings.Contains(d.stdout.String(), want) {
 			t.Errorf("the first screen lacks %q:\n%s", want, d.stdout)
 		}
 	}
-	if code, _, errs := runCLI(t, "", nil, devArgs(dir)...); code != 1 || !strings.Contains(errs, "another cqrsflow is running") || !strings.Contains(errs, dir) {
+
+	if code, _, errs := runCLI(t, "", nil, devArgs(dir)...); code != 1 ||
+		!strings.Contains(errs, "another cqrsflow is running") || !strings.Contains(errs, dir) {
 		t.Errorf("a second dev: %d, %s", code, errs)
 	}
+
 	documentsAreCurrent(t, d)
 	place := `{"customer":"ada","lines":[{"sku":"cd","name":"CD","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`
 	resp := d.send(http.MethodPost, "/v1/orders/o-1/place", place, d.file().Token)
@@ -290,55 +336,75 @@ func TestDev(t *testing.T) {
 	if resp.StatusCode != 200 || position == "" {
 		t.Fatalf("place: %s, position %q", resp.Status, position)
 	}
-	if out := d.client(0, "publish", "order/o-1", "annotate", `{"text":"a gift"}`); !strings.Contains(out, "version   2") {
+
+	if out := d.client(0, "publish", "order/o-1", "annotate", `{"text":"a gift"}`); !strings.Contains(out,
+		"version   2") {
 		t.Errorf("publish: %s", out)
 	}
+
 	d.client(1, "publish", "order/o-1", "ship")
 	awaitReadModels(t, d)
 	pipelineShows(t, d)
 	consoleShows(t, d, "order/o-1", "OrderPlaced", "OrderAnnotated", "<ins>a gift</ins>", "Sample admin")
-	if out := d.client(0, "stream", "show", "order/o-1"); !strings.Contains(out, "order.v1.OrderPlaced") || !strings.Contains(out, "order.v2.OrderAnnotated") {
+	if out := d.client(0, "stream", "show", "order/o-1"); !strings.Contains(out, "order.v1.OrderPlaced") ||
+		!strings.Contains(out, "order.v2.OrderAnnotated") {
 		t.Errorf("stream show: %s", out)
 	}
-	if out := d.client(0, "stream", "state", "order/o-1", "--version", "1"); strings.Contains(out, "a gift") || !strings.Contains(out, `"status": "placed"`) {
+
+	if out := d.client(0, "stream", "state", "order/o-1", "--version", "1"); strings.Contains(out, "a gift") ||
+		!strings.Contains(out, `"status": "placed"`) {
 		t.Errorf("stream state: %s", out)
 	}
+
 	if out := d.client(0, "stream", "diff", "order/o-1", "1", "2"); !strings.Contains(out, "a gift") {
 		t.Errorf("stream diff: %s", out)
 	}
+
 	belongsTogether(t, d)
 	d.client(0, "stream", "verify", "order/o-1")
 	d.client(0, "projection", "verify")
 	if out := d.client(0, "projection", "list"); !strings.Contains(out, "cqrsflow.experiments.v1  Stable") {
 		t.Errorf("projection list: %s", out)
 	}
+
 	if out := d.client(0, "parked", "list"); !strings.Contains(out, "nothing is parked") {
 		t.Errorf("parked list: %s", out)
 	}
+
 	d.client(1, "parked", "retry", "orders", "order/o-1")
 	d.client(1, "parked", "drop", "history", "order/o-1")
 	d.client(0, "topology", "verify")
 	rebuildAndHeal(t, d)
-	for _, path := range []string{"/metrics", "/livez", "/readyz", "/startupz", "/debug/pprof/", "/debug/vars", "/users", "/parked", "/versions"} {
+	for _, path := range []string{
+		"/metrics", "/livez", "/readyz", "/startupz", "/debug/pprof/", "/debug/vars",
+		"/users", "/parked", "/versions",
+	} {
 		resp, err := http.Get(d.file().Server + path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusNotFound {
 			t.Errorf("%s is on the public port: %s", path, resp.Status)
 		}
 	}
+
 	if out := d.client(0, "ready"); !strings.Contains(out, "command ") || strings.Contains(out, "not ready") {
 		t.Errorf("ready: %s", out)
 	}
+
 	rebuildsOverHTTP(t, d)
 	smoked := d.client(0, "smoke")
-	for _, want := range []string{"decide a command of orders       refused, as intended: ", "list orders", "search orders"} {
+	for _, want := range []string{
+		"decide a command of orders       refused, as intended: ", "list orders",
+		"search orders",
+	} {
 		if !strings.Contains(smoked, want) {
 			t.Errorf("smoke lacks %q:\n%s", want, smoked)
 		}
 	}
+
 	for path, want := range map[string]string{
 		"/metrics": `cqrsflow_command_outcomes_total{aggregate="order",kind="rejected",replayed="false"} 1`,
 		"/readyz":  `"ready":true`,
@@ -348,16 +414,19 @@ func TestDev(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		body, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if err != nil || !strings.Contains(string(body), want) {
 			t.Errorf("%s lacks %s (%v):\n%s", path, want, err, body)
 		}
 	}
+
 	d.stop()
 	if code := d.wait(); code != 0 {
 		t.Fatalf("dev ended with %d\n%s", code, d.stderr)
 	}
+
 	if f, err := devfile.Find(dir); f != nil || err != nil {
 		t.Errorf("dev.json was left: %+v, %v", f, err)
 	}
@@ -368,9 +437,11 @@ func TestDev(t *testing.T) {
 		Version int    `json:"version"`
 		Status  string `json:"status"`
 	}
-	if again.get("/v1/orders/o-1", &order); order.Version != 2 || order.Status != "placed" {
+	again.get("/v1/orders/o-1", &order)
+	if order.Version != 2 || order.Status != "placed" {
 		t.Errorf("after a restart: %+v", order)
 	}
+
 	again.client(0, "publish", "order/o-1", "pay", "--expected-version", "2")
 	again.stop()
 	if code := again.wait(); code != 0 {
@@ -381,14 +452,17 @@ func TestDev(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	fresh := startDev(t, dir, "--reset")
 	fresh.await("Ctrl-C stops")
 	var list struct {
 		Items []any `json:"items"`
 	}
-	if fresh.get("/v1/orders", &list); len(list.Items) != 0 {
+	fresh.get("/v1/orders", &list)
+	if len(list.Items) != 0 {
 		t.Errorf("after a reset: %v", list.Items)
 	}
+
 	if _, err := os.Stat(file); err != nil {
 		t.Errorf("a reset deleted a file that is not its own: %v", err)
 	}
@@ -398,7 +472,9 @@ func TestDev(t *testing.T) {
 // correlation ID.
 func belongsTogether(t *testing.T, d *running) {
 	t.Helper()
-	d.client(0, "publish", "order/o-2", "place", `{"customer":"bea","lines":[{"sku":"cd","quantity":1,"total":{"amount":"2.00","currency":"USD"}}]}`, "--id", "place-o-2")
+	d.client(0, "publish", "order/o-2", "place",
+		`{"customer":"bea","lines":[{"sku":"cd","quantity":1,"total":{"amount":"2.00","currency":"USD"}}]}`, "--id",
+		"place-o-2")
 	d.client(0, "publish", "order/o-2", "pay", "--id", "pay-o-2")
 	type related struct{ Aggregate, Stream, Type, CausedBy string }
 	var found struct{ Items []related }
@@ -406,13 +482,19 @@ func belongsTogether(t *testing.T, d *running) {
 		d.get("/v1/events?correlation=pay-o-2", &found)
 		return len(found.Items) > 1
 	})
-	want := []related{{"order", "o-2", "order.v1.OrderPaid", ""}, {"customer", "bea", "customer.v1.PurchaseRecorded", "order/o-2/2"}}
+	want := []related{
+		{"order", "o-2", "order.v1.OrderPaid", ""},
+		{"customer", "bea", "customer.v1.PurchaseRecorded", "order/o-2/2"},
+	}
 	if !slices.Equal(found.Items, want) {
 		t.Errorf("the related events are %+v", found.Items)
 	}
-	if out := d.client(0, "publish", "order/o-2", "pay", "--id", "pay-o-2", "--await", "order.v1.OrderShipped, customer.v1.PurchaseRecorded"); !strings.Contains(out, "customer/bea") {
+
+	if out := d.client(0, "publish", "order/o-2", "pay", "--id", "pay-o-2", "--await",
+		"order.v1.OrderShipped, customer.v1.PurchaseRecorded"); !strings.Contains(out, "customer/bea") {
 		t.Errorf("a repeat that waits for what has followed: %s", out)
 	}
+
 	d.client(1, "stream", "state", "order/o-2", "--version", "0")
 }
 
@@ -436,8 +518,10 @@ func awaitReadModels(t *testing.T, d *running) {
 		if order.Version == 2 && found.Total == 1 && len(events.Items) == 2 {
 			return
 		}
+
 		if time.Now().After(deadline) {
-			t.Fatalf("the read models are not complete: version %d, %d found, %d events", order.Version, found.Total, len(events.Items))
+			t.Fatalf("the read models are not complete: version %d, %d found, %d events",
+				order.Version, found.Total, len(events.Items))
 		}
 	}
 }
@@ -461,6 +545,7 @@ func TestDevRecovers(t *testing.T) {
 	if _, err := kadm.NewClient(cl).DeleteTopics(t.Context(), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
+
 	d.stop()
 	if code := d.wait(); code != 0 {
 		t.Fatalf("dev ended with %d\n%s", code, d.stderr)
@@ -473,6 +558,7 @@ func TestDevRecovers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req.Header.Set("Authorization", "Bearer "+d.file().Token)
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
@@ -483,11 +569,13 @@ func TestDevRecovers(t *testing.T) {
 		if err := json.NewDecoder(resp.Body).Decode(&r); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, p := range r.Parts {
 			if p.Name == part {
 				return p.Reason
 			}
 		}
+
 		return ""
 	}
 	until(t, "the processor says so", func() bool {
@@ -501,30 +589,42 @@ func TestDevRecovers(t *testing.T) {
 	if code := d.wait(); code != 0 {
 		t.Fatalf("dev ended with %d\n%s", code, d.stderr)
 	}
+
 	var done app.Recovered
-	if out := d.client(0, "recover", "--json"); json.Unmarshal([]byte(out), &done) != nil || len(done.Lost) != 1 || done.Lost[0].Topic != "cqrsflow.order.events" {
+	if out := d.client(0, "recover", "--json"); json.Unmarshal([]byte(out), &done) != nil || len(done.Lost) != 1 ||
+		done.Lost[0].Topic != "cqrsflow.order.events" {
 		t.Errorf("recover: %s", out)
 	}
+
 	d = startDev(t, dir, "--from", "end")
 	until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
 	until(t, "the processor serves", func() bool { return strings.HasSuffix(readyz("command"), " partitions") })
 	if out := d.client(0, "publish", "order/o-1", "place", body); !strings.Contains(out, "version   1") {
 		t.Errorf("publish: %s", out)
 	}
-	until(t, "the projection says what to do", func() bool { return strings.Contains(readyz("project/orders"), "cqrsflow projection rebuild orders") })
+
+	until(t, "the projection says what to do", func() bool {
+		return strings.Contains(readyz("project/orders"), "cqrsflow projection rebuild orders")
+	})
 	var order struct {
 		Version int `json:"version"`
 	}
-	if d.get("/v1/orders/o-1", &order); order.Version != 2 {
+	d.get("/v1/orders/o-1", &order)
+	if order.Version != 2 {
 		t.Errorf("the old row is gone: %+v", order)
 	}
+
 	d.client(0, "topology", "verify")
-	if out := d.client(0, "projection", "rebuild", "--all"); strings.Count(out, "readers now see version 2") != projections {
+	if out := d.client(0, "projection", "rebuild",
+		"--all"); strings.Count(out, "readers now see version 2") != projections {
 		t.Errorf("rebuild: %s", out)
 	}
-	if d.get("/v1/orders/o-1", &order); order.Version != 1 {
+
+	d.get("/v1/orders/o-1", &order)
+	if order.Version != 1 {
 		t.Errorf("the row is still the old one: %+v", order)
 	}
+
 	d.client(0, "projection", "verify", "orders")
 }
 
@@ -553,14 +653,25 @@ func TestTakenPorts(t *testing.T) {
 		t.Cleanup(func() { _ = l.Close() })
 		return l.Addr().String()
 	}
-	http, ops, kafka := taken(), taken(), taken()
+	http := taken()
+	ops := taken()
+	kafka := taken()
 	dir := t.TempDir()
 	for name, c := range map[string]struct {
 		args  []string
 		flags map[string]string
 	}{
-		"dev":   {[]string{"dev", "--data", dir, "--http", http, "--ops", ops, "--kafka", kafka}, map[string]string{"--http": http, "--ops": ops, "--kafka": kafka}},
-		"serve": {[]string{"serve", "--roles", "gateway", "--postgres-url", "postgres://a@127.0.0.1:1/x", "--http", http, "--ops", ops}, map[string]string{"--http": http, "--ops": ops}},
+		"dev": {
+			[]string{"dev", "--data", dir, "--http", http, "--ops", ops, "--kafka", kafka},
+			map[string]string{"--http": http, "--ops": ops, "--kafka": kafka},
+		},
+		"serve": {
+			[]string{
+				"serve", "--roles", "gateway", "--postgres-url", "postgres://a@127.0.0.1:1/x", "--http", http,
+				"--ops", ops,
+			},
+			map[string]string{"--http": http, "--ops": ops},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, _, stderr := runCLI(t, "", nil, c.args...)
@@ -568,13 +679,17 @@ func TestTakenPorts(t *testing.T) {
 			if code != 1 || len(lines) != len(c.flags) {
 				t.Errorf("%d\n%s", code, stderr)
 			}
+
 			for flag, addr := range c.flags {
-				if !slices.ContainsFunc(lines, func(l string) bool { return strings.Contains(l, flag+" ") && strings.Contains(l, addr) }) {
+				if !slices.ContainsFunc(lines, func(l string) bool {
+					return strings.Contains(l, flag+" ") && strings.Contains(l, addr)
+				}) {
 					t.Errorf("no line has %s with %s:\n%s", flag, addr, stderr)
 				}
 			}
 		})
 	}
+
 	if left, err := os.ReadDir(dir); err != nil || slices.ContainsFunc(left, os.DirEntry.IsDir) {
 		t.Errorf("something was started: %v, %v", left, err)
 	}
@@ -591,6 +706,7 @@ func TestDevRefuses(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		args []string
 		want string
@@ -630,13 +746,15 @@ func pipelineShows(t *testing.T, d *running) {
 			Reads      []struct{ Aggregate string }
 			Rebuild    *struct{ Version int }
 		}
-	}) {
+	},
+	) {
 		t.Helper()
 		resp := d.send(http.MethodGet, "/v1/pipeline", "", d.file().Token)
 		defer resp.Body.Close()
 		if err := json.NewDecoder(resp.Body).Decode(&p); err != nil || resp.StatusCode != 200 {
 			t.Fatalf("the pipeline: %s, %v", resp.Status, err)
 		}
+
 		return p
 	}
 	kinds, said := map[string]string{}, ""
@@ -646,15 +764,20 @@ func pipelineShows(t *testing.T, d *running) {
 			said = text
 			t.Log(text)
 		}
+
 		for _, a := range now.Aggregates {
 			done = done && a.Waiting == 0 && len(a.Partitions) > 0 && a.Partitions[0].Owner != ""
 			if a.Aggregate == "order" {
-				done = done && len(a.Refusals) == 1 && a.Refusals[0].Command == "order.v1.ShipOrder" && a.Refusals[0].Code == "order_not_paid"
+				done = done && len(a.Refusals) == 1 && a.Refusals[0].Command == "order.v1.ShipOrder" &&
+					a.Refusals[0].Code == "order_not_paid"
 			}
 		}
+
 		for _, c := range now.Consumers {
-			kinds[c.Name], done = c.Kind, done && c.Running && c.Lag == 0
+			kinds[c.Name] = c.Kind
+			done = done && c.Running && c.Lag == 0
 		}
+
 		return done
 	})
 	if kinds["orders"] != "rows" || kinds["purchases"] != "reactor" {

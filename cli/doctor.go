@@ -23,25 +23,30 @@ func (c *doctorCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	if !s.Has("roles") {
 		for _, r := range e.Program.Schema.Roles {
 			s.Roles.Roles = append(s.Roles.Roles, r.Name)
 		}
 	}
+
 	all := app.Doctor(e.Ctx, e.Program, s)
 	if err := e.Ctx.Err(); err != nil {
 		return err
 	}
+
 	var found []topology.Finding
 	for _, d := range all {
 		found = append(found, d.Findings...)
 	}
+
 	return failIf(c.Print(e, all, func(w io.Writer) {
 		for _, d := range all {
 			verdict := "ok"
 			if failIf(nil, d.Findings) != nil {
 				verdict = "NOT ok"
 			}
+
 			fmt.Fprintf(w, "%s: %s\n", d.Subject, verdict)
 			for _, f := range d.Findings {
 				fmt.Fprintln(w, " ", strings.ReplaceAll(f.String(), "\n", "\n    "))

@@ -22,6 +22,7 @@ func documentsAreCurrent(t *testing.T, d *running) {
 		if err != nil || resp.StatusCode != http.StatusOK {
 			t.Fatalf("%s: %s, %v", name, resp.Status, err)
 		}
+
 		served = append(bytes.TrimSpace(served), '\n')
 		path := filepath.Join("..", "docs", name)
 		if *update {
@@ -29,6 +30,7 @@ func documentsAreCurrent(t *testing.T, d *running) {
 				t.Fatal(err)
 			}
 		}
+
 		have, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

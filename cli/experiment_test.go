@@ -40,30 +40,42 @@ func TestExperiment(t *testing.T) {
 
 	r := simulate(t, d, "shipping", shoppers.Visits{Seed: 1, Customers: 1000, People: people})
 	if r.Verdict != "undecided" || r.Control+r.Candidate != 1000 || r.Crossed != 0 {
-		t.Errorf("after 1000 customers: %s, %d and %d seen, %d crossed: %v", r.Verdict, r.Control, r.Candidate, r.Crossed, r.Reasons)
+		t.Errorf("after 1000 customers: %s, %d and %d seen, %d crossed: %v",
+			r.Verdict, r.Control, r.Candidate, r.Crossed, r.Reasons)
 	}
+
 	assigned(t, d)
 	d.client(0, "experiment", "assignment", "shipping", "ada")
-	cmd := exec.Command("go", "run", "../examples/shop/cmd/shoppers", "-customers", "10", "-seed", "1", "-top-up", "0.4", "-leave", "0.03", "shipping") // they came before
+	// they came before
+	cmd := exec.Command("go", "run", "../examples/shop/cmd/shoppers", "-customers", "10", "-seed", "1", "-top-up",
+		"0.4", "-leave", "0.03", "shipping")
 	cmd.Env = append(os.Environ(), "CQRSFLOW_SERVER="+d.file().Server, "CQRSFLOW_TOKEN="+d.file().Token)
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "10 customers came: ") {
 		t.Errorf("shoppers: %v\n%s", err, out)
 	}
+
 	// The earlier customers come first, and change nothing.
 	r = simulate(t, d, "shipping", shoppers.Visits{Seed: 1, Customers: 6000, People: people})
 	if r.Verdict != "better" || r.Control+r.Candidate != 6000 || r.Crossed != 0 {
-		t.Errorf("at the end: %s, %d and %d seen, %d crossed: %v", r.Verdict, r.Control, r.Candidate, r.Crossed, r.Reasons)
+		t.Errorf("at the end: %s, %d and %d seen, %d crossed: %v",
+			r.Verdict, r.Control, r.Candidate, r.Crossed, r.Reasons)
 	}
-	if out := d.client(0, "experiment", "results", "shipping"); !strings.Contains(out, "better: v2 is better than v1.") {
+
+	if out := d.client(0, "experiment", "results", "shipping"); !strings.Contains(out,
+		"better: v2 is better than v1.") {
 		t.Errorf("results: %s", out)
 	}
+
 	metrics, err := http.Get(d.file().Ops + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := io.ReadAll(metrics.Body)
 	_ = metrics.Body.Close()
-	if err != nil || !strings.Contains(string(text), `cqrsflow_command_variants_total{aggregate="order",result="used"}`) || strings.Contains(string(text), `result="unknown"`) {
+	if err != nil || !strings.Contains(string(text),
+		`cqrsflow_command_variants_total{aggregate="order",result="used"}`) ||
+		strings.Contains(string(text), `result="unknown"`) {
 		t.Errorf("the metrics do not show which variants decided (%v)", err)
 	}
 
@@ -72,29 +84,40 @@ func TestExperiment(t *testing.T) {
 		ID string
 		experiments.State
 	}
-	for deadline := time.Now().Add(time.Minute); len(list) == 0 && err == nil && time.Now().Before(deadline); { // the read model follows
+	// the read model follows
+	for deadline := time.Now().Add(time.Minute); len(list) == 0 && err == nil && time.Now().Before(deadline); {
 		err = json.Unmarshal([]byte(d.client(0, "experiment", "list", "--json", "--status", "stopped")), &list)
 	}
+
 	if err != nil || len(list) != 1 || list[0].StopReason != "v2 brings more revenue" {
 		t.Errorf("the list: %+v, %v", list, err)
 	}
 
-	// To the next experiment come customers who would rather leave than pay the fee. Most customers of the second variant do.
+	// To the next experiment come customers who would rather leave than pay the fee. Most customers of the second
+	// variant do.
 	d.client(0, "experiment", "define", "shipping-2", tutorialPlan)
 	d.client(0, "experiment", "start", "shipping-2")
-	if r = simulate(t, d, "shipping-2", shoppers.Visits{Seed: 2, Customers: 1500, People: shoppers.People{Buy: 0.55, Leave: 0.9}}); r.Verdict != "worse" {
+	r = simulate(t, d, "shipping-2", shoppers.Visits{
+		Seed:      2,
+		Customers: 1500,
+		People:    shoppers.People{Buy: 0.55, Leave: 0.9},
+	})
+	if r.Verdict != "worse" {
 		t.Errorf("with customers who leave: %s: %v", r.Verdict, r.Reasons)
 	}
+
 	// The read model depends only on the log, so a rebuild does not change the results.
 	earlier := d.client(0, "experiment", "results", "shipping", "--json")
 	d.client(0, "projection", "rebuild", "experiments")
 	if again := d.client(0, "experiment", "results", "shipping", "--json"); again != earlier {
 		t.Errorf("after a rebuild the results are\n%s\nthey were\n%s", again, earlier)
 	}
+
 	// A comparison takes into account which variant decided a command, so the control still counts as deterministic.
 	if out := d.client(0, "compare", "order", "--streams", "2000"); !strings.Contains(out, "v1 is deterministic") {
 		t.Errorf("compare: %s", out)
 	}
+
 	d.client(0, "projection", "verify")
 }
 
@@ -105,12 +128,19 @@ func simulate(t *testing.T, d *running, id string, v shoppers.Visits) *experimen
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	results := new(experiments.Report)
-	header := http.Header{"Prefer": {"wait=60"}, "Cqrs-After": {event.FormatPositions(slices.Collect(maps.Values(visits.Latest)))}}
-	err = subcommand.API(&config.Settings{Client: config.Client{Server: d.file().Server, Token: d.file().Token}}).Call(t.Context(), http.MethodGet, "/v1/experiments/"+id+"/results", nil, header, results)
+	header := http.Header{
+		"Prefer":     {"wait=60"},
+		"Cqrs-After": {event.FormatPositions(slices.Collect(maps.Values(visits.Latest)))},
+	}
+	err = subcommand.API(&config.Settings{
+		Client: config.Client{Server: d.file().Server, Token: d.file().Token},
+	}).Call(t.Context(), http.MethodGet, "/v1/experiments/"+id+"/results", nil, header, results)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return results
 }
 
@@ -127,8 +157,10 @@ func assigned(t *testing.T, d *running) {
 		if !shown.Assigned {
 			t.Errorf("%s is not assigned: %+v", unit, shown)
 		}
+
 		out.WriteString(shown.Variant + " ")
 	}
+
 	if got := out.String(); !strings.Contains(got, "v1") || !strings.Contains(got, "v2") {
 		t.Errorf("all have the same variant: %s", got)
 	}
@@ -139,10 +171,12 @@ func TestExperimentUsage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	typo := filepath.Join(t.TempDir(), "typo.json")
 	if err := os.WriteFile(typo, []byte(strings.Replace(string(plan), `"v2"`, `"v3"`, 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		want string
 		args []string
@@ -153,7 +187,8 @@ func TestExperimentUsage(t *testing.T) {
 		{"it needs 1 to 64", []string{"start", "shipping", "--id", strings.Repeat("x", 65)}},
 		{"such as 0.25 or 25%", []string{"widen", "shipping", "25"}},
 	} {
-		if code, out, errs := runCLI(t, "", nil, append([]string{"experiment"}, tc.args...)...); code != exitUsage || !strings.Contains(errs, tc.want) {
+		if code, out, errs := runCLI(t, "", nil, append([]string{"experiment"}, tc.args...)...); code != exitUsage ||
+			!strings.Contains(errs, tc.want) {
 			t.Errorf("%v: %d, %s%s; want %q", tc.args, code, out, errs, tc.want)
 		}
 	}

@@ -38,10 +38,12 @@ func (c *importCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	all, err := readImport(e, c.Name, c.File)
 	if err != nil {
 		return err
 	}
+
 	bar := progress.New(e.Stderr).Bar("import", int64(len(all)))
 	defer bar.Abandon()
 	err = subcommand.WithPublisher(e.Ctx, s, e.Program.Names(), func(ctx context.Context, p *producer.Publisher) error {
@@ -49,15 +51,18 @@ func (c *importCmd) Run(e *subcommand.Env) error {
 		if err == nil {
 			bar.Done()
 		}
+
 		bar.Abandon()
 		if perr := c.Print(e, report, func(w io.Writer) { fmt.Fprintln(w, report.String()) }); perr != nil {
 			return perr
 		}
+
 		return err
 	})
 	if err != nil || c.NoWait {
 		return err
 	}
+
 	return waitForAll(e, s)
 }
 
@@ -70,31 +75,39 @@ func waitForAll(e *subcommand.Env, s *config.Settings) error {
 	defer client.Close()
 	bar := progress.New(e.Stderr).Bar("projections", 0)
 	defer bar.Abandon()
-	if err := consumerlag.Wait(e.Ctx, client, app.Groups(s, e.Program, kadm.NewClient(client)), nil, bar.Set); err != nil {
+	if err := consumerlag.Wait(e.Ctx, client, app.Groups(s, e.Program, kadm.NewClient(client)), nil,
+		bar.Set); err != nil {
 		return err
 	}
+
 	bar.Done()
 	return nil
 }
 
-// readImport reads a file, or standard input if path is "-", with the program's import of that name, or with its first one if
-// name is empty.
+// readImport reads a file, or standard input if path is "-", with the program's import of that name, or with its first
+// one if name is empty.
 func readImport(e *subcommand.Env, name, path string) ([]producer.Imported, error) {
 	if len(e.Program.Imports) == 0 {
 		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
 	}
+
 	chosen := e.Program.Imports[0]
 	if name != "" {
 		var names []string
 		for _, i := range e.Program.Imports {
 			names = append(names, i.Name)
 		}
+
 		i := slices.Index(names, name)
 		if i < 0 {
-			return nil, subcommand.UsageError{Err: fmt.Errorf("there is no import %q; there are %s", name, strings.Join(names, ", "))}
+			return nil, subcommand.UsageError{
+				Err: fmt.Errorf("there is no import %q; there are %s", name, strings.Join(names, ", ")),
+			}
 		}
+
 		chosen = e.Program.Imports[i]
 	}
+
 	in := e.Stdin
 	if path != "-" {
 		f, err := os.Open(path)
@@ -104,6 +117,7 @@ func readImport(e *subcommand.Env, name, path string) ([]producer.Imported, erro
 		defer f.Close()
 		in = f
 	}
+
 	all, err := chosen.Read(in)
 	if err == nil && len(all) == 0 {
 		err = fmt.Errorf("%w: it contains nothing to import", event.ErrMalformed)
@@ -111,5 +125,6 @@ func readImport(e *subcommand.Env, name, path string) ([]producer.Imported, erro
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	return all, nil
 }

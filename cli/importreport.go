@@ -17,26 +17,32 @@ func printImportReport(w io.Writer, r *backup.ImportReport) {
 	for _, file := range r.Files {
 		printCount(w, file.Lines, file.Path)
 	}
+
 	printCounts(w, "Streams:", r.Streams)
 	printCounts(w, "Events:", r.Events)
 
 	if r.OutcomeLines > 0 {
 		fmt.Fprintf(w, "Lines left out because they are outcomes, not events: %s.\n", progress.Count(r.OutcomeLines))
 	}
+
 	if r.Reordered > 0 {
 		fmt.Fprintf(w, "Events moved before earlier lines of their file because of their times: %s. "+
 			"To keep the source's order instead, export \"sourceposition\".\n", progress.Count(r.Reordered))
 	}
+
 	if r.Raised.Events > 0 {
 		fmt.Fprintf(w, "Recorded times raised to keep the order: %s, by at most %s (%s).\n",
 			progress.Count(r.Raised.Events), r.Raised.Largest, r.Raised.LargestAt)
 	}
+
 	if r.TruncatedTimes > 0 {
 		fmt.Fprintf(w, "Events with times truncated to microseconds: %s.\n", progress.Count(r.TruncatedTimes))
 	}
+
 	for _, d := range r.Duplicates {
 		fmt.Fprintf(w, "Duplicate value in the unique field %s: %s\n", d.Field, strings.Join(d.Streams, ", "))
 	}
+
 	for _, reason := range r.Unchecked {
 		fmt.Fprintln(w, "Unique fields not checked:", reason)
 	}

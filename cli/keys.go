@@ -24,6 +24,7 @@ func (c *keysCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	return c.Print(e, keysAnswer{files}, func(w io.Writer) {
 		for _, f := range files {
 			fmt.Fprintln(w, f)

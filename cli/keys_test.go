@@ -17,11 +17,14 @@ func TestMakeKeys(t *testing.T) {
 	if _, err := shop().MakeKeys(dir, time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)); err != nil {
 		t.Fatal(err)
 	}
+
 	if f, err := token.OpenFolder(filepath.Join(dir, "token-keys"), nil); err != nil {
 		t.Error(err)
-	} else if ids := f.Keys().IDs(); !slices.Equal(ids, []string{"2026-05"}) { // the greatest name signs, so a later key takes over
+	} else if ids := f.Keys().IDs(); !slices.Equal(ids,
+		[]string{"2026-05"}) { // the greatest name signs, so a later key takes over
 		t.Errorf("the token keys' IDs are %q", ids)
 	}
+
 	before := map[string]string{}
 	for _, name := range []string{"identity-keys", "principal-keys", "console-keys"} {
 		path := filepath.Join(dir, name)
@@ -29,22 +32,27 @@ func TestMakeKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		before[path] = string(b)
 		keys, err := secret.ParseKeys(string(b))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
+
 		if id, _ := keys.Current(); id != "2026-05" {
 			t.Errorf("%s: the key's ID is %q", name, id)
 		}
+
 		if i, err := os.Stat(path); err != nil || i.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v %v", name, i.Mode(), err)
 		}
 	}
+
 	if _, err := shop().MakeKeys(dir, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)); err != nil {
 		t.Fatal(err)
 	}
+
 	for path, was := range before {
 		if b, err := os.ReadFile(path); err != nil || string(b) != was {
 			t.Errorf("%s has changed: %v", path, err)

@@ -15,10 +15,12 @@ func newLogger(cfg *config.Settings, w io.Writer, terminal bool) *slog.Logger {
 	if err := level.UnmarshalText([]byte(cfg.General.LogLevel)); err != nil {
 		level = slog.LevelInfo
 	}
+
 	opts := &slog.HandlerOptions{Level: level}
 	if format := cfg.General.LogFormat; format == "text" || format == "auto" && terminal {
 		return slog.New(slog.NewTextHandler(w, opts))
 	}
+
 	return slog.New(slog.NewJSONHandler(w, opts))
 }
 

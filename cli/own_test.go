@@ -21,10 +21,12 @@ func TestOwnAggregate(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it links another program")
 	}
+
 	shop, err := exampletest.Build(t.TempDir(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := spawn(t, shop, filepath.Join(t.TempDir(), "data"))
 	d.await("Ctrl-C stops")
 	ask := func(method, path, body string, headers ...string) (answer map[string]any, text string) {
@@ -38,25 +40,39 @@ func TestOwnAggregate(t *testing.T) {
 		if err != nil || resp.StatusCode != http.StatusOK {
 			t.Fatalf("%s %s: %s, %v\n%s", method, path, resp.Status, err, b)
 		}
+
 		return answer, string(b)
 	}
-	for path, want := range map[string]string{"/v1/tickets": `{"items":[],"total":0}`, "/v1/open-tickets": `{"items":[]}`} {
+	for path, want := range map[string]string{
+		"/v1/tickets":      `{"items":[],"total":0}`,
+		"/v1/open-tickets": `{"items":[]}`,
+	} {
 		if _, text := ask(http.MethodGet, path, ""); text != want+"\n" {
 			t.Errorf("before anything happens, %s is %s", path, text)
 		}
 	}
-	if _, text := ask(http.MethodPost, "/v1/tickets/t-1/open", `{"subject":"fire","customer":"ada"}`); !strings.Contains(text, `"state":{"id":"t-1","version":1,"subject":"fire","customer":"ada"}`) {
+
+	if _, text := ask(http.MethodPost, "/v1/tickets/t-1/open",
+		`{"subject":"fire","customer":"ada"}`); !strings.Contains(text,
+		`"state":{"id":"t-1","version":1,"subject":"fire","customer":"ada"}`) {
 		t.Errorf("open: %s", text)
 	}
-	second, _ := ask(http.MethodPost, "/v1/tickets/t-2/open", `{"subject":"still on fire","customer":"ada","replaces":"t-1"}`)
+
+	second, _ := ask(http.MethodPost, "/v1/tickets/t-2/open",
+		`{"subject":"still on fire","customer":"ada","replaces":"t-1"}`)
 	after := []string{"Cqrs-After", second["position"].(string)}
-	for path, want := range map[string]string{"/v1/tickets?customer=ada&sort=-createdAt&limit=1": `"subject":"still on fire"`, "/v1/tickets?customer=bea": `{"items":[],"total":0}`,
-		"/v1/tickets?q=stil&facets=customer": `"total":1,"facets":{"customer":[{"value":"ada","count":1}]},"highlights":{"t-2":{"subject":["<em>still</em> on fire"]}}`,
-		"/v1/tickets/t-2":                    `"id":"t-2","version":1,"createdAt":"`, "/v1/open-tickets": `{"items":[{"customer":"ada","tickets":`} {
+	for path, want := range map[string]string{
+		"/v1/tickets?customer=ada&sort=-createdAt&limit=1": `"subject":"still on fire"`,
+		"/v1/tickets?customer=bea":                         `{"items":[],"total":0}`,
+		"/v1/tickets?q=stil&facets=customer":               `"total":1,"facets":{"customer":[{"value":"ada","count":1}]},"highlights":{"t-2":{"subject":["<em>still</em> on fire"]}}`,
+		"/v1/tickets/t-2":                                  `"id":"t-2","version":1,"createdAt":"`,
+		"/v1/open-tickets":                                 `{"items":[{"customer":"ada","tickets":`,
+	} {
 		if _, text := ask(http.MethodGet, path, "", after...); !strings.Contains(text, want) {
 			t.Errorf("%s lacks %s: %s", path, want, text)
 		}
 	}
+
 	eventually := func(path, want string) {
 		t.Helper()
 		until(t, path+" has "+want, func() bool {
@@ -66,7 +82,15 @@ func TestOwnAggregate(t *testing.T) {
 	}
 	// Reactors work asynchronously. The second ticket causes a command that closes t-1.
 	eventually("/v1/tickets?closed=true", `"id":"t-1","version":2`)
-	for path, wants := range map[string][]string{"/openapi.json": {"/v1/tickets/{id}/close", `"/v1/tickets"`, `"/v1/open-tickets"`, "The ID of a ticket that this one replaces"}, "/asyncapi.json": {"cqrsflow.ticket.events"}} {
+	for path, wants := range map[string][]string{
+		"/openapi.json": {
+			"/v1/tickets/{id}/close",
+			`"/v1/tickets"`,
+			`"/v1/open-tickets"`,
+			"The ID of a ticket that this one replaces",
+		},
+		"/asyncapi.json": {"cqrsflow.ticket.events"},
+	} {
 		_, text := ask(http.MethodGet, path, "")
 		for _, want := range wants {
 			if !strings.Contains(text, want) {
@@ -74,6 +98,7 @@ func TestOwnAggregate(t *testing.T) {
 			}
 		}
 	}
+
 	for _, tc := range []struct{ args, want string }{
 		{"smoke", "decide a command of tickets"},
 		{`publish ticket/t-4 open {"subject":"Still","replaces":"t-2"} --await ticket.v1.Closed`, "ticket/t-2"},
@@ -90,11 +115,13 @@ func TestOwnAggregate(t *testing.T) {
 		if args[0] != "policy" { // which needs no server
 			args = append(args, "--data", d.dir)
 		}
+
 		out, err := exec.Command(shop, args...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), tc.want) {
 			t.Errorf("%s: %v\n%s", tc.args, err, out)
 		}
 	}
+
 	eventually("/v1/open-tickets", `{"items":[]}`) // all are closed
 	pool, err := pgxpool.New(t.Context(), d.file().Postgres)
 	if err != nil {
@@ -102,9 +129,12 @@ func TestOwnAggregate(t *testing.T) {
 	}
 	defer pool.Close()
 	var subject string
-	if err := pool.QueryRow(t.Context(), `SELECT state->>'subject' FROM cqrsflow_views.tickets WHERE id = 't-1' AND customer = 'ada' AND closed`).Scan(&subject); err != nil || subject != "fire" {
+	if err := pool.QueryRow(t.Context(),
+		`SELECT state->>'subject' FROM cqrsflow_views.tickets WHERE id = 't-1' AND customer = 'ada' AND closed`).
+		Scan(&subject); err != nil || subject != "fire" {
 		t.Errorf("in SQL the subject is %q, %v", subject, err)
 	}
+
 	d.stop()
 	if code := d.wait(); code != 0 {
 		t.Errorf("dev ended with %d\n%s", code, d.stderr)

@@ -29,8 +29,10 @@ type parkedCmd struct {
 
 func newParkedCmd() parkedCmd {
 	return parkedCmd{
-		List:  parkedListCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Show:  parkedShowCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka")}},
+		List: parkedListCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Show: parkedShowCmd{
+			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka")},
+		},
 		Retry: parkedRetryCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
 		Drop:  parkedDropCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
 	}
@@ -46,22 +48,27 @@ func (c *parkedListCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	list, err := parked(e, api, func(p app.Parked) bool { return c.Projection == "" || c.Projection == p.Projection })
 	if err != nil {
 		return err
 	}
+
 	return c.Print(e, list, func(w io.Writer) {
 		if len(list) == 0 {
 			fmt.Fprintln(w, "nothing is parked")
 			return
 		}
+
 		fmt.Fprintln(w, "PROJECTION\tSTREAM\tAT\tATTEMPTS\tSINCE\tREASON")
 		for _, p := range list {
 			reason := p.Reason
 			if p.Retry {
 				reason = "(to be retried) " + reason
 			}
-			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n", p.Projection, p.Stream.In(p.Aggregate), p.Partition, p.Offset, p.Attempts,
+
+			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n", p.Projection, p.Stream.In(p.Aggregate), p.Partition,
+				p.Offset, p.Attempts,
 				p.ParkedAt.Format("2006-01-02T15:04:05Z"), strings.ReplaceAll(reason, "\n", " "))
 		}
 	})
@@ -72,12 +79,14 @@ func parked(e *subcommand.Env, api subcommand.Client, keep func(app.Parked) bool
 	if err := api.Call(e.Ctx, http.MethodGet, "/parked", nil, nil, &all); err != nil {
 		return nil, err
 	}
+
 	list := []app.Parked{}
 	for _, p := range all {
 		if keep(p) {
 			list = append(list, p)
 		}
 	}
+
 	return list, nil
 }
 
@@ -104,10 +113,12 @@ func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Find(e, "parked show", "ops.url", "token", "kafka.brokers")
 	if err != nil {
 		return err
 	}
+
 	api := subcommand.Ops(s)
 	list, err := parked(e, api, func(p app.Parked) bool {
 		return p.Projection == c.Projection && p.Stream.In(p.Aggregate) == id
@@ -118,10 +129,12 @@ func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 	if len(list) == 0 {
 		return fmt.Errorf("%w: no events of %s are parked by %s", event.ErrNotFound, c.Stream, c.Projection)
 	}
+
 	opts, err := s.Kafka.Options()
 	if err != nil {
 		return err
 	}
+
 	topic := topology.TopicsOf(s.General.Prefix, t.Log()).Events
 	cl, err := kafkaclient.New(opts...)
 	if err != nil {
@@ -135,26 +148,34 @@ func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return subcommand.FromKafka(fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err))
 	}
+
 	out := []parkedEvent{}
 	for _, p := range list {
 		if end, _ := ends.Lookup(topic, p.Partition); p.Offset >= end.Offset { // At would wait for it
-			out = append(out, withEvent(e, p, event.Envelope{}, fmt.Errorf("%w: %s/%d ends at offset %d", event.ErrNotFound, topic, p.Partition, end.Offset)))
+			out = append(out,
+				withEvent(e, p, event.Envelope{},
+					fmt.Errorf("%w: %s/%d ends at offset %d", event.ErrNotFound, topic, p.Partition, end.Offset)))
 			continue
 		}
+
 		recs, err := partitionlog.At(e.Ctx, opts, topic, p.Partition, []int64{p.Offset})
 		if err != nil && !errors.Is(err, event.ErrCorrupt) {
 			return err
 		}
+
 		var env event.Envelope
 		if err == nil {
 			err = record.ParseEvent(recs[0], t.Log(), nil, &env)
 		}
+
 		out = append(out, withEvent(e, p, env, err))
 	}
+
 	return c.Print(e, out, func(w io.Writer) {
 		for _, p := range out {
 			fmt.Fprintf(w, "%s\t%s\t%s\n", p.ID, p.Type, p.Time)
-			fmt.Fprintf(w, "  parked\t%s, %d attempts: %s\n", p.ParkedAt.Format("2006-01-02T15:04:05Z"), p.Attempts, p.Reason)
+			fmt.Fprintf(w, "  parked\t%s, %d attempts: %s\n", p.ParkedAt.Format("2006-01-02T15:04:05Z"), p.Attempts,
+				p.Reason)
 			switch {
 			case p.Problem != "":
 				fmt.Fprintf(w, "  body\t%q: %s\n", p.Bytes, p.Problem)
@@ -171,15 +192,21 @@ func withEvent(e *subcommand.Env, p app.Parked, env event.Envelope, err error) p
 		out.Problem = err.Error()
 		return out
 	}
-	out.ID, out.Type, out.Time = env.ID(), env.Type, env.Time.Format("2006-01-02T15:04:05.999999999Z07:00")
+
+	out.ID = env.ID()
+	out.Type = env.Type
+	out.Time = env.Time.Format("2006-01-02T15:04:05.999999999Z07:00")
 	t, _ := e.Program.Lookup(env.Aggregate) // the stream was asked for by its type
 	body, err := t.Codec.DecodeEvent(&env)
 	if err == nil {
 		out.Data, err = t.Codec.JSON(body)
 	}
+
 	if err != nil {
-		out.Bytes, out.Problem = bytes.Clone(env.Data), err.Error()
+		out.Bytes = bytes.Clone(env.Data)
+		out.Problem = err.Error()
 	}
+
 	return out
 }
 
@@ -196,12 +223,15 @@ func (c *parkedRetryCmd) Run(e *subcommand.Env) error {
 		if err != nil {
 			return err
 		}
+
 		r.Aggregate, r.Stream = t.Log(), id.Key()
 	}
+
 	api, err := c.Ops(e, "parked retry")
 	if err != nil {
 		return err
 	}
+
 	return act(c.OpsFlags, e, api, "/parked/retry", r, "%d events will be retried\n")
 }
 
@@ -216,17 +246,31 @@ func (c *parkedDropCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	api, err := c.Ops(e, "parked drop")
 	if err != nil {
 		return err
 	}
-	return act(c.OpsFlags, e, api, "/parked/drop", app.ParkedRequest{Projection: c.Projection, Aggregate: t.Log(), Stream: id.Key()}, "%d events dropped\n")
+
+	return act(c.OpsFlags, e, api, "/parked/drop", app.ParkedRequest{
+		Projection: c.Projection,
+		Aggregate:  t.Log(),
+		Stream:     id.Key(),
+	}, "%d events dropped\n")
 }
 
-func act(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, path string, r app.ParkedRequest, done string) error {
+func act(
+	f subcommand.OpsFlags,
+	e *subcommand.Env,
+	api subcommand.Client,
+	path string,
+	r app.ParkedRequest,
+	done string,
+) error {
 	var result app.ParkedResult
 	if err := api.Post(e.Ctx, path, r, &result); err != nil {
 		return err
 	}
+
 	return f.Print(e, result, func(w io.Writer) { fmt.Fprintf(w, done, result.Events) })
 }

@@ -24,12 +24,19 @@ type policyCmd struct {
 }
 
 func newPolicyCmd() policyCmd {
-	return policyCmd{Check: policyCheckCmd{Settings: subcommand.NewSettings("Policies")}, Explain: policyExplainCmd{Settings: subcommand.NewSettings("Policies")}}
+	return policyCmd{
+		Check:   policyCheckCmd{Settings: subcommand.NewSettings("Policies")},
+		Explain: policyExplainCmd{Settings: subcommand.NewSettings("Policies")},
+	}
 }
 
 // policySources returns the policies in the given files, or else those in the settings' folder, or else the built-in
 // ones.
-func policySources(e *subcommand.Env, s *subcommand.Settings, files []string) (sources []policy.Source, anonymous []string, err error) {
+func policySources(
+	e *subcommand.Env,
+	s *subcommand.Settings,
+	files []string,
+) (sources []policy.Source, anonymous []string, err error) {
 	c, err := s.Load(e, false)
 	switch {
 	case err != nil:
@@ -41,6 +48,7 @@ func policySources(e *subcommand.Env, s *subcommand.Settings, files []string) (s
 	default:
 		sources = app.BuiltInPolicies(e.Program)
 	}
+
 	return sources, c.Policies.AnonymousRoles, err
 }
 
@@ -61,10 +69,12 @@ func (c *policyCheckCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	sources, _, err := policySources(e, &c.Settings, c.Files)
 	if err != nil {
 		return err
 	}
+
 	out := checked{Problems: []*policy.Problem{}}
 	set, err := policy.Parse(words, sources)
 	if err == nil {
@@ -72,10 +82,12 @@ func (c *policyCheckCmd) Run(e *subcommand.Env) error {
 	} else if out.Problems = policy.Problems(err); len(out.Problems) == 0 {
 		return err
 	}
+
 	perr := c.Print(e, out, func(w io.Writer) {
 		for _, p := range out.Problems {
 			fmt.Fprintln(w, p)
 		}
+
 		if len(out.Problems) == 0 {
 			fmt.Fprintf(w, "no problems in %d policies\n", out.Policies)
 		}
@@ -83,6 +95,7 @@ func (c *policyCheckCmd) Run(e *subcommand.Env) error {
 	if perr == nil && err != nil {
 		return subcommand.Failed{}
 	}
+
 	return perr
 }
 
@@ -118,40 +131,54 @@ func (c *policyExplainCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
+
 	words, err := app.Vocabulary(e.Program.Set)
 	if err != nil {
 		return err
 	}
+
 	sources, anonymous, err := policySources(e, &c.Settings, nil)
 	if err != nil {
 		return err
 	}
+
 	set, err := policy.Parse(words, sources)
 	if err != nil {
 		return err
 	}
+
 	if set, err = set.WithAnonymous(anonymous); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
-	out := explained{Principal: who.String(), Roles: who.Roles, Action: c.Action, Resource: c.Resource, Decision: "deny"}
+
+	out := explained{
+		Principal: who.String(),
+		Roles:     who.Roles,
+		Action:    c.Action,
+		Resource:  c.Resource,
+		Decision:  "deny",
+	}
 	if who.Kind == principal.Anonymous {
 		out.Roles = anonymous
 	}
 	if out.Roles == nil {
 		out.Roles = []string{}
 	}
+
 	var x policy.Explanation
 	if slices.Contains(words.Queries(), c.Action) {
 		x, err = c.query(set, who, &out)
 	} else {
 		x, err = c.command(e, set, who, &out)
 	}
+
 	if err != nil {
 		return err
 	}
 	if x.Allowed {
 		out.Decision = "allow"
 	}
+
 	out.Policy, out.Policies = x.Policy, x.Policies
 	if out.Policies == nil {
 		out.Policies = []policy.Considered{}
@@ -159,41 +186,65 @@ func (c *policyExplainCmd) Run(e *subcommand.Env) error {
 	if x.Err != nil {
 		out.Error = x.Err.Error()
 	}
+
 	return c.Print(e, out, out.write)
 }
 
 // query explains the decision about the user's own rows, unless the user may see all rows.
 func (c *policyExplainCmd) query(set *policy.Set, who principal.Principal, out *explained) (policy.Explanation, error) {
 	if c.Resource != "" || len(c.Attr) > 0 || c.New || c.Owner != "" || c.Backdated {
-		return policy.Explanation{}, subcommand.UsageError{Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action)}
+		return policy.Explanation{}, subcommand.UsageError{
+			Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action),
+		}
 	}
+
 	scope := set.Scope(who, c.Action)
 	out.Resource, _, _ = strings.Cut(c.Action, ".")
-	if out.Scope = string(scope); scope == policy.None {
+	out.Scope = string(scope)
+	if scope == policy.None {
 		out.Scope = "none"
 	}
+
 	return set.ExplainQuery(who, c.Action, scope != policy.All && who.Kind == principal.User)
 }
 
-func (c *policyExplainCmd) command(e *subcommand.Env, set *policy.Set, who principal.Principal, out *explained) (policy.Explanation, error) {
+func (c *policyExplainCmd) command(
+	e *subcommand.Env,
+	set *policy.Set,
+	who principal.Principal,
+	out *explained,
+) (policy.Explanation, error) {
 	if c.Resource == "" {
-		return policy.Explanation{}, subcommand.UsageError{Err: fmt.Errorf("%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action)}
+		return policy.Explanation{}, subcommand.UsageError{
+			Err: fmt.Errorf("%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action),
+		}
 	}
+
 	t, stream, err := e.Target(c.Resource)
 	if err != nil {
 		return policy.Explanation{}, err
 	}
+
 	ct, err := subcommand.CommandType(t, c.Action)
 	if err != nil {
 		return policy.Explanation{}, err
 	}
+
 	attributes, err := attributesOf(t, c.Attr)
 	if err != nil {
 		return policy.Explanation{}, subcommand.UsageError{Err: err}
 	}
+
 	out.Action = ct.Type
-	return set.ExplainCommand(&policy.Request{Principal: who, Command: ct.Type, Stream: stream.Stream, Exists: !c.New, Attributes: attributes,
-		Owner: c.Owner, Backdated: c.Backdated})
+	return set.ExplainCommand(&policy.Request{
+		Principal:  who,
+		Command:    ct.Type,
+		Stream:     stream.Stream,
+		Exists:     !c.New,
+		Attributes: attributes,
+		Owner:      c.Owner,
+		Backdated:  c.Backdated,
+	})
 }
 
 func (x *explained) write(w io.Writer) {
@@ -207,11 +258,13 @@ func (x *explained) write(w io.Writer) {
 	if x.Error != "" {
 		fmt.Fprintf(w, "error\t%s\n", x.Error)
 	}
+
 	for _, p := range x.Policies {
 		why := p.Why
 		if p.Applies {
 			why = "applies"
 		}
+
 		fmt.Fprintf(w, "%s\t%s\t%s:%d\t%s\n", p.Effect, p.ID, p.File, p.Line, why)
 	}
 }
@@ -223,6 +276,7 @@ func (c *policySchemaCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = io.WriteString(e.Stdout, words.Schema())
 	return err
 }
@@ -234,10 +288,12 @@ func (c *policyBuiltInCmd) Run(e *subcommand.Env) error {
 		if i > 0 {
 			fmt.Fprintln(e.Stdout)
 		}
+
 		if _, err := fmt.Fprintf(e.Stdout, "// %s\n\n%s", s.Name, s.Text); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -253,9 +309,11 @@ func principalOf(s string, roles []string) (principal.Principal, error) {
 	case p.Kind != principal.User && p.Kind != principal.Service:
 		return p, fmt.Errorf("--principal is %q; write user:ID, service:NAME or anonymous", s)
 	}
+
 	if err := event.CheckStreamID(id); err != nil {
 		return p, fmt.Errorf("--principal: %w", err)
 	}
+
 	return p, policy.CheckRoles(roles)
 }
 
@@ -267,12 +325,15 @@ func attributesOf(t *aggregates.Type, given map[string]string) (map[string]any, 
 		if !ok {
 			return nil, fmt.Errorf("%s has no attribute %q; `cqrsflow policy schema` lists them", t.Name, name)
 		}
+
 		value, err := attribute(was, text)
 		if err != nil {
 			return nil, fmt.Errorf("the attribute %s is %q: it must be %w", name, text, err)
 		}
+
 		out[name] = value
 	}
+
 	return out, nil
 }
 
@@ -284,13 +345,16 @@ func attribute(was any, text string) (any, error) {
 		if err != nil {
 			return nil, errors.New("true or false")
 		}
+
 		return b, nil
 	case int64:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
 			return nil, errors.New("a whole number")
 		}
+
 		return n, nil
 	}
+
 	return text, nil
 }

@@ -34,11 +34,13 @@ func (s *server) serving() bool {
 	if err := json.NewDecoder(resp.Body).Decode(&r); err != nil || !r.Ready {
 		return false
 	}
+
 	for _, p := range r.Parts {
 		if p.Name == "command" {
 			return p.Reason != "0 partitions"
 		}
 	}
+
 	return false
 }
 
@@ -52,17 +54,24 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = db.Close() })
 	kafka := brokers(t)
-	if code, out, errs := runCLI(t, "", nil, "topology", "apply", "--replication", "1", "--partitions", "4", "--kafka-brokers", kafka); code != 0 {
+	if code, out, errs := runCLI(t, "", nil, "topology", "apply", "--replication", "1", "--partitions", "4",
+		"--kafka-brokers", kafka); code != 0 {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)
 	}
+
 	dir := t.TempDir()
 	start := func() *server {
-		s := &server{running: spawnCommand(t, os.Args[0], dir, "serve", "--policy-mode", "off", "--roles", "command,react,project", "--from", "start",
-			"--kafka-brokers", kafka, "--postgres-url", db.URL(), "--data", dir, "--processor-session-timeout", "6s", "--log-format", "json")}
+		s := &server{
+			running: spawnCommand(t, os.Args[0], dir, "serve", "--policy-mode", "off", "--roles",
+				"command,react,project", "--from", "start",
+				"--kafka-brokers", kafka, "--postgres-url", db.URL(), "--data", dir, "--processor-session-timeout",
+				"6s", "--log-format", "json"),
+		}
 		until(t, "the operations port", func() bool {
 			if m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(s.stderr.String()); m != nil {
 				s.ops = m[1]
 			}
+
 			return s.ops != ""
 		})
 		return s
@@ -73,6 +82,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return strings.TrimSpace(string(b))
 	}
 
@@ -80,16 +90,21 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 	both := func() bool { return first.serving() && second.serving() }
 	until(t, "both processes serve", both)
 	if first.ops == second.ops || owner(0) != strconv.Itoa(first.pid) || owner(1) != strconv.Itoa(second.pid) {
-		t.Errorf("the processes %d and %d have the ports %s and %s and the files of %s and %s", first.pid, second.pid, first.ops, second.ops, owner(0), owner(1))
+		t.Errorf("the processes %d and %d have the ports %s and %s and the files of %s and %s",
+			first.pid, second.pid, first.ops, second.ops, owner(0), owner(1))
 	}
+
 	buy := func(when string, purchases int) {
 		t.Helper()
 		code, out, errs := runCLI(t, "", nil, "import", "cdnow", cdnowFile(t, purchases), "--kafka-brokers", kafka)
 		if code != 0 {
 			t.Fatalf("%s: %d\n%s%s", when, code, out, errs)
 		}
+
 		// Each purchase passes the processors, a reactor, the processors again and a projection.
-		until(t, "all purchases are recorded with their customers", func() bool { return recorded(t, db.URL()) == purchases })
+		until(t, "all purchases are recorded with their customers", func() bool {
+			return recorded(t, db.URL()) == purchases
+		})
 	}
 	buy("with two processes", 500)
 
@@ -97,22 +112,29 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 	second.wait()
 	second = start()
 	if owner(0) != strconv.Itoa(first.pid) || owner(1) != strconv.Itoa(second.pid) {
-		t.Errorf("after a kill -9, the files of %d and %d belong to %s and %s", first.pid, second.pid, owner(0), owner(1))
+		t.Errorf("after a kill -9, the files of %d and %d belong to %s and %s",
+			first.pid, second.pid, owner(0), owner(1))
 	}
+
 	until(t, "both processes serve again", both)
 	buy("after a kill -9", 1000)
 	// The processes share the stores. There may be spare ones, where an owner was slow to close its own.
-	if stores, err := filepath.Glob(filepath.Join(dir, "stores", "cqrsflow", "order", "?")); err != nil || len(stores) != 4 {
+	if stores, err := filepath.Glob(filepath.Join(dir, "stores", "cqrsflow", "order", "?")); err != nil ||
+		len(stores) != 4 {
 		t.Errorf("4 partitions have the stores %v, %v", stores, err)
 	}
+
 	if entries, err := filepath.Glob(filepath.Join(dir, "processes", "[0-9]*")); err != nil || len(entries) != 2 {
 		t.Errorf("there are files for %d processes: %v", len(entries), err)
 	}
+
 	for _, s := range []*server{first, second} {
 		// Both kinds of members begin a new session when another process has their identity.
-		if text := s.stderr.String(); strings.Contains(text, "starting a new session\",\"error") || strings.Contains(text, "the reactor failed") {
+		if text := s.stderr.String(); strings.Contains(text, "starting a new session\",\"error") ||
+			strings.Contains(text, "the reactor failed") {
 			t.Errorf("a session failed:\n%s", text)
 		}
+
 		s.stop()
 		if code := s.wait(); code != 0 {
 			t.Errorf("serve ended with %d\n%s", code, s.stderr)
@@ -128,9 +150,11 @@ func recorded(t *testing.T, url string) (purchases int) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close(t.Context()) }()
-	err = conn.QueryRow(t.Context(), "SELECT coalesce(sum(orders), 0)::bigint FROM cqrsflow_views.customers").Scan(&purchases)
+	err = conn.QueryRow(t.Context(), "SELECT coalesce(sum(orders), 0)::bigint FROM cqrsflow_views.customers").
+		Scan(&purchases)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return purchases
 }

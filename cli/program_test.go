@@ -19,7 +19,8 @@ import (
 
 // allParts returns the parts of cmd/cqrsflow, without its own subcommands.
 func allParts() []app.Part {
-	return append(sample.Parts(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(), experiments.Part(), elasticsearch.Part(), otlp.Part(), embedded.Servers(),
+	return append(sample.Parts(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(), experiments.Part(),
+		elasticsearch.Part(), otlp.Part(), embedded.Servers(),
 		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},
 			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}))
 }
@@ -29,5 +30,6 @@ var shop = sync.OnceValue(func() *app.Program {
 	if err != nil {
 		panic(err) // the parts are compiled in
 	}
+
 	return p
 })

@@ -30,12 +30,18 @@ type projectionCmd struct {
 
 func newProjectionCmd() projectionCmd {
 	return projectionCmd{
-		List:     projectionListCmd{subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Verify:   projectionVerifyCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka", "Postgres")}},
+		List: projectionListCmd{subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Verify: projectionVerifyCmd{
+			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka", "Postgres")},
+		},
 		Rebuild:  newRebuildCmd(),
 		Rollback: rollbackCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Cancel:   projectionCancelCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Drop:     projectionDropCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		Cancel: projectionCancelCmd{
+			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")},
+		},
+		Drop: projectionDropCmd{
+			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")},
+		},
 	}
 }
 
@@ -48,10 +54,12 @@ func (c *projectionListCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	list, err := projectionVersions(e.Ctx, api)
 	if err != nil {
 		return err
 	}
+
 	return c.Print(e, list, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG")
 		for _, v := range list {
@@ -59,11 +67,14 @@ func (c *projectionListCmd) Run(e *subcommand.Env) error {
 				fmt.Fprintf(w, "%s\t%d\tremoved from the program\t-\t-\t-\t-\t-\n", v.Projection, v.Version)
 				continue
 			}
+
 			state := string(v.State)
 			if v.State == rebuild.Building {
 				state = fmt.Sprintf("%s, %d %%", v.State, percent(v))
 			}
-			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%d\t%d of %d\t%d\n", v.Projection, v.Version, state, v.Group, v.GroupState, v.Members, v.Done, v.Total, v.Lag)
+
+			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%d\t%d of %d\t%d\n",
+				v.Projection, v.Version, state, v.Group, v.GroupState, v.Members, v.Done, v.Total, v.Lag)
 		}
 	})
 }
@@ -84,7 +95,9 @@ func (c *projectionCancelCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
-	return ask(c.OpsFlags, e, api, "/projections/cancel", app.VersionRequest{Projection: c.Projection}, "%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n")
+
+	return ask(c.OpsFlags, e, api, "/projections/cancel", app.VersionRequest{Projection: c.Projection},
+		"%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n")
 }
 
 type projectionDropCmd struct {
@@ -98,18 +111,31 @@ func (c *projectionDropCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	done := "%s: version %d is removed\n"
 	if c.Version == 0 {
 		done = "%[1]s: its tables, views and checkpoints are removed\n"
 	}
-	return ask(c.OpsFlags, e, api, "/projections/drop", app.VersionRequest{Projection: c.Projection, Version: c.Version}, done)
+
+	return ask(c.OpsFlags, e, api, "/projections/drop", app.VersionRequest{
+		Projection: c.Projection,
+		Version:    c.Version,
+	}, done)
 }
 
-func ask(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, path string, r app.VersionRequest, done string) error {
+func ask(
+	f subcommand.OpsFlags,
+	e *subcommand.Env,
+	api subcommand.Client,
+	path string,
+	r app.VersionRequest,
+	done string,
+) error {
 	var result app.VersionResult
 	if err := api.Post(e.Ctx, path, r, &result); err != nil {
 		return err
 	}
+
 	return f.Print(e, result, func(w io.Writer) { fmt.Fprintf(w, done, result.Projection, result.Version) })
 }
 
@@ -124,40 +150,57 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	chosen := e.Program.Verifiable(given)
 	if len(c.Projections) > 0 {
 		var names []string
 		for _, p := range chosen {
 			names = append(names, p.Model.Name())
 		}
+
 		for _, name := range c.Projections {
 			if rows, mirror := strings.CutSuffix(name, postgres.Mirror); mirror && slices.Contains(names, rows) {
-				return subcommand.UsageError{Err: fmt.Errorf("%s has no data of its own, but mirrors %s: verify that, or `cqrsflow projection rebuild %s`", name, rows, name)}
+				return subcommand.UsageError{
+					Err: fmt.Errorf(
+						"%s has no data of its own, but mirrors %s: verify that, or `cqrsflow projection rebuild %s`",
+						name, rows, name),
+				}
 			}
+
 			if !slices.Contains(names, name) {
-				return subcommand.UsageError{Err: fmt.Errorf("unknown projection %q; there are %s", name, strings.Join(names, ", "))}
+				return subcommand.UsageError{
+					Err: fmt.Errorf("unknown projection %q; there are %s", name, strings.Join(names, ", ")),
+				}
 			}
 		}
-		chosen = slices.DeleteFunc(chosen, func(p postgres.Projection) bool { return !slices.Contains(c.Projections, p.Model.Name()) })
+
+		chosen = slices.DeleteFunc(chosen, func(p postgres.Projection) bool {
+			return !slices.Contains(c.Projections, p.Model.Name())
+		})
 	}
+
 	keys := []string{"kafka.brokers", "postgres.url"}
 	if c.Heal {
 		keys = append(keys, "ops.url", "token")
 	}
+
 	s, err := c.Settings.Find(e, "projection verify", keys...)
 	if err != nil {
 		return err
 	}
+
 	found, err := verifyAll(e, s, chosen)
 	if err != nil {
 		return err
 	}
+
 	var drifted []string
 	for _, f := range found {
 		if f.Drift > 0 {
 			drifted = append(drifted, f.Projection)
 		}
 	}
+
 	err = c.Print(e, found, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tROWS\tDRIFT\tROWS THAT READERS SEE")
 		for _, f := range found {
@@ -169,19 +212,27 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 			for _, d := range f.Differences {
 				fmt.Fprintf(e.Stdout, "%s: %s\n", f.Projection, d)
 			}
+
 			if more := f.Drift - int64(len(f.Differences)); more > 0 {
 				fmt.Fprintf(e.Stdout, "%s: … and %d more\n", f.Projection, more)
 			}
 		}
 	}
+
 	switch {
 	case err != nil || len(drifted) == 0:
 		return err
 	case !c.Heal:
-		fmt.Fprintf(e.Stderr, "cqrsflow: `cqrsflow projection rebuild %s` replaces the rows with those from the log.\n", strings.Join(drifted, " "))
+		fmt.Fprintf(e.Stderr,
+			"cqrsflow: `cqrsflow projection rebuild %s` replaces the rows with those from the log.\n",
+			strings.Join(drifted, " "))
 		return subcommand.Failed{}
 	}
-	return (&rebuildCmd{OpsFlags: subcommand.OpsFlags{OutputFlags: subcommand.OutputFlags{JSON: c.JSON}, Settings: c.Settings}, Projections: drifted}).Run(e)
+
+	return (&rebuildCmd{
+		OpsFlags:    subcommand.OpsFlags{OutputFlags: subcommand.OutputFlags{JSON: c.JSON}, Settings: c.Settings},
+		Projections: drifted,
+	}).Run(e)
 }
 
 // verifyAll compares projections with the log, one after the other.
@@ -196,6 +247,7 @@ func verifyAll(e *subcommand.Env, s *config.Settings, chosen []postgres.Projecti
 	if err != nil {
 		return nil, err
 	}
+
 	base := runner.Config{Prefix: s.General.Prefix, Client: kafka, Aggregates: e.Program.ByName(), Logger: quiet}
 	out := []pgstore.Comparison{}
 	display := progress.New(e.Stderr)
@@ -206,8 +258,10 @@ func verifyAll(e *subcommand.Env, s *config.Settings, chosen []postgres.Projecti
 			bar.Abandon()
 			return nil, fmt.Errorf("verify %s: %w", p.Model.Name(), err)
 		}
+
 		bar.Done()
 		out = append(out, found)
 	}
+
 	return out, nil
 }

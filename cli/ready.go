@@ -31,10 +31,12 @@ func (c *readyCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	r, err := readiness(e, s.Client.OpsURL, s.Client.Token)
 	if err != nil {
 		return err
 	}
+
 	err = c.Print(e, r, func(w io.Writer) {
 		for _, p := range r.Parts {
 			state := "ready"
@@ -43,12 +45,14 @@ func (c *readyCmd) Run(e *subcommand.Env) error {
 			} else if !p.Ready {
 				state = "not ready"
 			}
+
 			fmt.Fprintf(w, "%s\t%s\t%s\n", p.Name, state, p.Reason)
 		}
 	})
 	if err == nil && !r.Ready {
 		return subcommand.Failed{}
 	}
+
 	return err
 }
 
@@ -62,13 +66,17 @@ func readiness(e *subcommand.Env, base, token string) (r ops.Readiness, err erro
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	resp, err := (&http.Client{Timeout: readyTimeout}).Do(req)
 	if err != nil {
-		return r, fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err), config.Name("ops.url"))
+		return r, fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err),
+			config.Name("ops.url"))
 	}
 	defer resp.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(resp.Body, subcommand.MaxAnswer)).Decode(&r); err != nil {
-		return r, fmt.Errorf("%s answers %s with unexpected JSON: %w", secret.RedactURL(req.URL.String()), resp.Status, err)
+		return r, fmt.Errorf("%s answers %s with unexpected JSON: %w",
+			secret.RedactURL(req.URL.String()), resp.Status, err)
 	}
+
 	return r, nil
 }

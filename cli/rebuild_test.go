@@ -35,6 +35,7 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if o.onList != nil && o.onList(o.lists, w) {
 			return
 		}
+
 		_ = json.NewEncoder(w).Encode(o.versions)
 	case "/projections/rebuild":
 		var in app.VersionRequest
@@ -44,7 +45,10 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/projections/count":
 		_ = json.NewEncoder(w).Encode(o.counts)
 	case "/parked":
-		_ = json.NewEncoder(w).Encode([]app.Parked{{Projection: "orders", Version: 1}, {Projection: "orders", Version: 2}})
+		_ = json.NewEncoder(w).Encode([]app.Parked{
+			{Projection: "orders", Version: 1},
+			{Projection: "orders", Version: 2},
+		})
 	default:
 		http.NotFound(w, r)
 	}
@@ -55,13 +59,21 @@ func (o *operations) run(ctx context.Context, t *testing.T, args ...string) (cod
 	server := httptest.NewServer(o)
 	defer server.Close()
 	var out, errs strings.Builder
-	code = run(ctx, &subcommand.Env{Program: shop(), Args: append(args, "--ops-url", server.URL, "--token", "t"), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs})
+	code = run(ctx, &subcommand.Env{
+		Program: shop(),
+		Args:    append(args, "--ops-url", server.URL, "--token", "t"),
+		Stdin:   strings.NewReader(""),
+		Stdout:  &out,
+		Stderr:  &errs,
+	})
 	return code, out.String(), errs.String()
 }
 
 func two() []app.ProjectionVersion {
-	return []app.ProjectionVersion{{Projection: "orders", Version: 1, State: "active"},
-		{Projection: "orders", Version: 2, State: "building", Members: 1, Done: 43, Total: 100}}
+	return []app.ProjectionVersion{
+		{Projection: "orders", Version: 1, State: "active"},
+		{Projection: "orders", Version: 2, State: "building", Members: 1, Done: 43, Total: 100},
+	}
 }
 
 func TestRebuildWaitsForTheSwitch(t *testing.T) {
@@ -75,10 +87,13 @@ func TestRebuildWaitsForTheSwitch(t *testing.T) {
 		case 3:
 			o.versions[0].State, o.versions[1].State = "retired", "active"
 		}
+
 		return false
 	}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
-	if code != 0 || out != "orders: readers now see version 2; 1 of its events are parked, see `cqrsflow parked list orders`\n" || errs != "" || o.lists != 3 {
+	if code != 0 ||
+		out != "orders: readers now see version 2; 1 of its events are parked, see `cqrsflow parked list orders`\n" ||
+		errs != "" || o.lists != 3 {
 		t.Errorf("%d after %d lists: %s%s", code, o.lists, out, errs)
 	}
 }
@@ -90,10 +105,12 @@ func TestRebuildInterrupted(t *testing.T) {
 		if n == 2 {
 			cancel()
 		}
+
 		return false
 	}
 	code, out, errs := o.run(ctx, t, "projection", "rebuild", "orders")
-	if code != 1 || out != "" || !strings.Contains(errs, "continues") || !strings.Contains(errs, "projection list") || !strings.Contains(errs, "projection cancel orders") {
+	if code != 1 || out != "" || !strings.Contains(errs, "continues") || !strings.Contains(errs, "projection list") ||
+		!strings.Contains(errs, "projection cancel orders") {
 		t.Errorf("%d: %s%s", code, out, errs)
 	}
 }
@@ -104,9 +121,11 @@ func TestRebuildCancelledMeanwhile(t *testing.T) {
 		if n == 2 {
 			o.versions = o.versions[:1]
 		}
+
 		return false
 	}
-	if code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders"); code != 1 || !strings.Contains(errs, "cancelled") {
+	if code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders"); code != 1 ||
+		!strings.Contains(errs, "cancelled") {
 		t.Errorf("%d: %s%s", code, out, errs)
 	}
 }
@@ -114,9 +133,11 @@ func TestRebuildCancelledMeanwhile(t *testing.T) {
 func TestRebuildAllWithoutWaiting(t *testing.T) {
 	o := &operations{versions: append(two(), app.ProjectionVersion{Projection: "history", Version: 1, State: "active"})}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "--all", "--no-wait", "--json")
-	if code != 0 || strings.Join(o.asked, " ") != "orders history" || strings.Count(out, `"state": "building"`) != 2 || o.lists != 1 {
+	if code != 0 || strings.Join(o.asked, " ") != "orders history" || strings.Count(out, `"state": "building"`) != 2 ||
+		o.lists != 1 {
 		t.Errorf("%d, asked for %v: %s%s", code, o.asked, out, errs)
 	}
+
 	for _, args := range [][]string{{"projection", "rebuild"}, {"projection", "rebuild", "orders", "--all"}} {
 		if code, _, errs := o.run(t.Context(), t, args...); code != 2 || !strings.Contains(errs, "--all") {
 			t.Errorf("%v: %d: %s", args, code, errs)
@@ -126,7 +147,8 @@ func TestRebuildAllWithoutWaiting(t *testing.T) {
 
 func TestProjectionList(t *testing.T) {
 	o := &operations{versions: two()}
-	if code, out, errs := o.run(t.Context(), t, "projection", "list"); code != 0 || !strings.Contains(out, "building, 43 %") {
+	if code, out, errs := o.run(t.Context(), t, "projection", "list"); code != 0 ||
+		!strings.Contains(out, "building, 43 %") {
 		t.Errorf("%d: %s%s", code, out, errs)
 	}
 }

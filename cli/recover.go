@@ -21,7 +21,9 @@ type recoverCmd struct {
 }
 
 func newRecoverCmd(p *app.Program) recoverCmd {
-	return recoverCmd{Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology")}
+	return recoverCmd{
+		Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology"),
+	}
 }
 
 func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
@@ -29,6 +31,7 @@ func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 	if err != nil {
 		return err
 	}
+
 	log := newLogger(s, e.Stderr, progress.IsTerminal(e.Stderr))
 	if f := e.Program.Feature("embedded"); f != nil {
 		stop, failed := f.Offline(e.Ctx, s, log)
@@ -37,15 +40,21 @@ func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 		}
 		defer func() { err = errors.Join(err, stop()) }()
 	}
+
 	if err := s.RequireKeys("recover", "kafka.brokers"); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
+
 	switch {
 	case c.Copied && len(c.Lost) > 0:
 		return subcommand.UsageError{Err: errors.New("--copied already covers all topics: leave --lost out")}
 	case c.Copied && !c.Yes:
-		return subcommand.UsageError{Err: errors.New("recover --copied empties the read models in the configured PostgreSQL and Elasticsearch, and everything is rebuilt from the log; add --yes to confirm")}
+		return subcommand.UsageError{
+			Err: errors.New("recover --copied empties the read models in the configured PostgreSQL and " +
+				"Elasticsearch, and everything is rebuilt from the log; add --yes to confirm"),
+		}
 	}
+
 	client, err := subcommand.Kafka(s)
 	if err != nil {
 		return err
@@ -57,22 +66,27 @@ func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 	} else {
 		done, err = app.Recover(e.Ctx, s, e.Program, client, c.Lost...)
 	}
+
 	if err != nil {
 		if done != nil {
 			for _, l := range done.Lost {
 				fmt.Fprintf(e.Stderr, "recovered: %s\n", l)
 			}
 		}
+
 		return err
 	}
+
 	if done.Lost == nil {
 		done.Lost = []topology.Loss{}
 	}
+
 	return c.Print(e, done, func(w io.Writer) {
 		if len(done.Lost) == 0 {
 			fmt.Fprintln(w, "Kafka shows no loss; if a stopped partition reports one, add the --lost that it names")
 			return
 		}
+
 		for _, l := range done.Lost {
 			if c.Copied {
 				fmt.Fprintf(w, "copied: %s\n", l.Topic)
@@ -80,9 +94,11 @@ func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 				fmt.Fprintf(w, "recovered: %s\n", l)
 			}
 		}
+
 		for _, model := range done.Emptied {
 			fmt.Fprintf(w, "emptied: %s\n", model)
 		}
+
 		if c.Copied {
 			fmt.Fprint(w, afterCopy)
 		} else {

@@ -17,16 +17,19 @@ func TestRunbookCommands(t *testing.T) {
 	if err != nil || len(pages) < 9 {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
+
 	mentioned := regexp.MustCompile("(?m)(?:^|`|-- )cqrsflow ([a-z][^`#\n]*)")
 	for _, page := range pages {
 		b, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		found := mentioned.FindAllStringSubmatch(string(b), -1)
 		for _, m := range found {
 			parses(t, page, m[1])
 		}
+
 		if len(found) > 0 && !strings.Contains(string(b), "kubectl exec ") {
 			t.Errorf("%s has no command that runs in a pod", filepath.Base(page))
 		}
@@ -41,6 +44,7 @@ func parses(t *testing.T, page, args string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := parser.Parse(strings.Fields(args)); err != nil {
 		t.Errorf("%s: cqrsflow %s: %v", page, args, err)
 	}
@@ -52,33 +56,43 @@ func TestDocumentedFlags(t *testing.T) {
 	for _, d := range shop().Schema.Settings {
 		settings[d.Env], settings[d.FileEnv()] = true, true
 	}
-	block, quoted := regexp.MustCompile("(?ms)^ *```(?:sh|console)\n(.*?)^ *```"), regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'`)
-	command, variable := regexp.MustCompile(`(?m)^ *(?:\$ |go run \./cmd/|.* -- /?)?cqrsflow ([a-z][^#&…\n]*)`), regexp.MustCompile(`(CQRSFLOW_\w+)=`)
+
+	block := regexp.MustCompile("(?ms)^ *```(?:sh|console)\n(.*?)^ *```")
+	quoted := regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'`)
+	command := regexp.MustCompile(`(?m)^ *(?:\$ |go run \./cmd/|.* -- /?)?cqrsflow ([a-z][^#&…\n]*)`)
+	variable := regexp.MustCompile(`(CQRSFLOW_\w+)=`)
 	commands, variables := 0, 0
 	for _, pattern := range []string{"../README.md", "../docs/*.md", "../docs/*/*.md"} {
 		pages, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, page := range pages {
 			b, err := os.ReadFile(page)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			for _, m := range block.FindAllStringSubmatch(string(b), -1) {
 				for _, v := range variable.FindAllStringSubmatch(m[1], -1) {
-					if variables++; !settings[v[1]] {
+					variables++
+					if !settings[v[1]] {
 						t.Errorf("%s: there is no %s", page, v[1])
 					}
 				}
-				for _, c := range command.FindAllStringSubmatch(quoted.ReplaceAllString(strings.ReplaceAll(m[1], "\\\n", " "), "x"), -1) {
-					if commands++; !strings.HasPrefix(c[1], "bench") && !strings.HasPrefix(c[1], "init") { // cmd/cqrsflow has these
+
+				for _, c := range command.FindAllStringSubmatch(
+					quoted.ReplaceAllString(strings.ReplaceAll(m[1], "\\\n", " "), "x"), -1) {
+					commands++
+					if !strings.HasPrefix(c[1], "bench") && !strings.HasPrefix(c[1], "init") { // cmd/cqrsflow has these
 						parses(t, page, c[1])
 					}
 				}
 			}
 		}
 	}
+
 	if commands < 50 || variables < 10 {
 		t.Errorf("only %d commands and %d variables were found", commands, variables)
 	}

@@ -14,14 +14,17 @@ func TestSecurityNamesTestsThatExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	held := 0
 	for _, line := range strings.Split(string(text), "\n") {
 		if !regexp.MustCompile(`^\| [0-9]`).MatchString(line) {
 			continue
 		}
+
 		held++
 		checkNamedTests(t, line)
 	}
+
 	if held == 0 {
 		t.Error("no check has a test")
 	}
@@ -33,6 +36,7 @@ func declares(t *testing.T, pkg, test string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, f := range files {
 		source, err := os.ReadFile(f)
 		if err != nil {
@@ -42,6 +46,7 @@ func declares(t *testing.T, pkg, test string) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -51,10 +56,12 @@ func TestCapabilitiesHaveTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rows := regexp.MustCompile(`(?m)^\| [1-8]\. .*`).FindAllString(string(text), -1)
 	if len(rows) != 8 {
 		t.Errorf("DESIGN.md has %d capabilities", len(rows))
 	}
+
 	for _, row := range rows {
 		checkNamedTests(t, row)
 	}
@@ -67,6 +74,7 @@ func checkNamedTests(t *testing.T, row string) {
 	if len(named) == 0 || len(named) != strings.Count(row, "`Test") {
 		t.Errorf("a row has no test, or one without its package: %s", row)
 	}
+
 	for _, n := range named {
 		if !declares(t, n[1], n[2]) {
 			t.Errorf("there is no %s in %s: %s", n[2], n[1], row)

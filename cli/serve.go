@@ -22,6 +22,7 @@ func allSettings(p *app.Program, except ...string) subcommand.Settings {
 			sections = append(sections, s.Name)
 		}
 	}
+
 	return subcommand.SettingsOf(p.Schema, sections...)
 }
 
@@ -30,12 +31,18 @@ func (c *serveCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	if err := s.RequireKeys("serve", "roles"); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
-	a, err := app.New(e.Program, s, app.Options{Standalone: true, Logger: newLogger(s, e.Stderr, progress.IsTerminal(e.Stderr))})
+
+	a, err := app.New(e.Program, s, app.Options{
+		Standalone: true,
+		Logger:     newLogger(s, e.Stderr, progress.IsTerminal(e.Stderr)),
+	})
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
+
 	return a.Run(e.Ctx)
 }

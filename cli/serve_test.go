@@ -26,15 +26,27 @@ func TestServeWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	port := free.Addr().(*net.TCPAddr).Port
 	_ = free.Close()
 	kafka := "127.0.0.1:" + strconv.Itoa(port)
 
 	ctx, cancel := context.WithCancel(context.Background())
-	dir, errs, ended := t.TempDir(), newOutput(), make(chan int, 1)
+	dir := t.TempDir()
+	errs := newOutput()
+	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, &subcommand.Env{Program: shop(), Stdin: strings.NewReader(""), Stdout: newOutput(), Stderr: errs, Args: []string{"serve", "--policy-mode", "off", "--roles", "command",
-			"--kafka-brokers", kafka, "--start-wait", "5m", "--ops", "127.0.0.1:0", "--data", dir, "--log-format", "json"}})
+		ended <- run(ctx, &subcommand.Env{
+			Program: shop(),
+			Stdin:   strings.NewReader(""),
+			Stdout:  newOutput(),
+			Stderr:  errs,
+			Args: []string{
+				"serve", "--policy-mode", "off", "--roles", "command",
+				"--kafka-brokers", kafka, "--start-wait", "5m", "--ops", "127.0.0.1:0", "--data", dir, "--log-format",
+				"json",
+			},
+		})
 	}()
 	stop := sync.OnceFunc(func() { // before its Kafka ends
 		cancel()
@@ -49,6 +61,7 @@ func TestServeWaits(t *testing.T) {
 		if m != nil {
 			opsAddr = m[1]
 		}
+
 		return m != nil
 	})
 	get := func(path string) (status int, r ops.Readiness) {
@@ -60,6 +73,7 @@ func TestServeWaits(t *testing.T) {
 		if err := json.NewDecoder(resp.Body).Decode(&r); err != nil {
 			t.Fatal(err)
 		}
+
 		return resp.StatusCode, r
 	}
 	says := func(words ...string) {
@@ -67,39 +81,49 @@ func TestServeWaits(t *testing.T) {
 		until(t, "readiness that reports "+strings.Join(words, ", "), func() bool {
 			status, r := get("/readyz")
 			for _, w := range words {
-				if status != http.StatusServiceUnavailable || len(r.Parts) == 0 || !strings.Contains(r.Parts[0].Reason, w) {
+				if status != http.StatusServiceUnavailable || len(r.Parts) == 0 ||
+					!strings.Contains(r.Parts[0].Reason, w) {
 					return false
 				}
 			}
+
 			return true
 		})
 		code, out, _ := runCLI(t, "", nil, "ready", "--ops-url", "http://"+opsAddr)
 		if code != 1 || !strings.Contains(out, "start  not ready  waiting: ") {
 			t.Errorf("ready: %d\n%s", code, out)
 		}
+
 		if status, _ := get("/livez"); status != http.StatusOK {
 			t.Errorf("/livez answers %d while it waits", status)
 		}
+
 		if status, _ := get("/startupz"); status != http.StatusServiceUnavailable {
 			t.Errorf("/startupz answers %d while it waits", status)
 		}
 	}
 	says("waiting: ", kafka, "CQRSFLOW_KAFKA_BROKERS")
 
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(port), kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(port), kfake.BrokerConfigs(map[string]string{
+		"group.initial.rebalance.delay.ms": "0",
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	says("waiting: ", "missing topics: cqrsflow.user.commands", "topology apply")
 
-	if code, out, errs := runCLI(t, "", nil, "topology", "apply", "--replication", "1", "--partitions", "2", "--kafka-brokers", kafka); code != 0 {
+	if code, out, errs := runCLI(t, "", nil, "topology", "apply", "--replication", "1", "--partitions", "2",
+		"--kafka-brokers", kafka); code != 0 {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)
 	}
+
 	until(t, "ready", func() bool { status, r := get("/readyz"); return status == http.StatusOK && r.Ready })
 	if !strings.Contains(errs.String(), `"has":2,"configured":8`) {
 		t.Errorf("no warning that the topics have another number of partitions than configured:\n%s", errs)
 	}
+
 	stop()
 }

@@ -17,6 +17,7 @@ func TestSettingsAreDocumented(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	got, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -33,14 +34,17 @@ func TestSettingsAreWellFormed(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	seen := map[string]string{"config": "config"}
 	once := func(name, key string) {
 		if name == "" {
 			return
 		}
+
 		if other, ok := seen[name]; ok {
 			t.Errorf("%s is %s and %s", name, other, key)
 		}
+
 		seen[name] = key
 	}
 	for _, d := range shop().Schema.Settings {
@@ -48,6 +52,7 @@ func TestSettingsAreWellFormed(t *testing.T) {
 		if d.Flag != d.Key {
 			once(d.Flag, d.Key)
 		}
+
 		once(d.Env, d.Key)
 		once(d.FileKey(), d.Key)
 		once(d.FileEnv(), d.Key)
@@ -55,7 +60,10 @@ func TestSettingsAreWellFormed(t *testing.T) {
 		if slices.Contains([]string{"", "."}, d.Help) || !strings.HasSuffix(d.Help, ".") {
 			t.Errorf("%s: the help %q is not a sentence", d.Key, d.Help)
 		}
-		if slices.ContainsFunc(shop().Schema.Settings, func(o config.Setting) bool { return strings.HasPrefix(o.Key, d.Key+".") }) {
+
+		if slices.ContainsFunc(shop().Schema.Settings, func(o config.Setting) bool {
+			return strings.HasPrefix(o.Key, d.Key+".")
+		}) {
 			t.Errorf("%s is both a value and a level", d.Key)
 		}
 	}
@@ -68,9 +76,11 @@ func markdown() string {
 
 <!-- Generated from the settings' definitions: go test ./cli -run Settings -update -->
 
-Every setting can be given as a flag, as an environment variable, or in a YAML file (` + "`--config FILE` or `CQRSFLOW_CONFIG`" + `).
+Every setting can be given as a flag, as an environment variable, or in a YAML file (` +
+		"`--config FILE` or `CQRSFLOW_CONFIG`" + `).
 Flags take precedence over the environment, the environment over the file, and the file over the default. An unknown key in
-the file, an unknown variable that starts with ` + "`CQRSFLOW_`" + ` and a value out of bounds are errors, all reported together.
+the file, an unknown variable that starts with ` + "`CQRSFLOW_`" +
+		` and a value out of bounds are errors, all reported together.
 
 In the file, the dots in a key are levels:
 
@@ -81,27 +91,34 @@ postgres:
   url_file: /run/secrets/postgres-url
 ` + "```" + `
 
-In flags and variables, lists are separated by commas. Durations look like ` + "`500ms`, `10s` or `24h`, sizes like `512KiB` or `4MiB`" + `.
-A secret can be read from a file: append ` + "`_file` to its key, `_FILE` to its variable, or `-file` to its flag" + `. Line breaks at
+In flags and variables, lists are separated by commas. Durations look like ` +
+		"`500ms`, `10s` or `24h`, sizes like `512KiB` or `4MiB`" + `.
+A secret can be read from a file: append ` + "`_file` to its key, `_FILE` to its variable, or `-file` to its flag" +
+		`. Line breaks at
 the end of a secret are ignored, wherever it comes from. Secrets are never printed.
-In Go, ` + "`cqrsflow.Config`" + ` and the ` + "`Config`" + ` of each feature have typed fields for these settings. A field that is not zero
+In Go, ` + "`cqrsflow.Config`" + ` and the ` + "`Config`" +
+		` of each feature have typed fields for these settings. A field that is not zero
 takes precedence over everything else. A feature's settings exist only in programs that have its part.
 
 A command takes the flags of the settings that it uses; ` + "`cqrsflow COMMAND --help`" + ` lists them.
 `)
 	for _, g := range shop().Schema.Sections {
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n| key | flag | variable | default | |\n|---|---|---|---|---|\n", g.Title, g.About)
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n| key | flag | variable | default | |\n|---|---|---|---|---|\n",
+			g.Title, g.About)
 		for _, d := range shop().Schema.Settings {
 			if d.Group != g.Name {
 				continue
 			}
+
 			flag := d.Flag
 			if flag == "" {
 				flag = d.FileFlag()
 			}
+
 			fmt.Fprintf(&b, "| `%s` | `--%s` | `%s` | %s | %s |\n", d.Key, flag, d.Env, defaultsOf(d), notesOf(d))
 		}
 	}
+
 	return b.String()
 }
 
@@ -113,6 +130,7 @@ func defaultsOf(s config.Setting) string {
 	if s.Dev != "" {
 		out += ", in dev `" + s.Dev + "`"
 	}
+
 	return out
 }
 
@@ -121,20 +139,24 @@ func notesOf(s config.Setting) string {
 	if s.OneOf != nil {
 		out = append(out, "One of `"+strings.Join(s.OneOf, "`, `")+"`.")
 	}
+
 	if b := s.Bounds(); b != "" {
 		out = append(out, strings.ToUpper(b[1:2])+b[2:]+".")
 	}
+
 	var roles []string
 	for _, r := range shop().Schema.Roles {
 		if slices.Contains(r.Needs, s.Key) {
 			roles = append(roles, r.Name)
 		}
 	}
+
 	if roles != nil {
 		out = append(out, "Needed by `"+strings.Join(roles, "`, `")+"`.")
 	}
 	if s.Secret {
 		out = append(out, "Secret.")
 	}
+
 	return strings.ReplaceAll(strings.Join(out, " "), "|", "\\|")
 }

@@ -30,8 +30,12 @@ type streamCmd struct {
 
 func newStreamCmd() streamCmd {
 	s := func() streamFlags { return streamFlags{Settings: subcommand.NewSettings("General", "Client")} }
-	return streamCmd{Show: streamShowCmd{streamFlags: s()}, State: streamStateCmd{streamFlags: s()}, Diff: streamDiffCmd{streamFlags: s()},
-		Verify: streamVerifyCmd{streamFlags{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")}}}
+	return streamCmd{
+		Show:   streamShowCmd{streamFlags: s()},
+		State:  streamStateCmd{streamFlags: s()},
+		Diff:   streamDiffCmd{streamFlags: s()},
+		Verify: streamVerifyCmd{streamFlags{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")}},
+	}
 }
 
 type streamFlags struct {
@@ -46,10 +50,12 @@ func (f *streamFlags) open(e *subcommand.Env, what string) (c subcommand.Client,
 	if err != nil {
 		return c, "", err
 	}
+
 	s, err := f.Settings.Find(e, what, "server")
 	if err != nil {
 		return c, "", err
 	}
+
 	return subcommand.API(s), streamPath(t, id.Stream), nil
 }
 
@@ -71,16 +77,19 @@ func (c *streamShowCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	var items []json.RawMessage
 	q := url.Values{}
 	if c.After > 0 {
 		q.Set("after", strconv.FormatInt(c.After, 10))
 	}
+
 	for {
 		size := pageSize
 		if c.Limit > 0 {
 			size = min(size, c.Limit-len(items))
 		}
+
 		q.Set("limit", strconv.Itoa(size))
 		var page struct {
 			Items  []json.RawMessage `json:"items"`
@@ -89,21 +98,26 @@ func (c *streamShowCmd) Run(e *subcommand.Env) error {
 		if err := api.Call(e.Ctx, "GET", path+"/events", q, nil, &page); err != nil {
 			return err
 		}
+
 		items = append(items, page.Items...)
 		if page.Cursor == "" || c.Limit > 0 && len(items) >= c.Limit {
 			break
 		}
+
 		q = url.Values{"cursor": {page.Cursor}}
 	}
+
 	if items == nil {
 		items = []json.RawMessage{}
 	}
+
 	var bad error
 	err = c.Print(e, items, func(w io.Writer) {
 		events := make([]shownEvent, len(items))
 		for i, raw := range items {
 			bad = errors.Join(bad, json.Unmarshal(raw, &events[i]))
 		}
+
 		showEvents(w, events)
 	})
 	return errors.Join(err, bad)
@@ -130,6 +144,7 @@ func showEvents(w io.Writer, events []shownEvent) {
 		if !tried {
 			return ""
 		}
+
 		return text + "\t"
 	}
 	fmt.Fprintln(w, "VERSION\tTYPE\tTIME\tRECORDED\t"+variant("VARIANT")+"DATA")
@@ -137,10 +152,12 @@ func showEvents(w io.Writer, events []shownEvent) {
 		if e.RecordedType != "" && string(e.Data) == "null" { // retired or unreadable
 			e.Type = e.RecordedType + " (" + e.Type + ")"
 		}
+
 		decided := "-"
 		if e.Assignment != nil {
 			decided = e.Assignment.Experiment + "=" + e.Assignment.Variant
 		}
+
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s%s\n", e.Sequence, e.Type, e.Time, e.RecordedTime, variant(decided), e.Data)
 	}
 }
@@ -164,6 +181,7 @@ func (c *streamStateCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	q := url.Values{}
 	switch {
 	case c.Version != nil:
@@ -173,10 +191,12 @@ func (c *streamStateCmd) Run(e *subcommand.Env) error {
 	case !c.EffectiveAt.IsZero():
 		q.Set("effectiveAt", c.EffectiveAt.Format(time.RFC3339Nano))
 	}
+
 	var at stateAt
 	if err := api.Call(e.Ctx, "GET", path+"/state", q, nil, &at); err != nil {
 		return err
 	}
+
 	return c.Print(e, at, func(w io.Writer) {
 		fmt.Fprintf(w, "version %d, recorded %s\n", at.Version, at.RecordedAt)
 		var state any
@@ -184,6 +204,7 @@ func (c *streamStateCmd) Run(e *subcommand.Env) error {
 			fmt.Fprintf(w, "%s\n", at.State)
 			return
 		}
+
 		pretty, _ := json.MarshalIndent(state, "", "  ") // it was just decoded
 		fmt.Fprintf(w, "%s\n", pretty)
 	})
@@ -203,29 +224,37 @@ func (c *streamDiffCmd) Run(e *subcommand.Env) error {
 	if c.From < 0 || c.To < 0 {
 		return subcommand.UsageError{Err: errors.New("versions must be at least 0")}
 	}
+
 	state := func(version int64) (v any, err error) {
 		if version == 0 {
 			return nil, nil
 		}
+
 		var at stateAt
-		if err := api.Call(e.Ctx, "GET", path+"/state", url.Values{"version": {strconv.FormatInt(version, 10)}}, nil, &at); err != nil {
+		if err := api.Call(e.Ctx, "GET", path+"/state", url.Values{
+			"version": {strconv.FormatInt(version, 10)},
+		}, nil, &at); err != nil {
 			return nil, fmt.Errorf("version %d: %w", version, err)
 		}
+
 		return v, json.Unmarshal(at.State, &v)
 	}
 	before, err := state(c.From)
 	if err != nil {
 		return err
 	}
+
 	after, err := state(c.To)
 	if err != nil {
 		return err
 	}
+
 	changes := jsondiff.Diff(before, after)
 	return c.Print(e, changes, func(w io.Writer) {
 		for _, ch := range changes {
 			fmt.Fprintf(w, "%s\t%s\t→ %s\n", ch.Path, jsondiff.Text(ch.Before), jsondiff.Text(ch.After))
 		}
+
 		if len(changes) == 0 {
 			fmt.Fprintln(w, "nothing changed")
 		}
@@ -239,10 +268,12 @@ func (c *streamVerifyCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Find(e, "stream verify", "kafka.brokers", "postgres.url")
 	if err != nil {
 		return err
 	}
+
 	store, err := pgstore.Open(e.Ctx, app.StoreConfig(s, slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
@@ -252,12 +283,18 @@ func (c *streamVerifyCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	bar := progress.New(e.Stderr).Bar("reading the log", 0)
 	defer bar.Abandon()
-	r, err := streamcheck.Stream(e.Ctx, streamcheck.Log{Kafka: kafka, Prefix: s.General.Prefix, Progress: bar.Set}, store.Pool(), t, id)
+	r, err := streamcheck.Stream(e.Ctx, streamcheck.Log{
+		Kafka:    kafka,
+		Prefix:   s.General.Prefix,
+		Progress: bar.Set,
+	}, store.Pool(), t, id)
 	if err != nil {
 		return err
 	}
+
 	bar.Done()
 	err = c.Print(e, r, func(w io.Writer) {
 		fmt.Fprintf(w, "%d events\t%d newer\t%d differences\n", r.Events, r.Newer, len(r.Differences))
@@ -267,8 +304,10 @@ func (c *streamVerifyCmd) Run(e *subcommand.Env) error {
 			fmt.Fprintln(e.Stdout, d)
 		}
 	}
+
 	if err == nil && len(r.Differences) > 0 {
 		return subcommand.Failed{}
 	}
+
 	return err
 }

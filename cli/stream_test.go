@@ -12,8 +12,10 @@ import (
 func TestStreamShowsVariants(t *testing.T) {
 	const placed = `{"type":"order.v1.OrderPlaced","sequence":1,"time":"t","recordedTime":"r","data":{}`
 	for items, want := range map[string]string{
-		placed + `}`: "VERSION  TYPE                  TIME  RECORDED  DATA\n1        order.v1.OrderPlaced  t     r         {}\n",
-		placed + `,"assignment":{"experiment":"shipping","variant":"v2","unit":"ada"}},{"type":"x","sequence":2,"time":"t","recordedTime":"r","data":null}`: "" +
+		placed + `}`: "VERSION  TYPE                  TIME  RECORDED  DATA\n1        order.v1.OrderPlaced  t     r  " +
+			"       {}\n",
+		placed +
+			`,"assignment":{"experiment":"shipping","variant":"v2","unit":"ada"}},{"type":"x","sequence":2,"time":"t","recordedTime":"r","data":null}`: "" +
 			"VERSION  TYPE                  TIME  RECORDED  VARIANT      DATA\n" +
 			"1        order.v1.OrderPlaced  t     r         shipping=v2  {}\n" +
 			"2        x                     t     r         -            null\n",

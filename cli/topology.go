@@ -32,15 +32,20 @@ type topologyFlags struct {
 }
 
 // open connects to Kafka. closeFn must be called at the end.
-func (f *topologyFlags) open(e *subcommand.Env, what string) (t *topology.Topology, c *config.Settings, closeFn func(), err error) {
+func (f *topologyFlags) open(
+	e *subcommand.Env,
+	what string,
+) (t *topology.Topology, c *config.Settings, closeFn func(), err error) {
 	c, err = f.Settings.Find(e, what, "kafka.brokers")
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	client, err := subcommand.Kafka(c)
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	return e.Program.Topology(client, c), c, client.Close, nil
 }
 
@@ -56,6 +61,7 @@ func (c *planCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	return c.report(e, p, "nothing to change")
 }
 
@@ -74,6 +80,7 @@ func (c *applyCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	return c.report(e, p, "nothing to change")
 }
 
@@ -83,9 +90,11 @@ func (f *topologyFlags) report(e *subcommand.Env, p topology.Plan, nothing strin
 		for _, change := range p.Changes {
 			fmt.Fprintln(w, change)
 		}
+
 		if len(p.Changes) == 0 {
 			fmt.Fprintln(w, nothing)
 		}
+
 		for _, problem := range p.Problems {
 			fmt.Fprintln(w, problem)
 		}
@@ -108,10 +117,12 @@ func (c *verifyCmd) Run(e *subcommand.Env) error {
 	if found == nil {
 		found = []topology.Finding{}
 	}
+
 	err = c.Print(e, found, func(w io.Writer) {
 		for _, f := range found {
 			fmt.Fprintln(w, f)
 		}
+
 		if len(found) == 0 {
 			fmt.Fprintln(w, "no problems found")
 		}
@@ -123,5 +134,6 @@ func failIf(err error, found []topology.Finding) error {
 	if err == nil && slices.ContainsFunc(found, func(f topology.Finding) bool { return f.Level == topology.Problem }) {
 		return subcommand.Failed{}
 	}
+
 	return err
 }

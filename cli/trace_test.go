@@ -45,11 +45,13 @@ func collect(t *testing.T) *spans {
 		default:
 			known = false
 		}
+
 		if err != nil || !known {
 			t.Errorf("%s: %v", r.URL.Path, err)
 			http.Error(w, "no", http.StatusBadRequest)
 			return
 		}
+
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for _, of := range metrics.ResourceMetrics {
@@ -60,12 +62,14 @@ func collect(t *testing.T) *spans {
 				}
 			}
 		}
+
 		for _, of := range req.ResourceSpans {
 			c.from(of.Resource)
 			for _, in := range of.ScopeSpans {
 				c.all = append(c.all, in.Spans...)
 			}
 		}
+
 		select {
 		case c.news <- struct{}{}:
 		default:
@@ -84,19 +88,23 @@ func (c *spans) from(r *resourcepb.Resource) {
 	}
 }
 
-// The metrics come with the names that they have on /metrics, and everything has the service's name in OTEL_SERVICE_NAME.
+// The metrics come with the names that they have on /metrics, and everything has the service's name in
+// OTEL_SERVICE_NAME.
 func (c *spans) countsCommands(d *running) {
 	deadline := time.After(time.Minute)
 	for {
 		c.mu.Lock()
-		there, services := c.metrics["cqrsflow_command_outcomes_total"], maps.Clone(c.services)
+		there := c.metrics["cqrsflow_command_outcomes_total"]
+		services := maps.Clone(c.services)
 		c.mu.Unlock()
 		if there {
 			if !maps.Equal(services, map[string]bool{"shop": true}) {
 				d.t.Errorf("the services are %v", services)
 			}
+
 			return
 		}
+
 		select {
 		case <-c.news:
 		case <-deadline:
@@ -109,7 +117,8 @@ func (c *spans) countsCommands(d *running) {
 func (c *spans) trace(id string) map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	names, out := map[string]string{}, map[string]string{}
+	names := map[string]string{}
+	out := map[string]string{}
 	name := func(s *tracepb.Span) string {
 		for _, a := range s.Attributes {
 			switch a.Key {
@@ -121,6 +130,7 @@ func (c *spans) trace(id string) map[string]string {
 				return s.Name + ": " + a.Value.GetStringValue()
 			}
 		}
+
 		return s.Name
 	}
 	for _, s := range c.all {
@@ -128,15 +138,18 @@ func (c *spans) trace(id string) map[string]string {
 			names[string(s.SpanId)] = name(s)
 		}
 	}
+
 	for _, s := range c.all {
 		if hex.EncodeToString(s.TraceId) == id {
 			above := names[string(s.ParentSpanId)]
 			if above == "" {
 				above = hex.EncodeToString(s.ParentSpanId)
 			}
+
 			out[name(s)] = above
 		}
 	}
+
 	return out
 }
 
@@ -148,16 +161,23 @@ func (c *spans) followsACommand(d *running) {
 	place := func(order, parent string) {
 		t.Helper()
 		body := strings.NewReader(`{"customer":"ada","lines":[{"sku":"cd","name":"CD","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`)
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, d.file().Server+"/v1/orders/"+order+"/place", body)
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+			d.file().Server+"/v1/orders/"+order+"/place", body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.Header = http.Header{"Content-Type": {"application/json"}, "Traceparent": {parent}, "Cqrs-Wait-For": {"sql, search, history"},
-			"Authorization": {"Bearer " + d.file().Token}}
+
+		r.Header = http.Header{
+			"Content-Type":  {"application/json"},
+			"Traceparent":   {parent},
+			"Cqrs-Wait-For": {"sql, search, history"},
+			"Authorization": {"Bearer " + d.file().Token},
+		}
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusOK || resp.Header.Get("Cqrs-Trace-Id") != parent[3:35] {
 			t.Fatalf("%s, of the trace %s", resp.Status, resp.Header.Get("Cqrs-Trace-Id"))
@@ -179,15 +199,18 @@ func (c *spans) followsACommand(d *running) {
 		for name, above := range want {
 			missing = missing || got[name] != above
 		}
+
 		if !missing {
 			break
 		}
+
 		select {
 		case <-c.news:
 		case <-deadline:
 			t.Fatalf("the trace has\n%v\nwant\n%v", got, want)
 		}
 	}
+
 	if got := c.trace(other); len(got) > 0 {
 		t.Errorf("spans of a trace that is not sampled: %v", got)
 	}

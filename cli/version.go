@@ -37,6 +37,7 @@ func version() versionInfo {
 		if b.Main.Version != "" {
 			v.Version = b.Main.Version
 		}
+
 		for _, s := range b.Settings {
 			switch s.Key {
 			case "vcs.revision":
@@ -48,11 +49,17 @@ func version() versionInfo {
 			}
 		}
 	}
-	for to, linked := range map[*string]string{&v.Version: linkedVersion, &v.Revision: linkedCommit, &v.Date: linkedDate} {
+
+	for to, linked := range map[*string]string{
+		&v.Version:  linkedVersion,
+		&v.Revision: linkedCommit,
+		&v.Date:     linkedDate,
+	} {
 		if linked != "" {
 			*to = linked
 		}
 	}
+
 	return v
 }
 
@@ -69,6 +76,7 @@ func (c *versionCmd) Run(e *subcommand.Env) error {
 		if v.Modified {
 			fmt.Fprint(w, " (modified)")
 		}
+
 		fmt.Fprintln(w)
 	})
 }

@@ -19,6 +19,7 @@ func (d *dev) welcome(p *app.Process) {
 			dir = "." + string(filepath.Separator) + rel
 		}
 	}
+
 	console := f.Server + "/console"
 	switch {
 	case p.Backends["console"] == nil:
@@ -26,6 +27,7 @@ func (d *dev) welcome(p *app.Process) {
 	case d.Program.Feature("accounts") == nil && !p.Settings.Has("oidc.providers"):
 		console = "needs a login: add accounts.Part() or oidc.Part() to the program"
 	}
+
 	fmt.Fprintf(d.Stdout, `cqrsflow dev is ready (%.1f s)
 
   Console     %s
@@ -35,7 +37,8 @@ func (d *dev) welcome(p *app.Process) {
   Data        %s
 
 %s%sCtrl-C stops; the data stays for the next start (--reset deletes it).
-`, time.Since(d.began).Seconds(), console, f.Server, f.Ops, f.Kafka, f.Prefix, d.Program.Logs[len(d.Program.Logs)-1].Name, dir, d.try(f.Server, dir), strings.Join(p.Notes, ""))
+`, time.Since(d.began).Seconds(), console, f.Server, f.Ops, f.Kafka, f.Prefix,
+		d.Program.Logs[len(d.Program.Logs)-1].Name, dir, d.try(f.Server, dir), strings.Join(p.Notes, ""))
 }
 
 // try returns commands that send the program's first example of a command. It returns nothing if there is none.
@@ -45,11 +48,13 @@ func (d *dev) try(server, dir string) string {
 			if c.Example == "" || !c.Public {
 				continue
 			}
+
 			path := fmt.Sprintf("%s/v1/%s/%s-1", server, t.Plural, t.Name[:1])
 			tenant := ""
 			if t.Tenanted {
 				tenant = " -H 'Cqrs-Tenant: acme'"
 			}
+
 			return fmt.Sprintf(`Try:
   token=$(jq -r .token '%s/dev.json')
   curl -s %s/%s -H "Authorization: Bearer $token"%[6]s -H 'Content-Type: application/json' \
@@ -59,5 +64,6 @@ func (d *dev) try(server, dir string) string {
 `, dir, path, c.Name, strings.ReplaceAll(c.Example, "'", `'\''`), path, tenant)
 		}
 	}
+
 	return ""
 }

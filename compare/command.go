@@ -43,14 +43,18 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Find(e, "compare", "kafka.brokers")
 	if err != nil {
 		return err
 	}
-	cfg.Prefix, cfg.EventBytes = s.General.Prefix, int(s.Processor.EventBytes)
+
+	cfg.Prefix = s.General.Prefix
+	cfg.EventBytes = int(s.Processor.EventBytes)
 	if cfg.Kafka, err = s.Kafka.Options(); err != nil {
 		return err
 	}
+
 	bar := progress.New(e.Stderr).Bar("replaying", 0)
 	defer bar.Abandon()
 	cfg.Progress = bar.Set
@@ -61,6 +65,7 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return subcommand.FromKafka(err)
 	}
+
 	bar.Done()
 	r.Judge(thresholds)
 	if c.JSON {
@@ -68,12 +73,14 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	} else {
 		err = r.Table(e.Stdout)
 	}
+
 	if c.HTML != "" { // afterwards, so that a path that is not writable does not lose the result
 		err = errors.Join(err, writeWhole(c.HTML, r.HTML))
 	}
 	if err == nil && r.Verdict != nil && !r.Verdict.Passed {
 		return subcommand.Failed{}
 	}
+
 	return err
 }
 
@@ -83,18 +90,33 @@ func (c *compareCmd) config(e *subcommand.Env) (cfg replay.Config, thresholds re
 	if err != nil {
 		return cfg, thresholds, err
 	}
-	cfg = replay.Config{Type: t, Log: aggregates.LogOf(e.Program.Logs, t.Name), Control: c.Control, Candidate: c.Candidate, Served: c.Served, From: c.From, To: c.To, Streams: c.Streams, Diverge: c.Diverge,
-		Budget: c.Budget, Examples: c.Examples}
+
+	cfg = replay.Config{
+		Type:      t,
+		Log:       aggregates.LogOf(e.Program.Logs, t.Name),
+		Control:   c.Control,
+		Candidate: c.Candidate,
+		Served:    c.Served,
+		From:      c.From,
+		To:        c.To,
+		Streams:   c.Streams,
+		Diverge:   c.Diverge,
+		Budget:    c.Budget,
+		Examples:  c.Examples,
+	}
 	own, err := c.metricsOf(e, t)
 	if err != nil {
 		return cfg, thresholds, err
 	}
+
 	if cfg.Metrics, err = chosenMetrics(t, own, c.Metric); err != nil {
 		return cfg, thresholds, err
 	}
+
 	if thresholds.Diff, err = threshold("--max-diff", c.MaxDiff, 0, 1, "a share such as 0.01 or 1%"); err != nil {
 		return cfg, thresholds, err
 	}
+
 	if strings.HasSuffix(c.MaxSlowdown, "%") {
 		thresholds.Slowdown, err = threshold("--max-slowdown", c.MaxSlowdown, -1, 1e6, "a ratio such as 1.1, or 10%")
 		if err == nil {
@@ -103,6 +125,7 @@ func (c *compareCmd) config(e *subcommand.Env) (cfg replay.Config, thresholds re
 	} else {
 		thresholds.Slowdown, err = threshold("--max-slowdown", c.MaxSlowdown, 0, 1e6, "a ratio such as 1.1, or 10%")
 	}
+
 	return cfg, thresholds, err
 }
 
@@ -111,10 +134,12 @@ func threshold(flag, text string, low, high float64, want string) (*float64, err
 	if text == "" {
 		return nil, nil
 	}
+
 	var v subcommand.Fraction
 	if err := v.UnmarshalText([]byte(text)); err != nil || !(float64(v) >= low && float64(v) <= high) {
 		return nil, subcommand.UsageError{Err: fmt.Errorf("%s is %q; it must be %s", flag, text, want)}
 	}
+
 	return (*float64)(&v), nil
 }
 
@@ -124,18 +149,24 @@ func chosenMetrics(t *aggregates.Type, own []replay.Metric, names []string) ([]r
 	if len(names) == 0 {
 		return all, nil
 	}
+
 	var known []string
 	for _, m := range all {
 		known = append(known, m.Name)
 	}
+
 	var out []replay.Metric
 	for _, n := range names {
 		i := slices.Index(known, n)
 		if i < 0 {
-			return nil, subcommand.UsageError{Err: fmt.Errorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))}
+			return nil, subcommand.UsageError{
+				Err: fmt.Errorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", ")),
+			}
 		}
+
 		out = append(out, all[i])
 	}
+
 	return out, nil
 }
 
@@ -145,13 +176,16 @@ func writeWhole(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
+
 	err = errors.Join(write(f), f.Chmod(0o644), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
+
 	if err != nil {
 		_ = os.Remove(f.Name())
 		return fmt.Errorf("write the page: %w", err)
 	}
+
 	return nil
 }

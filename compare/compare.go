@@ -1,7 +1,7 @@
-// Package compare adds the subcommand `compare`, which compares two variants of an aggregate's decisions (decider.Variant) on recorded
-// history: it replays the commands in the log against both, and reports where they decide differently, what that does to business
-// metrics, and which is faster. Nothing is written. docs/compare.md describes it. To compare them on live traffic, see package
-// experiments.
+// Package compare adds the subcommand `compare`, which compares two variants of an aggregate's decisions
+// (decider.Variant) on recorded history: it replays the commands in the log against both, and reports where they decide
+// differently, what that does to business metrics, and which is faster. Nothing is written. docs/compare.md describes
+// it. To compare them on live traffic, see package experiments.
 package compare
 
 import (
@@ -30,8 +30,12 @@ type Metric struct {
 // Part adds the subcommand, for programs with package cli.
 func Part(metrics ...Metric) cqrsflow.Part {
 	return app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
-		return []app.Command{{Name: "compare", Help: "Compare two variants of an aggregate's decisions on recorded commands.",
-			Grammar: &compareCmd{Settings: subcommand.NewSettings("General", "Kafka"), metrics: metrics}}}
+		return []app.Command{
+			{
+				Name: "compare", Help: "Compare two variants of an aggregate's decisions on recorded commands.",
+				Grammar: &compareCmd{Settings: subcommand.NewSettings("General", "Kafka"), metrics: metrics},
+			},
+		}
 	}}.Part()
 }
 
@@ -39,11 +43,15 @@ func Part(metrics ...Metric) cqrsflow.Part {
 func (c *compareCmd) metricsOf(e *subcommand.Env, t *aggregates.Type) (out []replay.Metric, err error) {
 	for _, m := range c.metrics {
 		if _, known := e.Program.Lookup(m.Aggregate); !known || m.Of == nil {
-			return nil, fmt.Errorf("%w: the compare.Metric %q needs Of, and one of the program's aggregate types instead of %q", event.ErrConfig, m.Name, m.Aggregate)
+			return nil, fmt.Errorf(
+				"%w: the compare.Metric %q needs Of, and one of the program's aggregate types instead of %q",
+				event.ErrConfig, m.Name, m.Aggregate)
 		}
+
 		if m.Aggregate == t.Name || m.Aggregate == t.Plural {
 			out = append(out, replay.Sum(m.Name, m.Title, m.Of))
 		}
 	}
+
 	return out, nil
 }

@@ -1,4 +1,5 @@
-// Package cqrsflowtest runs the whole system inside a program's own tests, with Kafka and PostgreSQL embedded. To test only decisions, use package decider/decidertest, which needs no server.
+// Package cqrsflowtest runs the whole system inside a program's own tests, with Kafka and PostgreSQL embedded. To test
+// only decisions, use package decider/decidertest, which needs no server.
 //
 //	var parts = []cqrsflow.Part{cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("closed"))}
 //

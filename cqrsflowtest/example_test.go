@@ -21,7 +21,9 @@ func Example() {
 		if err != nil {
 			t.Fatal(err)
 		}
-		row, err := cqrsflowtest.Read(t, order.Aggregate).State(t.Context(), "o-1", query.After(paid.Position)) // as of that command
+
+		// as of that command
+		row, err := cqrsflowtest.Read(t, order.Aggregate).State(t.Context(), "o-1", query.After(paid.Position))
 		if err != nil || row.State.Status != orderv1.OrderStatus_ORDER_STATUS_PAID {
 			t.Error(row, err)
 		}

@@ -58,14 +58,18 @@ var current struct {
 // Main runs the tests of a package and then stops the system that they have started. Call it from TestMain, with the
 // Config and the parts that the program passes to cqrsflow.New, or with the zero Config and the parts for cli.Main.
 //
-// The login, the policies and all other fields apply, but the servers never do: Kafka, Postgres, Data and OpsAddr are replaced, and the
-// variables CQRSFLOW_… are removed from the environment. There are two partitions unless the Config has a number.
+// The login, the policies and all other fields apply, but the servers never do: Kafka, Postgres, Data and OpsAddr are
+// replaced, and the variables CQRSFLOW_… are removed from the environment. There are two partitions unless the Config
+// has a number.
 func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
-	current.able, current.config, current.parts = true, c, parts
+	current.able = true
+	current.config = c
+	current.parts = parts
 	m.Run() // m keeps the exit code
 	if current.system == nil {
 		return
 	}
+
 	if err := current.system.close(); err != nil {
 		fmt.Fprintln(os.Stderr, "cqrsflowtest:", err)
 	}
@@ -75,12 +79,15 @@ func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
 func Start(t testing.TB) *System {
 	t.Helper()
 	if !current.able {
-		t.Fatal("cqrsflowtest: the package needs func TestMain(m *testing.M) { cqrsflowtest.Main(m, config, parts...) }")
+		t.Fatal(
+			"cqrsflowtest: the package needs func TestMain(m *testing.M) { cqrsflowtest.Main(m, config, parts...) }")
 	}
+
 	current.once.Do(func() { current.system, current.err = start(current.config, current.parts) })
 	if current.err != nil {
 		t.Fatal("cqrsflowtest: ", current.err)
 	}
+
 	return current.system
 }
 
@@ -92,18 +99,27 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 			}
 		}
 	}
+
 	dir, err := os.MkdirTemp("", "cqrsflowtest-*")
 	if err != nil {
 		return nil, err
 	}
+
 	const free = "127.0.0.1:0"
-	c.Kafka, c.Postgres, c.Data, c.OpsAddr, c.Partitions = nil, nil, dir, free, cmp.Or(c.Partitions, 2)
+	c.Kafka = nil
+	c.Postgres = nil
+	c.Data = dir
+	c.OpsAddr = free
+	c.Partitions = cmp.Or(c.Partitions, 2)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
-	parts = append(slices.DeleteFunc(slices.Clone(parts), func(p cqrsflow.Part) bool { return app.FeatureOf(p) == "embedded" }), embedded.Config{Kafka: free}.Part())
+	parts = append(slices.DeleteFunc(slices.Clone(parts), func(p cqrsflow.Part) bool {
+		return app.FeatureOf(p) == "embedded"
+	}), embedded.Config{Kafka: free}.Part())
 	made, err := cqrsflow.New(c, parts...)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	s := &System{App: made, dir: dir, stop: stop, ended: make(chan error, 1)}
 	s.server = httptest.NewServer(made)
@@ -117,10 +133,12 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 	if err := made.Ready(ready); err != nil {
 		return nil, errors.Join(fmt.Errorf("the system did not become ready: %w", err), s.close())
 	}
+
 	f, err := devfile.Find(dir)
 	if f == nil {
 		return nil, errors.Join(errors.New("the system has not announced its servers"), err, s.close())
 	}
+
 	s.PostgresURL = f.Postgres
 	return s, nil
 }
@@ -140,6 +158,7 @@ func Client[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) *pro
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
@@ -149,14 +168,20 @@ func Read[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) cqrsfl
 	return cqrsflow.Read(Start(t).App, aggregate)
 }
 
-// As returns the test's context with a user, whose policies then apply to commands and reads. Without it, they are those of the program
-// itself, which may do everything. A user of a tenant is written "acme/ada".
+// As returns the test's context with a user, whose policies then apply to commands and reads. Without it, they are
+// those of the program itself, which may do everything. A user of a tenant is written "acme/ada".
 func As(t testing.TB, user string, roles ...string) context.Context {
 	tenant, id := split(event.StreamID(user))
 	if err := (event.Address{Tenant: tenant, Stream: id}).Check(); err != nil {
 		t.Fatalf("the ID of a user must be valid as that of a stream: %v", err)
 	}
-	return principal.NewContext(t.Context(), principal.Principal{Kind: principal.User, ID: string(id), Tenant: tenant, Roles: roles})
+
+	return principal.NewContext(t.Context(), principal.Principal{
+		Kind:   principal.User,
+		ID:     string(id),
+		Tenant: tenant,
+		Roles:  roles,
+	})
 }
 
 // split returns the parts of "acme/ada", or an empty tenant and "ada".
@@ -164,6 +189,7 @@ func split(name event.StreamID) (tenant string, id event.StreamID) {
 	if tenant, id, found := strings.Cut(string(name), "/"); found {
 		return tenant, event.StreamID(id)
 	}
+
 	return "", name
 }
 
@@ -173,14 +199,15 @@ const (
 	lookEvery   = 50 * time.Millisecond
 )
 
-// Await reads a stream's state until done returns true for it, and returns that state. Use it for the effects of reactors and deadlines,
-// for which there is no position to wait for. It also waits for a stream that does not exist yet. After a minute, the test fails with
-// the last state. A stream of a tenant is written "acme/s-1".
+// Await reads a stream's state until done returns true for it, and returns that state. Use it for the effects of
+// reactors and deadlines, for which there is no position to wait for. It also waits for a stream that does not exist
+// yet. After a minute, the test fails with the last state. A stream of a tenant is written "acme/s-1".
 func Await[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S], id event.StreamID, done func(S) bool) S {
 	t.Helper()
 	streams := Read(t, aggregate)
 	tenant, id := split(id)
-	late, look := time.After(awaitWithin), time.NewTicker(lookEvery)
+	late := time.After(awaitWithin)
+	look := time.NewTicker(lookEvery)
 	defer look.Stop()
 	for {
 		row, err := streams.State(principal.WithTenant(t.Context(), tenant), id)
@@ -190,6 +217,7 @@ func Await[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S], id ev
 		if err != nil && !errors.Is(err, event.ErrNotFound) {
 			t.Fatal(err)
 		}
+
 		select {
 		case <-late:
 			t.Fatalf("%s does not have the expected state after %v: %v, %v", id, awaitWithin, row.State, err)

@@ -23,9 +23,15 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	Main(m, cqrsflow.Config{Prefix: "shop", Data: "/nowhere", Kafka: []kgo.Opt{kgo.SeedBrokers("production.invalid:9092")}, Authenticate: func(r *http.Request) (principal.Principal, error) {
-		return principal.Principal{Kind: principal.User, ID: r.Header.Get("User"), Roles: []string{"customer"}}, nil
-	}}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")), cqrsflow.Policies(order.Policies), embedded.Servers())
+	Main(m, cqrsflow.Config{
+		Prefix: "shop",
+		Data:   "/nowhere",
+		Kafka:  []kgo.Opt{kgo.SeedBrokers("production.invalid:9092")},
+		Authenticate: func(r *http.Request) (principal.Principal, error) {
+			return principal.Principal{Kind: principal.User, ID: r.Header.Get("User"), Roles: []string{"customer"}}, nil
+		},
+	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")), cqrsflow.Policies(order.Policies),
+		embedded.Servers())
 }
 
 // A query that waits for the position of a command sees its effect.
@@ -34,31 +40,40 @@ func TestSystem(t *testing.T) {
 	if _, err := orders.Do(t.Context(), "o-1", &orderv1.PayOrder{}); !errors.As(err, new(*event.Rejection)) {
 		t.Errorf("paid an order that does not exist: %v", err)
 	}
+
 	placed, err := orders.Do(t.Context(), "o-1", &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{
-		{Sku: "cd-1", Quantity: 2, Price: &typev1.Money{Amount: "11.77", Currency: "USD"}}}})
+		{Sku: "cd-1", Quantity: 2, Price: &typev1.Money{Amount: "11.77", Currency: "USD"}},
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Read(t, order.Aggregate).State(As(t, "ada", "customer"), "o-1", query.After(placed.Position)); err != nil || got.State.Customer != "ada" {
+
+	if got, err := Read(t, order.Aggregate).State(As(t, "ada", "customer"), "o-1",
+		query.After(placed.Position)); err != nil || got.State.Customer != "ada" {
 		t.Errorf("the order is %+v, %v", got, err)
 	}
+
 	Await(t, order.Aggregate, "o-1", func(s *orderv1.OrderState) bool { return s.Customer == "ada" })
 
 	// The program's own login, policies and prefix apply.
 	for user, want := range map[string]int{"ada": http.StatusOK, "eve": http.StatusNotFound} {
-		r, w := httptest.NewRequest(http.MethodGet, "/v1/orders/o-1", nil), httptest.NewRecorder()
+		r := httptest.NewRequest(http.MethodGet, "/v1/orders/o-1", nil)
+		w := httptest.NewRecorder()
 		r.Header = http.Header{"User": {user}, "Cqrs-After": {placed.Position.String()}}
-		if Start(t).App.ServeHTTP(w, r); w.Code != want {
+		Start(t).App.ServeHTTP(w, r)
+		if w.Code != want {
 			t.Errorf("%s gets %d", user, w.Code)
 		}
 	}
+
 	db, err := pgx.Connect(t.Context(), Start(t).PostgresURL)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close(t.Context())
 	var status string
-	if err := db.QueryRow(t.Context(), "SELECT status FROM shop_views.orders").Scan(&status); err != nil || status != "placed" {
+	if err := db.QueryRow(t.Context(), "SELECT status FROM shop_views.orders").Scan(&status); err != nil ||
+		status != "placed" {
 		t.Errorf("%q, %v", status, err)
 	}
 }
@@ -69,9 +84,11 @@ func TestStop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := s.close(); err != nil {
 		t.Error(err)
 	}
+
 	if _, err := os.Stat(s.dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s: %v", s.dir, err)
 	}

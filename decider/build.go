@@ -55,9 +55,21 @@ type variant struct {
 }
 
 func newDefinition(name string, state proto.Message) *definition {
-	typ := aggregates.Type{Name: name, Plural: plural(name), Version: 1, Messages: map[string]protoreflect.MessageType{}, Funcs: aggregates.Funcs{Viewed: state}}
-	return &definition{typ: typ, state: state, base: "v1", events: map[protoreflect.FullName]eventHandler{}, owners: map[protoreflect.FullName]func(any) string{},
-		unique: map[string]aggregates.Unique{}}
+	typ := aggregates.Type{
+		Name:     name,
+		Plural:   plural(name),
+		Version:  1,
+		Messages: map[string]protoreflect.MessageType{},
+		Funcs:    aggregates.Funcs{Viewed: state},
+	}
+	return &definition{
+		typ:    typ,
+		state:  state,
+		base:   "v1",
+		events: map[protoreflect.FullName]eventHandler{},
+		owners: map[protoreflect.FullName]func(any) string{},
+		unique: map[string]aggregates.Unique{},
+	}
 }
 
 func (d *definition) add(options []Option) {
@@ -67,6 +79,7 @@ func (d *definition) add(options []Option) {
 			d.mistake("option %d is nil", i+1)
 			continue
 		}
+
 		o(d)
 	}
 }
@@ -76,11 +89,13 @@ func (d *definition) given(option string, isNil bool) bool {
 	if isNil {
 		d.mistake("the function of %s is nil", option)
 	}
+
 	return !isNil
 }
 
 func (d *definition) mistake(format string, args ...any) {
-	d.mistakes = append(d.mistakes, fmt.Errorf("%w: aggregate %q: %s", event.ErrConfig, d.typ.Name, fmt.Sprintf(format, args...)))
+	d.mistakes = append(d.mistakes,
+		fmt.Errorf("%w: aggregate %q: %s", event.ErrConfig, d.typ.Name, fmt.Sprintf(format, args...)))
 }
 
 // concrete reports whether m, the zero value of a type parameter, is of a generated type.
@@ -88,6 +103,7 @@ func (d *definition) concrete(option string, m proto.Message) bool {
 	if m == nil {
 		d.mistake("%s needs a generated type, such as *ticketv1.Opened, not proto.Message", option)
 	}
+
 	return m != nil
 }
 
@@ -96,21 +112,26 @@ func (d *definition) claim(option, kind string, m proto.Message) bool {
 	if !d.concrete(option, m) {
 		return false
 	}
+
 	key := kind + " " + string(nameOf(m))
 	if d.claimed[key] {
 		d.mistake("the %s is defined twice", key)
 		return false
 	}
-	d.claimed[key], d.typ.Messages[string(nameOf(m))] = true, m.ProtoReflect().Type()
+
+	d.claimed[key] = true
+	d.typ.Messages[string(nameOf(m))] = m.ProtoReflect().Type()
 	return true
 }
 
-// fits reports whether a function takes the aggregate's state. The compiler cannot check that, because most options have none.
+// fits reports whether a function takes the aggregate's state. The compiler cannot check that, because most options
+// have none.
 func (d *definition) fits(what string, state proto.Message) bool {
 	fits := reflect.TypeOf(state) == reflect.TypeOf(d.state)
 	if !fits {
 		d.mistake("%s takes the state %T, but that of the aggregate is %T", what, state, d.state)
 	}
+
 	return fits
 }
 
@@ -119,10 +140,13 @@ func (d *definition) index(command string) int {
 }
 
 func (d *definition) handle(h handler, options []CommandOption) {
-	h.Type, h.Name, h.Public = string(nameOf(h.message)), commandName(d.typ.Name, h.message), true
+	h.Type = string(nameOf(h.message))
+	h.Name = commandName(d.typ.Name, h.message)
+	h.Public = true
 	for _, o := range options {
 		o(&h.Command)
 	}
+
 	if i := d.index(h.Type); i >= 0 {
 		d.commands[i] = h
 	} else {
@@ -136,21 +160,27 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 	if !d.concrete("New", state) {
 		return nil, d.mistakes[0]
 	}
+
 	for _, options := range layers {
 		d.add(options)
 	}
+
 	d.check()
 	t := &d.typ
 	t.Funcs.Variants = d.allVariants()
 	if d.mistakes != nil {
 		return nil, errors.Join(d.mistakes...)
 	}
+
 	var commands, events []aggregates.Entry
 	for _, h := range d.commands {
-		t.Commands, commands = append(t.Commands, h.Command), append(commands, aggregates.Current(h.message))
+		t.Commands = append(t.Commands, h.Command)
+		commands = append(commands, aggregates.Current(h.message))
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(d.events)) {
-		t.Events, events = append(t.Events, string(name)), append(events, d.events[name].Entry)
+		t.Events = append(t.Events, string(name))
+		events = append(events, d.events[name].Entry)
 		if d.events[name].apply != nil {
 			t.Appended = append(t.Appended, string(name))
 		}
@@ -158,10 +188,16 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 			t.Retired = append(t.Retired, string(name))
 		}
 	}
+
 	for _, field := range slices.Sorted(maps.Keys(d.unique)) {
 		t.Unique = append(t.Unique, d.unique[field])
 	}
-	t.Codec = aggregates.Protobuf{Commands: aggregates.NewRegistry(commands...), Events: aggregates.NewRegistry(events...), State: state}
+
+	t.Codec = aggregates.Protobuf{
+		Commands: aggregates.NewRegistry(commands...),
+		Events:   aggregates.NewRegistry(events...),
+		State:    state,
+	}
 	t.Funcs.Initial = func() any { return state.ProtoReflect().New().Interface() }
 	t.Funcs.Copy = func(m any) any { return proto.Clone(m.(proto.Message)) }
 	t.Funcs.Apply = func(state, e any) any {
@@ -169,6 +205,7 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 		if apply == nil {
 			panic(aggregates.Unhandled(e))
 		}
+
 		apply(state, e)
 		return state
 	}
@@ -176,6 +213,7 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 		if of := d.owners[nameOf(command)]; of != nil {
 			return of(command)
 		}
+
 		return ""
 	}
 	return t, nil
@@ -193,6 +231,7 @@ func (d *definition) check() {
 	if len(d.commands) == 0 && d.mistakes == nil {
 		d.mistake("it has no commands: add decider.Handle")
 	}
+
 	d.checkBoundary()
 	named := map[string]string{}
 	for _, h := range d.commands {
@@ -200,14 +239,18 @@ func (d *definition) check() {
 		if other, taken := named[h.Name]; taken {
 			d.mistake("the commands %s and %s are both named %q: add decider.Named to one", other, h.Type, h.Name)
 		}
+
 		named[h.Name] = h.Type
 	}
+
 	for _, old := range slices.Sorted(maps.Keys(d.events)) {
 		d.checkUpcast(old)
 	}
+
 	for _, h := range d.commands {
 		d.checkExample(h)
 	}
+
 	for _, command := range slices.Sorted(maps.Keys(d.owners)) {
 		if d.index(string(command)) < 0 {
 			d.mistake("Owner takes %s, which is not one of its commands", command)
@@ -221,6 +264,7 @@ func (d *definition) checkUpcast(old protoreflect.FullName) {
 	if next == "" {
 		return
 	}
+
 	if _, known := d.events[next]; !known {
 		d.mistake("%s is upcast to %s, which has no handler: add decider.Apply", old, next)
 		return
@@ -234,6 +278,7 @@ func (d *definition) checkUpcast(old protoreflect.FullName) {
 				"upcast to a new message type that has decider.Apply", chain)
 			return
 		}
+
 		next = d.events[next].next
 		if next == "" {
 			return
@@ -246,6 +291,7 @@ func (d *definition) checkExample(h handler) {
 	if h.Example == "" {
 		return
 	}
+
 	empty := h.message.ProtoReflect().New().Interface()
 	if err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(h.Example), empty); err != nil {
 		d.mistake("the Example of %s is not valid: %v", h.Type, err)
@@ -259,6 +305,7 @@ func (d *definition) checkBoundary() {
 	} else if len(d.unique) > 0 {
 		d.mistake("Unique needs all streams of a tenant on one partition: add decider.Boundary")
 	}
+
 	for _, h := range d.commands {
 		switch {
 		case h.Step && h.Transaction:
@@ -271,7 +318,8 @@ func (d *definition) checkBoundary() {
 
 func (d *definition) checkName(what, name string) {
 	if !validName.MatchString(name) {
-		d.mistake("%s is %q; it must be up to 41 lower-case letters, digits and dashes, beginning with a letter", what, name)
+		d.mistake("%s is %q; it must be up to 41 lower-case letters, digits and dashes, beginning with a letter",
+			what, name)
 	}
 }
 
@@ -280,13 +328,18 @@ func (d *definition) allVariants() (all []aggregates.Variant) {
 	for _, v := range append([]variant{{name: d.base}}, d.variants...) {
 		d.checkName("the name of a variant", v.name)
 		if slices.ContainsFunc(all, func(other aggregates.Variant) bool { return other.Name == v.name }) {
-			d.mistake("the variant %q is defined twice; the aggregate's own handlers are %q (decider.BaseVariant)", v.name, d.base)
+			d.mistake("the variant %q is defined twice; the aggregate's own handlers are %q (decider.BaseVariant)",
+				v.name, d.base)
 		}
+
 		own := newDefinition(d.typ.Name, d.state)
 		own.add(v.handlers)
-		if d.mistakes = append(d.mistakes, own.mistakes...); own.mistakes == nil && len(own.commands) != len(v.handlers) {
-			d.mistake("the variant %q can only have decider.Handle and decider.Transaction, because all variants share events and state", v.name)
+		d.mistakes = append(d.mistakes, own.mistakes...)
+		if own.mistakes == nil && len(own.commands) != len(v.handlers) {
+			d.mistake("the variant %q can only have decider.Handle and decider.Transaction, because all variants "+
+				"share events and state", v.name)
 		}
+
 		for _, h := range own.commands {
 			if i := d.index(h.Type); i < 0 {
 				d.mistake("the variant %q handles %s, which is not one of its commands", v.name, h.Type)
@@ -294,13 +347,16 @@ func (d *definition) allVariants() (all []aggregates.Variant) {
 				d.mistake("%s must be a Transaction in all variants or in none, also in %q", h.Type, v.name)
 			}
 		}
+
 		all = append(all, dispatch(v.name, slices.Concat(d.commands, own.commands)))
 	}
+
 	i := slices.IndexFunc(all, func(v aggregates.Variant) bool { return v.Name == cmp.Or(d.serves, d.base) })
 	if i < 0 {
 		d.mistake("the DefaultVariant %q is not one of its variants", d.serves)
 		return nil
 	}
+
 	return slices.Concat(all[i:i+1], all[:i], all[i+1:])
 }
 
@@ -310,20 +366,30 @@ func dispatch(name string, handlers []handler) aggregates.Variant {
 	for _, h := range handlers {
 		byName[nameOf(h.message)] = &h
 	}
-	v := aggregates.Variant{Name: name, Transact: func(tx *aggregates.Tx, body any) error { return byName[nameOf(body)].transact(tx, body) }}
+
+	v := aggregates.Variant{
+		Name:     name,
+		Transact: func(tx *aggregates.Tx, body any) error { return byName[nameOf(body)].transact(tx, body) },
+	}
 	v.Decide = func(c event.Command, body, state any) ([]any, error) {
 		h := byName[nameOf(body)]
 		if h == nil {
-			return nil, fmt.Errorf("%w: the command %s has no handler: add decider.Handle", event.ErrUnknownType, nameOf(body))
+			return nil, fmt.Errorf("%w: the command %s has no handler: add decider.Handle",
+				event.ErrUnknownType, nameOf(body))
 		}
+
 		if h.Transaction {
-			return nil, fmt.Errorf("%w: the command %s is a transaction, which needs several streams: test it with decidertest.NewStreams", event.ErrUnknownType, h.Type)
+			return nil, fmt.Errorf(
+				"%w: the command %s is a transaction, which needs several streams: test it with "+
+					"decidertest.NewStreams", event.ErrUnknownType, h.Type)
 		}
+
 		events, err := h.decide(c, state, body)
 		out := make([]any, len(events))
 		for i, e := range events {
 			out[i] = e
 		}
+
 		return out, err
 	}
 	return v

@@ -18,7 +18,8 @@ import (
 	dcbv1 "github.com/cqrsflow/cqrsflow/internal/testkit/dcb/v1"
 )
 
-// The seven problems by which the Dynamic Consistency Boundary is explained (https://dcb.events/examples/), solved with a boundary.
+// The seven problems by which the Dynamic Consistency Boundary is explained (https://dcb.events/examples/), solved with
+// a boundary.
 
 var (
 	inDCB   = decider.Boundary("dcb")
@@ -27,7 +28,10 @@ var (
 
 // after returns a command that is decided a while after morning.
 func after(d time.Duration, id event.StreamID, body proto.Message) decidertest.Command {
-	return decidertest.Command{Command: event.Command{ID: "c", Stream: id, Time: morning.Add(d), RecordedTime: morning.Add(d)}, Body: body}
+	return decidertest.Command{
+		Command: event.Command{ID: "c", Stream: id, Time: morning.Add(d), RecordedTime: morning.Add(d)},
+		Body:    body,
+	}
 }
 
 func stamp(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(morning.Add(d)) }
@@ -38,9 +42,11 @@ func campus(t *testing.T, price int32) *decidertest.Streams {
 	for _, id := range []event.StreamID{"ada", "bob"} {
 		s = s.Do(school.Students, id, &schoolv1.RegisterStudent{Name: string(id), Email: string(id) + "@example.org"})
 	}
+
 	for _, id := range []event.StreamID{"a", "b", "c", "d"} {
 		s = s.Do(school.Courses, id, &schoolv1.OpenCourse{Title: string(id), Capacity: 1, Price: price})
 	}
+
 	return s
 }
 
@@ -48,7 +54,8 @@ func TestDCBCourseSubscriptions(t *testing.T) {
 	enrol := func(course string) *schoolv1.Enrol { return &schoolv1.Enrol{Course: course} }
 	campus(t, 0).
 		When(school.Students, "ada", enrol("a")).
-		Then(decidertest.In(school.Students, "ada", &schoolv1.CourseJoined{Course: "a"}), decidertest.In(school.Courses, "a", &schoolv1.SeatTaken{})).
+		Then(decidertest.In(school.Students, "ada", &schoolv1.CourseJoined{Course: "a"}),
+			decidertest.In(school.Courses, "a", &schoolv1.SeatTaken{})).
 		When(school.Students, "ada", enrol("a")).ThenRejected("already_enrolled").
 		When(school.Students, "bob", enrol("a")).ThenRejected("course_full").
 		When(school.Students, "bob", enrol("z")).ThenRejected("course_unknown").
@@ -63,11 +70,15 @@ func TestDCBInvoiceNumber(t *testing.T) {
 	s := campus(t, 500).Do(school.Students, "ada", &schoolv1.Enrol{Course: "a"}).
 		When(school.Students, "bob", &schoolv1.Enrol{Course: "a"}).ThenRejected("course_full")
 	s = s.When(school.Students, "bob", &schoolv1.Enrol{Course: "b"}).
-		Then(decidertest.In(school.Students, "bob", &schoolv1.CourseJoined{Course: "b"}), decidertest.In(school.Courses, "b", &schoolv1.SeatTaken{}),
+		Then(decidertest.In(school.Students, "bob", &schoolv1.CourseJoined{Course: "b"}),
+			decidertest.In(school.Courses, "b", &schoolv1.SeatTaken{}),
 			decidertest.In(school.Counters, "2000", &schoolv1.NumberDrawn{Number: 2}),
-			decidertest.In(school.Invoices, "2000-2", &schoolv1.InvoiceIssued{Invoice: &schoolv1.Invoice{Student: "bob", Course: "b", Amount: 500}}))
+			decidertest.In(school.Invoices, "2000-2", &schoolv1.InvoiceIssued{
+				Invoice: &schoolv1.Invoice{Student: "bob", Course: "b", Amount: 500},
+			}))
 	for i, want := range []string{"ada", "bob", ""} { // the rejection has used no number
-		if got := decidertest.StateOf(s, school.Invoices, event.StreamID(fmt.Sprint("2000-", i+1))); got.Student != want {
+		if got := decidertest.StateOf(s, school.Invoices,
+			event.StreamID(fmt.Sprint("2000-", i+1))); got.Student != want {
 			t.Errorf("invoice %d is %v, want one of %q", i+1, got, want)
 		}
 	}
@@ -90,11 +101,17 @@ func TestDCBUniqueUsername(t *testing.T) {
 			return decider.Events{&dcbv1.Expired{At: timestamppb.New(c.Time)}}, nil
 		}),
 		decider.Apply(func(s *dcbv1.Account, e *dcbv1.Renamed) {
-			s.Retained, s.Name = append(s.Retained, &dcbv1.Retained{Name: s.Name, Until: timestamppb.New(e.At.AsTime().Add(retention))}), e.Name
+			s.Retained = append(s.Retained, &dcbv1.Retained{
+				Name:  s.Name,
+				Until: timestamppb.New(e.At.AsTime().Add(retention)),
+			})
+			s.Name = e.Name
 			collect(s)
 		}),
 		decider.Apply(func(s *dcbv1.Account, e *dcbv1.Expired) {
-			s.Retained = slices.DeleteFunc(s.Retained, func(r *dcbv1.Retained) bool { return r.Until.AsTime().Before(e.At.AsTime()) })
+			s.Retained = slices.DeleteFunc(s.Retained, func(r *dcbv1.Retained) bool {
+				return r.Until.AsTime().Before(e.At.AsTime())
+			})
 			collect(s)
 		}))
 	for _, next := range []string{"countess", ""} { // renamed, closed
@@ -102,7 +119,8 @@ func TestDCBUniqueUsername(t *testing.T) {
 			When(accounts, "2", &dcbv1.Rename{Name: "ＡＤＡ"}).ThenRejected("not_unique").
 			Given(accounts, "1", &dcbv1.Renamed{Name: next, At: stamp(0)}, &dcbv1.Expired{At: stamp(retention)}).
 			When(accounts, "2", &dcbv1.Rename{Name: "ada"}).ThenRejected("not_unique").
-			WhenCommand(accounts, after(retention+time.Second, "1", &dcbv1.Expire{})).Then(decidertest.In(accounts, "1", &dcbv1.Expired{At: stamp(retention + time.Second)})).
+			WhenCommand(accounts, after(retention+time.Second, "1", &dcbv1.Expire{})).
+			Then(decidertest.In(accounts, "1", &dcbv1.Expired{At: stamp(retention + time.Second)})).
 			Do(accounts, "2", &dcbv1.Rename{Name: "ada"})
 	}
 }
@@ -118,6 +136,7 @@ var (
 			} else {
 				s.Replaced[s.Price] = e.At
 			}
+
 			s.Price, s.Replaced[e.Price] = e.Price, e.At
 		}))
 	purchases = decider.New[*dcbv1.Order]("purchase", inDCB, decider.Unique("token"),
@@ -137,18 +156,25 @@ func TestDCBDynamicProductPrice(t *testing.T) {
 				return event.Reject("price_invalid", "%s does not cost %d", id, seen)
 			}
 		}
+
 		_, err := purchases.Do(tx, tx.Stream, &dcbv1.Place{Order: cmd.Order})
 		return err
 	}))
 	s := decidertest.NewStreams(t, carts, products).
-		Given(products, "tea", &dcbv1.PriceSet{Price: 300, At: stamp(-time.Hour)}, &dcbv1.PriceSet{Price: 350, At: stamp(0)}).
+		Given(products, "tea", &dcbv1.PriceSet{Price: 300, At: stamp(-time.Hour)},
+			&dcbv1.PriceSet{Price: 350, At: stamp(0)}).
 		Given(products, "cup", &dcbv1.PriceSet{Price: 900, At: stamp(-time.Hour)})
 	for _, c := range []struct {
 		after  time.Duration
 		prices map[string]int32
 		valid  bool
-	}{{time.Hour, map[string]int32{"tea": 350, "cup": 900}, true}, {9 * time.Minute, map[string]int32{"tea": 300, "cup": 900}, true},
-		{11 * time.Minute, map[string]int32{"tea": 300, "cup": 900}, false}, {0, map[string]int32{"tea": 350, "cup": 1}, false}, {0, map[string]int32{"pot": 0}, false}} {
+	}{
+		{time.Hour, map[string]int32{"tea": 350, "cup": 900}, true},
+		{9 * time.Minute, map[string]int32{"tea": 300, "cup": 900}, true},
+		{11 * time.Minute, map[string]int32{"tea": 300, "cup": 900}, false},
+		{0, map[string]int32{"tea": 350, "cup": 1}, false},
+		{0, map[string]int32{"pot": 0}, false},
+	} {
 		order := &dcbv1.Order{Prices: c.prices}
 		if o := s.WhenCommand(carts, after(c.after, "p-1", &dcbv1.Checkout{Order: order})); c.valid {
 			o.Then(decidertest.In(carts, "p-1", &dcbv1.Placed{Order: order}))
@@ -170,6 +196,7 @@ func TestDCBOptInToken(t *testing.T) {
 			case c.Time.Sub(s.Since.AsTime()) > time.Hour:
 				return nil, event.Reject("token_expired", "the token has expired")
 			}
+
 			return decider.Events{&dcbv1.Used{}}, nil
 		}, decider.Step),
 		decider.Apply(func(s *dcbv1.SignUp, e *dcbv1.Begun) { s.Email, s.Since = e.Email, e.At }),
@@ -183,6 +210,7 @@ func TestDCBOptInToken(t *testing.T) {
 		if _, err := signUps.Do(tx, event.StreamID(cmd.Token), &dcbv1.Use{Email: cmd.Email}); err != nil {
 			return err
 		}
+
 		_, err := members.Do(tx, tx.Stream, &dcbv1.Rename{Name: cmd.Email})
 		return err
 	}))
@@ -191,7 +219,8 @@ func TestDCBOptInToken(t *testing.T) {
 		return after(d, id, &dcbv1.Confirm{Email: email, Token: token})
 	}
 	decidertest.NewStreams(t, members, signUps).
-		Given(signUps, "t-1", &dcbv1.Begun{Email: ada, At: stamp(0)}).Given(signUps, "t-2", &dcbv1.Begun{Email: ada, At: stamp(0)}).
+		Given(signUps, "t-1", &dcbv1.Begun{Email: ada, At: stamp(0)}).Given(signUps, "t-2",
+		&dcbv1.Begun{Email: ada, At: stamp(0)}).
 		WhenCommand(members, confirm(0, "m-1", ada, "t-9")).ThenRejected("token_unknown").
 		WhenCommand(members, confirm(0, "m-1", "eve@example.org", "t-1")).ThenRejected("token_unknown").
 		WhenCommand(members, confirm(61*time.Minute, "m-1", ada, "t-1")).ThenRejected("token_expired").
@@ -206,16 +235,21 @@ func TestDCBPreventRecordDuplication(t *testing.T) {
 	place := func(token string) *dcbv1.Place { return &dcbv1.Place{Order: &dcbv1.Order{Token: token}} }
 	decidertest.NewStreams(t, purchases).Do(purchases, "p-1", place("form-1")).
 		When(purchases, "p-2", place("form-1")).ThenRejected("not_unique").
-		When(purchases, "p-2", place("form-2")).Then(decidertest.In(purchases, "p-2", &dcbv1.Placed{Order: place("form-2").Order}))
+		When(purchases, "p-2", place("form-2")).
+		Then(decidertest.In(purchases, "p-2", &dcbv1.Placed{Order: place("form-2").Order}))
 }
 
-// An aggregate in a boundary is still one: its handlers see only its own stream and version, whatever happens around it.
+// An aggregate in a boundary is still one: its handlers see only its own stream and version, whatever happens around
+// it.
 func TestDCBEventSourcedAggregate(t *testing.T) {
 	open := &schoolv1.OpenCourse{Title: "e", Capacity: 2}
-	s := campus(t, 0).When(school.Courses, "e", open).Then(decidertest.In(school.Courses, "e", &schoolv1.CourseOpened{Title: "e", Capacity: 2})).
+	s := campus(t, 0).When(school.Courses, "e", open).
+		Then(decidertest.In(school.Courses, "e", &schoolv1.CourseOpened{Title: "e", Capacity: 2})).
 		When(school.Courses, "e", open).ThenRejected("course_exists").
-		Do(school.Students, "ada", &schoolv1.Enrol{Course: "e"}).Do(school.Students, "ada", &schoolv1.Enrol{Course: "a"})
-	if got, want := decidertest.StateOf(s, school.Courses, "e"), (&schoolv1.Course{Title: "e", Capacity: 2, Taken: 1}); !proto.Equal(got, want) {
+		Do(school.Students, "ada", &schoolv1.Enrol{Course: "e"}).Do(school.Students, "ada",
+		&schoolv1.Enrol{Course: "a"})
+	if got, want := decidertest.StateOf(s, school.Courses,
+		"e"), (&schoolv1.Course{Title: "e", Capacity: 2, Taken: 1}); !proto.Equal(got, want) {
 		t.Errorf("the course is %v, want %v", got, want)
 	}
 }

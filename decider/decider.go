@@ -1,5 +1,6 @@
-// Package decider defines aggregates: a state, a handler for each command, which decides, and a handler for each event, which
-// changes the state. Commands, events and the state are protobuf messages, and each is named once, by the type of its handler:
+// Package decider defines aggregates: a state, a handler for each command, which decides, and a handler for each event,
+// which changes the state. Commands, events and the state are protobuf messages, and each is named once, by the type of
+// its handler:
 //
 //	var Aggregate = decider.New[*ticketv1.State]("ticket",
 //		decider.Handle(open), decider.Handle(close),
@@ -14,8 +15,8 @@
 //
 //	func opened(s *ticketv1.State, e *ticketv1.Opened) { s.Subject = e.Subject }
 //
-// Handlers are pure: no clock, no randomness, no I/O. Time and identifiers come with the [Command]. Package decidertest tests them
-// without a server, and checks that. The pattern is Jérémie Chassaing's "Functional Event Sourcing Decider".
+// Handlers are pure: no clock, no randomness, no I/O. Time and identifiers come with the [Command]. Package decidertest
+// tests them without a server, and checks that. The pattern is Jérémie Chassaing's "Functional Event Sourcing Decider".
 //
 // A rule over several streams is a [Transaction], or a [Unique] field, in a consistency [Boundary].
 package decider
@@ -45,11 +46,12 @@ type Aggregate[S proto.Message] struct {
 	err    error
 }
 
-// New returns an aggregate type. name is in the singular, such as "ticket": up to 41 lower-case letters, digits and dashes. Its
-// topics are named after it, so it never changes. A stream without events has the empty message as its state.
+// New returns an aggregate type. name is in the singular, such as "ticket": up to 41 lower-case letters, digits and
+// dashes. Its topics are named after it, so it never changes. A stream without events has the empty message as its
+// state.
 //
-// New does not fail, so that it can initialize a package variable. A mistake in the options is reported by whatever gets the
-// aggregate: cqrsflow.New, cli.Main or decidertest.
+// New does not fail, so that it can initialize a package variable. A mistake in the options is reported by whatever
+// gets the aggregate: cqrsflow.New, cli.Main or decidertest.
 func New[S proto.Message](name string, options ...Option) *Aggregate[S] {
 	return (&Aggregate[S]{name: name}).With(options...)
 }
@@ -62,16 +64,18 @@ func (a *Aggregate[S]) With(options ...Option) *Aggregate[S] {
 	return b
 }
 
-// Type returns the aggregate as cqrsflow's engines use it; programs do not need that. If the options have a mistake, the error wraps
-// event.ErrConfig and explains it.
+// Type returns the aggregate as cqrsflow's engines use it; programs do not need that. If the options have a mistake,
+// the error wraps event.ErrConfig and explains it.
 func (a *Aggregate[S]) Type() (*aggregates.Type, error) { return a.typ, a.err }
 
-// Decide calls the handler of a command, that of the default variant. It does not check the rules of the command's schema. The error
-// is the handler's, or wraps event.ErrUnknownType if the command or one of the resulting events has no handler.
+// Decide calls the handler of a command, that of the default variant. It does not check the rules of the command's
+// schema. The error is the handler's, or wraps event.ErrUnknownType if the command or one of the resulting events has
+// no handler.
 func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events, error) {
 	if a.err != nil {
 		return nil, a.err
 	}
+
 	decided, err := a.typ.Decide(c, command, state)
 	var events Events
 	for _, e := range decided {
@@ -79,8 +83,10 @@ func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events
 		if m == nil || !slices.Contains(a.typ.Appended, schemas.Name(m)) {
 			return nil, aggregates.Unhandled(e)
 		}
+
 		events = append(events, m)
 	}
+
 	return events, err
 }
 
@@ -89,13 +95,14 @@ func (a *Aggregate[S]) Fold(events ...proto.Message) S {
 	return a.Evolve(aggregates.Must(a.Type()).Initial().(S), events...)
 }
 
-// Evolve returns the state after further events, and does not modify its arguments. It panics if the aggregate is invalid or an
-// event has no handler.
+// Evolve returns the state after further events, and does not modify its arguments. It panics if the aggregate is
+// invalid or an event has no handler.
 func (a *Aggregate[S]) Evolve(state S, events ...proto.Message) S {
 	t := aggregates.Must(a.Type())
 	next := t.Funcs.Copy(state)
 	for _, e := range events {
 		next = t.Update(next, e)
 	}
+
 	return next.(S)
 }

@@ -31,11 +31,14 @@ func times(n int64) decider.Option {
 		if d.Amount < 0 {
 			return nil, event.Reject("negative", "%d", d.Amount)
 		}
+
 		return decider.Events{&benchv1.Deposited{Amount: n * d.Amount}}, nil
 	})
 }
 
-var account = decider.New[state]("account", times(1), decider.Apply(func(s state, e deposited) { s.Balance += e.Amount }))
+var account = decider.New[state]("account", times(1), decider.Apply(func(s state, e deposited) {
+	s.Balance += e.Amount
+}))
 
 func nothing[C proto.Message](options ...decider.CommandOption) decider.Option {
 	return decider.Handle(func(decider.Command, state, C) (decider.Events, error) { return nil, nil }, options...)
@@ -47,9 +50,12 @@ func TestDecideAndEvolve(t *testing.T) {
 	if after := account.Evolve(before, events...); err != nil || after.Balance != 7 || before.Balance != 3 {
 		t.Errorf("from %v to %v, %v", before, after, err)
 	}
-	if _, err := account.Decide(decider.Command{}, before, &benchv1.Deposit{Amount: -1}); !strings.HasPrefix(fmt.Sprint(err), "negative") {
+
+	if _, err := account.Decide(decider.Command{}, before,
+		&benchv1.Deposit{Amount: -1}); !strings.HasPrefix(fmt.Sprint(err), "negative") {
 		t.Error(err)
 	}
+
 	if _, err := account.Decide(decider.Command{}, before, &orderv1.PayOrder{}); !errors.Is(err, event.ErrUnknownType) {
 		t.Errorf("a command without a handler: %v", err)
 	}
@@ -76,7 +82,8 @@ func TestEventWithoutAHandler(t *testing.T) {
 	_, decided := a.Decide(decider.Command{}, a.Fold(), &benchv1.Deposit{})
 	_, _, _, encoded := aggregates.Must(a.Type()).Codec.EncodeEvent(nil, &benchv1.Deposited{})
 	for _, err := range []error{decided, encoded} {
-		if !errors.Is(err, event.ErrUnknownType) || !strings.Contains(err.Error(), "cqrsflow.bench.v1.Deposited has no handler") {
+		if !errors.Is(err, event.ErrUnknownType) ||
+			!strings.Contains(err.Error(), "cqrsflow.bench.v1.Deposited has no handler") {
 			t.Error(err)
 		}
 	}
@@ -85,7 +92,11 @@ func TestEventWithoutAHandler(t *testing.T) {
 func TestExtendIsContiguous(t *testing.T) {
 	typ := aggregates.Must(account.Type())
 	at := func(v event.Version) *event.Envelope {
-		return &event.Envelope{Version: v, Type: "cqrsflow.bench.v1.Deposited", Data: fmt.Appendf(nil, `{"amount":%d}`, v)}
+		return &event.Envelope{
+			Version: v,
+			Type:    "cqrsflow.bench.v1.Deposited",
+			Data:    fmt.Appendf(nil, `{"amount":%d}`, v),
+		}
 	}
 	s, err := typ.Begin(), error(nil)
 	for v := event.Version(1); v <= 3; v++ {
@@ -93,11 +104,13 @@ func TestExtendIsContiguous(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, v := range []event.Version{3, 5} {
 		if got, err := typ.Extend(s, at(v)); !errors.Is(err, event.ErrCorrupt) || got.Version != 3 {
 			t.Errorf("version %d after 3: %+v, %v", v, got, err)
 		}
 	}
+
 	if _, err := typ.Extend(s, &event.Envelope{Version: 4, Type: "other"}); !errors.Is(err, event.ErrUnknownType) {
 		t.Error(err)
 	}
@@ -107,14 +120,24 @@ func TestExtendIsContiguous(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	typ := aggregates.Must(decider.New[state]("order", nothing[*orderv1.PlaceOrder](), nothing[*orderv1.AddLine](decider.Internal),
-		nothing[*orderv1.PayOrder](decider.Named("settle"), decider.Example("{}")), nothing[*wrapperspb.UInt32Value]()).Type())
-	const want = "[{order.v1.PlaceOrder place true false false } {order.v1.AddLine add-line false false false } {order.v1.PayOrder settle true false false {}} " +
+	typ := aggregates.Must(decider.New[state]("order", nothing[*orderv1.PlaceOrder](),
+		nothing[*orderv1.AddLine](decider.Internal),
+		nothing[*orderv1.PayOrder](decider.Named("settle"), decider.Example("{}")),
+		nothing[*wrapperspb.UInt32Value]()).Type())
+	const want = "[{order.v1.PlaceOrder place true false false } {order.v1.AddLine add-line false false false } " +
+		"{order.v1.PayOrder settle true false false {}} " +
 		"{google.protobuf.UInt32Value u-int32-value true false false }]"
 	if got := fmt.Sprint(typ.Commands); got != want {
 		t.Error(got)
 	}
-	for name, want := range map[string]string{"ticket": "tickets", "box": "boxes", "match": "matches", "company": "companies", "day": "days"} {
+
+	for name, want := range map[string]string{
+		"ticket":  "tickets",
+		"box":     "boxes",
+		"match":   "matches",
+		"company": "companies",
+		"day":     "days",
+	} {
 		if got := aggregates.Must(decider.New[state](name, times(1)).Type()).Plural; got != want {
 			t.Error(got)
 		}
@@ -122,24 +145,32 @@ func TestNames(t *testing.T) {
 }
 
 func TestSchemaEvolution(t *testing.T) {
-	typ := aggregates.Must(account.With(decider.Retire[*orderv1.OrderShipped](), decider.Ignore[*orderv1.OrderDelivered](),
+	typ := aggregates.Must(account.With(
+		decider.Retire[*orderv1.OrderShipped](), decider.Ignore[*orderv1.OrderDelivered](),
 		decider.Upcast(func(old *orderv1.OrderPaid, _ time.Time) (deposited, error) {
 			return &benchv1.Deposited{Amount: int64(old.Units)}, nil
 		})).Type())
 	s, err := typ.Begin(), error(nil)
 	for _, e := range [][2]string{{"OrderShipped"}, {"OrderPaid", `{"units":5}`}, {"OrderDelivered"}} {
-		if s, err = typ.Extend(s, &event.Envelope{Version: s.Version + 1, Type: "order.v1." + e[0], Data: []byte(e[1])}); err != nil {
+		if s, err = typ.Extend(s, &event.Envelope{
+			Version: s.Version + 1,
+			Type:    "order.v1." + e[0],
+			Data:    []byte(e[1]),
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if s.State.(state).Balance != 5 || len(typ.Events) != 4 || !slices.Equal(typ.Appended, []string{"cqrsflow.bench.v1.Deposited", "order.v1.OrderDelivered"}) {
+
+	if s.State.(state).Balance != 5 || len(typ.Events) != 4 ||
+		!slices.Equal(typ.Appended, []string{"cqrsflow.bench.v1.Deposited", "order.v1.OrderDelivered"}) {
 		t.Errorf("%+v; of %v, it appends %v", s, typ.Events, typ.Appended)
 	}
 }
 
 // Promoting a variant is one line. The previous default remains available under its name.
 func TestVariants(t *testing.T) {
-	varied := account.With(nothing[*orderv1.PayOrder](), decider.Variant("v2", times(2)), decider.Variant("v3", times(3)))
+	varied := account.With(nothing[*orderv1.PayOrder](), decider.Variant("v2", times(2)), decider.Variant("v3",
+		times(3)))
 	for want, a := range map[string]*decider.Aggregate[state]{
 		"v1:4 v2:8 v3:12":   varied,
 		"v2:8 v1:4 v3:12":   varied.With(decider.DefaultVariant("v2")),
@@ -155,9 +186,11 @@ func TestVariants(t *testing.T) {
 				t.Errorf("%s with a command that it has no handler of its own for: %v", name, err)
 			}
 		}
+
 		if v, _ := typ.Variant(""); strings.Join(got, " ") != want || !strings.HasPrefix(want, v.Name) {
 			t.Errorf("%v, want %s; the default is %s", got, want, v.Name)
 		}
+
 		if _, ok := typ.Variant("v9"); ok {
 			t.Error("a variant that nobody defined")
 		}
@@ -167,18 +200,23 @@ func TestVariants(t *testing.T) {
 func TestMistakesAreReported(t *testing.T) {
 	with := account.With
 	for want, a := range map[string]*decider.Aggregate[state]{
-		`the name is "Account"`:                    decider.New[state]("Account", times(1)),
-		"it has no commands":                       decider.New[state]("account"),
-		`the plural is ""`:                         with(decider.Plural("")),
-		"Version must be at least 1":               with(decider.Version(0)),
-		"Deposit is defined twice":                 with(times(1), times(2)),
-		"Deposited is defined twice":               with(decider.Ignore[deposited](), decider.Retire[deposited]()),
-		`are both named "deposit"`:                 with(nothing[*orderv1.PayOrder](decider.Named("deposit"))),
-		`order.v1.PayOrder is "Pay"`:               with(nothing[*orderv1.PayOrder](decider.Named("Pay"))),
-		"Handle needs a generated type":            with(nothing[proto.Message]()),
-		"takes the state *orderv1.OrderState":      with(decider.Apply(func(*orderv1.OrderState, deposited) {})),
-		"Owner takes order.v1.PlaceOrder":          with(decider.Owner((*orderv1.PlaceOrder).GetCustomer)),
-		"OrderShipped, which has no handler":       with(decider.Upcast(func(*orderv1.OrderPaid, time.Time) (*orderv1.OrderShipped, error) { return nil, nil })),
+		`the name is "Account"`:               decider.New[state]("Account", times(1)),
+		"it has no commands":                  decider.New[state]("account"),
+		`the plural is ""`:                    with(decider.Plural("")),
+		"Version must be at least 1":          with(decider.Version(0)),
+		"Deposit is defined twice":            with(times(1), times(2)),
+		"Deposited is defined twice":          with(decider.Ignore[deposited](), decider.Retire[deposited]()),
+		`are both named "deposit"`:            with(nothing[*orderv1.PayOrder](decider.Named("deposit"))),
+		`order.v1.PayOrder is "Pay"`:          with(nothing[*orderv1.PayOrder](decider.Named("Pay"))),
+		"Handle needs a generated type":       with(nothing[proto.Message]()),
+		"takes the state *orderv1.OrderState": with(decider.Apply(func(*orderv1.OrderState, deposited) {})),
+		"Owner takes order.v1.PlaceOrder":     with(decider.Owner((*orderv1.PlaceOrder).GetCustomer)),
+		"OrderShipped, which has no handler": with(decider.Upcast(func(
+			*orderv1.OrderPaid,
+			time.Time,
+		) (*orderv1.OrderShipped, error) {
+			return nil, nil
+		})),
 		`"v1" is defined twice`:                    with(decider.Variant("v1", times(2))),
 		`a variant is "a=b"`:                       with(decider.Variant("a=b", times(2))),
 		"can only have decider.Handle":             with(decider.Variant("v2", decider.Ignore[deposited]())),

@@ -11,10 +11,15 @@ import (
 
 // A customer's purchases are counted. Each message is named once, by its handler.
 func ExampleNew() {
-	record := func(c decider.Command, s *customerv1.CustomerState, cmd *customerv1.RecordPurchase) (decider.Events, error) {
+	record := func(
+		c decider.Command,
+		s *customerv1.CustomerState,
+		cmd *customerv1.RecordPurchase,
+	) (decider.Events, error) {
 		if slices.Contains(s.OrderIds, cmd.Order) {
 			return nil, event.Reject("counted", "%s has already bought %s", c.Stream, cmd.Order)
 		}
+
 		return decider.Events{&customerv1.PurchaseRecorded{Order: cmd.Order}}, nil
 	}
 	recorded := func(s *customerv1.CustomerState, e *customerv1.PurchaseRecorded) {

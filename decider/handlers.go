@@ -11,14 +11,17 @@ import (
 // Option is a part of an aggregate's definition. Their order does not matter.
 type Option func(*definition)
 
-// Handle adds the handler of the command C. It returns the events to append, or an error from event.Reject; any other error, and a
-// panic, rejects the command as an internal error. It gets only commands that satisfy the rules of their schema (protovalidate), and
-// must modify neither the state nor the command.
+// Handle adds the handler of the command C. It returns the events to append, or an error from event.Reject; any other
+// error, and a panic, rejects the command as an internal error. It gets only commands that satisfy the rules of their
+// schema (protovalidate), and must modify neither the state nor the command.
 //
-// The command's endpoint is POST /v1/{plural}/{id}/{name}. The name is that of the message in lower case with dashes, without the
-// aggregate's name at its end: in the aggregate "order", PlaceOrder is "place", and AddLine "add-line". The first sentence of the
-// message's comment is its summary in OpenAPI (see cqrsflow.Schema).
-func Handle[S, C proto.Message](f func(c Command, state S, command C) (Events, error), options ...CommandOption) Option {
+// The command's endpoint is POST /v1/{plural}/{id}/{name}. The name is that of the message in lower case with dashes,
+// without the aggregate's name at its end: in the aggregate "order", PlaceOrder is "place", and AddLine "add-line". The
+// first sentence of the message's comment is its summary in OpenAPI (see cqrsflow.Schema).
+func Handle[S, C proto.Message](
+	f func(c Command, state S, command C) (Events, error),
+	options ...CommandOption,
+) Option {
 	return func(d *definition) {
 		var state S
 		var command C
@@ -28,7 +31,11 @@ func Handle[S, C proto.Message](f func(c Command, state S, command C) (Events, e
 		if !d.given("Handle for "+string(nameOf(command)), f == nil) {
 			return
 		}
-		d.handle(handler{message: command, decide: func(c Command, state, command any) (Events, error) { return f(c, state.(S), command.(C)) }}, options)
+
+		d.handle(handler{
+			message: command,
+			decide:  func(c Command, state, command any) (Events, error) { return f(c, state.(S), command.(C)) },
+		}, options)
 	}
 }
 
@@ -41,11 +48,12 @@ func Internal(c *aggregates.Command) { c.Public = false }
 // Named sets the name of a command in HTTP paths and on the command line: lower-case letters, digits and dashes.
 func Named(name string) CommandOption { return func(c *aggregates.Command) { c.Name = name } }
 
-// Example sets a command's example in JSON, for the API's documentation and the console. The default is made from the schema.
+// Example sets a command's example in JSON, for the API's documentation and the console. The default is made from the
+// schema.
 func Example(json string) CommandOption { return func(c *aggregates.Command) { c.Example = json } }
 
-// Apply adds the handler of the event E, which modifies the state. It gets copies of both, and may keep parts of the event. It cannot
-// fail, because the event has happened. Raise the [Version] when it changes.
+// Apply adds the handler of the event E, which modifies the state. It gets copies of both, and may keep parts of the
+// event. It cannot fail, because the event has happened. Raise the [Version] when it changes.
 //
 // A command that results in an event without a handler is rejected as an internal error, and the log names the event.
 func Apply[S, E proto.Message](f func(state S, e E)) Option {
@@ -54,7 +62,10 @@ func Apply[S, E proto.Message](f func(state S, e E)) Option {
 		var e E
 		if d.claim("Apply", "event", e) && d.fits("the handler of "+string(nameOf(e)), state) &&
 			d.given("Apply for "+string(nameOf(e)), f == nil) {
-			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Current(e), apply: func(state, e any) { f(state.(S), e.(E)) }}
+			d.events[nameOf(e)] = eventHandler{
+				Entry: aggregates.Current(e),
+				apply: func(state, e any) { f(state.(S), e.(E)) },
+			}
 		}
 	}
 }
@@ -69,25 +80,29 @@ func Ignore[E proto.Message]() Option {
 	}
 }
 
-// Upcast is for schema evolution: it converts events of the type Old, which are still in the log, whenever they are read. Handlers,
-// read models, reactors and subscribers get only the result. New needs an [Apply], or another Upcast.
+// Upcast is for schema evolution: it converts events of the type Old, which are still in the log, whenever they are
+// read. Handlers, read models, reactors and subscribers get only the result. New needs an [Apply], or another Upcast.
 // Old and New must be different types, and upcasters must not form a cycle.
 //
-// at is when the event happened. f must be pure, and may modify old. If it returns nil, the event is skipped as by [Retire]. An error
-// or a panic makes the event undecodable, and its stream with it.
+// at is when the event happened. f must be pure, and may modify old. If it returns nil, the event is skipped as by
+// [Retire]. An error or a panic makes the event undecodable, and its stream with it.
 func Upcast[Old, New proto.Message](f func(old Old, at time.Time) (New, error)) Option {
 	return func(d *definition) {
 		var old Old
 		var next New
 		if d.claim("Upcast", "event", old) && d.given("Upcast for "+string(nameOf(old)), f == nil) {
-			d.events[nameOf(old)] = eventHandler{next: nameOf(next),
-				Entry: aggregates.Old(old, func(m proto.Message, at time.Time) (proto.Message, error) { return f(m.(Old), at) })}
+			d.events[nameOf(old)] = eventHandler{
+				next: nameOf(next),
+				Entry: aggregates.Old(old, func(m proto.Message, at time.Time) (proto.Message, error) {
+					return f(m.(Old), at)
+				}),
+			}
 		}
 	}
 }
 
-// Retire adds an event type that means nothing any more. Its events stay in the log and keep their versions, but no function gets
-// them. Raise the [Version] when you retire a type.
+// Retire adds an event type that means nothing any more. Its events stay in the log and keep their versions, but no
+// function gets them. Raise the [Version] when you retire a type.
 func Retire[E proto.Message]() Option {
 	return func(d *definition) {
 		var e E
@@ -97,9 +112,10 @@ func Retire[E proto.Message]() Option {
 	}
 }
 
-// Variant adds another version of the aggregate's decisions, for `cqrsflow compare` and for A/B tests. handlers are results of
-// [Handle] or [Transaction] that replace those of the same commands; all other commands are decided as before. Variants share their events and
-// their state, so a stream can change between them. The name is like an aggregate's.
+// Variant adds another version of the aggregate's decisions, for `cqrsflow compare` and for A/B tests. handlers are
+// results of [Handle] or [Transaction] that replace those of the same commands; all other commands are decided as
+// before. Variants share their events and their state, so a stream can change between them. The name is like an
+// aggregate's.
 func Variant(name string, handlers ...Option) Option {
 	return func(d *definition) { d.variants = append(d.variants, variant{name, handlers}) }
 }
@@ -107,5 +123,6 @@ func Variant(name string, handlers ...Option) Option {
 // BaseVariant sets the name under which the aggregate's own handlers are a variant; "v1" by default.
 func BaseVariant(name string) Option { return func(d *definition) { d.base = name } }
 
-// DefaultVariant promotes a variant: it decides every command that names none. By default, the aggregate's own handlers do.
+// DefaultVariant promotes a variant: it decides every command that names none. By default, the aggregate's own handlers
+// do.
 func DefaultVariant(name string) Option { return func(d *definition) { d.serves = name } }

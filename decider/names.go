@@ -21,6 +21,7 @@ func nameOf(v any) protoreflect.FullName {
 	if m, ok := v.(proto.Message); ok {
 		return m.ProtoReflect().Descriptor().FullName()
 	}
+
 	return ""
 }
 
@@ -37,5 +38,6 @@ func plural(name string) string {
 	case consonantY.MatchString(name):
 		return name[:len(name)-1] + "ies"
 	}
+
 	return name + "s"
 }

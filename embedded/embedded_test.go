@@ -17,9 +17,12 @@ func TestDataWithAnotherPrefix(t *testing.T) {
 		topics []string
 		want   string
 	}{
-		"no data":                  {nil, ""},
-		"the same prefix":          {[]string{"team.shop.order.events", "elsewhere.order.events"}, ""},
-		"another prefix":           {[]string{"old.shop.order.events", "old.shop.order.commands"}, "the data in /data has the prefix old.shop, not team.shop: set prefix ("},
+		"no data":         {nil, ""},
+		"the same prefix": {[]string{"team.shop.order.events", "elsewhere.order.events"}, ""},
+		"another prefix": {
+			[]string{"old.shop.order.events", "old.shop.order.commands"},
+			"the data in /data has the prefix old.shop, not team.shop: set prefix (",
+		},
 		"topics of other programs": {[]string{"events", "mails"}, ""},
 	} {
 		cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, tc.topics...))
@@ -30,7 +33,8 @@ func TestDataWithAnotherPrefix(t *testing.T) {
 		cfg := &config.Settings{General: config.General{Prefix: "team.shop", Data: "/data"}}
 		cfg.Kafka.Brokers = cluster.ListenAddrs()
 		switch err := samePrefix(t.Context(), cfg); {
-		case tc.want == "" && err != nil, tc.want != "" && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want)):
+		case tc.want == "" && err != nil, tc.want != "" &&
+			(!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want)):
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -15,8 +15,10 @@ var ErrNoTenant = fmt.Errorf("%w: no tenant", ErrInvalid)
 // CheckTenant returns an error that wraps ErrInvalid unless s is valid as a stream ID and has at most MaxTenant bytes.
 func CheckTenant(s string) error {
 	if len(s) > MaxTenant || CheckStreamID(s) != nil {
-		return fmt.Errorf("%w: the tenant %.80q must be 1 to %d characters of A-Z a-z 0-9 . _ : -", ErrInvalid, s, MaxTenant)
+		return fmt.Errorf("%w: the tenant %.80q must be 1 to %d characters of A-Z a-z 0-9 . _ : -",
+			ErrInvalid, s, MaxTenant)
 	}
+
 	return nil
 }
 
@@ -38,14 +40,16 @@ func (a Address) String() string {
 	if a.Tenant == "" {
 		return a.Aggregate + "/" + string(a.Stream)
 	}
+
 	return a.Tenant + "/" + a.Aggregate + "/" + string(a.Stream)
 }
 
 // Log returns the name after which the stream's topics are named: that of its boundary, or else of its aggregate type.
 func (a Address) Log() string { return cmp.Or(a.Boundary, a.Aggregate) }
 
-// RecordKey returns the key of the stream's records, which determines their partition. In a boundary it is the tenant, so that one
-// processor owns all streams that a transaction can use. Elsewhere it is the ID, after "<tenant>/" if there is a tenant.
+// RecordKey returns the key of the stream's records, which determines their partition. In a boundary it is the tenant,
+// so that one processor owns all streams that a transaction can use. Elsewhere it is the ID, after "<tenant>/" if there
+// is a tenant.
 func (a Address) RecordKey() string {
 	switch {
 	case a.Boundary != "":
@@ -53,6 +57,7 @@ func (a Address) RecordKey() string {
 	case a.Tenant != "":
 		return a.Tenant + "/" + string(a.Stream)
 	}
+
 	return string(a.Stream)
 }
 
@@ -68,6 +73,7 @@ func (a Address) Key() StreamKey {
 	if a.Boundary == "" {
 		return StreamKey(a.RecordKey())
 	}
+
 	return StreamKey(a.RecordKey() + "/" + a.Aggregate + "/" + string(a.Stream))
 }
 
@@ -77,6 +83,7 @@ func (k StreamKey) In(log string) Address {
 	if !found {
 		return Address{Aggregate: log, Stream: StreamID(k)}
 	}
+
 	aggregate, id, found := strings.Cut(rest, "/")
 	if !found {
 		return Address{Tenant: tenant, Aggregate: log, Stream: StreamID(rest)}
@@ -84,6 +91,7 @@ func (k StreamKey) In(log string) Address {
 	if tenant == NoTenant {
 		tenant = ""
 	}
+
 	return Address{Tenant: tenant, Boundary: log, Aggregate: aggregate, Stream: StreamID(id)}
 }
 
@@ -94,8 +102,10 @@ func (a Address) Check() error {
 			return err
 		}
 	}
+
 	return CheckStreamID(a.Stream)
 }
 
-// Origin returns the Command.Origin of what follows from the stream's event with a version, if a caller's command has appended it.
+// Origin returns the Command.Origin of what follows from the stream's event with a version, if a caller's command has
+// appended it.
 func (a Address) Origin(v Version) string { return EventID(StreamID(a.String()), v) }

@@ -21,6 +21,7 @@ func (a Assignment) String() string {
 	if a.Unit != "" {
 		s += "@" + a.Unit
 	}
+
 	return s
 }
 
@@ -29,6 +30,7 @@ func ParseAssignment(s string) (a Assignment, ok bool) {
 	if len(s) > MaxAssignment {
 		return Assignment{}, false
 	}
+
 	a.Experiment, a.Variant, ok = strings.Cut(s, "=")
 	a.Variant, a.Unit, _ = strings.Cut(a.Variant, "@")
 	return a, ok && a.Experiment != "" && a.Variant != ""

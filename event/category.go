@@ -20,6 +20,7 @@ func OneCategory(err error) error {
 			return &categorized{err: err, category: first}
 		}
 	}
+
 	return err
 }
 
@@ -27,6 +28,7 @@ func firstCategory(err error) error {
 	if slices.Contains(categories, err) {
 		return err
 	}
+
 	switch err := err.(type) { //nolint:errorlint // this function walks the tree itself, one level at a time
 	case *categorized:
 		return err.category
@@ -39,6 +41,7 @@ func firstCategory(err error) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -52,5 +55,6 @@ func (c *categorized) Is(target error) bool {
 	if category := firstCategory(target); category != nil && category != c.category {
 		return false
 	}
+
 	return errors.Is(c.err, target)
 }

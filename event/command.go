@@ -24,8 +24,8 @@ type Command struct {
 	// command that a reactor derives from an event has the event's time. That may be long ago, whereas RecordedTime
 	// is now.
 	Time time.Time
-	// RecordedTime is when it is decided, and zero before that. It never decreases within a stream, and within a partition only after
-	// a wrong clock (MaxClockSkew).
+	// RecordedTime is when it is decided, and zero before that. It never decreases within a stream, and within a
+	// partition only after a wrong clock (MaxClockSkew).
 	RecordedTime time.Time
 	// ExpectedVersion is the version that the stream must have: nil for any, 0 if the aggregate must not exist.
 	ExpectedVersion *Version
@@ -39,12 +39,13 @@ type Command struct {
 	// Reactions is how many reactors in a row led to the command: 0 for a request, 1 for a reaction to its events.
 	Reactions int
 	// Origin is set in the commands of reactors. It is the event with which the chain of reactions began, as
-	// "[<tenant>/]<aggregate>/<stream>/<version>". Unlike the correlation ID, no caller can choose it: the signature covers it, and the
-	// processor ignores it unless a reactor has signed.
+	// "[<tenant>/]<aggregate>/<stream>/<version>". Unlike the correlation ID, no caller can choose it: the signature
+	// covers it, and the processor ignores it unless a reactor has signed.
 	Origin string
 	// Cause is set in the commands of reactors, so that they can be parked and sent again.
 	Cause Cause
-	// After is set in the commands of reactors. It is the recorded time of their cause, and their events get a later one.
+	// After is set in the commands of reactors. It is the recorded time of their cause, and their events get a later
+	// one.
 	After time.Time
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
@@ -58,8 +59,8 @@ type Command struct {
 	Variant string
 	// ReturnState asks for the aggregate's state in the outcome.
 	ReturnState bool
-	// Awaited says that somebody waits for what follows from the command. The commands that reactors send for its events
-	// are awaited, too, and return the state.
+	// Awaited says that somebody waits for what follows from the command. The commands that reactors send for its
+	// events are awaited, too, and return the state.
 	Awaited bool
 	// Version is the stream's version before this command; set when it is decided.
 	Version Version
@@ -70,7 +71,10 @@ func (c *Command) Address() Address { return Address{c.Tenant, c.Boundary, c.Agg
 
 // SendTo sets the address of the command's stream.
 func (c *Command) SendTo(a Address) {
-	c.Tenant, c.Boundary, c.Aggregate, c.Stream = a.Tenant, a.Boundary, a.Aggregate, a.Stream
+	c.Tenant = a.Tenant
+	c.Boundary = a.Boundary
+	c.Aggregate = a.Aggregate
+	c.Stream = a.Stream
 }
 
 // Reactors is the service that signs the commands of reactors: "service:react".
@@ -90,14 +94,18 @@ func CheckCommandID(id string) error {
 	if len(id) == 0 || len(id) > MaxCommandID {
 		return fmt.Errorf("%w: the command ID has %d characters; it needs 1 to %d", ErrInvalid, len(id), MaxCommandID)
 	}
+
 	for i := 0; i < len(id); i++ {
 		if id[i] < 0x20 || id[i] > 0x7e {
-			return fmt.Errorf("%w: the command ID has a character at byte %d that is not printable ASCII", ErrInvalid, i)
+			return fmt.Errorf("%w: the command ID has a character at byte %d that is not printable ASCII",
+				ErrInvalid, i)
 		}
 	}
+
 	return nil
 }
 
-// MaxClockSkew is how far the clocks of processors and brokers may differ. A recorded time that is further ahead comes from a wrong
-// clock: it does not delay the times of other streams, and read models get its event in the order of the broker's time.
+// MaxClockSkew is how far the clocks of processors and brokers may differ. A recorded time that is further ahead comes
+// from a wrong clock: it does not delay the times of other streams, and read models get its event in the order of the
+// broker's time.
 const MaxClockSkew = time.Minute

@@ -7,7 +7,8 @@ import (
 
 // Envelope is an event as recorded in the log: an immutable fact with its metadata and its body, still encoded.
 type Envelope struct {
-	// Tenant, Boundary, Aggregate and Stream are the Address of its stream. Aggregate is the aggregate type, such as "order".
+	// Tenant, Boundary, Aggregate and Stream are the Address of its stream. Aggregate is the aggregate type, such as
+	// "order".
 	Tenant, Boundary, Aggregate string
 	Stream                      StreamID
 	// Version is the event's version in the stream. Versions begin at 1 and have no gaps.
@@ -33,7 +34,8 @@ type Envelope struct {
 	CommandOffset int64
 	// LastOfCommand marks the last event of its command.
 	LastOfCommand bool
-	// Transaction is the command, if that is a transaction. Its events are adjacent in the log, and have the same times and Position.
+	// Transaction is the command, if that is a transaction. Its events are adjacent in the log, and have the same times
+	// and Position.
 	Transaction Transaction
 	// Partition and Offset are the event's place in the events topic.
 	Partition int32
@@ -54,19 +56,21 @@ type Transaction struct {
 // Address returns that of the event's stream.
 func (e *Envelope) Address() Address { return Address{e.Tenant, e.Boundary, e.Aggregate, e.Stream} }
 
-// Subject returns the address of the stream that the event's command was sent to. Only in a transaction can it be another one.
+// Subject returns the address of the stream that the event's command was sent to. Only in a transaction can it be
+// another one.
 func (e *Envelope) Subject() Address {
 	if t := &e.Transaction; t.Type != "" {
 		return Address{e.Tenant, e.Boundary, t.Aggregate, t.Stream}
 	}
+
 	return e.Address()
 }
 
 // Key returns the key of the event's stream.
 func (e *Envelope) Key() StreamKey { return e.Address().Key() }
 
-// ID returns the event's ID, "<stream>/<version>". It is unique within an aggregate type and a tenant; Address().Origin(Version) is unique
-// in the whole system.
+// ID returns the event's ID, "<stream>/<version>". It is unique within an aggregate type and a tenant;
+// Address().Origin(Version) is unique in the whole system.
 func (e *Envelope) ID() string { return EventID(e.Stream, e.Version) }
 
 // Position returns the consistency token of the command that appended the event.
@@ -74,11 +78,13 @@ func (e *Envelope) Position() Position {
 	return Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.CommandOffset}
 }
 
-// Began returns the event with which the chain of reactions that led to this one began: Origin, or else the event itself.
+// Began returns the event with which the chain of reactions that led to this one began: Origin, or else the event
+// itself.
 func (e *Envelope) Began() string {
 	if e.Origin != "" {
 		return e.Origin
 	}
+
 	return e.Address().Origin(e.Version)
 }
 
@@ -105,5 +111,6 @@ func (e *Envelope) Ref() Ref {
 	if e.Transaction.Type == "" {
 		return Ref{Type: e.Type, Version: e.Version}
 	}
+
 	return Ref{Type: e.Type, Version: e.Version, Aggregate: e.Aggregate, Stream: e.Stream}
 }

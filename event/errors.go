@@ -63,5 +63,6 @@ func SafeToRetry(err error) bool {
 	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return false
 	}
+
 	return errors.Is(err, ErrUnavailable)
 }

@@ -14,7 +14,11 @@ func TestStreamID(t *testing.T) {
 			t.Errorf("%q: %v", good, err)
 		}
 	}
-	for _, bad := range []string{"", "a b", "a/b", "ö", ".", "..", "!checkpoint", "a\x00", strings.Repeat("x", MaxStreamID+1)} {
+
+	for _, bad := range []string{
+		"", "a b", "a/b", "ö", ".", "..", "!checkpoint", "a\x00",
+		strings.Repeat("x", MaxStreamID+1),
+	} {
 		if _, err := ParseStreamID(bad); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%q: %v", bad, err)
 		}
@@ -22,7 +26,15 @@ func TestStreamID(t *testing.T) {
 }
 
 func TestCommandID(t *testing.T) {
-	for id, good := range map[string]bool{"a": true, "with space ~": true, strings.Repeat("x", 64): true, "": false, strings.Repeat("x", 65): false, "tab\t": false, "ö": false} {
+	for id, good := range map[string]bool{
+		"a":                     true,
+		"with space ~":          true,
+		strings.Repeat("x", 64): true,
+		"":                      false,
+		strings.Repeat("x", 65): false,
+		"tab\t":                 false,
+		"ö":                     false,
+	} {
 		if err := CheckCommandID(id); (err == nil) != good {
 			t.Errorf("%q: %v", id, err)
 		}
@@ -34,6 +46,7 @@ func TestPosition(t *testing.T) {
 	if p.String() != "order/3@1024" {
 		t.Error(p.String())
 	}
+
 	ps, err := ParsePositions(" order/3@1024, customer/0@0 ,")
 	if err != nil || len(ps) != 2 || ps[0] != p || FormatPositions(ps) != "order/3@1024, customer/0@0" {
 		t.Error(ps, err)
@@ -41,7 +54,11 @@ func TestPosition(t *testing.T) {
 	if (Position{}).String() != "" || FormatPositions([]Position{{}}) != "" {
 		t.Error("the zero position has a text")
 	}
-	for _, bad := range []string{"order", "order/3", "/3@1", "order/-1@1", "order/3@-1", "order/3@x", "order/9999999999@1"} {
+
+	for _, bad := range []string{
+		"order", "order/3", "/3@1", "order/-1@1", "order/3@-1", "order/3@x",
+		"order/9999999999@1",
+	} {
 		if _, err := ParsePosition(bad); !errors.Is(err, ErrMalformed) {
 			t.Errorf("%q: %v", bad, err)
 		}
@@ -55,6 +72,7 @@ func FuzzPosition(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		if again, err := ParsePosition(p.String()); err != nil || again != p {
 			t.Errorf("%q: %+v, then %+v, %v", s, p, again, err)
 		}
@@ -62,7 +80,15 @@ func FuzzPosition(f *testing.F) {
 }
 
 func TestKindsHaveNames(t *testing.T) {
-	for k, want := range map[Kind]string{0: "unknown", Accepted: "accepted", Rejected: "rejected", Conflict: "conflict", Denied: "denied", Invalid: "invalid", 200: "unknown"} {
+	for k, want := range map[Kind]string{
+		0:        "unknown",
+		Accepted: "accepted",
+		Rejected: "rejected",
+		Conflict: "conflict",
+		Denied:   "denied",
+		Invalid:  "invalid",
+		200:      "unknown",
+	} {
 		if k.String() != want {
 			t.Errorf("%d is %s", k, k)
 		}
@@ -85,6 +111,7 @@ func TestSafeToRetry(t *testing.T) {
 			t.Errorf("%v: %v", c.err, !c.want)
 		}
 	}
+
 	if err := Reject("no_way", "not %d", 7); err.Error() != "no_way: not 7" {
 		t.Error(err)
 	}

@@ -24,6 +24,7 @@ func (k Kind) String() string {
 	if int(k) >= len(kinds) {
 		k = 0
 	}
+
 	return kinds[k]
 }
 
@@ -36,7 +37,8 @@ type Ref struct {
 	Stream    StreamID
 }
 
-// StreamState is a stream that a transaction has commanded besides its subject. Version and State are like those of the Outcome.
+// StreamState is a stream that a transaction has commanded besides its subject. Version and State are like those of the
+// Outcome.
 type StreamState struct {
 	Aggregate string
 	Stream    StreamID
@@ -52,7 +54,8 @@ type Body struct {
 
 // Outcome is the durable answer to a command.
 type Outcome struct {
-	// Tenant, Boundary, Aggregate and Stream are the Address of the command's stream; for a transaction, of its subject.
+	// Tenant, Boundary, Aggregate and Stream are the Address of the command's stream; for a transaction, of its
+	// subject.
 	Tenant, Boundary, Aggregate string
 	Stream                      StreamID
 
@@ -66,8 +69,8 @@ type Outcome struct {
 	Version Version
 	// Events are the events that the command appended; empty if there was nothing to do.
 	Events []Ref
-	// Bodies are those of Events, if the command was awaited (Command.Awaited). They are nil for a repeated command, and if they
-	// are too large for the outcome.
+	// Bodies are those of Events, if the command was awaited (Command.Awaited). They are nil for a repeated command,
+	// and if they are too large for the outcome.
 	Bodies []Body
 	// Position is that of the partition's last command, up to and including this one, that appended events. A query
 	// that waits for it sees this command's effect.
@@ -78,19 +81,19 @@ type Outcome struct {
 	// does not exist, and if the state is too large for the outcome: the limit is the processor's EventBytes. An empty
 	// State that is not nil is a state that is encoded in zero bytes.
 	State []byte
-	// Streams are the other streams that a transaction has commanded, if they exist and it asked for the state. After a rejection, they are
-	// unchanged. For a repeat, they are those of Events, as they are now.
+	// Streams are the other streams that a transaction has commanded, if they exist and it asked for the state. After a
+	// rejection, they are unchanged. For a repeat, they are those of Events, as they are now.
 	Streams []StreamState
 	// Digest is a hash of the command's type and body. It distinguishes a repeated command from another one with the
 	// same ID.
 	Digest []byte
 	// Command is the command's type if it appended no events. Otherwise the events identify it.
 	Command string
-	// Signature is a hash of the signature of a command that was not accepted, by which the processor recognises copies of its
-	// record.
+	// Signature is a hash of the signature of a command that was not accepted, by which the processor recognises copies
+	// of its record.
 	Signature []byte
-	// Parked marks a reactor's command that has failed for another reason than the aggregate's own rejection. It will be sent again,
-	// so this is not its last outcome.
+	// Parked marks a reactor's command that has failed for another reason than the aggregate's own rejection. It will
+	// be sent again, so this is not its last outcome.
 	Parked bool
 	// Origin is that of the command.
 	Origin string
@@ -117,27 +120,34 @@ func (o *Outcome) AddressOf(r Ref) Address {
 	if r.Aggregate == "" {
 		return o.Address()
 	}
+
 	return Address{o.Tenant, o.Boundary, r.Aggregate, r.Stream}
 }
 
-// About returns the outcome as one of the streams of a transaction has it: with that stream's address, version and state. If it does not
-// have that stream's state, the version is that of the stream's last event in it.
+// About returns the outcome as one of the streams of a transaction has it: with that stream's address, version and
+// state. If it does not have that stream's state, the version is that of the stream's last event in it.
 func (o *Outcome) About(a Address) Outcome {
 	out := *o
 	if a == o.Address() {
 		return out
 	}
-	out.Aggregate, out.Stream, out.Version, out.State = a.Aggregate, a.Stream, 0, nil
+
+	out.Aggregate = a.Aggregate
+	out.Stream = a.Stream
+	out.Version = 0
+	out.State = nil
 	for _, r := range o.Events {
 		if o.AddressOf(r) == a {
 			out.Version = r.Version
 		}
 	}
+
 	for _, s := range o.Streams {
 		if s.Aggregate == a.Aggregate && s.Stream == a.Stream {
 			out.Version, out.State = s.Version, s.State
 		}
 	}
+
 	return out
 }
 
@@ -147,15 +157,26 @@ func (o *Outcome) Origins() []string {
 	for i, e := range o.Events {
 		out[i] = o.AddressOf(e).Origin(e.Version)
 	}
+
 	return out
 }
 
-// Envelope returns what the outcome knows about its i-th event, which is enough to decode it. It panics unless i is an index of
-// Bodies.
+// Envelope returns what the outcome knows about its i-th event, which is enough to decode it. It panics unless i is an
+// index of Bodies.
 func (o *Outcome) Envelope(i int) *Envelope {
 	a := o.AddressOf(o.Events[i])
-	return &Envelope{Tenant: a.Tenant, Boundary: a.Boundary, Aggregate: a.Aggregate, Stream: a.Stream, Version: o.Events[i].Version, Type: o.Events[i].Type, Time: o.RecordedTime, RecordedTime: o.RecordedTime,
-		ContentType: o.Bodies[i].ContentType, Data: o.Bodies[i].Data}
+	return &Envelope{
+		Tenant:       a.Tenant,
+		Boundary:     a.Boundary,
+		Aggregate:    a.Aggregate,
+		Stream:       a.Stream,
+		Version:      o.Events[i].Version,
+		Type:         o.Events[i].Type,
+		Time:         o.RecordedTime,
+		RecordedTime: o.RecordedTime,
+		ContentType:  o.Bodies[i].ContentType,
+		Data:         o.Bodies[i].Data,
+	}
 }
 
 // Explanation returns Message, followed by the invalid fields.
@@ -165,5 +186,6 @@ func (o *Outcome) Explanation() string {
 	for i, f := range o.Fields {
 		b.WriteString([]string{": ", "; "}[min(i, 1)] + f.Field + " " + f.Message)
 	}
+
 	return b.String()
 }

@@ -29,6 +29,7 @@ func (p Position) Append(b []byte) []byte {
 	if p.IsZero() {
 		return b
 	}
+
 	b = append(b, p.Aggregate...)
 	b = append(b, '/')
 	b = strconv.AppendInt(b, int64(p.Partition), 10)
@@ -39,24 +40,29 @@ func (p Position) Append(b []byte) []byte {
 // ParsePosition parses the text form. Its error wraps ErrMalformed.
 func ParsePosition(s string) (Position, error) {
 	bad := func() (Position, error) {
-		return Position{}, fmt.Errorf("%w: position %q is not of the form aggregate/partition@offset, such as order/3@1024", ErrMalformed, s)
+		return Position{}, fmt.Errorf(
+			"%w: position %q is not of the form aggregate/partition@offset, such as order/3@1024", ErrMalformed, s)
 	}
 	aggregate, rest, ok := strings.Cut(s, "/")
 	if !ok || aggregate == "" {
 		return bad()
 	}
+
 	partition, offset, ok := strings.Cut(rest, "@")
 	if !ok {
 		return bad()
 	}
+
 	p, err := strconv.ParseInt(partition, 10, 32)
 	if err != nil || p < 0 {
 		return bad()
 	}
+
 	o, err := strconv.ParseInt(offset, 10, 64)
 	if err != nil || o < 0 {
 		return bad()
 	}
+
 	return Position{Aggregate: aggregate, Partition: int32(p), Offset: o}, nil
 }
 
@@ -68,12 +74,15 @@ func ParsePositions(s string) ([]Position, error) {
 		if part == "" {
 			continue
 		}
+
 		p, err := ParsePosition(part)
 		if err != nil {
 			return nil, err
 		}
+
 		out = append(out, p)
 	}
+
 	return out, nil
 }
 
@@ -85,6 +94,7 @@ func FormatPositions(ps []Position) string {
 			parts = append(parts, p.String())
 		}
 	}
+
 	return strings.Join(parts, ", ")
 }
 
@@ -93,8 +103,10 @@ func (p Position) MarshalText() ([]byte, error) { return p.Append(nil), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler. An empty text is the zero Position.
 func (p *Position) UnmarshalText(text []byte) (err error) {
-	if *p = (Position{}); len(text) > 0 {
+	*p = (Position{})
+	if len(text) > 0 {
 		*p, err = ParsePosition(string(text))
 	}
+
 	return err
 }

@@ -6,7 +6,8 @@ import "fmt"
 const MaxStreamID = 128
 
 // StreamID identifies the stream of one aggregate instance: 1 to 128 bytes of [A-Za-z0-9._:-], not all of them dots,
-// because "." and ".." mean something else in a URL's path. It is unique within its aggregate type and tenant (see Address).
+// because "." and ".." mean something else in a URL's path. It is unique within its aggregate type and tenant (see
+// Address).
 type StreamID string
 
 // ParseStreamID returns s as a StreamID if it is valid. Its error wraps ErrInvalid and reports the offending byte.
@@ -14,6 +15,7 @@ func ParseStreamID(s string) (StreamID, error) {
 	if err := CheckStreamID(s); err != nil {
 		return "", err
 	}
+
 	return StreamID(s), nil
 }
 
@@ -25,18 +27,25 @@ func CheckStreamID[T ~string | ~[]byte](s T) error {
 	if len(s) > MaxStreamID {
 		return fmt.Errorf("%w: the stream ID has %d bytes; at most %d are allowed", ErrInvalid, len(s), MaxStreamID)
 	}
+
 	dots := 0
 	for i := 0; i < len(s); i++ {
 		if s[i] == '.' {
 			dots++
 		}
+
 		if !isStreamByte(s[i]) {
-			return fmt.Errorf("%w: the stream ID %q has a character at byte %d that is not one of A-Z a-z 0-9 . _ : -", ErrInvalid, string(s), i)
+			return fmt.Errorf(
+				"%w: the stream ID %q has a character at byte %d that is not one of A-Z a-z 0-9 . _ : -",
+				ErrInvalid, string(s), i)
 		}
 	}
+
 	if dots == len(s) {
-		return fmt.Errorf("%w: the stream ID %q consists of dots, which mean something else in a URL", ErrInvalid, string(s))
+		return fmt.Errorf("%w: the stream ID %q consists of dots, which mean something else in a URL",
+			ErrInvalid, string(s))
 	}
+
 	return nil
 }
 
@@ -45,6 +54,7 @@ func isStreamByte(b byte) bool {
 	case b >= 'a' && b <= 'z', b >= 'A' && b <= 'Z', b >= '0' && b <= '9':
 		return true
 	}
+
 	return b == '.' || b == '_' || b == ':' || b == '-'
 }
 

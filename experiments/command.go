@@ -33,9 +33,15 @@ func newExperimentCmd() experimentCmd {
 		return experimentChange{Settings: subcommand.NewSettings("General", "Kafka", "Principals")}
 	}
 	ask := func() experimentAsk { return experimentAsk{Settings: subcommand.NewSettings("General", "Client")} }
-	return experimentCmd{Define: experimentDefineCmd{experimentChange: change()}, Start: experimentStartCmd{change()}, Widen: experimentWidenCmd{experimentChange: change()}, Stop: experimentStopCmd{experimentChange: change()},
-		List: experimentListCmd{experimentAsk: ask()}, Results: experimentResultsCmd{experimentAsk: ask()},
-		Assignment: experimentAssignmentCmd{experimentAsk: ask()}}
+	return experimentCmd{
+		Define:     experimentDefineCmd{experimentChange: change()},
+		Start:      experimentStartCmd{change()},
+		Widen:      experimentWidenCmd{experimentChange: change()},
+		Stop:       experimentStopCmd{experimentChange: change()},
+		List:       experimentListCmd{experimentAsk: ask()},
+		Results:    experimentResultsCmd{experimentAsk: ask()},
+		Assignment: experimentAssignmentCmd{experimentAsk: ask()},
+	}
 }
 
 // experimentChange are the flags of commands that change an experiment.
@@ -53,8 +59,17 @@ func (c *experimentChange) send(e *subcommand.Env, name string, body any) error 
 	if err != nil {
 		return err
 	}
-	p := subcommand.Publish{OutputFlags: c.OutputFlags, Stream: "experiment/" + c.Experiment, Command: name, Body: string(text), ID: c.ID, ExpectedVersion: -1,
-		Wait: c.Wait, Settings: c.Settings}
+
+	p := subcommand.Publish{
+		OutputFlags:     c.OutputFlags,
+		Stream:          "experiment/" + c.Experiment,
+		Command:         name,
+		Body:            string(text),
+		ID:              c.ID,
+		ExpectedVersion: -1,
+		Wait:            c.Wait,
+		Settings:        c.Settings,
+	}
 	return p.Run(e)
 }
 
@@ -68,10 +83,12 @@ func (c *experimentDefineCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	body := map[string]json.RawMessage{"plan": text}
 	if err := checkNames(e, body); err != nil {
 		return err
 	}
+
 	return c.send(e, "define", body)
 }
 
@@ -86,6 +103,7 @@ func planText(e *subcommand.Env, path string) ([]byte, error) {
 		defer f.Close()
 		in = f
 	}
+
 	text, err := io.ReadAll(io.LimitReader(in, 1<<20))
 	if err != nil {
 		return nil, fmt.Errorf("read the plan: %w", err)
@@ -93,6 +111,7 @@ func planText(e *subcommand.Env, path string) ([]byte, error) {
 	if !json.Valid(text) {
 		return nil, subcommand.UsageError{Err: fmt.Errorf("%s is not valid JSON", path)}
 	}
+
 	return text, nil
 }
 
@@ -102,21 +121,26 @@ func checkNames(e *subcommand.Env, define any) error {
 	if err != nil {
 		return err
 	}
+
 	ct, err := subcommand.CommandType(t, "define")
 	if err != nil {
 		return err
 	}
+
 	text, err := json.Marshal(define)
 	if err != nil {
 		return err
 	}
+
 	decoded, err := t.Codec.DecodeCommand(ct.Type, "application/json", text)
 	if err != nil {
 		return nil //nolint:nilerr // the command is sent anyway, and its outcome has all errors
 	}
+
 	if f := plancheck.UnknownIn(decoded, t.Codec, e.Program.Types); f != nil {
 		return subcommand.UsageError{Err: fmt.Errorf("%s: %s", f.Field, f.Message)}
 	}
+
 	return nil
 }
 
@@ -132,8 +156,12 @@ type experimentWidenCmd struct {
 func (c *experimentWidenCmd) Run(e *subcommand.Env) error {
 	parts := math.Round(float64(c.Coverage) * experiment.Parts)
 	if c.Coverage <= 0 || c.Coverage > 1 || parts < 1 {
-		return subcommand.UsageError{Err: fmt.Errorf("the coverage is %v; it must be a share from 0.0001 to 1, such as 0.25 or 25%%", float64(c.Coverage))}
+		return subcommand.UsageError{
+			Err: fmt.Errorf("the coverage is %v; it must be a share from 0.0001 to 1, such as 0.25 or 25%%",
+				float64(c.Coverage)),
+		}
 	}
+
 	return c.send(e, "widen", map[string]int{"coverage": int(parts)})
 }
 
@@ -158,6 +186,7 @@ func (c *experimentAsk) api(e *subcommand.Env, what string) (subcommand.Client, 
 	if err != nil {
 		return subcommand.Client{}, err
 	}
+
 	return subcommand.API(s), nil
 }
 
@@ -166,6 +195,7 @@ func experimentPath(id, what string) (string, error) {
 	if err := event.CheckStreamID(event.StreamID(id)); err != nil {
 		return "", subcommand.UsageError{Err: fmt.Errorf("the experiment's ID: %w", err)}
 	}
+
 	return "/v1/experiments/" + url.PathEscape(id) + what, nil
 }
 
@@ -185,14 +215,17 @@ func (c *experimentListCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	query := url.Values{"limit": {"200"}}
 	if c.Status != "" {
 		query.Set("status", c.Status)
 	}
+
 	all, err := subcommand.All[listed](e.Ctx, api, "/v1/experiments", query)
 	if err != nil {
 		return err
 	}
+
 	return c.Print(e, all, func(w io.Writer) {
 		fmt.Fprintln(w, "EXPERIMENT\tSTATUS\tTRIES\tUNIT\tCOVERS\tCONTROL\tCANDIDATE\tSTARTED")
 		for _, x := range all {
@@ -203,7 +236,10 @@ func (c *experimentListCmd) Run(e *subcommand.Env) error {
 			if x.StartedAt != nil {
 				started = x.StartedAt.UTC().Format(time.RFC3339)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%g %%\t%s\t%s\t%s\n", x.ID, x.Status, x.Plan.Aggregate, x.Plan.Unit, float64(covers)*100/experiment.Parts, x.Plan.Control, x.Plan.Candidate, started)
+
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%g %%\t%s\t%s\t%s\n",
+				x.ID, x.Status, x.Plan.Aggregate, x.Plan.Unit, float64(covers)*100/experiment.Parts, x.Plan.Control,
+				x.Plan.Candidate, started)
 		}
 	})
 }
@@ -218,10 +254,12 @@ func (c *experimentResultsCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	path, err := experimentPath(c.Experiment, "/results")
 	if err != nil {
 		return err
 	}
+
 	r := new(experiment.Report)
 	if err := api.Call(e.Ctx, http.MethodGet, path, nil, nil, r); err != nil {
 		return err
@@ -229,6 +267,7 @@ func (c *experimentResultsCmd) Run(e *subcommand.Env) error {
 	if c.JSON {
 		return c.Print(e, r, nil)
 	}
+
 	return r.Table(e.Stdout)
 }
 
@@ -243,19 +282,23 @@ func (c *experimentAssignmentCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	path, err := experimentPath(c.Experiment, "/assignment")
 	if err != nil {
 		return err
 	}
+
 	var shown experiment.Shown
 	if err := api.Call(e.Ctx, http.MethodGet, path, url.Values{"unit": {c.Unit}}, nil, &shown); err != nil {
 		return err
 	}
+
 	return c.Print(e, shown, func(w io.Writer) {
 		note := ""
 		if !shown.Assigned {
 			note = "\tnot assigned: the unit does not take part"
 		}
+
 		fmt.Fprintf(w, "%s%s\n", shown.Variant, note)
 	})
 }

@@ -1,7 +1,7 @@
-// Package experiments adds A/B tests of decisions on live traffic: some customers, streams or users get another variant of an
-// aggregate's handlers (decider.Variant), and a sequential test tells which does better by a metric. It adds the aggregate
-// "experiment", its read model, /v1/experiments, and the subcommand `experiment`. docs/experiments.md describes it. To compare variants
-// on recorded history, see package compare.
+// Package experiments adds A/B tests of decisions on live traffic: some customers, streams or users get another variant
+// of an aggregate's handlers (decider.Variant), and a sequential test tells which does better by a metric. It adds the
+// aggregate "experiment", its read model, /v1/experiments, and the subcommand `experiment`. docs/experiments.md
+// describes it. To compare variants on recorded history, see package compare.
 package experiments
 
 import (
@@ -31,7 +31,8 @@ import (
 //go:embed routes.yaml
 var routes string
 
-// State is an experiment as GET /v1/experiments/{id} returns it. State.Plan.Variant computes the variant of a unit, as the servers do.
+// State is an experiment as GET /v1/experiments/{id} returns it. State.Plan.Variant computes the variant of a unit, as
+// the servers do.
 type State = experiment.State
 
 // Report is the results of an experiment as GET /v1/experiments/{id}/results returns them.
@@ -47,12 +48,19 @@ func Part() cqrsflow.Part {
 		},
 		Routes: routes,
 		Commands: func(*app.Program) []app.Command {
-			return []app.Command{{Name: "experiment", Help: "Try variants on live traffic: define, start, look at results, stop.", Grammar: new(newExperimentCmd())}}
+			return []app.Command{
+				{
+					Name:    "experiment",
+					Help:    "Try variants on live traffic: define, start, look at results, stop.",
+					Grammar: new(newExperimentCmd()),
+				},
+			}
 		},
 		Start: func(p *app.Process) error {
 			if p.Has(config.RoleAPI) {
 				p.At(app.Serve, func(context.Context) error { return serve(p) })
 			}
+
 			return nil
 		},
 	}.Part()
@@ -68,16 +76,24 @@ func projection(open []*aggregates.Type) postgres.Projection {
 			others = append(others, t.Name)
 		}
 	}
+
 	return results.Projection(aggregate, others...)
 }
 
-// serve adds experiments to the API. That is ready only when it knows the running ones, so that a restart does not change any unit's
-// variant.
+// serve adds experiments to the API. That is ready only when it knows the running ones, so that a restart does not
+// change any unit's variant.
 func serve(p *app.Process) error {
-	f, err := assignments.New(assignments.Config{Kafka: p.Kafka, Prefix: p.Settings.General.Prefix, Experiment: aggregate, Tried: program.ByName(p.Program.Types), Logger: p.Log})
+	f, err := assignments.New(assignments.Config{
+		Kafka:      p.Kafka,
+		Prefix:     p.Settings.General.Prefix,
+		Experiment: aggregate,
+		Tried:      program.ByName(p.Program.Types),
+		Logger:     p.Log,
+	})
 	if err != nil {
 		return err
 	}
+
 	p.Group.Go(lifecycle.Last, "experiments", f.Run)
 	p.Ops.Register("experiments", f.Ready)
 	open := p.Program.Open()
@@ -89,6 +105,7 @@ func serve(p *app.Process) error {
 		if t != aggregate {
 			return nil
 		}
+
 		return plancheck.UnknownIn(command, t.Codec, open)
 	}
 	return nil
@@ -105,6 +122,7 @@ func (a assigner) Assign(aggregate string, of api.Units) string {
 		case experiment.User:
 			return of.User
 		}
+
 		return of.Customer()
 	})
 }

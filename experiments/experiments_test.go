@@ -23,7 +23,9 @@ func TestMain(m *testing.M) {
 
 // Experiments go from their definition to their end over HTTP, with rejections on the way.
 func TestOverHTTP(t *testing.T) {
-	system, role, after := cqrsflowtest.Start(t), "admin", ""
+	system := cqrsflowtest.Start(t)
+	role := "admin"
+	after := ""
 	do := func(method, path, body string, status int, want ...string) http.Header {
 		t.Helper()
 		r := httptest.NewRequest(method, "/v1/"+path, strings.NewReader(body))
@@ -32,14 +34,19 @@ func TestOverHTTP(t *testing.T) {
 		if method == http.MethodGet && after != "" {
 			r.Header.Set("Cqrs-After", after)
 		}
+
 		w := httptest.NewRecorder()
 		system.App.ServeHTTP(w, r)
-		if w.Code != status || slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(w.Body.String(), text) }) {
+		if w.Code != status || slices.ContainsFunc(want, func(text string) bool {
+			return !strings.Contains(w.Body.String(), text)
+		}) {
 			t.Errorf("%s %s: %d %s; want %d with %q", method, path, w.Code, w.Body, status, want)
 		}
+
 		if method == http.MethodPost && status == http.StatusOK {
 			after = strings.TrimPrefix(after+","+w.Header().Get("Cqrs-Position"), ",")
 		}
+
 		return w.Header()
 	}
 	const get, post = http.MethodGet, http.MethodPost
@@ -54,23 +61,30 @@ func TestOverHTTP(t *testing.T) {
 		do(post, "experiments/"+id+"/define", plan, 200)
 		do(post, "experiments/"+id+"/start", "", 200)
 	}
+
 	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"rating","value":4.5}`, 200)
 	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"smiles","value":4.5}`, 409, "metric_unknown")
-	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"rating","value":1e80}`, 422, `"field":"value"`) // sums cannot hold it
+	// sums cannot hold it
+	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"rating","value":1e80}`, 422, `"field":"value"`)
 	// Results also wait for the positions of the program's own aggregate types.
-	do(post, "orders/o-1/place", `{"customer":"ada","lines":[{"sku":"x","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`, 200)
+	do(post, "orders/o-1/place",
+		`{"customer":"ada","lines":[{"sku":"x","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`, 200)
 
-	if h := do(get, "experiments?status=running&limit=1", "", 200, `"items":[{"id":"second","version":2,`, `"cursor"`); !strings.Contains(h.Get("Cqrs-Position"), "order/") {
+	if h := do(get, "experiments?status=running&limit=1", "", 200, `"items":[{"id":"second","version":2,`,
+		`"cursor"`); !strings.Contains(h.Get("Cqrs-Position"), "order/") {
 		t.Errorf("the position is %q", h.Get("Cqrs-Position"))
 	}
+
 	do(get, "experiments?status=stopped", "", 200, `"items":[]`)
 	do(get, "experiments?status=finished", "", 400)
 	if h := do(get, "experiments/second", "", 200, `"status":"running"`); h.Get("ETag") != `"2"` {
 		t.Error(h)
 	}
+
 	for _, path := range []string{"none", "none/results", "none/assignment?unit=ada"} {
 		do(get, "experiments/"+path, "", 404)
 	}
+
 	do(get, "experiments/second/results", "", 200, `"verdict":"undecided"`, "experiment first was started before")
 	do(get, "experiments/first/assignment", "", 400)
 	role = "customer"

@@ -1,6 +1,6 @@
-// Package gateway is the API gateway: the role gateway, the only public entry point. It authenticates callers, limits their rates,
-// routes requests to cqrsflow's roles and to other backends, aggregates responses, and answers errors as RFC 9457 problems.
-// docs/gateway.md explains its file of routes.
+// Package gateway is the API gateway: the role gateway, the only public entry point. It authenticates callers, limits
+// their rates, routes requests to cqrsflow's roles and to other backends, aggregates responses, and answers errors as
+// RFC 9457 problems. docs/gateway.md explains its file of routes.
 package gateway
 
 import (
@@ -34,13 +34,23 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{Name: role, Role: config.Role{Name: role, Public: true}, Start: func(p *app.Process) error {
-		if p.Has(role) {
-			p.At(app.Front, func(context.Context) error { return serve(p) })
-		}
-		return nil
-	}, Settings: config.Section{Title: "Gateway", Struct: c,
-		About: "The role 'gateway' (gateway.Part), the only public entry point: docs/gateway.md. 'cqrsflow dev' runs it in front of the roles in its own process."}}.Part()
+	return app.Feature{
+		Name: role,
+		Role: config.Role{Name: role, Public: true},
+		Start: func(p *app.Process) error {
+			if p.Has(role) {
+				p.At(app.Front, func(context.Context) error { return serve(p) })
+			}
+
+			return nil
+		},
+		Settings: config.Section{
+			Title:  "Gateway",
+			Struct: c,
+			About: "The role 'gateway' (gateway.Part), the only public entry point: docs/gateway.md. 'cqrsflow " +
+				"dev' runs it in front of the roles in its own process.",
+		},
+	}.Part()
 }
 
 const role = "gateway"
@@ -48,31 +58,47 @@ const role = "gateway"
 // serve puts the gateway in front of the other roles, in this process and in others.
 func serve(p *app.Process) error {
 	c := config.Of[Config](p.Settings)
-	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_gateway_request_seconds",
-		Help: "Duration of requests at the gateway, by route, method and status.", Buckets: app.Seconds}, []string{"route", "method", "status"})
-	made := proxy.Config{Table: routes(p.Program).WithBodies(int64(p.Settings.Roles.MaxBody)), Backends: backends(p, c),
-		Origins: p.Settings.Roles.Origins, Proxies: p.Proxies(), Limiter: limit.New(nil), Streams: p.Streams, Tracer: p.Tracer, Logger: p.Log,
+	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "cqrsflow_gateway_request_seconds",
+		Help:    "Duration of requests at the gateway, by route, method and status.",
+		Buckets: app.Seconds,
+	}, []string{"route", "method", "status"})
+	made := proxy.Config{
+		Table:    routes(p.Program).WithBodies(int64(p.Settings.Roles.MaxBody)),
+		Backends: backends(p, c),
+		Origins:  p.Settings.Roles.Origins,
+		Proxies:  p.Proxies(),
+		Limiter:  limit.New(nil),
+		Streams:  p.Streams,
+		Tracer:   p.Tracer,
+		Logger:   p.Log,
 		OnAnswer: func(a proxy.Answered) {
 			requests.WithLabelValues(a.Route, a.Method, strconv.Itoa(a.Status)).Observe(a.Took.Seconds())
-		}}
+		},
+	}
 	if c.Routes != "" {
 		t, err := proxy.ReadTable(c.Routes)
 		if err != nil {
 			return err
 		}
+
 		made.Table = t.Over(made.Table)
 	}
+
 	var err error
 	if made.Authenticator, err = p.Authenticator(); err != nil {
 		return err
 	}
+
 	if err := separate(p.Keys, made.Table.Backends); err != nil {
 		return fmt.Errorf("%s: %w", c.Routes, err)
 	}
+
 	g, err := proxy.New(made)
 	if err != nil {
 		return err
 	}
+
 	p.Handler = g
 	p.Group.OnClose("connections to backends", func() error { g.Close(); return nil })
 	p.Ops.Register(role, func() (bool, string) { return true, strconv.Itoa(len(g.Routes())) + " routes" })
@@ -85,6 +111,7 @@ func routes(p *app.Program) proxy.Table {
 	for _, f := range p.Features {
 		features = append(features, f.Routes)
 	}
+
 	return proxy.Defaults(features...).WithQueries(p.Paths()...).WithComposites(p.Composites...)
 }
 
@@ -93,11 +120,13 @@ func backends(p *app.Process, c *Config) (out []proxy.Backend) {
 	for name, h := range p.Backends {
 		out = append(out, proxy.Backend{Name: name, Handler: h})
 	}
+
 	for name, url := range map[string]string{"api": c.API, "identity": c.Identity} {
 		if url != "" && p.Backends[name] == nil {
 			out = append(out, proxy.Backend{Name: name, URL: url, Keys: p.Keys, Trusted: true})
 		}
 	}
+
 	return out
 }
 
@@ -108,11 +137,14 @@ func separate(own *principal.Keyring, foreign []proxy.Backend) error {
 		if own == nil || b.Keys == nil {
 			continue
 		}
+
 		signed := b.Keys.SignSource(from, http.MethodGet, "/", now.Add(time.Minute))
 		if _, err := own.VerifySource(signed, http.MethodGet, "/", now); err == nil {
-			return fmt.Errorf("%w: keys_file of the backend %s has a key of principal.keys, with which it could send commands as anybody; make another one with cqrsflow keys",
+			return fmt.Errorf("%w: keys_file of the backend %s has a key of principal.keys, with which it could "+
+				"send commands as anybody; make another one with cqrsflow keys",
 				event.ErrConfig, b.Name)
 		}
 	}
+
 	return nil
 }

@@ -26,9 +26,13 @@ func TestAccess(t *testing.T) {
 		s := harness.OnContainers(t)
 		keys := filepath.Join(t.TempDir(), "keys")
 		s.Must(t, "keys", keys)
-		r := s.Serve(t, strings.Join(harness.AllRoles, ",")+",identity,gateway", "--policy-mode", "enforce", "--principal-keys-file", filepath.Join(keys, "principal-keys"), "--identity-token-keys", filepath.Join(keys, "token-keys"),
-			"--identity-keys-file", filepath.Join(keys, "identity-keys"), "--console-keys-file", filepath.Join(keys, "console-keys"),
-			"--identity-issuer", "https://shop.example", "--identity-public-url", "https://shop.example", "--identity-second-factor=false",
+		r := s.Serve(t, strings.Join(harness.AllRoles, ",")+",identity,gateway",
+			"--policy-mode", "enforce", "--principal-keys-file", filepath.Join(keys, "principal-keys"),
+			"--identity-token-keys", filepath.Join(keys, "token-keys"),
+			"--identity-keys-file", filepath.Join(keys, "identity-keys"), "--console-keys-file",
+			filepath.Join(keys, "console-keys"),
+			"--identity-issuer", "https://shop.example", "--identity-public-url", "https://shop.example",
+			"--identity-second-factor=false",
 			"--identity-mail-from", "shop@example.com", "--identity-outbox", filepath.Join(t.TempDir(), "outbox"))
 		r.AwaitReady(t)
 		access(t, s.Target)
@@ -47,9 +51,18 @@ type accessible struct {
 
 func access(t *testing.T, g harness.Target) {
 	a := &accessible{Target: g, t: t}
-	for role, p := range map[string]*person{"customer": &a.customer, "customer ": &a.other, "clerk": &a.clerk, "auditor": &a.auditor, "admin": &a.admin, "": &a.nobody, " ": &a.gone} {
+	for role, p := range map[string]*person{
+		"customer":  &a.customer,
+		"customer ": &a.other,
+		"clerk":     &a.clerk,
+		"auditor":   &a.auditor,
+		"admin":     &a.admin,
+		"":          &a.nobody,
+		" ":         &a.gone,
+	} {
 		*p = a.person(fmt.Sprintf("%q", role), strings.TrimSpace(role))
 	}
+
 	a.open()
 	a.operations()
 	a.revoked()
@@ -63,6 +76,7 @@ func (a *accessible) person(name, role string) person {
 	if role != "" {
 		args = append(args, "--roles", role)
 	}
+
 	var made struct{ ID, Password string }
 	harness.Answer{Body: []byte(a.Must(a.t, args...).Stdout)}.Into(a.t, &made)
 	return person{made.ID, a.login(address, made.Password), made.Password}
@@ -73,10 +87,12 @@ func (a *accessible) login(address, password string) string {
 	var tokens struct{ AccessToken string }
 	// The login finds the user in a read model, which may be behind.
 	harness.Eventually(a.t, harness.Patience, address+" logs in", func() error {
-		got := a.as(person{}, http.MethodPost, "/v1/auth/login", fmt.Sprintf(`{"email":%q,"password":%q}`, address, password))
+		got := a.as(person{}, http.MethodPost, "/v1/auth/login",
+			fmt.Sprintf(`{"email":%q,"password":%q}`, address, password))
 		if got.Status != http.StatusOK {
 			return fmt.Errorf("%s", got)
 		}
+
 		got.Into(a.t, &tokens)
 		return nil
 	})
@@ -91,11 +107,14 @@ func (a *accessible) as(p person, method, path, body string, headers ...string) 
 	if p.token != "" {
 		authorization += "Bearer " + p.token
 	}
+
 	var got harness.Answer
 	_ = harness.Until(30*time.Second, func() error { // the last answer counts
-		if got = a.Do(a.t, method, path, body, append([]string{authorization}, headers...)...); got.Status >= 500 {
+		got = a.Do(a.t, method, path, body, append([]string{authorization}, headers...)...)
+		if got.Status >= 500 {
 			return fmt.Errorf("%s", got)
 		}
+
 		return nil
 	})
 	return got
@@ -103,9 +122,21 @@ func (a *accessible) as(p person, method, path, body string, headers ...string) 
 
 // open checks the operations that need no token.
 func (a *accessible) open() {
-	for _, op := range [][2]string{{"GET", "/openapi.json"}, {"GET", "/docs"}, {"GET", "/console/login"}, {"GET", "/.well-known/jwks.json"}, {"POST", "/v1/auth/register"}, {"POST", "/v1/auth/confirm"},
-		{"POST", "/v1/auth/login"}, {"POST", "/v1/auth/mfa"}, {"POST", "/v1/auth/refresh"}, {"POST", "/v1/auth/password/reset"}, {"POST", "/v1/auth/password/reset/confirm"}} {
-		if got := a.as(person{}, op[0], op[1], ""); got.Code() == "unauthenticated" || got.Status >= 500 || op[0] == http.MethodGet && got.Status != 200 {
+	for _, op := range [][2]string{
+		{"GET", "/openapi.json"},
+		{"GET", "/docs"},
+		{"GET", "/console/login"},
+		{"GET", "/.well-known/jwks.json"},
+		{"POST", "/v1/auth/register"},
+		{"POST", "/v1/auth/confirm"},
+		{"POST", "/v1/auth/login"},
+		{"POST", "/v1/auth/mfa"},
+		{"POST", "/v1/auth/refresh"},
+		{"POST", "/v1/auth/password/reset"},
+		{"POST", "/v1/auth/password/reset/confirm"},
+	} {
+		if got := a.as(person{}, op[0], op[1], ""); got.Code() == "unauthenticated" || got.Status >= 500 ||
+			op[0] == http.MethodGet && got.Status != 200 {
 			a.t.Errorf("%s %s without a token: %s", op[0], op[1], got)
 		}
 	}
@@ -123,13 +154,18 @@ type operation struct {
 func (a *accessible) operations() {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	order := fmt.Sprintf(`{"customer":%q,"lines":[{"sku":"cd","name":"A disc","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`, a.customer.id)
-	one, two := "/v1/orders/"+a.customer.id+"-1", "/v1/orders/"+a.customer.id+"-2"
+	one := "/v1/orders/" + a.customer.id + "-1"
+	two := "/v1/orders/" + a.customer.id + "-2"
 	trial := "/v1/experiments/e-" + a.customer.id
 	plan := `{"plan":{"aggregate":"order","unit":"customer","control":"v1","candidate":"v2","primary":{"name":"rating","kind":"mean"}}}`
 	for _, op := range []operation{
 		{post, one + "/place", order, a.customer, 200, a.other, 403},
 		{post, two + "/place", order, a.clerk, 200, a.auditor, 403},
-		{post, one + "/add-line", `{"sku":"lp","name":"A record","quantity":1,"total":{"amount":"20.00","currency":"USD"}}`, a.customer, 200, a.other, 403},
+		{
+			post, one + "/add-line",
+			`{"sku":"lp","name":"A record","quantity":1,"total":{"amount":"20.00","currency":"USD"}}`, a.customer,
+			200, a.other, 403,
+		},
 		{post, one + "/remove-line", `{"sku":"lp"}`, a.customer, 200, a.other, 403},
 		{post, one + "/annotate", `{"text":"a gift"}`, a.customer, 200, a.nobody, 403},
 		{post, one + "/pay", "{}", a.customer, 200, a.other, 403},
@@ -146,7 +182,8 @@ func (a *accessible) operations() {
 		{get, "/v1/events?correlation=pay", "", a.auditor, 200, a.clerk, 403},
 		{get, one + "/state", "", a.auditor, 200, a.customer, 403},
 		{get, one + "/commands/pay", "", a.customer, 200, a.nobody, 403},
-		{get, one + "/commands/pay", "", a.other, 200, a.nobody, 403}, // the outcome of their own command, which was refused
+		// the outcome of their own command, which was refused
+		{get, one + "/commands/pay", "", a.other, 200, a.nobody, 403},
 		{get, "/v1/principal", "", a.nobody, 200, person{}, 401},
 		{get, "/asyncapi.json", "", a.nobody, 200, person{}, 401},
 		{get, "/v1/me", "", a.nobody, 200, person{}, 401},
@@ -159,7 +196,12 @@ func (a *accessible) operations() {
 		{post, "/v1/auth/mfa/totp/activate", `{"code":"000000"}`, a.nobody, 422, person{}, 401},
 		{del, "/v1/auth/mfa/totp", "", a.nobody, 409, person{}, 401},
 		{post, "/v1/auth/mfa/recovery-codes", "{}", a.nobody, 409, person{}, 401},
-		{post, "/v1/auth/password", fmt.Sprintf(`{"current":%q,"new":"eight grey geese in a row"}`, a.nobody.password), a.nobody, 204, person{}, 401},
+		{
+			post, "/v1/auth/password",
+			fmt.Sprintf(`{"current":%q,"new":"eight grey geese in a row"}`, a.nobody.password), a.nobody, 204,
+			person{},
+			401,
+		},
 		{get, "/v1/users", "", a.admin, 200, a.auditor, 403},
 		{get, "/v1/users/" + a.gone.id, "", a.admin, 200, a.clerk, 403},
 		{post, "/v1/users/" + a.gone.id + "/roles", `{"roles":["clerk"]}`, a.admin, 204, a.clerk, 403},
@@ -177,16 +219,24 @@ func (a *accessible) operations() {
 	} {
 		a.operation(op)
 	}
+
 	// A batch has one answer per line.
 	line := fmt.Sprintf(`{"aggregate":"order","id":"%s-1","command":"annotate","data":{"text":"again"}}`, a.customer.id)
-	for p, want := range map[person]string{a.customer: `"status":200`, a.other: `"status":403`, a.auditor: `"status":403`} {
-		if got := a.as(p, post, "/v1/commands", line, "Content-Type: application/x-ndjson"); !strings.Contains(string(got.Body), want) {
+	for p, want := range map[person]string{
+		a.customer: `"status":200`,
+		a.other:    `"status":403`,
+		a.auditor:  `"status":403`,
+	} {
+		if got := a.as(p, post, "/v1/commands", line,
+			"Content-Type: application/x-ndjson"); !strings.Contains(string(got.Body), want) {
 			a.t.Errorf("a batch lacks %s: %s", want, got)
 		}
 	}
+
 	if got := a.as(person{}, post, "/v1/commands", line, "Content-Type: application/x-ndjson"); got.Status != 401 {
 		a.t.Errorf("a batch without a token: %s", got)
 	}
+
 	a.operation(operation{del, "/v1/me", "", a.other, 200, person{}, 401})
 	// Logging out ends the token's session immediately.
 	a.operation(operation{post, "/v1/auth/logout", "", a.nobody, 204, person{}, 401})
@@ -198,23 +248,31 @@ func (a *accessible) operations() {
 func (a *accessible) operation(op operation) {
 	a.t.Helper()
 	var headers []string
-	if op.method == http.MethodPost && (strings.HasPrefix(op.path, "/v1/orders/") || strings.HasPrefix(op.path, "/v1/experiments/")) {
+	if op.method == http.MethodPost &&
+		(strings.HasPrefix(op.path, "/v1/orders/") || strings.HasPrefix(op.path, "/v1/experiments/")) {
 		headers = append(headers, "Idempotency-Key: "+path.Base(op.path))
 	}
+
 	if strings.HasSuffix(op.path, "/pay") {
 		headers = append(headers, "Cqrs-Wait-For: sql, search, history")
 	}
-	if got := a.as(person{}, op.method, op.path, op.body, headers...); got.Status != 401 || got.Code() != "unauthenticated" {
+
+	if got := a.as(person{}, op.method, op.path, op.body, headers...); got.Status != 401 ||
+		got.Code() != "unauthenticated" {
 		a.t.Errorf("%s %s without a token: %s", op.method, op.path, got)
 	}
-	if got := a.as(op.wrong, op.method, op.path, op.body, headers...); got.Status != op.refused || strings.Contains(string(got.Body), "default-deny") {
+
+	if got := a.as(op.wrong, op.method, op.path, op.body, headers...); got.Status != op.refused ||
+		strings.Contains(string(got.Body), "default-deny") {
 		a.t.Errorf("%s %s with the wrong role, want %d: %s", op.method, op.path, op.refused, got)
 	}
+
 	// Read models may be behind.
 	err := harness.Until(30*time.Second, func() error {
 		if got := a.as(op.right, op.method, op.path, op.body, headers...); got.Status != op.want {
 			return fmt.Errorf("%s", got)
 		}
+
 		return nil
 	})
 	if err != nil {
@@ -227,7 +285,8 @@ func (a *accessible) revoked() {
 	note := "/v1/orders/" + a.customer.id + "-1/annotate"
 	var live []*livetest.Stream
 	for _, p := range []person{a.clerk, a.admin, a.auditor} {
-		live = append(live, livetest.Open(a.t, 200, a.API+"/v1/orders?customer=nobody", "Authorization: Bearer "+p.token))
+		live = append(live,
+			livetest.Open(a.t, 200, a.API+"/v1/orders?customer=nobody", "Authorization: Bearer "+p.token))
 		live[len(live)-1].Until(a.t, `"total":0`)
 	}
 	defer func() { // although nothing changes
@@ -238,18 +297,22 @@ func (a *accessible) revoked() {
 	if got := a.as(a.auditor, http.MethodPost, "/v1/auth/logout", ""); got.Status != http.StatusNoContent {
 		a.t.Errorf("logout: %s", got)
 	}
+
 	a.Must(a.t, "user", "roles", a.clerk.id, "customer")
 	if got := a.as(a.clerk, http.MethodPost, note, `{"text":"still here"}`); got.Status != 401 && got.Status != 403 {
 		a.t.Errorf("a user who is no longer a clerk: %s", got)
 	}
+
 	a.Must(a.t, "user", "lock", a.admin.id, "--reason", "reported_stolen")
 	if got := a.as(a.admin, http.MethodPost, note, `{"text":"still here"}`); got.Status != 401 && got.Status != 403 {
 		a.t.Errorf("a locked administrator: %s", got)
 	}
+
 	harness.Eventually(a.t, harness.Patience, "queries are refused, too", func() error {
 		if got := a.as(a.admin, http.MethodGet, "/v1/orders", ""); got.Status != 401 {
 			return fmt.Errorf("%s", got)
 		}
+
 		return nil
 	})
 }

@@ -14,16 +14,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// BenchmarkAwait measures how long a single caller waits until a reactor has carried on in another stream: from paying an
-// order until the purchase is recorded with its customer.
+// BenchmarkAwait measures how long a single caller waits until a reactor has carried on in another stream: from paying
+// an order until the purchase is recorded with its customer.
 func BenchmarkAwait(b *testing.B) {
 	containers.Require(b)
-	s := harness.NewSystem(b, harness.Servers{Brokers: containers.Kafka(b).Brokers[0], Postgres: containers.Postgres(b).URL})
+	s := harness.NewSystem(b, harness.Servers{
+		Brokers:  containers.Kafka(b).Brokers[0],
+		Postgres: containers.Postgres(b).URL,
+	})
 	for _, role := range []string{"command", "react"} {
 		r := s.Serve(b, role)
 		r.AwaitReady(b)
 	}
-	publisher, err := producer.NewPublisher(b.Context(), producer.PublisherConfig{Kafka: []kgo.Opt{kgo.SeedBrokers(s.Brokers)}, Prefix: s.Prefix, Aggregates: []string{"order", "customer"}})
+
+	publisher, err := producer.NewPublisher(b.Context(), producer.PublisherConfig{
+		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
+		Prefix:     s.Prefix,
+		Aggregates: []string{"order", "customer"},
+	})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -31,25 +39,32 @@ func BenchmarkAwait(b *testing.B) {
 	var took []time.Duration
 	pay := func(n int) time.Duration {
 		c := event.Command{Stream: event.StreamID(fmt.Sprint("o-", n)), Type: "order.v1.PlaceOrder"}
-		placed, err := publisher.Do(b.Context(), c, "order", record.JSON, []byte(`{"customer":"ada","lines":[{"sku":"cd-1","quantity":1,"total":{"amount":"9.00","currency":"USD"}}]}`))
+		placed, err := publisher.Do(b.Context(), c, "order", record.JSON,
+			[]byte(`{"customer":"ada","lines":[{"sku":"cd-1","quantity":1,"total":{"amount":"9.00","currency":"USD"}}]}`))
 		if err != nil || placed.Kind != event.Accepted {
 			b.Fatalf("place: %+v, %v", placed, err)
 		}
+
 		c.Type = "order.v1.PayOrder"
 		began := time.Now()
-		_, last, err := publisher.Await(b.Context(), c, "order", record.JSON, []byte("{}"), producer.Until{Events: []string{"customer.v1.PurchaseRecorded"}})
+		_, last, err := publisher.Await(b.Context(), c, "order", record.JSON, []byte("{}"), producer.Until{
+			Events: []string{"customer.v1.PurchaseRecorded"},
+		})
 		if err != nil || last.Aggregate != "customer" {
 			b.Fatalf("pay: %+v, %v", last, err)
 		}
+
 		return time.Since(began)
 	}
 	n := 0
 	for ; n < 200; n++ { // new servers compile their code
 		pay(n)
 	}
+
 	for b.Loop() {
 		took = append(took, pay(n))
 		n++
 	}
+
 	report(b, "await", took)
 }

@@ -18,6 +18,7 @@ func TestStartWithoutElasticsearch(t *testing.T) {
 	if placed.Status != 200 || strings.Contains(string(placed.Body), `"behind"`) {
 		t.Error(placed)
 	}
+
 	found := s.Do(t, http.MethodGet, "/v1/orders?q=blue", "", "Cqrs-After: "+placed.Header.Get("Cqrs-Position"))
 	if found.Status != 200 || !strings.Contains(string(found.Body), `"id":"o-1"`) {
 		t.Errorf("the search answers %s", found)

@@ -20,6 +20,7 @@ func TestRefusals(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	// A free port and an empty directory, for cases that are about something else.
 	apart := func(t *testing.T, args ...string) []string {
 		return append(args, "--ops", harness.FreeAddr(t), "--data", t.TempDir())
@@ -34,38 +35,57 @@ func TestRefusals(t *testing.T) {
 			return apart(t, "dev", "--http", taken, "--kafka", harness.FreeAddr(t))
 		}, 1, []string{taken, "--http"}},
 		"dev: operations port taken": {func(t *testing.T) []string {
-			return []string{"dev", "--ops", taken, "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t), "--data", t.TempDir()}
+			return []string{
+				"dev", "--ops", taken, "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t),
+				"--data", t.TempDir(),
+			}
 		}, 1, []string{taken, "--ops"}},
 		"dev: Kafka port taken": {func(t *testing.T) []string {
 			return apart(t, "dev", "--kafka", taken, "--http", harness.FreeAddr(t))
 		}, 1, []string{taken, "--kafka"}},
 		"dev: directory in use": {func(t *testing.T) []string {
-			return []string{"dev", "--data", dev.Dir, "--http", harness.FreeAddr(t), "--ops", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t)}
+			return []string{
+				"dev", "--data", dev.Dir, "--http", harness.FreeAddr(t), "--ops", harness.FreeAddr(t),
+				"--kafka", harness.FreeAddr(t),
+			}
 		}, 1, []string{dev.Dir, "another cqrsflow is running", "--data"}},
 		"dev: reset beside a PostgreSQL of one's own": {func(t *testing.T) []string {
-			return apart(t, "dev", "--reset", "--postgres-url", running.Postgres, "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t))
+			return apart(t, "dev", "--reset", "--postgres-url", running.Postgres, "--http", harness.FreeAddr(t),
+				"--kafka", harness.FreeAddr(t))
 		}, 1, []string{"--reset", "CQRSFLOW_POSTGRES_URL", "empty that database"}},
 		"dev: directory cannot be made": {func(t *testing.T) []string {
-			return []string{"dev", "--data", filepath.Join(file, "below"), "--http", harness.FreeAddr(t), "--ops", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t)}
+			return []string{
+				"dev", "--data", filepath.Join(file, "below"), "--http", harness.FreeAddr(t), "--ops",
+				harness.FreeAddr(t), "--kafka", harness.FreeAddr(t),
+			}
 		}, 1, []string{file, "--data"}},
 		"dev: no such file to import": {func(t *testing.T) []string {
-			return apart(t, "dev", "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t), "--import", filepath.Join(file, "none"))
+			return apart(t, "dev", "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t), "--import",
+				filepath.Join(file, "none"))
 		}, 1, []string{"none"}},
 		"serve: operations port taken": {func(t *testing.T) []string {
-			return []string{"serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--ops", taken, "--data", t.TempDir()}
+			return []string{
+				"serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--ops", taken,
+				"--data", t.TempDir(),
+			}
 		}, 1, []string{taken, "--ops"}},
 		"serve: HTTP port taken": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "api", "--kafka-brokers", running.Brokers, "--postgres-url", running.Postgres,
+			return apart(t, "serve", "--roles", "api", "--kafka-brokers", running.Brokers, "--postgres-url",
+				running.Postgres,
 				"--elasticsearch-url", "http://"+nobody, "--http", taken)
 		}, 1, []string{taken, "--http"}},
 		"serve: directory cannot be made": {func(t *testing.T) []string {
-			return []string{"serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--ops", harness.FreeAddr(t), "--data", filepath.Join(file, "below")}
+			return []string{
+				"serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--ops",
+				harness.FreeAddr(t), "--data", filepath.Join(file, "below"),
+			}
 		}, 1, []string{file, "--data"}},
 		"serve: no Kafka": {func(t *testing.T) []string {
 			return apart(t, "serve", "--roles", "command", "--kafka-brokers", nobody)
 		}, 1, []string{nobody, "CQRSFLOW_KAFKA_BROKERS"}},
 		"serve: no PostgreSQL": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers, "--postgres-url", "postgres://"+nobody+"/none",
+			return apart(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers, "--postgres-url",
+				"postgres://"+nobody+"/none",
 				"--elasticsearch-url", "http://"+nobody)
 		}, 1, []string{nobody, "PostgreSQL", "CQRSFLOW_POSTGRES_URL"}},
 		"serve: no topics": {func(t *testing.T) []string {
@@ -75,14 +95,23 @@ func TestRefusals(t *testing.T) {
 			return apart(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers)
 		}, 2, []string{"project", "CQRSFLOW_POSTGRES_URL"}},
 		"serve: policies without keys": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--policy-mode", "enforce")
+			return apart(t, "serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--policy-mode",
+				"enforce")
 		}, 2, []string{"CQRSFLOW_PRINCIPAL_KEYS", "--policy-mode"}},
 		"serve: no roles": {func(t *testing.T) []string { return []string{"serve"} }, 2, []string{"--roles"}},
 		"serve: unknown role": {func(t *testing.T) []string {
 			return []string{"serve", "--roles", "dance"}
 		}, 2, []string{"dance", "project"}},
-		"dev: unknown flag": {func(t *testing.T) []string { return []string{"dev", "--port", "1"} }, 2, []string{"--port"}},
-		"dev: bad address":  {func(t *testing.T) []string { return []string{"dev", "--http", "8080"} }, 2, []string{"--http", "8080"}},
+		"dev: unknown flag": {
+			func(t *testing.T) []string { return []string{"dev", "--port", "1"} },
+			2,
+			[]string{"--port"},
+		},
+		"dev: bad address": {
+			func(t *testing.T) []string { return []string{"dev", "--http", "8080"} },
+			2,
+			[]string{"--http", "8080"},
+		},
 		"publish: no Kafka": {func(t *testing.T) []string {
 			return []string{"publish", "order/o-1", "pay", "--kafka-brokers", nobody}
 		}, 1, []string{nobody, "CQRSFLOW_KAFKA_BROKERS"}},
@@ -117,7 +146,10 @@ func TestRefusals(t *testing.T) {
 			return []string{"topology", "verify", "--kafka-brokers", nobody}
 		}, 1, []string{nobody, "CQRSFLOW_KAFKA_BROKERS"}},
 		"stream verify: no PostgreSQL": {func(t *testing.T) []string {
-			return []string{"stream", "verify", "order/o-1", "--kafka-brokers", running.Brokers, "--postgres-url", "postgres://" + nobody + "/none"}
+			return []string{
+				"stream", "verify", "order/o-1", "--kafka-brokers", running.Brokers, "--postgres-url",
+				"postgres://" + nobody + "/none",
+			}
 		}, 1, []string{nobody, "CQRSFLOW_POSTGRES_URL"}},
 		"parked: no operations port": {func(t *testing.T) []string {
 			return []string{"parked", "list", "--data", dev.Dir, "--ops-url", "http://" + nobody}
@@ -133,11 +165,13 @@ func TestRefusals(t *testing.T) {
 			if r.Code != c.code {
 				t.Errorf("want exit code %d: %s", c.code, r)
 			}
+
 			for _, s := range c.says {
 				if !strings.Contains(r.Stdout+r.Stderr, s) {
 					t.Errorf("the output lacks %q: %s", s, r)
 				}
 			}
+
 			if took := time.Since(began); took > time.Minute {
 				t.Errorf("it took %v to fail", took)
 			}

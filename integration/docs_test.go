@@ -35,41 +35,50 @@ func documentedCommands(t *testing.T) (all []block) {
 		if strings.HasSuffix(path, ".md") {
 			pages = append(pages, path)
 		}
+
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, page := range append(pages, "helm/cqrsflow/README.md") {
 		text, err := os.ReadFile(filepath.Join("..", page))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, m := range commandBlock.FindAllSubmatch(text, -1) {
 			all = append(all, block{page, string(m[1])})
 		}
 	}
+
 	return all
 }
 
-// howTested returns what testdata/commands.txt says about each block. It must have all of them, and name tests that exist.
+// howTested returns what testdata/commands.txt says about each block. It must have all of them, and name tests that
+// exist.
 func howTested(t *testing.T, blocks []block) map[block]string {
 	t.Helper()
 	list, err := os.ReadFile("testdata/commands.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	known := map[string][]string{}
 	for line := range strings.Lines(string(list)) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
+
 		parts := strings.Split(strings.TrimSpace(line), "\t")
 		if len(parts) != 3 {
 			t.Fatalf("testdata/commands.txt: %q has no three parts", line)
 		}
+
 		key := parts[0] + "\t" + parts[1]
 		known[key] = append(known[key], parts[2])
 	}
+
 	tests := testNames(t)
 	out := map[block]string{}
 	for _, b := range blocks {
@@ -78,35 +87,43 @@ func howTested(t *testing.T, blocks []block) map[block]string {
 			t.Errorf("testdata/commands.txt does not say which test runs this block of %s:\n%s", b.page, b.text)
 			continue
 		}
+
 		how := known[key][0]
 		known[key] = known[key][1:]
-		if out[b] = how; how != "run" && !strings.HasPrefix(how, "not: ") && !tests[how] {
+		out[b] = how
+		if how != "run" && !strings.HasPrefix(how, "not: ") && !tests[how] {
 			t.Errorf("testdata/commands.txt: there is no test %s", how)
 		}
 	}
+
 	for key, rest := range known {
 		if len(rest) > 0 {
 			t.Errorf("testdata/commands.txt has a block that does not exist any more: %s", key)
 		}
 	}
+
 	return out
 }
 
 func testNames(t *testing.T) map[string]bool {
 	t.Helper()
-	names, function := map[string]bool{}, regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	names := map[string]bool{}
+	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	if err := fs.WalkDir(os.DirFS(".."), ".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
 			return err
 		}
+
 		text, err := os.ReadFile(filepath.Join("..", path))
 		for _, m := range function.FindAllSubmatch(text, -1) {
 			names[string(m[1])] = true
 		}
+
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	return names
 }
 
@@ -117,10 +134,15 @@ func TestDocumentedCommands(t *testing.T) {
 	if t.Failed() {
 		return
 	}
+
 	dev := harness.NewDev(t, "--dev-password-file", written(t, "seven lamps over the quay"))
 	at := dev.Start(t)
 	dir := t.TempDir()
-	for name, to := range map[string]string{".cqrsflow": dev.Dir, "docs": "../docs", "bin/cqrsflow": harness.Binary(t)} {
+	for name, to := range map[string]string{
+		".cqrsflow":    dev.Dir,
+		"docs":         "../docs",
+		"bin/cqrsflow": harness.Binary(t),
+	} {
 		to, err := filepath.Abs(to)
 		if err == nil {
 			err = os.MkdirAll(filepath.Join(dir, "bin"), 0o700)
@@ -132,12 +154,14 @@ func TestDocumentedCommands(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	pages := map[string][]block{}
 	for _, b := range blocks {
 		if how[b] == "run" {
 			pages[b.page] = append(pages[b.page], b)
 		}
 	}
+
 	for page, blocks := range pages {
 		t.Run(page, func(t *testing.T) {
 			script := bytes.NewBufferString(shellStart)
@@ -148,21 +172,25 @@ func TestDocumentedCommands(t *testing.T) {
 					want = append(want, m[1])
 				}
 			}
+
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 			defer cancel()
-			cmd := exec.CommandContext(ctx, "bash", "-c", strings.ReplaceAll(script.String(), "localhost:8080", strings.TrimPrefix(at.API, "http://")))
+			cmd := exec.CommandContext(ctx, "bash", "-c",
+				strings.ReplaceAll(script.String(), "localhost:8080", strings.TrimPrefix(at.API, "http://")))
 			cmd.Dir = dir
 			cmd.Env = append(os.Environ(), "PATH="+filepath.Join(dir, "bin")+":"+os.Getenv("PATH"))
 			out, err := cmd.CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
+
 			var refused []string
 			for _, m := range status.FindAllStringSubmatch(string(out), -1) {
 				if m[1] >= "400" {
 					refused = append(refused, m[1])
 				}
 			}
+
 			if fmt.Sprint(refused) != fmt.Sprint(want) {
 				t.Errorf("requests were refused with %v, and the page says %v\n%s", refused, want, out)
 			}
@@ -170,8 +198,8 @@ func TestDocumentedCommands(t *testing.T) {
 	}
 }
 
-// shellStart makes every command that fails end the script, and curl print the status. A time to the second can be earlier
-// than the order that was placed in it, so date is a minute ahead.
+// shellStart makes every command that fails end the script, and curl print the status. A time to the second can be
+// earlier than the order that was placed in it, so date is a minute ahead.
 const shellStart = `set -eo pipefail
 curl() { # read models follow a moment later, so what is not found is asked for again
   local out got; out=$(mktemp)
@@ -196,5 +224,6 @@ func written(t *testing.T, text string) string {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	return path
 }

@@ -63,6 +63,7 @@ func (f *flow) post(status int, path, body string, headers ...string) (reply, ha
 	if a.Status != status {
 		f.t.Fatalf("POST %s: want %d: %s", path, status, a)
 	}
+
 	var r reply
 	a.Into(f.t, &r)
 	return r, a
@@ -75,6 +76,7 @@ func (f *flow) get(path string, into any, headers ...string) harness.Answer {
 	if a.Status != http.StatusOK {
 		f.t.Fatalf("GET %s: %s", path, a)
 	}
+
 	a.Into(f.t, into)
 	return a
 }
@@ -90,24 +92,28 @@ const placeByAda = `{"customer":"ada","lines":[{"sku":"cd","name":"Blue Train","
 
 // byHTTP places an order, waits for all read models, and reads it from each of them.
 func (f *flow) byHTTP() {
-	r, a := f.post(200, "/v1/orders/http-1/place", placeByAda, "Idempotency-Key: place-http-1", "Cqrs-Wait-For: sql, search, history")
+	r, a := f.post(200, "/v1/orders/http-1/place", placeByAda, "Idempotency-Key: place-http-1",
+		"Cqrs-Wait-For: sql, search, history")
 	f.equal("answer", []any{"place-http-1", "accepted", int64(1), `"1"`, "placed", "order.v1.OrderPlaced"},
 		[]any{r.CommandID, r.Outcome, r.Version, a.Header.Get("ETag"), r.State["status"], r.Events[0].Type})
 	if r.Behind != nil || r.Position == "" || a.Header.Get("Cqrs-Position") != r.Position {
 		f.t.Errorf("a read model is behind: %s", a)
 	}
+
 	var order struct {
 		Version int64
 		Status  string
 		Total   struct{ Amount string }
 	}
 	a = f.get("/v1/orders/http-1", &order)
-	f.equal("row", []any{int64(1), "placed", "23.54", `"1"`}, []any{order.Version, order.Status, order.Total.Amount, a.Header.Get("ETag")})
+	f.equal("row", []any{int64(1), "placed", "23.54", `"1"`},
+		[]any{order.Version, order.Status, order.Total.Amount, a.Header.Get("ETag")})
 	var found struct{ Items []struct{ ID string } }
 	f.get(harness.Query("/v1/orders", "q", `"blue train" neighb`), &found)
 	if len(found.Items) != 1 || found.Items[0].ID != "http-1" {
 		f.t.Errorf("search finds %+v", found)
 	}
+
 	var events struct {
 		Items []struct {
 			Type        string
@@ -115,23 +121,30 @@ func (f *flow) byHTTP() {
 		}
 	}
 	f.get("/v1/orders/http-1/events", &events)
-	if len(events.Items) != 1 || events.Items[0].Type != "order.v1.OrderPlaced" || events.Items[0].CausationID != "place-http-1" {
+	if len(events.Items) != 1 || events.Items[0].Type != "order.v1.OrderPlaced" ||
+		events.Items[0].CausationID != "place-http-1" {
 		f.t.Errorf("history has %+v", events)
 	}
 
 	again, a := f.post(200, "/v1/orders/http-1/place", placeByAda, "Idempotency-Key: place-http-1")
-	f.equal("the same again", []any{"true", int64(1), 1}, []any{a.Header.Get("Idempotent-Replayed"), again.Version, len(again.Events)})
-	if r, a := f.post(422, "/v1/orders/http-1/place", strings.Replace(placeByAda, "ada", "bob", 1), "Idempotency-Key: place-http-1"); r.Code != "command_id_reused" {
+	f.equal("the same again", []any{"true", int64(1), 1},
+		[]any{a.Header.Get("Idempotent-Replayed"), again.Version, len(again.Events)})
+	if r, a := f.post(422, "/v1/orders/http-1/place", strings.Replace(placeByAda, "ada", "bob", 1),
+		"Idempotency-Key: place-http-1"); r.Code != "command_id_reused" {
 		f.t.Error(a)
 	}
-	a = f.Do(f.t, http.MethodPost, "/v1/orders/http-1/annotate", `{"text":"gift"}`, "Prefer: respond-async", "Idempotency-Key: note")
+
+	a = f.Do(f.t, http.MethodPost, "/v1/orders/http-1/annotate", `{"text":"gift"}`, "Prefer: respond-async",
+		"Idempotency-Key: note")
 	if where := a.Header.Get("Location"); a.Status != 202 || where != "/v1/orders/http-1/commands/note" {
 		f.t.Fatal(a)
 	}
+
 	harness.Eventually(f.t, harness.Patience, "the outcome can be asked for", func() error {
 		if a := f.Do(f.t, http.MethodGet, "/v1/orders/http-1/commands/note", ""); a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
+
 		return nil
 	})
 }
@@ -143,6 +156,7 @@ func (f *flow) byCommandLine() {
 	if err := json.Unmarshal([]byte(out.Stdout), &r); err != nil {
 		f.t.Fatal(err, out)
 	}
+
 	f.equal("publish", []any{"accepted", int64(3), "paid"}, []any{r.Outcome, r.Version, r.State["status"]})
 	var order struct {
 		Status string
@@ -152,7 +166,9 @@ func (f *flow) byCommandLine() {
 	if order.Status != "paid" || !strings.HasPrefix(order.PaidAt, f.today) {
 		f.t.Errorf("after %s: %+v", r.Position, order)
 	}
-	if out := f.CLI(f.t, "publish", "order/http-1", "pay"); out.Code != 1 || !strings.Contains(out.Stdout, "order_already_paid") {
+
+	if out := f.CLI(f.t, "publish", "order/http-1", "pay"); out.Code != 1 ||
+		!strings.Contains(out.Stdout, "order_already_paid") {
 		f.t.Errorf("paying twice: %s", out)
 	}
 }
@@ -165,47 +181,67 @@ func (f *flow) byKafka() {
 		for i := 0; i < len(pairs); i += 2 {
 			hs = append(hs, kgo.RecordHeader{Key: pairs[i], Value: []byte(pairs[i+1])})
 		}
+
 		return hs
 	}
 	body, err := proto.Marshal(&orderv1.AnnotateOrder{Text: "from afar"})
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	topic := f.Topic("order.commands")
 	for _, r := range []*kgo.Record{
 		{Value: []byte(placeByAda), Headers: header("ce_id", "k-place", "ce_type", "order.v1.PlaceOrder")},
-		{Value: body, Headers: header("ce_id", "k-note", "ce_type", "order.v1.AnnotateOrder", "content-type", "application/protobuf")},
-		{Value: []byte(`{}`), Headers: header("ce_id", "k-pay", "ce_type", "order.v1.PayOrder", "ce_time", "2020-02-29T12:00:00Z", "other", "ignored")},
+		{
+			Value: body,
+			Headers: header("ce_id", "k-note", "ce_type", "order.v1.AnnotateOrder", "content-type",
+				"application/protobuf"),
+		},
+		{
+			Value: []byte(`{}`),
+			Headers: header("ce_id", "k-pay", "ce_type", "order.v1.PayOrder", "ce_time", "2020-02-29T12:00:00Z",
+				"other", "ignored"),
+		},
 	} {
 		r.Topic, r.Key = topic, []byte("kafka-1")
 		if err := cl.ProduceSync(f.t.Context(), r).FirstErr(); err != nil {
 			f.t.Fatal(err)
 		}
 	}
+
 	var last reply
 	harness.Eventually(f.t, harness.Patience, "the last one has its outcome", func() error {
 		a := f.Do(f.t, http.MethodGet, "/v1/orders/kafka-1/commands/k-pay", "")
 		if a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
+
 		a.Into(f.t, &last)
 		return nil
 	})
-	f.equal("outcome", []any{"accepted", int64(3), "paid", "2020-02-29T12:00:00Z"}, []any{last.Outcome, last.Version, last.State["status"], last.State["paidAt"]})
+	f.equal("outcome", []any{"accepted", int64(3), "paid", "2020-02-29T12:00:00Z"},
+		[]any{last.Outcome, last.Version, last.State["status"], last.State["paidAt"]})
 
 	// A command on the wrong partition is refused, because a stream must not have two owners.
 	manual := f.Kafka(f.t, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	right := f.partitionOf("kafka-1")
-	wrong := &kgo.Record{Topic: topic, Key: []byte("kafka-1"), Partition: (right + 1) % harness.Partitions, Value: []byte(`{}`),
-		Headers: header("ce_id", "k-wrong", "ce_type", "order.v1.ShipOrder")}
+	wrong := &kgo.Record{
+		Topic:     topic,
+		Key:       []byte("kafka-1"),
+		Partition: (right + 1) % harness.Partitions,
+		Value:     []byte(`{}`),
+		Headers:   header("ce_id", "k-wrong", "ce_type", "order.v1.ShipOrder"),
+	}
 	if err := manual.ProduceSync(f.t.Context(), wrong).FirstErr(); err != nil {
 		f.t.Fatal(err)
 	}
+
 	harness.Eventually(f.t, harness.Patience, "it is refused", func() error {
 		a := f.Do(f.t, http.MethodGet, "/v1/orders/kafka-1/commands/k-wrong", "")
 		if a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
+
 		var r reply
 		a.Into(f.t, &r)
 		f.equal("wrong partition", []any{"invalid", "wrong_partition"}, []any{r.Outcome, r.Code})
@@ -220,11 +256,13 @@ func (f *flow) partitionOf(key string) int32 {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	for _, e := range l.Events {
 		if e.Key == key {
 			return e.Partition
 		}
 	}
+
 	f.t.Fatalf("the log has no event of %s", key)
 	return 0
 }
@@ -237,16 +275,25 @@ func (f *flow) refused() {
 	if ct := a.Header.Get("Content-Type"); ct != "application/problem+json" {
 		f.t.Errorf("content type %s", ct)
 	}
-	if r, a = f.post(409, "/v1/orders/nowhere/pay", `{}`); r.Code != "order_not_found" || r.Version != 0 || !strings.Contains(string(a.Body), `"state":null`) {
+
+	r, a = f.post(409, "/v1/orders/nowhere/pay", `{}`)
+	if r.Code != "order_not_found" || r.Version != 0 || !strings.Contains(string(a.Body), `"state":null`) {
 		f.t.Error(a)
 	}
-	if r, a = f.post(412, "/v1/orders/http-2/pay", `{}`, `If-Match: "7"`); r.Code != "version_conflict" || r.Version != 1 || r.State["status"] != "placed" {
+
+	r, a = f.post(412, "/v1/orders/http-2/pay", `{}`, `If-Match: "7"`)
+	if r.Code != "version_conflict" || r.Version != 1 || r.State["status"] != "placed" {
 		f.t.Error(a)
 	}
-	if r, a = f.post(422, "/v1/orders/http-3/place", `{"customer":"ada","lines":[{"sku":"a","quantity":0,"price":{"amount":"-1.00","currency":"USD"}}]}`); r.Code != "invalid_command" ||
-		!strings.Contains(string(a.Body), "lines[0].quantity") || !strings.Contains(string(a.Body), "lines[0].price.amount") {
+
+	r, a = f.post(422, "/v1/orders/http-3/place",
+		`{"customer":"ada","lines":[{"sku":"a","quantity":0,"price":{"amount":"-1.00","currency":"USD"}}]}`)
+	if r.Code != "invalid_command" ||
+		!strings.Contains(string(a.Body), "lines[0].quantity") ||
+		!strings.Contains(string(a.Body), "lines[0].price.amount") {
 		f.t.Error(a)
 	}
+
 	f.post(200, "/v1/orders/http-2/cancel", `{"reason":"changed her mind"}`)
 }
 
@@ -260,6 +307,7 @@ func (f *flow) pastStates() {
 	if err := json.Unmarshal([]byte(last.Stdout), &r); err != nil {
 		f.t.Fatal(err)
 	}
+
 	after := "Cqrs-After: " + r.Position
 	var events struct {
 		Items []struct {
@@ -268,9 +316,11 @@ func (f *flow) pastStates() {
 		}
 	}
 	f.get("/v1/orders/old-1/events", &events, after)
-	if len(events.Items) != 3 || events.Items[1].Time != long || !strings.HasPrefix(events.Items[1].RecordedTime, f.today) {
+	if len(events.Items) != 3 || events.Items[1].Time != long ||
+		!strings.HasPrefix(events.Items[1].RecordedTime, f.today) {
 		f.t.Fatalf("events: %+v", events)
 	}
+
 	for _, c := range []struct {
 		at      []string
 		version int64
@@ -293,8 +343,10 @@ func (f *flow) pastStates() {
 		f.get(harness.Query("/v1/orders/old-1/state", c.at...), &s, after)
 		f.equal("state "+strings.Join(c.at, "="), []any{c.version, c.status}, []any{s.Version, s.State.Status})
 	}
+
 	for _, at := range [][]string{{"effectiveAt", "1996-12-31T00:00:00Z"}, {"recordedAt", "2000-01-01T00:00:00Z"}} {
-		if a := f.Do(f.t, http.MethodGet, harness.Query("/v1/orders/old-1/state", at...), ""); a.Status != 404 || a.Code() != "not_yet" {
+		if a := f.Do(f.t, http.MethodGet, harness.Query("/v1/orders/old-1/state", at...), ""); a.Status != 404 ||
+			a.Code() != "not_yet" {
 			f.t.Errorf("%v: %s", at, a)
 		}
 	}
@@ -311,10 +363,13 @@ func (f *flow) everywhere() {
 		"kafka-1": order("paid", 3, "2020-02-29"),
 		"old-1":   order("shipped", 3, "1997-03-01"),
 	}
-	harness.Eventually(f.t, harness.Patience, "everything is complete", func() error { return validate.Complete(f.t.Context(), f.Target, want) })
+	harness.Eventually(f.t, harness.Patience, "everything is complete", func() error {
+		return validate.Complete(f.t.Context(), f.Target, want)
+	})
 	if err := validate.Everything(f.t.Context(), f.Target, want); err != nil {
 		f.t.Fatal(err)
 	}
+
 	var ada struct {
 		Orders        int64
 		Units         int64
@@ -324,13 +379,17 @@ func (f *flow) everywhere() {
 	}
 	f.get("/v1/customers/ada", &ada)
 	f.equal("customer", []any{int64(3), int64(6), "70.62", "1997-03-01", f.today},
-		[]any{ada.Orders, ada.Units, ada.Spent.Amount, ada.FirstPurchase.Format(time.DateOnly), ada.LastPurchase.Format(time.DateOnly)})
+		[]any{
+			ada.Orders, ada.Units, ada.Spent.Amount, ada.FirstPurchase.Format(time.DateOnly),
+			ada.LastPurchase.Format(time.DateOnly),
+		})
 	var customers, orders struct{ Items []struct{ ID string } }
 	f.get("/v1/customers?sort=-spent", &customers)
 	f.get("/v1/orders?customer=ada&status=paid&sort=placedAt", &orders)
 	if len(customers.Items) != 1 || len(orders.Items) != 2 {
 		f.t.Errorf("lists: %+v, %+v", customers, orders)
 	}
+
 	var sales validate.Sales
 	f.get("/v1/sales/daily?from=1997-01-01&to=2020-12-31", &sales)
 	if len(sales.Items) != 2 || sales.Orders() != 2 {
@@ -346,7 +405,8 @@ func (f *flow) overview() {
 		Errors          map[string]any
 	}
 	f.get("/v1/orders/http-1/overview", &got)
-	f.equal("overview", []any{"http-1", "ada", 3, 4, 0}, []any{got.Order.ID, got.Customer.ID, len(got.Events.Items), len(got.Latest.Items), len(got.Errors)})
+	f.equal("overview", []any{"http-1", "ada", 3, 4, 0},
+		[]any{got.Order.ID, got.Customer.ID, len(got.Events.Items), len(got.Latest.Items), len(got.Errors)})
 	if a := f.Do(f.t, "GET", "/v1/orders/nothing/overview", ""); a.Status != 404 || a.Code() != "not_found" {
 		f.t.Errorf("without the required part: %v", a)
 	}
@@ -362,13 +422,16 @@ func (f *flow) byTools() {
 			}
 		}
 	}
-	has(f.Must(f.t, "stream", "show", "order/old-1"), "order.v1.OrderPlaced", "order.v1.OrderPaid", "order.v1.OrderShipped", "1997-03-01T00:00:00Z")
+	has(f.Must(f.t, "stream", "show", "order/old-1"), "order.v1.OrderPlaced", "order.v1.OrderPaid",
+		"order.v1.OrderShipped", "1997-03-01T00:00:00Z")
 	has(f.Must(f.t, "stream", "state", "order/old-1", "--version", "1"), "version 1", `"status": "placed"`)
-	has(f.Must(f.t, "stream", "state", "order/old-1", "--effective-at", "1997-03-01T00:00:00Z"), "version 2", `"status": "paid"`)
+	has(f.Must(f.t, "stream", "state", "order/old-1", "--effective-at", "1997-03-01T00:00:00Z"), "version 2",
+		`"status": "paid"`)
 	has(f.Must(f.t, "stream", "diff", "order/old-1", "1", "2"), "status", "placed", "paid", "paidAt")
 	for _, stream := range []string{"order/http-1", "order/kafka-1", "order/old-1", "customer/ada"} {
 		f.Must(f.t, "stream", "verify", stream)
 	}
+
 	has(f.Must(f.t, "projection", "verify"), "orders", "customers", "daily_sales", "history")
 	has(f.Must(f.t, "projection", "list"), "orders", "customers", "daily_sales", "history")
 	f.Must(f.t, "topology", "verify")

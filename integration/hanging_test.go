@@ -27,7 +27,8 @@ import (
 // Those with another prefix are not touched.
 func TestHangingTransactions(t *testing.T) {
 	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
-	opts := []kgo.Opt{kgo.SeedBrokers(containers.Kafka(t, unchecked).Brokers...), kgo.MaxVersions(kversion.V3_8_0())} // before KIP-890, so the epoch stays the same
+	// before KIP-890, so the epoch stays the same
+	opts := []kgo.Opt{kgo.SeedBrokers(containers.Kafka(t, unchecked).Brokers...), kgo.MaxVersions(kversion.V3_8_0())}
 	cl, err := kgo.NewClient(opts...)
 	if err != nil {
 		t.Fatal(err)
@@ -39,6 +40,7 @@ func TestHangingTransactions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		o, _ := r.Lookup(topic, 0)
 		return o.Offset
 	}
@@ -58,6 +60,7 @@ func TestHangingTransactions(t *testing.T) {
 			if r, err := adm.CreateTopic(t.Context(), 1, 1, nil, c.topic); err != nil || r.Err != nil {
 				t.Fatal(err, r.Err)
 			}
+
 			var id int64
 			var epoch int16
 			if c.before {
@@ -66,15 +69,18 @@ func TestHangingTransactions(t *testing.T) {
 					if at := stable(c.topic); at != 2 {
 						return fmt.Errorf("stable up to %d", at)
 					}
+
 					return nil
 				})
 			} else {
 				id, epoch = initialise(t, cl, c.id)
 			}
+
 			sequence := int32(0)
 			if c.before {
 				sequence = 1
 			}
+
 			produce(t, cl, c.id, c.topic, batchOf(id, epoch, sequence))
 			at := stable(c.topic)
 			if !c.goesOn {
@@ -82,19 +88,26 @@ func TestHangingTransactions(t *testing.T) {
 					t.Fatalf("the coordinator went from epoch %d to %d", epoch, next)
 				}
 			}
+
 			if stable(c.topic) != at {
 				t.Fatal("no transaction hangs")
 			}
+
 			h := txn.Hanging{Admin: cl, Kafka: opts, Prefix: "mine-", Log: slog.New(slog.DiscardHandler)}
 			if err := h.Unblock(t.Context(), c.topic, 0); err != nil {
 				t.Fatal(err)
 			}
+
 			if now := stable(c.topic); now > at != c.ended {
 				t.Errorf("before, the log was stable up to %d; afterwards up to %d", at, now)
 			}
+
 			read := 0
 			span := partitionlog.Span{Topic: c.topic, To: stable(c.topic)}
-			if err := partitionlog.Read(t.Context(), opts, span, nil, func(*kgo.Record) error { read++; return nil }); err != nil || read != c.want {
+			if err := partitionlog.Read(t.Context(), opts, span, nil, func(*kgo.Record) error {
+				read++
+				return nil
+			}); err != nil || read != c.want {
 				t.Errorf("%d records are read, want %d (%v)", read, c.want, err)
 			}
 		})
@@ -106,12 +119,15 @@ func initialise(t *testing.T, cl *kgo.Client, id string) (producer int64, epoch 
 	t.Helper()
 	harness.Eventually(t, harness.Patience, "the coordinator initialises "+id, func() error {
 		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionalID, req.TransactionTimeoutMillis = kmsg.StringPtr(id), 60_000
+		req.TransactionalID = kmsg.StringPtr(id)
+		req.TransactionTimeoutMillis = 60_000
 		resp, err := req.RequestWith(t.Context(), cl)
 		if err != nil {
 			return err
 		}
-		producer, epoch = resp.ProducerID, resp.ProducerEpoch
+
+		producer = resp.ProducerID
+		epoch = resp.ProducerEpoch
 		return kerr.ErrorForCode(resp.ErrorCode)
 	})
 	return producer, epoch
@@ -120,7 +136,8 @@ func initialise(t *testing.T, cl *kgo.Client, id string) (producer int64, epoch 
 // commit commits a transaction with one record, like any client.
 func commit(t *testing.T, opts []kgo.Opt, id, topic string) (producer int64, epoch int16) {
 	t.Helper()
-	cl, err := kgo.NewClient(append(opts[:len(opts):len(opts)], kgo.TransactionalID(id), kgo.DefaultProduceTopic(topic))...)
+	cl, err := kgo.NewClient(
+		append(opts[:len(opts):len(opts)], kgo.TransactionalID(id), kgo.DefaultProduceTopic(topic))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,16 +145,20 @@ func commit(t *testing.T, opts []kgo.Opt, id, topic string) (producer int64, epo
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cl.ProduceSync(t.Context(), kgo.StringRecord("{}")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
+
 	producer, epoch, err = cl.ProducerID(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return producer, epoch
 }
 
@@ -148,7 +169,9 @@ func produce(t *testing.T, cl *kgo.Client, id, topic string, batch []byte) {
 		part := kmsg.NewProduceRequestTopicPartition()
 		part.Records = batch
 		req := kmsg.NewPtrProduceRequest()
-		req.TransactionID, req.Acks, req.TimeoutMillis = kmsg.StringPtr(id), -1, 10_000
+		req.TransactionID = kmsg.StringPtr(id)
+		req.Acks = -1
+		req.TimeoutMillis = 10_000
 		req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{part}}}
 		resp, err := req.RequestWith(t.Context(), cl)
 		switch {
@@ -157,6 +180,7 @@ func produce(t *testing.T, cl *kgo.Client, id, topic string, batch []byte) {
 		case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
 			return errors.New("no answer for the partition")
 		}
+
 		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 	})
 }
@@ -166,8 +190,18 @@ func batchOf(id int64, epoch int16, sequence int32) []byte {
 	rec := kmsg.Record{Key: []byte("o-1"), Value: []byte("{}")}
 	rec.Length = int32(len(rec.AppendTo(nil))) - 1 // without the length field, which is one byte for small records
 	now := time.Now().UnixMilli()
-	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, Attributes: 1 << 4, FirstTimestamp: now, MaxTimestamp: now,
-		ProducerID: id, ProducerEpoch: epoch, FirstSequence: sequence, NumRecords: 1, Records: rec.AppendTo(nil)}
+	b := kmsg.RecordBatch{
+		PartitionLeaderEpoch: -1,
+		Magic:                2,
+		Attributes:           1 << 4,
+		FirstTimestamp:       now,
+		MaxTimestamp:         now,
+		ProducerID:           id,
+		ProducerEpoch:        epoch,
+		FirstSequence:        sequence,
+		NumRecords:           1,
+		Records:              rec.AppendTo(nil),
+	}
 	raw := b.AppendTo(nil)
 	const upToLength, upToCRC = 12, 21
 	binary.BigEndian.PutUint32(raw[8:], uint32(len(raw)-upToLength))

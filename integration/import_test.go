@@ -20,24 +20,31 @@ func TestImport(t *testing.T) {
 	if full {
 		n = 0
 	}
+
 	file, want := model.CDNOW(t, "testdata/cdnow.txt.gz", n)
 	if full && want.Totals() != model.Whole {
 		t.Fatalf("the totals of the file are %+v", want.Totals())
 	}
+
 	onBoth(t, func(t *testing.T, g harness.Target) {
 		first := runImport(t, g, file)
 		if first.Accepted != 2*len(want) || first.Commands != first.Accepted {
 			t.Fatalf("the import reports %+v, want %d commands", first, 2*len(want))
 		}
-		harness.Eventually(t, 5*harness.Patience, "everything is complete", func() error { return validate.Complete(t.Context(), g, want) })
+
+		harness.Eventually(t, 5*harness.Patience, "everything is complete", func() error {
+			return validate.Complete(t.Context(), g, want)
+		})
 		if err := validate.Everything(t.Context(), g, want); err != nil {
 			t.Fatal(err)
 		}
+
 		asTheFileSays(t, g, want)
 
 		if second := runImport(t, g, file); second.Accepted != 0 || second.Before != 2*len(want) {
 			t.Errorf("the second import reports %+v", second)
 		}
+
 		if err := validate.Everything(t.Context(), g, want); err != nil {
 			t.Error("after the second import: ", err)
 		}
@@ -53,6 +60,7 @@ func runImport(t *testing.T, g harness.Target, file string) (r imported) {
 	if err := json.Unmarshal([]byte(out.Stdout), &r); err != nil {
 		t.Fatal(err, out)
 	}
+
 	return r
 }
 
@@ -64,10 +72,12 @@ func asTheFileSays(t *testing.T, g harness.Target, want model.Shop) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	last, err := time.Parse(time.DateOnly, best.Last)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	asked := 0
 	for at := first; !at.After(last.AddDate(0, 0, 7)); at = at.AddDate(0, 0, 7) {
 		then := model.Shop{}
@@ -76,6 +86,7 @@ func asTheFileSays(t *testing.T, g harness.Target, want model.Shop) {
 				then[order] = o
 			}
 		}
+
 		c := then.Customers()[id]
 		var got struct {
 			Version int64
@@ -91,13 +102,17 @@ func asTheFileSays(t *testing.T, g harness.Target, want model.Shop) {
 		if err := g.Get(t.Context(), path, func(b []byte) error { return json.Unmarshal(b, &got) }); err != nil {
 			t.Fatal(err)
 		}
+
 		s := got.State
 		spent := fmt.Sprintf("%d.%02d", c.Cents/100, c.Cents%100)
-		if s.Orders != c.Orders || s.Units != c.Units || s.Spent.Amount != spent || s.FirstPurchase.Format(time.DateOnly) != c.First || s.LastPurchase.Format(time.DateOnly) != c.Last {
+		if s.Orders != c.Orders || s.Units != c.Units || s.Spent.Amount != spent ||
+			s.FirstPurchase.Format(time.DateOnly) != c.First || s.LastPurchase.Format(time.DateOnly) != c.Last {
 			t.Errorf("%s at %s is %+v, want %+v", id, at.Format(time.DateOnly), s, c)
 		}
+
 		asked++
 	}
+
 	if asked < 2 {
 		t.Errorf("customer %s was compared at only %d dates", id, asked)
 	}

@@ -26,39 +26,61 @@ import (
 func TestKeycloak(t *testing.T) {
 	servers := os.Getenv("CQRSFLOW_SERVERS")
 	if servers == "" {
-		t.Skip("CQRSFLOW_SERVERS is not set: it names a folder with keycloak.sh, which runs Keycloak on the port that it is given")
+		t.Skip("CQRSFLOW_SERVERS is not set: it names a folder with keycloak.sh, which runs Keycloak on the port " +
+			"that it is given")
 	}
+
 	k := runKeycloak(t, filepath.Join(servers, "keycloak.sh"))
 
 	b := &browser{t: t, cookies: map[string]map[string]string{}}
-	page := b.get(k.api + "/console/with/keycloak?next=" + url.QueryEscape("/console/send?aggregate=order&command=place"))
+	page := b.get(
+		k.api + "/console/with/keycloak?next=" + url.QueryEscape("/console/send?aggregate=order&command=place"))
 	action := regexp.MustCompile(`action="([^"]+)"`).FindStringSubmatch(page)
 	if action == nil {
 		t.Fatalf("Keycloak does not ask for a password:\n%s", page)
 	}
-	if page = b.post(html.UnescapeString(action[1]), url.Values{"username": {"ada"}, "password": {"ada"}}); !strings.Contains(page, "Ada Example") || !strings.Contains(page, "Send place") {
+
+	page = b.post(html.UnescapeString(action[1]), url.Values{"username": {"ada"}, "password": {"ada"}})
+	if !strings.Contains(page, "Ada Example") || !strings.Contains(page, "Send place") {
 		t.Fatalf("after the login:\n%s", page)
 	}
+
 	me := k.me()
-	form := url.Values{"aggregate": {"order"}, "command": {"place"}, "id": {"o-console"}, "expected": {"0"}, "customer": {me.ID},
-		"lines[0].sku": {"cd"}, "lines[0].quantity": {"1"}, "lines[0].total.amount": {"11.77"}, "lines[0].total.currency": {"USD"}}
-	if page = b.post(k.api+"/console/send", form); !strings.Contains(page, "Accepted") {
+	form := url.Values{
+		"aggregate":               {"order"},
+		"command":                 {"place"},
+		"id":                      {"o-console"},
+		"expected":                {"0"},
+		"customer":                {me.ID},
+		"lines[0].sku":            {"cd"},
+		"lines[0].quantity":       {"1"},
+		"lines[0].total.amount":   {"11.77"},
+		"lines[0].total.currency": {"USD"},
+	}
+	page = b.post(k.api+"/console/send", form)
+	if !strings.Contains(page, "Accepted") {
 		t.Errorf("an order in the console:\n%s", page)
 	}
 
-	order := fmt.Sprintf(`{"customer":%q,"lines":[{"sku":"cd","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`, me.ID)
-	if status, answer := k.call(http.MethodPost, "/v1/orders/o-curl/place", order, k.token("ada")); status != http.StatusOK {
+	order := fmt.Sprintf(
+		`{"customer":%q,"lines":[{"sku":"cd","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`, me.ID)
+	if status, answer := k.call(http.MethodPost, "/v1/orders/o-curl/place", order,
+		k.token("ada")); status != http.StatusOK {
 		t.Errorf("an order with a token: %d %s", status, answer)
 	}
+
 	others := strings.Replace(order, me.ID, "somebody", 1)
-	if status, answer := k.call(http.MethodPost, "/v1/orders/o-other/place", others, k.token("ada")); status != http.StatusForbidden {
+	if status, answer := k.call(http.MethodPost, "/v1/orders/o-other/place", others,
+		k.token("ada")); status != http.StatusForbidden {
 		t.Errorf("an order for somebody else: %d %s", status, answer)
 	}
 
 	k.removeRole("ada", "shop-customer")
-	if status, answer := k.call(http.MethodPost, "/v1/orders/o-late/place", order, k.token("ada")); status != http.StatusForbidden || !strings.Contains(answer, "permission_denied") {
+	if status, answer := k.call(http.MethodPost, "/v1/orders/o-late/place", order,
+		k.token("ada")); status != http.StatusForbidden || !strings.Contains(answer, "permission_denied") {
 		t.Errorf("without the role: %d %s", status, answer)
 	}
+
 	if got := k.me(); got.ID != me.ID || len(got.Roles) != 0 {
 		t.Errorf("without the role, %+v became %+v", me, got)
 	}
@@ -72,15 +94,22 @@ type keycloak struct {
 
 func runKeycloak(t *testing.T, program string) *keycloak {
 	port := strings.TrimPrefix(harness.FreeAddr(t), "127.0.0.1:")
-	web, ops := harness.FreeAddr(t), harness.FreeAddr(t)
-	k := &keycloak{t: t, url: "http://localhost:" + port, api: "http://localhost" + strings.TrimPrefix(web, "127.0.0.1")}
+	web := harness.FreeAddr(t)
+	ops := harness.FreeAddr(t)
+	k := &keycloak{
+		t:   t,
+		url: "http://localhost:" + port,
+		api: "http://localhost" + strings.TrimPrefix(web, "127.0.0.1"),
+	}
 	var said harness.Output
-	cmd := exec.Command("../docs/examples/keycloak/run.sh", "--data", t.TempDir(), "--http", web, "--ops", ops, "--kafka", harness.FreeAddr(t))
+	cmd := exec.Command("../docs/examples/keycloak/run.sh", "--data", t.TempDir(), "--http", web, "--ops", ops,
+		"--kafka", harness.FreeAddr(t))
 	cmd.Env = append(os.Environ(), "KEYCLOAK="+program, "PORT="+port, "CQRSFLOW="+harness.Binary(t))
 	cmd.Stdout, cmd.Stderr = &said, &said
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		_ = cmd.Wait()
@@ -93,6 +122,7 @@ func runKeycloak(t *testing.T, program string) *keycloak {
 		case <-time.After(harness.Patience):
 			t.Error("run.sh does not end")
 		}
+
 		if t.Failed() {
 			t.Log(said.String())
 		}
@@ -103,6 +133,7 @@ func runKeycloak(t *testing.T, program string) *keycloak {
 			t.Fatalf("run.sh has ended: %s", cmd.ProcessState)
 		default:
 		}
+
 		resp, err := http.Get("http://" + ops + "/readyz")
 		if err != nil {
 			return err
@@ -111,6 +142,7 @@ func runKeycloak(t *testing.T, program string) *keycloak {
 		if resp.StatusCode != http.StatusOK {
 			return fmt.Errorf("%s", resp.Status)
 		}
+
 		return nil
 	})
 	return k
@@ -123,7 +155,13 @@ func (k *keycloak) token(user string) string {
 	if user == "admin" {
 		realm, client = "master", "admin-cli"
 	}
-	resp, err := http.PostForm(k.url+"/realms/"+realm+"/protocol/openid-connect/token", url.Values{"grant_type": {"password"}, "client_id": {client}, "username": {user}, "password": {user}})
+
+	resp, err := http.PostForm(k.url+"/realms/"+realm+"/protocol/openid-connect/token", url.Values{
+		"grant_type": {"password"},
+		"client_id":  {client},
+		"username":   {user},
+		"password":   {user},
+	})
 	if err != nil {
 		k.t.Fatal(err)
 	}
@@ -134,6 +172,7 @@ func (k *keycloak) token(user string) string {
 	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || answer.Token == "" {
 		k.t.Fatalf("a token for %s: %s, %v", user, resp.Status, err)
 	}
+
 	return answer.Token
 }
 
@@ -143,10 +182,12 @@ func (k *keycloak) call(method, path, body, token string) (int, string) {
 	if !strings.HasPrefix(path, "http") {
 		path = k.api + path
 	}
+
 	r, err := http.NewRequestWithContext(k.t.Context(), method, path, strings.NewReader(body))
 	if err != nil {
 		k.t.Fatal(err)
 	}
+
 	r.Header.Set("Authorization", "Bearer "+token)
 	r.Header.Set("Content-Type", "application/json")
 	resp, err := http.DefaultClient.Do(r)
@@ -158,6 +199,7 @@ func (k *keycloak) call(method, path, body, token string) (int, string) {
 	if err != nil {
 		k.t.Fatal(err)
 	}
+
 	return resp.StatusCode, string(text)
 }
 
@@ -170,9 +212,11 @@ type caller struct {
 func (k *keycloak) me() (c caller) {
 	k.t.Helper()
 	status, answer := k.call(http.MethodGet, "/v1/principal", "", k.token("ada"))
-	if err := json.Unmarshal([]byte(answer), &c); err != nil || status != http.StatusOK || !strings.HasPrefix(c.ID, "keycloak-") {
+	if err := json.Unmarshal([]byte(answer), &c); err != nil || status != http.StatusOK ||
+		!strings.HasPrefix(c.ID, "keycloak-") {
 		k.t.Fatalf("GET /v1/principal: %d %s", status, answer)
 	}
+
 	return c
 }
 
@@ -181,11 +225,14 @@ func (k *keycloak) removeRole(user, role string) {
 	k.t.Helper()
 	admin, users := k.token("admin"), k.url+"/admin/realms/shop/users"
 	var found []struct{ ID string }
-	if _, answer := k.call(http.MethodGet, users+"?username="+user, "", admin); json.Unmarshal([]byte(answer), &found) != nil || len(found) != 1 {
+	if _, answer := k.call(http.MethodGet, users+"?username="+user, "",
+		admin); json.Unmarshal([]byte(answer), &found) != nil || len(found) != 1 {
 		k.t.Fatalf("the user %s is %s", user, answer)
 	}
+
 	_, description := k.call(http.MethodGet, k.url+"/admin/realms/shop/roles/"+role, "", admin)
-	if status, answer := k.call(http.MethodDelete, users+"/"+found[0].ID+"/role-mappings/realm", "["+description+"]", admin); status != http.StatusNoContent {
+	if status, answer := k.call(http.MethodDelete, users+"/"+found[0].ID+"/role-mappings/realm", "["+description+"]",
+		admin); status != http.StatusNoContent {
 		k.t.Fatalf("remove %s: %d %s", role, status, answer)
 	}
 }
@@ -214,13 +261,16 @@ func (b *browser) open(method, to string, form url.Values) string {
 		if method == http.MethodPost {
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		}
+
 		for name, value := range b.cookies[r.URL.Host] {
 			r.AddCookie(&http.Cookie{Name: name, Value: value})
 		}
+
 		resp, err := http.DefaultTransport.RoundTrip(r)
 		if err != nil {
 			b.t.Fatal(err)
 		}
+
 		text, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if err != nil {
@@ -229,11 +279,14 @@ func (b *browser) open(method, to string, form url.Values) string {
 		if b.cookies[r.URL.Host] == nil {
 			b.cookies[r.URL.Host] = map[string]string{}
 		}
+
 		for _, c := range resp.Cookies() {
-			if b.cookies[r.URL.Host][c.Name] = c.Value; c.MaxAge < 0 || c.Value == "" {
+			b.cookies[r.URL.Host][c.Name] = c.Value
+			if c.MaxAge < 0 || c.Value == "" {
 				delete(b.cookies[r.URL.Host], c.Name)
 			}
 		}
+
 		next := resp.Header.Get("Location")
 		if next == "" {
 			next = strings.TrimPrefix(resp.Header.Get("Refresh"), "0; url=")
@@ -241,12 +294,17 @@ func (b *browser) open(method, to string, form url.Values) string {
 		if next == "" {
 			return string(text)
 		}
+
 		u, err := r.URL.Parse(next)
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		method, to, form = http.MethodGet, u.String(), nil
+
+		method = http.MethodGet
+		to = u.String()
+		form = nil
 	}
+
 	b.t.Fatalf("too many redirects, the last one to %s", to)
 	return ""
 }

@@ -24,7 +24,13 @@ func BenchmarkLogin(b *testing.B) {
 	b.Run("dev", func(b *testing.B) {
 		d := harness.NewDev(b)
 		g := d.Start(b)
-		benchmarkLogin(b, &harness.Person{Email: "ada@example.org", Password: ownPassword, Name: "Ada", API: g.API, Outbox: filepath.Join(d.Dir, "outbox")}, 50)
+		benchmarkLogin(b, &harness.Person{
+			Email:    "ada@example.org",
+			Password: ownPassword,
+			Name:     "Ada",
+			API:      g.API,
+			Outbox:   filepath.Join(d.Dir, "outbox"),
+		}, 50)
 	})
 }
 
@@ -38,13 +44,16 @@ func benchmarkLogin(b *testing.B, p *harness.Person, warmUp int) {
 	for range warmUp {
 		p.Must(b, 200, post, "/v1/auth/login", p.Credentials(), nil)
 	}
+
 	for b.Loop() {
 		began := time.Now()
 		p.Must(b, 200, post, "/v1/auth/login", p.Credentials(), nil)
 		between := time.Now()
 		argon2.IDKey([]byte(p.Password), make([]byte, 16), 2, 19<<10, 1, 32) // the default parameters of accounts
-		logins, hashes = append(logins, between.Sub(began)), append(hashes, time.Since(between))
+		logins = append(logins, between.Sub(began))
+		hashes = append(hashes, time.Since(between))
 	}
+
 	report(b, "login", logins)
 	report(b, "hash", hashes)
 	middle := (len(logins) - 1) / 2 // both are sorted now
@@ -58,5 +67,6 @@ func report(b *testing.B, what string, took []time.Duration) {
 	for _, p := range []int{50, 99} {
 		b.ReportMetric(float64(took[p*(len(took)-1)/100].Microseconds())/1000, fmt.Sprintf("%s-p%d-ms", what, p))
 	}
+
 	b.ReportMetric(0, "ns/op")
 }

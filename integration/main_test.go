@@ -25,9 +25,11 @@ func onBoth(t *testing.T, test func(t *testing.T, g harness.Target)) {
 		for _, role := range harness.AllRoles {
 			running = append(running, s.Serve(t, role))
 		}
+
 		for _, r := range running {
 			r.AwaitReady(t)
 		}
+
 		test(t, s.Target)
 		for _, r := range running {
 			r.Stop(t)

@@ -12,16 +12,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// nginx, configured as in docs/examples/nginx, stands in front of the role api, without cqrsflow's own gateway. Pages of a
-// configured site can use the API. Without nginx, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
+// nginx, configured as in docs/examples/nginx, stands in front of the role api, without cqrsflow's own gateway. Pages
+// of a configured site can use the API. Without nginx, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func TestBehindNginx(t *testing.T) {
 	program, err := exec.LookPath("nginx")
 	if err != nil {
 		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
 			t.Fatal("CQRSFLOW_INTEGRATION=require, but there is no nginx")
 		}
+
 		t.Skip("there is no nginx")
 	}
+
 	const site = "https://shop.example"
 	s := harness.OnContainers(t)
 	r := s.Serve(t, "command,project,api", "--http-origins", site)
@@ -31,16 +33,22 @@ func TestBehindNginx(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir, addr := t.TempDir(), harness.FreeAddr(t)
-	conf := strings.NewReplacer("listen 8000;", "listen "+addr+";", "http://127.0.0.1:8080;", r.API+";").Replace(string(text))
+	conf := strings.NewReplacer("listen 8000;", "listen "+addr+";", "http://127.0.0.1:8080;", r.API+";").
+		Replace(string(text))
 	if !strings.Contains(conf, addr) || !strings.Contains(conf, r.API) {
 		t.Fatalf("the addresses in the example have changed:\n%s", conf)
 	}
+
 	// Everything that nginx writes goes into a folder of its own.
-	conf = fmt.Sprintf("daemon off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path f; uwsgi_temp_path u; scgi_temp_path s;\n%s}\n", conf)
+	conf = fmt.Sprintf("daemon off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off; "+
+		"client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path f; uwsgi_temp_path u; scgi_temp_path "+
+		"s;\n%s}\n", conf)
 	if err := os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	var said harness.Output
 	nginx := exec.Command(program, "-p", dir, "-c", "nginx.conf")
 	nginx.Stderr = &said
@@ -66,22 +74,34 @@ func TestBehindNginx(t *testing.T) {
 		if resp.StatusCode != http.StatusOK {
 			return fmt.Errorf("%s", resp.Status)
 		}
+
 		return nil
 	})
 	token := "Authorization: Bearer " + harness.Token
-	for origin, want := range map[string]int{site: http.StatusOK, "https://evil.example": http.StatusForbidden, front.API: http.StatusOK} {
-		got := front.Do(t, http.MethodPost, "/v1/orders/o-nginx/place", placeByAda, token, "Origin: "+origin, "Idempotency-Key: a/b")
+	for origin, want := range map[string]int{
+		site:                   http.StatusOK,
+		"https://evil.example": http.StatusForbidden,
+		front.API:              http.StatusOK,
+	} {
+		got := front.Do(t, http.MethodPost, "/v1/orders/o-nginx/place", placeByAda, token, "Origin: "+origin,
+			"Idempotency-Key: a/b")
 		if got.Status != want || (got.Header.Get("Access-Control-Allow-Origin") == site) != (origin == site) {
 			t.Errorf("a page of %s: %s", origin, got)
 		}
 	}
-	if got := front.Do(t, http.MethodGet, "/v1/orders/o-nginx/commands/a%2Fb", "", token, "Prefer: wait=60", "Cqrs-Wait-For: history"); got.Status != http.StatusOK && got.Code() != "command_not_found" {
+
+	if got := front.Do(t, http.MethodGet, "/v1/orders/o-nginx/commands/a%2Fb", "", token, "Prefer: wait=60",
+		"Cqrs-Wait-For: history"); got.Status != http.StatusOK && got.Code() != "command_not_found" {
 		t.Errorf("an encoded slash: %s", got)
 	}
+
 	if got := front.Do(t, http.MethodGet, "/v1/orders", "", "Authorization: "); got.Status != http.StatusUnauthorized {
 		t.Errorf("without a token: %s", got)
 	}
-	if got := front.Do(t, http.MethodOptions, "/v1/orders/o-nginx/place", "", "Origin: "+site, "Access-Control-Request-Method: POST", "Access-Control-Request-Headers: authorization"); got.Status != http.StatusNoContent {
+
+	if got := front.Do(t, http.MethodOptions, "/v1/orders/o-nginx/place", "", "Origin: "+site,
+		"Access-Control-Request-Method: POST",
+		"Access-Control-Request-Headers: authorization"); got.Status != http.StatusNoContent {
 		t.Errorf("a preflight: %s", got)
 	}
 }

@@ -33,36 +33,44 @@ func TestUndecodableEvent(t *testing.T) {
 			if r.Behind != nil {
 				t.Errorf("%s: %v are behind", id, r.Behind)
 			}
+
 			var o struct{ Status string }
 			if a := f.get("/v1/orders/"+id, &o); o.Status != "paid" || a.Header.Get("Cqrs-Stale") != "" {
 				t.Errorf("%s: %s", id, a)
 			}
 		}
+
 		wanted := []string{"orders"}
 		if strings.Contains(f.Must(t, "projection", "list").Stdout, "orders_search") { // dev has no Elasticsearch
 			wanted = append(wanted, "orders_search")
 		}
+
 		harness.Eventually(t, harness.Patience, "it is parked", func() error {
 			var who []string
 			for _, p := range f.parked() {
 				if p.Stream != "bad-1" || p.Attempts < 1 || p.Reason == "" {
 					t.Fatalf("parked: %+v", p)
 				}
+
 				who = append(who, p.Projection)
 			}
+
 			slices.Sort(who)
 			if !slices.Equal(who, wanted) {
 				return fmt.Errorf("by %v", who)
 			}
+
 			return nil
 		})
 		var o struct {
 			Status  string
 			Version int
 		}
-		if a := f.get("/v1/orders/bad-1", &o); o.Status != "paid" || o.Version != 2 || a.Header.Get("Cqrs-Stale") != "parked" {
+		if a := f.get("/v1/orders/bad-1", &o); o.Status != "paid" || o.Version != 2 ||
+			a.Header.Get("Cqrs-Stale") != "parked" {
 			t.Errorf("the parked order: %s", a)
 		}
+
 		var events struct {
 			Items []struct {
 				Data    json.RawMessage
@@ -73,6 +81,7 @@ func TestUndecodableEvent(t *testing.T) {
 		if len(events.Items) != 3 || events.Items[2].Problem == nil || string(events.Items[2].Data) != "null" {
 			t.Errorf("history: %+v", events)
 		}
+
 		f.Must(t, "parked", "show", "orders", "order/bad-1")
 
 		f.Must(t, "parked", "retry", "orders", "order/bad-1")
@@ -82,6 +91,7 @@ func TestUndecodableEvent(t *testing.T) {
 					return nil
 				}
 			}
+
 			return errors.New("not yet")
 		})
 		f.Must(t, "parked", "drop", "orders", "order/bad-1") // the index only waited for the row
@@ -89,6 +99,7 @@ func TestUndecodableEvent(t *testing.T) {
 			if left := f.parked(); len(left) > 0 {
 				return fmt.Errorf("%+v", left)
 			}
+
 			return nil
 		})
 		if a := f.Do(t, http.MethodGet, "/v1/orders/bad-1", ""); a.Status != 200 || a.Header.Get("Cqrs-Stale") != "" {
@@ -109,12 +120,14 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			f.post(200, "/v1/orders/"+id+"/place", placeByAda)
 			f.post(200, "/v1/orders/"+id+"/pay", `{}`)
 		}
+
 		mine := func() (list []parked) {
 			for _, p := range f.parked() {
 				if p.Projection == "purchases" {
 					list = append(list, p)
 				}
 			}
+
 			return list
 		}
 		f.awaitPurchases("ada", 4*harness.Partitions)
@@ -122,6 +135,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			if p := mine(); len(p) != 1 || p[0].Stream != "bad-2" || p[0].Attempts != 1 {
 				return fmt.Errorf("%+v", p)
 			}
+
 			return nil
 		})
 		f.Must(t, "parked", "show", "purchases", "order/bad-2")
@@ -130,6 +144,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			if p := mine(); len(p) != 1 || p[0].Attempts != 2 || p[0].Retry {
 				return fmt.Errorf("%+v", p)
 			}
+
 			return nil
 		})
 		f.Must(t, "parked", "drop", "purchases", "order/bad-2")
@@ -137,6 +152,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			if r := f.CLI(t, "parked", "retry", "purchases", "order/bad-2"); r.Code != 1 {
 				return errors.New(r.String())
 			}
+
 			return nil
 		})
 		if p := mine(); len(p) > 0 {
@@ -161,15 +177,19 @@ func TestReactorKilled(t *testing.T) {
 				f.writeGarbage(bad, "order.v1.OrderPaid", 2)
 				f.CLI(t, "parked", "retry", "purchases") // retries those of earlier rounds
 			}
+
 			id := fmt.Sprintf("fine-%d-%d", i, j)
 			f.post(200, "/v1/orders/"+id+"/place", placeByAda)
 			f.post(200, "/v1/orders/"+id+"/pay", `{}`)
 		}
+
 		if err := d.Kill9(); err != nil { // while it reacts to the last orders
 			t.Fatal(err)
 		}
+
 		f.Target = d.Start(t)
 	}
+
 	f.awaitPurchases("ada", 20*rounds)
 	harness.Eventually(t, harness.Patience, "all bad ones are parked", func() error {
 		var got []string
@@ -178,9 +198,12 @@ func TestReactorKilled(t *testing.T) {
 				got = append(got, p.Stream)
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			return fmt.Errorf("%v", got)
 		}
+
 		return nil
 	})
 	seen := map[string]int{}
@@ -188,19 +211,23 @@ func TestReactorKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range l.Commands {
 		if c := &l.Commands[i]; c.Aggregate == "customer" {
 			seen[c.Headers["ce_id"]]++
 		}
 	}
+
 	if len(seen) != 20*rounds {
 		t.Errorf("%d commands, want %d", len(seen), 20*rounds)
 	}
+
 	for id, n := range seen {
 		if n != 1 {
 			t.Errorf("command %s was committed %d times", id, n)
 		}
 	}
+
 	d.Stop(t)
 }
 
@@ -218,6 +245,7 @@ func (f *flow) parked() (list []parked) {
 	if err := json.Unmarshal([]byte(out.Stdout), &list); err != nil {
 		f.t.Fatal(err, out)
 	}
+
 	return list
 }
 
@@ -229,33 +257,45 @@ func (f *flow) writeGarbage(stream, typ string, version int) {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	var last *validate.Record
 	for i := range l.Events {
 		if l.Events[i].Key == stream {
 			last = &l.Events[i]
 		}
 	}
+
 	if last == nil {
 		f.t.Fatalf("the log has no event of %s", stream)
 	}
+
 	headers := map[string]string{}
 	for k, v := range last.Headers {
 		headers[k] = v
 	}
+
 	now := time.Now().UTC().Format(time.RFC3339Nano)
 	headers["ce_id"], headers["ce_streamversion"] = fmt.Sprintf("%s/%d", stream, version), strconv.Itoa(version)
 	headers["ce_type"], headers["ce_time"], headers["ce_recordedtime"] = typ, now, now
-	r := &kgo.Record{Topic: f.Topic("order.events"), Key: []byte(stream), Partition: last.Partition, Value: []byte{0xff, 0xff, 0xff}}
+	r := &kgo.Record{
+		Topic:     f.Topic("order.events"),
+		Key:       []byte(stream),
+		Partition: last.Partition,
+		Value:     []byte{0xff, 0xff, 0xff},
+	}
 	for k, v := range headers {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: k, Value: []byte(v)})
 	}
+
 	cl := f.Kafka(f.t, kgo.TransactionalID("garbage-"+f.Prefix), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err := cl.BeginTransaction(); err != nil {
 		f.t.Fatal(err)
 	}
+
 	if err := cl.ProduceSync(f.t.Context(), r).FirstErr(); err != nil {
 		f.t.Fatal(err)
 	}
+
 	if err := cl.EndTransaction(f.t.Context(), kgo.TryCommit); err != nil {
 		f.t.Fatal(err)
 	}
@@ -270,6 +310,7 @@ func (f *flow) awaitPurchases(customer string, want int) {
 			if err := json.Unmarshal(body, &c); err != nil || c.Orders != want {
 				return fmt.Errorf("not %d purchases: %s", want, body)
 			}
+
 			return nil
 		})
 	})

@@ -32,7 +32,10 @@ func TestPythonConsumer(t *testing.T) {
 
 	python := virtualenv(t, "../docs/examples/python/requirements.txt")
 	run := func(args ...string) (string, error) {
-		args = append([]string{"../docs/examples/python/consume.py", "--brokers", s.Brokers, "--asyncapi", s.API + "/asyncapi.json"}, args...)
+		args = append([]string{
+			"../docs/examples/python/consume.py", "--brokers", s.Brokers, "--asyncapi",
+			s.API + "/asyncapi.json",
+		}, args...)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, python, args...)
@@ -43,12 +46,14 @@ func TestPythonConsumer(t *testing.T) {
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, said.String())
 		}
+
 		return string(out), err
 	}
 	out, err := run("order", "--until-end")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	type event struct {
 		ID, Stream, Type string
 		Sequence         int
@@ -68,20 +73,24 @@ func TestPythonConsumer(t *testing.T) {
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
 			t.Fatalf("%s: %v", lines.Text(), err)
 		}
+
 		next[e.Stream]++
 		if e.Sequence != next[e.Stream] || e.ID != fmt.Sprintf("%s/%d", e.Stream, e.Sequence) {
 			t.Errorf("%s was read after %d others of its stream", e.ID, next[e.Stream]-1)
 		}
+
 		if placed := e.Sequence == 1; placed != strings.HasSuffix(e.Type, ".OrderPlaced") ||
 			placed && (e.Data.Customer != "ada" || len(e.Data.Lines) != 1 || e.Data.Lines[0].Quantity != 2) {
 			t.Errorf("%s", lines.Text())
 		}
 	}
+
 	for i := range orders {
 		if n := next[fmt.Sprintf("py-%d", i)]; n != 2 {
 			t.Errorf("py-%d: %d events were read, want 2", i, n)
 		}
 	}
+
 	if len(next) != orders {
 		t.Errorf("events of %d streams were read, want %d", len(next), orders)
 	}
@@ -89,6 +98,7 @@ func TestPythonConsumer(t *testing.T) {
 	if _, err := run("ordre"); err == nil || !strings.Contains(err.Error(), "there is no aggregate 'ordre'") {
 		t.Errorf("an aggregate that does not exist: %v", err)
 	}
+
 	r.Stop(t)
 }
 
@@ -110,5 +120,6 @@ func virtualenv(t *testing.T, requirements string) string {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
+
 	return python
 }

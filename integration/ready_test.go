@@ -16,10 +16,13 @@ func TestSampleUsersExistWhenDevIsReady(t *testing.T) {
 	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	d := harness.NewDev(t, "--dev-password-file", file)
 	g := d.Start(t)
-	if a := g.Do(t, http.MethodPost, "/v1/auth/login", `{"email":"customer@example.com","password":"`+password+`"}`); a.Status != http.StatusOK {
+	if a := g.Do(t, http.MethodPost, "/v1/auth/login",
+		`{"email":"customer@example.com","password":"`+password+`"}`); a.Status != http.StatusOK {
 		t.Error(a)
 	}
+
 	d.Stop(t)
 }

@@ -23,13 +23,16 @@ import (
 func TestSchemaRegistry(t *testing.T) {
 	servers := os.Getenv("CQRSFLOW_SERVERS")
 	if servers == "" {
-		t.Skip("CQRSFLOW_SERVERS is not set: it names a folder with registry.sh, which runs Apicurio Registry on the port that it is given")
+		t.Skip("CQRSFLOW_SERVERS is not set: it names a folder with registry.sh, which runs Apicurio Registry on " +
+			"the port that it is given")
 	}
+
 	registry := runRegistry(t, filepath.Join(servers, "registry.sh"))
 	example := t.TempDir()
 	if err := os.CopyFS(example, os.DirFS("../docs/examples/registry")); err != nil {
 		t.Fatal(err)
 	}
+
 	run := func(program string, args ...string) string {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -42,8 +45,10 @@ func TestSchemaRegistry(t *testing.T) {
 			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 				said = string(exit.Stderr)
 			}
+
 			t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, out, said)
 		}
+
 		return string(out)
 	}
 	// paid starts a cqrsflow with an order that is paid.
@@ -61,25 +66,31 @@ func TestSchemaRegistry(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(example, "asyncapi.json"), asyncapi.Body, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	run("./protos.sh", "asyncapi.json", "src/main/protobuf")
 	python := virtualenv(t, "../docs/examples/registry/requirements.txt")
-	run(python, "-m", "grpc_tools.protoc", "-I", "src/main/protobuf", "--python_out=.", "cqrsflow/type/v1/money.proto", "order/v1/events.proto")
+	run(python, "-m", "grpc_tools.protoc", "-I", "src/main/protobuf", "--python_out=.",
+		"cqrsflow/type/v1/money.proto", "order/v1/events.proto")
 	if got := run(python, "read.py", f.Brokers); got != want {
 		t.Errorf("Python has read %q, want %q", got, want)
 	}
 
 	f = paid("body")
 	run("mvn", "-q", "-B", "compile")
-	if got := run("mvn", "-q", "-B", "exec:java", "-Dexec.args="+f.Brokers+" "+registry+"/apis/registry/v2"); !strings.Contains(got, want) {
+	if got := run("mvn", "-q", "-B", "exec:java",
+		"-Dexec.args="+f.Brokers+" "+registry+"/apis/registry/v2"); !strings.Contains(got, want) {
 		t.Errorf("Java has read %q, want %q", got, want)
 	}
+
 	// The rows come from the same records.
-	if a := f.Do(t, http.MethodGet, "/v1/orders/o-1/events", ""); a.Status != http.StatusOK || !strings.Contains(string(a.Body), "order.v1.OrderPaid") {
+	if a := f.Do(t, http.MethodGet, "/v1/orders/o-1/events", ""); a.Status != http.StatusOK ||
+		!strings.Contains(string(a.Body), "order.v1.OrderPaid") {
 		t.Errorf("%s", a)
 	}
 
 	// The schemas are registered once, and a schema's address is in the event.
-	plan := harness.Run(t, append(f.Settings, "CQRSFLOW_SCHEMA_REGISTRY_URL="+registry+"/apis/ccompat/v6"), "", "topology", "plan", "--json")
+	plan := harness.Run(t, append(f.Settings, "CQRSFLOW_SCHEMA_REGISTRY_URL="+registry+"/apis/ccompat/v6"), "",
+		"topology", "plan", "--json")
 	var p struct{ Changes []struct{ Action string } }
 	if err := json.Unmarshal([]byte(plan.Stdout), &p); err != nil || len(p.Changes) != 0 {
 		t.Errorf("%v: %s", err, plan)
@@ -96,6 +107,7 @@ func runRegistry(t *testing.T, program string) string {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		_ = cmd.Wait()
@@ -114,10 +126,12 @@ func runRegistry(t *testing.T, program string) string {
 			t.Fatalf("%s has ended: %s", program, cmd.ProcessState)
 		default:
 		}
+
 		a, err := harness.Ask(t.Context(), http.MethodGet, "http://"+address+"/apis/ccompat/v6/subjects", "")
 		if err == nil && a.Status != http.StatusOK {
 			err = errors.New(a.String())
 		}
+
 		return err
 	})
 	return "http://" + address

@@ -19,12 +19,15 @@ func TestSchemathesis(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes minutes")
 	}
+
 	if _, err := exec.LookPath("python3"); err != nil {
 		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
 			t.Fatal("CQRSFLOW_INTEGRATION=require, but Schemathesis needs python3")
 		}
+
 		t.Skip("Schemathesis needs python3")
 	}
+
 	dev := harness.NewDev(t)
 	target := dev.Start(t)
 	dev.AwaitReady(t)
@@ -35,12 +38,17 @@ func TestSchemathesis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	python := filepath.Join(dir, "venv", "bin", "python")
 	for _, args := range [][]string{
 		{"python3", "-m", "venv", filepath.Join(dir, "venv")},
 		{python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "schemathesis>=4.32,<5"},
-		{filepath.Join(dir, "venv", "bin", "st"), "run", target.API + "/openapi.json", "--checks", "not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance",
-			"--phases", "examples,coverage,fuzzing", "--max-examples", "5", "--header", "Authorization: Bearer " + harness.Token, "--seed", "1", "--request-timeout", "30", "--no-color"},
+		{
+			filepath.Join(dir, "venv", "bin", "st"), "run", target.API + "/openapi.json", "--checks",
+			"not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance",
+			"--phases", "examples,coverage,fuzzing", "--max-examples", "5", "--header",
+			"Authorization: Bearer " + harness.Token, "--seed", "1", "--request-timeout", "30", "--no-color",
+		},
 	} {
 		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 		cmd.Dir = dir // Schemathesis writes files there
@@ -49,6 +57,7 @@ func TestSchemathesis(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
+
 	harness.Eventually(t, time.Minute, "dev answers as before", func() error {
 		_, err := harness.Ask(ctx, "GET", target.API+"/v1/orders", "")
 		return err

@@ -36,9 +36,11 @@ func newGuarded(t testing.TB) *guarded {
 		g.processors = append(g.processors, g.Serve(t, "command", "--processor-instance", fmt.Sprint("p", i)))
 		g.identities = append(g.identities, g.Serve(t, "identity"))
 	}
+
 	for _, r := range g.all() {
 		r.AwaitReady(t)
 	}
+
 	g.Settings = append(g.Settings, "CQRSFLOW_OPS_URL="+g.identities[0].Ops) // for the commands that manage users
 	g.Settings = append(g.Settings, keys.Settings...)
 	return g
@@ -49,7 +51,13 @@ func (g *guarded) all() []*harness.Role {
 }
 
 func (g *guarded) person(name string) *harness.Person {
-	return &harness.Person{Email: name + "@example.org", Password: ownPassword, Name: name, API: g.identities[0].API, Outbox: g.keys.Outbox}
+	return &harness.Person{
+		Email:    name + "@example.org",
+		Password: ownPassword,
+		Name:     name,
+		API:      g.identities[0].API,
+		Outbox:   g.keys.Outbox,
+	}
 }
 
 // counted returns how many attempts with the password count as failed at a user.
@@ -64,6 +72,7 @@ func (g *guarded) counted(id string) (n int) {
 	if err := sql.QueryRow(g.t.Context(), failures, id).Scan(&n); err != nil {
 		g.t.Fatal(err)
 	}
+
 	return n
 }
 
@@ -82,22 +91,32 @@ func (g *guarded) atOnce(n int, path string, body harness.Object) map[int]int {
 			if err != nil {
 				g.t.Errorf("a request got no answer: %v", err)
 			}
+
 			statuses[i] = a.Status
 		})
 	}
+
 	close(start)
 	all.Wait()
 	count := map[int]int{}
 	for _, status := range statuses {
 		count[status]++
 	}
+
 	return count
 }
 
 // The role identity on real servers: a user's whole life, concurrent guesses, outages, and no secrets in plain text.
 func TestUsersOnServers(t *testing.T) {
 	g := newGuarded(t)
-	w := &walk{t: t, Target: g.Target, ada: g.person("planted.ada"), other: g.identities[1].API, secrets: planted.Values{}, personal: planted.Values{}}
+	w := &walk{
+		t:        t,
+		Target:   g.Target,
+		ada:      g.person("planted.ada"),
+		other:    g.identities[1].API,
+		secrets:  planted.Values{},
+		personal: planted.Values{},
+	}
 	w.Settings = g.Settings
 	w.all()
 	g.guesses()
@@ -122,13 +141,16 @@ func (g *guarded) guesses() {
 	for left := time.Since(began) - time.Second<<(limit-free); left > 0; left -= time.Second << (limit - free) {
 		limit++
 	}
+
 	verified := answers[401]
 	if verified+answers[429]+answers[503] != n || verified > limit || answers[503] == 0 && verified < free {
 		g.t.Errorf("the answers are %v; want 401 from %d to %d times, otherwise 429", answers, free, limit)
 	}
+
 	if counted := g.counted(me.ID); counted > limit || counted < verified {
 		g.t.Errorf("%d attempts count, but %d were verified", counted, verified)
 	}
+
 	g.t.Logf("%d guesses: %v; the limit was %d", n, answers, limit)
 }
 
@@ -140,14 +162,16 @@ func (g *guarded) code() {
 	eve.Enrol(g.t)
 	challenge := eve.Login(g.t).Challenge
 	answers := g.atOnce(100, "/v1/auth/mfa", harness.Object{"challenge": challenge, "code": eve.NextCode()})
-	if answers[200]+answers[401]+answers[429]+answers[503] != 100 || answers[200] > 1 || answers[200] == 0 && answers[503] == 0 {
+	if answers[200]+answers[401]+answers[429]+answers[503] != 100 || answers[200] > 1 ||
+		answers[200] == 0 && answers[503] == 0 {
 		g.t.Errorf("the answers are %v; want 200 once", answers)
 	}
+
 	g.t.Logf("the same code 100 times: %v", answers)
 }
 
-// serversDown stops the processors, Kafka and PostgreSQL in turn. Only PostgreSQL is needed to log in: without it, the answer
-// is 503. Afterwards the user can log in, because an outage does not count as a failed attempt.
+// serversDown stops the processors, Kafka and PostgreSQL in turn. Only PostgreSQL is needed to log in: without it, the
+// answer is 503. Afterwards the user can log in, because an outage does not count as a failed attempt.
 func (g *guarded) serversDown() {
 	t := g.t
 	carol := g.person("planted.carol")
@@ -166,12 +190,14 @@ func (g *guarded) serversDown() {
 			t.Fatal(err)
 		}
 	}
-	kafka, postgres := containers.Kafka(t), containers.Postgres(t)
+	kafka := containers.Kafka(t)
+	postgres := containers.Postgres(t)
 	for _, p := range g.processors {
 		if err := p.Kill9(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	pause(kafka.Server)
 	carol.Access = ""
 	carol.Must(t, 200, post, "/v1/auth/login", carol.Credentials(), nil)
@@ -180,12 +206,19 @@ func (g *guarded) serversDown() {
 		p.Start(t)
 		p.AwaitReady(t)
 	}
+
 	pause(postgres.Server)
-	for path, body := range map[string]harness.Object{"/v1/auth/login": carol.Credentials(), "/v1/auth/register": {"email": "new@example.org"}, "/v1/auth/refresh": {"refreshToken": carol.Refresh}} {
-		if a := carol.Ask(t, post, path, body); a.Status != 503 || a.Code() != "unavailable" || a.Header.Get("Retry-After") == "" || a.Header.Get("Set-Cookie") != "" {
+	for path, body := range map[string]harness.Object{
+		"/v1/auth/login":    carol.Credentials(),
+		"/v1/auth/register": {"email": "new@example.org"},
+		"/v1/auth/refresh":  {"refreshToken": carol.Refresh},
+	} {
+		if a := carol.Ask(t, post, path, body); a.Status != 503 || a.Code() != "unavailable" ||
+			a.Header.Get("Retry-After") == "" || a.Header.Get("Set-Cookie") != "" {
 			t.Errorf("%s without PostgreSQL: %s", path, a)
 		}
 	}
+
 	unpause(postgres.Server)
 	carol.Login(t)
 	if n := g.counted(me.ID); n > 0 {
@@ -203,18 +236,22 @@ func (g *guarded) nothingInClear(w *walk) {
 		if where != "PostgreSQL" {
 			found = append(found, w.personal.In(data)...)
 		}
+
 		for _, what := range found {
 			t.Errorf("the %s is in plain text in %s", what, where)
 		}
+
 		if has != "" && !bytes.Contains(data, []byte(has)) {
 			t.Errorf("%q is not in %s, so the test reads the wrong data", has, where)
 		}
 	}
-	g.Must(t, "publish", "order/o-1", "place", `{"customer":"`+w.id+`","lines":[{"sku":"cd","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`)
+	g.Must(t, "publish", "order/o-1", "place",
+		`{"customer":"`+w.id+`","lines":[{"sku":"cd","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`)
 	harness.Eventually(t, harness.Patience, "search finds the order", func() error {
 		if a := g.Do(t, get, "/v1/orders?q="+w.id, ""); !bytes.Contains(a.Body, []byte(w.id)) {
 			return fmt.Errorf("%s", a)
 		}
+
 		return nil
 	})
 	for _, r := range g.all() {
@@ -222,45 +259,57 @@ func (g *guarded) nothingInClear(w *walk) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		look("the metrics of "+r.Name, "cqrsflow", a.Body)
 	}
+
 	// The index is filled after the rows, which nobody has waited for.
 	index := g.Servers.Elasticsearch + "/" + g.Prefix + "*"
 	harness.Eventually(t, harness.Patience, "the index has the user's order", func() error {
-		if a, err := harness.Ask(t.Context(), http.MethodPost, index+"/_refresh", ""); err != nil || a.Status != http.StatusOK {
+		if a, err := harness.Ask(t.Context(), http.MethodPost, index+"/_refresh",
+			""); err != nil || a.Status != http.StatusOK {
 			return fmt.Errorf("%v %w", a, err)
 		}
+
 		a, err := harness.Ask(t.Context(), get, index+"/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
 		if err == nil && !bytes.Contains(a.Body, []byte(w.id)) {
 			err = fmt.Errorf("it has not: %s", a)
 		}
+
 		return err
 	})
 	for _, r := range g.all() {
 		r.Stop(t)
 		look("the log of "+r.Name, "", []byte(r.Stdout.String()+r.Stderr.String()))
 	}
+
 	look("the logs of identity", w.id, []byte(g.identities[0].Stderr.String()+g.identities[1].Stderr.String()))
 
 	kinds := regexp.MustCompile(`\.(commands|events|outcomes|snapshots)$`)
 	for _, kind := range []string{"commands", "events", "outcomes", ""} {
-		data, err := planted.Records(t.Context(), []kgo.Opt{kgo.SeedBrokers(g.Brokers), kgo.DisableClientMetrics()}, func(topic string) bool {
-			ours := strings.HasPrefix(topic, g.Prefix+".")
-			return ours && strings.TrimPrefix(kinds.FindString(topic), ".") == kind || kind == "" && ours && strings.HasSuffix(topic, ".snapshots")
-		})
+		data, err := planted.Records(t.Context(), []kgo.Opt{kgo.SeedBrokers(g.Brokers), kgo.DisableClientMetrics()},
+			func(topic string) bool {
+				ours := strings.HasPrefix(topic, g.Prefix+".")
+				return ours && strings.TrimPrefix(kinds.FindString(topic), ".") == kind ||
+					kind == "" && ours && strings.HasSuffix(topic, ".snapshots")
+			})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		has := w.id
 		if kind == "" {
 			has = ""
 		}
+
 		look("the topics of "+kind, has, data)
 	}
+
 	files, entries, err := planted.Stores(g.processors[0].Dir, g.processors[1].Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	look("the files of the local stores", "", files)
 	look("the local stores", w.id, entries)
 	sql, err := g.SQL(t.Context())
@@ -272,10 +321,13 @@ func (g *guarded) nothingInClear(w *walk) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	look("PostgreSQL", w.id, rows)
-	found, err := harness.Ask(t.Context(), get, g.Servers.Elasticsearch+"/"+g.Prefix+"*/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
+	found, err := harness.Ask(t.Context(), get,
+		g.Servers.Elasticsearch+"/"+g.Prefix+"*/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
 	if err != nil || found.Status != http.StatusOK {
 		t.Fatal(found, err)
 	}
+
 	look("Elasticsearch", w.id, found.Body)
 }

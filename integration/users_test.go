@@ -24,8 +24,16 @@ const (
 func TestUserOnDev(t *testing.T) {
 	d := harness.NewDev(t)
 	g := d.Start(t)
-	w := walk{t: t, Target: g, secrets: planted.Values{}, personal: planted.Values{}, ada: &harness.Person{Email: "ada@example.org", Password: ownPassword, Name: "Ada", API: g.API,
-		Outbox: filepath.Join(d.Dir, "outbox")}}
+	w := walk{
+		t:        t,
+		Target:   g,
+		secrets:  planted.Values{},
+		personal: planted.Values{},
+		ada: &harness.Person{
+			Email: "ada@example.org", Password: ownPassword, Name: "Ada", API: g.API,
+			Outbox: filepath.Join(d.Dir, "outbox"),
+		},
+	}
 	w.all()
 	d.Stop(t)
 }
@@ -37,8 +45,8 @@ type walk struct {
 	ada *harness.Person
 	// other is the base URL of a second process with the role identity; empty if there is none.
 	other string
-	// secrets are the values that the user sent or received and that must not appear in plain text. personal are those that
-	// only PostgreSQL has.
+	// secrets are the values that the user sent or received and that must not appear in plain text. personal are those
+	// that only PostgreSQL has.
 	secrets, personal planted.Values
 	id                string
 }
@@ -84,9 +92,11 @@ func (w *walk) join() {
 	w.swap()
 	var me struct{ ID, Email string }
 	w.ada.Must(w.t, 200, get, "/v1/me", nil, &me)
-	if w.id = me.ID; me.ID == "" || me.Email != w.ada.Email {
+	w.id = me.ID
+	if me.ID == "" || me.Email != w.ada.Email {
 		w.t.Fatalf("%+v", me)
 	}
+
 	w.ada.Must(w.t, 401, post, "/v1/auth/login", harness.Object{"email": w.ada.Email, "password": wrongPassword}, nil)
 }
 
@@ -96,7 +106,9 @@ func (w *walk) secondFactor() {
 	for _, code := range recovery {
 		w.secrets.Add("recovery code", []byte(code))
 	}
-	seed, _ := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(w.ada.Seed) // the server has accepted its codes
+
+	// the server has accepted its codes
+	seed, _ := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(w.ada.Seed)
 	w.secrets.Add("TOTP seed", seed)
 	w.withCode(w.ada.NextCode())
 	w.withCode(recovery[0])
@@ -109,6 +121,7 @@ func (w *walk) withCode(code string) {
 	if challenge == "" || w.ada.Access != "" {
 		w.t.Fatal("the password was enough to log in")
 	}
+
 	w.secrets.Add("challenge", []byte(challenge))
 	w.swap()
 	var got harness.Tokens
@@ -131,6 +144,7 @@ func (w *walk) sessions() {
 		if err := json.Unmarshal(a.Body, &list); err != nil || len(list.Items) != 3 {
 			return fmt.Errorf("%s", a)
 		}
+
 		return nil
 	})
 	ended := 0
@@ -138,14 +152,17 @@ func (w *walk) sessions() {
 		if s.Device != "Harness/1" {
 			w.t.Errorf("%+v", s)
 		}
+
 		if !s.Current {
 			w.ada.Must(w.t, 204, del, "/v1/auth/sessions/"+s.ID, nil, nil)
 			ended++
 		}
 	}
+
 	if ended != 2 {
 		w.t.Errorf("%d sessions were ended", ended)
 	}
+
 	w.ada.Must(w.t, 200, get, "/v1/me", nil, nil)
 }
 
@@ -158,6 +175,7 @@ func (w *walk) reuse() {
 		w.ada.Must(w.t, 200, post, "/v1/auth/refresh", harness.Object{"refreshToken": w.ada.Refresh}, &got)
 		w.keep(got)
 	}
+
 	w.ada.Must(w.t, 200, get, "/v1/me", nil, nil)
 	w.ada.Must(w.t, 401, post, "/v1/auth/refresh", harness.Object{"refreshToken": stolen}, nil)
 	w.swap()
@@ -172,6 +190,7 @@ func (w *walk) forget() {
 		if err := json.Unmarshal([]byte(w.Must(w.t, "user", "list", "--json").Stdout), &users); err != nil {
 			w.t.Fatal(err)
 		}
+
 		return users
 	}
 	listed := func() bool {
@@ -183,15 +202,18 @@ func (w *walk) forget() {
 	if !listed() {
 		w.t.Errorf("the user is not in the operator's list: %+v", users())
 	}
+
 	var receipt struct {
 		User     string
 		ErasedAt time.Time
 		Again    bool
 	}
 	r := w.Must(w.t, "user", "forget", w.id, "--yes", "--json")
-	if err := json.Unmarshal([]byte(r.Stdout), &receipt); err != nil || receipt.User != w.id || receipt.ErasedAt.IsZero() || receipt.Again {
+	if err := json.Unmarshal([]byte(r.Stdout), &receipt); err != nil || receipt.User != w.id ||
+		receipt.ErasedAt.IsZero() || receipt.Again {
 		w.t.Errorf("the receipt: %v, %s", err, r)
 	}
+
 	w.ada.Access = ""
 	w.ada.Must(w.t, 401, post, "/v1/auth/login", w.ada.Credentials(), nil)
 	if listed() {

@@ -1,5 +1,5 @@
-// Package oidc accepts the access tokens (JWTs) of OpenID Connect providers such as Keycloak and Entra ID, and maps their claims to
-// roles. With the console, it is also its single sign-on. docs/oidc.md explains the file of providers.
+// Package oidc accepts the access tokens (JWTs) of OpenID Connect providers such as Keycloak and Entra ID, and maps
+// their claims to roles. With the console, it is also its single sign-on. docs/oidc.md explains the file of providers.
 package oidc
 
 import (
@@ -23,8 +23,16 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{Name: "oidc", Start: start, Settings: config.Section{Title: "OpenID Connect", Struct: c,
-		About: "Keycloak, Entra ID and other providers (oidc.Part), beside or instead of the accounts: docs/oidc.md."}}.Part()
+	return app.Feature{
+		Name:  "oidc",
+		Start: start,
+		Settings: config.Section{
+			Title:  "OpenID Connect",
+			Struct: c,
+			About: "Keycloak, Entra ID and other providers (oidc.Part), beside or instead of the accounts: " +
+				"docs/oidc.md.",
+		},
+	}.Part()
 }
 
 func start(p *app.Process) error {
@@ -32,19 +40,23 @@ func start(p *app.Process) error {
 	if file == "" {
 		return nil
 	}
+
 	providers, err := token.ReadProviders(file)
 	if err != nil {
 		return p.Settings.Wrong("oidc.providers", err)
 	}
+
 	tokens, err := token.NewVerifier(token.VerifierConfig{Providers: providers})
 	if err != nil {
 		return p.Settings.Wrong("oidc.providers", err)
 	}
+
 	p.Verifiers = append(p.Verifiers, verifier{tokens, providers})
 	return nil
 }
 
-// verifier is the auth.Verifier of the providers. Their users' sessions and roles are with them, so it only checks the token.
+// verifier is the auth.Verifier of the providers. Their users' sessions and roles are with them, so it only checks the
+// token.
 type verifier struct {
 	tokens    *token.Verifier
 	providers []*token.Provider

@@ -30,20 +30,21 @@ type settings struct {
 	Metrics prometheus.Gatherer
 }
 
-// logErrors logs what goes wrong when traces and metrics are sent. It applies to the whole process, so it is for programs that
-// have no handler of their own.
+// logErrors logs what goes wrong when traces and metrics are sent. It applies to the whole process, so it is for
+// programs that have no handler of their own.
 func logErrors(log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("telemetry error", "error", err) }))
 }
 
-// exporter sends spans and metrics in the background. It never blocks: if the collector cannot keep up, they are dropped.
+// exporter sends spans and metrics in the background. It never blocks: if the collector cannot keep up, they are
+// dropped.
 type exporter struct {
 	traces  *sdk.TracerProvider
 	metrics *metric.MeterProvider
 }
 
-// newExporter returns an exporter without connecting to the collector. It sends nothing unless OTEL_EXPORTER_OTLP_ENDPOINT, or the
-// variable for traces or metrics alone, is set. Errors wrap event.ErrConfig.
+// newExporter returns an exporter without connecting to the collector. It sends nothing unless
+// OTEL_EXPORTER_OTLP_ENDPOINT, or the variable for traces or metrics alone, is set. Errors wrap event.ErrConfig.
 func newExporter(ctx context.Context, cfg settings) (*exporter, error) {
 	e := &exporter{}
 	traces, terr := wanted("TRACES")
@@ -51,27 +52,36 @@ func newExporter(ctx context.Context, cfg settings) (*exporter, error) {
 	if err := errors.Join(terr, merr); err != nil || !traces && !metrics {
 		return e, err
 	}
+
 	// What the variables say replaces what is known here.
-	about, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "cqrsflow"),
-		attribute.String("service.instance.id", cfg.Instance), attribute.StringSlice("cqrsflow.roles", cfg.Roles)), resource.WithFromEnv())
+	about, err := resource.New(ctx, resource.WithTelemetrySDK(),
+		resource.WithAttributes(attribute.String("service.name", "cqrsflow"),
+			attribute.String("service.instance.id", cfg.Instance), attribute.StringSlice("cqrsflow.roles", cfg.Roles)),
+		resource.WithFromEnv())
 	if err != nil {
 		return nil, fmt.Errorf("%w: OTEL_RESOURCE_ATTRIBUTES: %w", event.ErrConfig, err)
 	}
+
 	if traces {
 		to, err := otlptracehttp.New(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("%w: traces: %w", event.ErrConfig, err)
 		}
+
 		e.traces = sdk.NewTracerProvider(sdk.WithBatcher(to), sdk.WithResource(about))
 	}
+
 	if metrics {
 		to, err := otlpmetrichttp.New(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("%w: metrics: %w", event.ErrConfig, err)
 		}
+
 		from := bridge.NewMetricProducer(bridge.WithGatherer(cfg.Metrics))
-		e.metrics = metric.NewMeterProvider(metric.WithReader(metric.NewPeriodicReader(to, metric.WithProducer(from))), metric.WithResource(about))
+		e.metrics = metric.NewMeterProvider(
+			metric.WithReader(metric.NewPeriodicReader(to, metric.WithProducer(from))), metric.WithResource(about))
 	}
+
 	return e, nil
 }
 
@@ -81,20 +91,28 @@ func wanted(signal string) (bool, error) {
 		if v := os.Getenv("OTEL_EXPORTER_OTLP_" + signal + "_" + name); v != "" {
 			return v
 		}
+
 		return os.Getenv("OTEL_EXPORTER_OTLP_" + name)
 	}
-	if of("ENDPOINT") == "" || os.Getenv("OTEL_SDK_DISABLED") == "true" || os.Getenv("OTEL_"+signal+"_EXPORTER") == "none" {
+	if of("ENDPOINT") == "" || os.Getenv("OTEL_SDK_DISABLED") == "true" ||
+		os.Getenv("OTEL_"+signal+"_EXPORTER") == "none" {
 		return false, nil
 	}
+
 	if p := of("PROTOCOL"); p != "" && p != "http/protobuf" {
-		return false, fmt.Errorf("%w: OTEL_EXPORTER_OTLP_PROTOCOL is %s, but only http/protobuf is supported; collectors accept it on port 4318", event.ErrConfig, p)
+		return false, fmt.Errorf("%w: OTEL_EXPORTER_OTLP_PROTOCOL is %s, but only http/protobuf is supported; "+
+			"collectors accept it on port 4318", event.ErrConfig, p)
 	}
+
 	if x := os.Getenv("OTEL_" + signal + "_EXPORTER"); x != "" && x != "otlp" {
-		return false, fmt.Errorf("%w: OTEL_%s_EXPORTER is %s, but only otlp and none are supported", event.ErrConfig, signal, x)
+		return false, fmt.Errorf("%w: OTEL_%s_EXPORTER is %s, but only otlp and none are supported",
+			event.ErrConfig, signal, x)
 	}
+
 	if err := checkCredentials(signal); err != nil {
 		return false, err
 	}
+
 	return true, nil
 }
 
@@ -103,6 +121,7 @@ func (e *exporter) Tracer() trace.Tracer {
 	if e.traces == nil {
 		return nil
 	}
+
 	return e.traces.Tracer("github.com/cqrsflow/cqrsflow")
 }
 
@@ -115,5 +134,6 @@ func (e *exporter) Close(ctx context.Context) error {
 	if e.metrics != nil {
 		merr = e.metrics.Shutdown(ctx)
 	}
+
 	return errors.Join(terr, merr)
 }

@@ -1,5 +1,6 @@
-// Package otlp sends traces and metrics to an OpenTelemetry collector, over OTLP/HTTP. The environment variables of OpenTelemetry
-// configure it, as in other programs (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/). Without
+// Package otlp sends traces and metrics to an OpenTelemetry collector, over OTLP/HTTP. The environment variables of
+// OpenTelemetry configure it, as in other programs
+// (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/). Without
 // OTEL_EXPORTER_OTLP_ENDPOINT, it does nothing.
 //
 // A program that has a tracer provider of its own passes that in cqrsflow.Config instead.
@@ -30,24 +31,29 @@ func export(ctx context.Context, p *app.Process) {
 	if p.Standalone {
 		logErrors(p.Log)
 	}
+
 	instance := p.Settings.Processor.Instance
 	if instance == "" {
 		instance, _ = os.Hostname() // it only names the sender, so errors do not matter
 	}
+
 	e, err := newExporter(ctx, settings{Instance: instance, Roles: p.Settings.Roles.Roles, Metrics: p.Ops.Registry()})
 	if err != nil {
 		p.Log.Warn("traces and metrics are not sent", "error", err)
 		return
 	}
+
 	if p.Tracer == nil {
 		p.Tracer = e.Tracer()
 	}
+
 	p.Group.OnClose("telemetry", func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSent)
 		defer cancel()
 		if err := e.Close(ctx); err != nil {
 			p.Log.Warn("the last traces and metrics could not be sent", "error", err)
 		}
+
 		return nil
 	})
 }

@@ -20,15 +20,18 @@ func checkCredentials(signal string) error {
 		if err := secret.CheckUserinfo(endpoint); err != nil {
 			return fmt.Errorf("%w: %sENDPOINT %w", event.ErrConfig, prefix, err)
 		}
+
 		if _, err := url.Parse(endpoint); err != nil {
 			return fmt.Errorf("%w: %sENDPOINT must be a URL such as http://collector:4318", event.ErrConfig, prefix)
 		}
 
 		if !validHeaders(strings.TrimSpace(os.Getenv(prefix + "HEADERS"))) {
-			return fmt.Errorf("%w: %sHEADERS must be name=value pairs, separated by commas, with percent-encoded values",
+			return fmt.Errorf(
+				"%w: %sHEADERS must be name=value pairs, separated by commas, with percent-encoded values",
 				event.ErrConfig, prefix)
 		}
 	}
+
 	return nil
 }
 
@@ -37,11 +40,13 @@ func validHeaders(list string) bool {
 		if pair == "" {
 			continue
 		}
+
 		name, value, found := strings.Cut(pair, "=")
 		_, err := url.PathUnescape(value)
 		if !found || err != nil || !httpguts.ValidHeaderFieldName(strings.TrimSpace(name)) {
 			return false
 		}
 	}
+
 	return true
 }

@@ -20,12 +20,14 @@ type Until struct {
 	// Sees reports whether the caller may know of an outcome; the wait goes on after others. If nil, all count. It may
 	// block.
 	Sees func(context.Context, event.Outcome) bool
-	// Past returns what has followed from a command before, possibly without states. It is asked repeatedly if the command
-	// turns out to be a repeat, with the repeat's outcome. Without it, only what follows during the wait is noticed.
+	// Past returns what has followed from a command before, possibly without states. It is asked repeatedly if the
+	// command turns out to be a repeat, with the repeat's outcome. Without it, only what follows during the wait is
+	// noticed.
 	Past func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error)
 }
 
-// sees reports whether an outcome has one of the events in a stream that the caller may know of, and returns it as that stream has it.
+// sees reports whether an outcome has one of the events in a stream that the caller may know of, and returns it as that
+// stream has it.
 func (u *Until) sees(ctx context.Context, o event.Outcome) (event.Outcome, bool) {
 	for _, r := range o.Events {
 		if slices.Contains(u.Events, r.Type) {
@@ -34,6 +36,7 @@ func (u *Until) sees(ctx context.Context, o event.Outcome) (event.Outcome, bool)
 			}
 		}
 	}
+
 	return event.Outcome{}, false
 }
 
@@ -47,22 +50,31 @@ func (u *Until) ends(ctx context.Context, first event.Outcome, outcomes []event.
 		if o.Kind != event.Accepted && !o.Parked && (u.Sees == nil || u.Sees(ctx, o)) {
 			return o, true
 		}
+
 		if about, ok := u.sees(ctx, o); ok {
 			return about, true
 		}
 	}
+
 	return event.Outcome{}, false
 }
 
 // Await is Do, but if the command is accepted, it goes on waiting for one of the events that u names. It returns the
-// outcomes of the command and of the one that ended the wait, which can be the same; of a transaction, the second is about the
-// stream of the awaited event (event.Outcome.About). What follows from the command is what
-// reactors have done because of its events (event.Command.Origin), whatever IDs other callers use. If ctx ends after the command
-// was accepted, the error is event.ErrOutcomeUnknown, and first is set: the same command can be sent again to wait on.
-func (p *Publisher) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u Until) (first, last event.Outcome, err error) {
+// outcomes of the command and of the one that ended the wait, which can be the same; of a transaction, the second is
+// about the stream of the awaited event (event.Outcome.About). What follows from the command is what reactors have done
+// because of its events (event.Command.Origin), whatever IDs other callers use. If ctx ends after the command was
+// accepted, the error is event.ErrOutcomeUnknown, and first is set: the same command can be sent again to wait on.
+func (p *Publisher) Await(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	u Until,
+) (first, last event.Outcome, err error) {
 	if c.ID == "" {
 		c.ID = NewCommandID()
 	}
+
 	c.Awaited, c.Aggregate = true, aggregate
 	// What follows can arrive before the command's own outcome, which has the versions of its events.
 	f := &follower{more: make(chan struct{}, 1)}
@@ -76,19 +88,23 @@ func (p *Publisher) Await(ctx context.Context, c event.Command, aggregate, conte
 	if err != nil || first.Kind != event.Accepted {
 		return first, last, err
 	}
+
 	if own, ends := u.sees(ctx, first); ends {
 		return first, own, nil
 	}
+
 	var streams []string
 	for _, r := range first.Events {
 		streams = append(streams, first.AddressOf(r).String())
 	}
+
 	p.wait.follow(f, slices.Compact(slices.Sorted(slices.Values(streams)))...)
 	look := &time.Timer{}
 	if first.Replayed && u.Past != nil {
 		look = time.NewTimer(0)
 		defer look.Stop()
 	}
+
 	var unread error
 	for {
 		var outcomes []event.Outcome
@@ -99,12 +115,16 @@ func (p *Publisher) Await(ctx context.Context, c event.Command, aggregate, conte
 			outcomes, unread = u.Past(ctx, first, u.Events)
 			look.Reset(lookEvery)
 		case <-ctx.Done():
-			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w", event.ErrOutcomeUnknown, c.ID, strings.Join(u.Events, " or "),
+			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w",
+				event.ErrOutcomeUnknown, c.ID, strings.Join(u.Events, " or "),
 				errors.Join(ctx.Err(), unread))
-			return first, last, event.OneCategory(err) // unread may be ErrUnavailable, which means that nothing was accepted
+			// unread may be ErrUnavailable, which means that nothing was accepted
+			return first, last, event.OneCategory(err)
 		case <-p.open.Done():
-			return first, last, fmt.Errorf("%w: command %s was accepted: %w", event.ErrOutcomeUnknown, c.ID, context.Cause(p.open))
+			return first, last, fmt.Errorf("%w: command %s was accepted: %w",
+				event.ErrOutcomeUnknown, c.ID, context.Cause(p.open))
 		}
+
 		if o, ended := u.ends(ctx, first, outcomes); ended {
 			return first, o, nil
 		}
@@ -139,13 +159,16 @@ func (ws *waiters) follow(f *follower, streams ...string) {
 	defer ws.mu.Unlock()
 	for _, stream := range f.streams {
 		rest := slices.DeleteFunc(ws.mu.followers[stream], func(other *follower) bool { return other == f })
-		if ws.mu.followers[stream] = rest; len(rest) == 0 {
+		ws.mu.followers[stream] = rest
+		if len(rest) == 0 {
 			delete(ws.mu.followers, stream)
 		}
 	}
+
 	for _, stream := range streams {
 		ws.mu.followers[stream] = append(ws.mu.followers[stream], f)
 	}
+
 	f.streams = streams
 }
 

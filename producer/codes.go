@@ -19,7 +19,8 @@ const (
 	CodePrincipalExpired = "principal_expired"
 	// Another stream has the value of a unique field, which the outcome names (decider.Unique).
 	CodeNotUnique = aggregates.CodeNotUnique
-	// A transaction has used an aggregate type that is not in its boundary, or has exceeded a limit (decider.Transaction).
+	// A transaction has used an aggregate type that is not in its boundary, or has exceeded a limit
+	// (decider.Transaction).
 	CodeOutsideBoundary     = aggregates.CodeOutsideBoundary
 	CodeTransactionTooLarge = aggregates.CodeTransactionTooLarge
 	// The command is only for transactions (decider.Step).

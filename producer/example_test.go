@@ -20,7 +20,10 @@ import (
 func ExampleClient() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	publisher, err := producer.NewPublisher(ctx, producer.PublisherConfig{Kafka: []kgo.Opt{kgo.SeedBrokers("localhost:9092")}, Aggregates: []string{order.Name}})
+	publisher, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+		Kafka:      []kgo.Opt{kgo.SeedBrokers("localhost:9092")},
+		Aggregates: []string{order.Name},
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -36,8 +39,10 @@ func ExampleClient() {
 		fmt.Println("refused:", r.Code, "the order is", paid.State.GetStatus())
 		return
 	}
+
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	fmt.Println(paid.State.GetTotal().GetAmount())
 }

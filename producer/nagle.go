@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// nagle sends commands at once while there are few, and others in groups (RFC 896). A request costs the brokers the same,
-// however few commands it has, and so does each fetch of the processor that it causes.
+// nagle sends commands at once while there are few, and others in groups (RFC 896). A request costs the brokers the
+// same, however few commands it has, and so does each fetch of the processor that it causes.
 type nagle struct {
 	mu   sync.Mutex
 	next time.Time // when the next group may be sent
@@ -26,7 +26,9 @@ func (n *nagle) send(f func()) {
 		f()
 		return
 	}
-	if n.held = append(n.held, f); len(n.held) == 1 {
+
+	n.held = append(n.held, f)
+	if len(n.held) == 1 {
 		time.AfterFunc(wait, n.flush)
 	}
 }
@@ -37,6 +39,7 @@ func (n *nagle) flush() {
 	for _, f := range n.held {
 		f()
 	}
+
 	clear(n.held)
 	n.held, n.next = n.held[:0], time.Now().Add(apart)
 }

@@ -16,9 +16,11 @@ func TestCommandsAreSentAtOnceOrInGroups(t *testing.T) {
 		for i, at := range []time.Duration{0, 1, 2, 4, 6, 30, 50} { // ms
 			time.Sleep(time.Until(began.Add(at * time.Millisecond)))
 			n.send(func() {
-				sent, order = append(sent, time.Since(began)/time.Millisecond), append(order, i)
+				sent = append(sent, time.Since(began)/time.Millisecond)
+				order = append(order, i)
 			})
 		}
+
 		synctest.Wait()
 		if want := []time.Duration{0, 5, 5, 5, 10, 30, 50}; !slices.Equal(sent, want) {
 			t.Errorf("sent after %d ms, want %d", sent, want)

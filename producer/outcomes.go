@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// run reads the outcomes topics, from their current ends, until the publisher closes. Then it closes the connections and
-// ends all remaining waits with event.ErrOutcomeUnknown.
+// run reads the outcomes topics, from their current ends, until the publisher closes. Then it closes the connections
+// and ends all remaining waits with event.ErrOutcomeUnknown.
 func (p *Publisher) run() {
 	ctx := p.open
 	defer close(p.closed)
@@ -26,6 +26,7 @@ func (p *Publisher) run() {
 	if err != nil { // only if the publisher closes
 		return
 	}
+
 	cl, err := kafkaclient.NewReader(p.cfg.Kafka,
 		kgo.ConsumePartitions(from),
 		kgo.FetchMaxWait(time.Second), // a partition with a new leader waits for the fetch in flight
@@ -43,6 +44,7 @@ func (p *Publisher) run() {
 		if ctx.Err() != nil {
 			return
 		}
+
 		fetches.EachError(func(topic string, n int32, err error) {
 			p.cfg.Logger.Warn("cannot read outcomes", "topic", topic, "partition", n, "error", err)
 		})
@@ -54,8 +56,10 @@ func (p *Publisher) run() {
 				if !errors.Is(err, event.ErrForeign) {
 					p.cfg.Logger.Error("cannot read an outcome", "error", err)
 				}
+
 				continue
 			}
+
 			p.wait.arrived(o)
 			if p.cfg.Seen != nil {
 				p.cfg.Seen(o)
@@ -72,21 +76,25 @@ func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.O
 		byTopic[t.topics.Outcomes] = a
 		topics = append(topics, t.topics.Outcomes)
 	}
+
 	for attempt := 0; ; attempt++ {
 		listed, err := kadm.NewClient(p.cl).ListEndOffsets(ctx, topics...)
 		if err == nil {
 			err = listed.Error()
 		}
+
 		if err == nil {
 			from := map[string]map[int32]kgo.Offset{}
 			listed.Each(func(o kadm.ListedOffset) {
 				if from[o.Topic] == nil {
 					from[o.Topic] = map[int32]kgo.Offset{}
 				}
+
 				from[o.Topic][o.Partition] = kgo.NewOffset().At(o.Offset)
 			})
 			return from, byTopic, nil
 		}
+
 		p.cfg.Logger.Warn("publisher: cannot list the ends of the outcomes topics; trying again", "error", err)
 		if err := backoff.Wait(ctx, 50*time.Millisecond, 5*time.Second, attempt); err != nil {
 			return nil, nil, err

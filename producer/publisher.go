@@ -29,7 +29,8 @@ type PublisherConfig struct {
 	Kafka []kgo.Opt
 	// Prefix is the prefix of the topics' names. Default "cqrsflow".
 	Prefix string
-	// Aggregates are the names of the aggregate types to publish to; for those in a consistency boundary, the boundary's. Required.
+	// Aggregates are the names of the aggregate types to publish to; for those in a consistency boundary, the
+	// boundary's. Required.
 	Aggregates []string
 	// InFlight is the maximum number of commands that Enqueue has accepted and that have no answer yet. Default 10,000.
 	InFlight int
@@ -39,8 +40,8 @@ type PublisherConfig struct {
 	// Answered, if set, is called for every command of Do and Enqueue, with the time that its caller has waited, and an
 	// error if there was no outcome. It is called concurrently and must return soon.
 	Answered func(aggregate string, took time.Duration, err error)
-	// Seen, if set, is called for every outcome in the log, whoever sent the command, in the order in which they are read. It
-	// must return soon.
+	// Seen, if set, is called for every outcome in the log, whoever sent the command, in the order in which they are
+	// read. It must return soon.
 	Seen func(event.Outcome)
 	// Tracer creates a span for every command whose trace is sampled. The span ends when the broker has the command.
 	// Optional.
@@ -92,6 +93,7 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 	if len(cfg.Kafka) == 0 || len(cfg.Aggregates) == 0 {
 		return nil, fmt.Errorf("%w: publisher: Kafka and Aggregates are required", event.ErrConfig)
 	}
+
 	cl, err := kafkaclient.New(append(cfg.Kafka[:len(cfg.Kafka):len(cfg.Kafka)],
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
@@ -101,30 +103,45 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%w: publisher: %w", event.ErrConfig, err)
 	}
-	p := &Publisher{cfg: cfg, cl: cl, types: map[string]*target{}, slots: make(chan struct{}, cfg.InFlight), ready: make(chan struct{}), closed: make(chan struct{})}
+
+	p := &Publisher{
+		cfg:    cfg,
+		cl:     cl,
+		types:  map[string]*target{},
+		slots:  make(chan struct{}, cfg.InFlight),
+		ready:  make(chan struct{}),
+		closed: make(chan struct{}),
+	}
 	p.wait.ended = cfg.Answered
-	p.wait.mu.byID, p.wait.mu.followers = map[waitKey][]*waiter{}, map[string][]*follower{}
+	p.wait.mu.byID = map[waitKey][]*waiter{}
+	p.wait.mu.followers = map[string][]*follower{}
 	names := make([]string, 0, len(cfg.Aggregates))
 	for _, a := range cfg.Aggregates {
 		p.types[a] = &target{topics: topology.TopicsOf(cfg.Prefix, a)}
 		names = append(names, p.types[a].topics.Commands)
 	}
+
 	details, err := kadm.NewClient(cl).ListTopics(ctx, names...)
 	if err != nil {
 		cl.Close()
 		return nil, fmt.Errorf("%w: publisher: topics: %w", event.ErrUnavailable, err)
 	}
+
 	for _, t := range p.types {
 		d := details[t.topics.Commands]
 		if d.Err == nil && len(d.Partitions) == 0 {
 			d.Err = kerr.UnknownTopicOrPartition
 		}
+
 		if d.Err != nil {
 			cl.Close()
-			return nil, fmt.Errorf("%w: publisher: topic %s: %w; `cqrsflow topology apply` creates missing topics", event.ErrUnavailable, t.topics.Commands, d.Err)
+			return nil, fmt.Errorf("%w: publisher: topic %s: %w; `cqrsflow topology apply` creates missing topics",
+				event.ErrUnavailable, t.topics.Commands, d.Err)
 		}
+
 		t.partitions = int32(len(d.Partitions))
 	}
+
 	p.open, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	go p.run()
 	return p, nil
@@ -145,6 +162,7 @@ func (p *Publisher) usable() error {
 	if p.open.Err() != nil {
 		return fmt.Errorf("%w: %w", event.ErrUnavailable, context.Cause(p.open))
 	}
+
 	return nil
 }
 
@@ -153,6 +171,7 @@ func (p *Publisher) Partitions(aggregate string) int32 {
 	if t := p.types[aggregate]; t != nil {
 		return t.partitions
 	}
+
 	return 0
 }
 
@@ -162,6 +181,7 @@ func NewCommandID() string {
 	if err != nil {
 		return rand.Text()
 	}
+
 	return id.String()
 }
 
@@ -171,14 +191,21 @@ func NewCommandID() string {
 // The error is event.ErrInvalid for an invalid command or stream ID, or a record that is too large for the broker. It
 // is event.ErrUnknownType for an aggregate type that is not configured, event.ErrUnavailable if the command was not
 // accepted, and event.ErrOutcomeUnknown if it may have been.
-func (p *Publisher) Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (Receipt, error) {
+func (p *Publisher) Publish(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (Receipt, error) {
 	if err := p.usable(); err != nil {
 		return Receipt{CommandID: c.ID}, err
 	}
+
 	rec, span, err := p.record(&c, aggregate, contentType, body)
 	if err != nil {
 		return Receipt{CommandID: c.ID}, err
 	}
+
 	done := make(chan error, 1)
 	p.nagle.send(func() { p.cl.TryProduce(ctx, rec, func(_ *kgo.Record, err error) { done <- err }) })
 	err = <-done
@@ -186,12 +213,18 @@ func (p *Publisher) Publish(ctx context.Context, c event.Command, aggregate, con
 	if err != nil {
 		return Receipt{CommandID: c.ID}, produceError(aggregate, err)
 	}
+
 	return Receipt{CommandID: c.ID, Partition: rec.Partition, Offset: rec.Offset}, nil
 }
 
 // Do publishes a command and waits for its outcome until ctx ends. In addition to the errors of Publish, it returns
 // event.ErrOutcomeUnknown if no outcome arrived in time, or ErrPending, which wraps it, if the broker has the command.
-func (p *Publisher) Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+func (p *Publisher) Do(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (event.Outcome, error) {
 	type answer struct {
 		o   event.Outcome
 		err error
@@ -201,11 +234,13 @@ func (p *Publisher) Do(ctx context.Context, c event.Command, aggregate, contentT
 	if err != nil {
 		return event.Outcome{CommandID: c.ID}, err
 	}
+
 	select {
 	case a := <-got:
 		return a.o, a.err
 	case <-ctx.Done():
-		p.wait.give(w, event.Outcome{}, fmt.Errorf("%w: command %s: no outcome in time: %w", p.late(w), c.ID, ctx.Err()))
+		p.wait.give(w, event.Outcome{},
+			fmt.Errorf("%w: command %s: no outcome in time: %w", p.late(w), c.ID, ctx.Err()))
 		a := <-got
 		return a.o, a.err
 	}
@@ -219,6 +254,7 @@ func (p *Publisher) late(w *waiter) error {
 	if w.offset >= 0 {
 		return ErrPending
 	}
+
 	return event.ErrOutcomeUnknown
 }
 
@@ -226,12 +262,19 @@ func (p *Publisher) late(w *waiter) error {
 // If it returns an error, the command was not published, and done is not called. Otherwise done is called exactly once,
 // from another goroutine, with the outcome or the error that Do would have returned. It must not block. When ctx ends,
 // the wait for the outcome ends, too.
-func (p *Publisher) Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error {
+func (p *Publisher) Enqueue(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	done func(event.Outcome, error),
+) error {
 	select {
 	case p.slots <- struct{}{}:
 	case <-ctx.Done():
 		return fmt.Errorf("%w: too many commands have no answer yet: %w", event.ErrUnavailable, ctx.Err())
 	}
+
 	var w *waiter
 	var stop func() bool
 	ready := make(chan struct{})
@@ -240,6 +283,7 @@ func (p *Publisher) Enqueue(ctx context.Context, c event.Command, aggregate, con
 		if stop != nil {
 			stop()
 		}
+
 		<-p.slots
 		done(o, err)
 	})
@@ -247,6 +291,7 @@ func (p *Publisher) Enqueue(ctx context.Context, c event.Command, aggregate, con
 		<-p.slots
 		return err
 	}
+
 	stop = context.AfterFunc(ctx, func() {
 		p.wait.give(w, event.Outcome{}, fmt.Errorf("%w: command %s: %w", event.ErrOutcomeUnknown, c.ID, ctx.Err()))
 	})
@@ -257,7 +302,11 @@ func (p *Publisher) Enqueue(ctx context.Context, c event.Command, aggregate, con
 // Ready returns a channel that is closed when outcomes are being read. Do and Enqueue wait for it.
 func (p *Publisher) Ready() <-chan struct{} { return p.ready }
 
-func (p *Publisher) record(c *event.Command, aggregate, contentType string, body []byte) (*kgo.Record, tracing.Span, error) {
+func (p *Publisher) record(
+	c *event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (*kgo.Record, tracing.Span, error) {
 	none := tracing.Span{}
 	c.Aggregate = aggregate
 	t := p.types[c.Address().Log()]
@@ -267,17 +316,21 @@ func (p *Publisher) record(c *event.Command, aggregate, contentType string, body
 	if c.ID == "" {
 		c.ID = NewCommandID()
 	}
+
 	if err := event.CheckCommandID(c.ID); err != nil {
 		return nil, none, err
 	}
+
 	if err := c.Address().Check(); err != nil {
 		return nil, none, err
 	}
+
 	if p.cfg.Sign != nil && c.Auth == "" {
 		if err := p.cfg.Sign(c, contentType, body); err != nil {
 			return nil, none, fmt.Errorf("command %s of %s/%s: %w", c.ID, aggregate, c.Stream, err)
 		}
 	}
+
 	partition := topology.PartitionOf(c.Address().RecordKey(), t.partitions)
 	var span tracing.Span
 	if tracing.Wanted(p.cfg.Tracer, c.TraceParent) {
@@ -285,6 +338,7 @@ func (p *Publisher) record(c *event.Command, aggregate, contentType string, body
 			attribute.String("cqrsflow.command", c.Type), attribute.String("messaging.message.id", c.ID)))
 		c.TraceParent = span.Parent()
 	}
+
 	var enc record.Encoder
 	return enc.Command(c, t.topics.Commands, partition, contentType, body), span, nil
 }
@@ -296,26 +350,37 @@ func sent(span tracing.Span, r *kgo.Record, err error) {
 	} else {
 		span.Set(attribute.Int64("messaging.kafka.offset", r.Offset))
 	}
+
 	span.End()
 }
 
-func (p *Publisher) send(ctx context.Context, c *event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) (*waiter, error) {
+func (p *Publisher) send(
+	ctx context.Context,
+	c *event.Command,
+	aggregate, contentType string,
+	body []byte,
+	done func(event.Outcome, error),
+) (*waiter, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("%w: no time was left to publish: %w", event.ErrUnavailable, err)
 	}
+
 	select {
 	case <-p.ready:
 	case <-p.open.Done():
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: outcomes are not being read: %w", event.ErrUnavailable, ctx.Err())
 	}
+
 	if err := p.usable(); err != nil {
 		return nil, err
 	}
+
 	rec, span, err := p.record(c, aggregate, contentType, body)
 	if err != nil {
 		return nil, err
 	}
+
 	w := p.wait.add(waitKey{c.Address(), c.ID}, rec.Partition, done)
 	// The broker may receive the command even if the caller no longer waits, so the caller's context must not cancel
 	// this.
@@ -326,6 +391,7 @@ func (p *Publisher) send(ctx context.Context, c *event.Command, aggregate, conte
 				p.wait.give(w, event.Outcome{}, produceError(aggregate, err))
 				return
 			}
+
 			p.wait.placed(w, r.Offset)
 		})
 	})
@@ -342,5 +408,6 @@ func produceError(aggregate string, err error) error {
 	case errors.Is(err, kgo.ErrRecordTimeout), errors.Is(err, kgo.ErrMaxBuffered), errors.Is(err, kgo.ErrRecordRetries):
 		category = event.ErrUnavailable
 	}
+
 	return fmt.Errorf("%w: publish to %s: %w", category, aggregate, err)
 }

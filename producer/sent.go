@@ -24,18 +24,22 @@ type Sent struct {
 // Sent reads the command that an outcome belongs to from its topic. Errors wrap event.ErrNotFound if the log no longer
 // has the command, event.ErrUnknownType for an unknown aggregate type, event.ErrMalformed, or event.ErrUnavailable.
 func (p *Publisher) Sent(ctx context.Context, o event.Outcome) (*Sent, error) {
-	aggregate, partition, offset := o.Address().Log(), o.Partition, o.CommandOffset
+	aggregate := o.Address().Log()
+	partition := o.Partition
+	offset := o.CommandOffset
 	t := p.types[aggregate]
 	if t == nil {
 		return nil, fmt.Errorf("%w: aggregate type %q", event.ErrUnknownType, aggregate)
 	}
+
 	var found *Sent
 	var malformed error
 	span := partitionlog.Span{Topic: t.topics.Commands, Partition: partition, From: offset, To: offset + 1}
 	err := partitionlog.Read(ctx, p.cfg.Kafka, span, nil, func(r *kgo.Record) error {
 		var names record.Names
 		c, content, err := record.ParseCommand(r, aggregate, o.Boundary != "", &names)
-		found, malformed = &Sent{Command: c, ContentType: content, Data: append([]byte{}, r.Value...), At: r.Timestamp}, err
+		found = &Sent{Command: c, ContentType: content, Data: append([]byte{}, r.Value...), At: r.Timestamp}
+		malformed = err
 		return nil
 	})
 	switch {
@@ -46,5 +50,6 @@ func (p *Publisher) Sent(ctx context.Context, o event.Outcome) (*Sent, error) {
 	case found == nil:
 		return nil, fmt.Errorf("command at %s/%d@%d: %w", aggregate, partition, offset, event.ErrNotFound)
 	}
+
 	return found, nil
 }

@@ -53,6 +53,7 @@ func (ws *waiters) give(w *waiter, o event.Outcome, err error) {
 		ws.mu.Unlock()
 		return
 	}
+
 	w.gone = true
 	rest := ws.mu.byID[w.key][:0]
 	for _, other := range ws.mu.byID[w.key] {
@@ -60,6 +61,7 @@ func (ws *waiters) give(w *waiter, o event.Outcome, err error) {
 			rest = append(rest, other)
 		}
 	}
+
 	if len(rest) == 0 {
 		delete(ws.mu.byID, w.key)
 	} else {
@@ -69,6 +71,7 @@ func (ws *waiters) give(w *waiter, o event.Outcome, err error) {
 	if ws.ended != nil {
 		ws.ended(w.key.stream.Log(), time.Since(w.began), err)
 	}
+
 	w.done(o, err)
 }
 
@@ -82,6 +85,7 @@ func (ws *waiters) placed(w *waiter, offset int64) {
 			found = &w.early[i]
 		}
 	}
+
 	w.early = nil
 	ws.mu.Unlock()
 	if found != nil {
@@ -100,6 +104,7 @@ func (ws *waiters) arrived(o event.Outcome) {
 			}
 		}
 	}
+
 	for _, w := range ws.mu.byID[waitKey{o.Address(), o.CommandID}] {
 		switch {
 		case w.partition != o.Partition:

@@ -17,7 +17,8 @@ func ExampleSpec() {
 		Path: "/v1/open-orders", Model: "open_orders", Summary: "List the open orders of a customer.",
 		Params: map[string]string{"customer": "The customer's ID."},
 		Handle: func(ctx context.Context, r *query.Request) (o Orders, err error) {
-			rows, _ := r.Tx.Query(ctx, `SELECT id FROM open_orders WHERE customer = $1 ORDER BY id`, r.Params.Get("customer"))
+			rows, _ := r.Tx.Query(ctx, `SELECT id FROM open_orders WHERE customer = $1 ORDER BY id`,
+				r.Params.Get("customer"))
 			o.Orders, err = pgx.CollectRows(rows, pgx.RowTo[string])
 			return o, err
 		},

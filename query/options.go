@@ -17,11 +17,11 @@ import (
 
 // Errors of typed reads, besides event.ErrNotFound, event.ErrInvalid for a wrong option, and event.ErrUnavailable.
 var (
-	// ErrDenied means that no policy permits the query to its principal. A stream of somebody else is event.ErrNotFound instead, if
-	// the principal may read their own.
+	// ErrDenied means that no policy permits the query to its principal. A stream of somebody else is event.ErrNotFound
+	// instead, if the principal may read their own.
 	ErrDenied = errors.New("permission denied")
-	// ErrBehind means that the read model has not reached the position of [After] in time: within 10 s, or by the context's deadline,
-	// but within 60 s. Try again later.
+	// ErrBehind means that the read model has not reached the position of [After] in time: within 10 s, or by the
+	// context's deadline, but within 60 s. Try again later.
 	ErrBehind = errors.New("projection behind")
 	// ErrNotYet means that the stream exists, but not at the requested version or time.
 	ErrNotYet = errors.New("the stream had not reached that version or time")
@@ -38,8 +38,8 @@ type Options struct {
 	Err error
 }
 
-// After waits until the read model includes these positions: that of a command's result, or that of the event that a subscriber
-// handles (e.Position()). The zero position is ignored.
+// After waits until the read model includes these positions: that of a command's result, or that of the event that a
+// subscriber handles (e.Position()). The zero position is ignored.
 func After(positions ...event.Position) Option {
 	return func(o *Options) {
 		o.After = append(o.After, slices.DeleteFunc(slices.Clone(positions), event.Position.IsZero)...)
@@ -52,21 +52,23 @@ func AtVersion(v event.Version) Option { return Where("version", int64(v)) }
 // RecordedAt is a temporal query: the state as it was recorded at a time.
 func RecordedAt(t time.Time) Option { return Where("recordedAt", t) }
 
-// EffectiveAt is a bitemporal query: the state that was effective at a time, by the times at which events happened, as known now.
+// EffectiveAt is a bitemporal query: the state that was effective at a time, by the times at which events happened, as
+// known now.
 func EffectiveAt(t time.Time) Option { return Where("effectiveAt", t) }
 
-// Where filters a list, or sets a parameter of a program's own query, also a variable of its path. The name is that of the parameter
-// over HTTP, as /docs shows it: a field of cqrsflow.List in JSON ("serialNumber"), or a bound of one. The value is a string, a number, a
-// bool, a time.Time, a Timestamp or an enum.
+// Where filters a list, or sets a parameter of a program's own query, also a variable of its path. The name is that of
+// the parameter over HTTP, as /docs shows it: a field of cqrsflow.List in JSON ("serialNumber"), or a bound of one. The
+// value is a string, a number, a bool, a time.Time, a Timestamp or an enum.
 //
-// A field of a list takes up to 100 values, also as a slice, and a stream needs any one of them: Where("status", paid, shipped). So does
-// a repeated field, such as tags. Another Where with the same name adds values. None at all is an error, so that an empty slice cannot
-// select everything.
+// A field of a list takes up to 100 values, also as a slice, and a stream needs any one of them: Where("status", paid,
+// shipped). So does a repeated field, such as tags. Another Where with the same name adds values. None at all is an
+// error, so that an empty slice cannot select everything.
 func Where(name string, values ...any) Option {
 	return func(o *Options) {
 		if len(values) == 0 {
 			o.Err = fmt.Errorf("%w: query.Where(%q) has no values", event.ErrInvalid, name)
 		}
+
 		for _, v := range values {
 			o.add(name, v)
 		}
@@ -88,25 +90,27 @@ func (o *Options) add(name string, value any) {
 			for i := range elements {
 				elements[i] = r.Index(i).Interface()
 			}
+
 			Where(name, elements...)(o)
 		case r.Kind() == reflect.String || r.Kind() >= reflect.Bool && r.Kind() <= reflect.Float64:
 			o.Params.Add(name, fmt.Sprint(v))
 		default:
-			o.Err = fmt.Errorf("%w: query.Where(%q) takes strings, numbers, bools, times or enums, not %T", event.ErrInvalid, name, v)
+			o.Err = fmt.Errorf("%w: query.Where(%q) takes strings, numbers, bools, times or enums, not %T",
+				event.ErrInvalid, name, v)
 		}
 	}
 }
 
-// Facets makes cqrsflow.Reader.Count count the values of these fields of cqrsflow.List, named as for [Where]: texts, enums, bools
-// or integers.
+// Facets makes cqrsflow.Reader.Count count the values of these fields of cqrsflow.List, named as for [Where]: texts,
+// enums, bools or integers.
 func Facets(fields ...string) Option { return Where("facets", fields) }
 
-// Search is a full-text search in a list: all words must occur, the last also as a prefix; quotes make a phrase. The best matches
-// come first, unless there is a [Sort].
+// Search is a full-text search in a list: all words must occur, the last also as a prefix; quotes make a phrase. The
+// best matches come first, unless there is a [Sort].
 func Search(words string) Option { return Where("q", words) }
 
-// Sort orders a list by id, createdAt, updatedAt or a field of cqrsflow.List that is not repeated; descending with a leading "-". The default is
-// "-createdAt".
+// Sort orders a list by id, createdAt, updatedAt or a field of cqrsflow.List that is not repeated; descending with a
+// leading "-". The default is "-createdAt".
 func Sort(by string) Option { return Where("sort", by) }
 
 // Row is a stream with its state S, or with the view of its state.
@@ -125,12 +129,13 @@ type Counts struct {
 	// Total is their number, up to 1,000. More reports that there are more.
 	Total int
 	More  bool
-	// Facets has up to ten values of each field in [Facets], by its name, the most frequent first. PostgreSQL counts at most 100,000 streams.
+	// Facets has up to ten values of each field in [Facets], by its name, the most frequent first. PostgreSQL counts at
+	// most 100,000 streams.
 	Facets map[string][]Facet
 }
 
-// Facet is a value of a field, as text, and the number of streams that have it. Texts are not counted if they are empty or
-// have more than 100 characters.
+// Facet is a value of a field, as text, and the number of streams that have it. Texts are not counted if they are empty
+// or have more than 100 characters.
 type Facet struct {
 	Value string
 	Count int64

@@ -13,19 +13,19 @@ import (
 type Spec[T any] struct {
 	// Path is the path of the request, such as "/v1/open-tickets" or "/v1/open-tickets/{customer}".
 	Path string
-	// Model is the name of the read model that is queried. A request with Cqrs-After waits for it, and policies permit the
-	// query by the action "<model>.read".
+	// Model is the name of the read model that is queried. A request with Cqrs-After waits for it, and policies permit
+	// the query by the action "<model>.read".
 	Model string
-	// Owned declares that Handle returns only the rows of Request.Owner unless that is empty. Without it, callers who may
-	// see only their own rows are refused.
+	// Owned declares that Handle returns only the rows of Request.Owner unless that is empty. Without it, callers who
+	// may see only their own rows are refused.
 	Owned bool
-	// Summary is one sentence for the API's documentation; Params has one for each parameter that a request may have, by
-	// name.
+	// Summary is one sentence for the API's documentation; Params has one for each parameter that a request may have,
+	// by name.
 	Summary string
 	Params  map[string]string
-	// Handle reads the response. For a live query, it is called again when Model has changed. Errors that wrap event.ErrMalformed or event.ErrInvalid are answered with 400 and their text,
-	// so callers see it. Those that wrap event.ErrNotFound are answered with 404, event.ErrUnavailable with 503, and others
-	// with 500.
+	// Handle reads the response. For a live query, it is called again when Model has changed. Errors that wrap
+	// event.ErrMalformed or event.ErrInvalid are answered with 400 and their text, so callers see it. Those that wrap
+	// event.ErrNotFound are answered with 404, event.ErrUnavailable with 503, and others with 500.
 	Handle func(ctx context.Context, r *Request) (T, error)
 }
 

@@ -19,6 +19,7 @@ func placeOrder(lines int) *orderv1.PlaceOrder {
 			Price:    &typev1.Money{Amount: "11.77", Currency: "USD"},
 		})
 	}
+
 	return m
 }
 
@@ -35,6 +36,7 @@ func BenchmarkValidate(b *testing.B) {
 			}
 		})
 	}
+
 	b.Run("PayOrder", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {

@@ -15,24 +15,26 @@ import (
 )
 
 const (
-	// MaxDepth is how many messages of an event or a state may be nested in each other. It is the default limit of the protobuf
-	// libraries for C++, Java and Python, which could not read more.
+	// MaxDepth is how many messages of an event or a state may be nested in each other. It is the default limit of the
+	// protobuf libraries for C++, Java and Python, which could not read more.
 	MaxDepth = 100
 	// MaxCommandDepth is the same for commands. It leaves room for an event or a state that wraps a part of one.
 	MaxCommandDepth = 64
 )
 
-// Check returns an error that wraps event.ErrInvalid if protobuf can encode a message, but readers could not use it: it is
-// nested deeper than MaxDepth, or has a well-known type without a JSON form, such as a Timestamp after the year 9999. It visits only
-// the fields that can lead to these.
+// Check returns an error that wraps event.ErrInvalid if protobuf can encode a message, but readers could not use it: it
+// is nested deeper than MaxDepth, or has a well-known type without a JSON form, such as a Timestamp after the year
+// 9999. It visits only the fields that can lead to these.
 func Check(m proto.Message) error {
 	if f := unfit(m.ProtoReflect(), MaxDepth); f != nil {
 		return fmt.Errorf("%w: %s: %s %s", event.ErrInvalid, Name(m), f.Field, f.Message)
 	}
+
 	return nil
 }
 
-// tooDeep is the message of unfit for too many levels. Its path is only the outermost field, because the whole would be long.
+// tooDeep is the message of unfit for too many levels. Its path is only the outermost field, because the whole would be
+// long.
 const tooDeep = "has too many levels of nested messages"
 
 // unfit returns the first field that Check objects to, if m may have that many levels, its own included.
@@ -40,16 +42,22 @@ func unfit(m protoreflect.Message, levels int) (found *event.FieldError) {
 	if levels == 0 {
 		return &event.FieldError{Message: tooDeep}
 	}
+
 	if t, ok := m.Interface().(*timestamppb.Timestamp); ok {
 		if t != nil && !t.IsValid() {
-			return &event.FieldError{Message: "must be a time in the years 1 to 9999; its seconds count from 1970, and are not milliseconds"}
+			return &event.FieldError{
+				Message: "must be a time in the years 1 to 9999; its seconds count from 1970, and are not milliseconds",
+			}
 		}
+
 		return nil
 	}
+
 	for _, field := range risky(m.Descriptor()) {
 		if !m.Has(field) {
 			continue
 		}
+
 		switch v := m.Get(field); {
 		case field.IsMap():
 			v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
@@ -63,15 +71,18 @@ func unfit(m protoreflect.Message, levels int) (found *event.FieldError) {
 		default:
 			found = unfit(v.Message(), levels-1)
 		}
+
 		if found == nil {
 			continue
 		}
 		if found.Message == tooDeep {
 			found.Field = ""
 		}
+
 		found.Field = strings.TrimSuffix(field.JSONName()+"."+found.Field, ".")
 		return found
 	}
+
 	return withoutJSON(m, levels)
 }
 
@@ -85,16 +96,19 @@ func withoutJSON(m protoreflect.Message, levels int) *event.FieldError {
 			}
 		}
 	case "google.protobuf.Value":
-		if set := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); set != nil && set.Message() != nil { // its parts have been checked
+		// its parts have been checked
+		if set := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); set != nil && set.Message() != nil {
 			return nil
 		}
 	case "google.protobuf.Duration", "google.protobuf.FieldMask":
 	default:
 		return nil
 	}
+
 	if _, err := protojson.Marshal(m.Interface()); err != nil {
 		return &event.FieldError{Message: "is not valid: " + reason(err).Error()}
 	}
+
 	return nil
 }
 
@@ -106,12 +120,14 @@ func risky(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
 	if known, ok := riskyFields.Load(d); ok {
 		return known.([]protoreflect.FieldDescriptor)
 	}
+
 	var out []protoreflect.FieldDescriptor
 	for i := range d.Fields().Len() {
 		if f := d.Fields().Get(i); leadsToRisk(f, []protoreflect.MessageDescriptor{d}) {
 			out = append(out, f)
 		}
 	}
+
 	riskyFields.Store(d, out)
 	return out
 }
@@ -120,6 +136,7 @@ func leadsToRisk(f protoreflect.FieldDescriptor, within []protoreflect.MessageDe
 	if f.IsMap() {
 		f = f.MapValue()
 	}
+
 	d := f.Message()
 	if d == nil {
 		return false
@@ -127,10 +144,12 @@ func leadsToRisk(f protoreflect.FieldDescriptor, within []protoreflect.MessageDe
 	if d.ParentFile().Package() == "google.protobuf" || slices.Contains(within, d) {
 		return true
 	}
+
 	for i := range d.Fields().Len() {
 		if leadsToRisk(d.Fields().Get(i), append(within, d)) {
 			return true
 		}
 	}
+
 	return false
 }

@@ -23,6 +23,7 @@ func nested(lists int) proto.Message {
 	for range lists {
 		v = structpb.NewListValue(&structpb.ListValue{Values: []*structpb.Value{v}})
 	}
+
 	return v
 }
 
@@ -30,6 +31,7 @@ func TestWhatReadersCouldNotUse(t *testing.T) {
 	if err := schemas.Check(nested(schemas.MaxDepth/2 - 1)); err != nil {
 		t.Error(err)
 	}
+
 	for want, m := range map[string]proto.Message{
 		"too many levels":           nested(schemas.MaxDepth / 2),
 		"measuredAt must be a time": &samplev1.Sample{MeasuredAt: &timestamppb.Timestamp{Seconds: 1_700_000_000_000}},
@@ -47,7 +49,8 @@ func TestCommandsTakeTheWordsOfResponses(t *testing.T) {
 	for text, valid := range map[string]bool{`"running"`: true, `"SAMPLE_STATUS_RUNNING"`: true, `"walking"`: false} {
 		var m samplev1.Sample
 		err := schemas.Unmarshal("application/json", []byte(`{"note": "running", "status": `+text+`}`), &m)
-		if (err == nil) != valid || valid && (m.GetStatus() != samplev1.SampleStatus_SAMPLE_STATUS_RUNNING || m.GetNote() != "running") {
+		if (err == nil) != valid ||
+			valid && (m.GetStatus() != samplev1.SampleStatus_SAMPLE_STATUS_RUNNING || m.GetNote() != "running") {
 			t.Errorf("%s: %v, %v", text, &m, err)
 		}
 	}
@@ -57,13 +60,19 @@ func TestRetiredEvents(t *testing.T) {
 	old := &orderv1.OrderAnnotated{}
 	for _, entry := range []aggregates.Entry{
 		aggregates.Retired(old),
-		aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) { return (*orderv1.OrderPaid)(nil), nil }),
+		aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) {
+			return (*orderv1.OrderPaid)(nil), nil
+		}),
 	} {
-		if m, err := aggregates.NewRegistry(entry).DecodeAt(schemas.Name(old), "", nil, time.Time{}); m != nil || err != nil {
+		if m, err := aggregates.NewRegistry(entry).DecodeAt(schemas.Name(old), "", nil, time.Time{}); m != nil ||
+			err != nil {
 			t.Errorf("%v, %v", m, err)
 		}
 	}
-	broken := aggregates.NewRegistry(aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) { panic("bug") }))
+
+	broken := aggregates.NewRegistry(aggregates.Old(old, func(proto.Message, time.Time) (proto.Message, error) {
+		panic("bug")
+	}))
 	if _, err := broken.DecodeAt(schemas.Name(old), "", nil, time.Time{}); !errors.Is(err, event.ErrUndecodable) {
 		t.Errorf("an upcaster that panics: %v", err)
 	}

@@ -28,6 +28,7 @@ func Unmarshal(contentType string, data []byte, m proto.Message) error {
 	if err := unmarshal(contentType, data, m); err != nil {
 		return fmt.Errorf("%w: %s: %w", event.ErrMalformed, m.ProtoReflect().Descriptor().FullName(), err)
 	}
+
 	return nil
 }
 
@@ -36,6 +37,7 @@ func unmarshal(contentType string, data []byte, m proto.Message) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case len(data) == 0:
 		proto.Reset(m)
@@ -50,9 +52,11 @@ func unmarshal(contentType string, data []byte, m proto.Message) error {
 	default:
 		err = proto.Unmarshal(data, m)
 	}
+
 	if err != nil {
 		return reason(err)
 	}
+
 	return nil
 }
 
@@ -63,6 +67,7 @@ func isJSON(contentType string) (bool, error) {
 	case ContentTypeJSON, "":
 		return true, nil
 	}
+
 	base, _, err := mime.ParseMediaType(contentType)
 	if err == nil && base == ContentTypeProtobuf {
 		return false, nil
@@ -70,7 +75,9 @@ func isJSON(contentType string) (bool, error) {
 	if err == nil && base == ContentTypeJSON {
 		return true, nil
 	}
-	return false, fmt.Errorf("the content type %q is neither %s nor %s", contentType, ContentTypeJSON, ContentTypeProtobuf)
+
+	return false, fmt.Errorf("the content type %q is neither %s nor %s",
+		contentType, ContentTypeJSON, ContentTypeProtobuf)
 }
 
 // reason returns an error of the protobuf library without its prefix, which varies on purpose.
@@ -90,10 +97,13 @@ func Marshal(m proto.Message) ([]byte, error) {
 func AppendMarshal(buf []byte, m proto.Message) ([]byte, error) {
 	out, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(buf, m)
 	if err != nil {
-		return buf, fmt.Errorf("%w: encode %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(), reason(err))
+		return buf, fmt.Errorf("%w: encode %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(),
+			reason(err))
 	}
+
 	if out == nil {
 		out = []byte{}
 	}
+
 	return out, nil
 }

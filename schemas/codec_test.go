@@ -18,6 +18,7 @@ func TestUnmarshal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tests := []struct {
 		name, contentType, data string
 		sku                     string
@@ -51,6 +52,7 @@ func TestUnmarshalAcceptsIntegersAsText(t *testing.T) {
 	if err := schemas.Unmarshal("", []byte(`{"quantity":"3"}`), got); err != nil {
 		t.Fatal(err)
 	}
+
 	if diff := cmp.Diff(&orderv1.Line{Quantity: 3}, got, protocmp.Transform()); diff != "" {
 		t.Error(diff)
 	}
@@ -77,7 +79,12 @@ func TestUnmarshalMalformed(t *testing.T) {
 		{"protobuf that is not UTF-8", "application/protobuf", "\x0a\x01\xff", `invalid UTF-8`},
 		{"protobuf cut off", "application/protobuf", "\x0a\x05a", `cannot parse`},
 		{"JSON as protobuf", "application/protobuf", `{}`, `cannot parse`},
-		{"other content type", "text/plain", `{}`, `the content type "text/plain" is neither application/json nor application/protobuf`},
+		{
+			"other content type",
+			"text/plain",
+			`{}`,
+			`the content type "text/plain" is neither application/json nor application/protobuf`,
+		},
 		{"no content type", ";;", `{}`, `the content type ";;" is neither`},
 	}
 	for _, tt := range tests {
@@ -86,6 +93,7 @@ func TestUnmarshalMalformed(t *testing.T) {
 			if !errors.Is(err, event.ErrMalformed) {
 				t.Fatalf("error %v, want event.ErrMalformed", err)
 			}
+
 			checkWording(t, err)
 			if !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("error %q does not contain %q", err, tt.want)
@@ -97,7 +105,10 @@ func TestUnmarshalMalformed(t *testing.T) {
 // checkWording checks that an error uses the caller's terms.
 func checkWording(t *testing.T, err error) {
 	t.Helper()
-	for _, leak := range []string{"orderv1", "orderv2", "customerv1", "benchv1", "protoimpl", "*", "proto:", "\u00a0", "github.com"} {
+	for _, leak := range []string{
+		"orderv1", "orderv2", "customerv1", "benchv1", "protoimpl", "*", "proto:", "\u00a0",
+		"github.com",
+	} {
 		if strings.Contains(err.Error(), leak) {
 			t.Errorf("error %q contains %q", err, leak)
 		}
@@ -122,10 +133,12 @@ func TestAppendMarshal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	appended, err := schemas.AppendMarshal([]byte("before"), m)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if got, want := string(appended), "before"+string(alone); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -138,6 +151,7 @@ func TestMarshalRefusesTextThatIsNotUTF8(t *testing.T) {
 	} else {
 		checkWording(t, err)
 	}
+
 	if _, err := schemas.JSON(m); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("JSON: error %v, want event.ErrInvalid", err)
 	} else {

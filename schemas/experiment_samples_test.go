@@ -9,7 +9,13 @@ import (
 // experimentSamples returns samples of the messages of experiments.
 func experimentSamples() []proto.Message {
 	coverage := int32(9_000)
-	metric := &experimentv1.Metric{Name: "revenue", Kind: "mean", Lower: true, Event: "order.v1.OrderPaid", Field: "total.amount"}
+	metric := &experimentv1.Metric{
+		Name:  "revenue",
+		Kind:  "mean",
+		Lower: true,
+		Event: "order.v1.OrderPaid",
+		Field: "total.amount",
+	}
 	plan := &experimentv1.Plan{
 		Hypothesis: "a fee makes baskets larger", Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
 		Coverage: &coverage, Primary: metric, Guardrails: []*experimentv1.Metric{metric},
@@ -27,8 +33,12 @@ func experimentSamples() []proto.Message {
 		&experimentv1.ExperimentStopped{Reason: "enough", StoppedAt: minutes(3)},
 		&experimentv1.OutcomeRecorded{Unit: "ada", Metric: "complaints", Value: 1.5},
 		&experimentv1.ExperimentState{
-			Status: experimentv1.ExperimentStatus_EXPERIMENT_STATUS_STOPPED, Plan: plan, DefinedAt: minutes(1), StartedAt: minutes(2),
-			StoppedAt: minutes(3), StopReason: "enough",
+			Status:     experimentv1.ExperimentStatus_EXPERIMENT_STATUS_STOPPED,
+			Plan:       plan,
+			DefinedAt:  minutes(1),
+			StartedAt:  minutes(2),
+			StoppedAt:  minutes(3),
+			StopReason: "enough",
 		},
 	}
 }

@@ -20,6 +20,7 @@ func sampleOf[M proto.Message](change func(M)) proto.Message {
 			return m
 		}
 	}
+
 	panic("no such sample")
 }
 
@@ -58,6 +59,7 @@ func TestExperimentRules(t *testing.T) {
 		for _, f := range schemas.Validate(tc.body) {
 			fields = append(fields, f.Field)
 		}
+
 		if tc.field == "" && fields != nil || tc.field != "" && !slices.Equal(fields, []string{tc.field}) {
 			t.Errorf("%s: the fields at fault are %v, want %q", tc.name, fields, tc.field)
 		}

@@ -17,27 +17,36 @@ import (
 // FuzzUnmarshal checks that any input is either malformed or read as a message that survives both encodings, and that
 // validating it returns.
 func FuzzUnmarshal(f *testing.F) {
-	for _, contentType := range []string{"", schemas.ContentTypeJSON, schemas.ContentTypeProtobuf, "application/json; charset=utf-8", "text/plain"} {
-		f.Add(contentType, []byte(`{"customer":"c","lines":[{"sku":"a","quantity":1,"price":{"amount":"1.50","currency":"USD"}}]}`))
+	for _, contentType := range []string{
+		"", schemas.ContentTypeJSON, schemas.ContentTypeProtobuf,
+		"application/json; charset=utf-8", "text/plain",
+	} {
+		f.Add(contentType,
+			[]byte(`{"customer":"c","lines":[{"sku":"a","quantity":1,"price":{"amount":"1.50","currency":"USD"}}]}`))
 		f.Add(contentType, []byte("\x0a\x01c\x12\x12\x0a\x01a\x18\x01\x22\x0b\x0a\x041.50\x12\x03USD"))
 		f.Add(contentType, []byte(nil))
 	}
+
 	f.Fuzz(func(t *testing.T, contentType string, data []byte) {
 		m := &orderv1.PlaceOrder{Customer: "from before"}
 		if err := schemas.Unmarshal(contentType, data, m); err != nil {
 			if !errors.Is(err, event.ErrMalformed) {
 				t.Fatalf("error %v", err)
 			}
+
 			return
 		}
+
 		if len(data) == 0 && !proto.Equal(m, &orderv1.PlaceOrder{}) {
 			t.Fatalf("zero bytes are %v", m)
 		}
+
 		for _, fieldError := range schemas.Validate(m) {
 			if fieldError.Message == "" {
 				t.Errorf("an error of %q has no message", fieldError.Field)
 			}
 		}
+
 		survives(t, m)
 	})
 }
@@ -51,20 +60,25 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
+
 		f.Add(name, schemas.ContentTypeProtobuf, data, int64(0))
 		if data, err = schemas.JSON(m); err != nil {
 			f.Fatal(err)
 		}
+
 		f.Add(name, schemas.ContentTypeJSON, data, noon.UnixNano())
 	}
+
 	f.Fuzz(func(t *testing.T, typ, contentType string, data []byte, nanos int64) {
 		m, err := shoptest.Codec(shoptest.Order).Events.DecodeAt(typ, contentType, data, time.Unix(0, nanos))
 		if err != nil {
 			if errors.Is(err, event.ErrUnknownType) == errors.Is(err, event.ErrUndecodable) {
 				t.Fatalf("error %v", err)
 			}
+
 			return
 		}
+
 		survives(t, m)
 	})
 }
@@ -75,6 +89,7 @@ func survives(t *testing.T, m proto.Message) {
 	if err != nil {
 		t.Fatalf("a decoded message cannot be encoded: %v", err)
 	}
+
 	again := m.ProtoReflect().New().Interface()
 	if err := schemas.Unmarshal(schemas.ContentTypeProtobuf, data, again); err != nil {
 		t.Fatal(err)
@@ -82,6 +97,7 @@ func survives(t *testing.T, m proto.Message) {
 	if !proto.Equal(m, again) {
 		t.Fatalf("%v was written as %v", m, again)
 	}
+
 	text, err := schemas.JSON(m)
 	if err != nil {
 		return // an invalid time
@@ -89,6 +105,7 @@ func survives(t *testing.T, m proto.Message) {
 	if !json.Valid(text) {
 		t.Fatalf("%q is not valid JSON", text)
 	}
+
 	if err := schemas.Unmarshal(schemas.ContentTypeJSON, text, again); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}

@@ -28,7 +28,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files; anything that is already in a log must remain readable")
+var update = flag.Bool("update", false,
+	"rewrite the golden files; anything that is already in a log must remain readable")
 
 const goldenDir = "testdata/golden"
 
@@ -41,10 +42,12 @@ func golden(t *testing.T, name string, current []byte) []byte {
 			t.Fatal(err)
 		}
 	}
+
 	content, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return content
 }
 
@@ -57,14 +60,17 @@ func TestGolden(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			bin := golden(t, name+".bin", data)
 			if diff := cmp.Diff(bin, data); diff != "" {
 				t.Errorf("the bytes have changed (-golden +now):\n%s", diff)
 			}
+
 			got := want.ProtoReflect().New().Interface()
 			if err := schemas.Unmarshal(schemas.ContentTypeProtobuf, bin, got); err != nil {
 				t.Fatal(err)
 			}
+
 			if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 				t.Errorf("the golden bytes mean something else (-want +got):\n%s", diff)
 			}
@@ -73,6 +79,7 @@ func TestGolden(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			json := golden(t, name+".json", append(text, '\n'))
 			if diff := cmp.Diff(string(json), string(text)+"\n"); diff != "" {
 				t.Errorf("the JSON has changed (-golden +now):\n%s", diff)
@@ -80,9 +87,11 @@ func TestGolden(t *testing.T) {
 			if hasEnum(want.ProtoReflect().Descriptor()) {
 				return // enum values are words, which is not protobuf JSON
 			}
+
 			if err := schemas.Unmarshal(schemas.ContentTypeJSON, json, got); err != nil {
 				t.Fatal(err)
 			}
+
 			if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 				t.Errorf("the golden JSON means something else (-want +got):\n%s", diff)
 			}
@@ -94,19 +103,27 @@ func TestGolden(t *testing.T) {
 // field are still encoded in the same way.
 func TestGoldenBefore(t *testing.T) {
 	for name, want := range map[string]proto.Message{
-		"order.v1.OrderPaid": &orderv1.OrderPaid{Customer: "customer-17", Total: usd("23.54"), Units: 2, PaidAt: minutes(4)},
+		"order.v1.OrderPaid": &orderv1.OrderPaid{
+			Customer: "customer-17",
+			Total:    usd("23.54"),
+			Units:    2,
+			PaidAt:   minutes(4),
+		},
 	} {
 		bin, err := os.ReadFile(filepath.Join(goldenDir, "before", name+".bin"))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got, err := shoptest.Codec(shoptest.Order).Events.DecodeAt(name, schemas.ContentTypeProtobuf, bin, time.Time{})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 			t.Errorf("%s means something else (-want +got):\n%s", name, diff)
 		}
+
 		if now, err := schemas.Marshal(want); err != nil || !bytes.Equal(now, bin) {
 			t.Errorf("%s is encoded as %x, %v; it was %x", name, now, err, bin)
 		}
@@ -119,33 +136,43 @@ func hasEnum(d protoreflect.MessageDescriptor) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
 // TestGoldenEvents checks that old events are read as current ones.
 func TestGoldenEvents(t *testing.T) {
 	upcast := map[string]proto.Message{
-		"order.v1.OrderAnnotated": &orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "ring\ttwice", NotedAt: minutes(7)}},
+		"order.v1.OrderAnnotated": &orderv2.OrderAnnotated{
+			Note: &orderv2.Note{Text: "ring\ttwice", NotedAt: minutes(7)},
+		},
 	}
 	want := map[string]proto.Message{}
 	for _, m := range samples() {
 		want[string(m.ProtoReflect().Descriptor().FullName())] = m
 	}
+
 	for name, m := range upcast {
 		want[name] = m
 	}
+
 	for _, typ := range append(shipped(), shoptest.Account) {
 		registry := shoptest.Codec(typ).Events
 		for _, name := range registry.Types() {
-			for ext, contentType := range map[string]string{".bin": schemas.ContentTypeProtobuf, ".json": schemas.ContentTypeJSON} {
+			for ext, contentType := range map[string]string{
+				".bin":  schemas.ContentTypeProtobuf,
+				".json": schemas.ContentTypeJSON,
+			} {
 				data, err := os.ReadFile(filepath.Join(goldenDir, name+ext))
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				got, err := registry.DecodeAt(name, contentType, data, time.Time{})
 				if err != nil {
 					t.Fatalf("%s%s: %v", name, ext, err)
 				}
+
 				if diff := cmp.Diff(want[name], got, protocmp.Transform()); diff != "" {
 					t.Errorf("%s%s (-want +got):\n%s", name, ext, diff)
 				}
@@ -166,18 +193,24 @@ func TestSamplesAreComplete(t *testing.T) {
 			}
 		}
 	}
+
 	files := 0
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
-		goPackage := file.Options().ProtoReflect().Get(file.Options().ProtoReflect().Descriptor().Fields().ByName("go_package")).String()
-		if !strings.HasPrefix(goPackage, "github.com/cqrsflow/cqrsflow/schemas/") || strings.HasPrefix(string(file.Package()), "cqrsflow.accounts.") { // see accounts/accounts_test.go
+		goPackage := file.Options().ProtoReflect().Get(file.Options().ProtoReflect().Descriptor().Fields().
+			ByName("go_package")).String()
+		// see accounts/accounts_test.go
+		if !strings.HasPrefix(goPackage, "github.com/cqrsflow/cqrsflow/schemas/") ||
+			strings.HasPrefix(string(file.Package()), "cqrsflow.accounts.") {
 			return true
 		}
+
 		files++
 		for i := range file.Messages().Len() {
 			if name := file.Messages().Get(i).FullName(); !seen[name] {
 				t.Errorf("there is no sample of %s", name)
 			}
 		}
+
 		return true
 	})
 	if files == 0 {
@@ -191,5 +224,6 @@ func shipped() []*aggregates.Type {
 	if err != nil {
 		panic(err)
 	}
+
 	return p.Types
 }

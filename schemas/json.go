@@ -21,17 +21,20 @@ import (
 )
 
 // JSON renders m for readers: as protobuf JSON without spaces, with the fields in the order of the schema, and without
-// unset fields. There are two differences from protobuf JSON: enum values are words ("placed" for ORDER_STATUS_PLACED), and
-// a field with the option jstype = JS_NUMBER is a number. Other 64-bit integers are strings, because JavaScript and jq
-// would round them. Equal messages always produce equal bytes. Text that is not valid UTF-8 and whatever Check objects to fail with event.ErrInvalid.
+// unset fields. There are two differences from protobuf JSON: enum values are words ("placed" for ORDER_STATUS_PLACED),
+// and a field with the option jstype = JS_NUMBER is a number. Other 64-bit integers are strings, because JavaScript and
+// jq would round them. Equal messages always produce equal bytes. Text that is not valid UTF-8 and whatever Check
+// objects to fail with event.ErrInvalid.
 func JSON(m proto.Message) ([]byte, error) {
 	if f := unfit(m.ProtoReflect(), MaxDepth); f != nil && f.Message == tooDeep { // Go and PostgreSQL have limits, too
 		return nil, Check(m)
 	}
+
 	out, err := appendMessage(nil, m.ProtoReflect())
 	if err != nil {
 		return nil, fmt.Errorf("%w: render %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(), err)
 	}
+
 	return out, nil
 }
 
@@ -39,6 +42,7 @@ func appendMessage(buf []byte, m protoreflect.Message) ([]byte, error) {
 	if m.Descriptor().ParentFile().Package() == "google.protobuf" {
 		return appendWellKnown(buf, m)
 	}
+
 	buf = append(buf, '{')
 	fields := m.Descriptor().Fields()
 	for i, first := 0, true; i < fields.Len(); i++ {
@@ -49,6 +53,7 @@ func appendMessage(buf []byte, m protoreflect.Message) ([]byte, error) {
 		if !first {
 			buf = append(buf, ',')
 		}
+
 		first = false
 		buf = append(buf, '"')
 		buf = append(buf, field.JSONName()...)
@@ -62,10 +67,12 @@ func appendMessage(buf []byte, m protoreflect.Message) ([]byte, error) {
 		default:
 			buf, err = appendValue(buf, field, value)
 		}
+
 		if err != nil {
 			return buf, fmt.Errorf("%s: %w", field.JSONName(), err)
 		}
 	}
+
 	return append(buf, '}'), nil
 }
 
@@ -74,6 +81,7 @@ func appendTime(buf []byte, t *timestamppb.Timestamp) ([]byte, error) {
 	if err := t.CheckValid(); err != nil {
 		return buf, reason(err)
 	}
+
 	layout := "2006-01-02T15:04:05"
 	switch n := t.GetNanos(); {
 	case n == 0:
@@ -84,6 +92,7 @@ func appendTime(buf []byte, t *timestamppb.Timestamp) ([]byte, error) {
 	default:
 		layout += ".000000000"
 	}
+
 	buf = t.AsTime().AppendFormat(append(buf, '"'), layout)
 	return append(buf, 'Z', '"'), nil
 }
@@ -93,10 +102,12 @@ func appendWellKnown(buf []byte, m protoreflect.Message) ([]byte, error) {
 	if t, ok := m.Interface().(*timestamppb.Timestamp); ok { // they are frequent, and the library is slow
 		return appendTime(buf, t)
 	}
+
 	text, err := protojson.Marshal(m.Interface())
 	if err != nil {
 		return buf, reason(err)
 	}
+
 	out := bytes.NewBuffer(buf)
 	err = json.Compact(out, text)
 	return out.Bytes(), err
@@ -108,11 +119,13 @@ func appendList(buf []byte, field protoreflect.FieldDescriptor, list protoreflec
 		if i > 0 {
 			buf = append(buf, ',')
 		}
+
 		var err error
 		if buf, err = appendValue(buf, field, list.Get(i)); err != nil {
 			return buf, err
 		}
 	}
+
 	return append(buf, ']'), nil
 }
 
@@ -128,15 +141,18 @@ func appendMap(buf []byte, field protoreflect.FieldDescriptor, entries protorefl
 		if i > 0 {
 			buf = append(buf, ',')
 		}
+
 		var err error
 		if buf, err = appendString(buf, key.String()); err != nil {
 			return buf, err
 		}
+
 		buf = append(buf, ':')
 		if buf, err = appendValue(buf, field.MapValue(), entries.Get(key)); err != nil {
 			return buf, err
 		}
 	}
+
 	return append(buf, '}'), nil
 }
 
@@ -150,6 +166,7 @@ func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protorefl
 		if IsNumber(field) {
 			return strconv.AppendInt(buf, v, 10), nil
 		}
+
 		return append(strconv.AppendInt(append(buf, '"'), v, 10), '"'), nil
 	case uint32:
 		return strconv.AppendUint(buf, uint64(v), 10), nil
@@ -157,6 +174,7 @@ func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protorefl
 		if IsNumber(field) {
 			return strconv.AppendUint(buf, v, 10), nil
 		}
+
 		return append(strconv.AppendUint(append(buf, '"'), v, 10), '"'), nil
 	case float32:
 		return appendFloat(buf, float64(v), 32), nil
@@ -173,6 +191,7 @@ func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protorefl
 	case protoreflect.Message:
 		return appendMessage(buf, v)
 	}
+
 	return buf, fmt.Errorf("cannot render a field of kind %s", field.Kind())
 }
 
@@ -187,6 +206,7 @@ func appendEnum(buf []byte, enum protoreflect.EnumDescriptor, number protoreflec
 	if enum.Values().ByNumber(number) == nil {
 		return strconv.AppendInt(buf, int64(number), 10), nil
 	}
+
 	return appendString(buf, WordOf(enum, number))
 }
 
@@ -199,6 +219,7 @@ func appendFloat(buf []byte, v float64, bits int) []byte {
 	case math.IsInf(v, -1):
 		return append(buf, `"-Infinity"`...)
 	}
+
 	return strconv.AppendFloat(buf, v, 'g', -1, bits)
 }
 
@@ -206,6 +227,7 @@ func appendString(buf []byte, s string) ([]byte, error) {
 	if !utf8.ValidString(s) {
 		return buf, fmt.Errorf("%.40q is not valid UTF-8", s)
 	}
+
 	const hex = "0123456789abcdef"
 	buf = append(buf, '"')
 	start := 0
@@ -214,6 +236,7 @@ func appendString(buf []byte, s string) ([]byte, error) {
 		if c >= 0x20 && c != '"' && c != '\\' {
 			continue
 		}
+
 		buf = append(buf, s[start:i]...)
 		start = i + 1
 		switch c {
@@ -229,6 +252,7 @@ func appendString(buf []byte, s string) ([]byte, error) {
 			buf = append(buf, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
 		}
 	}
+
 	buf = append(buf, s[start:]...)
 	return append(buf, '"'), nil
 }

@@ -28,21 +28,43 @@ func TestJSON(t *testing.T) {
 		want    string
 	}{
 		{"nothing set", &orderv1.OrderState{}, `{}`},
-		{"64-bit integers are strings", &cqrsflowv1.Outcome{Version: math.MinInt64}, `{"version":"-9223372036854775808"}`},
+		{
+			"64-bit integers are strings",
+			&cqrsflowv1.Outcome{Version: math.MinInt64},
+			`{"version":"-9223372036854775808"}`,
+		},
 		{"unless the schema says otherwise", &customerv1.Customer{Units: 3}, `{"units":3}`},
-		{"enums are words", &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED}, `{"status":"shipped"}`},
+		{
+			"enums are words",
+			&orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED},
+			`{"status":"shipped"}`,
+		},
 		{"an unknown value is a number", &orderv1.OrderState{Status: 99}, `{"status":99}`},
-		{"only what text must escape is", &orderv1.AnnotateOrder{Text: "a\"\\\n\r\t\x01\u2028<&>ü"}, `{"text":"a\"\\\n\r\t\u0001` + "\u2028" + `<&>ü"}`},
-		{"whole seconds", &orderv1.OrderShipped{ShippedAt: timestamppb.New(noon)}, `{"shippedAt":"1997-03-14T12:00:00Z"}`},
-		{"an empty message that is set", &orderv1.OrderShipped{ShippedAt: &timestamppb.Timestamp{}}, `{"shippedAt":"1970-01-01T00:00:00Z"}`},
-		{"every kind of field", kinds(t, `
+		{
+			"only what text must escape is",
+			&orderv1.AnnotateOrder{Text: "a\"\\\n\r\t\x01\u2028<&>ü"},
+			`{"text":"a\"\\\n\r\t\u0001` + "\u2028" + `<&>ü"}`,
+		},
+		{
+			"whole seconds",
+			&orderv1.OrderShipped{ShippedAt: timestamppb.New(noon)},
+			`{"shippedAt":"1997-03-14T12:00:00Z"}`,
+		},
+		{
+			"an empty message that is set",
+			&orderv1.OrderShipped{ShippedAt: &timestamppb.Timestamp{}},
+			`{"shippedAt":"1970-01-01T00:00:00Z"}`,
+		},
+		{
+			"every kind of field", kinds(t, `
 			yes: true u32: 4294967295 u64: 18446744073709551615 f: 1.5 d: 1e100
 			data: "\xff\x00" far: -5
 			few: 1.25 few: nan few: inf few: -inf
 			counts { key: "b" value: 2 } counts { key: "a" value: 1 }
 			kept { key: 7 value { yes: true } }`),
 			`{"yes":true,"u32":4294967295,"u64":"18446744073709551615","f":1.5,"d":1e+100,"data":"/wA=","far":"-5",` +
-				`"few":[1.25,"NaN","Infinity","-Infinity"],"counts":{"a":"1","b":"2"},"kept":{"7":{"yes":true}}}`},
+				`"few":[1.25,"NaN","Infinity","-Infinity"],"counts":{"a":"1","b":"2"},"kept":{"7":{"yes":true}}}`,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -63,7 +85,10 @@ func TestJSON(t *testing.T) {
 }
 
 func TestWord(t *testing.T) {
-	for value, want := range map[orderv1.OrderStatus]string{orderv1.OrderStatus_ORDER_STATUS_PLACED: "placed", 99: "99"} {
+	for value, want := range map[orderv1.OrderStatus]string{
+		orderv1.OrderStatus_ORDER_STATUS_PLACED: "placed",
+		99:                                      "99",
+	} {
 		if got := schemas.Word(value); got != want {
 			t.Errorf("%v is %q, want %q", value, got, want)
 		}
@@ -75,6 +100,7 @@ func TestJSONRefusesTimesThatAreNone(t *testing.T) {
 	if !errors.Is(err, event.ErrInvalid) {
 		t.Fatalf("error %v, want event.ErrInvalid", err)
 	}
+
 	checkWording(t, err)
 }
 
@@ -109,13 +135,16 @@ func kinds(t *testing.T, text string) proto.Message {
 		}`), file); err != nil {
 		t.Fatal(err)
 	}
+
 	descriptor, err := protodesc.NewFile(file, protoregistry.GlobalFiles)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := dynamicpb.NewMessage(descriptor.Messages().ByName("Kinds"))
 	if err := prototext.Unmarshal([]byte(text), m); err != nil {
 		t.Fatal(err)
 	}
+
 	return m
 }

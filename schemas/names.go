@@ -12,5 +12,6 @@ func NameOf[M proto.Message]() string {
 	if any(m) == nil {
 		panic("schemas: a function for messages needs a concrete type, such as *orderv1.OrderPlaced, not proto.Message")
 	}
+
 	return Name(m)
 }

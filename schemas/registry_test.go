@@ -19,12 +19,14 @@ import (
 )
 
 func TestDecodeErrors(t *testing.T) {
-	failing := aggregates.NewRegistry(aggregates.Old(&orderv1.OrderAnnotated{}, func(proto.Message, time.Time) (proto.Message, error) {
-		return nil, errors.New("no note")
-	}))
-	circle := aggregates.NewRegistry(aggregates.Old(&orderv1.OrderAnnotated{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
-		return m, nil
-	}))
+	failing := aggregates.NewRegistry(aggregates.Old(&orderv1.OrderAnnotated{},
+		func(proto.Message, time.Time) (proto.Message, error) {
+			return nil, errors.New("no note")
+		}))
+	circle := aggregates.NewRegistry(aggregates.Old(&orderv1.OrderAnnotated{},
+		func(m proto.Message, _ time.Time) (proto.Message, error) {
+			return m, nil
+		}))
 	tests := []struct {
 		name              string
 		registry          *aggregates.Registry
@@ -33,10 +35,38 @@ func TestDecodeErrors(t *testing.T) {
 	}{
 		{"no such type", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderLost", "", "", event.ErrUnknownType},
 		{"no type", shoptest.Codec(shoptest.Order).Events, "", "", "", event.ErrUnknownType},
-		{"a command is no event", shoptest.Codec(shoptest.Order).Events, "order.v1.PlaceOrder", "", "", event.ErrUnknownType},
-		{"bad protobuf", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderPlaced", "application/protobuf", "\x0a\x05", event.ErrUndecodable},
-		{"bad JSON", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderPlaced", "application/json", "{", event.ErrUndecodable},
-		{"bad content type", shoptest.Codec(shoptest.Order).Events, "order.v1.OrderPlaced", "text/html", "", event.ErrUndecodable},
+		{
+			"a command is no event",
+			shoptest.Codec(shoptest.Order).Events,
+			"order.v1.PlaceOrder",
+			"",
+			"",
+			event.ErrUnknownType,
+		},
+		{
+			"bad protobuf",
+			shoptest.Codec(shoptest.Order).Events,
+			"order.v1.OrderPlaced",
+			"application/protobuf",
+			"\x0a\x05",
+			event.ErrUndecodable,
+		},
+		{
+			"bad JSON",
+			shoptest.Codec(shoptest.Order).Events,
+			"order.v1.OrderPlaced",
+			"application/json",
+			"{",
+			event.ErrUndecodable,
+		},
+		{
+			"bad content type",
+			shoptest.Codec(shoptest.Order).Events,
+			"order.v1.OrderPlaced",
+			"text/html",
+			"",
+			event.ErrUndecodable,
+		},
 		{"upcaster fails", failing, "order.v1.OrderAnnotated", "", "", event.ErrUndecodable},
 		{"upcasters go in a circle", circle, "order.v1.OrderAnnotated", "", "", event.ErrUndecodable},
 	}
@@ -49,6 +79,7 @@ func TestDecodeErrors(t *testing.T) {
 			if errors.Is(err, event.ErrMalformed) {
 				t.Errorf("error %v blames the caller for data in the log", err)
 			}
+
 			checkWording(t, err)
 		})
 	}
@@ -62,8 +93,18 @@ func TestUpcastOrderAnnotated(t *testing.T) {
 		at   time.Time
 		want *orderv2.Note
 	}{
-		{"with its time", &orderv1.OrderAnnotated{Text: "a", AnnotatedAt: minutes(1)}, at, &orderv2.Note{Text: "a", NotedAt: minutes(1)}},
-		{"with the event's time", &orderv1.OrderAnnotated{Text: "a"}, at, &orderv2.Note{Text: "a", NotedAt: timestamppb.New(at)}},
+		{
+			"with its time",
+			&orderv1.OrderAnnotated{Text: "a", AnnotatedAt: minutes(1)},
+			at,
+			&orderv2.Note{Text: "a", NotedAt: minutes(1)},
+		},
+		{
+			"with the event's time",
+			&orderv1.OrderAnnotated{Text: "a"},
+			at,
+			&orderv2.Note{Text: "a", NotedAt: timestamppb.New(at)},
+		},
 		{"without time", &orderv1.OrderAnnotated{Text: "a"}, time.Time{}, &orderv2.Note{Text: "a"}},
 	}
 	for _, tt := range tests {
@@ -72,10 +113,13 @@ func TestUpcastOrderAnnotated(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := shoptest.Codec(shoptest.Order).Events.DecodeAt("order.v1.OrderAnnotated", schemas.ContentTypeProtobuf, data, tt.at)
+
+			got, err := shoptest.Codec(shoptest.Order).Events.DecodeAt("order.v1.OrderAnnotated",
+				schemas.ContentTypeProtobuf, data, tt.at)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if diff := cmp.Diff(&orderv2.OrderAnnotated{Note: tt.want}, got, protocmp.Transform()); diff != "" {
 				t.Errorf("-want +got:\n%s", diff)
 			}
@@ -98,6 +142,7 @@ func TestUpcastersChain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if diff := cmp.Diff(&orderv2.Note{Text: "late"}, got, protocmp.Transform()); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
@@ -111,19 +156,25 @@ func TestCodec(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if diff := cmp.Diff(&orderv1.RemoveLine{Sku: "cd-1"}, body, protocmp.Transform()); diff != "" {
 			t.Error(diff)
 		}
+
 		if errs := codec.ValidateCommand(body); errs != nil {
 			t.Errorf("errors %v", errs)
 		}
+
 		if errs := codec.ValidateCommand(&orderv1.RemoveLine{}); len(errs) != 1 || errs[0].Field != "sku" {
 			t.Errorf("errors %v, want one of sku", errs)
 		}
+
 		if _, err := codec.DecodeCommand("order.v1.OrderPlaced", "", nil); !errors.Is(err, event.ErrUnknownType) {
 			t.Errorf("an event as a command: error %v", err)
 		}
-		if _, err := codec.DecodeCommand("order.v1.RemoveLine", "", []byte(`{"skew":1}`)); !errors.Is(err, event.ErrMalformed) {
+
+		if _, err := codec.DecodeCommand("order.v1.RemoveLine", "", []byte(`{"skew":1}`)); !errors.Is(err,
+			event.ErrMalformed) {
 			t.Errorf("a bad command: error %v", err)
 		}
 	})
@@ -136,13 +187,16 @@ func TestCodec(t *testing.T) {
 		if typ != "order.v1.OrderShipped" || content != "application/protobuf" || string(data[:6]) != "before" {
 			t.Fatalf("%s, %s, %q", typ, content, data)
 		}
+
 		got, err := codec.DecodeEvent(&event.Envelope{Type: typ, ContentType: content, Data: data[6:]})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 			t.Error(diff)
 		}
+
 		for _, wrong := range []any{&orderv1.PlaceOrder{}, &orderv1.OrderAnnotated{}} {
 			if _, _, _, err := codec.EncodeEvent(nil, wrong); !errors.Is(err, event.ErrUnknownType) {
 				t.Errorf("%T as an event: error %v", wrong, err)
@@ -150,10 +204,15 @@ func TestCodec(t *testing.T) {
 		}
 	})
 	t.Run("an old event is upcast with its envelope's time", func(t *testing.T) {
-		got, err := codec.DecodeEvent(&event.Envelope{Type: "order.v1.OrderAnnotated", Time: noon, Data: []byte(`{"text":"a"}`)})
+		got, err := codec.DecodeEvent(&event.Envelope{
+			Type: "order.v1.OrderAnnotated",
+			Time: noon,
+			Data: []byte(`{"text":"a"}`),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		want := &orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "a", NotedAt: timestamppb.New(noon)}}
 		if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 			t.Error(diff)
@@ -165,16 +224,20 @@ func TestCodec(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got, err := codec.DecodeState(data[6:])
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
 			t.Error(diff)
 		}
+
 		if _, err := codec.DecodeState([]byte{0x0a}); !errors.Is(err, event.ErrUndecodable) {
 			t.Errorf("damaged state: error %v", err)
 		}
+
 		if text, err := codec.JSON(want); err != nil || string(text) != `{"status":"placed","customer":"customer-17"}` {
 			t.Errorf("%s, %v", text, err)
 		}

@@ -24,7 +24,9 @@ func commandWithRule(t *testing.T, expression string) proto.Message {
 		file, err := protoregistry.GlobalFiles.FindFileByPath(path)
 		return protocompile.SearchResult{Desc: file}, err
 	})
-	own := &protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source})}
+	own := &protocompile.SourceResolver{
+		Accessor: protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source}),
+	}
 	compiler := protocompile.Compiler{Resolver: protocompile.CompositeResolver{own, linked}}
 	files, err := compiler.Compile(t.Context(), "t.proto")
 	require.NoError(t, err)

@@ -28,34 +28,77 @@ func samples() []proto.Message {
 	item := &orderv1.LineItem{Sku: "cd-1", Name: "Blue “Train”", Quantity: 2, Total: usd("23.54")}
 	line := &orderv1.Line{Sku: "cd-1", Name: "Blue “Train”", Quantity: 2, Price: usd("11.77"), Total: usd("23.54")}
 	note := &orderv2.Note{Text: "ring\ttwice", NotedAt: minutes(7), Author: "user-3"}
-	ref := &cqrsflowv1.EventRef{Type: "order.v1.OrderPlaced", Sequence: 9_007_199_254_740_993, Aggregate: "order", Stream: "o-1"}
-	other := &cqrsflowv1.StreamState{Aggregate: "customer", Stream: "customer-17", Version: 3, State: []byte{0x08, 0x02}}
+	ref := &cqrsflowv1.EventRef{
+		Type:      "order.v1.OrderPlaced",
+		Sequence:  9_007_199_254_740_993,
+		Aggregate: "order",
+		Stream:    "o-1",
+	}
+	other := &cqrsflowv1.StreamState{
+		Aggregate: "customer",
+		Stream:    "customer-17",
+		Version:   3,
+		State:     []byte{0x08, 0x02},
+	}
 	field := &cqrsflowv1.FieldError{Field: "lines[0].quantity", Message: "must be at least 1"}
-	window := &cqrsflowv1.KnownWindow{Epoch: 7, Count: 250_000, BeganUnixNano: noon.UnixNano(), Pages: []int64{5, 6, 7}, Checksums: []uint32{1, 2, 0xfedcba98}}
+	window := &cqrsflowv1.KnownWindow{
+		Epoch:         7,
+		Count:         250_000,
+		BeganUnixNano: noon.UnixNano(),
+		Pages:         []int64{5, 6, 7},
+		Checksums:     []uint32{1, 2, 0xfedcba98},
+	}
 	return append(experimentSamples(), []proto.Message{
 		&userv1.RecordUser{AccountVersion: 3, Roles: []string{"clerk"}, Erased: true},
 		&userv1.UserRegistered{AccountVersion: 1, Roles: []string{"customer"}, RecordedAt: minutes(1)},
 		&userv1.UserChanged{AccountVersion: 2, Roles: []string{"clerk"}, RecordedAt: minutes(2)},
 		&userv1.UserErased{AccountVersion: 3, RecordedAt: minutes(3)},
-		&userv1.UserState{Status: userv1.UserStatus_USER_STATUS_REGISTERED, AccountVersion: 2, Roles: []string{"clerk"}},
+		&userv1.UserState{
+			Status:         userv1.UserStatus_USER_STATUS_REGISTERED,
+			AccountVersion: 2,
+			Roles:          []string{"clerk"},
+		},
 
 		usd("11.77"), line, item, note, ref, other, field,
 
 		&cqrsflowv1.Outcome{
-			Kind: cqrsflowv1.Outcome_KIND_REJECTED, Code: "order_already_shipped", Message: "it is on its way",
-			Errors: []*cqrsflowv1.FieldError{field}, Version: 8, Events: []*cqrsflowv1.EventRef{ref},
-			Position: "order/3@1024", Replayed: true, State: []byte{0x08, 0x01}, Digest: []byte{0xde, 0xad, 0xbe, 0xef}, Command: "order.v1.ShipOrder",
-			Bodies: []*cqrsflowv1.EventBody{{ContentType: "application/json", Data: []byte("{}")}}, Signature: []byte{0xca, 0xfe}, Parked: true,
-			Streams: []*cqrsflowv1.StreamState{other},
+			Kind:      cqrsflowv1.Outcome_KIND_REJECTED,
+			Code:      "order_already_shipped",
+			Message:   "it is on its way",
+			Errors:    []*cqrsflowv1.FieldError{field},
+			Version:   8,
+			Events:    []*cqrsflowv1.EventRef{ref},
+			Position:  "order/3@1024",
+			Replayed:  true,
+			State:     []byte{0x08, 0x01},
+			Digest:    []byte{0xde, 0xad, 0xbe, 0xef},
+			Command:   "order.v1.ShipOrder",
+			Bodies:    []*cqrsflowv1.EventBody{{ContentType: "application/json", Data: []byte("{}")}},
+			Signature: []byte{0xca, 0xfe},
+			Parked:    true,
+			Streams:   []*cqrsflowv1.StreamState{other},
 		},
 		&cqrsflowv1.EventBody{ContentType: "application/json", Data: []byte("{}")},
 		&cqrsflowv1.Snapshot{
-			Version: 100, EventOffset: 123_456, StateVersion: 2, State: []byte{0x08, 0x01},
-			RecordedTimeUnixNano: noon.UnixNano(), EffectiveTimeMaxUnixNano: noon.UnixNano() + 1, Generation: 1795536000000,
+			Version:                  100,
+			EventOffset:              123_456,
+			StateVersion:             2,
+			State:                    []byte{0x08, 0x01},
+			RecordedTimeUnixNano:     noon.UnixNano(),
+			EffectiveTimeMaxUnixNano: noon.UnixNano() + 1,
+			Generation:               1795536000000,
 		},
 		&cqrsflowv1.CheckpointMarker{
-			EventOffset: 123_456, Events: 120_000, AppendOffset: 699_998, CommandOffset: 700_000, TopicId: "Xb3kT1mBQ9-7dJ0bTqYv2A",
-			RecordedTimeUnixNano: noon.UnixNano(), StateVersion: 2, Generation: 1795536000000, OutcomeOffset: 700_123, Window: window,
+			EventOffset:          123_456,
+			Events:               120_000,
+			AppendOffset:         699_998,
+			CommandOffset:        700_000,
+			TopicId:              "Xb3kT1mBQ9-7dJ0bTqYv2A",
+			RecordedTimeUnixNano: noon.UnixNano(),
+			StateVersion:         2,
+			Generation:           1795536000000,
+			OutcomeOffset:        700_123,
+			Window:               window,
 		},
 		window,
 		&cqrsflowv1.KnownCommands{Epoch: 7, Generation: 1795536000000, Commands: []byte{1, 2, 3}},
@@ -70,21 +113,38 @@ func samples() []proto.Message {
 		&orderv1.AnnotateOrder{Text: "ring twice"},
 
 		&orderv1.OrderPlaced{
-			Customer: "customer-17", Lines: []*orderv1.LineItem{item}, Total: usd("23.54"), Notes: "leave it at the door",
+			Customer: "customer-17",
+			Lines:    []*orderv1.LineItem{item},
+			Total:    usd("23.54"),
+			Notes:    "leave it at the door",
 			PlacedAt: minutes(1),
 		},
 		&orderv1.LineAdded{Line: item, OrderTotal: usd("32.54"), AddedAt: minutes(2)},
 		&orderv1.LineRemoved{Sku: "cd-2", OrderTotal: usd("23.54"), RemovedAt: minutes(3)},
-		&orderv1.OrderPaid{Customer: "customer-17", Total: usd("23.54"), Units: 2, PaidAt: minutes(4), Shipping: usd("2.99")},
+		&orderv1.OrderPaid{
+			Customer: "customer-17",
+			Total:    usd("23.54"),
+			Units:    2,
+			PaidAt:   minutes(4),
+			Shipping: usd("2.99"),
+		},
 		&orderv1.OrderShipped{ShippedAt: minutes(5)},
 		&orderv1.OrderDelivered{DeliveredAt: minutes(6)},
 		&orderv1.OrderCancelled{Reason: "changed my mind", CancelledAt: minutes(5)},
 		&orderv1.OrderAnnotated{Text: "ring\ttwice", AnnotatedAt: minutes(7)},
 		&orderv2.OrderAnnotated{Note: note},
 		&orderv1.OrderState{
-			Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Customer: "customer-17", Lines: []*orderv1.LineItem{item},
-			Total: usd("23.54"), Notes: []*orderv2.Note{note}, PlacedAt: minutes(1), PaidAt: minutes(4), ShippedAt: minutes(5),
-			DeliveredAt: minutes(6), CancelledAt: minutes(8), CancelReason: "changed my mind",
+			Status:       orderv1.OrderStatus_ORDER_STATUS_PAID,
+			Customer:     "customer-17",
+			Lines:        []*orderv1.LineItem{item},
+			Total:        usd("23.54"),
+			Notes:        []*orderv2.Note{note},
+			PlacedAt:     minutes(1),
+			PaidAt:       minutes(4),
+			ShippedAt:    minutes(5),
+			DeliveredAt:  minutes(6),
+			CancelledAt:  minutes(8),
+			CancelReason: "changed my mind",
 		},
 
 		&customerv1.RecordPurchase{Order: "order-1", Total: usd("23.54"), Units: 2, PurchasedAt: minutes(4)},
@@ -100,8 +160,19 @@ func samples() []proto.Message {
 
 		&benchv1.Deposit{Amount: 5, Padding: []byte("xxx")},
 		&benchv1.Deposited{Amount: 5, Version: 3, Padding: []byte("xxx")},
-		&samplev1.Sample{Status: samplev1.SampleStatus_SAMPLE_STATUS_RUNNING, Owner: "ada", Note: "slow", Number: 7, Value: 1.5, Flag: true, MeasuredAt: minutes(1),
-			Tags: []string{"red"}, Phases: []samplev1.SampleStatus{1}, Counts: []int64{2}, Parts: []*samplev1.Sample{{Number: 3}}},
+		&samplev1.Sample{
+			Status:     samplev1.SampleStatus_SAMPLE_STATUS_RUNNING,
+			Owner:      "ada",
+			Note:       "slow",
+			Number:     7,
+			Value:      1.5,
+			Flag:       true,
+			MeasuredAt: minutes(1),
+			Tags:       []string{"red"},
+			Phases:     []samplev1.SampleStatus{1},
+			Counts:     []int64{2},
+			Parts:      []*samplev1.Sample{{Number: 3}},
+		},
 		&benchv1.AccountState{Balance: 15, Padding: []byte("xxx")},
 	}...)
 }

@@ -34,16 +34,19 @@ func Validate(m proto.Message) []event.FieldError {
 	if f := unfit(m.ProtoReflect(), MaxCommandDepth); f != nil {
 		return []event.FieldError{*f}
 	}
+
 	v, err := validator()
 	if err != nil {
 		return broken(err)
 	}
+
 	// Most commands are valid, so a quick pass stops at the first error. Only then does a second one collect all
 	// errors. It is limited, because the command may be hostile.
 	err = v.Validate(m, protovalidate.WithFailFast())
 	if err == nil {
 		return nil
 	}
+
 	checks := 0
 	bounded := protovalidate.FilterFunc(func(protoreflect.Message, protoreflect.Descriptor) bool {
 		checks++
@@ -52,20 +55,24 @@ func Validate(m proto.Message) []event.FieldError {
 	if all := v.Validate(m, protovalidate.WithFilter(bounded)); all != nil {
 		err = all
 	}
+
 	var invalid *protovalidate.ValidationError
 	if !errors.As(err, &invalid) {
 		return broken(err)
 	}
+
 	found := make([]event.FieldError, 0, min(len(invalid.Violations), maxFieldErrors))
 	for _, violation := range invalid.Violations {
 		if len(found) == maxFieldErrors {
 			break
 		}
+
 		found = append(found, event.FieldError{
 			Field:   path(m.ProtoReflect().Descriptor(), violation.Proto.GetField()),
 			Message: message(violation),
 		})
 	}
+
 	return found
 }
 
@@ -81,12 +88,14 @@ func checkRules(m protoreflect.Message, checked map[protoreflect.FullName]bool) 
 	if checked[name] {
 		return nil
 	}
+
 	checked[name] = true
 
 	v, err := validator()
 	if err != nil {
 		return err
 	}
+
 	if invalid, ok := errors.AsType[*protovalidate.CompilationError](v.Validate(m.New().Interface())); ok {
 		return fmt.Errorf("the validation rules of %s do not compile: %w", name, invalid)
 	}
@@ -97,10 +106,12 @@ func checkRules(m protoreflect.Message, checked map[protoreflect.FullName]bool) 
 		if nested == nil {
 			continue
 		}
+
 		if err := checkRules(dynamicpb.NewMessage(nested), checked); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -116,6 +127,7 @@ func path(d protoreflect.MessageDescriptor, p *validate.FieldPath) string {
 		if i > 0 {
 			b.WriteByte('.')
 		}
+
 		name := element.GetFieldName()
 		if d != nil {
 			field := d.Fields().ByNumber(protoreflect.FieldNumber(element.GetFieldNumber()))
@@ -125,9 +137,11 @@ func path(d protoreflect.MessageDescriptor, p *validate.FieldPath) string {
 				if field.IsMap() {
 					field = field.MapValue()
 				}
+
 				d = field.Message()
 			}
 		}
+
 		b.WriteString(name)
 		switch element.WhichSubscript() {
 		case validate.FieldPathElement_Index_case:
@@ -142,6 +156,7 @@ func path(d protoreflect.MessageDescriptor, p *validate.FieldPath) string {
 			b.WriteString("[" + strconv.FormatBool(element.GetBoolKey()) + "]")
 		}
 	}
+
 	return b.String()
 }
 
@@ -161,8 +176,10 @@ func message(v *protovalidate.Violation) string {
 	case (id == "string.min_len" || id == "repeated.min_items") && v.RuleValue.Uint() == 1:
 		return "must not be empty"
 	}
+
 	if v.RuleDescriptor == nil {
 		return v.Proto.GetMessage()
 	}
+
 	return plainer.Replace(v.Proto.GetMessage())
 }

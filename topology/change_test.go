@@ -24,18 +24,29 @@ func provider(t *testing.T, forbids ...string) *Topology {
 	embedded.LimitByPartition(cluster)
 	cluster.ControlKey(kmsg.CreateTopics.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
-		req, resp := r.(*kmsg.CreateTopicsRequest), r.ResponseKind().(*kmsg.CreateTopicsResponse)
+		req := r.(*kmsg.CreateTopicsRequest)
+		resp := r.ResponseKind().(*kmsg.CreateTopicsResponse)
 		refused := false
 		for _, topic := range req.Topics {
-			refused = refused || slices.ContainsFunc(topic.Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool { return slices.Contains(forbids, c.Name) })
-			resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: kerr.PolicyViolation.Code, ErrorMessage: new("not here")})
+			refused = refused || slices.ContainsFunc(topic.Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool {
+				return slices.Contains(forbids, c.Name)
+			})
+			resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{
+				Topic:        topic.Topic,
+				ErrorCode:    kerr.PolicyViolation.Code,
+				ErrorMessage: new("not here"),
+			})
 		}
+
 		return resp, nil, refused
 	})
 	cluster.ControlKey(kmsg.IncrementalAlterConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
-		of, resp := r.(*kmsg.IncrementalAlterConfigsRequest).Resources[0], r.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
-		resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ResourceType: of.ResourceType, ResourceName: of.ResourceName, ErrorCode: kerr.PolicyViolation.Code}}
+		of := r.(*kmsg.IncrementalAlterConfigsRequest).Resources[0]
+		resp := r.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+		resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{
+			{ResourceType: of.ResourceType, ResourceName: of.ResourceName, ErrorCode: kerr.PolicyViolation.Code},
+		}
 		return resp, nil, slices.Contains(forbids, of.Configs[0].Name)
 	})
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
@@ -66,12 +77,17 @@ func TestForbiddenSettings(t *testing.T) {
 					problems = append(problems, f.Topic)
 				}
 			}
+
 			if !slices.Equal(problems, c.problems) || len(p.Problems) != len(problems)+c.notes {
 				t.Errorf("%v", p.Problems)
 			}
-			if i := slices.IndexFunc(p.Changes, func(c Change) bool { return strings.Contains(c.String(), setting) }); i >= 0 {
+
+			if i := slices.IndexFunc(p.Changes, func(c Change) bool {
+				return strings.Contains(c.String(), setting)
+			}); i >= 0 {
 				t.Errorf("it claims to %s", p.Changes[i])
 			}
+
 			if _, err := top.Check(ctxOf(t)); (err != nil) != (len(c.problems) > 0) {
 				t.Errorf("a role's check: %v", err)
 			}
@@ -85,5 +101,6 @@ func TestTopicsThatCannotBeCreatedAtAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	contains(t, top.Creatable(ctxOf(t), "shop", p), event.ErrConfig, "POLICY_VIOLATION", "not here")
 }

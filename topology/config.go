@@ -61,6 +61,7 @@ func (c Config) withDefaults() Config {
 	if c.CommandRetention == 0 {
 		c.CommandRetention = DefaultCommandRetention
 	}
+
 	return c
 }
 
@@ -73,6 +74,7 @@ func (c Config) inSync() int {
 	case c.Replication >= 3:
 		return 2
 	}
+
 	return 1
 }
 
@@ -94,8 +96,10 @@ func (c Config) Validate() error {
 	case c.Replication < 1 && c.Replication != BrokerDefault:
 		return bad("Replication", c.Replication, "at least 1, or -1 for the brokers' default")
 	case c.CommandRetention >= 0 && c.CommandRetention < minCommandRetention:
-		return bad("CommandRetention", c.CommandRetention, fmt.Sprintf("at least %v, or negative for no limit", minCommandRetention))
+		return bad("CommandRetention", c.CommandRetention,
+			fmt.Sprintf("at least %v, or negative for no limit", minCommandRetention))
 	}
+
 	return nil
 }
 
@@ -137,14 +141,17 @@ func (c Config) settings(k kind) []setting {
 		if c.CommandRetention >= 0 {
 			keep = c.CommandRetention.Milliseconds()
 		}
+
 		out = []setting{{cleanupPolicy, "delete"}, {retentionMS, strconv.FormatInt(keep, 10)}, {retentionBytes, "-1"}}
 	case snapshots, parked:
 		out = []setting{{cleanupPolicy, "compact"}}
 	}
+
 	// With its own timestamp, a command about 1997 would expire immediately.
 	out = append(out, setting{timestampType, appendTime}, setting{uncleanElect, "false"})
 	if n := c.inSync(); n > 0 {
 		out = append(out, setting{minISR, strconv.Itoa(n)})
 	}
+
 	return out
 }

@@ -16,16 +16,30 @@ func TestConfigDefaults(t *testing.T) {
 		in, want Config
 		inSync   int
 	}{
-		"zero":           {Config{}, Config{Prefix: "cqrsflow", Partitions: 8, Replication: 3, CommandRetention: 30 * 24 * time.Hour}, 2},
-		"single broker":  {Config{Replication: 1}, Config{Prefix: "cqrsflow", Partitions: 8, Replication: 1, CommandRetention: 30 * 24 * time.Hour}, 1},
-		"broker default": {Config{Replication: BrokerDefault, CommandRetention: Forever}, Config{Prefix: "cqrsflow", Partitions: 8, Replication: -1, CommandRetention: -1}, 0},
+		"zero": {
+			Config{},
+			Config{Prefix: "cqrsflow", Partitions: 8, Replication: 3, CommandRetention: 30 * 24 * time.Hour},
+			2,
+		},
+		"single broker": {
+			Config{Replication: 1},
+			Config{Prefix: "cqrsflow", Partitions: 8, Replication: 1, CommandRetention: 30 * 24 * time.Hour},
+			1,
+		},
+		"broker default": {
+			Config{Replication: BrokerDefault, CommandRetention: Forever},
+			Config{Prefix: "cqrsflow", Partitions: 8, Replication: -1, CommandRetention: -1},
+			0,
+		},
 	} {
 		if diff := cmp.Diff(tc.want, tc.in.withDefaults()); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
+
 		if n := tc.in.withDefaults().inSync(); n != tc.inSync {
 			t.Errorf("%s: min.insync.replicas is %d, want %d", name, n, tc.inSync)
 		}
+
 		if err := tc.in.Validate(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -49,6 +63,7 @@ func TestConfigOutOfBounds(t *testing.T) {
 			t.Errorf("%s: error %v is no ErrConfig", name, err)
 			continue
 		}
+
 		for _, w := range tc.want {
 			if !strings.Contains(err.Error(), w) {
 				t.Errorf("%s: %q does not name %q", name, err, w)

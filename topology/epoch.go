@@ -24,6 +24,7 @@ func CutOff(ctx context.Context, adm *kadm.Client, read kadm.Offsets) (kadm.Offs
 	if len(ask) == 0 {
 		return nil, nil
 	}
+
 	ends, err := adm.OffsetForLeaderEpoch(ctx, ask)
 	cut := kadm.Offsets{}
 	for topic, partitions := range ends {
@@ -34,8 +35,10 @@ func CutOff(ctx context.Context, adm *kadm.Client, read kadm.Offsets) (kadm.Offs
 			}
 		}
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the end offsets of leader epochs: %w", event.ErrUnavailable, err)
 	}
+
 	return cut, nil
 }

@@ -9,18 +9,26 @@ import (
 )
 
 func TestEventsThatWouldExpire(t *testing.T) {
-	for setting, value := range map[string]string{retentionMS: "604800000", retentionBytes: "1000000", cleanupPolicy: "compact"} {
+	for setting, value := range map[string]string{
+		retentionMS:    "604800000",
+		retentionBytes: "1000000",
+		cleanupPolicy:  "compact",
+	} {
 		client, top := applied(t, single, "order")
 		if found, err := top.Expiring(ctxOf(t)); len(found) > 0 || err != nil {
 			t.Fatalf("new topics: %v, %v", found, err)
 		}
+
 		events := TopicsOf("", "order").Events
-		if _, err := kadm.NewClient(client).AlterTopicConfigs(ctxOf(t), []kadm.AlterConfig{{Name: setting, Value: &value}}, events); err != nil {
+		if _, err := kadm.NewClient(client).AlterTopicConfigs(ctxOf(t),
+			[]kadm.AlterConfig{{Name: setting, Value: &value}}, events); err != nil {
 			t.Fatal(err)
 		}
+
 		if found, err := top.Expiring(ctxOf(t)); len(found) != 1 || found[0].Setting != setting || err != nil {
 			t.Errorf("with %s=%s: %v, %v", setting, value, found, err)
 		}
+
 		refuses(t, top, event.ErrConfig, setting, events)
 	}
 }

@@ -27,6 +27,7 @@ func TestALayoutThatDiffersIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for want, layouts := range map[string]map[string]Layout{
 		"the streams in the topics of order have no tenants":   {"order": {Tenants: true}},
 		"the streams in the topics of note belong to tenants":  {"note": {}},
@@ -41,9 +42,12 @@ func TestALayoutThatDiffersIsRefused(t *testing.T) {
 		if err == nil {
 			err = top.Apply(ctxOf(t), &p)
 		}
+
 		contains(t, err, event.ErrConfig, want)
 	}
-	if _, err := program(map[string]Layout{"order": {}, "school": school("student")}).Check(ctxOf(t)); err != nil { // as during a rolling update
+
+	// as during a rolling update
+	if _, err := program(map[string]Layout{"order": {}, "school": school("student")}).Check(ctxOf(t)); err != nil {
 		t.Error(err)
 	}
 }

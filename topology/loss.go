@@ -35,12 +35,15 @@ func (l Loss) String() string {
 	case l.Recorded != "" && l.Actual == "":
 		return fmt.Sprintf("topic %s was deleted (ID %s was recorded)", l.Topic, l.Recorded)
 	case l.Recorded != "":
-		return fmt.Sprintf("topic %s was deleted and recreated (its ID is %s, %s was recorded)", l.Topic, l.Actual, l.Recorded)
+		return fmt.Sprintf("topic %s was deleted and recreated (its ID is %s, %s was recorded)",
+			l.Topic, l.Actual, l.Recorded)
 	case l.Group != "":
-		return fmt.Sprintf("%s/%d was cut off at offset %d, but group %s had read up to %d", l.Topic, *l.Partition, l.End, l.Group, l.Committed)
+		return fmt.Sprintf("%s/%d was cut off at offset %d, but group %s had read up to %d",
+			l.Topic, *l.Partition, l.End, l.Group, l.Committed)
 	case l.Partition != nil:
 		return fmt.Sprintf("%s/%d has lost records, as declared", l.Topic, *l.Partition)
 	}
+
 	return fmt.Sprintf("all partitions of %s have lost records, as declared", l.Topic)
 }
 
@@ -57,6 +60,7 @@ func (o *observed) losses(aggregate string, topics Topics) []Loss {
 	if r == nil {
 		return nil
 	}
+
 	var out []Loss
 	// Parked pointers are not a log, but there is no copy of them, so their loss has to be noticed as well.
 	for _, name := range append(topics.logs(), topics.Parked) {
@@ -64,6 +68,7 @@ func (o *observed) losses(aggregate string, topics Topics) []Loss {
 		if !ok {
 			continue
 		}
+
 		l := Loss{Aggregate: aggregate, Topic: name, Recorded: recorded}
 		if found, ok := o.topics[name]; ok {
 			l.Actual = idText(found.id)
@@ -72,6 +77,7 @@ func (o *observed) losses(aggregate string, topics Topics) []Loss {
 			out = append(out, l)
 		}
 	}
+
 	return out
 }
 
@@ -79,6 +85,7 @@ func lossError(aggregate string, losses []Loss) error {
 	if len(losses) == 0 {
 		return nil
 	}
+
 	fix := "to continue without it, stop every role and run `cqrsflow recover`"
 	what := make([]string, len(losses))
 	for i, l := range losses {
@@ -87,7 +94,10 @@ func lossError(aggregate string, losses []Loss) error {
 			fix = "to continue without it, stop every role, and run `cqrsflow topology apply`, then `cqrsflow recover`"
 		}
 	}
-	return fmt.Errorf("%w: the log of %s has lost data: %s; check the brokers first, because data that comes back is not lost; %s", event.ErrCorrupt, aggregate, strings.Join(what, "; "), fix)
+
+	return fmt.Errorf(
+		"%w: the log of %s has lost data: %s; check the brokers first, because data that comes back is not lost; %s",
+		event.ErrCorrupt, aggregate, strings.Join(what, "; "), fix)
 }
 
 // committed has the end offsets of partitions and the offsets that groups have committed in them. Together they show
@@ -108,11 +118,13 @@ func (t *Topology) committed(ctx context.Context, topics []string) (*committed, 
 	if err != nil {
 		return nil, t.wrap("list consumer groups", err)
 	}
+
 	ours := slices.DeleteFunc(groups.Groups(), func(g string) bool { return !strings.HasPrefix(g, t.cfg.Prefix+".") })
 	for _, f := range adm.FetchManyOffsets(ctx, ours...) {
 		if f.Err != nil {
 			return nil, t.wrap("committed offsets of group "+f.Group, f.Err)
 		}
+
 		offsets := kadm.Offsets{}
 		f.Fetched.Each(func(o kadm.OffsetResponse) {
 			if o.Err == nil && o.At >= 0 && slices.Contains(topics, o.Topic) {
@@ -121,17 +133,21 @@ func (t *Topology) committed(ctx context.Context, topics []string) (*committed, 
 		})
 		c.groups[f.Group] = offsets
 	}
+
 	if c.ends, err = adm.ListEndOffsets(ctx, topics...); err == nil {
 		err = c.ends.Error()
 	}
+
 	if err == nil {
 		if c.starts, err = adm.ListStartOffsets(ctx, topics...); err == nil {
 			err = c.starts.Error()
 		}
 	}
+
 	if err != nil {
 		return nil, t.wrap("list the offsets of topics", err)
 	}
+
 	return c, nil
 }
 
@@ -144,6 +160,7 @@ func (t *Topology) lookForCuts(ctx context.Context, c *committed) (err error) {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -155,6 +172,7 @@ func (c *committed) end(topic string, n int32) int64 {
 			end = min(end, o.At)
 		}
 	}
+
 	return end
 }
 
@@ -175,14 +193,16 @@ func (c *committed) beyond(topic string, n int32) map[string]int64 {
 			if out == nil {
 				out = map[string]int64{}
 			}
+
 			out[group] = at.At
 		}
 	}
+
 	return out
 }
 
-// truncations returns the partitions of an aggregate type's topics that end before what a group has read. It skips topics
-// that are not the recorded ones.
+// truncations returns the partitions of an aggregate type's topics that end before what a group has read. It skips
+// topics that are not the recorded ones.
 func (o *observed) truncations(aggregate string, topics Topics, c *committed) []Loss {
 	made := o.losses(aggregate, topics)
 	var out []Loss
@@ -190,6 +210,7 @@ func (o *observed) truncations(aggregate string, topics Topics, c *committed) []
 		if slices.ContainsFunc(made, func(l Loss) bool { return l.Topic == name }) {
 			continue
 		}
+
 		for n := range o.topics[name].partitions {
 			l := Loss{Aggregate: aggregate, Topic: name, Partition: &n}
 			for group, at := range c.beyond(name, n) {
@@ -197,12 +218,14 @@ func (o *observed) truncations(aggregate string, topics Topics, c *committed) []
 					l.Group, l.Committed = group, at
 				}
 			}
+
 			if l.Group != "" {
 				l.End = c.end(name, n)
 				out = append(out, l)
 			}
 		}
 	}
+
 	return out
 }
 
@@ -219,17 +242,23 @@ func (t *Topology) declared(o *observed, what string) (Loss, error) {
 		case !slices.Contains(topics.logs(), topic):
 			continue
 		}
+
 		l := Loss{Aggregate: a, Topic: topic}
 		if !one {
 			return l, nil
 		}
+
 		n, err := strconv.ParseInt(number, 10, 32)
 		if count := o.topics[topic].partitions; err != nil || n < 0 || int32(n) >= count {
-			return Loss{}, fmt.Errorf("%w: the loss %q: topic %s has the partitions 0 to %d", event.ErrConfig, what, topic, count-1)
+			return Loss{}, fmt.Errorf("%w: the loss %q: topic %s has the partitions 0 to %d",
+				event.ErrConfig, what, topic, count-1)
 		}
+
 		p := int32(n)
 		l.Partition = &p
 		return l, nil
 	}
-	return Loss{}, fmt.Errorf("%w: the loss %q: write TOPIC or TOPIC/PARTITION with one of the topics %s", event.ErrConfig, what, strings.Join(names, ", "))
+
+	return Loss{}, fmt.Errorf("%w: the loss %q: write TOPIC or TOPIC/PARTITION with one of the topics %s",
+		event.ErrConfig, what, strings.Join(names, ", "))
 }

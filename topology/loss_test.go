@@ -28,6 +28,7 @@ func recoveries(t *testing.T, top *Topology) Recoveries {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return a
 }
 
@@ -38,41 +39,55 @@ func TestCutOff(t *testing.T) {
 	if a := recoveries(t, top); a != nil {
 		t.Errorf("recovered before anything was lost: %v", a)
 	}
+
 	commitBeyond(t, adm, "cqrsflow.orders.v1", orderEvents, 3, 7)
 	commitBeyond(t, adm, "cqrsflow.history.v1", orderEvents, 3, 9)
 	commitBeyond(t, adm, "somebody.else", orderCommands, 2, 5)
-	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) != 1 || found[0].Level != Problem || found[0].Topic != orderEvents || found[0].Want != "9" || found[0].Got != "0" {
+	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) != 1 || found[0].Level != Problem ||
+		found[0].Topic != orderEvents || found[0].Want != "9" || found[0].Got != "0" {
 		t.Errorf("verify: %+v, %v", found, err)
 	}
+
 	if _, err := top.Check(ctxOf(t)); err != nil {
 		t.Errorf("a lost partition is no reason for all roles not to start: %v", err)
 	}
+
 	three := int32(3)
 	lost, err := top.Recover(ctxOf(t))
-	want := []Loss{{Aggregate: "order", Topic: orderEvents, Partition: &three, Group: "cqrsflow.history.v1", Committed: 9}}
+	want := []Loss{
+		{Aggregate: "order", Topic: orderEvents, Partition: &three, Group: "cqrsflow.history.v1", Committed: 9},
+	}
 	if diff := cmp.Diff(want, lost); diff != "" || err != nil {
 		t.Errorf("%v, %s", err, diff)
 	}
+
 	a := recoveries(t, top)
 	got := a.Of("order", 3)
-	if len(a) != 1 || got.Number() == 0 || got.LostAt(orderEvents) != got.Number() || got.LostAt(orderCommands) != 0 || got.Commands != nil {
+	if len(a) != 1 || got.Number() == 0 || got.LostAt(orderEvents) != got.Number() || got.LostAt(orderCommands) != 0 ||
+		got.Commands != nil {
 		t.Errorf("recovered: %+v", got)
 	}
+
 	id := [16]byte{1}
-	if got.Identify(orderEvents, id) == id || got.Identify(orderCommands, id) != id || a.Of("order", 2).Identify(orderEvents, id) != id {
+	if got.Identify(orderEvents, id) == id || got.Identify(orderCommands, id) != id ||
+		a.Of("order", 2).Identify(orderEvents, id) != id {
 		t.Error("which topics count as others is wrong")
 	}
+
 	if lost, err := top.Recover(ctxOf(t)); err != nil || len(lost) > 0 {
 		t.Errorf("once more: %v, %v", lost, err)
 	}
+
 	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) > 0 {
 		t.Errorf("verify after: %v, %v", found, err)
 	}
+
 	// Another offset proves another loss.
 	commitBeyond(t, adm, "cqrsflow.orders.v1", orderEvents, 3, 8)
 	if lost, err := top.Recover(ctxOf(t)); err != nil || len(lost) != 1 || lost[0].Committed != 8 {
 		t.Errorf("a second loss: %v, %v", lost, err)
 	}
+
 	if again := recoveries(t, top).Of("order", 3); again.Number() <= got.Number() {
 		t.Errorf("the generation went from %d to %d", got.Number(), again.Number())
 	}
@@ -89,14 +104,18 @@ func TestNamedLosses(t *testing.T) {
 		_, err := top.Recover(ctxOf(t), orderEvents+"/1", what)
 		contains(t, err, event.ErrConfig, want)
 	}
+
 	if a := recoveries(t, top); a != nil {
 		t.Errorf("recovered all the same: %v", a)
 	}
+
 	if lost, err := top.Recover(ctxOf(t), orderEvents+"/1", orderOutcomes); err != nil || len(lost) != 2 {
 		t.Errorf("%v, %v", lost, err)
 	}
+
 	a := recoveries(t, top)
-	if len(a) != 4 || a.Of("order", 1).LostAt(orderEvents) == 0 || a.Of("order", 0).LostAt(orderEvents) != 0 || a.Of("order", 0).LostAt(orderOutcomes) == 0 {
+	if len(a) != 4 || a.Of("order", 1).LostAt(orderEvents) == 0 || a.Of("order", 0).LostAt(orderEvents) != 0 ||
+		a.Of("order", 0).LostAt(orderOutcomes) == 0 {
 		t.Errorf("recovered: %v", a)
 	}
 }
@@ -108,11 +127,17 @@ func TestRecoveries(t *testing.T) {
 	for i, name := range topics.All() {
 		o.topics[name] = observedTopic{id: [16]byte{byte(i + 1)}, partitions: 1}
 	}
+
 	ends := func(commands, events, outcomes int64) *committed {
 		c := &committed{ends: kadm.ListedOffsets{}}
-		for name, at := range map[string]int64{topics.Commands: commands, topics.Events: events, topics.Outcomes: outcomes} {
+		for name, at := range map[string]int64{
+			topics.Commands: commands,
+			topics.Events:   events,
+			topics.Outcomes: outcomes,
+		} {
 			c.ends[name] = map[int32]kadm.ListedOffset{0: {Topic: name, Offset: at}}
 		}
+
 		return c
 	}
 	now := time.UnixMilli(1000)
@@ -122,18 +147,27 @@ func TestRecoveries(t *testing.T) {
 	cut := func(topic string) Loss { return Loss{Aggregate: "order", Topic: topic} }
 
 	first := o.recoveries("order", topics, []Loss{cut(orderCommands)}, ends(40, 120, 80), nil, now)
-	want := &Recovery{Format: 1, Generation: 1000, Lost: map[string]int64{orderCommands: 1000}, Commands: &CommandsLoss{Next: 40, Events: 120, Outcomes: 80}}
+	want := &Recovery{
+		Format:     1,
+		Generation: 1000,
+		Lost:       map[string]int64{orderCommands: 1000},
+		Commands:   &CommandsLoss{Next: 40, Events: 120, Outcomes: 80},
+	}
 	if diff := cmp.Diff(Recoveries{"order/0": want}, first); diff != "" {
 		t.Fatal(diff)
 	}
+
 	// The clock was set back, and events are truncated below the offset at which the command offsets started over.
-	second := o.recoveries("order", topics, []Loss{cut(orderEvents)}, ends(60, 100, 90), first, time.UnixMilli(500)).Of("order", 0)
+	second := o.recoveries("order", topics, []Loss{cut(orderEvents)}, ends(60, 100, 90), first, time.UnixMilli(500)).
+		Of("order", 0)
 	if second.Generation != 1001 || second.LostAt(orderCommands) != 1000 || second.LostAt(orderEvents) != 1001 ||
 		*second.Commands != (CommandsLoss{Next: 40, Events: 100, Outcomes: 80}) {
 		t.Errorf("%+v %+v", second, second.Commands)
 	}
+
 	// The commands topic is recreated. All its commands are decided.
-	third := o.recoveries("order", topics, []Loss{made(orderCommands)}, ends(5, 110, 95), Recoveries{"order/0": second}, now).Of("order", 0)
+	third := o.recoveries("order", topics, []Loss{made(orderCommands)}, ends(5, 110, 95),
+		Recoveries{"order/0": second}, now).Of("order", 0)
 	if third.Generation != 1002 || *third.Commands != (CommandsLoss{Next: 0, Events: 110, Outcomes: 95}) {
 		t.Errorf("%+v %+v", third, third.Commands)
 	}

@@ -17,7 +17,8 @@ type Topics struct {
 	Outcomes string
 	// Snapshots holds the states of streams, and checkpoint markers. It is compacted.
 	Snapshots string
-	// Parked holds pointers to the events that reactors have parked, operators' marks, and reactors' commands that have failed. It is compacted.
+	// Parked holds pointers to the events that reactors have parked, operators' marks, and reactors' commands that have
+	// failed. It is compacted.
 	Parked string
 }
 
@@ -26,8 +27,15 @@ func TopicsOf(prefix, aggregate string) Topics {
 	if prefix == "" {
 		prefix = DefaultPrefix
 	}
+
 	base := prefix + "." + aggregate + "."
-	return Topics{Commands: base + "commands", Events: base + "events", Outcomes: base + "outcomes", Snapshots: base + "snapshots", Parked: base + "parked"}
+	return Topics{
+		Commands:  base + "commands",
+		Events:    base + "events",
+		Outcomes:  base + "outcomes",
+		Snapshots: base + "snapshots",
+		Parked:    base + "parked",
+	}
 }
 
 // All returns the names in the order of the struct's fields.
@@ -58,6 +66,7 @@ func murmur2(b []byte) uint32 {
 		h *= m
 		h ^= k
 	}
+
 	switch len(b) {
 	case 3:
 		h ^= uint32(b[2]) << 16
@@ -69,6 +78,7 @@ func murmur2(b []byte) uint32 {
 		h ^= uint32(b[0])
 		h *= m
 	}
+
 	h ^= h >> 13
 	h *= m
 	h ^= h >> 15

@@ -34,8 +34,10 @@ func TestPartitionOfIsTheClients(t *testing.T) {
 			if want := int32(client.Partition(&kgo.Record{Key: []byte(key)}, int(n))); got != want {
 				t.Fatalf("PartitionOf(%q, %d) = %d, the client says %d", key, n, got, want)
 			}
+
 			seen[got] = true
 		}
+
 		if len(seen) != int(n) {
 			t.Errorf("of %d partitions, only %d are used", n, len(seen))
 		}
@@ -43,13 +45,20 @@ func TestPartitionOfIsTheClients(t *testing.T) {
 }
 
 func TestTopicsOf(t *testing.T) {
-	want := Topics{Commands: "cqrsflow.order.commands", Events: "cqrsflow.order.events", Outcomes: "cqrsflow.order.outcomes", Snapshots: "cqrsflow.order.snapshots",
-		Parked: "cqrsflow.order.parked"}
+	want := Topics{
+		Commands:  "cqrsflow.order.commands",
+		Events:    "cqrsflow.order.events",
+		Outcomes:  "cqrsflow.order.outcomes",
+		Snapshots: "cqrsflow.order.snapshots",
+		Parked:    "cqrsflow.order.parked",
+	}
 	if diff := cmp.Diff(want, TopicsOf("", "order")); diff != "" {
 		t.Error(diff)
 	}
+
 	// kind numbers the topics in the order of All.
-	if all := want.All(); all[commands] != want.Commands || all[events] != want.Events || all[outcomes] != want.Outcomes || all[snapshots] != want.Snapshots || all[parked] != want.Parked {
+	if all := want.All(); all[commands] != want.Commands || all[events] != want.Events ||
+		all[outcomes] != want.Outcomes || all[snapshots] != want.Snapshots || all[parked] != want.Parked {
 		t.Errorf("All() = %v", all)
 	}
 }

@@ -47,25 +47,31 @@ func (t *Topology) observe(ctx context.Context, settings bool) (*observed, error
 	if t.err != nil {
 		return nil, t.err
 	}
+
 	if err := t.reach(ctx); err != nil {
 		return nil, err
 	}
+
 	o := &observed{recorded: map[string]*recorded{}, layouts: t.cfg.Layouts}
 	var err error
 	if o.produce, err = t.produceVersion(ctx); err != nil {
 		return nil, t.wrap("get the brokers' features", err)
 	}
+
 	if o.topics, err = t.topics(ctx); err != nil {
 		return nil, t.wrap("list topics", err)
 	}
+
 	if settings {
 		if err := t.settings(ctx, o.topics); err != nil {
 			return nil, t.wrap("describe topics", err)
 		}
 	}
+
 	if err := t.read(ctx, o); err != nil {
 		return nil, t.wrap("read the recorded topology", err)
 	}
+
 	return o, nil
 }
 
@@ -77,8 +83,10 @@ func (t *Topology) reach(ctx context.Context) error {
 		if errors.Is(ctx.Err(), context.Canceled) {
 			err = ctx.Err()
 		}
+
 		return t.wrap("reach Kafka", err)
 	}
+
 	return nil
 }
 
@@ -89,6 +97,7 @@ func (t *Topology) wrap(what string, err error) error {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 	}
+
 	var auth *kadm.AuthError
 	var code *kerr.Error
 	hint, final := advice(err)
@@ -98,22 +107,27 @@ func (t *Topology) wrap(what string, err error) error {
 	if hint != "" {
 		hint = "; " + hint
 	}
+
 	if errors.As(err, &auth) || errors.As(err, &code) && !code.Retriable {
 		category := event.ErrConfig
 		if hint != "" { // what the hint is about can change while we wait
 			category = event.ErrUnavailable
 		}
+
 		return fmt.Errorf("%w: %s: Kafka refuses: %w%s", category, what, err, hint)
 	}
+
 	brokers, _ := t.client.OptValue(kgo.SeedBrokers).([]string)
 	//nolint:errorlint // the cause is text only: a timeout of ours must not look like the end of the caller's context
-	return fmt.Errorf("%w: %s: no answer from the brokers %s (setting CQRSFLOW_KAFKA_BROKERS): %v%s", event.ErrUnavailable, what, strings.Join(brokers, ","), err, hint)
+	return fmt.Errorf("%w: %s: no answer from the brokers %s (setting CQRSFLOW_KAFKA_BROKERS): %v%s",
+		event.ErrUnavailable, what, strings.Join(brokers, ","), err, hint)
 }
 
 // produceVersion returns the latest version of Produce that a broker knows.
 func (t *Topology) produceVersion(ctx context.Context) (int16, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "cqrsflow", "1"
+	req.ClientSoftwareName = "cqrsflow"
+	req.ClientSoftwareVersion = "1"
 	resp, err := req.RequestWith(ctx, t.client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
@@ -121,11 +135,13 @@ func (t *Topology) produceVersion(ctx context.Context) (int16, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	for _, k := range resp.ApiKeys {
 		if k.ApiKey == kmsg.Produce.Int16() {
 			return k.MaxVersion, nil
 		}
 	}
+
 	return 0, nil
 }
 
@@ -136,6 +152,7 @@ func (t *Topology) topics(ctx context.Context) (map[string]observedTopic, error)
 	for _, a := range t.aggregates {
 		names = append(names, TopicsOf(t.cfg.Prefix, a).All()...)
 	}
+
 	return t.describe(ctx, names)
 }
 
@@ -148,10 +165,12 @@ func (t *Topology) describe(ctx context.Context, names []string) (map[string]obs
 		topic.Topic = kmsg.StringPtr(name)
 		req.Topics = append(req.Topics, topic)
 	}
+
 	resp, err := req.RequestWith(ctx, t.client)
 	if err != nil {
 		return nil, err
 	}
+
 	out := make(map[string]observedTopic, len(resp.Topics))
 	for i := range resp.Topics {
 		rt := &resp.Topics[i]
@@ -161,6 +180,7 @@ func (t *Topology) describe(ctx context.Context, names []string) (map[string]obs
 		case err != nil:
 			return nil, fmt.Errorf("topic %s: %w", *rt.Topic, err)
 		}
+
 		found := observedTopic{id: rt.TopicID, partitions: int32(len(rt.Partitions))}
 		for j, p := range rt.Partitions {
 			if j == 0 || len(p.Replicas) < found.replicas {
@@ -173,8 +193,10 @@ func (t *Topology) describe(ctx context.Context, names []string) (map[string]obs
 				found.leaderless++
 			}
 		}
+
 		out[*rt.Topic] = found
 	}
+
 	return out, nil
 }
 
@@ -185,17 +207,21 @@ func (t *Topology) settings(ctx context.Context, topics map[string]observedTopic
 	if err != nil {
 		return err
 	}
+
 	for _, d := range described {
 		if d.Err != nil {
 			return fmt.Errorf("topic %s: %w %s", d.Name, d.Err, d.ErrMessage)
 		}
+
 		found := topics[d.Name]
 		found.settings = make(map[string]string, len(d.Configs))
 		for _, c := range d.Configs {
 			found.settings[c.Key] = c.MaybeValue()
 		}
+
 		topics[d.Name] = found
 	}
+
 	return nil
 }
 

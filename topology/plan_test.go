@@ -15,12 +15,20 @@ func fine(c Config, aggregate string) *observed {
 	o := &observed{produce: produceNeeded, topics: map[string]observedTopic{}, recorded: map[string]*recorded{}}
 	topics := TopicsOf(c.Prefix, aggregate)
 	for k, name := range topics.All() {
-		found := observedTopic{id: [16]byte{1, byte(k)}, partitions: c.Partitions, replicas: 3, insync: 3, settings: map[string]string{}}
+		found := observedTopic{
+			id:         [16]byte{1, byte(k)},
+			partitions: c.Partitions,
+			replicas:   3,
+			insync:     3,
+			settings:   map[string]string{},
+		}
 		for _, s := range c.settings(kind(k)) {
 			found.settings[s.name] = s.value
 		}
+
 		o.topics[name] = found
 	}
+
 	o.recorded[aggregate] = o.record(aggregate, topics)
 	return o
 }
@@ -35,9 +43,11 @@ func (o *observed) change(topic string, f func(*observedTopic)) *observed {
 
 func TestPlanAndVerifyOfWhatIsFine(t *testing.T) {
 	o := fine(Config{}, "order")
-	if diff := cmp.Diff(Plan{Changes: []Change{}, Problems: []Finding{}}, Config{}.withDefaults().plan(o, []string{"order"})); diff != "" {
+	if diff := cmp.Diff(Plan{Changes: []Change{}, Problems: []Finding{}},
+		Config{}.withDefaults().plan(o, []string{"order"})); diff != "" {
 		t.Errorf("plan: %s", diff)
 	}
+
 	if found := (Config{}).withDefaults().verify(o, []string{"order"}); len(found) > 0 {
 		t.Errorf("verify: %v", found)
 	}
@@ -49,24 +59,32 @@ func TestPlanOfNothing(t *testing.T) {
 	if len(p.Problems) > 0 {
 		t.Errorf("problems: %v", p.Problems)
 	}
+
 	var got []string
 	for _, c := range p.Changes {
 		got = append(got, c.String())
 	}
+
 	const dated = "message.timestamp.type=LogAppendTime, min.insync.replicas=2"
 	var want []string
 	for _, a := range []string{"order", "customer"} {
 		for _, s := range []string{
-			"create topic cqrsflow.%.commands: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated + ", retention.bytes=-1, retention.ms=2592000000, unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.events: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated + ", retention.bytes=-1, retention.ms=-1, unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.outcomes: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated + ", retention.bytes=-1, retention.ms=2592000000, unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.snapshots: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated + ", unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.parked: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated + ", unclean.leader.election.enable=false",
+			"create topic cqrsflow.%.commands: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated +
+				", retention.bytes=-1, retention.ms=2592000000, unclean.leader.election.enable=false",
+			"create topic cqrsflow.%.events: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated +
+				", retention.bytes=-1, retention.ms=-1, unclean.leader.election.enable=false",
+			"create topic cqrsflow.%.outcomes: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated +
+				", retention.bytes=-1, retention.ms=2592000000, unclean.leader.election.enable=false",
+			"create topic cqrsflow.%.snapshots: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated +
+				", unclean.leader.election.enable=false",
+			"create topic cqrsflow.%.parked: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated +
+				", unclean.leader.election.enable=false",
 			"record partition count and topic IDs of % in cqrsflow.%.snapshots",
 		} {
 			want = append(want, strings.ReplaceAll(s, "%", a))
 		}
 	}
+
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
@@ -96,30 +114,45 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			findings: []string{"problem: retention.bytes of topic cqrsflow.order.events is 1000; it must be -1"},
 		},
 		"events are compacted": {
-			break_:   func(o *observed) { o.change(topic+"events", set("cleanup.policy", "compact,delete")) },
-			changes:  []string{"change topic cqrsflow.order.events: cleanup.policy=delete (now compact,delete)"},
-			findings: []string{"problem: cleanup.policy of topic cqrsflow.order.events is compact,delete; it must be delete"},
+			break_:  func(o *observed) { o.change(topic+"events", set("cleanup.policy", "compact,delete")) },
+			changes: []string{"change topic cqrsflow.order.events: cleanup.policy=delete (now compact,delete)"},
+			findings: []string{
+				"problem: cleanup.policy of topic cqrsflow.order.events is compact,delete; it must be delete",
+			},
 		},
 		"snapshots are not compacted": {
-			break_:   func(o *observed) { o.change(topic+"snapshots", set("cleanup.policy", "delete")) },
-			changes:  []string{"change topic cqrsflow.order.snapshots: cleanup.policy=compact (now delete)"},
-			findings: []string{"problem: cleanup.policy of topic cqrsflow.order.snapshots is delete; it must be compact"},
+			break_:  func(o *observed) { o.change(topic+"snapshots", set("cleanup.policy", "delete")) },
+			changes: []string{"change topic cqrsflow.order.snapshots: cleanup.policy=compact (now delete)"},
+			findings: []string{
+				"problem: cleanup.policy of topic cqrsflow.order.snapshots is delete; it must be compact",
+			},
 		},
 		"commands have their own time": {
-			break_:   func(o *observed) { o.change(topic+"commands", set("message.timestamp.type", "CreateTime")) },
-			changes:  []string{"change topic cqrsflow.order.commands: message.timestamp.type=LogAppendTime (now CreateTime)"},
-			findings: []string{"problem: message.timestamp.type of topic cqrsflow.order.commands is CreateTime; it must be LogAppendTime"},
+			break_: func(o *observed) { o.change(topic+"commands", set("message.timestamp.type", "CreateTime")) },
+			changes: []string{
+				"change topic cqrsflow.order.commands: message.timestamp.type=LogAppendTime (now CreateTime)",
+			},
+			findings: []string{
+				"problem: message.timestamp.type of topic cqrsflow.order.commands is CreateTime; it must be " +
+					"LogAppendTime",
+			},
 		},
 		"unclean election": {
-			break_:   func(o *observed) { o.change(topic+"outcomes", set("unclean.leader.election.enable", "true")) },
-			changes:  []string{"change topic cqrsflow.order.outcomes: unclean.leader.election.enable=false (now true)"},
-			findings: []string{"problem: unclean.leader.election.enable of topic cqrsflow.order.outcomes is true; it must be false"},
+			break_:  func(o *observed) { o.change(topic+"outcomes", set("unclean.leader.election.enable", "true")) },
+			changes: []string{"change topic cqrsflow.order.outcomes: unclean.leader.election.enable=false (now true)"},
+			findings: []string{
+				"problem: unclean.leader.election.enable of topic cqrsflow.order.outcomes is true; it must be false",
+			},
 		},
 		"a setting that the brokers do not know": {
 			break_: func(o *observed) {
-				o.change(topic+"outcomes", func(f *observedTopic) { delete(f.settings, "unclean.leader.election.enable") })
+				o.change(topic+"outcomes", func(f *observedTopic) {
+					delete(f.settings, "unclean.leader.election.enable")
+				})
 			},
-			findings: []string{"note: the brokers do not report unclean.leader.election.enable of topic cqrsflow.order.outcomes"},
+			findings: []string{
+				"note: the brokers do not report unclean.leader.election.enable of topic cqrsflow.order.outcomes",
+			},
 		},
 		"commands kept shorter": {
 			break_:   func(o *observed) { o.change(topic+"commands", set("retention.ms", "1000")) },
@@ -141,26 +174,38 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 		},
 		"too few replicas": {
 			break_: func(o *observed) {
-				o.change(topic+"events", func(f *observedTopic) { f.replicas, f.insync, f.settings["min.insync.replicas"] = 1, 1, "1" })
+				o.change(topic+"events", func(f *observedTopic) {
+					f.replicas = 1
+					f.insync = 1
+					f.settings["min.insync.replicas"] = "1"
+				})
 			},
-			problems: []string{"problem: topic cqrsflow.order.events has 1 replicas: with min.insync.replicas=2 every write would fail"},
+			problems: []string{
+				"problem: topic cqrsflow.order.events has 1 replicas: with min.insync.replicas=2 every write " +
+					"would fail",
+			},
 			findings: []string{
 				"problem: topic cqrsflow.order.events has a partition with 1 replicas; 3 are configured",
 				"problem: min.insync.replicas of topic cqrsflow.order.events is 1; it must be 2",
 			},
 		},
 		"too few in sync": {
-			break_:   func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.insync = 1 }) },
-			findings: []string{"problem: a partition of topic cqrsflow.order.events has 1 replicas in sync, fewer than its min.insync.replicas=2"},
+			break_: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.insync = 1 }) },
+			findings: []string{
+				"problem: a partition of topic cqrsflow.order.events has 1 replicas in sync, fewer than its " +
+					"min.insync.replicas=2",
+			},
 		},
 		"nobody leads": {
 			break_:   func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.leaderless = 2 }) },
 			findings: []string{"problem: 2 partitions of topic cqrsflow.order.events have no leader"},
 		},
 		"the brokers' own min ISR": {
-			cfg:      Config{Replication: BrokerDefault},
-			break_:   func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "1")) },
-			findings: []string{"problem: min.insync.replicas of topic cqrsflow.order.events is 1: with 3 replicas it should be 2"},
+			cfg:    Config{Replication: BrokerDefault},
+			break_: func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "1")) },
+			findings: []string{
+				"problem: min.insync.replicas of topic cqrsflow.order.events is 1: with 3 replicas it should be 2",
+			},
 		},
 		"unequal counts": {
 			break_:   func(o *observed) { o.change(topic+"outcomes", func(f *observedTopic) { f.partitions = 4 }) },
@@ -182,6 +227,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 				for _, name := range TopicsOf("", "order").All() {
 					o.change(name, func(f *observedTopic) { f.partitions = 8 })
 				}
+
 				o.recorded["order"].Partitions = 8
 			},
 			problems: []string{"note: the topics of order have 8 partitions and keep them, though 12 are configured"},
@@ -202,20 +248,34 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			findings: []string{"problem: cleanup.policy of topic cqrsflow.order.parked is delete; it must be compact"},
 		},
 		"parked pointers were made again": {
-			break_:   func(o *observed) { o.change(topic+"parked", func(f *observedTopic) { f.id = [16]byte{9} }) },
-			problems: []string{"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and recreated"},
-			findings: []string{"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and recreated"},
+			break_: func(o *observed) { o.change(topic+"parked", func(f *observedTopic) { f.id = [16]byte{9} }) },
+			problems: []string{
+				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and " +
+					"recreated",
+			},
+			findings: []string{
+				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and " +
+					"recreated",
+			},
 		},
 		"events were made again": {
-			break_:   func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.id = [16]byte{9} }) },
-			problems: []string{"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted and recreated"},
-			findings: []string{"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted and recreated"},
+			break_: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.id = [16]byte{9} }) },
+			problems: []string{
+				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted and " +
+					"recreated",
+			},
+			findings: []string{
+				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted and " +
+					"recreated",
+			},
 		},
 		"events were deleted": {
-			cfg:      Config{Partitions: 5},
-			break_:   func(o *observed) { delete(o.topics, topic+"events") },
-			changes:  []string{"create topic cqrsflow.order.events: 5 partitions"},
-			problems: []string{"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted (ID"},
+			cfg:     Config{Partitions: 5},
+			break_:  func(o *observed) { delete(o.topics, topic+"events") },
+			changes: []string{"create topic cqrsflow.order.events: 5 partitions"},
+			problems: []string{
+				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted (ID",
+			},
 			findings: []string{
 				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted (ID",
 				"problem: topic cqrsflow.order.events does not exist",
@@ -244,6 +304,7 @@ func texts[T interface{ String() string }](in []T) []string {
 	for _, v := range in {
 		out = append(out, v.String())
 	}
+
 	return out
 }
 
@@ -253,6 +314,7 @@ func startWith(t *testing.T, what string, want, got []string) {
 	for i := range min(len(want), len(got)) {
 		ok = ok && strings.HasPrefix(got[i], want[i])
 	}
+
 	if !ok {
 		t.Errorf("%s:\ngot  %q\nwant %q", what, got, want)
 	}
@@ -266,6 +328,7 @@ func TestRetentionOfCommands(t *testing.T) {
 			for _, s := range c.settings(k) {
 				got[s.name] = s.value
 			}
+
 			if got["retention.ms"] != want {
 				t.Errorf("retention.ms for %v is %s, want %s", keep, got["retention.ms"], want)
 			}

@@ -35,13 +35,21 @@ type recorded struct {
 
 // record returns the record for the current topics.
 func (o *observed) record(aggregate string, topics Topics) *recorded {
-	r := &recorded{Format: recordFormat, Aggregate: aggregate, Partitions: o.topics[topics.Events].partitions, Topics: map[string]string{}, Layout: o.layouts[aggregate]}
+	r := &recorded{
+		Format:     recordFormat,
+		Aggregate:  aggregate,
+		Partitions: o.topics[topics.Events].partitions,
+		Topics:     map[string]string{},
+		Layout:     o.layouts[aggregate],
+	}
 	if old := o.recorded[aggregate]; old != nil {
 		r.Members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Members, r.Members))))
 	}
+
 	for _, name := range topics.All() {
 		r.Topics[name] = idText(o.topics[name].id)
 	}
+
 	return r
 }
 
@@ -52,6 +60,7 @@ func (r *recorded) covers(topics Topics) bool {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -59,12 +68,18 @@ func (r *recorded) covers(topics Topics) bool {
 func (o *observed) unrecorded(aggregate string, topics Topics) string {
 	switch r := o.recorded[aggregate]; {
 	case r == nil:
-		return fmt.Sprintf("the partition count of %s has never been recorded; run `cqrsflow topology apply`", aggregate)
+		return fmt.Sprintf("the partition count of %s has never been recorded; run `cqrsflow topology apply`",
+			aggregate)
 	case !r.covers(topics):
-		return fmt.Sprintf("topics of %s that are new in this version have never been recorded; run `cqrsflow topology apply`", aggregate)
+		return fmt.Sprintf(
+			"topics of %s that are new in this version have never been recorded; run `cqrsflow topology apply`",
+			aggregate)
 	case !r.includes(o.layouts[aggregate]):
-		return fmt.Sprintf("the boundary %s has aggregate types that have never been recorded; run `cqrsflow topology apply`", aggregate)
+		return fmt.Sprintf(
+			"the boundary %s has aggregate types that have never been recorded; run `cqrsflow topology apply`",
+			aggregate)
 	}
+
 	return ""
 }
 
@@ -75,6 +90,7 @@ func (o *observed) agrees(r *recorded) bool {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -82,16 +98,20 @@ func parseRecorded(value []byte) (*recorded, error) {
 	if value == nil {
 		return nil, nil // a tombstone, written by hand
 	}
+
 	var r recorded
 	if err := json.Unmarshal(value, &r); err != nil {
 		return nil, fmt.Errorf("%w: it is not JSON: %w", event.ErrCorrupt, err)
 	}
+
 	switch {
 	case r.Format > recordFormat:
-		return nil, fmt.Errorf("%w: it has format %d, which a later cqrsflow wrote; this one reads up to %d", event.ErrConfig, r.Format, recordFormat)
+		return nil, fmt.Errorf("%w: it has format %d, which a later cqrsflow wrote; this one reads up to %d",
+			event.ErrConfig, r.Format, recordFormat)
 	case r.Format < 1 || r.Partitions < 1 || len(r.Topics) == 0:
 		return nil, fmt.Errorf("%w: it lacks a format, partitions or topics", event.ErrCorrupt)
 	}
+
 	return &r, nil
 }
 
@@ -110,9 +130,11 @@ func (t *Topology) read(ctx context.Context, o *observed) error {
 			scans[name] = &scan{aggregate: a}
 		}
 	}
+
 	if err := t.readScans(ctx, o, scans); err != nil {
 		return err
 	}
+
 	return t.readOthers(ctx, o)
 }
 
@@ -120,24 +142,29 @@ func (t *Topology) readScans(ctx context.Context, o *observed, scans map[string]
 	if err := t.bounds(ctx, scans); err != nil {
 		return err
 	}
+
 	from := map[string]map[int32]kgo.Offset{}
 	for name, s := range scans {
 		if s.next < s.end {
 			from[name] = map[int32]kgo.Offset{0: kgo.NewOffset().At(s.next)}
 		}
 	}
+
 	if len(from) > 0 {
 		if err := t.scan(ctx, o, from, scans); err != nil {
 			return err
 		}
 	}
+
 	for name, s := range scans {
 		r, err := parseRecorded(s.value)
 		if err != nil && !s.other {
 			return fmt.Errorf("the record %s in %s: %w", RecordKey, name, err)
 		}
+
 		o.recorded[s.aggregate] = r
 	}
+
 	return nil
 }
 
@@ -154,12 +181,18 @@ func (o *observed) final(s *scan, r *recorded, topics Topics) bool {
 	if s.other {
 		return r.Members == nil
 	}
+
 	return r.covers(topics) && o.agrees(r) && r.includes(o.layouts[s.aggregate])
 }
 
 // scan reads partition 0 of the topics. It reads uncommitted records, because an open transaction must not delay a
 // start, and ignores all transactional ones, because they may be aborted.
-func (t *Topology) scan(ctx context.Context, o *observed, from map[string]map[int32]kgo.Offset, scans map[string]*scan) error {
+func (t *Topology) scan(
+	ctx context.Context,
+	o *observed,
+	from map[string]map[int32]kgo.Offset,
+	scans map[string]*scan,
+) error {
 	client, err := kafkaclient.NewReader(t.client.Opts(),
 		kgo.ConsumePartitions(from),
 		kgo.FetchIsolationLevel(kgo.ReadUncommitted()),
@@ -178,6 +211,7 @@ func (t *Topology) scan(ctx context.Context, o *observed, from map[string]map[in
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+
 		var failed error
 		fetches.EachError(func(topic string, _ int32, err error) {
 			failed = fmt.Errorf("topic %s: %w", topic, err)
@@ -185,24 +219,29 @@ func (t *Topology) scan(ctx context.Context, o *observed, from map[string]map[in
 		if failed != nil {
 			return failed
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) {
 			s := scans[r.Topic]
 			if s.next >= s.end {
 				return // done with this partition, or past the end that it had at the start
 			}
+
 			s.next = r.Offset + 1
 			if string(r.Key) == RecordKey && !r.Attrs.IsTransactional() && !r.Attrs.IsControl() {
 				s.value = r.Value
-				if found, err := parseRecorded(r.Value); err == nil && found != nil && o.final(s, found, TopicsOf(t.cfg.Prefix, s.aggregate)) {
+				if found, err := parseRecorded(r.Value); err == nil && found != nil &&
+					o.final(s, found, TopicsOf(t.cfg.Prefix, s.aggregate)) {
 					s.next = s.end
 				}
 			}
+
 			if s.next >= s.end {
 				open--
 				client.PauseFetchPartitions(map[string][]int32{r.Topic: {0}})
 			}
 		})
 	}
+
 	return nil
 }
 
@@ -219,18 +258,22 @@ func (t *Topology) bounds(ctx context.Context, scans map[string]*scan) error {
 			topic.Partitions = append(topic.Partitions, p)
 			req.Topics = append(req.Topics, topic)
 		}
+
 		if len(req.Topics) == 0 {
 			return nil
 		}
+
 		resp, err := req.RequestWith(ctx, t.client)
 		if err != nil {
 			return err
 		}
+
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 					return fmt.Errorf("topic %s: %w", topic.Topic, err)
 				}
+
 				if at == latest {
 					scans[topic.Topic].end = p.Offset
 				} else {
@@ -239,6 +282,7 @@ func (t *Topology) bounds(ctx context.Context, scans map[string]*scan) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -248,16 +292,20 @@ func (t *Topology) write(ctx context.Context, topic string, r *recorded) error {
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}
+
 	client, err := t.second(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(stallTimeout))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	rec := &kgo.Record{Topic: topic, Partition: 0, Key: []byte(RecordKey), Value: value,
-		Headers: []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}}}
+	rec := &kgo.Record{
+		Topic: topic, Partition: 0, Key: []byte(RecordKey), Value: value,
+		Headers: []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}},
+	}
 	if err := client.ProduceSync(ctx, rec).FirstErr(); err != nil {
 		return t.wrap("write the record "+RecordKey, err)
 	}
+
 	return nil
 }
 
@@ -267,5 +315,6 @@ func (t *Topology) second(opts ...kgo.Opt) (*kgo.Client, error) {
 	if err != nil {
 		return nil, errors.Join(event.ErrConfig, err)
 	}
+
 	return client, nil
 }

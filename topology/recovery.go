@@ -25,14 +25,15 @@ func RecoveriesTopic(prefix string) string {
 	if prefix == "" {
 		prefix = DefaultPrefix
 	}
+
 	return prefix + ".recoveries"
 }
 
 // recoveryFormat is the version of a Recovery's JSON. Readers refuse later ones.
 const recoveryFormat = 1
 
-// Recovery describes how the log of one partition of an aggregate type counts after it has lost data. Its methods can be
-// called on nil, which means that nothing was ever lost.
+// Recovery describes how the log of one partition of an aggregate type counts after it has lost data. Its methods can
+// be called on nil, which means that nothing was ever lost.
 type Recovery struct {
 	Format int `json:"format"`
 	// Generation is when the partition was last recovered, in milliseconds since 1970, and higher than in any earlier
@@ -61,6 +62,7 @@ func (r *Recovery) Number() int64 {
 	if r == nil {
 		return 0
 	}
+
 	return r.Generation
 }
 
@@ -69,14 +71,17 @@ func (r *Recovery) LostAt(topic string) int64 {
 	if r == nil {
 		return 0
 	}
+
 	return r.Lost[topic]
 }
 
-// FirstEvent returns the offset up to which events may be missing at the beginning of the log, because that was accepted.
+// FirstEvent returns the offset up to which events may be missing at the beginning of the log, because that was
+// accepted.
 func (r *Recovery) FirstEvent() int64 {
 	if r == nil {
 		return 0
 	}
+
 	return r.First
 }
 
@@ -87,6 +92,7 @@ func (r *Recovery) Identify(topic string, id [16]byte) [16]byte {
 	if at == 0 {
 		return id
 	}
+
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(id[:], uint64(at)))
 	return [16]byte(sum[:16])
 }
@@ -103,9 +109,9 @@ func recoveryKey(aggregate string, partition int32) string {
 	return aggregate + "/" + strconv.Itoa(int(partition))
 }
 
-// ReadRecoveries reads the recoveries under the prefix. If there are any, it reads them with a short-lived client, which
-// connects with opts. Errors wrap event.ErrUnavailable, event.ErrConfig if a later cqrsflow
-// wrote the records, or event.ErrCorrupt if they cannot be decoded.
+// ReadRecoveries reads the recoveries under the prefix. If there are any, it reads them with a short-lived client,
+// which connects with opts. Errors wrap event.ErrUnavailable, event.ErrConfig if a later cqrsflow wrote the records, or
+// event.ErrCorrupt if they cannot be decoded.
 func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, prefix string) (Recoveries, error) {
 	topic := RecoveriesTopic(prefix)
 	fail := func(err error) (Recoveries, error) {
@@ -114,6 +120,7 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 				return nil, fmt.Errorf("recoveries in %s: %w", topic, err)
 			}
 		}
+
 		return nil, fmt.Errorf("%w: recoveries in %s: %w", event.ErrUnavailable, topic, err)
 	}
 	there, err := Exists(ctx, client, topic)
@@ -123,6 +130,7 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 	if !there {
 		return nil, nil
 	}
+
 	adm := kadm.NewClient(client)
 	starts, err := adm.ListStartOffsets(ctx, topic)
 	if err == nil {
@@ -131,6 +139,7 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 	if err != nil {
 		return fail(err)
 	}
+
 	ends, err := adm.ListEndOffsets(ctx, topic)
 	if err == nil {
 		err = ends.Error()
@@ -138,28 +147,39 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 	if err != nil {
 		return fail(err)
 	}
+
 	from, _ := starts.Lookup(topic, 0)
 	to, _ := ends.Lookup(topic, 0)
 	out, err := readRecoveries(ctx, opts, topic, from.Offset, to.Offset)
 	if err != nil {
 		return fail(err)
 	}
+
 	return out, nil
 }
 
 func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to int64) (Recoveries, error) {
 	out := Recoveries{}
-	err := partitionlog.Read(ctx, opts, partitionlog.Span{Topic: topic, From: from, To: to}, nil, func(r *kgo.Record) error {
+	err := partitionlog.Read(ctx, opts, partitionlog.Span{
+		Topic: topic,
+		From:  from,
+		To:    to,
+	}, nil, func(r *kgo.Record) error {
 		if r.Value == nil || string(r.Key) == restoreKey {
 			return nil
 		}
+
 		recovery := &Recovery{}
 		if err := json.Unmarshal(r.Value, recovery); err != nil {
 			return fmt.Errorf("%w: the record %s at offset %d is not JSON: %w", event.ErrCorrupt, r.Key, r.Offset, err)
 		}
+
 		if recovery.Format > recoveryFormat {
-			return fmt.Errorf("%w: the record %s has format %d, which a later cqrsflow wrote; this one reads up to %d", event.ErrConfig, r.Key, recovery.Format, recoveryFormat)
+			return fmt.Errorf(
+				"%w: the record %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
+				event.ErrConfig, r.Key, recovery.Format, recoveryFormat)
 		}
+
 		out[string(r.Key)] = recovery
 		return nil
 	})
@@ -178,6 +198,7 @@ func Exists(ctx context.Context, client *kgo.Client, topic string) (bool, error)
 	if err != nil {
 		return false, err
 	}
+
 	for i := range resp.Topics {
 		switch err := kerr.ErrorForCode(resp.Topics[i].ErrorCode); {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
@@ -186,5 +207,6 @@ func Exists(ctx context.Context, client *kgo.Client, topic string) (bool, error)
 			return false, err
 		}
 	}
+
 	return len(resp.Topics) > 0, nil
 }

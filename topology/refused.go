@@ -22,30 +22,39 @@ func advice(err error) (settings string, final bool) {
 	var op *net.OpError
 	switch {
 	case errors.As(err, &unverified), errors.As(err, &authority), errors.As(err, &host):
-		return "the brokers' certificate is not trusted: check kafka.tls.ca_file (CQRSFLOW_KAFKA_TLS_CA_FILE), and that it has the names in kafka.brokers", true
+		return "the brokers' certificate is not trusted: check kafka.tls.ca_file (CQRSFLOW_KAFKA_TLS_CA_FILE), and " +
+			"that it has the names in kafka.brokers", true
 	case errors.As(err, &header):
 		return "the brokers do not use TLS on this port: check kafka.tls.enabled (CQRSFLOW_KAFKA_TLS_ENABLED)", true
 	// A refused token is answered with the reason in JSON (RFC 7628, section 3.2.2). The file may soon contain another
 	// token.
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && strings.Contains(err.Error(), `{"status":`):
-		return "the brokers refuse this token: check kafka.sasl.token_file (CQRSFLOW_KAFKA_SASL_TOKEN_FILE) or kafka.sasl.token_url, and which issuer, audience and scopes they expect", false
+		return "the brokers refuse this token: check kafka.sasl.token_file (CQRSFLOW_KAFKA_SASL_TOKEN_FILE) or " +
+			"kafka.sasl.token_url, and which issuer, audience and scopes they expect", false
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return "the brokers refuse this user: check kafka.sasl.username, kafka.sasl.password and kafka.sasl.mechanism (CQRSFLOW_KAFKA_SASL_USERNAME, …)", true
+		return "the brokers refuse this user: check kafka.sasl.username, kafka.sasl.password and " +
+			"kafka.sasl.mechanism (CQRSFLOW_KAFKA_SASL_USERNAME, …)", true
 	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
-		return "the brokers require another login mechanism: check kafka.sasl.mechanism (CQRSFLOW_KAFKA_SASL_MECHANISM)", true
+		return "the brokers require another login mechanism: check kafka.sasl.mechanism " +
+			"(CQRSFLOW_KAFKA_SASL_MECHANISM)", true
 	// A TLS alert. Since TLS 1.3 it arrives after the handshake, with the first read.
 	case errors.As(err, &op) && op.Op == "remote error":
-		return "the brokers require another client certificate: check kafka.tls.cert_file and kafka.tls.key_file (CQRSFLOW_KAFKA_TLS_CERT_FILE, …)", true
+		return "the brokers require another client certificate: check kafka.tls.cert_file and kafka.tls.key_file " +
+			"(CQRSFLOW_KAFKA_TLS_CERT_FILE, …)", true
 	// The client reads the beginning of a TLS alert as the length of an answer. It has no error value for this, only
 	// text.
 	case err != nil && strings.Contains(err.Error(), "tls alert record"):
-		return "the brokers require TLS: check kafka.tls.enabled and kafka.tls.ca_file (CQRSFLOW_KAFKA_TLS_ENABLED, …)", true
+		return "the brokers require TLS: check kafka.tls.enabled and kafka.tls.ca_file " +
+			"(CQRSFLOW_KAFKA_TLS_ENABLED, …)", true
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed):
 		return "`cqrsflow doctor` prints the ACLs that this user lacks", true
 	case errors.Is(err, kerr.InvalidReplicationFactor):
-		return "there are fewer brokers than replicas: check replication (CQRSFLOW_REPLICATION; topics.replication of the chart)", true
+		return "there are fewer brokers than replicas: check replication (CQRSFLOW_REPLICATION; topics.replication " +
+			"of the chart)", true
 	case errors.As(err, &eof):
-		return "the brokers may require TLS or a login: check kafka.tls.enabled and kafka.sasl.mechanism (CQRSFLOW_KAFKA_TLS_ENABLED, CQRSFLOW_KAFKA_SASL_MECHANISM)", false
+		return "the brokers may require TLS or a login: check kafka.tls.enabled and kafka.sasl.mechanism " +
+			"(CQRSFLOW_KAFKA_TLS_ENABLED, CQRSFLOW_KAFKA_SASL_MECHANISM)", false
 	}
+
 	return "", false
 }

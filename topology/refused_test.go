@@ -23,16 +23,37 @@ func TestAdvice(t *testing.T) {
 		says  string
 		final bool
 	}{
-		"an authority": {&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}, "kafka.tls.ca_file", true},
-		"a name":       {x509.HostnameError{Certificate: &x509.Certificate{}, Host: "kafka"}, "kafka.brokers", true},
-		"no TLS there": {tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"}, "kafka.tls.enabled", true},
-		"TLS there":    {errors.New("invalid large response size 1 > limit 0; the first three bytes received appear to be a tls alert record for TLS v1.2"), "kafka.tls.enabled", true},
-		"an alert":     {&net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")}, "kafka.tls.cert_file", true},
-		"a password":   {kerr.SaslAuthenticationFailed, "kafka.sasl.password", true},
-		"a token":      {fmt.Errorf(`%w: {"status":"invalid_token"}`, kerr.SaslAuthenticationFailed), "kafka.sasl.token_file", false},
-		"a mechanism":  {kerr.UnsupportedSaslMechanism, "kafka.sasl.mechanism", true},
-		"an end":       {&kgo.ErrFirstReadEOF{}, "kafka.tls.enabled", false},
-		"nobody":       {&net.OpError{Op: "dial", Err: errors.New("connection refused")}, "", false},
+		"an authority": {
+			&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}},
+			"kafka.tls.ca_file",
+			true,
+		},
+		"a name": {x509.HostnameError{Certificate: &x509.Certificate{}, Host: "kafka"}, "kafka.brokers", true},
+		"no TLS there": {
+			tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"},
+			"kafka.tls.enabled",
+			true,
+		},
+		"TLS there": {
+			errors.New("invalid large response size 1 > limit 0; the first three bytes received appear to be a tls " +
+				"alert record for TLS v1.2"),
+			"kafka.tls.enabled",
+			true,
+		},
+		"an alert": {
+			&net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")},
+			"kafka.tls.cert_file",
+			true,
+		},
+		"a password": {kerr.SaslAuthenticationFailed, "kafka.sasl.password", true},
+		"a token": {
+			fmt.Errorf(`%w: {"status":"invalid_token"}`, kerr.SaslAuthenticationFailed),
+			"kafka.sasl.token_file",
+			false,
+		},
+		"a mechanism": {kerr.UnsupportedSaslMechanism, "kafka.sasl.mechanism", true},
+		"an end":      {&kgo.ErrFirstReadEOF{}, "kafka.tls.enabled", false},
+		"nobody":      {&net.OpError{Op: "dial", Err: errors.New("connection refused")}, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			settings, final := advice(fmt.Errorf("unable to dial: %w", c.err))

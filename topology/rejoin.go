@@ -13,8 +13,11 @@ import (
 // timeout, on a machine that is busy or was asleep. The client then rejoins automatically and continues at the
 // committed offsets, so nobody needs to act.
 func LevelOf(err error) slog.Level {
-	if _, ok := errors.AsType[*kgo.ErrGroupSession](err); ok && (errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.RebalanceInProgress)) {
+	if _, ok := errors.AsType[*kgo.ErrGroupSession](err); ok &&
+		(errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) ||
+			errors.Is(err, kerr.RebalanceInProgress)) {
 		return slog.LevelInfo
 	}
+
 	return slog.LevelWarn
 }

@@ -18,9 +18,13 @@ func TestLevelOf(t *testing.T) {
 		want slog.Level
 	}{
 		{&kgo.ErrGroupSession{Err: kerr.UnknownMemberID}, slog.LevelInfo},
-		{fmt.Errorf("%w: read: %w", event.ErrUnavailable, &kgo.ErrGroupSession{Err: kerr.IllegalGeneration}), slog.LevelInfo},
+		{
+			fmt.Errorf("%w: read: %w", event.ErrUnavailable, &kgo.ErrGroupSession{Err: kerr.IllegalGeneration}),
+			slog.LevelInfo,
+		},
 		{&kgo.ErrGroupSession{Err: kerr.GroupAuthorizationFailed}, slog.LevelWarn}, // no member will be able to join
-		{kerr.UnknownMemberID, slog.LevelWarn},                                     // for example of a commit, which then did not happen
+		// for example of a commit, which then did not happen
+		{kerr.UnknownMemberID, slog.LevelWarn},
 		{errors.New("connection refused"), slog.LevelWarn},
 	} {
 		if got := LevelOf(c.err); got != c.want {

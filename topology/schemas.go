@@ -30,19 +30,23 @@ func (t *Topology) CheckSchemasTopic(ctx context.Context) error {
 	if err := t.knownSettings(ctx, found); err != nil {
 		return err
 	}
+
 	if policy, known := found[topic].settings[cleanupPolicy]; known && policy != "compact" {
 		return fmt.Errorf("%w: %s of topic %s is %s, so Kafka would delete the recorded schemas; set it to compact",
 			event.ErrConfig, cleanupPolicy, topic, policy)
 	}
+
 	return nil
 }
 
-// PlanSchemasTopic adds the creation of the schemas topic to a plan, unless the topic exists. Its errors are those of Plan.
+// PlanSchemasTopic adds the creation of the schemas topic to a plan, unless the topic exists. Its errors are those of
+// Plan.
 func (t *Topology) PlanSchemasTopic(ctx context.Context, plan *Plan) error {
 	err := t.CheckSchemasTopic(ctx)
 	if !errors.Is(err, ErrNotApplied) {
 		return err
 	}
+
 	// The settings of a snapshots topic are those of any compacted topic.
 	plan.Changes = append(plan.Changes, t.cfg.creation("", SchemasTopic(t.cfg.Prefix), snapshots, 1))
 	return nil

@@ -40,18 +40,23 @@ func (t *Topology) validate() error {
 	if len(t.aggregates) == 0 {
 		return fmt.Errorf("%w: topology: there is no aggregate type", event.ErrConfig)
 	}
+
 	for _, a := range t.aggregates {
 		for _, topic := range TopicsOf(t.cfg.Prefix, a).All() {
 			if len(topic) > maxTopicName {
-				return fmt.Errorf("%w: topology: the topic name %q has %d characters; Kafka allows %d", event.ErrConfig, topic, len(topic), maxTopicName)
+				return fmt.Errorf("%w: topology: the topic name %q has %d characters; Kafka allows %d",
+					event.ErrConfig, topic, len(topic), maxTopicName)
 			}
 		}
 	}
+
 	for _, opt := range []any{kgo.ConsumerGroup, kgo.TransactionalID} {
 		if v, _ := t.client.OptValue(opt).(string); v != "" {
-			return fmt.Errorf("%w: topology needs a client without group and transactional ID; this one has %q", event.ErrConfig, v)
+			return fmt.Errorf("%w: topology needs a client without group and transactional ID; this one has %q",
+				event.ErrConfig, v)
 		}
 	}
+
 	return nil
 }
 
@@ -68,22 +73,25 @@ type Actual struct {
 
 // Check returns the existing topics by aggregate type. Every role calls it when it starts.
 //
-// It returns event.ErrConfig if an operator has to change something first: topics are missing (ErrNotApplied),
-// the Layout differs from the recorded one, partition counts differ between topics or from the recorded one, commands do not get the broker's time, Kafka would
-// delete what must be kept (see Expiring), the brokers are too old, or a restore is incomplete. It returns
-// event.ErrCorrupt if a topic was deleted, or deleted and recreated, because its log is then lost. It returns
-// event.ErrUnavailable if Kafka does not answer. Check does not look at other settings; Verify does.
+// It returns event.ErrConfig if an operator has to change something first: topics are missing (ErrNotApplied), the
+// Layout differs from the recorded one, partition counts differ between topics or from the recorded one, commands do
+// not get the broker's time, Kafka would delete what must be kept (see Expiring), the brokers are too old, or a restore
+// is incomplete. It returns event.ErrCorrupt if a topic was deleted, or deleted and recreated, because its log is then
+// lost. It returns event.ErrUnavailable if Kafka does not answer. Check does not look at other settings; Verify does.
 func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 	seen, err := t.observe(ctx, false)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := t.knownSettings(ctx, seen.topics); err != nil {
 		return nil, err
 	}
+
 	if err := t.restored(ctx); err != nil {
 		return nil, err
 	}
+
 	return seen.check(t.cfg.Prefix, t.aggregates)
 }
 
@@ -94,19 +102,24 @@ func (t *Topology) Recorded(ctx context.Context) (map[string][16]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := map[string][16]byte{}
 	for a, r := range seen.recorded {
 		if r == nil || !slices.Contains(t.aggregates, a) {
 			continue
 		}
+
 		for name, text := range r.Topics {
 			id, err := base64.RawURLEncoding.DecodeString(text)
 			if err != nil || len(id) != 16 {
-				return nil, fmt.Errorf("%w: the record %s of %s: %q is not a topic ID", event.ErrCorrupt, RecordKey, a, text)
+				return nil, fmt.Errorf("%w: the record %s of %s: %q is not a topic ID",
+					event.ErrCorrupt, RecordKey, a, text)
 			}
+
 			out[name] = [16]byte(id)
 		}
 	}
+
 	return out, nil
 }
 
@@ -114,9 +127,11 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 	if problem := o.transactions(); problem != "" {
 		return nil, fmt.Errorf("%w: %s", event.ErrConfig, problem)
 	}
+
 	if err := o.checkLayouts(aggregates); err != nil {
 		return nil, err
 	}
+
 	// Report the missing topics of all aggregate types together, because one run of apply creates them all.
 	var missing []string
 	out := make(map[string]Actual, len(aggregates))
@@ -125,34 +140,49 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 		if err := lossError(a, o.losses(a, topics)); err != nil {
 			return nil, err
 		}
+
 		absent := o.missing(topics)
 		if len(absent) > 0 {
 			missing = append(missing, absent...)
 			continue
 		}
+
 		n, problem := o.partitions(a, topics)
 		if problem != "" {
 			return nil, fmt.Errorf("%w: %s", event.ErrConfig, problem)
 		}
+
 		if problem := o.unrecorded(a, topics); problem != "" {
 			return nil, fmt.Errorf("%w: %s", ErrNotApplied, problem)
 		}
+
 		if got, known := o.topics[topics.Commands].settings[timestampType]; known && got != appendTime {
-			return nil, fmt.Errorf("%w: %s of topic %s is %s: without the broker's time, it is unknown whether a command's signature had expired; run `cqrsflow topology apply`",
+			return nil, fmt.Errorf("%w: %s of topic %s is %s: without the broker's time, it is unknown whether a "+
+				"command's signature had expired; run `cqrsflow topology apply`",
 				event.ErrConfig, timestampType, topics.Commands, got)
 		}
+
 		if found := o.expiring(a, topics); len(found) > 0 {
 			return nil, fmt.Errorf("%w: %s", event.ErrConfig, found[0].Message)
 		}
-		actual := Actual{Topics: topics, Partitions: n, TopicIDs: map[string][16]byte{}, Unchecked: o.topics[topics.Events].settings == nil}
+
+		actual := Actual{
+			Topics:     topics,
+			Partitions: n,
+			TopicIDs:   map[string][16]byte{},
+			Unchecked:  o.topics[topics.Events].settings == nil,
+		}
 		for _, name := range topics.All() {
 			actual.TopicIDs[name] = o.topics[name].id
 		}
+
 		out[a] = actual
 	}
+
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("%w: missing topics: %s; run `cqrsflow topology apply`", ErrNotApplied, some(missing))
 	}
+
 	return out, nil
 }
 
@@ -166,14 +196,18 @@ func (o *observed) partitions(aggregate string, topics Topics) (n int32, problem
 			for _, name := range topics.All() {
 				counts = append(counts, fmt.Sprintf("%s has %d", name, o.topics[name].partitions))
 			}
+
 			return 0, fmt.Sprintf("the topics of %s have different partition counts (%s): "+
 				"a stream's records must be in the same partition of all topics", aggregate, strings.Join(counts, ", "))
 		}
 	}
+
 	if r := o.recorded[aggregate]; r != nil && r.Partitions != n {
-		return 0, fmt.Sprintf("the topics of %s have %d partitions, but %d were recorded when they were created, so streams would be looked up in the wrong partition; "+
+		return 0, fmt.Sprintf("the topics of %s have %d partitions, but %d were recorded when they were created, so "+
+			"streams would be looked up in the wrong partition; "+
 			"changing the number requires a migration to new topics (docs/backup.md)", aggregate, n, r.Partitions)
 	}
+
 	return n, ""
 }
 
@@ -185,6 +219,7 @@ func (o *observed) missing(topics Topics) []string {
 			out = append(out, name)
 		}
 	}
+
 	return out
 }
 
@@ -196,5 +231,6 @@ func some(topics []string) string {
 	if more := len(topics) - maxNamed; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(topics[:maxNamed], ", "), more)
 	}
+
 	return strings.Join(topics, ", ")
 }

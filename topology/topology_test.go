@@ -32,6 +32,7 @@ func start(t *testing.T, opts ...kfake.Opt) *kgo.Client {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
@@ -63,9 +64,11 @@ func apply(t *testing.T, top *Topology) Plan {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := top.Apply(ctxOf(t), &p); err != nil {
 		t.Fatal(err)
 	}
+
 	return p
 }
 
@@ -80,6 +83,7 @@ func contains(t *testing.T, err, category error, want ...string) {
 	if !errors.Is(err, category) {
 		t.Fatalf("error %v is not %q", err, category)
 	}
+
 	for _, w := range want {
 		if !strings.Contains(err.Error(), w) {
 			t.Errorf("error %q does not contain %q", err, w)
@@ -90,20 +94,24 @@ func contains(t *testing.T, err, category error, want ...string) {
 func TestApplyThenCheck(t *testing.T) {
 	client := start(t)
 	top := New(client, single, []string{"order", "customer"})
-	refuses(t, top, event.ErrConfig, "missing topics", "cqrsflow.order.events", "cqrsflow.customer.snapshots", "cqrsflow topology apply")
+	refuses(t, top, event.ErrConfig, "missing topics", "cqrsflow.order.events", "cqrsflow.customer.snapshots",
+		"cqrsflow topology apply")
 
 	p := apply(t, top)
 	if len(p.Changes) != 12 || len(p.Problems) != 0 {
 		t.Fatalf("plan on an empty cluster: %v", p)
 	}
+
 	actual, err := top.Check(ctxOf(t))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	details, err := kadm.NewClient(client).ListTopics(ctxOf(t))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := map[string]Actual{}
 	for _, a := range []string{"order", "customer"} {
 		w := Actual{Topics: TopicsOf("", a), Partitions: 4, TopicIDs: map[string][16]byte{}}
@@ -113,8 +121,10 @@ func TestApplyThenCheck(t *testing.T) {
 				t.Errorf("topic %s has %d partitions", name, len(details[name].Partitions))
 			}
 		}
+
 		want[a] = w
 	}
+
 	if diff := cmp.Diff(want, actual); diff != "" {
 		t.Error(diff)
 	}
@@ -124,12 +134,15 @@ func TestApplyThenCheck(t *testing.T) {
 	if err != nil || len(again.Changes) > 0 || len(again.Problems) > 0 {
 		t.Errorf("second plan: %v, %v", again, err)
 	}
+
 	if err := top.Apply(ctxOf(t), &p); err != nil {
 		t.Errorf("apply the first plan again: %v", err)
 	}
+
 	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) > 0 {
 		t.Errorf("verify: %v, %v", found, err)
 	}
+
 	if got := recordsUnder(t, client, "cqrsflow.order.snapshots"); got != 1 {
 		t.Errorf("the topology was recorded %d times", got)
 	}
@@ -145,16 +158,21 @@ func TestApplySetsConfigs(t *testing.T) {
 	if _, err := adm.AlterTopicConfigs(ctxOf(t), spoil, "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
+
 	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) != 2 {
 		t.Errorf("verify: %v, %v", found, err)
 	}
+
 	p := apply(t, top)
-	want := []Change{{Action: SetConfig, Aggregate: "order", Topic: "cqrsflow.order.events",
+	want := []Change{{
+		Action: SetConfig, Aggregate: "order", Topic: "cqrsflow.order.events",
 		Settings: map[string]string{"retention.ms": "-1", "message.timestamp.type": "LogAppendTime"},
-		Was:      map[string]string{"retention.ms": "1000", "message.timestamp.type": "CreateTime"}}}
+		Was:      map[string]string{"retention.ms": "1000", "message.timestamp.type": "CreateTime"},
+	}}
 	if diff := cmp.Diff(want, p.Changes); diff != "" {
 		t.Error(diff)
 	}
+
 	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) > 0 {
 		t.Errorf("verify after apply: %v, %v", found, err)
 	}
@@ -166,15 +184,20 @@ func TestGrownInPlace(t *testing.T) {
 	if _, err := adm.UpdatePartitions(ctxOf(t), 6, "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, top, event.ErrConfig, "different partition counts", "cqrsflow.order.events has 6", "cqrsflow.order.commands has 4")
-	if _, err := adm.UpdatePartitions(ctxOf(t), 6, "cqrsflow.order.commands", "cqrsflow.order.outcomes", "cqrsflow.order.snapshots", "cqrsflow.order.parked"); err != nil {
+
+	refuses(t, top, event.ErrConfig, "different partition counts", "cqrsflow.order.events has 6",
+		"cqrsflow.order.commands has 4")
+	if _, err := adm.UpdatePartitions(ctxOf(t), 6, "cqrsflow.order.commands", "cqrsflow.order.outcomes",
+		"cqrsflow.order.snapshots", "cqrsflow.order.parked"); err != nil {
 		t.Fatal(err)
 	}
+
 	refuses(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded", "migration")
 	apply(t, top)
 	if losses, err := top.Recover(ctxOf(t)); err != nil || len(losses) > 0 {
 		t.Errorf("recover where nothing was lost: %v, %v", losses, err)
 	}
+
 	refuses(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded")
 }
 
@@ -188,17 +211,21 @@ func TestTopicMadeAgain(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if _, err := adm.DeleteTopic(ctxOf(t), topic); err != nil {
 				t.Fatal(err)
 			}
+
 			refuses(t, top, event.ErrCorrupt, topic+" was deleted", "topology apply", "cqrsflow recover")
 			_, err = top.Recover(ctxOf(t))
 			contains(t, err, event.ErrConfig, "missing topics", topic)
 
 			p := apply(t, top)
-			if len(p.Changes) != 1 || p.Changes[0].Topic != topic || p.Changes[0].Partitions != 4 || len(p.Problems) != 1 {
+			if len(p.Changes) != 1 || p.Changes[0].Topic != topic || p.Changes[0].Partitions != 4 ||
+				len(p.Problems) != 1 {
 				t.Errorf("plan: %+v", p)
 			}
+
 			// Recreating the topic does not recover the log.
 			refuses(t, top, event.ErrCorrupt, topic+" was deleted and recreated", "cqrsflow recover")
 
@@ -206,17 +233,27 @@ func TestTopicMadeAgain(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			after, err := top.Check(ctxOf(t))
 			if err != nil {
 				t.Fatal(err)
 			}
-			want := []Loss{{Aggregate: "order", Topic: topic, Recorded: idText(before["order"].TopicIDs[topic]), Actual: idText(after["order"].TopicIDs[topic])}}
+
+			want := []Loss{
+				{
+					Aggregate: "order",
+					Topic:     topic,
+					Recorded:  idText(before["order"].TopicIDs[topic]),
+					Actual:    idText(after["order"].TopicIDs[topic]),
+				},
+			}
 			if diff := cmp.Diff(want, losses); diff != "" {
 				t.Error(diff)
 			}
 			if before["order"].TopicIDs[topic] == after["order"].TopicIDs[topic] {
 				t.Error("the topic ID did not change")
 			}
+
 			if losses, err := top.Recover(ctxOf(t)); err != nil || len(losses) > 0 {
 				t.Errorf("second recovery: %v, %v", losses, err)
 			}
@@ -230,11 +267,13 @@ func TestSnapshotsMadeAgain(t *testing.T) {
 	if _, err := kadm.NewClient(client).DeleteTopic(ctxOf(t), "cqrsflow.order.snapshots"); err != nil {
 		t.Fatal(err)
 	}
+
 	refuses(t, top, event.ErrConfig, "missing topics: cqrsflow.order.snapshots")
 	p := apply(t, top)
 	if len(p.Changes) != 2 || p.Changes[1].Action != RecordTopology {
 		t.Errorf("plan: %+v", p)
 	}
+
 	if _, err := top.Check(ctxOf(t)); err != nil {
 		t.Error(err)
 	}
@@ -251,22 +290,27 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	earlier := seen.record("order", topics)
 	delete(earlier.Topics, topics.Parked)
 	if err := top.write(ctxOf(t), topics.Snapshots, earlier); err != nil {
 		t.Fatal(err)
 	}
+
 	deleteTopic(t, client, topics.Parked)
 	refuses(t, top, event.ErrConfig, "missing topics: cqrsflow.order.parked", "topology apply")
 	if p := apply(t, top); len(p.Changes) != 2 {
 		t.Errorf("plan: %+v", p)
 	}
+
 	if _, err := top.Check(ctxOf(t)); err != nil {
 		t.Error(err)
 	}
+
 	if again, err := top.Plan(ctxOf(t)); err != nil || len(again.Changes) > 0 {
 		t.Errorf("second plan: %v, %v", again, err)
 	}
+
 	deleteTopic(t, client, topics.Parked)
 	refuses(t, top, event.ErrCorrupt, "topic cqrsflow.order.parked was deleted")
 }
@@ -285,6 +329,7 @@ func TestTopicsMadeByHand(t *testing.T) {
 	if _, err := kadm.NewClient(client).CreateTopics(ctxOf(t), 3, 1, nil, topics.All()...); err != nil {
 		t.Fatal(err)
 	}
+
 	top := New(client, single, []string{"order"})
 	refuses(t, top, event.ErrConfig, "never been recorded", "topology apply")
 	apply(t, top)
@@ -292,11 +337,13 @@ func TestTopicsMadeByHand(t *testing.T) {
 	if err != nil || actual["order"].Partitions != 3 {
 		t.Errorf("check: %v, %v", actual, err)
 	}
+
 	// kfake does not have this setting, and omits it from its answer.
 	found, err := top.Verify(ctxOf(t))
 	if err != nil || len(found) != len(topics.All()) {
 		t.Errorf("verify: %v, %v", found, err)
 	}
+
 	for _, f := range found {
 		if f.Level != Note || f.Setting != "unclean.leader.election.enable" {
 			t.Errorf("verify: %v", f)
@@ -310,7 +357,8 @@ func TestRecordAmongOthers(t *testing.T) {
 	client, top := applied(t, single, "order")
 	topic := "cqrsflow.order.snapshots"
 	writer := func(id string) *kgo.Client {
-		c, err := kgo.NewClient(append(client.Opts(), kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+		c, err := kgo.NewClient(
+			append(client.Opts(), kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -318,36 +366,53 @@ func TestRecordAmongOthers(t *testing.T) {
 		if err := c.BeginTransaction(); err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range 50 {
-			c.Produce(ctxOf(t), &kgo.Record{Topic: topic, Key: fmt.Appendf(nil, "order-%d", i), Value: []byte("x")}, nil)
+			c.Produce(ctxOf(t), &kgo.Record{
+				Topic: topic,
+				Key:   fmt.Appendf(nil, "order-%d", i),
+				Value: []byte("x"),
+			}, nil)
 		}
-		c.Produce(ctxOf(t), &kgo.Record{Topic: topic, Key: []byte(RecordKey), Value: []byte(`{"format":1,"partitions":99,"topics":{"x":"y"}}`)}, nil)
+
+		c.Produce(ctxOf(t), &kgo.Record{
+			Topic: topic,
+			Key:   []byte(RecordKey),
+			Value: []byte(`{"format":1,"partitions":99,"topics":{"x":"y"}}`),
+		}, nil)
 		if err := c.Flush(ctxOf(t)); err != nil {
 			t.Fatal(err)
 		}
+
 		return c
 	}
 	if err := writer("commits").EndTransaction(ctxOf(t), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := kadm.NewClient(client).DeleteTopic(ctxOf(t), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
+
 	apply(t, top)
 	if _, err := top.Recover(ctxOf(t)); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := writer("aborts").EndTransaction(ctxOf(t), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
+
 	writer("stays-open")
 	if _, err := top.Check(ctxOf(t)); err != nil {
 		t.Error(err)
 	}
+
 	// The partition is also read to its end, because nothing agrees any more.
 	if _, err := kadm.NewClient(client).DeleteTopic(ctxOf(t), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
+
 	refuses(t, top, event.ErrCorrupt, "cqrsflow.order.events was deleted")
 }
 
@@ -360,13 +425,18 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if err := c.ProduceSync(ctxOf(t), &kgo.Record{Topic: "cqrsflow.order.snapshots", Key: []byte(RecordKey), Value: value}).FirstErr(); err != nil {
+		if err := c.ProduceSync(ctxOf(t), &kgo.Record{
+			Topic: "cqrsflow.order.snapshots",
+			Key:   []byte(RecordKey),
+			Value: value,
+		}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if _, err := kadm.NewClient(client).UpdatePartitions(ctxOf(t), 5, TopicsOf("", "order").All()...); err != nil {
 		t.Fatal(err)
 	}
+
 	put([]byte("no JSON"))
 	refuses(t, top, event.ErrCorrupt, "!topology", "not JSON")
 	put([]byte(`{"format":1}`))
@@ -385,10 +455,15 @@ func TestOldBrokers(t *testing.T) {
 // kfake advertises the features of the broker version that it emulates, so this exercises the real check.
 func TestTransactionVersionLowered(t *testing.T) {
 	client, top := applied(t, single, "order")
-	responses, err := kadm.NewClient(client).UpdateFeatures(ctxOf(t), false, kadm.FeatureUpdate{Feature: "transaction.version", MaxVersionLevel: 1, UpgradeType: 3})
+	responses, err := kadm.NewClient(client).UpdateFeatures(ctxOf(t), false, kadm.FeatureUpdate{
+		Feature:         "transaction.version",
+		MaxVersionLevel: 1,
+		UpgradeType:     3,
+	})
 	if err != nil || responses.Error() != nil {
 		t.Fatal(err, responses.Error())
 	}
+
 	if _, err := top.Check(ctxOf(t)); err != nil {
 		t.Errorf("transactions of version 1: %v", err)
 	}
@@ -399,6 +474,7 @@ func TestUnreachable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	addr := l.Addr().String()
 	l.Close()
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
@@ -412,9 +488,11 @@ func TestUnreachable(t *testing.T) {
 	if took := time.Since(began); took > reachTimeout+time.Second {
 		t.Errorf("it took %v", took)
 	}
+
 	if _, err := top.Check(t.Context()); !event.SafeToRetry(err) {
 		t.Errorf("%v is not safe to retry", err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := top.Check(ctx); !errors.Is(err, context.Canceled) || event.SafeToRetry(err) {
@@ -426,7 +504,8 @@ func TestUnfit(t *testing.T) {
 	client := start(t)
 	contains(t, New(client, Config{Partitions: -1}, []string{"order"}).err, event.ErrConfig, "Partitions")
 	contains(t, New(client, single, nil).err, event.ErrConfig, "no aggregate type")
-	contains(t, New(client, Config{Prefix: strings.Repeat("p", 100)}, []string{strings.Repeat("a", 150)}).err, event.ErrConfig, "249")
+	contains(t, New(client, Config{Prefix: strings.Repeat("p", 100)}, []string{strings.Repeat("a", 150)}).err,
+		event.ErrConfig, "249")
 	grouped, err := kgo.NewClient(append(client.Opts(), kgo.ConsumerGroup("g"))...)
 	if err != nil {
 		t.Fatal(err)
@@ -448,7 +527,9 @@ func TestCreateRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	contains(t, top.Apply(ctxOf(t), &p), event.ErrConfig, "create topics", "topic cqrsflow.order.", "INVALID_REPLICATION_FACTOR")
+
+	contains(t, top.Apply(ctxOf(t), &p), event.ErrConfig, "create topics", "topic cqrsflow.order.",
+		"INVALID_REPLICATION_FACTOR")
 }
 
 func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {
@@ -457,8 +538,10 @@ func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	end, _ := ends.Lookup(topic, 0)
-	c, err := kafkaclient.NewReader(client.Opts(), kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
+	c, err := kafkaclient.NewReader(client.Opts(), kgo.FetchIsolationLevel(kgo.ReadUncommitted()),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -468,6 +551,7 @@ func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) {
 			at = r.Offset + 1
 			if string(r.Key) == RecordKey {
@@ -475,6 +559,7 @@ func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {
 			}
 		})
 	}
+
 	return n
 }
 
@@ -484,9 +569,11 @@ func TestErrorsOfRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
-	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.RetryTimeout(time.Millisecond), kgo.RequestRetries(1))
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.RetryTimeout(time.Millisecond),
+		kgo.RequestRetries(1))
 	if err != nil {
 		t.Fatal(err)
 	}

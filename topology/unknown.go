@@ -14,6 +14,7 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
+
 	all, err := kadm.NewClient(t.client).ListTopics(ctx)
 	if err != nil {
 		return nil, t.wrap("list the topics", err)
@@ -25,6 +26,7 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 		if !ok || slices.Contains(t.aggregates, name) {
 			continue
 		}
+
 		// Another application may have a topic with such a name, but not the topics that accompany a log.
 		topics := TopicsOf(t.cfg.Prefix, name)
 		if !slices.ContainsFunc([]string{topics.Outcomes, topics.Snapshots, topics.Parked}, all.Has) {
@@ -39,6 +41,7 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 			unknown = append(unknown, name)
 		}
 	}
+
 	slices.Sort(unknown)
 	return unknown, nil
 }

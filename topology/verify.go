@@ -36,8 +36,8 @@ const Existence = "existence"
 // String returns the level and the message.
 func (f Finding) String() string { return string(f.Level) + ": " + f.Message }
 
-// produceNeeded is the version of Produce that completed the first part of KIP-890, in Kafka 3.8. Such brokers refuse records that arrive after
-// their transaction has ended.
+// produceNeeded is the version of Produce that completed the first part of KIP-890, in Kafka 3.8. Such brokers refuse
+// records that arrive after their transaction has ended.
 const produceNeeded = 11
 
 // transactions describes what is wrong with the brokers' transactions; empty if nothing is.
@@ -45,7 +45,9 @@ func (o *observed) transactions() string {
 	if o.produce >= produceNeeded {
 		return ""
 	}
-	return fmt.Sprintf("the brokers are too old: they have version %d of the Produce request, not %d, and so may let a late write into another transaction (KIP-890); use Kafka 3.9 or later",
+
+	return fmt.Sprintf("the brokers are too old: they have version %d of the Produce request, not %d, and so may "+
+		"let a late write into another transaction (KIP-890); use Kafka 3.9 or later",
 		o.produce, produceNeeded)
 }
 
@@ -57,6 +59,7 @@ func (t *Topology) Verify(ctx context.Context) ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := t.cfg.verify(seen, t.aggregates)
 	truncated, err := t.truncated(ctx, seen)
 	return append(out, truncated...), err
@@ -70,6 +73,7 @@ func (t *Topology) truncated(ctx context.Context, seen *observed) ([]Finding, er
 		if len(seen.missing(topics)) > 0 {
 			continue
 		}
+
 		c, err := t.committed(ctx, topics.logs())
 		if err == nil {
 			err = t.lookForCuts(ctx, c)
@@ -77,11 +81,20 @@ func (t *Topology) truncated(ctx context.Context, seen *observed) ([]Finding, er
 		if err != nil {
 			return nil, err
 		}
+
 		for _, l := range seen.truncations(a, topics, c) {
-			out = append(out, Finding{Level: Problem, Aggregate: a, Topic: l.Topic, Setting: "end", Want: strconv.FormatInt(l.Committed, 10), Got: strconv.FormatInt(l.End, 10),
-				Message: lossError(a, []Loss{l}).Error()})
+			out = append(out, Finding{
+				Level:     Problem,
+				Aggregate: a,
+				Topic:     l.Topic,
+				Setting:   "end",
+				Want:      strconv.FormatInt(l.Committed, 10),
+				Got:       strconv.FormatInt(l.End, 10),
+				Message:   lossError(a, []Loss{l}).Error(),
+			})
 		}
 	}
+
 	return out, nil
 }
 
@@ -89,70 +102,109 @@ func (c Config) verify(o *observed, aggregates []string) []Finding {
 	var out []Finding
 	add := func(f Finding) { out = append(out, f) }
 	if problem := o.transactions(); problem != "" {
-		add(Finding{Level: Problem, Setting: "Produce version", Want: strconv.Itoa(produceNeeded), Got: strconv.Itoa(int(o.produce)), Message: problem})
+		add(Finding{
+			Level:   Problem,
+			Setting: "Produce version",
+			Want:    strconv.Itoa(produceNeeded),
+			Got:     strconv.Itoa(int(o.produce)),
+			Message: problem,
+		})
 	}
+
 	for _, a := range aggregates {
 		topics := TopicsOf(c.Prefix, a)
 		out = append(out, o.lossFindings(a, topics)...)
 		absent := o.missing(topics)
 		for _, name := range absent {
-			add(Finding{Level: Problem, Aggregate: a, Topic: name, Setting: Existence, Message: fmt.Sprintf("topic %s does not exist; run `cqrsflow topology apply`", name)})
+			add(Finding{
+				Level:     Problem,
+				Aggregate: a,
+				Topic:     name,
+				Setting:   Existence,
+				Message:   fmt.Sprintf("topic %s does not exist; run `cqrsflow topology apply`", name),
+			})
 		}
+
 		if len(absent) == 0 {
 			if _, problem := o.partitions(a, topics); problem != "" {
 				add(Finding{Level: Problem, Aggregate: a, Setting: "partitions", Message: problem})
 			}
 		}
+
 		if problem := o.unrecorded(a, topics); problem != "" {
 			add(Finding{Level: Problem, Aggregate: a, Setting: "partitions", Message: problem})
 		}
+
 		for k, name := range topics.All() {
 			if found, ok := o.topics[name]; ok {
 				out = append(out, c.verifyTopic(a, name, kind(k), found)...)
 			}
 		}
 	}
+
 	return out
 }
 
 func (c Config) verifyTopic(aggregate, name string, k kind, found observedTopic) []Finding {
 	var out []Finding
 	add := func(level Level, setting, want, got, message string, args ...any) {
-		out = append(out, Finding{Level: level, Aggregate: aggregate, Topic: name, Setting: setting, Want: want, Got: got, Message: fmt.Sprintf(message, args...)})
+		out = append(out, Finding{
+			Level:     level,
+			Aggregate: aggregate,
+			Topic:     name,
+			Setting:   setting,
+			Want:      want,
+			Got:       got,
+			Message:   fmt.Sprintf(message, args...),
+		})
 	}
 	if c.Replication > 0 && found.replicas < int(c.Replication) {
 		add(Problem, "replicas", strconv.Itoa(int(c.Replication)), strconv.Itoa(found.replicas),
-			"topic %s has a partition with %d replicas; %d are configured (add replicas with kafka-reassign-partitions.sh, or correct CQRSFLOW_REPLICATION)", name, found.replicas, c.Replication)
+			"topic %s has a partition with %d replicas; %d are configured (add replicas with "+
+				"kafka-reassign-partitions.sh, or correct CQRSFLOW_REPLICATION)", name, found.replicas, c.Replication)
 	}
+
 	if found.leaderless > 0 {
-		add(Problem, "leaders", "0", strconv.Itoa(found.leaderless), "%d partitions of topic %s have no leader, so they cannot be read or written", found.leaderless, name)
+		add(Problem, "leaders", "0", strconv.Itoa(found.leaderless),
+			"%d partitions of topic %s have no leader, so they cannot be read or written", found.leaderless, name)
 	}
+
 	if needed := number(found.settings[minISR]); int64(found.insync) < needed {
 		add(Problem, "insync", strconv.FormatInt(needed, 10), strconv.Itoa(found.insync),
-			"a partition of topic %s has %d replicas in sync, fewer than its %s=%d, so writes fail", name, found.insync, minISR, needed)
+			"a partition of topic %s has %d replicas in sync, fewer than its %s=%d, so writes fail",
+			name, found.insync, minISR, needed)
 	}
+
 	for _, s := range c.settings(k) {
 		got, known := found.settings[s.name]
 		switch {
 		case !known:
-			add(Note, s.name, s.value, "", "the brokers do not report %s of topic %s; it should be %s", s.name, name, s.value)
+			add(Note, s.name, s.value, "", "the brokers do not report %s of topic %s; it should be %s",
+				s.name, name, s.value)
 		case got == s.value:
 		case s.name == minISR && number(got) > number(s.value):
 			// stricter than configured
 		case (s.name == retentionMS || s.name == retentionBytes) && longer(got, s.value):
-			add(Note, s.name, s.value, got, "topic %s keeps more than configured: %s is %s, not %s", name, s.name, got, s.value)
+			add(Note, s.name, s.value, got, "topic %s keeps more than configured: %s is %s, not %s",
+				name, s.name, got, s.value)
 		case harmless(k, s.name, got):
-			add(Note, s.name, s.value, got, "%s of topic %s is %s, not %s; nothing is at risk", s.name, name, got, s.value)
+			add(Note, s.name, s.value, got, "%s of topic %s is %s, not %s; nothing is at risk",
+				s.name, name, got, s.value)
 		default:
-			add(Problem, s.name, s.value, got, "%s of topic %s is %s; it must be %s (%s); run `cqrsflow topology apply`", s.name, name, got, s.value, why[s.name])
+			add(Problem, s.name, s.value, got,
+				"%s of topic %s is %s; it must be %s (%s); run `cqrsflow topology apply`",
+				s.name, name, got, s.value, why[s.name])
 		}
 	}
+
 	// If the brokers choose the number of replicas, they also choose this, and their default is 1.
 	if c.inSync() == 0 && found.replicas >= 3 {
 		if got, known := found.settings[minISR]; known && number(got) < 2 {
-			add(Problem, minISR, "2", got, "%s of topic %s is %s: with %d replicas it should be 2 (%s)", minISR, name, got, found.replicas, why[minISR])
+			add(Problem, minISR, "2", got, "%s of topic %s is %s: with %d replicas it should be 2 (%s)",
+				minISR, name, got, found.replicas, why[minISR])
 		}
 	}
+
 	return out
 }
 
@@ -164,12 +216,14 @@ func harmless(k kind, name, got string) bool {
 	case retentionMS:
 		return k != events && number(got) >= minCommandRetention.Milliseconds()
 	}
+
 	return false
 }
 
 // why explains why a setting matters.
 var why = map[string]string{
-	cleanupPolicy:  "compaction would delete events and commands; without compaction, snapshots and parked pointers grow forever or are deleted by age",
+	cleanupPolicy: "compaction would delete events and commands; without compaction, snapshots and parked pointers " +
+		"grow forever or are deleted by age",
 	retentionMS:    "older records are deleted",
 	retentionBytes: "the oldest records are deleted",
 	timestampType:  "a record's timestamp must be the time of writing, or backdated records expire immediately",
@@ -181,8 +235,16 @@ func (o *observed) lossFindings(aggregate string, topics Topics) []Finding {
 	losses := o.losses(aggregate, topics)
 	out := make([]Finding, 0, len(losses))
 	for _, l := range losses {
-		out = append(out, Finding{Level: Problem, Aggregate: aggregate, Topic: l.Topic, Setting: "topic ID", Want: l.Recorded, Got: l.Actual,
-			Message: lossError(aggregate, []Loss{l}).Error()})
+		out = append(out, Finding{
+			Level:     Problem,
+			Aggregate: aggregate,
+			Topic:     l.Topic,
+			Setting:   "topic ID",
+			Want:      l.Recorded,
+			Got:       l.Actual,
+			Message:   lossError(aggregate, []Loss{l}).Error(),
+		})
 	}
+
 	return out
 }

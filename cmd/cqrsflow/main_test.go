@@ -21,16 +21,20 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		main()
 	}
+
 	m.Run()
 }
 
 func run(t *testing.T, environ []string, args ...string) (code int, stdout, stderr string) {
 	var out, errs strings.Builder
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(environ, asProgram+"=1"), &out, &errs
+	cmd.Env = append(environ, asProgram+"=1")
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		t.Fatal(err)
 	}
+
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
@@ -39,6 +43,7 @@ func TestBench(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	broker, err := embedded.Start(t.Context(), embedded.Config{DataDir: t.TempDir(), Listener: port})
 	if err != nil {
 		t.Fatal(err)
@@ -61,22 +66,28 @@ func TestBench(t *testing.T) {
 			if code != 0 {
 				t.Fatalf("exit code %d\n%s%s", code, out, errs)
 			}
+
 			var r bench.Report
 			d := json.NewDecoder(strings.NewReader(out))
 			d.DisallowUnknownFields()
 			if err := d.Decode(&r); err != nil || d.More() {
 				t.Fatalf("not one report: %v\n%s", err, out)
 			}
-			if r.Bench != c.what || r.Ratio <= 0 || r.Ours == (bench.Figures{}) || r.Bare == (bench.Figures{}) || len(r.Inputs) == 0 {
+
+			if r.Bench != c.what || r.Ratio <= 0 || r.Ours == (bench.Figures{}) || r.Bare == (bench.Figures{}) ||
+				len(r.Inputs) == 0 {
 				t.Errorf("%s", out)
 			}
+
 			if f, err := os.Stat(profile); err != nil || f.Size() == 0 {
 				t.Errorf("profile: %v", err)
 			}
 		})
 	}
+
 	code, out, errs := run(t, kafka, append([]string{"bench", "commands"}, few...)...)
-	if code != 0 || !strings.Contains(out, "bare loop") || !strings.Contains(out, "ratio") || strings.Contains(out, "{") {
+	if code != 0 || !strings.Contains(out, "bare loop") || !strings.Contains(out, "ratio") ||
+		strings.Contains(out, "{") {
 		t.Errorf("table: %d\n%s%s", code, out, errs)
 	}
 }
@@ -91,10 +102,26 @@ func TestBenchUsage(t *testing.T) {
 		"no Kafka":         {args: []string{"commands", "--data", nowhere}, code: 2, err: "CQRSFLOW_KAFKA_BROKERS"},
 		"no Postgres":      {args: []string{"sql", "--data", nowhere}, code: 2, err: "CQRSFLOW_POSTGRES_URL"},
 		"no Elasticsearch": {args: []string{"search", "--data", nowhere}, code: 2, err: "CQRSFLOW_ELASTICSEARCH_URL"},
-		"Postgres is away": {args: []string{"sql", "--orders", "10", "--postgres-url", "postgres://127.0.0.1:1/d"}, code: 1, err: "127.0.0.1"},
-		"search, no rows":  {args: []string{"search", "--orders", "10", "--elasticsearch-url", "http://127.0.0.1:1", "--data", nowhere}, code: 2, err: "CQRSFLOW_POSTGRES_URL"},
-		"less than none":   {args: []string{"commands", "--partitions=-1", "--kafka-brokers", "a:1"}, code: 2, err: "--partitions is -1"},
-		"two at a time":    {args: []string{"commands", "--rate", "1", "--latency", "1", "--kafka-brokers", "a:1"}, code: 2, err: "can't be used together"},
+		"Postgres is away": {
+			args: []string{"sql", "--orders", "10", "--postgres-url", "postgres://127.0.0.1:1/d"},
+			code: 1,
+			err:  "127.0.0.1",
+		},
+		"search, no rows": {
+			args: []string{"search", "--orders", "10", "--elasticsearch-url", "http://127.0.0.1:1", "--data", nowhere},
+			code: 2,
+			err:  "CQRSFLOW_POSTGRES_URL",
+		},
+		"less than none": {
+			args: []string{"commands", "--partitions=-1", "--kafka-brokers", "a:1"},
+			code: 2,
+			err:  "--partitions is -1",
+		},
+		"two at a time": {
+			args: []string{"commands", "--rate", "1", "--latency", "1", "--kafka-brokers", "a:1"},
+			code: 2,
+			err:  "can't be used together",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out, errs := run(t, nil, append([]string{"bench"}, c.args...)...)
@@ -112,6 +139,7 @@ func TestDocumentedBenchmarks(t *testing.T) {
 	if err != nil || len(commands) == 0 {
 		t.Fatalf("no commands: %v", err)
 	}
+
 	for _, c := range commands {
 		if code, _, errs := run(t, nil, append(strings.Fields(c[1]), "--help")...); code != 0 {
 			t.Errorf("%s: %s", c[0], errs)

@@ -10,13 +10,16 @@ import (
 
 func module(t *testing.T, files map[string]string) string {
 	t.Helper()
-	dir, all := t.TempDir(), fstest.MapFS{"go.mod": {Data: []byte("module example.com/m\n")}}
+	dir := t.TempDir()
+	all := fstest.MapFS{"go.mod": {Data: []byte("module example.com/m\n")}}
 	for name, text := range files {
 		all[name] = &fstest.MapFile{Data: []byte("syntax = \"proto3\";\n" + text)}
 	}
+
 	if err := os.CopyFS(dir, all); err != nil {
 		t.Fatal(err)
 	}
+
 	return dir
 }
 
@@ -33,8 +36,12 @@ func TestImportsNeedNoFiles(t *testing.T) {
 	if err := run(filepath.Join(dir, "a")); err != nil {
 		t.Fatal(err)
 	}
+
 	code, err := os.ReadFile(filepath.Join(dir, "a/v1/a.pb.go"))
-	for _, want := range []string{"package av1\n", "// A is commented.", "only-this", `"example.com/m/b"`, "*v1.Money"} {
+	for _, want := range []string{
+		"package av1\n", "// A is commented.", "only-this", `"example.com/m/b"`,
+		"*v1.Money",
+	} {
 		if !strings.Contains(string(code), want) {
 			t.Errorf("the code lacks %q: %v", want, err)
 		}
@@ -42,10 +49,14 @@ func TestImportsNeedNoFiles(t *testing.T) {
 }
 
 func TestMistakeIsNamedAndNothingWritten(t *testing.T) {
-	dir := module(t, map[string]string{"a.proto": "package a; message A {}", "b.proto": "package a;\nmessage B { strin s = 1; }"})
+	dir := module(t, map[string]string{
+		"a.proto": "package a; message A {}",
+		"b.proto": "package a;\nmessage B { strin s = 1; }",
+	})
 	if err := run(dir); err == nil || !strings.Contains(err.Error(), "b.proto:3:13") {
 		t.Errorf("the error is %v", err)
 	}
+
 	if written, _ := filepath.Glob(filepath.Join(dir, "*.go")); len(written) > 0 {
 		t.Errorf("it wrote %v", written)
 	}

@@ -1,12 +1,12 @@
-// Package elasticsearch projects lists into Elasticsearch 8 or 9, or OpenSearch, for full-text search (cqrsflow.Search). Without it,
-// or while an index is away or behind, PostgreSQL finds the same streams. docs/format/search.md describes the indexes.
+// Package elasticsearch projects lists into Elasticsearch 8 or 9, or OpenSearch, for full-text search
+// (cqrsflow.Search). Without it, or while an index is away or behind, PostgreSQL finds the same streams.
+// docs/format/search.md describes the indexes.
 package elasticsearch
 
 import (
+	"context"
 	"fmt"
 	"os"
-
-	"context"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
@@ -23,7 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// Config is how to reach Elasticsearch. A field that is zero is read from its variable or the file: see docs/configuration.md.
+// Config is how to reach Elasticsearch. A field that is zero is read from its variable or the file: see
+// docs/configuration.md.
 type Config struct {
 	URL    []string `key:"elasticsearch.url" format:"http" help:"Base URLs of the nodes that find words. All processes with the role project or api need the same. Without any, PostgreSQL does it."`
 	APIKey string   `key:"elasticsearch.api_key" secret:"true" help:"API key, in the encoded form that Elasticsearch returns."`
@@ -35,8 +36,17 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{Name: "elasticsearch", Consumers: indexes, Start: start, Doctor: doctor,
-		Settings: config.Section{Title: "Elasticsearch", About: "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for full-text search.", Struct: c}}.Part()
+	return app.Feature{
+		Name:      "elasticsearch",
+		Consumers: indexes,
+		Start:     start,
+		Doctor:    doctor,
+		Settings: config.Section{
+			Title:  "Elasticsearch",
+			About:  "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for full-text search.",
+			Struct: c,
+		},
+	}.Part()
 }
 
 // connect returns a client. It does not need the server yet.
@@ -48,6 +58,7 @@ func (c Config) connect(prefix string) (*elastic.Client, error) {
 			return nil, fmt.Errorf("%w: elasticsearch.ca_file: %w", event.ErrConfig, err)
 		}
 	}
+
 	return elastic.Connect(cfg)
 }
 
@@ -61,11 +72,13 @@ func start(p *app.Process) error {
 	if len(c.URL) == 0 || !p.Has(config.RoleProject, config.RoleAPI) {
 		return nil
 	}
+
 	client, err := c.connect(p.Settings.General.Prefix)
 	if err == nil {
 		p.Group.OnClose("Elasticsearch connections", func() error { client.Close(); return nil })
 		p.Searcher = searcher{client}
 	}
+
 	return err
 }
 
@@ -74,11 +87,13 @@ func doctor(ctx context.Context, p *app.Process) (string, error) {
 	if len(c.URL) == 0 || !p.Has(config.RoleProject, config.RoleAPI) {
 		return "", nil
 	}
+
 	client, err := c.connect(p.Settings.General.Prefix)
 	if err == nil {
 		defer client.Close()
 		err = client.Usable(ctx, p.Has(config.RoleProject))
 	}
+
 	return "search", err
 }
 
@@ -88,10 +103,19 @@ func indexes(_ []*aggregates.Type, lists []*listing.Collection, s *config.Settin
 		if len(l.Texts) == 0 {
 			continue
 		}
-		out = append(out, app.Consumer{Projection: mirror.Index{Collection: l}.Projection(), Kind: app.Index, Off: !s.Has("elasticsearch.url"),
+
+		out = append(out, app.Consumer{
+			Projection: mirror.Index{Collection: l}.Projection(),
+			Kind:       app.Index,
+			Off:        !s.Has("elasticsearch.url"),
 			Sink: func(p *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
-				return mirror.NewVersions(p.Store, recorded, mirror.Index{Collection: l, Client: p.Searcher.(searcher).client}, p.Log)
-			}})
+				return mirror.NewVersions(p.Store, recorded, mirror.Index{
+					Collection: l,
+					Client:     p.Searcher.(searcher).client,
+				}, p.Log)
+			},
+		})
 	}
+
 	return out
 }

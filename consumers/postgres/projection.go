@@ -13,7 +13,8 @@ import (
 // Projection is a read model, and the events that it reads.
 type Projection struct {
 	Model ReadModel
-	// Aggregates are the aggregate types, or whole boundaries, to read; none means all those of the base configuration, see Config.
+	// Aggregates are the aggregate types, or whole boundaries, to read; none means all those of the base configuration,
+	// see Config.
 	Aggregates []string
 	// Wants, Only, Sources and Raw are the fields of runner.Config.
 	Wants   map[string][]string
@@ -26,7 +27,11 @@ type Projection struct {
 // projections share: Prefix, Client, Aggregates, limits, Logger and OnBatch. Aggregates that the projection does not
 // read are left out.
 func (p Projection) Config(base runner.Config) (runner.Config, error) {
-	base.Name, base.Wants, base.Only, base.Sources, base.Raw = p.Model.Name(), p.Wants, p.Only, p.Sources, p.Raw
+	base.Name = p.Model.Name()
+	base.Wants = p.Wants
+	base.Only = p.Only
+	base.Sources = p.Sources
+	base.Raw = p.Raw
 	_, parallel := p.Model.(Parallel)
 	base.Ordered = !parallel
 	if len(p.Aggregates) > 0 {
@@ -37,15 +42,21 @@ func (p Projection) Config(base runner.Config) (runner.Config, error) {
 		for _, name := range p.Aggregates {
 			log := aggregates.LogOf(slices.Collect(maps.Values(all)), name)
 			if log == nil {
-				return base, fmt.Errorf("%w: projection %s reads the aggregate type %s, which is not registered", event.ErrConfig, base.Name, name)
+				return base, fmt.Errorf("%w: projection %s reads the aggregate type %s, which is not registered",
+					event.ErrConfig, base.Name, name)
 			}
-			base.Aggregates[log.Name], some = log, some || log.Name != name
+
+			base.Aggregates[log.Name] = log
+			some = some || log.Name != name
 		}
+
 		if some {
 			base.Only = func(e *event.Envelope) bool {
-				return (slices.Contains(p.Aggregates, e.Aggregate) || slices.Contains(p.Aggregates, e.Boundary)) && (p.Only == nil || p.Only(e))
+				return (slices.Contains(p.Aggregates, e.Aggregate) || slices.Contains(p.Aggregates, e.Boundary)) &&
+					(p.Only == nil || p.Only(e))
 			}
 		}
 	}
+
 	return base, nil
 }

@@ -15,9 +15,10 @@ import (
 // Spec specifies a read model by a function for each event type, which queues SQL statements. If a read model must
 // process events in Go, implement ReadModel instead.
 //
-// If it gets events of tenants (cqrsflow.Tenants), each table needs the column "tenant text NOT NULL", which must be part of its unique keys.
-// Statements, views and queries then see only the rows of one tenant, and new rows get it, without mentioning it. The rows of all
-// tenants are in all_<table>; the program's own views keep seeing them if their names begin with all_.
+// If it gets events of tenants (cqrsflow.Tenants), each table needs the column "tenant text NOT NULL", which must be
+// part of its unique keys. Statements, views and queries then see only the rows of one tenant, and new rows get it,
+// without mentioning it. The rows of all tenants are in all_<table>; the program's own views keep seeing them if their
+// names begin with all_.
 type Spec struct {
 	// Name, SchemaVersion and Migrations are those of ReadModel.
 	Name          string
@@ -27,9 +28,9 @@ type Spec struct {
 	Views map[string]string
 	// On are the handlers for event types. Events of other types are ignored.
 	On []Handler
-	// Parallel declares that the order of different streams does not matter, and that no two partitions change the same row. Several
-	// processes can then share the work, and no partition waits for one that cannot be read. By default, one process applies all events,
-	// in the order of their recorded times.
+	// Parallel declares that the order of different streams does not matter, and that no two partitions change the same
+	// row. Several processes can then share the work, and no partition waits for one that cannot be read. By default,
+	// one process applies all events, in the order of their recorded times.
 	Parallel bool
 }
 
@@ -42,14 +43,15 @@ type Handler struct {
 
 // On returns a Handler that queues SQL statements for every event with the body E. E must be the current type of the
 // event, because old ones are upcast. The statements for a batch of events are sent together, in order, and are
-// committed with the checkpoint, so each event counts exactly once. If a statement fails because of an event's data,
-// or the function panics, the event and the later events of its stream are parked. Unless the Spec is Parallel, any
-// number of streams can change the same row, such as a counter, and an event finds the rows of all earlier ones. The function may be called more
-// than once for an event.
+// committed with the checkpoint, so each event counts exactly once. If a statement fails because of an event's data, or
+// the function panics, the event and the later events of its stream are parked. Unless the Spec is Parallel, any number
+// of streams can change the same row, such as a counter, and an event finds the rows of all earlier ones. The function
+// may be called more than once for an event.
 func On[E proto.Message](queue func(q *pgx.Batch, e *event.Recorded, body E)) Handler {
 	if queue == nil {
 		return Handler{Event: schemas.NameOf[E]()} // reported when the program starts
 	}
+
 	return Handler{Event: schemas.NameOf[E](), queue: func(q *pgx.Batch, e *event.Recorded) { queue(q, e, e.Body.(E)) }}
 }
 
@@ -64,6 +66,7 @@ func (s Spec) Model() ReadModel {
 	if s.Parallel {
 		return parallel{specified{s}}
 	}
+
 	return specified{s}
 }
 
@@ -87,6 +90,7 @@ func (m specified) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error 
 	if err := m.Queue(ctx, &q, b, Tables{}); err != nil || q.Len() == 0 {
 		return err
 	}
+
 	return tx.SendBatch(ctx, &q).Close()
 }
 
@@ -97,6 +101,7 @@ func (m specified) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ Tab
 		if !ok {
 			continue
 		}
+
 		name := schemas.Name(body)
 		for _, h := range m.spec.On {
 			if h.Event == name {
@@ -104,6 +109,7 @@ func (m specified) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ Tab
 			}
 		}
 	}
+
 	for _, s := range q.QueuedQueries {
 		for i, a := range s.Arguments {
 			if text, ok := a.(string); ok { // otherwise, anybody could park a stream by sending U+0000
@@ -111,6 +117,7 @@ func (m specified) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ Tab
 			}
 		}
 	}
+
 	return nil
 }
 

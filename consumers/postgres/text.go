@@ -12,6 +12,7 @@ func Text(s string) string {
 	if utf8.ValidString(s) && strings.IndexByte(s, 0) < 0 {
 		return s
 	}
+
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
 }
 
@@ -21,6 +22,7 @@ func JSON(text []byte) []byte {
 	if !bytes.Contains(text, []byte(escaped)) {
 		return text
 	}
+
 	for i := 0; i < len(text); i++ {
 		if text[i] != '\\' {
 			continue
@@ -28,7 +30,9 @@ func JSON(text []byte) []byte {
 		if bytes.HasPrefix(text[i:], []byte(escaped)) {
 			copy(text[i:], instead)
 		}
+
 		i++ // skip the escaped character, which may be a backslash
 	}
+
 	return text
 }

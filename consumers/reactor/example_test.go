@@ -9,8 +9,8 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// Each paid order is recorded with its customer. Causes tests that without a server; cqrsflow.Reactor adds the reactor to
-// a program.
+// Each paid order is recorded with its customer. Causes tests that without a server; cqrsflow.Reactor adds the reactor
+// to a program.
 func ExampleOn() {
 	purchases := reactor.Spec{Name: "purchases", First: reactor.Start, On: []reactor.Handler{
 		reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {

@@ -17,7 +17,8 @@ type Spec struct {
 	// Start reacts to everything that has ever happened, End only to what happens from then on. If it is empty, the
 	// reactor refuses to start until the setting is set.
 	First From
-	// MaxReactions limits how many reactions may follow each other from one command, which ends a loop. 0 is the default.
+	// MaxReactions limits how many reactions may follow each other from one command, which ends a loop. 0 is the
+	// default.
 	MaxReactions int
 	// On are the reactions. If several are for the same event, it causes the commands of all of them, in this order.
 	// The commands' IDs depend on the order, so add new reactions at the end.
@@ -36,12 +37,14 @@ type Handler struct {
 // the current type of the event, because old ones are upcast. react must be a pure function of the event, as it may
 // be called again for the same one. If it panics, the event and the later events of its stream are parked.
 //
-// The command may be a transaction. It stays in the event's tenant, and its Time is that of the event. Nobody waits for its outcome. If the sender needs to know about a refusal,
-// the command's aggregate should not reject the command, but record the refusal as an event.
+// The command may be a transaction. It stays in the event's tenant, and its Time is that of the event. Nobody waits for
+// its outcome. If the sender needs to know about a refusal, the command's aggregate should not reject the command, but
+// record the refusal as an event.
 func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamID, C)) Handler {
 	if react == nil {
 		return OnEach[E, C](nil)
 	}
+
 	return OnEach(func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C] {
 		return func(yield func(event.StreamID, C) bool) {
 			if stream, command := react(e, body); stream != "" {
@@ -57,6 +60,7 @@ func OnEach[E, C proto.Message](react func(e *event.Recorded, body E) iter.Seq2[
 	if react == nil {
 		return Handler{Event: schemas.NameOf[E](), Command: schemas.NameOf[C]()} // reported when the program starts
 	}
+
 	return Handler{
 		Event: schemas.NameOf[E](), Command: schemas.NameOf[C](),
 		react: func(e *event.Recorded) iter.Seq2[event.StreamID, proto.Message] {
@@ -88,15 +92,18 @@ func (s Spec) React(e *event.Recorded) (out []Caused) {
 	if !ok {
 		return nil
 	}
+
 	name := schemas.Name(body)
 	for _, h := range s.On {
 		if h.Event != name {
 			continue
 		}
+
 		for stream, command := range h.react(e) {
 			out = append(out, Caused{stream, command})
 		}
 	}
+
 	return out
 }
 
@@ -110,5 +117,6 @@ const (
 	End    From = "end"   // it reacts only to what happens from now on
 )
 
-// HasFunc reports whether the handler was made by [On] or [OnEach] with a function. A program with any other does not start.
+// HasFunc reports whether the handler was made by [On] or [OnEach] with a function. A program with any other does not
+// start.
 func (h Handler) HasFunc() bool { return h.react != nil }

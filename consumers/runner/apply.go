@@ -16,15 +16,17 @@ type draft struct {
 	drafted bool
 	// records is how many records of the queue the batch stands for, foreign how many of them cqrsflow did not write.
 	records, foreign int
-	fresh            map[event.StreamKey]int64   // streams that the batch parks, with the offset from which they are parked
-	unpark           map[event.StreamKey][]int64 // becomes Batch.Unpark
+	// streams that the batch parks, with the offset from which they are parked
+	fresh  map[event.StreamKey]int64
+	unpark map[event.StreamKey][]int64 // becomes Batch.Unpark
 	// retried is how many of the worker's retries the batch stands for.
 	retried int
 	// hadRefusal reports whether the sink has refused an event of the batch.
 	hadRefusal bool
 	// halt is why the partition cannot continue after the batch, fatal why it cannot continue now.
 	halt, fatal error
-	// attempts counts the failures in a row, held how often the sink has returned ErrHeld. retryAt is when to try again.
+	// attempts counts the failures in a row, held how often the sink has returned ErrHeld. retryAt is when to try
+	// again.
 	attempts, held int
 	retryAt        time.Time
 }
@@ -40,9 +42,14 @@ func (w *worker) begin() *Batch {
 	clear(w.unpark)
 	p := w.p
 	p.TopicID = w.id
-	*b = Batch{Partition: p, From: w.checkpoint, To: w.checkpoint, Events: b.Events[:0], Outcomes: b.Outcomes[:0],
-		Park: b.Park[:0], Unpark: b.Unpark[:0], Gaps: b.Gaps}
-	w.drafted, w.records, w.foreign, w.halt = false, 0, 0, nil
+	*b = Batch{
+		Partition: p, From: w.checkpoint, To: w.checkpoint, Events: b.Events[:0], Outcomes: b.Outcomes[:0],
+		Park: b.Park[:0], Unpark: b.Unpark[:0], Gaps: b.Gaps,
+	}
+	w.drafted = false
+	w.records = 0
+	w.foreign = 0
+	w.halt = nil
 	w.retried, w.hadRefusal = 0, false
 	return b
 }
@@ -51,7 +58,10 @@ func (w *worker) begin() *Batch {
 func (w *worker) discard() {
 	w.begin()
 	w.retries = nil
-	w.fatal, w.attempts, w.held, w.retryAt = nil, 0, 0, time.Time{}
+	w.fatal = nil
+	w.attempts = 0
+	w.held = 0
+	w.retryAt = time.Time{}
 }
 
 // listUnparked sets Batch.Unpark.
@@ -60,14 +70,15 @@ func (w *worker) listUnparked() {
 	for _, offsets := range w.unpark {
 		w.batch.Unpark = append(w.batch.Unpark, offsets...)
 	}
+
 	slices.Sort(w.batch.Unpark)
 }
 
 // heldLeast and heldMost limit the pause before a batch is tried again after ErrHeld.
 const heldLeast, heldMost = 10 * time.Millisecond, time.Second
 
-// conclude handles the result of an attempt to apply the batch. Batches are never skipped: they are tried again, or the partition is opened
-// again, or stops.
+// conclude handles the result of an attempt to apply the batch. Batches are never skipped: they are tried again, or the
+// partition is opened again, or stops.
 func (w *worker) conclude(err error, began time.Time) {
 	switch {
 	case err == nil:
@@ -78,7 +89,8 @@ func (w *worker) conclude(err error, began time.Time) {
 	case errors.Is(err, errThrottled):
 		w.throttle()
 	case errors.Is(err, ErrHeld):
-		w.retryAt, w.held = time.Now().Add(backoff.Pause(heldLeast, heldMost, w.held)), w.held+1
+		w.retryAt = time.Now().Add(backoff.Pause(heldLeast, heldMost, w.held))
+		w.held = w.held + 1
 	case !errors.Is(err, errAbandoned):
 		w.retryLater(err)
 	}
@@ -89,22 +101,32 @@ func (w *worker) applied(b *Batch, took time.Duration) {
 	for _, ptr := range b.Park {
 		w.parked.add(ptr)
 	}
+
 	for stream, offsets := range w.unpark {
 		w.parked.remove(stream, offsets)
 	}
-	w.checkpoint, w.unconfirmed = b.To, b.From != b.To || b.Witness
-	progress := Progress{Projection: w.r.cfg.Name, Version: w.r.cfg.Version, Partition: b.Partition,
-		Events: len(b.Events), Outcomes: len(b.Outcomes), Parked: len(b.Park), Took: took, Checkpoint: b.To}
+
+	w.checkpoint = b.To
+	w.unconfirmed = b.From != b.To || b.Witness
+	progress := Progress{
+		Projection: w.r.cfg.Name, Version: w.r.cfg.Version, Partition: b.Partition,
+		Events: len(b.Events), Outcomes: len(b.Outcomes), Parked: len(b.Park), Took: took, Checkpoint: b.To,
+	}
 	if n := len(b.Events); n > 0 {
 		progress.RecordedTime = b.Events[n-1].RecordedTime
 	}
+
 	if n := len(b.Outcomes); n > 0 {
 		progress.RecordedTime = b.Outcomes[n-1].RecordedTime
 	}
+
 	w.recovered()
 	w.mu.Lock()
 	st := &w.mu.status
-	st.Checkpoint.TopicID, st.Checkpoint.CommandOffset, st.Parked, st.AppliedThrough = b.To.TopicID, b.To.CommandOffset, w.parked.streams(), w.lastRecorded
+	st.Checkpoint.TopicID = b.To.TopicID
+	st.Checkpoint.CommandOffset = b.To.CommandOffset
+	st.Parked = w.parked.streams()
+	st.AppliedThrough = w.lastRecorded
 	st.Applied += int64(len(b.Events) + len(b.Outcomes))
 	w.mu.Unlock()
 	w.advance()
@@ -118,9 +140,11 @@ func (w *worker) advance() {
 	if w.batch.To.Next >= w.position.Next { // retried events leave the checkpoint where it was, before what was passed
 		w.position = w.batch.To
 	}
+
 	w.mu.Lock()
 	st := &w.mu.status
-	st.Checkpoint.Next, st.Foreign = max(st.Checkpoint.Next, w.position.Next), st.Foreign+int64(w.foreign)
+	st.Checkpoint.Next = max(st.Checkpoint.Next, w.position.Next)
+	st.Foreign = st.Foreign + int64(w.foreign)
 	next := st.Checkpoint.Next
 	w.mu.Unlock()
 	w.r.commits.mark(w.p, next)
@@ -134,7 +158,8 @@ func (w *worker) advance() {
 // retryLater records a failure, and sets the time of the next attempt.
 func (w *worker) retryLater(err error) {
 	w.failed(Retrying, err, w.attempts)
-	w.retryAt, w.attempts = time.Now().Add(backoff.Pause(w.r.cfg.RetryMin, w.r.cfg.RetryMax, w.attempts)), w.attempts+1
+	w.retryAt = time.Now().Add(backoff.Pause(w.r.cfg.RetryMin, w.r.cfg.RetryMax, w.attempts))
+	w.attempts = w.attempts + 1
 }
 
 // recovered records a success.
@@ -143,6 +168,7 @@ func (w *worker) recovered() {
 		w.log.Info("the store is back")
 		w.state(Live, "")
 	}
+
 	w.attempts, w.held = 0, 0
 }
 
@@ -152,12 +178,14 @@ func (w *worker) failed(s State, err error, attempt int) {
 	if w.mu.status.Failing.IsZero() {
 		w.mu.status.Failing = time.Now()
 	}
+
 	since := time.Since(w.mu.status.Failing)
 	w.mu.status.Unavailable = errors.Is(err, event.ErrUnavailable)
 	w.mu.Unlock()
 	w.state(s, err.Error())
 	if attempt == 0 || attempt%3 == 0 && since > w.r.cfg.RetryMax {
-		w.log.Warn("the sink failed; trying again", "error", err, "attempt", attempt+1, "failing_for", since.Round(time.Millisecond).String())
+		w.log.Warn("the sink failed; trying again", "error", err, "attempt", attempt+1,
+			"failing_for", since.Round(time.Millisecond).String())
 	}
 }
 

@@ -27,16 +27,20 @@ func (r *Runner) take(_ context.Context, _ *kgo.Client, partitions map[string][]
 			}
 		}
 	}
+
 	r.assigned.Store(int64(len(r.mu.workers)))
 	r.mu.joined, r.mu.trouble = true, ""
 }
 
-// giveUp returns the callback for partitions that are revoked, in order, or else lost. Revoked ones may finish their current batches, and
-// their offsets are committed before other members take over. Lost ones may have another owner already.
+// giveUp returns the callback for partitions that are revoked, in order, or else lost. Revoked ones may finish their
+// current batches, and their offsets are committed before other members take over. Lost ones may have another owner
+// already.
 func (r *Runner) giveUp(inOrder bool) func(context.Context, *kgo.Client, map[string][]int32) {
 	return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 		<-r.set
-		r.end(slices.DeleteFunc(r.owned(), func(w *worker) bool { return !slices.Contains(partitions[w.p.Topic], w.p.Number) }), inOrder)
+		r.end(slices.DeleteFunc(r.owned(), func(w *worker) bool {
+			return !slices.Contains(partitions[w.p.Topic], w.p.Number)
+		}), inOrder)
 	}
 }
 
@@ -56,6 +60,7 @@ func (r *Runner) end(workers []*worker, inOrder bool) {
 			r.commits.forget(w.p)
 		}
 	}
+
 	deadline := time.NewTimer(r.cfg.RevokeTimeout)
 	defer deadline.Stop()
 	for _, w := range workers {
@@ -67,23 +72,27 @@ func (r *Runner) end(workers []*worker, inOrder bool) {
 				slow.cancel()
 			}
 		}
+
 		w.log.Warn("the current batch did not end in time after the partition was revoked; it is abandoned")
 		<-w.done // sinks stop when their context ends
 	}
+
 	if inOrder {
 		r.commits.flush(context.Background())
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range workers {
 		r.commits.forget(w.p)
 		delete(r.mu.workers, w.p.key())
 	}
+
 	r.assigned.Store(int64(len(r.mu.workers)))
 }
 
-// watchEnds fetches the log's ends: once at the start, for Ready, and then regularly, for lag. While all partitions keep up,
-// they learn it with their records, so it asks less often, in case a hanging transaction holds these back.
+// watchEnds fetches the log's ends: once at the start, for Ready, and then regularly, for lag. While all partitions
+// keep up, they learn it with their records, so it asks less often, in case a hanging transaction holds these back.
 func (r *Runner) watchEnds(ctx context.Context) {
 	for attempt := 0; ; attempt++ {
 		ends, err := r.kafka.ends(ctx, true, r.topics...)
@@ -94,11 +103,13 @@ func (r *Runner) watchEnds(ctx context.Context) {
 					targets[key{topic, n}] = o.Offset
 				}
 			}
+
 			r.mu.Lock()
 			r.mu.targets = targets
 			r.mu.Unlock()
 			break
 		}
+
 		if attempt == 0 && !errors.Is(err, context.Canceled) {
 			r.cfg.Logger.Warn("the log's end is not known yet", "projection", r.cfg.Name, "error", err)
 		}
@@ -106,15 +117,18 @@ func (r *Runner) watchEnds(ctx context.Context) {
 			return
 		}
 	}
+
 	for n := 1; backoff.Sleep(ctx, r.cfg.EndsEvery) == nil; n++ {
 		workers := r.owned()
 		if n%6 != 0 && !slices.ContainsFunc(workers, func(w *worker) bool { return !w.keepsUp() }) {
 			continue
 		}
+
 		ends, err := r.kafka.ends(ctx, false, r.topics...)
 		if err != nil {
 			continue // lag is out of date until the next attempt
 		}
+
 		for _, w := range workers {
 			if o, ok := ends.Lookup(w.p.Topic, w.p.Number); ok {
 				w.learnEnd(o.Offset)

@@ -12,24 +12,28 @@ func (c Config) balancer() kgo.GroupBalancer {
 	if c.Ordered {
 		return solo{kgo.CooperativeStickyBalancer()}
 	}
+
 	return kgo.CooperativeStickyBalancer()
 }
 
-// solo gives all partitions to one member, and the others stand by. It speaks the protocol of the balancer that it embeds, so that a
-// rolling update can change between them.
+// solo gives all partitions to one member, and the others stand by. It speaks the protocol of the balancer that it
+// embeds, so that a rolling update can change between them.
 type solo struct{ kgo.GroupBalancer }
 
 // MemberBalancer implements kgo.GroupBalancer.
-func (s solo) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
+func (s solo) MemberBalancer(
+	members []kmsg.JoinGroupResponseMember,
+) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
 	b, err := kgo.NewConsumerBalancer(s, members)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	return b, b.MemberTopics(), nil
 }
 
-// Balance implements kgo.ConsumerBalancerBalance. The member that has the most partitions keeps them. Among equals a hash decides, so that
-// different read models go to different processes.
+// Balance implements kgo.ConsumerBalancerBalance. The member that has the most partitions keeps them. Among equals a
+// hash decides, so that different read models go to different processes.
 func (solo) Balance(b *kgo.ConsumerBalancer, partitions map[string]int32) kgo.IntoSyncAssignment {
 	var chosen *kmsg.JoinGroupResponseMember
 	var topics []string
@@ -41,8 +45,11 @@ func (solo) Balance(b *kgo.ConsumerBalancer, partitions map[string]int32) kgo.In
 		for _, owned := range meta.OwnedPartitions {
 			rank += uint64(len(owned.Partitions)) << 32
 		}
+
 		if chosen == nil || rank > best {
-			chosen, topics, best = m, meta.Topics, rank
+			chosen = m
+			topics = meta.Topics
+			best = rank
 		}
 	})
 	plan := b.NewPlan()
@@ -51,6 +58,7 @@ func (solo) Balance(b *kgo.ConsumerBalancer, partitions map[string]int32) kgo.In
 			plan.AddPartition(chosen, topic, n)
 		}
 	}
+
 	plan.AdjustCooperative(b)
 	return plan
 }

@@ -23,24 +23,30 @@ const lazyCheckpoint = 10_000
 // being built, this lets the store tell when it has reached the log's end. Exact may be called at any time.
 func (r *Runner) Exact(on bool) { r.exact.Store(on) }
 
-// draftRecords drafts a batch from the first records of the queue, and reports whether it must be stored. If not, it passes them.
+// draftRecords drafts a batch from the first records of the queue, and reports whether it must be stored. If not, it
+// passes them.
 func (w *worker) draftRecords(recs []*kgo.Record) bool {
 	exact := w.r.exact.Load()
 	if w.fatal != nil || len(recs) == 0 && (!exact || w.position == w.checkpoint) {
 		return false
 	}
+
 	b := w.begin()
-	if b.To, w.records = w.position, len(recs); w.p.Source == Outcomes {
+	b.To, w.records = w.position, len(recs)
+	if w.p.Source == Outcomes {
 		w.buildOutcomes(b, recs)
 	} else {
 		w.halt = w.build(b, recs)
 	}
+
 	// Callers wait for the command offset of events, even if the read model does not want them.
-	w.drafted = len(b.Events)+len(b.Outcomes)+len(b.Park) > 0 || w.p.Source == Events && b.To.CommandOffset != b.From.CommandOffset ||
+	w.drafted = len(b.Events)+len(b.Outcomes)+len(b.Park) > 0 ||
+		w.p.Source == Events && b.To.CommandOffset != b.From.CommandOffset ||
 		b.To.Next-b.From.Next >= lazyCheckpoint || exact && b.To.Next > b.From.Next
 	if !w.drafted {
 		w.advance()
 	}
+
 	return w.drafted
 }
 
@@ -50,19 +56,24 @@ func (w *worker) build(b *Batch, recs []*kgo.Record) error {
 	whole := *b // the batch before the current transaction, to which a halt goes back
 	for _, rec := range recs {
 		if rec.Attrs.IsControl() {
-			b.To.Next, whole.To.Next = rec.Offset+1, rec.Offset+1
+			b.To.Next = rec.Offset + 1
+			whole.To.Next = rec.Offset + 1
 			continue
 		}
+
 		b.Events = extend(b.Events)
 		e := &b.Events[len(b.Events)-1]
 		v, err := w.read.envelope(rec, &e.Envelope)
 		if v == apply {
 			v, err = w.admit(b, e)
 		}
+
 		within := v != foreign && e.Transaction.Type != "" && !e.LastOfCommand
 		switch v {
 		case halt:
-			b.Events, b.Park, b.To = b.Events[:len(whole.Events)], b.Park[:len(whole.Park)], whole.To
+			b.Events = b.Events[:len(whole.Events)]
+			b.Park = b.Park[:len(whole.Park)]
+			b.To = whole.To
 			return err
 		case foreign:
 			w.warnForeign(err)
@@ -72,18 +83,25 @@ func (w *worker) build(b *Batch, recs []*kgo.Record) error {
 				b.To.CommandOffset = e.CommandOffset
 			}
 		}
+
 		if v != apply {
 			b.Events = b.Events[:len(b.Events)-1]
 		} else if at := orderOf(e.RecordedTime, rec); !at.Equal(e.RecordedTime) {
 			if b.corrected == nil {
 				b.corrected = map[int64]time.Time{}
 			}
+
 			b.corrected[e.Offset] = at
 		}
-		if b.To.Next = rec.Offset + 1; !within {
-			whole.Events, whole.Park, whole.To = b.Events, b.Park, b.To
+
+		b.To.Next = rec.Offset + 1
+		if !within {
+			whole.Events = b.Events
+			whole.Park = b.Park
+			whole.To = b.To
 		}
 	}
+
 	return nil
 }
 
@@ -94,19 +112,23 @@ func (w *worker) admit(b *Batch, e *event.Recorded) (verdict, error) {
 		b.Park = append(b.Park, behind(stream, e.Offset, from))
 		return poison, nil
 	}
+
 	if w.parked.holds(stream) {
 		b.Park = append(b.Park, behind(stream, e.Offset, w.parked.byStream[stream].pointers[0].Offset))
 		return poison, nil
 	}
+
 	if err := w.read.body(e); err != nil {
 		w.fresh[stream] = e.Offset
 		b.Park = append(b.Park, refused(stream, e.Offset, err, 1))
 		w.log.Error("event cannot be decoded; its stream is parked", "stream", stream, "offset", e.Offset, "error", err)
 		return poison, nil
 	}
+
 	if dropped := w.parked.gap(stream); dropped != nil && !b.Gaps[stream] {
 		w.allowGap(b, stream, dropped)
 	}
+
 	return apply, nil
 }
 
@@ -114,6 +136,7 @@ func (w *worker) allowGap(b *Batch, stream event.StreamKey, dropped []int64) {
 	if b.Gaps == nil {
 		b.Gaps = map[event.StreamKey]bool{}
 	}
+
 	b.Gaps[stream] = true
 	w.unpark[stream] = append(w.unpark[stream], dropped...)
 }
@@ -124,16 +147,19 @@ func (w *worker) buildOutcomes(b *Batch, recs []*kgo.Record) {
 		if rec.Attrs.IsControl() {
 			continue
 		}
+
 		o, v, err := w.read.outcome(rec)
 		switch v {
 		case apply, pass:
-			w.lastRecorded, b.To.CommandOffset = o.RecordedTime, o.CommandOffset
+			w.lastRecorded = o.RecordedTime
+			b.To.CommandOffset = o.CommandOffset
 			if v == apply {
 				b.Outcomes = append(b.Outcomes, o)
 			}
 		case poison:
 			b.Park = append(b.Park, refused(record.KeyOf(rec), rec.Offset, err, 1))
-			w.log.Error("outcome cannot be decoded; it is parked", "stream", string(rec.Key), "offset", rec.Offset, "error", err)
+			w.log.Error("outcome cannot be decoded; it is parked",
+				"stream", string(rec.Key), "offset", rec.Offset, "error", err)
 		default:
 			w.warnForeign(err)
 		}
@@ -148,6 +174,7 @@ func (w *worker) cut(refusals []*Poison) {
 		for _, p := range refusals {
 			w.cutOutcome(b, p)
 		}
+
 		return
 	}
 
@@ -179,6 +206,7 @@ func (w *worker) cut(refusals []*Poison) {
 			b.Park = append(b.Park, ptr)
 		}
 	}
+
 	clear(b.Events[len(kept):])
 	b.Events = kept
 
@@ -188,13 +216,16 @@ func (w *worker) cut(refusals []*Poison) {
 			if _, drained := w.parked.find(stream, o); drained {
 				return o >= p.Offset // these stay parked
 			}
+
 			return !hasEarlier[stream] // the gap is still ahead
 		})
 		if !hasEarlier[stream] {
 			delete(b.Gaps, stream)
 		}
+
 		w.log.Error("event was refused; its stream is parked", "stream", stream, "offset", p.Offset, "error", p.Err)
 	}
+
 	w.settle(b)
 }
 
@@ -208,6 +239,7 @@ func (w *worker) cutOutcome(b *Batch, p *Poison) {
 			}
 		}
 	}
+
 	w.unpark[stream] = slices.DeleteFunc(w.unpark[stream], func(o int64) bool { return o == p.Offset })
 	b.Park = append(b.Park, refused(stream, p.Offset, p.Err, attempts))
 	w.log.Error("outcome was refused; it is parked", "stream", stream, "offset", p.Offset, "error", p.Err)
@@ -223,11 +255,13 @@ func (w *worker) settle(b *Batch) {
 			b.Park[i].Retry = false
 		}
 	}
+
 	for stream, from := range w.fresh {
 		l := w.parked.byStream[stream]
 		if l == nil {
 			continue
 		}
+
 		for _, ptr := range l.pointers {
 			if ptr.Retry && ptr.Offset >= from && !inBatch[ptr.Offset] {
 				ptr.Retry = false
@@ -235,12 +269,15 @@ func (w *worker) settle(b *Batch) {
 			}
 		}
 	}
+
 	slices.SortFunc(b.Park, func(a, c DeadLetter) int { return cmp.Compare(a.Offset, c.Offset) })
 }
 
 func behind(stream event.StreamKey, offset, first int64) DeadLetter {
-	return DeadLetter{Stream: stream, Offset: offset, ParkedAt: time.Now(),
-		Reason: fmt.Sprintf("behind the event at offset %d", first)}
+	return DeadLetter{
+		Stream: stream, Offset: offset, ParkedAt: time.Now(),
+		Reason: fmt.Sprintf("behind the event at offset %d", first),
+	}
 }
 
 func refused(stream event.StreamKey, offset int64, err error, attempts int) DeadLetter {
@@ -248,7 +285,14 @@ func refused(stream event.StreamKey, offset int64, err error, attempts int) Dead
 	if errors.As(err, &p) {
 		err = p.Err
 	}
-	return DeadLetter{Stream: stream, Offset: offset, Reason: clip(err.Error()), Attempts: attempts, ParkedAt: time.Now()}
+
+	return DeadLetter{
+		Stream:   stream,
+		Offset:   offset,
+		Reason:   clip(err.Error()),
+		Attempts: attempts,
+		ParkedAt: time.Now(),
+	}
 }
 
 func clip(reason string) string { return reason[:min(len(reason), maxReason)] }
@@ -260,6 +304,7 @@ func extend(s []event.Recorded) []event.Recorded {
 		s[len(s)-1].Body = nil
 		return s
 	}
+
 	return append(s, event.Recorded{})
 }
 
@@ -269,6 +314,7 @@ func (w *worker) warnForeign(err error) {
 	if time.Since(w.warned) < 10*time.Second {
 		return
 	}
+
 	w.warned = time.Now()
 	w.log.Warn("record skipped: cqrsflow did not write it", "error", err)
 }

@@ -41,6 +41,7 @@ func (c *commits) mark(p Partition, next int64) {
 	if c.mu.dirty[p.Topic] == nil {
 		c.mu.dirty[p.Topic] = map[int32]kgo.EpochOffset{}
 	}
+
 	c.mu.dirty[p.Topic][p.Number] = kgo.EpochOffset{Epoch: -1, Offset: next}
 }
 
@@ -67,22 +68,25 @@ func (c *commits) flush(ctx context.Context) {
 			delete(dirty, topic)
 		}
 	}
+
 	if len(dirty) == 0 {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	var failed error
-	c.client.CommitOffsetsSync(ctx, dirty, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
-		failed = err
-		for i := 0; failed == nil && i < len(resp.Topics); i++ {
-			for _, p := range resp.Topics[i].Partitions {
-				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					failed = err
+	c.client.CommitOffsetsSync(ctx, dirty,
+		func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
+			failed = err
+			for i := 0; failed == nil && i < len(resp.Topics); i++ {
+				for _, p := range resp.Topics[i].Partitions {
+					if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+						failed = err
+					}
 				}
 			}
-		}
-	})
+		})
 	if failed != nil {
 		c.log.Debug("committing offsets to the group failed; the next commit includes them", "error", failed)
 		c.restore(dirty)
@@ -97,13 +101,16 @@ func (c *commits) restore(dirty map[string]map[int32]kgo.EpochOffset) {
 	for p := range c.mu.gone {
 		delete(dirty[p.topic], p.number)
 	}
+
 	for topic, partitions := range c.mu.dirty {
 		if dirty[topic] == nil {
 			dirty[topic] = partitions
 			continue
 		}
+
 		maps.Copy(dirty[topic], partitions)
 	}
+
 	c.mu.dirty = dirty
 }
 

@@ -28,8 +28,8 @@ type Config struct {
 	// Client are options of the Kafka client: seed brokers, TLS, SASL, hooks. The runner's own options, such as group,
 	// isolation level and offsets, override them.
 	Client []kgo.Opt
-	// Shared fetches for all partitions that keep up with the log, so that the runners of a process need one fetch for each record,
-	// not one each. If it is nil, the runner shares with nobody.
+	// Shared fetches for all partitions that keep up with the log, so that the runners of a process need one fetch for
+	// each record, not one each. If it is nil, the runner shares with nobody.
 	Shared *Feed
 	// Aggregates are the aggregate types and boundaries to read, by name (see aggregates.Logs).
 	Aggregates map[string]*aggregates.Type
@@ -45,18 +45,18 @@ type Config struct {
 	Raw bool
 	// Sink is the store to write to.
 	Sink Sink
-	// Ordered gives all partitions to one member of the group, which applies their events in the order of their recorded times. The
-	// sink must be Joint. While one partition cannot be read or applied, all others wait.
+	// Ordered gives all partitions to one member of the group, which applies their events in the order of their
+	// recorded times. The sink must be Joint. While one partition cannot be read or applied, all others wait.
 	Ordered bool
 	// Once is for sinks that must not get events again, even if their checkpoints are lost. A partition without a
-	// checkpoint then continues at the offset that the consumer group has committed. If there is none, it has never been
-	// processed, and starts at the log's end if FromEnd is true.
+	// checkpoint then continues at the offset that the consumer group has committed. If there is none, it has never
+	// been processed, and starts at the log's end if FromEnd is true.
 	Once, FromEnd bool
 
 	// BatchRecords (default 5,000) limits a partition's batch, which also takes at most 8 MiB of memory.
 	BatchRecords int
-	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. It is at most half
-	// of the runner's share of 64 MiB, which all runners of this process have together.
+	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. It is at most
+	// half of the runner's share of 64 MiB, which all runners of this process have together.
 	QueueBytes int
 	// RetryMin (default 100 ms) and RetryMax (default 10 s) limit the pause before a failed batch is retried.
 	RetryMin, RetryMax time.Duration
@@ -119,6 +119,7 @@ func (c Config) withDefaults() Config {
 	if c.Shared == nil {
 		c.Shared = NewFeed(c.Client, c.Logger)
 	}
+
 	return c
 }
 
@@ -148,27 +149,32 @@ func (c Config) validate() error {
 	case c.RebalanceTimeout <= c.RevokeTimeout:
 		return bad("RebalanceTimeout", c.RebalanceTimeout, "longer than RevokeTimeout, "+c.RevokeTimeout.String())
 	}
+
 	for _, s := range c.Sources {
 		if s != Events && s != Outcomes {
 			return bad("Sources", s, "events or outcomes")
 		}
 	}
+
 	for name, t := range c.Aggregates {
 		if t == nil || t.Name != name {
 			return bad("Aggregates", name, "the registration of that name")
 		}
 	}
+
 	for name, types := range c.Wants {
 		t, ok := c.Aggregates[name]
 		if !ok {
 			return bad("Wants", name, "one of its Aggregates")
 		}
+
 		for _, typ := range types {
 			if !slices.Contains(t.Events, typ) {
 				return bad("Wants", typ, "an event type that "+name+" registers")
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -180,5 +186,6 @@ func GroupID(prefix, name string, version int) string {
 	if prefix == "" {
 		prefix = topology.DefaultPrefix
 	}
+
 	return fmt.Sprintf("%s.%s.v%d", prefix, name, version)
 }

@@ -10,7 +10,8 @@ type Debt struct {
 	Events []OwedEvent `json:"events,omitempty"`
 }
 
-// OwedEvent is an event that a consumer has read, but not finished. For a reactor, Commands has the IDs of the commands that are missing; nil means all.
+// OwedEvent is an event that a consumer has read, but not finished. For a reactor, Commands has the IDs of the commands
+// that are missing; nil means all.
 type OwedEvent struct {
 	Event    event.Position `json:"event"`
 	Commands []string       `json:"commands,omitempty"`

@@ -8,12 +8,14 @@
 //	Kafka → feed (feed.go) → a queue per partition (queue.go) → a lane plans a round (lane.go, merge.go)
 //	      → decode, wanted? parked? (batch.go) → Sink: changes, dead letters and checkpoints in one step → group offset (commit.go)
 //
-// The consumer group only divides the partitions (assign.go) and gets the offsets. A worker opens each (worker.go, open.go) and
-// subscribes to a feed. All partitions of a process that keep up with the log share one feed, so a record is fetched once, however
-// many read models there are. A partition that is behind uses its runner's own feed, which pauses it while its queue is full.
+// The consumer group only divides the partitions (assign.go) and gets the offsets. A worker opens each (worker.go,
+// open.go) and subscribes to a feed. All partitions of a process that keep up with the log share one feed, so a record
+// is fetched once, however many read models there are. A partition that is behind uses its runner's own feed, which
+// pauses it while its queue is full.
 //
-// A lane takes what its partitions have queued, and applies it in one step. Meanwhile the queues fill, so batches grow with the load.
-// While the sink refuses many events, batches are kept small, so that progress is committed (throttle.go).
+// A lane takes what its partitions have queued, and applies it in one step. Meanwhile the queues fill, so batches grow
+// with the load. While the sink refuses many events, batches are kept small, so that progress is committed
+// (throttle.go).
 //
 // # States
 //
@@ -28,8 +30,8 @@
 //
 // # Subtleties
 //
-// Reading starts at the sink's checkpoint. The group's offset is only written, never used, and an offset that is out of range is
-// an error, not a reset.
+// Reading starts at the sink's checkpoint. The group's offset is only written, never used, and an offset that is out of
+// range is an error, not a reset.
 //
 // Transaction markers occupy offsets. The feed returns them with the records, so that a checkpoint can pass them
 // and lag becomes 0. Offsets that leave nothing to store move the stored checkpoint only with the next batch that

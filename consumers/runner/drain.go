@@ -35,12 +35,14 @@ func (w *worker) loadRetries() bool {
 	if !w.draining && (!w.parked.any() || time.Since(w.lookedAt) < w.r.cfg.ParkedEvery) {
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(w.serving, drainWithin)
 	defer cancel()
 	defer context.AfterFunc(w.lane.ctx, cancel)()
 	if !w.draining && !w.look(ctx) {
 		return false
 	}
+
 	if due := w.parked.due(drainLimit); len(due) > 0 {
 		began := time.Now()
 		var err error
@@ -52,6 +54,7 @@ func (w *worker) loadRetries() bool {
 			w.lookedAt = time.Now().Add(time.Since(began)) // the lane's other partitions have waited that long
 		}
 	}
+
 	w.draining = len(w.retries) > 0
 	return w.draining
 }
@@ -61,6 +64,7 @@ func (w *worker) consumeRetries(n int) {
 	if n == 0 {
 		return
 	}
+
 	w.retries = slices.Delete(w.retries, 0, n)
 	w.retries = slices.DeleteFunc(w.retries, func(r retry) bool { return !w.parked.byStream[r.Stream].isDue() })
 }
@@ -74,8 +78,10 @@ func (l *lane) retryCounts(workers []*worker) []int {
 		for n < len(w.retries) && (w.retries[n-1].rec == nil || !w.throttledAt(n, w.retries[n-1].rec)) {
 			n++
 		}
+
 		counts[i] = n
 	}
+
 	if !l.r.cfg.Ordered {
 		return counts
 	}
@@ -88,11 +94,13 @@ func (l *lane) retryCounts(workers []*worker) []int {
 			horizon = earlier(horizon, times[i][counts[i]])
 		}
 	}
+
 	for i := range workers {
 		for counts[i] > 0 && times[i][counts[i]-1].After(horizon) {
 			counts[i]--
 		}
 	}
+
 	return counts
 }
 
@@ -105,20 +113,25 @@ func (w *worker) retryTimes() []time.Time {
 			at, _ := w.read.place(r.rec)
 			latest = later(latest, at)
 		}
+
 		times[i] = latest
 	}
+
 	return times
 }
 
 // look reads the parked pointers again, and reports whether it could. If the store is down, the next batch shows it.
 func (w *worker) look(ctx context.Context) bool {
 	pointers, err := w.session.Parked(ctx)
-	if w.lookedAt = time.Now(); err != nil {
+	w.lookedAt = time.Now()
+	if err != nil {
 		if w.serving.Err() == nil {
 			w.log.Warn("reading the parked events failed", "error", err)
 		}
+
 		return false
 	}
+
 	w.parked.load(pointers)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -132,10 +145,12 @@ func (w *worker) reread(ctx context.Context, due []DeadLetter) ([]retry, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	offsets := make([]int64, len(due))
 	for i, ptr := range due {
 		offsets[i] = ptr.Offset
 	}
+
 	recs, err := partitionlog.At(ctx, w.r.cfg.Client, w.p.Topic, w.p.Number, offsets)
 	if err != nil {
 		return nil, fmt.Errorf("parked events: %w", err)
@@ -145,9 +160,11 @@ func (w *worker) reread(ctx context.Context, due []DeadLetter) ([]retry, error) 
 	for _, ptr := range expired {
 		retries = append(retries, retry{DeadLetter: ptr})
 	}
+
 	for i, rec := range recs {
 		retries = append(retries, retry{DeadLetter: due[i], rec: rec})
 	}
+
 	return retries, nil
 }
 
@@ -162,6 +179,7 @@ func (w *worker) draftRetries(n int) {
 			w.unpark[ptr.Stream] = append(w.unpark[ptr.Stream], ptr.Offset)
 			continue
 		}
+
 		due = append(due, ptr)
 		if w.p.Source == Outcomes {
 			o, v, err := w.read.outcome(rec)
@@ -174,36 +192,43 @@ func (w *worker) draftRetries(n int) {
 			default:
 				b.Park = append(b.Park, refused(ptr.Stream, ptr.Offset, err, ptr.Attempts+1))
 			}
+
 			continue
 		}
+
 		if from, fresh := w.fresh[ptr.Stream]; fresh {
 			q := behind(ptr.Stream, ptr.Offset, from)
 			q.Attempts = ptr.Attempts
 			b.Park = append(b.Park, q)
 			continue
 		}
+
 		b.Events = extend(b.Events)
 		e := &b.Events[len(b.Events)-1]
 		v, err := w.read.envelope(rec, &e.Envelope)
 		if v == apply {
 			err = w.read.body(e)
 		}
+
 		if v == pass || v == foreign { // the current code does not want it
 			b.Events = b.Events[:len(b.Events)-1]
 			w.unpark[ptr.Stream] = append(w.unpark[ptr.Stream], ptr.Offset)
 			continue
 		}
+
 		if err != nil {
 			b.Events = b.Events[:len(b.Events)-1]
 			w.fresh[ptr.Stream] = ptr.Offset
 			b.Park = append(b.Park, refused(ptr.Stream, ptr.Offset, err, ptr.Attempts+1))
 			continue
 		}
+
 		w.unpark[ptr.Stream] = append(w.unpark[ptr.Stream], ptr.Offset)
 		if dropped := w.parked.gap(ptr.Stream); dropped != nil && !b.Gaps[ptr.Stream] {
 			w.allowGap(b, ptr.Stream, dropped)
 		}
 	}
+
 	w.carryMarks(b, due)
 	w.settle(b)
 }
@@ -214,15 +239,21 @@ func (w *worker) unexpired(ctx context.Context, due []DeadLetter) (there, expire
 	if w.p.Source != Outcomes {
 		return due, nil, nil
 	}
+
 	starts, err := partitionlog.Starts(ctx, w.r.kafka.adm, w.p.Number, w.p.Topic)
 	if err != nil {
 		return nil, nil, fmt.Errorf("parked outcomes: %w", err)
 	}
+
 	start := starts[w.p.Topic]
-	n, _ := slices.BinarySearchFunc(due, start, func(p DeadLetter, start int64) int { return cmp.Compare(p.Offset, start) })
+	n, _ := slices.BinarySearchFunc(due, start, func(p DeadLetter, start int64) int {
+		return cmp.Compare(p.Offset, start)
+	})
 	if n > 0 {
-		w.log.Warn("parked outcomes expired before they could be retried; they are dropped", "count", n, "from", due[0].Offset, "start", start)
+		w.log.Warn("parked outcomes expired before they could be retried; they are dropped",
+			"count", n, "from", due[0].Offset, "start", start)
 	}
+
 	return due[n:], due[:n], nil
 }
 
@@ -233,9 +264,12 @@ func (w *worker) carryMarks(b *Batch, due []DeadLetter) {
 	for _, ptr := range due {
 		last[ptr.Stream] = ptr.Offset
 	}
+
 	for stream, offset := range last {
 		pointers := w.parked.byStream[stream].pointers
-		if i := slices.IndexFunc(pointers, func(p DeadLetter) bool { return p.Offset > offset }); i >= 0 && !pointers[i].Retry {
+		if i := slices.IndexFunc(pointers, func(p DeadLetter) bool {
+			return p.Offset > offset
+		}); i >= 0 && !pointers[i].Retry {
 			next := pointers[i]
 			next.Retry = true
 			b.Park = append(b.Park, next)

@@ -28,13 +28,16 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 			if source == Outcomes {
 				p.Topic = topology.TopicsOf(c.Prefix, name).Outcomes
 			}
+
 			ends, err := endsOf(ctx, adm, p)
 			if err != nil {
 				return nil, err
 			}
+
 			out = append(out, ends...)
 		}
 	}
+
 	return out, nil
 }
 
@@ -46,18 +49,23 @@ func endsOf(ctx context.Context, adm *kadm.Client, p Partition) ([]End, error) {
 	if err != nil {
 		return nil, unavailable("get the start offsets of "+p.Topic, err)
 	}
+
 	ends, err := kafka{adm}.ends(ctx, true, p.Topic)
 	if err != nil {
 		return nil, err
 	}
+
 	var out []End
 	for number, end := range ends[p.Topic] {
 		start, ok := starts.Lookup(p.Topic, number)
 		if !ok {
-			return nil, fmt.Errorf("%w: Kafka returned no start offset for %s/%d", event.ErrUnavailable, p.Topic, number)
+			return nil, fmt.Errorf("%w: Kafka returned no start offset for %s/%d",
+				event.ErrUnavailable, p.Topic, number)
 		}
+
 		p.Number = number
 		out = append(out, End{Partition: p, Start: start.Offset, End: end.Offset})
 	}
+
 	return out, nil
 }

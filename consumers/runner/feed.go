@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Feed fetches partitions with one Kafka client, and passes each record to every worker that waits for it. It has a client and a
-// goroutine only while somebody reads. It is safe for concurrent use.
+// Feed fetches partitions with one Kafka client, and passes each record to every worker that waits for it. It has a
+// client and a goroutine only while somebody reads. It is safe for concurrent use.
 type Feed struct {
 	connection, options []kgo.Opt
 	log                 *slog.Logger
@@ -28,7 +28,8 @@ type Feed struct {
 
 	mu struct {
 		sync.Mutex
-		// paused has all subscriptions, and whether they are paused. changed is set until the goroutine has looked at them.
+		// paused has all subscriptions, and whether they are paused. changed is set until the goroutine has looked at
+		// them.
 		paused  map[*subscription]bool
 		changed bool
 		wake    context.CancelFunc // ends the current poll
@@ -38,7 +39,8 @@ type Feed struct {
 
 // NewFeed returns a feed that the runners of a process can share: see Config.Shared. connection is as Config.Client.
 func NewFeed(connection []kgo.Opt, log *slog.Logger) *Feed {
-	// A partition is never resumed here: whoever cannot keep up leaves. Only one that has moved to another broker waits for the fetch in flight.
+	// A partition is never resumed here: whoever cannot keep up leaves. Only one that has moved to another broker waits
+	// for the fetch in flight.
 	f := newFeed(connection, log, func(context.Context) int { return 0 }, kgo.FetchMaxWait(time.Second))
 	f.shared = true
 	return f
@@ -46,15 +48,17 @@ func NewFeed(connection []kgo.Opt, log *slog.Logger) *Feed {
 
 func newFeed(connection []kgo.Opt, log *slog.Logger, room func(context.Context) int, options ...kgo.Opt) *Feed {
 	f := &Feed{connection: connection, log: log, room: room, options: append(options,
-		kgo.ConsumeResetOffset(kgo.NoResetOffset()), // reading starts at the sinks' checkpoints; anything else is an error
-		kgo.KeepControlRecords(),                    // so that a checkpoint passes a transaction's marker and lag becomes 0
+		// reading starts at the sinks' checkpoints; anything else is an error
+		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		// so that a checkpoint passes a transaction's marker and lag becomes 0
+		kgo.KeepControlRecords(),
 	)}
 	f.mu.paused = map[*subscription]bool{}
 	return f
 }
 
-// subscription is a worker's request for the records of its partition from an offset on. A worker has one at a time, and ignores what
-// an earlier one still delivers.
+// subscription is a worker's request for the records of its partition from an offset on. A worker has one at a time,
+// and ignores what an earlier one still delivers.
 type subscription struct {
 	feed *Feed
 	w    *worker
@@ -70,8 +74,10 @@ func (s *subscription) start(paused bool) {
 	if was, there := f.mu.paused[s]; there && was == paused {
 		return
 	}
+
 	f.mu.paused[s] = paused
-	if f.changeLocked(); f.mu.ended == nil {
+	f.changeLocked()
+	if f.mu.ended == nil {
 		f.mu.ended = make(chan struct{})
 		go f.run(f.mu.ended)
 	}
@@ -85,7 +91,8 @@ func (s *subscription) cancel() {
 }
 
 func (f *Feed) changeLocked() {
-	if f.mu.changed = true; f.mu.wake != nil {
+	f.mu.changed = true
+	if f.mu.wake != nil {
 		f.mu.wake()
 	}
 }
@@ -99,6 +106,7 @@ func (f *Feed) settle() {
 		if ended == nil || used {
 			return
 		}
+
 		select {
 		case <-ended:
 		case <-time.After(restartEvery): // another runner may have subscribed since
@@ -121,7 +129,8 @@ type fetcher struct {
 	cursors map[key]*cursor
 }
 
-// restartEvery is the least time between two clients, so that partitions that are assigned together need only one or two.
+// restartEvery is the least time between two clients, so that partitions that are assigned together need only one or
+// two.
 const restartEvery = 25 * time.Millisecond
 
 func (f *Feed) run(ended chan struct{}) {
@@ -136,15 +145,18 @@ func (f *Feed) run(ended chan struct{}) {
 			cancel()
 			return
 		}
+
 		var wanted map[key]*cursor
 		if f.mu.changed || x.client == nil {
 			wanted = cursorsOf(f.mu.paused)
 		}
+
 		f.mu.changed, f.mu.wake = false, cancel
 		f.mu.Unlock()
 		if wanted == nil || x.adjust(wanted) {
 			x.deliver(x.client.PollRecords(waiting, f.room(waiting)))
 		}
+
 		cancel()
 	}
 }
@@ -158,41 +170,53 @@ func cursorsOf(paused map[*subscription]bool) map[key]*cursor {
 			c = &cursor{next: s.next.Offset, paused: true}
 			out[s.w.p.key()] = c
 		}
-		c.next, c.paused, c.readers = min(c.next, s.next.Offset), c.paused && paused, append(c.readers, s)
+
+		c.next = min(c.next, s.next.Offset)
+		c.paused = c.paused && paused
+		c.readers = append(c.readers, s)
 	}
+
 	return out
 }
 
-// adjust makes the client read what is wanted, and reports whether there is a client. To add a partition, or to go back in one, it
-// replaces the client. That is rare, and unlike a seek it leaves nothing behind: no fetch in flight, and no ID of a former topic.
+// adjust makes the client read what is wanted, and reports whether there is a client. To add a partition, or to go back
+// in one, it replaces the client. That is rare, and unlike a seek it leaves nothing behind: no fetch in flight, and no
+// ID of a former topic.
 func (x *fetcher) adjust(wanted map[key]*cursor) bool {
 	fits := len(wanted) > 0
 	for k, c := range wanted {
 		fits = fits && x.cursors[k] != nil && x.cursors[k].next <= c.next
 	}
+
 	if !fits && x.client != nil {
 		x.client.Close()
 		x.client, x.cursors = nil, nil
 		if len(wanted) > 0 {
 			_ = backoff.Sleep(context.Background(), time.Until(x.started.Add(restartEvery)))
 		}
+
 		return false
 	}
+
 	if !fits && !x.connect(wanted) {
 		return false
 	}
-	pause, resume := map[string][]int32{}, map[string][]int32{}
+
+	pause := map[string][]int32{}
+	resume := map[string][]int32{}
 	for k, old := range x.cursors {
 		c := wanted[k]
 		if c != nil {
 			c.next = old.next
 		}
+
 		if c == nil || c.paused {
 			pause[k.topic] = append(pause[k.topic], k.number)
 		} else if old.paused {
 			resume[k.topic] = append(resume[k.topic], k.number)
 		}
 	}
+
 	x.cursors = wanted
 	x.client.PauseFetchPartitions(pause)
 	x.client.ResumeFetchPartitions(resume)
@@ -206,21 +230,28 @@ func (x *fetcher) connect(wanted map[key]*cursor) bool {
 		if from[k.topic] == nil {
 			from[k.topic] = map[int32]kgo.Offset{}
 		}
-		// With the leader epoch of the last record, the client notices if the log has lost it during a pause (KIP-320). In a shared feed,
-		// the partitions that are checked like that would wait for the first fetch of the others, which are the quiet ones.
+
+		// With the leader epoch of the last record, the client notices if the log has lost it during a pause (KIP-320).
+		// In a shared feed, the partitions that are checked like that would wait for the first fetch of the others,
+		// which are the quiet ones.
 		epoch := int32(-1)
 		if !x.shared {
 			epoch = c.readers[0].next.Epoch
 		}
+
 		from[k.topic][k.number] = kgo.NewOffset().At(c.next).WithEpoch(epoch)
 	}
+
 	client, err := kafkaclient.NewReader(x.connection, append(slices.Clip(x.options), kgo.ConsumePartitions(from))...)
 	if err != nil { // the runner's own client was created from the same options
 		x.log.Error("cannot create a Kafka client", "error", err)
 		_ = backoff.Sleep(context.Background(), time.Second)
 		return false
 	}
-	x.client, x.cursors, x.started = client, wanted, time.Now()
+
+	x.client = client
+	x.cursors = wanted
+	x.started = time.Now()
 	return true
 }
 
@@ -232,7 +263,8 @@ func (x *fetcher) deliver(fetches kgo.Fetches) {
 		switch {
 		case errors.Is(p.Err, context.Canceled):
 		case c == nil && p.Err != nil:
-			x.log.Log(context.Background(), topology.LevelOf(p.Err), "reading failed", "topic", p.Topic, "partition", p.Partition, "error", p.Err)
+			x.log.Log(context.Background(), topology.LevelOf(p.Err), "reading failed",
+				"topic", p.Topic, "partition", p.Partition, "error", p.Err)
 		case c != nil && !c.deliver(p):
 			delete(x.cursors, k)
 			x.client.PauseFetchPartitions(map[string][]int32{k.topic: {k.number}})
@@ -250,23 +282,31 @@ func (c *cursor) deliver(p kgo.FetchTopicPartition) bool {
 		for _, r := range p.Records {
 			record.Unframe(r)
 		}
+
 		for _, s := range c.readers {
-			if first := slices.IndexFunc(p.Records, func(r *kgo.Record) bool { return r.Offset >= s.next.Offset }); first >= 0 {
+			if first := slices.IndexFunc(p.Records, func(r *kgo.Record) bool {
+				return r.Offset >= s.next.Offset
+			}); first >= 0 {
 				s.next = kgo.EpochOffset{Epoch: p.Records[n-1].LeaderEpoch, Offset: c.next}
 				s.w.offer(s, p.Records[first:], p.HighWatermark)
 			}
 		}
 	}
+
 	if p.Err == nil {
 		return true
 	}
+
 	for _, s := range c.readers {
 		s.w.fetchFailed(s, p.Err, c.next)
 	}
+
 	return !isLoss(p.Err) && !isUnknown(p.Err) && !errors.Is(p.Err, kgo.ErrMaxDecompress)
 }
 
-// isUnknown reports whether the brokers do not know the topic or the offset. That may pass, or mean that the log lost data.
+// isUnknown reports whether the brokers do not know the topic or the offset. That may pass, or mean that the log lost
+// data.
 func isUnknown(err error) bool {
-	return errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition)
+	return errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.UnknownTopicID) ||
+		errors.Is(err, kerr.UnknownTopicOrPartition)
 }

@@ -22,7 +22,8 @@ func (s *nothing) Close() error                                     { return nil
 // A worker releases records as soon as they are applied, so that an idle partition keeps no fetches in memory.
 func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
 	log := logtest.New(t, 1, "order")
-	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"}), logtest.One("o-2", &orderv1.OrderPlaced{Customer: "c"}))
+	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"}),
+		logtest.One("o-2", &orderv1.OrderPlaced{Customer: "c"}))
 	r, stop := running(t, log, &nothing{})
 	var w *worker
 	var queue []*kgo.Record
@@ -36,17 +37,20 @@ func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
 			w.mu.Unlock()
 			return applied == 2 && len(queue) == 0
 		}
+
 		return false
 	})
 	stop() // the worker's goroutine has ended then, so its fields can be read
 	if cap(queue) == 0 || cap(w.batch.Events) == 0 {
 		t.Fatal("nothing was applied")
 	}
+
 	for _, rec := range queue[:cap(queue)] {
 		if rec != nil {
 			t.Error("it holds a record")
 		}
 	}
+
 	for _, e := range w.batch.Events[:cap(w.batch.Events)] {
 		if e.Body != nil || e.Data != nil {
 			t.Error("it holds an event")

@@ -25,6 +25,7 @@ func (k kafka) topicID(ctx context.Context, p Partition) ([16]byte, error) {
 	if err != nil {
 		return [16]byte{}, unavailable("get the topic ID of "+p.Topic, err)
 	}
+
 	return topics[p.Topic].ID, nil
 }
 
@@ -35,6 +36,7 @@ func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm
 	if committed {
 		list = k.adm.ListCommittedOffsets
 	}
+
 	ends, err := list(ctx, topics...)
 	if err == nil {
 		err = ends.Error()
@@ -42,6 +44,7 @@ func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm
 	if err != nil {
 		return nil, unavailable("get the end offsets of the topics", err)
 	}
+
 	return ends, nil
 }
 
@@ -51,12 +54,15 @@ func (k kafka) committed(ctx context.Context, group string, p Partition) (int64,
 	if err != nil {
 		return 0, unavailable("get the offsets of the consumer group "+group, err)
 	}
+
 	o, ok := all.Lookup(p.Topic, p.Number)
 	switch {
 	case !ok:
 		return -1, nil
 	case o.Err != nil:
-		return 0, unavailable(fmt.Sprintf("get the offset of %s/%d in the consumer group %s", p.Topic, p.Number, group), o.Err)
+		return 0, unavailable(fmt.Sprintf("get the offset of %s/%d in the consumer group %s",
+			p.Topic, p.Number, group), o.Err)
 	}
+
 	return o.At, nil
 }

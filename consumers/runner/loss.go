@@ -16,13 +16,16 @@ var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
 
 // lost returns the error for a partition whose log lost records that the projection has processed.
 func (r *Runner) lost(p Partition, why string) error {
-	return fmt.Errorf("%w of %s: %s; check the brokers first: if the data comes back, restart this role; to continue without it, "+
-		"stop every role and run `cqrsflow recover --lost %s/%d`; until then, queries return the old rows", errLost, p, why, p.Topic, p.Number)
+	return fmt.Errorf("%w of %s: %s; check the brokers first: if the data comes back, restart this role; to "+
+		"continue without it, "+
+		"stop every role and run `cqrsflow recover --lost %s/%d`; until then, queries return the old rows",
+		errLost, p, why, p.Topic, p.Number)
 }
 
 // recovered returns the error for a partition whose rows are from an earlier generation of the log.
 func (r *Runner) recovered(p Partition, generation int64) error {
-	return fmt.Errorf("%w of %s: it was recovered at %s, but the rows are older; to rebuild them, run `cqrsflow projection rebuild %s`; until then, queries return the old rows",
+	return fmt.Errorf("%w of %s: it was recovered at %s, but the rows are older; to rebuild them, run `cqrsflow "+
+		"projection rebuild %s`; until then, queries return the old rows",
 		errLost, p, time.UnixMilli(generation).UTC().Format(time.RFC3339), r.cfg.Name)
 }
 
@@ -38,8 +41,8 @@ func isLoss(err error) bool {
 	return errors.As(err, new(*kgo.ErrDataLoss)) || errors.As(err, new(rewound))
 }
 
-// errReopen makes the worker compare its checkpoint with the log again, because the brokers do not know the topic or the offset.
-// errAbandoned is the result of a round of which a partition had to be given up immediately.
+// errReopen makes the worker compare its checkpoint with the log again, because the brokers do not know the topic or
+// the offset. errAbandoned is the result of a round of which a partition had to be given up immediately.
 var (
 	errReopen    = errors.New("the brokers do not know what is to be read")
 	errAbandoned = errors.New("the batch was abandoned")

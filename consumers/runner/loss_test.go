@@ -22,11 +22,13 @@ func states(t *testing.T, r *runner.Runner, want ...runner.State) {
 		if len(s.Partitions) != len(want) {
 			return false
 		}
+
 		for i, p := range s.Partitions {
 			if p.State != want[i] {
 				return false
 			}
 		}
+
 		return true
 	})
 }
@@ -55,6 +57,7 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 	if lost, err := top.Recover(t.Context(), "cqrsflow.order.events/1"); err != nil || len(lost) != 1 {
 		t.Fatalf("%v, %v", lost, err)
 	}
+
 	log.Append(t, "order", orders(20, 40)...)
 	r, stop = start(t, config(t, log, sink))
 	states(t, r, runner.Live, runner.Stopped)
@@ -62,6 +65,7 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 	if !strings.Contains(why, "was recovered at") || !strings.Contains(why, "cqrsflow projection rebuild test") {
 		t.Errorf("the reason is %q", why)
 	}
+
 	stop()
 	sink.mu.Lock()
 	for id := range sink.mu.applied {
@@ -70,13 +74,15 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 		}
 	}
 	sink.mu.Unlock()
-	sink.edit("order.events/1", func(s *stored) { *s = stored{pointers: map[int64]runner.DeadLetter{}} }) // as a rebuild does
+	// as a rebuild does
+	sink.edit("order.events/1", func(s *stored) { *s = stored{pointers: map[int64]runner.DeadLetter{}} })
 	r, _ = start(t, config(t, log, sink))
 	states(t, r, runner.Live, runner.Live)
 	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 80 })
 	if before != 40 {
 		t.Errorf("%d events before", before)
 	}
+
 	each(t, sink, 0, 40)
 }
 
@@ -91,6 +97,7 @@ func TestUnknownTopicForAWhile(t *testing.T) {
 		if refused.Add(1) > 5 {
 			return nil, nil, false
 		}
+
 		log.Cluster.KeepControl()
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
 		for _, topic := range req.(*kmsg.FetchRequest).Topics {
@@ -98,11 +105,14 @@ func TestUnknownTopicForAWhile(t *testing.T) {
 			rt.Topic, rt.TopicID = topic.Topic, topic.TopicID
 			for _, p := range topic.Partitions {
 				rp := kmsg.NewFetchResponseTopicPartition()
-				rp.Partition, rp.ErrorCode = p.Partition, kerr.UnknownTopicOrPartition.Code
+				rp.Partition = p.Partition
+				rp.ErrorCode = kerr.UnknownTopicOrPartition.Code
 				rt.Partitions = append(rt.Partitions, rp)
 			}
+
 			resp.Topics = append(resp.Topics, rt)
 		}
+
 		return resp, nil, true
 	})
 	log.Append(t, "order", orders(0, 20)...)

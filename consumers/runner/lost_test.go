@@ -18,7 +18,8 @@ func TestLostWhileACommitIsInFlight(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cluster.Close()
-	cl, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("order.events"), kgo.DisableAutoCommit())
+	cl, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumerGroup("g"),
+		kgo.ConsumeTopics("order.events"), kgo.DisableAutoCommit())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,6 +41,7 @@ func TestLostWhileACommitIsInFlight(t *testing.T) {
 			rt.Partitions = append(rt.Partitions, rp)
 			resp.Topics = append(resp.Topics, rt)
 		}
+
 		return resp, nil, true
 	})
 	c.mark(p, 5)
@@ -47,6 +49,7 @@ func TestLostWhileACommitIsInFlight(t *testing.T) {
 	if forgotten == 0 {
 		t.Fatal("nothing was committed")
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if o, ok := c.mu.dirty[p.Topic][p.Number]; ok {

@@ -11,8 +11,8 @@ import (
 // weight estimates the memory that a queued record takes, in bytes.
 func weight(rec *kgo.Record) int { return len(rec.Value) + len(rec.Key) + 1<<10 }
 
-// maxQueued is how many bytes the runners of this process may hold together. Each has the same share. One that holds more
-// does not poll, so a store that fails does not take the others' memory.
+// maxQueued is how many bytes the runners of this process may hold together. Each has the same share. One that holds
+// more does not poll, so a store that fails does not take the others' memory.
 const maxQueued = 64 << 20
 
 // runners counts those of this process.
@@ -21,12 +21,13 @@ var runners atomic.Int64
 // share returns how many bytes a runner may hold.
 func share() int { return maxQueued / int(max(runners.Load(), 1)) }
 
-// queueLimit returns how many bytes a partition may queue. It leaves some of the runner's share to others. Partitions that are merged all
-// need their queues at the same time.
+// queueLimit returns how many bytes a partition may queue. It leaves some of the runner's share to others. Partitions
+// that are merged all need their queues at the same time.
 func (r *Runner) queueLimit() int {
 	if r.cfg.Ordered {
 		return min(r.cfg.QueueBytes, max(share()/int(max(r.assigned.Load(), 2)), 256<<10))
 	}
+
 	return min(r.cfg.QueueBytes, share()/2)
 }
 
@@ -41,14 +42,16 @@ func (w *worker) queuedLocked(size int) {
 }
 
 // trickle is how many records are polled at a time although the workers hold the runner's share of the memory, because
-// they have released nothing for stuckAfter. What holds it may be stuck partitions, which are paused, and the others go on.
+// they have released nothing for stuckAfter. What holds it may be stuck partitions, which are paused, and the others go
+// on.
 const (
 	trickle    = 1000
 	stuckAfter = time.Second
 )
 
-// awaitMemory waits while the workers hold more than the runner's share of the memory. It returns how many records to poll at
-// most; 0 for all. An ordered runner does not wait, because its queues are held until the emptiest has been filled.
+// awaitMemory waits while the workers hold more than the runner's share of the memory. It returns how many records to
+// poll at most; 0 for all. An ordered runner does not wait, because its queues are held until the emptiest has been
+// filled.
 func (r *Runner) awaitMemory(ctx context.Context) (most int) {
 	stuck := time.NewTimer(stuckAfter)
 	defer stuck.Stop()
@@ -61,5 +64,6 @@ func (r *Runner) awaitMemory(ctx context.Context) (most int) {
 			return 0
 		}
 	}
+
 	return 0
 }

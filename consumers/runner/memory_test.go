@@ -49,6 +49,7 @@ func (m *memory) at(p runner.Partition) *stored {
 		s = &stored{pointers: map[int64]runner.DeadLetter{}}
 		m.mu.partitions[p.String()] = s
 	}
+
 	return s
 }
 
@@ -58,6 +59,7 @@ func (m *memory) Open(ctx context.Context, p runner.Partition) (runner.Session, 
 			return nil, err
 		}
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.sessions++
@@ -82,6 +84,7 @@ func (s *memorySession) Parked(context.Context) ([]runner.DeadLetter, error) {
 	for _, p := range s.m.at(s.p).pointers {
 		out = append(out, p)
 	}
+
 	slices.SortFunc(out, func(a, b runner.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out, nil
 }
@@ -92,6 +95,7 @@ func (s *memorySession) Apply(ctx context.Context, b *runner.Batch) error {
 			return err
 		}
 	}
+
 	return s.store(b)
 }
 
@@ -101,21 +105,25 @@ func (s *memorySession) store(b *runner.Batch) error {
 	if s.closed {
 		s.m.mu.closedUse++
 	}
+
 	st := s.m.at(s.p)
 	if st.found && (st.checkpoint.Next != b.From.Next || st.checkpoint.CommandOffset != b.From.CommandOffset) {
 		return fmt.Errorf("%w: checkpoint is %d, not %d", event.ErrFenced, st.checkpoint.Next, b.From.Next)
 	}
+
 	for _, o := range b.Unpark {
 		if _, ok := st.pointers[o]; !ok {
 			return fmt.Errorf("%w: pointer %d is gone", event.ErrFenced, o)
 		}
 	}
+
 	next := map[event.StreamID][]event.Version{}
 	for _, e := range b.Events {
 		versions, ok := next[e.Stream]
 		if !ok {
 			versions = s.m.mu.applied[e.Stream]
 		}
+
 		var last event.Version
 		if n := len(versions); n > 0 {
 			last = versions[n-1]
@@ -123,20 +131,25 @@ func (s *memorySession) store(b *runner.Batch) error {
 		if e.Version != last+1 && !b.Gaps[e.Key()] {
 			return fmt.Errorf("%w: stream %s has version %d after %v", event.ErrCorrupt, e.Stream, e.Version, versions)
 		}
+
 		next[e.Stream] = append(versions, e.Version)
 	}
+
 	maps.Copy(s.m.mu.applied, next)
 	s.m.mu.outcomes += len(b.Outcomes)
 	for _, o := range b.Unpark {
 		delete(st.pointers, o)
 	}
+
 	for _, p := range b.Park {
 		st.pointers[p.Offset] = p
 	}
+
 	st.checkpoint, st.found = b.To, true
 	if s.m.after != nil {
 		return s.m.after()
 	}
+
 	return nil
 }
 
@@ -146,6 +159,7 @@ func (s *memorySession) Close() error {
 	if !s.closed {
 		s.m.mu.sessions--
 	}
+
 	s.closed = true
 	return nil
 }
@@ -163,6 +177,7 @@ func (m *memory) count() int {
 	for _, v := range m.mu.applied {
 		n += len(v)
 	}
+
 	return n
 }
 
@@ -173,10 +188,12 @@ func (m *memory) pointers(p string) []runner.DeadLetter {
 	if st == nil {
 		return nil
 	}
+
 	var out []runner.DeadLetter
 	for _, q := range st.pointers {
 		out = append(out, q)
 	}
+
 	slices.SortFunc(out, func(a, b runner.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out
 }

@@ -25,12 +25,14 @@ func TestOneThatCannotBeOpenedHoldsUpNoOther(t *testing.T) {
 			there += 2
 		}
 	}
+
 	sink := newMemory()
 	var leader atomic.Bool
 	sink.opens = func(p runner.Partition) error {
 		if p.Number == 2 && !leader.Load() {
 			return errors.New("no leader")
 		}
+
 		return nil
 	}
 	r, _ := start(t, config(t, log, sink))
@@ -38,6 +40,7 @@ func TestOneThatCannotBeOpenedHoldsUpNoOther(t *testing.T) {
 	if ok, _ := r.Ready(); ok {
 		t.Error("it is ready though a partition is not read")
 	}
+
 	leader.Store(true)
 	ready(t, r)
 	each(t, sink, 0, 50)
@@ -67,12 +70,20 @@ func TestParkedOutcomeExpired(t *testing.T) {
 	if _, err := kadm.NewClient(cl).DeleteRecords(t.Context(), expired); err != nil {
 		t.Fatal(err)
 	}
+
 	place := runner.Partition{Aggregate: "order", Source: runner.Outcomes}.String()
 	sink.mu.Lock()
 	if sink.mu.partitions[place] == nil {
 		t.Fatalf("there is no %s", place)
 	}
-	sink.mu.partitions[place].pointers[0] = runner.DeadLetter{Stream: "o-1", Offset: 0, Attempts: 1, Retry: true, ParkedAt: time.Now()}
+
+	sink.mu.partitions[place].pointers[0] = runner.DeadLetter{
+		Stream:   "o-1",
+		Offset:   0,
+		Attempts: 1,
+		Retry:    true,
+		ParkedAt: time.Now(),
+	}
 	sink.mu.Unlock()
 	r, _ = start(t, cfg)
 	logtest.Until(t, "it is dropped", func() bool { return len(sink.pointers(place)) == 0 })

@@ -53,6 +53,7 @@ func (j *joint) ApplyAll(ctx context.Context, steps []runner.Step) error {
 			}
 		}
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, s := range steps {
@@ -62,14 +63,17 @@ func (j *joint) ApplyAll(ctx context.Context, steps []runner.Step) error {
 			return event.ErrFenced
 		}
 	}
+
 	for _, s := range steps {
 		if err := s.Session.(jointSession).Session.(*memorySession).store(s.Batch); err != nil {
 			return err
 		}
 	}
+
 	for _, e := range runner.Merge(steps).Events {
 		j.order = append(j.order, e.Stream)
 	}
+
 	j.widest = max(j.widest, len(steps))
 	return nil
 }
@@ -88,7 +92,8 @@ func (j *joint) expect(t *testing.T, want []event.StreamID) {
 
 func ordered(t *testing.T, log *logtest.Log, sink runner.Sink) runner.Config {
 	cfg := config(t, log, sink)
-	cfg.Ordered, cfg.Aggregates = true, logtest.Types(t, "order", "customer")
+	cfg.Ordered = true
+	cfg.Aggregates = logtest.Types(t, "order", "customer")
 	return cfg
 }
 
@@ -99,11 +104,14 @@ func turns(t *testing.T, log *logtest.Log, from, n int) (streams []event.StreamI
 		for j := range 1 + i%3*40 {
 			some = append(some, placed(fmt.Sprint("o-", i, "-", j)))
 		}
+
 		events := log.Append(t, "order", some...)
-		for _, e := range append(events, log.Append(t, "customer", logtest.One(fmt.Sprint("c-", i), &customerv1.PurchaseRecorded{}))...) {
+		for _, e := range append(events,
+			log.Append(t, "customer", logtest.One(fmt.Sprint("c-", i), &customerv1.PurchaseRecorded{}))...) {
 			streams = append(streams, e.Stream)
 		}
 	}
+
 	return streams
 }
 
@@ -112,6 +120,7 @@ func in(log *logtest.Log, partition int32, name string) string {
 	for topology.PartitionOf(name, log.Partitions) != partition {
 		name += "x"
 	}
+
 	return name
 }
 
@@ -124,6 +133,7 @@ func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 		if down.Load() {
 			return event.ErrUnavailable
 		}
+
 		return nil
 	}
 	cfg := ordered(t, log, sink)
@@ -135,7 +145,9 @@ func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 	down.Store(true)
 	want = append(want, turns(t, log, 40, 20)...)
 	logtest.Until(t, "it retries", func() bool {
-		return slices.ContainsFunc(r.Status().Partitions, func(p runner.PartitionStatus) bool { return p.State == runner.Retrying })
+		return slices.ContainsFunc(r.Status().Partitions, func(p runner.PartitionStatus) bool {
+			return p.State == runner.Retrying
+		})
 	})
 	down.Store(false)
 	sink.expect(t, want) // after an outage
@@ -145,7 +157,8 @@ func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 // An event waits for a partition that cannot be opened, and for one whose records are late.
 func TestOrderedWaitsForEveryPartition(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	first, second := in(log, 0, "first"), in(log, 1, "second")
+	first := in(log, 0, "first")
+	second := in(log, 1, "second")
 	log.Append(t, "order", placed(first))
 	log.Append(t, "order", placed(second))
 	sink := newJoint()
@@ -154,13 +167,15 @@ func TestOrderedWaitsForEveryPartition(t *testing.T) {
 		if p.String() == p0 && attempts.Add(1) < 8 {
 			return errors.New("no leader")
 		}
+
 		return nil
 	}
 	r, _ := start(t, ordered(t, log, sink))
 	sink.expect(t, []event.StreamID{event.StreamID(first), event.StreamID(second)})
 
 	// A transaction that is still open on one partition has the earlier event.
-	third, fourth := in(log, 0, "third"), in(log, 1, "fourth")
+	third := in(log, 0, "third")
+	fourth := in(log, 1, "fourth")
 	commit := log.Begin(t, "order", placed(third))
 	asked := make(chan struct{})
 	log.Cluster.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -173,8 +188,12 @@ func TestOrderedWaitsForEveryPartition(t *testing.T) {
 	for range 3 { // time to apply it too early
 		log.Abort(t, "customer", logtest.One("c", &customerv1.PurchaseRecorded{}))
 	}
+
 	commit()
-	sink.expect(t, []event.StreamID{event.StreamID(first), event.StreamID(second), event.StreamID(third), event.StreamID(fourth)})
+	sink.expect(t, []event.StreamID{
+		event.StreamID(first), event.StreamID(second), event.StreamID(third),
+		event.StreamID(fourth),
+	})
 	ready(t, r)
 }
 
@@ -182,15 +201,21 @@ func TestOrderedWaitsForEveryPartition(t *testing.T) {
 func TestOrderedDistrustsTheFuture(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	var want []event.StreamID
-	for i, name := range []string{in(log, 0, "a"), in(log, 0, "wrong"), in(log, 0, "b"), in(log, 1, "c"), in(log, 0, "d")} {
+	for i, name := range []string{
+		in(log, 0, "a"), in(log, 0, "wrong"), in(log, 0, "b"), in(log, 1, "c"),
+		in(log, 0, "d"),
+	} {
 		c := placed(name)
-		if c.Recorded = time.Now().Add(time.Duration(i) * time.Second); i == 0 {
+		c.Recorded = time.Now().Add(time.Duration(i) * time.Second)
+		if i == 0 {
 			c.Recorded = logtest.Epoch
 		} else if i == 1 {
 			c.Recorded = time.Now().AddDate(70, 0, 0)
 		}
+
 		want = append(want, log.Append(t, "order", c)[0].Stream)
 	}
+
 	sink := newJoint()
 	start(t, ordered(t, log, sink))
 	sink.expect(t, want)
@@ -207,15 +232,18 @@ func TestOrderedHasOneMemberAtATime(t *testing.T) {
 		r, _ := start(t, cfg)
 		others = append(others, r)
 	}
+
 	for _, r := range others {
 		ready(t, r)
 	}
+
 	want := turns(t, log, 0, 5)
 	sink.expect(t, want)
 	owned := func(r *runner.Runner) int { return len(r.Status().Partitions) }
 	if owned(first) != 8 || owned(others[0])+owned(others[1]) != 0 {
 		t.Errorf("the members have %d, %d and %d partitions", owned(first), owned(others[0]), owned(others[1]))
 	}
+
 	stop()
 	sink.expect(t, append(want, turns(t, log, 5, 5)...))
 	if owned(others[0])*owned(others[1]) != 0 {
@@ -236,6 +264,7 @@ func TestJointSinkIsolatesFailures(t *testing.T) {
 		if broken.Load() && b.Partition.Number == 2 {
 			return errors.New("a bug")
 		}
+
 		return nil
 	}
 	r, _ := start(t, config(t, log, sink))
@@ -290,10 +319,15 @@ func TestRunnersShareTheFetch(t *testing.T) {
 		if shared == nil {
 			shared = runner.NewFeed(client, cfg.Logger)
 		}
-		cfg.Name, cfg.Client, cfg.Shared, cfg.QueueBytes = fmt.Sprint("test", i), client, shared, 32<<10
+
+		cfg.Name = fmt.Sprint("test", i)
+		cfg.Client = client
+		cfg.Shared = shared
+		cfg.QueueBytes = 32 << 10
 		r, _ := start(t, cfg)
 		ready(t, r)
 	}
+
 	n := 0
 	// once appends two events, and reports whether they were fetched only once.
 	once := func(sinks ...*memory) bool {
@@ -303,6 +337,7 @@ func TestRunnersShareTheFetch(t *testing.T) {
 		for _, sink := range sinks {
 			logtest.Until(t, "they are applied", func() bool { return sink.count() == 2*n })
 		}
+
 		return records.Load() == before+2
 	}
 	logtest.Until(t, "the fetch is shared", func() bool { return once(sinks...) })
@@ -317,10 +352,13 @@ func TestRunnersShareTheFetch(t *testing.T) {
 	}
 }
 
-// A crash of the store has undone the last transaction. An event of another partition must not be applied before that is repeated.
+// A crash of the store has undone the last transaction. An event of another partition must not be applied before that
+// is repeated.
 func TestOrderedNoticesWhatWasUndone(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	first, second, third := in(log, 0, "first"), in(log, 0, "second"), in(log, 1, "third")
+	first := in(log, 0, "first")
+	second := in(log, 0, "second")
+	third := in(log, 1, "third")
 	sink := newJoint()
 	start(t, ordered(t, log, sink))
 	log.Append(t, "order", placed(first))
@@ -342,7 +380,9 @@ func TestOrderedNoticesWhatWasUndone(t *testing.T) {
 // No event passes one of a type that the program does not know yet.
 func TestOrderedStopsAsAWhole(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	log.Append(t, "order", placed(in(log, 1, "before")), logtest.Raw(in(log, 0, "new"), "order.v9.Unheard", []byte("x")), placed(in(log, 1, "after")), placed(in(log, 0, "last")))
+	log.Append(t, "order", placed(in(log, 1, "before")),
+		logtest.Raw(in(log, 0, "new"), "order.v9.Unheard", []byte("x")), placed(in(log, 1, "after")),
+		placed(in(log, 0, "last")))
 	sink := newJoint()
 	r, stop := start(t, ordered(t, log, sink))
 	states(t, r, runner.Live, runner.Live, runner.Stopped, runner.Live)
@@ -358,7 +398,8 @@ func TestOrderedAsksAgainAfterAFastClock(t *testing.T) {
 	var want []event.StreamID
 	next := func(partition int32, ahead time.Duration) logtest.Command {
 		c := placed(in(log, partition, fmt.Sprint("o", len(want))))
-		c.Recorded, want = time.Now().Add(ahead), append(want, event.StreamID(c.Stream))
+		c.Recorded = time.Now().Add(ahead)
+		want = append(want, event.StreamID(c.Stream))
 		return c
 	}
 	sink := newJoint()
@@ -370,6 +411,7 @@ func TestOrderedAsksAgainAfterAFastClock(t *testing.T) {
 	for range 5 { // time to apply it too early
 		log.Abort(t, "customer", logtest.One("c", &customerv1.PurchaseRecorded{}))
 	}
+
 	commit()
 	sink.expect(t, want)
 }

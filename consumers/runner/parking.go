@@ -30,20 +30,26 @@ func (p *parking) add(ptr DeadLetter) {
 	if p.byStream == nil {
 		p.byStream = map[event.StreamKey]*lot{}
 	}
+
 	l := p.byStream[ptr.Stream]
 	if l == nil {
 		l = &lot{}
 		p.byStream[ptr.Stream] = l
 	}
+
 	if ptr.Dropped {
 		l.dropped = append(l.dropped, ptr.Offset)
 		return
 	}
-	at, found := slices.BinarySearchFunc(l.pointers, ptr.Offset, func(q DeadLetter, o int64) int { return cmp.Compare(q.Offset, o) })
+
+	at, found := slices.BinarySearchFunc(l.pointers, ptr.Offset, func(q DeadLetter, o int64) int {
+		return cmp.Compare(q.Offset, o)
+	})
 	if found {
 		l.pointers[at] = ptr
 		return
 	}
+
 	l.pointers = slices.Insert(l.pointers, at, ptr)
 	if len(l.pointers) == 1 {
 		p.parked++
@@ -56,6 +62,7 @@ func (p *parking) remove(stream event.StreamKey, offsets []int64) {
 	if l == nil {
 		return
 	}
+
 	gone := func(o int64) bool { return slices.Contains(offsets, o) }
 	had := len(l.pointers) > 0
 	l.pointers = slices.DeleteFunc(l.pointers, func(q DeadLetter) bool { return gone(q.Offset) })
@@ -74,12 +81,14 @@ func (p *parking) find(stream event.StreamKey, offset int64) (DeadLetter, bool) 
 	if l == nil {
 		return DeadLetter{}, false
 	}
+
 	at, found := slices.BinarySearchFunc(l.pointers, offset, func(q DeadLetter, o int64) int {
 		return cmp.Compare(q.Offset, o)
 	})
 	if !found {
 		return DeadLetter{}, false
 	}
+
 	return l.pointers[at], true
 }
 
@@ -88,6 +97,7 @@ func (p *parking) holds(stream event.StreamKey) bool {
 	if p.parked == 0 {
 		return false
 	}
+
 	l := p.byStream[stream]
 	return l != nil && len(l.pointers) > 0
 }
@@ -97,9 +107,11 @@ func (p *parking) gap(stream event.StreamKey) []int64 {
 	if len(p.byStream) == 0 {
 		return nil
 	}
+
 	if l := p.byStream[stream]; l != nil {
 		return l.dropped
 	}
+
 	return nil
 }
 
@@ -119,10 +131,12 @@ func (p *parking) due(limit int) []DeadLetter {
 			out = append(out, l.pointers...)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	if len(out) > limit {
 		out = out[:limit]
 	}
+
 	return out
 }
 
@@ -131,5 +145,6 @@ func (l *lot) isDue() bool {
 	if l == nil || len(l.pointers) == 0 {
 		return false
 	}
+
 	return l.pointers[0].Attempts == 0 || slices.ContainsFunc(l.pointers, func(q DeadLetter) bool { return q.Retry })
 }

@@ -22,6 +22,7 @@ func streamsAndAttempts(pointers []runner.DeadLetter) (out []string) {
 	for _, p := range pointers {
 		out = append(out, string(p.Stream)+":"+string(rune('0'+p.Attempts)))
 	}
+
 	return out
 }
 
@@ -36,6 +37,7 @@ func TestPoisonParksItsStreamOnly(t *testing.T) {
 	if diff := cmp.Diff([]event.Version{1}, sink.versions("bad")); diff != "" {
 		t.Errorf("the parked stream: %s", diff)
 	}
+
 	pointers := sink.pointers(p0)
 	if diff := cmp.Diff([]string{"bad:1", "bad:0", "bad:0"}, streamsAndAttempts(pointers)); diff != "" {
 		t.Errorf("pointers: %s", diff)
@@ -43,9 +45,11 @@ func TestPoisonParksItsStreamOnly(t *testing.T) {
 	if !strings.Contains(pointers[0].Reason, "undecodable") || !strings.Contains(pointers[1].Reason, "behind") {
 		t.Errorf("reasons %q, %q", pointers[0].Reason, pointers[1].Reason)
 	}
+
 	if n := r.Status().Partitions[0].Parked; n != 1 {
 		t.Errorf("%d streams parked, want 1", n)
 	}
+
 	if ok, why := r.Ready(); !ok {
 		t.Errorf("a parked stream makes the projection not ready: %s", why)
 	}
@@ -72,6 +76,7 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 				return &runner.Poison{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 			}
 		}
+
 		return nil
 	}
 	log.Append(t, "order", placed("bad"), placed("good"), paid("bad"), shipped("bad"))
@@ -105,6 +110,7 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	if diff := cmp.Diff([]event.Version{1, 2, 3, 4}, sink.versions("bad")); diff != "" {
 		t.Errorf("the drained stream: %s", diff)
 	}
+
 	log.Append(t, "order", paid("bad"))
 	logtest.Until(t, "the stream flows again", func() bool { return len(sink.versions("bad")) == 5 })
 	if n := len(sink.pointers(p0)); n != 0 {
@@ -120,7 +126,8 @@ func TestDroppedEventLeavesOneGap(t *testing.T) {
 	ready(t, r)
 	sink.edit(p0, func(s *stored) {
 		for o, p := range s.pointers {
-			p.Dropped, p.Retry = p.Attempts == 1, p.Attempts == 0
+			p.Dropped = p.Attempts == 1
+			p.Retry = p.Attempts == 0
 			s.pointers[o] = p
 		}
 	})
@@ -128,6 +135,7 @@ func TestDroppedEventLeavesOneGap(t *testing.T) {
 	if diff := cmp.Diff([]event.Version{1, 3}, sink.versions("bad")); diff != "" {
 		t.Errorf("the stream: %s", diff)
 	}
+
 	if n := len(sink.pointers(p0)); n != 0 {
 		t.Errorf("%d pointers are left", n)
 	}
@@ -174,6 +182,7 @@ func TestDropOfTheLastEventLeavesTheGapToTheNext(t *testing.T) {
 	if diff := cmp.Diff([]event.Version{1, 3, 4}, sink.versions("bad")); diff != "" {
 		t.Errorf("the stream: %s", diff)
 	}
+
 	if n := len(sink.pointers(p0)); n != 0 {
 		t.Errorf("%d pointers are left", n)
 	}
@@ -188,23 +197,27 @@ func TestManyParkedEventsDrainInSeveralBatches(t *testing.T) {
 		if len(b.Events) > 500 && b.From == b.To {
 			t.Errorf("a drain of %d events", len(b.Events))
 		}
+
 		for _, e := range b.Events {
 			if e.Stream == "bad" && broken.Load() {
 				return &runner.Poison{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 			}
 		}
+
 		return nil
 	}
 	commands := []logtest.Command{placed("bad")}
 	for range 3000 { // so that the pointers lie far apart in the log
 		commands = append(commands, paid("bad"), paid("good"))
 	}
+
 	log.Append(t, "order", commands...)
 	r, _ := start(t, config(t, log, sink))
 	ready(t, r)
 	if n := len(sink.pointers(p0)); n != 3001 {
 		t.Fatalf("%d pointers, want 3001", n)
 	}
+
 	broken.Store(false)
 	sink.edit(p0, func(s *stored) {
 		for o, p := range s.pointers {

@@ -12,14 +12,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// near is how many offsets a partition may be behind the log's end and still use the shared feed, which goes back for it.
+// near is how many offsets a partition may be behind the log's end and still use the shared feed, which goes back for
+// it.
 const near = 200
 
 // follow starts to fill the queue from an offset.
 func (w *worker) follow(offset int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.next, w.mu.interrupt, w.mu.partial = kgo.EpochOffset{Epoch: -1, Offset: offset}, nil, nil
+	w.mu.next = kgo.EpochOffset{Epoch: -1, Offset: offset}
+	w.mu.interrupt = nil
+	w.mu.partial = nil
 	w.mu.sub = &subscription{feed: w.r.own, w: w, next: w.mu.next}
 	w.routeLocked(true)
 }
@@ -29,21 +32,26 @@ func (w *worker) unfollow() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.sub.cancel()
-	w.mu.sub, w.mu.queue, w.mu.partial, w.mu.full = nil, nil, nil, false
+	w.mu.sub = nil
+	w.mu.queue = nil
+	w.mu.partial = nil
+	w.mu.full = false
 	w.queuedLocked(0)
 }
 
-// routeLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose queue is full, or
-// whose sink fails, uses its runner's own, where it can be paused without holding anybody up. fresh says that the log's end has just been
-// learned.
+// routeLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose
+// queue is full, or whose sink fails, uses its runner's own, where it can be paused without holding anybody up. fresh
+// says that the log's end has just been learned.
 func (w *worker) routeLocked(fresh bool) {
 	if w.mu.sub == nil {
 		return
 	}
+
 	limit, feed := w.r.queueLimit(), w.mu.sub.feed
 	if w.mu.bytes <= limit/2 {
 		w.mu.full = false
 	}
+
 	w.mu.full = w.mu.full || w.mu.bytes > limit
 	paused := w.mu.full || w.mu.bytes > 0 && w.mu.status.State == Retrying
 	switch crowded := w.r.queued.Load() > int64(share()); {
@@ -52,10 +60,12 @@ func (w *worker) routeLocked(fresh bool) {
 	case fresh && w.mu.bytes <= limit/2 && w.mu.status.End-w.mu.next.Offset <= near:
 		feed = w.r.cfg.Shared
 	}
+
 	if feed != w.mu.sub.feed {
 		w.mu.sub.cancel()
 		w.mu.sub = &subscription{feed: feed, w: w, next: w.mu.next}
 	}
+
 	// A fetch at the log's end would wait, and with it the partitions that are resumed meanwhile.
 	w.mu.sub.start(paused || feed == w.r.own && w.mu.bytes > 0 && w.mu.next.Offset >= w.mu.status.End)
 }
@@ -70,26 +80,33 @@ func (w *worker) offer(from *subscription, recs []*kgo.Record, end int64) {
 	if w.boundary {
 		recs = w.wholeLocked(recs)
 	}
+
 	size := w.mu.bytes
 	for _, rec := range recs {
 		size += weight(rec)
 	}
-	w.mu.queue, w.mu.next, w.mu.status.End = append(w.mu.queue, recs...), from.next, max(w.mu.status.End, end)
+
+	w.mu.queue = append(w.mu.queue, recs...)
+	w.mu.next = from.next
+	w.mu.status.End = max(w.mu.status.End, end)
 	w.queuedLocked(size)
 	w.routeLocked(true)
 	w.lane.signal()
 }
 
-// wholeLocked returns the records that can be queued, and keeps the beginning of a transaction back until its end arrives. So the queue has
-// only whole ones. What is kept back does not count towards any limit, because a paused partition would never get the rest.
+// wholeLocked returns the records that can be queued, and keeps the beginning of a transaction back until its end
+// arrives. So the queue has only whole ones. What is kept back does not count towards any limit, because a paused
+// partition would never get the rest.
 func (w *worker) wholeLocked(recs []*kgo.Record) []*kgo.Record {
 	if len(w.mu.partial) > 0 {
 		recs = append(w.mu.partial, recs...)
 	}
+
 	n := len(recs)
 	for n > 0 && record.Continues(recs[n-1]) {
 		n--
 	}
+
 	w.mu.partial = slices.Clone(recs[n:])
 	return recs[:n]
 }
@@ -116,11 +133,14 @@ func (w *worker) fetchFailed(from *subscription, err error, at int64) {
 	if from != w.mu.sub || w.mu.interrupt != nil {
 		return
 	}
-	switch w.mu.status.Reason = err.Error(); {
+
+	w.mu.status.Reason = err.Error()
+	switch {
 	case isLoss(err):
 		w.mu.interrupt = w.r.lost(w.p, err.Error())
 	case isUnknown(err):
-		if w.mu.interrupt = errReopen; errors.Is(err, kerr.OffsetOutOfRange) {
+		w.mu.interrupt = errReopen
+		if errors.Is(err, kerr.OffsetOutOfRange) {
 			w.mu.outOfRange = at
 		}
 	case errors.Is(err, kgo.ErrMaxDecompress): // the client reads no further
@@ -128,6 +148,7 @@ func (w *worker) fetchFailed(from *subscription, err error, at int64) {
 	default:
 		w.log.Warn("reading failed", "error", err)
 	}
+
 	w.lane.signal()
 }
 
@@ -147,30 +168,36 @@ func (w *worker) peek() window {
 	defer w.mu.Unlock()
 	size := 0
 	for n, rec := range w.mu.queue {
-		if size += weight(rec); n > 0 && (n >= w.r.cfg.BatchRecords || size > batchBytes) && !record.Continues(w.mu.queue[n-1]) {
+		size += weight(rec)
+		if n > 0 && (n >= w.r.cfg.BatchRecords || size > batchBytes) && !record.Continues(w.mu.queue[n-1]) {
 			return window{w.mu.queue[:n], rec.Offset}
 		}
 		if n > 0 && w.throttledAt(n, w.mu.queue[n-1]) {
 			return window{w.mu.queue[:n], rec.Offset}
 		}
 	}
+
 	if len(w.mu.partial) > 0 {
 		return window{w.mu.queue, w.mu.partial[0].Offset}
 	}
+
 	return window{w.mu.queue, w.mu.next.Offset}
 }
 
-// consume removes the first n records from the queue. A record keeps its whole fetch in memory, so no reference to it may remain.
+// consume removes the first n records from the queue. A record keeps its whole fetch in memory, so no reference to it
+// may remain.
 func (w *worker) consume(n int) {
 	if n == 0 {
 		return
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	size := w.mu.bytes
 	for _, rec := range w.mu.queue[:n] {
 		size -= weight(rec)
 	}
+
 	w.mu.queue = slices.Delete(w.mu.queue, 0, n)
 	w.queuedLocked(size)
 	w.routeLocked(false)

@@ -45,12 +45,14 @@ func newReader(c *Config, p Partition) *reader {
 	for _, typ := range t.Events {
 		r.known[typ] = true
 	}
+
 	if wants := c.Wants[p.Aggregate]; len(wants) > 0 {
 		r.wants = map[string]bool{}
 		for _, typ := range wants {
 			r.wants[typ] = true
 		}
 	}
+
 	return r
 }
 
@@ -59,6 +61,7 @@ func (r *reader) envelope(rec *kgo.Record, e *event.Envelope) (verdict, error) {
 	if err := record.ParseEvent(rec, r.p.Aggregate, &r.names, e); err != nil {
 		return foreign, err
 	}
+
 	switch v := r.judge(e.Type); {
 	case v == pass, r.only != nil && !r.only(e):
 		return pass, nil
@@ -67,15 +70,18 @@ func (r *reader) envelope(rec *kgo.Record, e *event.Envelope) (verdict, error) {
 			"this projection needs every event, so it waits for a program that has the type",
 			event.ErrUnknownType, e.ID(), r.p.Aggregate, e.Offset, e.Type)
 	}
+
 	return apply, nil
 }
 
-// place returns the time by which a record is merged, which is zero for anything but an event, and the verdict that its type alone gives.
+// place returns the time by which a record is merged, which is zero for anything but an event, and the verdict that its
+// type alone gives.
 func (r *reader) place(rec *kgo.Record) (time.Time, verdict) {
 	typ, recorded, ok := record.PeekEvent(rec, &r.names)
 	if !ok || r.p.Source != Events {
 		return time.Time{}, pass
 	}
+
 	return orderOf(recorded, rec), r.judge(typ)
 }
 
@@ -87,6 +93,7 @@ func (r *reader) judge(typ string) verdict {
 	case !r.raw && !r.known[typ]:
 		return halt
 	}
+
 	return apply
 }
 
@@ -95,10 +102,12 @@ func (r *reader) body(e *event.Recorded) error {
 	if r.raw {
 		return nil
 	}
+
 	body, err := r.typ.DecodeEvent(&e.Envelope)
 	if err != nil {
 		return err
 	}
+
 	e.Body = body
 	return nil
 }
@@ -114,5 +123,6 @@ func (r *reader) outcome(rec *kgo.Record) (event.Outcome, verdict, error) {
 	case errors.Is(err, event.ErrForeign):
 		return o, foreign, err
 	}
+
 	return o, poison, err
 }

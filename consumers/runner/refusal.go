@@ -19,8 +19,10 @@ func Refusals(err error) []*Poison {
 		for _, inner := range err.Unwrap() {
 			all = append(all, Refusals(inner)...)
 		}
+
 		return all
 	}
+
 	return nil
 }
 
@@ -33,11 +35,13 @@ func parkRefused(round []*worker, refusals []*Poison) error {
 			return fmt.Errorf("%w: the sink refused an event at offset %d that was not in its batch: %s",
 				event.ErrCorrupt, p.Offset, p.Err.Error())
 		}
+
 		byWorker[round[at]] = append(byWorker[round[at]], p)
 	}
 
 	for w, own := range byWorker {
 		w.cut(own)
 	}
+
 	return nil
 }

@@ -29,7 +29,9 @@ func TestWhoWasSilentJoinsAgain(t *testing.T) {
 		resp.ErrorCode = kerr.UnknownMemberID.Code
 		return resp, nil, true
 	})
-	logtest.Until(t, "the group goes on without it", func() bool { return strings.Contains(said.String(), "reading failed") })
+	logtest.Until(t, "the group goes on without it", func() bool {
+		return strings.Contains(said.String(), "reading failed")
+	})
 	log.Append(t, "order", orders(1, 2)...)
 	logtest.Until(t, "it continues", func() bool { return sink.count() == 4 })
 	if text := said.String(); strings.Contains(text, "level=WARN") {

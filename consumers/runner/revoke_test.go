@@ -16,7 +16,9 @@ import (
 func TestRevokedPartitionIsNeverAcknowledged(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
-	entered, abandoned, finish := make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{})
+	entered := make(chan struct{}, 1)
+	abandoned := make(chan struct{}, 1)
+	finish := make(chan struct{})
 	sink.before = func(ctx context.Context, b *runner.Batch) error {
 		entered <- struct{}{}
 		<-ctx.Done() // the batch does not end until it is abandoned
@@ -40,11 +42,13 @@ func TestRevokedPartitionIsNeverAcknowledged(t *testing.T) {
 		t.Error("the partition was given up while the sink still worked on it")
 	case <-time.After(200 * time.Millisecond):
 	}
+
 	close(finish)
 	<-ended
 	if n := sink.count(); n != 0 {
 		t.Errorf("%d events were applied after the partition was given up", n)
 	}
+
 	if o, ok := committed(t, log); ok {
 		t.Errorf("the group's offset %d was committed for a batch that was abandoned", o)
 	}
@@ -83,6 +87,7 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 		if !stuck.Load() {
 			return nil
 		}
+
 		select {
 		case <-unstick:
 			return nil
@@ -107,6 +112,7 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 				return false
 			}
 		}
+
 		return true
 	})
 	g.armed.Store(true)

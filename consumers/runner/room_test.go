@@ -35,11 +35,18 @@ func (s *slow) Apply(ctx context.Context, b *Batch) error {
 // running runs a runner until the test ends, or stop is called, which waits for its end.
 func running(t *testing.T, log *logtest.Log, sink Sink, options ...kgo.Opt) (r *Runner, stop func()) {
 	t.Helper()
-	r, err := New(Config{Name: "test", Client: append(log.Client(), options...), Aggregates: logtest.Types(t, "order"), Sink: sink, Logger: slog.New(slog.DiscardHandler),
-		RetryMin: time.Millisecond})
+	r, err := New(Config{
+		Name:       "test",
+		Client:     append(log.Client(), options...),
+		Aggregates: logtest.Types(t, "order"),
+		Sink:       sink,
+		Logger:     slog.New(slog.DiscardHandler),
+		RetryMin:   time.Millisecond,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -88,12 +95,15 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 	for range 9 { // these have to wait
 		place()
 	}
+
 	if n := buffered.Load(); n > 4 {
 		t.Errorf("%d records were fetched", n)
 	}
+
 	if n := r.queued.Load(); n > 3<<10 { // one event and its marker
 		t.Errorf("while its batch is applied, the runner holds %d bytes", n)
 	}
+
 	free()
 	logtest.Until(t, "all is applied", func() bool {
 		p := r.Status().Partitions
@@ -123,6 +133,7 @@ func (s *holding) Open(ctx context.Context, p Partition) (Session, error) {
 	if p.Number == s.number {
 		return s.slow.Open(ctx, p)
 	}
+
 	return s.nothing.Open(ctx, p)
 }
 
@@ -140,6 +151,7 @@ func TestStuckPartitionStopsNoOther(t *testing.T) {
 		for topology.PartitionOf(id, 2) != partition {
 			id += "o"
 		}
+
 		log.Append(t, "order", logtest.One(string(id), &orderv1.OrderPlaced{Customer: "c"}))
 	}
 	place(0)
@@ -151,6 +163,7 @@ func TestStuckPartitionStopsNoOther(t *testing.T) {
 				return true
 			}
 		}
+
 		return false
 	})
 }

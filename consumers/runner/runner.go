@@ -35,7 +35,8 @@ type Runner struct {
 	// queued is how many bytes the workers hold. freed is signalled when that changes.
 	queued atomic.Int64
 	freed  chan struct{}
-	set    chan struct{} // closed once Run has set client, kafka and commits: the client joins the group before NewClient returns
+	// closed once Run has set client, kafka and commits: the client joins the group before NewClient returns
+	set chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -61,6 +62,7 @@ func New(cfg Config) (*Runner, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+
 	r := &Runner{cfg: cfg, origin: map[string]Partition{}, set: make(chan struct{}), freed: make(chan struct{}, 1)}
 	for name := range cfg.Aggregates {
 		topics := topology.TopicsOf(cfg.Prefix, name)
@@ -69,17 +71,21 @@ func New(cfg Config) (*Runner, error) {
 			if s == Outcomes {
 				topic = topics.Outcomes
 			}
+
 			r.topics = append(r.topics, topic)
 			r.origin[topic] = Partition{Aggregate: name, Source: s, Topic: topic}
 		}
 	}
+
 	if _, joint := cfg.Sink.(Joint); joint {
 		r.lane = newLane(r)
 	}
+
 	fetch := []kgo.Opt{kgo.FetchMaxWait(250 * time.Millisecond)} // a resumed partition waits for the fetch in flight
 	if cfg.Ordered {
 		fetch = append(fetch, kgo.FetchMaxPartitionBytes(32<<10)) // a little of every partition, not much of one
 	}
+
 	r.own = newFeed(cfg.Client, cfg.Logger.With("projection", cfg.Name), r.awaitMemory, fetch...)
 	r.mu.workers = map[key]*worker{}
 	r.mu.passed = map[key]bool{}
@@ -96,6 +102,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if again {
 		return fmt.Errorf("projection %s: Run was called twice", r.cfg.Name)
 	}
+
 	runners.Add(1)
 	defer runners.Add(-1)
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
@@ -110,7 +117,10 @@ func (r *Runner) Run(ctx context.Context) error {
 		kgo.RebalanceTimeout(r.cfg.RebalanceTimeout),
 		kgo.DisableAutoCommit(),
 		// This client only takes part in the group. Feeds read, from the sinks' checkpoints.
-		kgo.AdjustFetchOffsetsFn(func(context.Context, map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+		kgo.AdjustFetchOffsetsFn(func(
+			context.Context,
+			map[string]map[int32]kgo.Offset,
+		) (map[string]map[int32]kgo.Offset, error) {
 			return nil, nil
 		}),
 		kgo.OnPartitionsAssigned(r.take),
@@ -120,6 +130,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: projection %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
+
 	r.client = client
 	r.kafka = kafka{adm: kadm.NewClient(client)}
 	r.commits.client, r.commits.log = client, r.cfg.Logger.With("projection", r.cfg.Name)
@@ -143,10 +154,12 @@ func (r *Runner) listen(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
+
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.mu.trouble = err.Error()
-			r.cfg.Logger.Log(ctx, topology.LevelOf(err), "reading failed", "projection", r.cfg.Name, "topic", topic, "error", err)
+			r.cfg.Logger.Log(ctx, topology.LevelOf(err), "reading failed",
+				"projection", r.cfg.Name, "topic", topic, "error", err)
 		})
 	}
 }
@@ -156,10 +169,20 @@ func (r *Runner) leave(kill context.CancelFunc) {
 	for _, w := range r.owned() { // during a rebalance, the callback would release them late
 		w.release()
 	}
-	m := txn.Member{Client: r.client, Kill: kill, Kafka: r.cfg.Client, Group: r.cfg.group(), Within: r.cfg.RevokeTimeout}
-	if err := m.Leave(); err != nil {
-		r.cfg.Logger.Info("leaving the consumer group failed; its other members wait until this one's session times out", "projection", r.cfg.Name, "error", err)
+
+	m := txn.Member{
+		Client: r.client,
+		Kill:   kill,
+		Kafka:  r.cfg.Client,
+		Group:  r.cfg.group(),
+		Within: r.cfg.RevokeTimeout,
 	}
+	if err := m.Leave(); err != nil {
+		r.cfg.Logger.Info(
+			"leaving the consumer group failed; its other members wait until this one's session times out",
+			"projection", r.cfg.Name, "error", err)
+	}
+
 	r.end(r.owned(), false) // partitions without a callback, because the group was still being joined
 	r.lanes.Wait()
 	r.own.settle()

@@ -42,6 +42,7 @@ func start(t *testing.T, cfg runner.Config) (*runner.Runner, func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -64,6 +65,7 @@ func orders(from, to int) []logtest.Command {
 		id := fmt.Sprintf("o-%d", i)
 		out = append(out, placed(id), paid(id))
 	}
+
 	return out
 }
 
@@ -102,6 +104,7 @@ func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 				return false
 			}
 		}
+
 		return len(s.Partitions) == 4
 	})
 	var foreign, applied int64
@@ -109,6 +112,7 @@ func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 		foreign += p.Foreign
 		applied += p.Applied
 	}
+
 	if foreign != 1 || applied != 120 {
 		t.Errorf("foreign = %d, applied = %d; want 1 and 120", foreign, applied)
 	}
@@ -117,10 +121,12 @@ func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 	if sink.mu.sessions != 0 || sink.mu.closedUse != 0 {
 		t.Errorf("%d sessions are open, %d calls came after Close", sink.mu.sessions, sink.mu.closedUse)
 	}
+
 	lag := groupLag(t, log)
 	if lag != 0 {
 		t.Errorf("the group's lag is %d, want 0", lag)
 	}
+
 	// After a restart, it continues at the sink's checkpoint, not at the group's offset.
 	again, _ := start(t, config(t, log, sink))
 	ready(t, again)
@@ -139,6 +145,7 @@ func groupLag(t *testing.T, log *logtest.Log) int64 {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var sum int64
 	lags.Each(func(l kadm.DescribedGroupLag) { sum += l.Lag.Total() })
 	return sum
@@ -155,6 +162,7 @@ func committed(t *testing.T, log *logtest.Log) (int64, bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	o, ok := offsets.Lookup("cqrsflow.order.events", 0)
 	return o.At, ok
 }
@@ -173,18 +181,25 @@ func TestGroupLearnsOfTheCheckpointAtStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	group, topics := runner.GroupID("", "test", 1), kadm.TopicsSet{}
+	group := runner.GroupID("", "test", 1)
+	topics := kadm.TopicsSet{}
 	topics.Add("cqrsflow.order.events", 0)
-	if deleted, err := kadm.NewClient(cl).DeleteOffsets(t.Context(), group, topics); err != nil || deleted.Error() != nil {
+	if deleted, err := kadm.NewClient(cl).DeleteOffsets(t.Context(), group, topics); err != nil ||
+		deleted.Error() != nil {
 		t.Fatal(err, deleted.Error())
 	}
+
 	if o, ok := committed(t, log); ok {
 		t.Fatalf("the offset %d was not deleted", o)
 	}
+
 	r, _ = start(t, config(t, log, sink))
 	ready(t, r)
 	next := r.Status().Partitions[0].Checkpoint.Next
-	logtest.Until(t, "the group is where the checkpoint is", func() bool { o, ok := committed(t, log); return ok && o == next })
+	logtest.Until(t, "the group is where the checkpoint is", func() bool {
+		o, ok := committed(t, log)
+		return ok && o == next
+	})
 }
 
 func TestRedeliveryStartsAtTheSinksCheckpoint(t *testing.T) {
@@ -195,7 +210,10 @@ func TestRedeliveryStartsAtTheSinksCheckpoint(t *testing.T) {
 	ready(t, r)
 	stop()
 	// The store is reset to the start, as by a restored backup, but the group's offset is at the end.
-	sink.edit("order.events/0", func(s *stored) { s.checkpoint.Next, s.checkpoint.CommandOffset = 0, -1 })
+	sink.edit("order.events/0", func(s *stored) {
+		s.checkpoint.Next = 0
+		s.checkpoint.CommandOffset = -1
+	})
 	sink.mu.applied = map[event.StreamID][]event.Version{}
 	r, _ = start(t, config(t, log, sink))
 	ready(t, r)
@@ -214,6 +232,7 @@ func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 				return ctx.Err()
 			}
 		}
+
 		return nil
 	}
 	cfg := config(t, log, sink)
@@ -249,6 +268,7 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 		if down.Load() {
 			return fmt.Errorf("%w: the store is down", event.ErrUnavailable)
 		}
+
 		return nil
 	}
 	cfg := config(t, log, sink)
@@ -262,11 +282,13 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 	if _, why := r.Ready(); !strings.Contains(why, "the store is down") {
 		t.Errorf("the reason is %q", why)
 	}
+
 	logtest.Until(t, "lag is known while nothing is read", func() bool {
 		var lag int64
 		for _, p := range r.Status().Partitions {
 			lag += p.Lag
 		}
+
 		return lag >= 200
 	})
 	down.Store(false)
@@ -286,6 +308,7 @@ func TestStoreThatIsDownAtStartIsWaitedFor(t *testing.T) {
 		if attempts.Add(1) < 8 {
 			return fmt.Errorf("%w: not yet", event.ErrUnavailable)
 		}
+
 		return nil
 	}
 	log.Append(t, "order", orders(0, 5)...)
@@ -304,11 +327,14 @@ func TestFencedWorkerGoesOnFromTheOthersCheckpoint(t *testing.T) {
 	log.Append(t, "order", placed("o-9"))
 	logtest.Until(t, "the event is applied", func() bool { return sink.count() == 7 })
 	sink.edit("order.events/0", func(s *stored) {
-		s.checkpoint.Next, s.checkpoint.CommandOffset = 0, -1
+		s.checkpoint.Next = 0
+		s.checkpoint.CommandOffset = -1
 		sink.mu.applied = map[event.StreamID][]event.Version{}
 	})
 	log.Append(t, "order", paid("o-9"))
-	logtest.Until(t, "everything is applied again from the checkpoint that was found", func() bool { return sink.count() == 8 })
+	logtest.Until(t, "everything is applied again from the checkpoint that was found", func() bool {
+		return sink.count() == 8
+	})
 	each(t, sink, 0, 3)
 }
 
@@ -320,10 +346,12 @@ func TestUndoneTransactionsAreRepeated(t *testing.T) {
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		if b.From == b.To && !crashed.Swap(true) {
 			sink.edit("order.events/0", func(s *stored) {
-				s.checkpoint.Next, s.checkpoint.CommandOffset = 0, -1
+				s.checkpoint.Next = 0
+				s.checkpoint.CommandOffset = -1
 				sink.mu.applied = map[event.StreamID][]event.Version{}
 			})
 		}
+
 		return nil
 	}
 	log.Append(t, "order", orders(0, 3)...)
@@ -337,9 +365,11 @@ func TestABatchOfUnknownOutcomeIsNotAppliedTwice(t *testing.T) {
 	sink := newMemory()
 	n := 0
 	sink.after = func() error {
-		if n++; n%2 == 1 {
+		n++
+		if n%2 == 1 {
 			return fmt.Errorf("%w: the connection was lost after the commit", event.ErrUnavailable)
 		}
+
 		return nil
 	}
 	log.Append(t, "order", orders(0, 20)...)
@@ -375,7 +405,8 @@ func TestLostLogStopsOnlyItsPartition(t *testing.T) {
 			log.Append(t, "order", orders(20, 40)...)
 			logtest.Until(t, "one partition stopped, the other is live", func() bool {
 				s := r.Status()
-				return len(s.Partitions) == 2 && s.Partitions[1].State == runner.Stopped && s.Partitions[0].State == runner.Live && sink.count() > 40
+				return len(s.Partitions) == 2 && s.Partitions[1].State == runner.Stopped &&
+					s.Partitions[0].State == runner.Live && sink.count() > 40
 			})
 			ok, why := r.Ready()
 			if ok || !strings.Contains(why, c.want) || !strings.Contains(why, "cqrsflow recover") {
@@ -400,9 +431,11 @@ func TestTopicMadeAnewUnderTheRunnerStopsIt(t *testing.T) {
 	if _, err := adm.DeleteTopics(t.Context(), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := adm.CreateTopics(t.Context(), 1, 1, nil, "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
+
 	logtest.Until(t, "the partition stopped", func() bool {
 		s := r.Status()
 		return len(s.Partitions) == 1 && s.Partitions[0].State == runner.Stopped
@@ -441,11 +474,13 @@ func TestCommandOffsetWaitsForTheCommandsLastEvent(t *testing.T) {
 		for _, e := range b.Events {
 			seen[e.Version] = b.To.CommandOffset
 		}
+
 		return nil
 	}
 	cfg := config(t, log, sink)
 	cfg.BatchRecords = 1
-	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{}, &orderv1.OrderPaid{}, &orderv1.OrderShipped{}), shipped("o-1"))
+	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{}, &orderv1.OrderPaid{}, &orderv1.OrderShipped{}),
+		shipped("o-1"))
 	r, _ := start(t, cfg)
 	ready(t, r)
 	if diff := cmp.Diff(map[event.Version]int64{1: -1, 2: -1, 3: 0, 4: 1}, seen); diff != "" {
@@ -496,10 +531,12 @@ func TestOutcomesHaveACheckpointOfTheirOwn(t *testing.T) {
 	if sink.mu.outcomes != 1 {
 		t.Errorf("%d outcomes applied, want only the one without events", sink.mu.outcomes)
 	}
+
 	var offsets []int64
 	for _, p := range r.Status().Partitions {
 		offsets = append(offsets, p.Checkpoint.CommandOffset)
 	}
+
 	if len(offsets) != 4 {
 		t.Fatalf("partitions: %v", offsets)
 	}
@@ -554,6 +591,7 @@ func TestExactCheckpointReachesTheLogsEnd(t *testing.T) {
 			if err != nil || len(ends) != 1 || ends[0].Start != 0 || ends[0].Partition.String() != p0 {
 				t.Fatalf("%+v, %v", ends, err)
 			}
+
 			end = ends[0].End
 			return r.Status().Partitions[0].Checkpoint.Next == end
 		})

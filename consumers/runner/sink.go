@@ -85,6 +85,7 @@ func (b *Batch) holds(p *Poison) bool {
 		at := sort.Search(len(b.Outcomes), func(i int) bool { return b.Outcomes[i].Offset >= p.Offset })
 		return at < len(b.Outcomes) && b.Outcomes[at].Offset == p.Offset && b.Outcomes[at].Address().Key() == p.Stream
 	}
+
 	at := sort.Search(len(b.Events), func(i int) bool { return b.Events[i].Offset >= p.Offset })
 	return at < len(b.Events) && b.Events[at].Offset == p.Offset && b.Events[at].Key() == p.Stream
 }
@@ -121,8 +122,8 @@ func (p *Poison) Error() string {
 // Unwrap returns the reason.
 func (p *Poison) Unwrap() error { return p.Err }
 
-// ErrHeld is a sink's error for a batch that it can only apply a little later, although nothing is wrong: the version is
-// being compared for a switch, or what it is made of is not there yet.
+// ErrHeld is a sink's error for a batch that it can only apply a little later, although nothing is wrong: the version
+// is being compared for a switch, or what it is made of is not there yet.
 var ErrHeld = errors.New("the batch must wait")
 
 // Refuse returns the error that Apply must return for an event that the read model cannot apply.
@@ -137,8 +138,10 @@ func (b *Batch) Follows(e *event.Recorded, stored event.Version) (bool, error) {
 	case e.Version <= stored:
 		return false, nil
 	case e.Version != stored+1 && !b.Gaps[e.Key()]:
-		return false, fmt.Errorf("%w: %s has version %d at offset %d, after %d", event.ErrCorrupt, e.Address(), e.Version, e.Offset, stored)
+		return false, fmt.Errorf("%w: %s has version %d at offset %d, after %d",
+			event.ErrCorrupt, e.Address(), e.Version, e.Offset, stored)
 	}
+
 	return true, nil
 }
 
@@ -172,8 +175,8 @@ type Session interface {
 	//
 	// After an error, either nothing has been stored, or only what a repetition corrects. The error is a *Poison (the
 	// runner parks that stream and retries the rest), event.ErrFenced (somebody else owns the partition, so it is
-	// reopened), ErrHeld, or event.ErrUnavailable (the runner retries the batch, and never skips it). A sink that knows of
-	// several refused events should return all of them with errors.Join, which saves an attempt for each.
+	// reopened), ErrHeld, or event.ErrUnavailable (the runner retries the batch, and never skips it). A sink that knows
+	// of several refused events should return all of them with errors.Join, which saves an attempt for each.
 	Apply(ctx context.Context, b *Batch) error
 	// Close gives up the partition. No batch is applied after it.
 	Close() error

@@ -17,8 +17,8 @@ const (
 	Live State = "live"
 	// Retrying means that the sink fails, and the current batch is retried.
 	Retrying State = "retrying"
-	// Stopped means that the partition needs an operator or another version of the program. Other partitions continue, unless
-	// the runner is Ordered.
+	// Stopped means that the partition needs an operator or another version of the program. Other partitions continue,
+	// unless the runner is Ordered.
 	Stopped State = "stopped"
 )
 
@@ -49,10 +49,11 @@ type PartitionStatus struct {
 	Foreign int64
 	// Applied counts the events and outcomes applied since the partition was assigned.
 	Applied int64
-	// AppliedThrough is the recorded time of the last event or outcome that was applied, or is not wanted; zero before the
-	// first.
+	// AppliedThrough is the recorded time of the last event or outcome that was applied, or is not wanted; zero before
+	// the first.
 	AppliedThrough time.Time
-	// Failing is the time since which the sink has been failing; zero if it is not. Unavailable is set if the last failure was its server's.
+	// Failing is the time since which the sink has been failing; zero if it is not. Unavailable is set if the last
+	// failure was its server's.
 	Failing     time.Time
 	Unavailable bool
 }
@@ -62,12 +63,15 @@ func (r *Runner) Status() Status {
 	s := Status{Projection: r.cfg.Name, Version: r.cfg.Version, Ordered: r.cfg.Ordered}
 	workers := r.owned()
 	r.mu.Lock()
-	joined, targets, trouble := r.mu.joined, r.mu.targets, r.mu.trouble
+	joined := r.mu.joined
+	targets := r.mu.targets
+	trouble := r.mu.trouble
 	r.mu.Unlock()
 	s.Ready = true
 	not := func(format string, args ...any) {
 		if s.Ready {
-			s.Ready, s.Reason = false, fmt.Sprintf(format, args...)
+			s.Ready = false
+			s.Reason = fmt.Sprintf(format, args...)
 		}
 	}
 	for _, w := range workers {
@@ -78,14 +82,17 @@ func (r *Runner) Status() Status {
 		if st.End >= 0 {
 			st.Lag = max(0, st.End-st.Checkpoint.Next)
 		}
+
 		s.Partitions = append(s.Partitions, st)
 	}
+
 	slices.SortFunc(s.Partitions, func(a, b PartitionStatus) int { return a.Partition.compare(b.Partition) })
 	for _, st := range s.Partitions {
 		if st.State == Stopped { // first, because the other reasons resolve themselves
 			not("%s stopped: %s", st.Partition, st.Reason)
 		}
 	}
+
 	switch {
 	case !joined && trouble != "":
 		not("the consumer group is not joined: %s", trouble)
@@ -94,6 +101,7 @@ func (r *Runner) Status() Status {
 	case targets == nil:
 		not("the log's end is not known yet")
 	}
+
 	for _, st := range s.Partitions {
 		switch {
 		case !st.Failing.IsZero() && time.Since(st.Failing) > r.cfg.UnreadyAfter:
@@ -104,6 +112,7 @@ func (r *Runner) Status() Status {
 			not("%s has %d records left to process", st.Partition, targets[st.Partition.key()]-st.Checkpoint.Next)
 		}
 	}
+
 	return s
 }
 
@@ -115,6 +124,7 @@ func (r *Runner) reached(st PartitionStatus, targets map[key]int64) bool {
 	if !r.mu.passed[k] && st.Checkpoint.Next >= targets[k] {
 		r.mu.passed[k] = true
 	}
+
 	return r.mu.passed[k]
 }
 
@@ -127,7 +137,9 @@ func (r *Runner) Ready() (bool, string) {
 
 // Waiting reports whether all that can keep the runner from being ready is a server, or a backlog.
 func (r *Runner) Waiting() bool {
-	return !slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool { return p.State == Stopped || !p.Failing.IsZero() && !p.Unavailable })
+	return !slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool {
+		return p.State == Stopped || !p.Failing.IsZero() && !p.Unavailable
+	})
 }
 
 // Degraded reports whether an open partition is not expected to catch up without help: it has stopped, its sink fails
@@ -137,6 +149,7 @@ func (r *Runner) Degraded() bool {
 		if p.State == Retrying {
 			return !p.Unavailable || time.Since(p.Failing) > r.cfg.UnreadyAfter
 		}
+
 		return p.State == Stopped
 	})
 }

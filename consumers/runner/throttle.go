@@ -34,6 +34,7 @@ func (w *worker) growBatchLimit() {
 	if w.hadRefusal {
 		return
 	}
+
 	doubled := 2 * (w.records + w.retried)
 	w.batchLimit = min(max(w.batchLimit, doubled), w.r.cfg.BatchRecords)
 }

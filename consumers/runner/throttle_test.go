@@ -24,6 +24,7 @@ func refuseFirst(b *runner.Batch, prefix string) error {
 			return runner.Refuse(&b.Events[i], errors.New("refused"))
 		}
 	}
+
 	return nil
 }
 
@@ -37,6 +38,7 @@ func TestDeadLettersAreCommittedAsTheyOccur(t *testing.T) {
 				commands = append(commands, orders(5*i, 5*i+5)...)
 				commands = append(commands, placed(fmt.Sprint("bad-", i)))
 			}
+
 			log.Append(t, "order", commands...)
 
 			// The store fails for good once half of the bad events have been found.
@@ -47,10 +49,12 @@ func TestDeadLettersAreCommittedAsTheyOccur(t *testing.T) {
 				if refusals.Load() >= bad/2 && !restarted.Load() {
 					return event.ErrUnavailable
 				}
+
 				err := refuseFirst(b, "bad-")
 				if err != nil {
 					refusals.Add(1)
 				}
+
 				return err
 			}
 			cfg := config(t, log, sink)
@@ -87,6 +91,7 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 			fixed = append(fixed, event.StreamID(stream))
 		}
 	}
+
 	log.Append(t, "order", commands...)
 	sink := newJoint()
 	var deployed atomic.Bool
@@ -94,6 +99,7 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 		if deployed.Load() {
 			return refuseFirst(b, "x-bad-")
 		}
+
 		return refuseFirst(b, "x-")
 	}
 	cfg := config(t, log, sink)
@@ -114,6 +120,7 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 			}
 		})
 	}
+
 	cfg.ParkedEvery = time.Microsecond // all partitions see their marks in the same round
 	start(t, cfg)
 	sink.expect(t, slices.Concat(good, fixed))

@@ -20,35 +20,52 @@ import (
 // Each event is a record batch of its own, fetches have one or two, and a batch of the runner has room for two events.
 func TestTransactionsReachTheSinkWhole(t *testing.T) {
 	const transactions, size = 20, 5
-	log, sink := logtest.New(t, 1, "shop"), newMemory()
+	log := logtest.New(t, 1, "shop")
+	sink := newMemory()
 	writer, err := kgo.NewClient(append(log.Client(), kgo.TransactionalID("writer"), kgo.ProducerLinger(0))...)
 	if err == nil {
 		defer writer.Close()
 		err = writer.BeginTransaction()
 	}
+
 	for n := 0; n < transactions*size && err == nil; n++ {
-		e := event.Envelope{Boundary: "shop", Aggregate: "order", Stream: event.StreamID(fmt.Sprint("o-", n)), Version: 1, Type: "order.v1.OrderShipped", ContentType: record.Protobuf,
-			Time: logtest.Epoch, RecordedTime: logtest.Epoch, CommandOffset: int64(n / size), LastOfCommand: n%size == size-1,
-			Transaction: event.Transaction{Type: "order.v1.ShipAll", Aggregate: "order", Stream: "o-0"}}
-		err = writer.ProduceSync(t.Context(), new(record.Encoder).Event(&e, topology.TopicsOf("", "shop").Events)).FirstErr()
+		e := event.Envelope{
+			Boundary:      "shop",
+			Aggregate:     "order",
+			Stream:        event.StreamID(fmt.Sprint("o-", n)),
+			Version:       1,
+			Type:          "order.v1.OrderShipped",
+			ContentType:   record.Protobuf,
+			Time:          logtest.Epoch,
+			RecordedTime:  logtest.Epoch,
+			CommandOffset: int64(n / size),
+			LastOfCommand: n%size == size-1,
+			Transaction:   event.Transaction{Type: "order.v1.ShipAll", Aggregate: "order", Stream: "o-0"},
+		}
+		err = writer.ProduceSync(t.Context(), new(record.Encoder).Event(&e, topology.TopicsOf("", "shop").Events)).
+			FirstErr()
 	}
+
 	if err == nil {
 		err = writer.EndTransaction(t.Context(), kgo.TryCommit)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		if n := len(b.Events); n != 0 && n != size {
 			t.Errorf("a batch has %d events, a transaction %d", n, size)
 		}
+
 		return nil
 	}
 	cfg := config(t, log, sink)
 	order := *cfg.Aggregates["order"]
 	order.Boundary = "shop"
 	logs, _ := aggregates.Logs([]*aggregates.Type{&order})
-	cfg.Aggregates, cfg.BatchRecords = map[string]*aggregates.Type{"shop": logs[0]}, 2
+	cfg.Aggregates = map[string]*aggregates.Type{"shop": logs[0]}
+	cfg.BatchRecords = 2
 	log.Cluster.ControlKey(int16(kmsg.Fetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		log.Cluster.KeepControl()
 		r.(*kmsg.FetchRequest).MaxBytes = 700

@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// worker owns one partition, from its assignment to its revocation. Its goroutine opens the partition, and then lends it to a lane,
-// which applies its batches.
+// worker owns one partition, from its assignment to its revocation. Its goroutine opens the partition, and then lends
+// it to a lane, which applies its batches.
 type worker struct {
 	// boundary reports whether the partition can have transactions over several streams.
 	boundary bool
@@ -36,8 +36,8 @@ type worker struct {
 	// The following fields belong to the lane while it has the partition, and otherwise to the worker's goroutine.
 	id      [16]byte // topic ID
 	session Session
-	// position is after what has been read, checkpoint after what has been stored. unconfirmed means that a crash of the store may
-	// undo that.
+	// position is after what has been read, checkpoint after what has been stored. unconfirmed means that a crash of
+	// the store may undo that.
 	position, checkpoint Checkpoint
 	unconfirmed          bool
 	witness              bool      // see lane.tidy
@@ -52,7 +52,8 @@ type worker struct {
 
 	mu struct {
 		sync.Mutex
-		// sub fills the queue, whose next record will have the offset next, or a higher one. full means that it has no room.
+		// sub fills the queue, whose next record will have the offset next, or a higher one. full means that it has no
+		// room.
 		sub   *subscription
 		queue []*kgo.Record
 		// partial is the beginning of a transaction whose end has not arrived. It follows the queue.
@@ -77,7 +78,9 @@ func newWorker(r *Runner, p Partition) *worker {
 	if w.lane == nil {
 		w.lane = newLane(r)
 	}
-	w.fresh, w.unpark = map[event.StreamKey]int64{}, map[event.StreamKey][]int64{}
+
+	w.fresh = map[event.StreamKey]int64{}
+	w.unpark = map[event.StreamKey][]int64{}
 	w.batchLimit = r.cfg.BatchRecords
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.serving, w.release = context.WithCancel(w.ctx)
@@ -100,9 +103,11 @@ func (w *worker) run() {
 			<-w.serving.Done() // so that the lag and the reason remain visible
 			return
 		}
+
 		w.log.Warn("opening the partition again, at its current checkpoint", "error", err)
 		w.state(Opening, "")
-		// Without a pause, two workers that both consider themselves the owner would fight over the partition in a tight loop.
+		// Without a pause, two workers that both consider themselves the owner would fight over the partition in a
+		// tight loop.
 		if backoff.Sleep(w.serving, w.r.cfg.RetryMin) != nil {
 			return
 		}
@@ -116,6 +121,7 @@ func (w *worker) serve() error {
 	if err != nil {
 		return err
 	}
+
 	w.state(Live, "")
 	w.follow(offset)
 	defer w.unfollow()
@@ -137,9 +143,11 @@ func (w *worker) closeSession() {
 	if w.session == nil {
 		return
 	}
+
 	if err := w.session.Close(); err != nil {
 		w.log.Warn("closing the sink's session failed", "error", err)
 	}
+
 	w.session = nil
 }
 
@@ -150,5 +158,6 @@ func (w *worker) state(s State, reason string) {
 	if s == Live {
 		w.mu.status.Failing = time.Time{}
 	}
+
 	w.routeLocked(false)
 }

@@ -22,8 +22,8 @@ type Spec struct {
 	// FromStart makes a subscriber that has never run start with the first event of the log. By default, it gets what
 	// happens from then on.
 	FromStart bool
-	// Timeout limits each call of a function; default 30 s. Then its context ends, and the call counts as failed. If the function
-	// does not return within a few more seconds, it is left behind, and its stream is parked.
+	// Timeout limits each call of a function; default 30 s. Then its context ends, and the call counts as failed. If
+	// the function does not return within a few more seconds, it is left behind, and its stream is parked.
 	Timeout time.Duration
 	// On are the functions for event types. Events of other types are ignored.
 	On []Handler
@@ -40,16 +40,20 @@ type Handler struct {
 // On returns a Handler that calls f for every event with the body E. E must be the current type of the event, because
 // old ones are upcast.
 //
-// If f fails, it is called again after a pause, until it succeeds; meanwhile, the other events of the partition wait. An
-// event that can never be handled must go to the dead-letter queue (DeadLetter). f can be called more than once for an event, for example when
-// the process is killed, so pass on something by which the receiver recognises a repetition, such as e.ID(). ctx ends after
-// Spec.Timeout, and when the process must stop. To read states, lists and queries, f gets the App from cqrsflow.FromContext; with ctx,
-// it acts in the event's tenant.
+// If f fails, it is called again after a pause, until it succeeds; meanwhile, the other events of the partition wait.
+// An event that can never be handled must go to the dead-letter queue (DeadLetter). f can be called more than once for
+// an event, for example when the process is killed, so pass on something by which the receiver recognises a repetition,
+// such as e.ID(). ctx ends after Spec.Timeout, and when the process must stop. To read states, lists and queries, f
+// gets the App from cqrsflow.FromContext; with ctx, it acts in the event's tenant.
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
 	if f == nil {
 		return Handler{Event: schemas.NameOf[E]()} // reported when the program starts
 	}
-	return Handler{Event: schemas.NameOf[E](), Call: func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) }}
+
+	return Handler{
+		Event: schemas.NameOf[E](),
+		Call:  func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) },
+	}
 }
 
 // DeadLetter returns an error that parks the event and the later events of its stream in the dead-letter queue,

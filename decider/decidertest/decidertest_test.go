@@ -32,12 +32,15 @@ func add(_ decider.Command, _ list, n number) (decider.Events, error) {
 	case n.Value == 0:
 		return nil, nil
 	}
+
 	return decider.Events{n}, nil
 }
 
 func sound(changes ...decider.Option) toy {
 	return decider.New[list]("list", decider.Handle(add),
-		decider.Apply(func(s list, n number) { s.Values = append(s.Values, structpb.NewNumberValue(float64(n.Value))) })).With(changes...)
+		decider.Apply(func(s list, n number) {
+			s.Values = append(s.Values, structpb.NewNumberValue(float64(n.Value)))
+		})).With(changes...)
 }
 
 func listOf(numbers ...any) list {
@@ -57,6 +60,7 @@ func (r *recorder) Helper() {}
 func (r *recorder) Errorf(format string, args ...any) {
 	r.failures = append(r.failures, fmt.Sprintf(format, args...))
 }
+
 func (r *recorder) Fatalf(format string, args ...any) {
 	r.Errorf(format, args...)
 	runtime.Goexit()
@@ -80,6 +84,7 @@ func commands(numbers ...int) (out []Command) {
 	for _, n := range numbers {
 		out = append(out, Command{Body: p(n)})
 	}
+
 	return out
 }
 
@@ -95,10 +100,12 @@ func TestMetadata(t *testing.T) {
 	if got.Version != 3 || got.ID == "" || got.Stream == "" || got.Time.IsZero() || got.RecordedTime.IsZero() {
 		t.Errorf("When: %+v", got)
 	}
+
 	s.WhenCommand(Command{Command: event.Command{Stream: "mine", Version: 7}, Body: p(0)}).ThenNothing()
 	if want := (event.Command{Aggregate: "list", Stream: "mine", Version: 2}); got != want {
 		t.Errorf("WhenCommand: %+v", got)
 	}
+
 	Laws(t, d, commands(1, -1, 0, 2, 0)...)
 	if got.Version != 2 {
 		t.Errorf("Laws: %+v", got)
@@ -115,6 +122,7 @@ func TestScenarioThatHolds(t *testing.T) {
 	if got := s.State().Values; len(got) != 2 {
 		t.Errorf("State() has %v", got)
 	}
+
 	if events := Laws(t, sound(), commands(1, -1, 0, 2)...); len(events) != 2 {
 		t.Errorf("Laws returned %d events", len(events))
 	}
@@ -128,20 +136,58 @@ func TestScenarioThatDoesNotHold(t *testing.T) {
 		do   func(TB)
 		want string
 	}{
-		"other event":                      {func(t TB) { Given(t, sound()).When(p(1)).Then(p(2)) }, "unexpected events"},
-		"too many events":                  {func(t TB) { Given(t, sound()).When(p(1)).ThenNothing() }, "unexpected events"},
-		"no event":                         {func(t TB) { Given(t, sound()).When(p(0)).Then(p(1)) }, "unexpected events"},
-		"rejected, not then":               {func(t TB) { Given(t, sound()).When(p(-1)).Then(p(1)) }, "the command was not accepted: negative"},
-		"accepted":                         {func(t TB) { Given(t, sound()).When(p(1)).ThenRejected("negative") }, "the command was accepted, with 1 events"},
-		"other code":                       {func(t TB) { Given(t, sound()).When(p(-1)).ThenRejected("positive") }, "with negative (-1 is negative), not with positive"},
-		"no message":                       {func(t TB) { Given(t, silent).When(p(-1)).ThenRejected("negative") }, "has no message"},
-		"failed, not rejected":             {func(t TB) { Given(t, broken).When(p(1)).ThenRejected("negative") }, "the command failed with broken"},
-		"did not fail":                     {func(t TB) { Given(t, sound()).When(p(1)).ThenFails(fails) }, "want the error broken"},
-		"other state":                      {func(t TB) { Given(t, sound(), p(1)).ThenState(listOf()) }, "unexpected state"},
-		"invalid":                          {func(t TB) { Given(t, sound(decider.Version(0))) }, "Version must be at least 1"},
-		"given an event without a handler": {func(t TB) { Given(t, sound(), listOf()) }, "google.protobuf.ListValue has no handler"},
+		"other event": {
+			func(t TB) { Given(t, sound()).When(p(1)).Then(p(2)) },
+			"unexpected events",
+		},
+		"too many events": {
+			func(t TB) { Given(t, sound()).When(p(1)).ThenNothing() },
+			"unexpected events",
+		},
+		"no event": {
+			func(t TB) { Given(t, sound()).When(p(0)).Then(p(1)) },
+			"unexpected events",
+		},
+		"rejected, not then": {
+			func(t TB) { Given(t, sound()).When(p(-1)).Then(p(1)) },
+			"the command was not accepted: negative",
+		},
+		"accepted": {
+			func(t TB) { Given(t, sound()).When(p(1)).ThenRejected("negative") },
+			"the command was accepted, with 1 events",
+		},
+		"other code": {
+			func(t TB) { Given(t, sound()).When(p(-1)).ThenRejected("positive") },
+			"with negative (-1 is negative), not with positive",
+		},
+		"no message": {
+			func(t TB) { Given(t, silent).When(p(-1)).ThenRejected("negative") },
+			"has no message",
+		},
+		"failed, not rejected": {
+			func(t TB) { Given(t, broken).When(p(1)).ThenRejected("negative") },
+			"the command failed with broken",
+		},
+		"did not fail": {
+			func(t TB) { Given(t, sound()).When(p(1)).ThenFails(fails) },
+			"want the error broken",
+		},
+		"other state": {
+			func(t TB) { Given(t, sound(), p(1)).ThenState(listOf()) },
+			"unexpected state",
+		},
+		"invalid": {
+			func(t TB) { Given(t, sound(decider.Version(0))) },
+			"Version must be at least 1",
+		},
+		"given an event without a handler": {
+			func(t TB) { Given(t, sound(), listOf()) },
+			"google.protobuf.ListValue has no handler",
+		},
 		"an event without a handler": {func(t TB) {
-			Given(t, deciding(func(list, number) (decider.Events, error) { return decider.Events{listOf()}, nil })).When(p(1))
+			Given(t, deciding(func(list, number) (decider.Events, error) {
+				return decider.Events{listOf()}, nil
+			})).When(p(1))
 		}, "google.protobuf.ListValue has no handler"},
 		"laws: it fails": {func(t TB) { Laws(t, broken, commands(1)...) }, "neither accepted nor rejected: broken"},
 	} {
@@ -149,6 +195,7 @@ func TestScenarioThatDoesNotHold(t *testing.T) {
 			t.Errorf("%s: it said %q, want %q", name, got, tc.want)
 		}
 	}
+
 	if got := failures(func(t TB) { Given(t, broken).When(p(1)).ThenFails(fails) }); got != "" {
 		t.Errorf("ThenFails: %s", got)
 	}
@@ -158,12 +205,29 @@ func TestScenarioThatDoesNotHold(t *testing.T) {
 func TestImpurityIsFound(t *testing.T) {
 	calls := 0
 	for want, d := range map[string]toy{
-		"changed the state":                     deciding(func(s list, _ number) (decider.Events, error) { s.Values = listOf(1).Values; return nil, nil }),
-		"changed the command":                   deciding(func(_ list, n number) (decider.Events, error) { n.Value++; return nil, nil }),
-		"the second call returned other events": deciding(func(list, number) (decider.Events, error) { calls++; return decider.Events{p(calls)}, nil }),
-		"is not pure: it returned first":        deciding(func(list, number) (decider.Events, error) { calls++; return nil, event.Reject("odd", "%d", calls) }),
-		"returned both 1 events and the error":  deciding(func(_ list, n number) (decider.Events, error) { return decider.Events{n}, event.Reject("odd", "odd") }),
-		"Int64Value is not pure (":              sound(decider.Apply(func(s list, _ number) { calls++; s.Values = listOf(calls).Values })),
+		"changed the state": deciding(func(s list, _ number) (decider.Events, error) {
+			s.Values = listOf(1).Values
+			return nil, nil
+		}),
+		"changed the command": deciding(func(_ list, n number) (decider.Events, error) {
+			n.Value++
+			return nil, nil
+		}),
+		"the second call returned other events": deciding(func(list, number) (decider.Events, error) {
+			calls++
+			return decider.Events{p(calls)}, nil
+		}),
+		"is not pure: it returned first": deciding(func(list, number) (decider.Events, error) {
+			calls++
+			return nil, event.Reject("odd", "%d", calls)
+		}),
+		"returned both 1 events and the error": deciding(func(_ list, n number) (decider.Events, error) {
+			return decider.Events{n}, event.Reject("odd", "odd")
+		}),
+		"Int64Value is not pure (": sound(decider.Apply(func(s list, _ number) {
+			calls++
+			s.Values = listOf(calls).Values
+		})),
 		"replaying from version 0": sound(decider.Apply(func(s list, _ number) { // two places have the same message
 			if s.Values == nil {
 				s.Values = slices.Repeat(listOf(1).Values, 2)
@@ -197,12 +261,15 @@ func TestGoldenFolds(t *testing.T) {
 	expect("no file", run(sound(), false, 1, history), "run this test with its argument update set to true")
 	expect("first update", run(sound(), true, 1, history), "")
 	expect("nothing changed", run(sound(), false, 1, history), "")
-	expect("Evolve changed", run(changed, false, 1, history), "these histories into other states than before, or fields were renamed: two. Raise the aggregate's decider.Version from 1 to 2")
+	expect("Evolve changed", run(changed, false, 1, history),
+		"these histories into other states than before, or fields were renamed: two. Raise the aggregate's "+
+			"decider.Version from 1 to 2")
 	before, _ := os.ReadFile(path)
 	expect("Evolve changed, update", run(changed, true, 1, history), "Raise the aggregate's decider.Version")
 	if after, _ := os.ReadFile(path); string(after) != string(before) {
 		t.Error("update wrote what the version does not allow")
 	}
+
 	expect("raised", run(changed, false, 2, history), "run this test with its argument update set to true")
 	expect("raised, update", run(changed, true, 2, history), "")
 	expect("raised, updated", run(changed, false, 2, history), "")

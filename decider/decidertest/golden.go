@@ -25,8 +25,8 @@ type golden struct {
 	Folds map[string]string `json:"folds"`
 }
 
-// GoldenFolds folds histories and compares the results with a golden file. It fails if the handlers no longer produce the
-// same states and the version was not raised, because existing snapshots would then be wrong. The same applies if a
+// GoldenFolds folds histories and compares the results with a golden file. It fails if the handlers no longer produce
+// the same states and the version was not raised, because existing snapshots would then be wrong. The same applies if a
 // field of a state's message was renamed, because lists and queries still use the old name.
 //
 // If the version was raised, or histories were added or removed, run the test with update set to write the file.
@@ -35,7 +35,13 @@ type golden struct {
 //	var update = flag.Bool("update", false, "write golden files")
 //
 // Update never writes states that changed without a new version.
-func GoldenFolds[S proto.Message](t TB, path string, update bool, a *decider.Aggregate[S], histories map[string][]proto.Message) {
+func GoldenFolds[S proto.Message](
+	t TB,
+	path string,
+	update bool,
+	a *decider.Aggregate[S],
+	histories map[string][]proto.Message,
+) {
 	t.Helper()
 	Given(t, a) // it checks the aggregate
 	version := aggregates.Must(a.Type()).Version
@@ -43,10 +49,12 @@ func GoldenFolds[S proto.Message](t TB, path string, update bool, a *decider.Agg
 	for name, events := range histories {
 		now.Folds[name] = foldHash(t, a, events)
 	}
+
 	was, err := readGolden(path)
 	if err != nil {
 		t.Fatalf("golden folds: %v", err)
 	}
+
 	var changed, others []string
 	for name, hash := range now.Folds {
 		switch {
@@ -56,11 +64,13 @@ func GoldenFolds[S proto.Message](t TB, path string, update bool, a *decider.Agg
 			changed = append(changed, name)
 		}
 	}
+
 	for name := range was.Folds {
 		if _, ok := now.Folds[name]; !ok {
 			others = append(others, name)
 		}
 	}
+
 	slices.Sort(changed)
 	slices.Sort(others)
 	switch {
@@ -68,20 +78,23 @@ func GoldenFolds[S proto.Message](t TB, path string, update bool, a *decider.Agg
 		t.Fatalf("the version is %d, but %s was written with %d; it must never decrease", version, path, was.Version)
 	case was.Version == version && len(changed) > 0:
 		t.Fatalf("the handlers fold these histories into other states than before, or fields were renamed: %s. "+
-			"Raise the aggregate's decider.Version from %d to %d, which discards old snapshots and rebuilds lists, then %s",
+			"Raise the aggregate's decider.Version from %d to %d, which discards old snapshots and rebuilds lists, "+
+			"then %s",
 			strings.Join(changed, ", "), version, version+1, rerun)
 	case update:
 		if err := writeGolden(path, now); err != nil {
 			t.Fatalf("golden folds: %v", err)
 		}
 	case was.Version != version || len(others) > 0:
-		t.Fatalf("%s has version %d, the aggregate has %d, and these histories were added or removed: [%s]. To write the file, %s",
+		t.Fatalf("%s has version %d, the aggregate has %d, and these histories were added or removed: [%s]. To "+
+			"write the file, %s",
 			path, was.Version, version, strings.Join(others, ", "), rerun)
 	}
 }
 
 // rerun explains how to write the file. This package defines no flag, because the test's package may have its own.
-const rerun = "run this test with its argument update set to true (usually by a flag that the test defines, such as -update)"
+const rerun = "run this test with its argument update set to true (usually by a flag that the test defines, such as " +
+	"-update)"
 
 // foldHash returns a hash of every state of a history.
 func foldHash[S proto.Message](t TB, d *decider.Aggregate[S], events []proto.Message) string {
@@ -94,6 +107,7 @@ func foldHash[S proto.Message](t TB, d *decider.Aggregate[S], events []proto.Mes
 		sum := sha256.Sum256(bytesOf(t, state))
 		h.Write(sum[:])
 	}
+
 	return hex.EncodeToString(h.Sum(nil))
 }
 
@@ -104,6 +118,7 @@ func bytesOf(t TB, m proto.Message) []byte {
 	if err != nil {
 		t.Fatalf("encode the state: %v", err)
 	}
+
 	var named bytes.Buffer
 	text, err := protojson.Marshal(m)
 	if err == nil {
@@ -112,6 +127,7 @@ func bytesOf(t TB, m proto.Message) []byte {
 	if err != nil {
 		t.Fatalf("encode the state as JSON: %v", err)
 	}
+
 	return append(b, named.Bytes()...)
 }
 
@@ -123,6 +139,7 @@ func readGolden(path string) (g golden, err error) {
 	if err == nil {
 		err = json.Unmarshal(b, &g)
 	}
+
 	return g, err
 }
 
@@ -131,8 +148,10 @@ func writeGolden(path string, g golden) error {
 	if err != nil {
 		return err
 	}
+
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
+
 	return os.WriteFile(path, append(b, '\n'), 0o644)
 }

@@ -17,12 +17,16 @@ import (
 func decide[S proto.Message](t TB, a *decider.Aggregate[S], c Command, state S) (decider.Events, error) {
 	t.Helper()
 	handler := "the handler of " + schemas.Name(c.Body)
-	commandBefore, stateBefore := proto.Clone(c.Body), proto.Clone(state)
+	commandBefore := proto.Clone(c.Body)
+	stateBefore := proto.Clone(state)
 	events, err := Decide(a, c, state)
-	handled := slices.ContainsFunc(aggregates.Must(a.Type()).Commands, func(k aggregates.Command) bool { return k.Type == schemas.Name(c.Body) })
+	handled := slices.ContainsFunc(aggregates.Must(a.Type()).Commands, func(k aggregates.Command) bool {
+		return k.Type == schemas.Name(c.Body)
+	})
 	if handled && errors.Is(err, event.ErrUnknownType) { // whatever the test expects
 		t.Fatalf("%v", err)
 	}
+
 	same(t, handler+" changed the command (-before +after)", commandBefore, c.Body)
 	same(t, handler+" changed the state (-before +after)", stateBefore, state)
 	again, errAgain := Decide(a, c, state)
@@ -33,6 +37,7 @@ func decide[S proto.Message](t TB, a *decider.Aggregate[S], c Command, state S) 
 	if err != nil && len(events) > 0 {
 		t.Fatalf("%s returned both %d events and the error %v", handler, len(events), err)
 	}
+
 	return events, err
 }
 
@@ -42,6 +47,7 @@ func evolve[S proto.Message](t TB, a *decider.Aggregate[S], state S, e proto.Mes
 	if !slices.Contains(aggregates.Must(a.Type()).Appended, schemas.Name(e)) {
 		t.Fatalf("%v", aggregates.Unhandled(e))
 	}
+
 	next := a.Evolve(state, e)
 	same(t, "the handler of "+schemas.Name(e)+" is not pure (-first +second)", proto.Clone(next), a.Evolve(state, e))
 	return next

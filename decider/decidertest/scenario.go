@@ -1,7 +1,7 @@
 // Package decidertest tests aggregates with scenarios (given, when, then), laws that hold for every history, and golden
 // folds. All of them also check purity: the handler of a command must not modify its arguments, and every handler must
-// have the same result when it is called again. An event without a handler fails the test. [NewStreams] tests transactions
-// and unique fields.
+// have the same result when it is called again. An event without a handler fails the test. [NewStreams] tests
+// transactions and unique fields.
 package decidertest
 
 import (
@@ -53,6 +53,7 @@ func Given[S proto.Message](t TB, d *decider.Aggregate[S], events ...proto.Messa
 	if _, err := d.Type(); err != nil {
 		t.Fatalf("%v", err)
 	}
+
 	s.states = append(s.states, d.Fold())
 	s.extend(events)
 	return s
@@ -67,8 +68,8 @@ func (s *Scenario[S]) extend(events []proto.Message) {
 }
 
 // When decides a command on the current state. The command's ID, stream and times are arbitrary but fixed; if they
-// matter, use WhenCommand. As in production, a command that violates the rules of its schema does not reach its handler: it is
-// rejected with the code "invalid_command".
+// matter, use WhenCommand. As in production, a command that violates the rules of its schema does not reach its
+// handler: it is rejected with the code "invalid_command".
 func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 	s.t.Helper()
 	return s.WhenCommand(Command{Command: metadata, Body: body})
@@ -90,10 +91,13 @@ var noon = time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)
 func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	s.t.Helper()
 	t := aggregates.Must(s.decider.Type())
-	command.Boundary, command.Aggregate, command.Version = t.Boundary, t.Name, event.Version(len(s.events))
+	command.Boundary = t.Boundary
+	command.Aggregate = t.Name
+	command.Version = event.Version(len(s.events))
 	if broken := schemas.Validate(command.Body); len(broken) > 0 {
 		return nil, event.Reject("invalid_command", "it violates the rules of its schema: %+v", broken)
 	}
+
 	return decide(s.t, s.decider, command, s.State())
 }
 
@@ -122,9 +126,11 @@ func (d *Decision[S]) Then(want ...proto.Message) *Scenario[S] {
 	if d.err != nil {
 		t.Fatalf("the command was not accepted: %v", d.err)
 	}
+
 	if diff := diff(want, d.events); diff != "" && len(want)+len(d.events) > 0 {
 		t.Errorf("unexpected events (-want +got):\n%s", diff)
 	}
+
 	next := &Scenario[S]{t: t, decider: d.scenario.decider}
 	next.events = append(next.events, d.scenario.events...)
 	next.states = append(next.states, d.scenario.states...)
@@ -173,5 +179,6 @@ func diff(a, b any) string {
 	if m, ok := a.(proto.Message); ok && proto.Equal(m, b.(proto.Message)) { // far quicker
 		return ""
 	}
+
 	return cmp.Diff(a, b, protocmp.Transform())
 }

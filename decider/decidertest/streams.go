@@ -18,8 +18,8 @@ type Aggregate interface {
 	Type() (*aggregates.Type, error)
 }
 
-// Streams is a scenario with the streams of a consistency boundary, in one tenant, for transactions and unique fields. It is immutable:
-// its methods return another one.
+// Streams is a scenario with the streams of a consistency boundary, in one tenant, for transactions and unique fields.
+// It is immutable: its methods return another one.
 //
 //	decidertest.NewStreams(t, school.Students, school.Courses).
 //		Given(school.Courses, "go", &schoolv1.CourseOpened{Capacity: 1}).
@@ -32,8 +32,8 @@ type Streams struct {
 	states map[event.Address]aggregates.Snapshot
 }
 
-// NewStreams starts a scenario without events. Pass the aggregates as the program gets them, that is, with their transactions. It fails
-// the test if one is invalid.
+// NewStreams starts a scenario without events. Pass the aggregates as the program gets them, that is, with their
+// transactions. It fails the test if one is invalid.
 func NewStreams(t TB, all ...Aggregate) *Streams {
 	t.Helper()
 	s := &Streams{t: t}
@@ -42,8 +42,10 @@ func NewStreams(t TB, all ...Aggregate) *Streams {
 		if err != nil {
 			t.Fatalf("%v", err)
 		}
+
 		s.types = append(s.types, typ)
 	}
+
 	return s
 }
 
@@ -51,6 +53,7 @@ func (s *Streams) named(name string) *aggregates.Type {
 	if i := slices.IndexFunc(s.types, func(t *aggregates.Type) bool { return t.Name == name }); i >= 0 {
 		return s.types[i]
 	}
+
 	return nil
 }
 
@@ -64,6 +67,7 @@ func (s *Streams) typeOf(a Aggregate) *aggregates.Type {
 	if s.named(t.Name) == nil {
 		s.t.Fatalf("the aggregate %s was not passed to NewStreams", t.Name)
 	}
+
 	return s.named(t.Name)
 }
 
@@ -71,6 +75,7 @@ func (s *Streams) load(t *aggregates.Type, id event.StreamID) aggregates.Snapsho
 	if state, ok := s.states[t.At("", id)]; ok {
 		return state
 	}
+
 	return t.Begin()
 }
 
@@ -91,10 +96,14 @@ func (s *Streams) after(all []Events) *Streams {
 			if !slices.Contains(t.Appended, schemas.Name(e)) {
 				s.t.Fatalf("%s: %v", t.Name, aggregates.Unhandled(e))
 			}
-			state.State, state.Version = t.Evolve(state.State, e), state.Version+1
+
+			state.State = t.Evolve(state.State, e)
+			state.Version = state.Version + 1
 		}
+
 		next.states[t.At("", in.id)] = state
 	}
+
 	return next
 }
 
@@ -114,8 +123,9 @@ type Events struct {
 // In returns events of a stream, for [Outcome.Then].
 func In(a Aggregate, id event.StreamID, events ...proto.Message) Events { return Events{a, id, events} }
 
-// When decides a command or a transaction as the processor would: it checks the rules of its schema, refuses a decider.Step, and
-// checks unique fields at the end. It also checks that the handlers are pure. The metadata is as in [Scenario.When].
+// When decides a command or a transaction as the processor would: it checks the rules of its schema, refuses a
+// decider.Step, and checks unique fields at the end. It also checks that the handlers are pure. The metadata is as in
+// [Scenario.When].
 func (s *Streams) When(a Aggregate, id event.StreamID, body proto.Message) *Outcome {
 	s.t.Helper()
 	c := metadata
@@ -127,15 +137,22 @@ func (s *Streams) When(a Aggregate, id event.StreamID, body proto.Message) *Outc
 func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	s.t.Helper()
 	t := s.typeOf(a)
-	c.Type, c.Boundary, c.Aggregate, c.Version = schemas.Name(c.Body), t.Boundary, t.Name, s.load(t, c.Stream).Version
-	handler, before, states := "the handler of "+c.Type, proto.Clone(c.Body), s.clone()
+	c.Type = schemas.Name(c.Body)
+	c.Boundary = t.Boundary
+	c.Aggregate = t.Name
+	c.Version = s.load(t, c.Stream).Version
+	handler := "the handler of " + c.Type
+	before := proto.Clone(c.Body)
+	states := s.clone()
 	first, again := s.decide(t, c), s.decide(t, c)
 	same(s.t, handler+" changed the command (-before +after)", before, c.Body)
 	same(s.t, handler+" changed a state (-before +after)", states, s.clone())
-	same(s.t, handler+" is not pure: the second call had other events (-first +second)", s.flat(first.events), s.flat(again.events))
+	same(s.t, handler+" is not pure: the second call had other events (-first +second)",
+		s.flat(first.events), s.flat(again.events))
 	if fmt.Sprint(first.err) != fmt.Sprint(again.err) {
 		s.t.Fatalf("%s is not pure: it returned first %v, then %v", handler, first.err, again.err)
 	}
+
 	return first
 }
 
@@ -150,41 +167,53 @@ func (s *Streams) clone() map[string]proto.Message {
 	for at, state := range s.states {
 		out[at.String()] = proto.Clone(state.State.(proto.Message))
 	}
+
 	return out
 }
 
 func (s *Streams) decide(t *aggregates.Type, c Command) *Outcome {
 	s.t.Helper()
 	o := &Outcome{streams: s}
-	tx := &aggregates.Tx{Command: c.Command,
+	tx := &aggregates.Tx{
+		Command: c.Command,
 		Member: func(name string) *aggregates.Type {
 			if m := s.named(name); m != nil && m.Log() == t.Log() {
 				return m
 			}
+
 			return nil
 		},
-		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) { return s.load(t, id), nil }}
+		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) { return s.load(t, id), nil },
+	}
 	switch kind, known := t.CommandOf(c.Type); {
 	case !known:
-		s.t.Fatalf("%s has no command %s; a transaction is a command of the result of With, which NewStreams must get", t.Name, c.Type)
+		s.t.Fatalf(
+			"%s has no command %s; a transaction is a command of the result of With, which NewStreams must get",
+			t.Name, c.Type)
 	case kind.Step:
 		o.err = event.Reject("step_only", "%s is only a step of transactions", c.Type)
 	case len(schemas.Validate(c.Body)) > 0:
-		o.err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v", schemas.Validate(c.Body))
+		o.err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v",
+			schemas.Validate(c.Body))
 	case kind.Transaction:
 		o.err = tx.Run(c.Body)
 	default:
 		_, o.err = tx.Do(t.Name, c.Stream, c.Body)
 	}
+
 	if o.err != nil {
 		return o
 	}
+
 	for _, e := range tx.Events {
 		o.events = append(o.events, In(typed{e.Stream.Type}, e.Stream.ID, e.Body.(proto.Message)))
 	}
-	if o.err = s.after(o.events).duplicate(tx.Streams); o.err != nil {
+
+	o.err = s.after(o.events).duplicate(tx.Streams)
+	if o.err != nil {
 		o.events = nil
 	}
+
 	return o
 }
 
@@ -198,12 +227,15 @@ func (s *Streams) duplicate(changed []*aggregates.TxStream) error {
 		had := own.Type.Claims(own.Before.State)
 		for claim := range own.Type.Claims(own.State) {
 			for at, other := range s.states {
-				if !had[claim] && at.Aggregate == own.Type.Name && at.Stream != own.ID && own.Type.Claims(other.State)[claim] {
-					return event.Reject(aggregates.CodeNotUnique, "a unique field of %s/%s has the value of another stream", own.Type.Name, own.ID)
+				if !had[claim] && at.Aggregate == own.Type.Name && at.Stream != own.ID &&
+					own.Type.Claims(other.State)[claim] {
+					return event.Reject(aggregates.CodeNotUnique,
+						"a unique field of %s/%s has the value of another stream", own.Type.Name, own.ID)
 				}
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -219,6 +251,7 @@ func (s *Streams) flat(all []Events) (out []flatEvent) {
 			out = append(out, flatEvent{s.typeOf(in.aggregate).Name + "/" + string(in.id), e})
 		}
 	}
+
 	return out
 }
 
@@ -234,11 +267,12 @@ func (o *Outcome) accepted() *Streams {
 	if o.err != nil {
 		o.streams.t.Fatalf("the command was not accepted: %v", o.err)
 	}
+
 	return o.streams.after(o.events)
 }
 
-// Then checks that the command caused exactly these events, in this order, and returns the scenario after them. Without arguments, it must
-// have been accepted without events.
+// Then checks that the command caused exactly these events, in this order, and returns the scenario after them. Without
+// arguments, it must have been accepted without events.
 func (o *Outcome) Then(want ...Events) *Streams {
 	s := o.streams
 	s.t.Helper()
@@ -246,6 +280,7 @@ func (o *Outcome) Then(want ...Events) *Streams {
 	if diff := diff(s.flat(want), s.flat(o.events)); diff != "" {
 		s.t.Errorf("unexpected events (-want +got):\n%s", diff)
 	}
+
 	return next
 }
 

@@ -24,11 +24,18 @@ func BenchmarkReopen(b *testing.B) {
 		require.NoError(b, cl.BeginTransaction())
 		batch := make([]*kgo.Record, perTxn)
 		for i := range batch {
-			batch[i] = &kgo.Record{Topic: topic, Partition: int32(i % partitions), Key: fmt.Appendf(nil, "order-%d", n+i), Value: value}
+			batch[i] = &kgo.Record{
+				Topic:     topic,
+				Partition: int32(i % partitions),
+				Key:       fmt.Appendf(nil, "order-%d", n+i),
+				Value:     value,
+			}
 		}
+
 		require.NoError(b, cl.ProduceSync(context.Background(), batch...).FirstErr())
 		require.NoError(b, cl.EndTransaction(context.Background(), kgo.TryCommit))
 	}
+
 	cl.Close()
 	require.NoError(b, s.Close())
 
@@ -39,6 +46,7 @@ func BenchmarkReopen(b *testing.B) {
 				if how == "killed" {
 					require.NoError(b, os.WriteFile(filepath.Join(dir, journalName), nil, 0o600))
 				}
+
 				b.StartTimer()
 				s, err := Start(context.Background(), Config{Listener: freePort(), DataDir: dir, Logger: quiet})
 				b.StopTimer()

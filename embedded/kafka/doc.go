@@ -21,10 +21,10 @@
 //
 // So if the last server was not closed, Start first removes what it was writing when it was killed, which nobody got an
 // answer for, and makes kfake give each transactional ID a new producer ID (recover.go). That also fences clients that
-// outlived the broker. To recognise an interrupted commit, the journal has the last one that was begun (journal.go). This
-// makes commits atomic for clients that bump the epoch with each transaction (KIP-890: franz-go and others, on a broker
-// with transaction.version 2). For older clients, an interrupted commit stays as kfake leaves it: aborted in partitions
-// without a marker.
+// outlived the broker. To recognise an interrupted commit, the journal has the last one that was begun (journal.go).
+// This makes commits atomic for clients that bump the epoch with each transaction (KIP-890: franz-go and others, on a
+// broker with transaction.version 2). For older clients, an interrupted commit stays as kfake leaves it: aborted in
+// partitions without a marker.
 //
 // # Differences from Kafka
 //

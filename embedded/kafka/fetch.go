@@ -17,17 +17,20 @@ func LimitByPartition(c *kfake.Cluster) {
 		if req.MaxBytes == math.MaxInt32 { // it has been here before
 			return nil, nil, false
 		}
+
 		req.SessionID, req.SessionEpoch = 0, -1 // without a session, each request has all partitions
 		n := 0
 		for _, t := range req.Topics {
 			n += len(t.Partitions)
 		}
+
 		for _, t := range req.Topics {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
 				p.PartitionMaxBytes = max(1, min(p.PartitionMaxBytes, req.MaxBytes/int32(n)))
 			}
 		}
+
 		req.MaxBytes = math.MaxInt32
 		return nil, nil, false
 	})

@@ -31,6 +31,7 @@ func freePort() net.Listener {
 	if err != nil {
 		panic(err)
 	}
+
 	return l
 }
 
@@ -69,6 +70,7 @@ func produce(t testing.TB, cl *kgo.Client, topic string, partitions int32, value
 	for p := range partitions {
 		records = append(records, &kgo.Record{Topic: topic, Partition: p, Value: []byte(value)})
 	}
+
 	require.NoError(t, cl.ProduceSync(testContext(t), records...).FirstErr())
 }
 
@@ -80,7 +82,8 @@ func committed(t testing.TB, addr, topic string, partitions int32) [][]string {
 	end := endOf + time.Now().String()
 	produce(t, client(t, addr), topic, partitions, end)
 
-	cl := client(t, addr, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
+	cl := client(t, addr, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.FetchMaxWait(100*time.Millisecond))
 	ctx := testContext(t)
 	values := make([][]string, partitions)
 	for done := int32(0); done < partitions; {
@@ -91,12 +94,15 @@ func committed(t testing.TB, addr, topic string, partitions int32) [][]string {
 				done++
 				return
 			}
+
 			if strings.HasPrefix(string(r.Value), endOf) { // of an earlier call
 				return
 			}
+
 			values[r.Partition] = append(values[r.Partition], string(r.Value))
 		})
 	}
+
 	return values
 }
 
@@ -112,9 +118,11 @@ func offsets(t testing.TB, addr, group, topic string, partitions int32) []int64 
 			at = append(at, -1)
 			continue
 		}
+
 		require.NoError(t, o.Err)
 		at = append(at, o.At)
 	}
+
 	return at
 }
 
@@ -131,6 +139,7 @@ func same[T any](n int32, v ...T) (all [][]T) {
 	for range n {
 		all = append(all, v)
 	}
+
 	return all
 }
 

@@ -22,9 +22,9 @@ type commit struct {
 	Epoch  int16
 }
 
-// journalCommits writes each commit to the journal before the broker carries it out. A commit consists of many writes: a
-// marker in each partition, an offset in each of a group's partitions, and the producer's state. The broker handles one
-// request at a time, so if it is killed, at most the last commit is incomplete.
+// journalCommits writes each commit to the journal before the broker carries it out. A commit consists of many writes:
+// a marker in each partition, an offset in each of a group's partitions, and the producer's state. The broker handles
+// one request at a time, so if it is killed, at most the last commit is incomplete.
 func journalCommits(c *kfake.Cluster, journal *os.File, groupsLog string) {
 	c.ControlKey(int16(kmsg.EndTxn), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -32,20 +32,25 @@ func journalCommits(c *kfake.Cluster, journal *os.File, groupsLog string) {
 		if !req.Commit || req.Version < endTxnBumpsEpoch {
 			return nil, nil, false
 		}
+
 		info, err := os.Stat(groupsLog)
 		size := int64(0)
 		if err == nil {
 			size = info.Size()
 		}
+
 		if err = ignoreMissing(err); err == nil {
-			b, _ := binary.Append(nil, binary.BigEndian, commit{req.ProducerID, size, req.ProducerEpoch}) // it has a fixed size
+			// it has a fixed size
+			b, _ := binary.Append(nil, binary.BigEndian, commit{req.ProducerID, size, req.ProducerEpoch})
 			_, err = journal.WriteAt(b, 0)
 		}
+
 		if err != nil {
 			resp := req.ResponseKind().(*kmsg.EndTxnResponse)
 			resp.ErrorCode = kerr.KafkaStorageError.Code
 			return resp, nil, true
 		}
+
 		return nil, nil, false
 	})
 }
@@ -56,9 +61,11 @@ func readJournal(path string) (*commit, error) {
 	if len(raw) == 0 || err != nil {
 		return nil, ignoreMissing(err)
 	}
+
 	c := new(commit)
 	if _, err := binary.Decode(raw, binary.BigEndian, c); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	return c, nil
 }

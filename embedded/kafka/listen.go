@@ -22,6 +22,7 @@ func newListener(ln net.Listener) *listener {
 	if tcp.IP.IsUnspecified() {
 		tcp.IP = net.IPv4(127, 0, 0, 1)
 	}
+
 	opened := make(chan struct{})
 	return &listener{Listener: ln, advertised: &tcp, opened: opened, open: sync.OnceFunc(func() { close(opened) })}
 }

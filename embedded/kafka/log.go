@@ -26,6 +26,7 @@ func newLogger(l *slog.Logger) *logger {
 	if l == nil {
 		l = slog.Default()
 	}
+
 	return &logger{slog: l.With("component", "embedded-kafka")}
 }
 
@@ -39,6 +40,7 @@ func (l *logger) Logf(level kfake.LogLevel, format string, args ...any) {
 		}
 		l.mu.Unlock()
 	}
+
 	l.slog.Log(context.Background(), slogLevel(level, msg), msg)
 }
 
@@ -46,7 +48,8 @@ func slogLevel(level kfake.LogLevel, msg string) slog.Level {
 	switch {
 	case level == kfake.LogLevelError:
 		return slog.LevelError
-	case level == kfake.LogLevelWarn && !strings.HasPrefix(msg, "txn: EndTxn slow"): // over 5 ms, which is normal on a laptop
+	// over 5 ms, which is normal on a laptop
+	case level == kfake.LogLevelWarn && !strings.HasPrefix(msg, "txn: EndTxn slow"):
 		return slog.LevelWarn
 	default: // kfake's info messages are about single requests
 		return slog.LevelDebug

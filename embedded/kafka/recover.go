@@ -36,14 +36,17 @@ func recoverDir(dir, journal string) error {
 	if err != nil {
 		return err
 	}
+
 	_, groups, err := readLog(filepath.Join(dir, "groups.log"))
 	if err != nil {
 		return err
 	}
+
 	last, err := readJournal(journal)
 	if err != nil {
 		return err
 	}
+
 	interrupted := false
 	latest := map[string]producer{}
 	for _, data := range pids {
@@ -58,9 +61,11 @@ func recoverDir(dir, journal string) error {
 			interrupted = p.Epoch == last.Epoch && p.Type != "endtx"
 		}
 	}
+
 	if !interrupted {
 		last = nil
 	}
+
 	var producers []byte
 	for _, p := range latest {
 		p.Type, p.Epoch = "init", exhausted
@@ -68,22 +73,28 @@ func recoverDir(dir, journal string) error {
 			return err
 		}
 	}
+
 	partitions, err := filepath.Glob(filepath.Join(dir, "partitions", "*"))
 	if err != nil {
 		return err
 	}
+
 	for _, p := range partitions {
 		if err := cutPartition(p, last); err != nil {
 			return fmt.Errorf("partition %s: %w", filepath.Base(p), err)
 		}
 	}
+
 	if last != nil {
 		groups = min(groups, last.Groups)
 	}
+
 	if err := ignoreMissing(os.Truncate(filepath.Join(dir, "groups.log"), groups)); err != nil {
 		return err
 	}
-	return ignoreMissing(replaceFile(filepath.Join(dir, "pids.log"), producers)) // last: it shows whether the commit is complete
+
+	// last: it shows whether the commit is complete
+	return ignoreMissing(replaceFile(filepath.Join(dir, "pids.log"), producers))
 }
 
 // cutPartition removes the last batch of a partition if it has no index entry, or if it is the marker of the commit. It
@@ -92,10 +103,12 @@ func cutPartition(dir string, c *commit) error {
 	if err := ignoreMissing(os.Remove(filepath.Join(dir, "snapshot.json"))); err != nil {
 		return err
 	}
+
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
+
 	segment := int64(-1) // the last one, by its first offset
 	for _, f := range files {
 		if name, ok := strings.CutSuffix(f.Name(), ".dat"); ok {
@@ -103,12 +116,15 @@ func cutPartition(dir string, c *commit) error {
 			if err != nil {
 				return err
 			}
+
 			segment = max(segment, n)
 		}
 	}
+
 	if segment < 0 {
 		return nil
 	}
+
 	path := filepath.Join(dir, strconv.FormatInt(segment, 10))
 	batches := int64(0)
 	if index, err := os.Stat(path + ".idx"); err == nil {
@@ -116,6 +132,7 @@ func cutPartition(dir string, c *commit) error {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	f, err := nofollow.OpenFile(path+".dat", os.O_RDWR)
 	if err != nil {
 		return err
@@ -130,15 +147,18 @@ func cutPartition(dir string, c *commit) error {
 		if n == batches-1 && c != nil && c.marker(head) {
 			break
 		}
+
 		end += 12 + int64(binary.BigEndian.Uint32(head[8:]))
 	}
+
 	return f.Truncate(end) // kfake itself removes index entries without a batch
 }
 
 // marker reports whether a record batch, whose header is given, is the commit's marker (KIP-98).
 func (c *commit) marker(header [61]byte) bool {
 	const control = 0x20
-	id, epoch := binary.BigEndian.Uint64(header[43:]), binary.BigEndian.Uint16(header[51:])
+	id := binary.BigEndian.Uint64(header[43:])
+	epoch := binary.BigEndian.Uint16(header[51:])
 	return header[22]&control != 0 && int64(id) == c.ProducerID && int16(epoch) == c.Epoch
 }
 
@@ -161,8 +181,11 @@ func readLog(path string) (entries [][]byte, size int64, err error) {
 		if n < 10 || n > len(rest) {
 			break
 		}
-		entries, size = append(entries, rest[10:n]), size+int64(n)
+
+		entries = append(entries, rest[10:n])
+		size = size + int64(n)
 	}
+
 	return entries, size, ignoreMissing(err)
 }
 
@@ -178,6 +201,7 @@ func replaceFile(path string, data []byte) error {
 	if err := nofollow.WriteFile(path+".tmp", data); err != nil {
 		return err
 	}
+
 	return os.Rename(path+".tmp", path)
 }
 
@@ -185,5 +209,6 @@ func ignoreMissing(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
+
 	return err
 }

@@ -22,7 +22,8 @@ const (
 func session(t testing.TB, addr string) *kgo.GroupTransactSession {
 	t.Helper()
 	s, err := kgo.NewGroupTransactSession(
-		kgo.SeedBrokers(addr), kgo.ProducerLinger(0), kgo.DisableClientMetrics(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.SeedBrokers(addr), kgo.ProducerLinger(0), kgo.DisableClientMetrics(),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.TransactionalID("one"), kgo.ConsumerGroup(group), kgo.ConsumeTopics("commands"),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 	)
@@ -66,7 +67,8 @@ func TestOpenTransactionEndsAborted(t *testing.T) {
 
 	crashed := image(t, dir)
 	require.Equal(t, same(parts, "kept"), committed(t, s.Addr(), topic, parts), "after the first crash")
-	require.Equal(t, same(parts, "kept"), committed(t, start(t, crashed).Addr(), topic, parts), "after the second crash")
+	require.Equal(t, same(parts, "kept"), committed(t, start(t, crashed).Addr(), topic, parts),
+		"after the second crash")
 }
 
 // A transaction is open when the broker closes, and still open when the next broker is killed.
@@ -106,6 +108,7 @@ func TestSurvivingProducerIsFenced(t *testing.T) {
 	if err == nil {
 		err = cl.EndTransaction(testContext(t), kgo.TryCommit)
 	}
+
 	require.Error(t, err)
 	require.Equal(t, make([][]string, parts), committed(t, s2.Addr(), topic, parts))
 }
@@ -133,17 +136,21 @@ func TestCommitIsAtomic(t *testing.T) {
 	gs.Close()
 
 	steps := commitSteps(t, before, after)
-	require.Len(t, steps, 1+parts*2+parts+2, "the journal; per partition a marker, its index line and an offset; two lines about the producer")
+	require.Len(t, steps, 1+parts*2+parts+2,
+		"the journal; per partition a marker, its index line and an offset; two lines about the producer")
 	for n := range len(steps) + 1 {
 		t.Run(fmt.Sprintf("%d of %d writes", n, len(steps)), func(t *testing.T) {
 			dir := image(t, before)
 			for _, step := range steps[:n] {
 				step.apply(t, dir)
 			}
+
 			want, at := same(parts, "first"), []int64{1, 1, 1}
 			if n >= len(steps)-1 { // only the producer's next epoch may be missing
-				want, at = same(parts, "first", "second"), []int64{2, 2, 2}
+				want = same(parts, "first", "second")
+				at = []int64{2, 2, 2}
 			}
+
 			s := start(t, dir)
 			crashed := image(t, dir) // recovery's own work must survive a crash as well
 			require.Equal(t, want, committed(t, s.Addr(), topic, parts))
@@ -168,6 +175,7 @@ func (w write) apply(t *testing.T, dir string) {
 		require.NoError(t, os.WriteFile(path, w.data, 0o600))
 		return
 	}
+
 	appendFile(t, path, w.data)
 }
 
@@ -186,6 +194,7 @@ func commitSteps(t *testing.T, before, after string) []write {
 			steps = append(steps, write{name: name, data: grown(name)})
 		}
 	}
+
 	for _, name := range []string{"groups.log", "pids.log"} {
 		name = filepath.Join(brokerDir, name)
 		entries, _, err := readLog(filepath.Join(after, name))
@@ -197,8 +206,10 @@ func commitSteps(t *testing.T, before, after string) []write {
 			steps = append(steps, write{name: name, data: rest[:10+len(e)]})
 			rest = rest[10+len(e):]
 		}
+
 		require.Empty(t, rest)
 	}
+
 	return steps
 }
 
@@ -254,8 +265,10 @@ func TestBatchWithoutIndexLine(t *testing.T) {
 
 	dir = image(t, dir)
 	for p := range parts {
-		require.NoError(t, os.Truncate(filepath.Join(dir, brokerDir, "partitions", fmt.Sprintf("%s-%d", topic, p), "0.idx"), 0))
+		require.NoError(t,
+			os.Truncate(filepath.Join(dir, brokerDir, "partitions", fmt.Sprintf("%s-%d", topic, p), "0.idx"), 0))
 	}
+
 	s = start(t, dir)
 	require.Equal(t, make([][]string, parts), committed(t, s.Addr(), topic, parts))
 }
@@ -276,7 +289,8 @@ func TestFormat(t *testing.T) {
 		return raw
 	}
 	require.Contains(t, string(read("meta.json")), fmt.Sprintf(`"version":%d`, formatVersion))
-	require.Len(t, read(filepath.Join("partitions", topic+"-0", "0.idx")), 2*indexEntry, "for the record and the marker")
+	require.Len(t, read(filepath.Join("partitions", topic+"-0", "0.idx")), 2*indexEntry,
+		"for the record and the marker")
 	entries, size, err := readLog(filepath.Join(dir, brokerDir, "pids.log"))
 	require.NoError(t, err)
 	require.Len(t, read("pids.log"), int(size))
@@ -291,6 +305,7 @@ func TestFormat(t *testing.T) {
 		again, err = appendEntry(again, json.RawMessage(e))
 		require.NoError(t, err)
 	}
+
 	require.Equal(t, []string{"init", "endtx", "init"}, types)
 	require.Equal(t, read("pids.log"), again)
 }

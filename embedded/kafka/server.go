@@ -29,11 +29,11 @@ const (
 
 // Config configures Start.
 type Config struct {
-	// Listener accepts TCP connections. Its address is advertised, or 127.0.0.1 if it listens on all interfaces. Required.
-	// Close closes it, and so does Start if it fails.
+	// Listener accepts TCP connections. Its address is advertised, or 127.0.0.1 if it listens on all interfaces.
+	// Required. Close closes it, and so does Start if it fails.
 	Listener net.Listener
-	// DataDir is the directory for the log, the offsets and the transaction state. It is created with mode 0700 if it does
-	// not exist. Only one process can use it at a time. Required.
+	// DataDir is the directory for the log, the offsets and the transaction state. It is created with mode 0700 if it
+	// does not exist. Only one process can use it at a time. Required.
 	DataDir string
 	// Logger receives the broker's messages; nil means slog.Default().
 	Logger *slog.Logger
@@ -46,6 +46,7 @@ func (c Config) validate() error {
 	if c.DataDir == "" {
 		return errors.New(`embedded kafka: DataDir is "": it must name a directory`)
 	}
+
 	return nil
 }
 
@@ -76,18 +77,22 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("start embedded kafka: %w", err)
 	}
+
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("start embedded kafka: make data directory: %w", err)
 	}
+
 	lock, err := dirlock.Acquire(cfg.DataDir, lockName)
 	if err != nil {
 		return nil, fmt.Errorf("start embedded kafka: %w", err)
 	}
+
 	s, err := open(cfg, lock)
 	if err != nil {
 		_ = lock.Release()
 		return nil, fmt.Errorf("start embedded kafka: %w", err)
 	}
+
 	return s, nil
 }
 
@@ -95,13 +100,16 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 func open(cfg Config, lock *dirlock.Lock) (_ *Server, err error) {
 	log := newLogger(cfg.Logger)
 	ln := newListener(cfg.Listener)
-	dir, journalPath := filepath.Join(cfg.DataDir, brokerDir), filepath.Join(cfg.DataDir, journalName)
+	dir := filepath.Join(cfg.DataDir, brokerDir)
+	journalPath := filepath.Join(cfg.DataDir, journalName)
 	if _, err := os.Stat(journalPath); err == nil {
 		if err := recoverDir(dir, journalPath); err != nil {
 			return nil, fmt.Errorf("recover %s: %w", cfg.DataDir, err)
 		}
+
 		log.slog.Info("the broker was not closed last time: recovered its data", "dir", dir)
 	}
+
 	journal, err := nofollow.OpenFile(journalPath, os.O_CREATE|os.O_RDWR)
 	if err != nil {
 		return nil, err
@@ -116,6 +124,7 @@ func open(cfg Config, lock *dirlock.Lock) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	journalCommits(cluster, journal, filepath.Join(dir, "groups.log"))
 	wantNoMetrics(cluster)
 	LimitByPartition(cluster)
@@ -141,10 +150,12 @@ func (s *Server) shutdown() error {
 	if errors.Join(errs...) == nil {
 		errs = append(errs, os.Remove(s.journal.Name()))
 	}
+
 	errs = append(errs, s.lock.Release())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("close embedded kafka: %w", err)
 	}
+
 	return nil
 }
 
@@ -174,9 +185,11 @@ func wantNoMetrics(c *kfake.Cluster) {
 	c.ControlKey(kmsg.GetTelemetrySubscriptions.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		answer := r.ResponseKind().(*kmsg.GetTelemetrySubscriptionsResponse)
-		if answer.ClientInstanceID = r.(*kmsg.GetTelemetrySubscriptionsRequest).ClientInstanceID; answer.ClientInstanceID == [16]byte{} {
+		answer.ClientInstanceID = r.(*kmsg.GetTelemetrySubscriptionsRequest).ClientInstanceID
+		if answer.ClientInstanceID == [16]byte{} {
 			_, _ = rand.Read(answer.ClientInstanceID[:]) // Java clients reject an answer without an ID
 		}
+
 		answer.PushIntervalMillis = int32(time.Hour / time.Millisecond) // until they ask again
 		return answer, nil, true
 	})

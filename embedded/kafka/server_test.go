@@ -30,9 +30,11 @@ func TestMain(m *testing.M) {
 			os.Stdout.WriteString(err.Error() + "\n") //nolint:errcheck // the parent notices that there is no output
 			os.Exit(1)
 		}
+
 		os.Stdout.WriteString(s.Addr() + "\n") //nolint:errcheck // the same
 		select {}
 	}
+
 	os.Exit(m.Run())
 }
 
@@ -57,14 +59,17 @@ func TestRestart(t *testing.T) {
 	var first kadm.TopicDetails
 	var cluster string
 	configs := map[string]*string{
-		"cleanup.policy": kadm.StringPtr("delete"), "retention.ms": kadm.StringPtr("-1"), "retention.bytes": kadm.StringPtr("-1"),
+		"cleanup.policy":         kadm.StringPtr("delete"),
+		"retention.ms":           kadm.StringPtr("-1"),
+		"retention.bytes":        kadm.StringPtr("-1"),
 		"message.timestamp.type": kadm.StringPtr("LogAppendTime"),
 	}
 	run(func(addr string, adm *kadm.Client) {
 		_, err := adm.CreateTopic(ctx, parts, -1, configs, topic)
 		require.NoError(t, err)
 		produce(t, client(t, addr), topic, parts, "kept")
-		require.NoError(t, adm.CommitAllOffsets(ctx, group, kadm.OffsetsFromRecords(kgo.Record{Topic: topic, Offset: 0})))
+		require.NoError(t,
+			adm.CommitAllOffsets(ctx, group, kadm.OffsetsFromRecords(kgo.Record{Topic: topic, Offset: 0})))
 		first, err = adm.ListTopics(ctx)
 		require.NoError(t, err)
 		meta, err := adm.BrokerMetadata(ctx)
@@ -85,6 +90,7 @@ func TestRestart(t *testing.T) {
 				got[c.Key] = c.Value
 			}
 		}
+
 		require.Equal(t, configs, got)
 		meta, err := adm.BrokerMetadata(ctx)
 		require.NoError(t, err)
@@ -109,6 +115,7 @@ func TestBrokerFeatures(t *testing.T) {
 	for _, f := range resp.FinalizedFeatures {
 		finalized[f.Name] = f.MaxVersionLevel
 	}
+
 	require.GreaterOrEqual(t, finalized["transaction.version"], int16(2))
 	t.Log("finalized features:", finalized)
 	require.NoError(t, cl.BeginTransaction())
@@ -133,11 +140,15 @@ func TestCompression(t *testing.T) {
 	s := start(t, dir)
 	createTopic(t, s.Addr(), topic, 1)
 	var want []string
-	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(), kgo.SnappyCompression(), kgo.GzipCompression()} {
+	for _, codec := range []kgo.CompressionCodec{
+		kgo.NoCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
+		kgo.SnappyCompression(), kgo.GzipCompression(),
+	} {
 		value := strings.Repeat("compressible ", 100)
 		produce(t, client(t, s.Addr(), kgo.ProducerBatchCompression(codec)), topic, 1, value)
 		want = append(want, value)
 	}
+
 	require.Equal(t, [][]string{want}, committed(t, start(t, image(t, dir)).Addr(), topic, 1))
 }
 
@@ -153,6 +164,7 @@ func TestNoMetricsAreWanted(t *testing.T) {
 		if ask.ClientInstanceID != [16]byte{} {
 			require.Equal(t, ask.ClientInstanceID, answer.ClientInstanceID)
 		}
+
 		ask.ClientInstanceID = answer.ClientInstanceID
 	}
 }
@@ -189,12 +201,17 @@ func TestGroupFormsAtOnceAfterCrash(t *testing.T) {
 	for _, instance := range []string{"", "static"} {
 		t.Run("instance "+instance, func(t *testing.T) {
 			join := func(addr string) *kgo.Client {
-				opts := []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.SessionTimeout(5 * time.Minute), kgo.DisableAutoCommit()}
+				opts := []kgo.Opt{
+					kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
+					kgo.SessionTimeout(5 * time.Minute), kgo.DisableAutoCommit(),
+				}
 				if instance != "" {
 					opts = append(opts, kgo.InstanceID(instance))
 				}
+
 				cl := client(t, addr, opts...)
-				require.NoError(t, cl.PollFetches(testContext(t)).Err0()) // fails at the context's deadline, long before the session's
+				// fails at the context's deadline, long before the session's
+				require.NoError(t, cl.PollFetches(testContext(t)).Err0())
 				return cl
 			}
 			dir := t.TempDir()
@@ -207,8 +224,8 @@ func TestGroupFormsAtOnceAfterCrash(t *testing.T) {
 	}
 }
 
-// A broker process is killed several times in a row, in the middle of transactions. Each transaction writes its number to all
-// partitions and commits it as an offset.
+// A broker process is killed several times in a row, in the middle of transactions. Each transaction writes its number
+// to all partitions and commits it as an offset.
 func TestKillNine(t *testing.T) {
 	const kills, between = 8, 40
 	dir := t.TempDir()
@@ -228,9 +245,11 @@ func TestKillNine(t *testing.T) {
 			require.Equal(t, all[0], values, "all partitions have the same transactions")
 			require.Len(t, values, int(at), "and so has the group's offset")
 		}
+
 		for i, v := range all[0] {
 			require.Equal(t, txnID(i+1), v, "in order, without gaps or duplicates")
 		}
+
 		// The last one may or may not have been committed, because it got no answer; the others were acknowledged.
 		require.Contains(t, []int{next - 1, next}, len(all[0]))
 		next = len(all[0]) + 1
@@ -249,7 +268,8 @@ func killWhileCommitting(t *testing.T, dir string, next, some int) int {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 
-	cl := client(t, strings.TrimSpace(line), kgo.TransactionalID("one"), kgo.TransactionTimeout(10*time.Second), kgo.RetryTimeout(200*time.Millisecond))
+	cl := client(t, strings.TrimSpace(line), kgo.TransactionalID("one"), kgo.TransactionTimeout(10*time.Second),
+		kgo.RetryTimeout(200*time.Millisecond))
 	ctx := testContext(t)
 	killed := make(chan struct{})
 	for done := 0; ; done++ {
@@ -261,14 +281,18 @@ func killWhileCommitting(t *testing.T, dir string, next, some int) int {
 				cl.Close() // fails requests in flight, which cancelling would not do, because their outcome is unknown
 			}()
 		}
+
 		if err := commitOne(ctx, cl, next); err != nil {
 			if done < some {
 				t.Fatalf("transaction %d failed before the kill: %v", next, err)
 			}
+
 			break
 		}
+
 		next++
 	}
+
 	<-killed
 	return next
 }
@@ -277,23 +301,31 @@ func commitOne(ctx context.Context, cl *kgo.Client, n int) error {
 	if err := cl.BeginTransaction(); err != nil {
 		return err
 	}
+
 	var records []*kgo.Record
 	for p := range int32(parts) {
 		records = append(records, &kgo.Record{Topic: topic, Partition: p, Value: []byte(txnID(n))})
 	}
+
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
 	}
+
 	pid, epoch, err := cl.ProducerID(ctx)
 	if err != nil {
 		return err
 	}
+
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.Group, req.ProducerID, req.ProducerEpoch = "one", group, pid, epoch
+	req.TransactionalID = "one"
+	req.Group = group
+	req.ProducerID = pid
+	req.ProducerEpoch = epoch
 	meta, err := kadm.NewClient(cl).ListTopics(ctx, topic)
 	if err != nil {
 		return err
 	}
+
 	rt := kmsg.NewTxnOffsetCommitRequestTopic()
 	rt.Topic, rt.TopicID = topic, meta[topic].ID
 	rp := kmsg.NewTxnOffsetCommitRequestTopicPartition()
@@ -301,20 +333,27 @@ func commitOne(ctx context.Context, cl *kgo.Client, n int) error {
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	add := kmsg.NewPtrAddOffsetsToTxnRequest()
-	add.TransactionalID, add.Group, add.ProducerID, add.ProducerEpoch = "one", group, pid, epoch
+	add.TransactionalID = "one"
+	add.Group = group
+	add.ProducerID = pid
+	add.ProducerEpoch = epoch
 	added, err := add.RequestWith(ctx, cl)
 	if err != nil {
 		return err
 	}
+
 	if err := kerr.ErrorForCode(added.ErrorCode); err != nil {
 		return err
 	}
+
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return err
 	}
+
 	if err := kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); err != nil {
 		return err
 	}
+
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }

@@ -25,31 +25,39 @@ func chooseAccount(pgdata string) (*account, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+
 	if os.Geteuid() != 0 {
 		if exists && info.Sys().(*syscall.Stat_t).Uid != uint32(os.Geteuid()) {
 			return nil, fmt.Errorf("%s belongs to user %d: run as that user, or "+removing,
 				pgdata, info.Sys().(*syscall.Stat_t).Uid)
 		}
+
 		return nil, nil
 	}
+
 	if exists {
 		if st := info.Sys().(*syscall.Stat_t); st.Uid != 0 {
 			return &account{name: strconv.Itoa(int(st.Uid)), uid: st.Uid, gid: st.Gid}, nil
 		}
+
 		return nil, fmt.Errorf("%s belongs to root, but PostgreSQL cannot run as root: "+removing, pgdata)
 	}
+
 	for _, name := range []string{"postgres", "nobody"} {
 		u, err := user.Lookup(name)
 		if err != nil {
 			continue
 		}
+
 		uid, err1 := strconv.ParseUint(u.Uid, 10, 32)
 		gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
 		if err := errors.Join(err1, err2); err != nil {
 			return nil, fmt.Errorf("user %s: %w", name, err)
 		}
+
 		return &account{name: name, uid: uint32(uid), gid: uint32(gid)}, nil
 	}
+
 	return nil, errors.New("PostgreSQL does not run as root, and there is no user postgres or nobody to run it as: " +
 		"create one, or start as another user")
 }
@@ -58,6 +66,7 @@ func (a *account) credential() *syscall.Credential {
 	if a == nil {
 		return nil
 	}
+
 	return &syscall.Credential{Uid: a.uid, Gid: a.gid}
 }
 
@@ -66,6 +75,7 @@ func (a *account) own(path string) error {
 	if a == nil {
 		return nil
 	}
+
 	return os.Chown(path, int(a.uid), int(a.gid))
 }
 
@@ -74,5 +84,6 @@ func (a *account) String() string {
 	if a == nil {
 		return "this user"
 	}
+
 	return "user " + a.name
 }

@@ -53,12 +53,14 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 		case err != nil:
 			rejected = append(rejected, fmt.Sprintf("%s: %v", dir, err))
 		case b.major < MinVersion:
-			rejected = append(rejected, fmt.Sprintf("%s: version %s, but at least %d is required", dir, b.version, MinVersion))
+			rejected = append(rejected,
+				fmt.Sprintf("%s: version %s, but at least %d is required", dir, b.version, MinVersion))
 		case cl.exists() && b.major != cl.major:
 			rejected = append(rejected, fmt.Sprintf("%s: version %s", dir, b.version))
 		default:
 			return b
 		}
+
 		return nil
 	}
 
@@ -67,34 +69,42 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 		if _, err := os.Stat(filepath.Join(dir, "bin", "postgres")); err == nil {
 			dir = filepath.Join(dir, "bin")
 		}
+
 		if b := fits(dir); b != nil {
 			return b, nil
 		}
+
 		return nil, cl.noBinaries(rejected, nil)
 	}
+
 	for _, dir := range localDirs() {
 		if b := fits(dir); b != nil {
 			return b, nil
 		}
 	}
+
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	if cl.exists() && cl.major != downloadMajor {
 		return nil, cl.noBinaries(rejected, nil)
 	}
+
 	dir, err := fetched(ctx, cfg.CacheDir, cl.account, logger)
 	if err != nil {
 		return nil, cl.noBinaries(rejected, err)
 	}
+
 	if b := fits(dir); b != nil {
 		return b, nil
 	}
+
 	return nil, cl.noBinaries(rejected, nil)
 }
 
 // removing is the last resort: read models can be rebuilt from the log, but the users' keys are nowhere else.
-const removing = "remove the directory (read models are rebuilt from the log, but registered users can no longer log in)"
+const removing = "remove the directory (read models are rebuilt from the log, but registered users can no longer " +
+	"log in)"
 
 // noBinaries returns an error that lists what was tried and what helps.
 func (cl *cluster) noBinaries(rejected []string, fetchErr error) error {
@@ -102,14 +112,18 @@ func (cl *cluster) noBinaries(rejected []string, fetchErr error) error {
 	for _, r := range rejected {
 		fmt.Fprintf(&msg, "\n  %s", r)
 	}
+
 	if fetchErr != nil {
 		fmt.Fprintf(&msg, "\n  downloading PostgreSQL %d: %v", downloadMajor, fetchErr)
 	}
+
 	if cl.exists() {
 		return fmt.Errorf("%w: %s was created by version %d. Install that version, or "+removing+", "+
 			"or use your own server with CQRSFLOW_POSTGRES_URL.%s", ErrOtherVersion, cl.pgdata, cl.major, msg.String())
 	}
-	return fmt.Errorf("%w: install PostgreSQL %d or later (Debian, Ubuntu: apt install postgresql; macOS: brew install postgresql@18), "+
+
+	return fmt.Errorf("%w: install PostgreSQL %d or later (Debian, Ubuntu: apt install postgresql; macOS: brew "+
+		"install postgresql@18), "+
 		"or use your own server with CQRSFLOW_POSTGRES_URL; CQRSFLOW_POSTGRES_REPOSITORY names "+
 		"another Maven repository to download it from.%s", ErrNoBinaries, MinVersion, msg.String())
 }
@@ -123,6 +137,7 @@ func localDirs() []string {
 			dirs = append(dirs, filepath.Dir(path))
 		}
 	}
+
 	var found []string
 	for _, pattern := range places {
 		matches, _ := filepath.Glob(pattern) // fails only for a bad pattern
@@ -132,12 +147,14 @@ func localDirs() []string {
 			}
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b string) int { return cmp.Compare(pathVersion(b), pathVersion(a)) })
 	for _, dir := range found {
 		if real, err := filepath.EvalSymlinks(dir); err == nil && !slices.Contains(dirs, real) {
 			dirs = append(dirs, real)
 		}
 	}
+
 	return dirs
 }
 
@@ -145,7 +162,8 @@ var number = regexp.MustCompile(`\d+`)
 
 // pathVersion returns the version in a directory's path, or 0 if there is none.
 func pathVersion(dir string) int {
-	v, _ := strconv.Atoi(number.FindString(strings.TrimSuffix(dir, "/bin")[strings.LastIndex(strings.TrimSuffix(dir, "/bin"), "/")+1:]))
+	v, _ := strconv.Atoi(
+		number.FindString(strings.TrimSuffix(dir, "/bin")[strings.LastIndex(strings.TrimSuffix(dir, "/bin"), "/")+1:]))
 	return v
 }
 
@@ -159,6 +177,7 @@ func inspect(ctx context.Context, dir string, acc *account) (*binaries, error) {
 			return nil, errors.New("no " + program)
 		}
 	}
+
 	cmd := exec.CommandContext(ctx, b.path("postgres"), "--version")
 	cmd.Dir, cmd.Env = "/", environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: acc.credential()}
@@ -166,10 +185,12 @@ func inspect(ctx context.Context, dir string, acc *account) (*binaries, error) {
 	if err != nil {
 		return nil, fmt.Errorf("run as %s: %w %s", acc, err, lastLines(string(out), 2))
 	}
+
 	m := versionLine.FindStringSubmatch(string(out))
 	if m == nil {
 		return nil, fmt.Errorf("unknown version: %s", lastLines(string(out), 1))
 	}
+
 	b.version = m[1]
 	b.major, _ = strconv.Atoi(m[2]) // digits
 	return b, nil

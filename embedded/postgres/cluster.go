@@ -29,6 +29,7 @@ func openCluster(dir string) (*cluster, error) {
 	if cl.account, err = chooseAccount(cl.pgdata); err != nil {
 		return nil, err
 	}
+
 	raw, err := os.ReadFile(filepath.Join(cl.pgdata, "PG_VERSION"))
 	if errors.Is(err, os.ErrNotExist) {
 		return cl, nil
@@ -36,9 +37,11 @@ func openCluster(dir string) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if cl.major, err = strconv.Atoi(strings.TrimSpace(string(raw))); err != nil {
 		return nil, fmt.Errorf("%s/PG_VERSION: %w", cl.pgdata, err)
 	}
+
 	return cl, nil
 }
 
@@ -51,12 +54,15 @@ func (cl *cluster) init(ctx context.Context, bin *binaries) error {
 	if err := os.RemoveAll(fresh); err != nil {
 		return err
 	}
+
 	if err := os.Mkdir(fresh, 0o700); err != nil {
 		return err
 	}
+
 	if err := cl.account.own(fresh); err != nil {
 		return err
 	}
+
 	args := append([]string{
 		"--username=" + userName, "--encoding=UTF8", "--auth-local=trust", "--auth-host=reject", "--no-instructions",
 	}, bin.localeArgs()...)
@@ -68,9 +74,11 @@ func (cl *cluster) init(ctx context.Context, bin *binaries) error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("initdb as %s: %w\n%s", cl.account, err, lastLines(string(out), 15))
 	}
+
 	if err := os.Rename(fresh, cl.pgdata); err != nil {
 		return err
 	}
+
 	cl.major = bin.major
 	return nil
 }
@@ -107,10 +115,12 @@ func (cl *cluster) command(ctx context.Context, path, pgdata string, args ...str
 		if err != nil {
 			return nil, nil, err
 		}
+
 		cmd.ExtraFiles = []*os.File{f}
 		pgdata = "/proc/self/fd/3"
 		done = func() { _ = f.Close() }
 	}
+
 	cmd.Args = append([]string{path, "-D", pgdata}, args...)
 	return cmd, done, nil
 }
@@ -124,6 +134,7 @@ func environment() []string {
 			env = append(env, kv)
 		}
 	}
+
 	return append(env, "LC_ALL=C", "PWD=/")
 }
 

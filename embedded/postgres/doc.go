@@ -1,6 +1,6 @@
 // Package postgres runs a PostgreSQL server as a child process for `cqrsflow dev`, tests, and programs that name no
-// servers (cqrsflow.New), without any installation or setup. It uses a local installation (version 15 or later) if there
-// is one, and downloads PostgreSQL otherwise.
+// servers (cqrsflow.New), without any installation or setup. It uses a local installation (version 15 or later) if
+// there is one, and downloads PostgreSQL otherwise.
 //
 // It is an engine of cqrsflow: programs do not import it, and its API is not promised.
 //
@@ -23,8 +23,8 @@
 //
 // The read models are a cache of the log, and each one commits together with its checkpoint. So synchronous_commit is
 // off: if the machine or the server process crashes, the transactions of the last half second can be lost, and the
-// projections repeat them. Users' accounts are not in the log, so their connections turn it on (accounts/internal/accountdb). fsync
-// stays on, since corruption would go unnoticed.
+// projections repeat them. Users' accounts are not in the log, so their connections turn it on
+// (accounts/internal/accountdb). fsync stays on, since corruption would go unnoticed.
 //
 // # Stopping
 //

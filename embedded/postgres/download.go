@@ -36,14 +36,17 @@ func fetched(ctx context.Context, cache string, acc *account, logger *slog.Logge
 			return "", err
 		}
 	}
+
 	home := filepath.Join(cache, "postgresql-"+string(downloadVersion))
 	bin := filepath.Join(home, "bin")
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
+
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
+
 	work, err := os.MkdirTemp(cache, "fetching-")
 	if err != nil {
 		return "", err
@@ -54,18 +57,21 @@ func fetched(ctx context.Context, cache string, acc *account, logger *slog.Logge
 	if err := fetch(ctx, work); err != nil {
 		return "", err
 	}
+
 	unpacked := filepath.Join(work, "unpacked")
 	if acc != nil { // regardless of the umask
 		if err := makeReadable(unpacked); err != nil {
 			return "", err
 		}
 	}
+
 	// If another process was faster, the name is taken by the same version.
 	if err := os.Rename(unpacked, home); err != nil && !errors.Is(err, fs.ErrExist) {
 		if _, statErr := os.Stat(bin); statErr != nil {
 			return "", err
 		}
 	}
+
 	return bin, nil
 }
 
@@ -79,23 +85,28 @@ func fetch(ctx context.Context, work string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	data := filepath.Join(work, "no-data")
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		return err
 	}
+
 	if err := os.WriteFile(filepath.Join(data, "PG_VERSION"), fmt.Appendln(nil, downloadMajor), 0o600); err != nil {
 		return err
 	}
+
 	port, err := freePort() // the library only checks that it is free
 	if err != nil {
 		return err
 	}
+
 	cfg := embedded.DefaultConfig().Version(downloadVersion).Port(port).Logger(io.Discard).
 		CachePath(work).RuntimePath(filepath.Join(work, "runtime")).
 		BinariesPath(filepath.Join(work, "unpacked")).DataPath(data)
 	if repo := os.Getenv(RepositoryEnv); repo != "" {
 		cfg = cfg.BinaryRepositoryURL(repo)
 	}
+
 	server := embedded.NewDatabase(cfg)
 	done := make(chan error, 1)
 	go func() {
@@ -103,6 +114,7 @@ func fetch(ctx context.Context, work string) error {
 		if err == nil { // it cannot have started, but if it has, it must be stopped
 			err = server.Stop()
 		}
+
 		done <- err
 	}()
 	select {
@@ -110,11 +122,13 @@ func fetch(ctx context.Context, work string) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	for _, program := range []string{"initdb", "postgres"} {
 		if _, statErr := os.Stat(filepath.Join(work, "unpacked", "bin", program)); statErr != nil {
 			return errors.Join(secret.RedactError(err), statErr)
 		}
 	}
+
 	return ctx.Err()
 }
 
@@ -122,6 +136,7 @@ func defaultCache(acc *account) (string, error) {
 	if acc != nil {
 		return "/var/cache/cqrsflow", nil
 	}
+
 	dir, err := os.UserCacheDir()
 	return filepath.Join(dir, "cqrsflow"), err
 }
@@ -131,6 +146,7 @@ func freePort() (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	return uint32(ln.Addr().(*net.TCPAddr).Port), ln.Close()
 }
 
@@ -140,14 +156,17 @@ func makeReadable(dir string) error {
 		if err != nil || d.Type()&fs.ModeSymlink != 0 {
 			return err
 		}
+
 		info, err := d.Info()
 		if err != nil {
 			return err
 		}
+
 		mode := info.Mode().Perm() | 0o444
 		if d.IsDir() || mode&0o100 != 0 {
 			mode |= 0o111
 		}
+
 		return os.Chmod(path, mode)
 	})
 }

@@ -32,6 +32,7 @@ func (cl *cluster) endEarlier(ctx context.Context, logger *slog.Logger) error {
 	if err := cl.endProcesses(ctx, pid, logger); err != nil {
 		return err
 	}
+
 	cl.removeSocketDir()
 	if pid != 0 && alive(pid) {
 		logger.Info("removing a stale postmaster.pid", "pid", pid)
@@ -39,6 +40,7 @@ func (cl *cluster) endEarlier(ctx context.Context, logger *slog.Logger) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -56,26 +58,33 @@ func (cl *cluster) endProcesses(ctx context.Context, postmaster int, logger *slo
 		if len(pids) == 0 {
 			return nil
 		}
+
 		if try.signal == syscall.SIGINT {
 			if !slices.Contains(pids, postmaster) {
 				continue
 			}
+
 			pids = []int{postmaster} // for a child, this signal only cancels its query
 		}
-		logger.Warn("ending a PostgreSQL that an earlier process left running", "pids", pids, "signal", try.signal.String())
+
+		logger.Warn("ending a PostgreSQL that an earlier process left running",
+			"pids", pids, "signal", try.signal.String())
 		for _, pid := range pids {
 			if err := syscall.Kill(pid, try.signal); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return fmt.Errorf("signal process %d: %w", pid, err)
 			}
 		}
+
 		if err := cl.awaitEnd(ctx, postmaster, try.timeout); err != nil {
 			return err
 		}
 	}
+
 	pids, err := cl.processes(ctx, postmaster)
 	if err == nil && len(pids) > 0 {
 		err = fmt.Errorf("processes %v do not end", pids)
 	}
+
 	return err
 }
 
@@ -86,11 +95,13 @@ func (cl *cluster) awaitEnd(ctx context.Context, postmaster int, timeout time.Du
 		if err != nil || len(pids) == 0 {
 			return err
 		}
+
 		// They are not this process's children, so it can only poll.
 		if err := backoff.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -103,12 +114,15 @@ func (cl *cluster) processes(ctx context.Context, postmaster int) ([]int, error)
 		if postmaster == 0 || !alive(postmaster) {
 			return nil, nil
 		}
+
 		out, err := exec.CommandContext(ctx, "ps", "-ww", "-o", "command=", "-p", strconv.Itoa(postmaster)).Output()
 		if err != nil || !bytes.Contains(out, []byte("postgres")) || !bytes.Contains(out, []byte(cl.pgdata)) {
 			return nil, ctx.Err() // ps fails for a process that has just ended
 		}
+
 		return []int{postmaster}, nil
 	}
+
 	pgdata, err := os.Stat(cl.pgdata)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -116,25 +130,31 @@ func (cl *cluster) processes(ctx context.Context, postmaster int) ([]int, error)
 	if err != nil {
 		return nil, err
 	}
+
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
+
 	var pids []int
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
 			continue
 		}
+
 		comm, err := os.ReadFile(filepath.Join("/proc", e.Name(), "comm"))
 		if err != nil || !bytes.HasPrefix(comm, []byte("postgres")) {
 			continue
 		}
-		cwd, err := os.Stat(filepath.Join("/proc", e.Name(), "cwd")) // fails for a zombie, and for other users' processes
+
+		// fails for a zombie, and for other users' processes
+		cwd, err := os.Stat(filepath.Join("/proc", e.Name(), "cwd"))
 		if err == nil && os.SameFile(cwd, pgdata) {
 			pids = append(pids, pid)
 		}
 	}
+
 	return pids, nil
 }
 
@@ -144,6 +164,7 @@ func (cl *cluster) postmaster() int {
 	if err != nil {
 		return 0
 	}
+
 	line, _, _ := strings.Cut(string(raw), "\n")
 	pid, _ := strconv.Atoi(strings.TrimSpace(line))
 	return pid

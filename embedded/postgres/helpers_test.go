@@ -38,15 +38,19 @@ func TestMain(m *testing.M) {
 		if os.Getenv(orphanEnv) != "" {
 			deathSignal = 0
 		}
+
 		os.Exit(serveUntilEOF(dir))
 	}
+
 	code := m.Run()
 	if commonDir.path != "" { // a failed test may have left a server
 		if cl, err := openCluster(commonDir.path); err == nil {
 			_ = cl.endEarlier(context.Background(), quiet)
 		}
+
 		_ = os.RemoveAll(commonDir.path)
 	}
+
 	os.Exit(code)
 }
 
@@ -72,12 +76,14 @@ func serveUntilEOF(dir string) int {
 		fmt.Println(failPrefix + strings.ReplaceAll(err.Error(), "\n", " "))
 		return 1
 	}
+
 	fmt.Println(s.URL())
 	_, _ = io.Copy(io.Discard, os.Stdin)
 	if err := s.Close(); err != nil {
 		fmt.Println(failPrefix + err.Error())
 		return 1
 	}
+
 	return 0
 }
 
@@ -95,6 +101,7 @@ func startChild(t *testing.T, dir string, prepare func(*exec.Cmd), env ...string
 	if prepare != nil {
 		prepare(c.cmd)
 	}
+
 	in, err := c.cmd.StdinPipe()
 	require.NoError(t, err)
 	c.stdin = in
@@ -131,6 +138,7 @@ func needServer(t testing.TB) string {
 	if errors.Is(err, ErrNoBinaries) && os.Getenv("CQRSFLOW_INTEGRATION") != "require" {
 		t.Skipf("%v", err)
 	}
+
 	require.NoError(t, err)
 	return bin.dir
 }
@@ -189,6 +197,7 @@ func running(pid int) bool {
 	if syscall.Kill(pid, 0) != nil {
 		return false
 	}
+
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err != nil || !strings.Contains(string(stat), ") Z ")
 }

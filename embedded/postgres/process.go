@@ -61,6 +61,7 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 	for _, s := range settings {
 		args = append(args, "-c", s)
 	}
+
 	cmd, done, err := cl.command(context.Background(), bin.path("postgres"), cl.pgdata, args...)
 	if err != nil {
 		return nil, err
@@ -80,6 +81,7 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s as %s: %w", cmd.Path, cl.account, err)
 	}
+
 	return p, nil
 }
 
@@ -92,6 +94,7 @@ func (p *process) attend(cmd *exec.Cmd, started chan<- error) {
 		started <- err
 		return
 	}
+
 	p.os = cmd.Process
 	started <- nil
 	p.err = cmd.Wait()
@@ -103,6 +106,7 @@ func (p *process) stop(logger *slog.Logger) error {
 	if p.hasEnded() {
 		return fmt.Errorf("the server had already ended: %w", p.ended())
 	}
+
 	for _, try := range []struct {
 		signal  syscall.Signal
 		timeout time.Duration
@@ -110,18 +114,22 @@ func (p *process) stop(logger *slog.Logger) error {
 		if try.signal != syscall.SIGINT {
 			logger.Warn("PostgreSQL did not end in time", "next_signal", try.signal.String())
 		}
+
 		if err := p.os.Signal(try.signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return fmt.Errorf("signal process %d: %w", p.os.Pid, err)
 		}
+
 		select {
 		case <-p.done:
 			if try.signal == syscall.SIGINT && p.err != nil {
 				return p.ended()
 			}
+
 			return nil
 		case <-time.After(try.timeout):
 		}
 	}
+
 	return fmt.Errorf("process %d does not end", p.os.Pid)
 }
 
@@ -140,6 +148,7 @@ func (p *process) ended() error {
 	if err == nil {
 		err = errors.New("exit status 0")
 	}
+
 	raw, _ := os.ReadFile(p.logPath)
 	return fmt.Errorf("postgres: %w; the end of %s:\n%s", err, p.logPath, lastLines(string(raw), 10))
 }
@@ -151,6 +160,7 @@ func waitReady(ctx context.Context, p *process, socket string) error {
 		if err == nil {
 			return nil
 		}
+
 		select {
 		case <-time.After(pause):
 		case <-p.done:
@@ -167,10 +177,13 @@ func ensureDatabase(ctx context.Context, socket string) error {
 		if conn, err = pgx.Connect(ctx, socketURL(socket, "postgres")); err != nil {
 			return err
 		}
+
 		_, err = conn.Exec(ctx, "CREATE DATABASE "+databaseName)
 	}
+
 	if err != nil {
 		return err
 	}
+
 	return conn.Close(ctx)
 }

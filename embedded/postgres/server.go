@@ -42,28 +42,34 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+
 	logger := cfg.Logger
 	if logger == nil {
 		logger = slog.Default()
 	}
+
 	logger = logger.With("component", "embedded-postgres")
 	dir, err := filepath.Abs(cfg.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("start embedded postgres: %w", err)
 	}
+
 	cfg.DataDir = dir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("start embedded postgres: make data directory: %w", err)
 	}
+
 	lock, err := dirlock.Acquire(dir, lockName)
 	if err != nil {
 		return nil, fmt.Errorf("start embedded postgres: %w", err)
 	}
+
 	s, err := start(ctx, cfg, logger)
 	if err != nil {
 		_ = lock.Release()
 		return nil, fmt.Errorf("start embedded postgres: %w", err)
 	}
+
 	s.lock = lock
 	s.close = sync.OnceValue(s.shutdown)
 	return s, nil
@@ -76,13 +82,16 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 	if err != nil {
 		return nil, err
 	}
+
 	if err := cl.endEarlier(ctx, logger); err != nil {
 		return nil, fmt.Errorf("end the server that an earlier process left running: %w", err)
 	}
+
 	bin, err := findBinaries(ctx, cfg, cl, logger)
 	if err != nil {
 		return nil, err
 	}
+
 	first := !cl.exists()
 	if first {
 		if err := cl.init(ctx, bin); err != nil {
@@ -103,12 +112,15 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 	if err != nil {
 		return nil, err
 	}
+
 	if err := waitReady(ctx, proc, socket); err != nil {
 		if !proc.hasEnded() { // otherwise err contains it
 			err = errors.Join(err, proc.stop(logger))
 		}
+
 		return nil, err
 	}
+
 	logger.Info("PostgreSQL is ready", "version", bin.version, "binaries", bin.dir, "dir", cfg.DataDir,
 		"first_start", first, "took", time.Since(began).Round(time.Millisecond))
 	return &Server{url: socketURL(socket, databaseName), proc: proc, logger: logger, cluster: cl}, nil
@@ -133,5 +145,6 @@ func (s *Server) shutdown() error {
 	if err != nil {
 		return fmt.Errorf("close embedded postgres: %w", err)
 	}
+
 	return nil
 }

@@ -30,7 +30,8 @@ func TestRestartKeepsData(t *testing.T) {
 	exec1(t, s.URL(), "CREATE TABLE orders (id text PRIMARY KEY); INSERT INTO orders VALUES ('1')")
 	require.Equal(t, "cqrsflow", query[string](t, s.URL(), "SELECT current_database()"))
 	require.Equal(t, "UTF8", query[string](t, s.URL(), "SELECT current_setting('server_encoding')"))
-	require.Equal(t, "on off", query[string](t, s.URL(), "SELECT current_setting('fsync') || ' ' || current_setting('synchronous_commit')"))
+	require.Equal(t, "on off",
+		query[string](t, s.URL(), "SELECT current_setting('fsync') || ' ' || current_setting('synchronous_commit')"))
 	socket := socketDir(t, dir)
 	require.NoError(t, s.Close())
 	require.NoError(t, s.Close(), "a second Close")
@@ -70,6 +71,7 @@ func TestRootsPrivateDirectory(t *testing.T) {
 			uid = int(info.Sys().(*syscall.Stat_t).Uid)
 			require.NotZero(t, uid, "not as root")
 		}
+
 		// A new connection is a new child process, which opens its files itself.
 		var n int
 		require.NoError(t, conn.QueryRow(testContext(t), "SELECT count(*) FROM t").Scan(&n))
@@ -102,6 +104,7 @@ func TestOrdinaryUser(t *testing.T) {
 		require.NoError(t, c.stdin.Close())
 		require.NoError(t, c.cmd.Wait())
 	}
+
 	// Root continues as the directory's owner.
 	s := serve(t, dir)
 	require.Equal(t, 2, query[int](t, s.URL(), "SELECT count(*) FROM t"))
@@ -109,7 +112,8 @@ func TestOrdinaryUser(t *testing.T) {
 }
 
 func TestTwoAtOnce(t *testing.T) {
-	a, b := serve(t, dataDir(t)), serve(t, t.TempDir())
+	a := serve(t, dataDir(t))
+	b := serve(t, t.TempDir())
 	exec1(t, a.URL(), "CREATE TABLE only_in_a ()")
 	require.False(t, query[bool](t, b.URL(), "SELECT to_regclass('only_in_a') IS NOT NULL"))
 	require.NoError(t, a.Close())
@@ -146,6 +150,7 @@ func TestServerEndsOnItsOwn(t *testing.T) {
 	case <-testContext(t).Done():
 		t.Fatal("Done was not closed")
 	}
+
 	require.ErrorContains(t, s.Close(), "had already ended")
 
 	s = serve(t, dir)
@@ -166,7 +171,8 @@ func TestCloseEndsConnections(t *testing.T) {
 		result <- err
 	}()
 	waitFor(t, func() bool {
-		return query[bool](t, s.URL(), "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'busy' AND wait_event = 'PgSleep')")
+		return query[bool](t, s.URL(),
+			"SELECT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'busy' AND wait_event = 'PgSleep')")
 	})
 	require.NoError(t, s.Close())
 	require.Error(t, <-result)
@@ -209,6 +215,7 @@ func TestUnusableDataDir(t *testing.T) {
 		require.ErrorContains(t, err, unwritable)
 		return
 	}
+
 	base := filepath.Dir(unwritable)
 	require.NoError(t, os.Chmod(base, 0o755))
 	binary := filepath.Join(base, "test")
@@ -268,6 +275,7 @@ func TestOrphanedChildIsEnded(t *testing.T) {
 	if _, err := os.Stat("/proc/self/cwd"); err != nil {
 		t.Skip("needs /proc to find the children of a server that is gone")
 	}
+
 	dir := dataDir(t)
 	c := startChild(t, dir, nil, orphanEnv+"=1")
 	conn := connect(t, c.url)
@@ -286,6 +294,7 @@ func TestDeathSignal(t *testing.T) {
 	if deathSignal == 0 {
 		t.Skip("this operating system has no death signal")
 	}
+
 	dir := dataDir(t)
 	c := startChild(t, dir, nil)
 	pid := postmaster(t, dir)
@@ -308,6 +317,7 @@ func TestStalePidFile(t *testing.T) {
 		other.SysProcAttr = &syscall.SysProcAttr{Credential: acc.credential()}
 		other.Dir = "/"
 	}
+
 	require.NoError(t, other.Start())
 	defer func() {
 		_ = other.Process.Kill()

@@ -34,21 +34,26 @@ func (cl *cluster) makeSocketDir() (string, error) {
 			errs = append(errs, fmt.Errorf("%s: the path is too long for a socket", parent))
 			continue
 		}
+
 		if cl.account != nil && !walkable(parent) {
 			errs = append(errs, fmt.Errorf("%s: not accessible for %s", parent, cl.account))
 			continue
 		}
+
 		dir, err := os.MkdirTemp(parent, socketPrefix)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
+
 		err = errors.Join(cl.account.own(dir), nofollow.WriteFile(filepath.Join(cl.dir, socketName), []byte(dir)))
 		if err != nil {
 			return "", errors.Join(err, os.Remove(dir))
 		}
+
 		return dir, nil
 	}
+
 	return "", fmt.Errorf("no place for the server's socket: %w", errors.Join(errs...))
 }
 
@@ -59,9 +64,11 @@ func (cl *cluster) removeSocketDir() {
 	if err != nil {
 		return
 	}
+
 	if dir := string(raw); filepath.IsAbs(dir) && strings.HasPrefix(filepath.Base(dir), socketPrefix) {
 		_ = os.RemoveAll(dir) // leftover files do no harm
 	}
+
 	_ = os.Remove(note)
 }
 
@@ -75,6 +82,7 @@ func walkable(dir string) bool {
 		if dir == "/" {
 			return true
 		}
+
 		dir = filepath.Dir(dir)
 	}
 }

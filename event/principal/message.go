@@ -38,8 +38,11 @@ func MessageOf(c *event.Command, contentType string, body []byte) Message {
 	if contentType == "" {
 		contentType = "application/json"
 	}
-	return Message{CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
-		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline, Body: body}
+
+	return Message{
+		CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
+		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline, Body: body,
+	}
 }
 
 // signedFor is the prefix of what is signed. It keeps other uses of the same key from signing the same bytes.
@@ -63,12 +66,14 @@ func appendSigned(b []byte, m *Message, p *Principal, keyID string, expires int6
 	if m.ExpectedVersion != nil {
 		expected = *m.ExpectedVersion
 	}
+
 	b = binary.BigEndian.AppendUint64(b, uint64(expected))
 	b = appendText(b, m.Variant)
 	b = appendText(b, m.Origin)
 	if m.Deadline != "" { // unambiguous, because only the hash follows, and its length is fixed
 		b = appendText(b, m.Deadline)
 	}
+
 	return append(b, body[:]...)
 }
 
@@ -79,11 +84,13 @@ func appendPrincipal(b []byte, p *Principal) []byte {
 	} else {
 		b = appendText(b, p.Tenant+"/"+p.ID) // neither can have a slash
 	}
+
 	b = appendText(b, p.Session)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(p.Roles)))
 	for _, r := range p.Roles {
 		b = appendText(b, r)
 	}
+
 	return b
 }
 
@@ -98,6 +105,7 @@ func appendTime(b []byte, t time.Time) []byte {
 	if t.IsZero() {
 		return append(b, 0)
 	}
+
 	b = append(b, 1)
 	b = binary.BigEndian.AppendUint64(b, uint64(t.Unix()))
 	return binary.BigEndian.AppendUint32(b, uint32(t.Nanosecond()))

@@ -34,8 +34,9 @@ type Principal struct {
 	Roles []string
 	// Session is the ID of the user's session, valid as a stream ID; empty for a service, or a user without a session.
 	Session string
-	// Tenant is the organisation that the principal belongs to, in a program with cqrsflow.Tenants: 1 to 64 bytes, like a stream ID. Its ID and
-	// roles count only there. It is empty for a service that works for all tenants, and names one each time (see [WithTenant]).
+	// Tenant is the organisation that the principal belongs to, in a program with cqrsflow.Tenants: 1 to 64 bytes, like
+	// a stream ID. Its ID and roles count only there. It is empty for a service that works for all tenants, and names
+	// one each time (see [WithTenant]).
 	Tenant string
 }
 
@@ -44,6 +45,7 @@ func (p Principal) String() string {
 	if p.Kind == Anonymous {
 		return "anonymous"
 	}
+
 	return string(p.Kind) + ":" + p.ID
 }
 
@@ -53,32 +55,42 @@ func (p Principal) Has(role string) bool { return slices.Contains(p.Roles, role)
 // check returns an error if p cannot be signed. No valid header contains such a principal.
 func (p Principal) check() error {
 	if p.Kind != User && p.Kind != Service {
-		return fmt.Errorf("%w: the principal's kind is %q; it must be user or service", event.ErrInvalid, clip(string(p.Kind)))
+		return fmt.Errorf("%w: the principal's kind is %q; it must be user or service",
+			event.ErrInvalid, clip(string(p.Kind)))
 	}
+
 	if err := event.CheckStreamID(p.ID); err != nil {
 		return fmt.Errorf("the principal's ID: %w", err)
 	}
+
 	if p.Session != "" {
 		if err := event.CheckStreamID(p.Session); err != nil {
 			return fmt.Errorf("the principal's session: %w", err)
 		}
 	}
+
 	if p.Tenant != "" {
 		if err := event.CheckTenant(p.Tenant); err != nil {
 			return err
 		}
 	}
+
 	if len(p.Roles) > MaxRoles {
-		return fmt.Errorf("%w: the principal %s has %d roles; at most %d are allowed", event.ErrInvalid, p, len(p.Roles), MaxRoles)
+		return fmt.Errorf("%w: the principal %s has %d roles; at most %d are allowed",
+			event.ErrInvalid, p, len(p.Roles), MaxRoles)
 	}
+
 	for i, r := range p.Roles {
 		if !isRole(r) {
-			return fmt.Errorf("%w: the role %q of %s needs 1 to %d characters of a-z 0-9 _ -", event.ErrInvalid, clip(r), p, MaxRole)
+			return fmt.Errorf("%w: the role %q of %s needs 1 to %d characters of a-z 0-9 _ -",
+				event.ErrInvalid, clip(r), p, MaxRole)
 		}
+
 		if i > 0 && p.Roles[i-1] >= r {
 			return fmt.Errorf("%w: the roles of %s are not sorted, or not unique", event.ErrInvalid, p)
 		}
 	}
+
 	return nil
 }
 
@@ -88,6 +100,7 @@ func isRole(r string) bool {
 			return false
 		}
 	}
+
 	return r != "" && len(r) <= MaxRole
 }
 
@@ -95,5 +108,6 @@ func clip(s string) string {
 	if len(s) > 64 {
 		return s[:64] + "…"
 	}
+
 	return s
 }

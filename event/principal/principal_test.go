@@ -24,8 +24,10 @@ var (
 )
 
 func place() Message {
-	return Message{CommandID: "c-1", Type: "order.v1.PlaceOrder", Stream: "o-1", ContentType: "application/json",
-		Time: now, ExpectedVersion: new(event.Version(3)), Variant: "b", Body: []byte(`{"customer":"u-1"}`)}
+	return Message{
+		CommandID: "c-1", Type: "order.v1.PlaceOrder", Stream: "o-1", ContentType: "application/json",
+		Time: now, ExpectedVersion: new(event.Version(3)), Variant: "b", Body: []byte(`{"customer":"u-1"}`),
+	}
 }
 
 func keyring(t testing.TB, ids ...string) *Keyring {
@@ -34,10 +36,12 @@ func keyring(t testing.TB, ids ...string) *Keyring {
 	for _, id := range ids {
 		parts = append(parts, id+":"+base64.StdEncoding.EncodeToString([]byte(strings.Repeat(id[:1], 32))))
 	}
+
 	k, err := ParseKeyring(strings.Join(parts, ","))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return k
 }
 
@@ -47,6 +51,7 @@ func sign(t testing.TB, k *Keyring, p Principal, m Message) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return h
 }
 
@@ -62,6 +67,7 @@ func TestWhatIsSignedIsVerified(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if diff := cmp.Diff(p, got); diff != "" {
 			t.Error(diff)
 		}
@@ -76,6 +82,7 @@ func TestGoldenBytes(t *testing.T) {
 	if got := string(sign(t, k, ada, m)); got != want {
 		t.Errorf("the header is\n%s, want\n%s", got, want)
 	}
+
 	const signed = "63717273666c6f77207072696e636970616c2076310a0000000161000650c055947700000000047573657200000003752d3100000003732d31000000" +
 		"020000000761756469746f7200000005636c65726b00000003632d31000000136f726465722e76312e506c6163654f72646572000000036f2d310000" +
 		"00106170706c69636174696f6e2f6a736f6e010000000069f495c0000000000000000000000003000000016200000000478781d32cd0bfce77964b2e" +
@@ -106,10 +113,12 @@ func TestEveryFieldIsSigned(t *testing.T) {
 		default:
 			t.Fatalf("a field of type %T: say here how to change it", v)
 		}
+
 		if p, err := k.Verify(h, &changed, now); !errors.Is(err, ErrSignature) || p.Kind != Anonymous {
 			t.Errorf("%s changed: %v, %v", reflect.TypeFor[Message]().Field(i).Name, p, err)
 		}
 	}
+
 	for _, zero := range []func(*Message){
 		func(m *Message) { m.Time = time.Time{} },
 		func(m *Message) { m.ExpectedVersion = nil },
@@ -125,6 +134,7 @@ func TestEveryFieldIsSigned(t *testing.T) {
 			t.Errorf("%+v: %v", changed, err)
 		}
 	}
+
 	// Another zone is the same time.
 	same := place()
 	same.Time = same.Time.In(time.FixedZone("x", 3600))
@@ -151,6 +161,7 @@ func TestEveryPartOfTheHeaderIsSigned(t *testing.T) {
 		if changed == h {
 			t.Fatalf("%s is not in %s", change[0], h)
 		}
+
 		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, ErrSignature) || p.Kind != Anonymous {
 			t.Errorf("%s for %s: %v, %v", change[1], change[0], p, err)
 		}
@@ -164,10 +175,14 @@ func TestOneCanonicalForm(t *testing.T) {
 	other := h[:len(h)-1] + string(rune(last+1)) // the last digit has two unused bits
 	for _, changed := range []string{
 		" " + h, h + " ", h + ";", h + "=", strings.Replace(h, "v1", "v2", 1), strings.Replace(h, "v1;", "", 1),
-		strings.Replace(h, "expires=", "expires=0", 1), strings.Replace(h, "expires=", "expires=+", 1), strings.Replace(h, "expires=", "expires=-", 1),
-		strings.Replace(h, "auditor,clerk", "clerk,auditor", 1), strings.Replace(h, "clerk", "clerk,clerk", 1), strings.Replace(h, "clerk", "clerk,", 1),
-		strings.Replace(h, "clerk", "Clerk", 1), strings.Replace(h, "user=u-1", "user=", 1), strings.Replace(h, "user=u-1", "root=u-1", 1), strings.Replace(h, "user=u-1", "user", 1),
-		strings.Replace(h, "key=", "kid=", 1), other, "v1", strings.Repeat("x", MaxHeader+1), h + strings.Repeat("A", MaxHeader),
+		strings.Replace(h, "expires=", "expires=0", 1), strings.Replace(h, "expires=", "expires=+", 1),
+		strings.Replace(h, "expires=", "expires=-", 1),
+		strings.Replace(h, "auditor,clerk", "clerk,auditor", 1), strings.Replace(h, "clerk", "clerk,clerk", 1),
+		strings.Replace(h, "clerk", "clerk,", 1),
+		strings.Replace(h, "clerk", "Clerk", 1), strings.Replace(h, "user=u-1", "user=", 1),
+		strings.Replace(h, "user=u-1", "root=u-1", 1), strings.Replace(h, "user=u-1", "user", 1),
+		strings.Replace(h, "key=", "kid=", 1), other, "v1", strings.Repeat("x", MaxHeader+1),
+		h + strings.Repeat("A", MaxHeader),
 	} {
 		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, event.ErrMalformed) || p.Kind != Anonymous {
 			t.Errorf("%.100s: %v, %v", changed, p, err)
@@ -177,8 +192,11 @@ func TestOneCanonicalForm(t *testing.T) {
 
 func TestKeysChangeWithAnOverlap(t *testing.T) {
 	m := place()
-	before, during, after := keyring(t, "a"), keyring(t, "b", "a"), keyring(t, "b")
-	old, fresh := sign(t, before, ada, m), sign(t, during, ada, m)
+	before := keyring(t, "a")
+	during := keyring(t, "b", "a")
+	after := keyring(t, "b")
+	old := sign(t, before, ada, m)
+	fresh := sign(t, during, ada, m)
 	for _, tc := range []struct {
 		name string
 		k    *Keyring
@@ -195,18 +213,22 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 			t.Errorf("%s: %v, want %v", tc.name, err, tc.want)
 		}
 	}
+
 	// The same name, another key.
 	keys, err := secret.ParseKeys("a:" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat("z", 32))))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	wrong, err := NewKeyring(keys)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := wrong.Verify(old, &m, now); !errors.Is(err, ErrSignature) {
 		t.Error(err)
 	}
+
 	if _, err := NewKeyring(secret.Keys{}); !errors.Is(err, event.ErrConfig) {
 		t.Error(err)
 	}
@@ -218,9 +240,11 @@ func TestExpiry(t *testing.T) {
 	if _, err := k.Verify(h, &m, expires); err != nil {
 		t.Error(err)
 	}
+
 	if _, err := k.Verify(h, &m, expires.Add(time.Second)); !errors.Is(err, ErrExpired) {
 		t.Error(err)
 	}
+
 	if _, err := k.Sign(ada, &m, time.Time{}); !errors.Is(err, event.ErrInvalid) {
 		t.Error(err)
 	}
@@ -239,15 +263,23 @@ func TestPrincipalsThatCannotBeSigned(t *testing.T) {
 	for i := range roles {
 		roles[i] = fmt.Sprintf("r%d", i)
 	}
+
 	for _, p := range []Principal{
-		{}, {Kind: "root", ID: "u-1"}, {Kind: User}, {Kind: User, ID: "u;1"}, {Kind: User, ID: "u-1", Session: "s=1"},
-		{Kind: User, ID: "u-1", Roles: []string{"a,b"}}, {Kind: User, ID: "u-1", Roles: []string{""}},
-		{Kind: User, ID: "u-1", Roles: []string{strings.Repeat("r", MaxRole+1)}}, {Kind: User, ID: "u-1", Roles: roles},
+		{},
+		{Kind: "root", ID: "u-1"},
+		{Kind: User},
+		{Kind: User, ID: "u;1"},
+		{Kind: User, ID: "u-1", Session: "s=1"},
+		{Kind: User, ID: "u-1", Roles: []string{"a,b"}},
+		{Kind: User, ID: "u-1", Roles: []string{""}},
+		{Kind: User, ID: "u-1", Roles: []string{strings.Repeat("r", MaxRole+1)}},
+		{Kind: User, ID: "u-1", Roles: roles},
 	} {
 		if h, err := k.Sign(p, &m, expires); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%+v: %s, %v", p, h, err)
 		}
 	}
+
 	unsorted := ada
 	unsorted.Roles = []string{"clerk", "auditor", "clerk"}
 	if p, err := k.Verify(sign(t, k, unsorted, m), &m, now); err != nil || !cmp.Equal(p, ada) {
@@ -259,11 +291,17 @@ func TestPrincipalsThatCannotBeSigned(t *testing.T) {
 }
 
 func TestTheLongestHeader(t *testing.T) {
-	p := Principal{Kind: Service, ID: strings.Repeat("u", event.MaxStreamID), Session: strings.Repeat("s", event.MaxStreamID)}
+	p := Principal{
+		Kind:    Service,
+		ID:      strings.Repeat("u", event.MaxStreamID),
+		Session: strings.Repeat("s", event.MaxStreamID),
+	}
 	for i := range MaxRoles {
 		p.Roles = append(p.Roles, fmt.Sprintf("%0*d", MaxRole, i))
 	}
-	k, m := keyring(t, strings.Repeat("k", secret.MaxKeyID)), place()
+
+	k := keyring(t, strings.Repeat("k", secret.MaxKeyID))
+	m := place()
 	h, err := k.Sign(p, &m, time.UnixMicro(1<<62))
 	if err != nil {
 		t.Fatal(err)
@@ -271,6 +309,7 @@ func TestTheLongestHeader(t *testing.T) {
 	if len(h) > MaxHeader {
 		t.Errorf("it has %d bytes", len(h))
 	}
+
 	if got, err := k.Verify(h, &m, now); err != nil || !cmp.Equal(got, p) {
 		t.Error(err)
 	}
@@ -284,9 +323,16 @@ func TestDifferentMessagesAreSignedAsDifferentBytes(t *testing.T) {
 		if v := event.Version(rapid.Int64Range(-1, 2).Draw(t, "version")); v >= 0 {
 			expected = &v
 		}
-		return Message{CommandID: text.Draw(t, "id"), Type: text.Draw(t, "type"), Stream: event.StreamKey(text.Draw(t, "stream")),
-			ContentType: text.Draw(t, "content"), Variant: text.Draw(t, "variant"), Body: []byte(text.Draw(t, "body")),
-			ExpectedVersion: expected}
+
+		return Message{
+			CommandID:       text.Draw(t, "id"),
+			Type:            text.Draw(t, "type"),
+			Stream:          event.StreamKey(text.Draw(t, "stream")),
+			ContentType:     text.Draw(t, "content"),
+			Variant:         text.Draw(t, "variant"),
+			Body:            []byte(text.Draw(t, "body")),
+			ExpectedVersion: expected,
+		}
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := message.Draw(t, "a"), message.Draw(t, "b")
@@ -307,13 +353,16 @@ func FuzzVerify(f *testing.F) {
 		if err == nil && string(parsed.append(nil)) != string(value) {
 			t.Errorf("%q is read as %q", value, parsed.append(nil))
 		}
+
 		p, err := k.Verify(value, &m, now)
 		switch {
 		case string(value) == string(h):
 			if err != nil {
 				t.Error(err)
 			}
-		case len(value) > 0 && (err == nil || p.Kind != Anonymous || !errors.Is(err, event.ErrInvalid) && !errors.Is(err, event.ErrMalformed)):
+		case len(value) > 0 &&
+			(err == nil || p.Kind != Anonymous || !errors.Is(err, event.ErrInvalid) &&
+				!errors.Is(err, event.ErrMalformed)):
 			t.Errorf("%q: %v, %v", value, p, err)
 		}
 	})

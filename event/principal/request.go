@@ -28,6 +28,7 @@ func (k *Keyring) SignRequest(p Principal, method, target string, expires time.T
 	if expires.Unix() <= 0 {
 		return "", fmt.Errorf("sign a request: %w: it needs an expiry time", event.ErrInvalid)
 	}
+
 	id, key := k.keys.Current()
 	h := header{keyID: id, principal: p, expires: expires.UnixMicro()}
 	h.mac = requestMAC(key, method, target, &h)
@@ -40,10 +41,12 @@ func (k *Keyring) VerifyRequest(value, method, target string, now time.Time) (Pr
 	if value == "" {
 		return Principal{}, nil
 	}
+
 	h, err := parse([]byte(value))
 	if err != nil {
 		return Principal{}, err
 	}
+
 	key, ok := k.keys.Get(h.keyID)
 	switch {
 	case !ok:
@@ -53,6 +56,7 @@ func (k *Keyring) VerifyRequest(value, method, target string, now time.Time) (Pr
 	case now.UnixMicro() > h.expires:
 		return Principal{}, ErrExpired
 	}
+
 	return h.principal, nil
 }
 

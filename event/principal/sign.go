@@ -35,16 +35,18 @@ func NewKeyring(keys secret.Keys) (*Keyring, error) {
 	if keys.Empty() {
 		return nil, fmt.Errorf("%w: no key to sign principals with", event.ErrConfig)
 	}
+
 	return &Keyring{keys: keys.Derive("principal")}, nil
 }
 
-// Unkeyed returns a Keyring whose key is no secret, for systems that enforce no policies and have no keys. It records who has
-// sent a command, but proves nothing.
+// Unkeyed returns a Keyring whose key is no secret, for systems that enforce no policies and have no keys. It records
+// who has sent a command, but proves nothing.
 func Unkeyed() *Keyring {
 	k, err := ParseKeyring("none:" + base64.StdEncoding.EncodeToString([]byte("this key is public and proves nothing")))
 	if err != nil {
 		panic(err) // the key is a constant
 	}
+
 	return k
 }
 
@@ -55,6 +57,7 @@ func ParseKeyring(text string) (*Keyring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
+
 	return NewKeyring(keys)
 }
 
@@ -68,6 +71,7 @@ func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, erro
 	if expires.Unix() <= 0 {
 		return nil, fmt.Errorf("sign a principal: %w: it needs an expiry time", event.ErrInvalid)
 	}
+
 	id, key := k.keys.Current()
 	h := header{keyID: id, principal: p, expires: expires.UnixMicro()}
 	h.mac = mac(key, m, &h)
@@ -85,10 +89,12 @@ func (k *Keyring) Verify(value []byte, m *Message, now time.Time) (Principal, er
 	if len(value) == 0 {
 		return Principal{}, nil
 	}
+
 	h, err := parse(value)
 	if err != nil {
 		return Principal{}, err
 	}
+
 	key, ok := k.keys.Get(h.keyID)
 	switch {
 	case !ok:
@@ -98,6 +104,7 @@ func (k *Keyring) Verify(value []byte, m *Message, now time.Time) (Principal, er
 	case now.UnixMicro() > h.expires:
 		return Principal{}, ErrExpired
 	}
+
 	return h.principal, nil
 }
 

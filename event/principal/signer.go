@@ -28,6 +28,7 @@ func (s *Signer) Sign(c *event.Command, contentType string, body []byte) error {
 	if s == nil {
 		return nil
 	}
+
 	valid, clock := s.Valid, s.Clock
 	if valid == 0 {
 		valid = DefaultValid
@@ -35,11 +36,13 @@ func (s *Signer) Sign(c *event.Command, contentType string, body []byte) error {
 	if clock == nil {
 		clock = time.Now
 	}
+
 	m := MessageOf(c, contentType, body)
 	auth, err := s.Keys.Sign(s.As, &m, clock().Add(valid))
 	if err != nil {
 		return err
 	}
+
 	c.Auth = string(auth)
 	return nil
 }

@@ -36,6 +36,7 @@ func (k *Keyring) VerifySource(value, method, target string, now time.Time) (net
 	if !signed || len(value) > MaxHeader || len(parts) != 4 || parts[0] != version {
 		return malformedSource()
 	}
+
 	id, hasKey := strings.CutPrefix(parts[1], "key=")
 	from, hasFrom := strings.CutPrefix(parts[2], "from=")
 	until, hasUntil := strings.CutPrefix(parts[3], "expires=")
@@ -45,6 +46,7 @@ func (k *Keyring) VerifySource(value, method, target string, now time.Time) (net
 	if !hasKey || !hasFrom || !hasUntil || err != nil || uerr != nil || merr != nil {
 		return malformedSource()
 	}
+
 	key, ok := k.keys.Get(id)
 	switch {
 	case !ok:
@@ -54,11 +56,13 @@ func (k *Keyring) VerifySource(value, method, target string, now time.Time) (net
 	case now.Unix() > expires:
 		return netip.Addr{}, ErrExpired
 	}
+
 	return addr, nil
 }
 
 func malformedSource() (netip.Addr, error) {
-	return netip.Addr{}, fmt.Errorf("%w: the header %s is not v1;key=…;from=…;expires=…;mac=…", event.ErrMalformed, SourceHeader)
+	return netip.Addr{}, fmt.Errorf("%w: the header %s is not v1;key=…;from=…;expires=…;mac=…",
+		event.ErrMalformed, SourceHeader)
 }
 
 // sourceMAC returns the HMAC of everything before ";mac=", the method and the target, each preceded by its length.
@@ -69,5 +73,6 @@ func sourceMAC(key []byte, said, method, target string) []byte {
 		sum.Write(binary.BigEndian.AppendUint32(nil, uint32(len(s))))
 		sum.Write([]byte(s))
 	}
+
 	return sum.Sum(nil)
 }

@@ -11,7 +11,9 @@ var Courses = decider.New[*schoolv1.Course]("course", boundary,
 	decider.Handle(open, decider.Example(`{"title": "Go", "capacity": 20, "price": 9900}`)),
 	decider.Handle(takeSeat, decider.Step), decider.Handle(freeSeat, decider.Step),
 	decider.Apply(func(s *schoolv1.Course, e *schoolv1.CourseOpened) {
-		s.Title, s.Capacity, s.Price = e.Title, e.Capacity, e.Price
+		s.Title = e.Title
+		s.Capacity = e.Capacity
+		s.Price = e.Price
 	}),
 	decider.Apply(func(s *schoolv1.Course, _ *schoolv1.SeatTaken) { s.Taken++ }),
 	decider.Apply(func(s *schoolv1.Course, _ *schoolv1.SeatFreed) { s.Taken-- }))
@@ -20,6 +22,7 @@ func open(c decider.Command, _ *schoolv1.Course, cmd *schoolv1.OpenCourse) (deci
 	if c.Version > 0 {
 		return nil, event.Reject("course_exists", "course %s exists already", c.Stream)
 	}
+
 	return decider.Events{&schoolv1.CourseOpened{Title: cmd.Title, Capacity: cmd.Capacity, Price: cmd.Price}}, nil
 }
 
@@ -30,6 +33,7 @@ func takeSeat(c decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (deci
 	case s.Taken >= s.Capacity:
 		return nil, event.Reject("course_full", "all %d seats of %s are taken", s.Capacity, c.Stream)
 	}
+
 	return decider.Events{&schoolv1.SeatTaken{}}, nil
 }
 

@@ -23,7 +23,9 @@ var Invoices = decider.New[*schoolv1.Invoice]("invoice", boundary,
 		return decider.Events{&schoolv1.InvoiceIssued{Invoice: cmd.Invoice}}, nil
 	}, decider.Step),
 	decider.Apply(func(s *schoolv1.Invoice, e *schoolv1.InvoiceIssued) {
-		s.Student, s.Course, s.Amount = e.Invoice.GetStudent(), e.Invoice.GetCourse(), e.Invoice.GetAmount()
+		s.Student = e.Invoice.GetStudent()
+		s.Course = e.Invoice.GetCourse()
+		s.Amount = e.Invoice.GetAmount()
 	}))
 
 // issue issues an invoice with the next number. A number is drawn only together with its invoice, so there is no gap.
@@ -33,6 +35,8 @@ func issue(tx *decider.Tx, invoice *schoolv1.Invoice) error {
 	if err != nil {
 		return err
 	}
-	_, err = Invoices.Do(tx, event.StreamID(fmt.Sprintf("%s-%d", year, counter.Last)), &schoolv1.IssueInvoice{Invoice: invoice})
+
+	_, err = Invoices.Do(tx, event.StreamID(fmt.Sprintf("%s-%d", year, counter.Last)),
+		&schoolv1.IssueInvoice{Invoice: invoice})
 	return err
 }

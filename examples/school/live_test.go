@@ -12,41 +12,56 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// Every kind of live query shows an enrolment, but not that of another student whom the caller may not see, or of another organisation.
+// Every kind of live query shows an enrolment, but not that of another student whom the caller may not see, or of
+// another organisation.
 func TestLiveQueries(t *testing.T) {
 	watch := func(who, path string) *livetest.Stream {
-		return livetest.Open(t, 200, cqrsflowtest.Start(t).URL+path, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(who+":")))
+		return livetest.Open(t, 200, cqrsflowtest.Start(t).URL+path,
+			"Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(who+":")))
 	}
 	for _, tenant := range []string{"live", "rival"} {
 		ask(t, "admin@"+tenant, `POST /v1/courses/go/open {"title": "Go", "capacity": 9}`).is(t, 200)
 		for _, name := range []string{"ada", "bob"} {
-			ask(t, "admin@"+tenant, fmt.Sprintf(`POST /v1/students/%s/register {"name": "%[1]s of %s", "email": "%[1]s@example.org"}`, name, tenant), "Cqrs-Wait-For: sql, history").is(t, 200)
+			ask(t, "admin@"+tenant,
+				fmt.Sprintf(`POST /v1/students/%s/register {"name": "%[1]s of %s", "email": "%[1]s@example.org"}`,
+					name, tenant), "Cqrs-Wait-For: sql, history").is(t, 200)
 		}
 	}
-	roster, seats := watch("bob@live", "/v1/rosters/go"), watch("bob@live", "/v1/courses/go")
+
+	roster := watch("bob@live", "/v1/rosters/go")
+	seats := watch("bob@live", "/v1/courses/go")
 	var own []*livetest.Stream
-	for _, path := range []string{"", "?courses=go&courses=sql&facets=courses", "?q=live&courses=go", "/ada", "/ada/state", "/ada/events"} {
+	for _, path := range []string{
+		"", "?courses=go&courses=sql&facets=courses", "?q=live&courses=go", "/ada",
+		"/ada/state", "/ada/events",
+	} {
 		own = append(own, watch("ada@live", "/v1/students"+path))
 	}
+
 	for _, s := range append(own, roster, seats) {
 		s.Until(t, "")
 	}
+
 	ask(t, "ada@rival", `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 200)
 	ask(t, "bob@live", `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 200)
 	if got := roster.Until(t, ""); !strings.Contains(got, "bob of live") || strings.Contains(got, "ada") {
 		t.Errorf("the roster is %s", got)
 	}
+
 	enrolled := ask(t, "ada@live", `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 200)
 	roster.Until(t, "ada of live")
 	seats.Until(t, `"taken":2`)
 	for _, s := range own {
-		if got := s.Until(t, ""); !strings.Contains(got, `"go"`) || strings.Contains(got, "bob") || strings.Contains(got, "rival") {
+		if got := s.Until(t, ""); !strings.Contains(got, `"go"`) || strings.Contains(got, "bob") ||
+			strings.Contains(got, "rival") {
 			t.Errorf("%s: %s", s.Request.URL, got)
 		}
 	}
 
-	ask(t, "admin@live", "GET /v1/students?courses=go&courses=sql&facets=courses", enrolled.after()).is(t, 200, `"facets":{"courses":[{"value":"go","count":2}]}`)
-	counts, err := cqrsflowtest.Read(t, school.Students).Count(cqrsflowtest.As(t, "live/ada"), query.Where("courses", "go", "sql"), query.Facets("courses"))
+	ask(t, "admin@live", "GET /v1/students?courses=go&courses=sql&facets=courses", enrolled.after()).is(t, 200,
+		`"facets":{"courses":[{"value":"go","count":2}]}`)
+	counts, err := cqrsflowtest.Read(t, school.Students).Count(cqrsflowtest.As(t, "live/ada"),
+		query.Where("courses", "go", "sql"), query.Facets("courses"))
 	if got := fmt.Sprint(counts, err); got != "{1 false map[courses:[{go 1}]]} <nil>" {
 		t.Errorf("a student counts %s", got)
 	}

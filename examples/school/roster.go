@@ -16,7 +16,8 @@ import (
 //go:embed *.sql
 var migrations embed.FS
 
-// Roster joins students and courses. Its SQL is written as for one organisation, and sees only that of the event or the caller.
+// Roster joins students and courses. Its SQL is written as for one organisation, and sees only that of the event or the
+// caller.
 var Roster = postgres.Spec{Name: "roster", SchemaVersion: 1, Migrations: migrations, On: []postgres.Handler{
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
 		q.Queue(`INSERT INTO person (id, name) VALUES ($1, $2)`, e.Stream, body.Name)
@@ -41,8 +42,13 @@ type Seat struct {
 }
 
 // RosterOfCourse lists who takes a course.
-var RosterOfCourse = query.Spec[[]Seat]{Path: "/v1/rosters/{id}", Model: Roster.Name, Summary: "List who takes a course.",
+var RosterOfCourse = query.Spec[[]Seat]{
+	Path:    "/v1/rosters/{id}",
+	Model:   Roster.Name,
+	Summary: "List who takes a course.",
 	Handle: func(ctx context.Context, r *query.Request) ([]Seat, error) {
-		rows, _ := r.Tx.Query(ctx, `SELECT title, student, name, since FROM roster WHERE course = $1 ORDER BY since, student`, r.Path["id"])
+		rows, _ := r.Tx.Query(ctx,
+			`SELECT title, student, name, since FROM roster WHERE course = $1 ORDER BY since, student`, r.Path["id"])
 		return pgx.CollectRows(rows, pgx.RowToStructByPos[Seat])
-	}}
+	},
+}

@@ -15,6 +15,7 @@ func TestRoster(t *testing.T) {
 		m.In(tenant).When("go", &schoolv1.CourseOpened{Title: "Go at " + tenant}).
 			When("ada", &schoolv1.StudentRegistered{Name: "Ada of " + tenant}, &schoolv1.CourseJoined{Course: "go"})
 	}
+
 	m.When("ada", &schoolv1.CourseLeft{Course: "go"}).Then("SELECT title, name FROM roster").
 		In("one").Then("SELECT title, name FROM roster", "Go at one, Ada of one").
 		In("").Then("SELECT name FROM roster")

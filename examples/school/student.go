@@ -14,7 +14,8 @@ const maxCourses = 3
 // students are without their transactions, which name them. The program gets [Students].
 var students = decider.New[*schoolv1.Student]("student", boundary, decider.OwnedByID(),
 	decider.Unique("email", decider.IgnoreCase),
-	decider.Handle(register, decider.Example(`{"name": "Ada", "email": "ada@example.org"}`)), decider.Handle(changeEmail),
+	decider.Handle(register, decider.Example(`{"name": "Ada", "email": "ada@example.org"}`)),
+	decider.Handle(changeEmail),
 	decider.Handle(join, decider.Step), decider.Handle(leave, decider.Step),
 	decider.Apply(func(s *schoolv1.Student, e *schoolv1.StudentRegistered) { s.Name, s.Email = e.Name, e.Email }),
 	decider.Apply(func(s *schoolv1.Student, e *schoolv1.EmailChanged) { s.Email = e.Email }),
@@ -27,6 +28,7 @@ func register(c decider.Command, _ *schoolv1.Student, cmd *schoolv1.RegisterStud
 	if c.Version > 0 {
 		return nil, event.Reject("student_exists", "student %s is registered already", c.Stream)
 	}
+
 	return decider.Events{&schoolv1.StudentRegistered{Name: cmd.Name, Email: cmd.Email}}, nil
 }
 
@@ -37,6 +39,7 @@ func changeEmail(c decider.Command, s *schoolv1.Student, cmd *schoolv1.ChangeEma
 	case s.Email == cmd.Email:
 		return nil, nil
 	}
+
 	return decider.Events{&schoolv1.EmailChanged{Email: cmd.Email}}, nil
 }
 
@@ -49,6 +52,7 @@ func join(c decider.Command, s *schoolv1.Student, cmd *schoolv1.JoinCourse) (dec
 	case len(s.Courses) >= maxCourses:
 		return nil, event.Reject("too_many_courses", "student %s takes %d courses already", c.Stream, maxCourses)
 	}
+
 	return decider.Events{&schoolv1.CourseJoined{Course: cmd.Course}}, nil
 }
 
@@ -56,6 +60,7 @@ func leave(c decider.Command, s *schoolv1.Student, cmd *schoolv1.LeaveCourse) (d
 	if !slices.Contains(s.Courses, cmd.Course) {
 		return nil, event.Reject("not_enrolled", "student %s does not take %s", c.Stream, cmd.Course)
 	}
+
 	return decider.Events{&schoolv1.CourseLeft{Course: cmd.Course}}, nil
 }
 

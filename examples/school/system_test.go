@@ -29,22 +29,36 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// The system has more than the school, so that each kind of part runs with tenants: orders outside the boundary, which expire at
-// once, customers that all tenants share, a reactor that sends a transaction, a subscriber, a composite route and the console.
+// The system has more than the school, so that each kind of part runs with tenants: orders outside the boundary, which
+// expire at once, customers that all tenants share, a reactor that sends a transaction, a subscriber, a composite route
+// and the console.
 func TestMain(m *testing.M) {
 	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: login}, append(school.Parts(), console.Part(), accounts.Part(),
-		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "paid_at"), cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
+		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "paid_at"),
+			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Aggregate(customer.Aggregate.With(decider.Shared()), cqrsflow.List()),
 		cqrsflow.Reactor(reactor.Spec{Name: "welcome", First: reactor.Start, On: []reactor.Handler{
 			reactor.On(func(e *event.Recorded, body *schoolv1.StudentRegistered) (event.StreamID, *schoolv1.Enrol) {
 				if !strings.HasPrefix(body.Name, "new") {
 					return "", nil
 				}
+
 				return e.Stream, &schoolv1.Enrol{Course: "intro"}
-			})}}),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "gifts", FromStart: true, On: []subscribe.Handler{subscribe.On(gift)}}),
-		cqrsflow.Compose(cqrsflow.Composite{Path: "/v1/overviews/{id}", Summary: "A student with a wallet.", Parts: []cqrsflow.CompositePart{
-			{Name: "student", Get: "/v1/students/{id}", Optional: true}, {Name: "wallet", Get: "/v1/wallets/{id}", Optional: true}}}))...)
+			}),
+		}}),
+		cqrsflow.Subscriber(subscribe.Spec{
+			Name:      "gifts",
+			FromStart: true,
+			On:        []subscribe.Handler{subscribe.On(gift)},
+		}),
+		cqrsflow.Compose(cqrsflow.Composite{
+			Path:    "/v1/overviews/{id}",
+			Summary: "A student with a wallet.",
+			Parts: []cqrsflow.CompositePart{
+				{Name: "student", Get: "/v1/students/{id}", Optional: true},
+				{Name: "wallet", Get: "/v1/wallets/{id}", Optional: true},
+			},
+		}))...)
 }
 
 // gift opens a wallet for a student of the introduction. It names no tenant.
@@ -56,6 +70,7 @@ func gift(ctx context.Context, e *event.Recorded, body *schoolv1.CourseJoined) e
 	if errors.As(err, new(*event.Rejection)) {
 		return nil
 	}
+
 	return err
 }
 
@@ -70,6 +85,7 @@ func login(r *http.Request) (principal.Principal, error) {
 	if id == "service" {
 		who.Kind = principal.Service
 	}
+
 	return who, nil
 }
 
@@ -84,14 +100,18 @@ func ask(t *testing.T, who, request string, headers ...string) response {
 	t.Helper()
 	method, rest, _ := strings.Cut(request, " ")
 	path, body, _ := strings.Cut(rest, " ")
-	r, w := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body)), httptest.NewRecorder()
-	if r.SetBasicAuth(who, ""); body != "" {
+	r := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body))
+	w := httptest.NewRecorder()
+	r.SetBasicAuth(who, "")
+	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
 	}
+
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(name, value)
 	}
+
 	cqrsflowtest.Start(t).App.ServeHTTP(w, r)
 	text, _ := io.ReadAll(w.Body)
 	return response{w.Code, w.Header(), string(text)}
@@ -105,6 +125,7 @@ func (r response) is(t *testing.T, status int, texts ...string) response {
 			t.Fatalf("want %d with %s, got %d %s", status, text, r.status, r.body)
 		}
 	}
+
 	return r
 }
 
@@ -128,54 +149,78 @@ func TestEnrolment(t *testing.T) {
 	ask(t, admin, `POST /v1/courses/go/take-seat {}`).is(t, 404)
 
 	// The response has the states that the student may read: the course and the invoice, but not the counter.
-	enrolled := ask(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200, `"taken":1`, `"amount":500`, `!"last"`)
-	ask(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200, "InvoiceIssued", `"taken":1`)
+	enrolled := ask(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200,
+		`"taken":1`, `"amount":500`, `!"last"`)
+	ask(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200, "InvoiceIssued",
+		`"taken":1`)
 	ask(t, bob, `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 409, `"course_full"`, `"taken":1`)
-	for request, want := range map[string]string{"/v1/rosters/go": `"name":"Ada"`, "/v1/invoices?student=ada": `-1"`, "/v1/courses/go/events": `"school.v1.Enrol"`,
-		"/v1/courses/go/commands": `"k"`, "/v1/students/ada/commands/k": "InvoiceIssued", "/v1/courses/go/state?version=2": `"taken":1`, "/v1/courses/go/state?version=1": `!"taken":1`,
-		"/v1/students?q=ada": `"go"`, "/v1/students/bob": `!"go"`, "/console/streams/course/go": "student/ada", "/console/outcomes/student/ada?command=k": "/streams/course/go"} {
+	for request, want := range map[string]string{
+		"/v1/rosters/go":                          `"name":"Ada"`,
+		"/v1/invoices?student=ada":                `-1"`,
+		"/v1/courses/go/events":                   `"school.v1.Enrol"`,
+		"/v1/courses/go/commands":                 `"k"`,
+		"/v1/students/ada/commands/k":             "InvoiceIssued",
+		"/v1/courses/go/state?version=2":          `"taken":1`,
+		"/v1/courses/go/state?version=1":          `!"taken":1`,
+		"/v1/students?q=ada":                      `"go"`,
+		"/v1/students/bob":                        `!"go"`,
+		"/console/streams/course/go":              "student/ada",
+		"/console/outcomes/student/ada?command=k": "/streams/course/go",
+	} {
 		t.Run(request, func(t *testing.T) { ask(t, admin, "GET "+request, enrolled.after()).is(t, 200, want) })
 	}
 
 	// A payer needs no right to the other wallet, and does not see it.
 	ask(t, admin, `POST /v1/wallets/ada/open {"balance": 100}`).is(t, 200)
 	ask(t, admin, `POST /v1/wallets/bob/open {"balance": 7000}`).is(t, 200)
-	paid := ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t, 200, `"balance":70`, `!"bob"`)
+	paid := ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t,
+		200, `"balance":70`, `!"bob"`)
 	ask(t, ada, "GET /v1/wallets/ada/commands/pay", paid.after()).is(t, 200, `!"bob"`)
 	ask(t, ada, "GET /v1/wallets/bob/commands/pay", paid.after()).is(t, 404)
 	ask(t, bob, "GET /v1/wallets/bob/commands/pay?content=true", paid.after()).is(t, 200, `!"sent"`)
-	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "nobody", "amount": 30}`).is(t, 409, "wallet_unknown", `"balance":70`)
+	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "nobody", "amount": 30}`).is(t, 409, "wallet_unknown",
+		`"balance":70`)
 	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "../bob", "amount": 30}`).is(t, 422, "invalid_command")
 
-	result, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/admin", "admin"), "bob", &schoolv1.Transfer{To: "ada", Amount: 30})
+	result, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/admin", "admin"), "bob",
+		&schoolv1.Transfer{To: "ada", Amount: 30})
 	others, _ := cqrsflowtest.Client(t, school.Wallets).States(result.Outcome)
 	if err != nil || result.State.Balance != 7000 || others["ada"].GetBalance() != 100 {
 		t.Errorf("%v, %v, %v", result.State, others, err)
 	}
-	asAda, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/ada"), "ada", &schoolv1.Transfer{To: "bob", Amount: 1})
+
+	asAda, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/ada"), "ada",
+		&schoolv1.Transfer{To: "bob", Amount: 1})
 	if err != nil || len(asAda.Events) != 1 {
 		t.Errorf("the payer's result has the events %v, %v; want only the payer's own", asAda.Events, err)
 	}
-	result, err = cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/bob"), "bob", &schoolv1.Transfer{To: "ada", Amount: 1})
+
+	result, err = cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/bob"), "bob",
+		&schoolv1.Transfer{To: "ada", Amount: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if row, err := cqrsflowtest.Read(t, school.Wallets).State(cqrsflowtest.As(t, "one/ada"), "ada", query.After(result.Position)); err != nil || row.State.Balance != 100 {
+
+	if row, err := cqrsflowtest.Read(t, school.Wallets).State(cqrsflowtest.As(t, "one/ada"), "ada",
+		query.After(result.Position)); err != nil || row.State.Balance != 100 {
 		t.Errorf("%+v, %v", row, err)
 	}
 }
 
 const placeOrder = `{"customer": "%s", "lines": [{"sku": "cd", "quantity": 1, "price": {"amount": "1.00", "currency": "USD"}}]}`
 
-// Both tenants have the same IDs, so the commands of their reactions would be each other's repeats if their IDs did not differ.
+// Both tenants have the same IDs, so the commands of their reactions would be each other's repeats if their IDs did not
+// differ.
 func TestConsequencesStayInTheTenant(t *testing.T) {
 	for _, tenant := range []string{"two", "three"} {
 		admin := "admin@" + tenant
 		ask(t, admin, `POST /v1/courses/intro/open {"title": "Introduction", "capacity": 1}`).is(t, 200)
-		ask(t, admin, `POST /v1/students/ada/register {"name": "new", "email": "ada@example.org"}`, "Cqrs-Await: school.v1.SeatTaken").is(t, 200, "SeatTaken")
+		ask(t, admin, `POST /v1/students/ada/register {"name": "new", "email": "ada@example.org"}`,
+			"Cqrs-Await: school.v1.SeatTaken").is(t, 200, "SeatTaken")
 		ask(t, admin, "POST /v1/orders/o-1/place "+fmt.Sprintf(placeOrder, tenant)).is(t, 200)
 		ask(t, admin, "POST /v1/orders/o-1/pay {}").is(t, 200)
 	}
+
 	for _, tenant := range []event.StreamID{"two", "three"} {
 		cqrsflowtest.Await(t, school.Courses, tenant+"/intro", func(c *schoolv1.Course) bool { return c.Taken == 1 })
 		cqrsflowtest.Await(t, school.Wallets, tenant+"/ada", func(w *schoolv1.Wallet) bool { return w.Balance == 7 })
@@ -187,20 +232,29 @@ func TestConsequencesStayInTheTenant(t *testing.T) {
 
 func TestACallerWithoutATenantGetsNothing(t *testing.T) {
 	const open = `POST /v1/courses/c/open {"title": "C", "capacity": 1}`
-	for _, request := range []string{open, "GET /v1/courses", "GET /v1/courses/c", "GET /v1/courses/c/events", "GET /v1/rosters/c", "GET /v1/orders"} {
+	for _, request := range []string{
+		open, "GET /v1/courses", "GET /v1/courses/c", "GET /v1/courses/c/events",
+		"GET /v1/rosters/c", "GET /v1/orders",
+	} {
 		ask(t, "admin", request).is(t, 403, "tenant_required")
 		ask(t, "service", request).is(t, 403, "tenant_required")
 		ask(t, "admin", request, "Cqrs-Tenant: four").is(t, 403)
 	}
-	if _, err := cqrsflowtest.Client(t, school.Courses).Do(t.Context(), "c", &schoolv1.OpenCourse{Title: "C", Capacity: 1}); !errors.Is(err, event.ErrNoTenant) {
+
+	if _, err := cqrsflowtest.Client(t, school.Courses).Do(t.Context(), "c",
+		&schoolv1.OpenCourse{Title: "C", Capacity: 1}); !errors.Is(err, event.ErrNoTenant) {
 		t.Error(err)
 	}
-	if _, err := cqrsflow.Ask(t.Context(), cqrsflowtest.Start(t).App, school.RosterOfCourse, query.Where("id", "c")); !errors.Is(err, event.ErrNoTenant) {
+
+	if _, err := cqrsflow.Ask(t.Context(), cqrsflowtest.Start(t).App, school.RosterOfCourse,
+		query.Where("id", "c")); !errors.Is(err, event.ErrNoTenant) {
 		t.Error(err)
 	}
+
 	ask(t, "service", open, "Cqrs-Tenant: a/b").is(t, 400)
 	opened := ask(t, "service", open, "Cqrs-Tenant: four").is(t, 200)
-	ask(t, "ada@four", "GET /v1/courses/c", opened.after(), `If-None-Match: "1"`).is(t, 200) // a cache may have that version of another tenant
+	// a cache may have that version of another tenant
+	ask(t, "ada@four", "GET /v1/courses/c", opened.after(), `If-None-Match: "1"`).is(t, 200)
 	ask(t, "admin@four", "GET /v1/users").is(t, 403)
 	ask(t, "admin@four", "GET /v1/customers").is(t, 403) // the admin of a tenant is not that of what all share
 	ask(t, "admin", "GET /v1/customers").is(t, 200)

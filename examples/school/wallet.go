@@ -23,6 +23,7 @@ func transfer(tx *decider.Tx, cmd *schoolv1.Transfer) error {
 	if _, err := wallets.Do(tx, tx.Stream, &schoolv1.Debit{Amount: cmd.Amount}); err != nil {
 		return err
 	}
+
 	_, err := wallets.Do(tx, event.StreamID(cmd.To), &schoolv1.Credit{Amount: cmd.Amount})
 	return err
 }
@@ -31,6 +32,7 @@ func openWallet(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet)
 	if c.Version > 0 {
 		return nil, event.Reject("wallet_exists", "wallet %s exists already", c.Stream)
 	}
+
 	return decider.Events{&schoolv1.WalletOpened{Balance: cmd.Balance}}, nil
 }
 
@@ -41,6 +43,7 @@ func debit(c decider.Command, s *schoolv1.Wallet, cmd *schoolv1.Debit) (decider.
 	case s.Balance < cmd.Amount:
 		return nil, event.Reject("insufficient_credit", "wallet %s has less than %d", c.Stream, cmd.Amount)
 	}
+
 	return decider.Events{&schoolv1.Debited{Amount: cmd.Amount}}, nil
 }
 
@@ -51,5 +54,6 @@ func credit(c decider.Command, s *schoolv1.Wallet, cmd *schoolv1.Credit) (decide
 	case s.Balance > maxBalance-cmd.Amount:
 		return nil, event.Reject("wallet_full", "wallet %s cannot take that much", c.Stream)
 	}
+
 	return decider.Events{&schoolv1.Credited{Amount: cmd.Amount}}, nil
 }

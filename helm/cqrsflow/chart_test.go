@@ -91,23 +91,37 @@ identity:
   smtp: {addr: "mail:25"}
 `
 
-// Client credentials for Kafka, and a URL past PostgreSQL's pooler, reach the pods, and the network policies let them through.
+// Client credentials for Kafka, and a URL past PostgreSQL's pooler, reach the pods, and the network policies let them
+// through.
 func TestManagedServers(t *testing.T) {
 	objects := render(t, `
 kafka: {sasl: {mechanism: oauthbearer, tokenURL: "https://login.example:8443/token", username: shop, existingSecret: client, scopes: [kafka]}}
 postgres: {port: 6432, directURLKey: direct}`)
 	const api = "shop-cqrsflow-api"
-	want := map[string]any{"mechanism": "oauthbearer", "token_url": "https://login.example:8443/token", "username": "shop", "scopes": []any{"kafka"}}
+	want := map[string]any{
+		"mechanism": "oauthbearer",
+		"token_url": "https://login.example:8443/token",
+		"username":  "shop",
+		"scopes":    []any{"kafka"},
+	}
 	if got := settings(t, objects, api)["kafka"].(map[string]any)["sasl"]; !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
+
 	env := find[appsv1.Deployment](t, objects, api).Spec.Template.Spec.Containers[0].Env
-	for name, key := range map[string]string{"CQRSFLOW_KAFKA_SASL_PASSWORD": "password", "CQRSFLOW_POSTGRES_DIRECT_URL": "direct"} {
-		if !slices.ContainsFunc(env, func(e corev1.EnvVar) bool { return e.Name == name && e.ValueFrom.SecretKeyRef.Key == key }) {
+	for name, key := range map[string]string{
+		"CQRSFLOW_KAFKA_SASL_PASSWORD": "password",
+		"CQRSFLOW_POSTGRES_DIRECT_URL": "direct",
+	} {
+		if !slices.ContainsFunc(env, func(e corev1.EnvVar) bool {
+			return e.Name == name && e.ValueFrom.SecretKeyRef.Key == key
+		}) {
 			t.Errorf("%s is not among %v", name, env)
 		}
 	}
-	if !reaches(find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-common"), "8443", "") || !reaches(find[networkingv1.NetworkPolicy](t, objects, api), "5432", "") {
+
+	if !reaches(find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-common"), "8443", "") ||
+		!reaches(find[networkingv1.NetworkPolicy](t, objects, api), "5432", "") {
 		t.Error("the token endpoint or the server behind the pooler cannot be reached")
 	}
 }
@@ -116,50 +130,71 @@ postgres: {port: 6432, directURLKey: direct}`)
 func TestIdentity(t *testing.T) {
 	objects := render(t, users)
 	got := settings(t, objects, "shop-cqrsflow-identity")["identity"].(map[string]any)
-	for key, want := range map[string]any{"issuer": "https://shop.example", "public_url": "https://shop.example",
-		"token_keys": "/etc/cqrsflow/token-keys", "mail_from": "Shop <shop@example.com>"} {
+	for key, want := range map[string]any{
+		"issuer": "https://shop.example", "public_url": "https://shop.example",
+		"token_keys": "/etc/cqrsflow/token-keys", "mail_from": "Shop <shop@example.com>",
+	} {
 		if got[key] != want {
 			t.Errorf("%s is %v, want %v", key, got[key], want)
 		}
 	}
+
 	if s := got["smtp"].(map[string]any); s["addr"] != "mail:25" || s["encryption"] != "starttls" {
 		t.Errorf("%v", s)
 	}
+
 	spec := find[appsv1.Deployment](t, objects, "shop-cqrsflow-identity").Spec.Template.Spec
-	if i := slices.IndexFunc(spec.Volumes, func(v corev1.Volume) bool { return v.Name == "token-keys" && v.Secret.SecretName == "signing" }); i < 0 {
+	if i := slices.IndexFunc(spec.Volumes, func(v corev1.Volume) bool {
+		return v.Name == "token-keys" && v.Secret.SecretName == "signing"
+	}); i < 0 {
 		t.Errorf("the signing keys are not among %+v", spec.Volumes)
 	}
-	if i := slices.IndexFunc(spec.Containers[0].VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == got["token_keys"] && m.ReadOnly }); i < 0 {
+
+	if i := slices.IndexFunc(spec.Containers[0].VolumeMounts, func(m corev1.VolumeMount) bool {
+		return m.MountPath == got["token_keys"] && m.ReadOnly
+	}); i < 0 {
 		t.Errorf("the signing keys are not among %+v", spec.Containers[0].VolumeMounts)
 	}
+
 	find[corev1.Service](t, objects, "shop-cqrsflow-identity")
 	// Other roles verify tokens with the public keys, which they fetch within the cluster by default.
-	inside := map[string]any{"issuer": "https://shop.example", "jwks_url": "http://shop-cqrsflow-identity:80/.well-known/jwks.json", "jwks_plain_http": true}
+	inside := map[string]any{
+		"issuer":          "https://shop.example",
+		"jwks_url":        "http://shop-cqrsflow-identity:80/.well-known/jwks.json",
+		"jwks_plain_http": true,
+	}
 	outside := map[string]any{"issuer": "https://shop.example", "jwks_url": "https://id.example:8443/keys"}
-	elsewhere := render(t, users, "identity: {jwksURL: 'https://id.example:8443/keys'}\nroles: {identity: {enabled: false}}")
+	elsewhere := render(t, users,
+		"identity: {jwksURL: 'https://id.example:8443/keys'}\nroles: {identity: {enabled: false}}")
 	for _, role := range []string{"gateway", "api"} {
 		name := "shop-cqrsflow-" + role
 		if got := settings(t, objects, name)["identity"]; !reflect.DeepEqual(got, inside) {
 			t.Errorf("%s verifies tokens with %v, want %v", role, got, inside)
 		}
+
 		if got := settings(t, elsewhere, name)["identity"]; !reflect.DeepEqual(got, outside) {
 			t.Errorf("%s verifies tokens with %v, want %v", role, got, outside)
 		}
-		if !reaches(find[networkingv1.NetworkPolicy](t, objects, name), "http", "identity") || !reaches(find[networkingv1.NetworkPolicy](t, elsewhere, name), "8443", "") {
+
+		if !reaches(find[networkingv1.NetworkPolicy](t, objects, name), "http", "identity") ||
+			!reaches(find[networkingv1.NetworkPolicy](t, elsewhere, name), "8443", "") {
 			t.Errorf("the network policy does not let %s fetch the public keys", role)
 		}
+
 		for _, v := range find[appsv1.Deployment](t, objects, name).Spec.Template.Spec.Volumes {
 			if v.Name == "token-keys" {
 				t.Errorf("%s could sign tokens", role)
 			}
 		}
 	}
+
 	if from := lets(t, objects, "shop-cqrsflow-identity"); !slices.Equal(from, []string{"test", "gateway", "api"}) {
 		t.Errorf("the public keys can be fetched by %v", from)
 	}
 	if settings(t, objects, "shop-cqrsflow-project")["identity"] != nil {
 		t.Error("the role project has settings of identity, too")
 	}
+
 	for _, o := range render(t) {
 		if strings.Contains(o.name, "identity") {
 			t.Errorf("%s exists, although its role is off", o)
@@ -170,7 +205,9 @@ func TestIdentity(t *testing.T) {
 // reaches reports whether a policy lets its pods connect to a port. If role is not empty, the rule must name that role.
 func reaches(p *networkingv1.NetworkPolicy, port, role string) bool {
 	return slices.ContainsFunc(p.Spec.Egress, func(r networkingv1.NetworkPolicyEgressRule) bool {
-		return slices.ContainsFunc(r.Ports, func(x networkingv1.NetworkPolicyPort) bool { return x.Port.String() == port }) &&
+		return slices.ContainsFunc(r.Ports, func(x networkingv1.NetworkPolicyPort) bool {
+			return x.Port.String() == port
+		}) &&
 			(role == "" || slices.ContainsFunc(r.To, func(x networkingv1.NetworkPolicyPeer) bool {
 				return x.PodSelector.MatchLabels["app.kubernetes.io/component"] == role
 			}))
@@ -183,6 +220,7 @@ func lets(t *testing.T, objects []object, name string) (names []string) {
 	for _, peer := range find[networkingv1.NetworkPolicy](t, objects, name).Spec.Ingress[0].From {
 		names = append(names, peer.PodSelector.MatchLabels["app.kubernetes.io/component"])
 	}
+
 	return names
 }
 
@@ -206,7 +244,9 @@ func TestPolicies(t *testing.T) {
 	const shop = keys + `policies: {files: {shop.cedar: "permit (principal, action, resource);"}}`
 	sums := map[string]bool{}
 	for name, c := range map[string]struct{ values, from string }{
-		"built in": {keys, ""}, "files": {shop, "shop-cqrsflow-policies"}, "other files": {strings.Replace(shop, "permit", "forbid", 1), "shop-cqrsflow-policies"},
+		"built in":    {keys, ""},
+		"files":       {shop, "shop-cqrsflow-policies"},
+		"other files": {strings.Replace(shop, "permit", "forbid", 1), "shop-cqrsflow-policies"},
 		"a ConfigMap": {keys + "policies: {existingConfigMap: mine}", "mine"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -221,6 +261,7 @@ func TestPolicies(t *testing.T) {
 				if !p.role {
 					continue
 				}
+
 				policy, _ := settings(t, objects, p.of.name)["policy"].(map[string]any)
 				if (policy["mode"] == "enforce") != asks || (policy["dir"] == "/etc/cqrsflow/policies") != (i >= 0) {
 					t.Errorf("%s has the policy settings %v", p.of, policy)
@@ -229,11 +270,15 @@ func TestPolicies(t *testing.T) {
 					sums[role+p.notes["checksum/config"]] = true
 				}
 			}
-			if c.from == "shop-cqrsflow-policies" && !strings.HasSuffix(find[corev1.ConfigMap](t, objects, c.from).Data["shop.cedar"], "(principal, action, resource);") {
+
+			if c.from == "shop-cqrsflow-policies" &&
+				!strings.HasSuffix(find[corev1.ConfigMap](t, objects, c.from).Data["shop.cedar"],
+					"(principal, action, resource);") {
 				t.Error("the ConfigMap lacks the files")
 			}
 		})
 	}
+
 	if roles := len(load(t).Values["roles"].(map[string]any)) - 1; len(sums) != roles { // identity is off
 		t.Errorf("changed policies restart pods: %v", sums)
 	}
@@ -245,24 +290,32 @@ func TestGateway(t *testing.T) {
 		values string
 		behind map[string]any
 	}{
-		"alone":      {"", map[string]any{"api": "http://shop-cqrsflow-api:80"}},
-		"with users": {users, map[string]any{"api": "http://shop-cqrsflow-api:80", "identity": "http://shop-cqrsflow-identity:80"}},
+		"alone": {"", map[string]any{"api": "http://shop-cqrsflow-api:80"}},
+		"with users": {
+			users,
+			map[string]any{"api": "http://shop-cqrsflow-api:80", "identity": "http://shop-cqrsflow-identity:80"},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects := render(t, c.values)
 			if got := settings(t, objects, "shop-cqrsflow-gateway")["gateway"]; !reflect.DeepEqual(got, c.behind) {
 				t.Errorf("the gateway's settings are %v, want %v", got, c.behind)
 			}
-			if in := find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-gateway").Spec.Ingress; len(in) != 1 || len(in[0].From) != 0 {
+
+			if in := find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-gateway").Spec.Ingress; len(in) != 1 ||
+				len(in[0].From) != 0 {
 				t.Errorf("the gateway is not public: %+v", in)
 			}
+
 			from := func(objects []object) []string { return lets(t, objects, "shop-cqrsflow-api") }
 			if got := from(objects); !slices.Equal(got, []string{"test", "gateway"}) {
 				t.Errorf("the API lets in %v", got)
 			}
+
 			if got := from(render(t, c.values, "roles: {api: {ingress: {enabled: true, hosts: [a]}}}")); len(got) != 0 {
 				t.Errorf("an API with an Ingress lets in only %v", got)
 			}
+
 			if got := from(render(t, c.values, "roles: {gateway: {enabled: false}}")); len(got) != 0 {
 				t.Errorf("an API without a gateway lets in only %v", got)
 			}
@@ -290,17 +343,22 @@ func checkPod(t *testing.T, p pod) {
 	if s.EnableServiceLinks == nil || *s.EnableServiceLinks {
 		t.Errorf("%s has the variables of other Services", p.of)
 	}
+
 	c := s.SecurityContext
-	if c == nil || c.RunAsNonRoot == nil || !*c.RunAsNonRoot || c.RunAsUser == nil || *c.RunAsUser == 0 || c.FSGroup == nil ||
+	if c == nil || c.RunAsNonRoot == nil || !*c.RunAsNonRoot || c.RunAsUser == nil || *c.RunAsUser == 0 ||
+		c.FSGroup == nil ||
 		c.SeccompProfile == nil || c.SeccompProfile.Type != corev1.SeccompProfileTypeRuntimeDefault {
 		t.Errorf("%s: %+v", p.of, c)
 	}
+
 	if s.HostNetwork || s.HostPID || s.HostIPC || p.role && len(s.Containers) != 1 || len(s.InitContainers) != 0 {
 		t.Errorf("%s uses host namespaces, or does not have exactly one container", p.of)
 	}
+
 	for _, x := range s.Containers {
 		checkContainer(t, p, x)
 	}
+
 	if p.role {
 		checkRole(t, p)
 	}
@@ -310,13 +368,16 @@ func checkContainer(t *testing.T, p pod, x corev1.Container) {
 	t.Helper()
 	s := p.spec
 	sc := x.SecurityContext
-	if sc == nil || *sc.AllowPrivilegeEscalation || *sc.Privileged || !*sc.ReadOnlyRootFilesystem || !slices.Equal(sc.Capabilities.Drop, []corev1.Capability{"ALL"}) ||
+	if sc == nil || *sc.AllowPrivilegeEscalation || *sc.Privileged || !*sc.ReadOnlyRootFilesystem ||
+		!slices.Equal(sc.Capabilities.Drop, []corev1.Capability{"ALL"}) ||
 		len(sc.Capabilities.Add) > 0 {
 		t.Errorf("%s: %+v", p.of, sc)
 	}
+
 	if x.Resources.Requests.Cpu().IsZero() || x.Resources.Limits.Memory().IsZero() {
 		t.Errorf("%s has no resources", p.of)
 	}
+
 	volumes := map[string]corev1.Volume{"data": {}} // a persistent volume is not in the template
 	for _, v := range s.Volumes {
 		volumes[v.Name] = v
@@ -324,6 +385,7 @@ func checkContainer(t *testing.T, p pod, x corev1.Container) {
 			t.Errorf("%s: the volume %s is a host path, or has no size limit", p.of, v.Name)
 		}
 	}
+
 	var mounted []string
 	for _, m := range x.VolumeMounts {
 		if _, ok := volumes[m.Name]; !ok {
@@ -333,11 +395,13 @@ func checkContainer(t *testing.T, p pod, x corev1.Container) {
 			mounted = append(mounted, m.MountPath)
 		}
 	}
+
 	// These are the image's VOLUMEs. If nothing is mounted there, the runtime creates volumes on the node.
 	slices.Sort(mounted)
 	if !slices.Equal(mounted, []string{"/data", "/tmp"}) {
 		t.Errorf("%s writes to %v", p.of, mounted)
 	}
+
 	for _, e := range x.Env {
 		if e.Value != "" && !slices.Contains([]string{"GOMEMLIMIT", "CQRSFLOW_CONFIG", "PGSSLROOTCERT"}, e.Name) {
 			t.Errorf("%s has %s in plain text", p.of, e.Name)
@@ -349,10 +413,12 @@ func checkContainer(t *testing.T, p pod, x corev1.Container) {
 // wait for them.
 func TestPlacement(t *testing.T) {
 	for _, p := range pods(render(t, extreme)) {
-		if s := p.spec; s.NodeSelector["disk"] != "ssd" || len(s.Tolerations) != 1 || s.Affinity == nil || s.PriorityClassName != "high" || p.notes["c"] != "d" || p.labels["e"] != "f" {
+		if s := p.spec; s.NodeSelector["disk"] != "ssd" || len(s.Tolerations) != 1 || s.Affinity == nil ||
+			s.PriorityClassName != "high" || p.notes["c"] != "d" || p.labels["e"] != "f" {
 			t.Errorf("%s does not follow defaults: %v %v %+v", p.of, p.labels, p.notes, s)
 		}
 	}
+
 	for _, p := range pods(render(t, "defaults: {priorityClassName: low}\nroles: {api: {priorityClassName: high}}")) {
 		if high := p.labels["app.kubernetes.io/component"] == "api"; (p.spec.PriorityClassName == "high") != high {
 			t.Errorf("%s has the priority %s", p.of, p.spec.PriorityClassName)
@@ -362,11 +428,16 @@ func TestPlacement(t *testing.T) {
 
 // Files that a role's settings name can be mounted for that role only.
 func TestExtraVolumes(t *testing.T) {
-	objects := render(t, `roles: {gateway: {config: {gateway: {routes: /etc/routes/routes.yaml}}, extraVolumes: [{name: routes, configMap: {name: shop-routes}}],
+	objects := render(t,
+		`roles: {gateway: {config: {gateway: {routes: /etc/routes/routes.yaml}}, extraVolumes: [{name: routes, configMap: {name: shop-routes}}],
   extraVolumeMounts: [{name: routes, mountPath: /etc/routes, readOnly: true}]}}`)
 	for _, p := range pods(objects) {
-		volume := slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool { return v.Name == "routes" && v.ConfigMap.Name == "shop-routes" })
-		mount := slices.ContainsFunc(p.spec.Containers[0].VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == "/etc/routes" })
+		volume := slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool {
+			return v.Name == "routes" && v.ConfigMap.Name == "shop-routes"
+		})
+		mount := slices.ContainsFunc(p.spec.Containers[0].VolumeMounts, func(m corev1.VolumeMount) bool {
+			return m.MountPath == "/etc/routes"
+		})
 		if has := p.of.name == "shop-cqrsflow-gateway"; volume != has || mount != has {
 			t.Errorf("%s: has volume %v, mounts it %v", p.of, volume, mount)
 		}
@@ -384,7 +455,9 @@ func TestPostgresAuthorities(t *testing.T) {
 			slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool {
 				return m.Name == "postgres-ca" && m.MountPath == "/etc/cqrsflow/postgres-ca"
 			}) &&
-			slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool { return v.Name == "postgres-ca" && v.Secret.SecretName == "pg-ca" })
+			slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool {
+				return v.Name == "postgres-ca" && v.Secret.SecretName == "pg-ca"
+			})
 		if given != needs {
 			t.Errorf("%s: connects to PostgreSQL %v, has its authorities %v", p.of, needs, given)
 		}
@@ -395,15 +468,21 @@ func TestPostgresAuthorities(t *testing.T) {
 func checkRole(t *testing.T, p pod) {
 	t.Helper()
 	s, x := p.spec, p.spec.Containers[0]
-	if x.LivenessProbe.HTTPGet.Path != "/livez" || x.ReadinessProbe.HTTPGet.Path != "/readyz" || x.StartupProbe.HTTPGet.Path != "/startupz" {
+	if x.LivenessProbe.HTTPGet.Path != "/livez" || x.ReadinessProbe.HTTPGet.Path != "/readyz" ||
+		x.StartupProbe.HTTPGet.Path != "/startupz" {
 		t.Errorf("%s has the wrong probes", p.of)
 	}
+
 	if budget := x.StartupProbe.PeriodSeconds * x.StartupProbe.FailureThreshold; budget < 3600+300 {
 		t.Errorf("%s is killed after starting for %d s, but may wait for servers for an hour", p.of, budget)
 	}
-	if len(s.TopologySpreadConstraints) != 2 || s.TopologySpreadConstraints[0].LabelSelector.MatchLabels["app.kubernetes.io/component"] != p.labels["app.kubernetes.io/component"] {
+
+	if len(s.TopologySpreadConstraints) != 2 ||
+		s.TopologySpreadConstraints[0].LabelSelector.MatchLabels["app.kubernetes.io/component"] !=
+			p.labels["app.kubernetes.io/component"] {
 		t.Errorf("%s: %+v", p.of, s.TopologySpreadConstraints)
 	}
+
 	if p.notes["checksum/config"] == "" {
 		t.Errorf("%s does not restart when its configuration changes", p.of)
 	}
@@ -412,14 +491,20 @@ func checkRole(t *testing.T, p pod) {
 func TestCommand(t *testing.T) {
 	objects := render(t)
 	s := find[appsv1.StatefulSet](t, objects, "shop-cqrsflow-command")
-	if *s.Spec.Replicas != 2 || len(s.Spec.VolumeClaimTemplates) != 1 || s.Spec.VolumeClaimTemplates[0].Name != "data" ||
-		s.Spec.ServiceName != "shop-cqrsflow-command-ops" || s.Spec.PodManagementPolicy != appsv1.ParallelPodManagement {
+	if *s.Spec.Replicas != 2 || len(s.Spec.VolumeClaimTemplates) != 1 ||
+		s.Spec.VolumeClaimTemplates[0].Name != "data" ||
+		s.Spec.ServiceName != "shop-cqrsflow-command-ops" ||
+		s.Spec.PodManagementPolicy != appsv1.ParallelPodManagement {
 		t.Errorf("%+v", s.Spec)
 	}
+
 	env := s.Spec.Template.Spec.Containers[0].Env
-	if i := slices.IndexFunc(env, func(e corev1.EnvVar) bool { return e.Name == "CQRSFLOW_PROCESSOR_INSTANCE" }); i < 0 || env[i].ValueFrom.FieldRef.FieldPath != "metadata.name" {
+	if i := slices.IndexFunc(env, func(e corev1.EnvVar) bool {
+		return e.Name == "CQRSFLOW_PROCESSOR_INSTANCE"
+	}); i < 0 || env[i].ValueFrom.FieldRef.FieldPath != "metadata.name" {
 		t.Errorf("its name in the consumer group is not the pod's: %v", env)
 	}
+
 	if find[corev1.Service](t, objects, s.Spec.ServiceName).Spec.ClusterIP != "None" {
 		t.Error("its Service is not headless")
 	}
@@ -433,17 +518,23 @@ func TestCommandsInPods(t *testing.T) {
 		if !p.role {
 			continue
 		}
+
 		c := p.spec.Containers[0]
 		if c.Name != "cqrsflow" {
 			t.Errorf("%s: the container is %s", p.of, c.Name)
 		}
+
 		at := slices.IndexFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == "CQRSFLOW_CONFIG" })
-		if at < 0 || !slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath+"/config.yaml" == c.Env[at].Value }) {
+		if at < 0 || !slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool {
+			return m.MountPath+"/config.yaml" == c.Env[at].Value
+		}) {
 			t.Errorf("%s does not find its settings: %v", p.of, c.Env)
 		}
+
 		config := settings(t, objects, p.of.name)
 		role := p.labels["app.kubernetes.io/component"]
-		if config["ops"].(map[string]any)["url"] != "http://127.0.0.1:9080" || (config["server"] == "http://127.0.0.1:8080") != (role == "gateway" || role == "api") {
+		if config["ops"].(map[string]any)["url"] != "http://127.0.0.1:9080" ||
+			(config["server"] == "http://127.0.0.1:8080") != (role == "gateway" || role == "api") {
 			t.Errorf("%s: %v", p.of, config)
 		}
 	}
@@ -452,9 +543,11 @@ func TestCommandsInPods(t *testing.T) {
 // settings returns the settings of a role, as the program reads them.
 func settings(t *testing.T, objects []object, name string) (out map[string]any) {
 	t.Helper()
-	if err := yaml.UnmarshalStrict([]byte(find[corev1.ConfigMap](t, objects, name).Data["config.yaml"]), &out); err != nil {
+	if err := yaml.UnmarshalStrict([]byte(find[corev1.ConfigMap](t, objects, name).Data["config.yaml"]),
+		&out); err != nil {
 		t.Fatal(err)
 	}
+
 	return out
 }
 
@@ -466,28 +559,37 @@ func TestOthersAreDeployments(t *testing.T) {
 		if *d.Spec.Replicas != 2 || d.Spec.Strategy.RollingUpdate.MaxUnavailable.IntValue() != 0 {
 			t.Errorf("%s: %+v", name, d.Spec)
 		}
+
 		config := settings(t, objects, name)
-		if config["processor"] != nil || !slices.Equal(config["roles"].([]any), []any{role}) || config["start_wait"] != "3600s" {
+		if config["processor"] != nil || !slices.Equal(config["roles"].([]any), []any{role}) ||
+			config["start_wait"] != "3600s" {
 			t.Errorf("%s: %v", name, config)
 		}
+
 		if b := find[policyv1.PodDisruptionBudget](t, objects, name); b.Spec.MaxUnavailable.IntValue() != 1 {
 			t.Errorf("%s: %+v", name, b.Spec)
 		}
 	}
-	if s := find[corev1.Service](t, objects, "shop-cqrsflow-api"); s.Spec.Ports[0].Port != 80 || s.Spec.Ports[0].TargetPort.String() != "http" {
+
+	if s := find[corev1.Service](t, objects, "shop-cqrsflow-api"); s.Spec.Ports[0].Port != 80 ||
+		s.Spec.Ports[0].TargetPort.String() != "http" {
 		t.Errorf("%+v", s.Spec)
 	}
-	if count[networkingv1.Ingress](objects)+count[autoscalingv2.HorizontalPodAutoscaler](objects)+count[scaledObject](objects)+count[serviceMonitor](objects) > 0 {
+
+	if count[networkingv1.Ingress](objects)+count[autoscalingv2.HorizontalPodAutoscaler](objects)+
+		count[scaledObject](objects)+count[serviceMonitor](objects) > 0 {
 		t.Error("an Ingress, an autoscaler or a ServiceMonitor exists by default")
 	}
 }
 
 // A new role only needs a new key in the values.
 func TestRolesAreData(t *testing.T) {
-	objects := render(t, "roles: {other: {kind: Deployment, needs: [kafka], http: true, replicas: 3}, project: {enabled: false}}")
+	objects := render(t,
+		"roles: {other: {kind: Deployment, needs: [kafka], http: true, replicas: 3}, project: {enabled: false}}")
 	if d := find[appsv1.Deployment](t, objects, "shop-cqrsflow-other"); *d.Spec.Replicas != 3 {
 		t.Errorf("%+v", d.Spec)
 	}
+
 	find[corev1.Service](t, objects, "shop-cqrsflow-other")
 	for _, o := range objects {
 		if strings.Contains(o.name, "project") {
@@ -513,10 +615,12 @@ func TestStandby(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := regexp.MustCompile("(?s)`standby.yaml` has:\n\n```yaml\n(.*?)```").FindSubmatch(b)
 	if m == nil {
 		t.Fatal("docs/operations.md has no standby.yaml")
 	}
+
 	const scaled = `roles: {gateway: {autoscaling: {type: hpa}}, api: {autoscaling: {type: hpa}}, project: {autoscaling: {type: keda}},
   react: {autoscaling: {type: keda, groups: [{group: purchases.v1, topic: order.events}]}}, identity: {autoscaling: {type: hpa}}}`
 	for _, o := range render(t, users, scaled, string(m[1])) {
@@ -529,6 +633,7 @@ func TestStandby(t *testing.T) {
 		default:
 			continue
 		}
+
 		if o.name == "shop-cqrsflow-api" {
 			want = 1
 		}
@@ -540,12 +645,17 @@ func TestStandby(t *testing.T) {
 
 // Without Elasticsearch, KEDA does not wait for the group that fills its index.
 func TestScalingWithoutElasticsearch(t *testing.T) {
-	for values, want := range map[string]bool{"elasticsearch: {urls: []}": false, "elasticsearch: {urls: [https://es:9200]}": true} {
-		scaled := find[scaledObject](t, render(t, "roles: {project: {autoscaling: {type: keda}}}", values), "shop-cqrsflow-project")
+	for values, want := range map[string]bool{
+		"elasticsearch: {urls: []}":                false,
+		"elasticsearch: {urls: [https://es:9200]}": true,
+	} {
+		scaled := find[scaledObject](t, render(t, "roles: {project: {autoscaling: {type: keda}}}", values),
+			"shop-cqrsflow-project")
 		got := false
 		for _, trigger := range scaled.Spec.Triggers {
 			got = got || trigger.Metadata["consumerGroup"] == "cqrsflow.orders_search.v1"
 		}
+
 		if got != want || len(scaled.Spec.Triggers) < 10 {
 			t.Errorf("%s: %v of %d triggers", values, got, len(scaled.Spec.Triggers))
 		}
@@ -554,7 +664,8 @@ func TestScalingWithoutElasticsearch(t *testing.T) {
 
 // Each role gets only the secrets that it needs, from the right Secret.
 func TestSecrets(t *testing.T) {
-	objects := render(t, "kafka: {sasl: {mechanism: scram-sha-512, username: u, existingSecret: ks}}", "elasticsearch: {existingSecret: es}", "ops: {existingSecret: op}",
+	objects := render(t, "kafka: {sasl: {mechanism: scram-sha-512, username: u, existingSecret: ks}}",
+		"elasticsearch: {existingSecret: es}", "ops: {existingSecret: op}",
 		users)
 	want := map[string][]string{
 		"shop-cqrsflow-gateway":  {"op/token", "pg/url", "pr/keys"},
@@ -575,6 +686,7 @@ func TestSecrets(t *testing.T) {
 				}
 			}
 		}
+
 		slices.Sort(got)
 		if !slices.Equal(got, want[p.of.name]) {
 			t.Errorf("%s has %v, want %v", p.of, got, want[p.of.name])
@@ -584,36 +696,60 @@ func TestSecrets(t *testing.T) {
 
 // A role can have a Kafka user of its own. docs/security.md lists what each user must be allowed to write.
 func TestKafkaUsers(t *testing.T) {
-	const all = "kafka: {tls: {enabled: true, existingSecret: ca}, sasl: {mechanism: scram-sha-512, username: all, existingSecret: ks}}\n"
-	objects := render(t, all+"roles: {react: {kafka: {sasl: {username: react, existingSecret: ks-react, passwordKey: pw}, tls: {existingSecret: mine, certKey: tls.crt, keyKey: tls.key}}}}")
+	const all = "kafka: {tls: {enabled: true, existingSecret: ca}, sasl: {mechanism: scram-sha-512, username: all, " +
+		"existingSecret: ks}}\n"
+	objects := render(t,
+		all+"roles: {react: {kafka: {sasl: {username: react, existingSecret: ks-react, passwordKey: pw}, tls: "+
+			"{existingSecret: mine, certKey: tls.crt, keyKey: tls.key}}}}")
 	for _, p := range pods(objects) {
 		c := p.spec.Containers[0]
 		if p.of.name == "shop-cqrsflow-test" {
 			continue // it only uses HTTP
 		}
+
 		if p.of.name == "shop-cqrsflow-gateway" { // the public entrance has no login for Kafka
-			if slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool { return v.Name == "kafka-tls" }) || slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == "CQRSFLOW_KAFKA_SASL_PASSWORD" }) {
+			if slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool {
+				return v.Name == "kafka-tls"
+			}) || slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool {
+				return e.Name == "CQRSFLOW_KAFKA_SASL_PASSWORD"
+			}) {
 				t.Errorf("%s has a login for Kafka", p.of)
 			}
+
 			continue
 		}
-		user, password, files, cert := "all", "ks/password", "ca", any(nil)
+
+		user := "all"
+		password := "ks/password"
+		files := "ca"
+		cert := any(nil)
 		if p.of.name == "shop-cqrsflow-react" {
-			user, password, files, cert = "react", "ks-react/pw", "mine", "/etc/cqrsflow/kafka-tls/tls.crt"
+			user = "react"
+			password = "ks-react/pw"
+			files = "mine"
+			cert = "/etc/cqrsflow/kafka-tls/tls.crt"
 		}
+
 		config := settings(t, objects, p.of.name)["kafka"].(map[string]any)
 		if got := config["sasl"].(map[string]any)["username"]; got != user {
 			t.Errorf("%s logs in as %v, want %s", p.of, got, user)
 		}
-		if got := config["tls"].(map[string]any); got["cert_file"] != cert || got["ca_file"] != "/etc/cqrsflow/kafka-tls/ca.crt" {
+
+		if got := config["tls"].(map[string]any); got["cert_file"] != cert ||
+			got["ca_file"] != "/etc/cqrsflow/kafka-tls/ca.crt" {
 			t.Errorf("%s: %v", p.of, got)
 		}
+
 		if !slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool {
-			return e.Name == "CQRSFLOW_KAFKA_SASL_PASSWORD" && e.ValueFrom.SecretKeyRef.Name+"/"+e.ValueFrom.SecretKeyRef.Key == password
+			return e.Name == "CQRSFLOW_KAFKA_SASL_PASSWORD" &&
+				e.ValueFrom.SecretKeyRef.Name+"/"+e.ValueFrom.SecretKeyRef.Key == password
 		}) {
 			t.Errorf("%s lacks the password %s: %v", p.of, password, c.Env)
 		}
-		if !slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool { return v.Name == "kafka-tls" && v.Secret.SecretName == files }) {
+
+		if !slices.ContainsFunc(p.spec.Volumes, func(v corev1.Volume) bool {
+			return v.Name == "kafka-tls" && v.Secret.SecretName == files
+		}) {
 			t.Errorf("%s lacks the files of %s: %v", p.of, files, p.spec.Volumes)
 		}
 	}
@@ -625,7 +761,9 @@ func TestReactorsWaitToBeTold(t *testing.T) {
 	if got := settings(t, render(t), "shop-cqrsflow-react")["react"]; got != nil {
 		t.Errorf("the role react has the settings %v", got)
 	}
-	if got := settings(t, render(t, "roles: {react: {config: {react: {from: end}}}}"), "shop-cqrsflow-react")["react"]; !reflect.DeepEqual(got, map[string]any{"from": "end"}) {
+
+	if got := settings(t, render(t, "roles: {react: {config: {react: {from: end}}}}"),
+		"shop-cqrsflow-react")["react"]; !reflect.DeepEqual(got, map[string]any{"from": "end"}) {
 		t.Errorf("with react.from set to end, the settings are %v", got)
 	}
 }
@@ -636,9 +774,11 @@ func TestConfigurationRestartsItsPods(t *testing.T) {
 		for _, p := range pods(render(t, values)) {
 			out[p.labels["app.kubernetes.io/component"]] = p.notes["checksum/config"]
 		}
+
 		return out
 	}
-	before, after := sums(""), sums("roles: {command: {config: {processor: {workers: 4}}}}")
+	before := sums("")
+	after := sums("roles: {command: {config: {processor: {workers: 4}}}}")
 	if before["command"] == after["command"] || before["api"] != after["api"] {
 		t.Errorf("checksums before: %v, after: %v", before, after)
 	}
@@ -647,20 +787,30 @@ func TestConfigurationRestartsItsPods(t *testing.T) {
 func TestAutoscalersOwnReplicas(t *testing.T) {
 	objects := render(t, extreme)
 	const name = "a-name-that-is-much-longer-than-anyb"
-	if h := find[autoscalingv2.HorizontalPodAutoscaler](t, objects, name+"-api"); h.Spec.ScaleTargetRef.Name != name+"-api" || h.Spec.MaxReplicas != 1000 {
+	if h := find[autoscalingv2.HorizontalPodAutoscaler](t, objects,
+		name+"-api"); h.Spec.ScaleTargetRef.Name != name+"-api" || h.Spec.MaxReplicas != 1000 {
 		t.Errorf("%+v", h.Spec)
 	}
+
 	for _, role := range []string{"api", "project"} {
 		if d := find[appsv1.Deployment](t, objects, name+"-"+role); d.Spec.Replicas != nil {
 			t.Errorf("%s has %d replicas and an autoscaler", role, *d.Spec.Replicas)
 		}
 	}
+
 	s := find[scaledObject](t, objects, name+"-project")
-	if s.Spec.MinReplicaCount != 0 || len(s.Spec.Triggers) != 16 || s.Spec.Triggers[0].AuthenticationRef.Name != "kafka" {
+	if s.Spec.MinReplicaCount != 0 || len(s.Spec.Triggers) != 16 ||
+		s.Spec.Triggers[0].AuthenticationRef.Name != "kafka" {
 		t.Errorf("%+v", s.Spec)
 	}
-	for k, want := range map[string]string{"bootstrapServers": "kafka-0:9092,kafka-1:9093", "consumerGroup": "shop.prod.orders.v1", "topic": "shop.prod.order.events",
-		"lagThreshold": "5000", "activationLagThreshold": "1000"} {
+
+	for k, want := range map[string]string{
+		"bootstrapServers":       "kafka-0:9092,kafka-1:9093",
+		"consumerGroup":          "shop.prod.orders.v1",
+		"topic":                  "shop.prod.order.events",
+		"lagThreshold":           "5000",
+		"activationLagThreshold": "1000",
+	} {
 		if got := s.Spec.Triggers[0].Metadata[k]; got != want {
 			t.Errorf("%s is %q, want %q", k, got, want)
 		}
@@ -668,38 +818,55 @@ func TestAutoscalersOwnReplicas(t *testing.T) {
 }
 
 func TestTopicsHook(t *testing.T) {
-	objects := render(t, "topics: {partitions: 12, replication: 2}\nconfig: {schema_registry: {url: 'http://registry'}}\ndefaults: {extraEnv: [{name: CQRSFLOW_SCHEMA_REGISTRY_PASSWORD, value: x}]}")
+	objects := render(t,
+		"topics: {partitions: 12, replication: 2}\nconfig: {schema_registry: {url: 'http://registry'}}\ndefaults: "+
+			"{extraEnv: [{name: CQRSFLOW_SCHEMA_REGISTRY_PASSWORD, value: x}]}")
 	j := find[batchv1.Job](t, objects, "shop-cqrsflow-topics")
-	if j.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade" || !slices.Equal(j.Spec.Template.Spec.Containers[0].Args[:2], []string{"topology", "apply"}) ||
+	if j.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade" ||
+		!slices.Equal(j.Spec.Template.Spec.Containers[0].Args[:2], []string{"topology", "apply"}) ||
 		j.Spec.ActiveDeadlineSeconds == nil || j.Spec.Template.Spec.ServiceAccountName != "" {
 		t.Errorf("%+v", j)
 	}
+
 	c := find[corev1.ConfigMap](t, objects, "shop-cqrsflow-topics")
 	config := settings(t, objects, "shop-cqrsflow-topics")
-	if c.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade" || c.Annotations["helm.sh/hook-weight"] >= j.Annotations["helm.sh/hook-weight"] {
+	if c.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade" ||
+		c.Annotations["helm.sh/hook-weight"] >= j.Annotations["helm.sh/hook-weight"] {
 		t.Errorf("the Job's configuration is not created before it: %v", c.Annotations)
 	}
+
 	registry, _ := config["schema_registry"].(map[string]any)
-	if env := j.Spec.Template.Spec.Containers[0].Env; registry["url"] != "http://registry" || !slices.ContainsFunc(env, func(v corev1.EnvVar) bool { return v.Name == "CQRSFLOW_SCHEMA_REGISTRY_PASSWORD" }) {
+	if env := j.Spec.Template.Spec.Containers[0].Env; registry["url"] != "http://registry" ||
+		!slices.ContainsFunc(env, func(v corev1.EnvVar) bool {
+			return v.Name == "CQRSFLOW_SCHEMA_REGISTRY_PASSWORD"
+		}) {
 		t.Errorf("it could not register schemas: %v, %v", config, env)
 	}
+
 	if config["partitions"] != 12.0 || config["replication"] != 2.0 || config["command_retention"] != "720h" {
 		t.Errorf("%v", config)
 	}
+
 	// The Job fails immediately if a retry cannot help. Settings with which a role would not start are such a case.
-	if r := j.Spec.PodFailurePolicy.Rules; len(r) != 1 || r[0].Action != batchv1.PodFailurePolicyActionFailJob || !slices.Equal(r[0].OnExitCodes.Values, []int32{2}) {
+	if r := j.Spec.PodFailurePolicy.Rules; len(r) != 1 || r[0].Action != batchv1.PodFailurePolicyActionFailJob ||
+		!slices.Equal(r[0].OnExitCodes.Values, []int32{2}) {
 		t.Errorf("%+v", r)
 	}
+
 	checked := j.Spec.Template.Spec.Containers[1].Args
 	// `cqrsflow topology apply` and `verify` use the same settings in any pod as in the Job.
 	for _, p := range pods(objects) {
 		if !p.role {
 			continue
 		}
+
 		name := p.labels["app.kubernetes.io/component"] + ".yaml"
-		if strings.TrimSpace(c.Data[name]) != strings.TrimSpace(find[corev1.ConfigMap](t, objects, p.of.name).Data["config.yaml"]) || !slices.Contains(checked, "/etc/cqrsflow/config/"+name) {
+		if strings.TrimSpace(
+			c.Data[name]) != strings.TrimSpace(find[corev1.ConfigMap](t, objects, p.of.name).Data["config.yaml"]) ||
+			!slices.Contains(checked, "/etc/cqrsflow/config/"+name) {
 			t.Errorf("the settings of %s are not checked: %v", p.of, checked)
 		}
+
 		role := settings(t, objects, p.of.name)
 		for _, key := range []string{"partitions", "replication", "command_retention"} {
 			if role[key] != config[key] {
@@ -707,6 +874,7 @@ func TestTopicsHook(t *testing.T) {
 			}
 		}
 	}
+
 	if objects := render(t, "topics: {apply: false}"); count[batchv1.Job](objects) > 0 {
 		t.Error("the Job exists, although it is off")
 	}
@@ -715,19 +883,26 @@ func TestTopicsHook(t *testing.T) {
 // Before an upgrade, only the network policies of the previous revision exist. The Job brings its own, which lets it
 // connect to Kafka's new address.
 func TestTopicsHookGetsOut(t *testing.T) {
-	objects := render(t, "kafka: {brokers: ['new:19092']}\nnetworkPolicy: {kafkaTo: [{ipBlock: {cidr: 10.0.0.0/8}}], dnsTo: [{ipBlock: {cidr: 169.254.20.10/32}}], extraEgress: [{ports: [{port: 4317}]}]}")
+	objects := render(t,
+		"kafka: {brokers: ['new:19092']}\nnetworkPolicy: {kafkaTo: [{ipBlock: {cidr: 10.0.0.0/8}}], dnsTo: "+
+			"[{ipBlock: {cidr: 169.254.20.10/32}}], extraEgress: [{ports: [{port: 4317}]}]}")
 	j := find[batchv1.Job](t, objects, "shop-cqrsflow-topics")
 	p := find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-topics")
-	if p.Annotations["helm.sh/hook"] != j.Annotations["helm.sh/hook"] || p.Annotations["helm.sh/hook-weight"] >= j.Annotations["helm.sh/hook-weight"] ||
+	if p.Annotations["helm.sh/hook"] != j.Annotations["helm.sh/hook"] ||
+		p.Annotations["helm.sh/hook-weight"] >= j.Annotations["helm.sh/hook-weight"] ||
 		!strings.Contains(p.Annotations["helm.sh/hook-delete-policy"], "before-hook-creation") {
 		t.Errorf("the network policy is not created before the Job: %v", p.Annotations)
 	}
+
 	for _, x := range pods(objects) {
 		if matches(p.Spec.PodSelector, x.labels) != (x.of.name == j.Name) {
 			t.Errorf("the network policy should select only the Job: it does not, at %s", x.of)
 		}
 	}
-	if !reaches(p, "19092", "") || !reflect.DeepEqual(p.Spec.Egress, find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-common").Spec.Egress) {
+
+	if !reaches(p, "19092", "") ||
+		!reflect.DeepEqual(p.Spec.Egress,
+			find[networkingv1.NetworkPolicy](t, objects, "shop-cqrsflow-common").Spec.Egress) {
 		t.Errorf("the Job can connect to %+v", p.Spec.Egress)
 	}
 }
@@ -737,7 +912,9 @@ func TestHelmTest(t *testing.T) {
 	if count[corev1.Pod](render(t, users, "ops: {existingSecret: ''}")) > 0 {
 		t.Error("there is a test, although it has no token")
 	}
-	if p.Annotations["helm.sh/hook"] != "test" || !slices.Equal(p.Spec.Containers[0].Args, []string{"smoke", "--server", "http://shop-cqrsflow-gateway:80"}) {
+
+	if p.Annotations["helm.sh/hook"] != "test" ||
+		!slices.Equal(p.Spec.Containers[0].Args, []string{"smoke", "--server", "http://shop-cqrsflow-gateway:80"}) {
 		t.Errorf("%v %v", p.Annotations, p.Spec.Containers[0].Args)
 	}
 }
@@ -749,26 +926,31 @@ func TestNetworkPolicy(t *testing.T) {
 	if len(deny.Spec.PolicyTypes) != 2 || deny.Spec.Ingress != nil || deny.Spec.Egress != nil {
 		t.Errorf("%+v", deny.Spec)
 	}
+
 	for _, p := range pods(objects) {
 		if !matches(deny.Spec.PodSelector, p.labels) {
 			t.Errorf("the policy that denies everything does not select %s", p.of)
 		}
 	}
+
 	ports := func(name string) (in, out []string) {
 		p := find[networkingv1.NetworkPolicy](t, objects, name)
 		for _, r := range p.Spec.Ingress {
 			for _, port := range r.Ports {
 				in = append(in, port.Port.String())
 			}
+
 			if len(r.From) == 0 {
 				t.Errorf("%s lets everybody in", name)
 			}
 		}
+
 		for _, r := range p.Spec.Egress {
 			for _, port := range r.Ports {
 				out = append(out, port.Port.String())
 			}
 		}
+
 		return in, out
 	}
 	for name, want := range map[string][2]string{
@@ -784,10 +966,13 @@ func TestNetworkPolicy(t *testing.T) {
 			t.Errorf("%s allows the ports %v in and %v out, want %v", name, in, out, want)
 		}
 	}
+
 	// A pod selector would not match a resolver in a node's network.
-	if dns := find[networkingv1.NetworkPolicy](t, render(t), "shop-cqrsflow-common").Spec.Egress[0]; dns.Ports[0].Port.String() != "53" || len(dns.To) != 0 {
+	if dns := find[networkingv1.NetworkPolicy](t, render(t),
+		"shop-cqrsflow-common").Spec.Egress[0]; dns.Ports[0].Port.String() != "53" || len(dns.To) != 0 {
 		t.Errorf("DNS is allowed only at %+v", dns)
 	}
+
 	if objects := render(t, "networkPolicy: {enabled: false}"); count[networkingv1.NetworkPolicy](objects) > 0 {
 		t.Error("there is a network policy, although they are off")
 	}
@@ -799,6 +984,7 @@ func matches(s metav1.LabelSelector, labels map[string]string) bool {
 			return false
 		}
 	}
+
 	return len(s.MatchExpressions) == 0
 }
 
@@ -820,12 +1006,14 @@ func TestSelectors(t *testing.T) {
 		default:
 			continue
 		}
+
 		var found []string
 		for _, p := range all {
 			if matches(metav1.LabelSelector{MatchLabels: s}, p.labels) {
 				found = append(found, p.of.name)
 			}
 		}
+
 		if want := strings.TrimSuffix(o.name, "-ops"); !slices.Equal(found, []string{want}) {
 			t.Errorf("%s selects %v", o, found)
 		}
@@ -836,16 +1024,21 @@ func TestBackup(t *testing.T) {
 	if n := count[batchv1.CronJob](render(t)); n != 0 {
 		t.Errorf("%d CronJobs without a schedule", n)
 	}
+
 	for _, o := range render(t, "backup: {schedule: '17 * * * *', existingClaim: saved}") {
 		if o.kind != "CronJob" {
 			continue
 		}
+
 		job := o.typed.(*batchv1.CronJob).Spec
 		pod := job.JobTemplate.Spec.Template.Spec
-		if job.Schedule != "17 * * * *" || pod.Containers[0].Args[0] != "backup" || pod.Volumes[len(pod.Volumes)-1].PersistentVolumeClaim.ClaimName != "saved" {
+		if job.Schedule != "17 * * * *" || pod.Containers[0].Args[0] != "backup" ||
+			pod.Volumes[len(pod.Volumes)-1].PersistentVolumeClaim.ClaimName != "saved" {
 			t.Errorf("%+v", job)
 		}
+
 		return
 	}
+
 	t.Error("there is no CronJob")
 }

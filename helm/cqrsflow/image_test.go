@@ -18,20 +18,26 @@ func TestImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := find[appsv1.Deployment](t, render(t), "shop-cqrsflow-api").Spec.Template.Spec.SecurityContext
-	for _, want := range []string{"\nFROM scratch\n", fmt.Sprintf("\nUSER %d:%d\n", *c.RunAsUser, *c.RunAsGroup), "\nENTRYPOINT [\"/cqrsflow\"]\n", "\nENV PATH=/ ", `VOLUME ["/data", "/tmp"]`} {
+	for _, want := range []string{
+		"\nFROM scratch\n", fmt.Sprintf("\nUSER %d:%d\n", *c.RunAsUser, *c.RunAsGroup),
+		"\nENTRYPOINT [\"/cqrsflow\"]\n", "\nENV PATH=/ ", `VOLUME ["/data", "/tmp"]`,
+	} {
 		if !strings.Contains(string(b), want) {
 			t.Errorf("the Dockerfile lacks %q", want)
 		}
 	}
 }
 
-// compose.yaml has every role of the chart, with as few privileges, and the images of the servers that the README names.
+// compose.yaml has every role of the chart, with as few privileges, and the images of the servers that the README
+// names.
 func TestCompose(t *testing.T) {
 	b, err := os.ReadFile("../../compose.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var file struct {
 		Services map[string]struct {
 			Image    string   `json:"image"`
@@ -46,17 +52,24 @@ func TestCompose(t *testing.T) {
 	if err := yaml.Unmarshal(b, &file); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, role := range slices.Sorted(maps.Keys(load(t).Values["roles"].(map[string]any))) {
 		s := file.Services[role]
-		if len(s.Command) < 3 || !slices.Equal(s.Command[:2], []string{"serve", "--roles"}) || !slices.Contains(strings.Split(s.Command[2], ","), role) || !s.ReadOnly || !slices.Equal(s.CapDrop, []string{"ALL"}) ||
-			!slices.Equal(s.Health.Test, []string{"CMD", "/cqrsflow", "ready"}) || slices.Contains(s.Command, "--from") { // see TestReactorsWaitToBeTold
+		if len(s.Command) < 3 || !slices.Equal(s.Command[:2], []string{"serve", "--roles"}) ||
+			!slices.Contains(strings.Split(s.Command[2], ","), role) || !s.ReadOnly ||
+			!slices.Equal(s.CapDrop, []string{"ALL"}) ||
+			// see TestReactorsWaitToBeTold
+			!slices.Equal(s.Health.Test, []string{"CMD", "/cqrsflow", "ready"}) ||
+			slices.Contains(s.Command, "--from") {
 			t.Errorf("%s: %+v", role, s)
 		}
 	}
+
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, server := range []string{"kafka", "postgres", "elasticsearch"} {
 		s := file.Services[server]
 		if !strings.Contains(string(readme), "`"+s.Image+"`") || len(s.Health.Test) == 0 {

@@ -14,6 +14,7 @@ func TestLint(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(least), &values); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range lint.AllWithKubeVersion(".", values, "prod", nil).Messages {
 		if m.Severity >= support.WarningSev {
 			t.Error(m)

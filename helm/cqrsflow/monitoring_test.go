@@ -24,6 +24,7 @@ func metrics(t *testing.T) map[string]bool {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, m := range regexp.MustCompile(`"(cqrsflow_[a-z_]+)"`).FindAllSubmatch(b, -1) {
 			name := string(m[1])
 			out[name] = true
@@ -32,9 +33,11 @@ func metrics(t *testing.T) map[string]bool {
 			}
 		}
 	}
+
 	if len(out) < 20 {
 		t.Fatalf("only %d metrics were found", len(out))
 	}
+
 	return out
 }
 
@@ -47,23 +50,29 @@ func TestAlerts(t *testing.T) {
 	if len(rules) < 9 {
 		t.Errorf("there are %d alerts", len(rules))
 	}
+
 	operations, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, a := range rules {
 		names := metricName.FindAllString(a.Expr, -1)
 		if len(names) == 0 {
 			t.Errorf("%s uses no metric", a.Alert)
 		}
+
 		for _, n := range names {
 			if !known[n] {
 				t.Errorf("%s uses %s, which does not exist", a.Alert, n)
 			}
 		}
-		if a.Labels["severity"] == "" || a.Annotations["summary"] == "" || strings.Contains(a.Annotations["summary"], "<no value>") {
+
+		if a.Labels["severity"] == "" || a.Annotations["summary"] == "" ||
+			strings.Contains(a.Annotations["summary"], "<no value>") {
 			t.Errorf("%s: %v %v", a.Alert, a.Labels, a.Annotations)
 		}
+
 		page := filepath.Base(a.Annotations["runbook_url"])
 		b, err := os.ReadFile(filepath.Join("../../docs/runbook", page))
 		if err != nil {
@@ -71,7 +80,9 @@ func TestAlerts(t *testing.T) {
 		} else if !strings.Contains(string(b), a.Alert) {
 			t.Errorf("docs/runbook/%s does not name %s", page, a.Alert)
 		}
-		if !regexp.MustCompile("(?m)^\\|.*`" + a.Alert + "`.*\\(runbook/" + regexp.QuoteMeta(page) + "\\)").Match(operations) {
+
+		if !regexp.MustCompile("(?m)^\\|.*`" + a.Alert + "`.*\\(runbook/" + regexp.QuoteMeta(page) + "\\)").
+			Match(operations) {
 			t.Errorf("the table in docs/operations.md lacks %s with runbook/%s", a.Alert, page)
 		}
 	}
@@ -80,32 +91,41 @@ func TestAlerts(t *testing.T) {
 // A role without pods has no series. The alert expects those that the ServiceMonitor creates, for every role that must
 // have pods.
 func TestNoPods(t *testing.T) {
-	const watched = "monitoring: {serviceMonitor: {enabled: true}, rules: {enabled: true}}\nnetworkPolicy: {opsFrom: [{podSelector: {}}]}\n"
+	const watched = "monitoring: {serviceMonitor: {enabled: true}, rules: {enabled: true}}\nnetworkPolicy: " +
+		"{opsFrom: [{podSelector: {}}]}\n"
 	expr := func(objects []object) string {
 		for _, a := range find[prometheusRule](t, objects, "shop-cqrsflow").Spec.Groups[0].Rules {
 			if a.Alert == "CqrsflowNoPods" {
 				return a.Expr
 			}
 		}
+
 		return ""
 	}
-	objects := render(t, watched, "roles: {react: {replicas: 0}, project: {autoscaling: {type: keda, minReplicas: 0}}, api: {autoscaling: {type: hpa}}}")
+	objects := render(t, watched,
+		"roles: {react: {replicas: 0}, project: {autoscaling: {type: keda, minReplicas: 0}}, api: {autoscaling: "+
+			"{type: hpa}}}")
 	m := find[serviceMonitor](t, objects, "shop-cqrsflow")
 	var want []string
 	for _, o := range objects { // sorted by names within a file
 		s, ok := o.typed.(*corev1.Service)
-		if !ok || !matches(m.Spec.Selector, s.Labels) || strings.Contains(o.name, "react") || strings.Contains(o.name, "project") {
+		if !ok || !matches(m.Spec.Selector, s.Labels) || strings.Contains(o.name, "react") ||
+			strings.Contains(o.name, "project") {
 			continue
 		}
+
 		series := `cqrsflow_ready{namespace="prod"`
 		for _, l := range m.Spec.TargetLabels {
 			series += "," + regexp.MustCompile(`[^a-zA-Z0-9_]`).ReplaceAllString(l, "_") + `="` + s.Labels[l] + `"`
 		}
+
 		want = append(want, "absent("+series+"})")
 	}
+
 	if got := expr(objects); got != strings.Join(want, " or ") || len(want) != 3 {
 		t.Errorf("the alert expects\n%s\nwant\n%s", got, strings.Join(want, "\n"))
 	}
+
 	if got := expr(render(t, "monitoring: {rules: {enabled: true}}")); got != "" {
 		t.Errorf("without a ServiceMonitor, the alert expects labels that may not exist: %s", got)
 	}
@@ -118,32 +138,41 @@ func TestAlertsFire(t *testing.T) {
 		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
 			t.Fatal("CQRSFLOW_INTEGRATION=require, but promtool is not in PATH")
 		}
+
 		t.Skip("promtool is not in PATH")
 	}
+
 	dir := t.TempDir()
-	rules, err := yaml.Marshal(find[prometheusRule](t, render(t, "monitoring: {serviceMonitor: {enabled: true}, rules: {enabled: true}}\nnetworkPolicy: {opsFrom: [{podSelector: {}}]}"), "shop-cqrsflow").Spec)
+	rules, err := yaml.Marshal(find[prometheusRule](t,
+		render(t, "monitoring: {serviceMonitor: {enabled: true}, rules: {enabled: true}}\nnetworkPolicy: {opsFrom: "+
+			"[{podSelector: {}}]}"), "shop-cqrsflow").Spec)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cases, err := os.ReadFile("testdata/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, b := range map[string][]byte{"rules.yaml": rules, "alerts.yaml": cases} {
 		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", filepath.Join(dir, "alerts.yaml")).CombinedOutput(); err != nil {
+
+	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", filepath.Join(dir, "alerts.yaml")).
+		CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-// If a counter's series begins with its first count, its increase is 0. Alerts on counters of rare events must therefore
-// check for new series, too.
+// If a counter's series begins with its first count, its increase is 0. Alerts on counters of rare events must
+// therefore check for new series, too.
 func TestAlertsSeeFirstCounts(t *testing.T) {
 	for _, a := range find[prometheusRule](t, render(t, extreme, "fullnameOverride: x"), "x").Spec.Groups[0].Rules {
-		for _, m := range regexp.MustCompile(`increase\((cqrsflow_[a-z_]+_total)\[(\w+)\]\)`).FindAllStringSubmatch(a.Expr, -1) {
+		for _, m := range regexp.MustCompile(`increase\((cqrsflow_[a-z_]+_total)\[(\w+)\]\)`).
+			FindAllStringSubmatch(a.Expr, -1) {
 			if fresh := m[1] + " unless " + m[1] + " offset " + m[2]; !strings.Contains(a.Expr, fresh) {
 				t.Errorf("%s lacks (%s)", a.Alert, fresh)
 			}
@@ -157,6 +186,7 @@ func TestDashboard(t *testing.T) {
 	if c.Labels["grafana_dashboard"] != "1" {
 		t.Errorf("Grafana does not find the dashboard: %v", c.Labels)
 	}
+
 	var d struct {
 		Panels []struct {
 			Title   string
@@ -166,6 +196,7 @@ func TestDashboard(t *testing.T) {
 	if err := json.Unmarshal([]byte(c.Data["cqrsflow.json"]), &d); err != nil {
 		t.Fatal(err)
 	}
+
 	shown := map[string]bool{}
 	for _, p := range d.Panels {
 		for _, target := range p.Targets {
@@ -177,6 +208,7 @@ func TestDashboard(t *testing.T) {
 			}
 		}
 	}
+
 	if len(shown) < 15 || !shown["cqrsflow_gateway_request_seconds_bucket"] {
 		t.Errorf("only %d metrics are shown: %v", len(shown), shown)
 	}
@@ -194,6 +226,7 @@ func TestServiceMonitor(t *testing.T) {
 			}
 		}
 	}
+
 	if found != 7 {
 		t.Errorf("it selects %d Services, want one for each of the 7 roles", found)
 	}

@@ -26,6 +26,7 @@ func TestReadme(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	got, err := os.ReadFile(readme)
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +47,7 @@ func TestInstallAsDocumented(t *testing.T) {
 					t.Errorf("%s: %v", m[0], err)
 				}
 			}
+
 			return out
 		},
 		"../../docs/operations.md": func(text string) (out map[string]any) {
@@ -53,9 +55,11 @@ func TestInstallAsDocumented(t *testing.T) {
 			if m == nil {
 				t.Fatal("there is no mine.yaml")
 			}
+
 			if err := yaml.Unmarshal([]byte(m[1]), &out); err != nil {
 				t.Error(err)
 			}
+
 			return out
 		},
 	} {
@@ -63,16 +67,21 @@ func TestInstallAsDocumented(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		given, err := yaml.Marshal(values(string(b)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(string(given), "repository: registry.example/") || !strings.Contains(string(given), "tag: ") {
+
+		if !strings.Contains(string(given), "repository: registry.example/") ||
+			!strings.Contains(string(given), "tag: ") {
 			t.Errorf("%s installs an image that nodes cannot pull:\n%s", file, given)
 		}
+
 		if _, err := texts(t, string(given)); err != nil {
 			t.Errorf("%s: %v\n%s", file, err, given)
 		}
+
 		for _, m := range regexp.MustCompile(`existingSecret: (\S+)`).FindAllStringSubmatch(string(given), -1) {
 			if !strings.Contains(string(b), "kubectl create secret generic "+m[1]+" ") {
 				t.Errorf("%s does not create the Secret %s", file, m[1])
@@ -87,16 +96,20 @@ func renderReadme(t *testing.T) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := os.ReadFile("values.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var doc yaml.Node
 	if err := yaml.Unmarshal(b, &doc); err != nil {
 		t.Fatal(err)
 	}
+
 	out := bytes.NewBuffer(head)
-	out.WriteString("\n## Values\n\n<!-- Generated from values.yaml: go test ./cqrsflow -run TestReadme -update, in helm/ -->\n\n| value | default | |\n|---|---|---|\n")
+	out.WriteString("\n## Values\n\n<!-- Generated from values.yaml: go test ./cqrsflow -run TestReadme -update, in " +
+		"helm/ -->\n\n| value | default | |\n|---|---|---|\n")
 	rows(t, out, "", doc.Content[0])
 	return out.Bytes()
 }
@@ -109,7 +122,8 @@ func rows(t *testing.T, out *bytes.Buffer, at string, m *yaml.Node) {
 		path := strings.TrimPrefix(at+"."+k.Value, ".")
 		about := strings.Join(strings.Fields(strings.ReplaceAll(k.HeadComment, "#", "")), " ")
 		switch {
-		case v.Kind == yaml.MappingNode && len(v.Content) > 0 && (about == "" || path == "roles" || v.Content[0].HeadComment != ""):
+		case v.Kind == yaml.MappingNode && len(v.Content) > 0 &&
+			(about == "" || path == "roles" || v.Content[0].HeadComment != ""):
 			rows(t, out, path, v)
 		case about == "":
 			if !strings.HasPrefix(path, "roles.") {
@@ -120,10 +134,12 @@ func rows(t *testing.T, out *bytes.Buffer, at string, m *yaml.Node) {
 			if err := v.Decode(&value); err != nil {
 				t.Fatal(err)
 			}
+
 			def, err := json.Marshal(value)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			fmt.Fprintf(out, "| `%s` | `%s` | %s |\n", path, def, strings.ReplaceAll(about, "|", "\\|"))
 		}
 	}

@@ -64,6 +64,7 @@ func load(t *testing.T) *chart.Chart {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
@@ -77,13 +78,20 @@ func texts(t *testing.T, values ...string) (map[string]string, error) {
 		if err := yaml.Unmarshal([]byte(v), &m); err != nil {
 			t.Fatalf("%v\n%s", err, v)
 		}
+
 		merged = chartutil.MergeTables(m, merged)
 	}
+
 	caps := chartutil.DefaultCapabilities.Copy()
-	vals, err := chartutil.ToRenderValues(c, merged, chartutil.ReleaseOptions{Name: "shop", Namespace: "prod", IsInstall: true}, caps)
+	vals, err := chartutil.ToRenderValues(c, merged, chartutil.ReleaseOptions{
+		Name:      "shop",
+		Namespace: "prod",
+		IsInstall: true,
+	}, caps)
 	if err != nil {
 		return nil, err
 	}
+
 	return engine.Engine{Strict: true}.Render(c, vals)
 }
 
@@ -94,12 +102,14 @@ func render(t *testing.T, values ...string) []object {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out []object
 	seen := map[string]bool{}
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		if strings.HasSuffix(path, ".txt") {
 			continue
 		}
+
 		for _, doc := range strings.Split("\n"+files[path], "\n---") {
 			var head struct {
 				APIVersion string `json:"apiVersion"`
@@ -112,31 +122,43 @@ func render(t *testing.T, values ...string) []object {
 			if err := yaml.Unmarshal([]byte(doc), &head); err != nil {
 				t.Fatalf("%s: %v\n%s", path, err, doc)
 			}
+
 			if head.Kind == "" {
 				if rest := strings.TrimSpace(doc); rest != "" && !strings.HasPrefix(rest, "#") {
 					t.Errorf("%s: not an object: %s", path, rest)
 				}
+
 				continue
 			}
-			o := object{apiVersion: head.APIVersion, kind: head.Kind, name: head.Metadata.Name, annotations: head.Metadata.Annotations}
+
+			o := object{
+				apiVersion:  head.APIVersion,
+				kind:        head.Kind,
+				name:        head.Metadata.Name,
+				annotations: head.Metadata.Annotations,
+			}
 			if made := kinds[head.APIVersion+" "+head.Kind]; made != nil {
 				o.typed = made()
 			} else {
 				t.Fatalf("%s: the chart may not render %s %s; add it to kinds", path, head.APIVersion, head.Kind)
 			}
+
 			if err := yaml.UnmarshalStrict([]byte(doc), o.typed); err != nil {
 				t.Errorf("%s: %s: %v\n%s", path, o, err, doc)
 			}
 			if seen[o.String()] {
 				t.Errorf("%s exists twice", o)
 			}
+
 			seen[o.String()] = true
 			if len(o.name) > 63 {
 				t.Errorf("the name of %s has %d characters, more than 63", o, len(o.name))
 			}
+
 			out = append(out, o)
 		}
 	}
+
 	return out
 }
 
@@ -148,6 +170,7 @@ func find[T any](t *testing.T, objects []object, name string) *T {
 			return x
 		}
 	}
+
 	t.Fatalf("no %T %s among %v", *new(T), name, objects)
 	return nil
 }
@@ -158,6 +181,7 @@ func count[T any](objects []object) (n int) {
 			n++
 		}
 	}
+
 	return n
 }
 
@@ -183,6 +207,7 @@ func pods(objects []object) (out []pod) {
 			out = append(out, pod{o, x.Labels, x.Annotations, x.Spec, false})
 		}
 	}
+
 	return out
 }
 
@@ -193,5 +218,6 @@ func refused(t *testing.T, values ...string) string {
 	if err == nil {
 		return fmt.Sprintf("rendered %d files", len(files))
 	}
+
 	return err.Error()
 }

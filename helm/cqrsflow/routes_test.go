@@ -9,22 +9,29 @@ import (
 
 // An Ingress or a Gateway in front can have other services beside the API, which then only gets its own paths.
 func TestRoutesOfOtherGateways(t *testing.T) {
-	objects := render(t, `roles: {api: {service: {port: 8443}, ingress: {enabled: true, hosts: [shop.example], paths: [/v1, /openapi.json]},
+	objects := render(t,
+		`roles: {api: {service: {port: 8443}, ingress: {enabled: true, hosts: [shop.example], paths: [/v1, /openapi.json]},
   httpRoute: {enabled: true, parentRefs: [{name: public, namespace: infra}], hosts: [shop.example], paths: [/v1]}}}`)
 	var paths []string
 	for _, p := range find[networkingv1.Ingress](t, objects, "shop-cqrsflow-api").Spec.Rules[0].HTTP.Paths {
 		paths = append(paths, p.Path)
 	}
+
 	if !reflect.DeepEqual(paths, []string{"/v1", "/openapi.json"}) {
 		t.Errorf("the Ingress has the paths %v", paths)
 	}
+
 	route := find[httpRoute](t, objects, "shop-cqrsflow-api").Spec
-	if len(route.ParentRefs) != 1 || route.ParentRefs[0].Name != "public" || !reflect.DeepEqual(route.Hostnames, []string{"shop.example"}) || len(route.Rules) != 1 {
+	if len(route.ParentRefs) != 1 || route.ParentRefs[0].Name != "public" ||
+		!reflect.DeepEqual(route.Hostnames, []string{"shop.example"}) || len(route.Rules) != 1 {
 		t.Fatalf("the HTTPRoute is %+v", route)
 	}
-	if rule := route.Rules[0]; len(rule.Matches) != 1 || rule.Matches[0].Path.Value != "/v1" || rule.BackendRefs[0].Name != "shop-cqrsflow-api" || rule.BackendRefs[0].Port != 8443 {
+
+	if rule := route.Rules[0]; len(rule.Matches) != 1 || rule.Matches[0].Path.Value != "/v1" ||
+		rule.BackendRefs[0].Name != "shop-cqrsflow-api" || rule.BackendRefs[0].Port != 8443 {
 		t.Errorf("its rule is %+v", rule)
 	}
+
 	if got := lets(t, objects, "shop-cqrsflow-api"); len(got) != 0 {
 		t.Errorf("only %v reach the API", got)
 	}
@@ -32,18 +39,23 @@ func TestRoutesOfOtherGateways(t *testing.T) {
 
 // The users of other providers are let in without the role identity, and can use the console.
 func TestProviders(t *testing.T) {
-	objects := render(t, `{oidc: {providers: {keycloak: {issuer: "https://id.example:8443/realms/shop", audience: shop-api, roles_claim: roles, roles: {a: clerk}}}},
+	objects := render(t,
+		`{oidc: {providers: {keycloak: {issuer: "https://id.example:8443/realms/shop", audience: shop-api, roles_claim: roles, roles: {a: clerk}}}},
   ops: {existingSecret: ''}, console: {existingSecret: console}}`)
 	for _, name := range []string{"shop-cqrsflow-gateway", "shop-cqrsflow-api"} {
-		if got := settings(t, objects, name)["oidc"]; !reflect.DeepEqual(got, map[string]any{"providers": "/etc/cqrsflow/config/providers.yaml"}) {
+		if got := settings(t, objects, name)["oidc"]; !reflect.DeepEqual(got, map[string]any{
+			"providers": "/etc/cqrsflow/config/providers.yaml",
+		}) {
 			t.Errorf("%s has the providers %v", name, got)
 		}
+
 		found := false
 		for _, rule := range find[networkingv1.NetworkPolicy](t, objects, name).Spec.Egress {
 			for _, p := range rule.Ports {
 				found = found || p.Port.IntValue() == 8443
 			}
 		}
+
 		if !found {
 			t.Errorf("%s cannot reach the provider", name)
 		}

@@ -22,13 +22,18 @@ func TestSettingsExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys, variables := map[string]bool{}, map[string]bool{"GOMEMLIMIT": true, "CQRSFLOW_CONFIG": true, "PGSSLROOTCERT": true}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\| `[^`]+` \\| `(CQRSFLOW_[A-Z_]+)`").FindAllStringSubmatch(string(b), -1) {
+
+	keys := map[string]bool{}
+	variables := map[string]bool{"GOMEMLIMIT": true, "CQRSFLOW_CONFIG": true, "PGSSLROOTCERT": true}
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\| `[^`]+` \\| `(CQRSFLOW_[A-Z_]+)`").
+		FindAllStringSubmatch(string(b), -1) {
 		keys[m[1]], variables[m[2]] = true, true
 	}
+
 	if len(keys) < 40 {
 		t.Fatalf("only %d settings were found", len(keys))
 	}
+
 	for _, values := range []string{"", extreme, "kafka: {sasl: {mechanism: plain, username: u, existingSecret: s}}"} {
 		objects := render(t, values)
 		files := 0
@@ -37,20 +42,24 @@ func TestSettingsExist(t *testing.T) {
 			if !ok || c.Data["config.yaml"] == "" {
 				continue
 			}
+
 			files++
 			var config map[string]any
 			if err := yaml.UnmarshalStrict([]byte(c.Data["config.yaml"]), &config); err != nil {
 				t.Fatal(err)
 			}
+
 			for _, key := range leaves("", config) {
 				if !keys[key] {
 					t.Errorf("%s has the setting %s, which does not exist", o, key)
 				}
 			}
 		}
+
 		if files < 6 {
 			t.Errorf("only %d files of settings were found", files)
 		}
+
 		for _, p := range pods(objects) {
 			for _, e := range p.spec.Containers[0].Env {
 				if !variables[e.Name] {
@@ -61,30 +70,35 @@ func TestSettingsExist(t *testing.T) {
 	}
 }
 
-// No pod is killed while it still writes checkpoints or leaves a group: the minimum grace period is the sleep before the
-// stop plus the maximum time that the program takes to stop.
+// No pod is killed while it still writes checkpoints or leaves a group: the minimum grace period is the sleep before
+// the stop plus the maximum time that the program takes to stop.
 func TestTimeToStop(t *testing.T) {
 	b, err := os.ReadFile("../../internal/base/lifecycle/group.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	each := regexp.MustCompile(`DefaultStopTimeout = (\d+) \* time\.Second`).FindSubmatch(b)
 	names := regexp.MustCompile(`\[stages\]string\{([^}]+)\}`).FindSubmatch(b)
 	if each == nil || names == nil {
 		t.Fatal("internal/base/lifecycle/group.go has no stages, or no DefaultStopTimeout")
 	}
+
 	seconds, err := strconv.Atoi(string(each[1]))
 	if err != nil {
 		t.Fatal(err)
 	}
-	sleep := find[appsv1.Deployment](t, render(t), "shop-cqrsflow-api").Spec.Template.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds
+
+	sleep := find[appsv1.Deployment](t, render(t),
+		"shop-cqrsflow-api").Spec.Template.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds
 	enough := int(sleep) + seconds*len(strings.Split(string(names[1]), ","))
 	for _, of := range []string{"defaults: ", "roles: {api: "} {
 		for _, c := range []struct {
 			given int
 			taken bool
 		}{{enough, true}, {enough - 1, false}} {
-			values := fmt.Sprintf("%s{terminationGracePeriodSeconds: %d}%s", of, c.given, strings.Repeat("}", strings.Count(of, "{")))
+			values := fmt.Sprintf("%s{terminationGracePeriodSeconds: %d}%s",
+				of, c.given, strings.Repeat("}", strings.Count(of, "{")))
 			if _, err := texts(t, least, values); (err == nil) != c.taken {
 				t.Errorf("%s: %v", values, err)
 			}
@@ -100,8 +114,10 @@ func leaves(at string, m map[string]any) (out []string) {
 			out = append(out, leaves(path, below)...)
 			continue
 		}
+
 		out = append(out, path)
 	}
+
 	return out
 }
 
@@ -111,10 +127,12 @@ func TestRolesExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := regexp.MustCompile("Roles of this process. One of `(.*)`").FindSubmatch(b)
 	if m == nil {
 		t.Fatal("docs/configuration.md has no setting roles")
 	}
+
 	want := strings.Split(string(m[1]), "`, `")
 	slices.Sort(want)
 	got := slices.Sorted(maps.Keys(load(t).Values["roles"].(map[string]any)))

@@ -30,7 +30,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Program, harness.Aggregates = "github.com/cqrsflow/cqrsflow/integration/backup/saga", 1
+	harness.Program = "github.com/cqrsflow/cqrsflow/integration/backup/saga"
+	harness.Aggregates = 1
 	containers.Main(m, containers.WithKafka())
 	harness.Clean()
 }
@@ -45,7 +46,11 @@ type bank struct {
 }
 
 func connect(t *testing.T, s *harness.System) *bank {
-	p, err := producer.NewPublisher(t.Context(), producer.PublisherConfig{Kafka: []kgo.Opt{kgo.SeedBrokers(s.Brokers)}, Prefix: s.Prefix, Aggregates: []string{"purse"}})
+	p, err := producer.NewPublisher(t.Context(), producer.PublisherConfig{
+		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
+		Prefix:     s.Prefix,
+		Aggregates: []string{"purse"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,46 +68,64 @@ func (b *bank) do(o order) event.Outcome {
 	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
 	defer cancel()
 	data, _ := proto.Marshal(o.body)
-	out, err := b.publisher.Do(ctx, event.Command{ID: o.id, Stream: event.StreamID(o.purse), Type: schemas.Name(o.body)}, "purse", record.Protobuf, data)
+	out, err := b.publisher.Do(ctx, event.Command{
+		ID:     o.id,
+		Stream: event.StreamID(o.purse),
+		Type:   schemas.Name(o.body),
+	}, "purse", record.Protobuf, data)
 	if err != nil || out.Kind != event.Accepted {
 		b.t.Errorf("%+v: %+v, %v", o, out, err)
 	}
+
 	return out
 }
 
-// settled returns an error unless each transfer but that to the ghost has been credited, once, and nothing else has. It returns the IDs of all commands.
+// settled returns an error unless each transfer but that to the ghost has been credited, once, and nothing else has. It
+// returns the IDs of all commands.
 func (b *bank) settled() (ids map[string]bool, err error) {
 	topic := b.Topic("purse.events")
 	ends, err := kadm.NewClient(b.Kafka(b.t)).ListCommittedOffsets(b.t.Context(), topic)
-	ids, open, sum := map[string]bool{}, map[string]int{}, 0
+	ids = map[string]bool{}
+	open := map[string]int{}
+	sum := 0
 	ends.Each(func(end kadm.ListedOffset) {
-		err = errors.Join(err, partitionlog.Read(b.t.Context(), []kgo.Opt{kgo.SeedBrokers(b.Brokers)}, partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}, nil, func(r *kgo.Record) error {
-			var e event.Envelope
-			var transfer schoolv1.Transfer
-			var credit schoolv1.Credited
-			err := record.ParseEvent(r, "purse", nil, &e)
-			switch ids[e.CausationID] = true; e.Type {
-			case schemas.Name(&transfer):
-				if err = proto.Unmarshal(e.Data, &transfer); transfer.To != "ghost" {
-					open[e.Address().Origin(e.Version)]++
-					sum -= int(transfer.Amount)
+		err = errors.Join(err,
+			partitionlog.Read(b.t.Context(), []kgo.Opt{kgo.SeedBrokers(b.Brokers)}, partitionlog.Span{
+				Topic:     topic,
+				Partition: end.Partition,
+				To:        end.Offset,
+			}, nil, func(r *kgo.Record) error {
+				var e event.Envelope
+				var transfer schoolv1.Transfer
+				var credit schoolv1.Credited
+				err := record.ParseEvent(r, "purse", nil, &e)
+				ids[e.CausationID] = true
+				switch e.Type {
+				case schemas.Name(&transfer):
+					err = proto.Unmarshal(e.Data, &transfer)
+					if transfer.To != "ghost" {
+						open[e.Address().Origin(e.Version)]++
+						sum -= int(transfer.Amount)
+					}
+				case schemas.Name(&credit):
+					err = proto.Unmarshal(e.Data, &credit)
+					open[e.Origin]--
+					sum += int(credit.Amount)
 				}
-			case schemas.Name(&credit):
-				err = proto.Unmarshal(e.Data, &credit)
-				open[e.Origin]--
-				sum += int(credit.Amount)
-			}
-			return err
-		}))
+
+				return err
+			}))
 	})
 	for transfer, n := range open {
 		if n != 0 {
 			return nil, fmt.Errorf("%s has %d credits, and the sum is off by %d", transfer, 1-n, sum)
 		}
 	}
+
 	if sum != 0 {
 		return nil, fmt.Errorf("the sum is off by %d", sum)
 	}
+
 	return ids, err
 }
 
@@ -115,28 +138,40 @@ func TestTwentyBackupsUnderLoad(t *testing.T) {
 
 func backupsUnderLoad(t *testing.T, backups int) {
 	containers.Require(t)
-	servers, dir := harness.Servers{Brokers: containers.Kafka(t).Brokers[0]}, t.TempDir()
+	servers := harness.Servers{Brokers: containers.Kafka(t).Brokers[0]}
+	dir := t.TempDir()
 	live := harness.NewSystem(t, servers, "FAULTY=1")
 	processors := []*harness.Role{live.Serve(t, "command"), live.Serve(t, "command")}
-	reactor, b := live.Serve(t, "react"), connect(t, live)
+	reactor := live.Serve(t, "react")
+	b := connect(t, live)
 	harness.AwaitShared(t, processors...)
 	for n := range purses {
 		b.do(order{"open", strconv.Itoa(n), &schoolv1.OpenWallet{}})
 	}
+
 	// The credit to the ghost is rejected. It would be accepted if it were sent again, and its outcome expires.
-	if _, last, err := b.publisher.Await(t.Context(), event.Command{Stream: "0", Type: "school.v1.Transfer"}, "purse", record.JSON, []byte(`{"to": "ghost", "amount": 5}`),
+	if _, last, err := b.publisher.Await(t.Context(), event.Command{
+		Stream: "0",
+		Type:   "school.v1.Transfer",
+	}, "purse", record.JSON, []byte(`{"to": "ghost", "amount": 5}`),
 		producer.Until{Events: []string{"school.v1.Credited"}}); err != nil || last.Kind != event.Rejected {
 		t.Fatalf("%+v, %v", last, err)
 	}
+
 	b.do(order{"open", "ghost", &schoolv1.OpenWallet{}})
 	admin := kadm.NewClient(live.Kafka(t))
 	if ends, err := admin.ListEndOffsets(t.Context(), live.Topic("purse.outcomes")); err != nil {
 		t.Fatal(err)
-	} else if deleted, err := admin.DeleteRecords(t.Context(), ends.Offsets()); errors.Join(err, deleted.Error()) != nil {
+	} else if deleted, err := admin.DeleteRecords(t.Context(),
+		ends.Offsets()); errors.Join(err, deleted.Error()) != nil {
 		t.Fatal(err, deleted.Error())
 	}
-	done := []order{{"parks-event", "1", &schoolv1.Transfer{To: "2", Amount: saga.ParksEvent}}, {"parks-command", "2", &schoolv1.Transfer{To: "3", Amount: saga.ParksCommand}},
-		{"no-event", "3", &schoolv1.OpenWallet{}}}
+
+	done := []order{
+		{"parks-event", "1", &schoolv1.Transfer{To: "2", Amount: saga.ParksEvent}},
+		{"parks-command", "2", &schoolv1.Transfer{To: "3", Amount: saga.ParksCommand}},
+		{"no-event", "3", &schoolv1.OpenWallet{}},
+	}
 	for _, o := range done {
 		b.do(o)
 	}
@@ -152,7 +187,11 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		own := rand.New(rand.NewPCG(random.Uint64(), 0))
 		callers.Go(func() {
 			for ctx.Err() == nil {
-				o := order{producer.NewCommandID(), strconv.Itoa(own.IntN(purses)), &schoolv1.Transfer{To: strconv.Itoa(own.IntN(purses)), Amount: 1 + own.Int32N(10)}}
+				o := order{
+					producer.NewCommandID(),
+					strconv.Itoa(own.IntN(purses)),
+					&schoolv1.Transfer{To: strconv.Itoa(own.IntN(purses)), Amount: 1 + own.Int32N(10)},
+				}
 				b.do(o)
 				mu.Lock()
 				done = append(done, o)
@@ -160,6 +199,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 			}
 		})
 	}
+
 	var before []int // how many commands had their response when each backup began
 	for n := range backups {
 		harness.AwaitMore(t, "the transfers go on", 100+random.Int64N(400), func() int64 { return int64(answered()) })
@@ -176,6 +216,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		live.Must(t, "backup", dir)
 		signal(syscall.SIGCONT)
 	}
+
 	stop()
 	callers.Wait()
 	for _, r := range append(processors, reactor) {
@@ -199,21 +240,28 @@ func backupsUnderLoad(t *testing.T, backups int) {
 					t.Fatalf("%+v had its response before the backup, but is missing", o)
 				}
 			}
+
 			for _, o := range append(done[:3:3], done[answered-20:answered]...) {
 				if !b.do(o).Replayed {
 					t.Errorf("%+v was carried out again", o)
 				}
 			}
+
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			for p := range 4 { // reactions keep their order, so what was wrongly owed comes before these
-				if _, _, err := b.publisher.Await(ctx, event.Command{Stream: event.StreamID(strconv.Itoa(p)), Type: "school.v1.Transfer"}, "purse", record.JSON, []byte(`{"to": "9", "amount": 1}`),
+				if _, _, err := b.publisher.Await(ctx, event.Command{
+					Stream: event.StreamID(strconv.Itoa(p)),
+					Type:   "school.v1.Transfer",
+				}, "purse", record.JSON, []byte(`{"to": "9", "amount": 1}`),
 					producer.Until{Events: []string{"school.v1.Credited"}}); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			harness.Eventually(t, 10*time.Second, "nothing has happened twice", check)
-			if again := s.Must(t, "restore", dir, "--increment", strconv.Itoa(n+1), "--partitions", partitions); !strings.Contains(fmt.Sprint(again), "nothing has changed") {
+			if again := s.Must(t, "restore", dir, "--increment", strconv.Itoa(n+1), "--partitions",
+				partitions); !strings.Contains(fmt.Sprint(again), "nothing has changed") {
 				t.Error(again)
 			}
 		})

@@ -1,9 +1,9 @@
-// Package browser tests the console and the school's live roster in Chromium, against the whole program on embedded servers. It is a module of its own, because
-// nothing else needs the library that talks to the browser.
+// Package browser tests the console and the school's live roster in Chromium, against the whole program on embedded
+// servers. It is a module of its own, because nothing else needs the library that talks to the browser.
 //
-// CQRSFLOW_BROWSER is the browser's program; without it, the tests are skipped. CQRSFLOW_AXE is the file axe.min.js of the npm
-// package axe-core, which checks whether people with disabilities can use a page; without it, that part is skipped.
-// CQRSFLOW_SCREENSHOTS is a folder for pictures of all pages, which somebody should look at.
+// CQRSFLOW_BROWSER is the browser's program; without it, the tests are skipped. CQRSFLOW_AXE is the file axe.min.js of
+// the npm package axe-core, which checks whether people with disabilities can use a page; without it, that part is
+// skipped. CQRSFLOW_SCREENSHOTS is a folder for pictures of all pages, which somebody should look at.
 package browser
 
 import (
@@ -33,13 +33,15 @@ func open(t *testing.T, s *system) *tab {
 	t.Helper()
 	path := os.Getenv("CQRSFLOW_BROWSER")
 	// Chromium refuses to run as root with its sandbox. It only opens pages of this test.
-	ctx, cancel := chromedp.NewContext(t.Context(), chromedp.WithAllocatorOptions(chromedp.NoSandbox, chromedp.ExecPath(path)))
+	ctx, cancel := chromedp.NewContext(t.Context(),
+		chromedp.WithAllocatorOptions(chromedp.NoSandbox, chromedp.ExecPath(path)))
 	t.Cleanup(cancel)
 	b := &tab{t: t, ctx: ctx, url: s.url}
 	if err := chromedp.Listen(ctx, func(e any) {
 		switch e := e.(type) { // such as something that the content security policy has blocked
 		case *log.EventEntryAdded:
-			if e.Entry.Level == "error" && !strings.Contains(e.Entry.Text, "net::ERR") && !strings.Contains(e.Entry.Text, "status of 4") && !strings.Contains(e.Entry.Text, "status of 503") {
+			if e.Entry.Level == "error" && !strings.Contains(e.Entry.Text, "net::ERR") &&
+				!strings.Contains(e.Entry.Text, "status of 4") && !strings.Contains(e.Entry.Text, "status of 503") {
 				t.Errorf("the browser logs %s: %s", e.Entry.URL, e.Entry.Text)
 			}
 		case *runtime.EventExceptionThrown:
@@ -48,6 +50,7 @@ func open(t *testing.T, s *system) *tab {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	return b
 }
 
@@ -69,6 +72,7 @@ func value[T any](b *tab, expression string) T {
 	if err != nil {
 		b.t.Fatalf("%.100s: %v", expression, err)
 	}
+
 	return v
 }
 
@@ -84,7 +88,8 @@ func (b *tab) until(expression string) {
 
 func (b *tab) login() {
 	b.t.Helper()
-	b.do(chromedp.Navigate(b.url+"/console/login"), chromedp.SendKeys(chromedp.CSS("#email"), "admin@example.com"), chromedp.SendKeys(chromedp.CSS("#password"), password),
+	b.do(chromedp.Navigate(b.url+"/console/login"), chromedp.SendKeys(chromedp.CSS("#email"), "admin@example.com"),
+		chromedp.SendKeys(chromedp.CSS("#password"), password),
 		chromedp.Click(chromedp.CSS("main button")), chromedp.WaitVisible(chromedp.CSS(".who")))
 }
 
@@ -92,7 +97,9 @@ func (b *tab) login() {
 func (b *tab) look(width int64, scheme string) {
 	b.t.Helper()
 	b.do(chromedp.EmulateViewport(width, 800), chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
-		_, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
+		_, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
+		})
 		return err
 	}))
 }
@@ -120,44 +127,73 @@ const measure = `(async () => {
 	};
 })()`
 
-// Every page can be read on a desk and on a phone, by day and by night, and by people who use other means than a mouse and eyes.
+// Every page can be read on a desk and on a phone, by day and by night, and by people who use other means than a mouse
+// and eyes.
 func TestPages(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
 	}
+
 	var axe string
 	if path := os.Getenv("CQRSFLOW_AXE"); path != "" {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		axe = string(text)
 	} else {
-		t.Log("accessibility is not checked: CQRSFLOW_AXE is not set to the file axe.min.js of the npm package axe-core")
+		t.Log("accessibility is not checked: CQRSFLOW_AXE is not set to the file axe.min.js of the npm package " +
+			"axe-core")
 	}
+
 	s := start(t)
 	s.fill()
 	b := open(t, s)
 	pages := []struct{ name, path string }{
-		{"login", "/console/login"}, {"register", "/account/register"}, {"forgot", "/account/forgot"},
-		{"home", "/console/"}, {"consumer", "/console/pipeline/orders"}, {"flow", "/console/pipeline/order/commands"},
-		{"list", "/console/lists/order"}, {"filtered", "/console/lists/order?status=paid"}, {"stream", "/console/streams/order/o-3"}, {"long", "/console/streams/order/o-1"},
-		{"time", "/console/streams/order/o-3?at=2020-01-01"}, {"versions", "/console/streams/order/o-1?with=1&version=20"}, {"form", "/console/send?aggregate=order&command=place"},
-		{"pay", "/console/send?aggregate=order&command=pay&id=o-1&back=yes"}, {"query", "/console/queries/sales/daily"}, {"find", "/console/find?q=kind+of+blue"}, {"nothing", "/console/find?q=nothing"},
-		{"experiments", "/console/experiments"}, {"experiment", "/console/experiments/shipping"}, {"users", "/console/users"}, {"account", "/console/account"}, {"missing", "/console/none"}, {"docs", "/docs"},
+		{"login", "/console/login"},
+		{"register", "/account/register"},
+		{"forgot", "/account/forgot"},
+		{"home", "/console/"},
+		{"consumer", "/console/pipeline/orders"},
+		{"flow", "/console/pipeline/order/commands"},
+		{"list", "/console/lists/order"},
+		{"filtered", "/console/lists/order?status=paid"},
+		{"stream", "/console/streams/order/o-3"},
+		{"long", "/console/streams/order/o-1"},
+		{"time", "/console/streams/order/o-3?at=2020-01-01"},
+		{"versions", "/console/streams/order/o-1?with=1&version=20"},
+		{"form", "/console/send?aggregate=order&command=place"},
+		{"pay", "/console/send?aggregate=order&command=pay&id=o-1&back=yes"},
+		{"query", "/console/queries/sales/daily"},
+		{"find", "/console/find?q=kind+of+blue"},
+		{"nothing", "/console/find?q=nothing"},
+		{"experiments", "/console/experiments"},
+		{"experiment", "/console/experiments/shipping"},
+		{"users", "/console/users"},
+		{"account", "/console/account"},
+		{"missing", "/console/none"},
+		{"docs", "/docs"},
 	}
 	anonymous := 3
 	for i, p := range pages {
 		if i == anonymous {
 			b.login()
-			b.do(chromedp.Navigate(b.url+"/console/streams/order/o-2"), chromedp.Click(chromedp.CSS(".refused a")), chromedp.WaitVisible(chromedp.CSS("dt")))
+			b.do(chromedp.Navigate(b.url+"/console/streams/order/o-2"), chromedp.Click(chromedp.CSS(".refused a")),
+				chromedp.WaitVisible(chromedp.CSS("dt")))
 			command := value[string](b, "location.pathname + location.search")
-			b.do(chromedp.Navigate(b.url+"/console/users"), chromedp.Click(chromedp.CSS("tbody a")), chromedp.WaitVisible(chromedp.CSS(".danger")))
-			pages = append(pages, struct{ name, path string }{"command", command}, struct{ name, path string }{"user", value[string](b, "location.pathname")})
+			b.do(chromedp.Navigate(b.url+"/console/users"), chromedp.Click(chromedp.CSS("tbody a")),
+				chromedp.WaitVisible(chromedp.CSS(".danger")))
+			pages = append(pages, struct{ name, path string }{"command", command}, struct{ name, path string }{
+				"user",
+				value[string](b, "location.pathname"),
+			})
 			break
 		}
+
 		b.check(p.name, p.path, axe)
 	}
+
 	pages = append(pages, struct{ name, path string }{"report", s.report()})
 	for _, p := range pages[anonymous:] {
 		b.check(p.name, p.path, axe)
@@ -174,23 +210,29 @@ func (b *tab) check(name, path, axe string) {
 			if strings.HasPrefix(path, "/") {
 				address = b.url + path
 			}
+
 			b.do(chromedp.Navigate(address))
 			m := value[measured](b, measure)
-			if m.Width > float64(width) || m.Header > 100 || m.Scrolled > 0 || m.Bytes > 150_000 || m.Hidden || len(m.SmallText) > 0 {
+			if m.Width > float64(width) || m.Header > 100 || m.Scrolled > 0 || m.Bytes > 150_000 || m.Hidden ||
+				len(m.SmallText) > 0 {
 				b.t.Errorf("%s: %+v", title, m)
 			}
+
 			b.t.Logf("%s: %.0f bytes, painted after %.0f ms", title, m.Bytes, m.Paint)
 			if axe != "" {
 				value[bool](b, axe+";true")
-				if found := value[string](b, `axe.run(document).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.map((n) => n.html.slice(0, 200)).join("\n  ")).join("\n"))`); found != "" {
+				if found := value[string](b,
+					`axe.run(document).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.map((n) => n.html.slice(0, 200)).join("\n  ")).join("\n"))`); found != "" {
 					b.t.Errorf("%s: axe finds\n%s", title, found)
 				}
 			}
+
 			if dir := os.Getenv("CQRSFLOW_SCREENSHOTS"); dir != "" {
 				take := chromedp.FullScreenshot(100)
 				if m.Height > 15_000 { // the browser refuses
 					take = chromedp.CaptureScreenshot()
 				}
+
 				picture, err := chromedp.Run(b.ctx, take)
 				if err == nil {
 					err = os.WriteFile(filepath.Join(dir, title+".png"), picture, 0o600)
@@ -208,6 +250,7 @@ func TestDailyWork(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
 	}
+
 	s := start(t)
 	s.send("orders/o-1/place", `{"customer":"ada","lines":[`+line+`]}`, 200)
 	b := open(t, s)
@@ -230,16 +273,20 @@ func TestDailyWork(t *testing.T) {
 
 	// A command takes two clicks, and is not offered again.
 	b.do(chromedp.Click(chromedp.CSS(`a[href*="command=pay"]`)), chromedp.WaitVisible(chromedp.CSS("#id")))
-	if status := value[string](b, `fetch("/console/streams/order/o-1").then((r) => r.text()).then((t) => /status (\w+)"/.exec(t)[1])`); status != "placed" {
+	if status := value[string](b,
+		`fetch("/console/streams/order/o-1").then((r) => r.text()).then((t) => /status (\w+)"/.exec(t)[1])`); status !=
+		"placed" {
 		t.Errorf("after the first click, it is %s", status)
 	}
+
 	b.do(chromedp.Click(chromedp.CSS("main button.main")), chromedp.WaitVisible(chromedp.CSS(".note.good")))
 	b.until(`document.querySelector("h1 .status").innerText === "paid" && !document.querySelector('a[href*="command=pay"]')`)
 
 	// Yesterday takes one click, and is the user's own.
 	b.do(chromedp.Click(chromedp.CSS("#yesterday")), chromedp.WaitVisible(chromedp.CSS("#back")))
 	b.until(`document.getElementById("main").innerText.includes("There were no events yet at this time.")`)
-	if at := value[string](b, "location.search"); !strings.Contains(at, url.QueryEscape(time.Now().AddDate(0, 0, -1).Format("2006-01-02-07:00"))) {
+	if at := value[string](b, "location.search"); !strings.Contains(at,
+		url.QueryEscape(time.Now().AddDate(0, 0, -1).Format("2006-01-02-07:00"))) {
 		t.Errorf("yesterday is %s", at)
 	}
 
@@ -248,6 +295,7 @@ func TestDailyWork(t *testing.T) {
 	for i := range 20 {
 		s.send(fmt.Sprintf("orders/n-%d/place", i), `{"customer":"ada","lines":[`+line+`]}`, 200)
 	}
+
 	b.until(`document.querySelector("#lane-order ~ .stage b").innerText !== "0/s"`)
 	s.stop()
 	b.until(`document.getElementById("age").innerText.includes("does not answer")`)

@@ -19,6 +19,7 @@ func school(t *testing.T, dir string) (stop func()) {
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	stop = func() {
 		if c.ProcessState == nil {
 			_ = c.Process.Signal(syscall.SIGTERM)
@@ -34,7 +35,8 @@ func school(t *testing.T, dir string) (stop func()) {
 
 func curl(t *testing.T, path string, args ...string) {
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), "curl", append(args, "-sSf", "-u", "admin@acme:", "localhost:8000/v1/"+path)...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "curl",
+		append(args, "-sSf", "-u", "admin@acme:", "localhost:8000/v1/"+path)...).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", path, err, out)
 	}
 }
@@ -44,6 +46,7 @@ func TestLiveRoster(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set")
 	}
+
 	dir := t.TempDir()
 	build(t, "./examples/school/cmd/school", dir)
 	stop := school(t, dir)
@@ -53,7 +56,8 @@ func TestLiveRoster(t *testing.T) {
 		curl(t, "students/"+id+"/register", "--json", `{"name": "`+name+`", "email": "`+id+`@example.org"}`)
 		b := open(t, &system{})
 		// The first address answers the browser's question for a name, which it then remembers.
-		b.do(chromedp.Navigate("http://"+id+"%40acme:x@localhost:8000/roster.html"), chromedp.Navigate("http://localhost:8000/roster.html"))
+		b.do(chromedp.Navigate("http://"+id+"%40acme:x@localhost:8000/roster.html"),
+			chromedp.Navigate("http://localhost:8000/roster.html"))
 		return b
 	}
 	ada, bob := browser("Ada"), browser("Bob")

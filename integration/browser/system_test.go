@@ -28,7 +28,8 @@ type system struct {
 
 func build(t *testing.T, pkg, dir string) {
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-o", dir, pkg).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-o", dir, pkg).
+		CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 }
@@ -45,12 +46,14 @@ func start(t *testing.T) *system {
 	program := filepath.Join(dir, "cqrsflow")
 	build(t, "./cmd/cqrsflow", dir)
 	s := &system{t: t, data: filepath.Join(dir, "data")}
-	s.command = exec.Command(program, "dev", "--data", s.data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0", "--kafka", "127.0.0.1:0")
+	s.command = exec.Command(program, "dev", "--data", s.data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0",
+		"--kafka", "127.0.0.1:0")
 	s.command.Env = append(environ(), "CQRSFLOW_DEV_PASSWORD="+password)
 	out, err := s.command.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.command.Stderr = t.Output()
 	if err := s.command.Start(); err != nil {
 		t.Fatal(err)
@@ -61,8 +64,10 @@ func start(t *testing.T) *system {
 		if err != nil {
 			t.Fatalf("dev ended: %v\n%s", err, text)
 		}
+
 		text += string(b[:n])
 	}
+
 	go func() { _, _ = io.Copy(io.Discard, out) }() // ends with the process
 	var file struct{ Server, Token string }
 	b, err := os.ReadFile(filepath.Join(dir, "data", "dev.json"))
@@ -72,7 +77,9 @@ func start(t *testing.T) *system {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.url, s.token = strings.Replace(file.Server, "127.0.0.1", "localhost", 1), file.Token
+
+	s.url = strings.Replace(file.Server, "127.0.0.1", "localhost", 1)
+	s.token = file.Token
 	return s
 }
 
@@ -91,6 +98,7 @@ func (s *system) send(path, body string, want int) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	r.Header.Set("Authorization", "Bearer "+s.token)
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Cqrs-Wait-For", "sql, history")
@@ -113,6 +121,7 @@ func (s *system) report() string {
 	if out, err := c.CombinedOutput(); err != nil {
 		s.t.Fatalf("compare: %v\n%s", err, out)
 	}
+
 	return "file://" + path
 }
 
@@ -131,22 +140,28 @@ func (s *system) fill() {
 		case "cancelled":
 			s.send(id+"cancel", "{}", 200)
 		}
+
 		if status == "shipped" {
 			s.send(id+"ship", "{}", 200)
 		}
 	}
-	s.send("experiments/shipping/define", `{"plan":{"hypothesis":"A fee for shipping below 25 dollars brings more revenue per customer.","aggregate":"order","unit":"customer",
+
+	s.send("experiments/shipping/define",
+		`{"plan":{"hypothesis":"A fee for shipping below 25 dollars brings more revenue per customer.","aggregate":"order","unit":"customer",
 		"control":"v1","candidate":"v2","primary":{"name":"revenue","kind":"mean","event":"order.v1.OrderPaid","field":"total.amount"}}}`, 200)
 	s.send("experiments/shipping/start", "{}", 200)
 	var long bytes.Buffer // a stream that is longer than a screen
 	for i := range 60 {
-		fmt.Fprintf(&long, `{"aggregate":"order","id":"o-1","command":"add-line","data":{"sku":"x-%d","quantity":1,"price":{"amount":"1.00","currency":"USD"}}}`+"\n", i)
+		fmt.Fprintf(&long,
+			`{"aggregate":"order","id":"o-1","command":"add-line","data":{"sku":"x-%d","quantity":1,"price":{"amount":"1.00","currency":"USD"}}}`+"\n", i)
 		fmt.Fprintf(&long, `{"aggregate":"order","id":"o-1","command":"remove-line","data":{"sku":"x-%d"}}`+"\n", i)
 	}
+
 	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.url+"/v1/commands", &long)
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	r.Header.Set("Authorization", "Bearer "+s.token)
 	r.Header.Set("Content-Type", "application/x-ndjson")
 	resp, err := http.DefaultClient.Do(r)
@@ -157,5 +172,6 @@ func (s *system) fill() {
 	if text, _ := io.ReadAll(resp.Body); bytes.Count(text, []byte(`"accepted"`)) != 120 {
 		s.t.Fatalf("%s\n%s", resp.Status, text)
 	}
+
 	s.send("orders/o-1/annotate", `{"text":"the last one"}`, 200)
 }

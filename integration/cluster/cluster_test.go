@@ -38,15 +38,27 @@ type load struct {
 
 func (r *release) load(t *testing.T) *load {
 	t.Helper()
-	stopped, done := make(chan struct{}), make(chan error, 1)
+	stopped := make(chan struct{})
+	done := make(chan error, 1)
 	var told atomic.Int64
 	// If a partition moves, clients wait for their command as long as the API allows.
-	l := &load{HTTP: &traffic.HTTP{API: r.API, Orders: math.MaxInt32, Stop: stopped, Clients: 4, Name: "web", Wait: 60, Read: true, Patience: 3 * time.Minute,
-		Again: func(path string, took time.Duration, why error) {
-			if told.Add(1) <= maxTold {
-				t.Logf("%s %s: after %v: %v", time.Now().Format(clock), path, took, why)
-			}
-		}}}
+	l := &load{
+		HTTP: &traffic.HTTP{
+			API:      r.API,
+			Orders:   math.MaxInt32,
+			Stop:     stopped,
+			Clients:  4,
+			Name:     "web",
+			Wait:     60,
+			Read:     true,
+			Patience: 3 * time.Minute,
+			Again: func(path string, took time.Duration, why error) {
+				if told.Add(1) <= maxTold {
+					t.Logf("%s %s: after %v: %v", time.Now().Format(clock), path, took, why)
+				}
+			},
+		},
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		shop, err := l.Run(ctx)
@@ -58,6 +70,7 @@ func (r *release) load(t *testing.T) *load {
 		if ended {
 			return
 		}
+
 		ended = true
 		close(stopped)
 		if err := <-done; err != nil {
@@ -72,15 +85,25 @@ func (r *release) load(t *testing.T) *load {
 func (r *release) finish(t *testing.T, l *load) {
 	t.Helper()
 	l.stop()
-	harness.Eventually(t, 2*harness.Patience, "everything completes", func() error { return validate.Complete(t.Context(), r.Target, l.shop) })
+	harness.Eventually(t, 2*harness.Patience, "everything completes", func() error {
+		return validate.Complete(t.Context(), r.Target, l.shop)
+	})
 	if err := validate.Everything(t.Context(), r.Target, l.shop); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{"projection", "verify"}, {"stream", "verify", "order/web-0"}, {"topology", "verify"}} {
+
+	for _, args := range [][]string{
+		{"projection", "verify"},
+		{"stream", "verify", "order/web-0"},
+		{"topology", "verify"},
+	} {
 		r.Must(t, args...)
 	}
-	t.Logf("%d orders, %d commands answered; sent again: %d answered 503, %d answered 504, %d connections broken; the slowest answer took %v",
-		len(l.shop), l.Acknowledged(), l.Unavailable(), l.TimedOut(), l.Broken(), l.Slowest().Round(10*time.Millisecond))
+
+	t.Logf("%d orders, %d commands answered; sent again: %d answered 503, %d answered 504, %d connections broken; "+
+		"the slowest answer took %v",
+		len(l.shop), l.Acknowledged(), l.Unavailable(), l.TimedOut(), l.Broken(),
+		l.Slowest().Round(10*time.Millisecond))
 }
 
 // After an install, every pod is ready. A rolling update of every role under load loses and repeats nothing, and
@@ -93,23 +116,32 @@ func TestUpgrade(t *testing.T) {
 	for _, pod := range r.pods(t) {
 		before[pod] = true
 	}
+
 	began := time.Now()
-	r.must(t, "helm", append([]string{"upgrade", r.name, "--set", "image.tag=cluster-2", "--set-file", `policies.files.all\.cedar=testdata/all.cedar`, "--wait", "--timeout", "8m"}, r.args...)...)
+	r.must(t, "helm",
+		append([]string{
+			"upgrade", r.name, "--set", "image.tag=cluster-2", "--set-file",
+			`policies.files.all\.cedar=testdata/all.cedar`, "--wait", "--timeout", "8m",
+		}, r.args...)...)
 	t.Logf("helm upgrade --wait took %.0f s", time.Since(began).Seconds())
 	for _, pod := range r.pods(t) {
-		if image := r.must(t, "kubectl", "get", "pod", pod, "-o", "jsonpath={.spec.containers[0].image}"); image != "cqrsflow:cluster-2" {
+		if image := r.must(t, "kubectl", "get", "pod", pod, "-o",
+			"jsonpath={.spec.containers[0].image}"); image != "cqrsflow:cluster-2" {
 			t.Errorf("%s runs %s", pod, image)
 		}
 	}
+
 	more := l.Acknowledged() + 100 // the new pods must continue the work
 	harness.Eventually(t, harness.Patience, "more orders are placed", func() error { return l.AtLeast(more) })
 	r.finish(t, l)
 	if l.TimedOut() > 0 || l.Broken() > 0 {
 		t.Errorf("%d requests timed out, %d connections broke", l.TimedOut(), l.Broken())
 	}
+
 	if out := r.must(t, "helm", "test", r.name); !strings.Contains(out, "Succeeded") {
 		t.Error(out)
 	}
+
 	r.forbid(t)
 }
 
@@ -122,11 +154,13 @@ func (r *release) forbid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return a.Status
 	}
 	if got := annotate(); got != http.StatusOK {
 		t.Errorf("a permitted command is answered with %d", got)
 	}
+
 	before := r.pods(t)
 	r.must(t, "kubectl", "patch", "configmap", r.name+"-cqrsflow-policies", "--type=merge", "--patch",
 		`{"data":{"less.cedar":"@id(\"no-notes\") forbid (principal, action == Action::\"order.v1.AnnotateOrder\", resource);"}}`)
@@ -135,6 +169,7 @@ func (r *release) forbid(t *testing.T) {
 		if got := annotate(); got != http.StatusForbidden {
 			return fmt.Errorf("a forbidden command is answered with %d", got)
 		}
+
 		return nil
 	})
 	t.Logf("a changed policy took effect after %.0f s", time.Since(began).Seconds())
@@ -176,7 +211,8 @@ func TestKills(t *testing.T) {
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, seed))
 	kills := 0
-	half, end := time.Now().Add(killFor/2), time.After(killFor)
+	half := time.Now().Add(killFor / 2)
+	end := time.After(killFor)
 	spared := true
 	tick := time.NewTicker(killEvery)
 	defer tick.Stop()
@@ -185,32 +221,44 @@ func TestKills(t *testing.T) {
 		if len(pods) == 0 {
 			t.Fatal("there are no pods")
 		}
+
 		if spared && time.Now().After(half) {
 			spared = false
-			t.Logf("%d pods behind the gateway were killed: %d commands answered, %d requests answered 503", kills, l.Acknowledged(), l.Unavailable())
+			t.Logf("%d pods behind the gateway were killed: %d commands answered, %d requests answered 503",
+				kills, l.Acknowledged(), l.Unavailable())
 			if l.TimedOut() > 0 || l.Broken() > 0 {
-				t.Errorf("although the gateway was not killed, %d requests timed out, %d connections broke", l.TimedOut(), l.Broken())
+				t.Errorf("although the gateway was not killed, %d requests timed out, %d connections broke",
+					l.TimedOut(), l.Broken())
 			}
 		}
+
 		if spared {
 			pods = slices.DeleteFunc(pods, func(pod string) bool { return strings.Contains(pod, "-gateway-") })
 		}
+
 		victim := pods[random.IntN(len(pods))]
 		t.Log(time.Now().Format(clock), "killing", victim)
-		if kills++; kills%2 == 0 {
+		kills++
+		if kills%2 == 0 {
 			r.must(t, "kubectl", "delete", "pod", victim, "--grace-period=0", "--force")
 		} else if err := kill9(victim); err != nil {
 			t.Fatal(err)
 		}
+
 		select {
 		case <-tick.C:
 		case <-end:
 			again = false
 		}
 	}
-	for _, workload := range []string{"statefulset/" + r.name + "-cqrsflow-command", "deployment/" + r.name + "-cqrsflow-api"} {
+
+	for _, workload := range []string{
+		"statefulset/" + r.name + "-cqrsflow-command",
+		"deployment/" + r.name + "-cqrsflow-api",
+	} {
 		r.must(t, "kubectl", "rollout", "status", workload, "--timeout=180s")
 	}
+
 	t.Logf("%d pods were killed", kills)
 	r.finish(t, l)
 	if l.TimedOut() > 0 {

@@ -43,12 +43,15 @@ func up(t *testing.T) *kubernetes {
 		if os.Getenv(requiredEnv) != "" {
 			t.Fatalf("%s is not set; it must name the folder of up.sh, load.sh and down.sh", scriptsEnv)
 		}
+
 		t.Skipf("needs Kubernetes: set %s to the folder of up.sh, load.sh and down.sh", scriptsEnv)
 	}
+
 	k, err := started()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return k
 }
 
@@ -58,10 +61,12 @@ func start(scripts string) (*kubernetes, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m := regexp.MustCompile(`export KUBECONFIG=(\S+)(?: PATH=(\S+):\$PATH)?`).FindStringSubmatch(out)
 	if m == nil {
 		return nil, fmt.Errorf("up.sh did not print the path of the kubeconfig: %s", out)
 	}
+
 	k.env = append(k.env, "KUBECONFIG="+m[1])
 	if m[2] != "" {
 		k.env = append(k.env, "PATH="+m[2]+":"+os.Getenv("PATH"))
@@ -69,25 +74,32 @@ func start(scripts string) (*kubernetes, error) {
 			return nil, err
 		}
 	}
+
 	// An upgrade needs two versions, which are two names of the same image here.
 	if _, err := k.run("", "make", "-s", "-C", "../..", "image", "VERSION=cluster-1"); err != nil {
 		return nil, err
 	}
+
 	if _, err := k.run("", "docker", "tag", "cqrsflow:cluster-1", "cqrsflow:cluster-2"); err != nil {
 		return nil, err
 	}
-	if _, err := k.run("", filepath.Join(scripts, "load.sh"), "cqrsflow:cluster-1", "cqrsflow:cluster-2", "apache/kafka:4.3.1", "postgres:18",
+
+	if _, err := k.run("", filepath.Join(scripts, "load.sh"), "cqrsflow:cluster-1", "cqrsflow:cluster-2",
+		"apache/kafka:4.3.1", "postgres:18",
 		"docker.elastic.co/elasticsearch/elasticsearch:8.19.21"); err != nil {
 		return nil, err
 	}
+
 	// The servers' pods do not meet the security level restricted, which Kubernetes enforces for all later pods.
 	const level = "pod-security.kubernetes.io/enforce"
 	if _, err := k.run("", "kubectl", "label", "namespace", "default", level+"-"); err != nil {
 		return nil, err
 	}
+
 	if err := k.servers(); err != nil {
 		return nil, err
 	}
+
 	_, err = k.run("", "kubectl", "label", "namespace", "default", level+"=restricted")
 	return k, err
 }
@@ -97,25 +109,36 @@ func (k *kubernetes) servers() error {
 	if _, err := k.run("", "kubectl", "apply", "-f", "testdata/services.yaml"); err != nil {
 		return err
 	}
-	for service, into := range map[string]*string{"kafka": &k.kafka, "postgres": &k.postgres, "elasticsearch": &k.elasticsearch} {
+
+	for service, into := range map[string]*string{
+		"kafka":         &k.kafka,
+		"postgres":      &k.postgres,
+		"elasticsearch": &k.elasticsearch,
+	} {
 		ip, err := k.run("", "kubectl", "get", "service", service, "-o", "jsonpath={.spec.clusterIP}")
 		if err != nil {
 			return err
 		}
+
 		*into = ip
 	}
+
 	manifest, err := os.ReadFile("testdata/servers.yaml")
 	if err != nil {
 		return err
 	}
-	if _, err := k.run(strings.ReplaceAll(string(manifest), "KAFKA_ADDRESS", k.kafka), "kubectl", "apply", "-f", "-"); err != nil {
+
+	if _, err := k.run(strings.ReplaceAll(string(manifest), "KAFKA_ADDRESS", k.kafka), "kubectl", "apply", "-f",
+		"-"); err != nil {
 		return err
 	}
+
 	for _, name := range []string{"kafka", "postgres", "elasticsearch"} {
 		if _, err := k.run("", "kubectl", "rollout", "status", "deployment/"+name, "--timeout=300s"); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -124,12 +147,14 @@ func (k *kubernetes) run(stdin string, name string, args ...string) (string, err
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Env, cmd.Stdin = k.env, strings.NewReader(stdin)
+	cmd.Env = k.env
+	cmd.Stdin = strings.NewReader(stdin)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("%s %s: %w\n%s%s", name, strings.Join(args, " "), err, out.String(), errs.String())
 	}
+
 	return strings.TrimSpace(out.String()), nil
 }
 
@@ -139,6 +164,7 @@ func (k *kubernetes) must(t *testing.T, name string, args ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return out
 }
 
@@ -161,7 +187,8 @@ func install(t *testing.T) *release {
 func (r *release) install(t *testing.T) {
 	t.Helper()
 	began := time.Now()
-	r.must(t, "helm", append([]string{"install", r.name, "--set", "image.tag=cluster-1", "--wait", "--timeout", "8m"}, r.args...)...)
+	r.must(t, "helm",
+		append([]string{"install", r.name, "--set", "image.tag=cluster-1", "--wait", "--timeout", "8m"}, r.args...)...)
 	t.Logf("helm install --wait took %.0f s", time.Since(began).Seconds())
 	r.find(t)
 	r.routed(t)
@@ -176,15 +203,21 @@ func prepare(t *testing.T) *release {
 	r.Postgres = harness.Database(t, "postgres://cqrsflow:cqrsflow@"+k.postgres+":5432/cqrsflow?sslmode=disable", name)
 	r.Brokers, r.Prefix = k.kafka+":9092", name
 	r.secrets(t)
-	r.args = []string{"../../helm/cqrsflow", "--values", "testdata/values.yaml", "--set", "image.repository=cqrsflow", "--set", "prefix=" + name, "--set", "kafka.brokers={" + r.Brokers + "}"}
+	r.args = []string{
+		"../../helm/cqrsflow", "--values", "testdata/values.yaml", "--set", "image.repository=cqrsflow",
+		"--set", "prefix=" + name, "--set", "kafka.brokers={" + r.Brokers + "}",
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			r.explain(t)
 		}
+
 		if out, err := k.run("", "helm", "uninstall", name, "--wait"); err != nil {
 			t.Log(out, err)
 		}
-		if out, err := k.run("", "kubectl", "delete", "secret,service,persistentvolumeclaim", "-l", "app.kubernetes.io/instance="+name); err != nil {
+
+		if out, err := k.run("", "kubectl", "delete", "secret,service,persistentvolumeclaim", "-l",
+			"app.kubernetes.io/instance="+name); err != nil {
 			t.Log(out, err)
 		}
 	})
@@ -196,8 +229,12 @@ func (r *release) find(t *testing.T) {
 	t.Helper()
 	address := r.must(t, "kubectl", "get", "service", r.name+"-cqrsflow-gateway", "-o", "jsonpath={.spec.clusterIP}")
 	r.API = "http://" + address
-	r.Settings = []string{"CQRSFLOW_PREFIX=" + r.name, "CQRSFLOW_KAFKA_BROKERS=" + r.Brokers, "CQRSFLOW_POSTGRES_URL=" + r.Postgres,
-		"CQRSFLOW_SERVER=" + r.API, "CQRSFLOW_TOKEN=" + harness.Token, "CQRSFLOW_REPLICATION=1", "CQRSFLOW_PARTITIONS=4", "CQRSFLOW_COMMAND_RETENTION=24h"}
+	r.Settings = []string{
+		"CQRSFLOW_PREFIX=" + r.name, "CQRSFLOW_KAFKA_BROKERS=" + r.Brokers,
+		"CQRSFLOW_POSTGRES_URL=" + r.Postgres,
+		"CQRSFLOW_SERVER=" + r.API, "CQRSFLOW_TOKEN=" + harness.Token, "CQRSFLOW_REPLICATION=1",
+		"CQRSFLOW_PARTITIONS=4", "CQRSFLOW_COMMAND_RETENTION=24h",
+	}
 }
 
 // routed waits until the gateway answers at its address.
@@ -208,6 +245,7 @@ func (r *release) routed(t *testing.T) {
 		if err == nil {
 			err = c.Close()
 		}
+
 		return err
 	})
 }
@@ -219,10 +257,12 @@ func (r *release) secrets(t *testing.T) {
 	if made := harness.Run(t, nil, "", "keys", keys); made.Code != 0 {
 		t.Fatal(made)
 	}
+
 	pem, err := filepath.Glob(filepath.Join(keys, "token-keys", "*.pem"))
 	if err != nil || len(pem) != 1 {
 		t.Fatalf("%v %v", pem, err)
 	}
+
 	// Pods reach PostgreSQL by name.
 	url := strings.Replace(r.Postgres, "@"+r.postgres+":", "@postgres:", 1)
 	for name, from := range map[string][]string{
@@ -253,12 +293,14 @@ func (r *release) pods(t *testing.T) []string {
 	if err := json.Unmarshal([]byte(out), &list); err != nil {
 		t.Fatal(err)
 	}
+
 	var names []string
 	for _, p := range list.Items {
 		if p.Metadata.DeletionTimestamp == "" {
 			names = append(names, p.Metadata.Name)
 		}
 	}
+
 	return names
 }
 
@@ -269,31 +311,40 @@ func kill9(pod string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, path := range found {
 		environ, err := os.ReadFile(path)
 		if err != nil || !strings.Contains("\x00"+string(environ), "\x00HOSTNAME="+pod+"\x00") {
 			continue // most of them have ended, or belong to other users
 		}
+
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path)))
 		if err != nil {
 			return err
 		}
+
 		if exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid)); err != nil || filepath.Base(exe) != "cqrsflow" {
 			continue
 		}
+
 		return syscall.Kill(pid, syscall.SIGKILL)
 	}
+
 	return nil // it was just killed, and has not been restarted yet
 }
 
 // explain logs pods, events and logs after a failure.
 func (r *release) explain(t *testing.T) {
-	for _, args := range [][]string{{"get", "pods,jobs", "-o", "wide"}, {"get", "events", "--sort-by=.lastTimestamp"},
-		{"logs", "-l", "app.kubernetes.io/instance=" + r.name, "--tail=30", "--prefix"}} {
+	for _, args := range [][]string{
+		{"get", "pods,jobs", "-o", "wide"},
+		{"get", "events", "--sort-by=.lastTimestamp"},
+		{"logs", "-l", "app.kubernetes.io/instance=" + r.name, "--tail=30", "--prefix"},
+	} {
 		out, err := r.run("", "kubectl", args...)
 		if len(out) > 12<<10 {
 			out = out[len(out)-12<<10:]
 		}
+
 		t.Logf("kubectl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 }

@@ -29,6 +29,7 @@ func TestMissing(t *testing.T) {
 		if err == nil && !strings.Contains(out, `secret "cqrsflow-postgres" not found`) {
 			err = fmt.Errorf("the pods wait for: %s", out)
 		}
+
 		return err
 	})
 	r.recreate(t, secret)
@@ -38,9 +39,14 @@ func TestMissing(t *testing.T) {
 	r.names(t, "api", r.name+".order.")
 	r.Must(t, "topology", "apply")
 	// The index is optional: while Elasticsearch is missing, PostgreSQL answers searches.
-	for _, role := range []string{"statefulset/" + r.name + "-cqrsflow-command", "deployment/" + r.name + "-cqrsflow-api", "deployment/" + r.name + "-cqrsflow-project"} {
+	for _, role := range []string{
+		"statefulset/" + r.name + "-cqrsflow-command",
+		"deployment/" + r.name + "-cqrsflow-api",
+		"deployment/" + r.name + "-cqrsflow-project",
+	} {
 		r.must(t, "kubectl", "rollout", "status", role, "--timeout=180s")
 	}
+
 	r.serve(t, "elasticsearch", absent("elasticsearch"), 9200)
 	r.routed(t)
 	r.Must(t, "smoke")
@@ -57,6 +63,7 @@ func (r *release) recreate(t *testing.T, object string) {
 	if err := json.Unmarshal([]byte(object), &o); err != nil {
 		t.Fatal(err)
 	}
+
 	meta := o["metadata"].(map[string]any)
 	delete(meta, "resourceVersion")
 	delete(meta, "uid")
@@ -64,6 +71,7 @@ func (r *release) recreate(t *testing.T, object string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := r.run(string(text), "kubectl", "create", "-f", "-"); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +80,8 @@ func (r *release) recreate(t *testing.T, object string) {
 // serve gives a server another name, with a Service.
 func (r *release) serve(t *testing.T, server, name string, port int) {
 	t.Helper()
-	manifest := fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: %s, labels: {app.kubernetes.io/instance: %s}}, spec: {selector: {app: %s}, ports: [{port: %d}]}}",
+	manifest := fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: %s, labels: "+
+		"{app.kubernetes.io/instance: %s}}, spec: {selector: {app: %s}, ports: [{port: %d}]}}",
 		name, r.name, server, port)
 	if _, err := r.run(manifest, "kubectl", "apply", "-f", "-"); err != nil {
 		t.Fatal(err)
@@ -84,13 +93,15 @@ func (r *release) names(t *testing.T, role, missing string) {
 	t.Helper()
 	said := ""
 	harness.Eventually(t, harness.Patience, role+" names "+missing, func() error {
-		out, err := r.run("", "kubectl", "get", "pods", "-l", r.component(role), "-o", "jsonpath={.items[*].status.podIP}")
+		out, err := r.run("", "kubectl", "get", "pods", "-l", r.component(role), "-o",
+			"jsonpath={.items[*].status.podIP}")
 		if err != nil {
 			return err
 		}
 		if out == "" {
 			return fmt.Errorf("no pod has an address")
 		}
+
 		for _, ip := range strings.Fields(out) {
 			a, err := harness.Ask(t.Context(), http.MethodGet, "http://"+ip+":9080/readyz", "")
 			switch {
@@ -99,8 +110,10 @@ func (r *release) names(t *testing.T, role, missing string) {
 			case a.Status != http.StatusServiceUnavailable || !strings.Contains(string(a.Body), missing):
 				return fmt.Errorf("/readyz answers %s", a)
 			}
+
 			said = string(a.Body)
 		}
+
 		return nil
 	})
 	t.Logf("%s: %s", role, said)

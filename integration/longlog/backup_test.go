@@ -22,18 +22,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
-// The log goes into files and back, into other partitions. Its lines also come in as those of another store. All commands are in the
-// deduplication window, which is the most work: each has an outcome to read and to write.
+// The log goes into files and back, into other partitions. Its lines also come in as those of another store. All
+// commands are in the deduplication window, which is the most work: each has an outcome to read and to write.
 func TestBackup(t *testing.T) {
 	l, dir := newLong(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
-	bare, backup := filepath.Join(dir, "bare"), filepath.Join(dir, "backup")
+	bare := filepath.Join(dir, "bare")
+	backup := filepath.Join(dir, "backup")
 	began := time.Now()
 	l.readBare(t, bare)
 	l.add(t, "a bare read into compressed files", time.Since(began), 0)
 	l.measure(t, "backup", l.System, dir, "backup", backup)
 	l.measure(t, "backup --verify", l.System, dir, "backup", backup, "--verify")
-	l.disks = append(l.disks, fmt.Sprintf("the bare files %d MiB, the backup %d MiB", size(t, bare)>>20, size(t, backup)>>20))
+	l.disks = append(l.disks,
+		fmt.Sprintf("the bare files %d MiB, the backup %d MiB", size(t, bare)>>20, size(t, backup)>>20))
 
 	foreign := filepath.Join(dir, "foreign")
 	files, _ := filepath.Glob(backup + "/000001/*.zst")
@@ -41,13 +43,15 @@ func TestBackup(t *testing.T) {
 	for _, f := range files { // they are read by name, and 10 must follow 9
 		must(t, os.Link(f, filepath.Join(foreign, fmt.Sprintf("%02d-%s", len(filepath.Base(f)), filepath.Base(f)))))
 	}
+
 	for i, from := range []string{backup, foreign} {
 		into := harness.Unapplied(t, fmt.Sprint(l.Prefix, "_", i), harness.Servers{Brokers: l.Brokers})
 		l.restored(t, l.measure(t, "restore of "+filepath.Base(from), into, dir, "restore", from, "--partitions", "12"))
 	}
 }
 
-// A backup is killed in the middle of a file. A restore is killed in its first transaction, and again after one was committed.
+// A backup is killed in the middle of a file. A restore is killed in its first transaction, and again after one was
+// committed.
 func TestKilledBackupAndRestore(t *testing.T) {
 	t.Setenv(eventsEnv, "")
 	l, dir := newLong(t), t.TempDir()
@@ -65,6 +69,7 @@ func TestKilledBackupAndRestore(t *testing.T) {
 	if r := l.CLI(t, "backup", dir, "--verify"); r.Code == 0 {
 		t.Errorf("half a backup is verified: %s", r)
 	}
+
 	l.Must(t, "backup", dir)
 
 	into := harness.NewSystem(t, harness.Servers{Brokers: l.Brokers})
@@ -74,17 +79,20 @@ func TestKilledBackupAndRestore(t *testing.T) {
 		events := into.Kafka(t, kgo.ConsumeTopics(into.Topic("order.events")), kgo.FetchIsolationLevel(level))
 		p := harness.Start(t, "restore", into.Settings, "restore", dir)
 		must(t, errors.Join(events.PollRecords(ctx, 1).Err(), p.Kill9()))
-		if role := into.Serve(t, "command"); role.Exit(t) == 0 || !strings.Contains(role.Stderr.String(), "repeat its command") {
+		if role := into.Serve(t, "command"); role.Exit(t) == 0 ||
+			!strings.Contains(role.Stderr.String(), "repeat its command") {
 			t.Errorf("a role on half a restore: %s", role.Stderr.String())
 		}
 	}
+
 	l.restored(t, into.Must(t, "restore", dir).Stdout)
 	into.Serve(t, "command").AwaitReady(t)
 }
 
 // If only Kafka is lost, the read models and the search index forget what came after the backup.
 func TestOnlyKafkaIsLost(t *testing.T) {
-	l, dir := &long{System: harness.OnContainers(t)}, t.TempDir()
+	l := &long{System: harness.OnContainers(t)}
+	dir := t.TempDir()
 	all := l.Serve(t, "command,project,api")
 	all.AwaitReady(t)
 	kept := l.order(t, "sql, search")
@@ -94,24 +102,33 @@ func TestOnlyKafkaIsLost(t *testing.T) {
 	admin := kadm.NewClient(l.Kafka(t))
 	harness.Eventually(t, harness.Patience, "the topics are gone", func() error {
 		topics, err := admin.ListTopics(t.Context())
-		if names := slices.DeleteFunc(topics.Names(), func(name string) bool { return !strings.HasPrefix(name, l.Topic("")) }); len(names) > 0 {
+		if names := slices.DeleteFunc(topics.Names(), func(name string) bool {
+			return !strings.HasPrefix(name, l.Topic(""))
+		}); len(names) > 0 {
 			_, err = admin.DeleteTopics(t.Context(), names...)
 			return errors.Join(err, fmt.Errorf("there are %v", names))
 		}
+
 		return err
 	})
 	if r := l.CLI(t, "restore", dir); r.Code == 0 || !strings.Contains(r.Stderr, "--empty-read-models") {
 		t.Fatalf("over the read models of another log: %s", r)
 	}
+
 	l.Must(t, "restore", dir, "--empty-read-models")
 	all.Start(t)
 	all.AwaitReady(t)
-	for _, url := range []string{l.API + "/v1/orders", l.API + "/v1/orders?q=new", l.Servers.Elasticsearch + "/" + l.Prefix + "*/_search"} {
+	for _, url := range []string{
+		l.API + "/v1/orders",
+		l.API + "/v1/orders?q=new",
+		l.Servers.Elasticsearch + "/" + l.Prefix + "*/_search",
+	} {
 		harness.Eventually(t, harness.Patience, url+" has only the order in the backup", func() error {
 			a, err := harness.Ask(t.Context(), http.MethodGet, url, "")
 			if err == nil && (!strings.Contains(string(a.Body), kept) || strings.Contains(string(a.Body), lost)) {
 				err = errors.New(a.String())
 			}
+
 			return err
 		})
 	}
@@ -124,7 +141,8 @@ func (l *long) restored(t *testing.T, out string) {
 	}
 }
 
-// readBare is what a backup is compared with: it compresses the keys, headers and values of the events, in the same way, and parses nothing.
+// readBare is what a backup is compared with: it compresses the keys, headers and values of the events, in the same
+// way, and parses nothing.
 func (l *long) readBare(t *testing.T, dir string) {
 	topic := l.Topic("order.events")
 	ends, err := kadm.NewClient(l.Kafka(t)).ListEndOffsets(t.Context(), topic)
@@ -137,13 +155,19 @@ func (l *long) readBare(t *testing.T, dir string) {
 			if err != nil {
 				return err
 			}
+
 			zip, _ := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 			var text []byte
-			err = partitionlog.Read(t.Context(), []kgo.Opt{kgo.SeedBrokers(l.Brokers)}, partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}, nil, func(r *kgo.Record) error {
+			err = partitionlog.Read(t.Context(), []kgo.Opt{kgo.SeedBrokers(l.Brokers)}, partitionlog.Span{
+				Topic:     topic,
+				Partition: end.Partition,
+				To:        end.Offset,
+			}, nil, func(r *kgo.Record) error {
 				text = append(append(text[:0], r.Key...), r.Value...)
 				for _, h := range r.Headers {
 					text = append(append(text, h.Key...), h.Value...)
 				}
+
 				_, err := zip.Write(text)
 				return err
 			})

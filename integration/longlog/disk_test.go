@@ -22,6 +22,7 @@ func (l *long) disk(t *testing.T, data string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	topics := map[string]int64{}
 	dirs.Each(func(d kadm.DescribedLogDir) {
 		for topic, partitions := range d.Topics {
@@ -36,14 +37,18 @@ func (l *long) disk(t *testing.T, data string) {
 	}
 	defer func() { _ = c.Close(t.Context()) }()
 	var sql, history int64
-	if err := c.QueryRow(t.Context(), `SELECT pg_database_size(current_database()), coalesce(sum(pg_total_relation_size(oid)), 0)::bigint
-		FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text LIKE '%history%'`).Scan(&sql, &history); err != nil {
+	if err := c.QueryRow(t.Context(),
+		`SELECT pg_database_size(current_database()), coalesce(sum(pg_total_relation_size(oid)), 0)::bigint
+		FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text LIKE '%history%'`).Scan(&sql,
+		&history); err != nil {
 		t.Fatal(err)
 	}
+
 	a, err := harness.Ask(t.Context(), http.MethodGet, l.Servers.Elasticsearch+"/"+l.Prefix+"*/_stats/store", "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var search struct {
 		All struct {
 			Total struct {
@@ -56,12 +61,18 @@ func (l *long) disk(t *testing.T, data string) {
 	if err := json.Unmarshal(a.Body, &search); err != nil {
 		t.Fatalf("%v: %s", err, a)
 	}
+
 	for _, d := range []struct {
 		what  string
 		bytes int64
 	}{
-		{"commands", topics[l.Topic("order.commands")]}, {"events", topics[l.Topic("order.events")]}, {"outcomes", topics[l.Topic("order.outcomes")]},
-		{"snapshots", topics[l.Topic("order.snapshots")]}, {"a processor's stores", size(t, data)}, {"history", history}, {"other read models in SQL", sql - history},
+		{"commands", topics[l.Topic("order.commands")]},
+		{"events", topics[l.Topic("order.events")]},
+		{"outcomes", topics[l.Topic("order.outcomes")]},
+		{"snapshots", topics[l.Topic("order.snapshots")]},
+		{"a processor's stores", size(t, data)},
+		{"history", history},
+		{"other read models in SQL", sql - history},
 		{"Elasticsearch", search.All.Total.Store.Size},
 	} {
 		l.disks = append(l.disks, fmt.Sprintf("%s %d MiB", d.what, d.bytes>>20))
@@ -75,14 +86,17 @@ func size(t *testing.T, dir string) (bytes int64) {
 		if errors.Is(err, fs.ErrNotExist) || err == nil && d.IsDir() {
 			return nil // a running processor deletes files
 		}
+
 		info, err := d.Info()
 		if err == nil {
 			bytes += info.Size()
 		}
+
 		return err
 	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
+
 	return bytes
 }

@@ -6,5 +6,6 @@
 //
 //	CQRSFLOW_EVENTS=10000000 go test ./integration/longlog -v -timeout 3h
 //
-// Backup and restore are tested in the same way. At the end, a table shows how long each role took, and how much memory it had resident at most.
+// Backup and restore are tested in the same way. At the end, a table shows how long each role took, and how much memory
+// it had resident at most.
 package longlog

@@ -65,12 +65,15 @@ func newLong(t *testing.T) *long {
 		if err != nil || n < 100*partitions {
 			t.Fatalf("%s is %q; it must be a number of events, at least %d", eventsEnv, text, 100*partitions)
 		}
+
 		l.events, l.memory = n, memory
 	}
+
 	// By default, a partition gets no snapshots before it has 100,000 events.
 	round := min(100_000, l.events/partitions/4)
 	l.within = harness.Patience + time.Duration(l.events)*time.Millisecond
-	l.System = harness.OnContainers(t, fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", partitions), fmt.Sprintf("CQRSFLOW_PROCESSOR_ROUND_EVENTS=%d", round))
+	l.System = harness.OnContainers(t, fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", partitions),
+		fmt.Sprintf("CQRSFLOW_PROCESSOR_ROUND_EVENTS=%d", round))
 	t.Cleanup(func() { t.Log(l) })
 	return l
 }
@@ -84,13 +87,15 @@ func (l *long) String() string {
 	for _, r := range l.table {
 		fmt.Fprintln(w, r)
 	}
+
 	_ = w.Flush() // a Builder does not fail
 	fmt.Fprintf(&b, "disk: %s\n", strings.Join(l.disks, ", "))
 	return b.String()
 }
 
 func (r row) String() string {
-	return fmt.Sprintf("%s\t%d\t%.1f\t%.0f\t%d\t", r.what, r.events, r.took.Seconds(), float64(r.events)/r.took.Seconds(), r.peak>>20)
+	return fmt.Sprintf("%s\t%d\t%.1f\t%.0f\t%d\t", r.what, r.events, r.took.Seconds(),
+		float64(r.events)/r.took.Seconds(), r.peak>>20)
 }
 
 // add adds a measurement to the table. It fails the test if the process was close to its limit.
@@ -98,7 +103,8 @@ func (l *long) add(t *testing.T, what string, took time.Duration, peak int64) {
 	t.Helper()
 	r := row{what, l.events, took, peak}
 	l.table = append(l.table, r)
-	t.Logf("%s: %d events in %.1f s, %.0f/s, peak %d MiB", what, r.events, took.Seconds(), float64(r.events)/took.Seconds(), peak>>20)
+	t.Logf("%s: %d events in %.1f s, %.0f/s, peak %d MiB", what, r.events, took.Seconds(),
+		float64(r.events)/took.Seconds(), peak>>20)
 	if most := l.memory / 10 * 7; peak > most {
 		t.Errorf("%s had %d MiB resident; at most %d of %d MiB are allowed", what, peak>>20, most>>20, l.memory>>20)
 	}
@@ -121,7 +127,9 @@ func (l *long) order(t *testing.T, waitFor string) (customer string) {
 	t.Helper()
 	l.orders++
 	customer = fmt.Sprintf("new-%d", l.orders)
-	l.accept(t, customer, "place", fmt.Sprintf(`{"customer":%q,"lines":[{"sku":"a","quantity":1,"total":{"amount":"1.00","currency":"USD"}}]}`, customer), waitFor)
+	l.accept(t, customer, "place",
+		fmt.Sprintf(`{"customer":%q,"lines":[{"sku":"a","quantity":1,"total":{"amount":"1.00","currency":"USD"}}]}`,
+			customer), waitFor)
 	l.accept(t, customer, "pay", "{}", waitFor)
 	return customer
 }
@@ -134,7 +142,8 @@ func (l *long) accept(t *testing.T, order, command, body, waitFor string) {
 		Outcome string
 		Behind  []string
 	}
-	if a.Into(t, &got); got.Outcome != "accepted" || len(got.Behind) > 0 {
+	a.Into(t, &got)
+	if got.Outcome != "accepted" || len(got.Behind) > 0 {
 		t.Fatalf("%s a new order: %s", command, a)
 	}
 }
@@ -145,9 +154,12 @@ func (l *long) served(ctx context.Context, p *harness.Limited) error {
 	if err != nil {
 		return err
 	}
-	if want := fmt.Sprintf(`"%d partitions"`, partitions*harness.Aggregates); a.Status != http.StatusOK || !strings.Contains(string(a.Body), want) {
+
+	if want := fmt.Sprintf(`"%d partitions"`, partitions*harness.Aggregates); a.Status != http.StatusOK ||
+		!strings.Contains(string(a.Body), want) {
 		return fmt.Errorf("not %s: %s", want, a.Body)
 	}
+
 	return nil
 }
 
@@ -158,16 +170,19 @@ func (l *long) applied(ctx context.Context, projections ...string) error {
 	if err != nil {
 		return err
 	}
+
 	var list []app.ProjectionVersion
 	if err := json.Unmarshal(a.Body, &list); err != nil {
 		return fmt.Errorf("%w: %s", err, a)
 	}
+
 	for _, name := range projections {
 		i := slices.IndexFunc(list, func(v app.ProjectionVersion) bool { return v.Projection == name })
 		if i < 0 || list[i].Total == 0 || list[i].Lag > 2*partitions {
 			return fmt.Errorf("%s has not applied everything: %+v", name, list)
 		}
 	}
+
 	return nil
 }
 
@@ -178,10 +193,12 @@ func (l *long) reacted(ctx context.Context, admin *kadm.Client) error {
 	if err != nil {
 		return err
 	}
+
 	offsets, err := admin.FetchOffsets(ctx, l.Prefix+".purchases.v1")
 	if err != nil {
 		return err
 	}
+
 	ends.Each(func(end kadm.ListedOffset) {
 		if o, ok := offsets.Lookup(end.Topic, end.Partition); err == nil && (!ok || o.At < end.Offset-1) {
 			err = fmt.Errorf("partition %d: %d of %d", end.Partition, o.At, end.Offset)
@@ -202,6 +219,7 @@ func (l *long) purchase(t *testing.T) {
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("%s has no purchase: %v", customer, err)
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) { found = found || string(r.Key) == customer })
 	}
 }
@@ -215,6 +233,7 @@ func (l *long) snapshots(t *testing.T, p *harness.Limited) {
 	if err := l.AwaitSnapshots(ctx, t, partitions, p.Ended); err != nil {
 		t.Error(err)
 	}
+
 	l.add(t, "its snapshots", time.Since(began), p.Peak())
 }
 
@@ -244,6 +263,7 @@ func TestLongLog(t *testing.T) {
 	if err := api.Ended(t.Context()); err != nil {
 		t.Errorf("api: %v", err)
 	}
+
 	l.add(t, "api", time.Since(began), api.Peak())
 	l.disk(t, node.Dir)
 }
@@ -259,10 +279,12 @@ func (l *long) commands(t *testing.T, node *harness.Limited) {
 	if err := node.Terminate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	l.run(t, "command with its stores", node, "", served(node))
 	if err := node.Terminate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	lost := l.Limited(t, l.memory, "command", "--processor-instance", "lost")
 	l.run(t, "command with snapshots", lost, "", served(lost))
 
@@ -273,6 +295,7 @@ func (l *long) commands(t *testing.T, node *harness.Limited) {
 	if err := lost.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	heir.Await(t, l.within, "the partitions move", served(heir))
 	took := time.Since(began)
 	l.order(t, "")
@@ -285,12 +308,14 @@ var readModels = []string{"orders", "daily_sales", "history", "orders_search"}
 // project tests the role project, which fills all read models at the same time. Each has a row for when it had caught
 // up; the last is that of the process.
 func (l *long) project(t *testing.T) {
-	began, behind := time.Now(), slices.Clone(readModels)
+	began := time.Now()
+	behind := slices.Clone(readModels)
 	l.run(t, "project", l.Limited(t, l.memory, "project"), "sql, history, search", func() error {
 		behind = slices.DeleteFunc(behind, func(name string) bool {
 			if l.applied(t.Context(), name) != nil {
 				return false
 			}
+
 			l.add(t, name, time.Since(began), 0)
 			return true
 		})
@@ -301,12 +326,16 @@ func (l *long) project(t *testing.T) {
 // verify compares the read models with the log.
 func (l *long) verify(t *testing.T) {
 	l.Serve(t, "project").AwaitReady(t)
-	harness.Eventually(t, l.within, "everything is applied", func() error { return l.applied(t.Context(), readModels...) })
+	harness.Eventually(t, l.within, "everything is applied", func() error {
+		return l.applied(t.Context(), readModels...)
+	})
 	l.client(t, "stream", "verify", "order/o-0")
 	if l.events > mostVerified {
-		t.Logf("with more than %d events, `projection verify` takes as long as filling the read models did, and is left out", mostVerified)
+		t.Logf("with more than %d events, `projection verify` takes as long as filling the read models did, and is "+
+			"left out", mostVerified)
 		return
 	}
+
 	l.client(t, "projection", "verify")
 }
 
@@ -324,6 +353,7 @@ func (l *long) measure(t *testing.T, what string, s *harness.System, dir string,
 	if exit, ok := errors.AsType[*containers.Exit](err); !ok || exit.Code != 0 {
 		t.Errorf("cqrsflow %v: %v\n%s", args, err, out)
 	}
+
 	l.add(t, what, time.Since(began), peak)
 	return out
 }

@@ -26,6 +26,7 @@ func TestServers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv(harness.BinaryEnv, program)
 	s := harness.OnContainers(t)
 	keys := filepath.Join(t.TempDir(), "keys")
@@ -35,11 +36,13 @@ func TestServers(t *testing.T) {
 	for _, role := range []string{"command", "project", "react", "api"} {
 		running = append(running, s.Serve(t, role, signed...))
 	}
+
 	door := harness.FreeAddr(t)
 	running = append(running, s.Serve(t, "gateway", append(signed, "--http", door, "--gateway-api", s.API)...))
 	for _, r := range running {
 		r.AwaitReady(t)
 	}
+
 	g := s.Target
 	g.API = "http://" + door
 
@@ -48,22 +51,31 @@ func TestServers(t *testing.T) {
 	const n = 100
 	var after string
 	for i := range n {
-		a := g.Do(t, http.MethodPost, fmt.Sprintf("/v1/tickets/t-%d/open", i), fmt.Sprintf(`{"subject":"fire","customer":"c-%d","replaces":"%s"}`, i%3, replaced(i)))
+		a := g.Do(t, http.MethodPost, fmt.Sprintf("/v1/tickets/t-%d/open", i),
+			fmt.Sprintf(`{"subject":"fire","customer":"c-%d","replaces":"%s"}`, i%3, replaced(i)))
 		var answer struct{ Position string }
-		if a.Into(t, &answer); a.Status != http.StatusOK {
+		a.Into(t, &answer)
+		if a.Status != http.StatusOK {
 			t.Fatalf("open: %s", a)
 		}
+
 		after = answer.Position
 	}
-	if a := g.Do(t, http.MethodPost, "/v1/orders/o-1/place", `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"total":{"amount":"9.00","currency":"USD"}}]}`); a.Status != http.StatusOK {
+
+	if a := g.Do(t, http.MethodPost, "/v1/orders/o-1/place",
+		`{"customer":"ada","lines":[{"sku":"cd","quantity":1,"total":{"amount":"9.00","currency":"USD"}}]}`); a.Status != http.StatusOK {
 		t.Fatalf("place: %s", a)
 	}
+
 	if a := g.Do(t, http.MethodPost, "/v1/orders/o-1/pay", `{}`); a.Status != http.StatusOK {
 		t.Fatalf("pay: %s", a)
 	}
-	if a := g.Do(t, http.MethodGet, "/v1/tickets/t-99", "", "Cqrs-After: "+after); a.Status != http.StatusOK || !strings.Contains(string(a.Body), `"customer":"c-0"`) {
+
+	if a := g.Do(t, http.MethodGet, "/v1/tickets/t-99", "", "Cqrs-After: "+after); a.Status != http.StatusOK ||
+		!strings.Contains(string(a.Body), `"customer":"c-0"`) {
 		t.Errorf("the last ticket is %s", a)
 	}
+
 	eventually := func(path, want string) {
 		t.Helper()
 		harness.Eventually(t, time.Minute, path, func() error {
@@ -71,12 +83,14 @@ func TestServers(t *testing.T) {
 				if !strings.Contains(string(b), want) {
 					return fmt.Errorf("the answer lacks %s: %s", want, b)
 				}
+
 				return nil
 			})
 		})
 	}
 	eventually("/v1/customers/ada", `"orders":1`)
-	eventually("/v1/open-tickets", `{"items":[{"customer":"c-0","tickets":17,"until":null},{"customer":"c-1","tickets":17,"until":null},{"customer":"c-2","tickets":16,"until":null}]}`)
+	eventually("/v1/open-tickets",
+		`{"items":[{"customer":"c-0","tickets":17,"until":null},{"customer":"c-1","tickets":17,"until":null},{"customer":"c-2","tickets":16,"until":null}]}`)
 	eventually("/v1/tickets?closed=true", fmt.Sprintf(`"total":%d`, n/2))
 
 	// Kill the projecting process during a rebuild. The request is in the store, so the next process continues.
@@ -85,6 +99,7 @@ func TestServers(t *testing.T) {
 	if err := project.Kill9(); err != nil {
 		t.Fatal(err)
 	}
+
 	project.Start(t)
 	project.AwaitReady(t)
 	harness.Eventually(t, time.Minute, "the switch", func() error {
@@ -96,15 +111,18 @@ func TestServers(t *testing.T) {
 		if err := json.Unmarshal([]byte(s.Must(t, "projection", "list", "--json").Stdout), &list); err != nil {
 			return err
 		}
+
 		active := 0
 		for _, v := range list {
 			if strings.HasSuffix(v.Projection, "tickets") && v.Version == 2 && v.State == "active" {
 				active++
 			}
 		}
+
 		if active != 2 {
 			return fmt.Errorf("%d new versions are active", active)
 		}
+
 		return nil
 	})
 	s.Must(t, "projection", "verify", "tickets")
@@ -118,13 +136,17 @@ func TestServers(t *testing.T) {
 		for _, i := range page.Items {
 			seen[i.ID] = true
 		}
-		if cursor = page.Cursor; cursor == "" {
+
+		cursor = page.Cursor
+		if cursor == "" {
 			break
 		}
 	}
+
 	if len(seen) != n/2 {
 		t.Errorf("%d tickets are closed, want %d", len(seen), n/2)
 	}
+
 	for _, r := range running {
 		r.Stop(t)
 	}
@@ -135,5 +157,6 @@ func replaced(i int) string {
 	if i%2 == 0 {
 		return ""
 	}
+
 	return fmt.Sprintf("t-%d", i-1)
 }

@@ -1,16 +1,15 @@
 package platforms_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"cmp"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,19 +48,24 @@ func (f *steady) run(ctx context.Context, t *testing.T, api string) {
 				if t.Failed() {
 					return nil
 				}
-				a, err := harness.Ask(t.Context(), http.MethodPost, api+"/v1/orders/"+id+"/place", order, "Idempotency-Key: "+id, "Prefer: wait=10")
+
+				a, err := harness.Ask(t.Context(), http.MethodPost, api+"/v1/orders/"+id+"/place",
+					order, "Idempotency-Key: "+id, "Prefer: wait=10")
 				if err == nil && a.Status != http.StatusOK {
 					err = fmt.Errorf("%s: %s", id, a)
 				}
+
 				return err
 			})
 			if err != nil {
 				t.Error(err)
 			}
+
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			delete(f.waiting, id)
-			f.placed[id], f.slowest = model.Order{Customer: "ada", Status: "placed", Version: 1, Units: 1, Cents: 100}, max(f.slowest, time.Since(began))
+			f.placed[id] = model.Order{Customer: "ada", Status: "placed", Version: 1, Units: 1, Cents: 100}
+			f.slowest = max(f.slowest, time.Since(began))
 			if time.Since(began) > time.Second {
 				f.slow++
 			}
@@ -83,9 +87,11 @@ func (f *steady) flows(t *testing.T, orders int) {
 				return fmt.Errorf("%s has been waiting since %s", id, since.Format(time.TimeOnly))
 			}
 		}
+
 		if len(f.placed) < orders {
 			return fmt.Errorf("%d of %d", len(f.placed), orders)
 		}
+
 		return nil
 	})
 }
@@ -94,17 +100,21 @@ func (f *steady) flows(t *testing.T, orders int) {
 func (f *steady) report() (slowest time.Duration, slow int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	slowest, slow, f.slowest, f.slow = f.slowest, f.slow, 0, 0
+	slowest = f.slowest
+	slow = f.slow
+	f.slowest = 0
+	f.slow = 0
 	return slowest, slow
 }
 
-// deciding watches the coordinators on some brokers until stop is called. That returns for how long they were writing the markers of one
-// transaction at most. Meanwhile, no client can read it or begin the next.
+// deciding watches the coordinators on some brokers until stop is called. That returns for how long they were writing
+// the markers of one transaction at most. Meanwhile, no client can read it or begin the next.
 func deciding(t *testing.T, brokers []string) (stop func() time.Duration) {
 	cl, err := kafkaclient.New(kgo.SeedBrokers(brokers...), kgo.DisableClientMetrics())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	longest := make(chan time.Duration, 1)
 	go func() {
@@ -113,30 +123,40 @@ func deciding(t *testing.T, brokers []string) (stop func() time.Duration) {
 		for since := map[string]time.Time{}; backoff.Sleep(ctx, 250*time.Millisecond) == nil; {
 			now := map[string]time.Time{}
 			for _, b := range cl.SeedBrokers() {
-				resp, err := (&kmsg.ListTransactionsRequest{StateFilters: []string{"PrepareCommit", "PrepareAbort"}, DurationFilterMillis: -1}).RequestWith(ctx, b)
+				resp, err := (&kmsg.ListTransactionsRequest{
+					StateFilters:         []string{"PrepareCommit", "PrepareAbort"},
+					DurationFilterMillis: -1,
+				}).RequestWith(ctx, b)
 				for i := 0; err == nil && i < len(resp.TransactionStates); i++ {
 					id := resp.TransactionStates[i].TransactionalID
 					now[id] = cmp.Or(since[id], time.Now())
 					most = max(most, time.Since(now[id]))
 				}
 			}
+
 			since = now
 		}
+
 		longest <- most
 	}()
 	return func() time.Duration { cancel(); return <-longest }
 }
 
-// Each of three brokers is killed, frozen and restarted, so that each fault hits every coordinator. Commands are decided again while the broker is
-// still away, no process stops being ready, and nothing is lost or repeated. The test logs the table in docs/operations.md.
+// Each of three brokers is killed, frozen and restarted, so that each fault hits every coordinator. Commands are
+// decided again while the broker is still away, no process stops being ready, and nothing is lost or repeated. The test
+// logs the table in docs/operations.md.
 func TestBrokersFail(t *testing.T) {
 	harness.Long(t)
 	kafka := containers.Kafka(t, containers.ThreeBrokers())
-	s := harness.NewSystem(t, harness.Servers{Brokers: strings.Join(kafka.Brokers, ","), Postgres: containers.Postgres(t).URL})
+	s := harness.NewSystem(t, harness.Servers{
+		Brokers:  strings.Join(kafka.Brokers, ","),
+		Postgres: containers.Postgres(t).URL,
+	})
 	roles := []*harness.Role{s.Serve(t, "command,react"), s.Serve(t, "project,api")}
 	for _, r := range roles {
 		r.AwaitReady(t)
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -146,7 +166,8 @@ func TestBrokersFail(t *testing.T) {
 	running.Go(func() {
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
 			for _, r := range roles {
-				if a, err := harness.Ask(t.Context(), http.MethodGet, r.Ops+"/readyz", ""); err != nil || a.Status != http.StatusOK {
+				if a, err := harness.Ask(t.Context(), http.MethodGet, r.Ops+"/readyz",
+					""); err != nil || a.Status != http.StatusOK {
 					t.Errorf("not ready: %s, %v", a, err)
 					return
 				}
@@ -162,27 +183,38 @@ func TestBrokersFail(t *testing.T) {
 		ok := t.Run(fault.Name, func(t *testing.T) {
 			for victim := range kafka.All {
 				var away, markers time.Duration
-				began, watched := time.Now(), sync.OnceValue(deciding(t, slices.Delete(slices.Clone(kafka.Brokers), victim, victim+1)))
+				began := time.Now()
+				watched := sync.OnceValue(deciding(t, slices.Delete(slices.Clone(kafka.Brokers), victim, victim+1)))
 				t.Cleanup(func() {
 					if t.Failed() {
 						t.Logf("broker %d: the markers of a transaction took %v", victim+1, watched())
 					}
 				})
-				election, err := fault.Apply(ctx, kafka, victim, func() { f.flows(t, 40); away, _ = f.report(); markers = watched() })
+				election, err := fault.Apply(ctx, kafka, victim, func() {
+					f.flows(t, 40)
+					away, _ = f.report()
+					markers = watched()
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				f.flows(t, 60)
 				back, _ := f.report()
-				t.Logf("%s: broker %d %s: new leaders after %.1f s, markers of a transaction %.1f s, slowest response %.1f s; when it came back, %.1f s",
-					began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), markers.Seconds(), away.Seconds(), back.Seconds())
+				t.Logf("%s: broker %d %s: new leaders after %.1f s, markers of a transaction %.1f s, slowest "+
+					"response %.1f s; when it came back, %.1f s",
+					began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), markers.Seconds(),
+					away.Seconds(), back.Seconds())
 			}
 		})
 		if !ok {
 			t.FailNow()
 		}
 	}
+
 	stop()
 	running.Wait()
-	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error { return validate.Everything(t.Context(), s.Target, f.placed) })
+	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error {
+		return validate.Everything(t.Context(), s.Target, f.placed)
+	})
 }

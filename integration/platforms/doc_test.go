@@ -1,5 +1,5 @@
-// Package platforms_test runs cqrsflow on servers as companies have them: with ACLs, behind a pooler, of other versions and makers, with brokers
-// that fail. docs/platforms.md has the results.
+// Package platforms_test runs cqrsflow on servers as companies have them: with ACLs, behind a pooler, of other versions
+// and makers, with brokers that fail. docs/platforms.md has the results.
 package platforms_test
 
 import (
@@ -20,10 +20,20 @@ func TestMain(m *testing.M) {
 // shop sends orders, and reads each after every command. It then compares the log and the read models with them.
 func shop(t *testing.T, s *harness.System, orders int) model.Shop {
 	t.Helper()
-	want, err := (&traffic.HTTP{API: s.API, Orders: orders, Clients: 4, Name: "web", Patience: harness.Patience, Read: true}).Run(t.Context())
+	want, err := (&traffic.HTTP{
+		API:      s.API,
+		Orders:   orders,
+		Clients:  4,
+		Name:     "web",
+		Patience: harness.Patience,
+		Read:     true,
+	}).Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error { return validate.Everything(t.Context(), s.Target, want) })
+
+	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error {
+		return validate.Everything(t.Context(), s.Target, want)
+	})
 	return want
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// A team has no rights at first. It gets exactly those that `doctor` asks for, and topics that somebody else has created. Then everything works,
-// through PgBouncer, and nothing is left in its sessions.
+// A team has no rights at first. It gets exactly those that `doctor` asks for, and topics that somebody else has
+// created. Then everything works, through PgBouncer, and nothing is left in its sessions.
 func TestGuest(t *testing.T) {
 	kafka := containers.Kafka(t, containers.Authorizer(true))
 	database := harness.Database(t, containers.Postgres(t).URL, "company")
@@ -27,11 +27,16 @@ func TestGuest(t *testing.T) {
 	admin := kadm.NewClient(s.Kafka(t))
 	doctor := func(code int, says ...string) (out string) {
 		t.Helper()
-		harness.Eventually(t, harness.Patience, "the doctor says "+strings.Join(says, "; "), func() error { // ACLs take a moment
+		// ACLs take a moment
+		harness.Eventually(t, harness.Patience, "the doctor says "+strings.Join(says, "; "), func() error {
 			r := s.CLI(t, "doctor", "--roles", strings.Join(harness.AllRoles, ","))
-			if out = r.Stdout; r.Code != code || slices.ContainsFunc(says, func(text string) bool { return !strings.Contains(out, text) }) {
+			out = r.Stdout
+			if r.Code != code || slices.ContainsFunc(says, func(text string) bool {
+				return !strings.Contains(out, text)
+			}) {
 				return errors.New(r.String())
 			}
+
 			return nil
 		})
 		return out
@@ -42,9 +47,11 @@ func TestGuest(t *testing.T) {
 		if prefixed {
 			b.ResourcePatternType(kadm.ACLPatternPrefixed)
 		}
+
 		if made, err := admin.CreateACLs(t.Context(), b); err != nil || made[0].Err != nil {
 			t.Fatal(made, err)
 		}
+
 		return b
 	}
 	revoke := func(b *kadm.ACLBuilder) {
@@ -57,15 +64,24 @@ func TestGuest(t *testing.T) {
 	if r := s.CLI(t, "topology", "verify"); r.Code == 0 || !strings.Contains(r.Stderr, "cqrsflow doctor") {
 		t.Errorf("without rights: %s", r)
 	}
+
 	asks := doctor(1, "Kafka: NOT ok", "PostgreSQL: NOT ok", "--transactional-id shop.")
-	for _, m := range regexp.MustCompile(`--allow-principal 'User:ANONYMOUS' --operation (\w+) --(\S+) (\S+) --resource-pattern-type prefixed`).FindAllStringSubmatch(asks, -1) {
+	for _, m := range regexp.MustCompile(
+		`--allow-principal 'User:ANONYMOUS' --operation (\w+) --(\S+) (\S+) --resource-pattern-type prefixed`).
+		FindAllStringSubmatch(asks, -1) {
 		op, err := kmsg.ParseACLOperation(m[1])
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		b := kadm.NewACLs().Operations(op)
-		allow(map[string]func(...string) *kadm.ACLBuilder{"topic": b.Topics, "group": b.Groups, "transactional-id": b.TransactionalIDs}[m[2]](m[3]), true)
+		allow(map[string]func(...string) *kadm.ACLBuilder{
+			"topic":            b.Topics,
+			"group":            b.Groups,
+			"transactional-id": b.TransactionalIDs,
+		}[m[2]](m[3]), true)
 	}
+
 	harness.Exec(t, database, regexp.MustCompile(`GRANT .*;`).FindString(asks))
 	doctor(1, "21 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
 
@@ -73,27 +89,39 @@ func TestGuest(t *testing.T) {
 	creates := allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)
 	for _, aggregate := range []string{"user", "experiment", "order", "customer"} {
 		topics := topology.TopicsOf("shop", aggregate)
-		for topic, settings := range map[string]map[string]*string{topics.Commands: {"message.timestamp.type": new("LogAppendTime")}, topics.Events: {"retention.ms": new("-1")},
-			topics.Outcomes: nil, topics.Snapshots: {"cleanup.policy": new("compact")}, topics.Parked: {"cleanup.policy": new("compact")}} {
+		for topic, settings := range map[string]map[string]*string{
+			topics.Commands:  {"message.timestamp.type": new("LogAppendTime")},
+			topics.Events:    {"retention.ms": new("-1")},
+			topics.Outcomes:  nil,
+			topics.Snapshots: {"cleanup.policy": new("compact")},
+			topics.Parked:    {"cleanup.policy": new("compact")},
+		} {
 			harness.Eventually(t, harness.Patience, "the topic is created", func() error {
 				_, err := admin.CreateTopic(t.Context(), harness.Partitions, 1, settings, topic)
 				return err
 			})
 		}
 	}
+
 	compacted := map[string]*string{"cleanup.policy": new("compact")}
 	if _, err := admin.CreateTopic(t.Context(), 1, 1, compacted, topology.SchemasTopic("shop")); err != nil {
 		t.Fatal(err)
 	}
+
 	revoke(creates)
 	allow(kadm.NewACLs().Topics("shop.copy.").Operations(kadm.OpCreate), true) // for a restore
-	revoke(kadm.NewACLs().Clusters().Allow("User:ANONYMOUS").AllowHosts("*").Operations(kadm.OpAlter).ResourcePatternType(kadm.ACLPatternLiteral))
+	revoke(kadm.NewACLs().Clusters().Allow("User:ANONYMOUS").AllowHosts("*").Operations(kadm.OpAlter).
+		ResourcePatternType(kadm.ACLPatternLiteral))
 	doctor(1, "never been recorded")
-	if r := s.Must(t, "topology", "apply"); !strings.Contains(r.Stdout, "note: retention.ms of topic shop.order.outcomes stays 604800000") || strings.Contains(r.Stdout, "change topic") {
+	if r := s.Must(t, "topology",
+		"apply"); !strings.Contains(r.Stdout, "note: retention.ms of topic shop.order.outcomes stays 604800000") ||
+		strings.Contains(r.Stdout, "change topic") {
 		t.Errorf("topology apply: %s", r)
 	}
+
 	doctor(0, "Kafka: ok", "hanging transactions is off")
-	if r := s.CLI(t, "doctor", "--roles", "api", "--postgres-direct-url-file", harness.File(t, pooled)); r.Code != 1 || !strings.Contains(r.Stdout, "a pooler, too") {
+	if r := s.CLI(t, "doctor", "--roles", "api", "--postgres-direct-url-file", harness.File(t, pooled)); r.Code != 1 ||
+		!strings.Contains(r.Stdout, "a pooler, too") {
 		t.Errorf("with a direct URL that is none: %s", r)
 	}
 
@@ -107,15 +135,20 @@ func TestGuest(t *testing.T) {
 	backup := t.TempDir()
 	s.Must(t, "backup", backup)
 	all.Stop(t)
-	if r := s.CLI(t, "restore", backup, "--prefix", "shop.other"); r.Code == 0 || !strings.Contains(r.Stderr, "create topic") {
+	if r := s.CLI(t, "restore", backup, "--prefix", "shop.other"); r.Code == 0 ||
+		!strings.Contains(r.Stderr, "create topic") {
 		t.Errorf("a restore without the right to create topics: %s", r)
 	}
+
 	s.Must(t, "restore", backup, "--prefix", "shop.copy")
-	if log := all.Stderr.String(); strings.Count(log, "hanging transaction") != 1 || strings.Contains(log, "AUTHORIZATION") {
+	if log := all.Stderr.String(); strings.Count(log, "hanging transaction") != 1 ||
+		strings.Contains(log, "AUTHORIZATION") {
 		t.Errorf("the log:\n%s", log)
 	}
+
 	for range 25 { // more than the pooler has sessions
-		harness.Exec(t, pooled, `DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM pg_prepared_statements UNION ALL SELECT FROM pg_listening_channels() UNION ALL SELECT FROM pg_locks WHERE locktype = 'advisory'
+		harness.Exec(t, pooled,
+			`DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM pg_prepared_statements UNION ALL SELECT FROM pg_listening_channels() UNION ALL SELECT FROM pg_locks WHERE locktype = 'advisory'
 			UNION ALL SELECT FROM pg_class WHERE relnamespace = 'public'::regnamespace) AND current_setting('search_path') = '"$user", public'; END $$`)
 	}
 }

@@ -16,8 +16,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
-// With transactions of version 1, a request of a processor or a reactor gets no response, and arrives later, in its own transaction or the next
-// (KAFKA-17754). Nothing is lost or repeated. Without CQRSFLOW_FULL, only the worst case is tried: an abort between the records and the offsets.
+// With transactions of version 1, a request of a processor or a reactor gets no response, and arrives later, in its own
+// transaction or the next (KAFKA-17754). Nothing is lost or repeated. Without CQRSFLOW_FULL, only the worst case is
+// tried: an abort between the records and the offsets.
 func TestLateRequests(t *testing.T) {
 	t.Run("3.9", func(t *testing.T) { lateRequests(t, containers.Kafka3()) })
 	t.Run("4 after an upgrade", func(t *testing.T) {
@@ -28,10 +29,11 @@ func TestLateRequests(t *testing.T) {
 
 func lateRequests(t *testing.T, version containers.Option) {
 	proxy := faults.NewProxy(t)
-	kafka := containers.Kafka(t, version, containers.Advertise(proxy.Addr()), containers.Ready(func(ctx context.Context, hostPort string) error {
-		proxy.Forward(hostPort)
-		return containers.KafkaReady(ctx, hostPort)
-	}))
+	kafka := containers.Kafka(t, version, containers.Advertise(proxy.Addr()),
+		containers.Ready(func(ctx context.Context, hostPort string) error {
+			proxy.Forward(hostPort)
+			return containers.KafkaReady(ctx, hostPort)
+		}))
 	s := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0], Postgres: containers.Postgres(t).URL})
 	all := s.Serve(t, strings.Join(harness.AllRoles, ","))
 	all.AwaitReady(t)
@@ -39,7 +41,14 @@ func lateRequests(t *testing.T, version containers.Option) {
 	late := []faults.Late{{Key: kmsg.EndTxn, Aborts: true, At: faults.NextOffsets}}
 	if os.Getenv("CQRSFLOW_FULL") != "" {
 		late = nil
-		for _, l := range []faults.Late{{Key: kmsg.AddPartitionsToTxn}, {Key: kmsg.Produce}, {Key: kmsg.AddOffsetsToTxn}, {Key: kmsg.TxnOffsetCommit}, {Key: kmsg.EndTxn}, {Key: kmsg.EndTxn, Aborts: true}} {
+		for _, l := range []faults.Late{
+			{Key: kmsg.AddPartitionsToTxn},
+			{Key: kmsg.Produce},
+			{Key: kmsg.AddOffsetsToTxn},
+			{Key: kmsg.TxnOffsetCommit},
+			{Key: kmsg.EndTxn},
+			{Key: kmsg.EndTxn, Aborts: true},
+		} {
 			for _, l.Doubled = range []bool{false, true} {
 				for l.At = range faults.NextEnd + 1 {
 					late = append(late, l)
@@ -47,6 +56,7 @@ func lateRequests(t *testing.T, version containers.Option) {
 			}
 		}
 	}
+
 	stop := make(chan struct{})
 	go func() {
 		defer close(stop)
@@ -63,11 +73,21 @@ func lateRequests(t *testing.T, version containers.Option) {
 			}
 		}
 	}()
-	want, err := (&traffic.HTTP{API: s.API, Orders: 100_000, Stop: stop, Clients: 2, Name: "web", Patience: harness.Patience}).Run(t.Context())
+	want, err := (&traffic.HTTP{
+		API:      s.API,
+		Orders:   100_000,
+		Stop:     stop,
+		Clients:  2,
+		Name:     "web",
+		Patience: harness.Patience,
+	}).Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error { return validate.Everything(t.Context(), s.Target, want) })
+
+	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error {
+		return validate.Everything(t.Context(), s.Target, want)
+	})
 	// Snapshots that are written without commands need a transaction that has polled nothing.
 	all.Stop(t)
 	log := all.Stderr.String()
@@ -79,5 +99,6 @@ func lateRequests(t *testing.T, version containers.Option) {
 	if err := idle.AwaitSnapshots(snapshots, t, harness.Partitions, context.Cause); err != nil {
 		t.Error(err)
 	}
+
 	t.Logf("%d orders, %d late requests, %d new epochs", len(want), 2*len(late), strings.Count(log, "got no response"))
 }

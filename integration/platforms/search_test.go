@@ -19,9 +19,11 @@ func TestOtherSearchServers(t *testing.T) {
 	script := harness.Script(t, "search.sh")
 	for _, name := range []string{"elasticsearch", "opensearch"} {
 		t.Run(name, func(t *testing.T) {
-			if java := os.Getenv("JAVA_21"); java != "" && name == "elasticsearch" { // OpenSearch 2 does not run on the latest
+			// OpenSearch 2 does not run on the latest
+			if java := os.Getenv("JAVA_21"); java != "" && name == "elasticsearch" {
 				t.Setenv("JAVA_HOME", java)
 			}
+
 			addr := harness.FreeAddr(t)
 			_, port, _ := net.SplitHostPort(addr)
 			get := func(path string, into any) error {
@@ -33,13 +35,21 @@ func TestOtherSearchServers(t *testing.T) {
 				if resp.StatusCode != http.StatusOK {
 					return fmt.Errorf("%s: %s", path, resp.Status)
 				}
+
 				return json.NewDecoder(resp.Body).Decode(into)
 			}
-			harness.Foreign(t, func() error { return get("/_cluster/health?wait_for_status=yellow", new(any)) }, script, port, name)
-			s := harness.NewSystem(t, harness.Servers{Brokers: containers.Kafka(t).Brokers[0], Postgres: containers.Postgres(t).URL, Elasticsearch: "http://" + addr})
+			harness.Foreign(t, func() error {
+				return get("/_cluster/health?wait_for_status=yellow", new(any))
+			}, script, port, name)
+			s := harness.NewSystem(t, harness.Servers{
+				Brokers:       containers.Kafka(t).Brokers[0],
+				Postgres:      containers.Postgres(t).URL,
+				Elasticsearch: "http://" + addr,
+			})
 			if r := s.Must(t, "doctor", "--roles", "project,api"); !strings.Contains(r.Stdout, "search: ok") {
 				t.Error(r)
 			}
+
 			all := s.Serve(t, strings.Join(harness.AllRoles, ","))
 			all.AwaitReady(t)
 			want := shop(t, s, 20)
@@ -49,6 +59,7 @@ func TestOtherSearchServers(t *testing.T) {
 				if err := validate.Search(t.Context(), s.Target, want); err != nil {
 					t.Fatal(err)
 				}
+
 				var stats struct {
 					All struct {
 						Total struct {
@@ -58,13 +69,16 @@ func TestOtherSearchServers(t *testing.T) {
 						}
 					} `json:"_all"`
 				}
-				if err := get("/"+s.Prefix+"-orders*2*/_stats/search", &stats); err != nil || stats.All.Total.Search.Queries > 0 {
+				if err := get("/"+s.Prefix+"-orders*2*/_stats/search",
+					&stats); err != nil || stats.All.Total.Search.Queries > 0 {
 					return err
 				}
+
 				return fmt.Errorf("%+v", stats)
 			})
 			all.Stop(t)
-			if log := all.Stderr.String(); strings.Contains(log, "refused the request") || strings.Contains(log, "does not answer") {
+			if log := all.Stderr.String(); strings.Contains(log, "refused the request") ||
+				strings.Contains(log, "does not answer") {
 				t.Errorf("the log:\n%s", log)
 			}
 		})

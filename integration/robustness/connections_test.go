@@ -31,12 +31,14 @@ func TestNoConnectionLeft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	as.User = url.UserPassword(s.Prefix, "p")
 	role := s.Serve(t, "project", "--postgres-url", as.String(), "--start-wait", "10m")
 	harness.Eventually(t, harness.Patience, "it waits", func() error {
 		if !strings.Contains(role.Stderr.String(), "53300") {
 			return errors.New(role.Stderr.String())
 		}
+
 		return nil
 	})
 	exec("ALTER ROLE " + s.Prefix + " CONNECTION LIMIT 40")

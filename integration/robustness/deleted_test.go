@@ -22,12 +22,15 @@ func TestStoresDeletedUnderRoles(t *testing.T) {
 	for name, p := range b.roles {
 		pids[name] = p.PID()
 	}
+
 	b.begin()
 	harness.Eventually(t, 2*harness.Patience, "there is something to lose", func() error {
 		n, err := b.progress.Orders(t.Context())
-		if found, serr := b.progress.Search(t.Context()); err == nil && serr == nil && min(n, found) < b.orderEvents()/4 {
+		if found, serr := b.progress.Search(t.Context()); err == nil && serr == nil &&
+			min(n, found) < b.orderEvents()/4 {
 			err = fmt.Errorf("%d and %d of %d events", n, found, b.orderEvents())
 		}
+
 		return err
 	})
 	deleteDatabase(t, b.System)
@@ -42,6 +45,7 @@ func TestStoresDeletedUnderRoles(t *testing.T) {
 		if !p.Running() || p.PID() != pids[name] {
 			t.Errorf("%s has ended", name)
 		}
+
 		p.AwaitReady(t)
 		p.Stop(t)
 	}
@@ -61,6 +65,7 @@ func deleteDatabase(t *testing.T, s *harness.System) {
 			t.Fatal(sql, err)
 		}
 	}
+
 	if s.Servers.Pooled {
 		harness.Exec(t, s.Servers.Postgres, "GRANT CREATE ON DATABASE "+s.Prefix+" TO "+s.Prefix+"_guest")
 	}
@@ -75,6 +80,7 @@ func deleteIndexes(t *testing.T, s *harness.System) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		answer, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
@@ -84,11 +90,13 @@ func deleteIndexes(t *testing.T, s *harness.System) {
 		if err != nil || answer.StatusCode != http.StatusOK {
 			t.Fatalf("%s %s: %s %s %v", method, path, answer.Status, body, err)
 		}
+
 		return string(body)
 	}
 	indexes := strings.Fields(ask(http.MethodGet, "/_cat/indices/"+s.Prefix+"-*?h=index"))
 	if len(indexes) == 0 {
 		t.Fatal("there are no indexes")
 	}
+
 	ask(http.MethodDelete, "/"+strings.Join(indexes, ","))
 }

@@ -18,8 +18,9 @@ import (
 func TestDevKilledWhileImporting(t *testing.T) {
 	file, want := model.CDNOW(t, cdnow, 10_000)
 	r := faults.Random(t)
-	d := harness.NewDev(t, "--processor-batch-records", "100") // fewer than in shortly, because without a network, dev is faster
-	total := int64(3 * len(want))                              // per order: placed, paid, and recorded for its customer
+	// fewer than in shortly, because without a network, dev is faster
+	d := harness.NewDev(t, "--processor-batch-records", "100")
+	total := int64(3 * len(want)) // per order: placed, paid, and recorded for its customer
 	moments := faults.Moments(r, 3, 0.02, 0.6)
 	for i, moment := range moments {
 		d.Launch(t, "--import", file)
@@ -30,18 +31,22 @@ func TestDevKilledWhileImporting(t *testing.T) {
 			if done, err = validate.Ends(t.Context(), admin, g, "order.events", "customer.events"); err != nil {
 				return err
 			}
+
 			if at := int64(moment * float64(total)); done < at || done == 0 {
 				return fmt.Errorf("%d of %d events, to be killed at %d", done, total, at)
 			}
+
 			return nil
 		})
 		if err := d.Kill9(); err != nil {
 			t.Fatal(err)
 		}
+
 		t.Logf("killed at %d of %d events", done, total)
 		if out := d.Stdout.String(); strings.Contains(out, "import: ") || done >= total {
 			t.Fatalf("the kill at %d of %d events came too late, after the import\n%s", done, total, out)
 		}
+
 		if i == 1 {
 			d.Start(t)
 			harness.Eventually(t, harness.Patience, "the log is consistent", func() error {
@@ -49,14 +54,17 @@ func TestDevKilledWhileImporting(t *testing.T) {
 				if err != nil {
 					return err
 				}
+
 				if n := int64(len(l.Events)); n == 0 || n >= total {
 					t.Fatalf("the log has %d events after a kill at %d of %d", n, done, total)
 				}
+
 				return l.Check()
 			})
 			d.Stop(t)
 		}
 	}
+
 	g := d.Start(t, "--import", file)
 	says := func(what string) {
 		t.Helper()
@@ -64,27 +72,33 @@ func TestDevKilledWhileImporting(t *testing.T) {
 			if out := d.Stdout.String(); !strings.Contains(out, what) {
 				return fmt.Errorf("the output is: %s", out)
 			}
+
 			return nil
 		})
 	}
 	// The read models can have all orders while the import still repeats their commands.
 	says("All read models are complete")
-	harness.Eventually(t, harness.Patience, "everything is complete", func() error { return validate.Complete(t.Context(), g, want) })
+	harness.Eventually(t, harness.Patience, "everything is complete", func() error {
+		return validate.Complete(t.Context(), g, want)
+	})
 	if err := validate.Everything(t.Context(), g, want); err != nil {
 		t.Fatal(err)
 	}
+
 	verify(t, g, "order/cdnow-1", "customer/"+want["cdnow-1"].Customer)
 
 	d.Stop(t)
 	if out := d.Stdout.String(); !strings.Contains(out, "import: ") {
 		t.Errorf("the last dev did not report its import: %s", out)
 	}
+
 	g = d.Start(t, "--import", file)
 	says("All read models are complete")
 	says("nothing changed")
 	if err := validate.Everything(t.Context(), g, want); err != nil {
 		t.Fatal("after the second import: ", err)
 	}
+
 	d.Stop(t)
 }
 
@@ -95,5 +109,6 @@ func verify(t *testing.T, g harness.Target, streams ...string) {
 	for _, s := range streams {
 		g.Must(t, "stream", "verify", s)
 	}
+
 	g.Must(t, "topology", "verify")
 }

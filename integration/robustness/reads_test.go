@@ -10,20 +10,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// Clients read their own writes in the rows, by searching and in the history, while each process and each store is killed and the
-// read models are rebuilt. They may have to ask again, but never get an old answer.
+// Clients read their own writes in the rows, by searching and in the history, while each process and each store is
+// killed and the read models are rebuilt. They may have to ask again, but never get an old answer.
 func TestOwnWritesAreRead(t *testing.T) {
 	harness.Long(t)
 	b := newBusy(t, 100, math.MaxInt32)
 	stopped := make(chan struct{})
 	stop := sync.OnceFunc(func() { close(stopped) })
 	defer stop()
-	b.web.Read, b.web.Stop, b.web.Clients, b.spares = true, stopped, 6, true
+	b.web.Read = true
+	b.web.Stop = stopped
+	b.web.Clients = 6
+	b.spares = true
 	b.begin()
 	goesOn := func(when string) {
 		t.Helper()
 		n := b.web.Acknowledged() + 150 // five orders of each client
-		harness.Eventually(t, harness.Patience, "clients write and read "+when, func() error { return b.web.AtLeast(n) })
+		harness.Eventually(t, harness.Patience, "clients write and read "+when, func() error {
+			return b.web.AtLeast(n)
+		})
 		t.Logf("%s: %d commands, %d repeated requests", when, b.web.Acknowledged(), b.web.Repeated())
 	}
 	goesOn("at first")
@@ -31,16 +36,23 @@ func TestOwnWritesAreRead(t *testing.T) {
 		if err := b.roles[role].Kill9(); err != nil {
 			t.Fatal(err)
 		}
+
 		b.roles[role].Start(t)
 		goesOn("after " + role + " was killed")
 	}
-	for name, server := range map[string]*containers.Server{"Kafka": containers.Kafka(t).Server, "PostgreSQL": containers.Postgres(t).Server,
-		"Elasticsearch": containers.Elasticsearch(t).Server} {
+
+	for name, server := range map[string]*containers.Server{
+		"Kafka":         containers.Kafka(t).Server,
+		"PostgreSQL":    containers.Postgres(t).Server,
+		"Elasticsearch": containers.Elasticsearch(t).Server,
+	} {
 		if err := errors.Join(server.Kill(t.Context()), server.Restart(t.Context())); err != nil {
 			t.Fatal(err)
 		}
+
 		goesOn("after " + name + " was killed")
 	}
+
 	b.Must(t, "projection", "rebuild", "--all")
 	goesOn("after a rebuild")
 	stop()

@@ -31,6 +31,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 		if err := sql.QueryRow(ctx, query).Scan(&n); err != nil {
 			t.Fatal(err)
 		}
+
 		return n
 	}
 	b.begin()
@@ -38,6 +39,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 		if n := number(`SELECT coalesce(sum(version), 0)::bigint FROM orders`); n < b.orderEvents()/2 {
 			return fmt.Errorf("%d of %d events", n, b.orderEvents())
 		}
+
 		return nil
 	})
 	stopReading := b.read()
@@ -47,9 +49,11 @@ func TestRebuildUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := held.Exec(ctx, `SELECT FROM versions WHERE projection = 'orders' FOR SHARE`); err != nil {
 		t.Fatal(err)
 	}
+
 	first := harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
 	const building = `SELECT count(*) FROM versions WHERE state = 'building' AND projection = 'orders'`
 	harness.Eventually(t, harness.Patience, "the new version is being filled", func() error {
@@ -58,20 +62,24 @@ func TestRebuildUnderLoad(t *testing.T) {
 		if n == 0 {
 			return fmt.Errorf("version 2 has applied nothing yet: %s", first.Stderr.String())
 		}
+
 		return nil
 	})
 	if err := first.Kill9(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := b.roles["project"].Kill9(); err != nil {
 		t.Fatal(err)
 	}
 	if number(building) == 0 {
 		t.Fatal("orders was rebuilt before its process was killed")
 	}
+
 	if err := held.Commit(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	b.roles["project"].Start(t)
 	again := b.Must(t, "projection", "rebuild", "--all", "--json")
 	var asked []struct {
@@ -82,6 +90,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 	if err := json.Unmarshal([]byte(again.Stdout), &asked); err != nil {
 		t.Fatal(err, again)
 	}
+
 	for _, r := range asked {
 		// Versions that were already complete are rebuilt again. Version 2 of orders may have been, while the process
 		// started.
@@ -89,16 +98,19 @@ func TestRebuildUnderLoad(t *testing.T) {
 			t.Errorf("%+v\n%s", r, again)
 		}
 	}
+
 	const projections = 7
 	if len(asked) != projections {
 		t.Errorf("%s", again)
 	}
+
 	stopReading()
 	b.finish()
 	list := b.Must(t, "projection", "list")
 	if n := strings.Count(list.Stdout, "active"); n != projections {
 		t.Errorf("%s", list)
 	}
+
 	second.Stop(t)
 	b.roles["project"].Stop(t)
 }
@@ -117,6 +129,7 @@ func (b *busy) read() (stop func()) {
 					if err == nil && n < last {
 						err = fmt.Errorf("%d after %d", n, last)
 					}
+
 					last = n
 					return err
 				})
@@ -125,6 +138,7 @@ func (b *busy) read() (stop func()) {
 					return
 				}
 			}
+
 			b.t.Logf("%s counts %d", path, last)
 		})
 	}
@@ -144,6 +158,7 @@ func (b *busy) read() (stop func()) {
 		if len(page.Items) == 0 {
 			return 0, err
 		}
+
 		return page.Items[0].Orders, err
 	})
 	stop = func() { cancel(); wg.Wait() }

@@ -2,13 +2,12 @@ package robustness_test
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"sync"
-	"sync/atomic"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
@@ -41,18 +40,27 @@ type busy struct {
 // purchases, and traffic with this many orders. Call begin to start both.
 func newBusy(t *testing.T, purchases, orders int, command ...string) *busy {
 	t.Helper()
-	b := &busy{System: harness.OnContainers(t), t: t, roles: map[string]*harness.Role{}, traffic: make(chan struct{}), calm: func() {}}
+	b := &busy{
+		System:  harness.OnContainers(t),
+		t:       t,
+		roles:   map[string]*harness.Role{},
+		traffic: make(chan struct{}),
+		calm:    func() {},
+	}
 	b.file, b.want = model.CDNOW(t, cdnow, purchases)
 	for _, role := range harness.AllRoles {
 		var flags []string
 		if role == "command" {
 			flags = command
 		}
+
 		b.roles[role] = b.Serve(t, role, flags...)
 	}
+
 	for _, r := range b.roles {
 		r.AwaitReady(t)
 	}
+
 	var err error
 	if b.progress, err = validate.NewProgress(t.Context(), b.System, kadm.NewClient(b.Kafka(t))); err != nil {
 		t.Fatal(err)
@@ -87,11 +95,13 @@ func (b *busy) shake() {
 	var calmed atomic.Bool
 	shaking.Go(func() {
 		for ; !calmed.Load(); shaken++ {
-			f, victim := faults.BrokerFaults[shaken%3], (shaken+shaken/3)%3
+			f := faults.BrokerFaults[shaken%3]
+			victim := (shaken + shaken/3) % 3
 			if _, err := f.Apply(context.Background(), kafka, victim, func() {}); err != nil {
 				b.t.Error(err)
 				return
 			}
+
 			b.t.Logf("broker %d was %s", victim+1, f.Name)
 		}
 	})
@@ -108,14 +118,18 @@ func (b *busy) worked() {
 	if code := b.imports.Exit(b.t); code != 0 {
 		b.t.Fatalf("the import ended with code %d\n%s%s", code, b.imports.Stdout.String(), b.imports.Stderr.String())
 	}
+
 	select {
 	case <-b.traffic:
 	case <-time.After(2 * harness.Patience):
 		b.t.Fatalf("the traffic did not end: %d of %d commands were answered", b.web.Acknowledged(), b.web.Total())
 	}
-	if b.calm(); b.err != nil {
+
+	b.calm()
+	if b.err != nil {
 		b.t.Error(b.err)
 	}
+
 	b.want.Add(b.shop)
 }
 
@@ -130,10 +144,13 @@ func (b *busy) finish() {
 // compare waits until the read models are complete, and compares them and the log with the expected orders.
 func (b *busy) compare() {
 	b.t.Helper()
-	harness.Eventually(b.t, 2*harness.Patience, "everything completes", func() error { return validate.Complete(b.t.Context(), b.Target, b.want) })
+	harness.Eventually(b.t, 2*harness.Patience, "everything completes", func() error {
+		return validate.Complete(b.t.Context(), b.Target, b.want)
+	})
 	if err := validate.Everything(b.t.Context(), b.Target, b.want); err != nil {
 		b.t.Fatal(err)
 	}
+
 	verify(b.t, b.Target, "order/cdnow-1", "order/web-0", "customer/web-buyer-0")
 }
 
@@ -149,12 +166,16 @@ func TestRolesKilled(t *testing.T) {
 	ctx := t.Context()
 	victim := func(role string, kills int, total int64, done func() (int64, error)) *faults.Victim {
 		p := b.roles[role]
-		return &faults.Victim{Name: role, Moments: faults.Moments(r, kills, 0.05, 0.5), Total: total, Done: done,
-			Kill: func() error { return p.Kill9() }, Start: func() { p.Start(t) }}
+		return &faults.Victim{
+			Name: role, Moments: faults.Moments(r, kills, 0.05, 0.5), Total: total, Done: done,
+			Kill: func() error { return p.Kill9() }, Start: func() { p.Start(t) },
+		}
 	}
 	events := b.orderEvents()
 	faults.KillAll(t, 3*harness.Patience,
-		victim("command", 2, events+int64(len(b.want)+b.web.Orders), func() (int64, error) { return b.progress.Ends(ctx, "order.events", "customer.events") }),
+		victim("command", 2, events+int64(len(b.want)+b.web.Orders), func() (int64, error) {
+			return b.progress.Ends(ctx, "order.events", "customer.events")
+		}),
 		victim("project", 4, events, func() (int64, error) { return b.progress.Orders(ctx) }),
 		victim("react", 2, events, func() (int64, error) { return b.progress.Group(ctx, "purchases.v1") }),
 		victim("api", 2, b.web.Total(), func() (int64, error) { return b.web.Acknowledged(), nil }),
@@ -163,6 +184,7 @@ func TestRolesKilled(t *testing.T) {
 	if b.web.Repeated() == 0 {
 		t.Error("no request met a dead process")
 	}
+
 	for _, p := range b.roles {
 		p.Stop(t)
 	}

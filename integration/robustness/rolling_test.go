@@ -28,13 +28,16 @@ func restored(t *testing.T, r *harness.Role) (n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range restores.FindAllSubmatch(a.Body, -1) {
 		one, err := strconv.Atoi(string(m[1]))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		n += one
 	}
+
 	return n
 }
 
@@ -58,6 +61,7 @@ func TestRollingUpdate(t *testing.T) {
 		restarted.Start(t)
 		restarted.AwaitReady(t)
 	}
+
 	for _, role := range harness.AllRoles {
 		if role != "command" {
 			b.roles[role].Terminate(t)
@@ -65,6 +69,7 @@ func TestRollingUpdate(t *testing.T) {
 			b.roles[role].AwaitReady(t)
 		}
 	}
+
 	b.finish()
 	second.Terminate(t)
 	for _, p := range b.roles {
@@ -81,6 +86,7 @@ func TestTakeover(t *testing.T) {
 		if restored(t, second) == 0 {
 			return fmt.Errorf("none")
 		}
+
 		return nil
 	})
 	b.roles["command"].AwaitReady(t)
@@ -89,9 +95,11 @@ func TestTakeover(t *testing.T) {
 	if err := b.roles["command"].Kill9(); err != nil {
 		t.Fatal(err)
 	}
+
 	b.finish()
 	if restored(t, second) <= before {
 		t.Error("the second processor has not taken over any partition")
 	}
+
 	second.Terminate(t)
 }

@@ -19,11 +19,14 @@ func TestServersFail(t *testing.T) {
 	b.spares = true
 	r := faults.Random(t)
 	ctx := t.Context()
-	postgres, elasticsearch, kafka := containers.Postgres(t), containers.Elasticsearch(t), containers.Kafka(t)
+	postgres := containers.Postgres(t)
+	elasticsearch := containers.Elasticsearch(t)
+	kafka := containers.Kafka(t)
 	pids := map[string]int{}
 	for name, p := range b.roles {
 		pids[name] = p.PID()
 	}
+
 	total := b.orderEvents()
 	// reach waits until a share of the events is processed, and fails the test if all of them are.
 	reach := func(what string, share float64, done func() (int64, error)) (n int64) {
@@ -32,11 +35,13 @@ func TestServersFail(t *testing.T) {
 			if n, err = done(); err == nil && float64(n) < share*float64(total) {
 				err = fmt.Errorf("%d of %d", n, total)
 			}
+
 			return err
 		})
 		if n >= total {
 			t.Fatalf("%s had processed all %d events before its server failed", what, n)
 		}
+
 		return n
 	}
 	moments := faults.Moments(r, 2, 0.05, 0.5)
@@ -52,31 +57,37 @@ func TestServersFail(t *testing.T) {
 	if err := kafka.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("Kafka was restarted at %d of %d", at, total)
 
 	at = reach("SQL", moments[1], func() (int64, error) { return b.progress.Orders(ctx) })
 	if err := postgres.Kill(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("PostgreSQL was killed at %d of %d", at, total)
 	b.worked()
 	if err := postgres.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Log("PostgreSQL is back")
 	harness.Eventually(t, 2*harness.Patience, "SQL completes without Elasticsearch", func() error {
 		n, err := b.progress.Orders(ctx)
 		if err == nil && n < total {
 			err = fmt.Errorf("%d of %d", n, total)
 		}
+
 		return err
 	})
 	if err := elasticsearch.Unpause(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	if n, err := b.progress.Search(ctx); err != nil || n >= total {
 		t.Errorf("search had processed %d of %d events while Elasticsearch was paused (%v)", n, total, err)
 	}
+
 	t.Logf("Elasticsearch was paused for %v", time.Since(stood))
 
 	b.finish()
@@ -84,6 +95,7 @@ func TestServersFail(t *testing.T) {
 		if !p.Running() || p.PID() != pids[name] {
 			t.Errorf("%s has ended", name)
 		}
+
 		p.Stop(t)
 	}
 }

@@ -36,15 +36,23 @@ func opening(tenant string) (all []op) {
 	for n := range students {
 		all = append(all, op{tenant, register, n, n, 0}, op{tenant, openWallet, n, 0, 0})
 	}
+
 	for n := range courses {
 		all = append(all, op{tenant, openCourse, 0, n, 0})
 	}
+
 	return all
 }
 
 func anyOp(r *rand.Rand, tenants []string) op {
 	k := []kind{changeEmail, enrol, enrol, withdraw, transfer, transfer}[r.IntN(6)]
-	return op{tenants[r.IntN(len(tenants))], k, r.IntN(students), r.IntN(map[kind]int{changeEmail: addresses, enrol: courses, withdraw: courses, transfer: students + 1}[k]), 1 + r.IntN(deposit)}
+	return op{
+		tenants[r.IntN(len(tenants))],
+		k,
+		r.IntN(students),
+		r.IntN(map[kind]int{changeEmail: addresses, enrol: courses, withdraw: courses, transfer: students + 1}[k]),
+		1 + r.IntN(deposit),
+	}
 }
 
 func (o op) request() (path, body string) {
@@ -71,7 +79,9 @@ func newModel() *model { return &model{invoices: map[string]int{}} }
 
 // decide returns the code of the rejection, or the events as "student/s1 CourseJoined".
 func (m *model) decide(o op, year string) (code string, events []string) {
-	student, wallet, course := fmt.Sprintf("student/s%d ", o.who), fmt.Sprintf("wallet/s%d ", o.who), fmt.Sprintf("course/c%d ", o.what)
+	student := fmt.Sprintf("student/s%d ", o.who)
+	wallet := fmt.Sprintf("wallet/s%d ", o.who)
+	course := fmt.Sprintf("course/c%d ", o.what)
 	switch o.kind {
 	case register:
 		m.address[o.who] = o.what
@@ -89,6 +99,7 @@ func (m *model) decide(o op, year string) (code string, events []string) {
 				return "not_unique", nil
 			}
 		}
+
 		m.address[o.who] = o.what
 		return "", []string{student + "EmailChanged"}
 	case enrol:
@@ -100,22 +111,31 @@ func (m *model) decide(o op, year string) (code string, events []string) {
 		case count(students, func(s int) bool { return m.seated[s][o.what] }) == capacity:
 			return "course_full", nil
 		}
+
 		m.seated[o.who][o.what] = true
 		m.invoices[year]++
-		return "", []string{student + "CourseJoined", course + "SeatTaken", "counter/" + year + " NumberDrawn", fmt.Sprintf("invoice/%s-%d InvoiceIssued", year, m.invoices[year])}
+		return "", []string{
+			student + "CourseJoined",
+			course + "SeatTaken",
+			"counter/" + year + " NumberDrawn",
+			fmt.Sprintf("invoice/%s-%d InvoiceIssued", year, m.invoices[year]),
+		}
 	case withdraw:
 		if !m.seated[o.who][o.what] {
 			return "not_enrolled", nil
 		}
+
 		m.seated[o.who][o.what] = false
 		return "", []string{student + "CourseLeft", course + "SeatFreed"}
 	}
+
 	switch {
 	case m.balance[o.who] < o.amount:
 		return "insufficient_credit", nil
 	case o.what == students:
 		return "wallet_unknown", nil
 	}
+
 	m.balance[o.who] -= o.amount
 	m.balance[o.what] += o.amount
 	return "", []string{wallet + "Debited", fmt.Sprintf("wallet/s%d Credited", o.what)}
@@ -127,5 +147,6 @@ func count(n int, is func(int) bool) (found int) {
 			found++
 		}
 	}
+
 	return found
 }

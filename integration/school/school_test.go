@@ -1,4 +1,5 @@
-// Package school_test runs the sample school on real servers, with many callers, while its processors are killed and frozen.
+// Package school_test runs the sample school on real servers, with many callers, while its processors are killed and
+// frozen.
 package school_test
 
 import (
@@ -28,7 +29,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Program, harness.Aggregates = "github.com/cqrsflow/cqrsflow/examples/school/cmd/school", 1
+	harness.Program = "github.com/cqrsflow/cqrsflow/examples/school/cmd/school"
+	harness.Aggregates = 1
 	containers.Main(m, containers.WithKafka(), containers.WithPostgres())
 	harness.Clean()
 }
@@ -58,11 +60,13 @@ type call struct {
 func (r *run) send(c *call) (code string, replayed bool) {
 	path, body := c.request()
 	for deadline := time.Now().Add(harness.Patience); time.Now().Before(deadline); {
-		a, err := harness.Ask(context.Background(), http.MethodPost, r.API+path, body, "Cqrs-Tenant: "+c.tenant, "Idempotency-Key: "+c.key, "Prefer: wait=3")
+		a, err := harness.Ask(context.Background(), http.MethodPost, r.API+path, body, "Cqrs-Tenant: "+c.tenant,
+			"Idempotency-Key: "+c.key, "Prefer: wait=3")
 		if err == nil && a.Status != http.StatusAccepted && a.Status < 500 {
 			return a.Code(), a.Header.Get("Idempotent-Replayed") != ""
 		}
 	}
+
 	r.t.Errorf("%+v has no response", c)
 	return "none", false
 }
@@ -85,24 +89,36 @@ func (r *run) credit(tenant string) (wallets, sum int) {
 	var page struct {
 		Items []struct{ Balance int }
 	}
-	if a, err := harness.Ask(context.Background(), http.MethodGet, r.API+"/v1/wallets?limit=100", "", "Cqrs-Tenant: "+tenant); err == nil {
+	if a, err := harness.Ask(context.Background(), http.MethodGet, r.API+"/v1/wallets?limit=100",
+		"", "Cqrs-Tenant: "+tenant); err == nil {
 		_ = json.Unmarshal(a.Body, &page) // then there are none
 	}
+
 	for _, w := range page.Items {
 		sum += w.Balance
 	}
+
 	return len(page.Items), sum
 }
 
 func TestRulesHoldUnderFaults(t *testing.T) {
 	containers.Require(t)
-	r := &run{t: t, calls: map[string]*call{}, System: harness.NewSystem(t, harness.Servers{Brokers: containers.Kafka(t).Brokers[0], Postgres: containers.Postgres(t).URL})}
+	r := &run{
+		t:     t,
+		calls: map[string]*call{},
+		System: harness.NewSystem(t, harness.Servers{
+			Brokers:  containers.Kafka(t).Brokers[0],
+			Postgres: containers.Postgres(t).URL,
+		}),
+	}
 	for n := 0; len(r.tenants) < harness.Partitions; n++ {
 		if name := fmt.Sprint("org", n); topology.PartitionOf(name, harness.Partitions) == int32(len(r.tenants)) {
 			r.tenants = append(r.tenants, name)
 		}
 	}
-	processors := []*harness.Role{r.Serve(t, "command"), r.Serve(t, "command")} // each with its own store, so a takeover restores
+
+	// each with its own store, so a takeover restores
+	processors := []*harness.Role{r.Serve(t, "command"), r.Serve(t, "command")}
 	r.Serve(t, "api,project").AwaitReady(t)
 	harness.AwaitShared(t, processors...)
 	var work sync.WaitGroup
@@ -113,12 +129,14 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 			}
 		})
 	}
+
 	work.Wait()
 	for _, tenant := range r.tenants {
 		harness.Eventually(t, harness.Patience, "the wallets are listed", func() error {
 			if n, _ := r.credit(tenant); n != students {
 				return fmt.Errorf("%d of %d", n, students)
 			}
+
 			return nil
 		})
 	}
@@ -135,10 +153,12 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 			}
 		})
 	}
+
 	work.Go(func() {
 		for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
 			if n, sum := r.credit(r.tenants[reads%len(r.tenants)]); n > 0 {
-				if reads++; sum != students*deposit {
+				reads++
+				if sum != students*deposit {
 					t.Errorf("a list of %d wallets has the sum %d, want %d", n, sum, students*deposit)
 					return
 				}
@@ -150,18 +170,22 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		if err := p.Kill9(); err != nil {
 			t.Fatal(err)
 		}
+
 		r.lasts(500)
 		p.Start(t)
 		harness.AwaitShared(t, processors...)
 	}
+
 	r.lasts(500)
 	if err := syscall.Kill(processors[0].PID(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+
 	r.lasts(1000) // soon all callers wait for its tenants, so this includes the takeover
 	if err := syscall.Kill(processors[0].PID(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
+
 	harness.AwaitShared(t, processors...)
 	r.lasts(500)
 	stop()
@@ -173,9 +197,11 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 			if code, replayed := r.send(c); code != "" || !replayed {
 				t.Errorf("the repeat of %+v has the code %q; replayed: %v", c, code, replayed)
 			}
+
 			repeated++
 		}
 	}
+
 	if codes := r.check(); reads < 100 || len(codes) < 7 {
 		t.Errorf("only %d reads of the wallets, and the responses %v", reads, codes)
 	} else {
@@ -183,58 +209,74 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 	}
 }
 
-// check replays the calls on the model, in the order of their outcomes. That order must explain every response and every event, and a call
-// that ended before another began must come first. It returns how often each code was the response.
+// check replays the calls on the model, in the order of their outcomes. That order must explain every response and
+// every event, and a call that ended before another began must come first. It returns how often each code was the
+// response.
 func (r *run) check() (codes map[string]int) {
 	t, codes := r.t, map[string]int{}
-	models, decided, latest := map[string]*model{}, map[string][]string{}, map[string]int64{}
+	models := map[string]*model{}
+	decided := map[string][]string{}
+	latest := map[string]int64{}
 	var want, got []string
 	r.read("school.outcomes", func(rec *kgo.Record) error {
 		o, err := record.ParseOutcome(rec, "school", nil)
 		if err != nil {
 			return err
 		}
+
 		c := r.calls[o.CommandID]
 		if models[c.tenant] == nil {
 			models[c.tenant] = newModel()
 		}
+
 		before := decided[c.key]
 		if len(before) == 0 && c.ended < latest[c.tenant] {
 			t.Errorf("%+v was decided after a call that began later than it ended", c)
 		}
+
 		latest[c.tenant] = max(latest[c.tenant], c.began)
 		code, events := "", []string(nil)
 		if !slices.Contains(before, "") {
 			code, events = models[c.tenant].decide(c.op, strconv.Itoa(o.RecordedTime.UTC().Year()))
 		}
+
 		for _, e := range events {
 			want = append(want, c.tenant+"/"+e)
 		}
-		if decided[c.key] = append(before, code); o.Code != code {
+
+		decided[c.key] = append(before, code)
+		if o.Code != code {
 			return fmt.Errorf("%+v has the outcome %q, but the model says %q", c, o.Code, code)
 		}
+
 		return nil
 	})
 	for _, c := range r.calls {
-		if codes[c.code]++; !slices.Contains(decided[c.key], c.code) || c.code != "" && slices.Contains(decided[c.key], "") {
+		codes[c.code]++
+		if !slices.Contains(decided[c.key], c.code) || c.code != "" && slices.Contains(decided[c.key], "") {
 			t.Errorf("%+v is a false response: the model says %q", c, decided[c.key])
 		}
 	}
+
 	versions := map[event.Address]event.Version{}
 	r.read("school.events", func(rec *kgo.Record) error {
 		var e event.Envelope
 		if err := record.ParseEvent(rec, "school", nil, &e); err != nil {
 			return err
 		}
-		if versions[e.Address()]++; e.Version != versions[e.Address()] {
+
+		versions[e.Address()]++
+		if e.Version != versions[e.Address()] {
 			return fmt.Errorf("%s has the version %d, want %d", e.Address(), e.Version, versions[e.Address()])
 		}
+
 		got = append(got, e.Address().String()+" "+e.Type[len("school.v1."):])
 		return nil
 	})
 	if !slices.Equal(got, want) {
 		t.Errorf("the log has %d events, the model %d, and they differ", len(got), len(want))
 	}
+
 	return codes
 }
 
@@ -244,8 +286,13 @@ func (r *run) read(name string, f func(*kgo.Record) error) {
 	ends, err := kadm.NewClient(r.Kafka(r.t)).ListEndOffsets(ctx, topic)
 	for p := int32(0); p < harness.Partitions && err == nil; p++ {
 		end, _ := ends.Lookup(topic, p)
-		err = partitionlog.Read(ctx, []kgo.Opt{kgo.SeedBrokers(r.Brokers)}, partitionlog.Span{Topic: topic, Partition: p, To: end.Offset}, nil, f)
+		err = partitionlog.Read(ctx, []kgo.Opt{kgo.SeedBrokers(r.Brokers)}, partitionlog.Span{
+			Topic:     topic,
+			Partition: p,
+			To:        end.Offset,
+		}, nil, f)
 	}
+
 	if err != nil {
 		r.t.Fatal(err)
 	}

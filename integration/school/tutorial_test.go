@@ -21,9 +21,11 @@ func blocks(t *testing.T, page string) (all []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```").FindAllSubmatch(text, -1) {
 		all = append(all, string(m[1]))
 	}
+
 	return all
 }
 
@@ -42,9 +44,12 @@ func TestTutorial(t *testing.T) {
 	for _, m := range regexp.MustCompile(`"code":"(\w+)"`).FindAllSubmatch(out, -1) {
 		codes = append(codes, string(m[1]))
 	}
-	if err != nil || !slices.Equal(codes, []string{"not_unique", "course_full"}) || strings.Count(string(out), `"since"`) != 1 {
+
+	if err != nil || !slices.Equal(codes, []string{"not_unique", "course_full"}) ||
+		strings.Count(string(out), `"since"`) != 1 {
 		t.Errorf("%v\n%s", err, out)
 	}
+
 	service.Stop(t)
 }
 
@@ -55,12 +60,16 @@ func TestDrill(t *testing.T) {
 	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "school")); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
 	drill := exec.CommandContext(ctx, "bash", "-ec", "trap 'kill $! 2> /dev/null || true' EXIT\n"+all[len(all)-1])
-	drill.Dir, drill.Env, drill.WaitDelay = dir, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH")), time.Second
+	drill.Dir = dir
+	drill.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
+	drill.WaitDelay = time.Second
 	out, err := drill.CombinedOutput()
-	if err != nil || strings.Count(string(out), `"name":"Ada","since"`) != 1 || !strings.Contains(string(out), "CourseLeft") || strings.Contains(string(out), "lost data") ||
+	if err != nil || strings.Count(string(out), `"name":"Ada","since"`) != 1 ||
+		!strings.Contains(string(out), "CourseLeft") || strings.Contains(string(out), "lost data") ||
 		!strings.Contains(string(out), "6 events, in 8 partitions; 6 are left out") {
 		t.Errorf("%v\n%s", err, out)
 	}

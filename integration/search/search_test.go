@@ -23,7 +23,10 @@ var made atomic.Int64
 // client returns a client with a prefix of its own.
 func client(t testing.TB) *mirror.Client {
 	t.Helper()
-	c, err := mirror.Connect(mirror.ClientConfig{URLs: []string{containers.Elasticsearch(t).URL}, Prefix: fmt.Sprintf("t%d-%d", time.Now().UnixNano(), made.Add(1))})
+	c, err := mirror.Connect(mirror.ClientConfig{
+		URLs:   []string{containers.Elasticsearch(t).URL},
+		Prefix: fmt.Sprintf("t%d-%d", time.Now().UnixNano(), made.Add(1)),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,5 +52,6 @@ func database(t testing.TB) string {
 	if _, err := conn.Exec(t.Context(), "CREATE DATABASE "+name); err != nil {
 		t.Fatal(err)
 	}
+
 	return strings.Replace(server, "/cqrsflow?", "/"+name+"?", 1)
 }

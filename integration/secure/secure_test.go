@@ -18,19 +18,32 @@ func TestMain(m *testing.M) {
 // Everything works with TLS, client certificates and each SASL mechanism on Kafka, and with TLS on PostgreSQL and
 // Elasticsearch. If a server refuses the connection, the error names the setting to check.
 func TestServersThatWantTLSAndALogin(t *testing.T) {
-	ca, stranger := harness.NewAuthority(t), harness.NewAuthority(t)
+	ca := harness.NewAuthority(t)
+	stranger := harness.NewAuthority(t)
 	broker, sql := kafka(t, ca), postgres(t, ca)
 	node, search, apiKey := elasticsearch(t, ca)
 	_, _, cert, key := ca.Issue(t, "cqrsflow")
 	good := []string{
-		"CQRSFLOW_KAFKA_BROKERS=" + broker.Brokers[0], "CQRSFLOW_KAFKA_TLS_CA_FILE=" + ca.File, "CQRSFLOW_KAFKA_TLS_CERT_FILE=" + cert, "CQRSFLOW_KAFKA_TLS_KEY_FILE=" + key,
-		"CQRSFLOW_KAFKA_SASL_MECHANISM=scram-sha-512", "CQRSFLOW_KAFKA_SASL_USERNAME=" + user, "CQRSFLOW_KAFKA_SASL_PASSWORD=" + password,
-		"CQRSFLOW_REPLICATION=1", "CQRSFLOW_PARTITIONS=2",
+		"CQRSFLOW_KAFKA_BROKERS=" + broker.Brokers[0],
+		"CQRSFLOW_KAFKA_TLS_CA_FILE=" + ca.File,
+		"CQRSFLOW_KAFKA_TLS_CERT_FILE=" + cert,
+		"CQRSFLOW_KAFKA_TLS_KEY_FILE=" + key,
+		"CQRSFLOW_KAFKA_SASL_MECHANISM=scram-sha-512",
+		"CQRSFLOW_KAFKA_SASL_USERNAME=" + user,
+		"CQRSFLOW_KAFKA_SASL_PASSWORD=" + password,
+		"CQRSFLOW_REPLICATION=1",
+		"CQRSFLOW_PARTITIONS=2",
 	}
-	stores := []string{"CQRSFLOW_POSTGRES_URL=" + sql, "CQRSFLOW_ELASTICSEARCH_URL=" + search, "CQRSFLOW_ELASTICSEARCH_API_KEY=" + apiKey,
-		"CQRSFLOW_ELASTICSEARCH_CA_FILE=" + ca.File, "CQRSFLOW_TOKEN=" + harness.Token}
+	stores := []string{
+		"CQRSFLOW_POSTGRES_URL=" + sql,
+		"CQRSFLOW_ELASTICSEARCH_URL=" + search,
+		"CQRSFLOW_ELASTICSEARCH_API_KEY=" + apiKey,
+		"CQRSFLOW_ELASTICSEARCH_CA_FILE=" + ca.File,
+		"CQRSFLOW_TOKEN=" + harness.Token,
+	}
 	bearer := func(expires time.Time) []string {
-		return with(with(without(good, "KAFKA_SASL_USERNAME", "KAFKA_SASL_PASSWORD"), "KAFKA_SASL_MECHANISM", "oauthbearer"), "KAFKA_SASL_TOKEN_FILE", token(t, expires))
+		return with(with(without(good, "KAFKA_SASL_USERNAME", "KAFKA_SASL_PASSWORD"), "KAFKA_SASL_MECHANISM",
+			"oauthbearer"), "KAFKA_SASL_TOKEN_FILE", token(t, expires))
 	}
 	for _, mechanism := range []string{"plain", "scram-sha-256"} {
 		if r := harness.Run(t, with(good, "KAFKA_SASL_MECHANISM", mechanism), "", "topology", "apply"); r.Code != 0 {
@@ -38,17 +51,25 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 		}
 	}
 
-	for mechanism, settings := range map[string][]string{"scram-sha-512": good, "oauthbearer": bearer(time.Now().Add(time.Hour))} {
+	for mechanism, settings := range map[string][]string{
+		"scram-sha-512": good,
+		"oauthbearer":   bearer(time.Now().Add(time.Hour)),
+	} {
 		t.Run("everything works together with "+mechanism, func(t *testing.T) {
 			if r := harness.Run(t, settings, "", "topology", "apply"); r.Code != 0 {
 				t.Fatal(r)
 			}
-			web, ops := harness.FreeAddr(t), harness.FreeAddr(t)
-			p := harness.Start(t, "serve", append(slices.Clone(settings), stores...), "serve", "--roles", "command,project,react,api", "--policy-mode", "off", "--data", t.TempDir(), "--http", web, "--ops", ops)
+
+			web := harness.FreeAddr(t)
+			ops := harness.FreeAddr(t)
+			p := harness.Start(t, "serve", append(slices.Clone(settings), stores...), "serve", "--roles",
+				"command,project,react,api", "--policy-mode", "off", "--data", t.TempDir(), "--http", web, "--ops", ops)
 			harness.AwaitReady(t, p, "http://"+ops)
-			if r := harness.Run(t, []string{"CQRSFLOW_TOKEN=" + harness.Token}, "", "smoke", "--server", "http://"+web); r.Code != 0 {
+			if r := harness.Run(t, []string{"CQRSFLOW_TOKEN=" + harness.Token}, "", "smoke", "--server",
+				"http://"+web); r.Code != 0 {
 				t.Error(r)
 			}
+
 			p.Stop(t)
 		})
 	}
@@ -58,19 +79,61 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 		settings []string
 		says     []string
 	}{
-		"Kafka: an authority that did not sign the broker": {with(good, "KAFKA_TLS_CA_FILE", stranger.File), []string{"kafka.tls.ca_file", "unknown authority"}},
-		"Kafka: no TLS":                                    {without(good, "KAFKA_TLS_CA_FILE", "KAFKA_TLS_CERT_FILE", "KAFKA_TLS_KEY_FILE"), []string{"kafka.tls"}},
-		"Kafka: no certificate":                            {without(good, "KAFKA_TLS_CERT_FILE", "KAFKA_TLS_KEY_FILE"), []string{"kafka.tls.cert_file"}},
-		"Kafka: a certificate of somebody else":            {with(with(good, "KAFKA_TLS_CERT_FILE", theirCert), "KAFKA_TLS_KEY_FILE", theirKey), []string{"kafka.tls.cert_file"}},
-		"Kafka: a wrong password":                          {with(good, "KAFKA_SASL_PASSWORD", "guess"), []string{"kafka.sasl.password", "kafka.sasl.username"}},
-		"Kafka: a wrong password, plain":                   {with(with(good, "KAFKA_SASL_MECHANISM", "plain"), "KAFKA_SASL_PASSWORD", "guess"), []string{"kafka.sasl.password"}},
-		"Kafka: a token that has expired":                  {bearer(time.Now().Add(-time.Hour)), []string{"kafka.sasl.token_file"}},
-		"Kafka: no login":                                  {without(good, "KAFKA_SASL_MECHANISM", "KAFKA_SASL_USERNAME", "KAFKA_SASL_PASSWORD"), []string{"kafka.sasl"}},
-		"PostgreSQL: an authority that did not sign it":    {append(slices.Clone(good), with(stores, "POSTGRES_URL", strings.Replace(sql, ca.File, stranger.File, 1))...), []string{"CQRSFLOW_POSTGRES_URL", "unknown authority"}},
-		"PostgreSQL: no TLS":                               {append(slices.Clone(good), with(stores, "POSTGRES_URL", strings.Split(sql, "?")[0]+"?sslmode=disable")...), []string{"CQRSFLOW_POSTGRES_URL"}},
-		"Elasticsearch: an authority that did not sign it": {append(slices.Clone(good), with(with(stores, "ELASTICSEARCH_URL", node), "ELASTICSEARCH_CA_FILE", stranger.File)...), []string{"elasticsearch.ca_file", "unknown authority"}},
-		"Elasticsearch: a wrong API key":                   {append(slices.Clone(good), with(with(stores, "ELASTICSEARCH_URL", node), "ELASTICSEARCH_API_KEY", "bm9ib2R5Om5vYm9keQ==")...), []string{"elasticsearch.api_key"}},
-		"Elasticsearch: no TLS":                            {append(slices.Clone(good), with(stores, "ELASTICSEARCH_URL", "http"+node[len("https"):])...), []string{"CQRSFLOW_ELASTICSEARCH_URL"}},
+		"Kafka: an authority that did not sign the broker": {
+			with(good, "KAFKA_TLS_CA_FILE", stranger.File),
+			[]string{"kafka.tls.ca_file", "unknown authority"},
+		},
+		"Kafka: no TLS": {
+			without(good, "KAFKA_TLS_CA_FILE", "KAFKA_TLS_CERT_FILE", "KAFKA_TLS_KEY_FILE"),
+			[]string{"kafka.tls"},
+		},
+		"Kafka: no certificate": {
+			without(good, "KAFKA_TLS_CERT_FILE", "KAFKA_TLS_KEY_FILE"),
+			[]string{"kafka.tls.cert_file"},
+		},
+		"Kafka: a certificate of somebody else": {
+			with(with(good, "KAFKA_TLS_CERT_FILE", theirCert), "KAFKA_TLS_KEY_FILE", theirKey),
+			[]string{"kafka.tls.cert_file"},
+		},
+		"Kafka: a wrong password": {
+			with(good, "KAFKA_SASL_PASSWORD", "guess"),
+			[]string{"kafka.sasl.password", "kafka.sasl.username"},
+		},
+		"Kafka: a wrong password, plain": {
+			with(with(good, "KAFKA_SASL_MECHANISM", "plain"), "KAFKA_SASL_PASSWORD", "guess"),
+			[]string{"kafka.sasl.password"},
+		},
+		"Kafka: a token that has expired": {
+			bearer(time.Now().Add(-time.Hour)),
+			[]string{"kafka.sasl.token_file"},
+		},
+		"Kafka: no login": {
+			without(good, "KAFKA_SASL_MECHANISM", "KAFKA_SASL_USERNAME", "KAFKA_SASL_PASSWORD"),
+			[]string{"kafka.sasl"},
+		},
+		"PostgreSQL: an authority that did not sign it": {
+			append(slices.Clone(good),
+				with(stores, "POSTGRES_URL", strings.Replace(sql, ca.File, stranger.File, 1))...),
+			[]string{"CQRSFLOW_POSTGRES_URL", "unknown authority"},
+		},
+		"PostgreSQL: no TLS": {
+			append(slices.Clone(good), with(stores, "POSTGRES_URL", strings.Split(sql, "?")[0]+"?sslmode=disable")...),
+			[]string{"CQRSFLOW_POSTGRES_URL"},
+		},
+		"Elasticsearch: an authority that did not sign it": {
+			append(slices.Clone(good),
+				with(with(stores, "ELASTICSEARCH_URL", node), "ELASTICSEARCH_CA_FILE", stranger.File)...),
+			[]string{"elasticsearch.ca_file", "unknown authority"},
+		},
+		"Elasticsearch: a wrong API key": {
+			append(slices.Clone(good),
+				with(with(stores, "ELASTICSEARCH_URL", node), "ELASTICSEARCH_API_KEY", "bm9ib2R5Om5vYm9keQ==")...),
+			[]string{"elasticsearch.api_key"},
+		},
+		"Elasticsearch: no TLS": {
+			append(slices.Clone(good), with(stores, "ELASTICSEARCH_URL", "http"+node[len("https"):])...),
+			[]string{"CQRSFLOW_ELASTICSEARCH_URL"},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			serve := []string{"serve", "--roles", "project", "--ops", harness.FreeAddr(t), "--data", t.TempDir()}
@@ -78,9 +141,11 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 			if strings.HasPrefix(name, "Elasticsearch") { // the role starts without it
 				p := harness.Start(t, "serve", c.settings, serve...)
 				harness.Eventually(t, harness.Patience, "the role starts without search", func() error {
-					if said = p.Stderr.String(); !strings.Contains(said, "cannot be fed") {
+					said = p.Stderr.String()
+					if !strings.Contains(said, "cannot be fed") {
 						return errors.New(said)
 					}
+
 					return nil
 				})
 				p.Stop(t)
@@ -89,16 +154,20 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 				if strings.HasPrefix(name, "PostgreSQL") {
 					args = serve
 				}
+
 				r := harness.Run(t, c.settings, "", args...)
-				if said = r.Stderr; r.Code == 0 {
+				said = r.Stderr
+				if r.Code == 0 {
 					t.Fatalf("the connection was accepted: %s", r)
 				}
 			}
+
 			for _, want := range c.says {
 				if !strings.Contains(said, want) {
 					t.Errorf("the error lacks %q: %s", want, said)
 				}
 			}
+
 			if strings.Contains(said, password) || strings.Contains(said, apiKey) {
 				t.Errorf("the error contains a secret: %s", said)
 			}

@@ -45,13 +45,18 @@ func kafka(t *testing.T, ca *harness.Authority) *containers.KafkaServer {
 		containers.File("/certs/ca.pem", ca.PEM),
 		containers.Env("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "CLIENT:SASL_SSL,CONTROLLER:PLAINTEXT,BROKER:PLAINTEXT"),
 		containers.Env("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER"),
-		containers.Env(listener+"PLAIN_SASL_JAAS_CONFIG", fmt.Sprintf(`org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="%s";`, user, password)),
+		containers.Env(listener+"PLAIN_SASL_JAAS_CONFIG",
+			fmt.Sprintf(`org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="%s";`,
+				user, password)),
 		containers.Env(listener+"SCRAM___SHA___256_SASL_JAAS_CONFIG", scram),
 		containers.Env(listener+"SCRAM___SHA___512_SASL_JAAS_CONFIG", scram),
 		// Kafka's validator for tests, which accepts unsigned tokens until they expire.
-		containers.Env(listener+"OAUTHBEARER_SASL_JAAS_CONFIG", `org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="kafka";`),
-		containers.Env("KAFKA_SSL_KEYSTORE_TYPE", "PEM"), containers.Env("KAFKA_SSL_KEYSTORE_LOCATION", "/certs/kafka.pem"),
-		containers.Env("KAFKA_SSL_TRUSTSTORE_TYPE", "PEM"), containers.Env("KAFKA_SSL_TRUSTSTORE_LOCATION", "/certs/ca.pem"),
+		containers.Env(listener+"OAUTHBEARER_SASL_JAAS_CONFIG",
+			`org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="kafka";`),
+		containers.Env("KAFKA_SSL_KEYSTORE_TYPE", "PEM"),
+		containers.Env("KAFKA_SSL_KEYSTORE_LOCATION", "/certs/kafka.pem"),
+		containers.Env("KAFKA_SSL_TRUSTSTORE_TYPE", "PEM"),
+		containers.Env("KAFKA_SSL_TRUSTSTORE_LOCATION", "/certs/ca.pem"),
 		containers.Env("KAFKA_SSL_CLIENT_AUTH", "required"),
 		containers.Env(listener+"SSL_CLIENT_AUTH", "required"),
 	}
@@ -59,9 +64,15 @@ func kafka(t *testing.T, ca *harness.Authority) *containers.KafkaServer {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	connect := func(hostPort string) (*kgo.Client, error) {
-		return kgo.NewClient(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics(), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()),
-			kgo.DialTLSConfig(&tls.Config{RootCAs: pool(ca), Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}))
+		return kgo.NewClient(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics(),
+			kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()),
+			kgo.DialTLSConfig(&tls.Config{
+				RootCAs:      pool(ca),
+				Certificates: []tls.Certificate{pair},
+				MinVersion:   tls.VersionTLS12,
+			}))
 	}
 	opts = append(opts, containers.Ready(func(ctx context.Context, hostPort string) error {
 		cl, err := connect(hostPort)
@@ -79,7 +90,9 @@ func kafka(t *testing.T, ca *harness.Authority) *containers.KafkaServer {
 	}
 	defer cl.Close()
 	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
-		made, err := kadm.NewClient(cl).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: mechanism, Iterations: 4096, Password: password}})
+		made, err := kadm.NewClient(cl).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{
+			{User: user, Mechanism: mechanism, Iterations: 4096, Password: password},
+		})
 		if err == nil {
 			err = made.Error()
 		}
@@ -87,6 +100,7 @@ func kafka(t *testing.T, ca *harness.Authority) *containers.KafkaServer {
 			t.Fatal(err)
 		}
 	}
+
 	return k
 }
 
@@ -99,6 +113,7 @@ func token(t *testing.T, expires time.Time) string {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	return path
 }
 
@@ -107,10 +122,12 @@ func postgres(t *testing.T, ca *harness.Authority) string {
 	t.Helper()
 	cert, key, _, _ := ca.Issue(t, "postgres")
 	address := func(hostPort string) string {
-		return fmt.Sprintf("postgres://%s:%s@%s/cqrsflow?sslmode=verify-full&sslrootcert=%s", user, user, hostPort, ca.File)
+		return fmt.Sprintf("postgres://%s:%s@%s/cqrsflow?sslmode=verify-full&sslrootcert=%s", user, user, hostPort,
+			ca.File)
 	}
 	// The server requires that it owns the key, and that nobody else can read it.
-	start := "cp /certs/server.key /tmp/server.key && chmod 600 /tmp/server.key && { chown postgres /tmp/server.key || true; } && exec docker-entrypoint.sh postgres" +
+	start := "cp /certs/server.key /tmp/server.key && chmod 600 /tmp/server.key && { chown postgres /tmp/server.key " +
+		"|| true; } && exec docker-entrypoint.sh postgres" +
 		" -c ssl=on -c ssl_cert_file=/certs/server.crt -c ssl_key_file=/tmp/server.key -c hba_file=/certs/pg_hba.conf"
 	s := containers.Postgres(t,
 		containers.File("/certs/server.crt", cert), containers.File("/certs/server.key", key),
@@ -121,12 +138,14 @@ func postgres(t *testing.T, ca *harness.Authority) string {
 			if err != nil {
 				return err
 			}
+
 			return c.Close(ctx)
 		}))
 	at, err := pgx.ParseConfig(s.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return address(fmt.Sprintf("%s:%d", at.Host, at.Port))
 }
 
@@ -142,12 +161,16 @@ func elasticsearch(t *testing.T, ca *harness.Authority) (node, door, key string)
 	s := containers.Elasticsearch(t,
 		containers.File(config+"http.crt", cert), containers.File(config+"http.key", private),
 		containers.Env("xpack.security.enabled", "true"), containers.Env("ELASTIC_PASSWORD", password),
-		containers.Env("xpack.security.http.ssl.enabled", "true"), containers.Env("xpack.security.http.ssl.certificate", config+"http.crt"), containers.Env("xpack.security.http.ssl.key", config+"http.key"),
+		containers.Env("xpack.security.http.ssl.enabled", "true"),
+		containers.Env("xpack.security.http.ssl.certificate", config+"http.crt"),
+		containers.Env("xpack.security.http.ssl.key", config+"http.key"),
 		containers.Ready(func(ctx context.Context, hostPort string) error {
-			r, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+hostPort+"/_cluster/health?wait_for_status=yellow&timeout=2s", nil)
+			r, err := http.NewRequestWithContext(ctx, http.MethodGet,
+				"https://"+hostPort+"/_cluster/health?wait_for_status=yellow&timeout=2s", nil)
 			if err != nil {
 				return err
 			}
+
 			r.SetBasicAuth("elastic", password)
 			resp, err := trusting.RoundTrip(r)
 			if err != nil {
@@ -157,32 +180,40 @@ func elasticsearch(t *testing.T, ca *harness.Authority) (node, door, key string)
 			if resp.StatusCode != http.StatusOK {
 				return fmt.Errorf("health: %s", resp.Status)
 			}
+
 			return nil
 		}))
 	node = "https" + s.URL[len("http"):]
 	if made := makeKey(t, node, trusting); made != "" {
 		return node, node, made
 	}
+
 	t.Log("the node cannot create API keys; a proxy in front of it checks one")
 	to, err := url.Parse(node)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	behind := &httputil.ReverseProxy{Transport: trusting, Rewrite: func(p *httputil.ProxyRequest) {
 		p.SetURL(to)
 		p.Out.SetBasicAuth("elastic", password)
 	}}
 	front := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if scheme, key, _ := strings.Cut(r.Header.Get("Authorization"), " "); !strings.EqualFold(scheme, "ApiKey") || key != apiKey {
-			http.Error(w, `{"error":{"type":"security_exception","reason":"who are you?"},"status":401}`, http.StatusUnauthorized)
+		if scheme, key, _ := strings.Cut(r.Header.Get("Authorization"), " "); !strings.EqualFold(scheme, "ApiKey") ||
+			key != apiKey {
+			http.Error(
+				w, `{"error":{"type":"security_exception","reason":"who are you?"},"status":401}`,
+				http.StatusUnauthorized)
 			return
 		}
+
 		behind.ServeHTTP(w, r)
 	}))
 	pair, err := tls.X509KeyPair(cert, private)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	front.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	front.StartTLS()
 	t.Cleanup(front.Close)
@@ -192,10 +223,12 @@ func elasticsearch(t *testing.T, ca *harness.Authority) (node, door, key string)
 // makeKey creates an API key. It returns an empty string if the node cannot create any.
 func makeKey(t *testing.T, node string, trusting http.RoundTripper) string {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, node+"/_security/api_key", strings.NewReader(`{"name":"cqrsflow"}`))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, node+"/_security/api_key",
+		strings.NewReader(`{"name":"cqrsflow"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.SetBasicAuth("elastic", password)
 	r.Header.Set("Content-Type", "application/json")
 	resp, err := trusting.RoundTrip(r)
@@ -207,6 +240,7 @@ func makeKey(t *testing.T, node string, trusting http.RoundTripper) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var made struct{ Encoded string }
 	switch err := json.Unmarshal(body, &made); {
 	case resp.StatusCode == http.StatusOK && err == nil && made.Encoded != "":
@@ -214,6 +248,7 @@ func makeKey(t *testing.T, node string, trusting http.RoundTripper) string {
 	case strings.Contains(string(body), "Unknown filter type"): // the index of keys needs a missing module
 		return ""
 	}
+
 	t.Fatalf("create an API key: %s %s", resp.Status, body)
 	return ""
 }

@@ -59,16 +59,22 @@ func (s *shop) place(ctx context.Context, partition int32, done func(took time.D
 	for topology.PartitionOf(id, harness.Partitions) != partition {
 		id = event.StreamID(fmt.Sprint("o", s.orders.Add(1)))
 	}
+
 	began := time.Now()
-	err := s.publisher.Enqueue(ctx, event.Command{Stream: id, Type: "order.v1.PlaceOrder"}, "order", record.JSON, []byte(order), func(o event.Outcome, err error) {
+	err := s.publisher.Enqueue(ctx, event.Command{
+		Stream: id,
+		Type:   "order.v1.PlaceOrder",
+	}, "order", record.JSON, []byte(order), func(o event.Outcome, err error) {
 		if err != nil || o.Kind != event.Accepted {
 			s.t.Errorf("%s: %+v, %v", id, o, err)
 		}
+
 		done(time.Since(began))
 	})
 	if err != nil {
 		s.t.Errorf("%s: %v", id, err)
 	}
+
 	return id
 }
 
@@ -96,6 +102,7 @@ func (s *shop) begin() *traffic {
 				return
 			case <-tick.C:
 			}
+
 			for p := range int32(harness.Partitions) {
 				f.placed = append(f.placed, s.place(s.t.Context(), p, func(took time.Duration) {
 					f.mu.Lock()
@@ -103,6 +110,7 @@ func (s *shop) begin() *traffic {
 					f.took = append(f.took, took)
 				}))
 			}
+
 			f.rounds.Add(1)
 		}
 	})
@@ -117,6 +125,7 @@ func (f *traffic) lasts(seconds int64) {
 		if n := f.rounds.Load(); n < until {
 			return fmt.Errorf("%d of %d rounds", n, until)
 		}
+
 		return nil
 	})
 }
@@ -129,32 +138,39 @@ func (f *traffic) end() (took []time.Duration) {
 	harness.Eventually(f.t, harness.Patience, "every command has an outcome", func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if took = f.took; len(took) < len(f.placed) {
+		took = f.took
+		if len(took) < len(f.placed) {
 			return fmt.Errorf("%d of %d", len(took), len(f.placed))
 		}
+
 		return nil
 	})
 	events := map[event.StreamID]int{}
-	client, topic := f.Kafka(f.t), f.Topic("order.events")
+	client := f.Kafka(f.t)
+	topic := f.Topic("order.events")
 	ends, err := kadm.NewClient(client).ListEndOffsets(f.t.Context(), topic)
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	for p := range int32(harness.Partitions) {
 		end, _ := ends.Lookup(topic, p)
 		span := partitionlog.Span{Topic: topic, Partition: p, To: end.Offset}
-		if err := partitionlog.Read(f.t.Context(), []kgo.Opt{kgo.SeedBrokers(f.Brokers)}, span, nil, func(r *kgo.Record) error {
-			events[event.StreamID(r.Key)]++
-			return nil
-		}); err != nil {
+		if err := partitionlog.Read(f.t.Context(), []kgo.Opt{kgo.SeedBrokers(f.Brokers)}, span, nil,
+			func(r *kgo.Record) error {
+				events[event.StreamID(r.Key)]++
+				return nil
+			}); err != nil {
 			f.t.Fatal(err)
 		}
 	}
+
 	for _, id := range f.placed {
 		if events[id] != 1 {
 			f.t.Errorf("order %s has %d events", id, events[id])
 		}
 	}
+
 	return took
 }
 
@@ -180,28 +196,36 @@ func (s *shop) warm() {
 	for n := range orders {
 		s.place(s.t.Context(), int32(n%harness.Partitions), func(time.Duration) { answered.Add(1) })
 	}
+
 	harness.Eventually(s.t, harness.Patience, "the orders are placed", func() error {
 		if n := answered.Load(); n < orders {
 			return fmt.Errorf("%d of %d", n, orders)
 		}
+
 		return nil
 	})
 }
 
-// open starts two processors with the same data directory, as on one host, and connects the publisher. The log has that many
-// events before.
+// open starts two processors with the same data directory, as on one host, and connects the publisher. The log has that
+// many events before.
 func open(t *testing.T, events int) *shop {
 	containers.Require(t)
 	s := &shop{t: t, System: harness.NewSystem(t, harness.Servers{Brokers: containers.Kafka(t).Brokers[0]})}
 	if events > 0 {
 		s.Fill(t, harness.Partitions, events/2)
 	}
+
 	data := t.TempDir()
 	for i := range s.processors {
 		s.processors[i] = s.Serve(t, "command", "--data", data)
 	}
+
 	var err error
-	if s.publisher, err = producer.NewPublisher(t.Context(), producer.PublisherConfig{Kafka: []kgo.Opt{kgo.SeedBrokers(s.Brokers)}, Prefix: s.Prefix, Aggregates: []string{"order"}}); err != nil {
+	if s.publisher, err = producer.NewPublisher(t.Context(), producer.PublisherConfig{
+		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
+		Prefix:     s.Prefix,
+		Aggregates: []string{"order"},
+	}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.publisher.Close)
@@ -227,9 +251,11 @@ func TestFaultsAtRandom(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
+
 			return
 		default:
 		}
+
 		p, wait := s.processors[r.IntN(2)], r.Int64N(12)
 		what := r.IntN(3)
 		t.Logf("%s %s for %d s", p.Name, [...]string{"killed", "frozen", "stopped"}[what], wait)
@@ -249,25 +275,33 @@ func TestFaultsAtRandom(t *testing.T) {
 				if err == nil && a.Status != http.StatusOK {
 					err = errors.New(a.String())
 				}
+
 				return err
 			})
 			p.Terminate(t)
 			f.lasts(wait)
 			p.Start(t)
 		}
+
 		f.lasts(r.Int64N(8))
 	}
 }
 
 func TestSlowestAnswer(t *testing.T) {
-	events, restart, frozen := 0, 500*time.Millisecond, int64(15)
+	events := 0
+	restart := 500 * time.Millisecond
+	frozen := int64(15)
 	if text := os.Getenv("CQRSFLOW_EVENTS"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 2 {
 			t.Fatalf("CQRSFLOW_EVENTS is %q; it must be a number of events", text)
 		}
-		events, restart, frozen = n, 3*time.Second, 60
+
+		events = n
+		restart = 3 * time.Second
+		frozen = 60
 	}
+
 	s := open(t, events)
 	if events >= 2*100_000*harness.Partitions { // then each has more than processor.round_events
 		began := time.Now()
@@ -276,8 +310,10 @@ func TestSlowestAnswer(t *testing.T) {
 		if err := s.AwaitSnapshots(ctx, t, harness.Partitions, context.Cause); err != nil {
 			t.Fatal(err)
 		}
+
 		t.Logf("the snapshots took %.0f s", time.Since(began).Seconds())
 	}
+
 	s.warm()
 	first, second := s.processors[0], s.processors[1]
 	for _, c := range []struct {
@@ -324,7 +360,8 @@ func TestSlowestAnswer(t *testing.T) {
 			took := f.end()
 			slices.Sort(took)
 			slowest := took[len(took)-1]
-			t.Logf("the slowest of %d answers took %.2f s (goal: %v), half of them at most %.1f ms, %d more than 1 s", len(took), slowest.Seconds(), c.goal,
+			t.Logf("the slowest of %d answers took %.2f s (goal: %v), half of them at most %.1f ms, %d more than 1 s",
+				len(took), slowest.Seconds(), c.goal,
 				took[len(took)/2].Seconds()*1000, len(took)-sortedUpTo(took, time.Second))
 			if slowest > c.most {
 				t.Errorf("an answer took %v", slowest)

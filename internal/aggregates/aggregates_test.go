@@ -26,8 +26,8 @@ func everything() []*aggregates.Type {
 	return append(shipped(), aggregates.Must(account.Aggregate.Type()))
 }
 
-// Every message in an aggregate's protobuf packages, of any version, is the state, its view, a registered command or event, or a
-// field of another message. So a new message cannot be forgotten.
+// Every message in an aggregate's protobuf packages, of any version, is the state, its view, a registered command or
+// event, or a field of another message. So a new message cannot be forgotten.
 func TestEveryMessageIsRegistered(t *testing.T) {
 	for _, typ := range everything() {
 		t.Run(typ.Name, func(t *testing.T) {
@@ -36,10 +36,12 @@ func TestEveryMessageIsRegistered(t *testing.T) {
 			for _, c := range typ.Commands {
 				want = append(want, c.Type)
 			}
+
 			want = append(want, typ.Events...)
 			if view := typ.Viewed().ProtoReflect().Descriptor(); view != state {
 				want = append(want, string(view.FullName()))
 			}
+
 			slices.Sort(want)
 			family := string(state.ParentFile().Package().Parent())
 			if diff := cmp.Diff(want, roots(family)); diff != "" {
@@ -57,6 +59,7 @@ func roots(family string) []string {
 		if !strings.HasPrefix(string(f.Package()), family+".v") {
 			return true
 		}
+
 		for i := range f.Messages().Len() {
 			m := f.Messages().Get(i)
 			names = append(names, string(m.FullName()))
@@ -66,6 +69,7 @@ func roots(family string) []string {
 				}
 			}
 		}
+
 		return true
 	})
 	names = slices.DeleteFunc(names, func(n string) bool { return parts[protoreflect.FullName(n)] })
@@ -83,32 +87,49 @@ func TestEveryTypeIsHandled(t *testing.T) {
 				t.Errorf("decode the command %s: %v", c.Type, err)
 				continue
 			}
+
 			_, err = typ.Decide(event.Command{Type: c.Type, Stream: "s", Time: time.Unix(0, 0)}, body, typ.Initial())
 			if errors.Is(err, event.ErrUnknownType) {
 				t.Errorf("decide %s: %v", c.Type, err)
 			}
 		}
+
 		for _, name := range typ.Events {
-			env := &event.Envelope{Aggregate: typ.Name, Stream: "s", Version: 1, Type: name, ContentType: content, Time: time.Unix(7, 0)}
+			env := &event.Envelope{
+				Aggregate:   typ.Name,
+				Stream:      "s",
+				Version:     1,
+				Type:        name,
+				ContentType: content,
+				Time:        time.Unix(7, 0),
+			}
 			body, err := typ.Codec.DecodeEvent(env)
 			if err != nil {
 				t.Errorf("decode the event %s: %v", name, err)
 				continue
 			}
+
 			typ.Evolve(typ.Initial(), body)
 			current, _, data, err := typ.Codec.EncodeEvent(nil, body)
 			if err != nil || !slices.Contains(typ.Events, current) {
 				t.Errorf("%s is upcast to %s, which cannot be written: %v", name, current, err)
 			}
+
 			env.Type, env.Data = current, data
-			if again, err := typ.Codec.DecodeEvent(env); err != nil || !proto.Equal(again.(proto.Message), body.(proto.Message)) {
+			if again, err := typ.Codec.DecodeEvent(env); err != nil ||
+				!proto.Equal(again.(proto.Message), body.(proto.Message)) {
 				t.Errorf("%s does not survive encoding: %v, %v", name, again, err)
 			}
 		}
+
 		if _, err := typ.Codec.DecodeCommand(typ.Events[0], content, nil); !errors.Is(err, event.ErrUnknownType) {
 			t.Errorf("%s takes the event %s as a command: %v", typ.Name, typ.Events[0], err)
 		}
-		if _, err := typ.Codec.DecodeEvent(&event.Envelope{Type: typ.Commands[0].Type, ContentType: content}); !errors.Is(err, event.ErrUnknownType) {
+
+		if _, err := typ.Codec.DecodeEvent(&event.Envelope{
+			Type:        typ.Commands[0].Type,
+			ContentType: content,
+		}); !errors.Is(err, event.ErrUnknownType) {
 			t.Errorf("%s takes the command %s as an event: %v", typ.Name, typ.Commands[0].Type, err)
 		}
 	}
@@ -121,19 +142,30 @@ func TestOldEventIsFolded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := old.New()
 	m.Set(m.Descriptor().Fields().ByName("text"), protoreflect.ValueOfString("call first"))
 	data, err := proto.Marshal(m.Interface())
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, err := typ.Extend(typ.Begin(), &event.Envelope{Aggregate: "order", Stream: "s", Version: 1, Type: "order.v1.OrderAnnotated",
-		ContentType: "application/protobuf", Data: data, Time: time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)})
+
+	next, err := typ.Extend(typ.Begin(), &event.Envelope{
+		Aggregate:   "order",
+		Stream:      "s",
+		Version:     1,
+		Type:        "order.v1.OrderAnnotated",
+		ContentType: "application/protobuf",
+		Data:        data,
+		Time:        time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	json, err := typ.Codec.JSON(next.State)
-	if want := `{"notes":[{"text":"call first","notedAt":"1997-01-01T00:00:00Z"}]}`; err != nil || string(json) != want {
+	if want := `{"notes":[{"text":"call first","notedAt":"1997-01-01T00:00:00Z"}]}`; err != nil ||
+		string(json) != want {
 		t.Errorf("the state is %s, %v; want %s", json, err, want)
 	}
 }
@@ -144,5 +176,6 @@ func shipped() []*aggregates.Type {
 	if err != nil {
 		panic(err)
 	}
+
 	return p.Types
 }

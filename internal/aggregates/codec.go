@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Codec converts an aggregate's commands, events and states to bytes and back. It is safe for concurrent use. Programs have
-// Protobuf; tests of the engines inject faults with others.
+// Codec converts an aggregate's commands, events and states to bytes and back. It is safe for concurrent use. Programs
+// have Protobuf; tests of the engines inject faults with others.
 type Codec interface {
 	// DecodeCommand fails with event.ErrUnknownType or event.ErrMalformed.
 	DecodeCommand(typ, contentType string, data []byte) (any, error)
@@ -40,8 +40,10 @@ type Protobuf struct {
 // Unhandled returns the error for an event that cannot be appended. It wraps event.ErrUnknownType.
 func Unhandled(e any) error {
 	if m, ok := e.(proto.Message); ok {
-		return fmt.Errorf("%w: the event %s has no handler: add decider.Apply or decider.Ignore", event.ErrUnknownType, schemas.Name(m))
+		return fmt.Errorf("%w: the event %s has no handler: add decider.Apply or decider.Ignore",
+			event.ErrUnknownType, schemas.Name(m))
 	}
+
 	return fmt.Errorf("%w: an event is %v", event.ErrUnknownType, e)
 }
 
@@ -51,9 +53,11 @@ func (c Protobuf) DecodeCommand(typ, contentType string, data []byte) (any, erro
 	if err != nil {
 		return nil, err
 	}
+
 	if err := schemas.Unmarshal(contentType, data, m); err != nil {
 		return nil, err
 	}
+
 	return m, nil
 }
 
@@ -69,24 +73,28 @@ func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, da
 	if !ok {
 		return "", "", nil, Unhandled(body) // a handler has returned nil as an event
 	}
+
 	typ = schemas.Name(m)
 	if e, ok := c.Events.entries[typ]; !ok || e.upcast != nil {
 		return "", "", nil, Unhandled(m)
 	}
+
 	if err := schemas.Check(m); err != nil {
 		return "", "", nil, err
 	}
+
 	data, err = schemas.AppendMarshal(buf, m)
 	return typ, schemas.ContentTypeProtobuf, data, err
 }
 
-// DecodeEvent returns an event as a proto.Message of its current type, or nil if it is retired. Errors wrap event.ErrUnknownType or
-// event.ErrUndecodable.
+// DecodeEvent returns an event as a proto.Message of its current type, or nil if it is retired. Errors wrap
+// event.ErrUnknownType or event.ErrUndecodable.
 func (c Protobuf) DecodeEvent(e *event.Envelope) (any, error) {
 	m, err := c.Events.DecodeAt(e.Type, e.ContentType, e.Data, e.Time)
 	if err != nil || m == nil {
 		return nil, err
 	}
+
 	return m, nil
 }
 
@@ -101,6 +109,7 @@ func (c Protobuf) DecodeState(data []byte) (any, error) {
 	if err := unmarshal(schemas.ContentTypeProtobuf, data, m); err != nil {
 		return nil, err
 	}
+
 	return m, nil
 }
 
@@ -108,16 +117,19 @@ func (c Protobuf) DecodeState(data []byte) (any, error) {
 func (c Protobuf) JSON(body any) ([]byte, error) {
 	m, ok := body.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%w: there is nothing to show", event.ErrInvalid) // a retired event, or a state without a view
+		// a retired event, or a state without a view
+		return nil, fmt.Errorf("%w: there is nothing to show", event.ErrInvalid)
 	}
+
 	return schemas.JSON(m)
 }
 
-// unmarshal decodes what cqrsflow has written itself, so an error is not the sender's: it wraps event.ErrUndecodable instead of
-// event.ErrMalformed.
+// unmarshal decodes what cqrsflow has written itself, so an error is not the sender's: it wraps event.ErrUndecodable
+// instead of event.ErrMalformed.
 func unmarshal(contentType string, data []byte, m proto.Message) error {
 	if err := schemas.Unmarshal(contentType, data, m); err != nil {
 		return fmt.Errorf("%w%s", event.ErrUndecodable, strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()))
 	}
+
 	return nil
 }

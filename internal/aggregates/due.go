@@ -32,6 +32,7 @@ func (t *Type) Due(state any, path string, now time.Time) (due bool, err error) 
 		if field == nil || field.Message() == nil || field.IsList() || field.IsMap() || !message.Has(field) {
 			return false, nil
 		}
+
 		message = message.Get(field).Message()
 	}
 

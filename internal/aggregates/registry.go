@@ -14,8 +14,8 @@ import (
 )
 
 // Upcaster converts a message of an old type to the next one. at is the time at which the event happened, or zero if
-// unknown. It may modify m. It must be pure, because the event is upcast on every read. An error or a panic makes the event
-// undecodable. To retire the event, return nil, nil: it keeps its version, but no function gets it any more.
+// unknown. It may modify m. It must be pure, because the event is upcast on every read. An error or a panic makes the
+// event undecodable. To retire the event, return nil, nil: it keeps its version, but no function gets it any more.
 type Upcaster func(m proto.Message, at time.Time) (proto.Message, error)
 
 // Entry is one message type of a Registry. Create it with Current or Old.
@@ -35,8 +35,8 @@ func Old(m proto.Message, upcast Upcaster) Entry {
 	return Entry{message: m.ProtoReflect().Type(), upcast: upcast}
 }
 
-// Retired registers the type of m as one whose events mean nothing any more. They stay in the log and keep their versions, but
-// Evolve, read models, reactors and subscribers do not get them.
+// Retired registers the type of m as one whose events mean nothing any more. They stay in the log and keep their
+// versions, but Evolve, read models, reactors and subscribers do not get them.
 func Retired(m proto.Message) Entry {
 	return Old(m, func(proto.Message, time.Time) (proto.Message, error) { return nil, nil })
 }
@@ -53,6 +53,7 @@ func NewRegistry(entries ...Entry) *Registry {
 	for _, e := range entries {
 		r.entries[string(e.message.Descriptor().FullName())] = e
 	}
+
 	return r
 }
 
@@ -67,28 +68,35 @@ func (r *Registry) New(typ string) (proto.Message, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: %.200q", event.ErrUnknownType, typ)
 	}
+
 	return e.message.New().Interface(), nil
 }
 
 // DecodeAt decodes a message like Unmarshal, and upcasts it to its current type. at is the time at which it happened.
-// If the type is not registered, the error is event.ErrUnknownType, otherwise event.ErrUndecodable. A retired event is nil.
+// If the type is not registered, the error is event.ErrUnknownType, otherwise event.ErrUndecodable. A retired event is
+// nil.
 func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) (proto.Message, error) {
 	m, err := r.New(typ)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := unmarshal(contentType, data, m); err != nil {
 		return nil, err
 	}
+
 	// Each step leaves one type behind, so more steps than types mean a cycle.
 	for range len(r.entries) {
 		e, registered := r.entries[schemas.Name(m)]
 		if !registered {
-			return nil, fmt.Errorf("%w: upcast %s: the result, %s, is not registered", event.ErrUndecodable, typ, schemas.Name(m))
+			return nil, fmt.Errorf("%w: upcast %s: the result, %s, is not registered",
+				event.ErrUndecodable, typ, schemas.Name(m))
 		}
+
 		if e.upcast == nil {
 			return m, nil
 		}
+
 		if m, err = e.upcast.call(m, at); err != nil {
 			return nil, event.OneCategory(fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err))
 		}
@@ -96,13 +104,15 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 			return nil, nil
 		}
 	}
+
 	return nil, fmt.Errorf("%w: upcast %s: the upcasters form a cycle", event.ErrUndecodable, typ)
 }
 
 func (u Upcaster) call(m proto.Message, at time.Time) (next proto.Message, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			next, err = nil, fmt.Errorf("the upcaster panicked: %v", reason)
+			next = nil
+			err = fmt.Errorf("the upcaster panicked: %v", reason)
 		}
 	}()
 	return u(m, at)

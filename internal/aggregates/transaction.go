@@ -19,21 +19,23 @@ const (
 	CodeTransactionTooLarge = "transaction_too_large"
 )
 
-// The limits of a transaction: the streams that it reads or commands, and the events that it appends. All other commands of its
-// partition wait for it, and read models hold it in memory as a whole.
+// The limits of a transaction: the streams that it reads or commands, and the events that it appends. All other
+// commands of its partition wait for it, and read models hold it in memory as a whole.
 const (
 	MaxTxStreams = 1000
 	MaxTxEvents  = 1000
 )
 
-// Tx is a transaction while it is decided. It only collects events and states, and changes nothing, so whoever runs it can append
-// all of it or drop it. The processor, `compare` and package decidertest run the same Tx, and differ in Load. It is not safe for concurrent use.
+// Tx is a transaction while it is decided. It only collects events and states, and changes nothing, so whoever runs it
+// can append all of it or drop it. The processor, `compare` and package decidertest run the same Tx, and differ in
+// Load. It is not safe for concurrent use.
 type Tx struct {
 	// Command is the transaction's own. Its stream is the subject.
 	Command event.Command
 	// Member returns the program's own aggregate type with a name, or nil if the boundary has none.
 	Member func(name string) *Type
-	// Load returns a stream as it was before the transaction. The state is not modified. An error fails the transaction.
+	// Load returns a stream as it was before the transaction. The state is not modified. An error fails the
+	// transaction.
 	Load func(t *Type, id event.StreamID) (Snapshot, error)
 	// Variants names the variants that decide, by aggregate type. For the others, the default does.
 	Variants map[string]string
@@ -43,8 +45,8 @@ type Tx struct {
 	Events  []TxEvent
 
 	byID map[txKey]*TxStream
-	// failed ends the transaction even if its function ignores the error. An aggregate's rejection does not, so that a function can try
-	// something else.
+	// failed ends the transaction even if its function ignores the error. An aggregate's rejection does not, so that a
+	// function can try something else.
 	failed error
 }
 
@@ -73,17 +75,20 @@ type TxEvent struct {
 	Body    any
 }
 
-// Run decides the transaction. After an error, Events must be dropped. A rejection is an *event.Rejection; any other error is that of Load,
-// or a bug in the program. Panics are passed on.
+// Run decides the transaction. After an error, Events must be dropped. A rejection is an *event.Rejection; any other
+// error is that of Load, or a bug in the program. Panics are passed on.
 func (tx *Tx) Run(body any) error {
 	subject, err := tx.Read(tx.Command.Aggregate, tx.Command.Stream)
 	if err != nil {
 		return err
 	}
+
 	subject.Commanded = true
-	if err = tx.variant(subject.Type).Transact(tx, body); tx.failed != nil {
+	err = tx.variant(subject.Type).Transact(tx, body)
+	if tx.failed != nil {
 		return tx.failed
 	}
+
 	return err
 }
 
@@ -91,6 +96,7 @@ func (tx *Tx) variant(t *Type) Variant {
 	if v, ok := t.Variant(tx.Variants[t.Name]); ok {
 		return v
 	}
+
 	return t.Funcs.Variants[0]
 }
 
@@ -99,6 +105,7 @@ func (tx *Tx) Fail(err error) error {
 	if tx.failed == nil {
 		tx.failed = err
 	}
+
 	return tx.failed
 }
 
@@ -107,19 +114,26 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 	if tx.failed != nil {
 		return nil, tx.failed
 	}
+
 	if s := tx.byID[txKey{aggregate, id}]; s != nil {
 		return s, nil
 	}
+
 	t := tx.Member(aggregate)
 	switch {
 	case t == nil:
-		return nil, tx.Fail(event.Reject(CodeOutsideBoundary, "the transaction %s uses the aggregate type %s, which this program does not have in the boundary %s",
+		return nil, tx.Fail(event.Reject(CodeOutsideBoundary,
+			"the transaction %s uses the aggregate type %s, which this program does not have in the boundary %s",
 			tx.Command.Type, aggregate, tx.Command.Boundary))
 	case event.CheckStreamID(id) != nil:
-		return nil, tx.Fail(event.Reject(CodeInvalid, "%.140q is not valid as the ID of a %s: it needs 1 to %d characters of A-Z a-z 0-9 . _ : -", id, aggregate, event.MaxStreamID))
+		return nil, tx.Fail(event.Reject(CodeInvalid,
+			"%.140q is not valid as the ID of a %s: it needs 1 to %d characters of A-Z a-z 0-9 . _ : -",
+			id, aggregate, event.MaxStreamID))
 	case len(tx.Streams) == MaxTxStreams:
-		return nil, tx.Fail(event.Reject(CodeTransactionTooLarge, "the transaction would use more than %d streams", MaxTxStreams))
+		return nil, tx.Fail(event.Reject(CodeTransactionTooLarge, "the transaction would use more than %d streams",
+			MaxTxStreams))
 	}
+
 	before, err := tx.Load(t, id)
 	if err != nil {
 		return nil, tx.Fail(err)
@@ -127,26 +141,40 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 	if tx.byID == nil {
 		tx.byID = map[txKey]*TxStream{}
 	}
+
 	s := &TxStream{Type: t, ID: id, Snapshot: before, Before: before}
-	tx.byID[txKey{aggregate, id}], tx.Streams = s, append(tx.Streams, s)
+	tx.byID[txKey{aggregate, id}] = s
+	tx.Streams = append(tx.Streams, s)
 	return s, nil
 }
 
-// Do decides a step: a command of an aggregate, on the stream as earlier steps have left it. If the aggregate rejects it, the step has no
-// effect, and the stream is returned with the error.
+// Do decides a step: a command of an aggregate, on the stream as earlier steps have left it. If the aggregate rejects
+// it, the step has no effect, and the stream is returned with the error.
 func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxStream, error) {
 	s, err := tx.Read(aggregate, id)
 	if err != nil {
 		return nil, err
 	}
+
 	c := tx.Command
-	c.Type, c.Aggregate, c.Stream, c.Version, c.ExpectedVersion = schemas.Name(body), aggregate, id, s.Version, nil
+	c.Type = schemas.Name(body)
+	c.Aggregate = aggregate
+	c.Stream = id
+	c.Version = s.Version
+	c.ExpectedVersion = nil
 	if known, ok := s.Type.CommandOf(c.Type); !ok || known.Transaction {
-		return nil, tx.Fail(fmt.Errorf("%w: the step %s must be a command that %s has added with decider.Handle", event.ErrUnknownType, c.Type, aggregate))
+		return nil, tx.Fail(fmt.Errorf("%w: the step %s must be a command that %s has added with decider.Handle",
+			event.ErrUnknownType, c.Type, aggregate))
 	}
+
 	if fields := s.Type.Codec.ValidateCommand(body); len(fields) > 0 {
-		return nil, tx.Fail(&event.Rejection{Code: CodeInvalid, Message: "the step " + c.Type + " breaks the rules of its schema", Fields: fields})
+		return nil, tx.Fail(&event.Rejection{
+			Code:    CodeInvalid,
+			Message: "the step " + c.Type + " breaks the rules of its schema",
+			Fields:  fields,
+		})
 	}
+
 	s.Commanded = true
 	bodies, err := tx.variant(s.Type).Decide(c, body, s.State)
 	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
@@ -155,19 +183,25 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 	if err != nil || len(bodies) == 0 {
 		return s, err
 	}
+
 	if len(tx.Events)+len(bodies) > MaxTxEvents {
-		return nil, tx.Fail(event.Reject(CodeTransactionTooLarge, "the transaction would append more than %d events", MaxTxEvents))
+		return nil, tx.Fail(event.Reject(CodeTransactionTooLarge, "the transaction would append more than %d events",
+			MaxTxEvents))
 	}
+
 	state := s.Type.Funcs.Copy(s.State)
 	for _, b := range bodies {
 		if m, ok := b.(proto.Message); !ok || !slices.Contains(s.Type.Appended, schemas.Name(m)) {
 			return nil, tx.Fail(Unhandled(b))
 		}
+
 		// The event may share memory with the step's command, which the function may use again for the next step.
 		b = s.Type.Funcs.Copy(b)
-		state, s.Version = s.Type.Update(state, b), s.Version+1
+		state = s.Type.Update(state, b)
+		s.Version = s.Version + 1
 		tx.Events = append(tx.Events, TxEvent{Stream: s, Version: s.Version, Body: b})
 	}
+
 	s.State = state
 	return s, nil
 }

@@ -1,5 +1,5 @@
-// Package aggregates has aggregate types as the engines use them: with their Go types erased, and with a codec. Package decider
-// makes them from a program's typed handlers.
+// Package aggregates has aggregate types as the engines use them: with their Go types erased, and with a codec. Package
+// decider makes them from a program's typed handlers.
 package aggregates
 
 import (
@@ -21,8 +21,8 @@ type Type struct {
 	Version  uint32
 	Codec    Codec
 	Commands []Command
-	// Events are the wire names of all events that a stream may contain, sorted. Appended are those that commands can append:
-	// without old types, which are only read.
+	// Events are the wire names of all events that a stream may contain, sorted. Appended are those that commands can
+	// append: without old types, which are only read.
 	Events, Appended []string
 	// Retired are the wire names of the events that decider.Retire has registered, sorted.
 	Retired []string
@@ -30,7 +30,8 @@ type Type struct {
 	Messages map[string]protoreflect.MessageType
 	// AnyFirst and OwnedByID are the options of package decider.
 	AnyFirst, OwnedByID bool
-	// Boundary, Shared and Unique are, too. Tenanted is set by the program, if it has tenants and the type is not Shared.
+	// Boundary, Shared and Unique are, too. Tenanted is set by the program, if it has tenants and the type is not
+	// Shared.
 	Boundary         string
 	Shared, Tenanted bool
 	Unique           []Unique
@@ -73,8 +74,8 @@ type Funcs struct {
 // Variant is one version of an aggregate's decisions.
 type Variant struct {
 	Name string
-	// Decide returns the events that a command causes. A rejection is an *event.Rejection. Any other error, and a panic, is a
-	// bug in the aggregate.
+	// Decide returns the events that a command causes. A rejection is an *event.Rejection. Any other error, and a
+	// panic, is a bug in the aggregate.
 	Decide func(c event.Command, body, state any) ([]any, error)
 	// Transact calls the handler of a transaction: see Tx.Run.
 	Transact func(tx *Tx, body any) error
@@ -95,6 +96,7 @@ func (t *Type) Variant(name string) (Variant, bool) {
 			return v, true
 		}
 	}
+
 	return Variant{}, false
 }
 
@@ -103,6 +105,7 @@ func (t *Type) Variants() (names []string) {
 	for _, v := range t.Funcs.Variants {
 		names = append(names, v.Name)
 	}
+
 	return names
 }
 
@@ -111,6 +114,7 @@ func (t *Type) Attributes(state any) map[string]any {
 	if t.Funcs.Attributes == nil {
 		return nil
 	}
+
 	return t.Funcs.Attributes(state)
 }
 
@@ -119,6 +123,7 @@ func (t *Type) Owner(body any) string {
 	if t.Funcs.Owner == nil {
 		return ""
 	}
+
 	return t.Funcs.Owner(body)
 }
 
@@ -133,15 +138,18 @@ func (t *Type) OwnerOf(id event.StreamID, state any) string {
 	if t.OwnedByID {
 		return string(id)
 	}
+
 	owner, _ := t.Attributes(state)["owner"].(string)
 	return owner
 }
 
-// View returns what the outside sees of a state: its view, or the state itself. It is nil for a stream that is not shown.
+// View returns what the outside sees of a state: its view, or the state itself. It is nil for a stream that is not
+// shown.
 func (t *Type) View(state any) any {
 	if t.Funcs.View == nil {
 		return state
 	}
+
 	return t.Funcs.View(state)
 }
 
@@ -155,6 +163,7 @@ func (t *Type) Command(name string) (Command, bool) {
 			return c, true
 		}
 	}
+
 	return Command{}, false
 }
 
@@ -165,6 +174,7 @@ func (t *Type) CommandOf(typ string) (Command, bool) {
 			return t.Commands[i], true
 		}
 	}
+
 	return Command{}, false
 }
 
@@ -176,9 +186,12 @@ func Appends(types []*Type, name string) (*Type, error) {
 		if slices.Contains(t.Appended, name) {
 			return t, nil
 		}
+
 		all = append(all, t.Appended...)
 	}
-	return nil, fmt.Errorf("%w: there is no event %.200q; there are %s", event.ErrUnknownType, name, strings.Join(all, ", "))
+
+	return nil, fmt.Errorf("%w: there is no event %.200q; there are %s",
+		event.ErrUnknownType, name, strings.Join(all, ", "))
 }
 
 // Must returns t, and panics if there is an error. It is for aggregates that are compiled into cqrsflow.
@@ -186,5 +199,6 @@ func Must(t *Type, err error) *Type {
 	if err != nil {
 		panic(err)
 	}
+
 	return t
 }

@@ -22,7 +22,10 @@ type Unique struct {
 	path       []protoreflect.FieldDescriptor
 }
 
-var uniqueKinds = []protoreflect.Kind{protoreflect.StringKind, protoreflect.Int32Kind, protoreflect.Int64Kind, protoreflect.Uint32Kind, protoreflect.Uint64Kind}
+var uniqueKinds = []protoreflect.Kind{
+	protoreflect.StringKind, protoreflect.Int32Kind, protoreflect.Int64Kind,
+	protoreflect.Uint32Kind, protoreflect.Uint64Kind,
+}
 
 // NewUnique finds a field by its path, in the names of the schema or of JSON. Any part of the path may be repeated.
 func NewUnique(state protoreflect.MessageDescriptor, field string) (Unique, error) {
@@ -32,18 +35,25 @@ func NewUnique(state protoreflect.MessageDescriptor, field string) (Unique, erro
 	for name := range strings.SplitSeq(field, ".") {
 		var f protoreflect.FieldDescriptor
 		if in != nil {
-			if f = in.Fields().ByName(protoreflect.Name(name)); f == nil {
+			f = in.Fields().ByName(protoreflect.Name(name))
+			if f == nil {
 				f = in.Fields().ByJSONName(name)
 			}
 		}
+
 		if f == nil || f.IsMap() {
 			return u, fmt.Errorf("%s has no field %q outside of maps", state.FullName(), field)
 		}
-		u.path, names, in = append(u.path, f), append(names, f.JSONName()), f.Message()
+
+		u.path = append(u.path, f)
+		names = append(names, f.JSONName())
+		in = f.Message()
 	}
+
 	if kind := u.path[len(u.path)-1].Kind(); !slices.Contains(uniqueKinds, kind) {
 		return u, fmt.Errorf("the field %q has the type %s, but must be a string or an integer", field, kind)
 	}
+
 	u.Field = strings.Join(names, ".")
 	return u, nil
 }
@@ -56,10 +66,12 @@ func (t *Type) Claims(state any) map[Claim]bool {
 	if len(t.Unique) == 0 {
 		return nil
 	}
+
 	claims := map[Claim]bool{}
 	for i := range t.Unique {
 		t.Unique[i].collect(protoreflect.ValueOfMessage(state.(proto.Message).ProtoReflect()), t.Unique[i].path, claims)
 	}
+
 	return claims
 }
 
@@ -71,24 +83,32 @@ func (u *Unique) collect(v protoreflect.Value, path []protoreflect.FieldDescript
 		} else if u.IgnoreCase {
 			text = Caseless(text)
 		}
+
 		if text != "" {
 			into[Claim{u.Field, text}] = true
 		}
+
 		return
 	}
-	if v = v.Message().Get(path[0]); !path[0].IsList() {
+
+	v = v.Message().Get(path[0])
+	if !path[0].IsList() {
 		u.collect(v, path[1:], into)
 		return
 	}
+
 	for i := range v.List().Len() {
 		u.collect(v.List().Get(i), path[1:], into)
 	}
 }
 
-// Duplicate returns the rejection for a value that another stream has. It does not name that stream, which the caller may not know of.
+// Duplicate returns the rejection for a value that another stream has. It does not name that stream, which the caller
+// may not know of.
 func (t *Type) Duplicate(c Claim) *event.Rejection {
-	return &event.Rejection{Code: CodeNotUnique, Message: "another " + t.Name + " has the same " + c.Field,
-		Fields: []event.FieldError{{Field: c.Field, Message: "must be unique"}}}
+	return &event.Rejection{
+		Code: CodeNotUnique, Message: "another " + t.Name + " has the same " + c.Field,
+		Fields: []event.FieldError{{Field: c.Field, Message: "must be unique"}},
+	}
 }
 
 // Invisible are the characters that IgnoreCase ignores, besides control characters.
@@ -104,6 +124,7 @@ func Caseless(text string) string {
 		if unicode.IsControl(r) || unicode.In(r, Invisible...) {
 			return -1
 		}
+
 		return r
 	}, text)
 	return norm.NFKC.String(cases.Fold().String(norm.NFKC.String(visible)))

@@ -22,7 +22,8 @@ import (
 
 // Options are what a process gets from its program, besides the settings.
 type Options struct {
-	// Standalone means that cqrsflow has the process to itself, and opens the public port. Otherwise, the program serves the App.
+	// Standalone means that cqrsflow has the process to itself, and opens the public port. Otherwise, the program
+	// serves the App.
 	Standalone bool
 	// Embed lets the part embedded run the servers that the settings do not name. Reset deletes their data first.
 	Embed, Reset bool
@@ -34,7 +35,8 @@ type Options struct {
 	Metrics prometheus.Registerer
 	// Started runs beside the process once that has started. It may be nil.
 	Started func(context.Context, *Process) error
-	// Restore runs once the embedded servers have started, and the settings have their addresses, before there are topics. It may be nil.
+	// Restore runs once the embedded servers have started, and the settings have their addresses, before there are
+	// topics. It may be nil.
 	Restore func(context.Context) error
 }
 
@@ -54,9 +56,19 @@ func New(program *Program, s *config.Settings, o Options) (*App, error) {
 	if err := program.Check(s, o); err != nil {
 		return nil, err
 	}
+
 	a := &App{started: make(chan struct{}), ended: make(chan struct{})}
-	a.process = &Process{Program: program, Settings: s, Options: o, Local: o.local(s), Log: o.Logger, app: a,
-		Group: lifecycle.New(lifecycle.Config{Logger: o.Logger}), Backends: map[string]http.Handler{}, mounted: map[string]http.Handler{}}
+	a.process = &Process{
+		Program:  program,
+		Settings: s,
+		Options:  o,
+		Local:    o.local(s),
+		Log:      o.Logger,
+		app:      a,
+		Group:    lifecycle.New(lifecycle.Config{Logger: o.Logger}),
+		Backends: map[string]http.Handler{},
+		mounted:  map[string]http.Handler{},
+	}
 	return a, nil
 }
 
@@ -72,6 +84,7 @@ func (a *App) Run(ctx context.Context) error {
 		close(a.started)
 		return p.Group.Wait(ctx)
 	}
+
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	if stopped := p.Group.Wait(ended); stopped != nil {
@@ -80,6 +93,7 @@ func (a *App) Run(ctx context.Context) error {
 	if !p.Standalone && ctx.Err() != nil && errors.Is(err, context.Canceled) { // it was stopped while it started
 		return nil
 	}
+
 	return err
 }
 
@@ -101,6 +115,7 @@ func (a *App) begun(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	select {
 	case <-a.ended:
 		return fmt.Errorf("%w: cqrsflow has stopped", event.ErrUnavailable)
@@ -115,6 +130,7 @@ func (a *App) Ready(ctx context.Context) error {
 		if err := a.begun(ctx); err != nil || a.process.Ops.Readiness().Ready {
 			return err
 		}
+
 		if err := backoff.Sleep(ctx, lookEvery); err != nil {
 			return err
 		}

@@ -23,6 +23,7 @@ func (p *Process) await(ctx context.Context, step func(context.Context) error) e
 	if p.Ops == nil { // the servers, or the operations port itself
 		return step(ctx)
 	}
+
 	deadline := time.Now().Add(p.Settings.Roles.StartWait)
 	said, pause := "", firstRetry
 	for {
@@ -31,14 +32,17 @@ func (p *Process) await(ctx context.Context, step func(context.Context) error) e
 			p.Ops.Starting("")
 			return err
 		}
+
 		if why := err.Error(); why != said {
 			p.Log.Warn("waiting", "until", deadline.UTC().Format(time.RFC3339), "error", err)
 			said = why
 			p.Ops.Starting(why)
 		}
+
 		if err := backoff.Sleep(ctx, pause); err != nil {
 			return err
 		}
+
 		pause = min(2*pause, lastRetry)
 	}
 }
@@ -53,5 +57,6 @@ func mayCome(err error) bool {
 	case errors.Is(err, event.ErrConfig):
 		return false
 	}
+
 	return pgerror.Unreachable(err) || pgerror.Passing(pgerror.Code(err))
 }

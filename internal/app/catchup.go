@@ -17,24 +17,29 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 )
 
-// Groups returns a function that lists the IDs of the consumer groups of all roles: the command processor, the reactors, and the
-// versions of projections that exist in Kafka.
+// Groups returns a function that lists the IDs of the consumer groups of all roles: the command processor, the
+// reactors, and the versions of projections that exist in Kafka.
 func Groups(cfg *config.Settings, s *Program, admin *kadm.Client) func(context.Context) ([]string, error) {
-	prefix, command, names := cfg.General.Prefix, commandGroup(cfg), s.consumerNames(cfg)
+	prefix := cfg.General.Prefix
+	command := commandGroup(cfg)
+	names := s.consumerNames(cfg)
 	return func(ctx context.Context) ([]string, error) {
 		known, err := admin.ListGroups(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("%w: list the consumer groups: %w", event.ErrUnavailable, err)
 		}
+
 		groups := []string{command}
 		for _, r := range s.Reactors {
 			groups = append(groups, runner.GroupID(prefix, r.Name, 1))
 		}
+
 		for _, id := range known.Groups() {
 			if ofProjection(names, prefix, id) {
 				groups = append(groups, id)
 			}
 		}
+
 		return groups, nil
 	}
 }
@@ -53,13 +58,15 @@ func ofProjection(names []string, prefix, id string) bool {
 			}
 		}
 	}
+
 	return false
 }
 
 // lookEvery is how often readiness is checked.
 const lookEvery = 25 * time.Millisecond
 
-// Finishing begins the names of the parts of /readyz that steps of the phase Ready register, and so are not ready before.
+// Finishing begins the names of the parts of /readyz that steps of the phase Ready register, and so are not ready
+// before.
 const Finishing = "after the start: "
 
 // AwaitReady blocks until every part that the process needs is ready, and then runs the steps of the phase Ready.
@@ -74,11 +81,13 @@ func (p *Process) AwaitReady(ctx context.Context, progress func(done, total int6
 			return err
 		}
 	}
+
 	for _, step := range p.steps[Ready] {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -94,5 +103,6 @@ func (p *Process) progress() (done, total int64) {
 			}
 		}
 	}
+
 	return done, total
 }

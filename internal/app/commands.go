@@ -17,29 +17,44 @@ import (
 var _ producer.Commands = (*App)(nil)
 
 // errNoTenants keeps a program from mixing the streams of callers who believe that they are apart.
-var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lacks the part cqrsflow.Tenants", event.ErrConfig)
+var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lacks the part cqrsflow.Tenants",
+	event.ErrConfig)
 
 // ownService sends the commands of the program itself: "service:app".
 const ownService = "app"
 
-// Do implements producer.Commands. It waits for the start. It sends the command as the principal in ctx, or, without one, as
-// the service app.
-func (a *App) Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+// Do implements producer.Commands. It waits for the start. It sends the command as the principal in ctx, or, without
+// one, as the service app.
+func (a *App) Do(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (event.Outcome, error) {
 	as, err := a.as(ctx, &c, aggregate)
 	if err != nil {
 		return event.Outcome{}, err
 	}
+
 	o, err := as.Do(ctx, c, aggregate, contentType, body)
 	return a.shown(ctx, o), err
 }
 
-// Await implements producer.Commands, like Do. It passes over streams that the principal may not read. An event type that nothing appends is event.ErrUnknownType.
-func (a *App) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
+// Await implements producer.Commands, like Do. It passes over streams that the principal may not read. An event type
+// that nothing appends is event.ErrUnknownType.
+func (a *App) Await(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	u producer.Until,
+) (first, last event.Outcome, err error) {
 	for _, name := range u.Events {
 		if _, err := aggregates.Appends(a.process.Program.Types, name); err != nil {
 			return first, last, err
 		}
 	}
+
 	as, err := a.as(ctx, &c, aggregate)
 	if err != nil {
 		return first, last, err
@@ -47,6 +62,7 @@ func (a *App) Await(ctx context.Context, c event.Command, aggregate, contentType
 	if a.process.Store != nil {
 		u.Past = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
 	}
+
 	u.Sees = func(ctx context.Context, o event.Outcome) bool {
 		return o.Kind != event.Accepted || a.sees(ctx, o, "read")
 	}
@@ -54,14 +70,18 @@ func (a *App) Await(ctx context.Context, c event.Command, aggregate, contentType
 	if last.Kind > event.Accepted && !a.sees(ctx, last, "read") {
 		last = event.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was refused"}
 	}
+
 	return a.shown(ctx, first), a.shown(ctx, last), err
 }
 
 // shown returns an outcome without what the principal in ctx may not see, as the HTTP API does.
 func (a *App) shown(ctx context.Context, o event.Outcome) event.Outcome {
-	if o.Bodies != nil && slices.ContainsFunc(o.Events, func(r event.Ref) bool { return !a.sees(ctx, o.About(o.AddressOf(r)), "history") }) {
+	if o.Bodies != nil && slices.ContainsFunc(o.Events, func(r event.Ref) bool {
+		return !a.sees(ctx, o.About(o.AddressOf(r)), "history")
+	}) {
 		o.Bodies = nil
 	}
+
 	whole := o
 	o.Streams = slices.DeleteFunc(slices.Clone(o.Streams), func(s event.StreamState) bool {
 		return !a.sees(ctx, whole.About(whole.AddressOf(event.Ref{Aggregate: s.Aggregate, Stream: s.Stream})), "read")
@@ -76,21 +96,25 @@ func (a *App) shown(ctx context.Context, o event.Outcome) event.Outcome {
 	if o.State != nil && !a.sees(ctx, o, "read") {
 		o.State = nil
 	}
+
 	return o
 }
 
-// sees reports whether the principal in ctx may see the stream of an outcome: what is "read", or "history" for its events.
+// sees reports whether the principal in ctx may see the stream of an outcome: what is "read", or "history" for its
+// events.
 func (a *App) sees(ctx context.Context, o event.Outcome, what string) bool {
 	t, known := a.process.Program.Lookup(o.Aggregate)
 	who, given := principal.Lookup(ctx)
 	if !known || !given || a.process.Policies == nil {
 		return known
 	}
+
 	who = t.Caller(who)
 	scope := a.process.Policies.Scope(who, t.Plural+"."+what)
 	if scope != policy.Own || who.ID == "" {
 		return scope == policy.All
 	}
+
 	state, err := t.Initial(), error(nil)
 	switch {
 	case o.State != nil:
@@ -100,6 +124,7 @@ func (a *App) sees(ctx context.Context, o event.Outcome, what string) bool {
 		past, err = readstore.NewHistory(a.process.Store.Pool(), t).State(ctx, t.Name, o.Stream, readstore.At{})
 		state = past.State
 	}
+
 	return err == nil && t.OwnerOf(o.Stream, state) == who.ID
 }
 
@@ -112,23 +137,29 @@ func (a *App) as(ctx context.Context, c *event.Command, aggregate string) (Signi
 	if !a.process.Program.Tenants && principal.Tenant(ctx) != "" {
 		return Signing{}, errNoTenants
 	}
+
 	tenant, err := t.Tenant(ctx)
 	if err != nil {
 		return Signing{}, err
 	}
+
 	c.SendTo(t.At(tenant, c.Stream))
 	if err := a.begun(ctx); err != nil {
 		return Signing{}, fmt.Errorf("%w: cqrsflow is not running: %w", event.ErrUnavailable, err)
 	}
+
 	if err := a.process.startPublisher(ctx); err != nil { // whatever the roles are
 		return Signing{}, err
 	}
+
 	as := a.process.As(ownService)
 	if who, known := principal.Lookup(ctx); known && as.signer != nil {
-		if as.signer.As = who; who.Kind == principal.Anonymous {
+		as.signer.As = who
+		if who.Kind == principal.Anonymous {
 			as.signer = nil
 		}
 	}
+
 	return as, nil
 }
 
@@ -137,10 +168,12 @@ func (a *App) Partitions(aggregate string) int32 {
 	if !slices.Contains(a.process.Program.Names(), aggregate) {
 		return 0
 	}
+
 	return int32(a.process.Settings.Topology.Partitions)
 }
 
-// Reads returns what answers queries from Go, and ctx with the principal that asks: its own, or the service app. It waits for the start.
+// Reads returns what answers queries from Go, and ctx with the principal that asks: its own, or the service app. It
+// waits for the start.
 func (a *App) Reads(ctx context.Context) (*api.API, context.Context, error) {
 	if err := a.begun(ctx); err != nil {
 		return nil, ctx, err
@@ -148,10 +181,12 @@ func (a *App) Reads(ctx context.Context) (*api.API, context.Context, error) {
 	if !a.process.Program.Tenants && principal.Tenant(ctx) != "" {
 		return nil, ctx, errNoTenants
 	}
+
 	if _, known := principal.Lookup(ctx); !known {
 		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: ownService})
 		ctx = api.WithoutQuota(ctx)
 	}
+
 	reads, err := a.process.reads()
 	return reads, ctx, err
 }

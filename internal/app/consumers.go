@@ -20,14 +20,15 @@ type Kind string
 const (
 	// Rows is a read model in PostgreSQL.
 	Rows Kind = "rows"
-	// Index is a search index that mirrors rows. A process is ready without it, because PostgreSQL can search meanwhile.
+	// Index is a search index that mirrors rows. A process is ready without it, because PostgreSQL can search
+	// meanwhile.
 	Index Kind = "index"
 	// Subscriber calls functions. It is never rebuilt, because it would repeat what it has done.
 	Subscriber Kind = "subscriber"
 )
 
-// Consumer is a consumer group of the role project. Its versions, offsets and parked events are in PostgreSQL, under the name of its
-// Model.
+// Consumer is a consumer group of the role project. Its versions, offsets and parked events are in PostgreSQL, under
+// the name of its Model.
 type Consumer struct {
 	postgres.Projection
 	Kind Kind
@@ -35,7 +36,8 @@ type Consumer struct {
 	Unverifiable bool
 	// Off means that the settings do not ask for it. Its name stays taken.
 	Off bool
-	// Sink returns where events go, if not only into the tables of the Model. It may change the configuration of the runners.
+	// Sink returns where events go, if not only into the tables of the Model. It may change the configuration of the
+	// runners.
 	Sink func(p *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store
 }
 
@@ -46,29 +48,44 @@ func (p *Program) Consumers(s *config.Settings) (all []Consumer) {
 			all = append(all, f.Consumers(p.Open(), p.Lists, s)...)
 		}
 	}
+
 	for _, x := range append([]postgres.Projection{history.Projection()}, p.ReadModels()...) {
 		all = append(all, Consumer{Projection: x, Kind: Rows})
 	}
+
 	for _, x := range p.Subscribers {
-		all = append(all, Consumer{Projection: x.Projection, Kind: Subscriber, Sink: func(p *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store {
-			runners.Once, runners.FromEnd, runners.BatchRecords = true, !x.FromStart, subscribers.BatchRecords
-			return subscribers.NewVersions(recorded, x.Spec, func(ctx context.Context) context.Context { return context.WithValue(ctx, appKey{}, p.app) })
-		}})
+		all = append(all, Consumer{
+			Projection: x.Projection,
+			Kind:       Subscriber,
+			Sink: func(p *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store {
+				runners.Once = true
+				runners.FromEnd = !x.FromStart
+				runners.BatchRecords = subscribers.BatchRecords
+				return subscribers.NewVersions(recorded, x.Spec, func(ctx context.Context) context.Context {
+					return context.WithValue(ctx, appKey{}, p.app)
+				})
+			},
+		})
 	}
+
 	// An index comes after the rows that it mirrors.
-	slices.SortStableFunc(all, func(a, b Consumer) int { return slices.Index(order, a.Kind) - slices.Index(order, b.Kind) })
+	slices.SortStableFunc(all, func(a, b Consumer) int {
+		return slices.Index(order, a.Kind) - slices.Index(order, b.Kind)
+	})
 	return all
 }
 
 var order = []Kind{Rows, Subscriber, Index}
 
-// Verifiable returns the projections whose rows depend on nothing but the events, so that they can be compared with the log.
+// Verifiable returns the projections whose rows depend on nothing but the events, so that they can be compared with the
+// log.
 func (p *Program) Verifiable(s *config.Settings) (out []postgres.Projection) {
 	for _, c := range p.Consumers(s) {
 		if c.Kind == Rows && !c.Unverifiable {
 			out = append(out, c.Projection)
 		}
 	}
+
 	return out
 }
 
@@ -77,6 +94,7 @@ func (p *Program) consumerNames(s *config.Settings) (names []string) {
 	for _, c := range p.Consumers(s) {
 		names = append(names, c.Model.Name())
 	}
+
 	return names
 }
 
@@ -84,5 +102,6 @@ func models(consumers []Consumer) (out []postgres.ReadModel) {
 	for _, c := range consumers {
 		out = append(out, c.Model)
 	}
+
 	return out
 }

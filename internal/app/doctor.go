@@ -37,6 +37,7 @@ func (d *Diagnosis) add(level topology.Level, errs ...error) (fine bool) {
 			d.Findings = append(d.Findings, topology.Finding{Level: level, Message: err.Error()})
 		}
 	}
+
 	return len(d.Findings) == before
 }
 
@@ -45,7 +46,10 @@ func Doctor(ctx context.Context, program *Program, s *config.Settings) []Diagnos
 	ctx, cancel := context.WithTimeout(ctx, doctorTime)
 	defer cancel()
 	p := &Process{Program: program, Settings: s, Log: slog.New(slog.DiscardHandler)}
-	checks := []func(context.Context, *Diagnosis){p.diagnoseSettings, p.diagnoseKafka, p.diagnosePostgres, p.diagnoseRegistry}
+	checks := []func(
+		context.Context,
+		*Diagnosis,
+	){p.diagnoseSettings, p.diagnoseKafka, p.diagnosePostgres, p.diagnoseRegistry}
 	for _, f := range program.Features {
 		if f.Doctor != nil {
 			checks = append(checks, func(ctx context.Context, d *Diagnosis) {
@@ -55,26 +59,33 @@ func Doctor(ctx context.Context, program *Program, s *config.Settings) []Diagnos
 			})
 		}
 	}
+
 	all := make([]Diagnosis, len(checks))
 	var running sync.WaitGroup
 	for i, check := range checks {
 		all[i].Findings = []topology.Finding{}
 		running.Go(func() { check(ctx, &all[i]) })
 	}
+
 	running.Wait()
 	if p.Client != nil {
 		defer p.Client.Close()
 	}
+
 	if database := &all[2]; p.topicIDs != nil && p.Store != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // another check may have used up the time
+		// another check may have used up the time
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		if err := p.ownDatabase(ctx, p.Store); !pgerror.Missing(pgerror.Code(err)) { // before the first start, there are no tables
+		// before the first start, there are no tables
+		if err := p.ownDatabase(ctx, p.Store); !pgerror.Missing(pgerror.Code(err)) {
 			database.add(topology.Problem, err)
 		}
 	}
+
 	if p.Store != nil {
 		p.Store.Close()
 	}
+
 	return slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Subject == "" })
 }
 
@@ -88,6 +99,7 @@ func (p *Process) diagnoseKafka(ctx context.Context, d *Diagnosis) {
 	if !p.needs("kafka.brokers") || !s.Has("kafka.brokers") {
 		return
 	}
+
 	d.Subject = "Kafka"
 	var err error
 	if p.Kafka, err = s.Kafka.Options(); err == nil {
@@ -96,15 +108,25 @@ func (p *Process) diagnoseKafka(ctx context.Context, d *Diagnosis) {
 	if !d.add(topology.Problem, err) {
 		return
 	}
+
 	p.admin = kadm.NewClient(p.Client)
 	t := p.Program.Topology(p.Client, s)
-	use := topology.Use{Decides: p.Has(config.RoleCommand), Reacts: p.Has(config.RoleReact), Projects: p.Has(config.RoleProject), Publishes: p.publishes()}
+	use := topology.Use{
+		Decides:   p.Has(config.RoleCommand),
+		Reacts:    p.Has(config.RoleReact),
+		Projects:  p.Has(config.RoleProject),
+		Publishes: p.publishes(),
+	}
 	rights, err := t.Rights(ctx, principalOf(&s.Kafka), use)
 	d.Findings = append(d.Findings, rights...)
-	if !d.add(topology.Problem, err) || slices.ContainsFunc(rights, func(f topology.Finding) bool { return f.Level == topology.Problem }) {
+	if !d.add(topology.Problem, err) || slices.ContainsFunc(rights, func(f topology.Finding) bool {
+		return f.Level == topology.Problem
+	}) {
 		return
 	}
-	if d.add(topology.Problem, diagnoseTopics(ctx, t, principalOf(&s.Kafka), d)) && d.add(topology.Problem, p.ownPrefix(ctx)) {
+
+	if d.add(topology.Problem, diagnoseTopics(ctx, t, principalOf(&s.Kafka), d)) &&
+		d.add(topology.Problem, p.ownPrefix(ctx)) {
 		p.topicIDs, _ = t.Recorded(ctx) // it has just been read
 		p.diagnoseSchemas(ctx, t, d)
 	}
@@ -118,10 +140,12 @@ func principalOf(k *config.Kafka) string {
 	case k.TLSCert != "" && k.SASLUsername == "":
 		return "SUBJECT-OF-THE-CERTIFICATE"
 	}
+
 	return cmp.Or(k.SASLUsername, "ANONYMOUS")
 }
 
-// diagnoseTopics adds the findings of `topology verify`. Missing topics are its error instead, which says who can create them.
+// diagnoseTopics adds the findings of `topology verify`. Missing topics are its error instead, which says who can
+// create them.
 func diagnoseTopics(ctx context.Context, t *topology.Topology, user string, d *Diagnosis) error {
 	found, err := t.Verify(ctx)
 	absent, incomplete := 0, map[string]bool{}
@@ -132,21 +156,25 @@ func diagnoseTopics(ctx context.Context, t *topology.Topology, user string, d *D
 			d.Findings = append(d.Findings, f)
 		}
 	}
+
 	if err != nil || absent == 0 {
 		return err
 	}
+
 	plan, err := t.Plan(ctx)
 	if err == nil {
 		planned := len(plan.Changes)
 		err = t.PlanSchemasTopic(ctx, &plan)
 		absent += len(plan.Changes) - planned // Verify does not report the schemas topic
 	}
+
 	if err == nil {
 		err = t.Creatable(ctx, user, plan)
 	}
 	if err != nil {
 		return fmt.Errorf("%d topics do not exist, and `cqrsflow topology apply` would fail: %w", absent, err)
 	}
+
 	return fmt.Errorf("%d topics do not exist; run `cqrsflow topology apply`", absent)
 }
 
@@ -155,6 +183,7 @@ func (p *Process) diagnosePostgres(ctx context.Context, d *Diagnosis) {
 	if !p.needs("postgres.url") || !s.Has("postgres.url") {
 		return
 	}
+
 	d.Subject = "PostgreSQL"
 	conn, err := s.Postgres.Database().Connect(ctx)
 	if !d.add(topology.Problem, err) {
@@ -166,17 +195,21 @@ func (p *Process) diagnosePostgres(ctx context.Context, d *Diagnosis) {
 	for _, c := range p.Program.Consumers(s) {
 		wanted = append(wanted, names.Version(c.Model.Name(), 1))
 	}
+
 	if d.add(topology.Problem, names.Writable(ctx, conn, wanted...)...) {
 		p.Store, err = pgstore.Open(ctx, StoreConfig(s, p.Log))
 		d.add(topology.Problem, err)
 	}
+
 	switch {
 	case s.Postgres.DirectURL != "":
 		if direct, err := s.Postgres.Direct().Bypass(ctx, conn); d.add(topology.Problem, err) {
 			_ = direct.Close(ctx)
 		}
 	case pgschema.Pooled(conn) && p.Has(config.RoleAPI):
-		d.add(topology.Note, fmt.Errorf("the URL leads to a pooler, which works; with %s, callers who wait for a read model are answered sooner", s.Name("postgres.direct_url")))
+		d.add(topology.Note,
+			fmt.Errorf("the URL leads to a pooler, which works; with %s, callers who wait for a read model are "+
+				"answered sooner", s.Name("postgres.direct_url")))
 	}
 }
 

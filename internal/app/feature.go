@@ -27,11 +27,12 @@ func FeatureOf(p Part) string {
 	if p.feature == nil {
 		return ""
 	}
+
 	return p.feature.Name
 }
 
-// Feature is the one interface through which a package adds to cqrsflow. All fields but Name are optional. It has no state, because
-// several Apps may share it.
+// Feature is the one interface through which a package adds to cqrsflow. All fields but Name are optional. It has no
+// state, because several Apps may share it.
 type Feature struct {
 	// Name is that of its package.
 	Name string
@@ -39,7 +40,8 @@ type Feature struct {
 	Settings config.Section
 	// Role is the role that it adds.
 	Role config.Role
-	// Check returns what is missing in the settings for the roles of a process. local means that secrets will be generated.
+	// Check returns what is missing in the settings for the roles of a process. local means that secrets will be
+	// generated.
 	Check func(s *config.Settings, local bool) error
 	// Aggregates are served by the HTTP API like those of the program; Closed ones are not.
 	Aggregates, Closed []*aggregates.Type
@@ -52,8 +54,8 @@ type Feature struct {
 	Commands func(*Program) []Command
 	// Keys creates the keys that it needs in a folder, unless they exist, and returns their paths. New ones get the ID.
 	Keys func(dir, id string) ([]string, error)
-	// Doctor tries what the feature needs for the roles of a process that does not run, and changes nothing. It returns the name of what it has
-	// tried, or none. Only the process's Program and Settings are set.
+	// Doctor tries what the feature needs for the roles of a process that does not run, and changes nothing. It returns
+	// the name of what it has tried, or none. Only the process's Program and Settings are set.
 	Doctor func(context.Context, *Process) (subject string, problem error)
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
@@ -99,8 +101,8 @@ const (
 	phases
 )
 
-// At registers a step. A step that fails because a server is unavailable is repeated for the setting start_wait, so it must leave
-// nothing behind then.
+// At registers a step. A step that fails because a server is unavailable is repeated for the setting start_wait, so it
+// must leave nothing behind then.
 func (p *Process) At(phase Phase, step func(context.Context) error) {
 	p.steps[phase] = append(p.steps[phase], step)
 }

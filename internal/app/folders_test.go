@@ -13,17 +13,23 @@ import (
 func TestFoldersOfOthersAreLeftAlone(t *testing.T) {
 	data := t.TempDir()
 	s := &config.Settings{General: config.General{Data: data}}
-	ours, theirs := filepath.Join(data, "kafka", "log"), filepath.Join(data, "postgres", "schema.sql")
-	if err := errors.Join(ClaimFolders(s, "kafka"), os.Mkdir(filepath.Dir(theirs), 0o700), os.WriteFile(ours, nil, 0o600), os.WriteFile(theirs, nil, 0o600)); err != nil {
+	ours := filepath.Join(data, "kafka", "log")
+	theirs := filepath.Join(data, "postgres", "schema.sql")
+	if err := errors.Join(ClaimFolders(s, "kafka"), os.Mkdir(filepath.Dir(theirs), 0o700),
+		os.WriteFile(ours, nil, 0o600), os.WriteFile(theirs, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	if err := ClaimFolders(s, "postgres"); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("claiming the folder of somebody else: %v", err)
 	}
-	if err := emptyFolders(s, "kafka", "postgres"); !errors.Is(err, event.ErrConfig) || !exists(ours) || !exists(theirs) {
+
+	if err := emptyFolders(s, "kafka", "postgres"); !errors.Is(err, event.ErrConfig) || !exists(ours) ||
+		!exists(theirs) {
 		t.Errorf("a reset must delete nothing: %v", err)
 	}
+
 	if err := emptyFolders(s, "kafka"); err != nil || exists(ours) {
 		t.Errorf("a reset of our own folder: %v", err)
 	}

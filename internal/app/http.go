@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Mount adds a backend: a handler behind the gateway, which without one serves these paths, and those below a path that ends in a
-// slash.
+// Mount adds a backend: a handler behind the gateway, which without one serves these paths, and those below a path that
+// ends in a slash.
 func (p *Process) Mount(name string, h http.Handler, paths ...string) {
 	p.Backends[name] = h
 	for _, path := range paths {
@@ -39,22 +39,31 @@ func (p *Process) route(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+
 	if p.Backends[config.RoleAPI] == nil {
 		httpproblem.NotFound("There is nothing at this path.").Write(w, r, trace.Of(r.Header).TraceID)
 		return
 	}
+
 	p.Backends[config.RoleAPI].ServeHTTP(w, r)
 }
 
 // openStreams prepares live queries. They end first when the process stops, and their clients connect to another.
 func (p *Process) openStreams(context.Context) error {
-	p.Streams = sse.New(sse.Config{Max: p.Settings.Roles.Live, PerCaller: p.Settings.Roles.LivePerCaller, Proxies: p.Proxies()})
+	p.Streams = sse.New(sse.Config{
+		Max:       p.Settings.Roles.Live,
+		PerCaller: p.Settings.Roles.LivePerCaller,
+		Proxies:   p.Proxies(),
+	})
 	p.Group.Go(lifecycle.Intake, "live queries", func(ctx context.Context) error {
 		<-ctx.Done()
 		p.Streams.Close()
 		return nil
 	})
-	return p.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "cqrsflow_live_queries", Help: "Open live queries, and other server-sent events through the gateway."},
+	return p.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "cqrsflow_live_queries",
+		Help: "Open live queries, and other server-sent events through the gateway.",
+	},
 		func() float64 { return float64(p.Streams.Len()) }))
 }
 
@@ -65,14 +74,17 @@ func (p *Process) startHTTP(context.Context) error {
 		if err != nil {
 			return p.Settings.Wrong("http.origins", err)
 		}
+
 		p.Handler = origins.Protect(auth.Trust(p.Keys, p.Log, http.HandlerFunc(p.route)))
 	}
+
 	if p.public == nil { // the program serves it
 		return nil
 	}
 	if p.certificate != nil {
 		p.Group.Go(lifecycle.Last, "TLS certificate", p.certificate.Run)
 	}
+
 	p.serving.Add(1)
 	p.Group.Go(lifecycle.Intake, "HTTP API", func(ctx context.Context) error {
 		defer p.serving.Done()
@@ -84,30 +96,37 @@ func (p *Process) startHTTP(context.Context) error {
 // AwaitRequests returns when the public port has answered its last request. Call it while the process stops.
 func (p *Process) AwaitRequests() { p.serving.Wait() }
 
-// Authenticator returns what authenticates requests on the public port: the Verifiers, and the program's login or else the
-// operator's token.
+// Authenticator returns what authenticates requests on the public port: the Verifiers, and the program's login or else
+// the operator's token.
 func (p *Process) Authenticator() (auth.Authenticator, error) {
 	s := p.Settings
 	c := auth.Config{Verifiers: p.Verifiers, Login: p.Login}
 	if p.Login == nil {
-		c.Operator, c.Service = secret.Of(s.Client.Token), CommandLine
+		c.Operator = secret.Of(s.Client.Token)
+		c.Service = CommandLine
 	}
+
 	if p.Login == nil && s.Client.Token == "" && len(p.Verifiers) == 0 {
 		var ways []string
 		if !p.Standalone {
 			ways = append(ways, "cqrsflow.Config.Authenticate")
 		}
+
 		for _, key := range []string{"oidc.providers", "identity.jwks_url", "identity.token_keys"} {
 			if s.Exists(key) {
 				ways = append(ways, s.Name(key))
 			}
 		}
-		return nil, fmt.Errorf("%w: callers cannot be authenticated: the public roles need %s", event.ErrConfig, strings.Join(append(ways, s.Name("token")), ", or "))
+
+		return nil, fmt.Errorf("%w: callers cannot be authenticated: the public roles need %s",
+			event.ErrConfig, strings.Join(append(ways, s.Name("token")), ", or "))
 	}
+
 	a, err := auth.New(c)
 	if err != nil {
 		return nil, s.Wrong("token", err)
 	}
+
 	return a, nil
 }
 
@@ -128,5 +147,6 @@ func (p *Process) Proxies() httpserver.Proxies {
 			out = append(out, n)
 		}
 	}
+
 	return out
 }

@@ -22,24 +22,32 @@ func takeInstance(cfg *config.Settings) (lock *dirlock.Lock, err error) {
 	if err := ClaimFolders(cfg, instancesDir, storesDir); err != nil {
 		return nil, err
 	}
+
 	name := &cfg.Processor.Instance
 	if *name != "" {
-		if lock, err = lockDir(cfg, filepath.Join(cfg.General.Data, instancesDir), *name); errors.Is(err, dirlock.ErrLocked) {
-			err = fmt.Errorf("%w: %w: each process needs its own %s, or none", event.ErrConfig, err, cfg.Name("processor.instance"))
+		if lock, err = lockDir(cfg, filepath.Join(cfg.General.Data, instancesDir), *name); errors.Is(err,
+			dirlock.ErrLocked) {
+			err = fmt.Errorf("%w: %w: each process needs its own %s, or none",
+				event.ErrConfig, err, cfg.Name("processor.instance"))
 		}
+
 		return lock, err
 	}
+
 	data, err := filepath.Abs(cfg.General.Data)
 	if err != nil {
 		return nil, err
 	}
+
 	host, _ := os.Hostname() // if that fails, the hash remains
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(data))
 	for n := 0; ; n++ {
-		if lock, err = lockDir(cfg, filepath.Join(data, instancesDir), strconv.Itoa(n)); errors.Is(err, dirlock.ErrLocked) {
+		if lock, err = lockDir(cfg, filepath.Join(data, instancesDir), strconv.Itoa(n)); errors.Is(err,
+			dirlock.ErrLocked) {
 			continue
 		}
+
 		*name = fmt.Sprintf("%s-%08x-%d", host, hash.Sum32(), n)
 		return lock, err
 	}
@@ -56,5 +64,6 @@ func lockDir(cfg *config.Settings, dir, name string) (*dirlock.Lock, error) {
 	if err != nil && !errors.Is(err, dirlock.ErrLocked) {
 		err = unwritable(cfg, err)
 	}
+
 	return lock, err
 }

@@ -16,14 +16,19 @@ func TestInstanceNamedTwice(t *testing.T) {
 	if err != nil || cfg.Processor.Instance != "pod-0" {
 		t.Fatalf("%s, %v", cfg.Processor.Instance, err)
 	}
-	if _, err := takeInstance(cfg); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), config.Name("processor.instance")) {
+
+	if _, err := takeInstance(cfg); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), config.Name("processor.instance")) {
 		t.Errorf("the second process with the name: %v", err)
 	}
+
 	if err := lock.Release(); err != nil {
 		t.Fatal(err)
 	}
+
 	if lock, err = takeInstance(cfg); err != nil {
 		t.Fatalf("after the first has ended: %v", err)
 	}
+
 	_ = lock.Release()
 }

@@ -36,13 +36,18 @@ func (p *Process) lockData() (err error) {
 	if s.General.Data, err = filepath.Abs(s.General.Data); err != nil {
 		return err
 	}
+
 	lock, err := lockDir(s, s.General.Data, devfile.Lock)
 	if errors.Is(err, dirlock.ErrLocked) {
-		return fmt.Errorf("%w: another cqrsflow is running its servers in this directory: %w; stop it, or choose another with %s", event.ErrConfig, err, s.Name("data"))
+		return fmt.Errorf(
+			"%w: another cqrsflow is running its servers in this directory: %w; stop it, or choose another with %s",
+			event.ErrConfig, err, s.Name("data"))
 	}
+
 	if err != nil {
 		return err
 	}
+
 	p.Group.OnClose("data directory", lock.Release)
 	return devfile.Remove(s.General.Data) // a killed process may have left it, and client commands would use it
 }
@@ -52,9 +57,11 @@ func (p *Process) Secret(value *string, file, head string) (err error) {
 	if !p.Local || *value != "" {
 		return nil
 	}
+
 	if err := ClaimFolders(p.Settings, SecretsDir); err != nil {
 		return err
 	}
+
 	*value, err = ensureSecret(filepath.Join(p.Settings.General.Data, SecretsDir, file), head)
 	return err
 }
@@ -62,8 +69,17 @@ func (p *Process) Secret(value *string, file, head string) (err error) {
 // DevFile returns what the command line needs to find a Local process and its servers.
 func (p *Process) DevFile() devfile.File {
 	s := p.Settings
-	return devfile.File{PID: os.Getpid(), Server: p.URL, Ops: baseURL(p.opsPort.Addr().String()), Kafka: s.Kafka.Brokers[0],
-		Prefix: s.General.Prefix, Postgres: s.Postgres.URL, Token: s.Client.Token, PrincipalKeys: s.Principals.Keys, Started: time.Now().UTC()}
+	return devfile.File{
+		PID:           os.Getpid(),
+		Server:        p.URL,
+		Ops:           baseURL(p.opsPort.Addr().String()),
+		Kafka:         s.Kafka.Brokers[0],
+		Prefix:        s.General.Prefix,
+		Postgres:      s.Postgres.URL,
+		Token:         s.Client.Token,
+		PrincipalKeys: s.Principals.Keys,
+		Started:       time.Now().UTC(),
+	}
 }
 
 // announce writes the DevFile, which stays until the roles have stopped.
@@ -72,6 +88,7 @@ func (p *Process) announce(context.Context) error {
 	if err := devfile.Write(dir, p.DevFile()); err != nil {
 		return err
 	}
+
 	p.Group.OnClose(devfile.Name, func() error { return devfile.Remove(dir) })
 	return nil
 }

@@ -25,6 +25,7 @@ func (l *kafkaLog) Level() kgo.LogLevel {
 	if l.log.Enabled(context.Background(), slog.LevelDebug) {
 		return kgo.LogLevelInfo
 	}
+
 	return kgo.LogLevelError
 }
 
@@ -33,6 +34,7 @@ func (l *kafkaLog) Log(level kgo.LogLevel, msg string, keyvals ...any) {
 	if level == kgo.LogLevelError && msg != "group manage loop errored" && l.news(msg) { // poll returns that error, too
 		to = slog.LevelWarn
 	}
+
 	l.log.Log(context.Background(), to, "kafka: "+msg, keyvals...)
 }
 
@@ -47,6 +49,7 @@ func (l *kafkaLog) news(msg string) bool {
 	if l.said == nil {
 		l.said = map[string]time.Time{}
 	}
+
 	l.said[msg] = now
 	return true
 }

@@ -18,12 +18,16 @@ func TestKafkaLog(t *testing.T) {
 	if out.Len() > 0 {
 		t.Error(out.String())
 	}
-	if l.Log(kgo.LogLevelError, "fetch offsets failed"); !strings.Contains(out.String(), "level=WARN") {
+
+	l.Log(kgo.LogLevelError, "fetch offsets failed")
+	if !strings.Contains(out.String(), "level=WARN") {
 		t.Error("an error of the client is not logged")
 	}
+
 	for range 3 {
 		l.Log(kgo.LogLevelError, "fetch offsets failed")
 	}
+
 	if n := strings.Count(out.String(), "fetch offsets failed"); n != 1 {
 		t.Errorf("it is logged %d times", n)
 	}

@@ -49,47 +49,88 @@ var Seconds = prometheus.ExponentialBuckets(0.0005, 2, 16)
 
 func newMetrics() *metrics {
 	m := &metrics{
-		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_command_outcomes_total",
-			Help: "Commands by outcome."}, []string{"aggregate", "kind", "replayed"}),
-		transactions: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_transaction_seconds",
-			Help: "Duration of the processor's transactions.", Buckets: Seconds}, []string{"committed"}),
-		batch: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "cqrsflow_transaction_commands",
-			Help: "Commands per transaction.", Buckets: prometheus.ExponentialBuckets(1, 4, 9)}),
-		loads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_streams_loaded_total",
-			Help: "Streams that the processor loaded to decide commands, by whether they came from its cache or the local store."}, []string{"aggregate", "from"}),
-		restores: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_restore_seconds",
-			Help: "Time from the assignment of a partition until it serves.", Buckets: prometheus.ExponentialBuckets(0.01, 2, 16)}, []string{"aggregate"}),
-		restored: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_restored_events_total",
-			Help: "Events read to restore partitions."}, []string{"aggregate"}),
-		unheard: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_caused_commands_refused_total",
-			Help: "Commands with a cause, such as an event that a reactor handled, that were not accepted."}, []string{"aggregate", "code"}),
-		panics: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_decider_panics_total",
-			Help: "Panics in an aggregate's functions."}, []string{"aggregate"}),
-		variants: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_command_variants_total",
-			Help: "Commands that name a variant, by whether it was used, or the default decided because the variant was unsigned, unknown or failed."}, []string{"aggregate", "result"}),
-		denials: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_command_denials_total",
-			Help: "Commands that were denied. The log has the principal and the policy."}, []string{"aggregate", "code"}),
-		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_policy_reloads_total",
-			Help: "Reloads of policies after their files changed, by whether the new policies are used."}, []string{"used"}),
-		applied: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_projection_applied_total",
-			Help: "Events and outcomes applied to read models."}, []string{"projection", "source"}),
-		parked: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_projection_parked_total",
-			Help: "Events that projections and reactors have parked."}, []string{"projection"}),
-		apply: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_projection_batch_seconds",
-			Help: "Duration of applying a batch to a read model.", Buckets: Seconds}, []string{"projection"}),
+		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_command_outcomes_total",
+			Help: "Commands by outcome.",
+		}, []string{"aggregate", "kind", "replayed"}),
+		transactions: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "cqrsflow_transaction_seconds",
+			Help: "Duration of the processor's transactions.", Buckets: Seconds,
+		}, []string{"committed"}),
+		batch: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "cqrsflow_transaction_commands",
+			Help: "Commands per transaction.", Buckets: prometheus.ExponentialBuckets(1, 4, 9),
+		}),
+		loads: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_streams_loaded_total",
+			Help: "Streams that the processor loaded to decide commands, by whether they came from its cache or the " +
+				"local store.",
+		}, []string{"aggregate", "from"}),
+		restores: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "cqrsflow_restore_seconds",
+			Help:    "Time from the assignment of a partition until it serves.",
+			Buckets: prometheus.ExponentialBuckets(0.01, 2, 16),
+		}, []string{"aggregate"}),
+		restored: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_restored_events_total",
+			Help: "Events read to restore partitions.",
+		}, []string{"aggregate"}),
+		unheard: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_caused_commands_refused_total",
+			Help: "Commands with a cause, such as an event that a reactor handled, that were not accepted.",
+		}, []string{"aggregate", "code"}),
+		panics: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_decider_panics_total",
+			Help: "Panics in an aggregate's functions.",
+		}, []string{"aggregate"}),
+		variants: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_command_variants_total",
+			Help: "Commands that name a variant, by whether it was used, or the default decided because the variant " +
+				"was unsigned, unknown or failed.",
+		}, []string{"aggregate", "result"}),
+		denials: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_command_denials_total",
+			Help: "Commands that were denied. The log has the principal and the policy.",
+		}, []string{"aggregate", "code"}),
+		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_policy_reloads_total",
+			Help: "Reloads of policies after their files changed, by whether the new policies are used.",
+		}, []string{"used"}),
+		applied: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_projection_applied_total",
+			Help: "Events and outcomes applied to read models.",
+		}, []string{"projection", "source"}),
+		parked: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "cqrsflow_projection_parked_total",
+			Help: "Events that projections and reactors have parked.",
+		}, []string{"projection"}),
+		apply: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "cqrsflow_projection_batch_seconds",
+			Help: "Duration of applying a batch to a read model.", Buckets: Seconds,
+		}, []string{"projection"}),
 	}
-	m.commands = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "cqrsflow_command_seconds",
-		Help: "Time from publishing a command until its outcome is received.", Buckets: Seconds}, []string{"aggregate"})
-	m.unanswered = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "cqrsflow_commands_unanswered_total",
-		Help: "Commands that had no outcome when their caller stopped waiting, after at least 5 s."}, []string{"aggregate"})
-	m.expiring = prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "cqrsflow_topic_expiring",
-		Help: "1 for each setting by which Kafka would delete events, or other records that must be kept."}, []string{"topic", "setting"})
+	m.commands = prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name: "cqrsflow_command_seconds",
+		Help: "Time from publishing a command until its outcome is received.", Buckets: Seconds,
+	}, []string{"aggregate"})
+	m.unanswered = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "cqrsflow_commands_unanswered_total",
+		Help: "Commands that had no outcome when their caller stopped waiting, after at least 5 s.",
+	}, []string{"aggregate"})
+	m.expiring = prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "cqrsflow_topic_expiring",
+		Help: "1 for each setting by which Kafka would delete events, or other records that must be kept.",
+	}, []string{"topic", "setting"})
 	return m
 }
 
 func (m *metrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.expiring, m.commands, m.unanswered, m.outcomes, m.transactions, m.batch, m.loads, m.restores, m.restored,
-		m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply, progress{m}}
+	return []prometheus.Collector{
+		m.expiring, m.commands, m.unanswered, m.outcomes, m.transactions, m.batch, m.loads,
+		m.restores, m.restored,
+		m.unheard, m.panics, m.denials, m.reloads, m.variants, m.applied, m.parked, m.apply,
+		progress{m},
+	}
 }
 
 // hooks returns the hooks for the command processor of these aggregate types.
@@ -97,6 +138,7 @@ func (m *metrics) hooks(aggregates []string) processor.Hooks {
 	for _, a := range aggregates { // the first restore counts as an increase only if there was a 0 before
 		m.restores.WithLabelValues(a)
 	}
+
 	return processor.Hooks{
 		Outcome: func(aggregate string, kind event.Kind, replayed bool) {
 			m.outcomes.WithLabelValues(aggregate, kind.String(), strconv.FormatBool(replayed)).Inc()
@@ -169,11 +211,14 @@ type progress struct{ m *metrics }
 
 var (
 	lagDesc = prometheus.NewDesc("cqrsflow_projection_lag_records",
-		"Records between the checkpoint and the end of the log.", []string{"projection", "version", "aggregate", "source", "partition"}, nil)
+		"Records between the checkpoint and the end of the log.",
+		[]string{"projection", "version", "aggregate", "source", "partition"}, nil)
 	ageDesc = prometheus.NewDesc("cqrsflow_projection_applied_through_seconds",
-		"Unix time at which the last applied event was recorded.", []string{"projection", "version", "aggregate", "source", "partition"}, nil)
+		"Unix time at which the last applied event was recorded.",
+		[]string{"projection", "version", "aggregate", "source", "partition"}, nil)
 	checkpointDesc = prometheus.NewDesc("cqrsflow_projection_checkpoint_offset",
-		"Offset of the next record to process.", []string{"projection", "version", "aggregate", "source", "partition"}, nil)
+		"Offset of the next record to process.",
+		[]string{"projection", "version", "aggregate", "source", "partition"}, nil)
 	orderedDesc = prometheus.NewDesc("cqrsflow_projection_ordered",
 		"1 if the projection's partitions wait for each other, otherwise 0.", []string{"projection", "version"}, nil)
 	parkedDesc = prometheus.NewDesc("cqrsflow_projection_parked_streams",
@@ -187,14 +232,18 @@ var (
 )
 
 func (s progress) Describe(c chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{lagDesc, ageDesc, checkpointDesc, orderedDesc, parkedDesc, foreignDesc, reactedDesc, sentDesc} {
+	for _, d := range []*prometheus.Desc{
+		lagDesc, ageDesc, checkpointDesc, orderedDesc, parkedDesc, foreignDesc,
+		reactedDesc, sentDesc,
+	} {
 		c <- d
 	}
 }
 
 func (s progress) Collect(c chan<- prometheus.Metric) {
 	s.m.mu.Lock()
-	drivers, reactors := s.m.mu.drivers, s.m.mu.reactors
+	drivers := s.m.mu.drivers
+	reactors := s.m.mu.reactors
 	s.m.mu.Unlock()
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		c <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
@@ -204,6 +253,7 @@ func (s progress) Collect(c chan<- prometheus.Metric) {
 			collectRunner(r.Status(), gauge)
 		}
 	}
+
 	for _, r := range reactors {
 		st := r.Status()
 		c <- prometheus.MustNewConstMetric(reactedDesc, prometheus.CounterValue, float64(st.Events), st.Name)
@@ -223,19 +273,27 @@ func collectReactor(st reactors.Status, gauge func(d *prometheus.Desc, v float64
 }
 
 func collectRunner(st runner.Status, gauge func(d *prometheus.Desc, v float64, labels ...string)) {
-	parked, foreign, version := 0, int64(0), strconv.Itoa(st.Version)
+	parked := 0
+	foreign := int64(0)
+	version := strconv.Itoa(st.Version)
 	for _, p := range st.Partitions {
-		labels := []string{st.Projection, version, p.Partition.Aggregate, string(p.Partition.Source), strconv.Itoa(int(p.Partition.Number))}
+		labels := []string{
+			st.Projection, version, p.Partition.Aggregate, string(p.Partition.Source),
+			strconv.Itoa(int(p.Partition.Number)),
+		}
 		if p.Lag >= 0 {
 			gauge(lagDesc, float64(p.Lag), labels...)
 			gauge(checkpointDesc, float64(p.Checkpoint.Next), labels...)
 		}
+
 		if !p.AppliedThrough.IsZero() {
 			gauge(ageDesc, float64(p.AppliedThrough.UnixMilli())/1e3, labels...)
 		}
+
 		parked += p.Parked
 		foreign += p.Foreign
 	}
+
 	gauge(parkedDesc, float64(parked), st.Projection, version)
 	gauge(foreignDesc, float64(foreign), st.Projection, version)
 
@@ -243,5 +301,6 @@ func collectRunner(st runner.Status, gauge func(d *prometheus.Desc, v float64, l
 	if st.Ordered {
 		ordered = 1
 	}
+
 	gauge(orderedDesc, ordered, st.Projection, version)
 }

@@ -16,12 +16,14 @@ func TestRestoresBeginAtZero(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n := 0
 	for _, f := range families {
 		if f.GetName() == "cqrsflow_restore_seconds" {
 			n = len(f.GetMetric())
 		}
 	}
+
 	if n != 2 {
 		t.Errorf("%d aggregate types have a series of restores; want 2", n)
 	}

@@ -58,6 +58,7 @@ func (p *Process) handleParked() {
 			if err == nil && n == 0 {
 				err = fmt.Errorf("%w: no such events are parked", event.ErrNotFound)
 			}
+
 			return ParkedResult{n}, err
 		})
 	}
@@ -89,21 +90,25 @@ func (p *Process) parked(ctx context.Context) ([]Parked, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		for _, r := range rows {
 			out = append(out, parkedOf(r.Projection, r.Version, r.Aggregate, r.Source, r.Partition, r.DeadLetter))
 		}
 	}
+
 	for _, r := range p.reactors {
 		rows, err := r.Parked(ctx)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, row := range rows {
 			if !row.Dropped {
 				out = append(out, parkedOf(r.Name(), 1, row.Aggregate, row.Source, row.Partition, row.DeadLetter))
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -114,21 +119,42 @@ func (p *Process) reactor(name string) *reactors.Reactor {
 			return r
 		}
 	}
+
 	return nil
 }
 
-func parkedOf(projection string, version int, aggregate string, source runner.Source, partition int32, p runner.DeadLetter) Parked {
-	return Parked{Projection: projection, Version: version, Aggregate: aggregate, Stream: p.Stream, Source: source, Partition: partition, Offset: p.Offset,
-		Reason: p.Reason, Attempts: p.Attempts, Retry: p.Retry, ParkedAt: p.ParkedAt.UTC()}
+func parkedOf(
+	projection string,
+	version int,
+	aggregate string,
+	source runner.Source,
+	partition int32,
+	p runner.DeadLetter,
+) Parked {
+	return Parked{
+		Projection: projection,
+		Version:    version,
+		Aggregate:  aggregate,
+		Stream:     p.Stream,
+		Source:     source,
+		Partition:  partition,
+		Offset:     p.Offset,
+		Reason:     p.Reason,
+		Attempts:   p.Attempts,
+		Retry:      p.Retry,
+		ParkedAt:   p.ParkedAt.UTC(),
+	}
 }
 
 func (p *Process) retryParked(ctx context.Context, r ParkedRequest) (int, error) {
 	if r.Projection == "" {
 		return 0, fmt.Errorf("%w: projection is missing", event.ErrInvalid)
 	}
+
 	if re := p.reactor(r.Projection); re != nil {
 		return re.Retry(ctx, r.Aggregate, r.Stream)
 	}
+
 	return p.inStore(r, func(s pgstore.Selection) (int, error) { return p.Store.Retry(ctx, s) })
 }
 
@@ -136,9 +162,11 @@ func (p *Process) dropParked(ctx context.Context, r ParkedRequest) (int, error) 
 	if r.Projection == "" || r.Stream == "" {
 		return 0, fmt.Errorf("%w: projection and stream are required", event.ErrInvalid)
 	}
+
 	if re := p.reactor(r.Projection); re != nil {
 		return re.Drop(ctx, r.Aggregate, r.Stream)
 	}
+
 	return p.inStore(r, func(s pgstore.Selection) (int, error) { return p.Store.Drop(ctx, s) })
 }
 
@@ -147,6 +175,7 @@ func (p *Process) inStore(r ParkedRequest, do func(pgstore.Selection) (int, erro
 	if !known || p.Store == nil {
 		return 0, notHere(r)
 	}
+
 	return do(pgstore.Selection{Projection: r.Projection, Aggregate: r.Aggregate, Stream: r.Stream})
 }
 

@@ -22,12 +22,15 @@ func TestMarkersAreNotLeft(t *testing.T) {
 	if err := client.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := client.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
+
 	f := newPipeline(&Process{Client: client})
 	for next, want := range []int64{2, 0} { // the record is at 0, the marker at 1
 		at := spot{topic: "t", group: string(rune('a' + next))}

@@ -32,6 +32,7 @@ func Vocabulary(s *program.Set) (*policy.Vocabulary, error) {
 	for _, p := range s.Projections {
 		names = append(names, p.Model.Name())
 	}
+
 	return policy.NewVocabulary(s.Types, names...)
 }
 
@@ -42,15 +43,19 @@ func BuiltInPolicies(s *Program) []policy.Source {
 	for _, f := range s.Features {
 		out = append(out, f.Policies...)
 	}
+
 	for _, r := range s.Reactors {
 		out = append(out, permitting("reactor", r.Name, slices.Sorted(maps.Keys(r.Targets))...))
 	}
+
 	for _, d := range s.Deadlines {
 		out = append(out, permitting("deadline", d.Name(), schemas.Name(d.Command)))
 	}
+
 	for i, text := range s.Policies {
 		out = append(out, policy.Source{Name: fmt.Sprintf("cqrsflow.Policies (call %d)", i+1), Text: []byte(text)})
 	}
+
 	return out
 }
 
@@ -60,8 +65,12 @@ func permitting(kind, name string, commands ...string) policy.Source {
 	for _, command := range commands {
 		actions = append(actions, fmt.Sprintf("Action::%q", command))
 	}
-	return policy.Source{Name: kind + " " + name, Text: fmt.Appendf(nil, "@id(%q)\npermit (principal == Service::%q, action in [%s], resource);\n",
-		policyID(kind+"-"+name), reactors.ServiceName, strings.Join(actions, ", "))}
+
+	return policy.Source{
+		Name: kind + " " + name,
+		Text: fmt.Appendf(nil, "@id(%q)\npermit (principal == Service::%q, action in [%s], resource);\n",
+			policyID(kind+"-"+name), reactors.ServiceName, strings.Join(actions, ", ")),
+	}
 }
 
 // policyID makes a valid policy ID of any name: order.remindAt becomes order-remind-at. A long one ends with a hash.
@@ -77,10 +86,12 @@ func policyID(name string) string {
 			id.WriteByte('-')
 		}
 	}
+
 	const most = 64
 	if id.Len() <= most {
 		return id.String()
 	}
+
 	hash := fmt.Sprintf("-%x", sha256.Sum256([]byte(name)))[:9]
 	return id.String()[:most-len(hash)] + hash
 }
@@ -90,20 +101,32 @@ func (p *Process) readPolicies() (err error) {
 	if p.Keys, err = p.Settings.Principals.Keyring(); err != nil {
 		return err
 	}
+
 	c := &p.Settings.Policies
-	if p.commandKeys = p.Keys; c.Mode == "off" {
+	p.commandKeys = p.Keys
+	if c.Mode == "off" {
 		p.commandKeys = cmp.Or(p.Keys, principal.Unkeyed())
 		if p.Public() {
-			p.Log.Warn("no policies are enforced: anyone who has a token may do and see everything", "setting", p.Settings.Name("policy.mode"))
+			p.Log.Warn("no policies are enforced: anyone who has a token may do and see everything",
+				"setting", p.Settings.Name("policy.mode"))
 		}
+
 		return nil
 	}
+
 	words, err := Vocabulary(p.Program.Set)
 	if err != nil {
 		return err
 	}
-	p.Policies, err = policy.New(policy.Config{Vocabulary: words, Dir: c.Dir, BuiltIn: BuiltInPolicies(p.Program), Anonymous: c.AnonymousRoles,
-		Reloaded: p.metrics.reloaded, Logger: p.Log})
+
+	p.Policies, err = policy.New(policy.Config{
+		Vocabulary: words,
+		Dir:        c.Dir,
+		BuiltIn:    BuiltInPolicies(p.Program),
+		Anonymous:  c.AnonymousRoles,
+		Reloaded:   p.metrics.reloaded,
+		Logger:     p.Log,
+	})
 	if err != nil {
 		return err
 	}
@@ -112,6 +135,7 @@ func (p *Process) readPolicies() (err error) {
 		p.Log.Warn("the policies permit anonymous callers, so the HTTP API accepts some requests without a token",
 			"anonymousRoles", c.AnonymousRoles)
 	}
+
 	p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // it watches their files
 	return nil
 }
@@ -121,6 +145,7 @@ func (p *Process) authorizer() processor.Authorizer {
 	if p.Policies == nil {
 		return nil
 	}
+
 	return Authorizer{p.Policies}
 }
 
@@ -129,12 +154,20 @@ type Authorizer struct{ Policies *policy.Engine }
 
 // Authorize implements producer.Authorizer.
 func (a Authorizer) Authorize(q *processor.AuthorizationRequest) processor.Decision {
-	d := a.Policies.Command(&policy.Request{Principal: q.Principal, Command: q.Command, Stream: q.Stream, Exists: q.Exists,
-		Attributes: q.Attributes, Owner: q.Owner, Backdated: q.Backdated})
+	d := a.Policies.Command(&policy.Request{
+		Principal:  q.Principal,
+		Command:    q.Command,
+		Stream:     q.Stream,
+		Exists:     q.Exists,
+		Attributes: q.Attributes,
+		Owner:      q.Owner,
+		Backdated:  q.Backdated,
+	})
 	return processor.Decision{Allowed: d.Allowed, Policy: d.Policy}
 }
 
-// devValid is how long signatures are valid in dev. Its Kafka keeps no time, so a command would expire while dev is off.
+// devValid is how long signatures are valid in dev. Its Kafka keeps no time, so a command would expire while dev is
+// off.
 const devValid = 24 * time.Hour
 
 // signer returns what signs as a service, or nil if there are no keys, in a role that needs none.
@@ -142,10 +175,16 @@ func (p *Process) signer(service string) *principal.Signer {
 	if p.commandKeys == nil {
 		return nil
 	}
-	s := &principal.Signer{Keys: p.commandKeys, As: principal.Principal{Kind: principal.Service, ID: service}, Clock: kafkaclient.Now}
+
+	s := &principal.Signer{
+		Keys:  p.commandKeys,
+		As:    principal.Principal{Kind: principal.Service, ID: service},
+		Clock: kafkaclient.Now,
+	}
 	if p.Local {
 		s.Valid = devValid
 	}
+
 	return s
 }
 
@@ -159,26 +198,46 @@ type Signing struct {
 func (p *Process) As(service string) Signing { return Signing{p.publisher, p.signer(service)} }
 
 // Enqueue signs a command and passes it to the publisher.
-func (s Signing) Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error {
+func (s Signing) Enqueue(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	done func(event.Outcome, error),
+) error {
 	if err := s.sign(&c, aggregate, contentType, body); err != nil {
 		return err
 	}
+
 	return s.publisher.Enqueue(ctx, c, aggregate, contentType, body, done)
 }
 
 // Do signs a command and passes it to the publisher.
-func (s Signing) Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+func (s Signing) Do(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (event.Outcome, error) {
 	if err := s.sign(&c, aggregate, contentType, body); err != nil {
 		return event.Outcome{}, err
 	}
+
 	return s.publisher.Do(ctx, c, aggregate, contentType, body)
 }
 
 // Await signs a command and passes it to the publisher.
-func (s Signing) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
+func (s Signing) Await(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	u producer.Until,
+) (first, last event.Outcome, err error) {
 	if err := s.sign(&c, aggregate, contentType, body); err != nil {
 		return first, last, err
 	}
+
 	return s.publisher.Await(ctx, c, aggregate, contentType, body, u)
 }
 
@@ -188,5 +247,6 @@ func (s Signing) sign(c *event.Command, aggregate, contentType string, body []by
 	if c.ID == "" {
 		c.ID = producer.NewCommandID()
 	}
+
 	return s.signer.Sign(c, contentType, body)
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
-// Policies are enforced unless they are turned off, which is a warning. Even then, and without keys, commands have their senders.
+// Policies are enforced unless they are turned off, which is a warning. Even then, and without keys, commands have
+// their senders.
 func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 	const keys = "a:MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 	for _, tc := range []struct {
@@ -21,9 +22,16 @@ func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 	}{{"off", "", false}, {"off", keys, false}, {"enforce", keys, true}, {"enforce", "", true}} {
 		var log strings.Builder
 		settings, _ := config.Load(config.Input{})
-		p := &Process{Settings: settings, Group: lifecycle.New(lifecycle.Config{}), Program: orders(t), Log: slog.New(slog.NewTextHandler(&log, nil)), metrics: newMetrics()}
+		p := &Process{
+			Settings: settings,
+			Group:    lifecycle.New(lifecycle.Config{}),
+			Program:  orders(t),
+			Log:      slog.New(slog.NewTextHandler(&log, nil)),
+			metrics:  newMetrics(),
+		}
 		p.Settings.Roles.Roles = []string{config.RoleAPI}
-		p.Settings.Policies.Mode, p.Settings.Principals.Keys = tc.mode, tc.keys
+		p.Settings.Policies.Mode = tc.mode
+		p.Settings.Principals.Keys = tc.keys
 		if err := p.readPolicies(); err != nil {
 			t.Fatal(err)
 		}
@@ -43,11 +51,16 @@ func TestPolicyOfAnyName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	long := "order.theVeryLongNameOfAFieldThatSaysWhenSomebodyHasToBeRemindedOfSomething"
 	var sources []policy.Source
-	for _, name := range []string{"order.remindAt", "order.remind_at2", "order.URLExpiresAt", "order._x", long + "1", long + "2"} {
+	for _, name := range []string{
+		"order.remindAt", "order.remind_at2", "order.URLExpiresAt", "order._x", long + "1",
+		long + "2",
+	} {
 		sources = append(sources, permitting("deadline", name, "order.v1.PayOrder"))
 	}
+
 	if _, err := policy.Parse(words, sources); err != nil {
 		t.Error(err)
 	}
@@ -59,5 +72,6 @@ func orders(t *testing.T) *Program {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return p
 }

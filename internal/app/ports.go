@@ -26,36 +26,51 @@ func (p *Process) Listen(key, addr string) (net.Listener, error) {
 			n++
 			l, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(n)))
 		}
+
 		if err == nil {
-			log.Info("another process uses the default port: taking the next that is free", "setting", cfg.Name(key), "default", addr, "address", l.Addr())
+			log.Info("another process uses the default port: taking the next that is free",
+				"setting", cfg.Name(key), "default", addr, "address", l.Addr())
 		}
 	}
+
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("%w: address %s is in use: stop the program that uses it, or choose another with %s", event.ErrConfig, addr, cfg.Name(key))
+		return nil, fmt.Errorf("%w: address %s is in use: stop the program that uses it, or choose another with %s",
+			event.ErrConfig, addr, cfg.Name(key))
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("%w: listen on %s, from %s: %w", event.ErrConfig, addr, cfg.Name(key), err)
 	}
-	p.Group.OnClose("port "+addr, func() error { _ = l.Close(); return nil }) // it is still open if the start has failed
+
+	// it is still open if the start has failed
+	p.Group.OnClose("port "+addr, func() error { _ = l.Close(); return nil })
 	return l, nil
 }
 
 // listenPublic opens the public port. It is served at the end of the start.
 func (p *Process) listenPublic() (err error) {
 	s := &p.Settings.Roles
-	c := httpserver.Config{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Handler.ServeHTTP(w, r) }), Grace: lifecycle.DefaultStopTimeout * 4 / 5}
+	c := httpserver.Config{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Handler.ServeHTTP(w, r) }),
+		Grace:   lifecycle.DefaultStopTimeout * 4 / 5,
+	}
 	if s.TLSCert != "" {
 		if p.certificate, err = httpserver.OpenCertificate(s.TLSCert, s.TLSKey, 0, p.Log); err != nil {
 			return err
 		}
+
 		c.Certificate = p.certificate.Get
 	}
+
 	if c.Listener, err = p.Listen("http.addr", s.HTTP); err != nil {
 		return err
 	}
-	if p.URL = baseURL(c.Listener.Addr().String()); p.certificate != nil {
+
+	p.URL = baseURL(c.Listener.Addr().String())
+	if p.certificate != nil {
 		p.URL = "https" + strings.TrimPrefix(p.URL, "http")
 	}
+
 	p.public, err = httpserver.New(c)
 	return err
 }
@@ -69,5 +84,6 @@ func baseURL(addr string) string {
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"
 	}
+
 	return "http://" + net.JoinHostPort(host, port)
 }

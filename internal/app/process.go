@@ -38,7 +38,8 @@ type Process struct {
 	Program  *Program
 	Settings *config.Settings
 	Options
-	// Local is true if Kafka is embedded. The process then creates its topics, and keeps its secrets in the data directory.
+	// Local is true if Kafka is embedded. The process then creates its topics, and keeps its secrets in the data
+	// directory.
 	Local bool
 	Log   *slog.Logger
 	Group *lifecycle.Group
@@ -126,12 +127,14 @@ func (p *Process) start(ctx context.Context) error {
 		if needed {
 			return steps
 		}
+
 		return nil
 	}
 	// The ports come first, so that one in use is reported before anything has started.
 	if err := p.open(); err != nil {
 		return err
 	}
+
 	for _, step := range slices.Concat(
 		p.steps[Servers],
 		[]step{p.configure},
@@ -154,10 +157,12 @@ func (p *Process) start(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		if err := p.await(ctx, step); err != nil {
 			return err
 		}
 	}
+
 	p.handleParked()
 	p.handleVersions()
 	p.Ops.Started()
@@ -165,23 +170,26 @@ func (p *Process) start(ctx context.Context) error {
 	if p.public != nil {
 		attrs = append(attrs, "http", p.public.Addr())
 	}
+
 	p.Log.Info("started", attrs...)
 	p.afterStart()
 	return nil
 }
 
-// open takes the data directory and the ports, and lets the features register their steps. Its error has the reason and the
-// setting for each port that it cannot open, because often several are in use.
+// open takes the data directory and the ports, and lets the features register their steps. Its error has the reason and
+// the setting for each port that it cannot open, because often several are in use.
 func (p *Process) open() error {
 	if p.Embed && (p.Local || !p.Settings.Has("postgres.url")) {
 		if err := p.lockData(); err != nil {
 			return err
 		}
 	}
+
 	var errs []error
 	if p.Standalone && p.Public() {
 		errs = append(errs, p.listenPublic())
 	}
+
 	var err error
 	p.opsPort, err = p.Listen("ops.addr", p.Settings.Roles.Ops)
 	errs = append(errs, err)
@@ -190,6 +198,7 @@ func (p *Process) open() error {
 			errs = append(errs, f.Start(p))
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -201,15 +210,20 @@ func (p *Process) configure(context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		p.Group.OnClose("name of the process", lock.Release)
 	}
-	if err := errors.Join(p.Secret(&s.Principals.Keys, principalFile, "dev:"), p.Secret(&s.Client.Token, "token", "")); err != nil {
+
+	if err := errors.Join(p.Secret(&s.Principals.Keys, principalFile, "dev:"),
+		p.Secret(&s.Client.Token, "token", "")); err != nil {
 		return err
 	}
+
 	opts, err := s.Kafka.Options()
 	if err != nil {
 		return err
 	}
+
 	self := deadmembers.New(s.General.System, s.Processor.Instance, p.opsPort.Addr().String())
 	p.members = deadmembers.NewWatcher(self, p.Log)
 	if p.needs("kafka.brokers") && !p.Local {
@@ -217,16 +231,22 @@ func (p *Process) configure(context.Context) error {
 		if err != nil {
 			return s.Wrong("kafka.brokers", err)
 		}
+
 		p.Group.Go(lifecycle.Last, "dropped brokers", brokers.Run)
 		opts = slices.Concat(opts, brokers.Options())
 	}
-	p.Kafka = slices.Clip(slices.Concat([]kgo.Opt{kgo.WithLogger(&kafkaLog{log: p.Log})}, opts, []kgo.Opt{kgo.ClientID(self.ClientID()), kgo.WithHooks(p.members)}))
+
+	p.Kafka = slices.Clip(slices.Concat([]kgo.Opt{kgo.WithLogger(&kafkaLog{log: p.Log})}, opts,
+		[]kgo.Opt{kgo.ClientID(self.ClientID()), kgo.WithHooks(p.members)}))
 	p.Ops = ops.New(ops.Config{Logger: p.Log, Token: s.Client.Token, Nonce: self.Nonce})
 	p.metrics, p.flow = newMetrics(), newPipeline(p)
 	if err := errors.Join(p.Register(p.metrics.collectors()...), p.readPolicies()); err != nil {
 		return err
 	}
-	p.Group.Go(lifecycle.Last, "operations port", func(ctx context.Context) error { return p.Ops.Serve(ctx, p.opsPort) })
+
+	p.Group.Go(lifecycle.Last, "operations port", func(ctx context.Context) error {
+		return p.Ops.Serve(ctx, p.opsPort)
+	})
 	p.Group.OnClose("publisher", p.closePublisher) // after everything that publishes has ended
 	p.Log.Info("starting", "roles", strings.Join(s.Roles.Roles, ","), "ops", p.opsPort.Addr().String())
 	return nil
@@ -239,11 +259,15 @@ func (p *Process) Register(collectors ...prometheus.Collector) error {
 		if p.Metrics == nil {
 			continue
 		}
+
 		if err := p.Metrics.Register(c); err != nil {
-			return fmt.Errorf("%w: cqrsflow.Config.Metrics: %w; give each App a registry or a label of its own (prometheus.WrapRegistererWith)", event.ErrConfig, err)
+			return fmt.Errorf("%w: cqrsflow.Config.Metrics: %w; give each App a registry or a label of its own "+
+				"(prometheus.WrapRegistererWith)", event.ErrConfig, err)
 		}
+
 		p.Group.OnClose("metrics", func() error { p.Metrics.Unregister(c); return nil })
 	}
+
 	return nil
 }
 
@@ -256,6 +280,7 @@ func (p *Process) afterStart() {
 		if len(p.steps[Ready]) == 0 {
 			return nil
 		}
+
 		return p.AwaitReady(ctx, func(int64, int64) {})
 	})
 }

@@ -19,7 +19,8 @@ type Program struct {
 	Schema *config.Schema
 }
 
-// apiPaths are the paths of the core's API that begin with a word of their own; v1Paths finds those in the routes of a feature.
+// apiPaths are the paths of the core's API that begin with a word of their own; v1Paths finds those in the routes of a
+// feature.
 var (
 	apiPaths = []string{"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal"}
 	v1Paths  = regexp.MustCompile(`/v1/[a-z-]+`)
@@ -38,11 +39,14 @@ func NewProgram(parts ...Part) (*Program, error) {
 			own = append(own, part.own)
 			continue
 		}
+
 		if p.Feature(f.Name) != nil {
 			return nil, fmt.Errorf("%w: the program has the part %s twice", event.ErrConfig, f.Name)
 		}
+
 		p.Features = append(p.Features, f)
-		b.Types, b.Closed = slices.Concat(b.Types, f.Closed, f.Aggregates), append(b.Closed, f.Closed...)
+		b.Types = slices.Concat(b.Types, f.Closed, f.Aggregates)
+		b.Closed = append(b.Closed, f.Closed...)
 		b.Paths = append(b.Paths, v1Paths.FindAllString(f.Routes, -1)...)
 		if f.Settings.Struct != nil {
 			sections = append(sections, f.Settings)
@@ -51,21 +55,25 @@ func NewProgram(parts ...Part) (*Program, error) {
 			roles = append(roles, f.Role)
 		}
 	}
+
 	p.Schema = config.NewSchema(sections, roles)
 	defaults, err := config.Load(config.Input{Schema: p.Schema})
 	if err != nil {
 		return nil, err
 	}
+
 	p.Set = &program.Set{Types: b.Types, Closed: b.Closed} // to reserve the names of the built-in consumers
 	for _, c := range p.Consumers(defaults) {
 		b.Projections = append(b.Projections, c.Projection)
 	}
+
 	if p.Set, err = program.New(b, own...); err != nil {
 		return nil, err
 	}
 	if len(p.Open()) == 0 {
 		return nil, fmt.Errorf("%w: this program has no aggregates: add cqrsflow.Aggregate", event.ErrConfig)
 	}
+
 	return p, nil
 }
 
@@ -76,6 +84,7 @@ func (p *Program) Feature(name string) *Feature {
 			return f
 		}
 	}
+
 	return nil
 }
 
@@ -89,11 +98,13 @@ func (p *Program) Check(s *config.Settings, o Options) error {
 	if o.local(s) {
 		later = append(later, "principal.keys")
 	}
+
 	errs := []error{s.Require(later...), p.CheckRules()}
 	for _, f := range p.Features {
 		if f.Check != nil {
 			errs = append(errs, f.Check(s, o.local(s)))
 		}
 	}
+
 	return errors.Join(errs...)
 }

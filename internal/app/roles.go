@@ -22,20 +22,40 @@ func (p *Process) startProcessor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	cfg := processor.Config{
-		Kafka: p.Kafka, Prefix: p.Settings.General.Prefix, Types: p.Program.Logs, TopicIDs: p.topicIDs, Dir: filepath.Join(p.Settings.General.Data, storesDir, p.Settings.General.Prefix),
-		Instance: c.Instance, SessionTimeout: c.SessionTimeout,
-		Workers: c.Workers, BatchRecords: c.BatchRecords, WindowCount: c.WindowCount, WindowAge: c.WindowAge, EventBytes: int(c.EventBytes),
-		RoundEvents: c.RoundEvents, CacheBytes: int(c.CacheBytes / 2), StoreCacheBytes: int64(c.CacheBytes / 2),
-		Authorize: p.authorizer(), Principals: p.commandKeys, Reject: c.Reject, Format: format,
-		Tracer: p.Tracer, Logger: p.Log, Hooks: p.metrics.hooks(p.Program.Names()),
+		Kafka:           p.Kafka,
+		Prefix:          p.Settings.General.Prefix,
+		Types:           p.Program.Logs,
+		TopicIDs:        p.topicIDs,
+		Dir:             filepath.Join(p.Settings.General.Data, storesDir, p.Settings.General.Prefix),
+		Instance:        c.Instance,
+		SessionTimeout:  c.SessionTimeout,
+		Workers:         c.Workers,
+		BatchRecords:    c.BatchRecords,
+		WindowCount:     c.WindowCount,
+		WindowAge:       c.WindowAge,
+		EventBytes:      int(c.EventBytes),
+		RoundEvents:     c.RoundEvents,
+		CacheBytes:      int(c.CacheBytes / 2),
+		StoreCacheBytes: int64(c.CacheBytes / 2),
+		Authorize:       p.authorizer(),
+		Principals:      p.commandKeys,
+		Reject:          c.Reject,
+		Format:          format,
+		Tracer:          p.Tracer,
+		Logger:          p.Log,
+		Hooks:           p.metrics.hooks(p.Program.Names()),
 	}
 	proc, err := processor.NewProcessor(cfg)
 	if err != nil {
 		return err
 	}
+
 	p.Group.Go(lifecycle.Drain, "command processor", proc.Run)
-	p.Ops.RegisterDependent(config.RoleCommand, func() (bool, string) { return processorReady(proc.Status()) }, func() bool {
+	p.Ops.RegisterDependent(config.RoleCommand, func() (bool, string) {
+		return processorReady(proc.Status())
+	}, func() bool {
 		parts, _, _ := proc.Status()
 		return !slices.ContainsFunc(parts, func(part processor.Partition) bool {
 			return part.Err != nil && !errors.Is(part.Err, event.ErrUnavailable)
@@ -52,15 +72,18 @@ func processorReady(parts []processor.Partition, joined bool, why error) (bool, 
 	if !joined {
 		return false, "waiting for the group to assign partitions"
 	}
+
 	for _, part := range parts {
 		if part.State != "serving" {
 			why := fmt.Sprintf("%s/%d is %s", part.Aggregate, part.Number, part.State)
 			if part.Err != nil {
 				why += ": " + part.Err.Error()
 			}
+
 			return false, why
 		}
 	}
+
 	return true, fmt.Sprintf("%d partitions", len(parts))
 }
 
@@ -79,11 +102,20 @@ func (p *Process) startPublisher(ctx context.Context) error {
 	if p.publisher != nil {
 		return nil
 	}
-	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{Kafka: p.Kafka, Prefix: p.Settings.General.Prefix, Aggregates: p.Program.Names(), Answered: p.answered, Seen: p.flow.seen,
-		Tracer: p.Tracer, Logger: p.Log})
+
+	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+		Kafka:      p.Kafka,
+		Prefix:     p.Settings.General.Prefix,
+		Aggregates: p.Program.Names(),
+		Answered:   p.answered,
+		Seen:       p.flow.seen,
+		Tracer:     p.Tracer,
+		Logger:     p.Log,
+	})
 	if err != nil {
 		return err
 	}
+
 	p.publisher = pub
 	p.Ops.Register("publisher", func() (bool, string) {
 		select {
@@ -102,5 +134,6 @@ func (p *Process) closePublisher() error {
 	if p.publisher != nil {
 		p.publisher.Close()
 	}
+
 	return nil
 }

@@ -29,6 +29,7 @@ func SchemaHistory(client *kgo.Client, s *config.Settings) evolution.History {
 		if err != nil {
 			return false, fmt.Errorf("%w: describe the group %s: %w", event.ErrUnavailable, group, err)
 		}
+
 		return len(described[group].Members) > 0, nil
 	}
 	return evolution.History{Client: client, Prefix: s.General.Prefix, Writing: writing}
@@ -47,6 +48,7 @@ func (p *Process) checkSchemas(ctx context.Context) error {
 		if err := p.Program.Topology(p.Client, p.Settings).CheckSchemasTopic(ctx); err != nil {
 			return err
 		}
+
 		check = history.Record
 	}
 
@@ -54,6 +56,7 @@ func (p *Process) checkSchemas(ctx context.Context) error {
 	for _, warning := range warnings {
 		p.Log.Warn(rollbackWarning, "difference", warning)
 	}
+
 	return err
 }
 

@@ -41,39 +41,53 @@ func (p *Process) ownPrefix(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: describe the group %s: %w", event.ErrUnavailable, group, err)
 	}
+
 	g := described[group]
 	if g.Err != nil {
 		if !errors.Is(g.Err, kerr.GroupIDNotFound) {
 			p.Log.Warn("cannot check whether another system has the same prefix", "group", group, "error", g.Err)
 		}
+
 		return nil
 	}
+
 	for _, m := range g.Members {
 		if other, _ := deadmembers.Parse(m.ClientID); other.System != "" && other.System != p.Settings.General.System {
-			return fmt.Errorf("%w: the prefix %s belongs to the running system %s: choose another with %s, or, if this process is part of that system, set %s",
-				event.ErrUnavailable, p.Settings.General.Prefix, other.System, p.Settings.Name("prefix"), p.Settings.Name("system"))
+			return fmt.Errorf("%w: the prefix %s belongs to the running system %s: choose another with %s, or, if "+
+				"this process is part of that system, set %s",
+				event.ErrUnavailable, p.Settings.General.Prefix, other.System, p.Settings.Name("prefix"),
+				p.Settings.Name("system"))
 		}
 	}
+
 	return nil
 }
 
-// ownDatabase returns an error if the read models in the database were made from other topics than this system's: a second system
-// with the same prefix, on another Kafka, would serve the first one's rows. After a recovery of the log, they are known to differ.
+// ownDatabase returns an error if the read models in the database were made from other topics than this system's: a
+// second system with the same prefix, on another Kafka, would serve the first one's rows. After a recovery of the log,
+// they are known to differ.
 func (p *Process) ownDatabase(ctx context.Context, store *pgstore.Store) error {
 	made, err := store.Topics(ctx)
 	if err != nil {
 		return err
 	}
+
 	for aggregate, ids := range made {
 		topic := topology.TopicsOf(p.Settings.General.Prefix, aggregate).Events
 		if own, ok := p.topicIDs[topic]; !ok || slices.Contains(ids, own) {
 			continue
 		}
-		if recoveries, err := topology.ReadRecoveries(ctx, p.Client, p.Kafka, p.Settings.General.Prefix); err != nil || len(recoveries) > 0 {
+
+		if recoveries, err := topology.ReadRecoveries(ctx, p.Client, p.Kafka, p.Settings.General.Prefix); err != nil ||
+			len(recoveries) > 0 {
 			return err
 		}
-		return fmt.Errorf("%w: the read models in the PostgreSQL schemas %s were made from a topic %s in another Kafka: if they are another system's, choose another %s or %s; "+
-			"if this Kafka replaces that one, run `cqrsflow recover --copied`", event.ErrConfig, store.Of("*"), topic, p.Settings.Name("prefix"), p.Settings.Name("postgres.url"))
+
+		return fmt.Errorf("%w: the read models in the PostgreSQL schemas %s were made from a topic %s in another "+
+			"Kafka: if they are another system's, choose another %s or %s; "+
+			"if this Kafka replaces that one, run `cqrsflow recover --copied`",
+			event.ErrConfig, store.Of("*"), topic, p.Settings.Name("prefix"), p.Settings.Name("postgres.url"))
 	}
+
 	return nil
 }

@@ -30,7 +30,8 @@ func TestOwnPrefix(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	joined := make(chan struct{})
-	member, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumerGroup("cqrsflow.processor"), kgo.ConsumeTopics(topic),
+	member, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumerGroup("cqrsflow.processor"),
+		kgo.ConsumeTopics(topic),
 		kgo.ClientID(deadmembers.New("shop.prod", "pod-0", "127.0.0.1:9080").ClientID()),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { close(joined) }))
 	if err != nil {
@@ -42,6 +43,7 @@ func TestOwnPrefix(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatal("there is no group")
 	}
+
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	if err != nil {
 		t.Fatal(err)
@@ -56,6 +58,7 @@ func TestOwnPrefix(t *testing.T) {
 			t.Errorf("%q gets the error: %v", system, err)
 		}
 	}
+
 	other := named("")
 	other.General.Prefix = "elsewhere"
 	if err := (&Process{Settings: other, admin: kadm.NewClient(client)}).ownPrefix(ctx); err != nil {

@@ -12,7 +12,8 @@ import (
 // seen is called for every outcome in the log.
 func (f *pipeline) seen(o event.Outcome) {
 	f.decided.Decided(o)
-	if o.Kind == event.Accepted && len(o.Events) > 0 && !o.Replayed && time.Since(time.Unix(0, f.asked.Load())) < watching {
+	if o.Kind == event.Accepted && len(o.Events) > 0 && !o.Replayed &&
+		time.Since(time.Unix(0, f.asked.Load())) < watching {
 		select {
 		case f.latest <- o:
 		default:
@@ -29,9 +30,11 @@ func (f *pipeline) run(ctx context.Context) error {
 		case o := <-f.latest:
 			f.time(ctx, o)
 		}
+
 		if backoff.Sleep(ctx, time.Second) != nil {
 			return nil
 		}
+
 		select { // it is old by now
 		case <-f.latest:
 		default:
@@ -48,6 +51,7 @@ func (f *pipeline) time(ctx context.Context, o event.Outcome) {
 		if progress == nil || x.runner.Aggregates[o.Address().Log()] == nil {
 			continue
 		}
+
 		waiting.Go(func() {
 			_, err := progress.Wait(ctx, []event.Position{o.Position})
 			if err == nil || ctx.Err() == context.DeadlineExceeded {
@@ -55,5 +59,6 @@ func (f *pipeline) time(ctx context.Context, o event.Outcome) {
 			}
 		})
 	}
+
 	waiting.Wait()
 }

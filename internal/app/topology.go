@@ -3,12 +3,11 @@ package app
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -41,24 +40,37 @@ func (p *Program) Topology(client *kgo.Client, c *config.Settings) *topology.Top
 }
 
 // PlanTopology returns the changes to the topics and, if there is a schema registry, to the schemas there.
-func PlanTopology(ctx context.Context, c *config.Settings, t *topology.Topology, types []*aggregates.Type) (topology.Plan, error) {
+func PlanTopology(
+	ctx context.Context,
+	c *config.Settings,
+	t *topology.Topology,
+	types []*aggregates.Type,
+) (topology.Plan, error) {
 	r, err := schemaRegistry(c, types)
 	if err != nil {
 		return topology.Plan{}, err
 	}
+
 	p, err := t.Plan(ctx)
 	if err != nil {
 		return p, err
 	}
+
 	if err := t.PlanSchemasTopic(ctx, &p); err != nil {
 		return p, err
 	}
+
 	err = r.Plan(ctx, &p)
 	return p, err
 }
 
 // ApplyTopology makes the changes of PlanTopology, and returns them.
-func ApplyTopology(ctx context.Context, c *config.Settings, t *topology.Topology, types []*aggregates.Type) (topology.Plan, error) {
+func ApplyTopology(
+	ctx context.Context,
+	c *config.Settings,
+	t *topology.Topology,
+	types []*aggregates.Type,
+) (topology.Plan, error) {
 	p, err := PlanTopology(ctx, c, t, types)
 	if err == nil {
 		err = t.Apply(ctx, &p)
@@ -66,10 +78,12 @@ func ApplyTopology(ctx context.Context, c *config.Settings, t *topology.Topology
 	if err != nil {
 		return p, err
 	}
+
 	r, err := schemaRegistry(c, types)
 	if err == nil {
 		err = r.Apply(ctx, p)
 	}
+
 	return p, err
 }
 
@@ -78,7 +92,14 @@ func schemaRegistry(c *config.Settings, types []*aggregates.Type) (*schemaregist
 	if c.Schemas.URL == "" {
 		return nil, nil
 	}
-	return schemaregistry.New(schemaregistry.Config{URL: c.Schemas.URL, Username: c.Schemas.Username, Password: c.Schemas.Password, Prefix: c.General.Prefix, Types: types})
+
+	return schemaregistry.New(schemaregistry.Config{
+		URL:      c.Schemas.URL,
+		Username: c.Schemas.Username,
+		Password: c.Schemas.Password,
+		Prefix:   c.General.Prefix,
+		Types:    types,
+	})
 }
 
 // RecordFormat returns what the settings add to events and outcomes; nil if nothing.
@@ -87,27 +108,34 @@ func RecordFormat(ctx context.Context, c *config.Settings, types []*aggregates.T
 	if err != nil || r == nil && c.General.Source == "" {
 		return nil, err
 	}
+
 	schemas, err := r.Schemas(ctx)
-	return &record.Format{Source: strings.TrimSuffix(c.General.Source, "/"), Schemas: schemas, Framed: c.Schemas.ID == "body"}, err
+	return &record.Format{
+		Source:  strings.TrimSuffix(c.General.Source, "/"),
+		Schemas: schemas,
+		Framed:  c.Schemas.ID == "body",
+	}, err
 }
 
 // retentionEvery is how often the settings of the topics are checked after the start.
 const retentionEvery = 30 * time.Second
 
-// watchRetention raises the alarm while a topic has a setting by which Kafka would delete the log. The process goes on, because to
-// stop would save nothing.
+// watchRetention raises the alarm while a topic has a setting by which Kafka would delete the log. The process goes on,
+// because to stop would save nothing.
 func (p *Process) watchRetention(ctx context.Context, t *topology.Topology, every time.Duration) error {
 	for backoff.Sleep(ctx, every) == nil {
 		found, err := t.Expiring(ctx)
 		if err != nil { // others report that Kafka is away
 			continue
 		}
+
 		p.metrics.expiring.Reset()
 		for _, f := range found {
 			p.metrics.expiring.WithLabelValues(f.Topic, f.Setting).Set(1)
 			p.Log.Error(f.Message, "topic", f.Topic, "setting", f.Setting)
 		}
 	}
+
 	return nil
 }
 
@@ -120,42 +148,55 @@ func (p *Process) checkTopics(ctx context.Context) error {
 		if client, err = kafkaclient.New(p.Kafka...); err != nil {
 			return err
 		}
+
 		p.Group.OnClose("Kafka connections", func() error { client.Close(); return nil })
 		p.Client, p.admin = client, kadm.NewClient(client)
-		p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error { return p.members.Run(ctx, client) })
+		p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error {
+			return p.members.Run(ctx, client)
+		})
 	}
+
 	t := p.Program.Topology(client, p.Settings)
 	if p.Restore != nil {
 		if err := p.Restore(ctx); err != nil {
 			return err
 		}
 	}
+
 	if p.Local {
 		plan, err := ApplyTopology(ctx, p.Settings, t, p.Program.Logs)
 		if err != nil {
 			return err
 		}
+
 		for _, f := range plan.Problems {
 			if f.Level != topology.Note || f.Setting != "partitions" { // that has a warning below
 				p.Log.Error("a topic cannot be as configured", "topic", f.Topic, "problem", f.Message)
 			}
 		}
 	}
+
 	found, err := t.Check(ctx)
 	for _, name := range p.Program.Names() {
 		if n := found[name].Partitions; n != 0 && int(n) != p.Settings.Topology.Partitions {
-			p.Log.Warn("the topics have another number of partitions than configured; they keep theirs, and no more processes of a role than that can work",
-				"aggregate", name, "has", n, "configured", p.Settings.Topology.Partitions, "setting", p.Settings.Name("partitions"))
+			p.Log.Warn("the topics have another number of partitions than configured; they keep theirs, and no more "+
+				"processes of a role than that can work",
+				"aggregate", name, "has", n, "configured", p.Settings.Topology.Partitions,
+				"setting", p.Settings.Name("partitions"))
 			break // usually it is the same for all
 		}
 	}
+
 	if slices.ContainsFunc(p.Program.Names(), func(name string) bool { return found[name].Unchecked }) {
-		p.Log.Warn("this user may not see the settings of the topics, so nothing notices if Kafka lets events expire; `cqrsflow doctor` prints the ACL")
+		p.Log.Warn("this user may not see the settings of the topics, so nothing notices if Kafka lets events " +
+			"expire; `cqrsflow doctor` prints the ACL")
 	}
+
 	if p.Local && errors.Is(err, event.ErrCorrupt) {
 		p.Log.Error("starting anyway", "error", err)
 		err = nil
 	}
+
 	if err == nil && !p.Local { // after the check above, which names the settings if Kafka does not answer
 		err = p.ownPrefix(ctx)
 	}
@@ -165,8 +206,12 @@ func (p *Process) checkTopics(ctx context.Context) error {
 	if err == nil && !p.Local && p.Has(config.RoleCommand, config.RoleReact) && !t.EndsHanging(ctx) {
 		p.Log.Info(topology.HangingStay)
 	}
+
 	if err == nil && p.Has(config.RoleCommand) {
-		p.Group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error { return p.watchRetention(ctx, t, retentionEvery) })
+		p.Group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error {
+			return p.watchRetention(ctx, t, retentionEvery)
+		})
 	}
+
 	return err
 }

@@ -77,10 +77,12 @@ func handle[In, Out any](p *Process, pattern string, do func(context.Context, In
 		if err == nil {
 			err = strictjson.Decode(body, &in)
 		}
+
 		if err != nil {
 			reply(w, nil, fmt.Errorf("%w: %w", event.ErrMalformed, err))
 			return
 		}
+
 		out, err := do(r.Context(), in)
 		reply(w, out, err)
 	}))
@@ -93,12 +95,16 @@ func (p *Process) find(name string) (*projection, error) {
 		if x := &p.projections[i]; x.runner.Name == name {
 			return x, nil
 		}
+
 		names = append(names, p.projections[i].runner.Name)
 	}
+
 	if name == "" {
 		return nil, fmt.Errorf("%w: projection is missing", event.ErrInvalid)
 	}
-	return nil, fmt.Errorf("%w: this process has no projection %q; it has %s", event.ErrNotFound, name, strings.Join(names, ", "))
+
+	return nil, fmt.Errorf("%w: this process has no projection %q; it has %s",
+		event.ErrNotFound, name, strings.Join(names, ", "))
 }
 
 func (p *Process) projectionVersions(ctx context.Context) ([]ProjectionVersion, error) {
@@ -110,46 +116,68 @@ func (p *Process) projectionVersions(ctx context.Context) ([]ProjectionVersion, 
 		if err != nil {
 			return nil, err
 		}
+
 		ends, err := x.runner.Ends(ctx, p.admin)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, v := range versions {
-			one := ProjectionVersion{Projection: x.runner.Name, Version: v.Number, SchemaVersion: v.SchemaVersion, State: v.State, Began: v.Began.UTC(),
-				Group: runner.GroupID(x.runner.Prefix, x.runner.Name, v.Number), Subscriber: x.kind == Subscriber}
+			one := ProjectionVersion{
+				Projection:    x.runner.Name,
+				Version:       v.Number,
+				SchemaVersion: v.SchemaVersion,
+				State:         v.State,
+				Began:         v.Began.UTC(),
+				Group:         runner.GroupID(x.runner.Prefix, x.runner.Name, v.Number),
+				Subscriber:    x.kind == Subscriber,
+			}
 			if !v.Switched.IsZero() {
 				at := v.Switched.UTC()
 				one.Switched = &at
 			}
+
 			// A version that is just being created or dropped may have no checkpoints.
 			checkpoints, err := x.store.Checkpoints(ctx, v.Number)
 			if err != nil && v.State == rebuild.Active {
 				return nil, err
 			}
+
 			one.Done, one.Total = rebuild.Progress(ends, checkpoints)
 			one.Lag = one.Total - one.Done
 			out = append(out, one)
 			groups = append(groups, one.Group)
 		}
 	}
+
 	described, err := p.admin.DescribeGroups(ctx, groups...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: describe the consumer groups: %w", event.ErrUnavailable, err)
 	}
+
 	for i := range out {
 		g := described[out[i].Group]
 		if unknown(g.Err) {
 			return nil, fmt.Errorf("%w: describe the consumer group %s: %w", event.ErrUnavailable, out[i].Group, g.Err)
 		}
+
 		out[i].GroupState, out[i].Members = cmp.Or(g.State, "Dead"), len(g.Members)
 	}
+
 	if p.Store == nil {
 		return out, nil
 	}
+
 	removed, err := p.Store.Others(ctx, p.Program.consumerNames(p.Settings))
 	for _, v := range removed {
-		out = append(out, ProjectionVersion{Projection: v.Projection, Version: v.Version, State: v.State, Removed: true})
+		out = append(out, ProjectionVersion{
+			Projection: v.Projection,
+			Version:    v.Version,
+			State:      v.State,
+			Removed:    true,
+		})
 	}
+
 	return out, err
 }
 
@@ -158,6 +186,7 @@ func (p *Process) rollBack(ctx context.Context, r VersionRequest) (VersionResult
 	if err != nil {
 		return VersionResult{}, err
 	}
+
 	n, err := x.store.Rollback(ctx)
 	p.wake(r.Projection)
 	return VersionResult{r.Projection, n, true}, err
@@ -167,6 +196,7 @@ func (p *Process) countRows(ctx context.Context, r VersionRequest) ([]pgstore.Co
 	if x, err := p.find(r.Projection); err != nil || x.kind == Index { // the table of a search index only has its name
 		return nil, err
 	}
+
 	return p.Store.Counts(ctx, r.Projection)
 }
 
@@ -175,6 +205,7 @@ func (p *Process) beginVersion(ctx context.Context, r VersionRequest) (VersionRe
 	if err != nil {
 		return VersionResult{}, err
 	}
+
 	v, began, err := x.store.Begin(ctx)
 	p.wake(r.Projection)
 	return VersionResult{r.Projection, v.Number, began}, err
@@ -185,6 +216,7 @@ func (p *Process) cancelVersion(ctx context.Context, r VersionRequest) (VersionR
 	if err != nil {
 		return VersionResult{}, err
 	}
+
 	n, err := x.store.Cancel(ctx)
 	p.wake(r.Projection)
 	return VersionResult{Projection: r.Projection, Version: n}, err
@@ -197,15 +229,22 @@ func (p *Process) dropVersion(ctx context.Context, r VersionRequest) (VersionRes
 			return VersionResult{Projection: r.Projection}, err
 		}
 	}
+
 	if err != nil {
-		return VersionResult{}, fmt.Errorf("%w; one that was removed from the program is dropped without --version", err)
+		return VersionResult{}, fmt.Errorf("%w; one that was removed from the program is dropped without --version",
+			err)
 	}
+
 	if r.Version == 0 {
-		return VersionResult{}, fmt.Errorf("%w: %s is part of the program, so only a retired version can be dropped: name it with --version", event.ErrInvalid, r.Projection)
+		return VersionResult{}, fmt.Errorf(
+			"%w: %s is part of the program, so only a retired version can be dropped: name it with --version",
+			event.ErrInvalid, r.Projection)
 	}
+
 	if err := x.store.Drop(ctx, r.Version); err != nil {
 		return VersionResult{}, err
 	}
+
 	p.deleteGroup(ctx, r.Projection, r.Version)
 	return VersionResult{Projection: r.Projection, Version: r.Version}, nil
 }

@@ -20,22 +20,28 @@ func (s *Settings) check(p *problems) {
 	if k.SASLTokenURL != "" && k.SASLMechanism != "oauthbearer" {
 		p.add("kafka.sasl.token_url is set: it needs %s to be oauthbearer", s.Name("kafka.sasl.mechanism"))
 	}
+
 	if i := slices.IndexFunc(k.SASLExtensions, func(e string) bool { return strings.Index(e, "=") < 1 }); i >= 0 {
 		p.add("kafka.sasl.extensions has %q: it must be name=value", k.SASLExtensions[i])
 	}
+
 	switch m := k.SASLMechanism; {
 	case m == "none":
 	case m == "oauthbearer" && (k.SASLTokenFile == "") == (k.SASLTokenURL == ""):
-		p.add("kafka.sasl.mechanism is %q: it needs either %s or %s", m, s.Name("kafka.sasl.token_file"), s.Name("kafka.sasl.token_url"))
+		p.add("kafka.sasl.mechanism is %q: it needs either %s or %s",
+			m, s.Name("kafka.sasl.token_file"), s.Name("kafka.sasl.token_url"))
 	case m == "oauthbearer" && k.SASLTokenFile != "":
 	default:
 		if k.SASLUsername == "" || k.SASLPassword == "" {
-			p.add("kafka.sasl.mechanism is %q: it needs %s and %s", m, s.Name("kafka.sasl.username"), s.Name("kafka.sasl.password"))
+			p.add("kafka.sasl.mechanism is %q: it needs %s and %s",
+				m, s.Name("kafka.sasl.username"), s.Name("kafka.sasl.password"))
 		}
 	}
+
 	if (s.Roles.TLSCert == "") != (s.Roles.TLSKey == "") {
 		p.add("http.tls.cert_file and http.tls.key_file belong together; one of them is missing")
 	}
+
 	for _, v := range s.values {
 		if section, ok := v.Addr().Interface().(interface{ Check() error }); ok {
 			if err := section.Check(); err != nil {
@@ -43,12 +49,14 @@ func (s *Settings) check(p *problems) {
 			}
 		}
 	}
+
 	if _, err := s.Principals.Keyring(); err != nil {
 		p.add("%v", err)
 	}
 	if s.Topology.Replication == 0 {
 		p.add("replication is 0: it must be -1 (the brokers' default) or at least 1")
 	}
+
 	if r := s.Topology.CommandRetention; r >= 0 && r < 24*time.Hour {
 		p.add("command_retention is %v: it must be at least 24h, or negative for no limit", r)
 	}
@@ -56,18 +64,21 @@ func (s *Settings) check(p *problems) {
 
 // Running returns the roles of this process.
 func (s *Settings) Running() []Role {
-	return slices.DeleteFunc(slices.Clone(s.schema.Roles), func(r Role) bool { return !slices.Contains(s.Roles.Roles, r.Name) })
+	return slices.DeleteFunc(slices.Clone(s.schema.Roles), func(r Role) bool {
+		return !slices.Contains(s.Roles.Roles, r.Name)
+	})
 }
 
 // Exists reports whether the program has a setting.
 func (s *Settings) Exists(key string) bool { return s.schema.find(key) != nil }
 
-// Text returns the value of a setting that is a string; empty if the program does not have it. It is for a feature that cannot
-// import the one whose setting it is.
+// Text returns the value of a setting that is a string; empty if the program does not have it. It is for a feature that
+// cannot import the one whose setting it is.
 func (s *Settings) Text(key string) string {
 	if d := s.schema.find(key); d != nil {
 		return s.values[d.section].Field(d.field).String()
 	}
+
 	return ""
 }
 
@@ -77,8 +88,8 @@ func (s *Settings) Has(key string) bool {
 	return d != nil && !s.values[d.section].Field(d.field).IsZero() || key == "postgres.url" && s.Postgres.Own != nil
 }
 
-// Require reports the settings that are missing but required by the roles of this process, except those with the keys later,
-// which will be filled at its start. Its error joins them all and wraps event.ErrConfig.
+// Require reports the settings that are missing but required by the roles of this process, except those with the keys
+// later, which will be filled at its start. Its error joins them all and wraps event.ErrConfig.
 func (s *Settings) Require(later ...string) error {
 	p := &problems{}
 	missing := func(key string) bool { return !s.Has(key) && !slices.Contains(later, key) }
@@ -89,6 +100,7 @@ func (s *Settings) Require(later ...string) error {
 				need = append(need, role.Name)
 			}
 		}
+
 		switch len(need) {
 		case 0:
 		case 1:
@@ -97,10 +109,15 @@ func (s *Settings) Require(later ...string) error {
 			p.add("the roles %s need %s", strings.Join(need, ", "), s.Name(d.Key))
 		}
 	}
-	if s.Policies.Mode != "off" && missing("principal.keys") && slices.ContainsFunc(s.Running(), func(r Role) bool { return r.Signs }) {
-		p.add("policies are enforced, which needs %s in all processes, to prove who sent a command: make one with `echo 2026a:$(openssl rand -base64 32)`; "+
+
+	if s.Policies.Mode != "off" && missing("principal.keys") && slices.ContainsFunc(s.Running(), func(r Role) bool {
+		return r.Signs
+	}) {
+		p.add("policies are enforced, which needs %s in all processes, to prove who sent a command: make one with "+
+			"`echo 2026a:$(openssl rand -base64 32)`; "+
 			"or let every caller do everything by setting %s to off", s.Name("principal.keys"), s.Name("policy.mode"))
 	}
+
 	return p.join()
 }
 
@@ -112,11 +129,12 @@ func (s *Settings) RequireKeys(what string, keys ...string) error {
 			p.add("%s needs %s", what, s.Name(d.Key))
 		}
 	}
+
 	return p.join()
 }
 
-// Name returns the ways in which this program can be given a setting, for messages: "data (--data or CQRSFLOW_DATA)" on the command
-// line, and "cqrsflow.Config.Data (or CQRSFLOW_DATA)" inside another program.
+// Name returns the ways in which this program can be given a setting, for messages: "data (--data or CQRSFLOW_DATA)" on
+// the command line, and "cqrsflow.Config.Data (or CQRSFLOW_DATA)" inside another program.
 func (s *Settings) Name(key string) string {
 	d := cmp.Or(s.schema, Core).find(key)
 	switch {
@@ -129,6 +147,7 @@ func (s *Settings) Name(key string) string {
 	case d.Flag == "":
 		return fmt.Sprintf("%s (--%s, %s or %s)", key, d.FileFlag(), d.Env, d.FileEnv())
 	}
+
 	return fmt.Sprintf("%s (--%s or %s)", key, d.Flag, d.Env)
 }
 
@@ -137,6 +156,7 @@ func (s *Settings) Wrong(key string, err error) error {
 	if errors.Is(err, event.ErrConfig) {
 		return fmt.Errorf("%s: %w", s.Name(key), err)
 	}
+
 	return fmt.Errorf("%w: %s: %w", event.ErrConfig, s.Name(key), err)
 }
 

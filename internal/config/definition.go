@@ -46,11 +46,12 @@ func (s *Setting) file(name, suffix string) string {
 	if !s.Secret {
 		return ""
 	}
+
 	return name + suffix
 }
 
-// define reads the definition from a field's tags. It panics if one is missing. That is a programming error, which the first test
-// finds.
+// define reads the definition from a field's tags. It panics if one is missing. That is a programming error, which the
+// first test finds.
 func define(group string, f reflect.StructField) Setting {
 	s := Setting{
 		Group: group, Key: f.Tag.Get("key"), Help: f.Tag.Get("help"),
@@ -62,9 +63,11 @@ func define(group string, f reflect.StructField) Setting {
 	if s.Help == "" || s.Format != "" && formats[s.Format] == nil {
 		panic(fmt.Sprintf("config: %s.%s needs the tag help, and a known format", group, f.Name))
 	}
+
 	if list := f.Tag.Get("oneof"); list != "" {
 		s.OneOf = strings.Split(list, ",")
 	}
+
 	s.Env = EnvPrefix + cmp.Or(f.Tag.Get("env"), strings.ToUpper(strings.ReplaceAll(s.Key, ".", "_")))
 	s.Flag = strings.NewReplacer(".", "-", "_", "-").Replace(s.Key)
 	switch flag, given := f.Tag.Lookup("flag"); {
@@ -73,5 +76,6 @@ func define(group string, f reflect.StructField) Setting {
 	case given:
 		s.Flag = flag
 	}
+
 	return s
 }

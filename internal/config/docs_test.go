@@ -12,16 +12,22 @@ func TestFlags(t *testing.T) {
 	for i := range v.NumField() {
 		names[v.Type().Field(i).Tag.Get("name")] = i
 	}
-	for _, n := range []string{"config", "kafka-brokers", "kafka-sasl-password-file", "postgres-url", "postgres-url-file"} {
+
+	for _, n := range []string{
+		"config", "kafka-brokers", "kafka-sasl-password-file", "postgres-url",
+		"postgres-url-file",
+	} {
 		if _, ok := names[n]; !ok {
 			t.Errorf("no flag --%s", n)
 		}
 	}
+
 	for _, n := range []string{"kafka-sasl-password", "kafka-tls-ca-file", "http"} {
 		if _, ok := names[n]; ok {
 			t.Errorf("there is a flag --%s", n)
 		}
 	}
+
 	brokers, file := "a:1", "x.yaml"
 	v.Field(names["kafka-brokers"]).Set(reflect.ValueOf(&brokers))
 	v.Field(names["config"]).Set(reflect.ValueOf(&file))

@@ -10,8 +10,8 @@ import (
 
 // Flags are command-line flags for some groups of settings, generated from their definitions.
 type Flags struct {
-	// Struct points to a struct that the parser (kong) embeds and fills. It has one *string or *bool per flag, with tags
-	// for the help.
+	// Struct points to a struct that the parser (kong) embeds and fills. It has one *string or *bool per flag, with
+	// tags for the help.
 	Struct any
 	names  []string
 }
@@ -21,9 +21,11 @@ func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
 	f := &Flags{}
 	var fields []reflect.StructField
 	add := func(flag, help, group, env string, typ reflect.Type) {
-		tag := fmt.Sprintf(`name:%q help:%q group:%q placeholder:%q`, flag, escape(help+" ["+env+"]"), group, placeholder(flag))
+		tag := fmt.Sprintf(`name:%q help:%q group:%q placeholder:%q`,
+			flag, escape(help+" ["+env+"]"), group, placeholder(flag))
 		fields = append(fields, reflect.StructField{
-			Name: "F" + strconv.Itoa(len(fields)), Type: typ, Tag: reflect.StructTag(tag)})
+			Name: "F" + strconv.Itoa(len(fields)), Type: typ, Tag: reflect.StructTag(tag),
+		})
 		f.names = append(f.names, flag)
 	}
 	text := reflect.TypeFor[*string]()
@@ -32,23 +34,28 @@ func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
 		if !slices.Contains(groupNames, g.Name) {
 			continue
 		}
+
 		for i := range s.Settings {
 			d := &s.Settings[i]
 			if d.Group != g.Name || slices.Contains(except, d.Key) {
 				continue
 			}
+
 			if d.Flag != "" {
 				typ := text
 				if d.typ.Kind() == reflect.Bool || d.typ == reflect.TypeFor[*bool]() {
 					typ = reflect.TypeFor[*bool]() // so that the flag needs no value
 				}
+
 				add(d.Flag, d.Help+d.facts(slices.Contains(groupNames, "embedded")), g.Title, d.Env, typ)
 			}
+
 			if d.Secret {
 				add(d.FileFlag(), "File with: "+d.Help, g.Title, d.FileEnv(), text)
 			}
 		}
 	}
+
 	f.Struct = reflect.New(reflect.StructOf(fields)).Interface()
 	return f
 }
@@ -62,6 +69,7 @@ func (f *Flags) Given() (flags map[string]string, file string) {
 			flags[name] = fmt.Sprint(p.Elem().Interface())
 		}
 	}
+
 	file = flags["config"]
 	delete(flags, "config")
 	return flags, file
@@ -73,9 +81,11 @@ func (s *Setting) facts(dev bool) string {
 	if s.OneOf != nil {
 		facts = append(facts, "one of "+strings.Join(s.OneOf, ", "))
 	}
+
 	if b := s.Bounds(); b != "" {
 		facts = append(facts, strings.TrimSpace(b))
 	}
+
 	def := s.Default
 	if dev && s.Dev != "" {
 		def = s.Dev
@@ -86,6 +96,7 @@ func (s *Setting) facts(dev bool) string {
 	if facts == nil {
 		return ""
 	}
+
 	return " (" + strings.Join(facts, "; ") + ")"
 }
 

@@ -14,8 +14,10 @@ import (
 
 // formats are the checks that the tag `format` names. Their errors describe a valid value.
 var formats = map[string]func(string) error{
-	"prefix":   pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,59}$`, "1 to 60 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
-	"name":     pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`, "1 to 128 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
+	"prefix": pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,59}$`,
+		"1 to 60 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
+	"name": pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`,
+		"1 to 128 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
 	"role":     pattern(`^[a-z0-9_]{1,32}$`, "1 to 32 of the characters a-z, 0-9 and _"),
 	"path":     path,
 	"listen":   func(s string) error { return hostport(s, true) },
@@ -31,6 +33,7 @@ func wrong(err error) error {
 	if err != nil {
 		return fmt.Errorf("is invalid: %w", err)
 	}
+
 	return nil
 }
 
@@ -39,10 +42,13 @@ func ParseNetwork(s string) (netip.Prefix, error) {
 	if a, err := netip.ParseAddr(s); err == nil {
 		return a.Prefix(a.BitLen())
 	}
+
 	p, err := netip.ParsePrefix(s)
 	if err != nil || p.Masked() != p {
-		return netip.Prefix{}, fmt.Errorf("must be an address, or a network such as 10.0.0.0/8 without bits beyond its prefix length")
+		return netip.Prefix{}, fmt.Errorf(
+			"must be an address, or a network such as 10.0.0.0/8 without bits beyond its prefix length")
 	}
+
 	return p, nil
 }
 
@@ -50,6 +56,7 @@ func refuse(bad bool, want string) error {
 	if bad {
 		return fmt.Errorf("must be %s", want)
 	}
+
 	return nil
 }
 
@@ -59,6 +66,7 @@ func path(s string) error {
 	if strings.HasPrefix(s, "~") {
 		return fmt.Errorf("must be a path without ~: write $HOME instead")
 	}
+
 	return refuse(strings.ContainsRune(s, 0), "a path")
 }
 
@@ -77,7 +85,9 @@ func hostport(s string, listen bool) error {
 	if listen {
 		least = 0
 	}
-	bad := err != nil || perr != nil || n < least || n > 65535 || (host == "" && !listen) || strings.ContainsAny(host, " /@")
+
+	bad := err != nil || perr != nil || n < least || n > 65535 || (host == "" && !listen) ||
+		strings.ContainsAny(host, " /@")
 	return refuse(bad, want+strconv.Itoa(least)+" to 65535")
 }
 
@@ -94,6 +104,7 @@ func scheme(s string, allowed ...string) error {
 			ok = ok || u.Scheme == a
 		}
 	}
+
 	// postgres:///db?host=/run/postgresql has no host in its authority.
 	if err == nil && !ok && allowed[0] == "postgres" && (u.Scheme == "postgres" || u.Scheme == "postgresql") {
 		ok = u.Query().Get("host") != ""
@@ -101,6 +112,7 @@ func scheme(s string, allowed ...string) error {
 	if ok && allowed[0] == "postgres" { // pgx takes a scheme in upper case for a keyword, and quotes it
 		ok = strings.HasPrefix(s, u.Scheme)
 	}
+
 	return refuse(!ok, "a URL that starts with "+strings.Join(allowed, ":// or ")+"://"+escapeHint(s))
 }
 
@@ -109,5 +121,6 @@ func escapeHint(url string) string {
 	if !strings.Contains(url, "@") {
 		return ""
 	}
+
 	return ", with a percent-encoded password"
 }

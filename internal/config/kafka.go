@@ -20,37 +20,47 @@ import (
 // Options returns the options that all Kafka clients of the process share: the brokers' addresses, TLS and the login.
 // It reads the TLS files. Errors wrap event.ErrConfig and name the setting.
 func (k *Kafka) Options() ([]kgo.Opt, error) {
-	opts := []kgo.Opt{kgo.SeedBrokers(k.Brokers...), kgo.ClientID("cqrsflow"),
+	opts := []kgo.Opt{
+		kgo.SeedBrokers(k.Brokers...), kgo.ClientID("cqrsflow"),
 		// Pushing client metrics (KIP-714) delays closing a client by 2 s if the broker is gone; ours are on /metrics.
-		kgo.DisableClientMetrics()}
-	if len(k.Brokers) > 1 { // a proxy in front of a dead broker closes connections at once, which the client takes for a missing login
+		kgo.DisableClientMetrics(),
+	}
+	// a proxy in front of a dead broker closes connections at once, which the client takes for a missing login
+	if len(k.Brokers) > 1 {
 		opts = append(opts, kgo.AlwaysRetryEOF())
 	}
+
 	if k.UsesTLS() {
 		t, err := k.tls()
 		if err != nil {
 			return nil, err
 		}
+
 		opts = append(opts, kgo.DialTLSConfig(t))
 	}
+
 	if m := k.sasl(); m != nil {
 		opts = append(opts, kgo.SASL(m))
 	}
+
 	return append(opts, k.Own...), nil
 }
 
-// adopt takes a program's own options, and the brokers that they name. It refuses those that would change what cqrsflow's clients
-// consume, or how they produce.
+// adopt takes a program's own options, and the brokers that they name. It refuses those that would change what
+// cqrsflow's clients consume, or how they produce.
 func (k *Kafka) adopt(own []kgo.Opt) error {
 	if len(own) == 0 {
 		return nil
 	}
+
 	for _, o := range own {
 		switch o.(type) {
 		case kgo.ProducerOpt, kgo.ConsumerOpt, kgo.GroupOpt:
-			return errors.New("it has an option for producing, consuming or groups; pass only those for connections, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and kgo.WithHooks")
+			return errors.New("it has an option for producing, consuming or groups; pass only those for " +
+				"connections, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and kgo.WithHooks")
 		}
 	}
+
 	unset := []string{"unset.invalid:1"}
 	client, err := kafkaclient.New(append([]kgo.Opt{kgo.SeedBrokers(unset...)}, own...)...) // it does not connect
 	if err != nil {
@@ -60,6 +70,7 @@ func (k *Kafka) adopt(own []kgo.Opt) error {
 	if seeds, _ := client.OptValue(kgo.SeedBrokers).([]string); !slices.Equal(seeds, unset) {
 		k.Brokers = seeds
 	}
+
 	k.Own = own
 	return nil
 }
@@ -76,18 +87,22 @@ func (k *Kafka) tls() (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		t.RootCAs = pool
 	}
+
 	if k.TLSCert != "" {
 		if _, err := tls.LoadX509KeyPair(k.TLSCert, k.TLSKey); err != nil {
 			return nil, fmt.Errorf("%w: kafka.tls.cert_file and kafka.tls.key_file: %w", event.ErrConfig, err)
 		}
+
 		// Read at each handshake, so that a certificate can be renewed while the process runs.
 		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			c, err := tls.LoadX509KeyPair(k.TLSCert, k.TLSKey)
 			return &c, err
 		}
 	}
+
 	return t, nil
 }
 
@@ -97,10 +112,12 @@ func CAs(path, key string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", event.ErrConfig, key, err)
 	}
+
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("%w: %s: %s contains no PEM certificate", event.ErrConfig, key, path)
 	}
+
 	return pool, nil
 }
 
@@ -115,5 +132,6 @@ func (k *Kafka) sasl() sasl.Mechanism {
 	case "oauthbearer":
 		return k.oauth()
 	}
+
 	return nil
 }

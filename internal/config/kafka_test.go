@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -21,8 +22,6 @@ import (
 	"testing"
 	"time"
 
-	"crypto/tls"
-
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -36,22 +35,33 @@ func identity(t *testing.T) (cert, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
+
+	template := &x509.Certificate{
+		SerialNumber:          big.NewInt(1),
+		Subject:               pkix.Name{CommonName: "test"},
+		IPAddresses:           []net.IP{net.IPv4(127, 0, 0, 1)},
+		NotBefore:             time.Now().Add(-time.Hour),
+		NotAfter:              time.Now().Add(time.Hour),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	keyDER, err := x509.MarshalECPrivateKey(private)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	put := func(name, kind string, b []byte) string {
 		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: b}), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		return path
 	}
 	return put("cert.pem", "CERTIFICATE", der), put("key.pem", "EC PRIVATE KEY", keyDER)
@@ -64,29 +74,46 @@ func TestOptionsConnect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pool, err := CAs(cert, "test")
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &tls.Config{Certificates: []tls.Certificate{pair}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert}
+
+	server := &tls.Config{
+		Certificates: []tls.Certificate{pair},
+		ClientCAs:    pool,
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+	}
 	for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
 		t.Run(mechanism, func(t *testing.T) {
-			cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.TLS(server), kfake.EnableSASL(), kfake.Superuser(mechanism, "me", "hunter2"))
+			cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.TLS(server), kfake.EnableSASL(),
+				kfake.Superuser(mechanism, "me", "hunter2"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer cluster.Close()
 			connect := func(password string) error {
-				s, err := Load(Input{Flags: map[string]string{"kafka-brokers": strings.Join(cluster.ListenAddrs(), ","), "kafka-tls-ca-file": cert,
-					"kafka-tls-cert-file": cert, "kafka-tls-key-file": key, "kafka-sasl-mechanism": strings.ToLower(mechanism), "kafka-sasl-username": "me"},
-					Environ: []string{"CQRSFLOW_KAFKA_SASL_PASSWORD=" + password}})
+				s, err := Load(Input{
+					Flags: map[string]string{
+						"kafka-brokers":        strings.Join(cluster.ListenAddrs(), ","),
+						"kafka-tls-ca-file":    cert,
+						"kafka-tls-cert-file":  cert,
+						"kafka-tls-key-file":   key,
+						"kafka-sasl-mechanism": strings.ToLower(mechanism),
+						"kafka-sasl-username":  "me",
+					},
+					Environ: []string{"CQRSFLOW_KAFKA_SASL_PASSWORD=" + password},
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				opts, err := s.Kafka.Options()
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				client, err := kgo.NewClient(opts...)
 				if err != nil {
 					t.Fatal(err)
@@ -99,6 +126,7 @@ func TestOptionsConnect(t *testing.T) {
 			if err := connect("hunter2"); err != nil {
 				t.Error(err)
 			}
+
 			if err := connect("hunter3"); err == nil {
 				t.Error("a wrong password was accepted")
 			}
@@ -114,6 +142,7 @@ func TestOAuthReadsTheFileAtEachLogin(t *testing.T) {
 		if err := os.WriteFile(path, []byte(token+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		_, first, err := m.Authenticate(t.Context(), "broker:9092")
 		if err != nil || !strings.Contains(string(first), "auth=Bearer "+token+"\x01") {
 			t.Errorf("first message %q, %v, want the token %q", first, err, token)
@@ -128,22 +157,35 @@ func TestClientCredentials(t *testing.T) {
 		asked.Add(1)
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(int(status.Load()))
-		fmt.Fprintf(w, `{"access_token":"%s:%s:%s:%s","expires_in":300}`, id, secret, r.FormValue("grant_type"), r.FormValue("scope"))
+		fmt.Fprintf(w, `{"access_token":"%s:%s:%s:%s","expires_in":300}`, id, secret, r.FormValue("grant_type"),
+			r.FormValue("scope"))
 	}))
 	defer endpoint.Close()
-	m := (&Kafka{SASLMechanism: "oauthbearer", SASLTokenURL: endpoint.URL, SASLUsername: "shop", SASLPassword: "hunter2", SASLScopes: []string{"kafka"},
-		SASLExtensions: []string{"logicalCluster=lkc-1"}}).sasl()
-	for code, category := range map[int64]error{http.StatusUnauthorized: event.ErrConfig, http.StatusBadGateway: event.ErrUnavailable} {
+	m := (&Kafka{
+		SASLMechanism:  "oauthbearer",
+		SASLTokenURL:   endpoint.URL,
+		SASLUsername:   "shop",
+		SASLPassword:   "hunter2",
+		SASLScopes:     []string{"kafka"},
+		SASLExtensions: []string{"logicalCluster=lkc-1"},
+	}).sasl()
+	for code, category := range map[int64]error{
+		http.StatusUnauthorized: event.ErrConfig,
+		http.StatusBadGateway:   event.ErrUnavailable,
+	} {
 		status.Store(code)
-		if _, _, err := m.Authenticate(t.Context(), "broker:9092"); !errors.Is(err, category) || strings.Contains(err.Error(), "hunter2") {
+		if _, _, err := m.Authenticate(t.Context(), "broker:9092"); !errors.Is(err, category) ||
+			strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%d: %v", code, err)
 		}
 	}
+
 	status.Store(http.StatusOK)
 	asked.Store(0)
 	for range 2 {
 		_, first, err := m.Authenticate(t.Context(), "broker:9092")
-		if err != nil || !strings.Contains(string(first), "auth=Bearer shop:hunter2:client_credentials:kafka\x01logicalCluster=lkc-1\x01") || asked.Load() != 1 {
+		if err != nil || !strings.Contains(string(first),
+			"auth=Bearer shop:hunter2:client_credentials:kafka\x01logicalCluster=lkc-1\x01") || asked.Load() != 1 {
 			t.Errorf("first message %q after %d requests, %v", first, asked.Load(), err)
 		}
 	}

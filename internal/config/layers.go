@@ -12,17 +12,23 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// layer is one source of settings: its values by key, in the form that a flag has, and the name that the source has for a setting.
+// layer is one source of settings: its values by key, in the form that a flag has, and the name that the source has for
+// a setting.
 type layer struct {
 	source Source
 	values map[string]string
 	name   func(d *Setting, file bool) string
 }
 
-// readFields reads what a program has set in structs whose fields have the tag key. It also returns the names of all these fields.
+// readFields reads what a program has set in structs whose fields have the tag key. It also returns the names of all
+// these fields.
 func readFields(structs []any) (*layer, map[string]string) {
 	names := map[string]string{}
-	l := &layer{source: FromProgram, values: map[string]string{}, name: func(d *Setting, _ bool) string { return names[d.Key] }}
+	l := &layer{
+		source: FromProgram,
+		values: map[string]string{},
+		name:   func(d *Setting, _ bool) string { return names[d.Key] },
+	}
 	var read func(path string, v reflect.Value)
 	read = func(path string, v reflect.Value) {
 		for f, value := range v.Fields() {
@@ -33,9 +39,11 @@ func readFields(structs []any) (*layer, map[string]string) {
 			case f.IsExported() && value.Kind() == reflect.Struct:
 				read(path+"."+f.Name, value)
 			}
+
 			if key == "" || value.IsZero() || f.Tag.Get("own") != "" {
 				continue
 			}
+
 			if list, ok := value.Interface().([]string); ok {
 				l.values[key] = strings.Join(list, ",")
 			} else {
@@ -46,6 +54,7 @@ func readFields(structs []any) (*layer, map[string]string) {
 	for _, s := range structs {
 		read(reflect.TypeOf(s).String(), reflect.ValueOf(s))
 	}
+
 	return l, names
 }
 
@@ -54,16 +63,19 @@ func (s *Schema) readFlags(flags map[string]string) *layer {
 		if file {
 			return "--" + d.FileFlag()
 		}
+
 		return "--" + d.Flag
 	}}
 	for _, d := range s.Settings {
 		if v, ok := flags[d.Flag]; ok && d.Flag != "" {
 			l.values[d.Key] = v
 		}
+
 		if v, ok := flags[d.FileFlag()]; ok && d.Secret {
 			l.values[d.FileKey()] = v
 		}
 	}
+
 	return l
 }
 
@@ -73,7 +85,8 @@ var otherEnv = []string{"CONFIG", "INTEGRATION", "SERVERS", "KAFKA_IMAGE", "POST
 
 // serviceLinks matches the variables that Kubernetes and Docker add to every container next to a service named cqrsflow
 // or cqrsflow-…. They are not mistakes of the user.
-var serviceLinks = regexp.MustCompile(`(^|_)(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
+var serviceLinks = regexp.MustCompile(
+	`(^|_)(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
 func (s *Schema) readEnv(environ []string, p *problems) *layer {
 	keys := map[string]string{} // by the variable's name without the prefix
@@ -83,10 +96,12 @@ func (s *Schema) readEnv(environ []string, p *problems) *layer {
 			keys[strings.TrimPrefix(d.FileEnv(), EnvPrefix)] = d.FileKey()
 		}
 	}
+
 	l := &layer{source: FromEnv, values: map[string]string{}, name: func(d *Setting, file bool) string {
 		if file {
 			return d.FileEnv()
 		}
+
 		return d.Env
 	}}
 	for _, variable := range environ {
@@ -97,9 +112,11 @@ func (s *Schema) readEnv(environ []string, p *problems) *layer {
 		case known && value != "":
 			l.values[key] = value
 		case !known && !slices.Contains(otherEnv, short) && !serviceLinks.MatchString(short):
-			p.add("the environment variable %s is not a setting%s", name, s.hint(EnvPrefix, short, slices.Sorted(maps.Keys(keys))))
+			p.add("the environment variable %s is not a setting%s",
+				name, s.hint(EnvPrefix, short, slices.Sorted(maps.Keys(keys))))
 		}
 	}
+
 	return l
 }
 
@@ -111,26 +128,32 @@ func (s *Schema) readFile(path string, p *problems) *layer {
 		if file {
 			return d.FileKey() + " in " + path
 		}
+
 		return d.Key + " in " + path
 	}}
 	if path == "" {
 		return l
 	}
+
 	var tree map[string]any
 	text, err := os.ReadFile(path)
 	if err == nil {
 		err = yaml.Unmarshal(text, &tree)
 	}
+
 	if err != nil {
 		p.add("the file %s: %s", path, quotedByYAML.ReplaceAllString(err.Error(), "$1***"))
 		return l
 	}
+
 	var known []string
 	for _, d := range s.Settings {
-		if known = append(known, d.Key); d.Secret {
+		known = append(known, d.Key)
+		if d.Secret {
 			known = append(known, d.FileKey())
 		}
 	}
+
 	var read func(above string, level map[string]any)
 	read = func(above string, level map[string]any) {
 		for _, name := range slices.Sorted(maps.Keys(level)) {
@@ -144,7 +167,9 @@ func (s *Schema) readFile(path string, p *problems) *layer {
 			case len(below) > 0:
 				read(key+".", below)
 			case isSetting:
-			case (value == nil || isMap) && slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") }):
+			case (value == nil || isMap) && slices.ContainsFunc(known, func(k string) bool {
+				return strings.HasPrefix(k, key+".")
+			}):
 				// "kafka:" with everything below it commented out
 			default:
 				p.add("the key %s in %s is not a setting%s", key, path, s.hint("", key, known))
@@ -161,27 +186,38 @@ func textOf(value any) string {
 	if !ok {
 		return fmt.Sprint(value)
 	}
+
 	parts := make([]string, len(list))
 	for i, v := range list {
 		parts[i] = fmt.Sprint(v)
 	}
+
 	return strings.Join(parts, ",")
 }
 
 // parts are the parts that bring settings, by the first word of their keys. They are only for hints.
-var parts = map[string]string{"identity": "accounts.Part()", "oidc": "oidc.Part()", "gateway": "gateway.Part()", "console": "console.Part()",
-	"elasticsearch": "elasticsearch.Part()", "dev": "embedded.Servers()"}
+var parts = map[string]string{
+	"identity":      "accounts.Part()",
+	"oidc":          "oidc.Part()",
+	"gateway":       "gateway.Part()",
+	"console":       "console.Part()",
+	"elasticsearch": "elasticsearch.Part()",
+	"dev":           "embedded.Servers()",
+}
 
-// hint suggests what an unknown name may have meant: the nearest candidate, or a setting of a part that the program does not have.
-// Neither includes the prefix that all names share.
+// hint suggests what an unknown name may have meant: the nearest candidate, or a setting of a part that the program
+// does not have. Neither includes the prefix that all names share.
 func (s *Schema) hint(prefix, name string, candidates []string) string {
 	word, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(name, "_", ".")), ".")
-	ofPart := func(d Setting) bool { return strings.HasPrefix(d.Key, word+".") && d.Key != "dev.password" } // that one belongs to accounts
+	// that one belongs to accounts
+	ofPart := func(d Setting) bool { return strings.HasPrefix(d.Key, word+".") && d.Key != "dev.password" }
 	if parts[word] != "" && !slices.ContainsFunc(s.Settings, ofPart) {
 		return " of this program, which does not have " + parts[word]
 	}
+
 	if near := Nearest(name, candidates); near != "" {
 		return "; did you mean " + prefix + near + "?"
 	}
+
 	return ""
 }

@@ -32,8 +32,8 @@ const (
 type Input struct {
 	// Schema defaults to Core.
 	Schema *Schema
-	// Program is the cqrsflow.Config of a program that has no command line of ours, or nil. Its fields have the tag key, and the
-	// tag own if they are not read as text. Kafka and Postgres are those fields.
+	// Program is the cqrsflow.Config of a program that has no command line of ours, or nil. Its fields have the tag
+	// key, and the tag own if they are not read as text. Kafka and Postgres are those fields.
 	Program  any
 	Kafka    []kgo.Opt
 	Postgres *pgxpool.Config
@@ -59,48 +59,69 @@ func Load(in Input) (*Settings, error) {
 	for _, section := range schema.Sections {
 		v := reflect.ValueOf(s).Elem().FieldByName(section.Name)
 		if !v.IsValid() { // it is a feature's
-			v, structs = reflect.New(reflect.TypeOf(section.Struct)).Elem(), append(structs, section.Struct)
+			v = reflect.New(reflect.TypeOf(section.Struct)).Elem()
+			structs = append(structs, section.Struct)
 		}
+
 		s.values = append(s.values, v)
 	}
+
 	if in.Program != nil {
 		structs = append(structs, in.Program)
 	}
+
 	own, fields := readFields(structs)
 	if in.Program != nil {
 		s.fields = fields
 	}
+
 	// Strongest first.
-	layers := []*layer{own, schema.readFlags(in.Flags), schema.readEnv(in.Environ, p), schema.readFile(in.fileName(), p)}
+	layers := []*layer{
+		own, schema.readFlags(in.Flags), schema.readEnv(in.Environ, p),
+		schema.readFile(in.fileName(), p),
+	}
 	for i := range schema.Settings {
 		d := &schema.Settings[i]
-		raw, name, from := d.Default, "the default of "+d.Key, FromDefault
+		raw := d.Default
+		name := "the default of " + d.Key
+		from := FromDefault
 		if in.Dev && d.Dev != "" {
 			raw = d.Dev
 		}
+
 		if v, ok := in.Fallback[d.Key]; ok {
-			raw, name, from = v, d.Key, FromDev
+			raw = v
+			name = d.Key
+			from = FromDev
 		}
+
 		for _, layer := range layers {
 			if v, where, ok := layer.find(d, p); ok {
-				raw, name, from = v, where, layer.source
+				raw = v
+				name = where
+				from = layer.source
 				break
 			}
 		}
+
 		s.source[d.Key] = from
 		if raw == "" {
 			continue
 		}
+
 		value, err := d.parse(raw)
 		if err != nil {
 			if d.Secret {
 				raw = "***"
 			}
+
 			p.add("%s is %q: it %w", name, secret.RedactURL(raw), err)
 			continue
 		}
+
 		s.values[d.section].Field(d.field).Set(value)
 	}
+
 	s.Postgres.Own = in.Postgres
 	if err := s.Kafka.adopt(in.Kafka); err != nil {
 		p.add("%s: %w", s.Name("kafka.brokers"), err)
@@ -108,6 +129,7 @@ func Load(in Input) (*Settings, error) {
 	if p.errs == nil {
 		s.check(p)
 	}
+
 	return s, p.join()
 }
 
@@ -118,11 +140,13 @@ func (in Input) fileName() string {
 	if in.File != "" {
 		return in.File
 	}
+
 	for _, e := range in.Environ {
 		if name, ok := strings.CutPrefix(e, EnvPrefix+"CONFIG="); ok {
 			return name
 		}
 	}
+
 	return ""
 }
 
@@ -133,21 +157,25 @@ func (l *layer) find(d *Setting, p *problems) (raw, where string, ok bool) {
 	if !d.Secret {
 		return raw, where, ok
 	}
+
 	path, inFile := l.values[d.FileKey()]
 	if !inFile {
 		// A Kubernetes Secret created from a file ends with the file's newline, also as an environment variable.
 		return strings.TrimRight(raw, "\r\n"), where, ok
 	}
+
 	if ok {
 		p.add("both %s and %s are given; set only one of them", where, l.name(d, true))
 		return "", where, false
 	}
+
 	where = l.name(d, true)
 	b, err := os.ReadFile(path)
 	if err != nil {
 		p.add("%s: %w", where, secret.RedactError(err)) // the URL may have been given instead of its file
 		return "", where, false
 	}
+
 	return strings.TrimRight(string(b), "\r\n"), where, true
 }
 

@@ -20,20 +20,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// tokenTimeout is how long the token endpoint may take. The library tries twice, which has to fit into the time for reaching Kafka.
+// tokenTimeout is how long the token endpoint may take. The library tries twice, which has to fit into the time for
+// reaching Kafka.
 const tokenTimeout = 3 * time.Second
 
-// oauth returns the mechanism OAUTHBEARER (RFC 7628). Each connection logs in, and again when the brokers ask for it (KIP-368).
+// oauth returns the mechanism OAUTHBEARER (RFC 7628). Each connection logs in, and again when the brokers ask for it
+// (KIP-368).
 func (k *Kafka) oauth() sasl.Mechanism {
 	token := k.tokenFromFile
 	if k.SASLTokenURL != "" {
 		token = k.clientCredentials()
 	}
+
 	extensions := map[string]string{}
 	for _, e := range k.SASLExtensions {
 		name, value, _ := strings.Cut(e, "=")
 		extensions[name] = value
 	}
+
 	return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
 		t, err := token()
 		return oauth.Auth{Token: t, Extensions: extensions}, err
@@ -45,10 +49,12 @@ func (k *Kafka) tokenFromFile() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: kafka.sasl.token_file: %w", event.ErrConfig, err)
 	}
+
 	return strings.TrimSpace(string(b)), nil
 }
 
-// clientCredentials returns a function that gets tokens from the endpoint. All connections share one until shortly before it expires.
+// clientCredentials returns a function that gets tokens from the endpoint. All connections share one until shortly
+// before it expires.
 func (k *Kafka) clientCredentials() func() (string, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	if roots, err := x509.SystemCertPool(); err == nil && k.TLSCA != "" {
@@ -56,20 +62,36 @@ func (k *Kafka) clientCredentials() func() (string, error) {
 		roots.AppendCertsFromPEM(pem)
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
-	cfg := clientcredentials.Config{ClientID: k.SASLUsername, ClientSecret: k.SASLPassword, TokenURL: k.SASLTokenURL, Scopes: k.SASLScopes}
-	tokens := cfg.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Transport: transport, Timeout: tokenTimeout}))
+
+	cfg := clientcredentials.Config{
+		ClientID:     k.SASLUsername,
+		ClientSecret: k.SASLPassword,
+		TokenURL:     k.SASLTokenURL,
+		Scopes:       k.SASLScopes,
+	}
+	tokens := cfg.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{
+		Transport: transport,
+		Timeout:   tokenTimeout,
+	}))
 	return func() (string, error) {
 		t, err := tokens.Token()
 		if err == nil {
 			return t.AccessToken, nil
 		}
+
 		if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-			if status := refused.Response.StatusCode; status < http.StatusInternalServerError && status != http.StatusTooManyRequests {
-				return "", fmt.Errorf("%w: the token endpoint for Kafka answers %s %s %s: check kafka.sasl.token_url, kafka.sasl.username, kafka.sasl.password and kafka.sasl.scopes (CQRSFLOW_KAFKA_SASL_TOKEN_URL, …)",
+			if status := refused.Response.StatusCode; status < http.StatusInternalServerError &&
+				status != http.StatusTooManyRequests {
+				return "", fmt.Errorf("%w: the token endpoint for Kafka answers %s %s %s: check "+
+					"kafka.sasl.token_url, kafka.sasl.username, kafka.sasl.password and kafka.sasl.scopes "+
+					"(CQRSFLOW_KAFKA_SASL_TOKEN_URL, …)",
 					event.ErrConfig, refused.Response.Status, refused.ErrorCode, refused.ErrorDescription)
 			}
+
 			err = errors.New(refused.Response.Status) // not the whole page
 		}
-		return "", fmt.Errorf("%w: get a token for Kafka from kafka.sasl.token_url: %w", event.ErrUnavailable, secret.RedactError(err))
+
+		return "", fmt.Errorf("%w: get a token for Kafka from kafka.sasl.token_url: %w",
+			event.ErrUnavailable, secret.RedactError(err))
 	}
 }

@@ -27,10 +27,12 @@ func ParseSize(s string) (Size, error) {
 			break
 		}
 	}
+
 	n, err := strconv.ParseInt(number, 10, 64)
 	if err != nil || n < 0 || n > math.MaxInt64/unit {
 		return 0, fmt.Errorf("must be a size such as 512KiB, 4MiB or 1GiB")
 	}
+
 	return Size(n * unit), nil
 }
 
@@ -41,6 +43,7 @@ func (s Size) String() string {
 			return strconv.FormatInt(int64(s)/u.size, 10) + u.name
 		}
 	}
+
 	return strconv.FormatInt(int64(s), 10)
 }
 
@@ -58,6 +61,7 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 			if part == "" {
 				continue
 			}
+
 			if err := s.checkText(part); err != nil {
 				return v, err
 			}
@@ -65,6 +69,7 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 				*p = append(*p, part)
 			}
 		}
+
 		return v, nil
 	case *bool, **bool: // a pointer lets a program choose false where the default is true
 		b, err := strconv.ParseBool(raw)
@@ -74,12 +79,14 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 		if v.Kind() == reflect.Pointer {
 			return reflect.ValueOf(&b), nil
 		}
+
 		return reflect.ValueOf(b), nil
 	case *int:
 		n, err := strconv.Atoi(raw)
 		if err != nil {
 			return v, fmt.Errorf("must be a whole number%s", s.Bounds())
 		}
+
 		*p = n
 		return v, s.checkBounds(int64(n), func(b string) (int64, error) { return strconv.ParseInt(b, 10, 64) })
 	case *time.Duration:
@@ -87,6 +94,7 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 		if err != nil {
 			return v, fmt.Errorf("must be a duration such as 500ms, 10s or 24h%s", s.Bounds())
 		}
+
 		*p = d
 		return v, s.checkBounds(int64(d), func(b string) (int64, error) {
 			d, err := time.ParseDuration(b)
@@ -97,12 +105,14 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 		if err != nil {
 			return v, err
 		}
+
 		*p = n
 		return v, s.checkBounds(int64(n), func(b string) (int64, error) {
 			n, err := ParseSize(b)
 			return int64(n), err
 		})
 	}
+
 	panic(fmt.Sprintf("config: no parser for %s of %s", s.typ, s.Key))
 }
 
@@ -110,16 +120,20 @@ func (s *Setting) checkText(v string) error {
 	if v == "" {
 		return nil
 	}
+
 	if s.OneOf != nil && !slices.Contains(s.OneOf, v) {
 		hint := ""
 		if near := Nearest(v, s.OneOf); near != "" {
 			hint = fmt.Sprintf(" (did you mean %s?)", near)
 		}
+
 		return fmt.Errorf("must be one of %s%s", strings.Join(s.OneOf, ", "), hint)
 	}
+
 	if s.Format != "" {
 		return formats[s.Format](v)
 	}
+
 	return nil
 }
 
@@ -128,12 +142,16 @@ func (s *Setting) checkBounds(n int64, parse func(string) (int64, error)) error 
 		if bound == "" {
 			return false
 		}
+
 		b, err := parse(bound)
 		return err != nil || beyond(n, b)
 	}
-	if outside(s.Min, func(n, b int64) bool { return n < b }) || outside(s.Max, func(n, b int64) bool { return n > b }) {
+	if outside(s.Min, func(n, b int64) bool {
+		return n < b
+	}) || outside(s.Max, func(n, b int64) bool { return n > b }) {
 		return fmt.Errorf("must be%s", s.Bounds())
 	}
+
 	return nil
 }
 
@@ -147,5 +165,6 @@ func (s *Setting) Bounds() string {
 	case s.Max != "":
 		return " at most " + s.Max
 	}
+
 	return ""
 }

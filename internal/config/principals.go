@@ -13,10 +13,12 @@ func (p *Principals) Keyring() (*principal.Keyring, error) {
 	if p.Keys == "" {
 		return nil, nil
 	}
+
 	keys, err := principal.ParseKeyring(p.Keys)
 	if err != nil {
 		return nil, fmt.Errorf("principal.keys: %w", err)
 	}
+
 	return keys, nil
 }
 
@@ -26,5 +28,10 @@ func (p *Principals) Signer(service string) (*principal.Signer, error) {
 	if keys == nil || err != nil {
 		return nil, err
 	}
-	return &principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.Service, ID: service}, Clock: kafkaclient.Now}, nil
+
+	return &principal.Signer{
+		Keys:  keys,
+		As:    principal.Principal{Kind: principal.Service, ID: service},
+		Clock: kafkaclient.Now,
+	}, nil
 }

@@ -9,8 +9,9 @@ import (
 type Section struct {
 	// Name selects its flags. Title and About are for help and documentation.
 	Name, Title, About string
-	// Struct is a struct whose fields have the tags that Settings describes. Fields that are not zero are a program's own choice,
-	// which nothing overrides. If it has a method Check() error, that checks the rules that involve several settings.
+	// Struct is a struct whose fields have the tags that Settings describes. Fields that are not zero are a program's
+	// own choice, which nothing overrides. If it has a method Check() error, that checks the rules that involve several
+	// settings.
 	Struct any
 }
 
@@ -36,26 +37,42 @@ var Core = NewSchema(nil, nil)
 // NewSchema returns the schema with more sections and roles than the core has.
 func NewSchema(sections []Section, roles []Role) *Schema {
 	kafka, both := []string{"kafka.brokers"}, []string{"kafka.brokers", "postgres.url"}
-	s := &Schema{Roles: append([]Role{{Name: RoleCommand, Needs: kafka, Signs: true}, {Name: RoleProject, Needs: both},
-		{Name: RoleReact, Needs: kafka, Signs: true}, {Name: RoleAPI, Needs: both, Public: true, Signs: true}}, roles...)}
+	s := &Schema{
+		Roles: append([]Role{
+			{Name: RoleCommand, Needs: kafka, Signs: true},
+			{Name: RoleProject, Needs: both},
+			{Name: RoleReact, Needs: kafka, Signs: true},
+			{Name: RoleAPI, Needs: both, Public: true, Signs: true},
+		}, roles...),
+	}
 	for g := range reflect.TypeFor[Settings]().Fields() {
 		if g.IsExported() {
-			s.Sections = append(s.Sections, Section{Name: g.Name, Title: g.Tag.Get("title"), About: g.Tag.Get("about"), Struct: reflect.Zero(g.Type).Interface()})
+			s.Sections = append(s.Sections, Section{
+				Name:   g.Name,
+				Title:  g.Tag.Get("title"),
+				About:  g.Tag.Get("about"),
+				Struct: reflect.Zero(g.Type).Interface(),
+			})
 		}
 	}
+
 	s.Sections = append(s.Sections, sections...)
 	for i, section := range s.Sections {
 		for f := range reflect.TypeOf(section.Struct).Fields() {
 			if f.Tag.Get("key") == "" {
 				continue
 			}
+
 			d := define(section.Name, f)
-			if d.section = i; d.Key == "roles" {
+			d.section = i
+			if d.Key == "roles" {
 				d.OneOf = s.RoleNames()
 			}
+
 			s.Settings = append(s.Settings, d)
 		}
 	}
+
 	return s
 }
 
@@ -64,6 +81,7 @@ func (s *Schema) RoleNames() (names []string) {
 	for _, r := range s.Roles {
 		names = append(names, r.Name)
 	}
+
 	return names
 }
 
@@ -74,6 +92,7 @@ func (s *Schema) find(key string) *Setting {
 			return &s.Settings[i]
 		}
 	}
+
 	return nil
 }
 
@@ -84,5 +103,6 @@ func Of[T any](s *Settings) *T {
 			return section
 		}
 	}
+
 	panic(fmt.Sprintf("config: there is no section %v", reflect.TypeFor[T]()))
 }

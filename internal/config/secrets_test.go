@@ -40,7 +40,9 @@ func TestErrorsQuoteNoPassword(t *testing.T) {
 	})
 
 	t.Run("escaped password", func(t *testing.T) {
-		if _, err := Load(Input{Environ: []string{EnvPrefix + "POSTGRES_URL=postgres://u:a%40b%2Fc@db/x"}}); err != nil {
+		if _, err := Load(Input{
+			Environ: []string{EnvPrefix + "POSTGRES_URL=postgres://u:a%40b%2Fc@db/x"},
+		}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -8,7 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Settings are the settings of the core, by topic; Of returns those of a feature. Load fills them; the zero value is not usable.
+// Settings are the settings of the core, by topic; Of returns those of a feature. Load fills them; the zero value is
+// not usable.
 //
 // The tags of a setting are:
 //

@@ -26,9 +26,11 @@ func TestAnswered(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	_, err := p.Do(ctx, command("s1", "deposit"), "account", record.JSON, amount(1))
-	if w := <-waits; !errors.Is(err, event.ErrOutcomeUnknown) || !errors.Is(w.err, context.DeadlineExceeded) || w.took <= 0 {
+	if w := <-waits; !errors.Is(err, event.ErrOutcomeUnknown) || !errors.Is(w.err, context.DeadlineExceeded) ||
+		w.took <= 0 {
 		t.Errorf("nobody decides: %v, told %v", err, w)
 	}
+
 	l.process()
 	l.do(p, command("s2", "deposit"), amount(1))
 	if w := <-waits; w.err != nil || w.took <= 0 {

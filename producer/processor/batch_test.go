@@ -28,12 +28,22 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 	defer cl.Close()
 	var backlog []*kgo.Record
 	for i := range commands {
-		backlog = append(backlog, &kgo.Record{Topic: accountTopics.Commands, Key: fmt.Appendf(nil, "s%d", i), Value: amount(1), Headers: []kgo.RecordHeader{
-			{Key: "ce_id", Value: fmt.Appendf(nil, "c%d", i)}, {Key: "ce_type", Value: []byte("account.v1.deposit")}, {Key: "content-type", Value: []byte(record.JSON)}}})
+		backlog = append(backlog, &kgo.Record{
+			Topic: accountTopics.Commands,
+			Key:   fmt.Appendf(nil, "s%d", i),
+			Value: amount(1),
+			Headers: []kgo.RecordHeader{
+				{Key: "ce_id", Value: fmt.Appendf(nil, "c%d", i)},
+				{Key: "ce_type", Value: []byte("account.v1.deposit")},
+				{Key: "content-type", Value: []byte(record.JSON)},
+			},
+		})
 	}
+
 	if err := cl.ProduceSync(l.context(10*time.Second), backlog...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	var mu sync.Mutex
 	refused := 0
 	l.cluster.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -42,16 +52,20 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 		if r.TransactionID == nil {
 			return nil, nil, false
 		}
+
 		large := false
 		for _, topic := range r.Topics {
 			for _, p := range topic.Partitions {
 				const recordCount = 57 // offset of the number of records in a batch, KIP-98
-				large = large || len(p.Records) > recordCount+4 && binary.BigEndian.Uint32(p.Records[recordCount:]) > most
+				large = large || len(p.Records) > recordCount+4 &&
+					binary.BigEndian.Uint32(p.Records[recordCount:]) > most
 			}
 		}
+
 		if !large {
 			return nil, nil, false
 		}
+
 		mu.Lock()
 		defer mu.Unlock()
 		refused++
@@ -64,11 +78,13 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 	if s := state(t, o); s.Balance != 2 {
 		t.Errorf("balance %d, want 2", s.Balance)
 	}
+
 	mu.Lock()
 	defer mu.Unlock()
 	if refused == 0 {
 		t.Error("no batch was too large")
 	}
+
 	if n := len(l.logged(accountTopics.Outcomes)); n != commands+1 {
 		t.Errorf("%d outcomes, want %d", n, commands+1)
 	}
@@ -78,7 +94,8 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 // batch must notice the second loss as well, or it would keep a store that belongs to another worker.
 func TestASecondRevocationDuringATransaction(t *testing.T) {
 	l := newLab(t, 3, kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
-	held, free := make(chan struct{}), make(chan struct{})
+	held := make(chan struct{})
+	free := make(chan struct{})
 	var once sync.Once
 	typ := *l.typ
 	typ.Codec = holding{typ.Codec, func() { once.Do(func() { close(held); <-free }) }}
@@ -128,6 +145,7 @@ func served(p *Processor) (n int) {
 			n++
 		}
 	}
+
 	return n
 }
 

@@ -30,17 +30,21 @@ func BenchmarkTransaction(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	pool := store.NewPool(64<<20, store.Window{Count: 1 << 20, Age: 24 * time.Hour}, quiet)
 	defer pool.Close()
 	s, err := pool.Open(b.TempDir())
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	cfg, err := Config{Kafka: []kgo.Opt{}, Types: []*aggregates.Type{typ}, Dir: "x"}.withDefaults()
 	_ = err // no brokers are needed
 	topics := topology.TopicsOf("bench", typ.Name)
-	p := &partition{typ: typ, topics: topics, count: 1, limits: cfg.limits(), store: s,
-		cache: newCache(&budget{bytes: 8 << 20}), cp: store.Checkpoint{LastAppend: -1}}
+	p := &partition{
+		typ: typ, topics: topics, count: 1, limits: cfg.limits(), store: s,
+		cache: newCache(&budget{bytes: 8 << 20}), cp: store.Checkpoint{LastAppend: -1},
+	}
 	p.round.last = time.Now()
 	defer func() { _ = p.close() }()
 	w := step{enc: &encoder{}}
@@ -58,36 +62,56 @@ func BenchmarkTransaction(b *testing.B) {
 			} else {
 				place := &orderv1.PlaceOrder{Customer: "ann"}
 				for i := range 1 + r.IntN(3) {
-					place.Lines = append(place.Lines, &orderv1.Line{Sku: fmt.Sprintf("sku-%d-%d", i, r.IntN(10_000)), Name: "maple harbor", Quantity: int32(1 + r.IntN(4)),
-						Price: &typev1.Money{Amount: fmt.Sprintf("%d.50", r.IntN(100)), Currency: "USD"}})
+					place.Lines = append(place.Lines, &orderv1.Line{
+						Sku:      fmt.Sprintf("sku-%d-%d", i, r.IntN(10_000)),
+						Name:     "maple harbor",
+						Quantity: int32(1 + r.IntN(4)),
+						Price:    &typev1.Money{Amount: fmt.Sprintf("%d.50", r.IntN(100)), Currency: "USD"},
+					})
 				}
+
 				id, c = placed, place
 				placed++
 			}
+
 			body, err := proto.Marshal(c)
 			if err != nil {
 				b.Fatal(err)
 			}
-			records = append(records, &kgo.Record{Topic: topics.Commands, Offset: int64(n), Key: fmt.Appendf(nil, "order-%d", id), Value: body,
-				Headers: []kgo.RecordHeader{{Key: "ce_id", Value: fmt.Appendf(nil, "%032d", n)}, {Key: "ce_type", Value: []byte(schemas.Name(c))}, {Key: "content-type", Value: []byte(schemas.ContentTypeProtobuf)}}})
+
+			records = append(records, &kgo.Record{
+				Topic:  topics.Commands,
+				Offset: int64(n),
+				Key:    fmt.Appendf(nil, "order-%d", id),
+				Value:  body,
+				Headers: []kgo.RecordHeader{
+					{Key: "ce_id", Value: fmt.Appendf(nil, "%032d", n)},
+					{Key: "ce_type", Value: []byte(schemas.Name(c))},
+					{Key: "content-type", Value: []byte(schemas.ContentTypeProtobuf)},
+				},
+			})
 			continue
 		}
+
 		p.begin()
 		now := time.Now()
 		if err := p.advance(now, 500, w.emit); err != nil {
 			b.Fatal(err)
 		}
+
 		err := p.store.AtRandom(func() error {
 			for _, rec := range records {
 				if o, err := w.command(p, rec, now); err != nil || o.Kind != event.Accepted {
 					b.Fatal(o, err)
 				}
 			}
+
 			return nil
 		})
 		if err := errors.Join(err, p.commit()); err != nil {
 			b.Fatal(err)
 		}
+
 		w.enc.Reset()
 		records = records[:0]
 	}

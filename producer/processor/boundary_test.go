@@ -27,7 +27,11 @@ import (
 
 var (
 	pupils = decider.New[*schoolv1.Student]("pupil", decider.Boundary("class"),
-		decider.Handle(func(_ decider.Command, _ *schoolv1.Student, cmd *schoolv1.RegisterStudent) (decider.Events, error) {
+		decider.Handle(func(
+			_ decider.Command,
+			_ *schoolv1.Student,
+			cmd *schoolv1.RegisterStudent,
+		) (decider.Events, error) {
 			return decider.Events{&schoolv1.EmailChanged{Email: cmd.Email}}, nil
 		}),
 		decider.Handle(func(_ decider.Command, _ *schoolv1.Student, cmd *schoolv1.JoinCourse) (decider.Events, error) {
@@ -46,7 +50,8 @@ func tally(name string, options ...decider.Option) *decider.Aggregate[*schoolv1.
 		decider.Apply(func(s *schoolv1.Counter, e *schoolv1.NumberDrawn) { s.Last = e.Number }))...)
 }
 
-// script is a transaction that does what its command says, such as "draw n; set bob b@x.org; reject". It ignores all errors of its steps.
+// script is a transaction that does what its command says, such as "draw n; set bob b@x.org; reject". It ignores all
+// errors of its steps.
 func script(tx *decider.Tx, cmd *schoolv1.Enrol) error {
 	for step := range strings.SplitSeq(cmd.Course, "; ") {
 		words := append(strings.Fields(step), "", "")
@@ -77,6 +82,7 @@ func script(tx *decider.Tx, cmd *schoolv1.Enrol) error {
 			return event.Reject("no", "it says so")
 		}
 	}
+
 	return nil
 }
 
@@ -97,12 +103,16 @@ func newClass(t *testing.T, change ...func(*producer.PublisherConfig)) *class {
 
 // with sets the options of the pupils for the next processor.
 func (c *class) with(options ...decider.Option) {
-	types := []*aggregates.Type{new(*aggregates.Must(pupils.With(append(options, decider.Transaction(script))...).Type())), new(*aggregates.Must(tallies.Type()))}
+	types := []*aggregates.Type{
+		new(*aggregates.Must(pupils.With(append(options, decider.Transaction(script))...).Type())),
+		new(*aggregates.Must(tallies.Type())),
+	}
 	types[0].Tenanted, types[1].Tenanted = true, true
 	logs, err := aggregates.Logs(types)
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	c.typ = logs[0]
 }
 
@@ -110,7 +120,15 @@ func (c *class) with(options ...decider.Option) {
 func to(address, id string, body proto.Message) (event.Command, []byte) {
 	a := event.StreamKey(address).In("class")
 	data, _ := proto.Marshal(body)
-	return event.Command{ID: id, Tenant: a.Tenant, Boundary: a.Boundary, Aggregate: a.Aggregate, Stream: a.Stream, Type: schemas.Name(body), ReturnState: true}, data
+	return event.Command{
+		ID:          id,
+		Tenant:      a.Tenant,
+		Boundary:    a.Boundary,
+		Aggregate:   a.Aggregate,
+		Stream:      a.Stream,
+		Type:        schemas.Name(body),
+		ReturnState: true,
+	}, data
 }
 
 // expect sends a command, and checks the code of its outcome, which is empty if it is accepted.
@@ -121,6 +139,7 @@ func (c *class) expect(code, address, id string, body proto.Message) event.Outco
 	if err != nil || o.Code != code || (code == "") != (o.Kind == event.Accepted) {
 		c.t.Fatalf("%s %.200v: want %q, got %s %s: %s, %v", address, body, code, o.Kind, o.Code, o.Message, err)
 	}
+
 	return o
 }
 
@@ -136,8 +155,10 @@ func (c *class) log() (all []string) {
 		if err := record.ParseEvent(r, "class", nil, &e); err != nil {
 			c.t.Fatal(err)
 		}
+
 		all = append(all, fmt.Sprintf("%s@%d", e.Address(), e.Version))
 	}
+
 	return all
 }
 
@@ -146,21 +167,33 @@ func TestTransactionsThatFailLeaveNothing(t *testing.T) {
 	// They are published first, so that they are in one batch with the command that has changed the same streams.
 	const begin = "draw n; set bob b@x.org; "
 	var pending sync.WaitGroup
-	for _, s := range [][2]string{{"draw n; set bob a@x.org", ""}, {begin + "reject", "no"}, {begin + "panic", producer.CodeInternal}, {begin + "stray", producer.CodeOutsideBoundary},
-		{begin + "draw a/b", producer.CodeInvalid}, {begin + "register eve nonsense", producer.CodeInvalid}, {begin + "set eve B@x.org", producer.CodeNotUnique},
-		{begin + "streams 998", producer.CodeTransactionTooLarge}, {begin + "events 999", producer.CodeTransactionTooLarge}, {begin + "bytes 500000; bytes 500001", producer.CodeTransactionTooLarge},
-		{"set eve a@x.org", producer.CodeNotUnique}, {"streams 997; draw n; set eve b@x.org", ""}} {
+	for _, s := range [][2]string{
+		{"draw n; set bob a@x.org", ""},
+		{begin + "reject", "no"},
+		{begin + "panic", producer.CodeInternal},
+		{begin + "stray", producer.CodeOutsideBoundary},
+		{begin + "draw a/b", producer.CodeInvalid},
+		{begin + "register eve nonsense", producer.CodeInvalid},
+		{begin + "set eve B@x.org", producer.CodeNotUnique},
+		{begin + "streams 998", producer.CodeTransactionTooLarge},
+		{begin + "events 999", producer.CodeTransactionTooLarge},
+		{begin + "bytes 500000; bytes 500001", producer.CodeTransactionTooLarge},
+		{"set eve a@x.org", producer.CodeNotUnique},
+		{"streams 997; draw n; set eve b@x.org", ""},
+	} {
 		cmd, data := to("acme/pupil/ada", "", &schoolv1.Enrol{Course: s[0]})
 		pending.Add(1)
-		if err := c.pub.Enqueue(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data, func(o event.Outcome, err error) {
-			defer pending.Done()
-			if err != nil || o.Code != s[1] {
-				t.Errorf("%s: want %q, got %q: %s, %v", s[0], s[1], o.Code, o.Message, err)
-			}
-		}); err != nil {
+		if err := c.pub.Enqueue(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data,
+			func(o event.Outcome, err error) {
+				defer pending.Done()
+				if err != nil || o.Code != s[1] {
+					t.Errorf("%s: want %q, got %q: %s, %v", s[0], s[1], o.Code, o.Message, err)
+				}
+			}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	c.process(func(cfg *Config) { cfg.Logger = quiet })
 	pending.Wait()
 	c.expect(producer.CodeStepOnly, "acme/pupil/ada", "", &schoolv1.JoinCourse{})
@@ -168,7 +201,10 @@ func TestTransactionsThatFailLeaveNothing(t *testing.T) {
 	c.expect(producer.CodeUnknownCommand, "acme/stray/n", "", &schoolv1.DrawNumber{})
 	c.expect(producer.CodeUnknownCommand, "acme/pupil/n", "", &schoolv1.DrawNumber{})
 	c.expect("", "other/tally/n", "", &schoolv1.DrawNumber{})
-	if diff := cmp.Diff([]string{"acme/tally/n@1", "acme/pupil/bob@1", "acme/tally/n@2", "acme/pupil/eve@1", "other/tally/n@1"}, c.log()); diff != "" {
+	if diff := cmp.Diff([]string{
+		"acme/tally/n@1", "acme/pupil/bob@1", "acme/tally/n@2", "acme/pupil/eve@1",
+		"other/tally/n@1",
+	}, c.log()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -182,17 +218,22 @@ func TestARepeatedTransactionDoesNothing(t *testing.T) {
 	if len(first.Events) != 3 || len(first.Streams) != 2 || first.Version != 0 {
 		t.Fatalf("%+v", first)
 	}
+
 	repeat := func(when string) {
-		if again := c.expect("", "acme/pupil/ada", "key", body); !again.Replayed || !cmp.Equal(again.Events, first.Events) || !cmp.Equal(again.Streams, first.Streams) {
+		if again := c.expect("", "acme/pupil/ada", "key", body); !again.Replayed ||
+			!cmp.Equal(again.Events, first.Events) || !cmp.Equal(again.Streams, first.Streams) {
 			t.Errorf("%s: %+v", when, again)
 		}
+
 		c.expect(producer.CodeCommandIDReused, "acme/pupil/ada", "key", &schoolv1.Enrol{Course: "draw n"})
 	}
 	repeat("at once")
 	for _, when := range []string{"after a restart", "from the events", "with snapshots", "from the snapshots"} {
-		if stop(); when != "after a restart" {
+		stop()
+		if when != "after a restart" {
 			c.dir = t.TempDir()
 		}
+
 		_, stop = c.process(func(cfg *Config) {
 			if when == "with snapshots" {
 				cfg.RoundEvents = 1
@@ -202,8 +243,10 @@ func TestARepeatedTransactionDoesNothing(t *testing.T) {
 		for when == "with snapshots" && len(c.logged(classTopics.Snapshots)) < 4 {
 			c.expect("", "third/tally/n", "", &schoolv1.DrawNumber{})
 		}
+
 		c.script(producer.CodeNotUnique, "set eve B@x.org")
 	}
+
 	for _, other := range []string{"other/pupil/ada", "acme/pupil/bob"} {
 		if c.expect("", other, "key", body).Replayed {
 			t.Errorf("%s has got the outcome of acme/pupil/ada", other)
@@ -215,9 +258,11 @@ func TestUniqueValuesChangeHands(t *testing.T) {
 	c := newClass(t)
 	_, stop := c.process()
 	c.script("", "set ada a; set bob b")
-	if o := c.script(producer.CodeNotUnique, "set ada B"); len(o.Fields) != 1 || o.Fields[0].Field != "email" || strings.Contains(o.Message, "bob") {
+	if o := c.script(producer.CodeNotUnique, "set ada B"); len(o.Fields) != 1 || o.Fields[0].Field != "email" ||
+		strings.Contains(o.Message, "bob") {
 		t.Errorf("%+v", o)
 	}
+
 	c.script("", "set ada b; set bob a") // swapped
 	c.script("", "set ada B")            // its own
 	c.script("", "set bob c")            // changed
@@ -252,7 +297,8 @@ func TestUniqueIsAddedToDuplicates(t *testing.T) {
 	c.script(producer.CodeNotUnique, "set ada a")
 	c.script("", "set eve A; set bob")
 	c.script("", "set ada a")
-	if stop(); !strings.Contains(said.String(), "email of acme/pupil/ada and acme/pupil/bob") {
+	stop()
+	if !strings.Contains(said.String(), "email of acme/pupil/ada and acme/pupil/bob") {
 		t.Errorf("the duplicate is not reported: %s", &said)
 	}
 }
@@ -263,20 +309,32 @@ func TestASignatureIsOnlyForItsAddress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := newClass(t)
 	c.process(func(cfg *Config) { cfg.Principals, cfg.Logger = keys, quiet })
-	signer := principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.User, ID: "eve", Tenant: "evil", Roles: []string{"admin"}}}
+	signer := principal.Signer{
+		Keys: keys,
+		As:   principal.Principal{Kind: principal.User, ID: "eve", Tenant: "evil", Roles: []string{"admin"}},
+	}
 	for _, s := range []struct {
 		signed, sent string
 		accepted     bool
-	}{{"evil/tally/n", "evil/tally/n", true}, {"evil/tally/n", "acme/tally/n", false}, {"evil/pupil/n", "evil/tally/n", false}, {"acme/tally/n", "acme/tally/n", false}} {
+	}{
+		{"evil/tally/n", "evil/tally/n", true},
+		{"evil/tally/n", "acme/tally/n", false},
+		{"evil/pupil/n", "evil/tally/n", false},
+		{"acme/tally/n", "acme/tally/n", false},
+	} {
 		cmd, data := to(s.signed, producer.NewCommandID(), &schoolv1.DrawNumber{})
 		if err := signer.Sign(&cmd, record.Protobuf, data); err != nil && !s.accepted {
 			continue
 		}
+
 		moved, _ := to(s.sent, "", &schoolv1.DrawNumber{})
-		cmd.Tenant, cmd.Aggregate = moved.Tenant, moved.Aggregate
-		if o, err := c.pub.Do(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data); err != nil || (o.Kind == event.Accepted) != s.accepted {
+		cmd.Tenant = moved.Tenant
+		cmd.Aggregate = moved.Aggregate
+		if o, err := c.pub.Do(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data); err != nil ||
+			(o.Kind == event.Accepted) != s.accepted {
 			t.Errorf("%+v: %+v, %v", s, o, err)
 		}
 	}

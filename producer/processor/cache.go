@@ -61,6 +61,7 @@ func (c *cache) get(id event.StreamKey) (*loaded, bool) {
 	if !ok {
 		return nil, false
 	}
+
 	c.order.MoveToFront(el)
 	return el.Value.(*loaded), true
 }
@@ -74,6 +75,7 @@ func (c *cache) put(l *loaded) {
 		c.entries[l.id] = c.order.PushFront(l)
 		c.used += l.bytes + entryOverhead
 	}
+
 	for limit := c.budget.part(); c.used > limit && c.order.Len() > 0; {
 		c.remove(c.order.Back())
 	}

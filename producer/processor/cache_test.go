@@ -16,22 +16,27 @@ func TestCachesShareABudget(t *testing.T) {
 		for i := range 2 * entries {
 			c.put(&loaded{id: event.StreamKey(fmt.Sprint(i)), bytes: size})
 		}
+
 		if c.used != c.order.Len()*(size+entryOverhead) || len(c.entries) != c.order.Len() {
 			t.Errorf("%d entries, %d in order, use %d bytes", len(c.entries), c.order.Len(), c.used)
 		}
+
 		return c.order.Len()
 	}
 	first := newCache(b)
 	if n := fill(first); n != entries {
 		t.Errorf("alone it keeps %d, want %d", n, entries)
 	}
+
 	second := newCache(b)
 	if n := fill(second) + fill(first); n != entries {
 		t.Errorf("two keep %d, want %d", n, entries)
 	}
+
 	if _, ok := first.get("0"); ok {
 		t.Error("the oldest entry is still there")
 	}
+
 	second.close()
 	if n := fill(first); n != entries {
 		t.Errorf("alone again it keeps %d, want %d", n, entries)

@@ -24,11 +24,13 @@ func TestClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.process(func(c *Config) { c.Types = []*aggregates.Type{typ} })
 	accounts, err := producer.NewClient(l.publisher(), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx := l.context(30 * time.Second)
 	for _, tc := range []struct {
 		name     string
@@ -39,10 +41,19 @@ func TestClient(t *testing.T) {
 		balance  int64
 		replayed bool
 	}{
-		{"conflict before there is one", 1, []producer.CommandOption{producer.IfVersion(3)}, producer.CodeVersionConflict, 0, 0, false},
+		{
+			"conflict before there is one", 1,
+			[]producer.CommandOption{producer.IfVersion(3)},
+			producer.CodeVersionConflict, 0, 0, false,
+		},
 		{"accepted", 7, []producer.CommandOption{producer.WithID("first"), producer.IfVersion(0)}, "", 1, 7, false},
 		{"repeated", 7, []producer.CommandOption{producer.WithID("first"), producer.IfVersion(0)}, "", 1, 7, true},
-		{"the ID of another", 8, []producer.CommandOption{producer.WithID("first")}, producer.CodeCommandIDReused, 1, 0, false},
+		{
+			"the ID of another", 8,
+			[]producer.CommandOption{producer.WithID("first")},
+			producer.CodeCommandIDReused, 1,
+			0, false,
+		},
 		{"conflict", 7, []producer.CommandOption{producer.IfVersion(0)}, producer.CodeVersionConflict, 1, 7, false},
 		{"rejected", math.MaxInt64, nil, account.CodeAmountTooLarge, 1, 7, false},
 		{"accepted again", 1, nil, "", 2, 8, false},
@@ -54,16 +65,20 @@ func TestClient(t *testing.T) {
 			t.Errorf("%s: %v", tc.name, err)
 		case (got.State == nil) != (got.Kind == event.Invalid):
 			t.Errorf("%s: the state is %v", tc.name, got.State)
-		case got.Version != tc.version || got.State.GetBalance() != tc.balance || got.Replayed != tc.replayed || got.CommandID == "":
+		case got.Version != tc.version || got.State.GetBalance() != tc.balance || got.Replayed != tc.replayed ||
+			got.CommandID == "":
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 	}
+
 	if got, err := accounts.Do(ctx, "a-2", &benchv1.Deposit{}); err != nil || got.Version != 1 || got.State == nil {
 		t.Errorf("a state that is encoded in zero bytes: %+v, %v", got, err)
 	}
+
 	if _, err := accounts.Do(ctx, "no stream", &benchv1.Deposit{}); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("a stream ID that is none: %v", err)
 	}
+
 	spec = decider.New[*benchv1.AccountState]("other", decider.Handle(account.Deposit))
 	if _, err := producer.NewClient(l.publisher(), spec); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("a type that the publisher does not know: %v", err)

@@ -6,12 +6,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// recorded returns the time to record for a command that the broker received at the time taken: now, but not before the partition's last
-// event, and after the event that caused the command, if there is one. So read models can merge partitions by it. It is truncated to
-// microseconds, which is the precision of all stores.
+// recorded returns the time to record for a command that the broker received at the time taken: now, but not before the
+// partition's last event, and after the event that caused the command, if there is one. So read models can merge
+// partitions by it. It is truncated to microseconds, which is the precision of all stores.
 //
-// An earlier time that is far ahead of both this clock and the broker's is ignored. It comes from a wrong clock, and would otherwise be that
-// of all later events of the partition, and of every partition that reacts to them.
+// An earlier time that is far ahead of both this clock and the broker's is ignored. It comes from a wrong clock, and
+// would otherwise be that of all later events of the partition, and of every partition that reacts to them.
 func (p *partition) recorded(now, taken, cause time.Time) time.Time {
 	at := now.UTC().Truncate(time.Microsecond)
 	for _, least := range [...]time.Time{p.over.recorded, cause.Add(time.Microsecond)} {
@@ -19,6 +19,7 @@ func (p *partition) recorded(now, taken, cause time.Time) time.Time {
 			at = latest(at, least.UTC().Truncate(time.Microsecond))
 		}
 	}
+
 	return at
 }
 
@@ -29,5 +30,6 @@ func latest(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}
+
 	return a
 }

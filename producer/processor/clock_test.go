@@ -11,8 +11,8 @@ func skewed(by *atomic.Int64) func(*Config) {
 	return func(c *Config) { c.Clock = func() time.Time { return time.Now().Add(time.Duration(by.Load())) } }
 }
 
-// Recorded times do not go back within a partition: not in another stream, and not under another owner, whether that has the store or
-// restores it.
+// Recorded times do not go back within a partition: not in another stream, and not under another owner, whether that
+// has the store or restores it.
 func TestClockGoesBack(t *testing.T) {
 	l := newLab(t, 1)
 	var skew atomic.Int64
@@ -22,15 +22,19 @@ func TestClockGoesBack(t *testing.T) {
 	skew.Store(-int64(time.Hour))
 	for _, stream := range []string{"a", "b", "restarted", "restored"} {
 		if len(stream) > 1 {
-			if stop(); stream == "restored" {
+			stop()
+			if stream == "restored" {
 				l.dir = t.TempDir()
 			}
+
 			_, stop = l.process(skewed(&skew))
 		}
+
 		if at := l.do(p, command(stream, "deposit"), amount(1)).RecordedTime; at.Before(last) {
 			t.Errorf("%s is recorded %v, after %v", stream, at, last)
 		}
 	}
+
 	if events := l.events()["b"]; len(events) != 1 || events[0].RecordedTime.Before(last) {
 		t.Errorf("%+v", events)
 	}
@@ -49,9 +53,11 @@ func TestWrongClockPoisonsNoPartition(t *testing.T) {
 		if at := l.do(p, command(stream, "deposit"), amount(1)).RecordedTime; at.After(time.Now()) {
 			t.Errorf("%s is recorded %v", stream, at)
 		}
+
 		if at := l.do(p, command("a", "deposit"), amount(1)).RecordedTime; at.Before(wrong) {
 			t.Errorf("within its stream, the time has gone back to %v", at)
 		}
+
 		stop()
 		l.dir = t.TempDir()
 		_, stop = l.process()
@@ -67,6 +73,7 @@ func TestReactionIsRecordedAfterItsCause(t *testing.T) {
 	if at := l.do(p, c, amount(1)).RecordedTime; at.After(time.Now()) {
 		t.Errorf("a cause from a wrong clock has moved the time to %v", at)
 	}
+
 	c.After = time.Now().Add(50 * time.Second).Truncate(time.Microsecond)
 	if at := l.do(p, c, amount(1)).RecordedTime; !at.After(c.After) {
 		t.Errorf("recorded %v, its cause %v", at, c.After)

@@ -17,27 +17,39 @@ func TestClosedPublisher(t *testing.T) {
 	p := l.publisher(func(c *producer.PublisherConfig) { c.InFlight = 1 })
 	ctx := l.context(30 * time.Second)
 	answered := make(chan error, 1)
-	if err := p.Enqueue(ctx, command("s1", "deposit"), "account", record.JSON, amount(1), func(_ event.Outcome, err error) { answered <- err }); err != nil {
+	if err := p.Enqueue(ctx, command("s1", "deposit"), "account", record.JSON, amount(1),
+		func(_ event.Outcome, err error) {
+			answered <- err
+		}); err != nil {
 		t.Fatal(err)
 	}
+
 	never := func(o event.Outcome, err error) { t.Errorf("done was called, with %+v, %v", o, err) }
 	short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 	defer cancel()
-	if err := p.Enqueue(short, command("s2", "deposit"), "account", record.JSON, amount(1), never); !errors.Is(err, event.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
+	if err := p.Enqueue(short, command("s2", "deposit"), "account", record.JSON, amount(1),
+		never); !errors.Is(err, event.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("too many commands in flight: %v", err)
 	}
+
 	p.Close()
 	p.Close()
 	if err := <-answered; !errors.Is(err, event.ErrOutcomeUnknown) {
 		t.Errorf("in flight: %v", err)
 	}
-	if err := p.Enqueue(ctx, command("s1", "deposit"), "account", record.JSON, amount(1), never); !errors.Is(err, event.ErrUnavailable) {
+
+	if err := p.Enqueue(ctx, command("s1", "deposit"), "account", record.JSON, amount(1), never); !errors.Is(err,
+		event.ErrUnavailable) {
 		t.Errorf("Enqueue after Close: %v", err)
 	}
-	if _, err := p.Do(ctx, command("s1", "deposit"), "account", record.JSON, amount(1)); !errors.Is(err, event.ErrUnavailable) {
+
+	if _, err := p.Do(ctx, command("s1", "deposit"), "account", record.JSON, amount(1)); !errors.Is(err,
+		event.ErrUnavailable) {
 		t.Errorf("Do after Close: %v", err)
 	}
-	if _, err := p.Publish(ctx, command("s1", "deposit"), "account", record.JSON, amount(1)); !errors.Is(err, event.ErrUnavailable) {
+
+	if _, err := p.Publish(ctx, command("s1", "deposit"), "account", record.JSON, amount(1)); !errors.Is(err,
+		event.ErrUnavailable) {
 		t.Errorf("Publish after Close: %v", err)
 	}
 }

@@ -27,8 +27,8 @@ type Config struct {
 	Prefix string
 	// Types are the aggregate types and boundaries to decide (see aggregates.Logs). Required.
 	Types []*aggregates.Type
-	// Dir is the folder of the local stores, which has a subfolder for each partition. Processors of the same group on one
-	// host should share it, so that a partition that moves between them brings its store along. Required.
+	// Dir is the folder of the local stores, which has a subfolder for each partition. Processors of the same group on
+	// one host should share it, so that a partition that moves between them brings its store along. Required.
 	Dir string
 	// Instance distinguishes this process from the others of the group. Two with the same one fence each other.
 	// Transactional IDs are "<prefix>.processor-<instance>-<worker>". Required.
@@ -42,8 +42,9 @@ type Config struct {
 	BatchBytes int
 	// CacheBytes limits the decoded states in memory, at least 1 MiB. All partitions share it equally. Default 64 MiB.
 	CacheBytes int
-	// StoreCacheBytes is the memory for what is read from the local stores of all partitions, at least 1 MiB. What is not on
-	// disk yet takes 16 MiB for each one that has been busy, and up to 32 MiB while it is behind. Default 64 MiB.
+	// StoreCacheBytes is the memory for what is read from the local stores of all partitions, at least 1 MiB. What is
+	// not on disk yet takes 16 MiB for each one that has been busy, and up to 32 MiB while it is behind. Default 64
+	// MiB.
 	StoreCacheBytes int64
 	// SnapshotEvery is the number of events after which a stream gets a local snapshot, at least 1. Default 100.
 	SnapshotEvery int
@@ -63,8 +64,8 @@ type Config struct {
 	RoundAge    time.Duration
 	// RoundStep is how many snapshots of a round each transaction writes, 1 to 10,000. Default 500.
 	RoundStep int
-	// TopicIDs are the recorded topic IDs by name (see topology.Recorded). A topic with another ID has lost its log. For
-	// topics without an entry, the first ID that the Processor sees is taken as the recorded one.
+	// TopicIDs are the recorded topic IDs by name (see topology.Recorded). A topic with another ID has lost its log.
+	// For topics without an entry, the first ID that the Processor sees is taken as the recorded one.
 	TopicIDs map[string][16]byte
 	// LookEvery is how often a worker checks whether the topics are still the same, 10 ms to 1 min. Default 5 s.
 	LookEvery time.Duration
@@ -77,8 +78,9 @@ type Config struct {
 	Authorize Authorizer
 	// Principals verify the signatures of commands. If nil, every command is anonymous.
 	Principals *principal.Keyring
-	// Reject names commands that are rejected without calling the aggregate, because they make it loop or crash: by position
-	// ("order/3@17", with the offset in the commands topic), by stream ("order/o-1", with a tenant "acme/order/o-1") or by type ("order.v1.PayOrder").
+	// Reject names commands that are rejected without calling the aggregate, because they make it loop or crash: by
+	// position ("order/3@17", with the offset in the commands topic), by stream ("order/o-1", with a tenant
+	// "acme/order/o-1") or by type ("order.v1.PayOrder").
 	Reject []string
 	// Format is what events and outcomes have in addition to the default. Optional.
 	Format *record.Format
@@ -106,8 +108,8 @@ type Hooks struct {
 	Loaded func(aggregate string, cached, read int)
 	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
 	Restored func(aggregate string, partition int32, events int64, took time.Duration)
-	// ReactionRefused is called when a command with a causation ID was not accepted. Usually a reactor sent it because of an
-	// event, so nobody waits for its outcome. It is also logged.
+	// ReactionRefused is called when a command with a causation ID was not accepted. Usually a reactor sent it because
+	// of an event, so nobody waits for its outcome. It is also logged.
 	ReactionRefused func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)
@@ -146,6 +148,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Clock == nil {
 		c.Clock = time.Now
 	}
+
 	bad := func(field string, value any, bound string) (Config, error) {
 		return c, fmt.Errorf("%w: processor: %s is %v; it must be %s", event.ErrConfig, field, value, bound)
 	}
@@ -189,11 +192,15 @@ func (c Config) withDefaults() (Config, error) {
 	case c.TransactionTimeout < time.Second || c.TransactionTimeout > 15*time.Minute:
 		return bad("TransactionTimeout", c.TransactionTimeout, "1s to 15m")
 	}
+
 	for _, name := range c.Reject {
 		if !rejectable(c.Types, name) {
-			return bad("Reject (processor.reject)", strconv.Quote(name), "a position (order/3@17), a stream (order/o-1) or the type of a command (order.v1.PayOrder) of this program's aggregates")
+			return bad("Reject (processor.reject)", strconv.Quote(name),
+				"a position (order/3@17), a stream (order/o-1) or the type of a command (order.v1.PayOrder) of this "+
+					"program's aggregates")
 		}
 	}
+
 	return c, nil
 }
 
@@ -202,7 +209,10 @@ func (c *Config) limits() limits {
 	if c.Principals != nil {
 		least = principal.DefaultValid
 	}
-	return limits{snapshotEvery: event.Version(c.SnapshotEvery), inline: c.InlineBytes, eventBytes: c.EventBytes,
+
+	return limits{
+		snapshotEvery: event.Version(c.SnapshotEvery), inline: c.InlineBytes, eventBytes: c.EventBytes,
 		window:      store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, least), Least: least},
-		roundEvents: int64(c.RoundEvents), roundAge: c.RoundAge, roundStep: c.RoundStep}
+		roundEvents: int64(c.RoundEvents), roundAge: c.RoundAge, roundStep: c.RoundStep,
+	}
 }

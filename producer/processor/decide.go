@@ -66,15 +66,19 @@ func (s *scratch) types(events []event.Envelope) []string {
 		if s.single == nil {
 			s.single = map[string][]string{}
 		}
+
 		if _, ok := s.single[t]; !ok {
 			s.single[t] = []string{t}
 		}
+
 		return s.single[t]
 	}
+
 	var out []string
 	for i := range events {
 		out = append(out, events[i].Type)
 	}
+
 	return out
 }
 
@@ -87,30 +91,47 @@ func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcom
 	var perr error
 	*c, content, perr = record.ParseCommand(r, p.typ.Name, p.typ.Members != nil, &s.names)
 	span := s.traces.begin(c, p, r)
-	*o = event.Outcome{Tenant: c.Tenant, Boundary: c.Boundary, Aggregate: c.Aggregate, Stream: c.Stream, CommandID: c.ID, Partition: r.Partition, CommandOffset: r.Offset,
-		CorrelationID: c.CorrelationID, TraceParent: c.TraceParent}
+	*o = event.Outcome{
+		Tenant:        c.Tenant,
+		Boundary:      c.Boundary,
+		Aggregate:     c.Aggregate,
+		Stream:        c.Stream,
+		CommandID:     c.ID,
+		Partition:     r.Partition,
+		CommandOffset: r.Offset,
+		CorrelationID: c.CorrelationID,
+		TraceParent:   c.TraceParent,
+	}
 	if err := s.identify(p, r, c, content, now); err != nil {
 		return *o, err
 	}
-	o.Principal, o.Origin, o.RecordedTime = c.Principal, c.Origin, p.recorded(now, r.Timestamp, c.After)
+
+	o.Principal = c.Principal
+	o.Origin = c.Origin
+	o.RecordedTime = p.recorded(now, r.Timestamp, c.After)
 	if err := s.decide(p, r, c, content, perr, now, o); err != nil {
 		return *o, err
 	}
+
 	s.spend(p, r, o)
 	if p.over.lastAppend >= 0 {
 		o.Position = event.Position{Aggregate: p.typ.Name, Partition: p.number, Offset: p.over.lastAppend}
 	}
+
 	fit(o, p.limits.eventBytes)
 	o.Message = clipped(o.Message)
 	if len(o.Events) == 0 {
 		o.Command = clipped(c.Type)
 	}
+
 	for i := range o.Fields {
 		o.Fields[i].Field, o.Fields[i].Message = clipped(o.Fields[i].Field), clipped(o.Fields[i].Message)
 	}
+
 	if s.traces.tracer != nil {
 		span.Set(attribute.String("cqrsflow.outcome", o.Kind.String()), attribute.String("cqrsflow.code", o.Code))
 	}
+
 	s.park(p, c, o)
 	rec := s.enc.Outcome(o, p.topics.Outcomes)
 	s.emit(rec)
@@ -119,23 +140,39 @@ func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcom
 	return *o, nil
 }
 
-func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content string, perr error, now time.Time, o *event.Outcome) error {
+func (s *step) decide(
+	p *partition,
+	r *kgo.Record,
+	c *event.Command,
+	content string,
+	perr error,
+	now time.Time,
+	o *event.Outcome,
+) error {
 	invalid := func(code, message string, fields []event.FieldError) error {
-		o.Kind, o.Code, o.Message, o.Fields = event.Invalid, code, strings.ToValidUTF8(message, "\uFFFD"), fields
+		o.Kind = event.Invalid
+		o.Code = code
+		o.Message = strings.ToValidUTF8(message, "\uFFFD")
+		o.Fields = fields
 		return nil
 	}
 	// 1. Decode and validate.
 	if perr != nil {
 		return invalid(producer.CodeMalformed, perr.Error(), nil)
 	}
+
 	t, code, why := p.target(c)
 	if t == nil {
 		return invalid(code, why, nil)
 	}
+
 	if s.reject.has(p, c, r.Offset) { // before any function of the aggregate is called
-		o.Kind, o.Code, o.Message = event.Rejected, producer.CodeRejectedByOperator, "an operator has rejected the command"
+		o.Kind = event.Rejected
+		o.Code = producer.CodeRejectedByOperator
+		o.Message = "an operator has rejected the command"
 		return nil
 	}
+
 	body, fields, err := s.read(p, t, c, content, r.Value)
 	kind, _ := t.CommandOf(c.Type)
 	switch {
@@ -153,12 +190,16 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 	stream := c.Address().Key()
 	l, err := p.load(stream)
 	if err != nil && unreadable(err) {
-		o.Kind, o.Code, o.Message = event.Rejected, producer.CodeStreamUndecodable, "the stream contains an event that cannot be read"
+		o.Kind = event.Rejected
+		o.Code = producer.CodeStreamUndecodable
+		o.Message = "the stream contains an event that cannot be read"
 		return nil
 	}
+
 	if err != nil {
 		return err
 	}
+
 	o.Version = l.Version
 	o.RecordedTime = latest(o.RecordedTime, l.RecordedTime) // temporal queries rely on it, whatever a clock has said
 	s.scratch.digest = s.scratch.digestOf(c.Type, body, r.Value)
@@ -168,7 +209,9 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 	// who has lost the permission.
 	if !s.permitted(p, r, c, body, l) {
 		d := &s.scratch.denial
-		o.Kind, o.Code, o.Message = event.Denied, d.Code, d.message()
+		o.Kind = event.Denied
+		o.Code = d.Code
+		o.Message = d.message()
 		return nil
 	}
 
@@ -178,41 +221,57 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 	if err != nil {
 		return err
 	}
+
 	if k != nil {
 		if k.Digested && k.Digest != s.scratch.digest {
-			return invalid(producer.CodeCommandIDReused, fmt.Sprintf("the command ID %s was used for another command of %s", c.ID, c.Stream), nil)
+			return invalid(producer.CodeCommandIDReused,
+				fmt.Sprintf("the command ID %s was used for another command of %s", c.ID, c.Stream), nil)
 		}
-		o.Kind, o.Replayed, o.Events = event.Accepted, k.Offset != r.Offset, k.Refs()
+
+		o.Kind = event.Accepted
+		o.Replayed = k.Offset != r.Offset
+		o.Events = k.Refs()
 		s.withState(p, c, l, o)
 		return s.withStreams(p, c, othersOf(o), o)
 	}
+
 	// 5. Check the preconditions: the expected version, and the time of a deadline.
 	if c.ExpectedVersion != nil && *c.ExpectedVersion != l.Version {
-		o.Kind, o.Code = event.Conflict, producer.CodeVersionConflict
+		o.Kind = event.Conflict
+		o.Code = producer.CodeVersionConflict
 		o.Message = fmt.Sprintf("expected version %d of %s, but it is %d", *c.ExpectedVersion, c.Stream, l.Version)
 		s.withState(p, c, l, o)
 		return nil
 	}
+
 	if c.Deadline != "" {
 		due, err := t.Due(l.State, c.Deadline, o.RecordedTime)
 		if err != nil {
 			if s.failed != nil {
 				s.failed(p, c, "", err)
 			}
-			o.Kind, o.Code, o.Message = event.Rejected, producer.CodeInternal, "the deadline cannot be read"
+
+			o.Kind = event.Rejected
+			o.Code = producer.CodeInternal
+			o.Message = "the deadline cannot be read"
 			return nil
 		}
+
 		if !due {
-			o.Kind, o.Code = event.Conflict, producer.CodeNotDue
+			o.Kind = event.Conflict
+			o.Code = producer.CodeNotDue
 			o.Message = fmt.Sprintf("the deadline %s of %s is not due", c.Deadline, c.Stream)
 			return nil
 		}
 	}
+
 	// 6. Decide.
-	c.RecordedTime, c.Version = o.RecordedTime, l.Version
+	c.RecordedTime = o.RecordedTime
+	c.Version = l.Version
 	if c.Time.IsZero() {
 		c.Time = o.RecordedTime
 	}
+
 	c.Time = c.Time.Truncate(time.Microsecond)
 	a, d := &s.scratch.attempt, &s.scratch.decision
 	*a = attempt{c: c, body: body, subject: l, transaction: kind.Transaction}
@@ -220,61 +279,97 @@ func (s *step) decide(p *partition, r *kgo.Record, c *event.Command, content str
 	if err = s.choose(p, a); err == nil && c.Boundary != "" {
 		claims, err = p.checkUnique(d.changes)
 	}
+
 	o.Variant = a.used
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {
-	case rejected && rejection.Code == producer.CodeInvalid && a.transaction: // a step or an ID that was made of the command
+	// a step or an ID that was made of the command
+	case rejected && rejection.Code == producer.CodeInvalid && a.transaction:
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
 	case rejected:
-		o.Kind, o.Code, o.Message, o.Fields = event.Rejected, rejection.Code, strings.ToValidUTF8(rejection.Message, "\uFFFD"), fieldsOf(rejection)
+		o.Kind = event.Rejected
+		o.Code = rejection.Code
+		o.Message = strings.ToValidUTF8(rejection.Message, "\uFFFD")
+		o.Fields = fieldsOf(rejection)
 	case err != nil:
 		return err
 	default:
 		// 7. Append.
 		l = s.append(p, r, key, claims, now, o)
 	}
+
 	s.withState(p, c, l, o)
 	return s.withStreams(p, c, d.others, o)
 }
 
 // append emits the events of the decision, and adds it to the overlay. It returns the command's own stream afterwards.
-func (s *step) append(p *partition, r *kgo.Record, key store.CommandKey, claims []claim, now time.Time, o *event.Outcome) (subject *loaded) {
-	c, d, subject := s.scratch.attempt.c, &s.scratch.decision, s.scratch.attempt.subject
-	o.Kind, o.RecordedTime, o.Events = event.Accepted, c.RecordedTime, s.scratch.refs[:0]
+func (s *step) append(
+	p *partition,
+	r *kgo.Record,
+	key store.CommandKey,
+	claims []claim,
+	now time.Time,
+	o *event.Outcome,
+) (subject *loaded) {
+	c := s.scratch.attempt.c
+	d := &s.scratch.decision
+	subject = s.scratch.attempt.subject
+	o.Kind = event.Accepted
+	o.RecordedTime = c.RecordedTime
+	o.Events = s.scratch.refs[:0]
 	for i := range d.events {
 		env := &d.events[i]
-		env.CommandOffset, env.Partition, env.LastOfCommand = r.Offset, p.number, i == len(d.events)-1
+		env.CommandOffset = r.Offset
+		env.Partition = p.number
+		env.LastOfCommand = i == len(d.events)-1
 		rec := s.enc.Event(env, p.topics.Events)
 		s.emit(rec)
-		p.over.events = append(p.over.events, appended{stream: d.changes[d.streams[i]].after.id, env: *env, record: rec})
+		p.over.events = append(p.over.events, appended{
+			stream: d.changes[d.streams[i]].after.id,
+			env:    *env,
+			record: rec,
+		})
 		o.Events = append(o.Events, env.Ref())
 		if c.Awaited {
 			o.Bodies = append(o.Bodies, event.Body{ContentType: env.ContentType, Data: env.Data})
 		}
 	}
+
 	s.scratch.refs = o.Events
 	for _, ch := range d.changes {
-		if p.over.streams[ch.after.id] = ch.after; ch.after.id == subject.id {
+		p.over.streams[ch.after.id] = ch.after
+		if ch.after.id == subject.id {
 			subject = ch.after
 		}
 	}
+
 	for _, cl := range claims {
-		if p.over.claims = append(p.over.claims, cl); !cl.released {
+		p.over.claims = append(p.over.claims, cl)
+		if !cl.released {
 			p.over.claimants[cl.value] = cl.stream
 		}
 	}
+
 	if len(d.events) > 0 {
 		p.over.lastAppend = r.Offset
 		if plausible(o.RecordedTime, now, r.Timestamp) { // a stream may have it from a wrong clock
 			p.over.recorded = o.RecordedTime
 		}
 	}
-	k := store.Accepted{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano(), Version: subject.Version, Digest: s.scratch.digest, Digested: true}
+
+	k := store.Accepted{
+		Offset:   r.Offset,
+		Recorded: o.RecordedTime.UnixNano(),
+		Version:  subject.Version,
+		Digest:   s.scratch.digest,
+		Digested: true,
+	}
 	if s.scratch.attempt.transaction {
 		k.Steps = slices.Clone(o.Events)
 	} else {
 		k.Types = s.scratch.types(d.events)
 	}
+
 	p.remember(key, k)
 	return subject
 }
@@ -285,55 +380,77 @@ func fieldsOf(r *event.Rejection) []event.FieldError {
 	return slices.Clone(r.Fields[:min(len(r.Fields), most)])
 }
 
-// fit drops what makes an outcome larger than limit: first the bodies of events, then the states of other streams, then its own state.
+// fit drops what makes an outcome larger than limit: first the bodies of events, then the states of other streams, then
+// its own state.
 func fit(o *event.Outcome, limit int) {
 	size := 0
 	for _, r := range o.Events {
 		size += len(r.Type) + len(r.Aggregate) + len(r.Stream) + refSize
 	}
+
 	names, states := 0, 0
 	for _, s := range o.Streams {
-		names, states = names+len(s.Aggregate)+len(s.Stream)+refSize, states+len(s.State)
+		names = names + len(s.Aggregate) + len(s.Stream) + refSize
+		states = states + len(s.State)
 	}
+
 	if size+names > limit {
-		o.Streams, names, states = nil, 0, 0
+		o.Streams = nil
+		names = 0
+		states = 0
 	}
-	if size += names; size+len(o.State) > limit {
+
+	size += names
+	if size+len(o.State) > limit {
 		o.State = nil
 	}
-	if size += len(o.State); size+states > limit {
+
+	size += len(o.State)
+	if size+states > limit {
 		for i := range o.Streams {
 			o.Streams[i].State = nil
 		}
+
 		states = 0
 	}
+
 	size += states
 	for _, b := range o.Bodies {
 		size += len(b.ContentType) + len(b.Data) + refSize
 	}
+
 	if size > limit {
 		o.Bodies = nil
 	}
 }
 
 // read decodes and validates a body. If the codec panics, the body counts as malformed.
-func (s *step) read(p *partition, t *aggregates.Type, c *event.Command, content string, data []byte) (body any, fields []event.FieldError, err error) {
+func (s *step) read(
+	p *partition,
+	t *aggregates.Type,
+	c *event.Command,
+	content string,
+	data []byte,
+) (body any, fields []event.FieldError, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if s.panicked != nil {
 				s.panicked(p, c, "", reason, debug.Stack())
 			}
+
 			body, fields, err = nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 		}
 	}()
 	if body, err = t.Codec.DecodeCommand(c.Type, content, data); err != nil {
 		return nil, nil, err
 	}
+
 	return body, t.Codec.ValidateCommand(body), nil
 }
 
 func (s *step) withState(p *partition, c *event.Command, l *loaded, o *event.Outcome) {
-	if o.Version = l.Version; c.ReturnState && l.Version > 0 {
+	o.Version = l.Version
+	if c.ReturnState && l.Version > 0 {
 		o.State, _ = p.encoded(l) // the outcome stands without it
 	}
 }
@@ -345,5 +462,6 @@ func clipped(s string) string {
 	if len(s) <= limit {
 		return s
 	}
+
 	return strings.ToValidUTF8(s[:limit], "") + "…"
 }

@@ -22,7 +22,8 @@ type attempt struct {
 	used, trial string
 }
 
-// decision is what a command would append. Nothing of it is in the overlay yet, so a rejection leaves no trace. Its memory is reused.
+// decision is what a command would append. Nothing of it is in the overlay yet, so a rejection leaves no trace. Its
+// memory is reused.
 type decision struct {
 	// changes are the streams that get events. streams has the index of each event's stream among them.
 	changes []change
@@ -58,8 +59,8 @@ const (
 // bodySize is enough for most bodies. Larger ones get their own memory.
 const bodySize = 256
 
-// run calls the program's functions, and leaves the decision in scratch. The error is a rejection, also if they panic or fail. Any other
-// error means that the store has failed.
+// run calls the program's functions, and leaves the decision in scratch. The error is a rejection, also if they panic
+// or fail. Any other error means that the store has failed.
 func (s *step) run(p *partition, a *attempt) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -70,26 +71,35 @@ func (s *step) run(p *partition, a *attempt) (err error) {
 			if s.panicked != nil {
 				s.panicked(p, a.c, a.trial, reason, stack)
 			}
+
 			err = event.Reject(producer.CodeInternal, "the command could not be decided")
 		}
 	}()
 	d := &s.scratch.decision
-	if d.reset(); a.transaction {
+	d.reset()
+	if a.transaction {
 		err = s.transact(p, a)
 	} else {
 		err = s.handle(p, a)
 	}
+
 	if err != nil {
 		return err
 	}
+
 	for _, ch := range d.changes {
 		if err := p.checkState(ch.after, a.c.ReturnState); err != nil {
-			return s.bug(p, a, fmt.Errorf("the state after its events: %w", err), "the resulting state could not be encoded")
+			return s.bug(p, a, fmt.Errorf("the state after its events: %w", err),
+				"the resulting state could not be encoded")
 		}
+
 		ch.after.RecordedTime = a.c.RecordedTime
 		h := &ch.after.head
-		h.Version, h.RecordedTime, h.EffectiveMax = ch.after.Version, a.c.RecordedTime.UnixNano(), max(h.EffectiveMax, a.c.Time.UnixNano())
+		h.Version = ch.after.Version
+		h.RecordedTime = a.c.RecordedTime.UnixNano()
+		h.EffectiveMax = max(h.EffectiveMax, a.c.Time.UnixNano())
 	}
+
 	return nil
 }
 
@@ -99,17 +109,22 @@ func (s *step) handle(p *partition, a *attempt) (err error) {
 	if state := a.subject.State; a.trial == "" {
 		bodies, err = a.variant.Decide(*a.c, a.body, state)
 	} else {
-		v, c, body := a.variant, *a.c, a.body // an abandoned trial keeps them
+		v := a.variant
+		c := *a.c
+		body := a.body // an abandoned trial keeps them
 		bodies, err = s.trials.decide(a.c, v.Name, func() ([]any, error) { return v.Decide(c, body, state) })
 	}
+
 	switch {
 	case err != nil:
 		return s.rejection(p, a, err)
 	case len(bodies) == 0:
 		return nil
 	case len(bodies) > maxEvents:
-		return event.Reject(producer.CodeEventTooLarge, "the command would append %d events; at most %d are allowed", len(bodies), maxEvents)
+		return event.Reject(producer.CodeEventTooLarge, "the command would append %d events; at most %d are allowed",
+			len(bodies), maxEvents)
 	}
+
 	d := &s.scratch.decision
 	stream := d.change(a.subject)
 	for _, body := range bodies {
@@ -117,6 +132,7 @@ func (s *step) handle(p *partition, a *attempt) (err error) {
 			return err
 		}
 	}
+
 	d.changes[stream].after.State = a.subject.typ.Evolve(a.subject.State, bodies...)
 	return nil
 }
@@ -125,29 +141,55 @@ func (s *step) handle(p *partition, a *attempt) (err error) {
 func (s *step) add(p *partition, a *attempt, stream int, id event.StreamID, body any) (err error) {
 	c, d := a.c, &s.scratch.decision
 	l := d.changes[stream].after
-	env := event.Envelope{Tenant: c.Tenant, Boundary: c.Boundary, Aggregate: l.typ.Name, Stream: id, Version: l.Version + 1, Time: c.Time, RecordedTime: c.RecordedTime,
-		CausationID: c.ID, CorrelationID: c.CorrelationID, Reactions: c.Reactions, Origin: c.Origin, Awaited: c.Awaited, TraceParent: c.TraceParent, Principal: c.Principal, Variant: a.used}
+	env := event.Envelope{
+		Tenant:        c.Tenant,
+		Boundary:      c.Boundary,
+		Aggregate:     l.typ.Name,
+		Stream:        id,
+		Version:       l.Version + 1,
+		Time:          c.Time,
+		RecordedTime:  c.RecordedTime,
+		CausationID:   c.ID,
+		CorrelationID: c.CorrelationID,
+		Reactions:     c.Reactions,
+		Origin:        c.Origin,
+		Awaited:       c.Awaited,
+		TraceParent:   c.TraceParent,
+		Principal:     c.Principal,
+		Variant:       a.used,
+	}
 	env.Data, err = s.enc.Body(bodySize, func(buf []byte) (data []byte, err error) {
 		env.Type, env.ContentType, data, err = l.typ.Codec.EncodeEvent(buf, body)
 		return data, err
 	})
 	if err != nil {
-		return s.bug(p, a, fmt.Errorf("encode an event: %w", err), "an event could not be recorded; the server's log has the reason")
+		return s.bug(p, a, fmt.Errorf("encode an event: %w", err),
+			"an event could not be recorded; the server's log has the reason")
 	}
-	if d.bytes, d.refs = d.bytes+len(env.Data), d.refs+len(env.Type)+refSize; a.transaction {
+
+	d.bytes = d.bytes + len(env.Data)
+	d.refs = d.refs + len(env.Type) + refSize
+	if a.transaction {
 		env.Transaction = event.Transaction{Type: c.Type, Aggregate: c.Aggregate, Stream: c.Stream}
 		d.refs += len(env.Aggregate) + len(id)
 	}
+
 	switch most := p.limits.eventBytes; {
 	case len(env.Data) > most:
-		return event.Reject(producer.CodeEventTooLarge, "the event %s would have %d bytes; at most %d are allowed", env.Type, len(env.Data), most)
+		return event.Reject(producer.CodeEventTooLarge, "the event %s would have %d bytes; at most %d are allowed",
+			env.Type, len(env.Data), most)
 	case d.refs > most:
-		return event.Reject(producer.CodeEventTooLarge, "the command would append too many events for its outcome to list them")
+		return event.Reject(producer.CodeEventTooLarge,
+			"the command would append too many events for its outcome to list them")
 	case d.bytes > most && a.transaction:
-		return event.Reject(producer.CodeTransactionTooLarge, "the events of the transaction would have more than %d bytes together", most)
+		return event.Reject(producer.CodeTransactionTooLarge,
+			"the events of the transaction would have more than %d bytes together", most)
 	}
-	l.Version, l.bytes = env.Version, l.bytes+len(env.Data)
-	d.events, d.streams = append(d.events, env), append(d.streams, stream)
+
+	l.Version = env.Version
+	l.bytes = l.bytes + len(env.Data)
+	d.events = append(d.events, env)
+	d.streams = append(d.streams, stream)
 	return nil
 }
 
@@ -163,6 +205,7 @@ func (s *step) rejection(p *partition, a *attempt, err error) error {
 	case r.Code == producer.CodeOutsideBoundary && s.failed != nil:
 		s.failed(p, a.c, a.trial, err)
 	}
+
 	return err
 }
 
@@ -171,5 +214,6 @@ func (s *step) bug(p *partition, a *attempt, err error, message string) error {
 	if s.failed != nil {
 		s.failed(p, a.c, a.trial, err)
 	}
+
 	return &event.Rejection{Code: producer.CodeInternal, Message: message}
 }

@@ -1,22 +1,23 @@
-// Package processor is the command processor: the single writer of each partition's events. It reads commands, decides them,
-// and appends their events to the topics that are the event store, exactly once.
+// Package processor is the command processor: the single writer of each partition's events. It reads commands, decides
+// them, and appends their events to the topics that are the event store, exactly once.
 //
 // It is an engine of cqrsflow: programs do not import it, and its API is not promised.
 //
 // # Steps
 //
-// A Processor has workers. Each is a member of the consumer group, with a Kafka client and a transactional ID of its own
-// (worker.go, session.go). When a worker is assigned a partition (ownership.go), it
+// A Processor has workers. Each is a member of the consumer group, with a Kafka client and a transactional ID of its
+// own (worker.go, session.go). When a worker is assigned a partition (ownership.go), it
 //
 //  1. locks and opens the partition's local store (handover.go, internal/store), and
-//  2. restores it (restore.go): it waits until the former owner's transaction has ended, and reads what the log has beyond the
-//     store's checkpoint. Without a usable store, it begins with the snapshots topic (snapshots.go).
+//  2. restores it (restore.go): it waits until the former owner's transaction has ended, and reads what the log has
+//     beyond the store's checkpoint. Without a usable store, it begins with the snapshots topic (snapshots.go).
 //
 // Then it repeats one Kafka transaction for each poll (transaction.go):
 //
-//  3. For each command (decide.go): validate it, verify its sender, look for it in the deduplication window (window.go), load its
-//     stream (partition.go), check the permission (permission.go), decide (decision.go; over several streams, boundary.go), check
-//     unique values (unique.go), and produce the events and the outcome. The new states go into the partition's overlay, where the next command of the same stream finds them.
+//  3. For each command (decide.go): validate it, verify its sender, look for it in the deduplication window
+//     (window.go), load its stream (partition.go), check the permission (permission.go), decide (decision.go; over
+//     several streams, boundary.go), check unique values (unique.go), and produce the events and the outcome. The new
+//     states go into the partition's overlay, where the next command of the same stream finds them.
 //  4. Wait until the brokers have all records, and commit them with the commands' offsets.
 //  5. Move the overlay into the store and the cache. After an abort, drop it: the same commands are polled again.
 //
@@ -24,16 +25,17 @@
 //
 // # Invariants
 //
-//   - Events, outcome and offset of a command are committed together, or not at all. Every transaction commits an offset, so the
-//     group fences a worker that has lost the partition (KIP-447).
-//   - A partition decides nothing until its store has every event that a former owner could commit. So versions have neither
-//     gaps nor duplicates, although Kafka has no conditional append.
-//   - The store has only what was committed, and its checkpoint says exactly how much. It is a cache: whenever it is in doubt, it
-//     is restored or rebuilt from the log.
+//   - Events, outcome and offset of a command are committed together, or not at all. Every transaction commits an
+//     offset, so the group fences a worker that has lost the partition (KIP-447).
+//   - A partition decides nothing until its store has every event that a former owner could commit. So versions have
+//     neither gaps nor duplicates, although Kafka has no conditional append.
+//   - The store has only what was committed, and its checkpoint says exactly how much. It is a cache: whenever it is in
+//     doubt, it is restored or rebuilt from the log.
 //   - If the result of a commit is unknown, the session ends. The next one learns the result from the log.
-//   - If the log has less than the store has seen, the log has lost data. The partition stops, and waits for an operator (loss.go).
-//   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that command,
-//     not its batch. One that ends the process is found at the next start (poison.go).
+//   - If the log has less than the store has seen, the log has lost data. The partition stops, and waits for an
+//     operator (loss.go).
+//   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that
+//     command, not its batch. One that ends the process is found at the next start (poison.go).
 //
 // A partition is used by one goroutine at a time: the one that restores it, and then its worker.
 //

@@ -40,14 +40,17 @@ func (l *lab) traffic(p *producer.Publisher, prefix string, n int) {
 				switch {
 				case err == nil && o.Kind == event.Accepted:
 					return
-				case ctx.Err() == nil && (errors.Is(err, event.ErrOutcomeUnknown) || errors.Is(err, event.ErrUnavailable)):
+				case ctx.Err() == nil &&
+					(errors.Is(err, event.ErrOutcomeUnknown) || errors.Is(err, event.ErrUnavailable)):
 					continue
 				}
+
 				l.t.Errorf("%s: %v %s, %v", c.ID, o.Kind, o.Code, err)
 				return
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
@@ -60,11 +63,13 @@ func (l *lab) exactlyOnce(want int) {
 			seen[e.CausationID]++
 		}
 	}
+
 	for id, n := range seen {
 		if n != 1 {
 			l.t.Errorf("command %s has %d events", id, n)
 		}
 	}
+
 	if len(seen) != want {
 		l.t.Errorf("%d commands have events, want %d", len(seen), want)
 	}
@@ -74,7 +79,10 @@ func (l *lab) exactlyOnce(want int) {
 // forever.
 func TestCommitThatNobodyAnswers(t *testing.T) {
 	l := newLab(t, 1)
-	proc, _ := l.process(func(c *Config) { c.TransactionTimeout, c.Logger = time.Second, quiet })
+	proc, _ := l.process(func(c *Config) {
+		c.TransactionTimeout = time.Second
+		c.Logger = quiet
+	})
 	p := l.publisher()
 	l.traffic(p, "calm", 5)
 	var away atomic.Bool
@@ -102,26 +110,39 @@ func TestCommitThatNobodyAnswers(t *testing.T) {
 // Events of a partition without a leader wait for one. Those of the worker's other partitions do not.
 func TestPartitionWithoutLeader(t *testing.T) {
 	l := newLab(t, 2)
-	l.process(func(c *Config) { c.TransactionTimeout, c.Logger = time.Second, quiet })
+	l.process(func(c *Config) {
+		c.TransactionTimeout = time.Second
+		c.Logger = quiet
+	})
 	p := l.publisher()
 	var of [2]event.Command
 	for i := 0; of[0].Stream == "" || of[1].Stream == ""; i++ {
 		c := command(fmt.Sprint("s", i), "deposit")
 		of[topology.PartitionOf(c.Stream, 2)] = c
 	}
-	gone := l.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: accountTopics.Events, Partitions: []int32{0}, Err: kerr.NotLeaderForPartition, Count: -1})
+
+	gone := l.cluster.Fault(kfake.Fault{
+		Keys:       []kmsg.Key{kmsg.Produce},
+		Topic:      accountTopics.Events,
+		Partitions: []int32{0},
+		Err:        kerr.NotLeaderForPartition,
+		Count:      -1,
+	})
 	waiting := make(chan event.Outcome, 1)
 	go func() { waiting <- l.do(p, of[0], amount(1)) }()
 	for gone.Hits() == 0 {
 		runtime.Gosched()
 	}
+
 	if o := l.do(p, of[1], amount(1)); o.Kind != event.Accepted {
 		t.Errorf("%+v", o)
 	}
+
 	gone.Remove()
 	if o := <-waiting; o.Kind != event.Accepted {
 		t.Errorf("once the leader is back: %+v", o)
 	}
+
 	l.exactlyOnce(2)
 }
 
@@ -129,13 +150,25 @@ func TestPartitionWithoutLeader(t *testing.T) {
 // a closed connection. Each command still has its events exactly once.
 func TestFaultsInATransaction(t *testing.T) {
 	keys := map[string]kmsg.Key{
-		"Produce": kmsg.Produce, "AddOffsetsToTxn": kmsg.AddOffsetsToTxn, "TxnOffsetCommit": kmsg.TxnOffsetCommit, "EndTxn": kmsg.EndTxn,
-		"InitProducerID": kmsg.InitProducerID, "OffsetFetch": kmsg.OffsetFetch, "ListOffsets": kmsg.ListOffsets, "Heartbeat": kmsg.Heartbeat,
+		"Produce":         kmsg.Produce,
+		"AddOffsetsToTxn": kmsg.AddOffsetsToTxn,
+		"TxnOffsetCommit": kmsg.TxnOffsetCommit,
+		"EndTxn":          kmsg.EndTxn,
+		"InitProducerID":  kmsg.InitProducerID,
+		"OffsetFetch":     kmsg.OffsetFetch,
+		"ListOffsets":     kmsg.ListOffsets,
+		"Heartbeat":       kmsg.Heartbeat,
 	}
 	errs := map[string]*kerr.Error{
-		"unknown server error": kerr.UnknownServerError, "timed out, applied": kerr.RequestTimedOut, "not coordinator": kerr.NotCoordinator,
-		"concurrent transactions": kerr.ConcurrentTransactions, "invalid producer epoch": kerr.InvalidProducerEpoch, "fenced": kerr.ProducerFenced,
-		"abortable": kerr.TransactionAbortable, "illegal generation": kerr.IllegalGeneration, "cut off": nil,
+		"unknown server error":    kerr.UnknownServerError,
+		"timed out, applied":      kerr.RequestTimedOut,
+		"not coordinator":         kerr.NotCoordinator,
+		"concurrent transactions": kerr.ConcurrentTransactions,
+		"invalid producer epoch":  kerr.InvalidProducerEpoch,
+		"fenced":                  kerr.ProducerFenced,
+		"abortable":               kerr.TransactionAbortable,
+		"illegal generation":      kerr.IllegalGeneration,
+		"cut off":                 nil,
 	}
 	for keyName, key := range keys {
 		for errName, kafkaErr := range errs {
@@ -146,7 +179,12 @@ func TestFaultsInATransaction(t *testing.T) {
 				l.traffic(p, "calm", 10)
 				var hits func() int
 				if kafkaErr != nil {
-					hits = l.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{key}, Err: kafkaErr, Count: 3, When: l.ofProcessor}).Hits
+					hits = l.cluster.Fault(kfake.Fault{
+						Keys:  []kmsg.Key{key},
+						Err:   kafkaErr,
+						Count: 3,
+						When:  l.ofProcessor,
+					}).Hits
 				} else {
 					var mu sync.Mutex
 					left, n := 3, 0
@@ -158,14 +196,17 @@ func TestFaultsInATransaction(t *testing.T) {
 						if left == 0 || !l.ofProcessor(req) {
 							return nil, nil, false
 						}
+
 						left--
 						n++
 						return nil, net.ErrClosed, true
 					})
 				}
+
 				for round := range 3 {
 					l.traffic(p, fmt.Sprint("storm", round), 20)
 				}
+
 				stop() // restoreAgain after a restart, which restores the partitions
 				l.process(func(c *Config) { c.Logger = quiet })
 				l.traffic(p, "after", 10)
@@ -183,6 +224,7 @@ func (l *lab) ofProcessor(req kmsg.Request) bool {
 	if r, ok := req.(*kmsg.ProduceRequest); ok {
 		return r.TransactionID != nil
 	}
+
 	return true
 }
 
@@ -202,25 +244,41 @@ func TestTornCommitIsNotRunAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := event.Envelope{Aggregate: "account", Stream: "torn", Version: 2, Type: "account.v1.Changed", Time: time.Now(), RecordedTime: time.Now(),
-		CausationID: c.ID, CommandOffset: receipt.Offset, LastOfCommand: true, ContentType: record.JSON, Data: []byte(`{"delta":5}`)}
+
+	env := event.Envelope{
+		Aggregate:     "account",
+		Stream:        "torn",
+		Version:       2,
+		Type:          "account.v1.Changed",
+		Time:          time.Now(),
+		RecordedTime:  time.Now(),
+		CausationID:   c.ID,
+		CommandOffset: receipt.Offset,
+		LastOfCommand: true,
+		ContentType:   record.JSON,
+		Data:          []byte(`{"delta":5}`),
+	}
 	l.writeEvents(ctx, env)
 	l.process()
 	o := l.do(p, c, amount(5))
 	if o.Kind != event.Accepted || o.Version != 2 || state(t, o).Balance != 6 || !o.Replayed {
 		t.Fatalf("%+v", o)
 	}
+
 	outcomes := map[int64]event.Outcome{}
 	for _, r := range l.logged(accountTopics.Outcomes) {
 		o, err := record.ParseOutcome(r, "account", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		outcomes[o.CommandOffset] = o
 	}
+
 	if first := outcomes[receipt.Offset]; first.Kind != event.Accepted || first.Version != 2 || first.Replayed {
 		t.Fatalf("the torn command's outcome: %+v", first)
 	}
+
 	if n := len(l.events()["torn"]); n != 2 {
 		t.Fatalf("%d events, want 2", n)
 	}
@@ -228,7 +286,8 @@ func TestTornCommitIsNotRunAgain(t *testing.T) {
 
 func (l *lab) writeEvents(ctx context.Context, envs ...event.Envelope) {
 	l.t.Helper()
-	cl, err := kgo.NewClient(append(l.kafka, kgo.TransactionalID("test-writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	cl, err := kgo.NewClient(
+		append(l.kafka, kgo.TransactionalID("test-writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -236,12 +295,14 @@ func (l *lab) writeEvents(ctx context.Context, envs ...event.Envelope) {
 	if err := cl.BeginTransaction(); err != nil {
 		l.t.Fatal(err)
 	}
+
 	var enc record.Encoder
 	for _, env := range envs {
 		if err := cl.ProduceSync(ctx, enc.Event(&env, accountTopics.Events)).FirstErr(); err != nil {
 			l.t.Fatal(err)
 		}
 	}
+
 	if err := cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		l.t.Fatal(err)
 	}
@@ -256,6 +317,7 @@ func TestAbsentOffsetIsNotZero(t *testing.T) {
 	for range 5 {
 		l.do(p, command("eve", "deposit"), amount(1))
 	}
+
 	l.do(p, command("eve", "withdraw"), amount(100)) // the last one has an outcome but no event
 	stop()
 	cl, err := kgo.NewClient(l.kafka...)
@@ -266,19 +328,23 @@ func TestAbsentOffsetIsNotZero(t *testing.T) {
 	if _, err := kadm.NewClient(cl).DeleteGroup(l.context(10*time.Second), "cqrsflow.processor"); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, dir := range []string{l.dir, t.TempDir()} {
 		l.dir = dir
 		_, stop := l.process(func(c *Config) { c.WindowCount = 1 })
 		if o := l.do(p, command("fay", "deposit"), amount(1)); o.Kind != event.Accepted {
 			t.Fatalf("%+v", o)
 		}
+
 		stop()
 		if n := len(l.events()["eve"]); n != 5 {
 			t.Fatalf("%d events, want 5", n)
 		}
+
 		if n := len(l.logged(accountTopics.Outcomes)); n != 7 && n != 8 {
 			t.Fatalf("%d outcomes", n)
 		}
+
 		if _, err := kadm.NewClient(cl).DeleteGroup(l.context(10*time.Second), "cqrsflow.processor"); err != nil {
 			t.Fatal(err)
 		}
@@ -292,6 +358,7 @@ func TestLostLogStopsThePartition(t *testing.T) {
 			if err := l.cluster.DeleteTopic(accountTopics.Events); err != nil {
 				return err
 			}
+
 			return l.cluster.CreateTopic(accountTopics.Events, 1, nil)
 		},
 		"a gap": func(l *lab) error {
@@ -306,10 +373,12 @@ func TestLostLogStopsThePartition(t *testing.T) {
 			for range 4 {
 				l.do(p, command("gil", "deposit"), amount(1))
 			}
+
 			stop()
 			if err := lose(l); err != nil {
 				t.Fatal(err)
 			}
+
 			proc, _ := l.process()
 			part := l.await(proc, func(p Partition) bool { return p.State == stopped })
 			if !errors.Is(part.Err, event.ErrCorrupt) {
@@ -332,6 +401,7 @@ func (l *lab) await(p *Processor, want func(Partition) bool) Partition {
 				return part
 			}
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -348,7 +418,8 @@ func TestRestoreWaitsForOpenTransactions(t *testing.T) {
 	p := l.publisher()
 	ctx := l.context(30 * time.Second)
 	// A departed owner has left a transaction with an event open.
-	cl, err := kgo.NewClient(append(l.kafka, kgo.TransactionalID("cqrsflow.processor-departed-0"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionTimeout(10*time.Minute))...)
+	cl, err := kgo.NewClient(append(l.kafka, kgo.TransactionalID("cqrsflow.processor-departed-0"),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionTimeout(10*time.Minute))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -356,19 +427,35 @@ func TestRestoreWaitsForOpenTransactions(t *testing.T) {
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	var enc record.Encoder
-	env := event.Envelope{Aggregate: "account", Stream: "hal", Version: 1, Type: "account.v1.Changed", Time: time.Now(), RecordedTime: time.Now(),
-		CausationID: "x", CommandOffset: 0, LastOfCommand: true, ContentType: record.JSON, Data: []byte(`{"delta":5}`)}
+	env := event.Envelope{
+		Aggregate:     "account",
+		Stream:        "hal",
+		Version:       1,
+		Type:          "account.v1.Changed",
+		Time:          time.Now(),
+		RecordedTime:  time.Now(),
+		CausationID:   "x",
+		CommandOffset: 0,
+		LastOfCommand: true,
+		ContentType:   record.JSON,
+		Data:          []byte(`{"delta":5}`),
+	}
 	if err := cl.ProduceSync(ctx, enc.Event(&env, accountTopics.Events)).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	l.process() // the timeout is ten minutes, so the processor has to end that transaction itself
-	if o := l.do(p, command("hal", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 1 || state(t, o).Balance != 1 {
+	if o := l.do(p, command("hal", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 1 ||
+		state(t, o).Balance != 1 {
 		t.Fatalf("%+v", o)
 	}
+
 	if err := cl.EndTransaction(ctx, kgo.TryCommit); err == nil {
 		t.Fatal("the departed owner could commit")
 	}
+
 	if n := len(l.events()["hal"]); n != 1 {
 		t.Fatalf("%d events, want 1", n)
 	}
@@ -389,6 +476,7 @@ func TestForeignRecords(t *testing.T) {
 		for i := 0; i < len(kv); i += 2 {
 			hs = append(hs, kgo.RecordHeader{Key: kv[i], Value: []byte(kv[i+1])})
 		}
+
 		return hs
 	}
 	bad := []*kgo.Record{
@@ -397,9 +485,21 @@ func TestForeignRecords(t *testing.T) {
 		{Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit")}, // no key
 		{Key: []byte("white space"), Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit")},
 		{Key: make([]byte, 300), Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit")},
-		{Key: []byte("ida"), Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit", "ce_id", "\xff\xfe")},
-		{Key: []byte("ida"), Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit", "ce_time", "yesterday")},
-		{Key: []byte("ida"), Value: []byte("{}"), Headers: header("ce_type", "account.v1.deposit", "ce_expectedversion", "-2")},
+		{
+			Key:     []byte("ida"),
+			Value:   []byte("{}"),
+			Headers: header("ce_type", "account.v1.deposit", "ce_id", "\xff\xfe"),
+		},
+		{
+			Key:     []byte("ida"),
+			Value:   []byte("{}"),
+			Headers: header("ce_type", "account.v1.deposit", "ce_time", "yesterday"),
+		},
+		{
+			Key:     []byte("ida"),
+			Value:   []byte("{}"),
+			Headers: header("ce_type", "account.v1.deposit", "ce_expectedversion", "-2"),
+		},
 		{Key: []byte("ida"), Value: []byte("{}"), Headers: header("ce_type", "\xff\xff")},
 		{Key: []byte("ida"), Value: nil, Headers: header("ce_type", "account.v1.deposit")},
 		{Key: []byte("ida"), Value: []byte("\xff\xff"), Headers: header("ce_type", "account.v1.deposit")},
@@ -410,14 +510,22 @@ func TestForeignRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	// An event outside a transaction is not the processor's.
-	foreign := kgo.Record{Topic: accountTopics.Events, Key: []byte("ida"), Value: []byte("{}"), Headers: header("ce_type", "account.v1.Changed", "ce_id", "ida/1")}
+	foreign := kgo.Record{
+		Topic:   accountTopics.Events,
+		Key:     []byte("ida"),
+		Value:   []byte("{}"),
+		Headers: header("ce_type", "account.v1.Changed", "ce_id", "ida/1"),
+	}
 	if err := cl.ProduceSync(ctx, &foreign).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	if o := l.do(p, command("ida", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 1 {
 		t.Fatalf("%+v", o)
 	}
+
 	invalid := 0
 	for _, r := range l.logged(accountTopics.Outcomes) {
 		o, err := record.ParseOutcome(r, "account", nil)
@@ -428,9 +536,11 @@ func TestForeignRecords(t *testing.T) {
 			invalid++
 		}
 	}
+
 	if invalid != len(bad) {
 		t.Fatalf("%d of %d bad commands were answered as invalid", invalid, len(bad))
 	}
+
 	stop()
 	l.dir = t.TempDir() // restoring skips it as well
 	l.process()
@@ -447,12 +557,25 @@ func TestUndecodableEvent(t *testing.T) {
 	p := l.publisher()
 	l.do(p, command("kim", "deposit"), amount(1))
 	stop()
-	l.writeEvents(ctx, event.Envelope{Aggregate: "account", Stream: "jan", Version: 1, Type: "account.v1.Changed", Time: time.Now(), RecordedTime: time.Now(),
-		CausationID: "x", CommandOffset: 0, LastOfCommand: true, ContentType: record.JSON, Data: []byte(`{"delta":`)})
+	l.writeEvents(ctx, event.Envelope{
+		Aggregate:     "account",
+		Stream:        "jan",
+		Version:       1,
+		Type:          "account.v1.Changed",
+		Time:          time.Now(),
+		RecordedTime:  time.Now(),
+		CausationID:   "x",
+		CommandOffset: 0,
+		LastOfCommand: true,
+		ContentType:   record.JSON,
+		Data:          []byte(`{"delta":`),
+	})
 	l.process()
-	if o := l.do(p, command("jan", "deposit"), amount(1)); o.Kind != event.Rejected || o.Code != producer.CodeStreamUndecodable {
+	if o := l.do(p, command("jan", "deposit"), amount(1)); o.Kind != event.Rejected ||
+		o.Code != producer.CodeStreamUndecodable {
 		t.Fatalf("%+v", o)
 	}
+
 	if o := l.do(p, command("kim", "deposit"), amount(1)); o.Kind != event.Accepted {
 		t.Fatalf("%+v", o)
 	}
@@ -469,20 +592,28 @@ func TestBombStopsItsPartition(t *testing.T) {
 	defer cl.Close()
 	// The command before it is decided, although both can come with the same poll.
 	for _, r := range []*kgo.Record{
-		{Topic: accountTopics.Commands, Key: []byte("a"), Value: amount(1), Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("account.v1.deposit")}}},
+		{
+			Topic:   accountTopics.Commands,
+			Key:     []byte("a"),
+			Value:   amount(1),
+			Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("account.v1.deposit")}},
+		},
 		{Topic: accountTopics.Commands, Key: []byte("a"), Value: make([]byte, 16<<10)},
 	} {
 		if err := cl.ProduceSync(l.context(5*time.Second), r).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	proc, _ := l.process(func(c *Config) {
-		c.Kafka, c.Logger = append(l.kafka[:len(l.kafka):len(l.kafka)], kgo.MaxDecompressBatchBytes(8<<10)), quiet
+		c.Kafka = append(l.kafka[:len(l.kafka):len(l.kafka)], kgo.MaxDecompressBatchBytes(8<<10))
+		c.Logger = quiet
 	})
 	p := l.await(proc, func(p Partition) bool { return p.State == stopped })
 	if !errors.Is(p.Err, event.ErrCorrupt) || !strings.Contains(p.Err.Error(), "delete the records before offset 2 ") {
 		t.Errorf("it stopped because of %v", p.Err)
 	}
+
 	if n := len(l.logged(accountTopics.Outcomes)); n != 1 {
 		t.Errorf("%d commands were decided before it stopped", n)
 	}

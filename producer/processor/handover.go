@@ -16,9 +16,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 )
 
-// A partition that moves between workers, or between processes that share the folder, brings its store along: the first one of
-// the partition. An owner that is slow to close it cannot be told from one that hangs. So the next owner restores a spare store
-// meanwhile, and serves with whichever it gets first.
+// A partition that moves between workers, or between processes that share the folder, brings its store along: the first
+// one of the partition. An owner that is slow to close it cannot be told from one that hangs. So the next owner
+// restores a spare store meanwhile, and serves with whichever it gets first.
 
 const (
 	// closesWithin is how long the next owner waits for the first store before it begins with a spare one.
@@ -42,6 +42,7 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 	if err := os.MkdirAll(filepath.Dir(first), 0o700); err != nil {
 		return "", nil, err
 	}
+
 	until := time.Now().Add(closesWithin)
 	for dir, spare := first, 1; ; {
 		lock, err := dirlock.Acquire(lockOf(dir)) // it waits a moment
@@ -51,6 +52,7 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 		if ctx.Err() != nil {
 			return "", nil, ctx.Err()
 		}
+
 		if time.Now().After(until) {
 			dir = fmt.Sprintf("%s.%d", first, spare)
 			spare++
@@ -58,13 +60,19 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 	}
 }
 
-// untilFirstIsFree calls restore. For a spare store that has not served yet, it ends the context when the first one is free,
-// and reports whether to go on with that one. A contradiction is not passed over: it may be the only trace of lost data.
-func (p *Processor) untilFirstIsFree(ctx context.Context, part *partition, restore func(context.Context) error) (freed bool, err error) {
+// untilFirstIsFree calls restore. For a spare store that has not served yet, it ends the context when the first one is
+// free, and reports whether to go on with that one. A contradiction is not passed over: it may be the only trace of
+// lost data.
+func (p *Processor) untilFirstIsFree(
+	ctx context.Context,
+	part *partition,
+	restore func(context.Context) error,
+) (freed bool, err error) {
 	first := p.firstStore(part.typ, part.number)
 	if part.dir == first || part.supersedes {
 		return false, restore(ctx)
 	}
+
 	p.cfg.Logger.Info("the last owner still has the local store: restoring a spare one meanwhile", "dir", part.dir)
 	ctx, stop := context.WithCancel(ctx)
 	var looking sync.WaitGroup
@@ -81,8 +89,8 @@ func (p *Processor) untilFirstIsFree(ctx context.Context, part *partition, resto
 	return freed && err != nil && !errors.Is(err, event.ErrCorrupt), err
 }
 
-// promote makes the closed spare store in dir the first one of its partition, unless the first one is in use. They are swapped,
-// because the other may have the only trace of lost data.
+// promote makes the closed spare store in dir the first one of its partition, unless the first one is in use. They are
+// swapped, because the other may have the only trace of lost data.
 func promote(first, dir string) error {
 	lock, err := dirlock.Acquire(lockOf(first))
 	if errors.Is(err, dirlock.ErrLocked) {
@@ -91,6 +99,7 @@ func promote(first, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	old := dir + ".old"
 	return errors.Join(os.Rename(first, old), os.Rename(dir, first), os.Rename(old, dir), lock.Release())
 }

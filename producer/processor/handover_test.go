@@ -23,7 +23,13 @@ func TestAStoreMovesWithItsPartition(t *testing.T) {
 		dir := t.TempDir()
 		open := func(result error) (at string, close func() error) {
 			t.Helper()
-			p, err := NewProcessor(Config{Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}, Types: []*aggregates.Type{typ}, Dir: dir, Instance: "test", Logger: quiet})
+			p, err := NewProcessor(Config{
+				Kafka:    []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")},
+				Types:    []*aggregates.Type{typ},
+				Dir:      dir,
+				Instance: "test",
+				Logger:   quiet,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -32,28 +38,38 @@ func TestAStoreMovesWithItsPartition(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if freed, err := p.untilFirstIsFree(t.Context(), part, func(context.Context) error { return result }); freed || !errors.Is(err, result) {
+
+			if freed, err := p.untilFirstIsFree(t.Context(), part, func(context.Context) error {
+				return result
+			}); freed || !errors.Is(err, result) {
 				t.Fatal(freed, err)
 			}
+
 			return part.dir, release
 		}
 		hung, free := open(nil)
 		if want := filepath.Join(dir, typ.Name, "7"); hung != want {
 			t.Errorf("the first owner's store is %s, not %s", hung, want)
 		}
+
 		at, release := open(restoring)
 		if at != hung+".1" {
 			t.Errorf("while the last owner hangs, the next has the store %s", at)
 		}
+
 		if err := errors.Join(os.WriteFile(filepath.Join(at, "spare"), nil, 0o600), free(), release()); err != nil {
 			t.Fatal(err)
 		}
-		if at, release = open(nil); at != hung {
+
+		at, release = open(nil)
+		if at != hung {
 			t.Errorf("all owners have closed their stores, but the next has %s", at)
 		}
+
 		if _, err := os.Stat(filepath.Join(at, "spare")); (err == nil) != (restoring == nil) {
 			t.Errorf("restoring the spare store ended with %v; the next owner has it: %v", restoring, err == nil)
 		}
+
 		if err := release(); err != nil {
 			t.Error(err)
 		}
@@ -72,13 +88,16 @@ func TestAStoreThatIsClosedLate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	next, err := NewProcessor(l.config())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range cap(next.rebuilding) { // building a store takes for ever
 		next.rebuilding <- struct{}{}
 	}
+
 	l.run(next)
 	l.await(next, func(Partition) bool {
 		_, err := os.Stat(first + ".1")
@@ -87,6 +106,7 @@ func TestAStoreThatIsClosedLate(t *testing.T) {
 	if err := lock.Release(); err != nil {
 		t.Fatal(err)
 	}
+
 	if o := l.do(p, command("s", "deposit"), amount(1)); o.Version != 2 {
 		t.Errorf("%+v", o)
 	}

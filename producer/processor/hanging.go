@@ -33,5 +33,6 @@ func (w *worker) wrote(offsets kadm.TopicsSet) kadm.TopicsSet {
 		in.Add(topics.Snapshots, tp.number)
 		in.Add(topics.Parked, tp.number)
 	}
+
 	return in
 }

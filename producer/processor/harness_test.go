@@ -39,6 +39,7 @@ func TestMain(m *testing.M) {
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue && !testing.Short() {
 		_ = f.Value.Set("8") // a number is always valid
 	}
+
 	m.Run()
 }
 
@@ -80,8 +81,10 @@ func decideAccount(c accountCommand, s accountState) ([]accountEvent, error) {
 		if s.Balance < c.Amount {
 			return nil, event.Reject("insufficient_funds", "the balance is %d", s.Balance)
 		}
+
 		return []accountEvent{{-c.Amount}}, nil
 	}
+
 	return nil, fmt.Errorf("no such operation")
 }
 
@@ -91,6 +94,7 @@ func accountVariant(name string, decide func(accountCommand, accountState) ([]ac
 		for _, e := range events {
 			out = append(out, e)
 		}
+
 		return out, err
 	}}
 }
@@ -102,10 +106,12 @@ func (accountCodec) DecodeCommand(typ, _ string, data []byte) (any, error) {
 	if !ok {
 		return nil, event.ErrUnknownType
 	}
+
 	c := accountCommand{Op: op}
 	if err := json.Unmarshal(data, &c); err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrMalformed, err)
 	}
+
 	return c, nil
 }
 
@@ -113,6 +119,7 @@ func (accountCodec) ValidateCommand(body any) []event.FieldError {
 	if body.(accountCommand).Amount < 0 {
 		return []event.FieldError{{Field: "amount", Message: "must not be negative"}}
 	}
+
 	return nil
 }
 
@@ -123,6 +130,7 @@ func (accountCodec) EncodeEvent(buf []byte, body any) (string, string, []byte, e
 	if body == (accountEvent{unwritable}) {
 		return "", "", nil, errors.New("it cannot be written")
 	}
+
 	data, err := json.Marshal(body)
 	return "account.v1.Changed", record.JSON, append(buf, data...), err
 }
@@ -131,10 +139,12 @@ func (accountCodec) DecodeEvent(e *event.Envelope) (any, error) {
 	if e.Type != "account.v1.Changed" {
 		return nil, event.ErrUnknownType
 	}
+
 	var out accountEvent
 	if err := json.Unmarshal(e.Data, &out); err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrUndecodable, err)
 	}
+
 	return out, nil
 }
 
@@ -148,6 +158,7 @@ func (accountCodec) DecodeState(data []byte) (any, error) {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrUndecodable, err)
 	}
+
 	return s, nil
 }
 
@@ -155,8 +166,14 @@ func (accountCodec) JSON(body any) ([]byte, error) { return json.Marshal(body) }
 
 func accountType(more ...aggregates.Variant) *aggregates.Type {
 	events := []string{"account.v1.Changed"}
-	return &aggregates.Type{Name: "account", Plural: "accounts", Version: 1, Codec: accountCodec{},
-		Commands: []aggregates.Command{{Type: "account.v1.deposit", Name: "deposit", Public: true}}, Events: events, Appended: events,
+	return &aggregates.Type{
+		Name:     "account",
+		Plural:   "accounts",
+		Version:  1,
+		Codec:    accountCodec{},
+		Commands: []aggregates.Command{{Type: "account.v1.deposit", Name: "deposit", Public: true}},
+		Events:   events,
+		Appended: events,
 		Funcs: aggregates.Funcs{
 			Initial: func() any { return accountState{} },
 			Copy:    func(v any) any { return v },
@@ -167,7 +184,8 @@ func accountType(more ...aggregates.Variant) *aggregates.Type {
 			Variants:   append([]aggregates.Variant{accountVariant("v1", decideAccount)}, more...),
 			Attributes: func(s any) map[string]any { return map[string]any{"balance": s.(accountState).Balance} },
 			Owner:      func(c any) string { return c.(accountCommand).For },
-		}}
+		},
+	}
 }
 
 var accountTopics = topology.TopicsOf("", "account")
@@ -187,16 +205,26 @@ func newLab(t testing.TB, partitions int32, opts ...kfake.Opt) *lab {
 	if t, ok := t.(*testing.T); ok { // benchmarks run alone
 		t.Parallel()
 	}
-	opts = append([]kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(partitions, accountTopics.All()...),
-		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"})}, opts...)
+
+	opts = append([]kfake.Opt{
+		kfake.NumBrokers(1), kfake.SeedTopics(partitions, accountTopics.All()...),
+		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}),
+	}, opts...)
 	cluster, err := kfake.NewCluster(opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
-	return &lab{t: t, cluster: cluster, kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
-		partitions: partitions, dir: t.TempDir(), typ: accountType()}
+	return &lab{
+		t:          t,
+		cluster:    cluster,
+		kafka:      []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
+		partitions: partitions,
+		dir:        t.TempDir(),
+		typ:        accountType(),
+	}
 }
 
 func (l *lab) context(d time.Duration) context.Context {
@@ -206,10 +234,19 @@ func (l *lab) context(d time.Duration) context.Context {
 }
 
 func (l *lab) config(change ...func(*Config)) Config {
-	cfg := Config{Kafka: l.kafka, Types: []*aggregates.Type{l.typ}, Dir: l.dir, Workers: 1, Instance: "test", SessionTimeout: 6 * time.Second, Logger: slog.New(slog.NewTextHandler(testLog{l.t}, nil))}
+	cfg := Config{
+		Kafka:          l.kafka,
+		Types:          []*aggregates.Type{l.typ},
+		Dir:            l.dir,
+		Workers:        1,
+		Instance:       "test",
+		SessionTimeout: 6 * time.Second,
+		Logger:         slog.New(slog.NewTextHandler(testLog{l.t}, nil)),
+	}
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	return cfg
 }
 
@@ -230,6 +267,7 @@ func (l *lab) process(change ...func(*Config)) (p *Processor, stop func()) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return p, l.run(p)
 }
 
@@ -264,10 +302,12 @@ func (l *lab) publisher(change ...func(*producer.PublisherConfig)) *producer.Pub
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	p, err := producer.NewPublisher(l.context(10*time.Second), cfg)
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.t.Cleanup(p.Close)
 	return p
 }
@@ -283,8 +323,10 @@ func refusal(r *kmsg.ProduceRequest, why *kerr.Error) *kmsg.ProduceResponse {
 			rp.Partition, rp.ErrorCode = p.Partition, why.Code
 			rt.Partitions = append(rt.Partitions, rp)
 		}
+
 		resp.Topics = append(resp.Topics, rt)
 	}
+
 	return resp
 }
 
@@ -301,6 +343,7 @@ func (l *lab) do(p *producer.Publisher, c event.Command, body []byte) event.Outc
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return o
 }
 
@@ -311,6 +354,7 @@ func state(t testing.TB, o event.Outcome) accountState {
 	if err := json.Unmarshal(o.State, &s); err != nil {
 		t.Fatalf("outcome %+v: %v", o, err)
 	}
+
 	return s
 }
 
@@ -327,10 +371,15 @@ func (l *lab) logged(topic string) []*kgo.Record {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	var out []*kgo.Record
 	for n := range l.partitions {
 		end, _ := listed.Lookup(topic, n)
-		err := partitionlog.Read(ctx, l.kafka, partitionlog.Span{Topic: topic, Partition: n, To: end.Offset}, nil, func(r *kgo.Record) error {
+		err := partitionlog.Read(ctx, l.kafka, partitionlog.Span{
+			Topic:     topic,
+			Partition: n,
+			To:        end.Offset,
+		}, nil, func(r *kgo.Record) error {
 			out = append(out, kafkaclient.Own(r))
 			return nil
 		})
@@ -338,6 +387,7 @@ func (l *lab) logged(topic string) []*kgo.Record {
 			l.t.Fatal(err)
 		}
 	}
+
 	return out
 }
 
@@ -350,10 +400,13 @@ func (l *lab) events() map[event.StreamID][]event.Envelope {
 		if err := record.ParseEvent(r, "account", nil, &e); err != nil {
 			l.t.Fatal(err)
 		}
+
 		if want := event.Version(len(out[e.Stream]) + 1); e.Version != want {
 			l.t.Fatalf("stream %s has version %d, want %d", e.Stream, e.Version, want)
 		}
+
 		out[e.Stream] = append(out[e.Stream], e)
 	}
+
 	return out
 }

@@ -29,6 +29,7 @@ func (l *loader) event(e *event.Envelope, o *event.Outcome) error {
 	if err := l.Add(e); err != nil {
 		return err
 	}
+
 	l.Checkpoint.Events++
 	l.Checkpoint.Recorded = e.RecordedTime.UnixNano()
 	// A command with events was accepted, even if its outcome is missing.
@@ -37,23 +38,34 @@ func (l *loader) event(e *event.Envelope, o *event.Outcome) error {
 		l.Checkpoint.LastAppend = max(l.Checkpoint.LastAppend, e.CommandOffset)
 		l.Checkpoint.NextCommand = max(l.Checkpoint.NextCommand, e.CommandOffset+1)
 	}
+
 	if e.Transaction.Type == "" {
 		l.command = append(l.command, e.Type)
 	} else {
 		l.steps = append(l.steps, e.Ref())
 	}
+
 	if !e.LastOfCommand {
 		return nil
 	}
-	k := store.Accepted{Offset: e.CommandOffset, Recorded: e.RecordedTime.UnixNano(), Version: e.Version, Types: l.command, Steps: l.steps}
+
+	k := store.Accepted{
+		Offset:   e.CommandOffset,
+		Recorded: e.RecordedTime.UnixNano(),
+		Version:  e.Version,
+		Types:    l.command,
+		Steps:    l.steps,
+	}
 	if o != nil && o.CommandID == e.CausationID {
 		k.SetDigest(o.Digest)
 	}
+
 	l.command, l.steps = l.command[:0], l.steps[:0]
 	l.Checkpoint.NextEvent = max(l.Checkpoint.NextEvent, e.Offset+1)
 	if ofLost && l.p.ofLost(e.CausationID, e.CommandOffset) {
 		return nil
 	}
+
 	return l.Remember(commandKeyOf(e.Subject().Key(), e.Principal, e.CausationID), &k)
 }
 
@@ -66,12 +78,19 @@ func (l *loader) outcome(o *event.Outcome) error {
 	if !ofLost {
 		l.Checkpoint.NextCommand = max(l.Checkpoint.NextCommand, o.CommandOffset+1)
 	}
+
 	if len(o.Signature) == len(store.CommandKey{}) {
-		return l.Remember(store.CommandKey(o.Signature), &store.Accepted{Offset: o.CommandOffset, Recorded: o.RecordedTime.UnixNano()})
+		return l.Remember(store.CommandKey(o.Signature), &store.Accepted{
+			Offset:   o.CommandOffset,
+			Recorded: o.RecordedTime.UnixNano(),
+		})
 	}
-	if ofLost && l.p.ofLost(o.CommandID, o.CommandOffset) || o.Kind != event.Accepted || o.Replayed || len(o.Events) > 0 {
+
+	if ofLost && l.p.ofLost(o.CommandID, o.CommandOffset) || o.Kind != event.Accepted || o.Replayed ||
+		len(o.Events) > 0 {
 		return nil
 	}
+
 	k := store.Accepted{Offset: o.CommandOffset, Recorded: o.RecordedTime.UnixNano(), Version: o.Version}
 	k.SetDigest(o.Digest)
 	return l.Remember(commandKeyOf(o.Address().Key(), o.Principal, o.CommandID), &k)
@@ -82,6 +101,7 @@ func (l *loader) load(ctx context.Context) error {
 	if err := l.Load(ctx); err != nil {
 		return fmt.Errorf("restore %s from %s/%d: %w", l.p, l.p.topics.Events, l.p.number, err)
 	}
+
 	l.p.cp = l.Checkpoint
 	return nil
 }

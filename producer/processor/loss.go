@@ -21,8 +21,8 @@ import (
 
 // The log is the source of truth, so a store that contradicts it is rebuilt. But if the log has less than was read from
 // it before, the log itself has lost data. Continuing would mean deciding on states that were never reported to anyone,
-// and reusing versions that have been assigned before. So the partition stops. An operator brings the data back, or stops
-// everything and recovers what is left (topology.Recover), which begins a new generation.
+// and reusing versions that have been assigned before. So the partition stops. An operator brings the data back, or
+// stops everything and recovers what is left (topology.Recover), which begins a new generation.
 //
 // Whatever was built in an earlier generation is then ignored. The local store is set aside, and snapshots and markers
 // are skipped. If commands were lost, so are the command offsets in events and outcomes.
@@ -32,7 +32,8 @@ var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
 
 func lost(p *partition, topic, format string, args ...any) error {
 	return fmt.Errorf("%w: partition %s: %s; check the brokers first: if the data comes back, restart the processor; "+
-		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`", errLost, p, fmt.Sprintf(format, args...), topic, p.number)
+		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`",
+		errLost, p, fmt.Sprintf(format, args...), topic, p.number)
 }
 
 // replaced returns a topic whose ID is not the recorded one.
@@ -42,6 +43,7 @@ func (d described) replaced(topics topology.Topics) (topic string, ok bool) {
 			return topic, true
 		}
 	}
+
 	return "", false
 }
 
@@ -51,22 +53,27 @@ func (p *partition) contradiction(cp *store.Checkpoint, log bounds) error {
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
 	}
-	events, outcomes := p.topics.Events, p.topics.Outcomes
+
+	events := p.topics.Events
+	outcomes := p.topics.Outcomes
 	switch {
 	case noted:
 		return lost(p, why.topic, "%s", why.what)
 	case cp.EventsID != log.eventsID:
 		return lost(p, events, "topic %s was deleted and recreated", events)
 	case cp.NextEvent > log.end[events]:
-		return lost(p, events, "%s ends at offset %d, but events up to %d were processed", events, log.end[events], cp.NextEvent)
+		return lost(p, events, "%s ends at offset %d, but events up to %d were processed",
+			events, log.end[events], cp.NextEvent)
 	case cp.NextOutcome > log.end[outcomes]:
-		return lost(p, outcomes, "%s ends at offset %d, but outcomes up to %d were written", outcomes, log.end[outcomes], cp.NextOutcome)
+		return lost(p, outcomes, "%s ends at offset %d, but outcomes up to %d were written",
+			outcomes, log.end[outcomes], cp.NextOutcome)
 	}
+
 	return nil
 }
 
-// checkTruncation returns an error if the commands were truncated below what has been decided. They may have grown beyond that
-// since, and the commands that reused the offsets of lost ones would be skipped.
+// checkTruncation returns an error if the commands were truncated below what has been decided. They may have grown
+// beyond that since, and the commands that reused the offsets of lost ones would be skipped.
 func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Offset) error {
 	topic, read := p.topics.Commands, kadm.Offsets{}
 	read.Add(decided)
@@ -74,9 +81,12 @@ func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decide
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
 	}
+
 	if at, ok := cut.Lookup(topic, p.number); ok {
-		return lost(p, topic, "%s was cut off at offset %d, but commands up to %d were decided", topic, at.At, decided.At)
+		return lost(p, topic, "%s was cut off at offset %d, but commands up to %d were decided",
+			topic, at.At, decided.At)
 	}
+
 	return nil
 }
 
@@ -85,27 +95,37 @@ func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decide
 func (p *partition) regressed() (dataLoss, bool) {
 	for i := range p.over.events {
 		if at := p.over.events[i].record.Offset; at < p.cp.NextEvent {
-			return dataLoss{p.topics.Events, fmt.Sprintf("an event was given offset %d, but events up to %d were processed", at, p.cp.NextEvent)}, true
+			return dataLoss{
+				p.topics.Events,
+				fmt.Sprintf("an event was given offset %d, but events up to %d were processed", at, p.cp.NextEvent),
+			}, true
 		} else if at < unwritten {
 			break // offsets are ascending
 		}
 	}
+
 	for _, o := range p.over.outcomes {
 		if o.Offset < p.cp.NextOutcome {
-			return dataLoss{p.topics.Outcomes, fmt.Sprintf("an outcome was given offset %d, but outcomes up to %d were written", o.Offset, p.cp.NextOutcome)}, true
+			return dataLoss{
+				p.topics.Outcomes,
+				fmt.Sprintf("an outcome was given offset %d, but outcomes up to %d were written",
+					o.Offset, p.cp.NextOutcome),
+			}, true
 		} else if o.Offset < unwritten {
 			break
 		}
 	}
+
 	return dataLoss{}, false
 }
 
-// noteInDoubt is called after a transaction that could not be written. It records the last committed event in the store,
-// because the log may have been truncated, and have grown again by the records that could be written since.
+// noteInDoubt is called after a transaction that could not be written. It records the last committed event in the
+// store, because the log may have been truncated, and have grown again by the records that could be written since.
 func (p *partition) noteInDoubt() error {
 	if p.last.stream == "" {
 		return nil
 	}
+
 	b := binary.BigEndian.AppendUint64(nil, uint64(p.last.offset))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.last.version))
 	return p.store.SetNote(store.InDoubt, append(b, p.last.stream...))
@@ -120,17 +140,25 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int6
 	if len(b) <= 16 {
 		return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(b))
 	}
-	last := wrote{int64(binary.BigEndian.Uint64(b)), event.StreamKey(b[16:]), event.Version(binary.BigEndian.Uint64(b[8:]))}
+
+	last := wrote{
+		int64(binary.BigEndian.Uint64(b)),
+		event.StreamKey(b[16:]),
+		event.Version(binary.BigEndian.Uint64(b[8:])),
+	}
 	there := last.offset < start // it was there, and was deleted by retention
 	if !there {
 		if there, err = rs.has(ctx, p, &last); err != nil {
 			return err
 		}
 	}
+
 	if there {
 		return p.store.DeleteNote(store.InDoubt)
 	}
-	return lost(p, p.topics.Events, "version %d of stream %s was written at offset %d, but is no longer there", last.version, last.stream, last.offset)
+
+	return lost(p, p.topics.Events, "version %d of stream %s was written at offset %d, but is no longer there",
+		last.version, last.stream, last.offset)
 }
 
 // has reports whether the log still has the event at its offset.
@@ -141,9 +169,12 @@ func (rs *restorer) has(ctx context.Context, p *partition, w *wrote) (bool, erro
 	if errors.Is(err, event.ErrCorrupt) {
 		return false, nil
 	}
+
 	if err != nil { // an abandoned transaction may be in the way
-		return false, errors.Join(fmt.Errorf("%w: restore %s: read its last event again: %w", event.ErrUnavailable, p, err), rs.stuck(p, p.topics.Events)(ctx))
+		return false, errors.Join(fmt.Errorf("%w: restore %s: read its last event again: %w",
+			event.ErrUnavailable, p, err), rs.stuck(p, p.topics.Events)(ctx))
 	}
+
 	var e event.Envelope
 	return record.ParseEvent(found[0], p.typ.Name, nil, &e) == nil && e.Key() == w.stream && e.Version == w.version, nil
 }
@@ -172,14 +203,17 @@ func (p *Processor) setAside(part *partition) error {
 		if err := part.store.Close(); err != nil {
 			p.cfg.Logger.Warn("cannot close a local store", "partition", part.String(), "error", err)
 		}
+
 		part.store = nil
 		aside := part.dir + ".lost-" + strconv.FormatInt(time.Now().Unix(), 10)
 		if err := os.Rename(part.dir, aside); err != nil {
 			return fmt.Errorf("set the local store of %s aside: %w", part, err)
 		}
+
 		p.cfg.Logger.Warn("the log was recovered after a loss: the local store is set aside and rebuilt from the log",
 			"partition", part.String(), "aside", aside, "recovered", time.UnixMilli(part.recovery.Number()).UTC())
 	}
+
 	var err error
 	part.store, err = p.stores.Open(part.dir)
 	return err
@@ -190,6 +224,7 @@ func (p *partition) commandsLoss() topology.CommandsLoss {
 	if p.recovery == nil || p.recovery.Commands == nil {
 		return topology.CommandsLoss{}
 	}
+
 	return *p.recovery.Commands
 }
 

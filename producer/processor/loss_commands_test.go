@@ -27,10 +27,13 @@ func TestTruncatedCommands(t *testing.T) {
 	if why := l.stopped(proc); !strings.Contains(why, "recover --lost "+accountTopics.Commands+"/0") {
 		t.Errorf("it says %s", why)
 	}
+
 	stop()
-	if lost := l.recover(); len(lost) != 1 || lost[0].Group != "cqrsflow.processor" || lost[0].Committed != 81 || lost[0].End != 40 {
+	if lost := l.recover(); len(lost) != 1 || lost[0].Group != "cqrsflow.processor" || lost[0].Committed != 81 ||
+		lost[0].End != 40 {
 		t.Errorf("recovered: %+v", lost)
 	}
+
 	_, stop = l.process(l.looking)
 	// This command has no ID either, so its ID is its offset, which a lost command had before.
 	l.unnamed(40, 1)
@@ -38,6 +41,7 @@ func TestTruncatedCommands(t *testing.T) {
 	if o := l.do(l.publisher(), c, amount(1)); o.Version != 19 {
 		t.Errorf("%+v", o)
 	}
+
 	stop()
 	if lost := l.recover(); len(lost) > 0 {
 		t.Errorf("lost again: %v", lost)
@@ -59,9 +63,11 @@ func TestCommandsGrownBeyondTheOldOffset(t *testing.T) {
 	if lost := l.recover(); len(lost) != 1 {
 		t.Fatalf("recovered: %v", lost)
 	}
+
 	for i := range int64(60) {
 		l.unnamed(40+i, 1)
 	}
+
 	l.process(l.looking)
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 16+60+1 {
 		t.Errorf("version %d, want %d", o.Version, 16+60+1)
@@ -84,22 +90,26 @@ func TestOffsetsCountAgainAfterALoss(t *testing.T) {
 	if o := l.do(p, command("s0", "withdraw"), amount(1000)); o.Kind != event.Rejected {
 		t.Fatalf("%+v", o)
 	}
+
 	stop()
 	end := l.end(accountTopics.Outcomes)
 	if err := l.cluster.DeleteRecords(accountTopics.Outcomes, 0, end); err != nil {
 		t.Fatal(err)
 	}
+
 	l.dir = t.TempDir()
 	l.process(l.looking)
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 10 {
 		t.Errorf("%+v", o)
 	}
+
 	var again []*kgo.Record
 	for _, r := range l.logged(accountTopics.Outcomes) {
 		if r.Attrs.IsTransactional() {
 			again = append(again, r)
 		}
 	}
+
 	if len(again) != 1 {
 		t.Errorf("%d commands were decided, want the new one only", len(again))
 	}
@@ -117,15 +127,20 @@ func TestCommandsCutOffWhileServing(t *testing.T) {
 	p := l.publisher()
 	l.fill(p)
 	cutBack()
-	if _, err := l.publisher().Publish(l.context(10*time.Second), command("s0", "deposit"), "account", record.JSON, amount(1)); err != nil {
+	if _, err := l.publisher().Publish(l.context(10*time.Second), command("s0", "deposit"), "account", record.JSON,
+		amount(1)); err != nil {
 		t.Fatal(err)
 	}
-	if why := l.stopped(proc); !strings.Contains(why, accountTopics.Commands+" was cut off at offset 41, but commands up to 80 were decided") {
+
+	if why := l.stopped(proc); !strings.Contains(why,
+		accountTopics.Commands+" was cut off at offset 41, but commands up to 80 were decided") {
 		t.Errorf("it says %s", why)
 	}
+
 	if got := len(l.events()["s0"]); got != 16 {
 		t.Errorf("stream s0 has %d events, want 16", got)
 	}
+
 	stop()
 	l.recover()
 	proc, _ = l.process(l.looking)
@@ -150,23 +165,29 @@ func TestCommandsCutOffAndGrown(t *testing.T) {
 			if !serving {
 				stop()
 			}
+
 			cutBack()
 			if err := l.cluster.MoveTopicPartition(accountTopics.Commands, 0, 0); err != nil {
 				t.Fatal(err)
 			}
+
 			for i := range int64(60) {
 				l.unnamed(40+i, 1)
 			}
+
 			if !serving {
 				proc, stop = l.process(l.looking)
 			}
+
 			if why := l.stopped(proc); !strings.Contains(why, "at offset 40, but commands up to 80 were decided") {
 				t.Errorf("it says %s", why)
 			}
+
 			stop()
 			if lost := l.recover(); len(lost) != 1 {
 				t.Errorf("recovered: %+v", lost)
 			}
+
 			proc, _ = l.process(l.looking)
 			l.serves(proc)
 			if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 16+60+1 {

@@ -39,15 +39,31 @@ type lossLab struct {
 func newLossLab(t *testing.T) *lossLab {
 	t.Helper()
 	t.Parallel()
-	data, network := t.TempDir(), &kfake.VirtualNetwork{} // where nobody else takes the port while the brokers are down
-	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.Ports(9092), kfake.ListenFn(network.Listen), kfake.DataDir(data), kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"})}
+	data := t.TempDir()
+	network := &kfake.VirtualNetwork{} // where nobody else takes the port while the brokers are down
+	opts := []kfake.Opt{
+		kfake.NumBrokers(1),
+		kfake.Ports(9092),
+		kfake.ListenFn(network.Listen),
+		kfake.DataDir(data),
+		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}),
+	}
 	cluster, err := kfake.NewCluster(opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(cluster)
-	kafka := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext), kgo.MetadataMinAge(10 * time.Millisecond)}
-	l := &lossLab{lab: &lab{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType()}, data: data, opts: opts}
+	kafka := []kgo.Opt{
+		kgo.SeedBrokers(cluster.ListenAddrs()...),
+		kgo.Dialer(network.DialContext),
+		kgo.MetadataMinAge(10 * time.Millisecond),
+	}
+	l := &lossLab{
+		lab:  &lab{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType()},
+		data: data,
+		opts: opts,
+	}
 	t.Cleanup(func() { l.cluster.Close() })
 	l.connect()
 	l.apply()
@@ -62,6 +78,7 @@ func (l *lossLab) connect() {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.t.Cleanup(cl.Close)
 	l.adm = kadm.NewClient(cl)
 	l.top = topology.New(cl, topology.Config{Partitions: 1, Replication: 1}, []string{"account"})
@@ -85,6 +102,7 @@ func (l *lossLab) check() {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.recorded = actual["account"].TopicIDs
 }
 
@@ -95,6 +113,7 @@ func (l *lossLab) recover(named ...string) []topology.Loss {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.check()
 	return lost
 }
@@ -108,7 +127,8 @@ func (l *lossLab) delete(topics ...string) {
 
 func (l *lossLab) looking(c *Config) {
 	rounds(c)
-	c.LookEvery, c.TopicIDs = 20*time.Millisecond, l.recorded
+	c.LookEvery = 20 * time.Millisecond
+	c.TopicIDs = l.recorded
 }
 
 // stopped waits until the partition has stopped, and returns why.
@@ -119,6 +139,7 @@ func (l *lossLab) stopped(p *Processor) string {
 		if p.State == stopped {
 			why = p.Err.Error()
 		}
+
 		return p.State == stopped
 	})
 	return why
@@ -135,6 +156,7 @@ func (l *lossLab) end(topic string) int64 {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return end[topic]
 }
 
@@ -154,6 +176,7 @@ func (l *lossLab) asides() []string {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return found
 }
 
@@ -161,7 +184,8 @@ func (l *lossLab) asides() []string {
 // been restored from a backup.
 func (l *lossLab) mark(topic string) (cutBack func()) {
 	l.t.Helper()
-	dir, saved := filepath.Join(l.data, "partitions", topic+"-0"), filepath.Join(l.t.TempDir(), "saved")
+	dir := filepath.Join(l.data, "partitions", topic+"-0")
+	saved := filepath.Join(l.t.TempDir(), "saved")
 	l.restart(func() {
 		if err := os.CopyFS(saved, os.DirFS(dir)); err != nil {
 			l.t.Fatal(err)
@@ -172,9 +196,11 @@ func (l *lossLab) mark(topic string) (cutBack func()) {
 			if err := os.RemoveAll(dir); err != nil {
 				l.t.Fatal(err)
 			}
+
 			if err := os.CopyFS(dir, os.DirFS(saved)); err != nil {
 				l.t.Fatal(err)
 			}
+
 			if err := os.Remove(filepath.Join(l.data, "seq_windows.json")); err != nil && !os.IsNotExist(err) {
 				l.t.Fatal(err)
 			}
@@ -191,6 +217,7 @@ func (l *lossLab) restart(between func()) {
 	if l.cluster, err = kfake.NewCluster(l.opts...); err != nil {
 		l.t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(l.cluster)
 	l.connect()
 }
@@ -203,7 +230,12 @@ func (l *lossLab) unnamed(at int64, n int) {
 		l.t.Fatal(err)
 	}
 	defer cl.Close()
-	r := &kgo.Record{Topic: accountTopics.Commands, Key: []byte("s0"), Value: amount(n), Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("account.v1.deposit")}}}
+	r := &kgo.Record{
+		Topic:   accountTopics.Commands,
+		Key:     []byte("s0"),
+		Value:   amount(n),
+		Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("account.v1.deposit")}},
+	}
 	if err := cl.ProduceSync(l.context(10*time.Second), r).FirstErr(); err != nil {
 		l.t.Fatal(err)
 	}
@@ -215,7 +247,8 @@ func (l *lossLab) unnamed(at int64, n int) {
 // aborted writes events in a transaction that it aborts.
 func (l *lossLab) aborted(n int) {
 	l.t.Helper()
-	cl, err := kgo.NewClient(append(l.kafka, kgo.TransactionalID("aborts"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	cl, err := kgo.NewClient(
+		append(l.kafka, kgo.TransactionalID("aborts"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -223,12 +256,19 @@ func (l *lossLab) aborted(n int) {
 	if err := cl.BeginTransaction(); err != nil {
 		l.t.Fatal(err)
 	}
+
 	for range n {
-		cl.Produce(context.Background(), &kgo.Record{Topic: accountTopics.Events, Key: []byte("s0"), Value: []byte("x")}, nil)
+		cl.Produce(context.Background(), &kgo.Record{
+			Topic: accountTopics.Events,
+			Key:   []byte("s0"),
+			Value: []byte("x"),
+		}, nil)
 	}
+
 	if err := cl.Flush(l.context(10 * time.Second)); err != nil {
 		l.t.Fatal(err)
 	}
+
 	if err := cl.EndTransaction(l.context(10*time.Second), kgo.TryAbort); err != nil {
 		l.t.Fatal(err)
 	}
@@ -242,14 +282,19 @@ func (l *lossLab) outOfOrder() {
 	l.cluster.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		l.cluster.KeepControl()
 		r := req.(*kmsg.ProduceRequest)
-		if !slices.ContainsFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool { return t.TopicID == l.recorded[accountTopics.Events] }) {
+		if !slices.ContainsFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool {
+			return t.TopicID == l.recorded[accountTopics.Events]
+		}) {
 			return nil, nil, false
 		}
+
 		const epochAt = 51 // offset of the producer's epoch in a batch, KIP-98
 		epoch := int32(binary.BigEndian.Uint16(r.Topics[0].Partitions[0].Records[epochAt:]))
-		if refused.CompareAndSwap(-1, epoch); epoch != refused.Load() {
+		refused.CompareAndSwap(-1, epoch)
+		if epoch != refused.Load() {
 			return nil, nil, false
 		}
+
 		return refusal(r, kerr.OutOfOrderSequenceNumber), nil, true
 	})
 }

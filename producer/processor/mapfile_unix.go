@@ -23,9 +23,12 @@ func mapFile(path string, size int) (mapped []byte, unmap func(), err error) {
 	if _, err := f.WriteAt(content, 0); err != nil {
 		return nil, nil, err
 	}
-	if mapped, err = syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED); err != nil {
+
+	if mapped, err = syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE,
+		syscall.MAP_SHARED); err != nil {
 		return nil, nil, fmt.Errorf("map %s: %w", path, err)
 	}
+
 	return mapped, func() {
 		_ = syscall.Munmap(mapped) // it fails only for memory that is not mapped
 		_ = os.Remove(path)        // one that stays is harmless

@@ -19,7 +19,10 @@ import (
 )
 
 // patient configures a member with a long session.
-func patient(c *Config) { c.SessionTimeout, c.TransactionTimeout = 4*time.Minute, time.Second }
+func patient(c *Config) {
+	c.SessionTimeout = 4 * time.Minute
+	c.TransactionTimeout = time.Second
+}
 
 // another configures a second process.
 func another(l *lab) func(*Config) {
@@ -30,12 +33,19 @@ func another(l *lab) func(*Config) {
 // member returns a client in the processor's group, which dies without leaving it when ctx ends.
 func (l *lab) member(ctx context.Context, p *Processor, opts ...kgo.Opt) *kgo.Client {
 	l.t.Helper()
-	cl, err := kgo.NewClient(append(append([]kgo.Opt{kgo.WithContext(ctx), kgo.ConsumerGroup(p.cfg.group), kgo.ConsumeTopics(accountTopics.Commands),
-		kgo.Balancers(kgo.CooperativeStickyBalancer()), kgo.SessionTimeout(4 * time.Minute), kgo.RebalanceTimeout(4 * time.Minute),
-		kgo.HeartbeatInterval(10 * time.Millisecond)}, l.kafka...), opts...)...)
+	cl, err := kgo.NewClient(append(append([]kgo.Opt{
+		kgo.WithContext(ctx),
+		kgo.ConsumerGroup(p.cfg.group),
+		kgo.ConsumeTopics(accountTopics.Commands),
+		kgo.Balancers(kgo.CooperativeStickyBalancer()),
+		kgo.SessionTimeout(4 * time.Minute),
+		kgo.RebalanceTimeout(4 * time.Minute),
+		kgo.HeartbeatInterval(10 * time.Millisecond),
+	}, l.kafka...), opts...)...)
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return cl
 }
 
@@ -46,7 +56,8 @@ func TestRemovedAlthoughItLives(t *testing.T) {
 	l := newLab(t, 2)
 	var aborted, removed atomic.Int32
 	count := func(c *Config) {
-		c.Logger, c.Hooks.Transaction = quiet, func(_ int, _ time.Duration, committed bool) {
+		c.Logger = quiet
+		c.Hooks.Transaction = func(_ int, _ time.Duration, committed bool) {
 			if !committed {
 				aborted.Add(1)
 			}
@@ -72,6 +83,7 @@ func TestRemovedAlthoughItLives(t *testing.T) {
 				}
 			})
 		}
+
 		return nil, nil, false
 	})
 	commands := 10
@@ -79,9 +91,12 @@ func TestRemovedAlthoughItLives(t *testing.T) {
 		l.traffic(p, fmt.Sprint("storm", round), 20)
 		commands += 20
 	}
+
 	if n := aborted.Load() - before; n < removals {
-		t.Errorf("%d transactions were aborted, although %d were committed by members that had been removed", n, removals)
+		t.Errorf("%d transactions were aborted, although %d were committed by members that had been removed",
+			n, removals)
 	}
+
 	l.exactlyOnce(commands)
 }
 
@@ -93,11 +108,12 @@ func TestMissingMember(t *testing.T) {
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
 	assigned := make(chan struct{})
-	dead := l.member(ctx, first, kgo.RebalanceTimeout(time.Second+rejoinWithin), kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
-		if len(got) > 0 {
-			close(assigned)
-		}
-	}))
+	dead := l.member(ctx, first, kgo.RebalanceTimeout(time.Second+rejoinWithin),
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
+			if len(got) > 0 {
+				close(assigned)
+			}
+		}))
 	defer dead.Close()
 	<-assigned
 	await(t, "they share", func() bool { return served(first) == 1 })
@@ -108,6 +124,7 @@ func TestMissingMember(t *testing.T) {
 	for n := 1; topology.PartitionOf(event.StreamID(stream), 2) != mine[0].Number; n++ {
 		stream = fmt.Sprint("s", n)
 	}
+
 	pub := l.publisher()
 	for n := range 20 { // some before the rebalance, some during it
 		l.do(pub, command(stream, "deposit"), amount(n))
@@ -124,6 +141,7 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 		if r.(*kmsg.JoinGroupRequest).MemberID == mine.Load() {
 			joins.Add(1)
 		}
+
 		return nil, nil, false
 	})
 	p, stop := l.process(patient)
@@ -138,9 +156,11 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, m := range groups[p.cfg.group].Members {
 			ids = append(ids, m.MemberID)
 		}
+
 		return ids
 	}
 	mine.Store(members()[0])
@@ -163,10 +183,12 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 	await(t, "the processor waits for the group", func() bool { return joins.Load() > before })
 	pub := l.publisher()
 	for n := range 10 { // what is decided now cannot be committed
-		if _, err := pub.Publish(t.Context(), command(fmt.Sprint("s", n), "deposit"), "account", record.JSON, amount(n)); err != nil {
+		if _, err := pub.Publish(t.Context(), command(fmt.Sprint("s", n), "deposit"), "account", record.JSON,
+			amount(n)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -177,6 +199,7 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 	case <-time.After(30 * time.Second):
 		t.Fatal("the processor waits for the group")
 	}
+
 	if left := members(); slices.Contains(left, mine.Load().(string)) {
 		t.Errorf("the group waits for who has ended: %v", left)
 	}

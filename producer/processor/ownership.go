@@ -78,6 +78,7 @@ func (w *worker) revoked(m map[string][]int32, disarmed bool) {
 			}
 		}
 	}
+
 	var leaving []*owned
 	if !w.mu.busy {
 		leaving, w.mu.leaving = w.mu.leaving, nil
@@ -142,6 +143,7 @@ func (w *worker) close(o *owned) {
 	if o.release == nil {
 		return
 	}
+
 	if err := o.release(); err != nil {
 		w.log.Warn("cannot close a local store", "partition", o.part.String(), "error", err)
 	}
@@ -169,6 +171,7 @@ func (w *worker) serving(tp topicPartition) *owned {
 	if o := w.mu.owned[tp]; o != nil && o.state == serving {
 		return o
 	}
+
 	return nil
 }
 
@@ -203,6 +206,7 @@ func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *owned, k
 		if before != nil {
 			<-before // it has finished restoring, and is about to end
 		}
+
 		w.restore(ctx, cl, o, known)
 	}()
 }
@@ -215,10 +219,12 @@ func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *owned, known *a
 		if attempt > 0 {
 			known = w.p.ask(ctx, o.tp.topic)
 		}
+
 		err := w.tryRestore(ctx, o, known)
 		if ctx.Err() != nil {
 			return
 		}
+
 		var events int64
 		w.mu.Lock()
 		news := o.err == nil || err == nil || o.err.Error() != err.Error()
@@ -231,6 +237,7 @@ func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *owned, known *a
 		default:
 			o.state = restoring
 		}
+
 		state := o.state
 		if state == serving && w.mu.wake != nil {
 			w.mu.wake() // a snapshot round may be due
@@ -242,14 +249,18 @@ func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *owned, known *a
 			if h := w.p.cfg.Hooks.Restored; h != nil {
 				h(o.part.typ.Name, o.tp.number, events, time.Since(began))
 			}
+
 			return
 		case stopped:
 			if news {
 				w.log.Error("partition stopped", "topic", o.tp.topic, "partition", o.tp.number, "error", err)
 			}
+
 			return
 		}
-		w.log.Warn("cannot restore a partition; trying again", "topic", o.tp.topic, "partition", o.tp.number, "error", err)
+
+		w.log.Warn("cannot restore a partition; trying again",
+			"topic", o.tp.topic, "partition", o.tp.number, "error", err)
 		if backoff.Wait(ctx, 20*time.Millisecond, 5*time.Second, attempt) != nil {
 			return
 		}
@@ -262,14 +273,26 @@ func (w *worker) tryRestore(ctx context.Context, o *owned, known *answers) error
 	if err != nil {
 		return err
 	}
-	rs := restorer{opts: w.p.cfg.Kafka, admin: w.p.admin, group: w.p.cfg.group, log: w.log, described: d, setAside: w.p.setAside, rebuilding: w.p.rebuilding}
+
+	rs := restorer{
+		opts:       w.p.cfg.Kafka,
+		admin:      w.p.admin,
+		group:      w.p.cfg.group,
+		log:        w.log,
+		described:  d,
+		setAside:   w.p.setAside,
+		rebuilding: w.p.rebuilding,
+	}
 	for {
 		if o.part == nil {
 			if o.part, o.release, err = w.p.acquire(ctx, t, o.tp.number); err != nil {
 				return err
 			}
 		}
-		o.part.count, o.part.recovery, o.reached = d.count, recoveries.Of(t.Name, o.tp.number), 0
+
+		o.part.count = d.count
+		o.part.recovery = recoveries.Of(t.Name, o.tp.number)
+		o.reached = 0
 		freed, err := w.p.untilFirstIsFree(ctx, o.part, func(ctx context.Context) (err error) {
 			o.next, err = rs.restore(ctx, o.part)
 			return err
@@ -277,6 +300,7 @@ func (w *worker) tryRestore(ctx context.Context, o *owned, known *answers) error
 		if !freed {
 			return err
 		}
+
 		w.close(o)
 		o.part, o.release = nil, nil
 	}
@@ -286,7 +310,13 @@ func (w *worker) status() (parts []Partition, joined bool, out error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for tp, o := range w.mu.owned {
-		parts = append(parts, Partition{Aggregate: w.p.types[tp.topic].Name, Number: tp.number, State: o.state, Err: o.err})
+		parts = append(parts, Partition{
+			Aggregate: w.p.types[tp.topic].Name,
+			Number:    tp.number,
+			State:     o.state,
+			Err:       o.err,
+		})
 	}
+
 	return parts, w.mu.joined, w.mu.out
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// While a transaction waits for a frozen broker, the worker loses a partition, is assigned it again, and restores it. The abort of that
-// transaction must not stop fetching it.
+// While a transaction waits for a frozen broker, the worker loses a partition, is assigned it again, and restores it.
+// The abort of that transaction must not stop fetching it.
 func TestAbortLeavesAReassignedPartitionAlone(t *testing.T) {
 	cl, err := kgo.NewClient()
 	if err != nil {

@@ -25,26 +25,42 @@ const pageKey = "!known/"
 func (p *partition) writePage(emit emit) error {
 	r, step := &p.round, &p.over.round
 	page, next, err := p.store.Page(r.window, r.done.GetCommandOffset())
-	if step.window = next; err != nil || len(page.Commands) == 0 {
+	step.window = next
+	if err != nil || len(page.Commands) == 0 {
 		return err
 	}
-	value, err := proto.Marshal(&cqrsflowv1.KnownCommands{Epoch: page.Epoch, Generation: p.cp.Generation, Commands: page.Commands})
+
+	value, err := proto.Marshal(&cqrsflowv1.KnownCommands{
+		Epoch:      page.Epoch,
+		Generation: p.cp.Generation,
+		Commands:   page.Commands,
+	})
 	if err != nil {
 		return err
 	}
+
 	w := proto.CloneOf(r.marker.Window)
 	n := slices.IndexFunc(w.Pages, func(e int64) bool { return store.Expired(e, w.Epoch) })
 	if n < 0 {
-		n, w.Pages, w.Checksums = len(w.Pages), append(w.Pages, 0), append(w.Checksums, 0)
+		n = len(w.Pages)
+		w.Pages = append(w.Pages, 0)
+		w.Checksums = append(w.Checksums, 0)
 	}
-	w.Pages[n], w.Checksums[n] = page.Epoch, crc32.ChecksumIEEE(value)
+
+	w.Pages[n] = page.Epoch
+	w.Checksums[n] = crc32.ChecksumIEEE(value)
 	step.pages = w
-	emit(&kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(pageKey + strconv.Itoa(n)), Value: value})
+	emit(&kgo.Record{
+		Topic:     p.topics.Snapshots,
+		Partition: p.number,
+		Key:       []byte(pageKey + strconv.Itoa(n)),
+		Value:     value,
+	})
 	return nil
 }
 
-// loadPage adds the commands of a page, and its checksum to those that were read. Those of a round that was not completed are read again from the log, which does no
-// harm.
+// loadPage adds the commands of a page, and its checksum to those that were read. Those of a round that was not
+// completed are read again from the log, which does no harm.
 func loadPage(to *store.SnapshotLoader, r *kgo.Record, generation int64, read map[uint32]bool) (is fitness, err error) {
 	var page cqrsflowv1.KnownCommands
 	if err := proto.Unmarshal(r.Value, &page); err != nil {
@@ -53,20 +69,23 @@ func loadPage(to *store.SnapshotLoader, r *kgo.Record, generation int64, read ma
 	if page.Generation != generation {
 		return older, nil
 	}
+
 	read[crc32.ChecksumIEEE(r.Value)] = true
 	if intact, err := to.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands}); err != nil || !intact {
 		return damaged, err
 	}
+
 	return usable, nil
 }
 
-// lacksPages reports whether a page that the marker's window needs was lost, or overwritten: owners with stores of their own
-// each continue their own last round.
+// lacksPages reports whether a page that the marker's window needs was lost, or overwritten: owners with stores of
+// their own each continue their own last round.
 func lacksPages(window *cqrsflowv1.KnownWindow, read map[uint32]bool) bool {
 	for n, epoch := range window.GetPages() {
 		if !store.Expired(epoch, window.Epoch) && !read[window.Checksums[n]] {
 			return true
 		}
 	}
+
 	return false
 }

@@ -31,9 +31,9 @@ type limits struct {
 	roundStep     int
 }
 
-// partition is an owned partition of an aggregate type or a boundary, with its local store, its cache, and the overlay of the current
-// transaction. Between transactions the overlay is empty. An aborted transaction drops it and leaves no other trace; a
-// committed one moves it into the store. It must be used by one goroutine at a time.
+// partition is an owned partition of an aggregate type or a boundary, with its local store, its cache, and the overlay
+// of the current transaction. Between transactions the overlay is empty. An aborted transaction drops it and leaves no
+// other trace; a committed one moves it into the store. It must be used by one goroutine at a time.
 type partition struct {
 	typ    *aggregates.Type
 	topics topology.Topics
@@ -42,7 +42,8 @@ type partition struct {
 	count  int32
 	limits limits
 	store  *store.Store
-	// dir is the store's folder. supersedes means that it is a spare store that has caught up with the log (see handover.go).
+	// dir is the store's folder. supersedes means that it is a spare store that has caught up with the log (see
+	// handover.go).
 	dir        string
 	supersedes bool
 	cache      *cache
@@ -101,14 +102,17 @@ func (p *partition) String() string { return fmt.Sprintf("%s/%d", p.typ.Name, p.
 // begin resets the overlay for a new transaction.
 func (p *partition) begin() {
 	if p.over.streams == nil {
-		p.over.streams, p.over.index = map[event.StreamKey]*loaded{}, map[store.CommandKey]int{}
+		p.over.streams = map[event.StreamKey]*loaded{}
+		p.over.index = map[store.CommandKey]int{}
 		p.over.claimants = map[store.ValueKey]event.StreamKey{}
 	}
+
 	p.over.events = p.over.events[:0]
 	p.over.round = roundStep{}
 	p.over.outcomes = p.over.outcomes[:0]
 	p.over.nextCommand = p.cp.NextCommand
-	p.over.lastAppend, p.over.recorded = p.cp.LastAppend, time.Unix(0, p.cp.Recorded)
+	p.over.lastAppend = p.cp.LastAppend
+	p.over.recorded = time.Unix(0, p.cp.Recorded)
 }
 
 // abort drops the overlay, but keeps its memory for the next transaction.
@@ -119,7 +123,9 @@ func (p *partition) abort() {
 	clear(p.over.events)
 	clear(p.over.outcomes)
 	clear(p.over.claimants)
-	p.over.events, p.over.known, p.over.claims = p.over.events[:0], p.over.known[:0], nil
+	p.over.events = p.over.events[:0]
+	p.over.known = p.over.known[:0]
+	p.over.claims = nil
 }
 
 // load returns the stream's current state from the overlay, the cache or the store, which replays it from the latest
@@ -130,8 +136,10 @@ func (p *partition) abort() {
 func (p *partition) load(id event.StreamKey) (l *loaded, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			l, err = nil, fmt.Errorf("%w: load %s/%s: panic: %v", event.ErrUndecodable, p.typ.Name, id, reason)
+			l = nil
+			err = fmt.Errorf("%w: load %s/%s: panic: %v", event.ErrUndecodable, p.typ.Name, id, reason)
 		}
+
 		if err != nil && !unreadable(err) {
 			p.damaged = true
 		}
@@ -139,35 +147,45 @@ func (p *partition) load(id event.StreamKey) (l *loaded, err error) {
 	if l, ok := p.over.streams[id]; ok {
 		return l, nil
 	}
+
 	if l, ok := p.cache.get(id); ok {
 		p.cached++
 		return l, nil
 	}
+
 	t := p.typ
 	if t.Members != nil {
 		if t, err = t.Of(id.In(t.Name).Aggregate); err != nil {
 			return nil, err
 		}
 	}
+
 	l = &loaded{id: id, typ: t, Snapshot: t.Begin()}
 	h, ok, err := p.store.Head(id)
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 	}
+
 	if !ok {
 		l.inlined = true
 		return l, nil
 	}
+
 	p.read++
 	l.head, l.stored = h, h.Version
 	l.RecordedTime = time.Unix(0, h.RecordedTime).UTC()
 	if h.Inline != nil {
-		l.bytes, l.Version, l.inlined, l.head.Inline = len(h.Inline), h.Version, true, nil
+		l.bytes = len(h.Inline)
+		l.Version = h.Version
+		l.inlined = true
+		l.head.Inline = nil
 		if l.State, err = t.Codec.DecodeState(h.Inline); err != nil {
 			return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 		}
+
 		return l, nil
 	}
+
 	if h.Snapshot > 0 {
 		found, err := p.store.Snapshot(id, func(b []byte) error {
 			l.bytes = len(b)
@@ -180,8 +198,10 @@ func (p *partition) load(id event.StreamKey) (l *loaded, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 		}
+
 		l.Version = h.Snapshot
 	}
+
 	err = p.store.Events(id, h.Snapshot, func(e *event.Envelope) error {
 		l.bytes += len(e.Data)
 		l.Snapshot, err = t.Extend(l.Snapshot, e)
@@ -193,6 +213,7 @@ func (p *partition) load(id event.StreamKey) (l *loaded, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 	}
+
 	l.RecordedTime = time.Unix(0, h.RecordedTime).UTC()
 	return l, nil
 }
@@ -206,7 +227,8 @@ func unreadable(err error) bool {
 func (p *partition) encodeState(l *loaded) (data []byte, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			data, err = nil, fmt.Errorf("encode a state of %s: panic: %v", p.typ.Name, reason)
+			data = nil
+			err = fmt.Errorf("encode a state of %s: panic: %v", p.typ.Name, reason)
 		}
 	}()
 	return l.typ.Codec.EncodeState(nil, l.State)
@@ -217,6 +239,7 @@ func (p *partition) encoded(l *loaded) ([]byte, error) {
 	if l.encoded != nil {
 		return l.encoded, nil
 	}
+
 	data, err := p.encodeState(l)
 	if err != nil {
 		return nil, err
@@ -224,24 +247,28 @@ func (p *partition) encoded(l *loaded) ([]byte, error) {
 	if data == nil {
 		data = []byte{}
 	}
+
 	return data, nil
 }
 
 // small reports whether a state may be small enough to be stored in its head.
 func (p *partition) small(l *loaded) bool { return l.bytes <= 8*p.limits.inline }
 
-// checkState returns an error if a new state could not be stored or shown, such as one with a text that is not UTF-8. It looks only
-// if the state must be encoded anyway, for its head or because it is wanted in the outcome. To encode a large state for
-// every command would take longer than to decide it.
+// checkState returns an error if a new state could not be stored or shown, such as one with a text that is not UTF-8.
+// It looks only if the state must be encoded anyway, for its head or because it is wanted in the outcome. To encode a
+// large state for every command would take longer than to decide it.
 func (p *partition) checkState(l *loaded, wanted bool) (err error) {
-	if l.encoded = nil; !wanted && !p.small(l) {
+	l.encoded = nil
+	if !wanted && !p.small(l) {
 		return nil
 	}
+
 	if m, ok := l.State.(proto.Message); ok {
 		if err := schemas.Check(m); err != nil {
 			return err
 		}
 	}
+
 	l.encoded, err = p.encoded(l)
 	return err
 }
@@ -251,11 +278,13 @@ func (p *partition) lookup(key store.CommandKey) (*store.Accepted, error) {
 	if i, ok := p.over.index[key]; ok {
 		return &p.over.known[i].Accepted, nil
 	}
+
 	k, ok, err := p.store.Accepted(p.cp.Epoch, key)
 	p.damaged = p.damaged || err != nil
 	if err != nil || !ok {
 		return nil, err
 	}
+
 	return new(k), nil
 }
 
@@ -279,22 +308,28 @@ func (p *partition) commit() (err error) {
 	if err := p.recordRound(b); err != nil {
 		return err
 	}
+
 	ids := slices.Sorted(maps.Keys(p.over.streams)) // sorted keys are less work for Pebble
 	for _, id := range ids {
 		l := p.over.streams[id]
 		if l.stored == 0 || l.head.Offset < cp.Round {
 			b.Mark(id)
 		}
+
 		p.inline(b, id, l)
 	}
+
 	for i := range p.over.events {
 		e := &p.over.events[i]
 		h := &p.over.streams[e.stream].head
 		if h.Inline == nil {
 			b.PutEvent(e.stream, &e.env)
 		}
-		cp.NextEvent, h.Offset = max(cp.NextEvent, e.record.Offset+1), e.record.Offset
+
+		cp.NextEvent = max(cp.NextEvent, e.record.Offset+1)
+		h.Offset = e.record.Offset
 	}
+
 	for _, c := range p.over.claims {
 		if c.released {
 			b.Release(c.value, c.stream)
@@ -302,11 +337,13 @@ func (p *partition) commit() (err error) {
 			b.Claim(c.value, c.stream)
 		}
 	}
+
 	// Within a transaction, the order in the window does not matter.
 	slices.SortFunc(p.over.known, func(a, b acceptedEntry) int { return bytes.Compare(a.key[:], b.key[:]) })
 	for i := range p.over.known {
 		b.Remember(p.over.known[i].key, &p.over.known[i].Accepted)
 	}
+
 	for _, id := range ids {
 		l := p.over.streams[id]
 		if l.head.Inline == nil && (l.inlined || l.head.Version-l.head.Snapshot >= p.limits.snapshotEvery) {
@@ -314,25 +351,34 @@ func (p *partition) commit() (err error) {
 				return err
 			}
 		}
-		l.stored, l.inlined = l.head.Version, l.head.Inline != nil
+
+		l.stored = l.head.Version
+		l.inlined = l.head.Inline != nil
 		b.PutHead(id, &l.head)
 		l.head.Inline, l.encoded = nil, nil // the cache has the decoded state
 	}
-	cp.NextCommand, cp.LastAppend, cp.Recorded = p.over.nextCommand, p.over.lastAppend, p.over.recorded.UnixNano()
+
+	cp.NextCommand = p.over.nextCommand
+	cp.LastAppend = p.over.lastAppend
+	cp.Recorded = p.over.recorded.UnixNano()
 	if n := len(p.over.outcomes); n > 0 {
 		cp.NextOutcome = p.over.outcomes[n-1].Offset + 1
 	}
+
 	if err := b.Commit(); err != nil {
 		return err
 	}
+
 	p.cp = *cp
 	if n := len(p.over.events); n > 0 {
 		e := &p.over.events[n-1]
 		p.last = wrote{e.record.Offset, event.StreamKey(strings.Clone(string(e.stream))), e.env.Version}
 	}
+
 	for _, l := range p.over.streams {
 		p.cache.put(l)
 	}
+
 	return nil
 }
 
@@ -341,15 +387,19 @@ func (p *partition) inline(b *store.Batch, id event.StreamKey, l *loaded) {
 	if !p.small(l) {
 		return
 	}
+
 	data, err := p.encoded(l)
 	if err != nil || len(data) > p.limits.inline {
 		return // without an encoded state, its events are kept
 	}
+
 	if !l.inlined {
 		b.DeleteSnapshot(id)
 		b.DeleteEvents(id, l.head.Snapshot, l.stored)
 	}
-	l.head.Inline, l.head.Snapshot = data, l.head.Version
+
+	l.head.Inline = data
+	l.head.Snapshot = l.head.Version
 	l.bytes = len(data)
 }
 
@@ -362,6 +412,7 @@ func (p *partition) putSnapshot(b *store.Batch, l *loaded) error {
 	if err != nil {
 		return fmt.Errorf("snapshot of %s/%s: %w", p.typ.Name, l.id, err)
 	}
+
 	b.PutSnapshot(l.id, data)
 	b.DeleteEvents(l.id, l.head.Snapshot, l.head.Version)
 	l.head.Snapshot = l.head.Version
@@ -376,6 +427,7 @@ func (p *partition) close() error {
 	if p.store == nil {
 		return nil // it was set aside, and a new one could not be opened
 	}
+
 	return p.store.Close()
 }
 

@@ -22,7 +22,8 @@ type Authorizer interface {
 
 // AuthorizationRequest is what an Authorizer decides on.
 type AuthorizationRequest struct {
-	// Principal is the verified sender, as it counts for the stream's type; the zero value if the command was not signed.
+	// Principal is the verified sender, as it counts for the stream's type; the zero value if the command was not
+	// signed.
 	Principal principal.Principal
 	// Command is the command's type, such as "order.v1.PayOrder".
 	Command   string
@@ -73,6 +74,7 @@ func (d *Denial) message() string {
 	case producer.CodePrincipalExpired:
 		return "the command reached the log too long after it was signed; nothing was done, and it can be sent again"
 	}
+
 	return fmt.Sprintf("%s may not do %s on %s/%s", d.Principal, d.Command, d.Aggregate, d.Stream)
 }
 
@@ -94,8 +96,8 @@ type sender struct {
 	reactor bool
 }
 
-// errCopy is why a record proves nothing that is a copy of a refused command. The state may have changed since, but whoever signed
-// it was told that it has no effect. If they repeat the command, it has a new signature.
+// errCopy is why a record proves nothing that is a copy of a refused command. The state may have changed since, but
+// whoever signed it was told that it has no effect. If they repeat the command, it has a new signature.
 var errCopy = errors.New("the record is a copy of a command that was not accepted; sign the command again to repeat it")
 
 // errOtherTenant is why a signature proves nothing for a stream outside its principal's tenant.
@@ -109,8 +111,10 @@ func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content s
 		m := principal.MessageOf(c, content, r.Value)
 		from.who, from.unproven = s.who.keys.Verify([]byte(c.Auth), &m, taken(r, now))
 	}
+
 	if from.who.Kind != principal.Anonymous {
-		from.signature, from.signed = signatureKey(c.Auth), true
+		from.signature = signatureKey(c.Auth)
+		from.signed = true
 		spent, err := p.lookup(from.signature)
 		if err != nil {
 			return err
@@ -119,19 +123,23 @@ func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content s
 			*from = sender{unproven: errCopy}
 		}
 	}
+
 	if who := &from.who; from.signed && c.Tenant == "" {
 		*who = who.Outside()
 	} else if from.signed && who.Tenant != c.Tenant && !who.NamesTenant() {
 		*from = sender{unproven: errOtherTenant}
 	}
+
 	c.Auth, c.Principal = "", ""
 	if from.signed {
 		c.Principal = from.who.String()
 		from.reactor = from.who.Kind == principal.Service && from.who.ID == event.Reactors
 	}
+
 	if !from.reactor {
 		c.Origin, c.After = "", time.Time{}
 	}
+
 	return nil
 }
 
@@ -145,10 +153,22 @@ func (s *step) spend(p *partition, r *kgo.Record, o *event.Outcome) {
 
 // permitted reports whether the command's sender is proven and allowed to send it. If not, scratch has the denial.
 func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any, l *loaded) bool {
-	who, unproven := s.scratch.sender.who, s.scratch.sender.unproven
+	who := s.scratch.sender.who
+	unproven := s.scratch.sender.unproven
 	denied := func(code, policy, reason string) bool {
-		s.scratch.denial = Denial{Principal: who.String(), Tenant: c.Tenant, Aggregate: c.Aggregate, Stream: c.Stream, Command: c.Type, CommandID: c.ID,
-			Code: code, Policy: policy, Reason: reason, Partition: r.Partition, Offset: r.Offset}
+		s.scratch.denial = Denial{
+			Principal: who.String(),
+			Tenant:    c.Tenant,
+			Aggregate: c.Aggregate,
+			Stream:    c.Stream,
+			Command:   c.Type,
+			CommandID: c.ID,
+			Code:      code,
+			Policy:    policy,
+			Reason:    reason,
+			Partition: r.Partition,
+			Offset:    r.Offset,
+		}
 		return false
 	}
 	switch {
@@ -158,12 +178,15 @@ func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any
 	default:
 		return denied(producer.CodePrincipalInvalid, "", unproven.Error())
 	}
+
 	if s.who.authorize == nil {
 		return true
 	}
+
 	if a := s.ask(p, c, who, body, l); !a.Allowed {
 		return denied(producer.CodePermissionDenied, a.Policy, "")
 	}
+
 	return true
 }
 
@@ -174,11 +197,20 @@ func (s *step) ask(p *partition, c *event.Command, who principal.Principal, body
 			if s.panicked != nil {
 				s.panicked(p, c, "", reason, debug.Stack())
 			}
+
 			a = Decision{}
 		}
 	}()
-	return s.who.authorize.Authorize(&AuthorizationRequest{Principal: who, Command: c.Type, Aggregate: c.Aggregate, Stream: c.Stream, Exists: l.Version > 0,
-		Attributes: l.typ.Attributes(l.State), Owner: l.typ.Owner(body), Backdated: !c.Time.IsZero()})
+	return s.who.authorize.Authorize(&AuthorizationRequest{
+		Principal:  who,
+		Command:    c.Type,
+		Aggregate:  c.Aggregate,
+		Stream:     c.Stream,
+		Exists:     l.Version > 0,
+		Attributes: l.typ.Attributes(l.State),
+		Owner:      l.typ.Owner(body),
+		Backdated:  !c.Time.IsZero(),
+	})
 }
 
 // taken returns when the broker received a record. A timestamp from the producer proves nothing, so if the topic has
@@ -188,6 +220,7 @@ func taken(r *kgo.Record, now time.Time) time.Time {
 	if r.Attrs.TimestampType() == logAppendTime {
 		return r.Timestamp
 	}
+
 	return now
 }
 
@@ -195,14 +228,18 @@ func taken(r *kgo.Record, now time.Time) time.Time {
 func (w *worker) audit(denials []Denial) {
 	for i := range denials {
 		d := &denials[i]
-		attrs := []any{"principal", d.Principal, "command", d.Command, "aggregate", d.Aggregate, "stream", string(d.Stream), "commandId", d.CommandID,
-			"code", d.Code, "policy", d.Policy, "partition", d.Partition, "offset", d.Offset}
+		attrs := []any{
+			"principal", d.Principal, "command", d.Command, "aggregate", d.Aggregate, "stream",
+			string(d.Stream), "commandId", d.CommandID,
+			"code", d.Code, "policy", d.Policy, "partition", d.Partition, "offset", d.Offset,
+		}
 		if d.Tenant != "" {
 			attrs = append(attrs, "tenant", d.Tenant)
 		}
 		if d.Reason != "" {
 			attrs = append(attrs, "reason", d.Reason)
 		}
+
 		w.log.Warn("denied", attrs...)
 		if h := w.p.cfg.Hooks.Denied; h != nil {
 			h(*d)

@@ -53,6 +53,7 @@ func keyring(t testing.TB, keys secret.Keys) *principal.Keyring {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return k
 }
 
@@ -62,15 +63,24 @@ var (
 )
 
 // signed signs a command with a signature that is valid for a minute from at.
-func signed(t testing.TB, k *principal.Keyring, who principal.Principal, at time.Time, c event.Command, body []byte) event.Command {
+func signed(
+	t testing.TB,
+	k *principal.Keyring,
+	who principal.Principal,
+	at time.Time,
+	c event.Command,
+	body []byte,
+) event.Command {
 	t.Helper()
 	if c.ID == "" {
 		c.ID = producer.NewCommandID()
 	}
+
 	s := principal.Signer{Keys: k, As: who, Valid: time.Minute, Clock: func() time.Time { return at }}
 	if err := s.Sign(&c, record.JSON, body); err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
@@ -82,40 +92,58 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 	told := make(chan Denial, 10)
 	var log bytes.Buffer
 	_, stop := l.process(func(c *Config) {
-		c.Authorize, c.Hooks.Denied = r, func(d Denial) { told <- d }
+		c.Authorize = r
+		c.Hooks.Denied = func(d Denial) { told <- d }
 		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	})
 	p := l.publisher()
 	l.do(p, command("alice", "deposit"), amount(5))
 	o := l.do(p, command("alice", "withdraw"), amount(3))
-	if o.Kind != event.Denied || o.Code != producer.CodePermissionDenied || o.Version != 1 || o.State != nil || len(o.Events) > 0 || o.Replayed {
+	if o.Kind != event.Denied || o.Code != producer.CodePermissionDenied || o.Version != 1 || o.State != nil ||
+		len(o.Events) > 0 || o.Replayed {
 		t.Fatalf("%+v", o)
 	}
+
 	if strings.Contains(o.Message, "deposits-only") {
 		t.Errorf("the caller is told of the policy: %s", o.Message)
 	}
+
 	d := <-told
-	if want := (Denial{Principal: "anonymous", Aggregate: "account", Stream: "alice", Command: "account.v1.withdraw", CommandID: o.CommandID,
-		Code: producer.CodePermissionDenied, Policy: "deposits-only", Offset: o.CommandOffset}); d != want {
+	if want := (Denial{
+		Principal: "anonymous",
+		Aggregate: "account",
+		Stream:    "alice",
+		Command:   "account.v1.withdraw",
+		CommandID: o.CommandID,
+		Code:      producer.CodePermissionDenied,
+		Policy:    "deposits-only",
+		Offset:    o.CommandOffset,
+	}); d != want {
 		t.Errorf("%+v, want %+v", d, want)
 	}
+
 	if o := l.do(p, command("alice", "deposit"), amount(1)); o.Version != 2 || state(t, o).Balance != 6 {
 		t.Errorf("after a denial: %+v", o)
 	}
+
 	stop()
 	if n := len(l.events()["alice"]); n != 2 {
 		t.Errorf("%d events", n)
 	}
+
 	var lines []string
 	for line := range strings.Lines(log.String()) {
 		if strings.Contains(line, "msg=denied") {
 			lines = append(lines, line)
 		}
 	}
-	if len(lines) != 1 || !strings.Contains(lines[0], "level=WARN") || !strings.Contains(lines[0], "policy=deposits-only") ||
+
+	if len(lines) != 1 || !strings.Contains(lines[0], "level=WARN") ||
+		!strings.Contains(lines[0], "policy=deposits-only") ||
 		!strings.Contains(lines[0], "principal=anonymous") || strings.Contains(lines[0], "amount") {
 		t.Errorf("%q", lines)
 	}
+
 	if len(told) > 0 {
 		t.Errorf("one denial, told more than once: %+v", <-told)
 	}
@@ -134,15 +162,20 @@ func TestThePermissionCheckIsTheThirdStep(t *testing.T) {
 	r.become(nothing)
 
 	n := len(r.all())
-	if o := l.do(p, command("alice", "deposit"), []byte(`{"amount":`)); o.Kind != event.Invalid || o.Code != producer.CodeMalformed {
+	if o := l.do(p, command("alice", "deposit"), []byte(`{"amount":`)); o.Kind != event.Invalid ||
+		o.Code != producer.CodeMalformed {
 		t.Errorf("malformed: %+v", o)
 	}
-	if o := l.do(p, command("alice", "deposit"), []byte(`{"amount":-1}`)); o.Kind != event.Invalid || o.Code != producer.CodeInvalid {
+
+	if o := l.do(p, command("alice", "deposit"), []byte(`{"amount":-1}`)); o.Kind != event.Invalid ||
+		o.Code != producer.CodeInvalid {
 		t.Errorf("invalid: %+v", o)
 	}
+
 	if len(r.all()) != n {
 		t.Error("it was asked about what cannot be read")
 	}
+
 	stale := command("alice", "deposit")
 	stale.ExpectedVersion = new(event.Version(7))
 	for name, c := range map[string]struct {
@@ -156,10 +189,12 @@ func TestThePermissionCheckIsTheThirdStep(t *testing.T) {
 		"before a decision that panics":       {command("alice", "panic"), amount(1)},
 		"before a decision that does nothing": {command("alice", "nothing"), amount(1)},
 	} {
-		if o := l.do(p, c.c, c.body); o.Kind != event.Denied || o.Code != producer.CodePermissionDenied || o.State != nil || o.Replayed || len(o.Events) > 0 {
+		if o := l.do(p, c.c, c.body); o.Kind != event.Denied || o.Code != producer.CodePermissionDenied ||
+			o.State != nil || o.Replayed || len(o.Events) > 0 {
 			t.Errorf("%s: %+v", name, o)
 		}
 	}
+
 	r.become(everything)
 	if o := l.do(p, first, amount(5)); !o.Replayed || o.Kind != event.Accepted {
 		t.Errorf("a denial has made the process forget: %+v", o)
@@ -176,10 +211,12 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 	p := l.publisher()
 	for _, c := range []event.Command{command("alice", "deposit"), command("alice", "deposit")} {
 		c.Time = time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC)
-		if _, err := p.Publish(l.context(10*time.Second), c, "account", record.JSON, []byte(`{"amount":5,"for":"bea"}`)); err != nil {
+		if _, err := p.Publish(l.context(10*time.Second), c, "account", record.JSON,
+			[]byte(`{"amount":5,"for":"bea"}`)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	batches := make(chan int, 10)
 	l.process(func(c *Config) {
 		c.Authorize = r
@@ -192,17 +229,41 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 	if o := l.do(p, command("alice", "deposit"), amount(1)); o.Kind != event.Denied || o.Version != 1 {
 		t.Fatalf("%+v", o)
 	}
+
 	if n := <-batches; n < 2 {
 		t.Fatalf("a transaction of %d commands: nothing is shown", n)
 	}
+
 	all := r.all()
 	if len(all) != 3 {
 		t.Fatalf("asked %d times", len(all))
 	}
+
 	want := []AuthorizationRequest{
-		{Command: "account.v1.deposit", Aggregate: "account", Stream: "alice", Attributes: map[string]any{"balance": int64(0)}, Owner: "bea", Backdated: true},
-		{Command: "account.v1.deposit", Aggregate: "account", Stream: "alice", Attributes: map[string]any{"balance": int64(5)}, Owner: "bea", Backdated: true, Exists: true},
-		{Command: "account.v1.deposit", Aggregate: "account", Stream: "alice", Attributes: map[string]any{"balance": int64(5)}, Exists: true},
+		{
+			Command:    "account.v1.deposit",
+			Aggregate:  "account",
+			Stream:     "alice",
+			Attributes: map[string]any{"balance": int64(0)},
+			Owner:      "bea",
+			Backdated:  true,
+		},
+		{
+			Command:    "account.v1.deposit",
+			Aggregate:  "account",
+			Stream:     "alice",
+			Attributes: map[string]any{"balance": int64(5)},
+			Owner:      "bea",
+			Backdated:  true,
+			Exists:     true,
+		},
+		{
+			Command:    "account.v1.deposit",
+			Aggregate:  "account",
+			Stream:     "alice",
+			Attributes: map[string]any{"balance": int64(5)},
+			Exists:     true,
+		},
 	}
 	for i := range want {
 		if diff := cmp.Diff(want[i], all[i]); diff != "" {
@@ -219,21 +280,26 @@ func TestAQueuedCommandIsJudgedWhenItIsDecided(t *testing.T) {
 	cfg := func(c *Config) { c.Authorize, c.Principals = r, k }
 	_, stop := l.process(cfg)
 	p := l.publisher()
-	if o := l.do(p, signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5)), amount(5)); o.Kind != event.Accepted {
+	if o := l.do(p, signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5)),
+		amount(5)); o.Kind != event.Accepted {
 		t.Fatalf("%+v", o)
 	}
+
 	stop()
 	queued := signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5))
 	answer := make(chan event.Outcome, 1)
-	err := p.Enqueue(l.context(30*time.Second), queued, "account", record.JSON, amount(5), func(o event.Outcome, err error) {
-		if err != nil {
-			t.Error(err)
-		}
-		answer <- o
-	})
+	err := p.Enqueue(l.context(30*time.Second), queued, "account", record.JSON, amount(5),
+		func(o event.Outcome, err error) {
+			if err != nil {
+				t.Error(err)
+			}
+
+			answer <- o
+		})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.become(func(a *AuthorizationRequest) Decision {
 		return Decision{Allowed: a.Principal.ID != "ada", Policy: "not-ada"}
 	})
@@ -241,6 +307,7 @@ func TestAQueuedCommandIsJudgedWhenItIsDecided(t *testing.T) {
 	if o := <-answer; o.Kind != event.Denied || o.Principal != "user:ada" {
 		t.Errorf("%+v", o)
 	}
+
 	if n := len(l.events()["alice"]); n != 1 {
 		t.Errorf("%d events", n)
 	}
@@ -248,7 +315,8 @@ func TestAQueuedCommandIsJudgedWhenItIsDecided(t *testing.T) {
 
 func TestPrincipalsAreVerified(t *testing.T) {
 	l := newLab(t, 1)
-	k, old := keyring(t, secret.Generate("a")), keyring(t, secret.Generate("b"))
+	k := keyring(t, secret.Generate("a"))
+	old := keyring(t, secret.Generate("b"))
 	r := &rules{may: everything}
 	_, stop := l.process(func(c *Config) { c.Authorize, c.Principals = r, k })
 	p := l.publisher()
@@ -258,64 +326,80 @@ func TestPrincipalsAreVerified(t *testing.T) {
 	if o.Kind != event.Accepted || o.Principal != "user:ada" {
 		t.Fatalf("%+v", o)
 	}
+
 	if got := r.all(); len(got) != 1 || got[0].Principal.String() != "user:ada" || !got[0].Principal.Has("customer") {
 		t.Errorf("%+v", got)
 	}
+
 	if e := l.events()["alice"]; len(e) != 1 || e[0].Principal != "user:ada" {
 		t.Errorf("%+v", e)
 	}
+
 	with := func(auth string, change func(*event.Command)) event.Command {
 		c := command("alice", "deposit")
 		c.ID, c.Auth = good.ID, auth
 		if change != nil {
 			change(&c)
 		}
+
 		return c
 	}
 	bad := map[string]event.Command{
-		"replayed under another ID":     with(good.Auth, func(c *event.Command) { c.ID = "other" }),
-		"replayed on another stream":    with(good.Auth, func(c *event.Command) { c.Stream = "bea" }),
-		"replayed on another type":      with(good.Auth, func(c *event.Command) { c.Type = "account.v1.withdraw" }),
-		"replayed with a time":          with(good.Auth, func(c *event.Command) { c.Time = now.Add(-time.Hour) }),
-		"replayed with another version": with(good.Auth, func(c *event.Command) { c.ExpectedVersion = new(event.Version(1)) }),
-		"replayed with a variant":       with(good.Auth, func(c *event.Command) { c.Variant = "x=v2" }),
-		"another principal":             with(strings.Replace(good.Auth, "user=ada", "user=bob", 1), nil),
-		"another role":                  with(strings.Replace(good.Auth, "roles=customer", "roles=admin", 1), nil),
-		"no header at all but a text":   with("user:ada", nil),
-		"a key that is not configured":  signed(t, old, ada, now, command("alice", "deposit"), amount(5)),
+		"replayed under another ID":  with(good.Auth, func(c *event.Command) { c.ID = "other" }),
+		"replayed on another stream": with(good.Auth, func(c *event.Command) { c.Stream = "bea" }),
+		"replayed on another type":   with(good.Auth, func(c *event.Command) { c.Type = "account.v1.withdraw" }),
+		"replayed with a time":       with(good.Auth, func(c *event.Command) { c.Time = now.Add(-time.Hour) }),
+		"replayed with another version": with(good.Auth, func(c *event.Command) {
+			c.ExpectedVersion = new(event.Version(1))
+		}),
+		"replayed with a variant":      with(good.Auth, func(c *event.Command) { c.Variant = "x=v2" }),
+		"another principal":            with(strings.Replace(good.Auth, "user=ada", "user=bob", 1), nil),
+		"another role":                 with(strings.Replace(good.Auth, "roles=customer", "roles=admin", 1), nil),
+		"no header at all but a text":  with("user:ada", nil),
+		"a key that is not configured": signed(t, old, ada, now, command("alice", "deposit"), amount(5)),
 	}
 	for name, c := range bad {
-		if o := l.do(p, c, amount(5)); o.Kind != event.Denied || o.Code != producer.CodePrincipalInvalid || o.Principal != "" || o.State != nil {
+		if o := l.do(p, c, amount(5)); o.Kind != event.Denied || o.Code != producer.CodePrincipalInvalid ||
+			o.Principal != "" || o.State != nil {
 			t.Errorf("%s: %+v", name, o)
 		}
 	}
+
 	if o := l.do(p, good, amount(6)); o.Kind != event.Denied || o.Code != producer.CodePrincipalInvalid {
 		t.Errorf("another body: %+v", o)
 	}
+
 	late := signed(t, k, ada, now.Add(-2*time.Minute), command("alice", "deposit"), amount(5))
-	if o := l.do(p, late, amount(5)); o.Kind != event.Denied || o.Code != producer.CodePrincipalExpired || o.Principal != "" || o.State != nil {
+	if o := l.do(p, late, amount(5)); o.Kind != event.Denied || o.Code != producer.CodePrincipalExpired ||
+		o.Principal != "" || o.State != nil {
 		t.Errorf("expired: %+v", o)
 	}
+
 	if got := r.all(); len(got) != 1 {
 		t.Errorf("what proves nothing was asked about: %+v", got[1:])
 	}
+
 	again := command("bea", "deposit")
 	again.ID = late.ID
 	if o := l.do(p, signed(t, k, ada, now, again, amount(5)), amount(5)); o.Kind != event.Accepted || o.Replayed {
 		t.Errorf("the expired command, sent again: %+v", o)
 	}
+
 	// An unsigned command is anonymous. It can use the ID of ada's command, and so can bob.
 	for _, c := range []event.Command{with("", nil), signed(t, k, bob, now, with("", nil), amount(5))} {
 		if o := l.do(p, c, amount(5)); o.Kind != event.Accepted || o.Replayed {
 			t.Errorf("%+v", o)
 		}
+
 		if o := l.do(p, c, amount(5)); o.Kind != event.Accepted || !o.Replayed {
 			t.Errorf("repeated: %+v", o)
 		}
 	}
+
 	if e := l.events()["alice"]; len(e) != 3 || e[1].Principal != "" || e[2].Principal != "user:bob" {
 		t.Errorf("%+v", e)
 	}
+
 	stop()
 }
 
@@ -336,12 +420,14 @@ func TestARepeatIsKnownByWhoAskedAfterLosingTheStore(t *testing.T) {
 			t.Fatalf("%+v", o)
 		}
 	}
+
 	stop()
 	l.dir = t.TempDir()
 	l.process(cfg)
 	if o := l.do(p, silent, amount(0)); !o.Replayed {
 		t.Errorf("without events: %+v", o)
 	}
+
 	if o := l.do(p, loud, amount(3)); !o.Replayed {
 		t.Errorf("with events: %+v", o)
 	}
@@ -357,10 +443,12 @@ func TestWithoutKeysEverybodyIsAnonymous(t *testing.T) {
 	if o := l.do(p, c, amount(5)); o.Kind != event.Accepted || o.Principal != "" {
 		t.Errorf("%+v", o)
 	}
+
 	c.Auth = ""
 	if o := l.do(p, c, amount(5)); !o.Replayed {
 		t.Errorf("%+v", o)
 	}
+
 	if a := r.all()[0]; a.Principal.Kind != principal.Anonymous {
 		t.Errorf("%+v", a)
 	}
@@ -373,9 +461,11 @@ func TestAnAuthorizerThatPanicsDenies(t *testing.T) {
 		c.Authorize = &rules{may: func(*AuthorizationRequest) Decision { panic("out of order") }}
 		c.Hooks.Panicked = func(aggregate string) { panicked <- aggregate }
 	})
-	if o := l.do(l.publisher(), command("alice", "deposit"), amount(5)); o.Kind != event.Denied || o.Code != producer.CodePermissionDenied {
+	if o := l.do(l.publisher(), command("alice", "deposit"), amount(5)); o.Kind != event.Denied ||
+		o.Code != producer.CodePermissionDenied {
 		t.Errorf("%+v", o)
 	}
+
 	if got := <-panicked; got != "account" {
 		t.Error(got)
 	}
@@ -397,6 +487,7 @@ func TestWhoSignsVouchesForTheVariant(t *testing.T) {
 	if got := <-became; got != variantUnsigned {
 		t.Errorf("unsigned: %s", got)
 	}
+
 	l.do(p, signed(t, k, ada, time.Now(), c, amount(1)), amount(1))
 	if got := <-became; got != variantUnknown { // it was looked for
 		t.Errorf("signed: %s", got)
@@ -423,13 +514,18 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 		"the producer says that it was taken in time": {0, then, then.Add(72 * time.Hour), false},
 		"the producer's clock is wrong":               {0, then.Add(72 * time.Hour), then, true},
 	} {
-		r := &kgo.Record{Value: body, Timestamp: tc.at, Attrs: kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: tc.stamped})}
+		r := &kgo.Record{
+			Value:     body,
+			Timestamp: tc.at,
+			Attrs:     kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: tc.stamped}),
+		}
 		cmd := c
 		l := &loaded{Snapshot: typ.Begin()}
 		p := &partition{typ: typ, store: scratchPartition(t, 1000).store}
 		if err := s.identify(p, r, &cmd, record.JSON, tc.now); err != nil {
 			t.Fatal(err)
 		}
+
 		if got := s.permitted(p, r, &cmd, accountCommand{}, l); got != tc.accepted {
 			t.Errorf("%s: %v, %+v", name, got, s.scratch.denial)
 		}
@@ -448,7 +544,9 @@ func TestPublisherSigns(t *testing.T) {
 	if o := l.do(p, command("alice", "deposit"), amount(5)); o.Principal != "service:cli" {
 		t.Errorf("%+v", o)
 	}
-	if o := l.do(p, signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5)), amount(5)); o.Principal != "user:ada" {
+
+	if o := l.do(p, signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5)),
+		amount(5)); o.Principal != "user:ada" {
 		t.Errorf("what was signed is signed anew: %+v", o)
 	}
 }

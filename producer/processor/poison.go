@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// A poison command makes its aggregate loop, or kills the process: Go can neither stop a goroutine nor recover from a stack
-// overflow. It is decided again after every restart. So the processor names it (watch for a loop, trail for a crash), and an
-// operator rejects it with Config.Reject.
+// A poison command makes its aggregate loop, or kills the process: Go can neither stop a goroutine nor recover from a
+// stack overflow. It is decided again after every restart. So the processor names it (watch for a loop, trail for a
+// crash), and an operator rejects it with Config.Reject.
 
 // rejected are the entries of Config.Reject.
 type rejected []string
@@ -27,6 +27,7 @@ func (r rejected) has(p *partition, c *event.Command, offset int64) bool {
 	if len(r) == 0 {
 		return false
 	}
+
 	at := event.Position{Aggregate: p.typ.Name, Partition: p.number, Offset: offset}
 	return slices.Contains(r, c.Type) || slices.Contains(r, c.Address().String()) || slices.Contains(r, at.String())
 }
@@ -49,15 +50,18 @@ func (w *worker) remedy(r *kgo.Record) string {
 	if t := w.p.types[r.Topic]; t != nil {
 		at.Aggregate = t.Name
 	}
-	return fmt.Sprintf("to reject the command, restart the role command with CQRSFLOW_PROCESSOR_REJECT=%s (setting processor.reject)", at)
+
+	return fmt.Sprintf(
+		"to reject the command, restart the role command with CQRSFLOW_PROCESSOR_REJECT=%s (setting "+
+			"processor.reject)", at)
 }
 
 // typeOf returns the type of a command.
 func typeOf(r *kgo.Record) string { return string(record.CommandType(r)) }
 
-// trail is a file in shared memory that has the command while it is decided. Writing it takes no system call, and the kernel
-// keeps it however the process ends. A nil trail records nothing. The layout is: 1 while a command is decided, the partition, the
-// offset, and then topic, key and type, each with a zero byte after it.
+// trail is a file in shared memory that has the command while it is decided. Writing it takes no system call, and the
+// kernel keeps it however the process ends. A nil trail records nothing. The layout is: 1 while a command is decided,
+// the partition, the offset, and then topic, key and type, each with a zero byte after it.
 type trail []byte
 
 const (
@@ -70,11 +74,13 @@ func (t trail) enter(r *kgo.Record) {
 	if t == nil {
 		return
 	}
+
 	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(t[:1], uint32(r.Partition)), uint64(r.Offset))
 	b = append(append(b, r.Topic...), 0)
 	for _, text := range [...][]byte{r.Key, record.CommandType(r)} {
 		b = append(append(b, text[:min(len(text), trailText)]...), 0)
 	}
+
 	t[0] = 1
 }
 
@@ -90,21 +96,31 @@ func (t trail) left() (r *kgo.Record, typ string) {
 	if t[0] != 1 || len(texts) < 4 {
 		return nil, ""
 	}
-	return &kgo.Record{Partition: int32(binary.BigEndian.Uint32(t[1:])), Offset: int64(binary.BigEndian.Uint64(t[5:])), Topic: string(texts[0]), Key: texts[1]}, string(texts[2])
+
+	return &kgo.Record{
+		Partition: int32(binary.BigEndian.Uint32(t[1:])),
+		Offset:    int64(binary.BigEndian.Uint64(t[5:])),
+		Topic:     string(texts[0]),
+		Key:       texts[1],
+	}, string(texts[2])
 }
 
-// openTrail opens the worker's trail, and reports the command at which the last process ended. It returns what closes it.
+// openTrail opens the worker's trail, and reports the command at which the last process ended. It returns what closes
+// it.
 func (w *worker) openTrail() (closeTrail func()) {
 	mapped, unmap, err := mapFile(filepath.Join(w.p.cfg.Dir, w.id+".deciding"), trailBytes)
 	if err != nil {
 		w.log.Warn("if a command crashes this process, the next start cannot name it", "error", err)
 		return func() {}
 	}
+
 	w.trail = mapped
 	if r, typ := w.trail.left(); r != nil {
-		w.log.Error("the last process ended while it was deciding this command; if that happens at every start, the aggregate crashes on it: "+w.remedy(r),
+		w.log.Error("the last process ended while it was deciding this command; if that happens at every start, the "+
+			"aggregate crashes on it: "+w.remedy(r),
 			"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key), "command", typ)
 		w.trail.leave()
 	}
+
 	return unmap
 }

@@ -50,25 +50,37 @@ func NewProcessor(cfg Config) (*Processor, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("%w: processor: create the folder for local stores: %w", event.ErrConfig, err)
 	}
+
 	admin, err := kafkaclient.New(cfg.Kafka...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
 	}
-	p := &Processor{cfg: cfg, types: map[string]*aggregates.Type{}, admin: admin, stores: store.NewPool(cfg.StoreCacheBytes, cfg.limits().window, cfg.Logger), rebuilding: make(chan struct{}, 3)}
+
+	p := &Processor{
+		cfg:        cfg,
+		types:      map[string]*aggregates.Type{},
+		admin:      admin,
+		stores:     store.NewPool(cfg.StoreCacheBytes, cfg.limits().window, cfg.Logger),
+		rebuilding: make(chan struct{}, 3),
+	}
 	p.budget.bytes = int64(cfg.CacheBytes)
 	p.mu.ids = maps.Clone(cfg.TopicIDs)
 	if p.mu.ids == nil {
 		p.mu.ids = map[string][16]byte{}
 	}
+
 	for _, t := range cfg.Types {
 		p.types[topology.TopicsOf(cfg.Prefix, t.Name).Commands] = t
 	}
+
 	for i := range cfg.Workers {
 		p.workers = append(p.workers, newWorker(p, i))
 	}
+
 	return p, nil
 }
 
@@ -81,6 +93,7 @@ func (p *Processor) Run(ctx context.Context) error {
 	for _, w := range p.workers {
 		wg.Go(func() { w.run(ctx) })
 	}
+
 	wg.Wait()
 	return nil
 }
@@ -89,8 +102,8 @@ func (p *Processor) Run(ctx context.Context) error {
 type Partition struct {
 	Aggregate string
 	Number    int32
-	// State is "restoring", "serving" or "stopped". Err is why it stopped, or why restoring has to be retried. A partition with a
-	// command that the aggregate does not finish deciding is listed a second time, as "stuck".
+	// State is "restoring", "serving" or "stopped". Err is why it stopped, or why restoring has to be retried. A
+	// partition with a command that the aggregate does not finish deciding is listed a second time, as "stuck".
 	State string
 	Err   error
 }
@@ -105,11 +118,15 @@ func (p *Processor) Status() (parts []Partition, joined bool, why error) {
 		if out != nil {
 			why = out
 		}
+
 		if r := w.stuck.Load(); r != nil && r == w.deciding.Load() {
-			parts = append(parts, Partition{Aggregate: p.types[r.Topic].Name, Number: r.Partition, State: "stuck",
-				Err: fmt.Errorf("deciding %s for the stream %s does not end; %s", typeOf(r), r.Key, w.remedy(r))})
+			parts = append(parts, Partition{
+				Aggregate: p.types[r.Topic].Name, Number: r.Partition, State: "stuck",
+				Err: fmt.Errorf("deciding %s for the stream %s does not end; %s", typeOf(r), r.Key, w.remedy(r)),
+			})
 		}
 	}
+
 	return parts, joined, why
 }
 
@@ -120,32 +137,44 @@ func (p *Processor) acquire(ctx context.Context, t *aggregates.Type, number int3
 	if err != nil {
 		return nil, nil, fmt.Errorf("the local store of %s/%d: %w", t.Name, number, err)
 	}
+
 	s, err := p.stores.Open(dir)
 	if err != nil && !slices.ContainsFunc(unopenable, func(why error) bool { return errors.Is(err, why) }) {
 		// Whatever is wrong with the store, the log has everything. Keep the store for an investigation.
 		aside := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
-		p.cfg.Logger.Error("the local store cannot be opened: setting it aside and rebuilding it from the log", "dir", dir, "aside", aside, "error", err)
+		p.cfg.Logger.Error("the local store cannot be opened: setting it aside and rebuilding it from the log",
+			"dir", dir, "aside", aside, "error", err)
 		if err = os.Rename(dir, aside); err == nil {
 			s, err = p.stores.Open(dir)
 		}
 	}
+
 	if err != nil {
 		_ = lock.Release()
 		return nil, nil, err
 	}
-	part := &partition{typ: t, topics: topology.TopicsOf(p.cfg.Prefix, t.Name), number: number, limits: p.cfg.limits(), store: s, dir: dir,
-		cache: newCache(&p.budget)}
+
+	part := &partition{
+		typ:    t,
+		topics: topology.TopicsOf(p.cfg.Prefix, t.Name),
+		number: number,
+		limits: p.cfg.limits(),
+		store:  s,
+		dir:    dir,
+		cache:  newCache(&p.budget),
+	}
 	return part, func() error {
 		err := part.close()
 		if part.supersedes { // a spare store that is half built would replace a whole one
 			err = errors.Join(err, promote(first, dir))
 		}
+
 		return errors.Join(err, lock.Release())
 	}, nil
 }
 
-// unopenable are errors that do not mean that a store is damaged: permissions are missing, the disk is full, or too many
-// files are open.
+// unopenable are errors that do not mean that a store is damaged: permissions are missing, the disk is full, or too
+// many files are open.
 var unopenable = []error{fs.ErrPermission, syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
 
 // described has the properties of an aggregate type's topics that a partition must agree with.
@@ -190,6 +219,7 @@ func (a *answers) about(ctx context.Context, topic string) (topology.Recoveries,
 	case <-ctx.Done():
 		return nil, described{}, ctx.Err()
 	}
+
 	t := a.topics[topic]
 	return a.recoveries, t.described, cmp.Or(a.err, t.err)
 }
@@ -205,10 +235,12 @@ func (p *Processor) describe(ctx context.Context, t *aggregates.Type) (described
 		rt.Topic = kmsg.StringPtr(name)
 		req.Topics = append(req.Topics, rt)
 	}
+
 	resp, err := req.RequestWith(ctx, p.admin)
 	if err != nil {
 		return d, fmt.Errorf("%w: topics of %s: %w", event.ErrUnavailable, t.Name, err)
 	}
+
 	for i := range resp.Topics {
 		rt := &resp.Topics[i]
 		name := *rt.Topic
@@ -216,17 +248,23 @@ func (p *Processor) describe(ctx context.Context, t *aggregates.Type) (described
 		if err == nil && len(rt.Partitions) == 0 {
 			err = kerr.UnknownTopicOrPartition
 		}
+
 		if err != nil {
-			return d, fmt.Errorf("%w: topic %s: %w; `cqrsflow topology apply` creates missing topics", event.ErrUnavailable, name, err)
+			return d, fmt.Errorf("%w: topic %s: %w; `cqrsflow topology apply` creates missing topics",
+				event.ErrUnavailable, name, err)
 		}
+
 		if n := int32(len(rt.Partitions)); d.count == 0 {
 			d.count = n
 		} else if n != d.count {
-			return d, fmt.Errorf("%w: topic %s has %d partitions, another of %s has %d: all topics of an aggregate type must have the same number",
+			return d, fmt.Errorf("%w: topic %s has %d partitions, another of %s has %d: all topics of an aggregate "+
+				"type must have the same number",
 				event.ErrCorrupt, name, n, t.Name, d.count)
 		}
+
 		d.ids[name] = rt.TopicID
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, name := range topics.All() {
@@ -234,6 +272,7 @@ func (p *Processor) describe(ctx context.Context, t *aggregates.Type) (described
 			p.mu.ids[name] = d.ids[name]
 		}
 	}
+
 	d.recorded = maps.Clone(p.mu.ids)
 	return d, nil
 }

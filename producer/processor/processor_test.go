@@ -21,21 +21,27 @@ func TestCommandBecomesEventsAndOutcome(t *testing.T) {
 	l.process()
 	p := l.publisher()
 	o := l.do(p, command("alice", "deposit"), amount(5))
-	if o.Kind != event.Accepted || o.Version != 1 || state(t, o).Balance != 5 || len(o.Events) != 1 || o.Position.IsZero() {
+	if o.Kind != event.Accepted || o.Version != 1 || state(t, o).Balance != 5 || len(o.Events) != 1 ||
+		o.Position.IsZero() {
 		t.Fatalf("deposit: %+v", o)
 	}
+
 	o = l.do(p, command("alice", "withdraw"), amount(7))
 	if o.Kind != event.Rejected || o.Code != "insufficient_funds" || o.Version != 1 || state(t, o).Balance != 5 {
 		t.Fatalf("withdraw: %+v", o)
 	}
+
 	o = l.do(p, command("alice", "twice"), amount(2))
 	if o.Kind != event.Accepted || o.Version != 3 || len(o.Events) != 2 || o.Events[1].Version != 3 {
 		t.Fatalf("twice: %+v", o)
 	}
+
 	events := l.events()["alice"]
-	if len(events) != 3 || !events[2].LastOfCommand || events[1].LastOfCommand || events[2].CommandOffset != o.CommandOffset || events[2].CausationID != o.CommandID {
+	if len(events) != 3 || !events[2].LastOfCommand || events[1].LastOfCommand ||
+		events[2].CommandOffset != o.CommandOffset || events[2].CausationID != o.CommandID {
 		t.Fatalf("events: %+v", events)
 	}
+
 	if got := len(l.logged(accountTopics.Outcomes)); got != 3 {
 		t.Fatalf("%d outcomes, want 3", got)
 	}
@@ -58,6 +64,7 @@ func TestARefusedCommandThatNobodyWaitsForIsTold(t *testing.T) {
 	if o := l.do(p, caused, amount(7)); o.Kind != event.Rejected {
 		t.Fatalf("%+v", o)
 	}
+
 	l.do(p, command("alice", "deposit"), amount(5)) // its outcome arrives after the hook was called
 	if got := <-told; got != "account insufficient_funds" || len(told) > 0 {
 		t.Errorf("told of %q and %d more", got, len(told))
@@ -77,6 +84,7 @@ func TestLoadsAreCounted(t *testing.T) {
 			stop()
 			l.process(cfg)
 		}
+
 		l.do(p, command("alice", "deposit"), amount(5))
 		if got := <-told; got != want {
 			t.Errorf("command %d: %+v, want %+v", i, got, want)
@@ -108,14 +116,17 @@ func TestBadCommandsAreAnswered(t *testing.T) {
 			}
 		})
 	}
+
 	c := command("bob", "deposit")
 	c.Type = "order.v1.PlaceOrder"
 	if o := l.do(p, c, amount(1)); o.Kind != event.Invalid || o.Code != producer.CodeUnknownCommand {
 		t.Fatalf("unknown command: %+v", o)
 	}
+
 	if n := len(l.events()); n != 0 {
 		t.Fatalf("%d streams have events", n)
 	}
+
 	if o := l.do(p, command("bob", "deposit"), amount(1)); o.Kind != event.Accepted {
 		t.Fatalf("after bad ones: %+v", o)
 	}
@@ -148,9 +159,11 @@ func TestRepeatIsAnsweredAsTheFirst(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		again := l.do(p, c, amount(3))
-		if again.Kind != event.Accepted || !again.Replayed || len(again.Events) != 1 || again.Events[0] != first.Events[0] || state(t, again).Balance != 13 {
+		if again.Kind != event.Accepted || !again.Replayed || len(again.Events) != 1 ||
+			again.Events[0] != first.Events[0] || state(t, again).Balance != 13 {
 			t.Fatalf("%s: repeat: %+v", when, again)
 		}
+
 		if o := l.do(p, c, amount(4)); o.Kind != event.Invalid || o.Code != producer.CodeCommandIDReused {
 			t.Fatalf("%s: other body: %+v", when, o)
 		}
@@ -169,6 +182,7 @@ func TestRepeatIsAnsweredAsTheFirst(t *testing.T) {
 	if o := l.do(p, w, amount(50)); o.Kind != event.Rejected {
 		t.Fatalf("%+v", o)
 	}
+
 	l.do(p, command("carol", "deposit"), amount(100))
 	if o := l.do(p, w, amount(50)); o.Kind != event.Accepted || o.Replayed {
 		t.Fatalf("%+v", o)
@@ -184,9 +198,12 @@ func TestExpectedVersion(t *testing.T) {
 	if o := l.do(p, c, amount(1)); o.Kind != event.Accepted {
 		t.Fatalf("%+v", o)
 	}
-	if o := l.do(p, c, amount(1)); o.Kind != event.Conflict || o.Code != producer.CodeVersionConflict || o.Version != 1 || state(t, o).Balance != 1 {
+
+	if o := l.do(p, c, amount(1)); o.Kind != event.Conflict || o.Code != producer.CodeVersionConflict ||
+		o.Version != 1 || state(t, o).Balance != 1 {
 		t.Fatalf("%+v", o)
 	}
+
 	c.ExpectedVersion = new(event.Version(1))
 	if o := l.do(p, c, amount(1)); o.Kind != event.Accepted || o.Version != 2 {
 		t.Fatalf("%+v", o)
@@ -204,17 +221,29 @@ func TestWrongPartitionIsRefused(t *testing.T) {
 	}
 	defer cl.Close()
 	ctx := l.context(30 * time.Second)
-	if err := cl.ProduceSync(ctx, &kgo.Record{Topic: accountTopics.Commands, Partition: (topology.PartitionOf(event.StreamID("a"), 4) + 1) % 4, Key: []byte("a"), Value: amount(1),
-		Headers: []kgo.RecordHeader{{Key: "ce_id", Value: []byte("astray")}, {Key: "ce_type", Value: []byte("account.v1.deposit")}}}).FirstErr(); err != nil {
+	if err := cl.ProduceSync(ctx, &kgo.Record{
+		Topic:     accountTopics.Commands,
+		Partition: (topology.PartitionOf(event.StreamID("a"), 4) + 1) % 4,
+		Key:       []byte("a"),
+		Value:     amount(1),
+		Headers: []kgo.RecordHeader{
+			{Key: "ce_id", Value: []byte("astray")},
+			{Key: "ce_type", Value: []byte("account.v1.deposit")},
+		},
+	}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	outcomes := cl.PollRecords(ctx, 1).Records()
 	if len(outcomes) == 0 {
 		t.Fatal("there is no outcome")
 	}
-	if o, err := record.ParseOutcome(outcomes[0], "account", nil); err != nil || o.Kind != event.Invalid || o.Code != producer.CodeWrongPartition {
+
+	if o, err := record.ParseOutcome(outcomes[0], "account", nil); err != nil || o.Kind != event.Invalid ||
+		o.Code != producer.CodeWrongPartition {
 		t.Fatalf("%+v, %v", o, err)
 	}
+
 	if got := l.do(l.publisher(), command("a", "deposit"), amount(1)); got.Kind != event.Accepted || got.Version != 1 {
 		t.Fatalf("%+v", got)
 	}
@@ -222,7 +251,11 @@ func TestWrongPartitionIsRefused(t *testing.T) {
 
 func TestSnapshotsAndRestore(t *testing.T) {
 	// States in heads, states in snapshots, and states that outgrow their heads.
-	for name, inline := range map[string]int{"inline": 1 << 10, "snapshots": -1, "growing": len(`{"balance":9,"events":9}`)} {
+	for name, inline := range map[string]int{
+		"inline":    1 << 10,
+		"snapshots": -1,
+		"growing":   len(`{"balance":9,"events":9}`),
+	} {
 		t.Run(name, func(t *testing.T) { testSnapshotsAndRestore(t, inline) })
 	}
 }
@@ -230,7 +263,10 @@ func TestSnapshotsAndRestore(t *testing.T) {
 func testSnapshotsAndRestore(t *testing.T, inline int) {
 	l := newLab(t, 2)
 	small := func(c *Config) {
-		c.SnapshotEvery, c.RoundEvents, c.RoundStep, c.InlineBytes = 7, 20, 3, inline
+		c.SnapshotEvery = 7
+		c.RoundEvents = 20
+		c.RoundStep = 3
+		c.InlineBytes = inline
 		c.CacheBytes = 1 << 20
 	}
 	_, stop := l.process(small)
@@ -238,11 +274,13 @@ func testSnapshotsAndRestore(t *testing.T, inline int) {
 	streams := []string{"s0", "s1", "s2", "s3", "s4", "s5", "s6", "s7", "s8"}
 	for i := range 30 {
 		for _, s := range streams {
-			if o := l.do(p, command(s, "deposit"), amount(1)); o.Version != event.Version(i+1) || state(t, o).Balance != int64(i+1) {
+			if o := l.do(p, command(s, "deposit"), amount(1)); o.Version != event.Version(i+1) ||
+				state(t, o).Balance != int64(i+1) {
 				t.Fatalf("%s after %d: %+v", s, i, o)
 			}
 		}
 	}
+
 	markers, snapshots := 0, 0
 	for _, r := range l.logged(accountTopics.Snapshots) {
 		if string(r.Key) == markerKey {
@@ -251,15 +289,18 @@ func testSnapshotsAndRestore(t *testing.T, inline int) {
 			snapshots++
 		}
 	}
+
 	if markers < 4 || snapshots < 20 {
 		t.Fatalf("%d markers and %d snapshots were written", markers, snapshots)
 	}
+
 	stop()
 	check := func(when string, balance int64) {
 		t.Helper()
 		for _, s := range streams {
 			o := l.do(p, command(s, "deposit"), amount(1))
-			if got := state(t, o); o.Version != event.Version(balance) || got.Balance != balance || got.Events != int(balance) {
+			if got := state(t, o); o.Version != event.Version(balance) || got.Balance != balance ||
+				got.Events != int(balance) {
 				t.Fatalf("%s: %s: %+v %+v", when, s, o, got)
 			}
 		}
@@ -304,6 +345,7 @@ func TestPartitionsMoveBetweenWorkers(t *testing.T) {
 				if err != nil {
 					t.Error(err)
 				}
+
 				results <- o
 			}); err != nil {
 				t.Error(err)
@@ -312,7 +354,11 @@ func TestPartitionsMoveBetweenWorkers(t *testing.T) {
 	}
 	send()
 	other := t.TempDir()
-	_, stop2 := l.process(func(c *Config) { c.Instance, c.Dir, c.Workers = "other", other, 2 })
+	_, stop2 := l.process(func(c *Config) {
+		c.Instance = "other"
+		c.Dir = other
+		c.Workers = 2
+	})
 	send()
 	stop1()
 	send()
@@ -326,11 +372,13 @@ func TestPartitionsMoveBetweenWorkers(t *testing.T) {
 			t.Fatal("outcomes are missing")
 		}
 	}
+
 	stop2()
 	total := 0
 	for _, events := range l.events() {
 		total += len(events)
 	}
+
 	if total != 3*n {
 		t.Fatalf("%d events, want %d", total, 3*n)
 	}
@@ -344,17 +392,21 @@ func TestACommandThatIsNeverDecidedIsTold(t *testing.T) {
 		if c.Op == "loop" {
 			<-release
 		}
+
 		return []accountEvent{{1}}, nil
 	})
 	told := make(chan string, 100)
 	l.process(func(c *Config) {
-		c.LookEvery, c.TransactionTimeout = 10*time.Millisecond, time.Second
+		c.LookEvery = 10 * time.Millisecond
+		c.TransactionTimeout = time.Second
 		c.Logger = slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
 	})
 	pub := l.publisher()
-	if _, err := pub.Publish(l.context(10*time.Second), command("s1", "loop"), "account", record.JSON, amount(1)); err != nil {
+	if _, err := pub.Publish(l.context(10*time.Second), command("s1", "loop"), "account", record.JSON,
+		amount(1)); err != nil {
 		t.Fatal(err)
 	}
+
 	deadline := l.context(30 * time.Second)
 	for {
 		select {
@@ -378,5 +430,6 @@ func (l lines) Write(b []byte) (int, error) {
 	case l <- string(b):
 	default:
 	}
+
 	return len(b), nil
 }

@@ -9,14 +9,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// rejectedReaction is a command with a cause, usually an event that a reactor handled, that was not accepted. Its outcome is in
-// the log, but usually nobody waits for it. So it is logged and counted once it is committed.
+// rejectedReaction is a command with a cause, usually an event that a reactor handled, that was not accepted. Its
+// outcome is in the log, but usually nobody waits for it. So it is logged and counted once it is committed.
 type rejectedReaction struct {
 	aggregate, code string
 	attrs           []any
 }
 
-// rejectedReactionOf returns what to log about a command. It returns false if the command was accepted, or if a caller waits for it.
+// rejectedReactionOf returns what to log about a command. It returns false if the command was accepted, or if a caller
+// waits for it.
 func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, bool) {
 	if o.Kind == event.Accepted || c.CausationID == "" {
 		return rejectedReaction{}, false
@@ -24,8 +25,17 @@ func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, b
 	if o.Kind == event.Conflict && o.Code == producer.CodeNotDue { // expected whenever a list lags behind the log
 		return rejectedReaction{}, false
 	}
-	return rejectedReaction{o.Address().Log(), o.Code, []any{"aggregate", o.Aggregate, "stream", string(o.Address().Key()), "command", c.Type, "commandId", o.CommandID,
-		"causationId", c.CausationID, "outcome", o.Kind.String(), "code", o.Code, "message", o.Message, "parked", o.Parked}}, true
+
+	return rejectedReaction{
+		o.Address().Log(),
+		o.Code,
+		[]any{
+			"aggregate", o.Aggregate, "stream", string(o.Address().Key()), "command", c.Type, "commandId",
+			o.CommandID,
+			"causationId", c.CausationID, "outcome", o.Kind.String(), "code", o.Code, "message", o.Message, "parked",
+			o.Parked,
+		},
+	}, true
 }
 
 func (w *worker) reportRefusals(all []rejectedReaction) {
@@ -37,37 +47,46 @@ func (w *worker) reportRefusals(all []rejectedReaction) {
 	}
 }
 
-// failed reports whether a command has failed for another reason than the aggregate's own rejection: this program does not know
-// it, does not permit it, or cannot decide it.
+// failed reports whether a command has failed for another reason than the aggregate's own rejection: this program does
+// not know it, does not permit it, or cannot decide it.
 func failed(o *event.Outcome) bool {
 	if o.Kind == event.Rejected {
-		return slices.Contains([]string{producer.CodeInternal, producer.CodeStreamUndecodable, producer.CodeEventTooLarge, producer.CodeRejectedByOperator,
-			producer.CodeOutsideBoundary, producer.CodeTransactionTooLarge}, o.Code)
+		return slices.Contains([]string{
+			producer.CodeInternal, producer.CodeStreamUndecodable,
+			producer.CodeEventTooLarge, producer.CodeRejectedByOperator,
+			producer.CodeOutsideBoundary, producer.CodeTransactionTooLarge,
+		}, o.Code)
 	}
+
 	return o.Kind != event.Accepted
 }
 
-// park writes a reactor's command that has failed to the dead-letter queue, the parked topic, in the same transaction as its outcome.
-// Nobody else would ever send it again. When a retry is decided, park removes it.
+// park writes a reactor's command that has failed to the dead-letter queue, the parked topic, in the same transaction
+// as its outcome. Nobody else would ever send it again. When a retry is decided, park removes it.
 //
-// The record only points to the event, from which the reactor derives the command again. So whoever forges one cannot have a
-// command of their own signed. They could have a real one repeated after the window has forgotten it, so without a valid
-// signature, only an operator can retry it.
+// The record only points to the event, from which the reactor derives the command again. So whoever forges one cannot
+// have a command of their own signed. They could have a real one repeated after the window has forgotten it, so without
+// a valid signature, only an operator can retry it.
 func (s *step) park(p *partition, c *event.Command, o *event.Outcome) {
 	from := &s.scratch.sender
 	if c.Cause.Reactor == "" || errors.Is(from.unproven, errCopy) {
 		return
 	}
+
 	parked := record.ParkedCommand{Cause: c.Cause, CommandID: c.ID, Aggregate: p.typ.Name, Partition: p.number}
 	switch {
 	case failed(o):
 		parked.Cause.Failures++
-		parked.Stream, parked.Command, parked.Offset, parked.ParkedAt = c.Address().Key(), o.Command, o.CommandOffset, o.RecordedTime
+		parked.Stream = c.Address().Key()
+		parked.Command = o.Command
+		parked.Offset = o.CommandOffset
+		parked.ParkedAt = o.RecordedTime
 		parked.Reason = clipped(o.Code + ": " + o.Explanation())
 		parked.Automatic = from.reactor && o.Code != producer.CodeRejectedByOperator
 		if !from.reactor {
 			parked.Reason = "no valid signature of a reactor, so it may be forged; " + parked.Reason
 		}
+
 		o.Parked = true
 		s.emit(parked.Record(p.topics.Parked))
 	case c.Cause.Failures > 0 && from.reactor:

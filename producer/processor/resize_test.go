@@ -20,8 +20,10 @@ func TestBatchesFitWhatTheyWrite(t *testing.T) {
 		{1, 1, 100 << 20, true, 1},
 	} {
 		w := &worker{p: &Processor{cfg: Config{BatchRecords: most, BatchBytes: bytes}}, batch: tc.batch}
-		w.output.commands, w.output.bytes = tc.commands, tc.written
-		if w.resize(tc.committed); w.batch != tc.want {
+		w.output.commands = tc.commands
+		w.output.bytes = tc.written
+		w.resize(tc.committed)
+		if w.batch != tc.want {
 			t.Errorf("%+v: the next has %d", tc, w.batch)
 		}
 	}

@@ -33,8 +33,8 @@ type restorer struct {
 }
 
 // restore reads what the log has beyond the partition's checkpoint, behind a barrier: when it returns, the store has
-// every event of every transaction that former owners of the partition could commit. Package partitionlog explains the order
-// of the steps.
+// every event of every transaction that former owners of the partition could commit. Package partitionlog explains the
+// order of the steps.
 //
 // It returns the offset of the next command. Errors wrap event.ErrUnavailable, and the caller should retry, or
 // event.ErrCorrupt, which means that the log and the store contradict each other and an operator has to investigate.
@@ -42,56 +42,71 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 	if topic, ok := rs.replaced(p.topics); ok {
 		return 0, lost(p, topic, "topic %s was deleted and recreated", topic)
 	}
+
 	adm := kadm.NewClient(rs.admin)
-	decided, err := partitionlog.StableOffset(ctx, adm, rs.group, p.topics.Commands, p.number, rs.stuck(p, p.topics.Events, p.topics.Outcomes, p.topics.Snapshots))
+	decided, err := partitionlog.StableOffset(ctx, adm, rs.group, p.topics.Commands, p.number,
+		rs.stuck(p, p.topics.Events, p.topics.Outcomes, p.topics.Snapshots))
 	if err != nil {
 		return 0, err
 	}
+
 	committed := decided.At
 	end, err := partitionlog.Ends(ctx, adm, p.number, p.topics.All()...)
 	if err != nil {
 		return 0, err
 	}
+
 	start, err := partitionlog.Starts(ctx, adm, p.number, p.topics.Events, p.topics.Outcomes)
 	if err != nil {
 		return 0, err
 	}
+
 	log := bounds{start: start, end: end, eventsID: rs.ids[p.topics.Events], committed: committed}
 	var cp store.Checkpoint
 	ok := p.store != nil
 	if ok {
 		cp, ok, err = p.store.Checkpoint()
 	}
+
 	switch {
 	case p.store == nil, ok && err == nil && cp.Generation != p.recovery.Number():
 		if err := rs.setAside(p); err != nil {
 			return 0, fmt.Errorf("restore %s: %w", p, err)
 		}
+
 		ok, p.last = false, wrote{}
 	case ok && err == nil:
 		if err := p.contradiction(&cp, log); err != nil {
 			return 0, err
 		}
+
 		if err := rs.resolveInDoubt(ctx, p, start[p.topics.Events]); err != nil {
 			return 0, err
 		}
 	}
+
 	unique := slices.ContainsFunc(p.typ.Members, func(t *aggregates.Type) bool { return len(t.Unique) > 0 })
 	if unique {
 		p.store.Indexes = func(key event.StreamKey) bool { return indexes(p.typ, key) }
 	}
+
 	if err != nil || ok && cp.StateVersion != p.typ.Version {
-		rs.log.Info("discarding the local store: it has another version of the aggregate type", "partition", p.String(), "error", err)
+		rs.log.Info("discarding the local store: it has another version of the aggregate type",
+			"partition", p.String(), "error", err)
 		ok = false
 	}
+
 	if ok && p.damaged {
 		rs.log.Warn("discarding the damaged local store", "partition", p.String())
 		ok = false
 	}
+
 	if first := start[p.topics.Events]; ok && first > cp.NextEvent {
-		rs.log.Warn("the log begins after the events in the local store: rebuilding it from snapshots", "partition", p.String(), "begin", first, "next", cp.NextEvent)
+		rs.log.Warn("the log begins after the events in the local store: rebuilding it from snapshots",
+			"partition", p.String(), "begin", first, "next", cp.NextEvent)
 		ok = false
 	}
+
 	if ok {
 		p.cp = cp
 		p.store.Resume()
@@ -103,6 +118,7 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 			return 0, err
 		}
 	}
+
 	for snapshots := true; !ok; snapshots = false {
 		switch err := rs.rebuild(ctx, p, log, snapshots); {
 		case err == nil:
@@ -112,38 +128,50 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 		case snapshots:
 			rs.log.Warn("no usable snapshots: reading all events", "partition", p.String(), "error", err)
 		default:
-			return 0, fmt.Errorf("%w. The gap is in the log itself: events are missing, or something other than the processor wrote to the topic. The partition decides nothing; "+
-				"check who may write to the topic, run `cqrsflow topology verify`, restore the missing records, and restart the processor", err)
+			return 0, fmt.Errorf("%w. The gap is in the log itself: events are missing, or something other than the "+
+				"processor wrote to the topic. The partition decides nothing; "+
+				"check who may write to the topic, run `cqrsflow topology verify`, restore the missing records, and "+
+				"restart the processor", err)
 		}
 	}
+
 	p.damaged = false
-	if p.cache.clear(); unique {
+	p.cache.clear()
+	if unique {
 		if err := p.reindex(ctx, rs.log); err != nil {
 			return 0, err
 		}
 	}
+
 	if p.round, err = p.lastRound(time.Now()); err != nil {
 		return 0, fmt.Errorf("restore %s: %w", p, err)
 	}
+
 	next = p.cp.NextCommand
 	if committed >= 0 {
 		next = committed
 	}
+
 	if committed >= 0 { // last, because it may have happened while the events were read
 		if err := checkTruncation(ctx, adm, p, decided); err != nil {
 			return 0, err
 		}
 	}
+
 	if last := end[p.topics.Commands]; next > last {
-		return 0, lost(p, p.topics.Commands, "%s ends at offset %d, but commands up to %d were decided", p.topics.Commands, last, next)
+		return 0, lost(p, p.topics.Commands, "%s ends at offset %d, but commands up to %d were decided",
+			p.topics.Commands, last, next)
 	}
+
 	return next, nil
 }
 
 // headless returns the error for a log without its beginning and without snapshots to replace it.
 func headless(p *partition, first int64) error {
-	return fmt.Errorf("%w: partition %s: %s begins at offset %d, and there are no snapshots of the events before it. Streams without their beginning cannot be read, so nothing can recover the partition without them; "+
-		"restore the missing records, correct the topic's retention with `cqrsflow topology apply`, and restart the processor", event.ErrCorrupt, p, p.topics.Events, first)
+	return fmt.Errorf("%w: partition %s: %s begins at offset %d, and there are no snapshots of the events before "+
+		"it. Streams without their beginning cannot be read, so nothing can recover the partition without them; "+
+		"restore the missing records, correct the topic's retention with `cqrsflow topology apply`, and restart the "+
+		"processor", event.ErrCorrupt, p, p.topics.Events, first)
 }
 
 // bounds are the offsets of a partition's topics at the barrier.
@@ -164,6 +192,7 @@ func (rs *restorer) catchUp(ctx context.Context, p *partition, log bounds) error
 	if err := rs.tail(ctx, l, log, p.cp.NextEvent); err != nil {
 		return err
 	}
+
 	return p.verifySnapshots(ctx)
 }
 
@@ -175,8 +204,11 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds, snaps
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	begin := store.Checkpoint{StateVersion: p.typ.Version, EventsID: log.eventsID, LastAppend: -1,
-		Generation: p.recovery.Number(), NextCommand: p.commandsLoss().Next}
+
+	begin := store.Checkpoint{
+		StateVersion: p.typ.Version, EventsID: log.eventsID, LastAppend: -1,
+		Generation: p.recovery.Number(), NextCommand: p.commandsLoss().Next,
+	}
 	if snapshots {
 		if ok, err := rs.fromSnapshots(ctx, p, begin, log); err != nil {
 			return err
@@ -184,24 +216,28 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds, snaps
 			return rs.catchUp(ctx, p, log)
 		}
 	}
+
 	if first := log.start[p.topics.Events]; first > p.recovery.FirstEvent() {
 		return headless(p, first)
 	}
+
 	l, err := newLoader(p, begin, true)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
 	if log.committed >= 0 {
-		// The window needs the outcomes of recent commands only. Without a committed offset, the last outcome determines
-		// where to continue, however old it is.
+		// The window needs the outcomes of recent commands only. Without a committed offset, the last outcome
+		// determines where to continue, however old it is.
 		since := time.Now().Add(-p.limits.window.Age).UnixMilli()
 		recent, err := partitionlog.Since(ctx, kadm.NewClient(rs.admin), p.number, since, p.topics.Outcomes)
 		if err != nil {
 			return err
 		}
+
 		l.Checkpoint.NextOutcome = max(0, recent[p.topics.Outcomes])
 	}
+
 	return rs.tail(ctx, l, log, 0)
 }
 
@@ -215,7 +251,12 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 	const batch = 256 // one outcome at a time would take longer to hand over than to read
 	outcomes := make(chan []event.Outcome, 4)
 	read := make(chan error, 1)
-	so := partitionlog.Span{Topic: p.topics.Outcomes, Partition: p.number, From: max(l.Checkpoint.NextOutcome, log.start[p.topics.Outcomes]), To: log.end[p.topics.Outcomes]}
+	so := partitionlog.Span{
+		Topic:     p.topics.Outcomes,
+		Partition: p.number,
+		From:      max(l.Checkpoint.NextOutcome, log.start[p.topics.Outcomes]),
+		To:        log.end[p.topics.Outcomes],
+	}
 	go func() {
 		defer close(outcomes)
 		var names record.Names
@@ -235,14 +276,18 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 				rs.log.Warn("skipping a record", "error", err)
 				return nil
 			}
-			if next = append(next, o); len(next) < batch {
+
+			next = append(next, o)
+			if len(next) < batch {
 				return nil
 			}
+
 			return send()
 		})
 		if err == nil {
 			err = send()
 		}
+
 		read <- err
 	}()
 	var next []event.Outcome
@@ -252,6 +297,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 		if lost {
 			return offset - math.MaxInt64/2
 		}
+
 		return offset
 	}
 	// before processes the outcomes of all commands before the offset, and returns the outcome at the offset, if there
@@ -263,30 +309,41 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 				if !ok {
 					return nil, nil
 				}
+
 				next = more
 				continue
 			}
+
 			o := &next[0]
 			if at := order(o.Offset < since.Outcomes, o.CommandOffset); at >= offset {
 				if at == offset {
 					return o, nil
 				}
+
 				return nil, nil
 			}
+
 			if err := l.outcome(o); err != nil {
 				return nil, err
 			}
+
 			next = next[1:]
 		}
 	}
 	var names record.Names
 	var env event.Envelope
-	s := partitionlog.Span{Topic: p.topics.Events, Partition: p.number, From: max(from, log.start[p.topics.Events]), To: log.end[p.topics.Events]}
+	s := partitionlog.Span{
+		Topic:     p.topics.Events,
+		Partition: p.number,
+		From:      max(from, log.start[p.topics.Events]),
+		To:        log.end[p.topics.Events],
+	}
 	err := partitionlog.Read(reading, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) error {
 		if err := record.ParseEvent(r, p.typ.Name, &names, &env); err != nil {
 			rs.log.Warn("skipping a record", "error", err)
 			return nil
 		}
+
 		var o *event.Outcome
 		if env.LastOfCommand {
 			var err error
@@ -294,6 +351,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 				return err
 			}
 		}
+
 		return l.event(&env, o)
 	})
 	if err == nil {
@@ -302,13 +360,17 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 	if err == nil {
 		err = <-read
 	}
+
 	cancel()
 	for range outcomes { // let the reader end
 	}
+
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
 	}
-	l.Checkpoint.NextEvent, l.Checkpoint.NextOutcome = max(l.Checkpoint.NextEvent, s.To), max(l.Checkpoint.NextOutcome, so.To)
+
+	l.Checkpoint.NextEvent = max(l.Checkpoint.NextEvent, s.To)
+	l.Checkpoint.NextOutcome = max(l.Checkpoint.NextOutcome, so.To)
 	return l.load(ctx)
 }
 
@@ -317,10 +379,13 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 func (rs *restorer) stuck(p *partition, topics ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for _, topic := range topics {
-			if err := hanging(rs.admin, rs.opts, rs.group, rs.log).Unblock(ctx, topic, p.number); err != nil && ctx.Err() == nil {
-				rs.log.Warn("cannot end a departed owner's transaction: waiting until it times out", "partition", p.String(), "error", err)
+			if err := hanging(rs.admin, rs.opts, rs.group, rs.log).Unblock(ctx, topic, p.number); err != nil &&
+				ctx.Err() == nil {
+				rs.log.Warn("cannot end a departed owner's transaction: waiting until it times out",
+					"partition", p.String(), "error", err)
 			}
 		}
+
 		return nil
 	}
 }

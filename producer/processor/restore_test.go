@@ -41,6 +41,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	for i := range 40 {
 		l.do(p, command("s"+strconv.Itoa(i%5), "deposit"), amount(1))
 	}
+
 	stop()
 
 	ctx := l.context(20 * time.Second)
@@ -53,17 +54,31 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	end, err := partitionlog.Ends(ctx, kadm.NewClient(cl), 0, accountTopics.Events, accountTopics.Snapshots)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	part := scratchPartition(t, 1000)
 	eventsID := [16]byte(details[accountTopics.Events].ID)
-	rs := restorer{opts: l.kafka, admin: cl, group: "cqrsflow.processor", log: quiet, rebuilding: make(chan struct{}, 1)}
-	ok, err := rs.fromSnapshots(ctx, part, store.Checkpoint{StateVersion: 1, EventsID: eventsID, LastAppend: -1}, bounds{end: end})
-	if !ok || err != nil || part.cp.NextEvent < 30 || part.cp.LastAppend < 30 {
-		t.Fatalf("%v, the snapshots cover events up to %d, commands up to %d: %v", ok, part.cp.NextEvent, part.cp.LastAppend, err)
+	rs := restorer{
+		opts:       l.kafka,
+		admin:      cl,
+		group:      "cqrsflow.processor",
+		log:        quiet,
+		rebuilding: make(chan struct{}, 1),
 	}
+	ok, err := rs.fromSnapshots(ctx, part, store.Checkpoint{
+		StateVersion: 1,
+		EventsID:     eventsID,
+		LastAppend:   -1,
+	}, bounds{end: end})
+	if !ok || err != nil || part.cp.NextEvent < 30 || part.cp.LastAppend < 30 {
+		t.Fatalf("%v, the snapshots cover events up to %d, commands up to %d: %v",
+			ok, part.cp.NextEvent, part.cp.LastAppend, err)
+	}
+
 	if h, ok, err := headOf(part.store, "s0"); !ok || err != nil || h.Version < 5 {
 		t.Fatalf("%+v %v %v", h, ok, err)
 	}
@@ -74,12 +89,16 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	if log.start, err = partitionlog.Starts(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes); err != nil {
 		t.Fatal(err)
 	}
-	if log.end, err = partitionlog.Ends(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes, accountTopics.Snapshots); err != nil {
+
+	if log.end, err = partitionlog.Ends(ctx, adm, 0, accountTopics.Events, accountTopics.Outcomes,
+		accountTopics.Snapshots); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := rs.rebuild(ctx, part, log, true); err != nil {
 		t.Fatalf("from the snapshots: %v", err)
 	}
+
 	if h, ok, err := headOf(part.store, "s0"); !ok || err != nil || h.Version != 8 {
 		t.Fatalf("%+v %v %v", h, ok, err)
 	}
@@ -104,12 +123,14 @@ func TestStreamTooLargeForASnapshot(t *testing.T) {
 	for i := range 40 {
 		l.do(p, command("s"+strconv.Itoa(i%5), "deposit"), amount(1))
 	}
+
 	stop()
 	for _, r := range l.logged(accountTopics.Snapshots) {
 		if string(r.Key) == markerKey && r.Value != nil {
 			t.Fatal("a round that left streams out has a marker")
 		}
 	}
+
 	l.dir = t.TempDir()
 	l.process(grow)
 	if o := l.do(p, command("s0", "deposit"), amount(1)); o.Version != 9 {
@@ -132,6 +153,7 @@ func TestOutcomesAreGone(t *testing.T) {
 	for range 3 {
 		l.do(p, command("a", "deposit"), amount(1))
 	}
+
 	stop()
 	cl, err := kgo.NewClient(l.kafka...)
 	if err != nil {
@@ -142,9 +164,11 @@ func TestOutcomesAreGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := l.cluster.DeleteRecords(accountTopics.Outcomes, 0, end[accountTopics.Outcomes]); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, dir := range []string{l.dir, t.TempDir()} {
 		l.dir = dir
 		proc, stop := l.process()
@@ -165,15 +189,27 @@ func TestPoisonRecord(t *testing.T) {
 	defer cl.Close()
 	long := []byte(strings.Repeat("\xff", 300<<10))
 	for _, header := range []string{"ce_type", "ce_id", "ce_correlationid", "ce_time", "traceparent", "x-unknown"} {
-		r := &kgo.Record{Topic: accountTopics.Commands, Key: []byte("a"), Value: []byte("{}"), Headers: []kgo.RecordHeader{{Key: header, Value: long}}}
+		r := &kgo.Record{
+			Topic:   accountTopics.Commands,
+			Key:     []byte("a"),
+			Value:   []byte("{}"),
+			Headers: []kgo.RecordHeader{{Key: header, Value: long}},
+		}
 		if err := cl.ProduceSync(l.context(5*time.Second), r).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	r := &kgo.Record{Topic: accountTopics.Commands, Key: long, Value: long, Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("account.v1.deposit")}}}
+
+	r := &kgo.Record{
+		Topic:   accountTopics.Commands,
+		Key:     long,
+		Value:   long,
+		Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("account.v1.deposit")}},
+	}
 	if err := cl.ProduceSync(l.context(5*time.Second), r).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	if o := l.do(p, command("a", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 1 {
 		t.Fatalf("%+v", o)
 	}
@@ -191,15 +227,19 @@ func TestStopWhileKafkaIsDown(t *testing.T) {
 		if !l.ofProcessor(req) {
 			return nil, nil, false
 		}
+
 		select {
 		case began <- struct{}{}:
 		default:
 		}
+
 		return nil, net.ErrClosed, true
 	})
-	if _, err := p.Publish(l.context(5*time.Second), command("a", "deposit"), "account", record.JSON, amount(1)); err != nil {
+	if _, err := p.Publish(l.context(5*time.Second), command("a", "deposit"), "account", record.JSON,
+		amount(1)); err != nil {
 		t.Fatal(err)
 	}
+
 	<-began
 	ended := make(chan struct{})
 	go func() {
@@ -232,9 +272,11 @@ func TestLossesAreNotMissed(t *testing.T) {
 					n++
 				}
 			}
+
 			if n == 4 && len(parts) == 4 {
 				return
 			}
+
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
@@ -245,16 +287,22 @@ func TestLossesAreNotMissed(t *testing.T) {
 	allServed()
 	for round := range 3 {
 		n := 2 - round%2
-		h := l.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Heartbeat}, Err: kerr.GroupAuthorizationFailed, Count: n})
+		h := l.cluster.Fault(kfake.Fault{
+			Keys:  []kmsg.Key{kmsg.Heartbeat},
+			Err:   kerr.GroupAuthorizationFailed,
+			Count: n,
+		})
 		if err := h.Wait(l.context(20*time.Second), n); err != nil {
 			t.Fatal(err)
 		}
+
 		p := l.publisher()
 		for i := range 8 { // every partition, wherever it is now
 			if o := l.do(p, command("s"+strconv.Itoa(i), "deposit"), amount(1)); o.Kind != event.Accepted {
 				t.Fatalf("%+v", o)
 			}
 		}
+
 		allServed()
 	}
 }
@@ -269,7 +317,12 @@ func headOf(s *store.Store, id event.StreamID) (h store.Head, ok bool, err error
 
 func scratchPartition(t *testing.T, window int64) *partition {
 	t.Helper()
-	lim := limits{snapshotEvery: 100, inline: 1 << 10, eventBytes: 1 << 20, window: store.Window{Count: window, Age: 24 * time.Hour}}
+	lim := limits{
+		snapshotEvery: 100,
+		inline:        1 << 10,
+		eventBytes:    1 << 20,
+		window:        store.Window{Count: window, Age: 24 * time.Hour},
+	}
 	pool := store.NewPool(8<<20, lim.window, quiet)
 	t.Cleanup(pool.Close)
 	s, err := pool.Open(t.TempDir())
@@ -281,8 +334,10 @@ func scratchPartition(t *testing.T, window int64) *partition {
 			t.Error(err)
 		}
 	})
-	return &partition{typ: accountType(), topics: accountTopics, count: 1, limits: lim, store: s,
-		cache: newCache(&budget{bytes: 1 << 20}), cp: store.Checkpoint{LastAppend: -1}}
+	return &partition{
+		typ: accountType(), topics: accountTopics, count: 1, limits: lim, store: s,
+		cache: newCache(&budget{bytes: 1 << 20}), cp: store.Checkpoint{LastAppend: -1},
+	}
 }
 
 // After a restore, the window has the last commands, with or without events.
@@ -297,20 +352,41 @@ func TestWindowAfterRestore(t *testing.T) {
 	base := time.Now().Add(-time.Hour)
 	stream := func(i int) event.StreamID { return event.StreamID("s" + strconv.Itoa(i)) }
 	for i := range total {
-		o := event.Outcome{Kind: event.Accepted, Stream: stream(i), CommandID: "x", CommandOffset: int64(i), Offset: int64(i), RecordedTime: base, Digest: make([]byte, 16)}
+		o := event.Outcome{
+			Kind:          event.Accepted,
+			Stream:        stream(i),
+			CommandID:     "x",
+			CommandOffset: int64(i),
+			Offset:        int64(i),
+			RecordedTime:  base,
+			Digest:        make([]byte, 16),
+		}
 		var err error
 		if i%10 < 4 {
 			err = w.outcome(&o)
 		} else {
-			err = w.event(&event.Envelope{Stream: stream(i), Version: 1, Type: "T", CausationID: "x", CommandOffset: int64(i), LastOfCommand: true, Offset: int64(i), RecordedTime: base, Time: base}, &o)
+			err = w.event(&event.Envelope{
+				Stream:        stream(i),
+				Version:       1,
+				Type:          "T",
+				CausationID:   "x",
+				CommandOffset: int64(i),
+				LastOfCommand: true,
+				Offset:        int64(i),
+				RecordedTime:  base,
+				Time:          base,
+			}, &o)
 		}
+
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.load(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := total - window; i < total; i++ {
 		k, ok, err := p.store.Accepted(p.cp.Epoch, commandKeyOf(event.StreamKey(stream(i)), "", "x"))
 		if !ok || err != nil || !k.Digested {
@@ -330,11 +406,14 @@ func TestRoundsEndWithoutCommands(t *testing.T) {
 	for i := range streams {
 		last = command("s"+strconv.Itoa(i), "deposit")
 		last.ID = "key-1"
-		if err := p.Enqueue(t.Context(), last, "account", record.JSON, amount(3), func(event.Outcome, error) {}); err != nil {
+		if err := p.Enqueue(t.Context(), last, "account", record.JSON, amount(3),
+			func(event.Outcome, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	marker, snapshots := &cqrsflowv1.CheckpointMarker{}, map[string]bool{}
+
+	marker := &cqrsflowv1.CheckpointMarker{}
+	snapshots := map[string]bool{}
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for ctx := l.context(60 * time.Second); marker.CommandOffset < streams; {
@@ -343,6 +422,7 @@ func TestRoundsEndWithoutCommands(t *testing.T) {
 		case <-ctx.Done():
 			t.Fatalf("the snapshots cover %d of %d commands", marker.CommandOffset, streams)
 		}
+
 		for _, r := range l.logged(accountTopics.Snapshots) {
 			if string(r.Key) != markerKey {
 				snapshots[string(r.Key)] = true
@@ -351,21 +431,27 @@ func TestRoundsEndWithoutCommands(t *testing.T) {
 			}
 		}
 	}
+
 	stop()
 	if !snapshots[pageKey+"0"] || len(snapshots) < streams+1 {
 		t.Fatalf("%d snapshots of %d streams", len(snapshots), streams)
 	}
 
-	for topic, offset := range map[string]int64{accountTopics.Events: marker.EventOffset, accountTopics.Outcomes: marker.OutcomeOffset} {
+	for topic, offset := range map[string]int64{
+		accountTopics.Events:   marker.EventOffset,
+		accountTopics.Outcomes: marker.OutcomeOffset,
+	} {
 		if err := l.cluster.DeleteRecords(topic, 0, offset); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	l.dir = t.TempDir()
 	l.process()
 	if o := l.do(p, last, amount(3)); !o.Replayed || o.Version != 1 {
 		t.Errorf("the last command, repeated: %+v", o)
 	}
+
 	if o := l.do(p, command("s0", "deposit"), amount(4)); o.Version != 2 || state(t, o).Balance != 7 {
 		t.Errorf("a stream from the snapshots: %+v", o)
 	}
@@ -395,6 +481,7 @@ func TestSnapshotsAfterAnUpgrade(t *testing.T) {
 	if o := l.do(p, command("s0", "deposit"), amount(1)); o.Version != 17 {
 		t.Errorf("version %d of a stream that had 16 events", o.Version)
 	}
+
 	stop()
 	if strings.Contains(said.String(), "no usable snapshots") {
 		t.Error(said.String())
@@ -404,7 +491,15 @@ func TestSnapshotsAfterAnUpgrade(t *testing.T) {
 // Snapshots are read as the generated code writes them, also those of a later version with more fields.
 func TestParseSnapshot(t *testing.T) {
 	cp := &store.Checkpoint{StateVersion: 4, Generation: 9}
-	s := &cqrsflowv1.Snapshot{Version: 1 << 40, EventOffset: 2, StateVersion: 4, State: []byte("state"), RecordedTimeUnixNano: 6, EffectiveTimeMaxUnixNano: -7, Generation: 9}
+	s := &cqrsflowv1.Snapshot{
+		Version:                  1 << 40,
+		EventOffset:              2,
+		StateVersion:             4,
+		State:                    []byte("state"),
+		RecordedTimeUnixNano:     6,
+		EffectiveTimeMaxUnixNano: -7,
+		Generation:               9,
+	}
 	parse := func(change func(*cqrsflowv1.Snapshot)) (store.Head, string, fitness) {
 		t.Helper()
 		c := proto.Clone(s).(*cqrsflowv1.Snapshot)
@@ -413,14 +508,22 @@ func TestParseSnapshot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		value = protowire.AppendString(protowire.AppendTag(value, 99, protowire.BytesType), "later")
 		h, state, is := parseSnapshot(&kgo.Record{Value: value}, cp)
 		return h, string(state), is
 	}
 	h, state, is := parse(func(*cqrsflowv1.Snapshot) {})
-	if want := (store.Head{Version: 1 << 40, Snapshot: 1 << 40, Offset: 2, RecordedTime: 6, EffectiveMax: -7}); !reflect.DeepEqual(h, want) || state != "state" || is != usable {
+	if want := (store.Head{
+		Version:      1 << 40,
+		Snapshot:     1 << 40,
+		Offset:       2,
+		RecordedTime: 6,
+		EffectiveMax: -7,
+	}); !reflect.DeepEqual(h, want) || state != "state" || is != usable {
 		t.Errorf("%+v, %q, %v", h, state, is)
 	}
+
 	for _, c := range []struct {
 		want   fitness
 		change func(*cqrsflowv1.Snapshot)
@@ -434,6 +537,7 @@ func TestParseSnapshot(t *testing.T) {
 			t.Errorf("%v, want %v", is, c.want)
 		}
 	}
+
 	if _, _, is := parseSnapshot(&kgo.Record{Value: []byte{0x0a, 0xff}}, cp); is != damaged {
 		t.Errorf("what is no snapshot: %v", is)
 	}
@@ -447,10 +551,12 @@ func TestRoundWithoutACommittedOffset(t *testing.T) {
 	for range 20 {
 		l.do(p, command("a", "deposit"), amount(1))
 	}
+
 	stop()
 	if err := l.cluster.DeleteRecords(accountTopics.Commands, 0, 20); err != nil {
 		t.Fatal(err)
 	}
+
 	l.process(rounds, func(c *Config) { c.group = "another" })
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -460,6 +566,7 @@ func TestRoundWithoutACommittedOffset(t *testing.T) {
 				return
 			}
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -469,8 +576,8 @@ func TestRoundWithoutACommittedOffset(t *testing.T) {
 }
 
 // A partition comes back to a former owner, whose store knows only an earlier round. Its next round overwrites pages of
-// known commands that the rounds of the other owner need, and compaction removes what was overwritten. So the last marker
-// must be that of the earlier round, and whoever continues from there knows all commands.
+// known commands that the rounds of the other owner need, and compaction removes what was overwritten. So the last
+// marker must be that of the earlier round, and whoever continues from there knows all commands.
 func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	l := newLab(t, 1)
 	p := l.publisher()
@@ -501,7 +608,8 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 
 	// The former owner begins a round: its first transaction takes the later markers back and writes a page.
 	l.dir = first
-	cl, err := kgo.NewClient(append(l.kafka, kgo.TransactionalID("old"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	cl, err := kgo.NewClient(
+		append(l.kafka, kgo.TransactionalID("old"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -512,6 +620,7 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	old := scratchPartition(t, 1000)
 	empty := old.store
 	defer func() { old.store = empty }()
@@ -519,17 +628,21 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	if old.cp, _, err = s.Checkpoint(); err != nil {
 		t.Fatal(err)
 	}
+
 	if old.round, err = old.lastRound(time.Now()); err != nil || old.round.done == nil {
 		t.Fatalf("the first owner has no complete round: %v", err)
 	}
+
 	old.limits.roundEvents = 0
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	old.begin()
 	if err := old.advance(time.Now(), 100, func(r *kgo.Record) { cl.Produce(t.Context(), r, nil) }); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := errors.Join(cl.Flush(t.Context()), cl.EndTransaction(t.Context(), kgo.TryCommit), s.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -538,10 +651,14 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	for _, r := range l.logged(accountTopics.Snapshots) {
 		last[string(r.Key)] = r
 	}
+
 	var marker cqrsflowv1.CheckpointMarker
-	if err := proto.Unmarshal(last[markerKey].Value, &marker); err != nil || marker.CommandOffset != old.round.done.CommandOffset {
-		t.Errorf("the last marker covers %d commands, want %d: %v", marker.CommandOffset, old.round.done.CommandOffset, err)
+	if err := proto.Unmarshal(last[markerKey].Value, &marker); err != nil ||
+		marker.CommandOffset != old.round.done.CommandOffset {
+		t.Errorf("the last marker covers %d commands, want %d: %v",
+			marker.CommandOffset, old.round.done.CommandOffset, err)
 	}
+
 	process(t.TempDir(), 1_000_000)
 	for _, c := range known {
 		if o := l.do(p, c, amount(1)); !o.Replayed {

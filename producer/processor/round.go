@@ -13,15 +13,17 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// A snapshot round is an incremental snapshot of a partition. It writes what has changed since the last round to the compacted snapshots topic: the commands that
-// the window knows (see pages.go), the state of every changed stream, and then a marker. An owner without a local store
-// reads this and continues from the marker, instead of reading the whole log.
+// A snapshot round is an incremental snapshot of a partition. It writes what has changed since the last round to the
+// compacted snapshots topic: the commands that the window knows (see pages.go), the state of every changed stream, and
+// then a marker. An owner without a local store reads this and continues from the marker, instead of reading the whole
+// log.
 //
-// A round advances with the partition's transactions, a few snapshots with each. Without commands it has transactions of
-// its own. These commit the partition's offset again, because a transaction without offsets would not be fenced after
-// the partition has moved (KIP-447).
+// A round advances with the partition's transactions, a few snapshots with each. Without commands it has transactions
+// of its own. These commit the partition's offset again, because a transaction without offsets would not be fenced
+// after the partition has moved (KIP-447).
 //
-// A stream's mark is deleted once its snapshot is written. So a round that is interrupted leaves only the rest to the next.
+// A stream's mark is deleted once its snapshot is written. So a round that is interrupted leaves only the rest to the
+// next.
 
 const (
 	// roundBytes is the approximate limit for the snapshots in one transaction, because states can be large.
@@ -41,12 +43,13 @@ type round struct {
 	// last is when the last round began, stepped when it last advanced. After a step has failed, the round waits until
 	// retry.
 	last, stepped, retry time.Time
-	// from is the offset from which events count towards the next round: where the last one began, unless it was interrupted.
+	// from is the offset from which events count towards the next round: where the last one began, unless it was
+	// interrupted.
 	from int64
 	// done is the marker of the last complete round; nil for none. marker is that of the round in progress, if any.
 	done, marker *cqrsflowv1.CheckpointMarker
-	// window is the position in the window at which the round continues; nil once it is done with the window. mark is the
-	// position among the marks at which it continues.
+	// window is the position in the window at which the round continues; nil once it is done with the window. mark is
+	// the position among the marks at which it continues.
 	window, mark store.Cursor
 	// begun means that a transaction of this round was committed.
 	begun bool
@@ -68,7 +71,8 @@ type roundStep struct {
 
 // due reports whether there is something to do for a round.
 func (p *partition) due(now time.Time) bool {
-	return p.round.marker != nil || p.unsaved() >= p.limits.roundEvents || p.unsaved() > 0 && now.Sub(p.round.last) >= p.limits.roundAge
+	return p.round.marker != nil || p.unsaved() >= p.limits.roundEvents ||
+		p.unsaved() > 0 && now.Sub(p.round.last) >= p.limits.roundAge
 }
 
 // nextRound returns the partition whose snapshot round has waited longest, if there is one, and how long the worker may
@@ -78,6 +82,7 @@ func (w *worker) nextRound(now time.Time) (next *owned, within time.Duration) {
 	if len(w.p.rebuilding) > 0 {
 		return nil, roundPatience
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, o := range w.mu.owned {
@@ -93,17 +98,19 @@ func (w *worker) nextRound(now time.Time) (next *owned, within time.Duration) {
 			within = min(within, o.part.round.last.Add(o.part.limits.roundAge).Sub(now))
 		}
 	}
+
 	if next != nil {
 		within = time.Millisecond
 	}
+
 	return next, within
 }
 
 // unsaved is the approximate number of events since the last round began.
 func (p *partition) unsaved() int64 { return p.cp.NextEvent - p.round.from }
 
-// advance adds the next step of a round to the transaction, with up to most snapshots, and begins a round if one is due.
-// The transaction must still be empty, so that the states are those in the log.
+// advance adds the next step of a round to the transaction, with up to most snapshots, and begins a round if one is
+// due. The transaction must still be empty, so that the states are those in the log.
 func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	if !p.due(now) {
 		return nil
@@ -116,28 +123,47 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	r, step := &p.round, &p.over.round
 	r.stepped = now
 	if r.marker == nil {
-		r.last, r.from, r.begun, r.incomplete, r.mark = now, p.cp.NextEvent, false, false, store.FirstMark()
-		r.marker = &cqrsflowv1.CheckpointMarker{EventOffset: p.cp.NextEvent, Events: p.cp.Events, AppendOffset: p.cp.LastAppend + 1, CommandOffset: p.cp.NextCommand,
-			OutcomeOffset: p.cp.NextOutcome, TopicId: fmt.Sprintf("%x", p.cp.EventsID), RecordedTimeUnixNano: p.cp.Recorded, StateVersion: p.cp.StateVersion,
-			Generation: p.cp.Generation, Window: &cqrsflowv1.KnownWindow{Epoch: p.cp.Epoch, Count: p.cp.EpochCount, BeganUnixNano: p.cp.EpochBegan,
-				Pages: r.done.GetWindow().GetPages(), Checksums: r.done.GetWindow().GetChecksums()}}
+		r.last = now
+		r.from = p.cp.NextEvent
+		r.begun = false
+		r.incomplete = false
+		r.mark = store.FirstMark()
+		r.marker = &cqrsflowv1.CheckpointMarker{
+			EventOffset:          p.cp.NextEvent,
+			Events:               p.cp.Events,
+			AppendOffset:         p.cp.LastAppend + 1,
+			CommandOffset:        p.cp.NextCommand,
+			OutcomeOffset:        p.cp.NextOutcome,
+			TopicId:              fmt.Sprintf("%x", p.cp.EventsID),
+			RecordedTimeUnixNano: p.cp.Recorded,
+			StateVersion:         p.cp.StateVersion,
+			Generation:           p.cp.Generation,
+			Window: &cqrsflowv1.KnownWindow{
+				Epoch: p.cp.Epoch, Count: p.cp.EpochCount, BeganUnixNano: p.cp.EpochBegan,
+				Pages: r.done.GetWindow().GetPages(), Checksums: r.done.GetWindow().GetChecksums(),
+			},
+		}
 		r.window = store.EpochStart(r.done.GetWindow().GetEpoch())
 	}
+
 	if !r.begun {
-		// From now on, pages are overwritten that another owner's later round may need. So the topic goes back to the round
-		// that this one continues.
+		// From now on, pages are overwritten that another owner's later round may need. So the topic goes back to the
+		// round that this one continues.
 		if err := p.writeMarker(r.done, emit); err != nil {
 			return err
 		}
 	}
+
 	step.window, step.mark = r.window, r.mark
 	if r.window != nil {
 		return p.writePage(emit)
 	}
+
 	marks, err := p.store.Changed(r.mark, r.marker.EventOffset, most)
 	if err != nil {
 		return err
 	}
+
 	step.done = len(marks) < most
 	err = p.store.InOrder(func() error {
 		size := 0
@@ -146,18 +172,23 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 				step.done = false
 				break
 			}
+
 			rec, err := p.snapshotRecord(mark.Stream())
 			if err != nil {
 				return err
 			}
+
 			step.mark = mark.Next()
 			if rec == nil {
-				r.incomplete, step.unwritten = true, append(step.unwritten, mark)
+				r.incomplete = true
+				step.unwritten = append(step.unwritten, mark)
 				continue
 			}
+
 			size += len(rec.Value)
 			emit(rec)
 		}
+
 		return nil
 	})
 	if err != nil {
@@ -166,6 +197,7 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	if step.done && !r.incomplete {
 		return p.writeMarker(r.marker, emit)
 	}
+
 	return nil
 }
 
@@ -178,6 +210,7 @@ func (p *partition) writeMarker(m *cqrsflowv1.CheckpointMarker, emit emit) error
 			return err
 		}
 	}
+
 	emit(rec)
 	return nil
 }
@@ -192,13 +225,21 @@ func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
 	if err != nil {
 		return nil, nil //nolint:nilerr // a stream that cannot be replayed gets no snapshot, and its commands are rejected
 	}
+
 	state, err := p.encodeState(l)
 	if err != nil || len(state) > p.limits.eventBytes {
 		return nil, nil //nolint:nilerr // likewise
 	}
-	value, err := proto.Marshal(&cqrsflowv1.Snapshot{Version: int64(l.Version), EventOffset: l.head.Offset,
-		StateVersion: p.typ.Version, State: state, RecordedTimeUnixNano: l.head.RecordedTime, EffectiveTimeMaxUnixNano: l.head.EffectiveMax,
-		Generation: p.cp.Generation})
+
+	value, err := proto.Marshal(&cqrsflowv1.Snapshot{
+		Version:                  int64(l.Version),
+		EventOffset:              l.head.Offset,
+		StateVersion:             p.typ.Version,
+		State:                    state,
+		RecordedTimeUnixNano:     l.head.RecordedTime,
+		EffectiveTimeMaxUnixNano: l.head.EffectiveMax,
+		Generation:               p.cp.Generation,
+	})
 	return &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(id), Value: value}, err
 }
 
@@ -208,20 +249,25 @@ func (p *partition) recordRound(b *store.Batch) error {
 	if r.marker == nil {
 		return nil
 	}
+
 	b.Checkpoint.Round = r.marker.EventOffset
 	b.Unmark(r.mark, step.mark, step.unwritten) // the next round tries those again
-	r.begun, r.window, r.mark = true, step.window, step.mark
+	r.begun = true
+	r.window = step.window
+	r.mark = step.mark
 	if step.pages != nil {
 		r.marker.Window = step.pages
 	}
 	if !step.done {
 		return nil
 	}
+
 	marker := r.marker
 	r.marker = nil
 	if r.incomplete {
 		return nil
 	}
+
 	r.done = marker
 	encoded, err := proto.Marshal(marker)
 	b.SetNote(store.LastRound, encoded)
@@ -236,6 +282,7 @@ func (p *partition) lastRound(now time.Time) (round, error) {
 		r.done = &cqrsflowv1.CheckpointMarker{}
 		err = proto.Unmarshal(encoded, r.done)
 	}
+
 	r.from = r.done.GetEventOffset()
 	return r, err
 }

@@ -30,7 +30,8 @@ type roundLab struct {
 
 func newRoundLab(t *testing.T) *roundLab {
 	l := &roundLab{t: t, p: scratchPartition(t, 1000), saved: map[string][]event.Version{}}
-	l.p.limits.roundEvents, l.p.limits.roundAge = 4, time.Hour
+	l.p.limits.roundEvents = 4
+	l.p.limits.roundAge = time.Hour
 	l.step = step{enc: &encoder{}, emit: func(r *kgo.Record) {
 		switch key := string(r.Key); {
 		case r.Topic == accountTopics.Events:
@@ -70,12 +71,14 @@ func (l *roundLab) transaction(streams ...string) {
 			return err
 		}))
 	}
+
 	if err := errors.Join(err, l.p.commit()); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// A round that is interrupted leaves to the next one the streams that it has not written, and those that have changed since.
+// A round that is interrupted leaves to the next one the streams that it has not written, and those that have changed
+// since.
 func TestInterruptedRound(t *testing.T) {
 	l := newRoundLab(t)
 	l.transaction("a", "b", "c", "d", "e", "f")
@@ -89,6 +92,7 @@ func TestInterruptedRound(t *testing.T) {
 	for l.p.due(time.Now()) {
 		l.transaction()
 	}
+
 	want := map[string][]event.Version{"a": {1, 2}, "b": {1}, "c": {1, 2}, "d": {1}, "e": {1}, "f": {1}}
 	if !maps.EqualFunc(l.saved, want, slices.Equal) || l.markers != 1 {
 		t.Errorf("%d markers, and snapshots of the versions %v; want 1, and %v", l.markers, l.saved, want)
@@ -103,14 +107,17 @@ func TestRoundAfterAnIncompleteOne(t *testing.T) {
 	for l.p.due(time.Now()) {
 		l.transaction()
 	}
+
 	if len(l.saved) > 0 || l.markers > 0 {
 		t.Fatalf("%d markers, and snapshots of %v, although all states are too large", l.markers, l.saved)
 	}
+
 	l.p.limits.eventBytes = 1 << 10
 	l.restore()
 	for l.p.due(time.Now()) {
 		l.transaction()
 	}
+
 	if len(l.saved) != 4 || l.markers != 1 {
 		t.Errorf("%d markers, and snapshots of %v", l.markers, l.saved)
 	}

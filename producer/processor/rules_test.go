@@ -21,6 +21,7 @@ func TestEventsCountReactions(t *testing.T) {
 	if o := l.do(l.publisher(), c, amount(5)); o.Kind != event.Accepted {
 		t.Fatalf("%+v", o)
 	}
+
 	if e := l.events()["a"]; len(e) != 1 || e[0].Reactions != 7 {
 		t.Errorf("%+v", e)
 	}
@@ -35,6 +36,7 @@ func TestOutcomeSaysWhatWasAsked(t *testing.T) {
 	if o := l.do(p, c, amount(5)); o.Kind != event.Rejected || o.Command != c.Type {
 		t.Errorf("refused: %+v", o)
 	}
+
 	if o := l.do(p, command("a", "deposit"), amount(5)); o.Kind != event.Accepted || o.Command != "" {
 		t.Errorf("accepted: %+v", o)
 	}
@@ -45,10 +47,13 @@ func TestMostEvents(t *testing.T) {
 	l := newLab(t, 1)
 	l.process()
 	p := l.publisher()
-	if o := l.do(p, command("a", "many"), amount(maxEvents+1)); o.Kind != event.Rejected || o.Code != producer.CodeEventTooLarge {
+	if o := l.do(p, command("a", "many"), amount(maxEvents+1)); o.Kind != event.Rejected ||
+		o.Code != producer.CodeEventTooLarge {
 		t.Errorf("%s %s, version %d", o.Kind, o.Code, o.Version)
 	}
-	if o := l.do(p, command("a", "many"), amount(maxEvents)); o.Kind != event.Accepted || o.Version != maxEvents || len(o.Events) != maxEvents {
+
+	if o := l.do(p, command("a", "many"), amount(maxEvents)); o.Kind != event.Accepted || o.Version != maxEvents ||
+		len(o.Events) != maxEvents {
 		t.Errorf("%s %s, version %d", o.Kind, o.Code, o.Version)
 	}
 }
@@ -59,12 +64,15 @@ func TestEventTooLarge(t *testing.T) {
 	l.typ.Codec = largeEvents{}
 	l.process(func(c *Config) { c.EventBytes = 1 << 10 })
 	p := l.publisher()
-	if o := l.do(p, command("a", "deposit"), amount(2000)); o.Kind != event.Rejected || o.Code != producer.CodeEventTooLarge || o.Version != 0 {
+	if o := l.do(p, command("a", "deposit"), amount(2000)); o.Kind != event.Rejected ||
+		o.Code != producer.CodeEventTooLarge || o.Version != 0 {
 		t.Errorf("%+v", o)
 	}
+
 	if o := l.do(p, command("a", "deposit"), amount(10)); o.Kind != event.Accepted || o.Version != 1 {
 		t.Errorf("%+v", o)
 	}
+
 	if n := len(l.events()["a"]); n != 1 {
 		t.Errorf("%d events, want 1", n)
 	}
@@ -89,6 +97,7 @@ func TestRestoreAsksForStableOffsets(t *testing.T) {
 		} else {
 			unstable.Add(1)
 		}
+
 		return nil, nil, false
 	})
 	l.process()
@@ -105,5 +114,6 @@ func TestDecisionLongerThanATransaction(t *testing.T) {
 	if o := l.do(l.publisher(), command("a", "slowly"), amount(1100)); o.Kind != event.Accepted {
 		t.Errorf("%+v", o)
 	}
+
 	l.exactlyOnce(1)
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// A command can be read from the log by what its outcome says, and every outcome is seen, also those of others' commands.
+// A command can be read from the log by what its outcome says, and every outcome is seen, also those of others'
+// commands.
 func TestSent(t *testing.T) {
 	l := newLab(t, 2)
 	l.process()
@@ -26,10 +27,13 @@ func TestSent(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatal("the outcome was not seen")
 	}
+
 	got, err := watcher.Sent(ctx, o)
-	if err != nil || got.ID != o.CommandID || string(got.Data) != string(amount(7)) || got.Stream != "a-1" || time.Since(got.At) > time.Minute {
+	if err != nil || got.ID != o.CommandID || string(got.Data) != string(amount(7)) || got.Stream != "a-1" ||
+		time.Since(got.At) > time.Minute {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	if _, err := watcher.Sent(ctx, event.Outcome{Aggregate: "ledger"}); !errors.Is(err, event.ErrUnknownType) {
 		t.Errorf("an unknown type: %v", err)
 	}

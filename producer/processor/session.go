@@ -35,8 +35,9 @@ const (
 	leaveWithin = 2 * time.Second
 	// buffered is the longest time in which a poll returns what had been fetched before.
 	buffered = 500 * time.Microsecond
-	// gather is the pause between two transactions of a busy worker. The brokers write the markers of the last one in it. If
-	// the next one began earlier, its first records would wait for 20 ms (add.partitions.to.txn.retry.backoff.ms).
+	// gather is the pause between two transactions of a busy worker. The brokers write the markers of the last one in
+	// it. If the next one began earlier, its first records would wait for 20 ms
+	// (add.partitions.to.txn.retry.backoff.ms).
 	gather = 15 * time.Millisecond
 	// recordOverhead is space for key, headers and batch around the largest body.
 	recordOverhead = 64 << 10
@@ -51,17 +52,23 @@ func (w *worker) session(ctx context.Context) error {
 	defer kill()
 	w.mu.Lock()
 	w.unexplained = 0
-	w.mu.owned, w.mu.busy, w.mu.leaving, w.mu.joined, w.mu.renew = map[topicPartition]*owned{}, false, nil, false, false
+	w.mu.owned = map[topicPartition]*owned{}
+	w.mu.busy = false
+	w.mu.leaving = nil
+	w.mu.joined = false
+	w.mu.renew = false
 	w.mu.Unlock()
 	offsets, err := txn.OffsetsOf(ctx, kadm.NewClient(w.p.admin), cfg.group)
 	if err != nil {
 		return fmt.Errorf("%w: processor: %w", event.ErrUnavailable, err)
 	}
+
 	w.gate = &txn.Gate{Hanging: w.hanging(), Committed: func() kadm.TopicsSet { return w.wrote(offsets) }}
 	sess, err := kafkaclient.NewSession(w.options(alive, life)...)
 	if err != nil {
 		return fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
 	}
+
 	var watching sync.WaitGroup
 	watching.Go(func() { w.watch(life, sess.Client(), offsets) })
 	if former := w.former; former != "" {
@@ -73,23 +80,27 @@ func (w *worker) session(ctx context.Context) error {
 		w.former, _ = sess.Client().GroupMetadata()
 		member := txn.Member{Client: sess.Client(), Kill: kill, Kafka: cfg.Kafka, Group: cfg.group, Within: leaveWithin}
 		if err := member.Leave(); err != nil {
-			w.log.Warn("the other members wait for this worker until its session times out", "timeout", cfg.SessionTimeout, "error", err)
+			w.log.Warn("the other members wait for this worker until its session times out",
+				"timeout", cfg.SessionTimeout, "error", err)
 		}
+
 		w.revokeAll()
 	}()
 	// Initialising the transactional ID ends a transaction that the last session may have left open.
 	if _, _, err := sess.Client().ProducerID(ctx); err != nil {
 		return fmt.Errorf("%w: initialise the transactional ID %s: %w", event.ErrUnavailable, w.id, err)
 	}
+
 	return w.serve(ctx, life, sess)
 }
 
-// bury removes the member of an earlier session from the group. If its coordinator was away when that ended, it could not leave, and the
-// next coordinator would wait for it for a whole session timeout.
+// bury removes the member of an earlier session from the group. If its coordinator was away when that ended, it could
+// not leave, and the next coordinator would wait for it for a whole session timeout.
 func (w *worker) bury(life context.Context, member string) {
 	ctx, cancel := context.WithTimeout(life, 3*w.p.cfg.SessionTimeout)
 	defer cancel()
-	for txn.Remove(ctx, w.p.admin, w.p.cfg.group, "it has a new session", member) != nil && backoff.Sleep(ctx, time.Second) == nil {
+	for txn.Remove(ctx, w.p.admin, w.p.cfg.group, "it has a new session", member) != nil &&
+		backoff.Sleep(ctx, time.Second) == nil {
 	}
 }
 
@@ -120,8 +131,12 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 		kgo.MaxBufferedBytes(max(2*cfg.BatchBytes, 2*(cfg.EventBytes+recordOverhead))),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
-		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, m map[string][]int32) { w.assigned(life, cl, m) }),
-		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { w.revoked(m, len(m) > 0) }),
+		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, m map[string][]int32) {
+			w.assigned(life, cl, m)
+		}),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) {
+			w.revoked(m, len(m) > 0)
+		}),
 		// Even an empty loss disarms the session.
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { w.revoked(m, true) }),
 	)
@@ -135,6 +150,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		if err := w.gate.Check(); err != nil { // now, not when the next commands wait
 			return err
 		}
+
 		flush := w.flushStores(time.Now())
 		o, within := w.nextRound(time.Now())
 		if o != nil && time.Since(o.part.round.stepped) > roundPatience {
@@ -142,6 +158,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 				return err
 			}
 		}
+
 		fetches := w.poll(ctx, sess, min(within, flush))
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -152,12 +169,14 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		if fetches.IsClientClosed() {
 			return errors.New("the client was closed")
 		}
+
 		w.refused(life, sess.Client(), fetches)
 		if again, err := w.rearm(ctx, sess); err != nil {
 			return err
 		} else if again {
 			continue // the same records will be polled again
 		}
+
 		if fetches.NumRecords() == 0 {
 			w.tooLarge(fetches)
 			if o != nil {
@@ -165,25 +184,30 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 					return err
 				}
 			}
+
 			continue
 		}
+
 		committed, err := w.transaction(ctx, life, sess, fetches)
 		w.resize(committed && err == nil)
 		if err != nil {
 			return err
 		}
+
 		if committed {
 			w.tooLarge(fetches)
 			aborts = 0
 			continue
 		}
+
 		aborts++
 		// The cause of repeated aborts needs time to go away.
 		_ = backoff.Sleep(ctx, min(time.Duration(aborts*aborts)*10*time.Millisecond, time.Second))
 	}
 }
 
-// flushStores writes local stores to disk whose changes have been in memory for long enough. It returns when to call it again.
+// flushStores writes local stores to disk whose changes have been in memory for long enough. It returns when to call it
+// again.
 func (w *worker) flushStores(now time.Time) (within time.Duration) {
 	within = store.FlushAfter
 	var due []*owned
@@ -192,12 +216,14 @@ func (w *worker) flushStores(now time.Time) (within time.Duration) {
 		if o.state != serving {
 			continue
 		}
+
 		if wait := o.part.store.FlushDue(now); wait > 0 {
 			within = min(within, wait)
 		} else {
 			due = append(due, o)
 		}
 	}
+
 	w.mu.busy = len(due) > 0 // as in enter: the stores must not be closed meanwhile
 	w.mu.Unlock()
 	if len(due) == 0 {
@@ -209,6 +235,7 @@ func (w *worker) flushStores(now time.Time) (within time.Duration) {
 			w.log.Warn("cannot write a local store to disk", "partition", o.part.String(), "error", err)
 		}
 	}
+
 	return within
 }
 
@@ -218,9 +245,11 @@ func (w *worker) refused(life context.Context, cl *kgo.Client, fetches kgo.Fetch
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 			return
 		}
+
 		if session := new(kgo.ErrGroupSession); errors.As(err, &session) {
 			w.outside(session)
 		}
+
 		w.log.Log(life, topology.LevelOf(err), "fetching commands", "topic", topic, "partition", n, "error", err)
 		// The topic was deleted, recreated or truncated. Restoring the partition detects that and stops it.
 		if cut := new(kgo.ErrDataLoss); errors.Is(err, kerr.UnknownTopicID) || errors.As(err, &cut) {
@@ -231,13 +260,15 @@ func (w *worker) refused(life context.Context, cl *kgo.Client, fetches kgo.Fetch
 	})
 }
 
-// tooLarge stops partitions at a batch that would take too much memory, because the client reads no further. The records
-// before it must have been decided. If their transaction was aborted, the client reports the batch again.
+// tooLarge stops partitions at a batch that would take too much memory, because the client reads no further. The
+// records before it must have been decided. If their transaction was aborted, the client reports the batch again.
 func (w *worker) tooLarge(fetches kgo.Fetches) {
 	fetches.EachError(func(topic string, n int32, err error) {
 		if large := new(kgo.ErrDecompressTooLarge); errors.As(err, &large) {
-			w.stop(topicPartition{topic, n}, fmt.Errorf("%w: %w; if it is no mistake of yours, delete the records before offset %d with kafka-delete-records, and restart the processor",
-				event.ErrCorrupt, err, large.NextOffset))
+			w.stop(topicPartition{topic, n},
+				fmt.Errorf("%w: %w; if it is no mistake of yours, delete the records before offset %d with "+
+					"kafka-delete-records, and restart the processor",
+					event.ErrCorrupt, err, large.NextOffset))
 		}
 	})
 }
@@ -253,17 +284,20 @@ func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, withi
 	if revoked {
 		return nil
 	}
+
 	began := time.Now()
 	fetches := sess.PollRecords(ctx, w.batch)
 	if time.Since(began) > buffered {
 		return fetches
 	}
+
 	// These were waiting, so there are more to come. Each transaction costs the brokers the same, however small it is.
 	ctx, cancel = context.WithDeadline(ctx, w.ended.Add(gather))
 	defer cancel()
 	for n := fetches.NumRecords(); n > 0 && n < w.batch && ctx.Err() == nil; n = fetches.NumRecords() {
 		fetches = append(fetches, sess.PollRecords(ctx, w.batch-n)...)
 	}
+
 	return fetches
 }
 
@@ -280,9 +314,11 @@ func (w *worker) rearm(ctx context.Context, sess *kgo.GroupTransactSession) (boo
 	if !revoked {
 		return false, nil
 	}
+
 	if _, err := sess.End(context.WithoutCancel(ctx), kgo.TryAbort); err != nil {
 		return false, fmt.Errorf("re-arm the session after a revocation: %w", err)
 	}
+
 	w.reconcile()
 	return true, nil
 }

@@ -11,8 +11,8 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// The snapshots are lost, but not the local store, whose next rounds only have what changes. An owner without a store notices
-// that, and reads the log.
+// The snapshots are lost, but not the local store, whose next rounds only have what changes. An owner without a store
+// notices that, and reads the log.
 func TestRoundsContinueLostSnapshots(t *testing.T) {
 	for name, c := range map[string]struct {
 		// stream has a command before the loss. Only s0 to s4 have some afterwards.
@@ -62,7 +62,10 @@ func TestOverwrittenPageIsMissed(t *testing.T) {
 		p.begin()
 		p.remember(commandKeyOf("s", "", id), store.Accepted{})
 		must(p.commit())
-		p.round = round{window: store.EpochStart(0), marker: &cqrsflowv1.CheckpointMarker{Window: &cqrsflowv1.KnownWindow{}}}
+		p.round = round{
+			window: store.EpochStart(0),
+			marker: &cqrsflowv1.CheckpointMarker{Window: &cqrsflowv1.KnownWindow{}},
+		}
 		must(p.writePage(func(r *kgo.Record) { page = r }))
 		must(p.commit())
 		return page, p.round.marker
@@ -78,6 +81,7 @@ func TestOverwrittenPageIsMissed(t *testing.T) {
 		if got := lacksPages(marker.Window, read); got != want {
 			t.Errorf("the page was overwritten: %v; it is missed: %v", want, got)
 		}
+
 		must(b.Close())
 	}
 }

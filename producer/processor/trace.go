@@ -23,8 +23,10 @@ func (t *traces) begin(c *event.Command, p *partition, r *kgo.Record) tracing.Sp
 	if !tracing.Wanted(t.tracer, c.TraceParent) {
 		return tracing.Span{}
 	}
+
 	span := tracing.Start(t.tracer, c.TraceParent, tracing.Process(r.Topic, r.Partition, r.Offset, t.group, time.Time{},
-		attribute.String("cqrsflow.aggregate", p.typ.Name), attribute.String("cqrsflow.command", c.Type), attribute.String("messaging.message.id", c.ID)))
+		attribute.String("cqrsflow.aggregate", p.typ.Name), attribute.String("cqrsflow.command", c.Type),
+		attribute.String("messaging.message.id", c.ID)))
 	c.TraceParent = span.Parent()
 	t.open = append(t.open, span)
 	return span
@@ -36,8 +38,10 @@ func (t *traces) end(committed bool) {
 		if !committed {
 			span.Fail("the transaction was not committed; the command will be decided again")
 		}
+
 		span.End()
 	}
+
 	clear(t.open)
 	t.open = t.open[:0]
 }

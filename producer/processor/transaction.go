@@ -48,7 +48,11 @@ type decided struct {
 
 // transaction decides a batch and commits it. It returns whether the batch was committed. An error means that this is
 // unknown.
-func (w *worker) transaction(ctx, life context.Context, sess *kgo.GroupTransactSession, fetches kgo.Fetches) (committed bool, err error) {
+func (w *worker) transaction(
+	ctx, life context.Context,
+	sess *kgo.GroupTransactSession,
+	fetches kgo.Fetches,
+) (committed bool, err error) {
 	began := time.Now()
 	w.enter()
 	defer w.leave()
@@ -56,6 +60,7 @@ func (w *worker) transaction(ctx, life context.Context, sess *kgo.GroupTransactS
 	if err := w.gate.Begin(ctx, sess); err != nil {
 		return false, fmt.Errorf("begin a transaction: %w", err)
 	}
+
 	// If End is cancelled, the client can no longer be used. So when ctx ends, the transaction may still end, within a
 	// limit in case the brokers do not answer.
 	end, cancel := txn.Grace(ctx, endGrace)
@@ -73,9 +78,11 @@ func (w *worker) transaction(ctx, life context.Context, sess *kgo.GroupTransactS
 		defer w.enc.Reset()
 	} else {
 		defer w.enc.Forget() // the client may still use the records
-		// An abort waits for them. A healthy broker holds them for 30 s if it has asked a frozen one; a new session has other connections.
+		// An abort waits for them. A healthy broker holds them for 30 s if it has asked a frozen one; a new session has
+		// other connections.
 		patience = patience * 2 / 5
 	}
+
 	ending, late := context.WithTimeout(end, patience)
 	defer late()
 	committed, err = sess.End(ending, kgo.TransactionEndTry(t.failure.Load() == nil))
@@ -88,6 +95,7 @@ func (w *worker) transaction(ctx, life context.Context, sess *kgo.GroupTransactS
 	case !committed:
 		return false, t.aborted(life)
 	}
+
 	t.committed(life)
 	return true, nil
 }
@@ -109,10 +117,12 @@ func (t *transaction) write(ctx context.Context, produce func()) (written bool) 
 	w.step.emit = func(r *kgo.Record) {
 		if limit == nil {
 			limit = time.AfterFunc(w.p.cfg.TransactionTimeout, func() {
-				t.fail(fmt.Errorf("%w: the brokers did not take all records within %v", event.ErrUnavailable, w.p.cfg.TransactionTimeout))
+				t.fail(fmt.Errorf("%w: the brokers did not take all records within %v",
+					event.ErrUnavailable, w.p.cfg.TransactionTimeout))
 				cancel()
 			})
 		}
+
 		w.output.bytes += len(r.Value)
 		t.sess.Produce(ctx, r, func(r *kgo.Record, err error) {
 			if err != nil {
@@ -134,10 +144,12 @@ func (t *transaction) write(ctx context.Context, produce func()) (written bool) 
 				t.fail(o.loses(what))
 			}
 		}
+
 		if t.failure.Load() != nil {
 			t.fail(o.part.noteInDoubt())
 		}
 	}
+
 	return err == nil
 }
 
@@ -155,6 +167,7 @@ func (t *transaction) decide(f kgo.FetchTopicPartition) error {
 	if o == nil {
 		return fmt.Errorf("%w: records of %s/%d, which is not served here", event.ErrFenced, f.Topic, f.Partition)
 	}
+
 	if !slices.Contains(t.touched, o) { // a poll can return a partition twice
 		t.touched = append(t.touched, o)
 		o.part.begin()
@@ -162,8 +175,10 @@ func (t *transaction) decide(f kgo.FetchTopicPartition) error {
 		if err := o.part.advance(t.now, w.p.cfg.RoundStep, w.step.emit); err != nil {
 			return err
 		}
+
 		w.output.bytes = wrote // do not count snapshots, which do not grow with the batch
 	}
+
 	return o.part.store.AtRandom(func() error { return t.commands(o, f) })
 }
 
@@ -174,10 +189,12 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 		if r.Offset < o.next {
 			continue
 		}
+
 		if r.Offset < o.reached {
 			// Restoring will find out whether commands were lost. Until then, nothing is decided twice.
 			return fmt.Errorf("command %s/%d@%d was read again after %d", f.Topic, f.Partition, r.Offset, o.reached-1)
 		}
+
 		w.deciding.Store(r)
 		w.trail.enter(r)
 		out, err := w.step.command(o.part, r, t.now)
@@ -185,6 +202,7 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 		if err != nil {
 			return fmt.Errorf("decide %s/%d@%d: %w", f.Topic, f.Partition, r.Offset, err)
 		}
+
 		t.outcomes = append(t.outcomes, decided{o.part.typ.Name, out.Kind, out.Replayed})
 		if u, ok := rejectedReactionOf(&w.step.scratch.command, &out); ok {
 			t.rejectedReactions = append(t.rejectedReactions, u)
@@ -192,10 +210,13 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 		if out.Kind == event.Denied {
 			t.denials = append(t.denials, w.step.scratch.denial)
 		}
-		if w.output.commands++; w.output.commands > 1 && w.output.bytes > maxOutput*w.p.cfg.BatchBytes {
+
+		w.output.commands++
+		if w.output.commands > 1 && w.output.bytes > maxOutput*w.p.cfg.BatchBytes {
 			return errOutput
 		}
 	}
+
 	return nil
 }
 
@@ -205,17 +226,21 @@ func (t *transaction) committed(life context.Context) {
 	w.unexplained = 0
 	for _, o := range t.touched {
 		if err := o.part.commit(); err != nil {
-			w.log.Error("the local store failed and is restored from the log", "partition", o.part.String(), "error", err)
+			w.log.Error("the local store failed and is restored from the log",
+				"partition", o.part.String(), "error", err)
 			w.restoreAgain(life, t.sess.Client(), o)
 			continue
 		}
+
 		o.reached = o.part.cp.NextCommand
 	}
+
 	if h := w.p.cfg.Hooks.Outcome; h != nil {
 		for _, d := range t.outcomes {
 			h(d.aggregate, d.kind, d.replayed)
 		}
 	}
+
 	w.reportRefusals(t.rejectedReactions)
 	w.audit(t.denials)
 }
@@ -230,16 +255,19 @@ func (t *transaction) aborted(life context.Context) error {
 		// The session turned the commit into an abort without reporting why, usually because of a rebalance that
 		// revoked nothing. Restoring finds out whether the broker committed. If it happens again, a new session does.
 		why = "the session could not commit"
-		if w.unexplained++; w.unexplained > 1 {
+		w.unexplained++
+		if w.unexplained > 1 {
 			t.abort()
 			return fmt.Errorf("%w: %s, again", event.ErrOutcomeUnknown, why)
 		}
 	}
+
 	w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", why)
 	t.abort()
 	for _, o := range t.touched {
 		w.restoreAgain(life, t.sess.Client(), o)
 	}
+
 	return nil
 }
 
@@ -255,10 +283,12 @@ func (t *transaction) measure(took time.Duration, committed bool) {
 	if hooks.Transaction != nil {
 		hooks.Transaction(len(t.outcomes), took, committed)
 	}
+
 	for _, o := range t.touched {
 		if hooks.Loaded != nil {
 			hooks.Loaded(o.part.typ.Name, o.part.cached, o.part.read)
 		}
+
 		o.part.cached, o.part.read = 0, 0
 	}
 }
@@ -271,9 +301,11 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	if w.serving(o.tp) != o {
 		return nil
 	}
+
 	if err := w.gate.Begin(ctx, sess); err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
+
 	end, cancel := txn.Grace(ctx, endGrace)
 	defer cancel()
 	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
@@ -288,9 +320,16 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	ending, late := context.WithTimeout(end, w.p.cfg.TransactionTimeout)
 	defer late()
 	if written && t.failure.Load() == nil { // otherwise there is no transaction to be fenced
-		f := txn.Fence{Session: sess.Client(), Admin: w.p.admin, Group: w.p.cfg.group, TransactionalID: w.id, Late: &w.gate.Late}
+		f := txn.Fence{
+			Session:         sess.Client(),
+			Admin:           w.p.admin,
+			Group:           w.p.cfg.group,
+			TransactionalID: w.id,
+			Late:            &w.gate.Late,
+		}
 		t.fail(f.Commit(ending, o.tp.topic, o.tp.number, max(o.next, o.reached)))
 	}
+
 	committed, err := sess.End(ending, kgo.TransactionEndTry(t.failure.Load() == nil))
 	w.ended = time.Now()
 	if err != nil || !committed {
@@ -299,15 +338,20 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 		if o.part.damaged {
 			w.restoreAgain(life, sess.Client(), o)
 		}
+
 		if why := t.failure.Load(); why != nil && err == nil {
-			w.log.Warn("a snapshot round was interrupted; it goes on later", "partition", o.part.String(), "error", *why)
+			w.log.Warn("a snapshot round was interrupted; it goes on later",
+				"partition", o.part.String(), "error", *why)
 		}
+
 		return err
 	}
+
 	if err := o.part.commit(); err != nil {
 		w.log.Error("the local store failed and is restored from the log", "partition", o.part.String(), "error", err)
 		w.restoreAgain(life, sess.Client(), o)
 	}
+
 	return nil
 }
 
@@ -319,6 +363,7 @@ func (w *worker) resize(committed bool) {
 	if out := w.output; out.bytes > w.p.cfg.BatchBytes {
 		fit = int(int64(out.commands) * int64(w.p.cfg.BatchBytes) / int64(out.bytes))
 	}
+
 	if committed {
 		w.batch = max(1, min(2*w.batch, fit))
 	} else {

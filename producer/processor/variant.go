@@ -19,31 +19,40 @@ const (
 	variantFailed   = "failed"   // it panicked, returned an error that is not a rejection, or did not return
 )
 
-// choose decides the command with the variant in its header, like run. The header counts if the command is signed, or if there
-// are no keys. Otherwise, and if the variant fails, the default decides, so an experiment never makes a command fail.
-// It sets a.used, the assignment to record in the events and the outcome; empty for the default.
+// choose decides the command with the variant in its header, like run. The header counts if the command is signed, or
+// if there are no keys. Otherwise, and if the variant fails, the default decides, so an experiment never makes a
+// command fail. It sets a.used, the assignment to record in the events and the outcome; empty for the default.
 func (s *step) choose(p *partition, a *attempt) (err error) {
 	def, _ := a.subject.typ.Variant("")
-	if a.variant = def; a.c.Variant == "" {
+	a.variant = def
+	if a.c.Variant == "" {
 		return s.run(p, a)
 	}
+
 	v, result := s.variant(a.subject.typ, a.c)
 	if result == variantUsed {
 		a.used = a.c.Variant
 	}
+
 	if v.Name != def.Name {
 		a.variant, a.trial = v, v.Name
 		err = s.run(p, a)
-		if r, ok := errors.AsType[*event.Rejection](err); ok && (r.Code == producer.CodeInternal || r.Code == producer.CodeOutsideBoundary) {
-			a.variant, a.trial, a.used, result = def, "", "", variantFailed
+		if r, ok := errors.AsType[*event.Rejection](err); ok &&
+			(r.Code == producer.CodeInternal || r.Code == producer.CodeOutsideBoundary) {
+			a.variant = def
+			a.trial = ""
+			a.used = ""
+			result = variantFailed
 		}
 	}
+
 	if a.trial == "" {
 		err = s.run(p, a)
 	}
 	if s.assigned != nil {
 		s.assigned(p, result)
 	}
+
 	return err
 }
 
@@ -54,11 +63,13 @@ func (s *step) variant(t *aggregates.Type, c *event.Command) (v aggregates.Varia
 	if s.signed == nil || !s.signed(c) {
 		return def, variantUnsigned
 	}
+
 	if a, ok := event.ParseAssignment(c.Variant); ok {
 		if named, ok := t.Variant(a.Variant); ok {
 			return named, variantUsed
 		}
 	}
+
 	return def, variantUnknown
 }
 
@@ -89,7 +100,8 @@ type trialPanic struct {
 // errStuck reports that a variant did not return in time.
 var errStuck = errors.New("the variant does not return")
 
-// decide calls f, in which a variant decides a command, and passes its panics on. It returns errStuck if that takes too long.
+// decide calls f, in which a variant decides a command, and passes its panics on. It returns errStuck if that takes too
+// long.
 func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error)) ([]any, error) {
 	key := [2]string{c.Aggregate, variant}
 	if left, ok := t.left[key]; ok {
@@ -100,6 +112,7 @@ func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error
 			return nil, errStuck
 		}
 	}
+
 	done := make(chan answer, 1)
 	go func() {
 		a := answer{err: fmt.Errorf("the variant %s ended its goroutine", variant)}
@@ -107,6 +120,7 @@ func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error
 			if reason := recover(); reason != nil {
 				a.panic = &trialPanic{reason, debug.Stack()}
 			}
+
 			done <- a
 		}()
 		a.events, a.err = f()
@@ -118,15 +132,18 @@ func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error
 		if a.panic != nil {
 			panic(*a.panic)
 		}
+
 		return a.events, a.err
 	case <-timer.C:
 		if t.left == nil {
 			t.left = map[[2]string]<-chan answer{}
 		}
+
 		t.left[key] = done
 		if t.stuck != nil {
 			t.stuck(c.Aggregate, variant, c)
 		}
+
 		return nil, errStuck
 	}
 }

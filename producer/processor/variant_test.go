@@ -22,6 +22,7 @@ func withVariants() *aggregates.Type {
 		if c.Op != "deposit" {
 			return nil, event.Reject("deposits_only", "no")
 		}
+
 		return []accountEvent{{2 * c.Amount}}, nil
 	}))
 }
@@ -43,6 +44,7 @@ func TestTheAssignedVariantDecides(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.workers[0].step.signed = func(c *event.Command) bool { return c.Principal == "" && c.CorrelationID != "forged" }
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	done := make(chan struct{})
@@ -67,23 +69,31 @@ func TestTheAssignedVariantDecides(t *testing.T) {
 		{"deposit", "double", "", event.Accepted, 7, ""},
 	} {
 		c := command("s1", tc.op)
-		c.Variant, c.CorrelationID = tc.variant, tc.correlation
+		c.Variant = tc.variant
+		c.CorrelationID = tc.correlation
 		o := l.do(pub, c, amount(1))
 		if o.Kind != tc.kind || o.Variant != tc.carried || state(t, o).Balance != tc.balance {
 			t.Errorf("%+v: %v %q, balance %d", tc, o.Kind, o.Variant, state(t, o).Balance)
 		}
 	}
+
 	var carried []string
 	for _, e := range l.events()["s1"] {
 		carried = append(carried, e.Variant)
 	}
+
 	want := []string{"", "bonus=double", "bonus=v1", "", "", ""}
 	if !slices.Equal(carried, want) {
 		t.Errorf("events carry %q, want %q", carried, want)
 	}
+
 	mu.Lock()
 	defer mu.Unlock()
-	if want := map[string]int{"account used": 3, "account unsigned": 1, "account unknown": 2}; !maps.Equal(counted, want) {
+	if want := map[string]int{
+		"account used":     3,
+		"account unsigned": 1,
+		"account unknown":  2,
+	}; !maps.Equal(counted, want) {
 		t.Errorf("counted %v, want %v", counted, want)
 	}
 }
@@ -119,6 +129,7 @@ func TestAVariantCountsWhereItsCommandDoes(t *testing.T) {
 			if o.Kind != event.Accepted || o.Variant != want || state(t, o).Balance != tc.balance {
 				t.Errorf("%v %q, balance %d", o.Kind, o.Variant, state(t, o).Balance)
 			}
+
 			for _, e := range l.events()["s1"] {
 				if e.Variant != want {
 					t.Errorf("the event carries %q", e.Variant)
@@ -146,7 +157,8 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 			return []accountEvent{{100}}, nil
 		}),
 	)
-	results, panics := make(chan string, 10), make(chan string, 10)
+	results := make(chan string, 10)
+	panics := make(chan string, 10)
 	p, err := NewProcessor(l.config(func(c *Config) {
 		c.Hooks.Variant = func(_, result string) { results <- result }
 		c.Hooks.Panicked = func(aggregate string) { panics <- aggregate }
@@ -154,6 +166,7 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.workers[0].step.trials.patience = 50 * time.Millisecond
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	done := make(chan struct{})
@@ -172,21 +185,25 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 		if o.Kind != event.Accepted || o.Variant != "" || state(t, o).Balance != balance {
 			t.Errorf("%s: %v %s %q, balance %d", name, o.Kind, o.Code, o.Variant, state(t, o).Balance)
 		}
+
 		if got := <-results; got != variantFailed {
 			t.Errorf("%s is counted as %s", name, got)
 		}
 	}
+
 	if len(asked) != 1 {
 		t.Errorf("the variant that did not end was asked %d times", len(asked))
 	}
 	if len(panics) != 1 {
 		t.Errorf("%d panics were told of", len(panics))
 	}
+
 	for _, e := range l.events()["s1"] {
 		if e.Variant != "" {
 			t.Errorf("the default's event carries %q", e.Variant)
 		}
 	}
+
 	// A variant that was only slow is used again.
 	close(release)
 	for {

@@ -28,25 +28,32 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 	for backoff.Sleep(life, w.p.cfg.LookEvery) == nil {
 		if r := w.deciding.Load(); slow.look(r, time.Now(), w.p.cfg.TransactionTimeout) {
 			w.stuck.Store(r)
-			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the partitions of this worker wait; "+w.remedy(r),
-				"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key), "command", typeOf(r))
+			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the "+
+				"partitions of this worker wait; "+w.remedy(r),
+				"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key),
+				"command", typeOf(r))
 		}
+
 		if err := w.hanging().End(life, offsets); err != nil && life.Err() == nil {
 			level := slog.LevelDebug
 			if text := err.Error(); txn.NeedsAdministrator(err) && text != told { // once, not at every look
 				level, told = slog.LevelWarn, text
 			}
+
 			w.log.Log(life, level, "cannot look for hanging transactions, or end one", "error", err)
 		}
+
 		there := map[string]described{}
 		for topic, t := range w.p.types {
 			if d, err := w.p.describe(life, t); err == nil { // a missing topic is reported elsewhere
 				there[topic] = d
 			}
 		}
+
 		w.mu.Lock()
 		for tp, o := range w.mu.owned {
-			if _, replaced := there[tp.topic].replaced(topology.TopicsOf(w.p.cfg.Prefix, w.p.types[tp.topic].Name)); replaced && o.state == serving {
+			if _, replaced := there[tp.topic].replaced(
+				topology.TopicsOf(w.p.cfg.Prefix, w.p.types[tp.topic].Name)); replaced && o.state == serving {
 				w.renewLocked()
 			}
 		}
@@ -67,9 +74,11 @@ func (s *slowest) look(r *kgo.Record, now time.Time, most time.Duration) bool {
 		*s = slowest{record: r, since: now}
 		return false
 	}
+
 	if s.told || now.Sub(s.since) < most {
 		return false
 	}
+
 	s.told = true
 	return true
 }

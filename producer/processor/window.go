@@ -11,10 +11,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// The deduplication window remembers accepted commands, so that a repeated command gets the first answer again. It covers the
-// commands of the last 24 hours, up to 1,000,000 per partition. As long as a signature is valid, its command is
-// remembered, however many follow: nobody can repeat it with a copy of the record. For the same reason, the window also has the signatures
-// of commands that were not accepted.
+// The deduplication window remembers accepted commands, so that a repeated command gets the first answer again. It
+// covers the commands of the last 24 hours, up to 1,000,000 per partition. As long as a signature is valid, its command
+// is remembered, however many follow: nobody can repeat it with a copy of the record. For the same reason, the window
+// also has the signatures of commands that were not accepted.
 
 // commandKeyOf returns the key of a command in the window. The stream of a transaction is its subject.
 func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey {
@@ -26,8 +26,8 @@ func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey
 	return store.CommandKey(sum[:16])
 }
 
-// signatureKey returns the key of a refused command's signature. It differs from all keys of commands, whose texts contain zero
-// bytes.
+// signatureKey returns the key of a refused command's signature. It differs from all keys of commands, whose texts
+// contain zero bytes.
 func signatureKey(auth string) store.CommandKey {
 	var buf [principal.MaxHeader]byte
 	sum := sha256.Sum256(append(buf[:0], auth...))
@@ -51,9 +51,11 @@ func (s *scratch) digestOf(typ string, body any, data []byte) store.Digest {
 		b, err = schemas.AppendMarshal(b, m)
 		said = err == nil
 	}
+
 	if !said {
 		b = append(b, data...)
 	}
+
 	s.meaning = b
 	sum := sha256.Sum256(b)
 	return store.Digest(sum[:16])

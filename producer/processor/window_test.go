@@ -20,15 +20,33 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 		if err := schemas.Unmarshal(contentType, []byte(data), m); err != nil {
 			t.Fatal(err)
 		}
+
 		return s.digestOf("t", m, []byte(data))
 	}
 	deposit := func(contentType, data string) store.Digest { return of(&benchv1.Deposit{}, contentType, data) }
 	const json, protobuf = schemas.ContentTypeJSON, schemas.ContentTypeProtobuf
 	for name, same := range map[string][]store.Digest{
-		"nothing":                        {deposit(json, ""), deposit(json, "{}"), deposit(json, ` { "amount": 0 }`), deposit(protobuf, ""), deposit(protobuf, "\x08\x00")},
-		"seven":                          {deposit(json, `{"amount":7}`), deposit(json, `{"amount": "7"}`), deposit(protobuf, "\x08\x07"), deposit(protobuf, "\x08\x01\x08\x07")},
-		"a map":                          {of(&structpb.Struct{}, json, `{"a":1,"b":[true],"c":null}`), of(&structpb.Struct{}, json, `{"c":null, "b":[true], "a":1.0}`)},
-		"a field that is not known here": {deposit(protobuf, "\x08\x07\x78\x01"), deposit(protobuf, "\x78\x01\x08\x07")},
+		"nothing": {
+			deposit(json, ""),
+			deposit(json, "{}"),
+			deposit(json, ` { "amount": 0 }`),
+			deposit(protobuf, ""),
+			deposit(protobuf, "\x08\x00"),
+		},
+		"seven": {
+			deposit(json, `{"amount":7}`),
+			deposit(json, `{"amount": "7"}`),
+			deposit(protobuf, "\x08\x07"),
+			deposit(protobuf, "\x08\x01\x08\x07"),
+		},
+		"a map": {
+			of(&structpb.Struct{}, json, `{"a":1,"b":[true],"c":null}`),
+			of(&structpb.Struct{}, json, `{"c":null, "b":[true], "a":1.0}`),
+		},
+		"a field that is not known here": {
+			deposit(protobuf, "\x08\x07\x78\x01"),
+			deposit(protobuf, "\x78\x01\x08\x07"),
+		},
 	} {
 		for i, d := range same {
 			if d != same[0] {
@@ -36,12 +54,21 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 			}
 		}
 	}
+
 	seen := map[store.Digest]int{}
-	for i, d := range []store.Digest{deposit(json, ""), deposit(json, `{"amount":7}`), deposit(protobuf, "\x08\x07\x78\x01"), deposit(protobuf, "\x08\x07\x78\x02"),
-		s.digestOf("u", &benchv1.Deposit{}, nil), s.digestOf("t", 1, []byte("1")), s.digestOf("t", 1, []byte("1 "))} {
+	for i, d := range []store.Digest{
+		deposit(json, ""),
+		deposit(json, `{"amount":7}`),
+		deposit(protobuf, "\x08\x07\x78\x01"),
+		deposit(protobuf, "\x08\x07\x78\x02"),
+		s.digestOf("u", &benchv1.Deposit{}, nil),
+		s.digestOf("t", 1, []byte("1")),
+		s.digestOf("t", 1, []byte("1 ")),
+	} {
 		if other, ok := seen[d]; ok {
 			t.Errorf("%d and %d have the same digest", other, i)
 		}
+
 		seen[d] = i
 	}
 }

@@ -72,7 +72,12 @@ func newWorker(p *Processor, n int) *worker {
 		if variant != "" {
 			said = "a variant " + what + "; the default decides the command"
 		}
-		w.log.Error(said, append([]any{"aggregate", part.typ.Name, "variant", variant, "stream", c.Address().Key(), "command", c.Type, "commandId", c.ID}, more...)...)
+
+		w.log.Error(
+			said, append([]any{
+				"aggregate", part.typ.Name, "variant", variant, "stream", c.Address().Key(), "command",
+				c.Type, "commandId", c.ID,
+			}, more...)...)
 	}
 	w.step.panicked = func(part *partition, c *event.Command, variant string, reason any, stack []byte) {
 		blame(part, c, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
@@ -80,10 +85,14 @@ func newWorker(p *Processor, n int) *worker {
 			h(part.typ.Name)
 		}
 	}
-	w.step.trials = trials{patience: p.cfg.TransactionTimeout / 5, stuck: func(aggregate, variant string, c *event.Command) {
-		w.log.Error("a variant does not return: the default decides in its place until it does, or until this process is restarted",
-			"aggregate", aggregate, "variant", variant, "stream", c.Stream, "command", c.Type, "commandId", c.ID)
-	}}
+	w.step.trials = trials{
+		patience: p.cfg.TransactionTimeout / 5,
+		stuck: func(aggregate, variant string, c *event.Command) {
+			w.log.Error("a variant does not return: the default decides in its place until it does, or until this "+
+				"process is restarted",
+				"aggregate", aggregate, "variant", variant, "stream", c.Stream, "command", c.Type, "commandId", c.ID)
+		},
+	}
 	w.step.failed = func(part *partition, c *event.Command, variant string, err error) {
 		blame(part, c, variant, "failed", "error", err)
 	}
@@ -109,10 +118,12 @@ func (w *worker) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		if errors.Is(err, errRecreated) || errors.Is(err, txn.ErrLate) {
 			w.log.Info("starting a new session", "why", err)
 			continue
 		}
+
 		w.log.Warn("starting a new session", "error", err)
 		w.outside(err)
 		if time.Since(began) > 30*time.Second {

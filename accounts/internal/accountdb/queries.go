@@ -24,12 +24,18 @@ func (s *Store) ByEmail(ctx context.Context, email string) (Row[*userv1.UserStat
 // List returns at most limit users, the latest first. If after is not empty, they are those who registered before that
 // user.
 func (s *Store) List(ctx context.Context, limit int, after string) ([]Row[*userv1.UserState], error) {
-	return s.Users.rows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", after, limit) // IDs begin with the time
+	// IDs begin with the time
+	return s.Users.rows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", after, limit)
 }
 
 // SessionsOf returns at most 1,000 sessions of a user that have not ended, the latest first.
-func (s *Store) SessionsOf(ctx context.Context, id string, u *userv1.UserState) ([]Row[*sessionv1.SessionState], error) {
-	rows, err := s.Sessions.rows(ctx, `WHERE user_id = $1 AND state->>'status' = 'SESSION_STATUS_ACTIVE' AND (state->>'idleExpiresAt')::timestamptz > $2
+func (s *Store) SessionsOf(
+	ctx context.Context,
+	id string,
+	u *userv1.UserState,
+) ([]Row[*sessionv1.SessionState], error) {
+	rows, err := s.Sessions.rows(ctx,
+		`WHERE user_id = $1 AND state->>'status' = 'SESSION_STATUS_ACTIVE' AND (state->>'idleExpiresAt')::timestamptz > $2
 		ORDER BY id DESC LIMIT 1000`, id, s.at(time.Now(), time.Time{}))
 	live := rows[:0]
 	for _, row := range rows {
@@ -37,6 +43,7 @@ func (s *Store) SessionsOf(ctx context.Context, id string, u *userv1.UserState) 
 			live = append(live, row)
 		}
 	}
+
 	return live, err
 }
 
@@ -53,28 +60,33 @@ func (s *Store) EndOtherSessions(ctx context.Context, id, except string) error {
 // answering is how long the database may take to answer Caller, for which every request waits.
 const answering = 5 * time.Second
 
-// Caller returns the current states of a session and its user, with one query. If either does not count any more, the error
-// wraps event.ErrNotFound. If the database does not answer within five seconds, it is context.DeadlineExceeded.
+// Caller returns the current states of a session and its user, with one query. If either does not count any more, the
+// error wraps event.ErrNotFound. If the database does not answer within five seconds, it is context.DeadlineExceeded.
 func (s *Store) Caller(ctx context.Context, id, in string) (*userv1.UserState, *sessionv1.SessionState, error) {
 	ctx, cancel := context.WithTimeout(ctx, answering)
 	defer cancel()
-	u, state := &userv1.UserState{}, &sessionv1.SessionState{}
+	u := &userv1.UserState{}
+	state := &sessionv1.SessionState{}
 	var now time.Time
-	rows, _ := s.pool.Query(ctx, `SELECT u.state, s.state, clock_timestamp() FROM {accounts}.sessions s JOIN {accounts}.users u ON u.id = s.user_id
+	rows, _ := s.pool.Query(ctx,
+		`SELECT u.state, s.state, clock_timestamp() FROM {accounts}.sessions s JOIN {accounts}.users u ON u.id = s.user_id
 		WHERE s.id = $1 AND s.user_id = $2`, in, id) // ForEachRow returns its error
 	var ofUser, ofSession []byte
 	_, err := pgx.ForEachRow(rows, []any{&ofUser, &ofSession, &now}, func() error {
 		if err := decode(ofUser, u); err != nil {
 			return err
 		}
+
 		return decode(ofSession, state)
 	})
 	if err == nil {
 		err = counts(u, in, state, s.at(now, time.Time{}))
 	}
+
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return nil, nil, fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, id, in, r.Code)
 	}
+
 	return u, state, fault(err)
 }
 
@@ -87,14 +99,24 @@ func (s *Store) Roles(ctx context.Context, id, in string) ([]string, error) {
 
 // counts rejects a session that has ended, by itself or with all sessions of its user, or whose user is locked.
 func counts(u *userv1.UserState, id string, s *sessionv1.SessionState, now time.Time) error {
-	if _, err := session.Aggregate.Decide(decider.Command{Stream: event.StreamID(id), RecordedTime: now}, s, &sessionv1.CheckSession{}); err != nil {
+	if _, err := session.Aggregate.Decide(decider.Command{
+		Stream:       event.StreamID(id),
+		RecordedTime: now,
+	}, s, &sessionv1.CheckSession{}); err != nil {
 		return err
 	}
-	if _, err := user.Aggregate.Decide(decider.Command{Stream: event.StreamID(s.GetUser()), RecordedTime: now}, u, &userv1.CheckUser{}); err != nil {
+
+	if _, err := user.Aggregate.Decide(decider.Command{
+		Stream:       event.StreamID(s.GetUser()),
+		RecordedTime: now,
+	}, u, &userv1.CheckUser{}); err != nil {
 		return err
 	}
-	if u.GetSessionsEndedAt() != nil && u.GetSessionKept() != id && !s.GetAuthenticatedAt().AsTime().After(u.GetSessionsEndedAt().AsTime()) {
+
+	if u.GetSessionsEndedAt() != nil && u.GetSessionKept() != id &&
+		!s.GetAuthenticatedAt().AsTime().After(u.GetSessionsEndedAt().AsTime()) {
 		return event.Reject(session.CodeRevoked, "all sessions of the user were ended")
 	}
+
 	return nil
 }

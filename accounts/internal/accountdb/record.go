@@ -20,9 +20,17 @@ func By(ctx context.Context, who string) context.Context {
 	return context.WithValue(ctx, changedBy{}, who)
 }
 
-// record adds the statements that record a change for the audit, and for Kafka. Attempts and refreshes are no changes, and
-// only in the program's log: anybody on the internet can cause any number of them.
-func record(ctx context.Context, b *pgx.Batch, id string, version int64, at time.Time, state proto.Message, events []proto.Message) {
+// record adds the statements that record a change for the audit, and for Kafka. Attempts and refreshes are no changes,
+// and only in the program's log: anybody on the internet can cause any number of them.
+func record(
+	ctx context.Context,
+	b *pgx.Batch,
+	id string,
+	version int64,
+	at time.Time,
+	state proto.Message,
+	events []proto.Message,
+) {
 	by, _ := ctx.Value(changedBy{}).(string)
 	for _, e := range events {
 		userID, session := id, ""
@@ -32,8 +40,10 @@ func record(ctx context.Context, b *pgx.Batch, id string, version int64, at time
 			b.Queue(`INSERT INTO {accounts}.outbox (user_id, version, roles, erased) VALUES ($1, $2, $3, $4)
 				ON CONFLICT (user_id) DO UPDATE SET version = excluded.version, roles = excluded.roles, erased = excluded.erased`,
 				id, version, append([]string{}, state.(*userv1.UserState).GetRoles()...), erased)
-		case *userv1.PasswordRehashed, *userv1.PasswordChanged, *userv1.PasswordResetRequested, *userv1.PasswordReset, *userv1.TotpEnrolmentBegun,
-			*userv1.TotpActivated, *userv1.TotpRemoved, *userv1.RecoveryCodesReplaced, *userv1.DeviceRemembered, *userv1.UserLocked, *userv1.UserUnlocked,
+		case *userv1.PasswordRehashed, *userv1.PasswordChanged, *userv1.PasswordResetRequested, *userv1.PasswordReset,
+			*userv1.TotpEnrolmentBegun,
+			*userv1.TotpActivated, *userv1.TotpRemoved, *userv1.RecoveryCodesReplaced, *userv1.DeviceRemembered,
+			*userv1.UserLocked, *userv1.UserUnlocked,
 			*userv1.UserRenamed, *userv1.EmailChangeRequested, *userv1.EmailChanged:
 		case *sessionv1.SessionStarted:
 			userID, session = e.GetUser(), id
@@ -42,6 +52,7 @@ func record(ctx context.Context, b *pgx.Batch, id string, version int64, at time
 		default:
 			continue
 		}
+
 		b.Queue(`INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by) VALUES ($1, $2, nullif($3, ''), $4, $5)`,
 			at, userID, session, string(e.ProtoReflect().Descriptor().Name()), by)
 	}
@@ -57,7 +68,9 @@ type Change struct {
 
 // Pending returns at most 100 changes that Kafka does not know yet, of one user or, if the ID is empty, of all.
 func (s *Store) Pending(ctx context.Context, id string) ([]Change, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT user_id, version, roles, erased FROM {accounts}.outbox WHERE $1 IN ('', user_id) LIMIT 100`, id) // CollectRows returns its error
+	// CollectRows returns its error
+	rows, _ := s.pool.Query(ctx,
+		`SELECT user_id, version, roles, erased FROM {accounts}.outbox WHERE $1 IN ('', user_id) LIMIT 100`, id)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Change])
 	return out, fault(err)
 }
@@ -70,7 +83,8 @@ func (s *Store) Sent(ctx context.Context, c Change) error {
 
 // ErasedAt returns when a user was erased, or event.ErrNotFound.
 func (s *Store) ErasedAt(ctx context.Context, id string) (at time.Time, err error) {
-	rows, _ := s.pool.Query(ctx, `SELECT at FROM {accounts}.audit WHERE user_id = $1 AND event = 'UserErased'`, id) // CollectRows returns its error
+	// CollectRows returns its error
+	rows, _ := s.pool.Query(ctx, `SELECT at FROM {accounts}.audit WHERE user_id = $1 AND event = 'UserErased'`, id)
 	found, err := pgx.CollectRows(rows, pgx.RowTo[time.Time])
 	switch {
 	case err != nil:
@@ -78,5 +92,6 @@ func (s *Store) ErasedAt(ctx context.Context, id string) (at time.Time, err erro
 	case len(found) == 0:
 		return at, fmt.Errorf("%w: the erasure of user %s", event.ErrNotFound, id)
 	}
+
 	return found[0].UTC(), nil
 }

@@ -24,8 +24,8 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// Migrate creates or updates the tables, in the schema <prefix>_accounts. If another process is migrating, it waits. Errors wrap
-// event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
+// Migrate creates or updates the tables, in the schema <prefix>_accounts. If another process is migrating, it waits.
+// Errors wrap event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
 func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
 	names := pgschema.Names{Prefix: prefix}
 	return pgmigrate.Schema{Names: names, Name: names.Accounts(), For: "the accounts", Files: migrations}.Up(ctx, db)
@@ -35,8 +35,8 @@ func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
 type Store struct {
 	Users    Table[*userv1.UserState]
 	Sessions Table[*sessionv1.SessionState]
-	// Sources are network addresses, and Unknown e-mail addresses without an account. Both have IDs from which the address
-	// cannot be read.
+	// Sources are network addresses, and Unknown e-mail addresses without an account. Both have IDs from which the
+	// address cannot be read.
 	Sources Table[*sourcev1.SourceState]
 	Unknown Table[*userv1.UserState]
 
@@ -44,8 +44,8 @@ type Store struct {
 	clock func() time.Time
 }
 
-// settings begin every transaction that writes. It is on disk when it returns, also where the server's default is another, because there is
-// no log to repeat it from. It waits at most a second for a row that another one has locked.
+// settings begin every transaction that writes. It is on disk when it returns, also where the server's default is
+// another, because there is no log to repeat it from. It waits at most a second for a row that another one has locked.
 const settings = `SELECT set_config('synchronous_commit', 'on', true), set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`
 
 // pinging is how long an idle connection may take to prove that it still works, and connecting how long a new one may
@@ -58,14 +58,15 @@ func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cfg.PingTimeout = pinging
 	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, connecting)
 	cfg.ConnConfig.RuntimeParams["application_name"] = "cqrsflow-accounts"
 	return cfg, nil
 }
 
-// New returns a store that uses the pool, on a database that Migrate was called on. A clock replaces that of the database,
-// for tests; it is otherwise nil.
+// New returns a store that uses the pool, on a database that Migrate was called on. A clock replaces that of the
+// database, for tests; it is otherwise nil.
 func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 	s := &Store{pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: prefix}}, clock: clock}
 	s.Users = Table[*userv1.UserState]{s, "users", user.Aggregate}
@@ -79,7 +80,10 @@ func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 func (s *Store) exec(ctx context.Context, statement string, args ...any) (rows int64, err error) {
 	var b pgx.Batch
 	b.Queue(settings)
-	b.Queue(s.pool.SQL(statement), args...).Exec(func(tag pgconn.CommandTag) error { rows = tag.RowsAffected(); return nil })
+	b.Queue(s.pool.SQL(statement), args...).Exec(func(tag pgconn.CommandTag) error {
+		rows = tag.RowsAffected()
+		return nil
+	})
 	err = s.pool.SendBatch(ctx, &b).Close()
 	return rows, err
 }
@@ -92,5 +96,6 @@ func (s *Store) at(now, last time.Time) time.Time {
 	if now.Before(last) {
 		return last
 	}
+
 	return now.UTC()
 }

@@ -42,19 +42,22 @@ type Row[S proto.Message] struct {
 var errRaced = errors.New("another transaction was faster")
 
 // Do decides a command. It returns the state after it, or after a rejection the current one; the error is then an
-// *event.Rejection. Other errors wrap event.ErrInvalid if the command breaks the schema's rules, event.ErrUnavailable if
-// the server does not answer or the row stays locked for a second, or the context's. After these, the command may have
-// been carried out.
+// *event.Rejection. Other errors wrap event.ErrInvalid if the command breaks the schema's rules, event.ErrUnavailable
+// if the server does not answer or the row stays locked for a second, or the context's. After these, the command may
+// have been carried out.
 func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (row Row[S], err error) {
 	if wrong := schemas.Validate(command); wrong != nil {
 		return row, fmt.Errorf("%w: %s: %v", event.ErrInvalid, schemas.Name(command), wrong)
 	}
+
 	for err = errRaced; errors.Is(err, errRaced); {
 		row, err = t.do(ctx, id, command)
 	}
+
 	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
 		err = fmt.Errorf("%s: %w", schemas.Name(command), err)
 	}
+
 	return row, err
 }
 
@@ -68,16 +71,21 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 		if c := conn.Conn(); !c.IsClosed() && c.PgConn().TxStatus() != 'I' {
 			_, _ = conn.Exec(ctx, "ROLLBACK") // if this fails, Release closes the connection
 		}
+
 		conn.Release()
 	}()
 	var read pgx.Batch
 	read.Queue("BEGIN")
 	read.Queue(settings)
-	read.Queue(t.store.pool.SQL("SELECT version, changed_at, state FROM {accounts}."+t.name+" WHERE id = $1 FOR NO KEY UPDATE"), id).Query(func(rows pgx.Rows) error {
-		var state []byte
-		_, err := pgx.ForEachRow(rows, []any{&row.Version, &row.At, &state}, func() error { return decode(state, row.State) })
-		return err
-	})
+	read.Queue(t.store.pool.SQL(
+		"SELECT version, changed_at, state FROM {accounts}."+t.name+" WHERE id = $1 FOR NO KEY UPDATE"), id).
+		Query(func(rows pgx.Rows) error {
+			var state []byte
+			_, err := pgx.ForEachRow(rows, []any{&row.Version, &row.At, &state}, func() error {
+				return decode(state, row.State)
+			})
+			return err
+		})
 	// The clock has a statement of its own, because the one above reads it before it waits for the lock.
 	read.Queue("SELECT clock_timestamp()").QueryRow(func(r pgx.Row) error {
 		var now time.Time
@@ -88,23 +96,32 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	if err := conn.SendBatch(ctx, &read).Close(); err != nil {
 		return row, fault(err)
 	}
-	events, err := t.decider.Decide(decider.Command{Stream: event.StreamID(id), RecordedTime: row.At}, row.State, command)
+
+	events, err := t.decider.Decide(decider.Command{
+		Stream:       event.StreamID(id),
+		RecordedTime: row.At,
+	}, row.State, command)
 	if err != nil || len(events) == 0 {
 		return row, err
 	}
+
 	next := row
-	next.State, next.Version = t.decider.Evolve(row.State, events...), row.Version+1
+	next.State = t.decider.Evolve(row.State, events...)
+	next.Version = row.Version + 1
 	var write pgx.Batch
 	if err := t.queue(ctx, &write, next, events); err != nil {
 		return row, err
 	}
+
 	write.Queue("COMMIT")
 	for _, q := range write.QueuedQueries {
 		q.SQL = t.store.pool.SQL(q.SQL)
 	}
+
 	if err := conn.SendBatch(ctx, &write).Close(); err != nil {
 		return row, fault(err)
 	}
+
 	return next, nil
 }
 
@@ -117,10 +134,13 @@ func (t *Table[S]) queue(ctx context.Context, b *pgx.Batch, row Row[S], events [
 	case proto.Size(row.State) == 0:
 		b.Queue("DELETE FROM {accounts}."+t.name+" WHERE id = $1", row.ID)
 	case row.Version == 1:
-		b.Queue("INSERT INTO {accounts}."+t.name+" (id, version, changed_at, state) VALUES ($1, 1, $2, $3)", row.ID, row.At, state)
+		b.Queue("INSERT INTO {accounts}."+t.name+" (id, version, changed_at, state) VALUES ($1, 1, $2, $3)",
+			row.ID, row.At, state)
 	default:
-		b.Queue("UPDATE {accounts}."+t.name+" SET version = $2, changed_at = $3, state = $4 WHERE id = $1", row.ID, row.Version, row.At, state)
+		b.Queue("UPDATE {accounts}."+t.name+" SET version = $2, changed_at = $3, state = $4 WHERE id = $1",
+			row.ID, row.Version, row.At, state)
 	}
+
 	record(ctx, b, row.ID, row.Version, row.At, row.State, events)
 	return nil
 }
@@ -135,17 +155,21 @@ func (t *Table[S]) first(ctx context.Context, id, where string, args ...any) (Ro
 	if err != nil || len(rows) == 0 {
 		return Row[S]{ID: id, State: t.decider.Fold()}, err
 	}
+
 	return rows[0], nil
 }
 
 func (t *Table[S]) rows(ctx context.Context, where string, args ...any) ([]Row[S], error) {
-	found, _ := t.store.pool.Query(ctx, "SELECT id, version, state, clock_timestamp() FROM {accounts}."+t.name+" "+where, args...) // CollectRows returns its error
+	// CollectRows returns its error
+	found, _ := t.store.pool.Query(ctx,
+		"SELECT id, version, state, clock_timestamp() FROM {accounts}."+t.name+" "+where, args...)
 	rows, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (Row[S], error) {
 		row := Row[S]{State: t.decider.Fold()}
 		var state []byte
 		if err := r.Scan(&row.ID, &row.Version, &state, &row.At); err != nil {
 			return row, err
 		}
+
 		row.At = t.store.at(row.At, time.Time{})
 		return row, decode(state, row.State)
 	})
@@ -157,15 +181,17 @@ func decode(state []byte, into proto.Message) error {
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(state, into); err != nil {
 		return fmt.Errorf("%w: the row of an account: %w", event.ErrUndecodable, err)
 	}
+
 	return nil
 }
 
-// fault returns the category of an error. Constraints decide what needs more than one row: who has an address, and whether
-// the user of a session still exists.
+// fault returns the category of an error. Constraints decide what needs more than one row: who has an address, and
+// whether the user of a session still exists.
 func fault(err error) error {
 	var refused *pgconn.PgError
 	switch {
-	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, event.ErrUndecodable):
+	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
+		event.ErrUndecodable):
 		return err
 	case !errors.As(err, &refused):
 	case refused.ConstraintName == "users_email_key":
@@ -177,5 +203,6 @@ func fault(err error) error {
 	case strings.HasPrefix(refused.Code, "42"):
 		return fmt.Errorf("%w: the tables of accounts: %w", event.ErrConfig, err)
 	}
+
 	return fmt.Errorf("%w: the tables of accounts: %w", event.ErrUnavailable, err)
 }

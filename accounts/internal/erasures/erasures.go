@@ -1,6 +1,7 @@
-// Package erasures repeats the erasures of users that the log has. An account is deleted before its event is recorded, so
-// one that is still there comes from a backup, or from a standby that had missed the end. Then sessions have come back, too,
-// that had been ended, so all of them end. The read model's checkpoint is in the same database, and returns with it.
+// Package erasures repeats the erasures of users that the log has. An account is deleted before its event is recorded,
+// so one that is still there comes from a backup, or from a standby that had missed the end. Then sessions have come
+// back, too, that had been ended, so all of them end. The read model's checkpoint is in the same database, and returns
+// with it.
 package erasures
 
 import (
@@ -28,12 +29,18 @@ func Projection(names pgschema.Names) postgres.Projection {
 	if err != nil {
 		panic(err) // the name is a constant
 	}
+
 	model := postgres.Spec{Name: Name, SchemaVersion: 1, Migrations: files, On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
-			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`, string(e.Stream), body.GetRecordedAt().AsTime())
+			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`,
+				string(e.Stream), body.GetRecordedAt().AsTime())
 			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id) DELETE FROM {accounts}.sessions WHERE EXISTS (SELECT FROM back)`), string(e.Stream))
 		}),
 	}}
 	// Systems that had users before accounts were rows have events of types that are gone.
-	return postgres.Projection{Model: model.Model(), Aggregates: []string{"user"}, Wants: map[string][]string{"user": {schemas.NameOf[*userv1.UserErased]()}}}
+	return postgres.Projection{
+		Model:      model.Model(),
+		Aggregates: []string{"user"},
+		Wants:      map[string][]string{"user": {schemas.NameOf[*userv1.UserErased]()}},
+	}
 }

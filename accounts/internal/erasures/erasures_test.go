@@ -30,6 +30,7 @@ func TestErasuresAreRepeated(t *testing.T) {
 	if err := accountdb.Migrate(t.Context(), pgschema.Database{URL: m.Pool().Config().ConnString()}, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	insert(t, m.Pool(), "ada", "bob")
 	m.When("eve", &userv1.UserRegistered{AccountVersion: 1}, &userv1.UserErased{AccountVersion: 2}).
 		Then("SELECT count(*) FROM cqrsflow_accounts.users", "2").
@@ -42,22 +43,31 @@ func TestErasuresAreRepeated(t *testing.T) {
 
 // Events of types that are gone, from before accounts were rows, hold nobody up.
 func TestOldTypesArePassedOver(t *testing.T) {
-	url, quiet := pgtest.URL(t), slog.New(slog.DiscardHandler)
+	url := pgtest.URL(t)
+	quiet := slog.New(slog.DiscardHandler)
 	p := erasures.Projection(pgschema.Names{})
-	if err := errors.Join(accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, ""), pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, p.Model)); err != nil {
+	if err := errors.Join(accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, ""),
+		pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, p.Model)); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
 	log := logtest.New(t, 1, "user")
-	log.Append(t, "user", logtest.Raw("old", "cqrsflow.user.v1.EmailConfirmed", []byte("x")), logtest.One("ada", &userv1.UserErased{AccountVersion: 2}))
-	r, err := store.Runner(p, 1, runner.Config{Client: log.Client(), Aggregates: map[string]*aggregates.Type{"user": aggregates.Must(user.Aggregate.Type())}, Logger: quiet})
+	log.Append(t, "user", logtest.Raw("old", "cqrsflow.user.v1.EmailConfirmed", []byte("x")),
+		logtest.One("ada", &userv1.UserErased{AccountVersion: 2}))
+	r, err := store.Runner(p, 1, runner.Config{
+		Client:     log.Client(),
+		Aggregates: map[string]*aggregates.Type{"user": aggregates.Must(user.Aggregate.Type())},
+		Logger:     quiet,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	end := make(chan error, 1)
 	go func() { end <- r.Run(ctx) }()
@@ -69,7 +79,8 @@ func TestOldTypesArePassedOver(t *testing.T) {
 	}()
 	logtest.Until(t, "the erasure is repeated", func() bool {
 		var n int
-		err := store.Pool().QueryRow(t.Context(), "SELECT count(*) FROM cqrsflow_views.erasures WHERE user_id = 'ada'").Scan(&n)
+		err := store.Pool().QueryRow(t.Context(),
+			"SELECT count(*) FROM cqrsflow_views.erasures WHERE user_id = 'ada'").Scan(&n)
 		return err == nil && n == 1
 	})
 }

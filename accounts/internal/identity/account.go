@@ -30,6 +30,7 @@ func (s *Service) find(ctx context.Context, email string) (account, error) {
 	case row.Version > 0:
 		return account{row.ID, true, row.State}, nil
 	}
+
 	return s.nobody(email), nil
 }
 
@@ -52,12 +53,15 @@ func (s *Service) attemptsOf(a account) *accountdb.Table[*userv1.UserState] {
 	if a.known {
 		return &s.cfg.Accounts.Users
 	}
+
 	return &s.cfg.Accounts.Unknown
 }
 
 // knows reports whether the user has logged in from a device before.
 func knows(u *userv1.UserState, device []byte) bool {
-	return len(device) > 0 && slices.ContainsFunc(u.GetDevices(), func(d *userv1.Device) bool { return bytes.Equal(d.GetDevice(), device) })
+	return len(device) > 0 && slices.ContainsFunc(u.GetDevices(), func(d *userv1.Device) bool {
+		return bytes.Equal(d.GetDevice(), device)
+	})
 }
 
 // effectiveRoles returns the roles that apply in a session. If one of the user's roles requires a second factor, a
@@ -66,6 +70,7 @@ func (s *Service) effectiveRoles(u *userv1.UserState, methods []string) []string
 	if u.GetMfaRequired() && !s.cfg.WithoutSecondFactor && !hasSecondFactor(methods) {
 		return nil
 	}
+
 	return u.GetRoles()
 }
 
@@ -75,6 +80,7 @@ func addressOf(email string) (string, error) {
 	if err != nil {
 		return "", invalid(noAddress)
 	}
+
 	return normal, nil
 }
 

@@ -17,13 +17,16 @@ func (s *Service) changeName(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	in.Name = strings.TrimSpace(in.Name)
 	if !isName(in.Name) {
 		return invalid(noName)
 	}
+
 	if _, err := s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RenameUser{Name: in.Name}); err != nil {
 		return err
 	}
+
 	return c.done()
 }
 
@@ -34,6 +37,7 @@ func (s *Service) requestAddress(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	email, err := addressOf(in.Email)
 	if err != nil {
 		return err
@@ -41,12 +45,19 @@ func (s *Service) requestAddress(c *call) error {
 	if email == c.caller.user.GetEmail() {
 		return invalid(event.FieldError{Field: "email", Message: "is already your address"})
 	}
+
 	t := newMailToken(c.caller.User)
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RequestEmailChange{Email: email, Token: t.hash(), ValidFor: durationpb.New(confirmationTime),
-		Authentication: c.caller.authentication(), Origin: s.origin(c)})
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RequestEmailChange{
+		Email:          email,
+		Token:          t.hash(),
+		ValidFor:       durationpb.New(confirmationTime),
+		Authentication: c.caller.authentication(),
+		Origin:         s.origin(c),
+	})
 	if err != nil {
 		return err
 	}
+
 	s.sendLater("confirm another address", func(ctx context.Context) (mail.Message, error) {
 		holder, err := s.find(ctx, email)
 		switch {
@@ -55,6 +66,7 @@ func (s *Service) requestAddress(c *call) error {
 		case holder.known:
 			return s.mails.Taken(email)
 		}
+
 		return s.mails.Address(email, t.link(s.cfg.PublicURL+"/account/email"), confirmationTime)
 	})
 	return c.accepted()
@@ -67,10 +79,12 @@ func (s *Service) confirmAddress(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	t, ok := parseMailToken(in.Token)
 	if !ok || t.user != c.caller.User {
 		return rejections["token_invalid"]
 	}
+
 	row, err := s.cfg.Accounts.Users.Do(c.ctx, t.user, &userv1.ChangeEmail{Token: t.hash(), Origin: s.origin(c)})
 	switch {
 	case rejected(err) == codeEmailClaimed:
@@ -81,10 +95,13 @@ func (s *Service) confirmAddress(c *call) error {
 		s.cfg.Logger.Info("address changed", "user", t.user)
 		s.part(c.caller.user.GetEmail(), mail.AddressChanged)
 	}
+
 	return c.done()
 }
 
 // part notifies the owner of an address that no longer has an account.
 func (s *Service) part(email string, why mail.Parting) {
-	s.sendLater("notify the owner of a former address", func(context.Context) (mail.Message, error) { return s.mails.Left(email, why) })
+	s.sendLater("notify the owner of a former address", func(context.Context) (mail.Message, error) {
+		return s.mails.Left(email, why)
+	})
 }

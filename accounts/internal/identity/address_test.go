@@ -19,6 +19,7 @@ func TestChangeOfAddress(t *testing.T) {
 	for _, name := range []string{"", " ", strings.Repeat("x", 201), "a\nb"} {
 		c.post("/v1/me/name", object{"name": name}).is(422, "invalid_request")
 	}
+
 	c.post("/v1/me/name", object{"name": " Ada King "}).is(204, "")
 	if name := c.get("/v1/me").is(200, "").str("name"); name != "Ada King" {
 		t.Errorf("the name is %q", name)
@@ -32,20 +33,25 @@ func TestChangeOfAddress(t *testing.T) {
 	if m.To != elsewhere || !strings.Contains(m.Text.Reveal(), "/account/email#token=") {
 		t.Fatalf("the mail goes to %s: %s", m.To, m.Text.Reveal())
 	}
+
 	token := tokenIn(t, m)
 	if email := c.get("/v1/me").is(200, "").str("email"); email != ada {
 		t.Errorf("the address is %s, although nobody has read the mail", email)
 	}
+
 	c.post("/v1/auth/email/confirm", object{"token": token + "x"}).is(422, "token_invalid")
 	for range 2 { // repeated, as if the answer had been lost
 		c.post("/v1/auth/email/confirm", object{"token": token}).is(204, "")
 	}
+
 	if email := c.get("/v1/me").is(200, "").str("email"); email != elsewhere {
 		t.Errorf("the address is %s", email)
 	}
+
 	if m := b.next(b.notices); m.To != ada || !strings.HasSuffix(m.Subject, ": it has another address now") {
 		t.Errorf("%s got %q", m.To, m.Subject)
 	}
+
 	b.client().login(elsewhere, good).is(200, "")
 	b.client().login(ada, good).is(401, "invalid_credentials")
 	b.pass(15 * time.Minute)
@@ -63,6 +69,7 @@ func TestAddressesOfOthers(t *testing.T) {
 	if m := b.mail(); m.To != "bob@example.org" || strings.Contains(m.Text.Reveal(), "token") {
 		t.Errorf("%s gets %s", m.To, m.Text.Reveal())
 	}
+
 	b.pass(time.Minute)
 	c.post("/v1/me/email", object{"email": elsewhere}).is(202, "")
 	token := b.token()
@@ -99,19 +106,27 @@ func TestUsersAreMadeOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
-			id, _, err := b.services[i%2].CreateUser(t.Context(), identity.Registration{Email: ada, Name: "Ada", Password: secret.Of(good), Roles: []string{"admin"}})
+			id, _, err := b.services[i%2].CreateUser(t.Context(), identity.Registration{
+				Email:    ada,
+				Name:     "Ada",
+				Password: secret.Of(good),
+				Roles:    []string{"admin"},
+			})
 			if err != nil {
 				t.Errorf("%v", err)
 			}
+
 			made.Store(id, true)
 		})
 	}
+
 	all.Wait()
 	n := 0
 	made.Range(func(any, any) bool { n++; return true })
 	if n != 1 {
 		t.Errorf("%d users were made", n)
 	}
+
 	b.client().login(ada, good).is(200, "")
 }
 
@@ -126,10 +141,12 @@ func TestOldSessionsKeepTheAccount(t *testing.T) {
 	if a := c.send("DELETE", "/v1/me", nil).is(200, ""); a.str("erasedAt") == "" {
 		t.Errorf("the receipt is %s", a.text)
 	}
+
 	c.get("/v1/me").is(401, "unauthenticated")
 	if m := b.next(b.notices); m.To != ada || !strings.HasSuffix(m.Subject, ": it was deleted") {
 		t.Errorf("%s got %q", m.To, m.Subject)
 	}
+
 	b.pass(15 * time.Minute)
 	b.join(ada)
 }

@@ -73,35 +73,52 @@ func (s *Service) listUsers(c *call) error {
 	limit, q := pageDefault, c.r.URL.Query()
 	for name := range q {
 		if name != "limit" && name != "cursor" && name != "email" {
-			return httpproblem.Malformed("The request has an unknown parameter.", event.FieldError{Field: name, Message: "there is no such parameter; there are limit, cursor and email"})
+			return httpproblem.Malformed("The request has an unknown parameter.", event.FieldError{
+				Field:   name,
+				Message: "there is no such parameter; there are limit, cursor and email",
+			})
 		}
 	}
+
 	if q.Has("email") {
 		return s.findUser(c, q.Get("email"))
 	}
+
 	if text := q.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 || n > pageMost {
-			return httpproblem.Malformed("The limit is invalid.", event.FieldError{Field: "limit", Message: "must be from 1 to " + strconv.Itoa(pageMost)})
+			return httpproblem.Malformed("The limit is invalid.", event.FieldError{
+				Field:   "limit",
+				Message: "must be from 1 to " + strconv.Itoa(pageMost),
+			})
 		}
+
 		limit = n
 	}
+
 	cursor := q.Get("cursor")
 	if cursor != "" && uuid.Validate(cursor) != nil {
-		return httpproblem.Malformed("The cursor does not belong to this list.", event.FieldError{Field: "cursor", Message: "must be that of the previous page"})
+		return httpproblem.Malformed("The cursor does not belong to this list.", event.FieldError{
+			Field:   "cursor",
+			Message: "must be that of the previous page",
+		})
 	}
+
 	rows, err := s.cfg.Accounts.List(c.ctx, limit+1, cursor)
 	if err != nil {
 		return err
 	}
+
 	out := Users{Items: []User{}, Roles: s.cfg.Roles}
 	if len(rows) > limit {
 		rows = rows[:limit]
 		out.Cursor = rows[limit-1].ID
 	}
+
 	for _, row := range rows {
 		out.Items = append(out.Items, shown(row.ID, row.State))
 	}
+
 	return c.write(http.StatusOK, out)
 }
 
@@ -111,14 +128,17 @@ func (s *Service) findUser(c *call, text string) error {
 	if err != nil {
 		return httpproblem.Malformed("The address is invalid.", noAddress)
 	}
+
 	who, err := s.find(c.ctx, email)
 	if err != nil {
 		return err
 	}
+
 	out := Users{Items: []User{}, Roles: s.cfg.Roles}
 	if who.known {
 		out.Items = append(out.Items, shown(who.id, who.state))
 	}
+
 	return c.write(http.StatusOK, out)
 }
 
@@ -128,6 +148,7 @@ func (s *Service) getUser(c *call) error {
 	if event.CheckStreamID(id) != nil {
 		return noUser()
 	}
+
 	row, err := s.cfg.Accounts.Users.Get(c.ctx, id)
 	switch {
 	case err != nil:
@@ -135,16 +156,26 @@ func (s *Service) getUser(c *call) error {
 	case row.Version == 0:
 		return noUser()
 	}
+
 	return c.write(http.StatusOK, shown(row.ID, row.State))
 }
 
 func shown(id string, u *userv1.UserState) User {
-	out := User{ID: id, Status: schemas.Word(u.GetStatus()), Reason: u.GetReason(), Email: u.GetEmail(), Name: u.GetName(), Roles: append([]string{}, u.GetRoles()...),
-		TOTP: u.GetTotp().GetActive(), RegisteredAt: u.GetRegisteredAt().AsTime()}
+	out := User{
+		ID:           id,
+		Status:       schemas.Word(u.GetStatus()),
+		Reason:       u.GetReason(),
+		Email:        u.GetEmail(),
+		Name:         u.GetName(),
+		Roles:        append([]string{}, u.GetRoles()...),
+		TOTP:         u.GetTotp().GetActive(),
+		RegisteredAt: u.GetRegisteredAt().AsTime(),
+	}
 	if last := u.GetLastLoginAt(); last != nil {
 		at := last.AsTime()
 		out.LastLoginAt = &at
 	}
+
 	return out
 }
 
@@ -157,20 +188,30 @@ func (s *Service) createUser(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
-	r := Registration{Email: in.Email, Name: strings.TrimSpace(in.Name), Password: secret.Of(in.Password), Roles: in.Roles}
+
+	r := Registration{
+		Email:    in.Email,
+		Name:     strings.TrimSpace(in.Name),
+		Password: secret.Of(in.Password),
+		Roles:    in.Roles,
+	}
 	if err := s.checkRegistration(&r); err != nil {
 		return err
 	}
+
 	if err := s.checkRoles(r.Roles); err != nil {
 		return err
 	}
+
 	id, existed, err := s.CreateUser(c.ctx, r)
 	switch {
 	case err != nil:
 		return err
 	case existed:
-		return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed", "The address belongs to user "+id+".")
+		return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed",
+			"The address belongs to user "+id+".")
 	}
+
 	s.administered(c, "created", id, "roles", r.Roles)
 	return c.write(http.StatusCreated, map[string]string{"id": id})
 }
@@ -184,12 +225,15 @@ func (s *Service) setRoles(c *call) error {
 	if in.Roles == nil { // probably left out by mistake
 		return invalid(event.FieldError{Field: "roles", Message: "must be a list; an empty one removes all roles"})
 	}
+
 	if err := s.checkRoles(in.Roles); err != nil {
 		return err
 	}
+
 	if err := s.administer(c, "roles set", &userv1.SetRoles{Roles: in.Roles}, "roles", in.Roles); err != nil {
 		return err
 	}
+
 	s.announceLater(c.r.PathValue("id"))
 	return nil
 }
@@ -200,9 +244,14 @@ func (s *Service) lockUser(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	if !isWord(in.Reason) {
-		return invalid(event.FieldError{Field: "reason", Message: "must be a word such as reported_stolen: 1 to 64 of the characters a-z 0-9 _"})
+		return invalid(event.FieldError{
+			Field:   "reason",
+			Message: "must be a word such as reported_stolen: 1 to 64 of the characters a-z 0-9 _",
+		})
 	}
+
 	return s.administer(c, "locked", &userv1.LockUser{Reason: in.Reason}, "reason", in.Reason)
 }
 
@@ -221,9 +270,11 @@ func (s *Service) administer(c *call, what string, body proto.Message, more ...a
 	if event.CheckStreamID(id) != nil {
 		return noUser()
 	}
+
 	if _, err := s.cfg.Accounts.Users.Do(c.ctx, id, body); err != nil {
 		return administration(err)
 	}
+
 	s.administered(c, what, id, more...)
 	return c.done()
 }
@@ -234,6 +285,7 @@ func (s *Service) administered(c *call, what, user string, more ...any) {
 	if c.caller != nil {
 		by = []any{"by", c.caller.User, "session", c.caller.Session}
 	}
+
 	s.cfg.Logger.Info("user administered", slices.Concat([]any{"what", what, "user", user}, by, more)...)
 }
 
@@ -242,6 +294,7 @@ func administration(err error) error {
 	if rejected(err) == codeUserNotFound {
 		return noUser()
 	}
+
 	return err
 }
 

@@ -19,11 +19,17 @@ const boss = "boss@example.org"
 // administrator returns a client that is logged in with both factors.
 func (b *bed) administrator() *client {
 	b.t.Helper()
-	_, existed, err := b.services[0].CreateUser(b.t.Context(), identity.Registration{Email: boss, Name: "Grace", Password: secret.Of(other), Roles: []string{"admin"}})
+	_, existed, err := b.services[0].CreateUser(b.t.Context(), identity.Registration{
+		Email:    boss,
+		Name:     "Grace",
+		Password: secret.Of(other),
+		Roles:    []string{"admin"},
+	})
 	must(b.t, err)
 	if existed {
 		b.t.Fatal("there already is an administrator")
 	}
+
 	c := b.client()
 	c.source = "192.0.2.9:1"
 	c.login(boss, other).is(200, "")
@@ -44,14 +50,18 @@ func TestRolesOfYourOwn(t *testing.T) {
 	if !strings.Contains(a.text, "no role warehose; there are admin, auditor, clerk, customer and warehouse") {
 		t.Error(a.text)
 	}
+
 	admin.post("/v1/users/"+id+"/roles", object{"roles": []string{"warehouse"}}).is(204, "")
 	if roles := c.get("/v1/me").is(200, "").body["roles"].([]any); len(roles) != 1 || roles[0] != "warehouse" {
 		t.Errorf("the roles are %v", roles)
 	}
+
 	if roles := admin.get("/v1/users").is(200, "").body["roles"].([]any); len(roles) != 5 || roles[4] != "warehouse" {
 		t.Errorf("the available roles are %v", roles)
 	}
-	if log := b.log.String(); !strings.Contains(log, `"what":"roles set","user":"`+id+`","by":"`) || !strings.Contains(log, `"roles":["warehouse"]`) {
+
+	if log := b.log.String(); !strings.Contains(log, `"what":"roles set","user":"`+id+`","by":"`) ||
+		!strings.Contains(log, `"roles":["warehouse"]`) {
 		t.Error("the log does not show who gave the user which roles")
 	}
 }
@@ -59,11 +69,15 @@ func TestRolesOfYourOwn(t *testing.T) {
 func TestAdministration(t *testing.T) {
 	b, c, id := joined(t, options{})
 	admin := b.administrator()
-	for _, path := range []string{"/v1/users/" + id + "/roles", "/v1/users/" + id + "/lock", "/v1/users/" + id + "/unlock", "/v1/users/" + id + "/forget"} {
+	for _, path := range []string{
+		"/v1/users/" + id + "/roles", "/v1/users/" + id + "/lock",
+		"/v1/users/" + id + "/unlock", "/v1/users/" + id + "/forget",
+	} {
 		c.post(path, object{}).is(403, "permission_denied")
 		b.client().post(path, object{}).is(401, "unauthenticated")
 		admin.get(path).is(405, "method_not_allowed")
 	}
+
 	c.get("/v1/users").is(403, "permission_denied")
 	b.client().get("/v1/users/"+id).is(401, "unauthenticated")
 
@@ -73,15 +87,18 @@ func TestAdministration(t *testing.T) {
 	if first["email"] != boss || second["email"] != ada || second["id"] != id || second["status"] != "active" {
 		t.Errorf("pages %v and %v; want the latest first", first, second)
 	}
+
 	for _, query := range []string{"?limit=0", "?limit=201", "?limit=x", "?cursor=x", "?email=ada", "?name=ada"} {
 		admin.get("/v1/users"+query).is(400, "malformed_request")
 	}
+
 	for email, want := range map[string]int{"ADA@example.org": 1, "nobody@example.org": 0} {
 		found := admin.get("/v1/users?email="+email).is(200, "").body["items"].([]any)
 		if len(found) != want || want == 1 && found[0].(object)["id"] != id {
 			t.Errorf("the address %s finds %v", email, found)
 		}
 	}
+
 	if u := admin.get("/v1/users/"+id).is(200, ""); u.str("name") != "Ada" || u.str("email") != ada {
 		t.Errorf("%s", u.text)
 	}
@@ -103,6 +120,7 @@ func TestAdministration(t *testing.T) {
 	if u := admin.get("/v1/users/"+id).is(200, ""); u.str("status") != "locked" || u.str("reason") != "lost_phone" {
 		t.Errorf("after the lock: %s", u.text)
 	}
+
 	admin.post("/v1/users/"+id+"/unlock", object{}).is(204, "")
 	c.get("/v1/me").is(401, "unauthenticated")
 	b.pass(time.Second)
@@ -114,6 +132,7 @@ func TestAdministration(t *testing.T) {
 		admin.post("/v1/users/"+who+"/lock", object{"reason": "x"}).is(404, "not_found")
 		admin.post("/v1/users/"+who+"/forget", object{}).is(404, "not_found")
 	}
+
 	if log := b.log.String(); !strings.Contains(log, `"what":"locked","user":"`+id+`","by":"`) {
 		t.Error("the log does not show who locked the user")
 	}
@@ -131,8 +150,8 @@ func TestASVS_8_3_2_RevokedAdministrators(t *testing.T) {
 	admin.get("/v1/users").is(403, "permission_denied")
 }
 
-// After a user is erased, nobody can log in, nothing is left but the ID, and the address is free. There is a receipt, once
-// Kafka knows it.
+// After a user is erased, nobody can log in, nothing is left but the ID, and the address is free. There is a receipt,
+// once Kafka knows it.
 func TestForget(t *testing.T) {
 	b, c, id := joined(t, options{})
 	admin := b.administrator()
@@ -145,18 +164,22 @@ func TestForget(t *testing.T) {
 	if r.str("user") != id || r.str("erasedAt") == "" || b.kafka.of(id) != "UserRegistered UserErased" {
 		t.Errorf("the receipt is %s; Kafka has %s", r.text, b.kafka.of(id))
 	}
+
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
 	c.login(ada, good).is(401, "invalid_credentials")
 	b.services[0].Wait()
 	rows, err := planted.Rows(t.Context(), b.pool)
 	must(t, err)
-	if text := string(rows); strings.Contains(text, ada) || strings.Contains(text, "Ada") || !strings.Contains(text, id) {
+	if text := string(rows); strings.Contains(text, ada) || strings.Contains(text, "Ada") ||
+		!strings.Contains(text, id) {
 		t.Errorf("personal data is left, or nothing: %s", text)
 	}
+
 	again := admin.post("/v1/users/"+id+"/forget", object{}).is(200, "")
 	if again.str("erasedAt") != r.str("erasedAt") || again.body["again"] != true {
 		t.Errorf("the second receipt is %s, the first %s", again.text, r.text)
 	}
+
 	admin.get("/v1/users/"+id).is(404, "not_found")
 	b.pass(15 * time.Minute)
 	b.join(ada)
@@ -178,6 +201,7 @@ func TestKafkaKnowsTheRoles(t *testing.T) {
 	if got := b.kafka.of(id); got != "UserRegistered UserChanged" {
 		t.Errorf("Kafka has %s", got)
 	}
+
 	for _, personal := range []string{"Ada", "example.org", "argon2id"} {
 		if strings.Contains(string(b.kafka.bodies), personal) {
 			t.Errorf("Kafka has %s", personal)
@@ -187,14 +211,18 @@ func TestKafkaKnowsTheRoles(t *testing.T) {
 
 // Services and clerks see users if a policy permits it, so that somebody can write mails. Nobody else does.
 func TestPoliciesDecideWhoSeesUsers(t *testing.T) {
-	b, c, id := joined(t, options{policies: `@id("mailer") permit (principal == Service::"mailer", action == Action::"users.read", resource);
-		@id("clerks") permit (principal in Role::"clerk", action == Action::"users.read", resource);`})
+	b, c, id := joined(t, options{
+		policies: `@id("mailer") permit (principal == Service::"mailer", action == Action::"users.read", resource);
+		@id("clerks") permit (principal in Role::"clerk", action == Action::"users.read", resource);`,
+	})
 	mailer := b.client()
 	mailer.access = operatorToken
 	if u := mailer.get("/v1/users/"+id).is(200, ""); u.str("email") != ada || u.str("name") != "Ada" {
 		t.Errorf("%s", u.text)
 	}
-	mailer.post("/v1/users/"+id+"/lock", object{"reason": "x"}).is(403, "permission_denied") // only users with an account do that
+
+	// only users with an account do that
+	mailer.post("/v1/users/"+id+"/lock", object{"reason": "x"}).is(403, "permission_denied")
 	c.get("/v1/users/"+id).is(403, "permission_denied")
 	b.do(id, &userv1.SetRoles{Roles: []string{"clerk"}})
 	c.login(ada, good).is(200, "")
@@ -217,6 +245,7 @@ func TestOperator(t *testing.T) {
 	if w := post("/users", made); w.Code != 201 {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
+
 	b.client().login(ada, good).is(200, "")
 	for body, want := range map[string]string{
 		made: "email_claimed",
@@ -229,9 +258,11 @@ func TestOperator(t *testing.T) {
 			t.Errorf("%s: %d %s, want %s", body, w.Code, w.Body, want)
 		}
 	}
+
 	if w := post("/users/somebody/forget", ""); w.Code != 404 {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
+
 	if w := post("/v1/auth/login", "{}"); w.Code != 404 {
 		t.Errorf("operators are served the paths of users: %d", w.Code)
 	}
@@ -253,20 +284,25 @@ func TestOperatorsResetTheSecondFactor(t *testing.T) {
 	if w := reset(id); w.Code != 204 {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
+
 	c.get("/v1/me").is(401, "unauthenticated")
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
 	if m := b.next(b.notices); m.To != ada || !strings.HasSuffix(m.Subject, ": the second factor was removed") {
 		t.Errorf("%s got %q", m.To, m.Subject)
 	}
+
 	b.pass(time.Second)
 	c.login(ada, good).is(200, "")
-	if me := c.get("/v1/me").is(200, ""); me.body["mfa"].(object)["totp"] != false || len(me.body["roles"].([]any)) != 0 {
+	if me := c.get("/v1/me").is(200, ""); me.body["mfa"].(object)["totp"] != false ||
+		len(me.body["roles"].([]any)) != 0 {
 		t.Errorf("%s", me.text)
 	}
+
 	c.enrol()
 	if w := reset("somebody"); w.Code != 404 {
 		t.Errorf("an unknown user: %d %s", w.Code, w.Body)
 	}
+
 	if log := b.log.String(); !strings.Contains(log, `"what":"second factor reset","user":"`+id+`","by":"operator"`) {
 		t.Error("the log does not show that an operator did it")
 	}

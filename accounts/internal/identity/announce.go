@@ -17,8 +17,8 @@ import (
 const ServiceName = "identity"
 
 const (
-	// announceEvery is how often changes are sent that could not be sent at once, tidyEvery how often rows are deleted that
-	// are no longer needed.
+	// announceEvery is how often changes are sent that could not be sent at once, tidyEvery how often rows are deleted
+	// that are no longer needed.
 	announceEvery, tidyEvery = 10 * time.Second, time.Hour
 	// misses is how many changes may fail to be sent before the others wait, too.
 	misses = 10
@@ -31,14 +31,17 @@ func (s *Service) announce(ctx context.Context, user string) error {
 	if err != nil {
 		return err
 	}
+
 	var missed []error
 	for _, c := range pending {
 		if err := s.send(ctx, c); err != nil {
-			if missed = append(missed, err); len(missed) == misses {
+			missed = append(missed, err)
+			if len(missed) == misses {
 				break
 			}
 		}
 	}
+
 	return errors.Join(missed...)
 }
 
@@ -54,20 +57,24 @@ func (s *Service) send(ctx context.Context, c accountdb.Change) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout/2)
 	defer cancel()
 	id := fmt.Sprintf("%s-%d", c.User, c.Version)
 	if c.Erased { // after a restore of the accounts, another change may have had this version
 		id += "-erased"
 	}
+
 	command := event.Command{ID: id, Type: schemas.Name(body), Stream: event.StreamID(c.User)}
 	switch o, err := s.cfg.Commands.Do(ctx, command, "user", schemas.ContentTypeProtobuf, data); {
 	case err != nil:
 		return fmt.Errorf("%w: record user %s: %w", event.ErrUnavailable, c.User, err)
 	case o.Kind != event.Accepted:
-		return fmt.Errorf("%w: record user %s: the outcome is %s: %s: %s; it needs identity's signing keys, and a policy that permits %s to Service::%q",
+		return fmt.Errorf("%w: record user %s: the outcome is %s: %s: %s; it needs identity's signing keys, and a "+
+			"policy that permits %s to Service::%q",
 			event.ErrConfig, c.User, o.Kind, o.Code, o.Message, command.Type, ServiceName)
 	}
+
 	return s.cfg.Accounts.Sent(ctx, c)
 }
 
@@ -78,6 +85,7 @@ func (s *Service) keepTidy(ctx context.Context) {
 		if err := s.announce(ctx, ""); err != nil && ctx.Err() == nil {
 			s.cfg.Logger.Warn("Kafka does not know all changes of users; they will be sent again", "error", err)
 		}
+
 		if time.Since(tidied) >= tidyEvery {
 			if err := s.tidy(ctx); err != nil && ctx.Err() == nil {
 				s.cfg.Logger.Warn("cannot tidy up the accounts; this will be retried", "error", err)
@@ -85,6 +93,7 @@ func (s *Service) keepTidy(ctx context.Context) {
 				tidied = time.Now()
 			}
 		}
+
 		_ = backoff.Sleep(ctx, announceEvery) // the loop sees the end of ctx
 	}
 }
@@ -94,17 +103,22 @@ func (s *Service) tidy(ctx context.Context) error {
 	if err := s.cfg.Accounts.Tidy(ctx); err != nil {
 		return err
 	}
+
 	ids := s.keys.seeds.IDs()
 	n, err := s.cfg.Accounts.Reseal(ctx, ids[0], func(user, sealed string) string {
 		seed, ok := s.openSeed(user, sealed)
 		if !ok {
-			s.cfg.Logger.Error("the key of a second factor is not configured, so its user cannot log in; cqrsflow user reset-factor removes the factor", "user", user)
+			s.cfg.Logger.Error("the key of a second factor is not configured, so its user cannot log in; cqrsflow "+
+				"user reset-factor removes the factor", "user", user)
 			return ""
 		}
+
 		return s.sealSeed(user, seed)
 	})
 	if n > 0 || len(ids) > 1 && err == nil {
-		s.cfg.Logger.Info("the current key encrypts all second factors", "current", ids[0], "unused", ids[1:], "changed", n)
+		s.cfg.Logger.Info("the current key encrypts all second factors",
+			"current", ids[0], "unused", ids[1:], "changed", n)
 	}
+
 	return err
 }

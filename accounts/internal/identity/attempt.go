@@ -49,17 +49,30 @@ type attempt struct {
 // documentation).
 func (s *Service) begin(c *call, who account, factor string) (*attempt, error) {
 	origin := s.origin(c)
-	a := &attempt{s: s, id: uuid.NewString(), factor: factor, who: who, origin: origin, trace: c.trace, state: &userv1.UserState{},
-		source: sourceOf(origin)}
+	a := &attempt{
+		s:      s,
+		id:     uuid.NewString(),
+		factor: factor,
+		who:    who,
+		origin: origin,
+		trace:  c.trace,
+		state:  &userv1.UserState{},
+		source: sourceOf(origin),
+	}
 	var atUser, atSource error
 	both(func() {
 		var row accountdb.Row[*userv1.UserState]
-		row, atUser = s.attemptsOf(who).Do(c.ctx, who.id, &userv1.BeginAttempt{Attempt: a.id, Factor: factor, Origin: origin})
+		row, atUser = s.attemptsOf(who).Do(c.ctx, who.id, &userv1.BeginAttempt{
+			Attempt: a.id,
+			Factor:  factor,
+			Origin:  origin,
+		})
 		a.state, a.at = row.State, row.At
 	}, func() {
 		_, atSource = s.cfg.Accounts.Sources.Do(c.ctx, a.source, &sourcev1.BeginAttempt{Attempt: a.id})
 	})
-	userSaidNo, sourceSaidNo := rejected(atUser) != "", rejected(atSource) != ""
+	userSaidNo := rejected(atUser) != ""
+	sourceSaidNo := rejected(atSource) != ""
 	switch {
 	case atUser == nil && atSource == nil:
 		return a, nil
@@ -78,6 +91,7 @@ func (s *Service) begin(c *call, who account, factor string) (*attempt, error) {
 			s.later("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
 		}
 	}
+
 	s.cfg.OnAttempt(factor, "refused")
 	a.log("refused")
 	for _, err := range []error{atUser, atSource} { // a refusal outweighs a server that does not answer
@@ -85,9 +99,11 @@ func (s *Service) begin(c *call, who account, factor string) (*attempt, error) {
 			return nil, err
 		}
 	}
+
 	if atUser != nil {
 		return nil, atUser
 	}
+
 	return nil, atSource
 }
 
@@ -99,6 +115,7 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 		if err := a.endAtSource(ctx, succeeded); err == nil {
 			return nil
 		}
+
 		return a.endAtSource(ctx, succeeded)
 	})
 	row, atUser := a.complete(ctx, succeeded, version, proof)
@@ -107,12 +124,16 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 		if rejected(atUser) == "" {
 			// It is not known whether the attempt succeeded, so nobody is let in. If it is still open, it is withdrawn:
 			// the secret was right, so it must not count as a failure.
-			a.s.later("withdraw an attempt", untilAvailable(func(ctx context.Context) error { return a.endAtUser(ctx, withdrawn, 0, nil) }))
+			a.s.later("withdraw an attempt", untilAvailable(func(ctx context.Context) error {
+				return a.endAtUser(ctx, withdrawn, 0, nil)
+			}))
 		}
+
 		a.log("refused", "code", rejected(atUser))
 		a.s.cfg.OnAttempt(a.factor, "refused")
 		return at, atUser
 	}
+
 	a.log(succeeded)
 	a.s.cfg.OnAttempt(a.factor, succeeded)
 	return at, nil
@@ -128,6 +149,7 @@ func (a *attempt) fail(ctx context.Context, version int64) {
 			a.s.cfg.Logger.Warn("a failed attempt stays open", "error", err)
 		}
 	}
+
 	a.log(failed)
 	a.s.cfg.OnAttempt(a.factor, failed)
 }
@@ -144,20 +166,38 @@ func (a *attempt) withdrawAtUser() {
 	a.s.later("withdraw an attempt", func(ctx context.Context) error { return a.endAtUser(ctx, withdrawn, 0, nil) })
 }
 
-func (a *attempt) complete(ctx context.Context, result string, version int64, proof func(*userv1.CompleteAttempt)) (accountdb.Row[*userv1.UserState], error) {
-	c := &userv1.CompleteAttempt{Attempt: a.id, Factor: a.factor, CredentialVersion: version, Result: result, Origin: proto.CloneOf(a.origin)}
+func (a *attempt) complete(
+	ctx context.Context,
+	result string,
+	version int64,
+	proof func(*userv1.CompleteAttempt),
+) (accountdb.Row[*userv1.UserState], error) {
+	c := &userv1.CompleteAttempt{
+		Attempt:           a.id,
+		Factor:            a.factor,
+		CredentialVersion: version,
+		Result:            result,
+		Origin:            proto.CloneOf(a.origin),
+	}
 	if proof != nil {
 		proof(c)
 	}
+
 	return a.s.attemptsOf(a.who).Do(ctx, a.who.id, c)
 }
 
 // endAtUser is complete, but ignores rejections, because the attempt may not have begun.
-func (a *attempt) endAtUser(ctx context.Context, result string, version int64, proof func(*userv1.CompleteAttempt)) error {
+func (a *attempt) endAtUser(
+	ctx context.Context,
+	result string,
+	version int64,
+	proof func(*userv1.CompleteAttempt),
+) error {
 	_, err := a.complete(ctx, result, version, proof)
 	if rejected(err) != "" {
 		return nil
 	}
+
 	return err
 }
 
@@ -166,13 +206,18 @@ func (a *attempt) endAtSource(ctx context.Context, result string) error {
 	if rejected(err) != "" {
 		return nil
 	}
+
 	return err
 }
 
 // log records how the attempt ended. It contains neither the secret nor an address. Unknown accounts have no ID of
 // their own.
 func (a *attempt) log(result string, more ...any) {
-	a.s.cfg.Logger.Info("authentication", append([]any{"result", result, "factor", a.factor, "user", a.who.id, "source", a.source, "attempt", a.id, "traceId", a.trace}, more...)...)
+	a.s.cfg.Logger.Info(
+		"authentication", append([]any{
+			"result", result, "factor", a.factor, "user", a.who.id, "source", a.source,
+			"attempt", a.id, "traceId", a.trace,
+		}, more...)...)
 }
 
 // both runs two functions in parallel.

@@ -33,31 +33,39 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 	if !strings.EqualFold(scheme, "Bearer") || len(r.Header.Values("Authorization")) != 1 {
 		return nil, httpproblem.Unauthenticated()
 	}
+
 	claims, err := s.cfg.Verifier.Verify(ctx, secret.Of(strings.TrimSpace(value)))
 	switch {
 	case errors.Is(err, token.ErrRefused):
 		if ctx, err := s.cfg.Authenticate(r); err == nil && principal.FromContext(ctx).Session == "" {
 			return nil, elsewhere()
 		}
+
 		return nil, httpproblem.Unauthenticated()
 	case err != nil:
 		return nil, err
 	}
+
 	c := &caller{User: claims.Subject, Session: claims.Session}
 	c.user, c.session, err = s.cfg.Accounts.Caller(ctx, c.User, c.Session)
 	if errors.Is(err, event.ErrNotFound) {
 		return nil, httpproblem.Unauthenticated()
 	}
+
 	return c, err
 }
 
 // authentication returns the authentication that changes of factors are checked against.
 func (c *caller) authentication() *typev1.Authentication {
-	return &typev1.Authentication{Session: c.Session, AuthenticatedAt: c.session.GetAuthenticatedAt(), Methods: c.session.GetMethods()}
+	return &typev1.Authentication{
+		Session:         c.Session,
+		AuthenticatedAt: c.session.GetAuthenticatedAt(),
+		Methods:         c.session.GetMethods(),
+	}
 }
 
-// mayRead refuses callers who may not see the user in the path or, if there is none, all users. The policies decide, and
-// the caller can also be a service, such as one that writes mails.
+// mayRead refuses callers who may not see the user in the path or, if there is none, all users. The policies decide,
+// and the caller can also be a service, such as one that writes mails.
 func (s *Service) mayRead(c *call) error {
 	ctx, err := s.cfg.Authenticate(c.r)
 	switch {
@@ -68,16 +76,20 @@ func (s *Service) mayRead(c *call) error {
 	case err != nil:
 		return httpproblem.Unauthenticated()
 	}
-	p, scope := principal.FromContext(ctx).Outside(), policy.None // a tenant's admin is not that of all users
+
+	p := principal.FromContext(ctx).Outside()
+	scope := policy.None // a tenant's admin is not that of all users
 	switch {
 	case s.cfg.Access != nil:
 		scope = s.cfg.Access.Scope(p, "users.read")
 	case p.Has(roleAdmin) || principal.FromContext(ctx).NamesTenant():
 		scope = policy.All
 	}
+
 	if scope == policy.All || scope == policy.Own && c.r.PathValue("id") == p.ID {
 		return nil
 	}
+
 	s.cfg.Logger.Warn("denied", "principal", p.String(), "method", c.r.Method, "path", c.r.URL.Path)
 	return denied()
 }

@@ -60,8 +60,8 @@ type options struct {
 	policies string
 }
 
-// bed is identity with everything that it needs: PostgreSQL, and a Kafka that only has users. Its clock only moves when a
-// test moves it.
+// bed is identity with everything that it needs: PostgreSQL, and a Kafka that only has users. Its clock only moves when
+// a test moves it.
 type bed struct {
 	t        testing.TB
 	services []*identity.Service
@@ -109,24 +109,35 @@ type log struct {
 	down   bool
 }
 
-func (l *log) Do(_ context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+func (l *log) Do(
+	_ context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (event.Outcome, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.down {
 		return event.Outcome{}, fmt.Errorf("%w: down", event.ErrUnavailable)
 	}
+
 	if known, ok := l.known[c.ID]; ok && known != string(body) {
 		return event.Outcome{Kind: event.Invalid, Code: "command_id_reused"}, nil
 	} else if ok {
 		return event.Outcome{Kind: event.Accepted}, nil
 	}
+
 	l.known[c.ID] = string(body)
 	l.bodies = append(append(l.bodies, body...), c.ID+" "+string(c.Stream)+"\n"...)
 	m, err := aggregates.Must(user.Aggregate.Type()).Codec.DecodeCommand(c.Type, contentType, body)
 	if err != nil || aggregate != user.Name {
 		return event.Outcome{}, fmt.Errorf("%s of %s: %w", c.Type, aggregate, err)
 	}
-	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{Command: c, Body: m.(proto.Message)}, user.Aggregate.Fold(l.users[c.Stream]...))
+
+	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{
+		Command: c,
+		Body:    m.(proto.Message),
+	}, user.Aggregate.Fold(l.users[c.Stream]...))
 	l.users[c.Stream] = append(l.users[c.Stream], events...)
 	return event.Outcome{Kind: event.Accepted}, err
 }
@@ -139,6 +150,7 @@ func (l *log) of(id string) string {
 	for _, e := range l.users[event.StreamID(id)] {
 		out = append(out, string(e.ProtoReflect().Descriptor().Name()))
 	}
+
 	return strings.Join(out, " ")
 }
 
@@ -153,7 +165,14 @@ func newBed(t *testing.T, o options) *bed {
 	if !o.alone {
 		t.Parallel()
 	}
-	b := &bed{t: t, log: &lines{}, kafka: &log{users: map[event.StreamID][]proto.Message{}, known: map[string]string{}}, mails: make(chan mail.Message, 1000), notices: make(chan mail.Message, 1000)}
+
+	b := &bed{
+		t:       t,
+		log:     &lines{},
+		kafka:   &log{users: map[event.StreamID][]proto.Message{}, known: map[string]string{}},
+		mails:   make(chan mail.Message, 1000),
+		notices: make(chan mail.Message, 1000),
+	}
 	logger := slog.New(slog.NewJSONHandler(b.log, nil))
 	database := pgtest.URL(t)
 	must(t, accountdb.Migrate(t.Context(), pgschema.Database{URL: database}, ""))
@@ -166,6 +185,7 @@ func newBed(t *testing.T, o options) *bed {
 	if o.line != nil {
 		pc.ConnConfig.DialFunc = o.line.dial
 	}
+
 	pool, err := pgxpool.NewWithConfig(t.Context(), pc)
 	must(t, err)
 	t.Cleanup(pool.Close)
@@ -177,24 +197,45 @@ func newBed(t *testing.T, o options) *bed {
 	must(t, err)
 	issuer, err := token.NewIssuer(token.IssuerConfig{Issuer: "https://id.example", Audience: "shop", Keys: keys.Keys})
 	must(t, err)
-	b.verifier, err = token.NewVerifier(token.VerifierConfig{Issuer: "https://id.example", Audience: "shop", Keys: keys, Now: b.now})
+	b.verifier, err = token.NewVerifier(token.VerifierConfig{
+		Issuer:   "https://id.example",
+		Audience: "shop",
+		Keys:     keys,
+		Now:      b.now,
+	})
 	must(t, err)
-	gate, err := auth.New(auth.Config{Verifiers: []auth.Verifier{identity.Verifier{Tokens: b.verifier, Sessions: b.accounts}}, Operator: secret.Of(operatorToken), Service: "mailer"})
+	gate, err := auth.New(auth.Config{
+		Verifiers: []auth.Verifier{identity.Verifier{Tokens: b.verifier, Sessions: b.accounts}},
+		Operator:  secret.Of(operatorToken),
+		Service:   "mailer",
+	})
 	must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	for range max(1, o.instances) {
-		cfg := identity.Config{Accounts: accountdb.New(pool, "", b.now), Commands: b.kafka, Mailer: b, Issuer: issuer, Verifier: b.verifier,
-			Keys: keys.Keys, Secrets: key("identity"), PublicURL: "https://shop.example", Now: b.now, Logger: logger, Access: policies(t, o.policies),
+		cfg := identity.Config{
+			Accounts:  accountdb.New(pool, "", b.now),
+			Commands:  b.kafka,
+			Mailer:    b,
+			Issuer:    issuer,
+			Verifier:  b.verifier,
+			Keys:      keys.Keys,
+			Secrets:   key("identity"),
+			PublicURL: "https://shop.example",
+			Now:       b.now,
+			Logger:    logger,
+			Access:    policies(t, o.policies),
 			Authenticate: func(r *http.Request) (context.Context, error) {
 				c, err := gate.Authenticate(r.Context(), r)
 				return principal.NewContext(r.Context(), c.Principal), err
-			}}
+			},
+		}
 		cfg.Passwords, err = password.NewPool(password.Config{Queue: 1000})
 		must(t, err)
 		if o.change != nil {
 			o.change(&cfg)
 		}
+
 		s, err := identity.New(cfg)
 		must(t, err)
 		b.services = append(b.services, s)
@@ -202,6 +243,7 @@ func newBed(t *testing.T, o options) *bed {
 			if err := s.Run(ctx); err != nil {
 				t.Errorf("identity: %v", err)
 			}
+
 			s.Wait()
 		})
 	}
@@ -228,6 +270,7 @@ func key(id string) secret.Keys {
 	if err != nil {
 		panic(err)
 	}
+
 	return k
 }
 
@@ -246,6 +289,7 @@ func (b *bed) until(what string, ok func() bool) {
 		if time.Now().After(deadline) {
 			b.t.Fatalf("not within a minute: %s\n%s", what, b.log)
 		}
+
 		time.Sleep(2 * time.Millisecond) // only to poll less often
 	}
 }
@@ -257,6 +301,7 @@ func (b *bed) Send(_ context.Context, m mail.Message) error {
 	} else {
 		b.mails <- m
 	}
+
 	return nil
 }
 
@@ -291,6 +336,7 @@ func tokenIn(t testing.TB, m mail.Message) string {
 	if found == nil {
 		t.Fatalf("the mail %q contains no link", m.Subject)
 	}
+
 	return found[1]
 }
 
@@ -307,6 +353,7 @@ func (b *bed) user(id string) *userv1.UserState {
 	for _, s := range b.services {
 		s.Wait()
 	}
+
 	row, err := b.accounts.Users.Get(b.t.Context(), id)
 	must(b.t, err)
 	return row.State
@@ -351,20 +398,25 @@ func (c *client) send(method, path string, body any) answer {
 		b, err = json.Marshal(body)
 		must(c.b.t, err)
 	}
-	r := httptest.NewRequestWithContext(context.WithValue(c.b.t.Context(), beforeAnswer{}, true), method, path, bytes.NewReader(b))
+
+	r := httptest.NewRequestWithContext(context.WithValue(c.b.t.Context(), beforeAnswer{}, true), method, path,
+		bytes.NewReader(b))
 	r.RemoteAddr = c.source
 	for name, values := range c.header {
 		r.Header[name] = values
 	}
+
 	if body != nil {
 		r.Header.Set("Content-Type", "application/json")
 	}
 	if c.access != "" {
 		r.Header.Set("Authorization", "Bearer "+c.access)
 	}
+
 	for _, cookie := range c.cookies {
 		r.AddCookie(cookie)
 	}
+
 	w := httptest.NewRecorder()
 	c.b.services[c.instance].ServeHTTP(w, r)
 	a := answer{t: c.b.t, status: w.Code, header: w.Header(), text: w.Body.String()}
@@ -372,6 +424,7 @@ func (c *client) send(method, path string, body any) answer {
 	if cookies := w.Result().Cookies(); len(cookies) > 0 {
 		c.cookies = cookies
 	}
+
 	return a
 }
 
@@ -385,6 +438,7 @@ func (a answer) is(status int, code string) answer {
 	if a.status != status || got != code {
 		a.t.Fatalf("the answer is %d %s, want %d %s", a.status, a.text, status, code)
 	}
+
 	return a
 }
 
@@ -394,6 +448,7 @@ func (a answer) str(field string) string {
 	if !ok {
 		a.t.Fatalf("the field %s is missing in %s", field, a.text)
 	}
+
 	return s
 }
 
@@ -423,7 +478,8 @@ func (c *client) login(email, plain string) answer {
 
 func (c *client) keep(a answer) {
 	if access, ok := a.body["accessToken"].(string); ok {
-		c.access, c.refresh = access, a.str("refreshToken")
+		c.access = access
+		c.refresh = a.str("refreshToken")
 	}
 }
 
@@ -436,5 +492,6 @@ func (c *client) enrol() (seed totp.Seed, recovery []string) {
 	for _, code := range a.body["recoveryCodes"].([]any) {
 		recovery = append(recovery, code.(string))
 	}
+
 	return seed, recovery
 }

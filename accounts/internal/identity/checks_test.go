@@ -47,6 +47,7 @@ func TestNIST_3_1_1_2_PasswordLength(t *testing.T) {
 			t.Errorf("%s", a.text)
 		}
 	}
+
 	long := strings.Repeat("žluťoučký kůň a šest lamp nad přístavem ", 4)
 	c.post("/v1/auth/confirm", object{"token": token, "password": long, "name": "Ada"}).is(204, "")
 	c.login(ada, long[:len(long)-1]).is(401, "invalid_credentials")
@@ -76,11 +77,13 @@ func TestASVS_10_3_3_IdentityIsIssuerAndSubject(t *testing.T) {
 	if first["iss"] != "https://id.example" || first["sub"] != id || first["email"] != nil {
 		t.Errorf("%v", first)
 	}
+
 	for name, v := range first {
 		if strings.Contains(fmt.Sprint(v), "@") {
 			t.Errorf("%s is %v", name, v)
 		}
 	}
+
 	old := c.access
 	_, err := b.services[0].Forget(t.Context(), id)
 	must(t, err)
@@ -90,6 +93,7 @@ func TestASVS_10_3_3_IdentityIsIssuerAndSubject(t *testing.T) {
 	if next := claims(); next["sub"] == id || next["sub"] == "" {
 		t.Errorf("the next owner of the address has the same identity: %v", next)
 	}
+
 	c.access = old
 	c.get("/v1/me").is(401, "unauthenticated")
 }
@@ -99,7 +103,9 @@ func TestASVS_11_4_2_RehashOnLogin(t *testing.T) {
 	n := 0
 	b, c, id := joined(t, options{instances: 2, change: func(cfg *identity.Config) {
 		n++
-		pool, err := password.NewPool(password.Config{Params: password.Params{Time: uint32(1 + n), Memory: password.Default.Memory, Threads: 1}})
+		pool, err := password.NewPool(password.Config{
+			Params: password.Params{Time: uint32(1 + n), Memory: password.Default.Memory, Threads: 1},
+		})
 		must(t, err)
 		cfg.Passwords = pool
 	}})
@@ -137,6 +143,7 @@ func TestASVS_6_3_4_LockHoldsOnEveryPath(t *testing.T) {
 	if a := anonymous.login(ada, good).is(429, "too_many_attempts"); a.header.Get("Retry-After") != "900" {
 		t.Errorf("Retry-After: %s", a.header.Get("Retry-After"))
 	}
+
 	c.get("/v1/me").is(401, "unauthenticated")
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
 	anonymous.post("/v1/auth/password/reset", object{"email": ada}).is(202, "")
@@ -157,16 +164,21 @@ func TestASVS_6_3_4_LockHoldsOnEveryPath(t *testing.T) {
 func TestASVS_6_3_8_KnownAndUnknownAlike(t *testing.T) {
 	b, _, _ := joined(t, options{})
 	known, unknown := b.client(), b.client()
-	known.source, unknown.source = "192.0.2.10:1", "192.0.2.11:1"
+	known.source = "192.0.2.10:1"
+	unknown.source = "192.0.2.11:1"
 	same := func(what string, x, y answer) {
 		t.Helper()
 		for _, a := range []answer{x, y} {
 			a.header.Del("Cqrs-Trace-Id")
 			delete(a.body, "traceId")
 		}
-		if x.status != y.status || len(x.header) != len(y.header) || x.header.Get("Retry-After") != y.header.Get("Retry-After") || len(x.body) != len(y.body) {
-			t.Errorf("%s: %d %v %v for a known account, %d %v %v for an unknown one", what, x.status, x.header, x.body, y.status, y.header, y.body)
+
+		if x.status != y.status || len(x.header) != len(y.header) ||
+			x.header.Get("Retry-After") != y.header.Get("Retry-After") || len(x.body) != len(y.body) {
+			t.Errorf("%s: %d %v %v for a known account, %d %v %v for an unknown one",
+				what, x.status, x.header, x.body, y.status, y.header, y.body)
 		}
+
 		for name, v := range x.body {
 			if y.body[name] != v {
 				t.Errorf("%s: %s is %v for a known account, %v for an unknown one", what, name, v, y.body[name])
@@ -175,28 +187,36 @@ func TestASVS_6_3_8_KnownAndUnknownAlike(t *testing.T) {
 	}
 	statuses := map[int]int{}
 	for i := range 14 {
-		x, y := known.login(ada, other), unknown.login("nobody@example.org", other)
+		x := known.login(ada, other)
+		y := unknown.login("nobody@example.org", other)
 		statuses[x.status]++
 		same("login", x, y)
 		b.pass(time.Duration(i%4) * 700 * time.Millisecond)
 	}
+
 	if statuses[401] < 4 || statuses[429] < 4 {
 		t.Errorf("%v: the test does not cover enough cases", statuses)
 	}
+
 	b.pass(time.Hour)
-	same("reset", known.post("/v1/auth/password/reset", object{"email": ada}), unknown.post("/v1/auth/password/reset", object{"email": "nobody@example.org"}))
-	same("reset again", known.post("/v1/auth/password/reset", object{"email": ada}), unknown.post("/v1/auth/password/reset", object{"email": "nobody@example.org"}))
+	same("reset", known.post("/v1/auth/password/reset", object{"email": ada}),
+		unknown.post("/v1/auth/password/reset", object{"email": "nobody@example.org"}))
+	same("reset again", known.post("/v1/auth/password/reset", object{"email": ada}),
+		unknown.post("/v1/auth/password/reset", object{"email": "nobody@example.org"}))
 	form := func(email string) object { return object{"email": email} }
-	same("register", known.post("/v1/auth/register", form(ada)), unknown.post("/v1/auth/register", form("new@example.org")))
+	same("register", known.post("/v1/auth/register", form(ada)),
+		unknown.post("/v1/auth/register", form("new@example.org")))
 	b.services[0].Wait()
 	b.pass(15 * time.Minute)
-	same("register again", known.post("/v1/auth/register", form(ada)), unknown.post("/v1/auth/register", form("new@example.org")))
+	same("register again", known.post("/v1/auth/register", form(ada)),
+		unknown.post("/v1/auth/register", form("new@example.org")))
 	// The owners learn more, by mail: about the reset, and about each registration of a taken address.
 	subjects := map[string]int{}
 	for range 5 {
 		m := b.mail()
 		subjects[m.To+" "+strings.Fields(m.Subject)[0]]++
 	}
+
 	if subjects[ada+" A"] != 1 || subjects[ada+" Somebody"] != 2 || subjects["new@example.org Confirm"] != 2 {
 		t.Errorf("mails: %v", subjects)
 	}
@@ -212,10 +232,12 @@ func TestASVS_6_3_3_RolesNeedTheSecondFactor(t *testing.T) {
 	if got := roles().([]any); len(got) != 0 {
 		t.Errorf("without a second factor: %v", got)
 	}
+
 	claims, err := b.verify(c.access)
 	if err != nil || len(claims.Roles) != 0 {
 		t.Errorf("%v, %v", claims.Roles, err)
 	}
+
 	seed, _ := c.enrol()
 	b.pass(time.Minute)
 	challenge := c.login(ada, good).is(200, "").str("challenge")
@@ -223,9 +245,11 @@ func TestASVS_6_3_3_RolesNeedTheSecondFactor(t *testing.T) {
 	if got := roles().([]any); len(got) != 1 || got[0] != "admin" {
 		t.Errorf("with it: %v", got)
 	}
+
 	if claims, err = b.verify(c.access); err != nil || len(claims.Roles) != 1 || claims.Subject != id {
 		t.Errorf("%v, %v", claims, err)
 	}
+
 	c.send("DELETE", "/v1/auth/mfa/totp", nil).is(409, "mfa_required")
 }
 
@@ -235,7 +259,8 @@ func TestASVS_7_5_1_FactorChangesNeedALogin(t *testing.T) {
 	b.pass(4 * time.Minute)
 	c.post("/v1/auth/mfa/totp", object{}).is(200, "")
 	b.pass(61 * time.Second)
-	c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, "")) // refreshing does not count as a login
+	// refreshing does not count as a login
+	c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, ""))
 	c.post("/v1/auth/mfa/totp", object{}).is(403, "reauthentication_required")
 	c.post("/v1/auth/mfa/totp/activate", object{"code": "123456"}).is(422, "totp_code_invalid")
 }
@@ -254,8 +279,12 @@ func TestASVS_6_4_3_ResetKeepsTheSecondFactor(t *testing.T) {
 	if a.body["mfaRequired"] != true || a.body["accessToken"] != nil {
 		t.Errorf("%s", a.text)
 	}
+
 	b.pass(6 * time.Minute)
-	c.post("/v1/auth/mfa", object{"challenge": a.str("challenge"), "code": totp.Code(seed, b.now())}).is(401, "challenge_invalid")
+	c.post("/v1/auth/mfa", object{
+		"challenge": a.str("challenge"),
+		"code":      totp.Code(seed, b.now()),
+	}).is(401, "challenge_invalid")
 }
 
 // A session ends after an hour without a refresh, and after a day in any case. So do its access tokens.
@@ -267,11 +296,14 @@ func TestASVS_7_3_1_IdleAndAbsolute(t *testing.T) {
 		if a.status != 200 {
 			break
 		}
+
 		c.keep(a)
 	}
+
 	if passed := b.now().Sub(begin); passed < 24*time.Hour || passed > 25*time.Hour {
 		t.Errorf("the session ended after %v", passed)
 	}
+
 	c.login(ada, good).is(200, "")
 	b.pass(61 * time.Minute)
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
@@ -295,6 +327,7 @@ func TestASVS_7_2_4_NewTokens(t *testing.T) {
 			if seen[s] {
 				t.Error("a token was issued twice")
 			}
+
 			seen[s] = true
 		}
 	}
@@ -340,9 +373,11 @@ func TestASVS_7_5_2_OwnSessions(t *testing.T) {
 			eve.send("DELETE", "/v1/auth/sessions/"+s["id"].(string), nil).is(404, "not_found")
 			continue
 		}
+
 		c.send("DELETE", "/v1/auth/sessions/"+s["id"].(string), nil).is(204, "")
 		c.send("DELETE", "/v1/auth/sessions/"+s["id"].(string), nil).is(204, "")
 	}
+
 	elsewhere.get("/v1/me").is(401, "unauthenticated")
 	c.get("/v1/me").is(200, "")
 	eve.get("/v1/me").is(200, "")
@@ -352,11 +387,15 @@ func TestASVS_7_5_2_OwnSessions(t *testing.T) {
 	for _, o := range others {
 		o.login(ada, good).is(200, "")
 	}
-	b.until("three sessions are shown", func() bool { return len(c.get("/v1/auth/sessions").is(200, "").body["items"].([]any)) == 3 })
+
+	b.until("three sessions are shown", func() bool {
+		return len(c.get("/v1/auth/sessions").is(200, "").body["items"].([]any)) == 3
+	})
 	c.send("DELETE", "/v1/auth/sessions", nil).is(204, "")
 	for _, o := range others {
 		o.get("/v1/me").is(401, "unauthenticated")
 	}
+
 	c.get("/v1/me").is(200, "")
 	eve.get("/v1/me").is(200, "")
 }
@@ -381,11 +420,13 @@ func TestRFC8725_3_11_TokensAreNotConfused(t *testing.T) {
 		c.access = token
 		c.get("/v1/me").is(401, "unauthenticated")
 	}
+
 	c.access = access
 	c.get("/v1/me").is(200, "")
 }
 
-// Using an older refresh token, however old, revokes the session, because two parties have the token and one of them should not.
+// Using an older refresh token, however old, revokes the session, because two parties have the token and one of them
+// should not.
 func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	stolen := c.refresh
@@ -393,6 +434,7 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 		c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, ""))
 		b.pass(11 * time.Second)
 	}
+
 	c.post("/v1/auth/refresh", object{"refreshToken": stolen}).is(401, "refresh_token_invalid")
 	c.get("/v1/me").is(401, "unauthenticated")
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
@@ -403,7 +445,9 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 
 // A client's information about its address only counts if it comes from a trusted proxy. Then the last address counts.
 func TestASVS_4_1_3_ForwardedIsNotBelieved(t *testing.T) {
-	b := newBed(t, options{change: func(c *identity.Config) { c.Proxies = httpserver.Proxies{netip.MustParsePrefix("10.0.0.0/8")} }})
+	b := newBed(t, options{
+		change: func(c *identity.Config) { c.Proxies = httpserver.Proxies{netip.MustParsePrefix("10.0.0.0/8")} },
+	})
 	source := func(remote string, header ...string) string {
 		t.Helper()
 		c := b.client()
@@ -411,6 +455,7 @@ func TestASVS_4_1_3_ForwardedIsNotBelieved(t *testing.T) {
 		for i := 0; i < len(header); i += 2 {
 			c.header.Add(header[i], header[i+1])
 		}
+
 		from := len(b.log.String())
 		c.login("nobody@example.org", other)
 		_, line, _ := strings.Cut(b.log.String()[from:], `"source":"`)
@@ -446,7 +491,8 @@ func (overloaded) Enter(context.Context, password.Lane, string) (func(), error) 
 func TestASVS_15_2_2_HashingIsBounded(t *testing.T) {
 	n := 0
 	_, c, _ := joined(t, options{instances: 2, change: func(cfg *identity.Config) {
-		if n++; n == 2 {
+		n++
+		if n == 2 {
 			cfg.Passwords = overloaded{cfg.Passwords}
 		}
 	}})
@@ -456,6 +502,7 @@ func TestASVS_15_2_2_HashingIsBounded(t *testing.T) {
 			t.Error("the header Retry-After is missing")
 		}
 	}
+
 	c.instance, c.cookies = 0, nil
 	c.login(ada, good).is(200, "")
 }
@@ -487,13 +534,16 @@ func TestASVS_14_3_2_NoStoreAndProblems(t *testing.T) {
 		{c.post("/v1/auth/mfa/totp", object{}), 401, "unauthenticated"},
 	} {
 		a := tc.a.is(tc.status, tc.code)
-		if a.header.Get("Cache-Control") != "no-store" || a.header.Get("Content-Type") != "application/problem+json" || a.str("traceId") == "" {
+		if a.header.Get("Cache-Control") != "no-store" || a.header.Get("Content-Type") != "application/problem+json" ||
+			a.str("traceId") == "" {
 			t.Errorf("%s: %v", a.text, a.header)
 		}
+
 		if strings.Contains(a.text, good) {
 			t.Errorf("the answer quotes the password: %s", a.text)
 		}
 	}
+
 	jwks := c.get("/.well-known/jwks.json").is(200, "")
 	if key := jwks.body["keys"].([]any)[0].(object); key["kty"] != "OKP" || key["d"] != nil {
 		t.Errorf("%s", jwks.text)
@@ -513,16 +563,26 @@ func TestASVS_16_2_1_AuthenticationsAreLogged(t *testing.T) {
 	code := totp.Code(seed, b.now())
 	c.keep(c.post("/v1/auth/mfa", object{"challenge": challenge, "code": code}).is(200, ""))
 	log := b.log.String()
-	if line := regexp.MustCompile(`.*"result":"failed".*`).FindString(log); !strings.Contains(line, `"traceId":"`+refused.header.Get("Cqrs-Trace-Id")+`"`) {
+	if line := regexp.MustCompile(`.*"result":"failed".*`).FindString(log); !strings.Contains(line,
+		`"traceId":"`+refused.header.Get("Cqrs-Trace-Id")+`"`) {
 		t.Errorf("the line does not identify the request: %s", line)
 	}
-	for _, want := range []string{`"result":"failed","factor":"password","user":"` + id, `"result":"succeeded","factor":"password","user":"` + id,
-		`"result":"succeeded","factor":"totp","user":"` + id, `"what":"totp_activated"`} {
+
+	for _, want := range []string{
+		`"result":"failed","factor":"password","user":"` + id,
+		`"result":"succeeded","factor":"password","user":"` + id,
+		`"result":"succeeded","factor":"totp","user":"` + id,
+		`"what":"totp_activated"`,
+	} {
 		if !strings.Contains(log, want) {
 			t.Errorf("%s is not logged", want)
 		}
 	}
-	for _, secret := range []string{good, other, ada, "example.org", code, challenge, c.access, c.refresh, recovery[0], seed.Base32(), "192.0.2.1", "forged"} {
+
+	for _, secret := range []string{
+		good, other, ada, "example.org", code, challenge, c.access, c.refresh,
+		recovery[0], seed.Base32(), "192.0.2.1", "forged",
+	} {
 		if strings.Contains(log, secret) {
 			t.Errorf("%q is logged", secret)
 		}
@@ -536,16 +596,20 @@ func TestASVS_3_3_1_DeviceCookie(t *testing.T) {
 	if len(c.cookies) != 1 {
 		t.Fatalf("%d cookies", len(c.cookies))
 	}
+
 	k := c.cookies[0]
-	if !strings.HasPrefix(k.Name, "__Host-") || !k.Secure || !k.HttpOnly || k.SameSite != http.SameSiteStrictMode || k.Path != "/" || k.Domain != "" {
+	if !strings.HasPrefix(k.Name, "__Host-") || !k.Secure || !k.HttpOnly || k.SameSite != http.SameSiteStrictMode ||
+		k.Path != "/" || k.Domain != "" {
 		t.Errorf("%v", k)
 	}
+
 	// An attack on the account slows down every device except this one.
 	stranger := b.client()
 	stranger.source = "192.0.2.77:1"
 	for range 6 {
 		stranger.login(ada, other)
 	}
+
 	stranger.login(ada, good).is(429, "too_many_attempts")
 	c.login(ada, good).is(200, "")
 }
@@ -561,9 +625,16 @@ func TestResetsNeedTheTokenFirst(t *testing.T) {
 	for _, plain := range []string{"example lamps over the quay", "short", good} {
 		c.post("/v1/auth/password/reset/confirm", object{"token": forged, "new": plain}).is(422, "token_invalid")
 	}
-	c.post("/v1/auth/password/reset/confirm", object{"token": token, "new": "example lamps over the quay"}).is(422, "password_context")
+
+	c.post("/v1/auth/password/reset/confirm", object{
+		"token": token,
+		"new":   "example lamps over the quay",
+	}).is(422, "password_context")
 	b.pass(31 * time.Minute)
-	c.post("/v1/auth/password/reset/confirm", object{"token": token, "new": "example lamps over the quay"}).is(422, "token_expired")
+	c.post("/v1/auth/password/reset/confirm", object{
+		"token": token,
+		"new":   "example lamps over the quay",
+	}).is(422, "token_expired")
 }
 
 // Short passwords are for users who have a second factor, not for those who should have one.
@@ -583,26 +654,35 @@ func TestForgedRefreshTokensEndNothing(t *testing.T) {
 	_, c, _ := joined(t, options{})
 	text, rest, _ := strings.Cut(c.refresh, ".")
 	session, _, _ := strings.Cut(rest, ".")
-	for _, forged := range []string{"cqrt_" + strings.Repeat("A", len(text)-5) + "." + rest, "cqrt_x." + rest, text + "." + session + ".x", text + "." + session, c.refresh + "x"} {
+	for _, forged := range []string{
+		"cqrt_" + strings.Repeat("A", len(text)-5) + "." + rest, "cqrt_x." + rest,
+		text + "." + session + ".x", text + "." + session, c.refresh + "x",
+	} {
 		c.post("/v1/auth/refresh", object{"refreshToken": forged}).is(401, "refresh_token_invalid")
 	}
+
 	c.get("/v1/me").is(200, "")
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, "")
 }
 
-// Nobody can prepare an account for the owner of an address: whoever registers it gets nothing, and the owner chooses the
-// name and the password.
+// Nobody can prepare an account for the owner of an address: whoever registers it gets nothing, and the owner chooses
+// the name and the password.
 func TestNobodyPreparesAnAccount(t *testing.T) {
 	b := newBed(t, options{})
 	attacker, owner := b.client(), b.client()
 	attacker.post("/v1/auth/register", object{"email": ada}).is(202, "")
-	attacker.post("/v1/auth/register", object{"email": ada, "password": other, "name": "Ada"}).is(400, "malformed_request")
+	attacker.post("/v1/auth/register", object{
+		"email":    ada,
+		"password": other,
+		"name":     "Ada",
+	}).is(400, "malformed_request")
 	attacker.login(ada, other).is(401, "invalid_credentials")
 	if m := b.mail(); m.To != ada {
 		t.Errorf("the link went to %s", m.To)
 	} else {
 		owner.post("/v1/auth/confirm", object{"token": tokenIn(t, m), "name": "Ada", "password": good}).is(204, "")
 	}
+
 	attacker.login(ada, other).is(401, "invalid_credentials")
 	owner.login(ada, good).is(200, "")
 	if n := len(owner.get("/v1/auth/sessions").is(200, "").body["items"].([]any)); n != 1 {
@@ -618,26 +698,30 @@ func TestRegistrationsFloodNobody(t *testing.T) {
 		b.services[0].Wait() // mails follow the answer
 		b.pass(time.Minute)
 	}
+
 	if n := len(b.mails); n != 4 {
 		t.Errorf("%d mails were sent within an hour", n)
 	}
 }
 
-// The token of a password reset goes to the address that the account has when it is recorded. Whoever has a former address
-// could take the account otherwise.
+// The token of a password reset goes to the address that the account has when it is recorded. Whoever has a former
+// address could take the account otherwise.
 func TestResetsGoToTheCurrentAddress(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	c.post("/v1/me/email", object{"email": elsewhere}).is(202, "")
 	token := b.token()
-	m, err := b.services[0].Reset(t.Context(), ada, func() { c.post("/v1/auth/email/confirm", object{"token": token}).is(204, "") })
+	m, err := b.services[0].Reset(t.Context(), ada, func() {
+		c.post("/v1/auth/email/confirm", object{"token": token}).is(204, "")
+	})
 	if err != nil || m.To != elsewhere {
 		t.Errorf("the mail goes to %q, %v", m.To, err)
 	}
+
 	b.client().post("/v1/auth/password/reset/confirm", object{"token": tokenIn(t, m), "new": other}).is(204, "")
 }
 
-// Setting up a second factor ends the other sessions. The one that has set it up cannot do what needs one, such as changing the
-// password.
+// Setting up a second factor ends the other sessions. The one that has set it up cannot do what needs one, such as
+// changing the password.
 func TestSessionsFromBeforeTheSecondFactor(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	thief := b.client()

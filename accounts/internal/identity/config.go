@@ -56,8 +56,8 @@ type Config struct {
 	Issuer   *token.Issuer
 	Verifier *token.Verifier
 	Keys     func() *token.KeySet
-	// Secrets encrypt the seeds of second factors, and sign what clients keep for the service. The first key is used for
-	// new ones. All processes must have the same.
+	// Secrets encrypt the seeds of second factors, and sign what clients keep for the service. The first key is used
+	// for new ones. All processes must have the same.
 	Secrets secret.Keys
 
 	// Authenticate returns the request's context with its principal, which may be a service. Access decides whether the
@@ -107,21 +107,34 @@ func (c *Config) validate() error {
 	if c.OnAttempt == nil {
 		c.OnAttempt = func(string, string) {}
 	}
-	for name, missing := range map[string]bool{"Accounts": c.Accounts == nil, "Commands": c.Commands == nil, "Passwords": c.Passwords == nil, "Mailer": c.Mailer == nil,
-		"Issuer": c.Issuer == nil, "Verifier": c.Verifier == nil, "Keys": c.Keys == nil, "Secrets": c.Secrets.Empty(), "Authenticate": c.Authenticate == nil} {
+
+	for name, missing := range map[string]bool{
+		"Accounts":     c.Accounts == nil,
+		"Commands":     c.Commands == nil,
+		"Passwords":    c.Passwords == nil,
+		"Mailer":       c.Mailer == nil,
+		"Issuer":       c.Issuer == nil,
+		"Verifier":     c.Verifier == nil,
+		"Keys":         c.Keys == nil,
+		"Secrets":      c.Secrets.Empty(),
+		"Authenticate": c.Authenticate == nil,
+	} {
 		if missing {
 			return bad("%s is missing", name)
 		}
 	}
+
 	for _, role := range c.Roles {
 		if !isRole(role) {
 			return bad("Roles contains %q; a role must be a word of 1 to 32 of the characters a-z 0-9 _", role)
 		}
 	}
+
 	c.Roles = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(builtInRoles), c.Roles...))))
 	u, err := url.Parse(c.PublicURL)
 	switch {
-	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || u.RawQuery != "" || u.Fragment != "":
+	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || u.RawQuery != "" ||
+		u.Fragment != "":
 		return bad("PublicURL is %q; it must be a URL such as https://shop.example", c.PublicURL)
 	case strings.ContainsAny(c.Product, ":\r\n"):
 		return bad("Product is %q; it must not contain a colon or a line break", c.Product)
@@ -132,6 +145,7 @@ func (c *Config) validate() error {
 	case c.Timeout < time.Second || c.Timeout > time.Minute:
 		return bad("Timeout is %v; it must be 1s to 1m", c.Timeout)
 	}
+
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
 	return nil
 }

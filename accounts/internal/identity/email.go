@@ -28,31 +28,38 @@ func normaliseEmail(address string) (string, error) {
 	if !utf8.ValidString(address) {
 		return bad("is not valid UTF-8")
 	}
+
 	address = strings.TrimSpace(address)
 	if len(address) > 4*maxAddress {
 		return bad(fmt.Sprintf("is longer than %d bytes", maxAddress))
 	}
+
 	at := strings.LastIndexByte(address, '@')
 	if at < 1 || at == len(address)-1 {
 		return bad("is not <name>@<domain>")
 	}
+
 	local := norm.NFC.String(strings.ToLower(norm.NFC.String(address[:at])))
 	if strings.ContainsFunc(local, func(r rune) bool {
 		return unicode.IsSpace(r) || !unicode.IsGraphic(r) || strings.ContainsRune(`@"(),:;<>[\]`, r)
 	}) {
 		return bad(`has a space, a control character or one of @"(),:;<>[\] before the last @`)
 	}
+
 	if strings.HasPrefix(local, ".") || strings.HasSuffix(local, ".") || strings.Contains(local, "..") {
 		return bad("has a misplaced dot")
 	}
+
 	domain, err := idna.Lookup.ToASCII(strings.TrimSuffix(address[at+1:], "."))
 	if err != nil || !strings.Contains(domain, ".") || strings.HasSuffix(domain, ".") || hasBadLabel(domain) {
 		return bad("has no domain name after the @, such as example.org")
 	}
+
 	normal := local + "@" + strings.ToLower(domain)
 	if len(local) > maxLocal || len(normal) > maxAddress {
 		return bad(fmt.Sprintf("is longer than %d bytes, or than %d before the @", maxAddress, maxLocal))
 	}
+
 	return normal, nil
 }
 
@@ -63,5 +70,6 @@ func hasBadLabel(domain string) bool {
 			return true
 		}
 	}
+
 	return false
 }

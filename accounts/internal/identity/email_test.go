@@ -28,17 +28,24 @@ func TestNormaliseEmail(t *testing.T) {
 		if err != nil || got != want {
 			t.Errorf("%q: %q, %v, want %q", in, got, err, want)
 		}
+
 		if again, err := identity.NormaliseEmail(got); err == nil && again != got {
 			t.Errorf("normalising %q again gives %q", got, again)
 		}
 	}
+
 	for _, in := range []string{
-		"", "@", "ada", "ada@", "@example.org", "ada@example", "ada@.org", "ada@example..org", "ada@exa mple.org", "a da@example.org", "ada\r\nBcc: x@example.org", "ada@example.org\r\nBcc:x",
-		"\"ada\"@example.org", "a@b@example.org", "<ada@example.org>", "Ada <ada@example.org>", "ada@[127.0.0.1]", "ada@exa_mple.org", "ada\x00@example.org", "ada\u200b@example.org", "ada\xff@example.org",
-		".ada@example.org", "ada.@example.org", "a..da@example.org", "ada,bob@example.org", "ada@-example.org", "ada@example.org..",
-		strings.Repeat("a", 65) + "@example.org", "a@" + strings.Repeat("b", 64) + ".org", "a@" + strings.Repeat("b.", 130) + "org", strings.Repeat("x", 5000) + "@example.org",
+		"", "@", "ada", "ada@", "@example.org", "ada@example", "ada@.org", "ada@example..org", "ada@exa mple.org",
+		"a da@example.org", "ada\r\nBcc: x@example.org", "ada@example.org\r\nBcc:x",
+		"\"ada\"@example.org", "a@b@example.org", "<ada@example.org>", "Ada <ada@example.org>", "ada@[127.0.0.1]",
+		"ada@exa_mple.org", "ada\x00@example.org", "ada\u200b@example.org", "ada\xff@example.org",
+		".ada@example.org", "ada.@example.org", "a..da@example.org", "ada,bob@example.org", "ada@-example.org",
+		"ada@example.org..",
+		strings.Repeat("a", 65) + "@example.org", "a@" + strings.Repeat("b", 64) + ".org",
+		"a@" + strings.Repeat("b.", 130) + "org", strings.Repeat("x", 5000) + "@example.org",
 	} {
-		if got, err := identity.NormaliseEmail(in); !errors.Is(err, event.ErrInvalid) || len(in) > 6 && strings.Contains(err.Error(), in) {
+		if got, err := identity.NormaliseEmail(in); !errors.Is(err, event.ErrInvalid) ||
+			len(in) > 6 && strings.Contains(err.Error(), in) {
 			t.Errorf("%.80q: %q, %v", in, got, err)
 		}
 	}
@@ -52,8 +59,10 @@ func FuzzNormaliseEmail(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		twice, err := identity.NormaliseEmail(once)
-		if err != nil || once != twice || strings.ContainsAny(once, "\r\n \x00") || strings.Count(once, "@") != 1 || len(once) > 254 {
+		if err != nil || once != twice || strings.ContainsAny(once, "\r\n \x00") || strings.Count(once, "@") != 1 ||
+			len(once) > 254 {
 			t.Errorf("%q, %q, %q, %v", in, once, twice, err)
 		}
 	})

@@ -11,6 +11,7 @@ func Routes() (out []string) {
 	for _, r := range (&Service{}).table() {
 		out = append(out, r.method+" "+r.path)
 	}
+
 	return out
 }
 
@@ -26,6 +27,7 @@ func (s *Service) Reset(ctx context.Context, email string, then func()) (mail.Me
 	if err != nil {
 		return mail.Message{}, err
 	}
+
 	then()
 	return s.reset(ctx, who, nil)
 }

@@ -20,20 +20,28 @@ func (s *Service) enrolTotp(c *call) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.BeginTotpEnrolment{Seed: s.sealSeed(c.caller.User, seed), Authentication: c.caller.authentication(), Origin: s.origin(c)})
+
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.BeginTotpEnrolment{
+		Seed:           s.sealSeed(c.caller.User, seed),
+		Authentication: c.caller.authentication(),
+		Origin:         s.origin(c),
+	})
 	if err != nil {
 		return err
 	}
+
 	s.changed(c, "totp_enrolled")
 	return c.write(http.StatusOK, Enrolment{URI: uri.Reveal(), Secret: seed.Base32()})
 }
 
-// activateTotp handles POST /v1/auth/mfa/totp/activate. It ends the user's other sessions, which the password alone has begun.
+// activateTotp handles POST /v1/auth/mfa/totp/activate. It ends the user's other sessions, which the password alone has
+// begun.
 func (s *Service) activateTotp(c *call) error {
 	var in CodeForm
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	u := c.caller.user
 	switch {
 	case u.GetTotp() == nil:
@@ -41,6 +49,7 @@ func (s *Service) activateTotp(c *call) error {
 	case u.GetTotp().GetActive():
 		return rejections["totp_already_active"]
 	}
+
 	step, ok, err := s.checkTotp(c.caller.User, u, secret.Of(in.Code))
 	if err != nil {
 		return err
@@ -48,15 +57,23 @@ func (s *Service) activateTotp(c *call) error {
 	if !ok {
 		return wrongTotpCode()
 	}
+
 	codes, hashes, err := newRecoveryCodes(c.caller.User)
 	if err != nil {
 		return err
 	}
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.ActivateTotp{SecondFactorVersion: u.GetSecondFactorVersion(), TotpStep: step, RecoveryCodes: hashes,
-		Authentication: c.caller.authentication(), Origin: s.origin(c)})
+
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.ActivateTotp{
+		SecondFactorVersion: u.GetSecondFactorVersion(),
+		TotpStep:            step,
+		RecoveryCodes:       hashes,
+		Authentication:      c.caller.authentication(),
+		Origin:              s.origin(c),
+	})
 	if err != nil {
 		return err
 	}
+
 	s.changed(c, "totp_activated")
 	s.notify(u, mail.SecondFactorSetUp)
 	return c.write(http.StatusOK, RecoveryCodes{codes})
@@ -64,10 +81,14 @@ func (s *Service) activateTotp(c *call) error {
 
 // removeTotp handles DELETE /v1/auth/mfa/totp.
 func (s *Service) removeTotp(c *call) error {
-	_, err := s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RemoveTotp{Authentication: c.caller.authentication(), Origin: s.origin(c)})
+	_, err := s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RemoveTotp{
+		Authentication: c.caller.authentication(),
+		Origin:         s.origin(c),
+	})
 	if err != nil {
 		return err
 	}
+
 	s.changed(c, "totp_removed")
 	s.notify(c.caller.user, mail.SecondFactorRemoved)
 	return c.done()
@@ -80,10 +101,12 @@ func (s *Service) resetFactor(c *call) error {
 	if event.CheckStreamID(id) != nil {
 		return noUser()
 	}
+
 	row, err := s.cfg.Accounts.Users.Do(c.ctx, id, &userv1.RemoveTotp{})
 	if err != nil {
 		return administration(err)
 	}
+
 	s.administered(c, "second factor reset", id)
 	s.notify(row.State, mail.SecondFactorRemoved)
 	return c.done()
@@ -95,10 +118,16 @@ func (s *Service) replaceRecoveryCodes(c *call) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.ReplaceRecoveryCodes{RecoveryCodes: hashes, Authentication: c.caller.authentication(), Origin: s.origin(c)})
+
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.ReplaceRecoveryCodes{
+		RecoveryCodes:  hashes,
+		Authentication: c.caller.authentication(),
+		Origin:         s.origin(c),
+	})
 	if err != nil {
 		return err
 	}
+
 	s.changed(c, "recovery_codes_replaced")
 	s.notify(c.caller.user, mail.RecoveryCodesReplaced)
 	return c.write(http.StatusOK, RecoveryCodes{codes})
@@ -111,5 +140,7 @@ func (s *Service) changed(c *call, what string) {
 
 // notify notifies a user by mail that their credentials have changed.
 func (s *Service) notify(u *userv1.UserState, what mail.Change) {
-	s.sendLater("notify an owner of a change", func(context.Context) (mail.Message, error) { return s.mails.Changed(u.GetEmail(), what) })
+	s.sendLater("notify an owner of a change", func(context.Context) (mail.Message, error) {
+		return s.mails.Changed(u.GetEmail(), what)
+	})
 }

@@ -33,9 +33,11 @@ func TestFlow(t *testing.T) {
 	if me.str("email") != "ada@example.org" || me.str("name") != "Ada" {
 		t.Errorf("%s", me.text)
 	}
+
 	if a := c.get("/v1/auth/sessions").is(200, ""); a.header.Get("Cache-Control") != "no-store" {
 		t.Errorf("Cache-Control: %s", a.header.Get("Cache-Control"))
 	}
+
 	first := c.refresh
 	c.keep(c.post("/v1/auth/refresh", object{"refreshToken": first}).is(200, ""))
 	second := c.refresh
@@ -61,10 +63,12 @@ func TestFlow(t *testing.T) {
 	if got := c.get("/v1/me").is(200, "").body["mfa"].(object)["recoveryCodesLeft"]; got != 9.0 {
 		t.Errorf("%v recovery codes are left", got)
 	}
+
 	again := c.post("/v1/auth/mfa/recovery-codes", object{}).is(200, "")
 	if again.body["recoveryCodes"].([]any)[0] == recovery[0] {
 		t.Error("the recovery codes are the same")
 	}
+
 	c.send("DELETE", "/v1/auth/mfa/totp", nil).is(204, "")
 	c.login("ada@example.org", good).is(200, "")
 
@@ -73,11 +77,17 @@ func TestFlow(t *testing.T) {
 	if n := left(); n != 4 {
 		t.Errorf("%d sessions are shown", n)
 	}
-	c.post("/v1/auth/password", object{"current": other, "new": "three cranes beside a mill", "endOtherSessions": true}).is(401, "invalid_credentials")
+
+	c.post("/v1/auth/password", object{
+		"current":          other,
+		"new":              "three cranes beside a mill",
+		"endOtherSessions": true,
+	}).is(401, "invalid_credentials")
 	c.post("/v1/auth/password", object{"current": good, "new": other, "endOtherSessions": true}).is(204, "")
 	if n := left(); n != 1 {
 		t.Errorf("%d sessions are left", n)
 	}
+
 	c.post("/v1/auth/logout", nil).is(204, "")
 	c.get("/v1/me").is(401, "unauthenticated")
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")

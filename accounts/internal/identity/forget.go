@@ -25,10 +25,12 @@ func (s *Service) forgetUser(c *call) error {
 	if event.CheckStreamID(id) != nil {
 		return noUser()
 	}
+
 	r, err := s.Forget(c.ctx, id)
 	if err != nil {
 		return administration(err)
 	}
+
 	s.administered(c, "forgotten", id)
 	return c.write(http.StatusOK, r)
 }
@@ -40,18 +42,21 @@ func (s *Service) forgetMe(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	s.cfg.Logger.Info("user erased at their own request", "user", user, "session", c.caller.Session)
 	s.part(c.caller.user.GetEmail(), mail.AccountDeleted)
-	if err := s.announce(c.ctx, user); err != nil { // nobody could repeat the request, because the account is gone; Run tells Kafka later
+	// nobody could repeat the request, because the account is gone; Run tells Kafka later
+	if err := s.announce(c.ctx, user); err != nil {
 		s.cfg.Logger.Warn("an erasure has no receipt yet, because Kafka does not know it", "user", user, "error", err)
 		return c.accepted()
 	}
+
 	return c.write(http.StatusOK, Receipt{User: user, ErasedAt: row.At})
 }
 
-// Forget erases a user, with all sessions. It returns when Kafka knows it, too, from where it is repeated if a backup is
-// restored. After an error that wraps event.ErrUnavailable, call it again. If there never was such a user, the error is an
-// *event.Rejection with user_not_found.
+// Forget erases a user, with all sessions. It returns when Kafka knows it, too, from where it is repeated if a backup
+// is restored. After an error that wraps event.ErrUnavailable, call it again. If there never was such a user, the error
+// is an *event.Rejection with user_not_found.
 func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
 	row, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.ForgetUser{})
 	r := Receipt{User: user, ErasedAt: row.At}
@@ -59,13 +64,17 @@ func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
 		at, unknown := s.cfg.Accounts.ErasedAt(ctx, user)
 		switch {
 		case unknown == nil:
-			r.ErasedAt, r.Again, err = at, true, nil
+			r.ErasedAt = at
+			r.Again = true
+			err = nil
 		case !errors.Is(unknown, event.ErrNotFound):
 			err = unknown
 		}
 	}
+
 	if err != nil {
 		return Receipt{}, err
 	}
+
 	return r, s.announce(ctx, user)
 }

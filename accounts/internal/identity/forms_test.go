@@ -9,9 +9,11 @@ import (
 func TestWrongFormsAreExplained(t *testing.T) {
 	c := newBed(t, options{}).client()
 	for body, want := range map[string][]string{
-		`{"mail":"ada@example.org"}`: {`"field":"mail","message":"there is no such field; there are token, name, password"`},
-		`{"name":5}`:                 {`"field":"name","message":"must be a string"`},
-		`[]`:                         {"The body is not a JSON object."},
+		`{"mail":"ada@example.org"}`: {
+			`"field":"mail","message":"there is no such field; there are token, name, password"`,
+		},
+		`{"name":5}`: {`"field":"name","message":"must be a string"`},
+		`[]`:         {"The body is not a JSON object."},
 	} {
 		a := c.post("/v1/auth/confirm", body)
 		for _, w := range want {

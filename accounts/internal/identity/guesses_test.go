@@ -23,6 +23,7 @@ func guesses(n int) int {
 	if testing.Short() {
 		return n * 6 / 25
 	}
+
 	return n
 }
 
@@ -37,11 +38,12 @@ func (l looked) Verify(ctx context.Context, plain secret.Text, phc string) (bool
 	if err == nil {
 		l.n.Add(1)
 	}
+
 	return ok, err
 }
 
-// two returns options for two instances of identity, which would let more guesses through if they did not share what they
-// count. Their timeouts allow for a loaded machine. n counts the passwords that they verify.
+// two returns options for two instances of identity, which would let more guesses through if they did not share what
+// they count. Their timeouts allow for a loaded machine. n counts the passwords that they verify.
 func two(n *atomic.Int64) options {
 	return options{instances: 2, alone: true, change: func(c *identity.Config) {
 		c.Timeout = time.Minute
@@ -65,35 +67,41 @@ func (b *bed) atOnce(n int, send func(i int, c *client) answer) map[int]int {
 			statuses[i] = send(i, c).status
 		})
 	}
+
 	close(start)
 	all.Wait()
 	count := map[int]int{}
 	for _, status := range statuses {
 		count[status]++
 	}
+
 	return count
 }
 
 // judge checks the results of wrong guesses that were sent in parallel, however slow the machine is. Each guess is
-// answered: with 401 if its password was verified, otherwise with 429 or, if the database did not answer in time, with 503.
-// No more are verified than the limit. failures and open are what the row counts afterwards.
+// answered: with 401 if its password was verified, otherwise with 429 or, if the database did not answer in time, with
+// 503. No more are verified than the limit. failures and open are what the row counts afterwards.
 func (b *bed) judge(answers map[int]int, n, limit int, verified int64, failures int32, open int) {
 	b.t.Helper()
 	if answers[401]+answers[429]+answers[503] != n || int64(answers[401]) != verified {
-		b.t.Errorf("the answers are %v, and %d passwords were verified; want 401 for each of these, and 429 or 503 for the others", answers, verified)
+		b.t.Errorf("the answers are %v, and %d passwords were verified; want 401 for each of these, and 429 or 503 "+
+			"for the others", answers, verified)
 	}
+
 	if counted := int(failures) + open; int(verified) > limit || counted > limit || counted < int(verified) {
 		b.t.Errorf("%d passwords were verified, and %d attempts count; the limit is %d", verified, counted, limit)
 	}
+
 	if answers[503] > 0 {
 		b.t.Logf("the machine is too slow for %d of %d: %v", answers[503], n, answers)
 	} else if int(verified) != limit || int(failures) != limit || open != 0 {
-		b.t.Errorf("%d passwords were verified, %d failures count, and %d attempts are open; want %d failures", verified, failures, open, limit)
+		b.t.Errorf("%d passwords were verified, %d failures count, and %d attempts are open; want %d failures",
+			verified, failures, open, limit)
 	}
 }
 
-// Of 500 parallel guesses from as many addresses, through two instances, only as many are verified as may fail before the
-// first delay. The row proves it, not only the answers.
+// Of 500 parallel guesses from as many addresses, through two instances, only as many are verified as may fail before
+// the first delay. The row proves it, not only the answers.
 func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	var verified atomic.Int64
 	b, c, id := joined(t, two(&verified))
@@ -108,9 +116,12 @@ func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	// the meantime.
 	b.pass(user.Attempts.First)
 	second := b.atOnce(guesses(100), guess)
-	if got := int(verified.Load()); got > user.Attempts.From+1 || first[503]+second[503] == 0 && (second[401] != 1 || second[429] != guesses(100)-1) {
-		t.Errorf("after the delay, the answers are %v, and %d passwords have been verified so far; want one 401", second, got)
+	if got := int(verified.Load()); got > user.Attempts.From+1 ||
+		first[503]+second[503] == 0 && (second[401] != 1 || second[429] != guesses(100)-1) {
+		t.Errorf("after the delay, the answers are %v, and %d passwords have been verified so far; want one 401",
+			second, got)
 	}
+
 	c.login(ada, good).is(200, "")
 }
 
@@ -122,6 +133,7 @@ func TestParallelGuessesFromAKnownDevice(t *testing.T) {
 	if len(b.user(id).GetDevices()) != 1 {
 		t.Fatal("the device is not known")
 	}
+
 	verified.Store(0)
 	answers := b.atOnce(n, func(_ int, guesser *client) answer {
 		guesser.cookies = slices.Clone(c.cookies)
@@ -162,7 +174,10 @@ func TestASVS_6_5_1_CodesOnceInParallel(t *testing.T) {
 	seed, recovery := c.enrol()
 	b.pass(time.Minute)
 	outer := b.t
-	for _, tc := range []struct{ factor, code string }{{"totp", totp.Code(seed, b.now())}, {"recovery_code", recovery[2]}} {
+	for _, tc := range []struct{ factor, code string }{
+		{"totp", totp.Code(seed, b.now())},
+		{"recovery_code", recovery[2]},
+	} {
 		t.Run(tc.factor, func(t *testing.T) {
 			b.t = t
 			defer func() { b.t = outer }()
@@ -170,9 +185,11 @@ func TestASVS_6_5_1_CodesOnceInParallel(t *testing.T) {
 			answers := b.atOnce(100, func(_ int, c *client) answer {
 				return c.post("/v1/auth/mfa", object{"challenge": challenge, "code": tc.code})
 			})
-			if answers[200]+answers[401]+answers[429]+answers[503] != 100 || answers[200] > 1 || answers[200] == 0 && answers[503] == 0 {
+			if answers[200]+answers[401]+answers[429]+answers[503] != 100 || answers[200] > 1 ||
+				answers[200] == 0 && answers[503] == 0 {
 				t.Errorf("the answers are %v; want 200 once, and 401 or 429", answers)
 			}
+
 			b.pass(20 * time.Minute) // the failed guesses slow the factor down
 		})
 	}

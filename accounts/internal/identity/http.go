@@ -94,7 +94,9 @@ func (s *Service) serve() http.Handler {
 			return httpproblem.CrossOrigin()
 		}})
 	}))
-	return sites.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.answer(w, r, match(s.routes, r)) }))
+	return sites.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.answer(w, r, match(s.routes, r))
+	}))
 }
 
 // match returns the route of a request, or one that answers that there is none. http.ServeMux is not used, because it
@@ -104,11 +106,13 @@ func match(routes []route, r *http.Request) *route {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
+
 	for i := range routes {
 		if rt := &routes[i]; rt.method == method && samePath(rt.path, r) {
 			return rt
 		}
 	}
+
 	return &route{handle: func(c *call) error { return noRoute(routes, c) }}
 }
 
@@ -126,15 +130,19 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request, rt *route) {
 	if err == nil {
 		return
 	}
+
 	p := problemOf(err)
 	if p.Status >= http.StatusInternalServerError {
 		level := slog.LevelWarn
 		if p.Code == "internal" {
 			level = slog.LevelError
 		}
-		s.cfg.Logger.LogAttrs(ctx, level, "request failed", slog.String("method", r.Method), slog.String("path", r.URL.Path), slog.String("code", p.Code),
+
+		s.cfg.Logger.LogAttrs(ctx, level, "request failed", slog.String("method", r.Method),
+			slog.String("path", r.URL.Path), slog.String("code", p.Code),
 			slog.String("traceId", id), slog.Any("error", err))
 	}
+
 	p.Write(w, r, id)
 }
 
@@ -144,7 +152,9 @@ func (s *Service) run(c *call, rt *route) (err error) {
 			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 				panic(p)
 			}
-			s.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+
+			s.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", p,
+				"stack", string(debug.Stack()))
 			err = errors.New("panicked")
 		}
 	}()
@@ -152,17 +162,21 @@ func (s *Service) run(c *call, rt *route) (err error) {
 		if c.caller, err = s.authenticate(c.ctx, c.r); err != nil {
 			return err
 		}
+
 		c.ctx = accountdb.By(c.ctx, c.caller.User)
 		if rt.role != "" && !slices.Contains(s.effectiveRoles(c.caller.user, c.caller.session.GetMethods()), rt.role) {
-			s.cfg.Logger.Warn("denied", "user", c.caller.User, "session", c.caller.Session, "method", c.r.Method, "path", c.r.URL.Path)
+			s.cfg.Logger.Warn("denied", "user", c.caller.User, "session", c.caller.Session, "method", c.r.Method,
+				"path", c.r.URL.Path)
 			return denied()
 		}
 	}
+
 	if rt.reads {
 		if err := s.mayRead(c); err != nil {
 			return err
 		}
 	}
+
 	return rt.handle(c)
 }
 
@@ -173,48 +187,62 @@ func noRoute(routes []route, c *call) error {
 			allowed = append(allowed, rt.method)
 		}
 	}
+
 	switch {
-	case len(allowed) == 0 && strings.HasPrefix(c.r.URL.Path, "/v1/users/"): // the streams of users are not available like others
-		return newProblem(http.StatusNotFound, "unknown_aggregate", "Unknown aggregate", "There is no aggregate type \"users\" that accepts commands or queries.")
+	// the streams of users are not available like others
+	case len(allowed) == 0 && strings.HasPrefix(c.r.URL.Path, "/v1/users/"):
+		return newProblem(http.StatusNotFound, "unknown_aggregate", "Unknown aggregate",
+			"There is no aggregate type \"users\" that accepts commands or queries.")
 	case len(allowed) == 0:
 		return httpproblem.NotFound("There is no such path; see /docs.")
 	}
+
 	slices.Sort(allowed)
 	allow := strings.Join(allowed, ", ")
-	return newProblem(http.StatusMethodNotAllowed, "method_not_allowed", "Method not allowed", "The path supports "+allow+".").With("Allow", allow)
+	return newProblem(http.StatusMethodNotAllowed, "method_not_allowed", "Method not allowed",
+		"The path supports "+allow+".").With("Allow", allow)
 }
 
 // samePath reports whether the path matches the pattern, and sets the values of names in braces.
 func samePath(pattern string, r *http.Request) bool {
-	want, have := strings.Split(pattern, "/"), strings.Split(r.URL.Path, "/")
-	same := slices.EqualFunc(want, have, func(w, h string) bool { return w == h || strings.HasPrefix(w, "{") && h != "" })
+	want := strings.Split(pattern, "/")
+	have := strings.Split(r.URL.Path, "/")
+	same := slices.EqualFunc(want, have, func(w, h string) bool {
+		return w == h || strings.HasPrefix(w, "{") && h != ""
+	})
 	for i := range want {
 		if same && strings.HasPrefix(want[i], "{") {
 			r.SetPathValue(strings.Trim(want[i], "{}"), have[i])
 		}
 	}
+
 	return same
 }
 
 // read decodes the body: one JSON object without unknown fields.
 func (c *call) read(into any) error {
 	if t, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type")); err != nil || t != "application/json" {
-		return newProblem(http.StatusUnsupportedMediaType, "unsupported_media_type", "Unsupported media type", "The body must be application/json.")
+		return newProblem(http.StatusUnsupportedMediaType, "unsupported_media_type", "Unsupported media type",
+			"The body must be application/json.")
 	}
+
 	body, err := io.ReadAll(http.MaxBytesReader(c.w, c.r.Body, maxBody))
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large", fmt.Sprintf("The body is larger than %d bytes.", maxBody))
+		return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large",
+			fmt.Sprintf("The body is larger than %d bytes.", maxBody))
 	case err != nil:
 		return httpproblem.Malformed("The body cannot be read.")
 	}
+
 	switch err := strictjson.Decode(body, into); {
 	case errors.Is(err, strictjson.ErrMore):
 		return httpproblem.Malformed("The body contains more than one JSON value.")
 	case err != nil:
 		return unreadable(err, into)
 	}
+
 	return nil
 }
 
@@ -222,20 +250,33 @@ func (c *call) read(into any) error {
 // field.
 func unreadable(err error, into any) *problem {
 	if twice, ok := errors.AsType[*strictjson.DuplicateError](err); ok {
-		return httpproblem.Malformed("The body has a field twice.", event.FieldError{Field: twice.Key, Message: "it may be given only once"})
+		return httpproblem.Malformed("The body has a field twice.", event.FieldError{
+			Field:   twice.Key,
+			Message: "it may be given only once",
+		})
 	}
+
 	var typ *json.UnmarshalTypeError
 	if _, name, ok := strings.Cut(err.Error(), "unknown field "); ok {
 		field := strings.Trim(name, `"`)
 		if len(field) > 64 {
 			field = field[:64]
 		}
+
 		field = strings.ToValidUTF8(field, "")
-		return httpproblem.Malformed("The body has an unknown field.", event.FieldError{Field: field, Message: "there is no such field; there are " + strings.Join(fields(into), ", ")})
+		return httpproblem.Malformed("The body has an unknown field.", event.FieldError{
+			Field:   field,
+			Message: "there is no such field; there are " + strings.Join(fields(into), ", "),
+		})
 	}
+
 	if errors.As(err, &typ) && typ.Field != "" {
-		return httpproblem.Malformed("A field has a value of the wrong type.", event.FieldError{Field: typ.Field, Message: "must be " + kind(typ.Type)})
+		return httpproblem.Malformed("A field has a value of the wrong type.", event.FieldError{
+			Field:   typ.Field,
+			Message: "must be " + kind(typ.Type),
+		})
 	}
+
 	return httpproblem.Malformed("The body is not a JSON object.")
 }
 
@@ -246,6 +287,7 @@ func fields(form any) (names []string) {
 		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
 		names = append(names, cmp.Or(name, strings.ToLower(t.Field(i).Name)))
 	}
+
 	return names
 }
 
@@ -259,6 +301,7 @@ func kind(t reflect.Type) string {
 	case reflect.Slice:
 		return "a list of strings"
 	}
+
 	return "an object"
 }
 
@@ -268,6 +311,7 @@ func (c *call) write(status int, body any) error {
 	if err != nil {
 		return err
 	}
+
 	c.w.Header().Set("Content-Type", "application/json")
 	c.w.WriteHeader(status)
 	_, _ = c.w.Write(append(b, '\n')) // fails if the caller has gone
@@ -290,6 +334,7 @@ func (s *Service) jwks(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	h := c.w.Header()
 	h.Set("Content-Type", "application/jwk-set+json")
 	h.Set("Cache-Control", "public, max-age=60")

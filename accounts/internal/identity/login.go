@@ -18,6 +18,7 @@ func (s *Service) login(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	email, err := addressOf(in.Email)
 	if err != nil {
 		return err
@@ -25,10 +26,12 @@ func (s *Service) login(c *call) error {
 	if in.Password == "" || len(in.Password) > password.MaxBytes {
 		return invalid(event.FieldError{Field: "password", Message: "must have 1 to 4096 bytes"})
 	}
+
 	a, err := s.try(c, email, secret.Of(in.Password))
 	if err != nil {
 		return err
 	}
+
 	return s.passed(c, a, secret.Of(in.Password))
 }
 
@@ -38,10 +41,12 @@ func (s *Service) try(c *call, email string, plain secret.Text) (*attempt, error
 	if err != nil {
 		return nil, err
 	}
+
 	lane, origin := password.Strangers, s.origin(c)
 	if knows(who.state, origin.GetDevice()) {
 		lane = password.Known
 	}
+
 	leave, err := s.cfg.Passwords.Enter(c.ctx, lane, sourceOf(origin))
 	if err != nil {
 		return nil, err
@@ -54,16 +59,18 @@ func (s *Service) try(c *call, email string, plain secret.Text) (*attempt, error
 	if err != nil {
 		return nil, err
 	}
+
 	return a, s.verify(c.ctx, a, plain)
 }
 
-// verify checks whether the password is the account's. If not, it completes the attempt as failed. For an unknown account,
-// it does the same work.
+// verify checks whether the password is the account's. If not, it completes the attempt as failed. For an unknown
+// account, it does the same work.
 func (s *Service) verify(ctx context.Context, a *attempt, plain secret.Text) error {
 	phc := a.state.GetCredential()
 	if phc == "" {
 		phc = s.cfg.Passwords.Dummy()
 	}
+
 	ok, err := s.cfg.Passwords.Verify(ctx, plain, phc)
 	switch {
 	case err != nil:
@@ -73,6 +80,7 @@ func (s *Service) verify(ctx context.Context, a *attempt, plain secret.Text) err
 		a.fail(ctx, a.state.GetCredentialVersion())
 		return invalidCredentials()
 	}
+
 	return nil
 }
 
@@ -84,9 +92,15 @@ func (s *Service) passed(c *call, a *attempt, plain secret.Text) error {
 		if err != nil {
 			return refusedOr(err)
 		}
+
 		s.rehash(a, plain)
-		return c.write(http.StatusOK, Challenge{MFARequired: true, Challenge: s.sealChallenge(challenge{User: a.who.id, Version: version, At: at}), Methods: []string{factorTotp, factorRecovery}})
+		return c.write(http.StatusOK, Challenge{
+			MFARequired: true,
+			Challenge:   s.sealChallenge(challenge{User: a.who.id, Version: version, At: at}),
+			Methods:     []string{factorTotp, factorRecovery},
+		})
 	}
+
 	// The session starts while the attempt is being completed, which saves a round trip. If the attempt is refused,
 	// nobody gets the session's tokens.
 	var session opening
@@ -98,10 +112,12 @@ func (s *Service) passed(c *call, a *attempt, plain secret.Text) error {
 		s.revokeLater(a.who.id, session.id)
 		return refusedOr(completed)
 	}
+
 	s.rehash(a, plain)
 	if opened != nil {
 		return refusedOr(opened)
 	}
+
 	return s.admit(c, a, session)
 }
 
@@ -111,6 +127,7 @@ func refusedOr(err error) error {
 	if rejected(err) != "" {
 		return invalidCredentials()
 	}
+
 	return err
 }
 
@@ -119,12 +136,17 @@ func (s *Service) rehash(a *attempt, plain secret.Text) {
 	if !s.cfg.Passwords.NeedsRehash(a.state.GetCredential()) {
 		return
 	}
+
 	s.later("rehash a password", func(ctx context.Context) error {
 		phc, err := s.hash(ctx, a.origin, plain)
 		if err != nil {
 			return err
 		}
-		_, err = s.cfg.Accounts.Users.Do(ctx, a.who.id, &userv1.RehashPassword{Credential: phc, CredentialVersion: a.state.GetCredentialVersion()})
+
+		_, err = s.cfg.Accounts.Users.Do(ctx, a.who.id, &userv1.RehashPassword{
+			Credential:        phc,
+			CredentialVersion: a.state.GetCredentialVersion(),
+		})
 		return err
 	})
 }

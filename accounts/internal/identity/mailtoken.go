@@ -30,6 +30,7 @@ func parseMailToken(s string) (t mailToken, ok bool) {
 	if err != nil || len(b) != 32 || event.CheckStreamID(user) != nil {
 		return mailToken{}, false
 	}
+
 	return mailToken{user, secret.Of([32]byte(b))}, true
 }
 

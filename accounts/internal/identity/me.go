@@ -29,12 +29,23 @@ type Me struct {
 // me handles GET /v1/me.
 func (s *Service) me(c *call) error {
 	u, session := c.caller.user, c.caller.session
-	m := Me{ID: c.caller.User, Email: u.GetEmail(), Name: u.GetName(), Roles: s.effectiveRoles(u, session.GetMethods()), RegisteredAt: u.GetRegisteredAt().AsTime()}
+	m := Me{
+		ID:           c.caller.User,
+		Email:        u.GetEmail(),
+		Name:         u.GetName(),
+		Roles:        s.effectiveRoles(u, session.GetMethods()),
+		RegisteredAt: u.GetRegisteredAt().AsTime(),
+	}
 	if m.Roles == nil {
 		m.Roles = []string{}
 	}
-	m.MFA.Required, m.MFA.TOTP, m.MFA.RecoveryCodesLeft = u.GetMfaRequired(), u.GetTotp().GetActive(), len(u.GetRecoveryCodes())
-	m.Session.ID, m.Session.Methods = c.caller.Session, session.GetMethods()
-	m.Session.AuthenticatedAt, m.Session.ExpiresAt = session.GetAuthenticatedAt().AsTime(), session.GetIdleExpiresAt().AsTime()
+
+	m.MFA.Required = u.GetMfaRequired()
+	m.MFA.TOTP = u.GetTotp().GetActive()
+	m.MFA.RecoveryCodesLeft = len(u.GetRecoveryCodes())
+	m.Session.ID = c.caller.Session
+	m.Session.Methods = session.GetMethods()
+	m.Session.AuthenticatedAt = session.GetAuthenticatedAt().AsTime()
+	m.Session.ExpiresAt = session.GetIdleExpiresAt().AsTime()
 	return c.write(http.StatusOK, m)
 }

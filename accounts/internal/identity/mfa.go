@@ -17,14 +17,20 @@ func (s *Service) mfa(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	ch, ok := s.openChallenge(in.Challenge)
 	if !ok {
 		return invalidChallenge()
 	}
+
 	code := strings.TrimSpace(in.Code)
 	if code == "" || len(code) > 64 {
-		return invalid(event.FieldError{Field: "code", Message: "must be a code from the authenticator app, or a recovery code"})
+		return invalid(event.FieldError{
+			Field:   "code",
+			Message: "must be a code from the authenticator app, or a recovery code",
+		})
 	}
+
 	factor := factorOf(code)
 	a, err := s.begin(c, account{id: ch.User, known: true}, factor)
 	switch {
@@ -37,16 +43,19 @@ func (s *Service) mfa(c *call) error {
 		a.withdraw()
 		return invalidChallenge()
 	}
+
 	proof, err := s.proof(a, secret.Of(code))
 	if err != nil {
 		a.withdraw()
 		return err
 	}
+
 	version := a.state.GetSecondFactorVersion()
 	if proof == nil {
 		a.fail(c.ctx, version)
 		return invalidCode()
 	}
+
 	at, err := a.succeed(c.ctx, version, proof)
 	switch {
 	case rejected(err) != "": // a parallel login has just used the code
@@ -55,14 +64,17 @@ func (s *Service) mfa(c *call) error {
 	case err != nil:
 		return err
 	}
+
 	if factor == factorRecovery {
 		s.notify(a.state, mail.RecoveryCodeUsed)
 	}
+
 	// The session only starts now, so a code that is sent many times in parallel starts at most one.
 	session, err := s.open(c, a, []string{factorPassword, factor}, at)
 	if err != nil {
 		return refusedOr(err)
 	}
+
 	return s.admit(c, a, session)
 }
 
@@ -72,6 +84,7 @@ func factorOf(code string) string {
 	if len(digits) == totp.Digits && strings.Trim(digits, "0123456789") == "" {
 		return factorTotp
 	}
+
 	return factorRecovery
 }
 
@@ -82,13 +95,16 @@ func (s *Service) proof(a *attempt, code secret.Text) (func(*userv1.CompleteAtte
 		if i < 0 {
 			return nil, nil
 		}
+
 		hash := a.state.GetRecoveryCodes()[i]
 		return func(c *userv1.CompleteAttempt) { c.RecoveryCode = hash }, nil
 	}
+
 	step, ok, err := s.checkTotp(a.who.id, a.state, code)
 	if err != nil || !ok {
 		return nil, err
 	}
+
 	return func(c *userv1.CompleteAttempt) { c.TotpStep = step }, nil
 }
 
@@ -97,8 +113,11 @@ func (s *Service) proof(a *attempt, code secret.Text) (func(*userv1.CompleteAtte
 func (s *Service) checkTotp(user string, u *userv1.UserState, code secret.Text) (step int64, ok bool, err error) {
 	seed, ok := s.openSeed(user, u.GetTotp().GetSeed())
 	if !ok {
-		return 0, false, fmt.Errorf("%w: the second factor of user %s cannot be decrypted with the configured keys (%s)", event.ErrConfig, user, s.keys.seeds)
+		return 0, false, fmt.Errorf(
+			"%w: the second factor of user %s cannot be decrypted with the configured keys (%s)",
+			event.ErrConfig, user, s.keys.seeds)
 	}
+
 	step, ok = totp.Verify(seed, code.Reveal(), s.cfg.Now(), u.GetTotp().GetLastStep())
 	return step, ok, nil
 }
@@ -113,6 +132,7 @@ func (s *Service) openSeed(user, sealed string) (seed totp.Seed, ok bool) {
 	if !ok || len(plain) < totp.SeedBytes || string(plain[totp.SeedBytes:]) != user {
 		return seed, false
 	}
+
 	seed, err := totp.ParseSeed(plain[:totp.SeedBytes])
 	return seed, err == nil
 }
@@ -124,7 +144,10 @@ func newRecoveryCodes(user string) (codes []string, hashes [][]byte, err error) 
 		if err != nil {
 			return nil, nil, err
 		}
-		codes, hashes = append(codes, code.Reveal()), append(hashes, hash)
+
+		codes = append(codes, code.Reveal())
+		hashes = append(hashes, hash)
 	}
+
 	return codes, hashes, nil
 }

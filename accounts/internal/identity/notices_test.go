@@ -11,7 +11,8 @@ func TestASVS_6_3_7_ChangesAreTold(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	told := func(what string) {
 		t.Helper()
-		if m := b.next(b.notices); m.To != ada || !strings.HasSuffix(m.Subject, ": "+what) || strings.Contains(m.Text.Reveal(), "http") {
+		if m := b.next(b.notices); m.To != ada || !strings.HasSuffix(m.Subject, ": "+what) ||
+			strings.Contains(m.Text.Reveal(), "http") {
 			t.Errorf("%s got %q: %s; want %q without a link", m.To, m.Subject, m.Text.Reveal(), what)
 		}
 	}

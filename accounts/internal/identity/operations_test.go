@@ -20,15 +20,19 @@ func TestOperationsAreTheRoutes(t *testing.T) {
 	ids := map[string]bool{}
 	for _, o := range identity.Operations() {
 		described = append(described, o.Method+" "+o.Path)
-		if ids[o.ID] || o.Summary == "" || o.Tag == "" || o.Status == 0 || (o.Response == nil) != (o.Status == http.StatusNoContent) {
+		if ids[o.ID] || o.Summary == "" || o.Tag == "" || o.Status == 0 ||
+			(o.Response == nil) != (o.Status == http.StatusNoContent) {
 			t.Errorf("%+v: its ID is not unique, or something is missing", o)
 		}
+
 		ids[o.ID] = true
 	}
+
 	slices.Sort(routes)
 	slices.Sort(described)
 	if !slices.Equal(routes, described) {
-		t.Errorf("the routes are\n%s\nbut the documented ones are\n%s", strings.Join(routes, "\n"), strings.Join(described, "\n"))
+		t.Errorf("the routes are\n%s\nbut the documented ones are\n%s",
+			strings.Join(routes, "\n"), strings.Join(described, "\n"))
 	}
 }
 
@@ -39,11 +43,13 @@ func TestExamplesCanBeSent(t *testing.T) {
 		if o.Method != http.MethodPost || o.Role != "" {
 			continue
 		}
+
 		path := strings.ReplaceAll(o.Path, "{id}", "s-1")
 		var body any
 		if o.Body != nil {
 			body = o.Body
 		}
+
 		if a := c.send(o.Method, path, body); a.status == 400 || a.status == 415 || a.status >= 500 {
 			t.Errorf("%s with its example: %d %s", path, a.status, a.text)
 		}
@@ -51,6 +57,7 @@ func TestExamplesCanBeSent(t *testing.T) {
 			c.login(ada, good).is(200, "")
 		}
 	}
+
 	admin := b.administrator()
 	for _, o := range identity.Operations() {
 		if o.Method == http.MethodPost && o.Role != "" {
@@ -69,10 +76,12 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		if o.Method != http.MethodGet {
 			continue
 		}
+
 		c := c
 		if strings.HasPrefix(o.Path, "/v1/users") {
 			c = admin
 		}
+
 		want, err := json.Marshal(o.Response)
 		must(t, err)
 		var fields map[string]any
@@ -93,13 +102,19 @@ func TestProblemsAreDescribed(t *testing.T) {
 		if known[p.Code] || p.Title == "" || p.Text == "" || p.Status < 400 {
 			t.Errorf("%+v", p)
 		}
+
 		known[p.Code] = true
 	}
+
 	// The API documents these itself.
-	for _, code := range []string{"malformed_request", "permission_denied", "not_found", "unavailable", "internal", "unsupported_media_type", "request_too_large",
-		"method_not_allowed", "unknown_aggregate"} {
+	for _, code := range []string{
+		"malformed_request", "permission_denied", "not_found", "unavailable", "internal",
+		"unsupported_media_type", "request_too_large",
+		"method_not_allowed", "unknown_aggregate",
+	} {
 		known[code] = true
 	}
+
 	files, err := filepath.Glob("*.go")
 	must(t, err)
 	more, err := filepath.Glob("password/*.go")
@@ -110,11 +125,13 @@ func TestProblemsAreDescribed(t *testing.T) {
 		source, err := os.ReadFile(file)
 		must(t, err)
 		for _, m := range made.FindAllStringSubmatch(string(source), -1) {
-			if found++; !known[m[1]] {
+			found++
+			if !known[m[1]] {
 				t.Errorf("%s answers with %s, which is not documented", file, m[1])
 			}
 		}
 	}
+
 	if found < 20 {
 		t.Errorf("only %d codes were found; the test is broken", found)
 	}

@@ -24,16 +24,21 @@ const deviceAge = 365 * 24 * time.Hour
 // origin returns where a request came from. An IPv6 address stands for its /64 network, all of which belongs to one
 // subscriber.
 func (s *Service) origin(c *call) *typev1.Origin {
-	o := &typev1.Origin{Source: s.nameOf("source " + httpserver.Network(c.source).String()), DeviceLabel: label(c.r.UserAgent())}
+	o := &typev1.Origin{
+		Source:      s.nameOf("source " + httpserver.Network(c.source).String()),
+		DeviceLabel: label(c.r.UserAgent()),
+	}
 	if cookie, err := c.r.Cookie(deviceCookie); err == nil {
 		if b, err := base64.RawURLEncoding.Strict().DecodeString(cookie.Value); err == nil && len(b) == 32 {
 			sum := sha256.Sum256(b)
 			o.Device = sum[:]
 		}
 	}
+
 	if c.caller != nil {
 		o.Session = c.caller.Session
 	}
+
 	return o
 }
 
@@ -44,11 +49,13 @@ func label(agent string) string {
 		if r < ' ' || r == 0x7f {
 			return -1
 		}
+
 		return r
 	}, strings.ToValidUTF8(agent, ""))
 	if len(agent) > most {
 		agent = strings.ToValidUTF8(agent[:most], "")
 	}
+
 	return agent
 }
 
@@ -61,14 +68,23 @@ func (s *Service) rememberDevice(c *call, user string, u *userv1.UserState, o *t
 			return
 		}
 	}
+
 	if device == nil {
 		var b [32]byte
 		_, _ = rand.Read(b[:]) // never fails
 		sum := sha256.Sum256(b[:])
 		device = sum[:]
-		http.SetCookie(c.w, &http.Cookie{Name: deviceCookie, Value: base64.RawURLEncoding.EncodeToString(b[:]), Path: "/", MaxAge: int(deviceAge.Seconds()),
-			Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode})
+		http.SetCookie(c.w, &http.Cookie{
+			Name:     deviceCookie,
+			Value:    base64.RawURLEncoding.EncodeToString(b[:]),
+			Path:     "/",
+			MaxAge:   int(deviceAge.Seconds()),
+			Secure:   true,
+			HttpOnly: true,
+			SameSite: http.SameSiteStrictMode,
+		})
 	}
+
 	s.later("remember a device", func(ctx context.Context) error {
 		_, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RememberDevice{Device: device, Label: o.GetDeviceLabel()})
 		return err

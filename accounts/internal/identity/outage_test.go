@@ -29,6 +29,7 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	if l.down {
 		return nil, errors.New("the line is cut")
 	}
+
 	c, err := (&net.Dialer{}).DialContext(ctx, network, address)
 	l.conns = append(l.conns, c)
 	return c, err
@@ -37,10 +38,12 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 func (l *line) cut(down bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.down = down; down {
+	l.down = down
+	if down {
 		for _, c := range l.conns {
 			_ = c.Close()
 		}
+
 		l.conns = nil
 	}
 }
@@ -57,6 +60,7 @@ func TestASVS_16_5_1_FailClosed(t *testing.T) {
 			t.Errorf("the answer reveals too much: %s", a.text)
 		}
 	}
+
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(503, "unavailable")
 	c.post("/v1/auth/password/reset", object{"email": ada}).is(503, "unavailable")
 	c.post("/v1/auth/register", object{"email": ada}).is(503, "unavailable")
@@ -64,6 +68,7 @@ func TestASVS_16_5_1_FailClosed(t *testing.T) {
 	if guard := b.user(id).GetPassword(); guard.GetFailures() != 0 || len(guard.GetOpen()) != 0 {
 		t.Errorf("an outage counts as failures: %v", guard)
 	}
+
 	b.client().login(ada, good).is(200, "")
 }
 
@@ -78,6 +83,7 @@ func TestKafkaIsNotNeededToLogIn(t *testing.T) {
 	if got := b.kafka.of(id); got != "" {
 		t.Errorf("Kafka has %s", got)
 	}
+
 	b.kafka.stop(false)
 	must(t, b.services[0].Announce(t.Context()))
 	if got := b.kafka.of(id); got != "UserRegistered" {
@@ -93,6 +99,7 @@ func TestKafkaIsNotNeededToLeave(t *testing.T) {
 	if a := c.send("DELETE", "/v1/me", nil).is(202, ""); a.body["erasedAt"] != nil {
 		t.Errorf("the answer is %s", a.text)
 	}
+
 	c.get("/v1/me").is(401, "unauthenticated")
 	b.kafka.stop(false)
 	must(t, b.services[0].Announce(t.Context()))
@@ -101,8 +108,8 @@ func TestKafkaIsNotNeededToLeave(t *testing.T) {
 	}
 }
 
-// After a restore, the versions of accounts are lower than Kafka knows, and have been used for other changes. An erasure is
-// not lost.
+// After a restore, the versions of accounts are lower than Kafka knows, and have been used for other changes. An
+// erasure is not lost.
 func TestErasureAfterARestore(t *testing.T) {
 	b, _, id := joined(t, options{})
 	b.user(id) // waits for tasks
@@ -124,9 +131,13 @@ func TestOldKeysRetire(t *testing.T) {
 		must(t, err)
 		return k
 	}
-	a, z := "a:"+strings.Repeat("a", 43), "z:"+strings.Repeat("z", 42)+"w"
+	a := "a:" + strings.Repeat("a", 43)
+	z := "z:" + strings.Repeat("z", 42) + "w"
 	keys := []secret.Keys{parse(a), parse(z + "," + a), parse(z)}
-	b, c, id := joined(t, options{instances: 3, change: func(cfg *identity.Config) { cfg.Secrets, keys = keys[0], keys[1:] }})
+	b, c, id := joined(t, options{
+		instances: 3,
+		change:    func(cfg *identity.Config) { cfg.Secrets, keys = keys[0], keys[1:] },
+	})
 	seed, _ := c.enrol()
 	b.pass(time.Minute)
 	in := func(instance int) answer {
@@ -139,6 +150,7 @@ func TestOldKeysRetire(t *testing.T) {
 	if sealed := b.user(id).GetTotp().GetSeed(); !strings.HasPrefix(sealed, "z.") {
 		t.Errorf("the seed is encrypted with another key than z: %.2s", sealed)
 	}
+
 	in(1).is(200, "")
 	in(2).is(200, "")
 }
@@ -154,8 +166,8 @@ func (i interrupted) Verify(ctx context.Context, plain secret.Text, phc string) 
 	return i.Passwords.Verify(ctx, plain, phc)
 }
 
-// If PostgreSQL goes away while a password is verified, nobody gets in. A right password then counts for nothing, and a wrong
-// one counts as failed all the same.
+// If PostgreSQL goes away while a password is verified, nobody gets in. A right password then counts for nothing, and a
+// wrong one counts as failed all the same.
 func TestOutageDuringAnAttempt(t *testing.T) {
 	wire := &line{}
 	var cut atomic.Bool

@@ -27,10 +27,12 @@ func (s *Service) changePassword(c *call) error {
 	if in.Current == "" || len(in.Current) > password.MaxBytes {
 		return invalid(event.FieldError{Field: "current", Message: "must have 1 to 4096 bytes"})
 	}
+
 	user := c.caller.User
 	if err := s.mayChoose(c.caller.user, secret.Of(in.New)); err != nil {
 		return err
 	}
+
 	leave, err := s.cfg.Passwords.Enter(c.ctx, password.Choosing, sourceOf(s.origin(c)))
 	if err != nil {
 		return err
@@ -40,16 +42,25 @@ func (s *Service) changePassword(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	if err := s.verify(c.ctx, a, secret.Of(in.Current)); err != nil {
 		return err
 	}
+
 	phc, err := s.cfg.Passwords.Hash(c.ctx, secret.Of(in.New))
 	if err != nil {
 		a.withdraw()
 		return err
 	}
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, user, &userv1.ChangePassword{Attempt: a.id, CredentialVersion: a.state.GetCredentialVersion(), Credential: phc,
-		EndOtherSessions: in.EndOtherSessions, Authentication: c.caller.authentication(), Origin: a.origin})
+
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, user, &userv1.ChangePassword{
+		Attempt:           a.id,
+		CredentialVersion: a.state.GetCredentialVersion(),
+		Credential:        phc,
+		EndOtherSessions:  in.EndOtherSessions,
+		Authentication:    c.caller.authentication(),
+		Origin:            a.origin,
+	})
 	switch {
 	case rejected(err) == codeCredentialChanged: // since the attempt began
 		a.fail(c.ctx, a.state.GetCredentialVersion())
@@ -58,9 +69,12 @@ func (s *Service) changePassword(c *call) error {
 		a.withdraw()
 		return err
 	}
+
 	a.log(succeeded)
 	s.cfg.OnAttempt(a.factor, succeeded)
-	s.later("complete an attempt at its source", func(ctx context.Context) error { return a.endAtSource(ctx, succeeded) })
+	s.later("complete an attempt at its source", func(ctx context.Context) error {
+		return a.endAtSource(ctx, succeeded)
+	})
 	s.changed(c, "password_changed")
 	s.notify(c.caller.user, mail.PasswordChanged)
 	return c.done()
@@ -69,42 +83,52 @@ func (s *Service) changePassword(c *call) error {
 // mayChoose checks a new password of a user.
 func (s *Service) mayChoose(u *userv1.UserState, plain secret.Text) error {
 	// A role that requires a second factor is not enough. Until one is set up, the password is the only factor.
-	p := password.Policy{SecondFactor: u.GetMfaRequired() && u.GetTotp().GetActive() && !s.cfg.WithoutSecondFactor, Context: []string{u.GetEmail(), u.GetName(), s.cfg.Product}}
+	p := password.Policy{
+		SecondFactor: u.GetMfaRequired() && u.GetTotp().GetActive() && !s.cfg.WithoutSecondFactor,
+		Context:      []string{u.GetEmail(), u.GetName(), s.cfg.Product},
+	}
 	var refused *password.Refused
 	if err := p.Check(plain); errors.As(err, &refused) {
 		return refusedPassword("new", refused)
 	}
+
 	return nil
 }
 
-// requestReset handles POST /v1/auth/password/reset. Only the owner learns whether there is an account. What an existing
-// account needs in addition happens after the answer.
+// requestReset handles POST /v1/auth/password/reset. Only the owner learns whether there is an account. What an
+// existing account needs in addition happens after the answer.
 func (s *Service) requestReset(c *call) error {
 	var in EmailForm
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	email, err := addressOf(in.Email)
 	if err != nil {
 		return err
 	}
+
 	who, err := s.find(c.ctx, email)
 	if err != nil {
 		return err
 	}
+
 	origin := s.origin(c)
-	s.sendLater("mail a password reset", func(ctx context.Context) (mail.Message, error) { return s.reset(ctx, who, origin) })
+	s.sendLater("mail a password reset", func(ctx context.Context) (mail.Message, error) {
+		return s.reset(ctx, who, origin)
+	})
 	return c.accepted()
 }
 
-// reset records a token for an account, and returns the mail that contains it. The mail is empty if there is no account, or
-// none that may get one now.
+// reset records a token for an account, and returns the mail that contains it. The mail is empty if there is no
+// account, or none that may get one now.
 func (s *Service) reset(ctx context.Context, who account, origin *typev1.Origin) (m mail.Message, err error) {
 	if !who.known {
 		return m, nil
 	}
-	// If there is no answer in time, the token may have been recorded, and no other can replace it for a while. So the same
-	// one is sent again.
+
+	// If there is no answer in time, the token may have been recorded, and no other can replace it for a while. So the
+	// same one is sent again.
 	t := newMailToken(who.id)
 	request := &userv1.RequestPasswordReset{Token: t.hash(), ValidFor: durationpb.New(resetTime), Origin: origin}
 	var email string // the one that the token belongs to; the user may have changed it since the request
@@ -119,6 +143,7 @@ func (s *Service) reset(ctx context.Context, who account, origin *typev1.Origin)
 	case err != nil:
 		return m, err
 	}
+
 	return s.mails.Reset(email, t.link(s.cfg.PublicURL+"/account/reset"), resetTime)
 }
 
@@ -129,14 +154,17 @@ func (s *Service) confirmReset(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	t, ok := parseMailToken(in.Token)
 	if !ok {
 		return rejections["token_invalid"]
 	}
+
 	row, err := s.cfg.Accounts.Users.Get(c.ctx, t.user)
 	if err != nil {
 		return err
 	}
+
 	// This comes first, because a refusal of the password reveals parts of the user's name and address.
 	switch pending := row.State.GetPasswordReset(); {
 	case !t.is(pending.GetToken()) || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
@@ -144,21 +172,29 @@ func (s *Service) confirmReset(c *call) error {
 	case !s.cfg.Now().Before(pending.GetExpiresAt().AsTime()):
 		return rejections["token_expired"]
 	}
+
 	if err := s.mayChoose(row.State, secret.Of(in.New)); err != nil {
 		return err
 	}
+
 	origin := s.origin(c)
 	phc, err := s.hash(c.ctx, origin, secret.Of(in.New))
 	if err != nil {
 		return err
 	}
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, t.user, &userv1.ResetPassword{Token: t.hash(), Credential: phc, Origin: origin})
+
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, t.user, &userv1.ResetPassword{
+		Token:      t.hash(),
+		Credential: phc,
+		Origin:     origin,
+	})
 	switch code := rejected(err); {
 	case code != "" && code != "token_expired":
 		return rejections["token_invalid"]
 	case err != nil:
 		return err
 	}
+
 	s.cfg.Logger.Info("credentials changed", "what", "password_reset", "user", t.user)
 	s.notify(row.State, mail.PasswordReset)
 	return c.done()

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
 )
 
-// Secrets are not stored in clear text anywhere. Personal data is only in PostgreSQL: not in Kafka, the log, labels of metrics
-// and errors. The test also checks that each of these places contains something about the user.
+// Secrets are not stored in clear text anywhere. Personal data is only in PostgreSQL: not in Kafka, the log, labels of
+// metrics and errors. The test also checks that each of these places contains something about the user.
 func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 	var labels struct {
 		sync.Mutex
@@ -48,6 +48,7 @@ func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 		if a.status != status {
 			t.Fatalf("%d %s", a.status, a.text)
 		}
+
 		answers.WriteString(a.text)
 	}
 	mailed := func(what string) string {
@@ -73,6 +74,7 @@ func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 		p.Add("recovery code", []byte(code))
 		p.Add("recovery code", []byte(strings.ReplaceAll(code, "-", "")))
 	}
+
 	b.pass(time.Minute)
 	challenge := c.login(address, first).str("challenge")
 	c.keep(c.post("/v1/auth/mfa", object{"challenge": challenge, "code": totp.Code(seed, b.now())}).is(200, ""))
@@ -88,6 +90,7 @@ func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 	for _, cookie := range c.cookies {
 		must(t, p.AddToken("device", cookie.Value))
 	}
+
 	c.post("/v1/auth/password", object{"current": first, "new": second}).is(204, "")
 	b.pass(2 * time.Minute)
 	c.post("/v1/auth/password/reset", object{"email": address}).is(202, "")
@@ -104,6 +107,7 @@ func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 				t.Errorf("the %s is in clear text in %s", what, where)
 			}
 		}
+
 		if !has {
 			t.Errorf("%s contains nothing about the user; the test is broken", where)
 		}
@@ -115,6 +119,7 @@ func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 	look("the log", strings.Contains(b.log.String(), id), []byte(b.log.String()), p, personal)
 	labels.Lock()
 	defer labels.Unlock()
-	look("the labels of metrics", strings.Contains(labels.text.String(), "totp succeeded"), []byte(labels.text.String()), p, personal)
+	look("the labels of metrics", strings.Contains(labels.text.String(), "totp succeeded"),
+		[]byte(labels.text.String()), p, personal)
 	look("answers that refuse", answers.Len() > 0, answers.Bytes(), p, personal)
 }

@@ -19,28 +19,34 @@ var newProblem = httpproblem.New
 
 // invalid reports fields that are readable, but invalid.
 func invalid(errs ...event.FieldError) *problem {
-	return newProblem(http.StatusUnprocessableEntity, "invalid_request", "Invalid request", "Fields of the request are invalid; errors lists them.", errs...)
+	return newProblem(http.StatusUnprocessableEntity, "invalid_request", "Invalid request",
+		"Fields of the request are invalid; errors lists them.", errs...)
 }
 
 func refusedPassword(field string, r *password.Refused) *problem {
-	return newProblem(http.StatusUnprocessableEntity, r.Code, "Password refused", "The password was refused: "+r.Message+".", event.FieldError{Field: field, Message: r.Message})
+	return newProblem(http.StatusUnprocessableEntity, r.Code, "Password refused",
+		"The password was refused: "+r.Message+".", event.FieldError{Field: field, Message: r.Message})
 }
 
 // invalidCredentials reveals nothing else about a failed login.
 func invalidCredentials() *problem {
-	return newProblem(http.StatusUnauthorized, "invalid_credentials", "Invalid credentials", "The e-mail address or the password is wrong.")
+	return newProblem(http.StatusUnauthorized, "invalid_credentials", "Invalid credentials",
+		"The e-mail address or the password is wrong.")
 }
 
 func invalidCode() *problem {
-	return newProblem(http.StatusUnauthorized, "invalid_credentials", "Invalid credentials", "The code is wrong, or has already been used.")
+	return newProblem(http.StatusUnauthorized, "invalid_credentials", "Invalid credentials",
+		"The code is wrong, or has already been used.")
 }
 
 func invalidChallenge() *problem {
-	return newProblem(http.StatusUnauthorized, "challenge_invalid", "Challenge invalid", "The challenge is no longer valid; log in again.")
+	return newProblem(http.StatusUnauthorized, "challenge_invalid", "Challenge invalid",
+		"The challenge is no longer valid; log in again.")
 }
 
 func invalidRefresh() *problem {
-	return newProblem(http.StatusUnauthorized, "refresh_token_invalid", "Refresh token invalid", "The refresh token is no longer valid; log in again.")
+	return newProblem(http.StatusUnauthorized, "refresh_token_invalid", "Refresh token invalid",
+		"The refresh token is no longer valid; log in again.")
 }
 
 func denied() *problem {
@@ -49,35 +55,50 @@ func denied() *problem {
 
 // elsewhere is for callers who are authenticated, but not by an account here.
 func elsewhere() *problem {
-	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied", "This is only for users who have an account here and have logged in with it.")
+	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied",
+		"This is only for users who have an account here and have logged in with it.")
 }
 
 func wrongTotpCode() *problem {
-	return newProblem(http.StatusUnprocessableEntity, "totp_code_invalid", "Code invalid", "The code is not the one that the app currently shows.",
+	return newProblem(http.StatusUnprocessableEntity, "totp_code_invalid", "Code invalid",
+		"The code is not the one that the app currently shows.",
 		event.FieldError{Field: "code", Message: "is not the current code"})
 }
 
 func addressTaken() *problem {
-	return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed", "Another account has this address.")
+	return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed",
+		"Another account has this address.")
 }
 
 func tooManyAttempts(wait time.Duration) *problem {
 	seconds := strconv.FormatInt(int64((wait+time.Second-1)/time.Second), 10)
-	return newProblem(http.StatusTooManyRequests, codeTooManyAttempts, "Too many attempts", "Too many attempts have failed; try again later.").With("Retry-After", seconds)
+	return newProblem(http.StatusTooManyRequests, codeTooManyAttempts, "Too many attempts",
+		"Too many attempts have failed; try again later.").With("Retry-After", seconds)
 }
 
 // rejections are the rejections that callers may learn about, because they concern their own account.
 var rejections = map[string]*problem{
-	"token_invalid":             newProblem(http.StatusUnprocessableEntity, "token_invalid", "Token invalid", "The token is not the last one that was sent, or has already been used."),
-	"token_expired":             newProblem(http.StatusUnprocessableEntity, "token_expired", "Token expired", "The token has expired; request a new one."),
-	"reauthentication_required": newProblem(http.StatusForbidden, "reauthentication_required", "Reauthentication required", "This requires a login with all factors within the last five minutes; log in again."),
-	codeMailSentRecently:        newProblem(http.StatusTooManyRequests, codeMailSentRecently, "Mail sent recently", "A mail was sent less than a minute ago; wait before you request another one.").With("Retry-After", "60"),
-	"totp_already_active":       newProblem(http.StatusConflict, "totp_already_active", "Second factor active", "You already have a second factor; remove it first."),
-	"totp_not_active":           newProblem(http.StatusConflict, "totp_not_active", "No second factor", "You have no second factor."),
-	"totp_not_enrolled":         newProblem(http.StatusConflict, "totp_not_enrolled", "No enrolment", "There is no second factor to activate; set one up first."),
-	"totp_enrolment_expired":    newProblem(http.StatusConflict, "totp_enrolment_expired", "Enrolment expired", "The enrolment took too long; start again."),
-	"totp_code_used":            newProblem(http.StatusConflict, "totp_code_used", "Code used", "The code has already been used; wait for the next one."),
-	"mfa_required":              newProblem(http.StatusConflict, "mfa_required", "Second factor required", "One of your roles requires the second factor."),
+	"token_invalid": newProblem(http.StatusUnprocessableEntity, "token_invalid", "Token invalid",
+		"The token is not the last one that was sent, or has already been used."),
+	"token_expired": newProblem(http.StatusUnprocessableEntity, "token_expired", "Token expired",
+		"The token has expired; request a new one."),
+	"reauthentication_required": newProblem(http.StatusForbidden, "reauthentication_required",
+		"Reauthentication required",
+		"This requires a login with all factors within the last five minutes; log in again."),
+	codeMailSentRecently: newProblem(http.StatusTooManyRequests, codeMailSentRecently, "Mail sent recently",
+		"A mail was sent less than a minute ago; wait before you request another one.").With("Retry-After", "60"),
+	"totp_already_active": newProblem(http.StatusConflict, "totp_already_active", "Second factor active",
+		"You already have a second factor; remove it first."),
+	"totp_not_active": newProblem(http.StatusConflict, "totp_not_active", "No second factor",
+		"You have no second factor."),
+	"totp_not_enrolled": newProblem(http.StatusConflict, "totp_not_enrolled", "No enrolment",
+		"There is no second factor to activate; set one up first."),
+	"totp_enrolment_expired": newProblem(http.StatusConflict, "totp_enrolment_expired", "Enrolment expired",
+		"The enrolment took too long; start again."),
+	"totp_code_used": newProblem(http.StatusConflict, "totp_code_used", "Code used",
+		"The code has already been used; wait for the next one."),
+	"mfa_required": newProblem(http.StatusConflict, "mfa_required", "Second factor required",
+		"One of your roles requires the second factor."),
 }
 
 // problemOf returns what a caller may learn about an error: only texts that were written for callers.
@@ -97,8 +118,10 @@ func problemOf(err error) *problem {
 		return &c
 	case code == codeUserNotFound, code == codeUserLocked, code == codeSessionNotFound:
 		return httpproblem.Unauthenticated()
-	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
+		context.Canceled):
 		return httpproblem.Unavailable("A server that this one depends on does not answer; try again.")
 	}
+
 	return httpproblem.Internal()
 }

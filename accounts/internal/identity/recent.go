@@ -33,6 +33,7 @@ func (r *recent) first(to string, now time.Time) bool {
 	if len(r.last) >= recentMost {
 		r.makeRoom(now)
 	}
+
 	r.last[to] = now
 	return true
 }
@@ -44,6 +45,7 @@ func (r *recent) makeRoom(now time.Time) {
 		if len(r.last) < recentMost {
 			return
 		}
+
 		delete(r.last, to)
 	}
 }

@@ -39,21 +39,25 @@ type invitation struct {
 	Expires time.Time `json:"e"`
 }
 
-// register handles POST /v1/auth/register. It only mails a link. The name and the password are chosen by whoever follows
-// it, so nobody can prepare an account for somebody else. Only the owner of the address learns whether it has an account.
+// register handles POST /v1/auth/register. It only mails a link. The name and the password are chosen by whoever
+// follows it, so nobody can prepare an account for somebody else. Only the owner of the address learns whether it has
+// an account.
 func (s *Service) register(c *call) error {
 	var in EmailForm
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	email, err := addressOf(in.Email)
 	if err != nil {
 		return err
 	}
+
 	who, err := s.find(c.ctx, email)
 	if err != nil {
 		return err
 	}
+
 	now := s.cfg.Now()
 	s.sendLater("answer a registration", func(context.Context) (mail.Message, error) {
 		if !s.mailed.first(email, now) {
@@ -62,11 +66,14 @@ func (s *Service) register(c *call) error {
 		if who.known {
 			return s.mails.Taken(email)
 		}
+
 		plain, err := json.Marshal(invitation{email, now.Add(confirmationTime)})
 		if err != nil {
 			return mail.Message{}, err
 		}
-		return s.mails.Confirm(email, secret.Of(s.cfg.PublicURL+"/account/confirm#token="+s.keys.registrations.Seal(plain)), confirmationTime)
+
+		return s.mails.Confirm(email,
+			secret.Of(s.cfg.PublicURL+"/account/confirm#token="+s.keys.registrations.Seal(plain)), confirmationTime)
 	})
 	return c.accepted()
 }
@@ -77,6 +84,7 @@ func (s *Service) confirm(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	var invited invitation
 	plain, ok := s.keys.registrations.Open(in.Token)
 	switch {
@@ -85,6 +93,7 @@ func (s *Service) confirm(c *call) error {
 	case !s.cfg.Now().Before(invited.Expires):
 		return rejections["token_expired"]
 	}
+
 	who, err := s.find(c.ctx, invited.Email)
 	switch {
 	case err != nil:
@@ -92,10 +101,17 @@ func (s *Service) confirm(c *call) error {
 	case who.known: // the link has been used
 		return rejections["token_invalid"]
 	}
-	r := Registration{Email: invited.Email, Name: strings.TrimSpace(in.Name), Password: secret.Of(in.Password), Roles: []string{ownRole}}
+
+	r := Registration{
+		Email:    invited.Email,
+		Name:     strings.TrimSpace(in.Name),
+		Password: secret.Of(in.Password),
+		Roles:    []string{ownRole},
+	}
 	if err := s.checkRegistration(&r); err != nil {
 		return err
 	}
+
 	user, err := s.enrol(c.ctx, r, s.origin(c))
 	switch {
 	case rejected(err) == codeEmailClaimed: // a moment ago
@@ -103,6 +119,7 @@ func (s *Service) confirm(c *call) error {
 	case err != nil:
 		return err
 	}
+
 	s.cfg.Logger.Info("registered", "user", user)
 	return c.done()
 }
@@ -113,15 +130,18 @@ func (s *Service) CreateUser(ctx context.Context, r Registration) (user string, 
 	if r.Email, err = addressOf(r.Email); err != nil {
 		return "", false, err
 	}
+
 	who, err := s.find(ctx, r.Email)
 	if err != nil || who.known {
 		return who.id, who.known, err
 	}
+
 	user, err = s.enrol(ctx, r, nil)
 	if rejected(err) == codeEmailClaimed { // by a parallel call
 		who, err = s.find(ctx, r.Email)
 		return who.id, err == nil, err
 	}
+
 	return user, false, err
 }
 
@@ -132,10 +152,18 @@ func (s *Service) enrol(ctx context.Context, r Registration, origin *typev1.Orig
 	if err != nil {
 		return "", err
 	}
+
 	user = uuid.Must(uuid.NewV7()).String() // lists are in the order of IDs
-	if _, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RegisterUser{Email: r.Email, Name: r.Name, Credential: phc, Roles: r.Roles, Origin: origin}); err != nil {
+	if _, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RegisterUser{
+		Email:      r.Email,
+		Name:       r.Name,
+		Credential: phc,
+		Roles:      r.Roles,
+		Origin:     origin,
+	}); err != nil {
 		return "", err
 	}
+
 	s.announceLater(user)
 	return user, nil
 }
@@ -153,6 +181,7 @@ func (s *Service) checkRegistration(r *Registration) error {
 	if len(wrong) > 0 {
 		return invalid(wrong...)
 	}
+
 	r.Email = email
 	return password.Policy{Context: []string{r.Email, r.Name, s.cfg.Product}}.Check(r.Password)
 }
@@ -172,14 +201,17 @@ func (s *Service) sendLater(what string, write func(context.Context) (mail.Messa
 	select {
 	case s.mailing <- struct{}{}:
 	case <-time.After(mailPatience):
-		s.cfg.Logger.Error("mail dropped: too many are waiting for the mail server", "what", what, "waiting", cap(s.mailing))
+		s.cfg.Logger.Error("mail dropped: too many are waiting for the mail server",
+			"what", what, "waiting", cap(s.mailing))
 		return
 	}
+
 	s.background(s.mailing, what, func(ctx context.Context) error {
 		m, err := write(ctx)
 		if err != nil || m.To == "" {
 			return err
 		}
+
 		return untilAvailable(func(ctx context.Context) error { return s.cfg.Mailer.Send(ctx, m) })(ctx)
 	})
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// The codes of rejections that are handled here. The packages below accounts/internal/domain document them, and accounts/internal/accountdb.
+// The codes of rejections that are handled here. The packages below accounts/internal/domain document them, and
+// accounts/internal/accountdb.
 const (
 	codeTooManyAttempts   = "too_many_attempts"
 	codeUserNotFound      = "user_not_found"
@@ -24,6 +25,7 @@ func rejected(err error) string {
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code
 	}
+
 	return ""
 }
 
@@ -35,5 +37,6 @@ func retryAfter(err error) time.Duration {
 			return time.Duration(seconds) * time.Second
 		}
 	}
+
 	return time.Second
 }

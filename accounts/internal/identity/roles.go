@@ -20,15 +20,21 @@ func (s *Service) checkRoles(roles []string) error {
 	seen := map[string]bool{}
 	for _, role := range roles {
 		if !isRole(role) || seen[role] || len(roles) > 16 {
-			return invalid(event.FieldError{Field: "roles", Message: "must be at most 16 words of 1 to 32 of the characters a-z 0-9 _, each once"})
+			return invalid(event.FieldError{
+				Field:   "roles",
+				Message: "must be at most 16 words of 1 to 32 of the characters a-z 0-9 _, each once",
+			})
 		}
+
 		seen[role] = true
 	}
+
 	for _, role := range roles {
 		if !slices.Contains(s.cfg.Roles, role) {
 			return unknownRole(role, s.cfg.Roles)
 		}
 	}
+
 	return nil
 }
 
@@ -37,5 +43,6 @@ func isRole(s string) bool { return isWord(s) && len(s) <= 32 }
 func unknownRole(role string, roles []string) *problem {
 	last := len(roles) - 1
 	return newProblem(http.StatusUnprocessableEntity, "unknown_role", "Unknown role",
-		fmt.Sprintf("There is no role %s; there are %s and %s. The setting identity.roles adds more.", role, strings.Join(roles[:last], ", "), roles[last]))
+		fmt.Sprintf("There is no role %s; there are %s and %s. The setting identity.roles adds more.",
+			role, strings.Join(roles[:last], ", "), roles[last]))
 }

@@ -49,23 +49,35 @@ func New(cfg Config) (*Service, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+
 	k := cfg.Secrets
-	s := &Service{cfg: cfg, mails: mail.Templates{Product: cfg.Product}, keys: keys{seeds: k.Derive("totp seed"), challenges: k.Derive("mfa challenge"),
-		registrations: k.Derive("registration"), refresh: k.Derive("refresh token"), addresses: k.Derive("address")}}
-	s.after, s.mailing = make(tasks, backgroundTasks), make(tasks, backgroundTasks)
+	s := &Service{
+		cfg:   cfg,
+		mails: mail.Templates{Product: cfg.Product},
+		keys: keys{
+			seeds:         k.Derive("totp seed"),
+			challenges:    k.Derive("mfa challenge"),
+			registrations: k.Derive("registration"),
+			refresh:       k.Derive("refresh token"),
+			addresses:     k.Derive("address"),
+		},
+	}
+	s.after = make(tasks, backgroundTasks)
+	s.mailing = make(tasks, backgroundTasks)
 	s.routes = s.table()
 	s.handler = s.serve()
 	return s, nil
 }
 
-// Run tells Kafka about changes that it does not know yet, and deletes what is no longer needed, until the context ends.
+// Run tells Kafka about changes that it does not know yet, and deletes what is no longer needed, until the context
+// ends.
 func (s *Service) Run(ctx context.Context) error {
 	s.keepTidy(ctx)
 	return nil
 }
 
-// Wait waits for tasks that continue after answers, most of which are mails. They take at most about 40 s. Only one call
-// may run at a time.
+// Wait waits for tasks that continue after answers, most of which are mails. They take at most about 40 s. Only one
+// call may run at a time.
 func (s *Service) Wait() {
 	// Tasks may send mails, whose tasks may start others, which send none.
 	s.after.rest()
@@ -81,6 +93,7 @@ func (t tasks) rest() {
 	for range cap(t) { // holding all tokens means that nobody else has one
 		t <- struct{}{}
 	}
+
 	for range cap(t) {
 		<-t
 	}
@@ -114,7 +127,8 @@ func untilAvailable(do func(context.Context) error) func(context.Context) error 
 	return func(ctx context.Context) error {
 		for attempt := 0; ; attempt++ {
 			err := do(ctx)
-			if err == nil || !errors.Is(err, event.ErrUnavailable) || backoff.Wait(ctx, time.Second, backgroundTime, attempt) != nil {
+			if err == nil || !errors.Is(err, event.ErrUnavailable) ||
+				backoff.Wait(ctx, time.Second, backgroundTime, attempt) != nil {
 				return err
 			}
 		}

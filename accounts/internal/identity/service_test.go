@@ -20,7 +20,11 @@ import (
 // do not wait for them.
 func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
 	const most = 3
-	s := &Service{cfg: Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}, after: make(tasks, most), mailing: make(tasks, most)}
+	s := &Service{
+		cfg:     Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))},
+		after:   make(tasks, most),
+		mailing: make(tasks, most),
+	}
 	answers := make(chan struct{})
 	for range most {
 		s.sendLater("mail", func(context.Context) (mail.Message, error) {
@@ -28,6 +32,7 @@ func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
 			return mail.Message{}, errors.New("no")
 		})
 	}
+
 	done := make(chan struct{})
 	go s.later("remember a device", func(context.Context) error {
 		close(done)
@@ -38,6 +43,7 @@ func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
 	case <-time.After(20 * time.Second):
 		t.Error("a login waited for mails")
 	}
+
 	close(answers)
 	s.Wait()
 }
@@ -46,7 +52,8 @@ func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
 func TestTraceOfTheCaller(t *testing.T) {
 	s := &Service{cfg: Config{Timeout: time.Second}}
 	for id, taken := range map[string]bool{"4bf92f3577b34da6a3ce929d0e0e4736": true, strings.Repeat("0", 32): false} {
-		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/v1/me", nil)
+		w := httptest.NewRecorder()
+		r := httptest.NewRequest(http.MethodGet, "/v1/me", nil)
 		r.Header.Set("Traceparent", "00-"+id+"-00f067aa0ba902b7-00")
 		s.answer(w, r, &route{handle: func(*call) error { return nil }})
 		if got := w.Header().Get("Cqrs-Trace-Id"); (got == id) != taken || len(got) != 32 {
@@ -58,7 +65,11 @@ func TestTraceOfTheCaller(t *testing.T) {
 // While a mail server does not answer, requests do not wait for it. The mail is dropped, and this is logged.
 func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 	var log bytes.Buffer
-	s := &Service{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, after: make(tasks, 1), mailing: make(tasks, 1)}
+	s := &Service{
+		cfg:     Config{Logger: slog.New(slog.NewTextHandler(&log, nil))},
+		after:   make(tasks, 1),
+		mailing: make(tasks, 1),
+	}
 	answers := make(chan struct{})
 	s.sendLater("mail", func(context.Context) (mail.Message, error) {
 		<-answers
@@ -80,6 +91,7 @@ func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 	case <-time.After(20 * time.Second):
 		t.Error("a request waited for the mail server")
 	}
+
 	close(answers)
 	s.Wait()
 }
@@ -93,6 +105,7 @@ func TestRecentIsBounded(t *testing.T) {
 			t.Fatalf("%d is not new", i)
 		}
 	}
+
 	if len(r.last) != recentMost || r.first(strconv.Itoa(recentMost+9), now.Add(mailInterval-1)) {
 		t.Errorf("%d are remembered, want %d, including the last", len(r.last), recentMost)
 	}

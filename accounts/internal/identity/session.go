@@ -41,8 +41,15 @@ type opening struct {
 func (s *Service) open(c *call, a *attempt, methods []string, at time.Time) (opening, error) {
 	o := opening{id: uuid.Must(uuid.NewV7()).String(), refresh: token.NewRefresh(), methods: methods, origin: a.origin}
 	hash := o.refresh.Hash()
-	_, err := s.cfg.Accounts.Sessions.Do(c.ctx, o.id, &sessionv1.StartSession{User: a.who.id, Methods: methods, AuthenticatedAt: timestamppb.New(at), Token: hash[:],
-		Lifetime: durationpb.New(s.cfg.SessionLifetime), Idle: durationpb.New(s.cfg.SessionIdle), Origin: o.origin})
+	_, err := s.cfg.Accounts.Sessions.Do(c.ctx, o.id, &sessionv1.StartSession{
+		User:            a.who.id,
+		Methods:         methods,
+		AuthenticatedAt: timestamppb.New(at),
+		Token:           hash[:],
+		Lifetime:        durationpb.New(s.cfg.SessionLifetime),
+		Idle:            durationpb.New(s.cfg.SessionIdle),
+		Origin:          o.origin,
+	})
 	return o, err
 }
 
@@ -53,23 +60,35 @@ func (s *Service) admit(c *call, a *attempt, o opening) error {
 }
 
 // grant answers with the tokens of a session that was authenticated with these methods.
-func (s *Service) grant(c *call, u *userv1.UserState, user, session string, methods []string, refresh token.Refresh) error {
+func (s *Service) grant(
+	c *call,
+	u *userv1.UserState,
+	user, session string,
+	methods []string,
+	refresh token.Refresh,
+) error {
 	now := s.cfg.Now()
 	access, claims, err := s.cfg.Issuer.Issue(user, session, s.effectiveRoles(u, methods), methods, now)
 	if err != nil {
 		return err
 	}
-	return c.write(http.StatusOK, Tokens{AccessToken: access.Reveal(), TokenType: "Bearer", ExpiresIn: int(claims.Expires.Sub(claims.IssuedAt) / time.Second),
-		RefreshToken: refresh.Text().Reveal() + "." + session + "." + refresh.Mark(s.keys.refresh, session)})
+
+	return c.write(http.StatusOK, Tokens{
+		AccessToken:  access.Reveal(),
+		TokenType:    "Bearer",
+		ExpiresIn:    int(claims.Expires.Sub(claims.IssuedAt) / time.Second),
+		RefreshToken: refresh.Text().Reveal() + "." + session + "." + refresh.Mark(s.keys.refresh, session),
+	})
 }
 
-// parseRefresh parses a refresh token as clients have it: the token itself, the session's ID, and the proof that the service
-// has issued it, with dots in between. Nothing else gets any further.
+// parseRefresh parses a refresh token as clients have it: the token itself, the session's ID, and the proof that the
+// service has issued it, with dots in between. Nothing else gets any further.
 func (s *Service) parseRefresh(text string) (refresh token.Refresh, session string, ok bool) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 || event.CheckStreamID(parts[1]) != nil {
 		return refresh, "", false
 	}
+
 	refresh, err := token.ParseRefresh(secret.Of(parts[0]))
 	return refresh, parts[1], err == nil && refresh.Marked(s.keys.refresh, parts[1], parts[2])
 }
@@ -80,29 +99,37 @@ func (s *Service) refresh(c *call) error {
 	if err := c.read(&in); err != nil {
 		return err
 	}
+
 	presented, id, ok := s.parseRefresh(in.RefreshToken)
 	if !ok {
 		return invalidRefresh()
 	}
+
 	next, old := token.NewRefresh(), presented.Hash()
 	hash := next.Hash()
-	row, err := s.cfg.Accounts.Sessions.Do(c.ctx, id, &sessionv1.RefreshSession{Origin: s.origin(c),
-		Rotation: &sessionv1.Rotation{Presented: old[:], Successor: hash[:], SuccessorCiphertext: presented.Seal(next)}})
+	row, err := s.cfg.Accounts.Sessions.Do(c.ctx, id, &sessionv1.RefreshSession{
+		Origin:   s.origin(c),
+		Rotation: &sessionv1.Rotation{Presented: old[:], Successor: hash[:], SuccessorCiphertext: presented.Seal(next)},
+	})
 	session := row.State
 	switch {
 	case rejected(err) != "":
 		return invalidRefresh()
 	case err != nil:
 		return err
-	case session.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_ACTIVE: // an older token, which has revoked the session
-		s.cfg.Logger.Warn("a refresh token was reused; its session is revoked", "user", session.GetUser(), "session", id)
+	// an older token, which has revoked the session
+	case session.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_ACTIVE:
+		s.cfg.Logger.Warn("a refresh token was reused; its session is revoked",
+			"user", session.GetUser(), "session", id)
 		return invalidRefresh()
 	}
+
 	if token.RefreshHash(session.GetToken()) != hash { // a retry, so the successor is that of the first request
 		if next, err = presented.Open(session.GetTokenCiphertext()); err != nil {
 			return err
 		}
 	}
+
 	u, _, err := s.cfg.Accounts.Caller(c.ctx, session.GetUser(), id)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
@@ -110,6 +137,7 @@ func (s *Service) refresh(c *call) error {
 	case err != nil:
 		return err
 	}
+
 	return s.grant(c, u, session.GetUser(), id, session.GetMethods(), next)
 }
 
@@ -120,12 +148,17 @@ func (s *Service) revokeLater(user, session string) {
 		if rejected(err) == codeSessionNotFound {
 			return nil
 		}
+
 		return err
 	})
 }
 
 func (s *Service) revoke(ctx context.Context, user, session, reason string, origin *typev1.Origin) error {
-	_, err := s.cfg.Accounts.Sessions.Do(ctx, session, &sessionv1.RevokeSession{Reason: reason, User: user, Origin: origin})
+	_, err := s.cfg.Accounts.Sessions.Do(ctx, session, &sessionv1.RevokeSession{
+		Reason: reason,
+		User:   user,
+		Origin: origin,
+	})
 	return err
 }
 
@@ -134,6 +167,7 @@ func (s *Service) logout(c *call) error {
 	if err := s.revoke(c.ctx, c.caller.User, c.caller.Session, "logout", s.origin(c)); err != nil {
 		return err
 	}
+
 	s.cfg.Logger.Info("logout", "user", c.caller.User, "session", c.caller.Session)
 	return c.done()
 }
@@ -156,15 +190,25 @@ func (s *Service) listSessions(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	items := []Session{}
 	for _, row := range rows {
 		seen := row.State.GetStartedAt()
 		if refreshed := row.State.GetRefreshedAt(); refreshed != nil {
 			seen = refreshed
 		}
-		items = append(items, Session{ID: row.ID, Current: row.ID == c.caller.Session, Device: row.State.GetOrigin().GetDeviceLabel(), Methods: row.State.GetMethods(),
-			StartedAt: row.State.GetStartedAt().AsTime(), LastSeen: seen.AsTime(), ExpiresAt: row.State.GetIdleExpiresAt().AsTime()})
+
+		items = append(items, Session{
+			ID:        row.ID,
+			Current:   row.ID == c.caller.Session,
+			Device:    row.State.GetOrigin().GetDeviceLabel(),
+			Methods:   row.State.GetMethods(),
+			StartedAt: row.State.GetStartedAt().AsTime(),
+			LastSeen:  seen.AsTime(),
+			ExpiresAt: row.State.GetIdleExpiresAt().AsTime(),
+		})
 	}
+
 	return c.write(http.StatusOK, Sessions{Items: items})
 }
 
@@ -173,6 +217,7 @@ func (s *Service) endOtherSessions(c *call) error {
 	if err := s.cfg.Accounts.EndOtherSessions(c.ctx, c.caller.User, c.caller.Session); err != nil {
 		return err
 	}
+
 	s.cfg.Logger.Info("other sessions ended", "user", c.caller.User, "session", c.caller.Session)
 	return c.done()
 }
@@ -183,6 +228,7 @@ func (s *Service) endSession(c *call) error {
 	if event.CheckStreamID(id) != nil {
 		return httpproblem.NotFound("There is no such session.")
 	}
+
 	err := s.revoke(c.ctx, c.caller.User, id, "ended_by_user", s.origin(c))
 	switch {
 	case rejected(err) == codeSessionNotFound:
@@ -190,6 +236,7 @@ func (s *Service) endSession(c *call) error {
 	case err != nil:
 		return err
 	}
+
 	s.cfg.Logger.Info("session ended", "user", c.caller.User, "session", id)
 	return c.done()
 }

@@ -13,8 +13,8 @@ import (
 
 // CurrentRoles knows which users and sessions there are, as *accountdb.Store does.
 type CurrentRoles interface {
-	// Roles returns the current roles of the user of a session. Its error wraps event.ErrNotFound if the session has ended,
-	// or its user has been locked or erased. Any other error means that this cannot be checked at the moment.
+	// Roles returns the current roles of the user of a session. Its error wraps event.ErrNotFound if the session has
+	// ended, or its user has been locked or erased. Any other error means that this cannot be checked at the moment.
 	Roles(ctx context.Context, user, session string) ([]string, error)
 }
 
@@ -27,24 +27,30 @@ type Verifier struct {
 	Sessions CurrentRoles
 }
 
-// Verify also refuses a token whose session has ended, or that has roles which its user has lost since; a new token has the
-// remaining ones.
+// Verify also refuses a token whose session has ended, or that has roles which its user has lost since; a new token has
+// the remaining ones.
 func (v Verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error) {
 	caller, err := v.Tokens.Caller(ctx, t)
 	if err != nil {
 		return auth.Caller{}, err
 	}
+
 	roles, err := v.Sessions.Roles(ctx, caller.ID, caller.Session)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
 		return auth.Caller{}, auth.Refuse("user %s, session %s: %w", caller.ID, caller.Session, err)
 	case err != nil:
-		return auth.Caller{}, fmt.Errorf("%w: user %s, session %s: %w", event.ErrUnavailable, caller.ID, caller.Session, err)
+		return auth.Caller{}, fmt.Errorf("%w: user %s, session %s: %w",
+			event.ErrUnavailable, caller.ID, caller.Session, err)
 	}
+
 	for _, role := range caller.Roles {
 		if !slices.Contains(roles, role) {
-			return auth.Caller{}, auth.Refuse("user %s, session %s: the token has the role %s, which the user has lost", caller.ID, caller.Session, role)
+			return auth.Caller{}, auth.Refuse(
+				"user %s, session %s: the token has the role %s, which the user has lost",
+				caller.ID, caller.Session, role)
 		}
 	}
+
 	return caller, nil
 }

@@ -15,11 +15,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// verifier accepts "<user>" as the token of that user, who is a clerk and a customer. A user idp-… is one of a provider.
+// verifier accepts "<user>" as the token of that user, who is a clerk and a customer. A user idp-… is one of a
+// provider.
 type verifier struct{ err error }
 
 func (v verifier) Caller(_ context.Context, t secret.Text) (auth.Caller, error) {
-	return auth.Caller{Principal: principal.Principal{Kind: principal.User, ID: t.Reveal(), Session: "s-" + t.Reveal(), Roles: []string{"clerk", "customer"}}, Factors: []string{"password"}}, v.err
+	return auth.Caller{
+		Principal: principal.Principal{
+			Kind:    principal.User,
+			ID:      t.Reveal(),
+			Session: "s-" + t.Reveal(),
+			Roles:   []string{"clerk", "customer"},
+		},
+		Factors: []string{"password"},
+	}, v.err
 }
 
 // provider accepts the tokens of another issuer.
@@ -29,7 +38,10 @@ func (provider) Verify(_ context.Context, t secret.Text) (auth.Caller, error) {
 	if !strings.HasPrefix(t.Reveal(), "idp-") {
 		return auth.Caller{}, auth.Refuse("it is not the provider's")
 	}
-	return auth.Caller{Principal: principal.Principal{Kind: principal.User, ID: t.Reveal(), Roles: []string{"clerk"}}}, nil
+
+	return auth.Caller{
+		Principal: principal.Principal{Kind: principal.User, ID: t.Reveal(), Roles: []string{"clerk"}},
+	}, nil
 }
 
 // sessions answers for the session s-ada of ada.
@@ -42,6 +54,7 @@ func (s sessions) Roles(_ context.Context, user, session string) ([]string, erro
 	if user != "ada" || session != "s-ada" {
 		return nil, fmt.Errorf("asked for %s, %s", user, session)
 	}
+
 	return s.roles, s.err
 }
 
@@ -53,10 +66,12 @@ func ask(t *testing.T, cfg auth.Config, headers ...string) (auth.Caller, error) 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := httptest.NewRequest(http.MethodGet, "/?access_token=ada", nil)
 	for _, h := range headers {
 		r.Header.Add("Authorization", h)
 	}
+
 	return b.Authenticate(t.Context(), r)
 }
 
@@ -69,32 +84,81 @@ func TestWhoAsks(t *testing.T) {
 		want     string
 		err      error
 	}{
-		"a user":                               {headers: []string{"Bearer ada"}, want: "user:ada s-ada [clerk customer][password]"},
-		"a user of a provider":                 {headers: []string{"Bearer idp-1"}, sessions: sessions{err: down}, want: "user:idp-1  [clerk][]"},
-		"in whatever case":                     {headers: []string{"bEARER  ada "}, want: "user:ada s-ada [clerk customer][password]"},
-		"the operator":                         {headers: []string{"Bearer " + operator}, want: "service:cli  [][]"},
-		"the operator, while users are unsure": {headers: []string{"Bearer " + operator}, sessions: sessions{err: down}, want: "service:cli  [][]"},
-		"nothing, and a token in the URL":      {err: auth.ErrUnauthenticated},
-		"no token":                             {headers: []string{"Bearer "}, err: auth.ErrUnauthenticated},
-		"another scheme":                       {headers: []string{"Basic ada"}, err: auth.ErrUnauthenticated},
-		"two headers":                          {headers: []string{"Bearer ada", "Bearer bea"}, err: auth.ErrUnauthenticated},
-		"refused":                              {verifier: verifier{auth.ErrUnauthenticated}, headers: []string{"Bearer ada"}, err: auth.ErrUnauthenticated},
-		"no keys to verify with":               {verifier: verifier{event.ErrUnavailable}, headers: []string{"Bearer ada"}, err: event.ErrUnavailable},
-		"the session has ended":                {sessions: sessions{err: event.ErrNotFound}, headers: []string{"Bearer ada"}, err: auth.ErrUnauthenticated},
-		"more roles than the token says":       {sessions: sessions{roles: []string{"admin", "clerk", "customer"}}, headers: []string{"Bearer ada"}, want: "user:ada s-ada [clerk customer][password]"},
-		"fewer roles than the token says":      {sessions: sessions{roles: []string{"customer"}}, headers: []string{"Bearer ada"}, err: auth.ErrUnauthenticated},
-		"the database is away":                 {sessions: sessions{err: down}, headers: []string{"Bearer ada"}, err: event.ErrUnavailable},
+		"a user": {
+			headers: []string{"Bearer ada"},
+			want:    "user:ada s-ada [clerk customer][password]",
+		},
+		"a user of a provider": {
+			headers:  []string{"Bearer idp-1"},
+			sessions: sessions{err: down},
+			want:     "user:idp-1  [clerk][]",
+		},
+		"in whatever case": {
+			headers: []string{"bEARER  ada "},
+			want:    "user:ada s-ada [clerk customer][password]",
+		},
+		"the operator": {headers: []string{"Bearer " + operator}, want: "service:cli  [][]"},
+		"the operator, while users are unsure": {
+			headers:  []string{"Bearer " + operator},
+			sessions: sessions{err: down},
+			want:     "service:cli  [][]",
+		},
+		"nothing, and a token in the URL": {err: auth.ErrUnauthenticated},
+		"no token":                        {headers: []string{"Bearer "}, err: auth.ErrUnauthenticated},
+		"another scheme":                  {headers: []string{"Basic ada"}, err: auth.ErrUnauthenticated},
+		"two headers": {
+			headers: []string{"Bearer ada", "Bearer bea"},
+			err:     auth.ErrUnauthenticated,
+		},
+		"refused": {
+			verifier: verifier{auth.ErrUnauthenticated},
+			headers:  []string{"Bearer ada"},
+			err:      auth.ErrUnauthenticated,
+		},
+		"no keys to verify with": {
+			verifier: verifier{event.ErrUnavailable},
+			headers:  []string{"Bearer ada"},
+			err:      event.ErrUnavailable,
+		},
+		"the session has ended": {
+			sessions: sessions{err: event.ErrNotFound},
+			headers:  []string{"Bearer ada"},
+			err:      auth.ErrUnauthenticated,
+		},
+		"more roles than the token says": {
+			sessions: sessions{roles: []string{"admin", "clerk", "customer"}},
+			headers:  []string{"Bearer ada"},
+			want:     "user:ada s-ada [clerk customer][password]",
+		},
+		"fewer roles than the token says": {
+			sessions: sessions{roles: []string{"customer"}},
+			headers:  []string{"Bearer ada"},
+			err:      auth.ErrUnauthenticated,
+		},
+		"the database is away": {
+			sessions: sessions{err: down},
+			headers:  []string{"Bearer ada"},
+			err:      event.ErrUnavailable,
+		},
 	} {
 		if tc.sessions.roles == nil {
 			tc.sessions.roles = []string{"clerk", "customer"}
 		}
-		c, err := ask(t, auth.Config{Verifiers: []auth.Verifier{provider{}, Verifier{Tokens: tc.verifier, Sessions: tc.sessions}}, Operator: secret.Of(operator), Service: "cli"}, tc.headers...)
+
+		c, err := ask(t, auth.Config{
+			Verifiers: []auth.Verifier{provider{}, Verifier{Tokens: tc.verifier, Sessions: tc.sessions}},
+			Operator:  secret.Of(operator),
+			Service:   "cli",
+		}, tc.headers...)
 		if !errors.Is(err, tc.err) || tc.err == nil && err != nil {
 			t.Errorf("%s: %v, want %v", name, err, tc.err)
 		}
-		if got := fmt.Sprintf("%s %s %v%s", c.Principal, c.Session, c.Roles, c.Factors); tc.err == nil && got != tc.want || tc.err != nil && c.Kind != principal.Anonymous {
+
+		if got := fmt.Sprintf("%s %s %v%s", c.Principal, c.Session, c.Roles,
+			c.Factors); tc.err == nil && got != tc.want || tc.err != nil && c.Kind != principal.Anonymous {
 			t.Errorf("%s: %s, want %s", name, got, tc.want)
 		}
+
 		if err != nil && strings.Contains(err.Error(), operator) {
 			t.Errorf("%s: the token is in the error: %v", name, err)
 		}
@@ -102,10 +166,19 @@ func TestWhoAsks(t *testing.T) {
 }
 
 func TestWithoutAnOperatorNobodyIsIt(t *testing.T) {
-	if c, err := ask(t, auth.Config{Verifiers: []auth.Verifier{provider{}, Verifier{Tokens: verifier{auth.ErrUnauthenticated}, Sessions: sessions{}}}}, "Bearer  "); err == nil {
+	if c, err := ask(t, auth.Config{
+		Verifiers: []auth.Verifier{
+			provider{},
+			Verifier{Tokens: verifier{auth.ErrUnauthenticated}, Sessions: sessions{}},
+		},
+	}, "Bearer  "); err == nil {
 		t.Errorf("an empty token is %+v", c)
 	}
-	if c, err := ask(t, auth.Config{Operator: secret.Of(operator), Service: "cli"}, "Bearer ada"); !errors.Is(err, auth.ErrUnauthenticated) {
+
+	if c, err := ask(t, auth.Config{
+		Operator: secret.Of(operator),
+		Service:  "cli",
+	}, "Bearer ada"); !errors.Is(err, auth.ErrUnauthenticated) {
 		t.Errorf("%+v, %v", c, err)
 	}
 }

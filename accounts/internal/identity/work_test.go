@@ -82,7 +82,10 @@ func (c countedPasswords) Verify(ctx context.Context, plain secret.Text, phc str
 // is done before the answer.
 func TestSameWorkForUnknownAccounts(t *testing.T) {
 	w := &work{}
-	_, c, _ := joined(t, options{tracer: w, change: func(cfg *identity.Config) { cfg.Passwords = countedPasswords{cfg.Passwords, w} }})
+	_, c, _ := joined(t, options{
+		tracer: w,
+		change: func(cfg *identity.Config) { cfg.Passwords = countedPasswords{cfg.Passwords, w} },
+	})
 	c.cookies, c.access = nil, "" // the cookie of a known device
 	same := func(path, hashes string, status int, body func(email string) object) {
 		t.Helper()
@@ -92,14 +95,17 @@ func TestSameWorkForUnknownAccounts(t *testing.T) {
 		known := w.take()
 		c.source = "192.0.2.11:1"
 		b := c.post(path, body("nobody@example.org"))
-		if unknown := w.take(); a.status != status || b.status != status || known != unknown || !strings.Contains(known, hashes) {
-			t.Errorf("%s: %d after %s for a known account, %d after %s for an unknown one", path, a.status, known, b.status, unknown)
+		if unknown := w.take(); a.status != status || b.status != status || known != unknown ||
+			!strings.Contains(known, hashes) {
+			t.Errorf("%s: %d after %s for a known account, %d after %s for an unknown one",
+				path, a.status, known, b.status, unknown)
 		}
 	}
 	login := func(email string) object { return object{"email": email, "password": other} }
 	for range user.Attempts.From {
 		same("/v1/auth/login", "hash with $argon2id$", 401, login)
 	}
+
 	same("/v1/auth/login", "transaction", 429, login)
 	same("/v1/auth/password/reset", "query", 202, func(email string) object { return object{"email": email} })
 	same("/v1/auth/register", "query", 202, func(email string) object { return object{"email": email} })

@@ -44,12 +44,16 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 	if err != nil {
 		return nil, fmt.Errorf("the recipient: %w", err)
 	}
+
 	switch {
-	case m.Subject == "" || len(m.Subject) > maxSubject || !utf8.ValidString(m.Subject) || strings.ContainsFunc(m.Subject, unicode.IsControl):
-		return nil, fmt.Errorf("%w: a mail's subject needs 1 to %d bytes of UTF-8 without control characters", event.ErrInvalid, maxSubject)
+	case m.Subject == "" || len(m.Subject) > maxSubject || !utf8.ValidString(m.Subject) ||
+		strings.ContainsFunc(m.Subject, unicode.IsControl):
+		return nil, fmt.Errorf("%w: a mail's subject needs 1 to %d bytes of UTF-8 without control characters",
+			event.ErrInvalid, maxSubject)
 	case !utf8.ValidString(m.Text.Reveal()) || len(m.Text.Reveal()) > maxText:
 		return nil, fmt.Errorf("%w: a mail's text must be UTF-8 of at most %d bytes", event.ErrInvalid, maxText)
 	}
+
 	_, domain, _ := strings.Cut(from.Address, "@")
 	msg := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
 	msg.FromMailAddress(&from)
@@ -65,8 +69,12 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 // parseAddress parses an address without a name. Its error wraps event.ErrInvalid and does not quote the address.
 func parseAddress(s string) (mail.Address, error) {
 	a, err := mail.ParseAddress(s)
-	if err != nil || a.Name != "" || a.Address != s || strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) }) {
-		return mail.Address{}, fmt.Errorf("%w: it must be an address such as ada@example.org, without a name or spaces", event.ErrInvalid)
+	if err != nil || a.Name != "" || a.Address != s || strings.ContainsFunc(s, func(r rune) bool {
+		return unicode.IsControl(r) || unicode.IsSpace(r)
+	}) {
+		return mail.Address{}, fmt.Errorf(
+			"%w: it must be an address such as ada@example.org, without a name or spaces", event.ErrInvalid)
 	}
+
 	return *a, nil
 }

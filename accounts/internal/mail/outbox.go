@@ -26,11 +26,14 @@ type Outbox struct {
 func NewOutbox(dir, from string) (*Outbox, error) {
 	sender, err := mail.ParseAddress(from)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the sender of mails must be an address such as Shop <shop@example.org>", event.ErrConfig)
+		return nil, fmt.Errorf("%w: the sender of mails must be an address such as Shop <shop@example.org>",
+			event.ErrConfig)
 	}
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("%w: the folder for mails: %w", event.ErrConfig, err)
 	}
+
 	return &Outbox{dir: dir, from: *sender, now: time.Now}, nil
 }
 
@@ -39,22 +42,28 @@ func (o *Outbox) Send(ctx context.Context, m Message) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	now := o.now()
 	msg, err := m.compose(o.from, now)
 	if err != nil {
 		return fmt.Errorf("write a mail: %w", err)
 	}
+
 	tmp, err := os.CreateTemp(o.dir, ".mail-*") // mode 0600
 	if err != nil {
 		return fmt.Errorf("write a mail: %w: %w", event.ErrUnavailable, err)
 	}
+
 	_, err = msg.WriteTo(tmp)
 	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), filepath.Join(o.dir, now.UTC().Format("20060102T150405.000000000Z")+"-"+rand.Text()[:6]+".eml"))
+		err = os.Rename(tmp.Name(),
+			filepath.Join(o.dir, now.UTC().Format("20060102T150405.000000000Z")+"-"+rand.Text()[:6]+".eml"))
 	}
+
 	if err != nil {
 		_ = os.Remove(tmp.Name())
 		return fmt.Errorf("write a mail: %w: %w", event.ErrUnavailable, err)
 	}
+
 	return nil
 }

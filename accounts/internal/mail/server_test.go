@@ -42,15 +42,23 @@ func startSMTP(t *testing.T, change func(*smtpServer)) *smtpServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"}, NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1),
+		Subject:      pkix.Name{CommonName: "test"},
+		NotAfter:     time.Now().Add(time.Hour),
+		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1)},
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AddCert(cert)
 	s := &smtpServer{
@@ -60,10 +68,12 @@ func startSMTP(t *testing.T, change func(*smtpServer)) *smtpServer {
 	if change != nil {
 		change(s)
 	}
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.addr = l.Addr().String()
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -72,6 +82,7 @@ func startSMTP(t *testing.T, change func(*smtpServer)) *smtpServer {
 			if err != nil {
 				return
 			}
+
 			wg.Go(func() { s.serve(conn) })
 		}
 	})
@@ -85,6 +96,7 @@ func (s *smtpServer) serve(conn net.Conn) {
 	if s.implicit {
 		conn = tls.Server(conn, s.config)
 	}
+
 	r := bufio.NewReader(conn)
 	say := func(line string) { _, _ = fmt.Fprint(conn, line+"\r\n") }
 	say("220 test ESMTP")
@@ -94,6 +106,7 @@ func (s *smtpServer) serve(conn net.Conn) {
 		if err != nil {
 			return
 		}
+
 		line = strings.TrimRight(line, "\r\n")
 		word, rest, _ := strings.Cut(line, " ")
 		if !encrypted {
@@ -101,21 +114,25 @@ func (s *smtpServer) serve(conn net.Conn) {
 			s.plain = append(s.plain, line)
 			s.mu.Unlock()
 		}
+
 		if answer, ok := s.answers[word]; ok {
 			if answer == "" {
 				close(s.silent)
 				_, _ = r.ReadString('\n') // until the client hangs up
 				return
 			}
+
 			say(answer)
 			continue
 		}
+
 		switch word {
 		case "EHLO":
 			say("250-test")
 			if !encrypted && !s.noStartTLS {
 				say("250-STARTTLS")
 			}
+
 			say("250 AUTH PLAIN")
 		case "STARTTLS":
 			say("220 go ahead")
@@ -142,12 +159,15 @@ func (s *smtpServer) serve(conn net.Conn) {
 				if line == ".\r\n" {
 					break
 				}
+
 				data.WriteString(strings.TrimPrefix(line, "."))
 			}
+
 			if answer, ok := s.answers["."]; ok {
 				say(answer)
 				continue
 			}
+
 			m.data = data.String()
 			s.mu.Lock()
 			s.mails = append(s.mails, m)

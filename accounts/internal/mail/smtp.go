@@ -57,26 +57,35 @@ type SMTP struct {
 func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
 	host, _, err := net.SplitHostPort(cfg.Addr)
 	if err != nil || host == "" {
-		return nil, fmt.Errorf("%w: the SMTP server is %q; it must be host:port, such as mail.example.org:587", event.ErrConfig, cfg.Addr)
+		return nil, fmt.Errorf("%w: the SMTP server is %q; it must be host:port, such as mail.example.org:587",
+			event.ErrConfig, cfg.Addr)
 	}
+
 	from, err := mail.ParseAddress(cfg.From)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the sender of mails must be an address such as Shop <shop@example.org>", event.ErrConfig)
+		return nil, fmt.Errorf("%w: the sender of mails must be an address such as Shop <shop@example.org>",
+			event.ErrConfig)
 	}
+
 	if cfg.Encryption == "" {
 		cfg.Encryption = StartTLS
 	}
 	if cfg.Timeout == 0 {
 		cfg.Timeout = 30 * time.Second
 	}
+
 	switch {
 	case cfg.Timeout < 0:
 		return nil, fmt.Errorf("%w: the timeout of a mail is %v; it must be positive", event.ErrConfig, cfg.Timeout)
 	case cfg.Encryption == Plain && host != "localhost" && !isLoopback(host):
-		return nil, fmt.Errorf("%w: mails contain links that let people in; without encryption they are only sent to this host, not to %s", event.ErrConfig, host)
+		return nil, fmt.Errorf(
+			"%w: mails contain links that let people in; without encryption they are only sent to this host, "+
+				"not to %s", event.ErrConfig, host)
 	case cfg.Encryption != Plain && cfg.Encryption != StartTLS && cfg.Encryption != ImplicitTLS:
-		return nil, fmt.Errorf("%w: the encryption of SMTP is %q; it must be starttls, tls or none", event.ErrConfig, cfg.Encryption)
+		return nil, fmt.Errorf("%w: the encryption of SMTP is %q; it must be starttls, tls or none",
+			event.ErrConfig, cfg.Encryption)
 	}
+
 	return &SMTP{cfg: cfg, host: host, from: *from, now: time.Now}, nil
 }
 
@@ -89,6 +98,7 @@ func (s *SMTP) Send(ctx context.Context, m Message) error {
 	if err != nil {
 		return fmt.Errorf("send a mail: %w", err)
 	}
+
 	limited, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
 	err = s.send(limited, msg)
@@ -100,30 +110,43 @@ func (s *SMTP) Send(ctx context.Context, m Message) error {
 	case forGood(err):
 		return fmt.Errorf("send a mail by %s: %w: %w", s.cfg.Addr, event.ErrInvalid, err)
 	}
+
 	return fmt.Errorf("send a mail: %w: SMTP server %s: %w", event.ErrUnavailable, s.cfg.Addr, err)
 }
 
 func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 	config := cmp.Or(s.cfg.TLS, &tls.Config{}).Clone()
-	config.MinVersion, config.ServerName = max(config.MinVersion, tls.VersionTLS12), s.host
-	options := []gomail.Option{gomail.WithTimeout(s.cfg.Timeout), gomail.WithTLSConfig(config), gomail.WithHELO("localhost"), gomail.WithoutNoop(), gomail.WithoutRset(),
+	config.MinVersion = max(config.MinVersion, tls.VersionTLS12)
+	config.ServerName = s.host
+	options := []gomail.Option{
+		gomail.WithTimeout(s.cfg.Timeout),
+		gomail.WithTLSConfig(config),
+		gomail.WithHELO("localhost"),
+		gomail.WithoutNoop(),
+		gomail.WithoutRset(),
 		gomail.WithDialContextFunc(func(dialing context.Context, network, _ string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(dialing, network, s.cfg.Addr)
 			if err != nil {
 				return nil, err
 			}
+
 			context.AfterFunc(ctx, func() { _ = conn.Close() }) // the library heeds the context only while it connects
 			if s.cfg.Encryption == ImplicitTLS {
 				return tls.Client(conn, config), nil
 			}
+
 			return conn, nil
-		})}
+		}),
+	}
 	if s.cfg.Encryption != StartTLS {
 		options = append(options, gomail.WithTLSPolicy(gomail.NoTLS))
 	}
+
 	if s.cfg.Username != "" {
-		options = append(options, gomail.WithSMTPAuth(gomail.SMTPAuthPlain), gomail.WithUsername(s.cfg.Username), gomail.WithPassword(s.cfg.Password.Reveal()))
+		options = append(options, gomail.WithSMTPAuth(gomail.SMTPAuthPlain), gomail.WithUsername(s.cfg.Username),
+			gomail.WithPassword(s.cfg.Password.Reveal()))
 	}
+
 	client, err := gomail.NewClient(s.host, options...)
 	if err == nil {
 		err = client.DialAndSendWithContext(ctx, msg)
@@ -131,6 +154,7 @@ func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 	if msg.IsDelivered() { // whatever has failed afterwards
 		return nil
 	}
+
 	return err
 }
 

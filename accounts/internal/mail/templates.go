@@ -83,12 +83,17 @@ func (t Templates) Left(to string, why Parting) (Message, error) {
 // withLink writes a mail with a link that lets somebody in for a limited time.
 func (t Templates) withLink(name, to string, link secret.Text, validFor time.Duration) (Message, error) {
 	u, err := url.Parse(link.Reveal())
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.ContainsAny(link.Reveal(), " \r\n\t<>") {
-		return Message{}, fmt.Errorf("%w: the link of a mail must be a URL with a host", event.ErrInvalid) // not quoted, because the link lets people in
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" ||
+		strings.ContainsAny(link.Reveal(), " \r\n\t<>") {
+		// not quoted, because the link lets people in
+		return Message{}, fmt.Errorf("%w: the link of a mail must be a URL with a host", event.ErrInvalid)
 	}
+
 	if validFor < time.Minute {
-		return Message{}, fmt.Errorf("%w: the link of a mail is valid for %v; it must be at least a minute", event.ErrInvalid, validFor)
+		return Message{}, fmt.Errorf("%w: the link of a mail is valid for %v; it must be at least a minute",
+			event.ErrInvalid, validFor)
 	}
+
 	return t.write(name, to, map[string]string{"Link": link.Reveal(), "ValidFor": words(validFor)})
 }
 
@@ -97,6 +102,7 @@ func (t Templates) write(name, to string, data map[string]string) (Message, erro
 	if t.Product == "" || strings.ContainsAny(t.Product, "\r\n") {
 		return Message{}, fmt.Errorf("%w: mails need the product's name, on one line", event.ErrInvalid)
 	}
+
 	var b strings.Builder
 	all := map[string]string{"Product": t.Product}
 	maps.Copy(all, data)
@@ -104,6 +110,7 @@ func (t Templates) write(name, to string, data map[string]string) (Message, erro
 	if err != nil {
 		return Message{}, fmt.Errorf("mail template %s: %w", name, err)
 	}
+
 	subject, text, _ := strings.Cut(b.String(), "\n")
 	return Message{To: to, Subject: subject, Text: secret.Of(strings.TrimLeft(text, "\n"))}, nil
 }
@@ -118,8 +125,10 @@ func words(d time.Duration) string {
 	case d%time.Hour == 0:
 		n, unit = int(d/time.Hour), "hour"
 	}
+
 	if n != 1 {
 		unit += "s"
 	}
+
 	return fmt.Sprintf("%d %s", n, unit)
 }

@@ -26,17 +26,20 @@ var common, longest = func() (map[string]bool, int) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
+
 		for _, w := range strings.Fields(line) {
 			_, w = fold(w)
 			words[w] = true
 			longest = max(longest, len(w))
 		}
 	}
+
 	return words, longest
 }()
 
 // unleet undoes common substitutions of letters, byte for byte. 1 can stand for i or l, so all three become i.
-var unleet = strings.NewReplacer("0", "o", "1", "i", "3", "e", "4", "a", "5", "s", "7", "t", "8", "b", "@", "a", "$", "s", "!", "i", "|", "i", "l", "i")
+var unleet = strings.NewReplacer("0", "o", "1", "i", "3", "e", "4", "a", "5", "s", "7", "t", "8", "b", "@", "a", "$",
+	"s", "!", "i", "|", "i", "l", "i")
 
 // fold returns a password in the forms that a guesser would try. plain is lower case without accents. In words, digits
 // and signs that commonly replace letters are replaced as well. Both have the same length. They are only for judging a
@@ -46,6 +49,7 @@ func fold(s string) (plain, words string) {
 		if unicode.Is(unicode.Mn, r) {
 			return -1
 		}
+
 		return unicode.ToLower(r)
 	}, norm.NFKD.String(s))
 	return plain, unleet.Replace(plain)
@@ -55,14 +59,17 @@ func fold(s string) (plain, words string) {
 var runs = func() []string {
 	rows := []string{
 		"01234567890", "abcdefghijklmnopqrstuvwxyz", "!@#$%^&*()_+", "qwertyuiop[]", "asdfghjkl;'", "zxcvbnm,./",
-		"qwertzuiop", "yxcvbnm", "azertyuiop", "qsdfghjklm", "wxcvbn", "qazwsxedcrfvtgbyhnujmikolp", "zaqxswcdevfrbgtnhymju",
-		"1qaz2wsx3edc4rfv5tgb6yhn7ujm8ik,9ol.0p;/", "1q2w3e4r5t6y7u8i9o0p", "q1w2e3r4t5y6u7i8o9p0", "147258369", "789456123", "159753",
+		"qwertzuiop", "yxcvbnm", "azertyuiop", "qsdfghjklm", "wxcvbn", "qazwsxedcrfvtgbyhnujmikolp",
+		"zaqxswcdevfrbgtnhymju",
+		"1qaz2wsx3edc4rfv5tgb6yhn7ujm8ik,9ol.0p;/", "1q2w3e4r5t6y7u8i9o0p", "q1w2e3r4t5y6u7i8o9p0", "147258369",
+		"789456123", "159753",
 	}
 	for _, row := range rows {
 		back := []byte(row)
 		slices.Reverse(back)
 		rows = append(rows, string(back))
 	}
+
 	return rows
 }()
 
@@ -85,6 +92,7 @@ func pieces(plain, words string, limit int) int {
 	for i := 1; i < len(least); i++ {
 		least[i] = len(least)
 	}
+
 	for i := range plain {
 		reach := func(n, cost int) { least[i+n] = min(least[i+n], least[i]+cost) }
 		rest := len(plain) - i
@@ -94,11 +102,13 @@ func pieces(plain, words string, limit int) int {
 		} else {
 			reach(size, 1)
 		}
+
 		for n := 1; n <= min(rest, longest); n++ {
 			if common[words[i:i+n]] {
 				reach(n, 1)
 			}
 		}
+
 		for n := 1; n <= min(rest, maxNumber) && plain[i+n-1] >= '0' && plain[i+n-1] <= '9'; n++ {
 			if n <= maxYear && (i == 0 || n == rest) {
 				reach(n, 0)
@@ -106,15 +116,18 @@ func pieces(plain, words string, limit int) int {
 				reach(n, 1)
 			}
 		}
+
 		for n := minRun; n <= rest && isRun(plain[i:i+n]); n++ {
 			reach(n, 1)
 		}
+
 		for n := 1; n <= min(rest, i, maxRepeat); n++ {
 			if words[i-n:i] == words[i:i+n] {
 				reach(n, 0)
 			}
 		}
 	}
+
 	return min(least[len(plain)], limit)
 }
 

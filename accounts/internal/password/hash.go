@@ -46,7 +46,8 @@ func (h hashed) fits(password string, d derive) bool {
 
 // String returns the PHC string: $argon2id$v=19$m=19456,t=2,p=1$<salt>$<hash>, in base64 without padding.
 func (h hashed) String() string {
-	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.params.Memory, h.params.Time, h.params.Threads,
+	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.params.Memory, h.params.Time,
+		h.params.Threads,
 		base64.RawStdEncoding.EncodeToString(h.salt), base64.RawStdEncoding.EncodeToString(h.key))
 }
 
@@ -59,24 +60,33 @@ func parse(phc string) (hashed, error) {
 	if len(parts) != 6 || parts[0] != "" || parts[1] != "argon2id" {
 		return bad("it is not $argon2id$v=…$m=…,t=…,p=…$salt$hash")
 	}
+
 	var h hashed
 	var version int
 	if n, err := fmt.Sscanf(parts[2], "v=%d", &version); n != 1 || err != nil || version != argon2.Version {
 		return bad(fmt.Sprintf("its version is not %d", argon2.Version))
 	}
-	if n, err := fmt.Sscanf(parts[3], "m=%d,t=%d,p=%d", &h.params.Memory, &h.params.Time, &h.params.Threads); n != 3 || err != nil || !h.params.sane() {
+
+	if n, err := fmt.Sscanf(parts[3], "m=%d,t=%d,p=%d", &h.params.Memory, &h.params.Time, &h.params.Threads); n != 3 ||
+		err != nil || !h.params.sane() {
 		return bad("its parameters are out of bounds")
 	}
+
 	var err error
-	if h.salt, err = base64.RawStdEncoding.Strict().DecodeString(parts[4]); err != nil || len(h.salt) < 8 || len(h.salt) > 64 {
+	if h.salt, err = base64.RawStdEncoding.Strict().DecodeString(parts[4]); err != nil || len(h.salt) < 8 ||
+		len(h.salt) > 64 {
 		return bad("its salt is not 8 to 64 bytes in base64")
 	}
-	if h.key, err = base64.RawStdEncoding.Strict().DecodeString(parts[5]); err != nil || len(h.key) < 16 || len(h.key) > 64 {
+
+	if h.key, err = base64.RawStdEncoding.Strict().DecodeString(parts[5]); err != nil || len(h.key) < 16 ||
+		len(h.key) > 64 {
 		return bad("its key is not 16 to 64 bytes in base64")
 	}
+
 	if h.String() != phc {
 		return bad("it is not in its canonical form")
 	}
+
 	return h, nil
 }
 

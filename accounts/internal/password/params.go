@@ -30,9 +30,11 @@ const (
 // Check reports parameters that are weaker than Default or unreasonably high. Its error wraps event.ErrConfig.
 func (p Params) Check() error {
 	if p.Time < Default.Time || p.Memory < Default.Memory || p.Threads < Default.Threads || !p.sane() {
-		return fmt.Errorf("%w: argon2id with t=%d, m=%d KiB, p=%d: t must be %d to %d, m %d to %d KiB, p %d to %d", event.ErrConfig,
+		return fmt.Errorf("%w: argon2id with t=%d, m=%d KiB, p=%d: t must be %d to %d, m %d to %d KiB, p %d to %d",
+			event.ErrConfig,
 			p.Time, p.Memory, p.Threads, Default.Time, maxTime, Default.Memory, maxMemory, Default.Threads, maxThreads)
 	}
+
 	return nil
 }
 

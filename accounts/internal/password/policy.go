@@ -50,26 +50,46 @@ func (p Policy) Check(password secret.Text) error {
 	if !utf8.ValidString(plain) {
 		return &Refused{"password_not_text", "the password is not valid UTF-8"}
 	}
+
 	if len(plain) > MaxBytes {
-		return &Refused{"password_too_long", fmt.Sprintf("the password has %d bytes; at most %d are allowed", len(plain), MaxBytes)}
+		return &Refused{
+			"password_too_long",
+			fmt.Sprintf("the password has %d bytes; at most %d are allowed", len(plain), MaxBytes),
+		}
 	}
+
 	plain = normalise(plain)
 	atLeast := MinAlone
 	if p.SecondFactor {
 		atLeast = MinWithFactor
 	}
+
 	if n := utf8.RuneCountInString(plain); n < atLeast {
-		return &Refused{"password_too_short", fmt.Sprintf("the password has %d characters; it needs at least %d", n, atLeast)}
+		return &Refused{
+			"password_too_short",
+			fmt.Sprintf("the password has %d characters; it needs at least %d", n, atLeast),
+		}
 	}
+
 	lower, words := fold(plain)
 	for _, word := range contextWords(p.Context) {
 		if strings.Contains(words, word) {
-			return &Refused{"password_context", "the password contains a name or an address that belongs to this account or service; choose one without it"}
+			return &Refused{
+				"password_context",
+				"the password contains a name or an address that belongs to this account or service; choose one " +
+					"without it",
+			}
 		}
 	}
+
 	if pieces(lower, words, tooFew+1) <= tooFew {
-		return &Refused{"password_common", "the password consists of one or two words or patterns that attackers try first; choose several unrelated words"}
+		return &Refused{
+			"password_common",
+			"the password consists of one or two words or patterns that attackers try first; choose several " +
+				"unrelated words",
+		}
 	}
+
 	return nil
 }
 
@@ -80,12 +100,15 @@ const minContext = 4
 func contextWords(texts []string) []string {
 	var words []string
 	for _, text := range append([]string{"cqrsflow"}, texts...) {
-		for _, word := range strings.FieldsFunc(norm.NFKC.String(text), func(r rune) bool { return strings.ContainsRune(" .@_-+,;:'’\"/\\()\t", r) }) {
+		for _, word := range strings.FieldsFunc(norm.NFKC.String(text), func(r rune) bool {
+			return strings.ContainsRune(" .@_-+,;:'’\"/\\()\t", r)
+		}) {
 			if utf8.RuneCountInString(word) >= minContext {
 				_, folded := fold(word)
 				words = append(words, folded)
 			}
 		}
 	}
+
 	return words
 }

@@ -17,6 +17,7 @@ func refusal(t *testing.T, p Policy, password string) string {
 	if err == nil {
 		return ""
 	}
+
 	var r *Refused
 	if !errors.As(err, &r) || !errors.Is(err, event.ErrInvalid) {
 		t.Fatalf("%T: %v", err, err)
@@ -24,6 +25,7 @@ func refusal(t *testing.T, p Policy, password string) string {
 	if len(password) > 8 && strings.Contains(err.Error(), password) {
 		t.Errorf("the message quotes the password %q", password)
 	}
+
 	return r.Code
 }
 
@@ -60,29 +62,39 @@ func longPassword(n int) string {
 	for i := 0; b.Len() < n; i++ {
 		fmt.Fprintf(&b, "%c%d ", 'a'+i*7%26, i*i)
 	}
+
 	return b.String()[:n]
 }
 
 func TestCommonPasswordsAreRefused(t *testing.T) {
 	for _, password := range []string{
-		"password", "PASSWORD", "Passw0rd", "p@ssw0rd", "P455w0rd!", "password1", "password123", "Password2026!", "passwordpassword", "password-password-password",
-		"12345678", "123456789012345", "87654321", "11111111", "1234512345", "20260131", "aaaaaaaaaaaaaaa", "abcdefgh", "abcdefghijklmnop", "zyxwvutsrq", "abababababababab",
-		"qwertyuiop", "qwertyuiopasdfghjkl", "asdfghjkl", "1qaz2wsx3edc4rfv", "1q2w3e4r5t6y", "zaq12wsx", "qazwsxedcrfv", "!@#$%^&*", "poiuytrewq",
-		"iloveyou", "ILoveYou4ever", "iloveyouforever1", "sunshine", "Sunshine2025", "princess1", "football", "monkey123", "dragon!!!!!!!!!!!", "letmein123456", "welcome1",
-		"superman12345678", "trustno1", "starwars", "michael1987", "Summer2026!", "Winter.2025", "correcthorsebatterystaple", "Chöcolate1234567", "liverpool", "ｐａｓｓｗｏｒｄ",
-		"changeme", "hellohello", "computer", "baseball", "jennifer", "michelle", "jordan23", "11223344", "1password1", "charlie1", "administrator",
+		"password", "PASSWORD", "Passw0rd", "p@ssw0rd", "P455w0rd!", "password1", "password123", "Password2026!",
+		"passwordpassword", "password-password-password",
+		"12345678", "123456789012345", "87654321", "11111111", "1234512345", "20260131", "aaaaaaaaaaaaaaa",
+		"abcdefgh", "abcdefghijklmnop", "zyxwvutsrq", "abababababababab",
+		"qwertyuiop", "qwertyuiopasdfghjkl", "asdfghjkl", "1qaz2wsx3edc4rfv", "1q2w3e4r5t6y", "zaq12wsx",
+		"qazwsxedcrfv", "!@#$%^&*", "poiuytrewq",
+		"iloveyou", "ILoveYou4ever", "iloveyouforever1", "sunshine", "Sunshine2025", "princess1", "football",
+		"monkey123", "dragon!!!!!!!!!!!", "letmein123456", "welcome1",
+		"superman12345678", "trustno1", "starwars", "michael1987", "Summer2026!", "Winter.2025",
+		"correcthorsebatterystaple", "Chöcolate1234567", "liverpool", "ｐａｓｓｗｏｒｄ",
+		"changeme", "hellohello", "computer", "baseball", "jennifer", "michelle", "jordan23", "11223344",
+		"1password1", "charlie1", "administrator",
 	} {
 		if got := refusal(t, Policy{SecondFactor: true}, password); got != "password_common" {
 			t.Errorf("%q: %q", password, got)
 		}
 	}
+
 	for _, password := range []string{
-		"correct horse battery table", "walrus umbrella", "g7Kp2xQz", "toast beast soot east", "my cat ate seven tiny lamps", "xkpqjvwz", "Tr0ub4dor&3xkcd936", "3.14 ist keine ganze Zahl",
+		"correct horse battery table", "walrus umbrella", "g7Kp2xQz", "toast beast soot east",
+		"my cat ate seven tiny lamps", "xkpqjvwz", "Tr0ub4dor&3xkcd936", "3.14 ist keine ganze Zahl",
 	} {
 		if got := refusal(t, Policy{SecondFactor: true}, password); got != "" {
 			t.Errorf("%q: %q", password, got)
 		}
 	}
+
 	if n := len(common); n < 1200 {
 		t.Errorf("the list has %d words", n)
 	}
@@ -91,13 +103,17 @@ func TestCommonPasswordsAreRefused(t *testing.T) {
 func TestContextWordsAreRefused(t *testing.T) {
 	p := Policy{Context: []string{"Ada Lovelace", "countess.byron@engines.example.org", "Müller-Großmann"}}
 	for _, password := range []string{
-		"i work with cqrsflow daily", "CQRS-is-fun cqrsf10w forever", "seventeen LOVELACE walruses", "l0ve1ace juggles umbrellas", "the countess juggles lamps", "walrus engines overflow", "mulleR walks seventeen dogs",
+		"i work with cqrsflow daily", "CQRS-is-fun cqrsf10w forever", "seventeen LOVELACE walruses",
+		"l0ve1ace juggles umbrellas", "the countess juggles lamps", "walrus engines overflow",
+		"mulleR walks seventeen dogs",
 	} {
 		if got := refusal(t, p, password); got != "password_context" {
 			t.Errorf("%q: %q", password, got)
 		}
 	}
-	for _, password := range []string{"seventeen adamant walruses", "organ grinders eat lamps"} { // "Ada" and "org" are too short to count
+
+	// "Ada" and "org" are too short to count
+	for _, password := range []string{"seventeen adamant walruses", "organ grinders eat lamps"} {
 		if got := refusal(t, p, password); got != "" {
 			t.Errorf("%q: %q", password, got)
 		}

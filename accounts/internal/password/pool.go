@@ -42,6 +42,7 @@ func NewPool(cfg Config) (*Pool, error) {
 	if cfg.Params == (Params{}) {
 		cfg.Params = Default
 	}
+
 	if err := cfg.Params.Check(); err != nil {
 		return nil, err
 	}
@@ -51,9 +52,13 @@ func NewPool(cfg Config) (*Pool, error) {
 	if cfg.Queue == 0 {
 		cfg.Queue = 16 * cfg.Concurrent
 	}
+
 	if cfg.Concurrent < 0 || cfg.Queue < 0 {
-		return nil, fmt.Errorf("%w: the pool for passwords hashes %d in parallel, with %d waiting; both must be positive", event.ErrConfig, cfg.Concurrent, cfg.Queue)
+		return nil, fmt.Errorf(
+			"%w: the pool for passwords hashes %d in parallel, with %d waiting; both must be positive",
+			event.ErrConfig, cfg.Concurrent, cfg.Queue)
 	}
+
 	dummy := hashed{params: cfg.Params, salt: make([]byte, saltLen), key: make([]byte, keyLen)}
 	_, _ = rand.Read(dummy.salt)
 	_, _ = rand.Read(dummy.key) // no known password has this hash
@@ -63,13 +68,15 @@ func NewPool(cfg Config) (*Pool, error) {
 	}, nil
 }
 
-// Enter waits for a place, which Hash and Verify need. Take it before anything is written for a login, so that strangers
-// cause no more writes than hashes. Call leave when the passwords have been hashed; more calls do nothing. A source is any
-// name for where the caller is; sources have equal shares of a lane. Errors are ErrOverloaded or the context's.
+// Enter waits for a place, which Hash and Verify need. Take it before anything is written for a login, so that
+// strangers cause no more writes than hashes. Call leave when the passwords have been hashed; more calls do nothing. A
+// source is any name for where the caller is; sources have equal shares of a lane. Errors are ErrOverloaded or the
+// context's.
 func (p *Pool) Enter(ctx context.Context, lane Lane, source string) (leave func(), err error) {
 	if err := p.queue.enter(ctx, lane, source); err != nil {
 		return nil, fmt.Errorf("wait for a place to hash a password: %w", err)
 	}
+
 	return sync.OnceFunc(p.queue.leave), nil
 }
 
@@ -81,6 +88,7 @@ func (p *Pool) Hash(ctx context.Context, password secret.Text) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("hash a password: %w", err)
 	}
+
 	return h.String(), nil
 }
 
@@ -91,10 +99,12 @@ func (p *Pool) Verify(ctx context.Context, password secret.Text, phc string) (bo
 	if err != nil {
 		return false, err
 	}
+
 	ok := false
 	if err := p.do(ctx, func() { ok = h.fits(password.Reveal(), p.derive) }); err != nil {
 		return false, fmt.Errorf("verify a password: %w", err)
 	}
+
 	return ok, nil
 }
 
@@ -109,6 +119,7 @@ func (p *Pool) do(ctx context.Context, compute func()) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	select {
 	case p.running <- struct{}{}:
 	case <-ctx.Done():

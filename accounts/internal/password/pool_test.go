@@ -29,6 +29,7 @@ func pool(t testing.TB, cfg Config) *Pool {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return p
 }
 
@@ -42,15 +43,25 @@ func TestHashIsVerified(t *testing.T) {
 	if !strings.HasPrefix(phc, "$argon2id$v=19$m=19456,t=2,p=1$") {
 		t.Errorf("%s", phc)
 	}
+
 	again, err := p.Hash(t.Context(), secret.Of(password))
 	if err != nil || again == phc {
 		t.Errorf("two hashes of the same password are the same, %v", err)
 	}
-	for try, want := range map[string]bool{password: true, password + " ": false, " " + password: false, "Seventeen walruses": false, "": false, password[:17]: false} {
+
+	for try, want := range map[string]bool{
+		password:             true,
+		password + " ":       false,
+		" " + password:       false,
+		"Seventeen walruses": false,
+		"":                   false,
+		password[:17]:        false,
+	} {
 		if ok, err := p.Verify(t.Context(), secret.Of(try), phc); err != nil || ok != want {
 			t.Errorf("%q: %v, %v", try, ok, err)
 		}
 	}
+
 	if p.NeedsRehash(phc) {
 		t.Error("a new hash needs a rehash")
 	}
@@ -64,6 +75,7 @@ func TestPHCString(t *testing.T) {
 	if got := h.String(); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
+
 	if ok, err := pool(t, Config{}).Verify(t.Context(), secret.Of("walrus"), want); err != nil || !ok {
 		t.Errorf("%v, %v", ok, err)
 	}
@@ -71,7 +83,10 @@ func TestPHCString(t *testing.T) {
 
 func TestNothingIsTruncated(t *testing.T) {
 	long := strings.Repeat("x", MaxBytes)
-	passwords := []string{long, long[1:], long[:64], long[:72], long[:73], "a\x00b", "a", long[:MaxBytes-1] + "y", "y" + long[1:]}
+	passwords := []string{
+		long, long[1:], long[:64], long[:72], long[:73], "a\x00b", "a", long[:MaxBytes-1] + "y",
+		"y" + long[1:],
+	}
 	for i, password := range passwords {
 		h := newHash(password, cheap, argon2id)
 		for j, try := range passwords {
@@ -103,17 +118,28 @@ func TestParametersAreStoredAndRaised(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if ok, err := now.Verify(t.Context(), secret.Of("walrus"), phc); err != nil || !ok {
 		t.Errorf("an older hash: %v, %v", ok, err)
 	}
-	if !now.NeedsRehash(phc) || old.NeedsRehash(phc) || !now.NeedsRehash("") || !now.NeedsRehash(strings.Replace(phc, "p=1", "p=2", 1)) {
+
+	if !now.NeedsRehash(phc) || old.NeedsRehash(phc) || !now.NeedsRehash("") ||
+		!now.NeedsRehash(strings.Replace(phc, "p=1", "p=2", 1)) {
 		t.Error("NeedsRehash is wrong")
 	}
-	for _, p := range []Params{{1, 19 << 10, 1}, {2, 19<<10 - 1, 1}, {2, 19 << 10, 0}, {2, 2 << 20, 1}, {65, 19 << 10, 1}} {
+
+	for _, p := range []Params{
+		{1, 19 << 10, 1},
+		{2, 19<<10 - 1, 1},
+		{2, 19 << 10, 0},
+		{2, 2 << 20, 1},
+		{65, 19 << 10, 1},
+	} {
 		if _, err := NewPool(Config{Params: p}); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%+v: %v", p, err)
 		}
 	}
+
 	if _, err := NewPool(Config{Concurrent: -1}); !errors.Is(err, event.ErrConfig) {
 		t.Error(err)
 	}
@@ -126,10 +152,15 @@ func TestDamagedHashes(t *testing.T) {
 	if _, err := parse(good); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, phc := range []string{
-		"", "$", good[1:], good + "$", good + "=", good[:len(good)-1], strings.Replace(good, "argon2id", "argon2i", 1), strings.Replace(good, "v=19", "v=16", 1),
-		strings.Replace(good, "m=64", "m=4294967295", 1), strings.Replace(good, "m=64", "m=1", 1), strings.Replace(good, "m=64", "m=-1", 1), strings.Replace(good, "t=1", "t=0", 1), strings.Replace(good, "t=1", "t=1000000", 1),
-		strings.Replace(good, "p=1", "p=0", 1), strings.Replace(good, "p=1", "p=1,keyid=x", 1), strings.Replace(good, "m=64", "m=064", 1), "$argon2id$v=19$m=64,t=1,p=1$$", "$2a$10$abcdefghijklmnopqrstuv",
+		"", "$", good[1:], good + "$", good + "=", good[:len(good)-1],
+		strings.Replace(good, "argon2id", "argon2i", 1), strings.Replace(good, "v=19", "v=16", 1),
+		strings.Replace(good, "m=64", "m=4294967295", 1), strings.Replace(good, "m=64", "m=1", 1),
+		strings.Replace(good, "m=64", "m=-1", 1), strings.Replace(good, "t=1", "t=0", 1),
+		strings.Replace(good, "t=1", "t=1000000", 1),
+		strings.Replace(good, "p=1", "p=0", 1), strings.Replace(good, "p=1", "p=1,keyid=x", 1),
+		strings.Replace(good, "m=64", "m=064", 1), "$argon2id$v=19$m=64,t=1,p=1$$", "$2a$10$abcdefghijklmnopqrstuv",
 	} {
 		ok, err := p.Verify(t.Context(), secret.Of("walrus"), phc)
 		if ok || !errors.Is(err, event.ErrUndecodable) {
@@ -153,11 +184,13 @@ func TestDummyCostsTheSame(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, stored := range []string{phc, p.Dummy()} {
 		if _, err := p.Verify(t.Context(), secret.Of("walrus"), stored); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if calls[1] != calls[2] {
 		t.Errorf("known: %s, unknown: %s", calls[1], calls[2])
 	}
@@ -177,6 +210,7 @@ func (g *gate) derive(_, _ []byte, _ Params, n uint32) []byte {
 	at := g.now.Add(1)
 	for most := g.most.Load(); at > most && !g.most.CompareAndSwap(most, at); most = g.most.Load() {
 	}
+
 	g.begun <- struct{}{}
 	<-g.end
 	g.now.Add(-1)
@@ -194,33 +228,40 @@ func TestPoolIsBounded(t *testing.T) {
 			defer leave()
 			_, err = p.Hash(context.Background(), secret.Of("walrus"))
 		}
+
 		results <- err
 	}
 	var wg sync.WaitGroup
 	for range 50 {
 		wg.Go(hash)
 	}
+
 	// All but the two that compute, two that are next and the three that wait are refused immediately.
 	for range 43 {
-		if err := <-results; !errors.Is(err, ErrOverloaded) || !errors.Is(err, event.ErrUnavailable) || !event.SafeToRetry(err) {
+		if err := <-results; !errors.Is(err, ErrOverloaded) || !errors.Is(err, event.ErrUnavailable) ||
+			!event.SafeToRetry(err) {
 			t.Fatal(err)
 		}
 	}
+
 	<-g.begun
 	<-g.begun
 	if n := g.n.Load(); n != 2 {
 		t.Errorf("%d were computed", n)
 	}
+
 	close(g.end)
 	for range 7 {
 		if err := <-results; err != nil {
 			t.Error(err)
 		}
 	}
+
 	wg.Wait()
 	if g.most.Load() != 2 || g.n.Load() != 7 {
 		t.Errorf("at most %d in parallel, %d in total", g.most.Load(), g.n.Load())
 	}
+
 	if _, err := p.Hash(t.Context(), secret.Of("walrus")); err != nil {
 		t.Errorf("afterwards: %v", err)
 	}
@@ -238,8 +279,10 @@ func TestWaitingEndsWithTheContext(t *testing.T) {
 		if ok, err := p.Verify(ctx, secret.Of("walrus"), p.Dummy()); ok || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v, %v", ok, err)
 		}
+
 		cancel()
 	}
+
 	close(g.end)
 	wg.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -260,6 +303,7 @@ func TestMemoryDoesNotGrow(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -20,8 +20,8 @@ const (
 	lanes
 )
 
-// queue lets a limited number of callers in. The others wait, and the lanes take turns. If a lane is full, a caller still
-// gets a place there if another source has two more than its own.
+// queue lets a limited number of callers in. The others wait, and the lanes take turns. If a lane is full, a caller
+// still gets a place there if another source has two more than its own.
 type queue struct {
 	mu sync.Mutex
 	// free is how many more callers may come in, most how many may wait in each lane.
@@ -45,10 +45,12 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 		q.mu.Unlock()
 		return nil
 	}
+
 	if !q.hasRoom(lane, source) {
 		q.mu.Unlock()
 		return ErrOverloaded
 	}
+
 	w := &waiter{source, make(chan bool, 1)}
 	q.waiting[lane] = append(q.waiting[lane], w)
 	q.mu.Unlock()
@@ -57,9 +59,11 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 		if !in {
 			return ErrOverloaded
 		}
+
 		return nil
 	case <-ctx.Done():
 	}
+
 	q.mu.Lock()
 	i := slices.Index(q.waiting[lane], w)
 	if i >= 0 {
@@ -69,6 +73,7 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 	if i < 0 && <-w.turn { // let in at the same moment
 		q.leave()
 	}
+
 	return ctx.Err()
 }
 
@@ -78,15 +83,19 @@ func (q *queue) hasRoom(lane Lane, source string) bool {
 	if len(all) < q.most {
 		return true
 	}
+
 	count, greediest := map[string]int{}, source
 	for _, w := range all {
-		if count[w.source]++; count[w.source] > count[greediest] {
+		count[w.source]++
+		if count[w.source] > count[greediest] {
 			greediest = w.source
 		}
 	}
+
 	if count[greediest] < count[source]+2 {
 		return false
 	}
+
 	for i, w := range slices.Backward(all) {
 		if w.source == greediest {
 			q.waiting[lane] = slices.Delete(all, i, i+1)
@@ -94,6 +103,7 @@ func (q *queue) hasRoom(lane Lane, source string) bool {
 			break
 		}
 	}
+
 	return true
 }
 
@@ -109,5 +119,6 @@ func (q *queue) leave() {
 			return
 		}
 	}
+
 	q.free++
 }

@@ -8,13 +8,14 @@ import (
 	"testing/synctest"
 )
 
-// arrive lets callers queue up one after the other. Each reports its name when it is let in, or "-" and its name if it is
-// refused.
+// arrive lets callers queue up one after the other. Each reports its name when it is let in, or "-" and its name if it
+// is refused.
 func arrive(q *queue, results chan<- string, lane Lane, source, name string) {
 	go func() {
 		if err := q.enter(context.Background(), lane, source); errors.Is(err, ErrOverloaded) {
 			name = "-" + name
 		}
+
 		results <- name
 	}()
 	synctest.Wait()
@@ -24,21 +25,25 @@ func collected(results chan string) (out []string) {
 	for len(results) > 0 {
 		out = append(out, <-results)
 	}
+
 	return out
 }
 
-// Strangers from eight addresses who fill their places keep neither strangers from other addresses out, nor known devices,
-// nor people who choose a new password.
+// Strangers from eight addresses who fill their places keep neither strangers from other addresses out, nor known
+// devices, nor people who choose a new password.
 func TestPlacesAreSharedFairly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, results := &queue{free: 1, most: 16}, make(chan string, 1000)
+		q := &queue{free: 1, most: 16}
+		results := make(chan string, 1000)
 		for i := range 80 {
 			arrive(q, results, Strangers, fmt.Sprint("attacker", i%8), "attack")
 		}
+
 		collected(results)
 		for i := range 8 {
 			arrive(q, results, Strangers, fmt.Sprint("owner", i), "owner")
 		}
+
 		arrive(q, results, Known, "home", "known")
 		arrive(q, results, Choosing, "elsewhere", "choosing")
 		for _, r := range collected(results) {
@@ -46,19 +51,23 @@ func TestPlacesAreSharedFairly(t *testing.T) {
 				t.Errorf("%s came in or was refused", r)
 			}
 		}
+
 		let := map[string]int{}
 		for i := range 18 {
 			q.leave()
 			synctest.Wait()
 			for _, r := range collected(results) {
-				if let[r]++; i == 2 && (let["known"] != 1 || let["choosing"] != 1) {
+				let[r]++
+				if i == 2 && (let["known"] != 1 || let["choosing"] != 1) {
 					t.Errorf("the other lanes have to wait: %v", let)
 				}
 			}
 		}
+
 		if let["owner"] != 8 || let["attack"] != 8 {
 			t.Errorf("let in: %v", let)
 		}
+
 		q.leave()
 		if q.free != 1 {
 			t.Errorf("%d places are free", q.free)
@@ -80,6 +89,7 @@ func TestGivingUp(t *testing.T) {
 				t.Errorf("%v", err)
 			}
 		}
+
 		q.leave()
 		if q.free != 1 || len(q.waiting[Strangers]) != 0 {
 			t.Errorf("%d places are free, and %d wait", q.free, len(q.waiting[Strangers]))

@@ -34,10 +34,13 @@ func NewRecoveryCodes(n int) []secret.Text {
 			if j > 0 && j%group == 0 {
 				b.WriteByte('-')
 			}
+
 			b.WriteByte(alphabet[r%32]) // 256 is a multiple of 32, so all are equally likely
 		}
+
 		codes[i] = secret.Of(b.String())
 	}
+
 	return codes
 }
 
@@ -51,32 +54,38 @@ func normaliseRecovery(code string) (string, bool) {
 		case r >= 'a' && r <= 'z':
 			r -= 'a' - 'A'
 		}
+
 		switch r {
 		case 'O':
 			return '0'
 		case 'I', 'L':
 			return '1'
 		}
+
 		return r
 	}, code)
 	if len(code) != recoveryLen {
 		return "", false
 	}
+
 	for i := range len(code) {
 		if strings.IndexByte(alphabet, code[i]) < 0 {
 			return "", false
 		}
 	}
+
 	return code, true
 }
 
-// HashRecovery returns the hash to store for a user's code. It needs neither a key nor a slow function, because a code has
-// too many random bits to be guessed. If the code is malformed, the error wraps event.ErrInvalid.
+// HashRecovery returns the hash to store for a user's code. It needs neither a key nor a slow function, because a code
+// has too many random bits to be guessed. If the code is malformed, the error wraps event.ErrInvalid.
 func HashRecovery(user string, code secret.Text) ([]byte, error) {
 	plain, ok := normaliseRecovery(code.Reveal())
 	if !ok {
-		return nil, fmt.Errorf("%w: not a recovery code, which has %d letters and digits", event.ErrInvalid, recoveryLen)
+		return nil, fmt.Errorf("%w: not a recovery code, which has %d letters and digits",
+			event.ErrInvalid, recoveryLen)
 	}
+
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s:%s", len(user), user, plain))
 	return sum[:], nil
 }
@@ -87,5 +96,6 @@ func MatchRecovery(user string, code secret.Text, hashes [][]byte) int {
 	if err != nil {
 		return -1
 	}
+
 	return slices.IndexFunc(hashes, func(h []byte) bool { return subtle.ConstantTimeCompare(h, hash) == 1 })
 }

@@ -5,13 +5,12 @@ import (
 	"crypto/subtle"
 	"encoding/base32"
 	"fmt"
+	"net/url"
 	"strings"
 	"time"
 
 	"github.com/pquerna/otp"
 	"github.com/pquerna/otp/hotp"
-
-	"net/url"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -43,8 +42,10 @@ func NewSeed() Seed {
 // ParseSeed returns the seed from which Bytes returned b. Its error wraps event.ErrUndecodable.
 func ParseSeed(b []byte) (Seed, error) {
 	if len(b) != SeedBytes {
-		return Seed{}, fmt.Errorf("%w: a TOTP seed has %d bytes; it must have %d", event.ErrUndecodable, len(b), SeedBytes)
+		return Seed{}, fmt.Errorf("%w: a TOTP seed has %d bytes; it must have %d",
+			event.ErrUndecodable, len(b), SeedBytes)
 	}
+
 	return Seed{secret.Of([]byte(string(b)))}, nil
 }
 
@@ -67,11 +68,15 @@ func (s Seed) Base32() string {
 func (s Seed) URI(issuer, account string) (secret.Text, error) {
 	for what, v := range map[string]string{"issuer": issuer, "account": account} {
 		if v == "" || strings.Contains(v, ":") {
-			return secret.Text{}, fmt.Errorf("%w: the %s of a TOTP key is %q; it must not be empty or contain a colon", event.ErrInvalid, what, v)
+			return secret.Text{}, fmt.Errorf(
+				"%w: the %s of a TOTP key is %q; it must not be empty or contain a colon", event.ErrInvalid, what, v)
 		}
 	}
-	// The library's Key.URL does not escape an ampersand in the issuer. QueryEscape turns a space into +, which apps would display.
-	query := fmt.Sprintf("secret=%s&issuer=%s&algorithm=SHA1&digits=%d&period=%d", s.Base32(), strings.ReplaceAll(url.QueryEscape(issuer), "+", "%20"), Digits, int(Period.Seconds()))
+
+	// The library's Key.URL does not escape an ampersand in the issuer. QueryEscape turns a space into +, which apps
+	// would display.
+	query := fmt.Sprintf("secret=%s&issuer=%s&algorithm=SHA1&digits=%d&period=%d", s.Base32(),
+		strings.ReplaceAll(url.QueryEscape(issuer), "+", "%20"), Digits, int(Period.Seconds()))
 	return secret.Of("otpauth://totp/" + url.PathEscape(issuer) + ":" + url.PathEscape(account) + "?" + query), nil
 }
 
@@ -92,6 +97,7 @@ func Verify(seed Seed, code string, now time.Time, lastStep int64) (step int64, 
 			step, ok = s, true
 		}
 	}
+
 	return step, ok
 }
 
@@ -100,6 +106,8 @@ func Code(seed Seed, t time.Time) string { return at(seed.bytes.Reveal(), Step(t
 
 // at returns the HOTP value (RFC 4226, 5.3).
 func at(seed []byte, counter int64, digits int) string {
-	code, _ := hotp.GenerateCodeCustom(base32.StdEncoding.EncodeToString(seed), uint64(counter), hotp.ValidateOpts{Digits: otp.Digits(digits)}) // it fails only for invalid base32
+	// it fails only for invalid base32
+	code, _ := hotp.GenerateCodeCustom(base32.StdEncoding.EncodeToString(seed), uint64(counter),
+		hotp.ValidateOpts{Digits: otp.Digits(digits)})
 	return code
 }

@@ -23,26 +23,38 @@ func seed(t testing.TB) Seed {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
 // RFC 6238, appendix B, SHA-1; and RFC 4226, appendix D.
 func TestVectors(t *testing.T) {
 	for unix, want := range map[int64]string{
-		59: "94287082", 1111111109: "07081804", 1111111111: "14050471", 1234567890: "89005924", 2000000000: "69279037", 20000000000: "65353130",
+		59:          "94287082",
+		1111111109:  "07081804",
+		1111111111:  "14050471",
+		1234567890:  "89005924",
+		2000000000:  "69279037",
+		20000000000: "65353130",
 	} {
 		when := time.Unix(unix, 0)
 		if got := at(rfcSeed, Step(when), 8); got != want {
 			t.Errorf("at %d: %s, want %s", unix, got, want)
 		}
+
 		if got := Code(seed(t), when); got != want[2:] {
 			t.Errorf("six digits at %d: %s, want %s", unix, got, want[2:])
 		}
+
 		if step, ok := Verify(seed(t), want[2:], when, 0); !ok || step != unix/30 {
 			t.Errorf("verify at %d: %d, %v", unix, step, ok)
 		}
 	}
-	for counter, want := range []string{"755224", "287082", "359152", "969429", "338314", "254676", "287922", "162583", "399871", "520489"} {
+
+	for counter, want := range []string{
+		"755224", "287082", "359152", "969429", "338314", "254676", "287922",
+		"162583", "399871", "520489",
+	} {
 		if got := at(rfcSeed, int64(counter), 6); got != want {
 			t.Errorf("counter %d: %s, want %s", counter, got, want)
 		}
@@ -58,18 +70,22 @@ func TestWindow(t *testing.T) {
 			t.Errorf("%d steps away: %d, %v", steps, step, ok)
 		}
 	}
+
 	for _, code := range []string{"", "05047", "050472", "0504711", "١٤٠٥٠٤", "-50471", "\x00\x00\x00\x00\x00\x00"} {
 		if _, ok := Verify(s, code, now, 0); ok {
 			t.Errorf("%q is accepted", code)
 		}
 	}
+
 	if _, ok := Verify(s, "050 471 ", now, 0); !ok {
 		t.Error("spaces are not ignored")
 	}
+
 	other, err := ParseSeed([]byte("another seed, not it"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, ok := Verify(other, "050471", now, 0); ok {
 		t.Error("another seed has this code")
 	}
@@ -91,6 +107,7 @@ func TestACodeWorksOnce(t *testing.T) {
 			if step <= last || step < Step(now)-1 || step > Step(now)+1 {
 				t.Fatalf("step %d is accepted after %d", step, last)
 			}
+
 			last = step
 			if _, again := Verify(s, Code(s, time.Unix(step*30, 0)), now, last); again {
 				t.Fatal("it works twice")
@@ -104,17 +121,22 @@ func TestURI(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const want = "otpauth://totp/Acme%20Shop%20&%20Co:ada@example.org?secret=GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ&issuer=Acme%20Shop%20%26%20Co&algorithm=SHA1&digits=6&period=30"
 	if uri.Reveal() != want {
 		t.Errorf("%s", uri.Reveal())
 	}
+
 	u, err := url.Parse(uri.Reveal())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if u.Path != "/Acme Shop & Co:ada@example.org" || u.Query().Get("issuer") != "Acme Shop & Co" || u.Query().Get("secret") != seed(t).Base32() {
+
+	if u.Path != "/Acme Shop & Co:ada@example.org" || u.Query().Get("issuer") != "Acme Shop & Co" ||
+		u.Query().Get("secret") != seed(t).Base32() {
 		t.Errorf("it is parsed as %q, %v", u.Path, u.Query())
 	}
+
 	for _, bad := range [][2]string{{"", "a"}, {"a", ""}, {"a:b", "c"}, {"a", "b:c"}} {
 		if _, err := seed(t).URI(bad[0], bad[1]); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%q: %v", bad, err)
@@ -127,19 +149,26 @@ func TestSeeds(t *testing.T) {
 	if len(a.Bytes()) != 20 || string(a.Bytes()) == string(b.Bytes()) {
 		t.Error("seeds are not 160 random bits")
 	}
+
 	again, err := ParseSeed(a.Bytes())
 	if err != nil || again.Base32() != a.Base32() {
 		t.Error("a stored seed has changed")
 	}
+
 	if _, err := ParseSeed(rfcSeed[:19]); !errors.Is(err, event.ErrUndecodable) {
 		t.Error(err)
 	}
+
 	j, err := json.Marshal(struct{ S Seed }{a})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	shown := fmt.Sprintf("%v %+v %#v %x %d %v", a, a, a, a, a, struct{ s Seed }{a}) + string(j)
-	for _, form := range []string{a.Base32(), fmt.Sprintf("%x", a.Bytes()), strings.Trim(fmt.Sprintf("%d", a.Bytes()), "[]")} {
+	for _, form := range []string{
+		a.Base32(), fmt.Sprintf("%x", a.Bytes()),
+		strings.Trim(fmt.Sprintf("%d", a.Bytes()), "[]"),
+	} {
 		if strings.Contains(shown, form) {
 			t.Errorf("a seed is shown: %s", shown)
 		}
@@ -155,32 +184,48 @@ func TestRecoveryCodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		hashes = append(hashes, h)
 		seen[c.Reveal()], seen[string(h)] = true, true
 		if len(c.Reveal()) != 29 || c.Reveal()[4] != '-' || strings.ContainsAny(c.Reveal(), "ILOU") {
 			t.Error(c.Reveal())
 		}
 	}
+
 	if len(seen) != 2*RecoveryCodes {
 		t.Error("codes or hashes repeat")
 	}
+
 	for i, c := range codes {
 		plain := c.Reveal()
-		for _, typed := range []string{plain, strings.ToLower(plain), strings.ReplaceAll(plain, "-", ""), " " + strings.ReplaceAll(plain, "-", " ") + " ",
-			strings.ReplaceAll(plain, "0", "o"), strings.ReplaceAll(strings.ReplaceAll(plain, "1", "l"), "0", "O"), strings.ReplaceAll(plain, "1", "I")} {
+		for _, typed := range []string{
+			plain,
+			strings.ToLower(plain),
+			strings.ReplaceAll(plain, "-", ""),
+			" " + strings.ReplaceAll(plain, "-", " ") + " ",
+			strings.ReplaceAll(plain, "0", "o"),
+			strings.ReplaceAll(strings.ReplaceAll(plain, "1", "l"), "0", "O"),
+			strings.ReplaceAll(plain, "1", "I"),
+		} {
 			if got := MatchRecovery("u-1", secret.Of(typed), hashes); got != i {
 				t.Errorf("%q is code %d, want %d", typed, got, i)
 			}
 		}
+
 		if got := MatchRecovery("u-2", c, hashes); got != -1 {
 			t.Error("another user's code is accepted")
 		}
 	}
-	for _, typed := range []string{"", "-", strings.Repeat("0", 24), codes[0].Reveal()[:28], codes[0].Reveal() + "0", strings.Repeat("U", 24), strings.Repeat("é", 12)} {
+
+	for _, typed := range []string{
+		"", "-", strings.Repeat("0", 24), codes[0].Reveal()[:28], codes[0].Reveal() + "0",
+		strings.Repeat("U", 24), strings.Repeat("é", 12),
+	} {
 		if got := MatchRecovery("u-1", secret.Of(typed), append(hashes, nil)); got != -1 {
 			t.Errorf("%q is accepted", typed)
 		}
 	}
+
 	if _, err := HashRecovery("u-1", secret.Of("")); !errors.Is(err, event.ErrInvalid) {
 		t.Error(err)
 	}

@@ -1,14 +1,14 @@
-// Package user is the aggregate of users as Kafka knows them: their IDs and roles, never personal data, so that reactors
-// and read models can follow who registers, gets other roles, or is erased. The accounts are rows in PostgreSQL, decided
-// by accounts/internal/domain/user; the role identity records their changes here.
+// Package user is the aggregate of users as Kafka knows them: their IDs and roles, never personal data, so that
+// reactors and read models can follow who registers, gets other roles, or is erased. The accounts are rows in
+// PostgreSQL, decided by accounts/internal/domain/user; the role identity records their changes here.
 //
 //	                     no user         registered                              erased
 //	RecordUser           UserRegistered  UserChanged; − with the same roles      −
 //	  an older version                   −                                       −
 //	  erased             UserErased      UserErased, also with an older version  −
 //
-// "−" means that the command is accepted and changes nothing. Versions of an account are lower again after PostgreSQL was
-// restored from a backup. An erasure must not be lost then.
+// "−" means that the command is accepted and changes nothing. Versions of an account are lower again after PostgreSQL
+// was restored from a backup. An erasure must not be lost then.
 package user
 
 import (
@@ -32,18 +32,25 @@ const (
 var Aggregate = decider.New[*userv1.UserState](Name,
 	decider.Handle(record, decider.Internal),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRegistered) {
-		s.Status, s.AccountVersion, s.Roles = registered, e.AccountVersion, e.Roles
+		s.Status = registered
+		s.AccountVersion = e.AccountVersion
+		s.Roles = e.Roles
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserChanged) {
-		s.Status, s.AccountVersion, s.Roles = registered, e.AccountVersion, e.Roles
+		s.Status = registered
+		s.AccountVersion = e.AccountVersion
+		s.Roles = e.Roles
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserErased) {
-		s.Status, s.AccountVersion, s.Roles = erased, e.AccountVersion, nil
+		s.Status = erased
+		s.AccountVersion = e.AccountVersion
+		s.Roles = nil
 	}))
 
 // record never rejects, because the account has already changed.
 func record(cmd decider.Command, s *userv1.UserState, c *userv1.RecordUser) (decider.Events, error) {
-	at, roles := timestamppb.New(cmd.RecordedTime), slices.Sorted(slices.Values(c.GetRoles()))
+	at := timestamppb.New(cmd.RecordedTime)
+	roles := slices.Sorted(slices.Values(c.GetRoles()))
 	switch {
 	case s.GetStatus() == erased:
 		return nil, nil
@@ -52,9 +59,12 @@ func record(cmd decider.Command, s *userv1.UserState, c *userv1.RecordUser) (dec
 	case c.GetAccountVersion() <= s.GetAccountVersion():
 		return nil, nil
 	case s.GetStatus() != registered:
-		return decider.Events{&userv1.UserRegistered{AccountVersion: c.GetAccountVersion(), Roles: roles, RecordedAt: at}}, nil
+		return decider.Events{
+			&userv1.UserRegistered{AccountVersion: c.GetAccountVersion(), Roles: roles, RecordedAt: at},
+		}, nil
 	case slices.Equal(roles, s.GetRoles()):
 		return nil, nil
 	}
+
 	return decider.Events{&userv1.UserChanged{AccountVersion: c.GetAccountVersion(), Roles: roles, RecordedAt: at}}, nil
 }

@@ -27,6 +27,7 @@ func onPay(f decide) decide {
 		if _, ok := c.Body.(*orderv1.PayOrder); ok {
 			return f(c, s)
 		}
+
 		return usual(c, s)
 	}
 }
@@ -45,6 +46,7 @@ func TestBadVersions(t *testing.T) {
 			if events, err := usual(c, s); err == nil {
 				return events, nil
 			}
+
 			return nil, nil
 		}),
 		"renamed": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
@@ -52,6 +54,7 @@ func TestBadVersions(t *testing.T) {
 			if err != nil {
 				err = event.Reject("paid_before", "no")
 			}
+
 			return events, err
 		}),
 		"panics": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
@@ -68,12 +71,14 @@ func TestBadVersions(t *testing.T) {
 			if err == nil && asked.Add(1)%2 == 0 { // like the random order of a map, but reliably different
 				events[0].(*orderv1.OrderPaid).Units++
 			}
+
 			return events, err
 		}),
 		"loops": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 			if c.Stream == "o-7" {
 				<-release
 			}
+
 			return usual(c, s)
 		}),
 	})
@@ -84,6 +89,7 @@ func TestBadVersions(t *testing.T) {
 		for _, d := range r.Differences {
 			out = append(out, fmt.Sprintf("%s %s/%s %d", d.Kind, d.Control, d.Candidate, d.Count))
 		}
+
 		slices.Sort(out)
 		return out
 	}
@@ -104,14 +110,17 @@ func TestBadVersions(t *testing.T) {
 			if r.Commands != 3*n || r.Agree+r.Differ != 3*n || !r.Deterministic || r.Versions[1].Nondeterministic != 0 {
 				t.Errorf("%+v", r)
 			}
+
 			if wantPanics := map[bool]int64{true: 2 * n}[name == "panics"]; r.Versions[1].Panics != wantPanics {
 				t.Errorf("%d panics, want %d", r.Versions[1].Panics, wantPanics)
 			}
 		})
 	}
+
 	t.Run("panic is shown", func(t *testing.T) {
 		r := l.run(typ, candidateOf("panics"))
-		if e := r.Versions[1].Examples["panic"]; e == nil || e.Candidate.Outcome != "panicked" || e.Candidate.Message != "out of paper" {
+		if e := r.Versions[1].Examples["panic"]; e == nil || e.Candidate.Outcome != "panicked" ||
+			e.Candidate.Message != "out of paper" {
 			t.Errorf("%+v", e)
 		}
 	})
@@ -119,7 +128,13 @@ func TestBadVersions(t *testing.T) {
 		for _, tc := range []struct {
 			control, candidate string
 			passed             bool
-		}{{"v1", "panics", false}, {"panics", "v1", true}, {"v1", "fickle", false}, {"fickle", "v1", false}, {"v1", "renamed", true}} {
+		}{
+			{"v1", "panics", false},
+			{"panics", "v1", true},
+			{"v1", "fickle", false},
+			{"fickle", "v1", false},
+			{"v1", "renamed", true},
+		} {
 			r := l.run(typ, func(c *replay.Config) { c.Control, c.Candidate = tc.control, tc.candidate })
 			r.Judge(replay.Thresholds{Diff: new(1.0)})
 			if r.Verdict.Passed != tc.passed {
@@ -129,13 +144,16 @@ func TestBadVersions(t *testing.T) {
 	})
 	t.Run("fickle", func(t *testing.T) {
 		r := l.run(typ, candidateOf("fickle"))
-		if r.Versions[1].Nondeterministic == 0 || r.Versions[1].Examples["nondeterministic"] == nil || !r.Deterministic {
+		if r.Versions[1].Nondeterministic == 0 || r.Versions[1].Examples["nondeterministic"] == nil ||
+			!r.Deterministic {
 			t.Errorf("%+v, the control deterministic: %v", r.Versions[1], r.Deterministic)
 		}
+
 		// If it is the control, the report says so first.
 		r = l.run(typ, func(c *replay.Config) { c.Control, c.Candidate = "fickle", "v1" })
 		var text strings.Builder
-		if err := r.Table(&text); err != nil || r.Deterministic || !strings.Contains(text.String(), "fickle is NOT deterministic") {
+		if err := r.Table(&text); err != nil || r.Deterministic ||
+			!strings.Contains(text.String(), "fickle is NOT deterministic") {
 			t.Errorf("deterministic: %v\n%s", r.Deterministic, text.String())
 		}
 	})
@@ -145,9 +163,11 @@ func TestBadVersions(t *testing.T) {
 		if v.Stuck != 1 || v.Examples["stuck"] == nil || v.Examples["stuck"].Stream != "o-7" || r.Speed != nil {
 			t.Errorf("%+v, speed %v", v, r.Speed)
 		}
+
 		if left := r.Skipped["version_left_behind"]; r.Commands+left != 3*n || r.Differ != 1 {
 			t.Errorf("%d compared, %d left, %d differ", r.Commands, left, r.Differ)
 		}
+
 		r.Judge(replay.Thresholds{Diff: new(1.0)})
 		if r.Verdict.Passed {
 			t.Error("an incomplete comparison has passed")
@@ -155,7 +175,9 @@ func TestBadVersions(t *testing.T) {
 	})
 	t.Run("the control loops", func(t *testing.T) {
 		r := l.run(typ, func(c *replay.Config) {
-			c.Control, c.Candidate, c.Workers = "loops", "v1", 1
+			c.Control = "loops"
+			c.Candidate = "v1"
+			c.Workers = 1
 		})
 		if r.Versions[0].Stuck != 1 || r.Versions[1].Stuck != 0 {
 			t.Errorf("%+v", r.Versions)
@@ -169,29 +191,38 @@ func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
 	l := newLab(t, 1)
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
-	typ := orders(t, map[string]decide{"loops": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
-		if c.Stream == "o-2" {
-			<-release
-		}
-		return usual(c, s)
-	})})
+	typ := orders(t, map[string]decide{
+		"loops": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+			if c.Stream == "o-2" {
+				<-release
+			}
+
+			return usual(c, s)
+		}),
+	})
 	const n = 5
 	l.history(typ, n)
 	for i, names := range [][2]string{{"loops", "v1"}, {"v1", "loops"}} {
 		cfg := l.config(typ, func(c *replay.Config) {
-			c.Control, c.Candidate, c.Diverge, c.Budget = names[0], names[1], true, 50*time.Millisecond
+			c.Control = names[0]
+			c.Candidate = names[1]
+			c.Diverge = true
+			c.Budget = 50 * time.Millisecond
 		})
-		ctx, ended := l.context(), make(chan *replay.Report, 1)
+		ctx := l.context()
+		ended := make(chan *replay.Report, 1)
 		go func() {
 			r, err := replay.Run(ctx, cfg)
 			if err != nil {
 				t.Error(err)
 			}
+
 			ended <- r
 		}()
 		select {
 		case r := <-ended:
-			if r != nil && (r.Versions[i].Stuck != 1 || r.Versions[1-i].Stuck != 0 || r.Differ != 1 || !r.Deterministic) {
+			if r != nil && (r.Versions[i].Stuck != 1 || r.Versions[1-i].Stuck != 0 || r.Differ != 1 ||
+				!r.Deterministic) {
 				t.Errorf("%v: %+v, %d differ, determinism %+v", names, r.Versions, r.Differ, r.Determinism)
 			}
 		case <-ctx.Done():
@@ -210,18 +241,24 @@ func TestAControlThatHasChanged(t *testing.T) {
 		if err == nil && c.Stream == "o-3" {
 			events[0].(*orderv1.OrderPaid).Units++
 		}
+
 		return events, err
 	}))
 	r := l.run(typ)
 	if r.Deterministic || r.Determinism.Checked != 15 || r.Determinism.Differ != 1 || len(r.Determinism.Examples) != 1 {
 		t.Fatalf("%+v", r.Determinism)
 	}
+
 	e := r.Determinism.Examples[0]
-	if e.Stream != "o-3" || strings.Contains(string(e.Control.Events[0].Data), `"units":2`) || !strings.Contains(string(e.Candidate.Events[0].Data), `"units":2`) {
+	if e.Stream != "o-3" || strings.Contains(string(e.Control.Events[0].Data), `"units":2`) ||
+		!strings.Contains(string(e.Candidate.Events[0].Data), `"units":2`) {
 		t.Errorf("%+v", e)
 	}
+
 	// v2 made no decisions live, so there is nothing to check it against.
-	if r := l.run(typ, func(c *replay.Config) { c.Control, c.Candidate = "v2", "v1" }); !r.Deterministic || r.Determinism.Checked != 0 {
+	if r := l.run(typ, func(c *replay.Config) {
+		c.Control, c.Candidate = "v2", "v1"
+	}); !r.Deterministic || r.Determinism.Checked != 0 {
 		t.Errorf("%+v", r.Determinism)
 	}
 }

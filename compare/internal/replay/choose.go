@@ -11,7 +11,12 @@ import (
 
 // choose selects cfg.Streams of the streams that have decisions in the range: those whose IDs have the smallest
 // hashes. The selection is as good as random, but the same each time.
-func choose(ctx context.Context, cfg *Config, outcomes map[int32]span, read func(int64)) (map[event.StreamKey]bool, error) {
+func choose(
+	ctx context.Context,
+	cfg *Config,
+	outcomes map[int32]span,
+	read func(int64),
+) (map[event.StreamKey]bool, error) {
 	var names record.Names
 	d := draw{in: map[event.StreamKey]bool{}}
 	for _, s := range outcomes {
@@ -19,6 +24,7 @@ func choose(ctx context.Context, cfg *Config, outcomes map[int32]span, read func
 		if err != nil {
 			return nil, err
 		}
+
 		for {
 			r, err := t.record(ctx)
 			if err != nil || r == nil {
@@ -26,14 +32,18 @@ func choose(ctx context.Context, cfg *Config, outcomes map[int32]span, read func
 				if err != nil {
 					return nil, err
 				}
+
 				break
 			}
+
 			o, err := record.ParseOutcome(r, cfg.Log.Name, &names)
-			if err == nil && cfg.inRange(o.RecordedTime) && !o.Replayed && (o.Kind == event.Accepted || o.Kind == event.Rejected) {
+			if err == nil && cfg.inRange(o.RecordedTime) && !o.Replayed &&
+				(o.Kind == event.Accepted || o.Kind == event.Rejected) {
 				d.offer(o.Address().Key(), cfg.Streams)
 			}
 		}
 	}
+
 	return d.in, nil
 }
 
@@ -54,6 +64,7 @@ func (d *draw) offer(id event.StreamKey, size int) {
 	default:
 		return
 	}
+
 	heap.Push(&d.heap, ticket{h, id})
 	d.in[id] = true
 }

@@ -19,6 +19,7 @@ func TestDraw(t *testing.T) {
 		for _, i := range rand.New(rand.NewPCG(uint64(round), 0)).Perm(3 * streams) {
 			d.offer(event.StreamKey(fmt.Sprint("order-", i%streams)), size)
 		}
+
 		if len(d.in) != size || len(d.heap) != size {
 			t.Fatalf("%d drawn", len(d.in))
 		}
@@ -29,12 +30,14 @@ func TestDraw(t *testing.T) {
 			t.Fatal("the selection depends on the order")
 		}
 	}
+
 	low := 0
 	for i := range streams / 2 {
 		if first[event.StreamKey(fmt.Sprint("order-", i))] {
 			low++
 		}
 	}
+
 	if low < 30 || low > 70 {
 		t.Errorf("%d of 100 are from the first half: similar names are selected together", low)
 	}

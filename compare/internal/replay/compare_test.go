@@ -42,40 +42,53 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := l.run(typ, change)
-			if r.Control != "v1" || r.Candidate != "v2" || r.Commands != 180 || r.Agree != 150 || r.Differ != 30 || r.Range.Streams != 60 {
+			if r.Control != "v1" || r.Candidate != "v2" || r.Commands != 180 || r.Agree != 150 || r.Differ != 30 ||
+				r.Range.Streams != 60 {
 				t.Errorf("%+v", r)
 			}
+
 			if !r.Deterministic || r.Determinism.Checked != 180 || r.Determinism.Differ != 0 {
 				t.Errorf("determinism %+v", r.Determinism)
 			}
 			if len(r.Differences) != 1 {
 				t.Fatalf("differences %+v", r.Differences)
 			}
+
 			d := r.Differences[0]
-			if d.Kind != replay.KindEvents || d.Command != "order.v1.PayOrder" || d.Count != 30 || d.Share != 30.0/180 || len(d.Examples) != 3 {
+			if d.Kind != replay.KindEvents || d.Command != "order.v1.PayOrder" || d.Count != 30 ||
+				d.Share != 30.0/180 || len(d.Examples) != 3 {
 				t.Errorf("difference %+v", d)
 			}
-			if data := string(d.Examples[0].Candidate.Events[0].Data); !strings.Contains(data, `"shipping":{"amount":"2.99"`) {
+
+			if data := string(d.Examples[0].Candidate.Events[0].Data); !strings.Contains(data,
+				`"shipping":{"amount":"2.99"`) {
 				t.Errorf("example %s", data)
 			}
+
 			for i, want := range []struct {
 				name               string
 				control, candidate float64
 			}{{"revenue", 1470, 1470 + 30*2.99}, {"orders", 60, 60}, {"rejection_rate", 1.0 / 3, 1.0 / 3}} {
 				m := r.Metrics[i]
-				if m.Name != want.name || math.Abs(m.Control-want.control) > 1e-6 || math.Abs(m.Candidate-want.candidate) > 1e-6 || m.Streams != 60 || m.Note != "" {
+				if m.Name != want.name || math.Abs(m.Control-want.control) > 1e-6 ||
+					math.Abs(m.Candidate-want.candidate) > 1e-6 || m.Streams != 60 || m.Note != "" {
 					t.Errorf("metric %+v, want %+v", m, want)
 				}
 			}
+
 			revenue := r.Metrics[0]
 			// Half of the streams pay 2.99 more. That is 1.495 on average, ± t(59)·s/√60 = 2.001·1.5076/7.746.
-			if low, high := revenue.Difference.Low, revenue.Difference.High; math.Abs(low-66.33) > 0.01 || math.Abs(high-113.07) > 0.01 {
+			if low, high := revenue.Difference.Low, revenue.Difference.High; math.Abs(low-66.33) > 0.01 ||
+				math.Abs(high-113.07) > 0.01 {
 				t.Errorf("revenue differs by %v to %v", low, high)
 			}
+
 			if revenue.Relative == nil || math.Abs(revenue.Relative.Value-89.7/1470) > 1e-9 {
 				t.Errorf("relative %+v", revenue.Relative)
 			}
-			if s := r.Speed; s == nil || s.Samples != 180 || s.Note != "" || s.Control.P50Ns <= 0 || s.Control.Allocations < 1 || !(s.Ratio.Low <= s.Ratio.Value && s.Ratio.Value <= s.Ratio.High) {
+
+			if s := r.Speed; s == nil || s.Samples != 180 || s.Note != "" || s.Control.P50Ns <= 0 ||
+				s.Control.Allocations < 1 || !(s.Ratio.Low <= s.Ratio.Value && s.Ratio.Value <= s.Ratio.High) {
 				t.Errorf("speed %+v", s)
 			}
 		})
@@ -90,15 +103,19 @@ func TestAfterAPromotion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := l.run(typ)
 	var text strings.Builder
-	if err := r.Table(&text); err != nil || r.Control != "v2" || r.Deterministic || !strings.Contains(text.String(), "name it with --served") {
+	if err := r.Table(&text); err != nil || r.Control != "v2" || r.Deterministic ||
+		!strings.Contains(text.String(), "name it with --served") {
 		t.Errorf("deterministic %v\n%s", r.Deterministic, text.String())
 	}
+
 	r = l.run(typ, func(c *replay.Config) { c.Served = order.V1 })
 	if r.Control != "v1" || r.Candidate != "v2" || !r.Deterministic || r.Determinism.Checked != 60 || r.Differ != 15 {
 		t.Errorf("%+v", r)
 	}
+
 	r = l.run(typ, func(c *replay.Config) { c.Served, c.Control = order.V1, order.V2 })
 	if !r.Deterministic || r.Determinism.Checked != 0 || r.Candidate != "v1" {
 		t.Errorf("%+v", r)
@@ -109,9 +126,11 @@ func TestAfterAPromotion(t *testing.T) {
 // not make it nondeterministic.
 func TestDivergeAfterAnExperiment(t *testing.T) {
 	l := newLab(t, 1)
-	typ := orders(t, map[string]decide{"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
-		return nil, event.Reject("closed", "we are closed")
-	})})
+	typ := orders(t, map[string]decide{
+		"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
+			return nil, event.Reject("closed", "we are closed")
+		}),
+	})
 	l.serve(typ, func(l live) {
 		for _, id := range []event.StreamID{"o-1", "o-2"} {
 			l.do("", string(id), place("30.00"))
@@ -119,9 +138,12 @@ func TestDivergeAfterAnExperiment(t *testing.T) {
 			if id == "o-1" {
 				c.Variant = "trial=strict@ann"
 			}
-			if o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, nil); err != nil || (o.Kind == event.Rejected) != (id == "o-1") {
+
+			if o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, nil); err != nil ||
+				(o.Kind == event.Rejected) != (id == "o-1") {
 				t.Fatal(o, err)
 			}
+
 			l.do("", string(id), &orderv1.ShipOrder{}) // the first was not paid
 		}
 	})
@@ -158,10 +180,12 @@ func TestPartOfHistory(t *testing.T) {
 		for i := range 20 {
 			l.do("", fmt.Sprint("o-", i), place("11.77"))
 		}
+
 		noon = hour(12)
 		for i := range 20 {
 			l.do("", fmt.Sprint("o-", i), &orderv1.PayOrder{})
 		}
+
 		evening = hour(18)
 		for i := range 20 {
 			l.do("", fmt.Sprint("o-", i), &orderv1.ShipOrder{})
@@ -180,20 +204,24 @@ func TestPartOfHistory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := l.run(typ, func(c *replay.Config) { c.From, c.To = tc.from, tc.to })
 			if r.Commands != tc.commands || r.Differ != tc.differ || !r.Deterministic || r.Range.Covered != 1 {
-				t.Errorf("%d commands, %d differ, deterministic %v, %+v", r.Commands, r.Differ, r.Deterministic, r.Range)
+				t.Errorf("%d commands, %d differ, deterministic %v, %+v",
+					r.Commands, r.Differ, r.Deterministic, r.Range)
 			}
 		})
 	}
+
 	var drawn [2][]string
 	for i := range drawn {
 		r := l.run(typ, func(c *replay.Config) { c.Streams, c.Examples = 7, 20 })
 		if r.Commands != 21 || r.Range.Streams != 7 || r.Differ != 7 || !r.Deterministic {
 			t.Errorf("%d commands of %d streams, %d differ", r.Commands, r.Range.Streams, r.Differ)
 		}
+
 		for _, e := range r.Differences[0].Examples {
 			drawn[i] = append(drawn[i], string(e.Stream))
 		}
 	}
+
 	if !slices.Equal(drawn[0], drawn[1]) {
 		t.Errorf("drawn %v, then %v", drawn[0], drawn[1])
 	}
@@ -208,14 +236,20 @@ func TestWhatWasNotDecided(t *testing.T) {
 		l.do("place", "o-1", place("11.77")) // a repeat
 		l.do("", "o-1", &orderv1.AddLine{})  // invalid
 		c := event.Command{Stream: "o-1", Type: "order.v1.PayOrder", ExpectedVersion: new(event.Version(7))}
-		if o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, nil); err != nil || o.Kind != event.Conflict {
+		if o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, nil); err != nil ||
+			o.Kind != event.Conflict {
 			t.Fatal(o, err)
 		}
+
 		l.do("", "o-1", &orderv1.CancelOrder{})
 		l.do("", "o-1", &orderv1.CancelOrder{}) // nothing to do
 	})
 	r := l.run(typ)
-	if want := map[string]int64{"repeated": 1, "invalid": 1, "conflict": 1}; r.Commands != 3 || !maps.Equal(r.Skipped, want) || !r.Deterministic {
+	if want := map[string]int64{
+		"repeated": 1,
+		"invalid":  1,
+		"conflict": 1,
+	}; r.Commands != 3 || !maps.Equal(r.Skipped, want) || !r.Deterministic {
 		t.Errorf("%d commands, skipped %v, deterministic %v", r.Commands, r.Skipped, r.Deterministic)
 	}
 }
@@ -231,15 +265,21 @@ func TestExpiredCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	if _, err := kadm.NewClient(cl).DeleteRecords(l.context(), kadm.OffsetsFromRecords(kgo.Record{Topic: topics.Commands, Offset: 12})); err != nil {
+	if _, err := kadm.NewClient(cl).DeleteRecords(l.context(),
+		kadm.OffsetsFromRecords(kgo.Record{Topic: topics.Commands, Offset: 12})); err != nil {
 		t.Fatal(err)
 	}
+
 	r := l.run(typ) // 3 commands per order: all of the first four orders, and the first one of the fifth, are gone
-	if r.Commands != 17 || !r.Deterministic || r.Range.Expired != 9 || r.Range.Covered != 11.0/20 || r.Range.Since == nil {
+	if r.Commands != 17 || !r.Deterministic || r.Range.Expired != 9 || r.Range.Covered != 11.0/20 ||
+		r.Range.Since == nil {
 		t.Errorf("%d commands, %+v, deterministic %v", r.Commands, r.Range, r.Deterministic)
 	}
+
 	var text strings.Builder
-	if err := r.Table(&text); err != nil || !strings.Contains(text.String(), "Only 55.00 % of the commands that led to events in the range still exist; 9 have expired") {
+	if err := r.Table(&text); err != nil ||
+		!strings.Contains(text.String(),
+			"Only 55.00 % of the commands that led to events in the range still exist; 9 have expired") {
 		t.Error(text.String())
 	}
 }
@@ -260,11 +300,13 @@ func TestItOnlyReads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ends.Each(func(o kadm.ListedOffset) { out = append(out, fmt.Sprint(o.Topic, o.Partition, o.Offset)) })
 		groups, err := adm.ListGroups(l.context())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		out = append(out, groups.Groups()...)
 		slices.Sort(out)
 		return out
@@ -289,7 +331,8 @@ func TestBadConfig(t *testing.T) {
 	} {
 		cfg := replay.Config{Kafka: kafka, Type: typ}
 		change(&cfg)
-		if _, err := replay.Run(context.Background(), cfg); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+		if _, err := replay.Run(context.Background(), cfg); !errors.Is(err, event.ErrConfig) ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}

@@ -21,8 +21,8 @@ type Config struct {
 	Kafka []kgo.Opt
 	// Prefix is the prefix of the topics; the default is "cqrsflow".
 	Prefix string
-	// Type is the aggregate type. Log is its boundary, if it is in one; all transactions in that are compared, too, because any may have a
-	// step of the type.
+	// Type is the aggregate type. Log is its boundary, if it is in one; all transactions in that are compared, too,
+	// because any may have a step of the type.
 	Type, Log *aggregates.Type
 	// Control and Candidate are the names of the variants to compare. Control defaults to Served, and Candidate to
 	// the first other variant.
@@ -68,6 +68,7 @@ func (c Config) withDefaults() (Config, error) {
 	if len(c.Kafka) == 0 || c.Type == nil {
 		return bad("Kafka and Type are required")
 	}
+
 	c.Log = cmp.Or(c.Log, c.Type)
 	names := c.Type.Variants()
 	c.Served = cmp.Or(c.Served, names[0])
@@ -75,6 +76,7 @@ func (c Config) withDefaults() (Config, error) {
 	if i := slices.IndexFunc(names, func(n string) bool { return n != c.Control }); c.Candidate == "" && i >= 0 {
 		c.Candidate = names[i]
 	}
+
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.Budget = cmp.Or(c.Budget, time.Second)
 	c.Examples = cmp.Or(c.Examples, 3)
@@ -85,14 +87,17 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Candidate == "" {
 		return bad("%s has only one variant, %s; register another one in its Spec", c.Type.Name, names[0])
 	}
+
 	for _, n := range []string{c.Served, c.Control, c.Candidate} {
 		if !slices.Contains(names, n) {
 			return bad("%s has no variant %q; it has %s", c.Type.Name, n, strings.Join(names, ", "))
 		}
 	}
+
 	switch {
 	case !c.From.IsZero() && !c.To.IsZero() && !c.From.Before(c.To):
-		return bad("the range from %s to %s is empty: From must be before To", c.From.Format(time.RFC3339), c.To.Format(time.RFC3339))
+		return bad("the range from %s to %s is empty: From must be before To",
+			c.From.Format(time.RFC3339), c.To.Format(time.RFC3339))
 	case c.Streams < 0:
 		return bad("Streams is %d; it must be at least 1, or 0 for all", c.Streams)
 	case c.Budget < time.Millisecond:
@@ -106,9 +111,11 @@ func (c Config) withDefaults() (Config, error) {
 	case c.Workers < 1 || c.Workers > 64:
 		return bad("Workers is %d; it must be 1 to 64", c.Workers)
 	}
+
 	if c.Progress == nil {
 		c.Progress = func(int64, int64) {}
 	}
+
 	return c, nil
 }
 

@@ -86,6 +86,7 @@ func kindOf(a, b *verdict) string {
 	case b.rejected:
 		return KindRejects
 	}
+
 	return KindEvents
 }
 
@@ -101,10 +102,12 @@ func inShort(v *verdict) string {
 	case len(v.events) == 0:
 		return "nothing"
 	}
+
 	types := make([]string, len(v.events))
 	for i := range v.events {
 		types[i] = v.events[i].typ
 	}
+
 	return strings.Join(types, " + ")
 }
 
@@ -118,13 +121,16 @@ func said(codec aggregates.Codec, v *verdict) Said {
 	case !v.rejected:
 		out.Outcome = "accepted"
 	}
+
 	for i := range v.events {
 		told := Told{Type: v.events[i].typ}
 		if i < len(v.bodies) {
 			told.Data = asJSON(codec, v.bodies[i])
 		}
+
 		out.Events = append(out.Events, told)
 	}
+
 	return out
 }
 
@@ -139,6 +145,7 @@ func asJSON(codec aggregates.Codec, body any) (data json.RawMessage) {
 	if err != nil || !json.Valid(b) {
 		return nil
 	}
+
 	return b
 }
 
@@ -158,11 +165,14 @@ func (d differences) add(g group, examples int, example func() Example) {
 		if len(d) >= maxGroups {
 			g = group{g.kind, "others", "others", "others"}
 		}
-		if known, ok = d[g]; !ok {
+
+		known, ok = d[g]
+		if !ok {
 			known = &Difference{Kind: g.kind, Command: g.command, Control: g.control, Candidate: g.candidate}
 			d[g] = known
 		}
 	}
+
 	known.Count++
 	if len(known.Examples) < examples {
 		known.Examples = append(known.Examples, example())
@@ -176,6 +186,7 @@ func (d differences) merge(other differences, examples int) {
 			d[g] = o
 			continue
 		}
+
 		known.Count += o.Count
 		known.Examples = append(known.Examples, o.Examples...)
 		known.Examples = known.Examples[:min(len(known.Examples), examples)]
@@ -190,6 +201,7 @@ func (d differences) sorted(commands int64) []Difference {
 		known.Share = share(known.Count, commands)
 		out = append(out, known)
 	}
+
 	slices.SortFunc(out, func(a, b Difference) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Command, b.Command),
 			cmp.Compare(a.Control, b.Control), cmp.Compare(a.Candidate, b.Candidate))
@@ -201,5 +213,6 @@ func share(n, of int64) float64 {
 	if of == 0 {
 		return 0
 	}
+
 	return float64(n) / float64(of)
 }

@@ -56,6 +56,7 @@ func (j *join) next(ctx context.Context, into *recorded, past func(*event.Envelo
 	if r == nil {
 		return false, j.rest(ctx, past)
 	}
+
 	into.command = r
 	for {
 		e, err := j.peekEvent(ctx)
@@ -65,13 +66,16 @@ func (j *join) next(ctx context.Context, into *recorded, past func(*event.Envelo
 		if e == nil || e.CommandOffset > r.Offset {
 			break
 		}
+
 		if e.CommandOffset == r.Offset {
 			into.events = append(into.events, *e)
 		} else if err := past(e); err != nil {
 			return false, err
 		}
+
 		j.event = nil
 	}
+
 	for {
 		o, err := j.peekOutcome(ctx)
 		if err != nil {
@@ -83,9 +87,12 @@ func (j *join) next(ctx context.Context, into *recorded, past func(*event.Envelo
 		if o.CommandOffset == r.Offset {
 			into.outcome = o
 		}
+
 		j.outcome = nil
 	}
-	into.open = into.outcome != nil && len(into.outcome.Events) > len(into.events) && !into.outcome.Replayed && j.event == nil
+
+	into.open = into.outcome != nil && len(into.outcome.Events) > len(into.events) && !into.outcome.Replayed &&
+		j.event == nil
 	return true, nil
 }
 
@@ -96,9 +103,11 @@ func (j *join) rest(ctx context.Context, past func(*event.Envelope) error) error
 		if err != nil || e == nil {
 			return err
 		}
+
 		if err := past(e); err != nil {
 			return err
 		}
+
 		j.event = nil
 	}
 }
@@ -109,21 +118,26 @@ func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 		if r == nil || err != nil {
 			return nil, err
 		}
+
 		var env event.Envelope
 		if err := record.ParseEvent(r, j.aggregate, &j.names, &env); err != nil {
 			if errors.Is(err, event.ErrForeign) {
 				j.foreign++
 				continue
 			}
+
 			return nil, err
 		}
+
 		if r.Offset < j.lost {
 			env.CommandOffset = lostCommand
 		} else if err := ordered(r, &j.lastEvent, env.CommandOffset); err != nil {
 			return nil, err
 		}
+
 		j.event = &env
 	}
+
 	return j.event, nil
 }
 
@@ -133,19 +147,24 @@ func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 		if r == nil || err != nil {
 			return nil, err
 		}
+
 		o, err := record.ParseOutcome(r, j.aggregate, &j.names)
 		if errors.Is(err, event.ErrForeign) {
 			j.foreign++
 			continue
 		}
+
 		if err != nil {
 			return nil, err
 		}
+
 		if err := ordered(r, &j.lastOutcome, o.CommandOffset); err != nil {
 			return nil, err
 		}
+
 		j.outcome = &o
 	}
+
 	return j.outcome, nil
 }
 
@@ -153,10 +172,13 @@ func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 // and the log has not been recovered.
 func ordered(r *kgo.Record, last *int64, offset int64) error {
 	if offset < *last {
-		return fmt.Errorf("%w: %s/%d@%d refers to command %d, after a record that refers to command %d: the commands topic was lost and recreated. "+
-			"Until the log is recovered (`cqrsflow recover`), commands from before and after it cannot be distinguished",
+		return fmt.Errorf("%w: %s/%d@%d refers to command %d, after a record that refers to command %d: the "+
+			"commands topic was lost and recreated. "+
+			"Until the log is recovered (`cqrsflow recover`), commands from before and after it cannot be "+
+			"distinguished",
 			event.ErrCorrupt, r.Topic, r.Partition, r.Offset, offset, *last)
 	}
+
 	*last = offset
 	return nil
 }

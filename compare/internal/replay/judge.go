@@ -11,6 +11,7 @@ func (r *replay) flush() error {
 	if len(r.batch) == 0 {
 		return nil
 	}
+
 	tasks := r.batch
 	a, controlStuck := r.decide(control, tasks)
 	b, candidateStuck := r.decide(candidate, tasks[:len(a)])
@@ -19,6 +20,7 @@ func (r *replay) flush() error {
 			return err
 		}
 	}
+
 	for i := range tasks {
 		t := &tasks[i]
 		t.entry.busy = false
@@ -27,9 +29,11 @@ func (r *replay) flush() error {
 			va = &a[i]
 			r.check(t, va)
 		}
+
 		if i < len(b) {
 			vb = &b[i]
 		}
+
 		switch {
 		case i < len(b):
 			r.compare(t, va, vb)
@@ -41,6 +45,7 @@ func (r *replay) flush() error {
 			r.tally.uncompared++
 		}
 	}
+
 	r.samples.offer(tasks[:len(b)])
 	if len(b) < len(tasks) {
 		r.batch = nil // an abandoned goroutine may still read it
@@ -48,6 +53,7 @@ func (r *replay) flush() error {
 		clear(tasks)
 		r.batch = tasks[:0]
 	}
+
 	return nil
 }
 
@@ -57,6 +63,7 @@ func (r *replay) decide(which int, tasks []task) (verdicts []verdict, stuck bool
 	if r.subjects[which].out.Load() {
 		return nil, false
 	}
+
 	verdicts = r.subjects[which].judge(tasks, r.cfg.Budget)
 	return verdicts, len(verdicts) < len(tasks)
 }
@@ -68,7 +75,10 @@ func (r *replay) leftBehind(t *task, which int, a, b *verdict) {
 	r.tally.versions[which].stuckAt = &example
 	r.tally.commands++
 	r.tally.differ++
-	r.tally.differences.add(group{KindStuck, t.command[control].Type, inShort(a), inShort(b)}, r.cfg.Examples, func() Example { return example })
+	r.tally.differences.add(group{KindStuck, t.command[control].Type, inShort(a), inShort(b)}, r.cfg.Examples,
+		func() Example {
+			return example
+		})
 }
 
 // check compares the control's decision with the live one if the same variant made it. With Diverge, a stream is
@@ -78,6 +88,7 @@ func (r *replay) check(t *task, v *verdict) {
 	if a, ok := event.ParseAssignment(t.variant); ok {
 		served = a.Variant
 	}
+
 	apart := false
 	for e := range t.entries {
 		apart = apart || e.apart
@@ -90,20 +101,24 @@ func (r *replay) check(t *task, v *verdict) {
 	if apart || served != r.cfg.Control && !r.cfg.Diverge {
 		return
 	}
+
 	past := t.past
 	same := v.same(&past)
 	if !same {
 		past = r.upcast(t)
 		same = v.same(&past)
 	}
+
 	apart = r.cfg.Diverge && !same && !(v.rejected && past.rejected)
 	if served != r.cfg.Control {
 		return
 	}
+
 	r.tally.checked++
 	if same {
 		return
 	}
+
 	r.tally.strayed++
 	if len(r.tally.strays) < r.cfg.Examples {
 		r.tally.strays = append(r.tally.strays, r.example(t, &past, v))
@@ -117,16 +132,27 @@ func (r *replay) upcast(t *task) (v verdict) {
 	defer func() { _ = recover() }() // after a panic, v has the events that were converted so far
 	for _, w := range t.past.events {
 		at := w.stream.In(r.cfg.Log.Name)
-		env := event.Envelope{Aggregate: at.Aggregate, Stream: at.Stream, Type: w.typ, ContentType: w.content, Data: w.data, Time: t.command[control].Time}
+		env := event.Envelope{
+			Aggregate:   at.Aggregate,
+			Stream:      at.Stream,
+			Type:        w.typ,
+			ContentType: w.content,
+			Data:        w.data,
+			Time:        t.command[control].Time,
+		}
 		body, err := r.cfg.Log.DecodeEvent(&env)
 		if err != nil {
 			return t.past
 		}
+
 		if w.typ, w.content, w.data, err = r.cfg.Log.Member(at.Aggregate).Codec.EncodeEvent(nil, body); err != nil {
 			return t.past
 		}
-		v.events, v.bodies = append(v.events, w), append(v.bodies, body)
+
+		v.events = append(v.events, w)
+		v.bodies = append(v.bodies, body)
 	}
+
 	return v
 }
 
@@ -141,6 +167,7 @@ func (r *replay) compare(t *task, a, b *verdict) {
 		r.tally.differences.add(group{kindOf(a, b), t.command[control].Type, inShort(a), inShort(b)}, r.cfg.Examples,
 			func() Example { return r.example(t, a, b) })
 	}
+
 	for i, v := range []*verdict{a, b} {
 		n := &r.tally.versions[i]
 		if v.rejected {
@@ -148,9 +175,11 @@ func (r *replay) compare(t *task, a, b *verdict) {
 		} else {
 			n.accepted++
 		}
+
 		r.noted(&n.panics, &n.panic, v.panicked != "", t, a, b)
 		r.noted(&n.unstable, &n.unstableAt, v.unstable, t, a, b)
 	}
+
 	r.measure(t, a, b)
 	if r.cfg.Diverge {
 		r.move(t, same, a, b)
@@ -162,7 +191,9 @@ func (r *replay) noted(n *int64, first **Example, is bool, t *task, a, b *verdic
 	if !is {
 		return
 	}
-	if *n++; *first == nil {
+
+	*n++
+	if *first == nil {
 		example := r.example(t, a, b)
 		*first = &example
 	}
@@ -175,16 +206,25 @@ func (r *replay) measure(t *task, a, b *verdict) {
 		e.sums = make([]sums, len(r.cfg.Metrics))
 		r.tally.streams++
 	}
+
 	for i, m := range r.cfg.Metrics {
 		to := e.sums[i]
 		for which, v := range []*verdict{a, b} {
-			value, units := m.Of(&Decision{Command: &t.command[which], Body: t.body, Rejected: v.rejected, Code: v.code, Events: v.bodies})
+			value, units := m.Of(&Decision{
+				Command:  &t.command[which],
+				Body:     t.body,
+				Rejected: v.rejected,
+				Code:     v.code,
+				Events:   v.bodies,
+			})
 			to[2*which] += value
 			to[2*which+1] += units
 		}
+
 		if !m.Rate { // the total per stream
 			to[1], to[3] = 1, 1
 		}
+
 		if to != e.sums[i] {
 			move(&r.tally.metrics[i], &e.sums[i], &to)
 			e.sums[i] = to
@@ -200,11 +240,13 @@ func (r *replay) move(t *task, same bool, a, b *verdict) {
 		if !same && !e.split && (byA || byB) {
 			e.split, e.snaps[1] = true, e.snaps[0]
 		}
+
 		for i, v := range []*verdict{a, b} {
 			after, changed := v.after[e.stream]
 			if !changed || i == 1 && !e.split {
 				continue
 			}
+
 			e.snaps[i] = after
 			for _, w := range v.events {
 				if w.stream == e.stream {
@@ -217,7 +259,15 @@ func (r *replay) move(t *task, same bool, a, b *verdict) {
 
 func (r *replay) example(t *task, a, b *verdict) Example {
 	c := &t.command[control]
-	return Example{Stream: t.entry.stream, Version: c.Version, CommandID: c.ID, Partition: r.partition, Offset: t.offset,
-		Time: c.RecordedTime.Format(time.RFC3339Nano), Command: asJSON(r.cfg.Type.Codec, t.body),
-		Control: said(r.cfg.Type.Codec, a), Candidate: said(r.cfg.Type.Codec, b)}
+	return Example{
+		Stream:    t.entry.stream,
+		Version:   c.Version,
+		CommandID: c.ID,
+		Partition: r.partition,
+		Offset:    t.offset,
+		Time:      c.RecordedTime.Format(time.RFC3339Nano),
+		Command:   asJSON(r.cfg.Type.Codec, t.body),
+		Control:   said(r.cfg.Type.Codec, a),
+		Candidate: said(r.cfg.Type.Codec, b),
+	}
 }

@@ -51,14 +51,20 @@ type lab struct {
 
 func newLab(t testing.TB, partitions int32) *lab {
 	t.Helper()
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, append(topics.All(), topology.TopicsOf("", "school").All()...)...),
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1),
+		kfake.SeedTopics(partitions, append(topics.All(), topology.TopicsOf("", "school").All()...)...),
 		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
-	return &lab{t: t, kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)}, dir: t.TempDir()}
+	return &lab{
+		t:     t,
+		kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
+		dir:   t.TempDir(),
+	}
 }
 
 func (l *lab) context() context.Context {
@@ -71,6 +77,7 @@ func (l *lab) clock() time.Time {
 	if at := l.at.Load(); at != nil {
 		return *at
 	}
+
 	return time.Now()
 }
 
@@ -80,6 +87,7 @@ func orders(_ testing.TB, more map[string]decide) *aggregates.Type {
 	for name, d := range more {
 		typ.Funcs.Variants = append(slices.Clip(typ.Funcs.Variants), variant(name, d))
 	}
+
 	return &typ
 }
 
@@ -89,6 +97,7 @@ func variant(name string, d decide) aggregates.Variant {
 		for _, e := range events {
 			out = append(out, e)
 		}
+
 		return out, err
 	}}
 }
@@ -117,19 +126,29 @@ type live struct {
 func (l *lab) serve(typ *aggregates.Type, f func(live)) {
 	l.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
-	cfg := processor.Config{Kafka: l.kafka, Types: []*aggregates.Type{typ}, Dir: l.dir, Workers: 1, Instance: "test",
-		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: l.clock}
+	cfg := processor.Config{
+		Kafka: l.kafka, Types: []*aggregates.Type{typ}, Dir: l.dir, Workers: 1, Instance: "test",
+		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: l.clock,
+	}
 	if l.signer != nil {
 		cfg.Principals = l.signer.Keys
 	}
+
 	p, err := processor.NewProcessor(cfg)
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	pub, err := producer.NewPublisher(l.context(), producer.PublisherConfig{Kafka: l.kafka, Aggregates: []string{typ.Name}, Logger: quiet, Sign: l.signer.Sign})
+
+	pub, err := producer.NewPublisher(l.context(), producer.PublisherConfig{
+		Kafka:      l.kafka,
+		Aggregates: []string{typ.Name},
+		Logger:     quiet,
+		Sign:       l.signer.Sign,
+	})
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() { _ = p.Run(ctx); close(ended) }()
 	defer func() { pub.Close(); stop(); <-ended }()
@@ -143,16 +162,25 @@ func (l live) do(id, stream string, body proto.Message) event.Outcome {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	c := event.Command{ID: id, Stream: event.StreamID(stream), Type: string(body.ProtoReflect().Descriptor().FullName())}
+
+	c := event.Command{
+		ID:     id,
+		Stream: event.StreamID(stream),
+		Type:   string(body.ProtoReflect().Descriptor().FullName()),
+	}
 	o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, data)
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return o
 }
 
 func place(amount string) *orderv1.PlaceOrder {
-	return &orderv1.PlaceOrder{Customer: "ann", Lines: []*orderv1.Line{{Sku: "cd", Quantity: 1, Total: &typev1.Money{Amount: amount, Currency: "USD"}}}}
+	return &orderv1.PlaceOrder{
+		Customer: "ann",
+		Lines:    []*orderv1.Line{{Sku: "cd", Quantity: 1, Total: &typev1.Money{Amount: amount, Currency: "USD"}}},
+	}
 }
 
 // history places n orders of 10 to 39 dollars, pays them, and tries to pay them again, which is rejected.
@@ -177,14 +205,23 @@ func (l *lab) run(typ *aggregates.Type, change ...func(*replay.Config)) *replay.
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return r
 }
 
 func (l *lab) config(typ *aggregates.Type, change ...func(*replay.Config)) replay.Config {
-	cfg := replay.Config{Kafka: l.kafka, Type: typ, Metrics: append(slices.Clone([]replay.Metric{replay.Sum("revenue", "Revenue (paid)", order.Revenue), replay.Sum("orders", "Orders placed", order.Placed)}), replay.RejectionRate)}
+	cfg := replay.Config{
+		Kafka: l.kafka,
+		Type:  typ,
+		Metrics: append(slices.Clone([]replay.Metric{
+			replay.Sum("revenue", "Revenue (paid)", order.Revenue),
+			replay.Sum("orders", "Orders placed", order.Placed),
+		}), replay.RejectionRate),
+	}
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	return cfg
 }
 

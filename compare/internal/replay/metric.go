@@ -32,12 +32,18 @@ type Decision struct {
 }
 
 // RejectionRate is the share of commands that are rejected. It works for every aggregate.
-var RejectionRate = Metric{Name: "rejection_rate", Title: "Rejection rate", Rate: true, Of: func(d *Decision) (value, units float64) {
-	if d.Rejected {
-		return 1, 1
-	}
-	return 0, 1
-}}
+var RejectionRate = Metric{
+	Name:  "rejection_rate",
+	Title: "Rejection rate",
+	Rate:  true,
+	Of: func(d *Decision) (value, units float64) {
+		if d.Rejected {
+			return 1, 1
+		}
+
+		return 0, 1
+	},
+}
 
 // sums are the sums of a metric for one stream: the control's value and units, then the candidate's, as in stats.Sums.
 type sums [4]float64
@@ -58,6 +64,7 @@ func merge(into *stats.Sums, other *stats.Sums) {
 	for i := range other.Sum {
 		into.Sum[i] += other.Sum[i]
 	}
+
 	for i := range other.Products {
 		into.Products[i] += other.Products[i]
 	}
@@ -72,6 +79,7 @@ func Sum(name, title string, of func(events []proto.Message) float64) Metric {
 				events = append(events, m)
 			}
 		}
+
 		return of(events), 0
 	}}
 }

@@ -41,22 +41,31 @@ var then = time.Date(1997, 1, 1, 8, 0, 0, 0, time.UTC)
 
 func (l *lab) byHand() *byHand {
 	l.t.Helper()
-	cl, err := kgo.NewClient(append(l.kafka, kgo.TransactionalID("by-hand"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	cl, err := kgo.NewClient(
+		append(l.kafka, kgo.TransactionalID("by-hand"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.t.Cleanup(cl.Close)
 	return &byHand{lab: l, cl: cl, versions: map[event.StreamID]event.Version{}}
 }
 
 // decided writes a command, its events and its outcome. It must be called within a transaction.
-func (w *byHand) decided(stream event.StreamID, command proto.Message, variant string, offset int64, events ...proto.Message) {
+func (w *byHand) decided(
+	stream event.StreamID,
+	command proto.Message,
+	variant string,
+	offset int64,
+	events ...proto.Message,
+) {
 	w.t.Helper()
 	body := func(m proto.Message) []byte {
 		b, err := proto.Marshal(m)
 		if err != nil {
 			w.t.Fatal(err)
 		}
+
 		return append([]byte{}, b...)
 	}
 	name := func(m proto.Message) string { return string(m.ProtoReflect().Descriptor().FullName()) }
@@ -64,16 +73,38 @@ func (w *byHand) decided(stream event.StreamID, command proto.Message, variant s
 	records := []*kgo.Record{w.enc.Command(&event.Command{ID: id, Type: name(command), Stream: stream},
 		topics.Commands, 0, record.Protobuf, body(command))}
 	w.commands++
-	o := event.Outcome{Aggregate: order.Name, Stream: stream, CommandID: id, Kind: event.Accepted, RecordedTime: then, CommandOffset: offset, Variant: variant}
+	o := event.Outcome{
+		Aggregate:     order.Name,
+		Stream:        stream,
+		CommandID:     id,
+		Kind:          event.Accepted,
+		RecordedTime:  then,
+		CommandOffset: offset,
+		Variant:       variant,
+	}
 	for i, e := range events {
 		w.versions[stream]++
-		env := event.Envelope{Aggregate: order.Name, Stream: stream, Version: w.versions[stream], Type: name(e), Time: then, RecordedTime: then, CausationID: id,
-			CommandOffset: offset, LastOfCommand: i == len(events)-1, ContentType: record.Protobuf, Data: body(e), Variant: variant}
+		env := event.Envelope{
+			Aggregate:     order.Name,
+			Stream:        stream,
+			Version:       w.versions[stream],
+			Type:          name(e),
+			Time:          then,
+			RecordedTime:  then,
+			CausationID:   id,
+			CommandOffset: offset,
+			LastOfCommand: i == len(events)-1,
+			ContentType:   record.Protobuf,
+			Data:          body(e),
+			Variant:       variant,
+		}
 		if !w.without {
 			records = append(records, w.enc.Event(&env, topics.Events))
 		}
+
 		o.Events = append(o.Events, event.Ref{Type: env.Type, Version: env.Version})
 	}
+
 	o.Version = w.versions[stream]
 	records = append(records, w.enc.Outcome(&o, topics.Outcomes))
 	if err := w.cl.ProduceSync(w.context(), records...).FirstErr(); err != nil {
@@ -87,6 +118,7 @@ func (w *byHand) in(commit kgo.TransactionEndTry, f func()) {
 	if err := w.cl.BeginTransaction(); err != nil {
 		w.t.Fatal(err)
 	}
+
 	f()
 	if err := w.cl.EndTransaction(w.context(), commit); err != nil {
 		w.t.Fatal(err)
@@ -100,6 +132,7 @@ func placedFor(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) p
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return events[0]
 }
 
@@ -119,28 +152,38 @@ func TestWhoDecidedLive(t *testing.T) {
 	paidAs := func(d decide, stream event.StreamID, variant string) {
 		placed := placedFor(t, usual, place("11.77"), &orderv1.OrderState{})
 		w.one(stream, place("11.77"), "", placed)
-		w.one(stream, &orderv1.PayOrder{}, variant, placedFor(t, d, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
+		w.one(stream, &orderv1.PayOrder{}, variant,
+			placedFor(t, d, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
 	}
 	paidAs(usual, "o-1", "")
 	paidAs(withShipping, "o-2", "shipping=v2")
 	paidAs(usual, "o-3", "shipping=v1")
-	w.one("o-1", &orderv1.AnnotateOrder{Text: "ring twice"}, "", &orderv1.OrderAnnotated{Text: "ring twice", AnnotatedAt: timestamppb.New(then)})
+	w.one("o-1", &orderv1.AnnotateOrder{Text: "ring twice"}, "", &orderv1.OrderAnnotated{
+		Text:        "ring twice",
+		AnnotatedAt: timestamppb.New(then),
+	})
 	r := l.run(typ)
 	if r.Commands != 7 || r.Differ != 3 || !r.Deterministic || r.Determinism.Checked != 6 {
 		t.Errorf("%+v\n%+v", r, r.Determinism)
 	}
-	if r := l.run(typ, func(c *replay.Config) { c.Control, c.Candidate = "v2", "v1" }); !r.Deterministic || r.Determinism.Checked != 1 {
+
+	if r := l.run(typ, func(c *replay.Config) {
+		c.Control, c.Candidate = "v2", "v1"
+	}); !r.Deterministic || r.Determinism.Checked != 1 {
 		t.Errorf("of v2: %+v", r.Determinism)
 	}
+
 	// Aborted and open transactions are ignored.
 	w.in(kgo.TryAbort, func() { w.decided("o-4", place("1.00"), "", 2*w.commands) })
 	if err := w.cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	w.decided("o-5", place("1.00"), "", 2*w.commands)
 	if r := l.run(typ); r.Commands != 7 || !r.Deterministic {
 		t.Errorf("%d commands, %+v", r.Commands, r.Skipped)
 	}
+
 	if err := w.cl.EndTransaction(w.context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
@@ -166,6 +209,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.signer = &principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.User, ID: "ann"}}
 	var mu sync.Mutex
 	got := map[string]event.Command{}
@@ -178,6 +222,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 		} else if diff := cmp.Diff(got[c.ID], c.Command); diff != "" {
 			t.Errorf("%s (-live +replay):\n%s", c.ID, diff)
 		}
+
 		return usual(c, s)
 	})
 	l.serve(typ, func(l live) {
@@ -187,14 +232,24 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			for _, c := range []event.Command{
-				{ID: string(id) + "-1", Stream: id, Type: "order.v1.PlaceOrder", ExpectedVersion: new(event.Version(0)), Time: then.Add(123456789), CorrelationID: "b", TraceParent: "c"},
+				{
+					ID:              string(id) + "-1",
+					Stream:          id,
+					Type:            "order.v1.PlaceOrder",
+					ExpectedVersion: new(event.Version(0)),
+					Time:            then.Add(123456789),
+					CorrelationID:   "b",
+					TraceParent:     "c",
+				},
 				{ID: string(id) + "-2", Stream: id, Type: "order.v1.PayOrder", ReturnState: true, CausationID: "a"},
 				{ID: string(id) + "-3", Stream: id, Type: "order.v1.PayOrder"},
 			} {
 				if _, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, body); err != nil {
 					t.Fatal(err)
 				}
+
 				body = nil
 			}
 		}
@@ -205,7 +260,10 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 	if len(got) != 15 || got["o-0-1"].Principal != "user:ann" {
 		t.Fatalf("%d decided live", len(got))
 	}
-	if r := l.run(typ, func(c *replay.Config) { c.Candidate = "v1" }); r.Commands != 15 || r.Differ != 0 || !r.Deterministic {
+
+	if r := l.run(typ, func(c *replay.Config) {
+		c.Candidate = "v1"
+	}); r.Commands != 15 || r.Differ != 0 || !r.Deterministic {
 		t.Errorf("%+v", r)
 	}
 }
@@ -236,15 +294,19 @@ func TestAcceptedLossOfCommands(t *testing.T) {
 	w.in(kgo.TryCommit, func() { w.decided("o-1", place("1.00"), "", 9, placed) })
 	w.in(kgo.TryCommit, func() { w.decided("o-2", place("1.00"), "", 2, placed) })
 	w.in(kgo.TryCommit, func() {
-		w.decided("o-1", &orderv1.PayOrder{}, "", 4, placedFor(t, usual, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
+		w.decided("o-1", &orderv1.PayOrder{}, "", 4,
+			placedFor(t, usual, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
 	})
 	l.recovered(`{"format":1,"generation":5,"lost":{"cqrsflow.order.commands":5},"commands":{"next":2,"events":2,"outcomes":2}}`)
 	r := l.run(orders(t, nil))
-	if r.Commands != 2 || !r.Deterministic || r.Determinism.Checked != 2 || r.Range.Lost != 1 || r.Range.Expired != 1 || r.Differ != 1 {
+	if r.Commands != 2 || !r.Deterministic || r.Determinism.Checked != 2 || r.Range.Lost != 1 || r.Range.Expired != 1 ||
+		r.Differ != 1 {
 		t.Errorf("%+v", r)
 	}
+
 	var text strings.Builder
-	if err := r.Table(&text); err != nil || !strings.Contains(text.String(), "1 of the expired commands were lost with their topic") {
+	if err := r.Table(&text); err != nil ||
+		!strings.Contains(text.String(), "1 of the expired commands were lost with their topic") {
 		t.Errorf("%v\n%s", err, &text)
 	}
 }
@@ -261,7 +323,12 @@ func (l *lab) recovered(recovery string) {
 	if _, err := kadm.NewClient(cl).CreateTopic(l.context(), 1, 1, nil, topic); err != nil {
 		l.t.Fatal(err)
 	}
-	if err := cl.ProduceSync(l.context(), &kgo.Record{Topic: topic, Key: []byte("order/0"), Value: []byte(recovery)}).FirstErr(); err != nil {
+
+	if err := cl.ProduceSync(l.context(), &kgo.Record{
+		Topic: topic,
+		Key:   []byte("order/0"),
+		Value: []byte(recovery),
+	}).FirstErr(); err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -270,20 +337,24 @@ func (l *lab) recovered(recovery string) {
 // in everything that follows.
 func TestDiverge(t *testing.T) {
 	l := newLab(t, 1)
-	typ := orders(t, map[string]decide{"closed": func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
-		if _, ok := c.Body.(*orderv1.PlaceOrder); ok && c.Stream != "o-0" {
-			return nil, event.Reject("closed", "we are closed")
-		}
-		if int(c.Version) == 0 && s.GetStatus() != 0 {
-			panic("the version is not that of the state")
-		}
-		return usual(c, s)
-	}})
+	typ := orders(t, map[string]decide{
+		"closed": func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+			if _, ok := c.Body.(*orderv1.PlaceOrder); ok && c.Stream != "o-0" {
+				return nil, event.Reject("closed", "we are closed")
+			}
+			if int(c.Version) == 0 && s.GetStatus() != 0 {
+				panic("the version is not that of the state")
+			}
+
+			return usual(c, s)
+		},
+	})
 	l.history(typ, 20)
 	codes := func(r *replay.Report) (out []string) {
 		for _, d := range r.Differences {
 			out = append(out, fmt.Sprint(d.Control, "/", d.Candidate, " ", d.Count))
 		}
+
 		slices.Sort(out)
 		return out
 	}
@@ -291,12 +362,17 @@ func TestDiverge(t *testing.T) {
 	if got := codes(r); !slices.Equal(got, []string{"order.v1.OrderPlaced/closed 19"}) {
 		t.Errorf("live: %q", got)
 	}
+
 	for _, bytes := range []int64{0, 1} {
 		r = l.run(typ, candidateOf("closed"), func(c *replay.Config) {
 			c.Diverge = true
 			replay.StateBytesForTest(c, bytes)
 		})
-		want := []string{"order.v1.OrderPaid/order_not_found 19", "order.v1.OrderPlaced/closed 19", "order_already_paid/order_not_found 19"}
+		want := []string{
+			"order.v1.OrderPaid/order_not_found 19",
+			"order.v1.OrderPlaced/closed 19",
+			"order_already_paid/order_not_found 19",
+		}
 		if got := codes(r); !slices.Equal(got, want) || r.Mode != "diverge" || !r.Deterministic {
 			t.Errorf("diverge: %q, deterministic %v", got, r.Deterministic)
 		}

@@ -44,9 +44,11 @@ func (r *replay) run(ctx context.Context) error {
 		if !more || rec.open {
 			break
 		}
+
 		if err := r.command(&rec); err != nil {
 			return err
 		}
+
 		if err := r.bound(len(r.batch) == batchSize); err != nil {
 			return err
 		}
@@ -54,6 +56,7 @@ func (r *replay) run(ctx context.Context) error {
 			break // without a control, there is nothing to compare
 		}
 	}
+
 	return r.flush()
 }
 
@@ -62,15 +65,19 @@ func (r *replay) past(e *event.Envelope) error {
 	if !r.folds(e.Key()) {
 		return nil
 	}
-	if r.cfg.inRange(e.RecordedTime) && e.LastOfCommand && (e.Aggregate == r.cfg.Type.Name || e.Transaction.Type != "") {
+
+	if r.cfg.inRange(e.RecordedTime) && e.LastOfCommand &&
+		(e.Aggregate == r.cfg.Type.Name || e.Transaction.Type != "") {
 		r.tally.expired++
 		if e.CommandOffset == lostCommand {
 			r.tally.lost++
 		}
 	}
+
 	if err := r.fold(e); err != nil {
 		return err
 	}
+
 	return r.bound(false)
 }
 
@@ -79,9 +86,11 @@ func (r *replay) bound(full bool) error {
 	if !full && r.states.used <= r.states.limit {
 		return nil
 	}
+
 	if err := r.flush(); err != nil {
 		return err
 	}
+
 	return r.states.trim()
 }
 
@@ -95,11 +104,13 @@ func (r *replay) wants(command *kgo.Record) (wanted, transaction bool) {
 	if r.cfg.Log.Members == nil {
 		return r.folds(event.StreamKey(command.Key)), false
 	}
+
 	key := record.KeyOf(command)
 	t := r.cfg.Log.Member(key.In(r.cfg.Log.Name).Aggregate)
 	if t == nil || r.chosen != nil && !r.chosen[key] {
 		return false, false
 	}
+
 	c, _ := t.CommandOf(string(record.CommandType(command)))
 	return c.Transaction || t.Name == r.cfg.Type.Name, c.Transaction
 }
@@ -111,11 +122,13 @@ func (r *replay) command(rec *recorded) error {
 	if !wanted {
 		return r.foldAll(rec.events)
 	}
+
 	if transaction {
 		if err := r.flush(); err != nil {
 			return err
 		}
 	}
+
 	at, why := r.decided(rec)
 	if !r.begun && !at.IsZero() {
 		r.begun = true
@@ -123,6 +136,7 @@ func (r *replay) command(rec *recorded) error {
 			r.tally.since = at
 		}
 	}
+
 	var t task
 	ok := why == "" && r.cfg.inRange(at)
 	if ok {
@@ -130,20 +144,25 @@ func (r *replay) command(rec *recorded) error {
 		if t, why, err = r.task(rec, at); err != nil {
 			return err
 		}
-		if ok = why == ""; ok && transaction {
+
+		ok = why == ""
+		if ok && transaction {
 			if t.tx, err = r.newTransaction(rec, &t); err != nil {
 				return err
 			}
 		}
 	}
+
 	if why != "" && (at.IsZero() || r.cfg.inRange(at)) {
 		r.tally.skipped[why]++
 	}
+
 	if ok {
 		r.tally.seen(at)
 		if len(rec.events) > 0 {
 			r.tally.changing++
 		}
+
 		t.entry.busy = true
 		r.batch = append(r.batch, t)
 		if transaction {
@@ -151,10 +170,12 @@ func (r *replay) command(rec *recorded) error {
 				return err
 			}
 		}
+
 		if r.cfg.Diverge {
 			return nil
 		}
 	}
+
 	return r.foldAll(rec.events)
 }
 
@@ -163,10 +184,12 @@ func (r *replay) foldAll(events []event.Envelope) error {
 		if !r.folds(events[i].Key()) {
 			continue
 		}
+
 		if err := r.fold(&events[i]); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -178,6 +201,7 @@ func (r *replay) decided(rec *recorded) (at time.Time, why string) {
 	} else if o != nil {
 		at = o.RecordedTime
 	}
+
 	switch {
 	case o == nil && len(rec.events) == 0:
 		return at, "without_outcome"
@@ -187,11 +211,13 @@ func (r *replay) decided(rec *recorded) (at time.Time, why string) {
 		return at, "repeated"
 	case o.Kind == event.Accepted && len(o.Events) != len(rec.events):
 		return at, "without_events"
-	case o.Kind == event.Rejected && (o.Code == codeUndecodable || o.Code == aggregates.CodeNotUnique): // no variant has decided that
+	// no variant has decided that
+	case o.Kind == event.Rejected && (o.Code == codeUndecodable || o.Code == aggregates.CodeNotUnique):
 		return at, o.Code
 	case o.Kind == event.Accepted || o.Kind == event.Rejected:
 		return at, ""
 	}
+
 	return at, o.Kind.String()
 }
 
@@ -201,14 +227,17 @@ func (r *replay) task(rec *recorded, at time.Time) (t task, why string, err erro
 		r.tally.uncompared++
 		return t, "version_left_behind", nil
 	}
+
 	c, content, err := record.ParseCommand(rec.command, r.cfg.Log.Name, r.cfg.Log.Members != nil, &r.names)
 	if err != nil {
 		return t, "unreadable", nil //nolint:nilerr // the format must have changed since it was decided
 	}
+
 	body, err := r.decode(&c, content, rec.command.Value)
 	if err != nil {
 		return t, "unreadable", nil //nolint:nilerr // as above
 	}
+
 	e, err := r.states.get(c.Address().Key())
 	if err != nil {
 		return t, "", err
@@ -216,19 +245,24 @@ func (r *replay) task(rec *recorded, at time.Time) (t task, why string, err erro
 	if e.broken != "" {
 		return t, codeUndecodable, nil
 	}
+
 	if r.cfg.Diverge && e.busy { // its state is still being decided
 		if err := r.flush(); err != nil {
 			return t, "", err
 		}
+
 		if r.subjects[candidate].out.Load() { // it got stuck, so the stream's state has not moved on
 			r.tally.uncompared++
 			return t, "version_left_behind", nil
 		}
 	}
+
 	if c.Time.IsZero() {
 		c.Time = at
 	}
-	c.Time, c.RecordedTime = c.Time.Truncate(time.Microsecond), at
+
+	c.Time = c.Time.Truncate(time.Microsecond)
+	c.RecordedTime = at
 	c.Principal, c.Auth = rec.principal(), ""
 	t = task{entry: e, body: body, moves: r.cfg.Diverge, offset: rec.command.Offset}
 	for i := range t.command {
@@ -236,12 +270,14 @@ func (r *replay) task(rec *recorded, at time.Time) (t task, why string, err erro
 		c.Version = snap.Version
 		t.command[i], t.state[i] = c, snap.State
 	}
+
 	if o := rec.outcome; o != nil {
 		t.variant = o.Variant
 		t.past = verdict{rejected: o.Kind == event.Rejected, code: o.Code, message: o.Message}
 	} else {
 		t.variant = rec.events[0].Variant
 	}
+
 	if len(rec.events) > 0 {
 		t.past.events = make([]written, len(rec.events))
 		for i := range rec.events {
@@ -249,6 +285,7 @@ func (r *replay) task(rec *recorded, at time.Time) (t task, why string, err erro
 			t.past.events[i] = written{ev.Key(), ev.Type, ev.ContentType, ev.Data}
 		}
 	}
+
 	return t, "", nil
 }
 
@@ -257,6 +294,7 @@ func (rec *recorded) principal() string {
 	if rec.outcome != nil {
 		return rec.outcome.Principal
 	}
+
 	return rec.events[0].Principal
 }
 
@@ -264,7 +302,8 @@ func (rec *recorded) principal() string {
 func (r *replay) decode(c *event.Command, content string, data []byte) (body any, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			body, err = nil, fmt.Errorf("%w: panic: %v", event.ErrMalformed, reason)
+			body = nil
+			err = fmt.Errorf("%w: panic: %v", event.ErrMalformed, reason)
 		}
 	}()
 	return r.cfg.Log.Member(c.Aggregate).Codec.DecodeCommand(c.Type, content, data)
@@ -276,16 +315,19 @@ func (r *replay) fold(env *event.Envelope) error {
 	if err != nil || e.broken != "" {
 		return err
 	}
+
 	if r.cfg.Diverge && e.busy {
 		if err := r.flush(); err != nil {
 			return err
 		}
 	}
+
 	r.tally.folded++
 	n := 1
 	if e.split {
 		n = 2
 	}
+
 	for i := range n {
 		if e.snaps[i], err = r.extend(e.typ, e.snaps[i], env, r.cfg.Diverge); errors.Is(err, event.ErrCorrupt) {
 			return fmt.Errorf("partition %d: %w", r.partition, err)
@@ -294,13 +336,19 @@ func (r *replay) fold(env *event.Envelope) error {
 			return nil
 		}
 	}
+
 	r.states.grow(e, n*len(env.Data))
 	return nil
 }
 
 // extend applies an event to a snapshot. A panic becomes an error. loose accepts any version of the event, because
 // with Diverge a version's own stream may have more or fewer events.
-func (r *replay) extend(t *aggregates.Type, s aggregates.Snapshot, env *event.Envelope, loose bool) (next aggregates.Snapshot, err error) {
+func (r *replay) extend(
+	t *aggregates.Type,
+	s aggregates.Snapshot,
+	env *event.Envelope,
+	loose bool,
+) (next aggregates.Snapshot, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("%w: fold %s: panic: %v", event.ErrUndecodable, env.ID(), reason)
@@ -310,9 +358,11 @@ func (r *replay) extend(t *aggregates.Type, s aggregates.Snapshot, env *event.En
 	if !loose {
 		return t.Extend(s, env)
 	}
+
 	state, err := t.Replay(s.State, env)
 	if err != nil {
 		return s, err
 	}
+
 	return aggregates.Snapshot{State: state, Version: s.Version + 1, RecordedTime: env.RecordedTime}, nil
 }

@@ -103,44 +103,81 @@ type Range struct {
 }
 
 func newReport(cfg *Config, t *tally) *Report {
-	r := &Report{Aggregate: cfg.Type.Name, Control: cfg.Control, Candidate: cfg.Candidate, Mode: "live",
-		Commands: t.commands, Agree: t.agree, Differ: t.differ, Deterministic: t.strayed == 0 && t.versions[control].unstable == 0,
-		Determinism: Determinism{Checked: t.checked, Differ: t.strayed, Examples: append([]Example{}, t.strays...)},
-		Differences: t.differences.sorted(t.commands), Skipped: t.skipped}
+	r := &Report{
+		Aggregate:     cfg.Type.Name,
+		Control:       cfg.Control,
+		Candidate:     cfg.Candidate,
+		Mode:          "live",
+		Commands:      t.commands,
+		Agree:         t.agree,
+		Differ:        t.differ,
+		Deterministic: t.strayed == 0 && t.versions[control].unstable == 0,
+		Determinism:   Determinism{Checked: t.checked, Differ: t.strayed, Examples: append([]Example{}, t.strays...)},
+		Differences:   t.differences.sorted(t.commands),
+		Skipped:       t.skipped,
+	}
 	if cfg.Diverge {
 		r.Mode = "diverge"
 	}
 	if t.uncompared > 0 {
 		r.Skipped["version_left_behind"] = t.uncompared
 	}
+
 	for i, name := range []string{cfg.Control, cfg.Candidate} {
 		v := &t.versions[i]
-		out := Version{Name: name, Accepted: v.accepted, Rejected: v.rejected, Panics: v.panics, Nondeterministic: v.unstable, Stuck: v.stuck}
-		for what, e := range map[string]*Example{"panic": v.panic, "stuck": v.stuckAt, "nondeterministic": v.unstableAt} {
+		out := Version{
+			Name:             name,
+			Accepted:         v.accepted,
+			Rejected:         v.rejected,
+			Panics:           v.panics,
+			Nondeterministic: v.unstable,
+			Stuck:            v.stuck,
+		}
+		for what, e := range map[string]*Example{
+			"panic":            v.panic,
+			"stuck":            v.stuckAt,
+			"nondeterministic": v.unstableAt,
+		} {
 			if e != nil {
 				if out.Examples == nil {
 					out.Examples = map[string]*Example{}
 				}
+
 				out.Examples[what] = e
 			}
 		}
+
 		r.Versions = append(r.Versions, out)
 	}
+
 	r.Metrics = []Effect{}
 	for i, m := range cfg.Metrics {
 		r.Metrics = append(r.Metrics, effect(m, t.metrics[i], t.streams))
 	}
+
 	at := func(t time.Time) *time.Time {
 		if t.IsZero() {
 			return nil
 		}
+
 		return &t
 	}
-	r.Range = Range{From: at(cfg.From), To: at(cfg.To), First: at(t.first), Last: at(t.last), Expired: t.expired, Lost: t.lost, Covered: 1, Since: at(t.since),
-		Streams: t.streams, Folded: t.folded}
+	r.Range = Range{
+		From:    at(cfg.From),
+		To:      at(cfg.To),
+		First:   at(t.first),
+		Last:    at(t.last),
+		Expired: t.expired,
+		Lost:    t.lost,
+		Covered: 1,
+		Since:   at(t.since),
+		Streams: t.streams,
+		Folded:  t.folded,
+	}
 	if t.expired > 0 {
 		r.Range.Covered = float64(t.changing) / float64(t.changing+t.expired)
 	}
+
 	return r
 }
 
@@ -150,11 +187,15 @@ func effect(m Metric, all stats.Sums, streams int64) Effect {
 	by := 1.0
 	if m.Rate {
 		if all.Sum[1] > 0 && all.Sum[3] > 0 {
-			e.Control, e.Candidate = all.Sum[0]/all.Sum[1], all.Sum[2]/all.Sum[3]
+			e.Control = all.Sum[0] / all.Sum[1]
+			e.Candidate = all.Sum[2] / all.Sum[3]
 		}
 	} else {
-		e.Control, e.Candidate, by = all.Sum[0], all.Sum[2], float64(streams)
+		e.Control = all.Sum[0]
+		e.Candidate = all.Sum[2]
+		by = float64(streams)
 	}
+
 	d := e.Candidate - e.Control
 	e.Difference = stats.Interval{Value: d, Low: d, High: d}
 	all.N = streams
@@ -164,10 +205,12 @@ func effect(m Metric, all stats.Sums, streams int64) Effect {
 		e.Note = why(err)
 		return e
 	}
+
 	e.Difference = stats.Interval{Value: d, Low: absolute.Low * by, High: absolute.High * by}
 	if relative, err := pairs.Relative(); err == nil {
 		e.Relative = &relative
 	}
+
 	return e
 }
 
@@ -178,6 +221,7 @@ func why(err error) string {
 	case errors.Is(err, stats.ErrNoUnits):
 		return "no interval: nothing to count"
 	}
+
 	return err.Error()
 }
 

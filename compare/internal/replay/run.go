@@ -35,16 +35,19 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l, err := open(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	var total, done atomic.Int64
 	for _, spans := range []map[int32]span{l.commands, l.outcomes, l.events} {
 		for _, s := range spans {
 			total.Add(max(0, s.to-s.from))
 		}
 	}
+
 	read := func(n int64) {
 		if now := done.Add(n); now/1024 != (now-n)/1024 {
 			cfg.Progress(now, total.Load())
@@ -55,15 +58,18 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		for _, s := range l.outcomes {
 			total.Add(max(0, s.to-s.from))
 		}
+
 		if chosen, err = choose(ctx, &cfg, l.outcomes, read); err != nil {
 			return nil, err
 		}
 	}
+
 	var variants [2]aggregates.Variant
 	var out [2]atomic.Bool
 	for i, name := range []string{cfg.Control, cfg.Candidate} {
 		variants[i], _ = cfg.Type.Variant(name)
 	}
+
 	samples := newReservoir(cfg.Samples)
 	partitions := slices.Sorted(maps.Keys(l.commands))
 	tallies := make([]*tally, len(partitions))
@@ -72,32 +78,45 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	for i, p := range partitions {
 		tallies[i] = newTally(len(cfg.Metrics))
 		g.Go(func() error {
-			r := &replay{cfg: &cfg, partition: p, chosen: chosen, tally: tallies[i], samples: samples,
-				states: newStates(cfg.Log, len(cfg.Metrics), cfg.StateBytes/int64(cfg.Workers))}
+			r := &replay{
+				cfg: &cfg, partition: p, chosen: chosen, tally: tallies[i], samples: samples,
+				states: newStates(cfg.Log, len(cfg.Metrics), cfg.StateBytes/int64(cfg.Workers)),
+			}
 			return r.partitionOf(gctx, l, variants, &out, read)
 		})
 	}
+
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
+
 	all := newTally(len(cfg.Metrics))
 	for _, t := range tallies { // in the order of partitions, so that the examples are the same each time
 		all.merge(t, cfg.Examples)
 	}
+
 	rep := newReport(&cfg, all)
 	if !out[control].Load() && !out[candidate].Load() {
 		rep.Speed = measure(ctx, &cfg, variants, samples.samples)
 	}
+
 	cfg.Progress(total.Load(), total.Load())
 	return rep, ctx.Err()
 }
 
 // partitionOf opens the topics of the partition, starts the versions, and runs the replay.
-func (r *replay) partitionOf(ctx context.Context, l *logs, variants [2]aggregates.Variant, out *[2]atomic.Bool, read func(int64)) (err error) {
+func (r *replay) partitionOf(
+	ctx context.Context,
+	l *logs,
+	variants [2]aggregates.Variant,
+	out *[2]atomic.Bool,
+	read func(int64),
+) (err error) {
 	r.join = &join{aggregate: r.cfg.Log.Name}
 	if a := l.recoveries.Of(r.cfg.Log.Name, r.partition); a != nil && a.Commands != nil {
 		r.join.lost = a.Commands.Events
 	}
+
 	for _, t := range []struct {
 		tail  **tail
 		spans map[int32]span
@@ -107,6 +126,7 @@ func (r *replay) partitionOf(ctx context.Context, l *logs, variants [2]aggregate
 		}
 		defer (*t.tail).close()
 	}
+
 	for i := range r.subjects {
 		r.subjects[i] = newSubject(i, variants[i], r.cfg, &out[i])
 		defer r.subjects[i].close()
@@ -123,7 +143,9 @@ func open(ctx context.Context, cfg *Config) (*logs, error) {
 		return nil, fmt.Errorf("%w: compare: %w", event.ErrConfig, err)
 	}
 	defer cl.Close()
-	adm, topics, l := kadm.NewClient(cl), topology.TopicsOf(cfg.Prefix, cfg.Log.Name), &logs{}
+	adm := kadm.NewClient(cl)
+	topics := topology.TopicsOf(cfg.Prefix, cfg.Log.Name)
+	l := &logs{}
 	for _, t := range []struct {
 		into  *map[int32]span
 		topic string
@@ -132,13 +154,17 @@ func open(ctx context.Context, cfg *Config) (*logs, error) {
 			return nil, err
 		}
 	}
+
 	if l.recoveries, err = topology.ReadRecoveries(ctx, cl, cfg.Kafka, cfg.Prefix); err != nil {
 		return nil, err
 	}
+
 	if len(l.commands) != len(l.events) || len(l.commands) != len(l.outcomes) {
-		return nil, fmt.Errorf("%w: %s, %s and %s have %d, %d and %d partitions; all topics of an aggregate type must have the same number", event.ErrCorrupt,
+		return nil, fmt.Errorf("%w: %s, %s and %s have %d, %d and %d partitions; all topics of an aggregate type "+
+			"must have the same number", event.ErrCorrupt,
 			topics.Commands, topics.Events, topics.Outcomes, len(l.commands), len(l.events), len(l.outcomes))
 	}
+
 	l.leaveLost(cfg.Log.Name)
 	return l, nil
 }
@@ -151,8 +177,10 @@ func (l *logs) leaveLost(aggregate string) {
 		if a == nil || a.Commands == nil {
 			continue
 		}
+
 		commands, outcomes := l.commands[n], l.outcomes[n]
-		commands.from, outcomes.from = max(commands.from, a.Commands.Next), max(outcomes.from, a.Commands.Outcomes)
+		commands.from = max(commands.from, a.Commands.Next)
+		outcomes.from = max(outcomes.from, a.Commands.Outcomes)
 		l.commands[n], l.outcomes[n] = commands, outcomes
 	}
 }

@@ -69,6 +69,7 @@ func measure(ctx context.Context, cfg *Config, variants [2]aggregates.Variant, s
 			if ctx.Err() != nil || time.Since(began) > enough {
 				return
 			}
+
 			all[i] = samples[i].measure(variants, i)
 			at.Store(int64(i + 1))
 		}
@@ -85,6 +86,7 @@ func measure(ctx context.Context, cfg *Config, variants [2]aggregates.Variant, s
 				s.Note = "a decision did not finish while it was being measured"
 				return s
 			}
+
 			last = at.Load()
 		}
 	}
@@ -98,6 +100,7 @@ func (s *sample) measure(variants [2]aggregates.Variant, n int) (m measured) {
 			_, _ = s.tx.run(v, variants[v].Name, s.command[v], s.body)
 			return
 		}
+
 		_, _ = variants[v].Decide(s.command[v], s.body, s.state[v])
 	}
 	repeat := [2]int{1, 1}
@@ -108,6 +111,7 @@ func (s *sample) measure(variants [2]aggregates.Variant, n int) (m measured) {
 			repeat[v] = int(leastTimed/max(took, 50*time.Nanosecond)) + 1
 		}
 	}
+
 	var took [2][rounds]float64
 	for round := range rounds {
 		for turn := range 2 {
@@ -116,9 +120,11 @@ func (s *sample) measure(variants [2]aggregates.Variant, n int) (m measured) {
 			for range repeat[v] {
 				decide(v)
 			}
+
 			took[v][round] = max(1, float64(time.Since(began))) / float64(repeat[v])
 		}
 	}
+
 	var before, after runtime.MemStats
 	for v := range took {
 		slices.Sort(took[v][:])
@@ -126,8 +132,10 @@ func (s *sample) measure(variants [2]aggregates.Variant, n int) (m measured) {
 		runtime.ReadMemStats(&before)
 		decide(v)
 		runtime.ReadMemStats(&after)
-		m.allocations[v], m.bytes[v] = float64(after.Mallocs-before.Mallocs), float64(after.TotalAlloc-before.TotalAlloc)
+		m.allocations[v] = float64(after.Mallocs - before.Mallocs)
+		m.bytes[v] = float64(after.TotalAlloc - before.TotalAlloc)
 	}
+
 	return m
 }
 
@@ -139,24 +147,38 @@ func speedOf(all []measured) *Speed {
 	costs := [2]*Cost{&out.Control, &out.Candidate}
 	for i, m := range all {
 		pairs[i] = stats.Durations{Control: m.took[control], Candidate: m.took[candidate]}
-		allocations.Add(stats.Pair{Control: m.allocations[control], Candidate: m.allocations[candidate], ControlUnits: 1, CandidateUnits: 1})
+		allocations.Add(stats.Pair{
+			Control:        m.allocations[control],
+			Candidate:      m.allocations[candidate],
+			ControlUnits:   1,
+			CandidateUnits: 1,
+		})
 		for v, c := range costs {
 			c.Allocations += m.allocations[v] / float64(len(all))
 			c.Bytes += m.bytes[v] / float64(len(all))
 		}
+
 		out.Ratios = append(out.Ratios, m.took[candidate]/m.took[control])
 	}
+
 	slices.Sort(out.Ratios)
 	s, err := stats.CompareSpeed(pairs, 1)
 	if err != nil {
 		out.Note = "too few decisions for a comparison"
 		return out
 	}
-	out.Ratio, out.P50, out.P99, out.Slower = s.Ratio, s.P50, s.P99, s.Slower
-	out.Control.P50Ns, out.Control.P99Ns = s.Control.P50, s.Control.P99
-	out.Candidate.P50Ns, out.Candidate.P99Ns = s.Candidate.P50, s.Candidate.P99
+
+	out.Ratio = s.Ratio
+	out.P50 = s.P50
+	out.P99 = s.P99
+	out.Slower = s.Slower
+	out.Control.P50Ns = s.Control.P50
+	out.Control.P99Ns = s.Control.P99
+	out.Candidate.P50Ns = s.Candidate.P50
+	out.Candidate.P99Ns = s.Candidate.P99
 	if a, err := allocations.Relative(); err == nil {
 		out.Allocations = stats.Interval{Value: 1 + a.Value, Low: 1 + a.Low, High: 1 + a.High}
 	}
+
 	return out
 }

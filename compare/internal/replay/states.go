@@ -39,6 +39,7 @@ func (e *entry) under(which int) aggregates.Snapshot {
 	if e.split {
 		return e.snaps[which]
 	}
+
 	return e.snaps[0]
 }
 
@@ -70,6 +71,7 @@ func (s *states) get(id event.StreamKey) (*entry, error) {
 		s.order.MoveToFront(el)
 		return el.Value.(*entry), nil
 	}
+
 	e := &entry{stream: id, typ: s.typ.Member(id.In(s.typ.Name).Aggregate)}
 	found := false
 	if s.db != nil {
@@ -78,21 +80,25 @@ func (s *states) get(id event.StreamKey) (*entry, error) {
 			err = errors.Join(s.decode(append([]byte(nil), v...), e), closer.Close())
 			found = true
 		}
+
 		if err != nil && !errors.Is(err, pebble.ErrNotFound) {
 			return nil, fmt.Errorf("state of %s/%s: %w", s.typ.Name, id, err)
 		}
 	}
+
 	if e.typ == nil {
 		e.broken = "this program does not have its aggregate type"
 	} else if !found {
 		e.snaps[0] = e.typ.Begin()
 	}
+
 	s.entries[e.stream] = s.order.PushFront(e)
 	s.used += e.bytes + entryOverhead
 	return e, nil
 }
 
-// decodedSize is how many times its encoded size an event takes in a state, measured with the orders of the sample shop.
+// decodedSize is how many times its encoded size an event takes in a state, measured with the orders of the sample
+// shop.
 const decodedSize = 4
 
 // grow records that an event of n bytes was added to a stream.
@@ -110,10 +116,12 @@ func (s *states) trim() error {
 		if err := s.spill(e); err != nil {
 			return fmt.Errorf("state of %s/%s: %w", s.typ.Name, e.stream, err)
 		}
+
 		s.order.Remove(el)
 		delete(s.entries, e.stream)
 		s.used -= e.bytes + entryOverhead
 	}
+
 	return nil
 }
 
@@ -122,6 +130,7 @@ func (s *states) spill(e *entry) (err error) {
 		if s.dir, err = tempDir(); err != nil {
 			return err
 		}
+
 		// There is one database for each partition, so its buffers are small.
 		cache := pebble.NewCache(4 << 20)
 		defer cache.Unref()
@@ -129,13 +138,16 @@ func (s *states) spill(e *entry) (err error) {
 		for i := range opts.Levels {
 			opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		}
+
 		if s.db, err = pebble.Open(s.dir, opts); err != nil {
 			return err
 		}
 	}
+
 	if s.scratch, err = s.encode(s.scratch[:0], e); err != nil {
 		return err
 	}
+
 	return s.db.Set([]byte(e.stream), s.scratch, pebble.NoSync)
 }
 
@@ -152,10 +164,12 @@ func (s *states) encode(b []byte, e *entry) ([]byte, error) {
 	if e.apart {
 		flags |= 8
 	}
+
 	if e.broken != "" {
 		flags |= 4
 		return append(append(b, flags), e.broken...), nil
 	}
+
 	b = append(b, flags)
 	for i := range n {
 		snap := &e.snaps[i]
@@ -165,13 +179,16 @@ func (s *states) encode(b []byte, e *entry) ([]byte, error) {
 		if err != nil {
 			return b, err
 		}
+
 		b = append(binary.AppendUvarint(b, uint64(len(data))), data...)
 	}
+
 	for i := range e.sums {
 		for _, v := range e.sums[i] {
 			b = binary.LittleEndian.AppendUint64(b, math.Float64bits(v))
 		}
 	}
+
 	return b, nil
 }
 
@@ -182,11 +199,13 @@ func (s *states) decode(b []byte, e *entry) error {
 		e.broken = string(b)
 		return nil
 	}
+
 	e.apart = flags&8 != 0
 	n := 1
 	if flags&1 != 0 {
 		e.split, n = true, 2
 	}
+
 	for i := range n {
 		version, k := binary.Uvarint(b)
 		micros, l := binary.Varint(b[k:])
@@ -196,21 +215,26 @@ func (s *states) decode(b []byte, e *entry) error {
 		if err != nil {
 			return err
 		}
+
 		e.snaps[i] = aggregates.Snapshot{State: state, Version: event.Version(version)}
 		if version > 0 {
 			e.snaps[i].RecordedTime = time.UnixMicro(micros).UTC()
 		}
+
 		e.bytes += decodedSize * int(size)
 		b = b[size:]
 	}
+
 	if flags&2 != 0 {
 		e.sums = make([]sums, s.metrics)
 		for i := range e.sums {
 			for k := range e.sums[i] {
-				e.sums[i][k], b = math.Float64frombits(binary.LittleEndian.Uint64(b)), b[8:]
+				e.sums[i][k] = math.Float64frombits(binary.LittleEndian.Uint64(b))
+				b = b[8:]
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -219,8 +243,10 @@ func (s *states) close() error {
 		if s.dir != "" {
 			return os.RemoveAll(s.dir)
 		}
+
 		return nil
 	}
+
 	return errors.Join(s.db.Close(), os.RemoveAll(s.dir))
 }
 

@@ -52,6 +52,7 @@ func (v *verdict) same(w *verdict) bool {
 	if v.rejected || w.rejected {
 		return v.rejected == w.rejected && v.code == w.code
 	}
+
 	return slices.EqualFunc(v.events, w.events, func(a, b written) bool {
 		return a.stream == b.stream && a.typ == b.typ && a.content == b.content && bytes.Equal(a.data, b.data)
 	})
@@ -99,8 +100,10 @@ type assignment struct {
 }
 
 func newSubject(which int, variant aggregates.Variant, cfg *Config, out *atomic.Bool) *subject {
-	s := &subject{which: which, name: variant.Name, variant: variant, eventBytes: cfg.EventBytes, out: out,
-		work: make(chan assignment), done: make(chan struct{}, 1)}
+	s := &subject{
+		which: which, name: variant.Name, variant: variant, eventBytes: cfg.EventBytes, out: out,
+		work: make(chan assignment), done: make(chan struct{}, 1),
+	}
 	go s.run()
 	return s
 }
@@ -117,11 +120,14 @@ func (s *subject) run() {
 				again := s.decide(&a.tasks[i])
 				v.unstable = !v.same(&again)
 			}
+
 			if s.left.Load() {
 				return
 			}
+
 			a.verdicts[i] = v
 		}
+
 		s.at.Store(int64(len(a.tasks)))
 		s.done <- struct{}{}
 	}
@@ -146,6 +152,7 @@ func (s *subject) judge(tasks []task, budget time.Duration) []verdict {
 				s.out.Store(true)
 				return verdicts[:at]
 			}
+
 			last = at
 			timer.Reset(budget)
 		}
@@ -174,34 +181,52 @@ func (s *subject) decide(t *task) (v verdict) {
 			bodies = append(bodies, e.Body)
 		}
 	}
+
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return verdict{rejected: true, code: r.Code, message: r.Message}
 	}
 	if err != nil {
 		return verdict{rejected: true, code: codeInternal, message: err.Error()}
 	}
-	v.bodies, v.events = bodies, make([]written, len(bodies))
+
+	v.bodies = bodies
+	v.events = make([]written, len(bodies))
 	if t.moves {
 		v.after = map[event.StreamKey]aggregates.Snapshot{}
 	}
+
 	for i, b := range bodies {
 		w, typ := &v.events[i], t.entry.typ
-		if w.stream = t.entry.stream; tx != nil {
+		w.stream = t.entry.stream
+		if tx != nil {
 			typ = tx.Events[i].Stream.Type
 			w.stream = typ.At(c.Tenant, tx.Events[i].Stream.ID).Key()
 		}
+
 		if w.typ, w.content, w.data, err = typ.Codec.EncodeEvent(nil, b); err != nil {
 			return verdict{rejected: true, code: codeInternal, message: err.Error()}
 		}
+
 		if len(w.data) > s.eventBytes {
-			return verdict{rejected: true, code: codeEventTooLarge, message: fmt.Sprintf("%s has %d bytes; at most %d are allowed", w.typ, len(w.data), s.eventBytes)}
+			return verdict{
+				rejected: true,
+				code:     codeEventTooLarge,
+				message:  fmt.Sprintf("%s has %d bytes; at most %d are allowed", w.typ, len(w.data), s.eventBytes),
+			}
 		}
+
 		if t.moves && tx != nil {
 			v.after[w.stream] = tx.Events[i].Stream.Snapshot
 		}
 	}
+
 	if t.moves && tx == nil && len(bodies) > 0 {
-		v.after[t.entry.stream] = aggregates.Snapshot{State: t.entry.typ.Evolve(t.state[s.which], bodies...), Version: c.Version + event.Version(len(bodies)), RecordedTime: c.RecordedTime}
+		v.after[t.entry.stream] = aggregates.Snapshot{
+			State:        t.entry.typ.Evolve(t.state[s.which], bodies...),
+			Version:      c.Version + event.Version(len(bodies)),
+			RecordedTime: c.RecordedTime,
+		}
 	}
+
 	return v
 }

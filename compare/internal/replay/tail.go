@@ -40,6 +40,7 @@ func newTail(opts []kgo.Opt, s span, read func(int64)) (*tail, error) {
 	if s.from >= s.to {
 		return t, nil
 	}
+
 	cl, err := kafkaclient.NewReader(opts,
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.topic: {s.partition: kgo.NewOffset().At(s.from)}}),
 		kgo.KeepControlRecords(), // the last record may be a marker
@@ -47,6 +48,7 @@ func newTail(opts []kgo.Opt, s span, read func(int64)) (*tail, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s/%d: %w", s.topic, s.partition, err)
 	}
+
 	t.cl = cl
 	return t, nil
 }
@@ -62,28 +64,35 @@ func (t *tail) record(ctx context.Context) (*kgo.Record, error) {
 			if err := ctx.Err(); err != nil {
 				return nil, err
 			}
+
 			if stalled { // the records exist, so the brokers must be unreachable
-				return nil, fmt.Errorf("%w: read %s/%d: the brokers sent nothing for %v", event.ErrUnavailable, t.topic, t.partition, stallTimeout)
+				return nil, fmt.Errorf("%w: read %s/%d: the brokers sent nothing for %v",
+					event.ErrUnavailable, t.topic, t.partition, stallTimeout)
 			}
+
 			var failed error
 			fetches.EachError(func(_ string, _ int32, err error) { failed = errors.Join(failed, err) })
 			if failed != nil {
 				return nil, fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, t.topic, t.partition, failed)
 			}
+
 			t.it = fetches.RecordIter()
 		}
+
 		r := t.it.Next()
 		if r.Offset >= t.to {
 			t.read(t.to - t.next)
 			t.next = t.to
 			break
 		}
+
 		t.read(r.Offset + 1 - t.next)
 		t.next = r.Offset + 1
 		if !r.Attrs.IsControl() {
 			return r, nil
 		}
 	}
+
 	return nil, nil
 }
 
@@ -107,6 +116,7 @@ func bounds(ctx context.Context, adm *kadm.Client, topic string) (map[int32]span
 	if err != nil {
 		return nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, topic, err)
 	}
+
 	out := map[int32]span{}
 	ends.Each(func(o kadm.ListedOffset) {
 		start, _ := starts.Lookup(topic, o.Partition)
@@ -115,5 +125,6 @@ func bounds(ctx context.Context, adm *kadm.Client, topic string) (map[int32]span
 	if len(out) == 0 {
 		return nil, fmt.Errorf("%w: there is no topic %s", event.ErrNotFound, topic)
 	}
+
 	return out, nil
 }

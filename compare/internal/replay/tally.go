@@ -53,6 +53,7 @@ func (t *tally) merge(o *tally, examples int) {
 	for i := range t.metrics {
 		merge(&t.metrics[i], &o.metrics[i])
 	}
+
 	t.streams += o.streams
 	for i := range t.versions {
 		v, w := &t.versions[i], &o.versions[i]
@@ -61,12 +62,17 @@ func (t *tally) merge(o *tally, examples int) {
 		v.panics += w.panics
 		v.unstable += w.unstable
 		v.stuck += w.stuck
-		for _, e := range []struct{ into, from **Example }{{&v.panic, &w.panic}, {&v.stuckAt, &w.stuckAt}, {&v.unstableAt, &w.unstableAt}} {
+		for _, e := range []struct{ into, from **Example }{
+			{&v.panic, &w.panic},
+			{&v.stuckAt, &w.stuckAt},
+			{&v.unstableAt, &w.unstableAt},
+		} {
 			if *e.into == nil {
 				*e.into = *e.from
 			}
 		}
 	}
+
 	t.checked += o.checked
 	t.strayed += o.strayed
 	t.strays = append(t.strays, o.strays...)
@@ -74,6 +80,7 @@ func (t *tally) merge(o *tally, examples int) {
 	for k, n := range o.skipped {
 		t.skipped[k] += n
 	}
+
 	t.expired += o.expired
 	t.lost += o.lost
 	t.changing += o.changing
@@ -86,6 +93,7 @@ func (t *tally) merge(o *tally, examples int) {
 	if o.last.After(t.last) {
 		t.last = o.last
 	}
+
 	t.folded += o.folded
 }
 
@@ -133,6 +141,7 @@ func (r *reservoir) offer(tasks []task) {
 		} else if at = r.rand.Uint64N(r.seen); at >= uint64(r.size) {
 			continue
 		}
+
 		r.samples[at] = sample{command: t.command, body: t.body, state: t.state, tx: t.tx}
 	}
 }

@@ -8,11 +8,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// transaction is what a task needs if its command is a transaction. Which streams it uses shows only while it is decided, and may differ
-// between the versions. So it is a batch of its own, and loads them before any later event is folded.
+// transaction is what a task needs if its command is a transaction. Which streams it uses shows only while it is
+// decided, and may differ between the versions. So it is a batch of its own, and loads them before any later event is
+// folded.
 type transaction struct {
 	log *aggregates.Type
-	// tried is the compared aggregate type. served is the variant of the subject's type that decided live, if that is another type.
+	// tried is the compared aggregate type. served is the variant of the subject's type that decided live, if that is
+	// another type.
 	tried, served string
 
 	// mu guards the rest, because a version that is abandoned may go on.
@@ -28,10 +30,12 @@ var errUnseen = errors.New("the transaction uses other streams than the first ti
 
 // run decides the transaction with a version.
 func (x *transaction) run(which int, variant string, c event.Command, body any) (*aggregates.Tx, error) {
-	tx := &aggregates.Tx{Command: c, Member: x.log.Member, Variants: map[string]string{c.Aggregate: x.served},
+	tx := &aggregates.Tx{
+		Command: c, Member: x.log.Member, Variants: map[string]string{c.Aggregate: x.served},
 		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
 			return x.load(which, t.At(c.Tenant, id).Key())
-		}}
+		},
+	}
 	tx.Variants[x.tried] = variant
 	return tx, tx.Run(body)
 }
@@ -45,15 +49,19 @@ func (x *transaction) load(which int, key event.StreamKey) (aggregates.Snapshot,
 	if x.states == nil {
 		return aggregates.Snapshot{}, errUnseen
 	}
+
 	e, err := x.states.get(key)
 	if err != nil {
 		x.err = err
 		return aggregates.Snapshot{}, err
 	}
+
 	if e.broken != "" {
 		return aggregates.Snapshot{}, event.Reject(codeUndecodable, "%s cannot be folded", key)
 	}
-	x.entries[key], x.seen[which][key] = e, e.under(which)
+
+	x.entries[key] = e
+	x.seen[which][key] = e.under(which)
 	return e.under(which), nil
 }
 
@@ -67,18 +75,27 @@ func (x *transaction) close() error {
 
 // newTransaction returns the transaction of a recorded command. It begins with the streams that it has changed live.
 func (r *replay) newTransaction(rec *recorded, t *task) (*transaction, error) {
-	x := &transaction{log: r.cfg.Log, tried: r.cfg.Type.Name, states: r.states, seen: [2]map[event.StreamKey]aggregates.Snapshot{{}, {}},
-		entries: map[event.StreamKey]*entry{t.entry.stream: t.entry}}
-	if a, ok := event.ParseAssignment(t.variant); ok && t.entry.typ.Name != x.tried { // the experiment is about another type
+	x := &transaction{
+		log:     r.cfg.Log,
+		tried:   r.cfg.Type.Name,
+		states:  r.states,
+		seen:    [2]map[event.StreamKey]aggregates.Snapshot{{}, {}},
+		entries: map[event.StreamKey]*entry{t.entry.stream: t.entry},
+	}
+	// the experiment is about another type
+	if a, ok := event.ParseAssignment(t.variant); ok && t.entry.typ.Name != x.tried {
 		x.served, t.variant = a.Variant, ""
 	}
+
 	for i := range rec.events {
 		e, err := r.states.get(rec.events[i].Key())
 		if err != nil {
 			return nil, err
 		}
+
 		x.entries[e.stream] = e
 	}
+
 	return x, nil
 }
 
@@ -88,6 +105,7 @@ func (t *task) entries(yield func(*entry) bool) {
 		yield(t.entry)
 		return
 	}
+
 	for _, e := range t.tx.entries {
 		if !yield(e) {
 			return

@@ -15,24 +15,38 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// The variant is one of a step, and the transactions have another type as their subject. Each is decided on the states of its moment.
+// The variant is one of a step, and the transactions have another type as their subject. Each is decided on the states
+// of its moment.
 func TestTransactionsAreCompared(t *testing.T) {
-	overbooked := school.Courses.With(decider.Variant("overbooked", decider.Handle(func(_ decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
-		if s.Taken > s.Capacity {
-			return nil, event.Reject("course_full", "it is overbooked")
-		}
-		return decider.Events{&schoolv1.SeatTaken{}}, nil
-	})))
+	overbooked := school.Courses.With(decider.Variant("overbooked",
+		decider.Handle(func(_ decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
+			if s.Taken > s.Capacity {
+				return nil, event.Reject("course_full", "it is overbooked")
+			}
+
+			return decider.Events{&schoolv1.SeatTaken{}}, nil
+		})))
 	courses := aggregates.Must(overbooked.Type())
-	logs, err := aggregates.Logs([]*aggregates.Type{courses, aggregates.Must(school.Students.Type()), aggregates.Must(school.Counters.Type()), aggregates.Must(school.Invoices.Type())})
+	logs, err := aggregates.Logs([]*aggregates.Type{
+		courses,
+		aggregates.Must(school.Students.Type()),
+		aggregates.Must(school.Counters.Type()),
+		aggregates.Must(school.Invoices.Type()),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l := newLab(t, 1)
 	l.serve(logs[0], func(l live) {
 		do := func(aggregate string, id event.StreamID, body proto.Message) {
 			data, _ := proto.Marshal(body)
-			if _, err := l.pub.Do(l.context(), event.Command{Boundary: "school", Aggregate: aggregate, Stream: id, Type: schemas.Name(body)}, aggregate, record.Protobuf, data); err != nil {
+			if _, err := l.pub.Do(l.context(), event.Command{
+				Boundary:  "school",
+				Aggregate: aggregate,
+				Stream:    id,
+				Type:      schemas.Name(body),
+			}, aggregate, record.Protobuf, data); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -41,15 +55,22 @@ func TestTransactionsAreCompared(t *testing.T) {
 			do("student", id, &schoolv1.RegisterStudent{Name: "x", Email: string(id) + "@example.org"})
 			do("student", id, &schoolv1.Enrol{Course: "go"})
 		}
+
 		do("student", "ada", &schoolv1.Withdraw{Course: "go"})
 		do("student", "eve", &schoolv1.Enrol{Course: "go"})
 	})
 	r := l.run(courses, func(c *replay.Config) { c.Log, c.Metrics = logs[0], nil })
-	if r.Commands != 6 || r.Differ != 2 || !r.Deterministic || len(r.Differences) != 1 || r.Differences[0].Command != "school.v1.Enrol" {
+	if r.Commands != 6 || r.Differ != 2 || !r.Deterministic || len(r.Differences) != 1 ||
+		r.Differences[0].Command != "school.v1.Enrol" {
 		t.Errorf("%+v", r)
 	}
+
 	// If it goes on from its own decisions, bob has the extra seat, so it refuses eve the first time, too.
-	r = l.run(courses, func(c *replay.Config) { c.Log, c.Metrics, c.Diverge = logs[0], nil, true })
+	r = l.run(courses, func(c *replay.Config) {
+		c.Log = logs[0]
+		c.Metrics = nil
+		c.Diverge = true
+	})
 	if r.Commands != 6 || len(r.Differences) == 0 || r.Differences[0].Count != 1 {
 		t.Errorf("%+v", r)
 	}

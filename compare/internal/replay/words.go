@@ -18,6 +18,7 @@ func count(n int64) string {
 	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
 		s = s[:i] + "," + s[i:]
 	}
+
 	return s
 }
 
@@ -28,6 +29,7 @@ func percent(v float64) string {
 	case math.Abs(v) < 0.0001:
 		return fmt.Sprintf("%.2g %%", 100*v)
 	}
+
 	return fmt.Sprintf("%.2f %%", 100*v)
 }
 
@@ -41,6 +43,7 @@ func signedPercent(v float64) string {
 	if s := percent(v); v > 0 {
 		return "+" + s
 	}
+
 	return strings.Replace(percent(v), "-", "−", 1)
 }
 
@@ -61,9 +64,11 @@ func (e *Effect) amount(v float64) string {
 	default:
 		s = fmt.Sprintf("%.6g", v)
 	}
+
 	if e.Unit != "" && !e.Rate {
 		s += " " + e.Unit
 	}
+
 	return strings.Replace(s, "-", "−", 1)
 }
 
@@ -76,6 +81,7 @@ func (e *Effect) change(v float64) string {
 	if v > 0 {
 		s = "+" + s
 	}
+
 	return s
 }
 
@@ -88,6 +94,7 @@ func (e *Effect) interval() string {
 	if e.Difference.Low == e.Difference.High {
 		return "the same in all streams"
 	}
+
 	return e.change(e.Difference.Low) + " to " + e.change(e.Difference.High)
 }
 
@@ -95,6 +102,7 @@ func (e *Effect) relative() string {
 	if e.Relative == nil {
 		return "–"
 	}
+
 	return signedPercent(e.Relative.Value)
 }
 
@@ -104,6 +112,7 @@ func timesInterval(i stats.Interval) string {
 	if i.Value == 0 {
 		return "–"
 	}
+
 	return fmt.Sprintf("%.2f× (%.2f to %.2f)", i.Value, i.Low, i.High)
 }
 
@@ -116,6 +125,7 @@ func nanoseconds(v float64) string {
 	case d < time.Second:
 		return fmt.Sprintf("%.2f ms", v/1e6)
 	}
+
 	return fmt.Sprintf("%.2f s", v/1e9)
 }
 
@@ -123,6 +133,7 @@ func clock(t *time.Time) string {
 	if t == nil {
 		return ""
 	}
+
 	return t.UTC().Format("2006-01-02 15:04:05Z")
 }
 
@@ -154,6 +165,7 @@ func reason(key string) string {
 	if s, ok := reasons[key]; ok {
 		return s
 	}
+
 	return key
 }
 
@@ -165,6 +177,7 @@ func short(typ string) string {
 			parts[i] = p[k+1:]
 		}
 	}
+
 	return strings.Join(parts, " + ")
 }
 
@@ -172,18 +185,24 @@ func short(typ string) string {
 func (r *Report) judged() string {
 	switch d := &r.Determinism; {
 	case d.Differ > 0:
-		return fmt.Sprintf("%s is NOT deterministic: in the replay, %s of the %s decisions that it made live came out differently. Nothing below can be relied on. "+
-			"If another variant was the default at that time, name it with --served, or use --from to compare only commands decided since the change.",
+		return fmt.Sprintf("%s is NOT deterministic: in the replay, %s of the %s decisions that it made live came "+
+			"out differently. Nothing below can be relied on. "+
+			"If another variant was the default at that time, name it with --served, or use --from to compare only "+
+			"commands decided since the change.",
 			r.Control, count(d.Differ), count(d.Checked))
 	case !r.Deterministic:
-		return fmt.Sprintf("%s is NOT deterministic: %s decisions came out differently when they were repeated. Nothing below can be relied on.",
+		return fmt.Sprintf("%s is NOT deterministic: %s decisions came out differently when they were repeated. "+
+			"Nothing below can be relied on.",
 			r.Control, count(r.Versions[control].Nondeterministic))
 	case r.Commands == 0:
 		return "There were no commands to compare."
 	case d.Checked == 0:
-		return fmt.Sprintf("%s did not serve live, so its determinism could only be checked by repeating some decisions.", r.Control)
+		return fmt.Sprintf(
+			"%s did not serve live, so its determinism could only be checked by repeating some decisions.", r.Control)
 	}
-	return fmt.Sprintf("%s is deterministic: all %s decisions that it made live came out the same in the replay.", r.Control, count(r.Determinism.Checked))
+
+	return fmt.Sprintf("%s is deterministic: all %s decisions that it made live came out the same in the replay.",
+		r.Control, count(r.Determinism.Checked))
 }
 
 // warnings returns what else a reader must know before the numbers.
@@ -191,25 +210,40 @@ func (r *Report) warnings() (out []string) {
 	for i := range r.Versions {
 		v := &r.Versions[i]
 		if v.Panics > 0 {
-			out = append(out, fmt.Sprintf("%s panicked on %s commands; they count as rejected.", v.Name, count(v.Panics)))
+			out = append(out,
+				fmt.Sprintf("%s panicked on %s commands; they count as rejected.", v.Name, count(v.Panics)))
 		}
+
 		if v.Stuck > 0 {
-			out = append(out, fmt.Sprintf("%s did not finish a decision in time, and was excluded from then on. %s commands were not compared.",
-				v.Name, count(r.Skipped["version_left_behind"])))
+			out = append(out,
+				fmt.Sprintf("%s did not finish a decision in time, and was excluded from then on. %s commands were "+
+					"not compared.",
+					v.Name, count(r.Skipped["version_left_behind"])))
 		}
+
 		if v.Nondeterministic > 0 && i == candidate {
-			out = append(out, fmt.Sprintf("%s is NOT deterministic: %s decisions came out differently when they were repeated.", v.Name, count(v.Nondeterministic)))
+			out = append(out,
+				fmt.Sprintf("%s is NOT deterministic: %s decisions came out differently when they were repeated.",
+					v.Name, count(v.Nondeterministic)))
 		}
 	}
+
 	if r.Range.Expired > 0 {
-		s := fmt.Sprintf("Only %s of the commands that led to events in the range still exist; %s have expired", percent(r.Range.Covered), count(r.Range.Expired))
+		s := fmt.Sprintf("Only %s of the commands that led to events in the range still exist; %s have expired",
+			percent(r.Range.Covered), count(r.Range.Expired))
 		if r.Range.Since != nil {
 			s += ". The commands are complete since " + clock(r.Range.Since)
 		}
+
 		out = append(out, s+".")
 	}
+
 	if r.Range.Lost > 0 {
-		out = append(out, fmt.Sprintf("%s of the expired commands were lost with their topic. Only commands decided since then are compared.", count(r.Range.Lost)))
+		out = append(out,
+			fmt.Sprintf(
+				"%s of the expired commands were lost with their topic. Only commands decided since then are "+
+					"compared.", count(r.Range.Lost)))
 	}
+
 	return out
 }

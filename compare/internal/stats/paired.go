@@ -27,8 +27,8 @@ const (
 	products = columns * (columns + 1) / 2
 )
 
-// Sums has plain sums over N clusters: of the control's total and units, then of the candidate's, and of the products of
-// each column with itself and those after it.
+// Sums has plain sums over N clusters: of the control's total and units, then of the candidate's, and of the products
+// of each column with itself and those after it.
 type Sums struct {
 	N        int64
 	Sum      [columns]float64
@@ -49,7 +49,10 @@ func (s Sums) Pairs() Pairs {
 	if s.N <= 0 {
 		return Pairs{}
 	}
-	p, n, k := Pairs{n: s.N}, float64(s.N), 0
+
+	p := Pairs{n: s.N}
+	n := float64(s.N)
+	k := 0
 	for i := range s.Sum {
 		p.mean[i] = s.Sum[i] / n
 		for j := i; j < columns; j++ {
@@ -57,6 +60,7 @@ func (s Sums) Pairs() Pairs {
 			k++
 		}
 	}
+
 	return p
 }
 
@@ -69,6 +73,7 @@ func (p *Pairs) Add(pair Pair) {
 		from[i] = x[i] - p.mean[i]
 		p.mean[i] += from[i] / float64(p.n)
 	}
+
 	k := 0
 	for i := range x {
 		for j := i; j < columns; j++ {
@@ -89,9 +94,11 @@ func (p *Pairs) finite() bool {
 	for _, x := range p.mean {
 		sum += x - x
 	}
+
 	for _, x := range p.products {
 		sum += x - x
 	}
+
 	return !math.IsNaN(sum)
 }
 
@@ -114,13 +121,14 @@ func (p *Pairs) between(a, b ratio) (covariance float64) {
 			covariance += wa * wb * p.covariance(a.total+i, b.total+j)
 		}
 	}
+
 	return covariance
 }
 
 // Absolute returns the difference candidate − control of the ratios total / units, with its 95 % interval. The width
 // depends on how much the difference varies between clusters, not on the number of units (Student's t with clusters−1
-// degrees of freedom; the delta method for the ratios). If the versions do the same in all clusters, the interval has no
-// width. Errors wrap event.ErrInvalid; ErrTooFew and ErrNoUnits are among them.
+// degrees of freedom; the delta method for the ratios). If the versions do the same in all clusters, the interval has
+// no width. Errors wrap event.ErrInvalid; ErrTooFew and ErrNoUnits are among them.
 func (p Pairs) Absolute() (Interval, error) { return p.compare(false) }
 
 // Relative returns the difference relative to the control, so 0.05 is 5 % more. If the control is not above zero, the
@@ -136,27 +144,37 @@ func (p *Pairs) compare(relative bool) (Interval, error) {
 	case p.mean[controlUnits] <= 0 || p.mean[candidateUnits] <= 0:
 		return Interval{}, ErrNoUnits
 	}
+
 	a, b := p.ratio(control), p.ratio(candidate)
-	difference, byA, byB := b.value-a.value, -1.0, 1.0 // byA and byB are the difference's derivatives
+	difference := b.value - a.value
+	byA := -1.0
+	byB := 1.0 // byA and byB are the difference's derivatives
 	if relative {
 		if a.value <= 0 {
 			return Interval{}, fmt.Errorf("%w: %v", ErrBaseline, a.value)
 		}
-		difference, byA, byB = difference/a.value, -b.value/(a.value*a.value), 1/a.value
+
+		difference = difference / a.value
+		byA = -b.value / (a.value * a.value)
+		byB = 1 / a.value
 	}
+
 	scale := byA * byA * p.between(a, a)
 	variance := scale + byB*byB*p.between(b, b) + 2*byA*byB*p.between(a, b)
 	if variance > 1e-14*scale && variance > 0 { // otherwise only a rounding error is left
 		width := student(float64(p.n-1), alpha) * math.Sqrt(variance/float64(p.n))
 		return Interval{difference, difference - width, difference + width}, nil
 	}
+
 	if math.Abs(difference) <= 1e-14*max(1, math.Abs(a.value)) {
 		difference = 0
 	}
+
 	return Interval{difference, difference, difference}, nil
 }
 
-// student returns the value that Student's t with that many degrees of freedom exceeds, up or down, with probability alpha.
+// student returns the value that Student's t with that many degrees of freedom exceeds, up or down, with probability
+// alpha.
 func student(freedom, alpha float64) float64 {
 	y := mathext.InvRegIncBeta(freedom/2, 0.5, alpha)
 	return math.Sqrt(freedom * (1 - y) / y)

@@ -15,6 +15,7 @@ func pairs(ps ...Pair) (out Pairs) {
 	for _, p := range ps {
 		out.Add(p)
 	}
+
 	return out
 }
 
@@ -58,12 +59,16 @@ func TestClusteredIntervalsHoldTheTruth(t *testing.T) {
 			for range commands {
 				a := 10 + r.NormFloat64()
 				b := a * (1 + effect)
-				p.Control, p.Candidate = p.Control+a, p.Candidate+b
+				p.Control = p.Control + a
+				p.Candidate = p.Candidate + b
 				single.Add(Pair{a, b, 1, 1})
 			}
-			p.ControlUnits, p.CandidateUnits = float64(commands), float64(commands)
+
+			p.ControlUnits = float64(commands)
+			p.CandidateUnits = float64(commands)
 			clustered.Add(p)
 		}
+
 		c, err := clustered.Relative()
 		require.NoError(t, err)
 		s, err := single.Relative()
@@ -76,6 +81,7 @@ func TestClusteredIntervalsHoldTheTruth(t *testing.T) {
 			naive++
 		}
 	}
+
 	t.Logf("clustered %d, naive %d of %d", covered, naive, runs)
 	require.InDelta(t, 0.95, float64(covered)/runs, beyond(0.95, runs)+0.01) // slightly less with few streams
 	require.Less(t, float64(naive)/runs, 0.6)
@@ -86,7 +92,8 @@ func TestSums(t *testing.T) {
 	all := []Pair{{1, 2, 3, 3}, {4, 4, 2, 2}, {7, 9, 1, 1}}
 	s := Sums{N: 3}
 	for _, p := range all {
-		x, k := [columns]float64{p.Control, p.ControlUnits, p.Candidate, p.CandidateUnits}, 0
+		x := [columns]float64{p.Control, p.ControlUnits, p.Candidate, p.CandidateUnits}
+		k := 0
 		for i := range x {
 			s.Sum[i] += x[i]
 			for j := i; j < columns; j++ {
@@ -95,6 +102,7 @@ func TestSums(t *testing.T) {
 			}
 		}
 	}
+
 	want, err := pairs(all...).Relative()
 	require.NoError(t, err)
 	got, err := s.Pairs().Relative()

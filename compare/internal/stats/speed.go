@@ -49,13 +49,18 @@ const (
 // test). The intervals of P50 and P99 are approximate: they are a bootstrap of whole pairs. For P99, measure a
 // thousand pairs or more. The same durations and seed give the same result.
 func CompareSpeed(pairs []Durations, seed uint64) (Speed, error) {
-	ratios, control, candidate := make([]float64, len(pairs)), make([]float64, len(pairs)), make([]float64, len(pairs))
+	ratios := make([]float64, len(pairs))
+	control := make([]float64, len(pairs))
+	candidate := make([]float64, len(pairs))
 	slower := 0.0
 	for i, d := range pairs {
 		if !(d.Control > 0) || !(d.Candidate > 0) || math.IsInf(d.Control, 0) || math.IsInf(d.Candidate, 0) {
 			return Speed{}, invalid("pair %d took %v and %v; durations must be above zero", i, d.Control, d.Candidate)
 		}
-		control[i], candidate[i], ratios[i] = d.Control, d.Candidate, d.Candidate/d.Control
+
+		control[i] = d.Control
+		candidate[i] = d.Candidate
+		ratios[i] = d.Candidate / d.Control
 		switch {
 		case d.Candidate > d.Control:
 			slower++
@@ -63,19 +68,23 @@ func CompareSpeed(pairs []Durations, seed uint64) (Speed, error) {
 			slower += 0.5
 		}
 	}
+
 	rank := medianRank(len(pairs), alpha)
 	if rank == 0 {
 		return Speed{}, fmt.Errorf("%w: %d pairs; the median needs 6", ErrTooFew, len(pairs))
 	}
+
 	for _, x := range [][]float64{ratios, control, candidate} {
 		slices.Sort(x)
 	}
+
 	s := Speed{
 		Pairs: len(pairs), Slower: slower / float64(len(pairs)),
 		Ratio:   Interval{quantile(ratios, 0.5), ratios[rank-1], ratios[len(ratios)-rank]},
 		Control: quantilesOf(control), Candidate: quantilesOf(candidate),
 	}
-	s.P50.Value, s.P99.Value = s.Candidate.P50/s.Control.P50, s.Candidate.P99/s.Control.P99
+	s.P50.Value = s.Candidate.P50 / s.Control.P50
+	s.P99.Value = s.Candidate.P99 / s.Control.P99
 	bootstrap(&s, pairs, seed)
 	return s, nil
 }
@@ -90,6 +99,7 @@ func medianRank(n int, alpha float64) int {
 	if n == 0 {
 		return 0
 	}
+
 	low, high := 0, n/2 // low always satisfies the condition
 	for low < high {
 		if mid := (low + high + 1) / 2; mathext.RegIncBeta(float64(n-mid+1), float64(mid), 0.5) <= alpha/2 {
@@ -98,6 +108,7 @@ func medianRank(n int, alpha float64) int {
 			high = mid - 1
 		}
 	}
+
 	return low
 }
 
@@ -113,8 +124,10 @@ func bootstrap(s *Speed, pairs []Durations, seed uint64) {
 		for i := range some {
 			some[i] = pairs[r.IntN(len(pairs))]
 		}
+
 		pairs = some
 	}
+
 	control := ranked(pairs, func(d Durations) float64 { return d.Control })
 	candidate := ranked(pairs, func(d Durations) float64 { return d.Candidate })
 	var p50, p99 [resamples]float64
@@ -124,13 +137,17 @@ func bootstrap(s *Speed, pairs []Durations, seed uint64) {
 		for range pairs {
 			times[r.IntN(len(pairs))]++
 		}
-		a, c := control.quantiles(times), candidate.quantiles(times)
+
+		a := control.quantiles(times)
+		c := candidate.quantiles(times)
 		p50[b], p99[b] = c.P50/a.P50, c.P99/a.P99
 	}
+
 	about := func(i *Interval, x []float64) {
 		slices.Sort(x)
 		middle := quantile(x, 0.5)
-		i.Low, i.High = i.Value+(quantile(x, alpha/2)-middle)*narrow, i.Value+(quantile(x, 1-alpha/2)-middle)*narrow
+		i.Low = i.Value + (quantile(x, alpha/2)-middle)*narrow
+		i.High = i.Value + (quantile(x, 1-alpha/2)-middle)*narrow
 	}
 	about(&s.P50, p50[:])
 	about(&s.P99, p99[:])
@@ -147,10 +164,12 @@ func ranked(pairs []Durations, of func(Durations) float64) ranking {
 	for i := range r.pair {
 		r.pair[i] = i
 	}
+
 	slices.SortFunc(r.pair, func(a, b int) int { return cmp.Compare(of(pairs[a]), of(pairs[b])) })
 	for rank, i := range r.pair {
 		r.values[rank] = of(pairs[i])
 	}
+
 	return r
 }
 
@@ -159,7 +178,10 @@ func ranked(pairs []Durations, of func(Durations) float64) ranking {
 func (r ranking) quantiles(times []int32) Quantiles {
 	n := len(r.values)
 	var found [4]float64 // the values on both sides of each quantile
-	ranks := [4]int{int(0.5 * float64(n-1)), min(n-1, int(0.5*float64(n-1))+1), int(0.99 * float64(n-1)), min(n-1, int(0.99*float64(n-1))+1)}
+	ranks := [4]int{
+		int(0.5 * float64(n-1)), min(n-1, int(0.5*float64(n-1))+1), int(0.99 * float64(n-1)),
+		min(n-1, int(0.99*float64(n-1))+1),
+	}
 	seen, k := 0, 0
 	for i, v := range r.values {
 		seen += int(times[r.pair[i]])
@@ -167,10 +189,12 @@ func (r ranking) quantiles(times []int32) Quantiles {
 			found[k] = v
 			k++
 		}
+
 		if k == len(ranks) {
 			break
 		}
 	}
+
 	between := func(low, high, q float64) float64 {
 		at := q * float64(n-1)
 		return low + (at-math.Floor(at))*(high-low)
@@ -186,5 +210,6 @@ func quantile(sorted []float64, q float64) float64 {
 	if i+1 >= len(sorted) {
 		return sorted[len(sorted)-1]
 	}
+
 	return sorted[i] + (at-float64(i))*(sorted[i+1]-sorted[i])
 }

@@ -21,10 +21,12 @@ func took(r *rand.Rand, n int, factor float64) []Durations {
 			if r.IntN(300) == 0 {
 				d += 50
 			}
+
 			return d
 		}
 		out[i] = Durations{one(), one() * factor}
 	}
+
 	return out
 }
 
@@ -44,6 +46,7 @@ func TestMedianRatioHoldsTheTruth(t *testing.T) {
 			slower++
 		}
 	}
+
 	require.GreaterOrEqual(t, float64(covered)/runs, 0.95-beyond(0.95, runs))
 	require.Greater(t, float64(slower)/runs, 0.9)
 }
@@ -55,6 +58,7 @@ func TestSpeedIsExactWhereTheRatioIs(t *testing.T) {
 		d := 1 + r.ExpFloat64()
 		ds = append(ds, Durations{d, 1.5 * d})
 	}
+
 	s, err := CompareSpeed(ds, 1)
 	require.NoError(t, err)
 	for _, i := range []Interval{s.Ratio, s.P50, s.P99} {
@@ -62,6 +66,7 @@ func TestSpeedIsExactWhereTheRatioIs(t *testing.T) {
 		require.InDelta(t, 1.5, i.Low, 1e-12)
 		require.InDelta(t, 1.5, i.High, 1e-12)
 	}
+
 	require.Equal(t, 1.0, s.Slower)
 	require.Equal(t, 500, s.Pairs)
 	require.InDelta(t, 1.5*s.Control.P99, s.Candidate.P99, 1e-9)
@@ -82,9 +87,11 @@ func TestPercentileRatiosHoldTheTruth(t *testing.T) {
 			}
 		}
 	}
+
 	for i := range covered {
 		require.GreaterOrEqual(t, covered[i], runs*85/100, "%d", i)
 	}
+
 	few, err := CompareSpeed(took(r, resampled, 1.2), 1)
 	require.NoError(t, err)
 	many, err := CompareSpeed(took(r, 4*resampled, 1.2), 1)

@@ -49,14 +49,18 @@ func (c *Console) account(p *call) error { return p.accountPage(&accountData{}) 
 func (c *call) accountPage(d *accountData) error {
 	var list struct{ Items any }
 	list.Items = &d.Sessions
-	err := c.together(func(c *call) error { return c.get("/v1/me", &d.Me) }, func(c *call) error { return c.get("/v1/auth/sessions", &list) })
+	err := c.together(func(c *call) error {
+		return c.get("/v1/me", &d.Me)
+	}, func(c *call) error { return c.get("/v1/auth/sessions", &list) })
 	if err != nil {
 		return err
 	}
+
 	status := 0
 	if d.Problem != nil {
 		status = min(d.Problem.Status, http.StatusInternalServerError)
 	}
+
 	return c.render("account", page{Title: "Your account", Active: "account", Status: status, Data: d})
 }
 
@@ -65,7 +69,9 @@ func (c *Console) changeAccount(p *call) error {
 	if err := p.r.ParseForm(); err != nil {
 		return badRequest("The form could not be read.")
 	}
-	form, action := p.r.PostForm, p.r.PathValue("action")
+
+	form := p.r.PostForm
+	action := p.r.PathValue("action")
 	d := &accountData{}
 	var err error
 	switch action {
@@ -75,20 +81,28 @@ func (c *Console) changeAccount(p *call) error {
 		_, err = p.as(http.MethodDelete, "/v1/auth/sessions", nil, nil)
 	case "name":
 		if _, err = p.as(http.MethodPost, "/v1/me/name", map[string]string{"name": form.Get("name")}, nil); err == nil {
-			p.session.Name, p.changed = strings.TrimSpace(form.Get("name")), true
+			p.session.Name = strings.TrimSpace(form.Get("name"))
+			p.changed = true
 		}
 	case "address":
-		_, err = p.as(http.MethodPost, "/v1/me/email", map[string]string{"email": strings.TrimSpace(form.Get("email"))}, nil)
+		_, err = p.as(http.MethodPost, "/v1/me/email", map[string]string{
+			"email": strings.TrimSpace(form.Get("email")),
+		}, nil)
 	case "delete":
 		if form.Get("sure") == "" {
 			return badRequest("Tick the box to confirm that you no longer need this account.")
 		}
+
 		if _, err = p.as(http.MethodDelete, "/v1/me", nil, nil); err == nil {
 			p.session, p.changed = nil, true
 			return p.toLogin("gone")
 		}
 	case "password":
-		_, err = p.as(http.MethodPost, "/v1/auth/password", map[string]any{"current": form.Get("current"), "new": form.Get("new"), "endOtherSessions": form.Get("others") != ""}, nil)
+		_, err = p.as(http.MethodPost, "/v1/auth/password", map[string]any{
+			"current":          form.Get("current"),
+			"new":              form.Get("new"),
+			"endOtherSessions": form.Get("others") != "",
+		}, nil)
 	case "enrol":
 		_, err = p.as(http.MethodPost, "/v1/auth/mfa/totp", nil, &d.Enrolment)
 	case "activate":
@@ -100,6 +114,7 @@ func (c *Console) changeAccount(p *call) error {
 	default:
 		return notFound("This action does not exist.")
 	}
+
 	switch {
 	case errors.As(err, &d.Problem) && d.Problem.Status < http.StatusInternalServerError:
 		d.Activating = strings.HasPrefix(d.Problem.Code, "totp_code_") // the user can try another code
@@ -109,6 +124,7 @@ func (c *Console) changeAccount(p *call) error {
 	case d.Enrolment != nil || d.RecoveryCodes != nil: // these are shown only once
 		return p.accountPage(d)
 	}
+
 	return p.redirect(Root + "/account?done=" + action)
 }
 
@@ -121,6 +137,7 @@ func (e *enrolment) Picture() template.HTML {
 	if err != nil {
 		return ""
 	}
+
 	const margin = 4 // scanners need it
 	var path strings.Builder
 	for y := range code.Size {
@@ -130,6 +147,7 @@ func (e *enrolment) Picture() template.HTML {
 			}
 		}
 	}
+
 	size := code.Size + 2*margin
 	return template.HTML(fmt.Sprintf(`<svg class="qr" role="img" aria-label="QR code for an authenticator app" viewBox="0 0 %d %[1]d"><path fill="#fff" d="M0 0h%[1]dv%[1]dh-%[1]dz"/><path d="%s"/></svg>`,
 		size, path.String())) //nolint:gosec // there are only numbers in it

@@ -65,6 +65,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if more := f.answers[path]; more != "" {
 			doc = bytes.Replace(doc, []byte(`"paths": {`), []byte(`"paths": {`+more+`,`), 1)
 		}
+
 		_, _ = w.Write(doc)
 	case path == "/v1/auth/login" && in["password"] != "right":
 		problem(401, "invalid_credentials")
@@ -89,10 +90,12 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if !ok {
 			answer, ok = f.answers[path]
 		}
+
 		if !ok {
 			problem(404, "not_found")
 			return
 		}
+
 		reply(w, answer)
 	}
 }
@@ -104,6 +107,7 @@ func reply(w http.ResponseWriter, answer string) {
 		w.WriteHeader(n)
 		answer = rest
 	}
+
 	_, _ = io.WriteString(w, answer)
 }
 
@@ -129,15 +133,27 @@ var testKeys = secret.Generate("a")
 
 func newBed(t *testing.T, change ...func(*pages.Config)) *bed {
 	t.Helper()
-	b := &bed{t: t, api: &fake{answers: map[string]string{}, dead: map[string]bool{}}, cookies: map[string]*http.Cookie{}, now: time.Unix(1_800_000_000, 0)}
-	cfg := pages.Config{API: b.api, Keys: testKeys, Now: func() time.Time { return b.now }, Logger: slog.New(slog.DiscardHandler)}
+	b := &bed{
+		t:       t,
+		api:     &fake{answers: map[string]string{}, dead: map[string]bool{}},
+		cookies: map[string]*http.Cookie{},
+		now:     time.Unix(1_800_000_000, 0),
+	}
+	cfg := pages.Config{
+		API:    b.api,
+		Keys:   testKeys,
+		Now:    func() time.Time { return b.now },
+		Logger: slog.New(slog.DiscardHandler),
+	}
 	for _, c := range change {
 		c(&cfg)
 	}
+
 	var err error
 	if b.console, err = pages.New(cfg); err != nil {
 		t.Fatal(err)
 	}
+
 	return b
 }
 
@@ -155,13 +171,16 @@ func (b *bed) do(r *http.Request) page {
 	for _, c := range b.cookies {
 		r.AddCookie(c)
 	}
+
 	w := httptest.NewRecorder()
 	b.console.ServeHTTP(w, r)
 	for _, c := range w.Result().Cookies() {
-		if b.cookies[c.Name] = c; c.MaxAge < 0 {
+		b.cookies[c.Name] = c
+		if c.MaxAge < 0 {
 			delete(b.cookies, c.Name)
 		}
 	}
+
 	return page{w.Code, w.Header(), w.Body.String()}
 }
 
@@ -177,15 +196,20 @@ func (b *bed) post(path string, form url.Values, header ...string) page {
 	for i := 0; i+1 < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
+
 	return b.do(r)
 }
 
 // login logs in, and discards the requests that this took.
 func (b *bed) login() {
 	b.t.Helper()
-	if p := b.post("/console/login", url.Values{"email": {"ada@example.org"}, "password": {"right"}}); p.status != http.StatusSeeOther {
+	if p := b.post("/console/login", url.Values{
+		"email":    {"ada@example.org"},
+		"password": {"right"},
+	}); p.status != http.StatusSeeOther {
 		b.t.Fatalf("login: %+v", p)
 	}
+
 	b.api.paths()
 }
 

@@ -25,8 +25,8 @@ type aggregate struct {
 	Commands     []command
 	// Shown is set if the API returns a stream's current state without its history.
 	Shown bool
-	// Listed is set if it has a list. Filters are the parameters that the list can be filtered by, and Facets the texts whose
-	// values can be counted.
+	// Listed is set if it has a list. Filters are the parameters that the list can be filtered by, and Facets the texts
+	// whose values can be counted.
 	Listed  bool
 	Filters []filter
 	Facets  []string
@@ -51,6 +51,7 @@ func (f filter) Choices() []string {
 	if f.value().Type == "boolean" {
 		return []string{"true", "false"}
 	}
+
 	return f.value().Enum
 }
 
@@ -86,6 +87,7 @@ func (s *schema) UnmarshalJSON(b []byte) error {
 	if b[0] != '{' {
 		return nil
 	}
+
 	type plain schema
 	v := struct {
 		*plain
@@ -95,20 +97,24 @@ func (s *schema) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &v); err != nil {
 		return err
 	}
+
 	types, several := v.Type.([]any)
 	if !several {
 		types = []any{v.Type}
 	}
+
 	for _, t := range types {
 		if name, ok := t.(string); ok && name != "null" && s.Type == "" {
 			s.Type = name
 		}
 	}
+
 	for _, value := range v.Enum {
 		if value != nil {
 			s.Enum = append(s.Enum, fmt.Sprint(value))
 		}
 	}
+
 	return nil
 }
 
@@ -119,6 +125,7 @@ func (c *catalog) of(name string) *aggregate {
 			return &c.Aggregates[i]
 		}
 	}
+
 	return nil
 }
 
@@ -128,6 +135,7 @@ func (a *aggregate) command(name string) *command {
 			return &a.Commands[i]
 		}
 	}
+
 	return nil
 }
 
@@ -137,11 +145,14 @@ func (c *catalog) resolve(s *schema) *schema {
 		if s == nil || s.Ref == "" {
 			break
 		}
+
 		s = c.schemas[s.Ref[strings.LastIndexByte(s.Ref, '/')+1:]]
 	}
+
 	if s == nil {
 		return &schema{}
 	}
+
 	return s
 }
 
@@ -171,13 +182,16 @@ func (c *call) known() (*catalog, error) {
 	if last != nil && c.cfg.Now().Sub(at) < catalogAge {
 		return last, nil
 	}
+
 	var doc document
 	if _, err := c.ask(http.MethodGet, "/openapi.json", nil, &doc); err != nil {
 		if last != nil {
 			return last, nil
 		}
+
 		return nil, err
 	}
+
 	last = doc.catalog()
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -219,13 +233,20 @@ func (d *document) catalog() *catalog {
 	for path, ops := range d.Paths {
 		plural, ok := strings.CutSuffix(strings.TrimPrefix(path, "/v1/"), "/{id}/events")
 		if ok && ops["get"] != nil {
-			c.Aggregates = append(c.Aggregates, aggregate{Name: strings.TrimPrefix(ops["get"].OperationID, "listEventsOf_"), Plural: plural})
+			c.Aggregates = append(c.Aggregates, aggregate{
+				Name:   strings.TrimPrefix(ops["get"].OperationID, "listEventsOf_"),
+				Plural: plural,
+			})
 		}
+
 		if op := ops["get"]; op != nil && strings.HasPrefix(op.OperationID, "own_") && !strings.Contains(path, "{") {
-			c.Queries = append(c.Queries, question{strings.TrimPrefix(path, "/v1/"), op.Summary,
-				slices.DeleteFunc(slices.Clone(op.Parameters), func(f filter) bool { return f.In != "query" })})
+			c.Queries = append(c.Queries, question{
+				strings.TrimPrefix(path, "/v1/"), op.Summary,
+				slices.DeleteFunc(slices.Clone(op.Parameters), func(f filter) bool { return f.In != "query" }),
+			})
 		}
 	}
+
 	slices.SortFunc(c.Queries, func(a, b question) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortFunc(c.Aggregates, func(a, b aggregate) int { return cmp.Compare(b.Name, a.Name) })
 	for i := range c.Aggregates {
@@ -237,9 +258,17 @@ func (d *document) catalog() *catalog {
 			if !ok || op == nil || op.RequestBody == nil || strings.Contains(name, "/") {
 				continue
 			}
+
 			body := op.RequestBody.Content["application/json"]
-			a.Commands = append(a.Commands, command{Name: name, Summary: op.Summary, About: op.Description, Schema: c.resolve(body.Schema), Example: body.Example})
+			a.Commands = append(a.Commands, command{
+				Name:    name,
+				Summary: op.Summary,
+				About:   op.Description,
+				Schema:  c.resolve(body.Schema),
+				Example: body.Example,
+			})
 		}
+
 		if op := d.Paths["/v1/"+a.Plural]["get"]; op != nil && op.OperationID == "list_"+a.Name {
 			a.Listed = true
 			for _, f := range op.Parameters {
@@ -251,11 +280,16 @@ func (d *document) catalog() *catalog {
 					a.Filters = append(a.Filters, f)
 				}
 			}
+
 			a.Facets = slices.DeleteFunc(slices.Clone(a.Facets), func(name string) bool {
-				return slices.ContainsFunc(a.Filters, func(f filter) bool { return f.Name == name && f.value().Type == "integer" })
+				return slices.ContainsFunc(a.Filters, func(f filter) bool {
+					return f.Name == name && f.value().Type == "integer"
+				})
 			})
 		}
+
 		slices.SortFunc(a.Commands, func(a, b command) int { return cmp.Compare(a.Name, b.Name) })
 	}
+
 	return c
 }

@@ -12,15 +12,23 @@ func (c *Console) outcome(p *call) error {
 	if err != nil {
 		return err
 	}
+
 	command := p.r.URL.Query().Get("command")
 	if command == "" {
 		return p.redirect(Root + "/streams/" + a.Name + "/" + url.PathEscape(id))
 	}
+
 	var o outcome
-	if err := p.get("/v1/"+a.Plural+"/"+url.PathEscape(id)+"/commands/"+url.PathEscape(command)+"?content=true", &o); err != nil {
+	if err := p.get("/v1/"+a.Plural+"/"+url.PathEscape(id)+"/commands/"+url.PathEscape(command)+"?content=true",
+		&o); err != nil {
 		return err
 	}
-	return p.render("outcome", page{Title: "Command", Active: a.Plural, Data: outcomeData{Aggregate: a, ID: id, Outcome: &o}})
+
+	return p.render("outcome", page{
+		Title:  "Command",
+		Active: a.Plural,
+		Data:   outcomeData{Aggregate: a, ID: id, Outcome: &o},
+	})
 }
 
 // outcome is the API's answer to a command, whether it was accepted or not.

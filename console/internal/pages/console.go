@@ -65,6 +65,7 @@ func New(cfg Config) (*Console, error) {
 	case cfg.API == nil:
 		return nil, fmt.Errorf("%w: console: API is required", event.ErrConfig)
 	}
+
 	if c.cfg.Logger == nil {
 		c.cfg.Logger = slog.Default()
 	}
@@ -77,12 +78,18 @@ func New(cfg Config) (*Console, error) {
 	if c.cfg.Timeout == 0 {
 		c.cfg.Timeout = 30 * time.Second
 	}
+
 	c.keys = cfg.Keys.Derive("console cookie")
-	c.client = &http.Client{Transport: inProcess{cfg.API}, Timeout: c.cfg.Timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	c.client = &http.Client{
+		Transport:     inProcess{cfg.API},
+		Timeout:       c.cfg.Timeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	var err error
 	if c.views, err = parseViews(); err != nil {
 		return nil, err
 	}
+
 	c.handler = c.routes()
 	return c, nil
 }
@@ -91,7 +98,8 @@ func New(cfg Config) (*Console, error) {
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { c.handler.ServeHTTP(w, r) }
 
 // pagePolicy allows no content from other sites, no script but the console's own file, and no frames around its pages.
-const pagePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+const pagePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src " +
+	"'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
 // maxForm is the size limit of a form's body, in bytes.
 const maxForm = 1 << 20
@@ -160,9 +168,11 @@ func (c *Console) serve(w http.ResponseWriter, r *http.Request, handle func(*cal
 	h.Set("Cache-Control", "no-store")
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	p := &call{Console: c, w: w, r: r}
-	if p.session = p.readSession(); p.session == nil {
+	p.session = p.readSession()
+	if p.session == nil {
 		p.session = p.ownLogin()
 	}
+
 	if err := p.run(handle); err != nil {
 		p.fail(err)
 	}
@@ -174,7 +184,9 @@ func (c *call) run(handle func(*call) error) (err error) {
 			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 				panic(p)
 			}
-			c.cfg.Logger.Error("page panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+
+			c.cfg.Logger.Error("page panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", p,
+				"stack", string(debug.Stack()))
 			err = errors.New("panicked")
 		}
 	}()
@@ -186,15 +198,22 @@ func signedIn(handle func(*call) error) func(*call) error {
 	return func(c *call) error {
 		switch {
 		case c.session == nil && c.cfg.Login != nil && c.cfg.WithoutAccounts && len(c.cfg.Providers) == 0:
-			return &problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Title: "Not logged in", Detail: "Log in to the application, and then open this page again."}
+			return &problem{
+				Status: http.StatusUnauthorized,
+				Code:   "unauthenticated",
+				Title:  "Not logged in",
+				Detail: "Log in to the application, and then open this page again.",
+			}
 		case c.session == nil || c.session.Access == "":
 			return c.toLogin("")
 		}
+
 		err := handle(c)
 		if errors.Is(err, errSessionEnded) {
 			c.session, c.changed = nil, true
 			return c.toLogin("ended")
 		}
+
 		return err
 	}
 }
@@ -208,6 +227,7 @@ func (c *call) toLogin(why string) error {
 	if why != "" {
 		q.Set("why", why)
 	}
+
 	return c.redirect(strings.TrimSuffix(Root+"/login?"+q.Encode(), "?"))
 }
 

@@ -24,6 +24,7 @@ func (c *Console) experiments(p *call) error {
 	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
 		ask.Set("cursor", cursor)
 	}
+
 	var list struct {
 		Items  []listedExperiment
 		Cursor string
@@ -31,11 +32,17 @@ func (c *Console) experiments(p *call) error {
 	if err := p.get("/v1/experiments?"+ask.Encode(), &list); err != nil {
 		return err
 	}
+
 	next := ""
 	if list.Cursor != "" {
 		next = Root + "/experiments?" + url.Values{"cursor": {list.Cursor}}.Encode()
 	}
-	return p.render("experiments", page{Title: "Experiments", Active: "experiments", Data: map[string]any{"Items": list.Items, "Next": next}})
+
+	return p.render("experiments", page{
+		Title:  "Experiments",
+		Active: "experiments",
+		Data:   map[string]any{"Items": list.Items, "Next": next},
+	})
 }
 
 // results are an experiment's results, as the API returns them.
@@ -62,13 +69,23 @@ func (r *results) Chart() template.HTML {
 	var all []svgchart.Estimate
 	for _, m := range r.Metrics {
 		if x := m.Relative; x != nil {
-			all = append(all, svgchart.Estimate{Label: m.Metric.Name, Low: x.Low, Value: x.Value, High: x.High, Text: fmt.Sprintf("%+.1f %%", x.Value*100)})
+			all = append(all, svgchart.Estimate{
+				Label: m.Metric.Name,
+				Low:   x.Low,
+				Value: x.Value,
+				High:  x.High,
+				Text:  fmt.Sprintf("%+.1f %%", x.Value*100),
+			})
 		}
 	}
+
 	if len(all) == 0 {
 		return ""
 	}
-	return svgchart.Estimates("Differences from the control, with their intervals", 0, all, func(v float64) string { return fmt.Sprintf("%+.0f %%", v*100) })
+
+	return svgchart.Estimates("Differences from the control, with their intervals", 0, all, func(v float64) string {
+		return fmt.Sprintf("%+.0f %%", v*100)
+	})
 }
 
 // experiment shows an experiment's results, or its plan if it has not started.
@@ -77,6 +94,7 @@ func (c *Console) experiment(p *call) error {
 	if err := p.get("/v1/experiments/"+url.PathEscape(p.r.PathValue("id"))+"/results", r); err != nil {
 		return err
 	}
+
 	r.Experiment = cmp.Or(r.Experiment, p.r.PathValue("id"))
 	return p.render("experiment", page{Title: "experiment/" + r.Experiment, Active: "experiments", Data: r})
 }

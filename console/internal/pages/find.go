@@ -19,17 +19,19 @@ type findData struct {
 	Lists []*listData
 }
 
-// find looks for a text as the name of a collection, the ID of a stream, of a command or of a conversation, and as words. If it can
-// only be one thing, it leads there at once.
+// find looks for a text as the name of a collection, the ID of a stream, of a command or of a conversation, and as
+// words. If it can only be one thing, it leads there at once.
 func (c *Console) find(p *call) error {
 	text := strings.TrimSpace(p.r.URL.Query().Get("q"))
 	if text == "" {
 		return p.redirect(Root + "/")
 	}
+
 	known, err := p.known()
 	if err != nil {
 		return err
 	}
+
 	kind, id, named := strings.Cut(text, "/")
 	for _, a := range known.Aggregates {
 		switch {
@@ -39,8 +41,10 @@ func (c *Console) find(p *call) error {
 			return p.redirect(Root + "/lists/" + a.Name)
 		}
 	}
+
 	d := &findData{Text: text}
-	there, lists := make([]bool, len(known.Aggregates)), make([]*listData, len(known.Aggregates))
+	there := make([]bool, len(known.Aggregates))
+	lists := make([]*listData, len(known.Aggregates))
 	parts := []func(*call) error{func(p *call) error {
 		var found struct{ Items, Refused []struct{} }
 		err := optional(p.get("/v1/events?"+url.Values{"correlation": {text}, "limit": {"1"}}.Encode(), &found))
@@ -55,26 +59,31 @@ func (c *Console) find(p *call) error {
 				if !a.Shown {
 					path += "/events?limit=1"
 				}
+
 				var body []byte
 				err := optional(p.get(path, &body))
 				there[i] = body != nil
 				return err
 			})
 		}
+
 		if a.Listed && slices.ContainsFunc(a.Filters, func(f filter) bool { return f.Name == "q" }) {
 			parts = append(parts, func(p *call) error {
 				l := newList(a)
 				l.Values.Set("q", text)
-				err := optional(p.get("/v1/"+a.Plural+"?"+url.Values{"q": {text}, "limit": {"5"}}.Encode(), &l.listAnswer))
+				err := optional(p.get("/v1/"+a.Plural+"?"+url.Values{"q": {text}, "limit": {"5"}}.Encode(),
+					&l.listAnswer))
 				l.fill()
 				lists[i] = l
 				return err
 			})
 		}
 	}
+
 	if err := p.together(parts...); err != nil {
 		return err
 	}
+
 	for i, a := range known.Aggregates {
 		if there[i] {
 			d.Streams = append(d.Streams, a.Name+"/"+text)
@@ -83,11 +92,13 @@ func (c *Console) find(p *call) error {
 			d.Lists = append(d.Lists, lists[i])
 		}
 	}
+
 	switch {
 	case len(d.Streams) == 1 && !d.Related:
 		return p.redirect(Root + "/streams/" + d.Streams[0])
 	case len(d.Streams) == 0 && d.Related:
 		return p.redirect(Root + "/related?" + url.Values{"id": {text}}.Encode())
 	}
+
 	return p.render("find", page{Title: fmt.Sprintf("“%s”", text), Data: d})
 }

@@ -37,9 +37,11 @@ func (c *catalog) members(s *schema, value any, path string, depth int) []field 
 	var out []field
 	for _, name := range c.order(s) {
 		f := c.field(s.Properties[name], members[name], member(path, name), depth)
-		f.Label, f.Required = name, slices.Contains(s.Required, name)
+		f.Label = name
+		f.Required = slices.Contains(s.Required, name)
 		out = append(out, f)
 	}
+
 	return out
 }
 
@@ -48,6 +50,7 @@ func member(path, name string) string {
 	if path == "" {
 		return name
 	}
+
 	return path + "." + name
 }
 
@@ -61,9 +64,12 @@ func (c *catalog) order(s *schema) []string {
 		case slices.Contains(s.Required, name):
 			return "0"
 		}
+
 		return "1"
 	}
-	return slices.SortedFunc(maps.Keys(s.Properties), func(a, b string) int { return strings.Compare(rank(a)+a, rank(b)+b) })
+	return slices.SortedFunc(maps.Keys(s.Properties), func(a, b string) int {
+		return strings.Compare(rank(a)+a, rank(b)+b)
+	})
 }
 
 func (c *catalog) field(ref *schema, value any, path string, depth int) field {
@@ -72,15 +78,18 @@ func (c *catalog) field(ref *schema, value any, path string, depth int) field {
 	if ref.Description != "" {
 		f.About = ref.Description
 	}
+
 	switch {
 	case s.Type == "object" && len(s.Properties) > 0 && depth < deepest:
-		f.Kind, f.Fields = "group", c.members(s, value, path, depth+1)
+		f.Kind = "group"
+		f.Fields = c.members(s, value, path, depth+1)
 		return f
 	case s.Type == "array" && depth < deepest:
 		items, _ := value.([]any)
 		if len(items) == 0 {
 			items = []any{nil}
 		}
+
 		f.Kind = "list"
 		for i, item := range items {
 			at := fmt.Sprintf("%s[%d]", path, i)
@@ -88,6 +97,7 @@ func (c *catalog) field(ref *schema, value any, path string, depth int) field {
 			one.Label = strconv.Itoa(i + 1)
 			f.Fields = append(f.Fields, one)
 		}
+
 		return f
 	case s.Type == "object" || s.Type == "array" || s.Type == "": // the user types JSON
 		f.Kind = "json"
@@ -97,6 +107,7 @@ func (c *catalog) field(ref *schema, value any, path string, depth int) field {
 			b, _ := json.Marshal(value) // it was JSON
 			f.Value = string(b)
 		}
+
 		return f
 	case len(s.Enum) > 0:
 		f.Kind = "choice"
@@ -113,9 +124,11 @@ func (c *catalog) field(ref *schema, value any, path string, depth int) field {
 	case s.MaxLength != nil && *s.MaxLength > 1000:
 		f.Kind = "area"
 	}
+
 	if value != nil {
 		f.Value = fmt.Sprint(value)
 	}
+
 	return f
 }
 
@@ -132,13 +145,16 @@ func (c *catalog) filled(s *schema, form url.Values, path string) any {
 		for name, ref := range s.Properties {
 			out[name] = c.filled(c.resolve(ref), form, member(path, name))
 		}
+
 		return out
 	case s.Type == "array" && !deep:
 		return c.filledItems(s, form, path)
 	}
+
 	if text := strings.TrimSpace(form.Get(path)); text != "" {
 		return typed(text)
 	}
+
 	return nil
 }
 
@@ -151,11 +167,14 @@ func (c *catalog) filledItems(s *schema, form url.Values, path string) (out []an
 		if !hasPrefix(form, at) {
 			break
 		}
+
 		out = append(out, c.filled(c.resolve(s.Items), form, at))
 	}
+
 	if form.Get("more") == path {
 		out = append(out, nil)
 	}
+
 	return out
 }
 
@@ -165,6 +184,7 @@ func hasPrefix(form url.Values, path string) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -176,6 +196,7 @@ func (c *catalog) value(s *schema, in any, path string) (any, []fieldError) {
 		if wrong != "" {
 			return nil, []fieldError{{path, wrong}}
 		}
+
 		return v, nil
 	case map[string]any:
 		out, wrong := map[string]any{}, []fieldError(nil)
@@ -186,9 +207,11 @@ func (c *catalog) value(s *schema, in any, path string) (any, []fieldError) {
 				out[name] = v
 			}
 		}
+
 		if len(out) > 0 {
 			return out, wrong
 		}
+
 		return nil, wrong
 	case []any:
 		var out []any
@@ -200,11 +223,14 @@ func (c *catalog) value(s *schema, in any, path string) (any, []fieldError) {
 				out = append(out, v)
 			}
 		}
+
 		if len(out) > 0 {
 			return out, wrong
 		}
+
 		return nil, wrong
 	}
+
 	return nil, nil
 }
 
@@ -216,6 +242,7 @@ func (s *schema) parse(text string) (v any, wrong string) {
 		if !ok {
 			return nil, "must be a number"
 		}
+
 		return n, ""
 	case "boolean":
 		return text == "true", ""
@@ -223,8 +250,10 @@ func (s *schema) parse(text string) (v any, wrong string) {
 		if json.Unmarshal([]byte(text), &v) != nil {
 			return nil, "must be JSON"
 		}
+
 		return v, ""
 	}
+
 	return text, ""
 }
 
@@ -237,6 +266,7 @@ func number(text string) (json.Number, bool) {
 	if json.Valid([]byte(text)) { // unchanged, because it may have more digits than f
 		return json.Number(text), true
 	}
+
 	b, err := json.Marshal(f)
 	return json.Number(b), err == nil // NaN and Inf are not JSON
 }

@@ -76,6 +76,7 @@ func (c *consumer) State() string {
 	case c.Lag >= noticed:
 		return "behind"
 	}
+
 	return "fine"
 }
 
@@ -84,6 +85,7 @@ func (c *consumer) Left() string {
 	if c.Rate < 1 {
 		return ""
 	}
+
 	return duration(float64(c.Lag) / c.Rate)
 }
 
@@ -92,6 +94,7 @@ func (c *consumer) Percent() int64 {
 	if c.Rebuild == nil || c.Rebuild.Total == 0 {
 		return 0
 	}
+
 	return 100 * c.Rebuild.Done / c.Rebuild.Total
 }
 
@@ -103,6 +106,7 @@ func (f *flow) State() string {
 	case f.Waiting >= noticed:
 		return "behind"
 	}
+
 	return "fine"
 }
 
@@ -113,6 +117,7 @@ func (f *flow) Line() string {
 	for i, n := range f.Minute {
 		fmt.Fprintf(&b, "%d,%d ", i*100/max(1, len(f.Minute)-1), 19-18*n/most)
 	}
+
 	return strings.TrimSpace(b.String())
 }
 
@@ -145,19 +150,24 @@ func (c *Console) home(p *call) error {
 	if err != nil {
 		return err
 	}
+
 	d := &homeData{Known: known}
 	live := 0
 	if p.session.Sees("pipeline") {
 		live = 2
 		var all pipeline
 		err = p.get("/v1/pipeline", &all)
-		if errors.As(err, &d.Problem) && (d.Problem.Status == http.StatusNotFound || d.Problem.Status == http.StatusForbidden) { // no role api with it, or other policies
+		// no role api with it, or other policies
+		if errors.As(err, &d.Problem) &&
+			(d.Problem.Status == http.StatusNotFound || d.Problem.Status == http.StatusForbidden) {
 			d.Problem, live = nil, 0
 		} else if err != nil && d.Problem == nil {
 			return err
 		}
+
 		d.draw(&all)
 	}
+
 	return p.render("home", page{Title: "Overview", Active: "home", Live: live, Data: d})
 }
 
@@ -173,15 +183,22 @@ func (d *homeData) draw(all *pipeline) {
 				}
 			}
 		}
+
 		d.Lanes = append(d.Lanes, l)
 		at := Root + "/pipeline/" + url.PathEscape(f.Aggregate) + "/commands"
 		switch f.State() {
 		case "stopped":
-			d.Concerns = append(d.Concerns, concern{"stopped", "No process decides the commands of some " + f.Aggregate + " partitions", at})
+			d.Concerns = append(d.Concerns,
+				concern{"stopped", "No process decides the commands of some " + f.Aggregate + " partitions", at})
 		case "behind":
-			d.Concerns = append(d.Concerns, concern{"behind", grouped(fmt.Sprint(f.Waiting)) + " commands wait for a decision on " + f.Aggregate, at})
+			d.Concerns = append(d.Concerns,
+				concern{
+					"behind", grouped(fmt.Sprint(f.Waiting)) + " commands wait for a decision on " + f.Aggregate,
+					at,
+				})
 		}
 	}
+
 	slices.SortStableFunc(d.Lanes, func(a, b lane) int {
 		listed := func(l lane) int { return map[bool]int{true: 0, false: 1}[l.Known != nil && l.Known.Listed] }
 		return cmp.Or(cmp.Compare(listed(a), listed(b)), cmp.Compare(b.Aggregate, a.Aggregate))
@@ -202,6 +219,7 @@ func (d *homeData) draw(all *pipeline) {
 		default:
 			continue
 		}
+
 		d.Concerns = append(d.Concerns, concern{c.State(), text, Root + "/pipeline/" + url.PathEscape(c.Name)})
 	}
 }
@@ -212,11 +230,13 @@ func (c *Console) consumerPage(p *call) error {
 	if err := p.get("/v1/pipeline", &all); err != nil {
 		return err
 	}
+
 	name := p.r.PathValue("name")
 	i := slices.IndexFunc(all.Consumers, func(c consumer) bool { return c.Name == name })
 	if i < 0 {
 		return notFound("Nothing with this name reads events.")
 	}
+
 	return p.render("consumer", page{Title: name, Active: "home", Live: 2, Data: &all.Consumers[i]})
 }
 
@@ -226,11 +246,13 @@ func (c *Console) flowPage(p *call) error {
 	if err := p.get("/v1/pipeline", &all); err != nil {
 		return err
 	}
+
 	name := p.r.PathValue("name")
 	i := slices.IndexFunc(all.Aggregates, func(f flow) bool { return f.Aggregate == name })
 	if i < 0 {
 		return notFound("This type does not exist.")
 	}
+
 	return p.render("flow", page{Title: "Commands of " + name, Active: "home", Live: 2, Data: &all.Aggregates[i]})
 }
 
@@ -239,19 +261,24 @@ func (c *Console) repair(p *call) error {
 	if err := p.r.ParseForm(); err != nil {
 		return badRequest("The form could not be read.")
 	}
-	name, action := p.r.PathValue("name"), p.r.PathValue("action")
+
+	name := p.r.PathValue("name")
+	action := p.r.PathValue("action")
 	if action != "retry" && action != "rebuild" {
 		return notFound("This action does not exist.")
 	}
+
 	ask := url.Values{}
 	for _, field := range []string{"aggregate", "stream"} {
 		if v := p.r.PostForm.Get(field); v != "" {
 			ask.Set(field, v)
 		}
 	}
+
 	path := strings.TrimSuffix("/v1/pipeline/"+url.PathEscape(name)+"/"+action+"?"+ask.Encode(), "?")
 	if _, err := p.as(http.MethodPost, path, nil, nil); err != nil {
 		return err
 	}
+
 	return p.redirect(Root + "/pipeline/" + url.PathEscape(name) + "?done=" + action)
 }

@@ -15,11 +15,41 @@ func TestLinksInMails(t *testing.T) {
 		path, api, body, done string
 		form                  url.Values
 	}{
-		{"/account/register", "/v1/auth/register", `{"email":"ada@example.org"}`, "Check your email", url.Values{"email": {"ada@example.org "}}},
-		{"/account/confirm", "/v1/auth/confirm", `{"name":"Ada","password":" my own ","token":"t.u-1"}`, "Your account is ready", url.Values{"token": {"t.u-1"}, "name": {" Ada"}, "password": {" my own "}}},
-		{"/account/reset", "/v1/auth/password/reset/confirm", `{"new":"","token":"t.u-1"}`, "/console/login", url.Values{"token": {" https://shop.example/account/reset#token=t.u-1\n"}}},
-		{"/account/reset", "/v1/auth/password/reset/confirm", `{"new":" new one ","token":"t.u-1"}`, "/console/login", url.Values{"token": {"t.u-1"}, "new": {" new one "}}},
-		{"/account/forgot", "/v1/auth/password/reset", `{"email":"ada@example.org"}`, "If there is an account for this address", url.Values{"email": {"ada@example.org "}}},
+		{
+			"/account/register",
+			"/v1/auth/register",
+			`{"email":"ada@example.org"}`,
+			"Check your email",
+			url.Values{"email": {"ada@example.org "}},
+		},
+		{
+			"/account/confirm",
+			"/v1/auth/confirm",
+			`{"name":"Ada","password":" my own ","token":"t.u-1"}`,
+			"Your account is ready",
+			url.Values{"token": {"t.u-1"}, "name": {" Ada"}, "password": {" my own "}},
+		},
+		{
+			"/account/reset",
+			"/v1/auth/password/reset/confirm",
+			`{"new":"","token":"t.u-1"}`,
+			"/console/login",
+			url.Values{"token": {" https://shop.example/account/reset#token=t.u-1\n"}},
+		},
+		{
+			"/account/reset",
+			"/v1/auth/password/reset/confirm",
+			`{"new":" new one ","token":"t.u-1"}`,
+			"/console/login",
+			url.Values{"token": {"t.u-1"}, "new": {" new one "}},
+		},
+		{
+			"/account/forgot",
+			"/v1/auth/password/reset",
+			`{"email":"ada@example.org"}`,
+			"If there is an account for this address",
+			url.Values{"email": {"ada@example.org "}},
+		},
 	} {
 		b.api.answers[c.api] = "{}"
 		form := b.get(c.path)
@@ -28,38 +58,49 @@ func TestLinksInMails(t *testing.T) {
 				t.Errorf("%s: no field %s in\n%s", c.path, field, form.body)
 			}
 		}
+
 		if asked := b.api.paths(); form.status != 200 || len(asked) != 0 {
 			t.Errorf("%s: %d, asked %v", c.path, form.status, asked)
 		}
+
 		p := b.post(c.path, c.form)
 		asked := b.api.paths()
-		if p.status != 303 || strings.Contains(p.to(), "t.u-1") || len(asked) != 1 || asked[0].path != c.api || asked[0].body != c.body {
+		if p.status != 303 || strings.Contains(p.to(), "t.u-1") || len(asked) != 1 || asked[0].path != c.api ||
+			asked[0].body != c.body {
 			t.Errorf("%s: %d to %q, asked %v", c.path, p.status, p.to(), asked)
 			continue
 		}
-		if p := b.get(p.to()); p.status != 200 || !strings.Contains(p.body, c.done) || strings.Contains(p.body, "<form") {
+
+		if p := b.get(p.to()); p.status != 200 || !strings.Contains(p.body, c.done) ||
+			strings.Contains(p.body, "<form") {
 			t.Errorf("%s: afterwards %d\n%s", c.path, p.status, p.body)
 		}
 	}
+
 	if p := b.get("/account/nothing"); p.status != 404 || !strings.Contains(p.body, "This page does not exist.") {
 		t.Errorf("another page: %+v", p)
 	}
 }
 
-// Only the user who has asked for another address can confirm it, so the page sends the form as the user who is logged in.
+// Only the user who has asked for another address can confirm it, so the page sends the form as the user who is logged
+// in.
 func TestLinkForANewAddress(t *testing.T) {
 	b := newBed(t)
 	b.api.answers["/v1/auth/email/confirm"] = "{}"
 	form := url.Values{"token": {"t.u-1"}}
-	if p := b.post("/account/email", form); p.status != 401 || !strings.Contains(p.body, "Log in as the user who asked") || len(b.api.paths()) != 0 {
+	if p := b.post("/account/email", form); p.status != 401 ||
+		!strings.Contains(p.body, "Log in as the user who asked") || len(b.api.paths()) != 0 {
 		t.Errorf("without a login: %d\n%s", p.status, p.body)
 	}
+
 	b.login()
 	b.api.paths()
 	p := b.post("/account/email", form)
-	if asked := b.api.paths(); p.status != 303 || len(asked) != 1 || asked[0].path != "/v1/auth/email/confirm" || asked[0].body != `{"token":"t.u-1"}` {
+	if asked := b.api.paths(); p.status != 303 || len(asked) != 1 || asked[0].path != "/v1/auth/email/confirm" ||
+		asked[0].body != `{"token":"t.u-1"}` {
 		t.Errorf("%d, asked %v", p.status, asked)
 	}
+
 	if p := b.get(p.to()); !strings.Contains(p.body, "Your address has changed") {
 		t.Errorf("afterwards %s", p.body)
 	}
@@ -71,12 +112,18 @@ func TestLinksThatDoNotWork(t *testing.T) {
 	b := newBed(t)
 	field := regexp.MustCompile(`<input[^>]* name="token"[^>]*>`)
 	b.api.answers["/v1/auth/confirm"] = `422 {"status":422,"code":"token_expired","title":"Token expired","detail":"The token has expired."}`
-	if p := b.post("/account/confirm", url.Values{"token": {"t.u-1"}}); p.status != 422 || !strings.Contains(p.body, "The token has expired.") ||
-		!strings.Contains(p.body, "ask for another link") || strings.Contains(p.body, "t.u-1") || !strings.Contains(field.FindString(p.body), "required") {
+	if p := b.post("/account/confirm", url.Values{"token": {"t.u-1"}}); p.status != 422 ||
+		!strings.Contains(p.body, "The token has expired.") ||
+		!strings.Contains(p.body, "ask for another link") || strings.Contains(p.body, "t.u-1") ||
+		!strings.Contains(field.FindString(p.body), "required") {
 		t.Errorf("expired: %d\n%s", p.status, p.body)
 	}
+
 	b.api.answers["/v1/auth/password/reset/confirm"] = `422 {"status":422,"code":"password_too_short","title":"Too short","detail":"Choose another one.","errors":[{"field":"new","message":"must have 8 characters"}]}`
-	if p := b.post("/account/reset", url.Values{"token": {"t.u-1"}, "new": {"short-secret"}}); p.status != 422 || !strings.Contains(p.body, "must have 8 characters") ||
+	if p := b.post("/account/reset", url.Values{
+		"token": {"t.u-1"},
+		"new":   {"short-secret"},
+	}); p.status != 422 || !strings.Contains(p.body, "must have 8 characters") ||
 		!strings.Contains(field.FindString(p.body), `value="t.u-1"`) || strings.Contains(p.body, "short-secret") {
 		t.Errorf("a short password: %d\n%s", p.status, p.body)
 	}

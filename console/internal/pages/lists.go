@@ -75,17 +75,21 @@ const maxColumns = 6
 // With returns the address of the list with another value for one of its filters. An empty value removes the filter.
 func (d *listData) With(name, value string) string {
 	q := maps.Clone(d.Values)
-	if q.Set(name, value); value == "" || d.Values.Get(name) == value { // the same value again removes it, too
+	q.Set(name, value)
+	if value == "" || d.Values.Get(name) == value { // the same value again removes it, too
 		q.Del(name)
 	}
+
 	return strings.TrimSuffix(Root+"/lists/"+url.PathEscape(d.Aggregate.Name)+"?"+q.Encode(), "?")
 }
 
-// Controls returns the value of each control of a filter. If it takes several values, there is an empty one for one more.
+// Controls returns the value of each control of a filter. If it takes several values, there is an empty one for one
+// more.
 func (d *listData) Controls(f filter) []string {
 	if values := d.Values[f.Name]; len(values) > 0 && f.value() == f.Schema {
 		return values
 	}
+
 	return append(slices.Clip(d.Values[f.Name]), "")
 }
 
@@ -109,6 +113,7 @@ func (d *listData) fill() {
 		for _, name := range d.Columns {
 			row.Cells = append(row.Cells, cellOf(name, item[name]))
 		}
+
 		d.Rows = append(d.Rows, row)
 	}
 }
@@ -119,18 +124,22 @@ func (c *Console) list(p *call) error {
 	if err != nil {
 		return err
 	}
+
 	a := known.of(p.r.PathValue("aggregate"))
 	if a == nil || !a.Listed {
 		return notFound("This list does not exist.")
 	}
+
 	d := newList(a)
 	for _, f := range a.Filters {
 		for _, v := range p.r.URL.Query()[f.Name] {
-			if v = strings.TrimSpace(v); v != "" {
+			v = strings.TrimSpace(v)
+			if v != "" {
 				d.Values.Add(f.Name, v)
 			}
 		}
 	}
+
 	ask := maps.Clone(d.Values)
 	ask.Set("limit", "50")
 	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
@@ -138,6 +147,7 @@ func (c *Console) list(p *call) error {
 	} else if len(a.Facets) > 0 {
 		ask.Set("facets", strings.Join(a.Facets, ","))
 	}
+
 	err = p.get("/v1/"+a.Plural+"?"+ask.Encode(), &d.listAnswer)
 	shown := page{Title: d.Title, Active: a.Plural, Data: d}
 	if errors.As(err, &d.Problem) && d.Problem.Status == http.StatusBadRequest {
@@ -146,10 +156,12 @@ func (c *Console) list(p *call) error {
 	if err != nil {
 		return err
 	}
+
 	d.fill()
 	if d.Cursor != "" {
 		d.Next = d.With("cursor", d.Cursor)
 	}
+
 	return p.render("list", shown)
 }
 
@@ -162,9 +174,11 @@ func (d *listData) columns() {
 			short[name] = isMoney || len(value) > 0 && value[0] != '{' && value[0] != '['
 		}
 	}
+
 	for _, name := range []string{"id", "version", "createdAt", "updatedAt"} {
 		delete(short, name)
 	}
+
 	add := func(name string) {
 		if short[name] {
 			d.Columns = append(d.Columns, name)
@@ -177,15 +191,18 @@ func (d *listData) columns() {
 			add(stem + "At")
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(short)) {
 		add(name)
 	}
+
 	d.Columns = append(d.Columns[:min(len(d.Columns), maxColumns)], "updatedAt")
 }
 
 // amountOf returns a value as money, if it is an amount with a currency.
 func amountOf(value json.RawMessage) (m money, ok bool) {
-	return m, len(value) > 0 && value[0] == '{' && json.Unmarshal(value, &m) == nil && m.Amount != "" && m.Currency != ""
+	return m, len(value) > 0 && value[0] == '{' && json.Unmarshal(value, &m) == nil && m.Amount != "" &&
+		m.Currency != ""
 }
 
 // cellOf formats the value of a field.
@@ -193,6 +210,7 @@ func cellOf(name string, value json.RawMessage) cell {
 	if m, ok := amountOf(value); ok {
 		return cell{Text: m.String(), Number: true}
 	}
+
 	var text string
 	switch {
 	case len(value) == 0 || string(value) == "null":
@@ -202,5 +220,6 @@ func cellOf(name string, value json.RawMessage) cell {
 	case value[0] == '-' || value[0] >= '0' && value[0] <= '9':
 		return cell{Text: grouped(plainNumber(string(value))), Number: true}
 	}
+
 	return cell{Text: string(value)}
 }

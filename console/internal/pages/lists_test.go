@@ -12,6 +12,7 @@ func TestLists(t *testing.T) {
 	if p := b.get("/console/lists/user"); p.status != 404 {
 		t.Errorf("there is a list of users: %d", p.status)
 	}
+
 	b = newBed(t)
 	b.login()
 	b.api.answers["/openapi.json"] = `"/v1/tickets/{id}/events": {"get": {"operationId": "listEventsOf_ticket"}},
@@ -24,21 +25,34 @@ func TestLists(t *testing.T) {
 	if p := b.get("/console/lists/ticket?customer=ada&colour=red&limit=9&closed="); p.status != 200 {
 		t.Fatalf("%d %s", p.status, p.body)
 	} else {
-		for _, want := range []string{"<h1>Tickets</h1>", `href="/console/streams/ticket/t-1"`, "&lt;b&gt;fire&lt;/b&gt;", `name="customer" value="ada"`, `<option>true</option>`, "1,234.77 USD",
-			`<th scope="col">closed</th><th scope="col">customer</th><th scope="col">dueAt</th><th scope="col" class="num">price</th><th scope="col">subject</th><th scope="col">updatedAt</th>`, `<time datetime="2026-05-02T09:00:00Z">2026-05-02 09:00</time>`,
-			"More than 1,000 tickets", `<a href="/console/lists/ticket" aria-current="true">ada</a> <span class="faint">900</span>`, `none <span class="faint">3</span>`,
-			`href="/console/lists/ticket?cursor=next&amp;customer=ada"`} {
+		for _, want := range []string{
+			"<h1>Tickets</h1>",
+			`href="/console/streams/ticket/t-1"`,
+			"&lt;b&gt;fire&lt;/b&gt;",
+			`name="customer" value="ada"`,
+			`<option>true</option>`,
+			"1,234.77 USD",
+			`<th scope="col">closed</th><th scope="col">customer</th><th scope="col">dueAt</th><th scope="col" class="num">price</th><th scope="col">subject</th><th scope="col">updatedAt</th>`,
+			`<time datetime="2026-05-02T09:00:00Z">2026-05-02 09:00</time>`,
+			"More than 1,000 tickets",
+			`<a href="/console/lists/ticket" aria-current="true">ada</a> <span class="faint">900</span>`,
+			`none <span class="faint">3</span>`,
+			`href="/console/lists/ticket?cursor=next&amp;customer=ada"`,
+		} {
 			if !strings.Contains(p.body, want) {
 				t.Errorf("the page lacks %s:\n%s", want, p.body)
 			}
 		}
 	}
+
 	asked := b.api.paths()
 	if got := asked[len(asked)-1].path; got != "/v1/tickets?customer=ada&facets=closed%2Ccustomer&limit=50" {
 		t.Errorf("it asks for %s", got)
 	}
+
 	b.api.answers["/v1/tickets"] = `400 {"status":400,"code":"malformed_request","title":"Malformed request","detail":"closed: no"}`
-	if p := b.get("/console/lists/ticket?closed=no"); p.status != 400 || !strings.Contains(p.body, "closed: no") || !strings.Contains(p.body, `name="customer"`) {
+	if p := b.get("/console/lists/ticket?closed=no"); p.status != 400 || !strings.Contains(p.body, "closed: no") ||
+		!strings.Contains(p.body, `name="customer"`) {
 		t.Errorf("a filter that cannot be read: %d %s", p.status, p.body)
 	}
 }
@@ -49,7 +63,8 @@ func TestAFilterWithSeveralValues(t *testing.T) {
 	b.api.answers["/v1/orders"] = `{"items":[]}`
 	p := b.get("/console/lists/order?status=paid&status=&status=shipped&minTotal=5")
 	asked := b.api.paths()
-	if !strings.Contains(asked[len(asked)-1].path, "minTotal=5&status=paid&status=shipped") || strings.Count(p.body, " selected>") != 2 ||
+	if !strings.Contains(asked[len(asked)-1].path, "minTotal=5&status=paid&status=shipped") ||
+		strings.Count(p.body, " selected>") != 2 ||
 		strings.Count(p.body, `name="status"`) != 3 || strings.Count(p.body, `name="minTotal"`) != 1 {
 		t.Errorf("it asks for %s, and shows\n%s", asked[len(asked)-1].path, p.body)
 	}

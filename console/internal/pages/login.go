@@ -26,7 +26,8 @@ var reasons = map[string]string{
 	"late":    "The login took too long, or was begun in another browser. Try again.",
 	"refused": "The login has failed. The log of the console says why.",
 	"gone":    "Your account has been deleted.",
-	"cookie":  "Your browser has not stored the session cookie. Use https or http://localhost; Safari always needs https.",
+	"cookie": "Your browser has not stored the session cookie. Use https or http://localhost; Safari always " +
+		"needs https.",
 }
 
 func (c *Console) loginPage(p *call) error {
@@ -34,20 +35,30 @@ func (c *Console) loginPage(p *call) error {
 	if p.session != nil && p.session.Access != "" {
 		return p.redirect(within(q.Get("next")))
 	}
-	return p.render("login", page{Title: "Log in", Data: loginData{Next: q.Get("next"), Why: reasons[q.Get("why")], LogoutURL: p.logoutAt(q.Get("from"))}})
+
+	return p.render("login", page{
+		Title: "Log in",
+		Data:  loginData{Next: q.Get("next"), Why: reasons[q.Get("why")], LogoutURL: p.logoutAt(q.Get("from"))},
+	})
 }
 
 func (c *Console) login(p *call) error {
 	d := loginData{Email: strings.TrimSpace(p.r.PostFormValue("email")), Next: p.r.PostFormValue("next")}
 	var t tokens
-	_, err := p.ask(http.MethodPost, "/v1/auth/login", map[string]string{"email": d.Email, "password": p.r.PostFormValue("password")}, &t)
+	_, err := p.ask(http.MethodPost, "/v1/auth/login", map[string]string{
+		"email":    d.Email,
+		"password": p.r.PostFormValue("password"),
+	}, &t)
 	if err != nil {
 		return p.again("login", "Log in", d, err)
 	}
+
 	if t.MFARequired {
-		p.session, p.changed = &session{Challenge: t.Challenge}, true
+		p.session = &session{Challenge: t.Challenge}
+		p.changed = true
 		return p.redirect(Root + "/login/code?" + url.Values{"next": {d.Next}}.Encode())
 	}
+
 	return p.enter(&t, d.Next)
 }
 
@@ -58,6 +69,7 @@ func (c *call) enter(t *tokens, next string) error {
 	if err := c.begin(t); err != nil {
 		return err
 	}
+
 	return c.redirect(Root + "/login?" + url.Values{"next": {within(next)}, "why": {"cookie"}}.Encode())
 }
 
@@ -66,6 +78,7 @@ func (c *call) again(view, title string, d loginData, err error) error {
 	if !errors.As(err, &d.Problem) || d.Problem.Status >= http.StatusInternalServerError {
 		return err
 	}
+
 	return c.render(view, page{Title: title, Status: d.Problem.Status, Data: d})
 }
 
@@ -73,6 +86,7 @@ func (c *Console) codePage(p *call) error {
 	if p.session == nil || p.session.Challenge == "" {
 		return p.toLogin("cookie")
 	}
+
 	return p.render("code", page{Title: "Second factor", Data: loginData{Next: p.r.URL.Query().Get("next")}})
 }
 
@@ -80,16 +94,22 @@ func (c *Console) code(p *call) error {
 	if p.session == nil || p.session.Challenge == "" {
 		return p.toLogin("")
 	}
+
 	d := loginData{Next: p.r.PostFormValue("next")}
 	var t tokens
-	_, err := p.ask(http.MethodPost, "/v1/auth/mfa", map[string]string{"challenge": p.session.Challenge, "code": p.r.PostFormValue("code")}, &t)
+	_, err := p.ask(http.MethodPost, "/v1/auth/mfa", map[string]string{
+		"challenge": p.session.Challenge,
+		"code":      p.r.PostFormValue("code"),
+	}, &t)
 	if errors.As(err, &d.Problem) && d.Problem.Code == "challenge_invalid" {
 		p.session, p.changed = nil, true
 		return p.toLogin("ended")
 	}
+
 	if err != nil {
 		return p.again("code", "Second factor", d, err)
 	}
+
 	return p.enter(&t, d.Next)
 }
 
@@ -101,14 +121,18 @@ func (c *Console) logout(p *call) error {
 		if err := p.revoke(); err != nil {
 			c.cfg.Logger.Warn("a provider has not ended a session", "provider", from, "error", err)
 		}
+
 		p.session, p.changed = nil, true
 		return p.redirect(Root + "/login?" + url.Values{"why": {why}, "from": {from}}.Encode())
 	}
+
 	if p.session != nil && p.session.Access != "" {
-		if _, err := p.as(http.MethodPost, "/v1/auth/logout", nil, nil); err != nil && !errors.Is(err, errSessionEnded) {
+		if _, err := p.as(http.MethodPost, "/v1/auth/logout", nil, nil); err != nil &&
+			!errors.Is(err, errSessionEnded) {
 			why = "lost"
 		}
 	}
+
 	p.session, p.changed = nil, true
 	return p.toLogin(why)
 }
@@ -116,8 +140,10 @@ func (c *Console) logout(p *call) error {
 // within returns next if it is one of the console's own pages, or else the overview.
 func within(next string) string {
 	u, err := url.Parse(next)
-	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(path.Clean(u.Path), Root+"/") || strings.Contains(next, `\`) {
+	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(path.Clean(u.Path), Root+"/") ||
+		strings.Contains(next, `\`) {
 		return Root + "/"
 	}
+
 	return u.String()
 }

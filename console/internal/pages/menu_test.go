@@ -13,14 +13,19 @@ import (
 
 // The menu agrees with the built-in policies for every role. A change to only one of them fails here.
 func TestTheMenuIsWhatPoliciesPermit(t *testing.T) {
-	words, err := policy.NewVocabulary([]*aggregates.Type{shoptest.Named("user"), shoptest.Named("experiment"), shoptest.Order})
+	words, err := policy.NewVocabulary([]*aggregates.Type{
+		shoptest.Named("user"), shoptest.Named("experiment"),
+		shoptest.Order,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	set, err := policy.Parse(words, policy.Defaults())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, role := range []string{"admin", "auditor", "clerk", "customer", "nobody"} {
 		sees := func(query string) policy.Scope {
 			return set.Scope(principal.Principal{Kind: principal.User, ID: "u-1", Roles: []string{role}}, query)

@@ -38,9 +38,13 @@ func newIDP(t *testing.T) *idp {
 		w.Header().Set("Content-Type", "application/json")
 		switch r.URL.Path {
 		case "/.well-known/openid-configuration":
-			fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":"%[1]s/keys","authorization_endpoint":"%[1]s/login","token_endpoint":"%[1]s/token","end_session_endpoint":"%[1]s/logout","revocation_endpoint":"%[1]s/revoke"}`, p.URL)
+			fmt.Fprintf(
+				w,
+				`{"issuer":%q,"jwks_uri":"%[1]s/keys","authorization_endpoint":"%[1]s/login","token_endpoint":"%[1]s/token","end_session_endpoint":"%[1]s/logout","revocation_endpoint":"%[1]s/revoke"}`, p.URL)
 		case "/keys":
-			fmt.Fprint(w, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`)
+			fmt.Fprint(
+				w,
+				`{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`)
 		case "/revoke":
 			_ = r.ParseForm()
 			p.revoked = r.PostForm
@@ -53,9 +57,16 @@ func newIDP(t *testing.T) *idp {
 				fmt.Fprint(w, `{"error":"invalid_grant"}`)
 				return
 			}
+
 			p.issued++
 			claims := base64.RawURLEncoding.EncodeToString([]byte(`{"name":"Ada <b>"}`))
-			_ = json.NewEncoder(w).Encode(map[string]any{"access_token": fmt.Sprintf("at%d%s", p.issued, p.access), "refresh_token": fmt.Sprintf("idp-rt%d", p.issued), "token_type": "Bearer", "expires_in": 300, "id_token": "x." + claims + ".y"})
+			_ = json.NewEncoder(w).Encode(map[string]any{
+				"access_token":  fmt.Sprintf("at%d%s", p.issued, p.access),
+				"refresh_token": fmt.Sprintf("idp-rt%d", p.issued),
+				"token_type":    "Bearer",
+				"expires_in":    300,
+				"id_token":      "x." + claims + ".y",
+			})
 		}
 	}))
 	t.Cleanup(p.Close)
@@ -66,14 +77,17 @@ func withIDP(t *testing.T) (*idp, *bed) {
 	t.Helper()
 	p := newIDP(t)
 	file := filepath.Join(t.TempDir(), "providers.yaml")
-	text := fmt.Sprintf(`idp: {issuer: %q, audience: api, roles_claim: roles, roles: {clerk: clerk}, console: {client_id: web}}`, p.URL)
+	text := fmt.Sprintf(
+		`idp: {issuer: %q, audience: api, roles_claim: roles, roles: {clerk: clerk}, console: {client_id: web}}`, p.URL)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	providers, err := token.ReadProviders(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := newBed(t, func(c *pages.Config) { c.Providers, c.WithoutAccounts = providers, true })
 	b.api.answers["/v1/principal"] = `{"kind":"user","id":"idp-1","roles":["clerk"]}`
 	b.api.answers["/v1/experiments"] = `{"items":[]}`
@@ -88,6 +102,7 @@ func (p *idp) begin(t *testing.T, b *bed, next string) url.Values {
 	if err != nil || page.status != 303 || !strings.HasPrefix(page.to(), p.URL+"/login?") {
 		t.Fatalf("a login begins with %+v", page)
 	}
+
 	p.challenge = to.Query().Get("code_challenge")
 	return to.Query()
 }
@@ -95,31 +110,43 @@ func (p *idp) begin(t *testing.T, b *bed, next string) url.Values {
 func TestLoginWithAProvider(t *testing.T) {
 	p, b := withIDP(t)
 	p.access = strings.Repeat("x", 6000) // longer than a cookie can be
-	if page := b.get("/console/login?next=/console/experiments"); !strings.Contains(page.body, "/console/with/idp?next=%2fconsole%2fexperiments") || strings.Contains(page.body, "password") {
+	if page := b.get(
+		"/console/login?next=/console/experiments"); !strings.Contains(page.body,
+		"/console/with/idp?next=%2fconsole%2fexperiments") || strings.Contains(page.body, "password") {
 		t.Errorf("the login page is %s", page.body)
 	}
+
 	q := p.begin(t, b, "/console/experiments")
-	if q.Get("response_type") != "code" || q.Get("client_id") != "web" || q.Get("scope") != "openid" || q.Get("audience") != "api" || q.Get("code_challenge_method") != "S256" ||
+	if q.Get("response_type") != "code" || q.Get("client_id") != "web" || q.Get("scope") != "openid" ||
+		q.Get("audience") != "api" || q.Get("code_challenge_method") != "S256" ||
 		q.Get("redirect_uri") != "https://example.com/console/with/idp" {
 		t.Errorf("the provider is asked for %v", q)
 	}
-	if c := b.cookies["__Host-cqrsflow-login"]; c == nil || !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteLaxMode || strings.Contains(c.Value, q.Get("state")) {
+
+	if c := b.cookies["__Host-cqrsflow-login"]; c == nil || !c.HttpOnly || !c.Secure ||
+		c.SameSite != http.SameSiteLaxMode || strings.Contains(c.Value, q.Get("state")) {
 		t.Errorf("the login is in %+v", c)
 	}
+
 	page := b.get("/console/with/idp?code=c&state=" + q.Get("state"))
 	to := strings.TrimPrefix(page.header.Get("Refresh"), "0; url=")
-	if page.status != 200 || p.asked.Get("code") != "c" || b.cookies["__Host-cqrsflow-login"] != nil || strings.Contains(page.body, "<b>") {
+	if page.status != 200 || p.asked.Get("code") != "c" || b.cookies["__Host-cqrsflow-login"] != nil ||
+		strings.Contains(page.body, "<b>") {
 		t.Fatalf("after the login: %+v; the provider was asked for %v", page, p.asked)
 	}
+
 	for name, c := range b.cookies {
 		if len(name)+len(c.Value) > 4000 || c.SameSite != http.SameSiteStrictMode {
 			t.Errorf("browsers ignore the cookie %s of %d bytes", name, len(c.Value))
 		}
 	}
+
 	if page := b.get(to); page.to() != "/console/experiments" {
 		t.Errorf("%q leads to %+v", to, page)
 	}
-	if page := b.get("/console/experiments"); page.status != 200 || !strings.Contains(page.body, "Ada &lt;b&gt;") || strings.Contains(page.body, "/console/account") {
+
+	if page := b.get("/console/experiments"); page.status != 200 || !strings.Contains(page.body, "Ada &lt;b&gt;") ||
+		strings.Contains(page.body, "/console/account") {
 		t.Errorf("the page of a user of the provider: %+v", page)
 	}
 
@@ -129,14 +156,17 @@ func TestLoginWithAProvider(t *testing.T) {
 	b.cookies = map[string]*http.Cookie{}
 	b.get("/console/with/idp?code=c&state=" + p.begin(t, b, "").Get("state"))
 	maps.Copy(before, b.cookies)
-	if b.cookies = before; len(b.cookies) < 2 || b.get("/console/experiments").status != 200 {
+	b.cookies = before
+	if len(b.cookies) < 2 || b.get("/console/experiments").status != 200 {
 		t.Errorf("a shorter session after a longer one, in %d cookies, does not count", len(b.cookies))
 	}
 
 	b.now = b.now.Add(5 * time.Minute)
-	if page := b.get("/console/experiments"); page.status != 200 || p.asked.Get("grant_type") != "refresh_token" || p.asked.Get("refresh_token") != "idp-rt2" || len(b.cookies) != 1 {
+	if page := b.get("/console/experiments"); page.status != 200 || p.asked.Get("grant_type") != "refresh_token" ||
+		p.asked.Get("refresh_token") != "idp-rt2" || len(b.cookies) != 1 {
 		t.Errorf("expired tokens are not replaced: %d, %v, %d cookies", page.status, p.asked, len(b.cookies))
 	}
+
 	p.refused, b.now = true, b.now.Add(5*time.Minute)
 	if page := b.get("/console/experiments"); !strings.Contains(page.to(), "why=ended") || len(b.cookies) != 0 {
 		t.Errorf("the provider has ended the session: %+v", page)
@@ -176,15 +206,19 @@ func TestForgedLogins(t *testing.T) {
 		if tc.cookie != nil {
 			b.cookies[tc.cookie.Name] = tc.cookie
 		}
-		if page := b.get("/console/with/idp?" + tc.query); !strings.Contains(page.to(), "why="+tc.why) || len(b.cookies) != 0 || p.issued != 0 {
+
+		if page := b.get("/console/with/idp?" + tc.query); !strings.Contains(page.to(), "why="+tc.why) ||
+			len(b.cookies) != 0 || p.issued != 0 {
 			t.Errorf("%s: %+v, %d tokens", name, page, p.issued)
 		}
 	}
+
 	b.cookies[mine.Name] = mine
 	p.challenge = "of another login"
 	if page := b.get("/console/with/idp?code=c&state=" + state); !strings.Contains(page.to(), "why=refused") {
 		t.Errorf("a code of another login: %+v", page)
 	}
+
 	b.cookies[mine.Name], p.challenge = mine, ""
 	if page := b.get("/console/with/other"); page.status != 404 {
 		t.Errorf("an unknown provider: %+v", page)

@@ -31,23 +31,26 @@ type chart struct {
 	Image template.HTML
 }
 
-// query shows the rows of an answer that has a list, as a table and, if each row has a date or a name, as charts. It shows any other
-// answer as it is.
+// query shows the rows of an answer that has a list, as a table and, if each row has a date or a name, as charts. It
+// shows any other answer as it is.
 func (c *Console) query(p *call) error {
 	known, err := p.known()
 	if err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(known.Queries, func(q question) bool { return q.Name == p.r.PathValue("query") })
 	if i < 0 {
 		return notFound("This query does not exist.")
 	}
+
 	d := &queryData{question: known.Queries[i], Values: url.Values{}}
 	for _, f := range d.Params {
 		if v := strings.TrimSpace(p.r.URL.Query().Get(f.Name)); v != "" {
 			d.Values.Set(f.Name, v)
 		}
 	}
+
 	var answer map[string]json.RawMessage
 	err = p.get(strings.TrimSuffix("/v1/"+d.Name+"?"+d.Values.Encode(), "?"), &answer)
 	shown := page{Title: d.Name, Active: "home", Data: d}
@@ -57,6 +60,7 @@ func (c *Console) query(p *call) error {
 	if err != nil {
 		return err
 	}
+
 	d.show(answer)
 	return p.render("query", shown)
 }
@@ -71,6 +75,7 @@ func (d *queryData) show(answer map[string]json.RawMessage) {
 			_ = json.Unmarshal(value, &raw) // it is a list
 		}
 	}
+
 	for _, text := range raw { // which keeps the order of the members
 		if n := parseTree(text); n != nil {
 			for _, member := range n.Items {
@@ -80,16 +85,20 @@ func (d *queryData) show(answer map[string]json.RawMessage) {
 			}
 		}
 	}
+
 	if raw == nil {
 		d.Columns = slices.Sorted(maps.Keys(answer))
 	}
+
 	for _, item := range items {
 		var row []cell
 		for _, name := range d.Columns {
 			row = append(row, cellOf(name, item[name]))
 		}
+
 		d.Rows = append(d.Rows, tableRow{Cells: row})
 	}
+
 	d.draw(items)
 }
 
@@ -99,31 +108,38 @@ const most = 62
 // draw makes one chart for each number, and for each currency of an amount, if the rows have a date or a name.
 func (d *queryData) draw(items []map[string]json.RawMessage) {
 	for i := range d.Columns {
-		days, names := make([]time.Time, len(items)), map[string]bool{}
+		days := make([]time.Time, len(items))
+		names := map[string]bool{}
 		dated := len(items) > 0
 		for j := range items {
 			c := d.Rows[j].Cells[i]
-			if days[j] = c.At; c.At.IsZero() {
+			days[j] = c.At
+			if c.At.IsZero() {
 				var err error
 				days[j], err = time.Parse(time.DateOnly, c.Text)
 				dated = dated && err == nil
 			}
+
 			if !c.Number && c.Text != "" {
 				names[c.Text] = true
 			}
 		}
+
 		if !dated && (len(items) < 2 || len(names) < len(items) || len(items) > most) {
 			continue
 		}
+
 		d.each(items, i, func(title string, values []float64) {
 			if dated {
 				d.Charts = append(d.Charts, chart{title, svgchart.Columns(title, overTime(days, values), short)})
 				return
 			}
+
 			var bars []svgchart.Bar
 			for j, v := range values {
 				bars = append(bars, svgchart.Bar{Label: d.Rows[j].Cells[i].Text, Value: v, Text: figure(v)})
 			}
+
 			d.Charts = append(d.Charts, chart{title, svgchart.Bars(title, bars)})
 		})
 		return
@@ -140,25 +156,31 @@ func (d *queryData) each(items []map[string]json.RawMessage, not int, f func(tit
 			if m, ok := amountOf(item[name]); ok {
 				title, text = name+", "+m.Currency, m.Amount
 			}
+
 			v, err := strconv.ParseFloat(text, 64)
 			if i == not || err != nil {
 				continue
 			}
+
 			if values[title] == nil {
-				titles, values[title] = append(titles, title), make([]float64, len(items))
+				titles = append(titles, title)
+				values[title] = make([]float64, len(items))
 			}
+
 			values[title][j] = v
 		}
+
 		for _, title := range titles {
 			f(title, values[title])
 		}
 	}
 }
 
-// overTime sums values by day, month or year, whatever is the shortest that fits. Times without a value have a place, too, so that
-// June 1998 does not stand next to December 2026.
+// overTime sums values by day, month or year, whatever is the shortest that fits. Times without a value have a place,
+// too, so that June 1998 does not stand next to December 2026.
 func overTime(days []time.Time, values []float64) []svgchart.Bar {
-	first, last := slices.MinFunc(days, time.Time.Compare), slices.MaxFunc(days, time.Time.Compare)
+	first := slices.MinFunc(days, time.Time.Compare)
+	last := slices.MaxFunc(days, time.Time.Compare)
 	for _, unit := range []struct {
 		layout      string
 		year, month int
@@ -167,22 +189,28 @@ func overTime(days []time.Time, values []float64) []svgchart.Bar {
 		begin, _ := time.Parse(unit.layout, first.Format(unit.layout)) // it was just formatted
 		var bars []svgchart.Bar
 		at := map[string]int{}
-		for t := begin; !t.After(last) && (len(bars) < most || unit.year > 0); t = t.AddDate(unit.year, unit.month, unit.day) {
+		for t := begin; !t.After(last) && (len(bars) < most || unit.year > 0); t = t.AddDate(unit.year, unit.month,
+			unit.day) {
 			label := t.Format(unit.layout)
 			at[label] = len(bars)
 			bars = append(bars, svgchart.Bar{Label: label})
 		}
+
 		if _, all := at[last.Format(unit.layout)]; !all {
 			continue
 		}
+
 		for i, day := range days {
 			bars[at[day.Format(unit.layout)]].Value += values[i]
 		}
+
 		for i := range bars {
 			bars[i].Text = figure(bars[i].Value)
 		}
+
 		return bars
 	}
+
 	return nil
 }
 
@@ -201,5 +229,6 @@ func short(v float64) string {
 			return strconv.FormatFloat(v/unit.of, 'f', -1, 64) + unit.name
 		}
 	}
+
 	return strconv.FormatFloat(v, 'f', -1, 64)
 }

@@ -51,6 +51,7 @@ func (c *Console) related(p *call) error {
 	if d.Continue {
 		ask.Set("cursor", q.Get("cursor"))
 	}
+
 	var found struct {
 		Items   []*relatedEvent
 		Refused []refusedCommand
@@ -59,7 +60,11 @@ func (c *Console) related(p *call) error {
 	if err := p.get("/v1/events?"+ask.Encode(), &found); err != nil {
 		return err
 	}
-	d.Causes, d.Refused, d.Count, d.Next = chain(found.Items), found.Refused, len(found.Items)+len(found.Refused), found.Cursor
+
+	d.Causes = chain(found.Items)
+	d.Refused = found.Refused
+	d.Count = len(found.Items) + len(found.Refused)
+	d.Next = found.Cursor
 	return p.render("related", page{Title: "Related events", Active: "streams", Data: d})
 }
 
@@ -70,19 +75,24 @@ func chain(events []*relatedEvent) (first []*cause) {
 	for _, e := range events {
 		byName[e.name()] = e
 	}
+
 	type key struct{ aggregate, stream, command string }
 	commands := map[key]*cause{}
 	for _, e := range events {
 		k := key{e.Aggregate, e.Stream, e.CausationID}
-		if e.Transaction != nil && e.Transaction.Stream != "" { // the API leaves out a subject that the user may not read
-			k.aggregate, k.stream = e.Transaction.Aggregate, e.Transaction.Stream
+		// the API leaves out a subject that the user may not read
+		if e.Transaction != nil && e.Transaction.Stream != "" {
+			k.aggregate = e.Transaction.Aggregate
+			k.stream = e.Transaction.Stream
 		}
+
 		command := commands[k]
 		if command == nil {
 			command = &cause{CommandID: e.CausationID, Aggregate: k.aggregate, Stream: k.stream, Principal: e.Principal}
 			if e.Transaction != nil {
 				command.Transaction = e.Transaction.Type
 			}
+
 			commands[k] = command
 			if by := byName[e.CausedBy]; by != nil {
 				by.Caused = append(by.Caused, command)
@@ -90,7 +100,9 @@ func chain(events []*relatedEvent) (first []*cause) {
 				first = append(first, command)
 			}
 		}
+
 		command.Events = append(command.Events, e)
 	}
+
 	return first
 }

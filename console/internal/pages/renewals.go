@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// renewals remembers renewed tokens for a moment. A page sends several requests, which may all come with the old refresh
-// token, and many providers accept it only once. The zero value is ready for use.
+// renewals remembers renewed tokens for a moment. A page sends several requests, which may all come with the old
+// refresh token, and many providers accept it only once. The zero value is ready for use.
 type renewals struct {
 	mu sync.Mutex
 	by map[string]*renewal // by the old refresh token
@@ -30,12 +30,14 @@ func (r *renewals) get(refresh string, renew func() (*tokens, error)) (*tokens, 
 			delete(r.by, old)
 		}
 	}
+
 	one, there := r.by[refresh]
 	if !there {
 		one = &renewal{began: time.Now(), done: make(chan struct{})}
 		if r.by == nil {
 			r.by = map[string]*renewal{}
 		}
+
 		r.by[refresh] = one
 	}
 	r.mu.Unlock()
@@ -43,6 +45,7 @@ func (r *renewals) get(refresh string, renew func() (*tokens, error)) (*tokens, 
 		<-one.done
 		return one.tokens, one.err
 	}
+
 	one.tokens, one.err = renew()
 	close(one.done)
 	if one.err != nil {
@@ -50,5 +53,6 @@ func (r *renewals) get(refresh string, renew func() (*tokens, error)) (*tokens, 
 		delete(r.by, refresh)
 		r.mu.Unlock()
 	}
+
 	return one.tokens, one.err
 }

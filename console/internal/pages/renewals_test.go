@@ -23,13 +23,16 @@ func TestRenewals(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	if n := calls.Load(); n != 1 {
 		t.Errorf("the tokens were renewed %d times", n)
 	}
+
 	if _, err := r.get("other", func() (*tokens, error) { return nil, errors.New("away") }); err == nil {
 		t.Error("no error")
 	}
+
 	if got, err := r.get("other", renew); err != nil || got == nil {
 		t.Errorf("after an error: %+v, %v", got, err)
 	}

@@ -16,13 +16,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/console/internal/pages"
 )
 
-// The script requests a version when the slider has stopped moving, refreshes pages whatever has the focus, and says at once if
-// the server does not answer.
+// The script requests a version when the slider has stopped moving, refreshes pages whatever has the focus, and says at
+// once if the server does not answer.
 func TestScript(t *testing.T) {
 	node, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("node is not installed")
 	}
+
 	run := exec.CommandContext(t.Context(), node, "testdata/console.test.js")
 	run.Env = append(os.Environ(), "TZ=Asia/Kolkata")
 	if out, err := run.CombinedOutput(); err != nil {
@@ -36,10 +37,12 @@ func TestLinksThatKeepTheFocus(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	links := regexp.MustCompile(`<a [^>]*data-here[^>]*>`).FindAllString(string(source), -1)
 	if len(links) != 9 {
 		t.Errorf("there are %d such links", len(links))
 	}
+
 	for _, link := range links {
 		if !strings.Contains(link, ` id="`) {
 			t.Errorf("it has none: %s", link)
@@ -55,15 +58,18 @@ func TestABrowserThatDoesNotWait(t *testing.T) {
 		defer leave()
 		b := newBed(t, func(c *pages.Config) {
 			api := c.API
-			c.Logger, c.Timeout = slog.New(slog.NewTextHandler(&log, nil)), time.Second
+			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			c.Timeout = time.Second
 			c.API = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path != "/v1/experiments" {
 					api.ServeHTTP(w, r)
 					return
 				}
+
 				if gone {
 					leave()
 				}
+
 				<-r.Context().Done()
 			})
 		})

@@ -62,7 +62,8 @@ func (s *session) LooksBack(aggregate string) bool { return !slices.Contains(s.N
 
 // rememberNoHistory notes that the API has refused the history of a type, until the roles change or the session ends.
 func (c *call) rememberNoHistory(aggregate string) {
-	c.session.NoHistory, c.changed = append(c.session.NoHistory, aggregate), true
+	c.session.NoHistory = append(c.session.NoHistory, aggregate)
+	c.changed = true
 }
 
 // ownLogin returns the session of whoever the program's own login finds, or nil.
@@ -70,10 +71,12 @@ func (c *call) ownLogin() *session {
 	if c.cfg.Login == nil {
 		return nil
 	}
+
 	who, err := c.cfg.Login(c.r)
 	if err != nil || who.Kind == principal.Anonymous || event.CheckStreamID(who.ID) != nil {
 		return nil
 	}
+
 	return &session{Access: "none", User: who.ID, Name: who.ID, Roles: who.Roles, Tenant: who.Tenant, Own: &who}
 }
 
@@ -87,15 +90,18 @@ func (c *call) readSession() *session {
 		if err != nil {
 			return nil
 		}
+
 		var part string
 		part, more = strings.CutSuffix(cookie.Value, moreParts)
 		value += part
 	}
+
 	plain, ok := c.keys.Open(value)
 	s := &session{}
 	if !ok || json.Unmarshal(plain, s) != nil {
 		return nil
 	}
+
 	return s
 }
 
@@ -105,34 +111,46 @@ func (c *call) writeCookies() {
 		http.SetCookie(c.w, c.device)
 		c.device = nil
 	}
+
 	if !c.changed || c.session != nil && c.session.Own != nil {
 		return
 	}
+
 	c.changed = false
 	value := ""
 	if c.session != nil {
 		plain, _ := json.Marshal(c.session) // strings and times always encode
 		value = c.keys.Seal(plain)
 	}
+
 	for i := 0; ; i++ {
-		cookie := &http.Cookie{Name: sessionPart(i), Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode}
+		cookie := &http.Cookie{
+			Name:     sessionPart(i),
+			Path:     "/",
+			Secure:   true,
+			HttpOnly: true,
+			SameSite: http.SameSiteStrictMode,
+		}
 		switch {
 		case len(value) > maxCookie:
-			cookie.Value, value = value[:maxCookie]+moreParts, value[maxCookie:]
+			cookie.Value = value[:maxCookie] + moreParts
+			value = value[maxCookie:]
 		case value != "":
 			cookie.Value, value = value, ""
 		default:
 			if _, err := c.r.Cookie(cookie.Name); err != nil {
 				return
 			}
+
 			cookie.MaxAge = -1 // a part of the previous session
 		}
+
 		http.SetCookie(c.w, cookie)
 	}
 }
 
-// maxCookie is the length at which a session is divided, because browsers ignore cookies of more than 4096 bytes with their
-// name and attributes. The tokens of some providers are longer.
+// maxCookie is the length at which a session is divided, because browsers ignore cookies of more than 4096 bytes with
+// their name and attributes. The tokens of some providers are longer.
 const maxCookie = 3800
 
 // moreParts is at the end of every part but the last.
@@ -143,6 +161,7 @@ func sessionPart(i int) string {
 	if i == 0 {
 		return sessionCookie
 	}
+
 	return sessionCookie + "-" + strconv.Itoa(i)
 }
 
@@ -157,22 +176,38 @@ type tokens struct {
 
 // begin continues with new tokens, as the user that they belong to.
 func (c *call) begin(t *tokens) error {
-	next := session{Access: t.AccessToken, Refresh: t.RefreshToken, Expires: c.cfg.Now().Add(time.Duration(t.ExpiresIn) * time.Second)}
-	if old := c.session; old != nil {
-		next.User, next.Name, next.Roles, next.NoHistory, next.Provider = old.User, old.Name, old.Roles, old.NoHistory, old.Provider
+	next := session{
+		Access:  t.AccessToken,
+		Refresh: t.RefreshToken,
+		Expires: c.cfg.Now().Add(time.Duration(t.ExpiresIn) * time.Second),
 	}
-	c.session, c.changed, c.refreshed = &next, true, true
+	if old := c.session; old != nil {
+		next.User = old.User
+		next.Name = old.Name
+		next.Roles = old.Roles
+		next.NoHistory = old.NoHistory
+		next.Provider = old.Provider
+	}
+
+	c.session = &next
+	c.changed = true
+	c.refreshed = true
 	who, me := "/v1/me", me{Name: next.Name}
 	if next.Provider != "" {
 		who = "/v1/principal"
 	}
+
 	if err := c.get(who, &me); err != nil {
 		return err
 	}
 	if !slices.Equal(c.session.Roles, me.Roles) {
 		c.session.NoHistory = nil
 	}
-	c.session.User, c.session.Name, c.session.Roles, c.session.Tenant = me.ID, me.Name, me.Roles, me.Tenant
+
+	c.session.User = me.ID
+	c.session.Name = me.Name
+	c.session.Roles = me.Roles
+	c.session.Tenant = me.Tenant
 	return nil
 }
 
@@ -181,6 +216,7 @@ func (c *call) fresh() error {
 	if c.refreshed || c.session.Own != nil || c.cfg.Now().Add(10*time.Second).Before(c.session.Expires) {
 		return nil
 	}
+
 	return c.refresh()
 }
 
@@ -189,6 +225,7 @@ func (c *call) refresh() error {
 	if c.session.Provider != "" {
 		return c.refreshWith()
 	}
+
 	var t tokens
 	_, err := c.ask(http.MethodPost, "/v1/auth/refresh", map[string]string{"refreshToken": c.session.Refresh}, &t)
 	if p, ok := errors.AsType[*problem](err); ok && p.Status == http.StatusUnauthorized {
@@ -197,5 +234,6 @@ func (c *call) refresh() error {
 	if err != nil {
 		return err
 	}
+
 	return c.begin(&t)
 }

@@ -18,22 +18,32 @@ import (
 // pages send.
 func TestASVS_3_3_1_SessionCookie(t *testing.T) {
 	b := newBed(t)
-	p := b.post("/console/login", url.Values{"email": {"ada@example.org"}, "password": {"right"}, "next": {"/console/lists/order?q=x"}})
+	p := b.post("/console/login", url.Values{
+		"email":    {"ada@example.org"},
+		"password": {"right"},
+		"next":     {"/console/lists/order?q=x"},
+	})
 	c := b.cookies[sessionCookie]
-	if p.status != 303 || c == nil || !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/" || c.Domain != "" || c.MaxAge != 0 {
+	if p.status != 303 || c == nil || !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode ||
+		c.Path != "/" || c.Domain != "" || c.MaxAge != 0 {
 		t.Fatalf("%d %+v", p.status, c)
 	}
+
 	_, sealed, _ := strings.Cut(c.Value, ".")
 	inside, err := base64.RawURLEncoding.DecodeString(sealed)
-	if err != nil || strings.Contains(string(inside), `"at1"`) || strings.Contains(string(inside), `"rt1"`) || strings.Contains(p.body+p.to(), "rt1") {
+	if err != nil || strings.Contains(string(inside), `"at1"`) || strings.Contains(string(inside), `"rt1"`) ||
+		strings.Contains(p.body+p.to(), "rt1") {
 		t.Errorf("the tokens can be read: %s", c.Value)
 	}
+
 	if p := b.get(p.to()); p.to() != "/console/lists/order?q=x" {
 		t.Errorf("after the login the page is %+v", p)
 	}
+
 	if p := b.get("/console/account"); p.status == 303 {
 		t.Errorf("a user who has logged in is sent to %s", p.to())
 	}
+
 	// Another process with the same keys continues the session. With other keys, or a changed cookie, nobody is logged
 	// in.
 	other := newBed(t)
@@ -41,6 +51,7 @@ func TestASVS_3_3_1_SessionCookie(t *testing.T) {
 	if p := other.get("/console/account"); p.status == 303 {
 		t.Errorf("another console sends to %s", p.to())
 	}
+
 	stranger := newBed(t, func(c *pages.Config) { c.Keys = secret.Generate("a") })
 	stranger.cookies[sessionCookie] = c
 	changed := *c
@@ -48,8 +59,12 @@ func TestASVS_3_3_1_SessionCookie(t *testing.T) {
 	if c.Value[middle] == 'A' {
 		letter = "B"
 	}
+
 	changed.Value = c.Value[:middle] + letter + c.Value[middle+1:]
-	for name, b := range map[string]*bed{"other keys": stranger, "a changed cookie": func() *bed { b := newBed(t); b.cookies[sessionCookie] = &changed; return b }()} {
+	for name, b := range map[string]*bed{
+		"other keys":       stranger,
+		"a changed cookie": func() *bed { b := newBed(t); b.cookies[sessionCookie] = &changed; return b }(),
+	} {
 		if p := b.get("/console/account"); !strings.HasPrefix(p.to(), "/console/login") {
 			t.Errorf("%s: %d %s", name, p.status, p.to())
 		}
@@ -59,18 +74,27 @@ func TestASVS_3_3_1_SessionCookie(t *testing.T) {
 func TestSecondFactor(t *testing.T) {
 	b := newBed(t)
 	b.api.mfa = true
-	p := b.post("/console/login", url.Values{"email": {"ada@example.org"}, "password": {"right"}, "next": {"/console/sales"}})
+	p := b.post("/console/login", url.Values{
+		"email":    {"ada@example.org"},
+		"password": {"right"},
+		"next":     {"/console/sales"},
+	})
 	if !strings.HasPrefix(p.to(), "/console/login/code?") {
 		t.Fatalf("after the password: %+v", p)
 	}
+
 	if p := b.get("/console/account"); !strings.HasPrefix(p.to(), "/console/login") {
 		t.Errorf("one of two factors is enough: %+v", p)
 	}
-	if p := b.post("/console/login/code", url.Values{"code": {"000000"}}); p.status != 401 || !strings.Contains(p.body, "What is wrong.") {
+
+	if p := b.post("/console/login/code", url.Values{"code": {"000000"}}); p.status != 401 ||
+		!strings.Contains(p.body, "What is wrong.") {
 		t.Errorf("a wrong code: %d %s", p.status, p.body)
 	}
+
 	p = b.post("/console/login/code", url.Values{"code": {"123456"}, "next": {"/console/sales"}})
-	if p = b.get(p.to()); p.to() != "/console/sales" {
+	p = b.get(p.to())
+	if p.to() != "/console/sales" {
 		t.Errorf("after both factors: %+v", p)
 	}
 }
@@ -83,25 +107,31 @@ func TestTokensAreRefreshed(t *testing.T) {
 	b.now = b.now.Add(5 * time.Minute)
 	p := b.get("/console/account")
 	asked := b.api.paths()
-	if p.status != 404 || asked[0].path != "/v1/auth/refresh" || asked[0].body != `{"refreshToken":"rt1"}` { // the fake API has no list of sessions
+	// the fake API has no list of sessions
+	if p.status != 404 || asked[0].path != "/v1/auth/refresh" || asked[0].body != `{"refreshToken":"rt1"}` {
 		t.Errorf("%d, asked %v", p.status, asked)
 	}
 	if b.api.issued != 2 || b.cookies["__Host-cqrsflow-device"].Value != "known" {
 		t.Errorf("tokens for one page: %d times; the browser has %v", b.api.issued-1, b.cookies)
 	}
+
 	b.api.answers["/v1/experiments"] = `{"items":[]}`
 	if p := b.get("/console/experiments"); p.status != 200 || len(b.api.paths()) != 1 {
 		t.Errorf("the new tokens are not used: %+v", p)
 	}
+
 	b.api.dead = map[string]bool{}
 	for i := range 9 {
 		b.api.dead["Bearer at"+string(rune('1'+i))] = b.api.issued > i
 	}
+
 	if p := b.get("/console/experiments"); p.status != 200 {
 		t.Errorf("a refused token is not replaced: %+v", p)
 	}
+
 	b.api.ended, b.now = true, b.now.Add(time.Hour)
-	if p := b.get("/console/experiments"); !strings.Contains(p.to(), "why=ended") || !strings.Contains(p.to(), "next=%2Fconsole%2Fexperiments") || b.cookies[sessionCookie] != nil {
+	if p := b.get("/console/experiments"); !strings.Contains(p.to(), "why=ended") ||
+		!strings.Contains(p.to(), "next=%2Fconsole%2Fexperiments") || b.cookies[sessionCookie] != nil {
 		t.Errorf("an ended session: %+v %v", p, b.cookies)
 	}
 }
@@ -116,13 +146,16 @@ func TestParallelPages(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
-			r, w := httptest.NewRequest(http.MethodGet, "/console/experiments", nil), httptest.NewRecorder()
+			r := httptest.NewRequest(http.MethodGet, "/console/experiments", nil)
+			w := httptest.NewRecorder()
 			r.AddCookie(cookie)
-			if b.console.ServeHTTP(w, r); w.Code != 200 {
+			b.console.ServeHTTP(w, r)
+			if w.Code != 200 {
 				t.Errorf("%d %s", w.Code, w.Body)
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
@@ -133,7 +166,9 @@ func TestLogout(t *testing.T) {
 	if p := b.post("/console/logout", nil); !strings.Contains(p.to(), "why=out") || b.cookies[sessionCookie] != nil {
 		t.Errorf("%+v %v", p, b.cookies)
 	}
-	if asked := b.api.paths(); len(asked) != 1 || asked[0].method != "POST" || asked[0].header.Get("Authorization") != "Bearer at1" {
+
+	if asked := b.api.paths(); len(asked) != 1 || asked[0].method != "POST" ||
+		asked[0].header.Get("Authorization") != "Bearer at1" {
 		t.Errorf("asked %v", asked)
 	}
 }
@@ -147,7 +182,11 @@ func TestTheWayBackIsOurs(t *testing.T) {
 			t.Errorf("%s leads to %q", root, p.to())
 		}
 	}
-	for _, next := range []string{"https://evil.example/", "//evil.example/console/", "/console/../v1/me", `/console/\evil`, "javascript:alert(1)", "", "/consoles/"} {
+
+	for _, next := range []string{
+		"https://evil.example/", "//evil.example/console/", "/console/../v1/me",
+		`/console/\evil`, "javascript:alert(1)", "", "/consoles/",
+	} {
 		if p := b.get("/console/login?" + url.Values{"next": {next}}.Encode()); p.to() != "/console/" {
 			t.Errorf("%q leads to %q", next, p.to())
 		}
@@ -158,9 +197,13 @@ func TestTheWayBackIsOurs(t *testing.T) {
 func TestTheSourceIsHandedOn(t *testing.T) {
 	b := newBed(t)
 	b.cookies["__Host-cqrsflow-device"] = &http.Cookie{Name: "__Host-cqrsflow-device", Value: "known"}
-	b.post("/console/login", url.Values{"email": {"a@b.example"}, "password": {"wrong"}}, "X-Forwarded-For", "203.0.113.7", "User-Agent", "Browser/1")
+	b.post("/console/login", url.Values{
+		"email":    {"a@b.example"},
+		"password": {"wrong"},
+	}, "X-Forwarded-For", "203.0.113.7", "User-Agent", "Browser/1")
 	r := b.api.paths()[0]
-	if r.from != "192.0.2.1:1234" || r.header.Get("X-Forwarded-For") != "" || r.header.Get("User-Agent") != "Browser/1" || !strings.Contains(r.header.Get("Cookie"), "device=known") {
+	if r.from != "192.0.2.1:1234" || r.header.Get("X-Forwarded-For") != "" ||
+		r.header.Get("User-Agent") != "Browser/1" || !strings.Contains(r.header.Get("Cookie"), "device=known") {
 		t.Errorf("%+v", r)
 	}
 }

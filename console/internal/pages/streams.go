@@ -39,6 +39,7 @@ func (e *streamEvent) Name() string {
 	if !strings.Contains(name, ".") { // retired or unreadable
 		name = cmp.Or(e.RecordedType, name)
 	}
+
 	return name[strings.LastIndexByte(name, '.')+1:]
 }
 
@@ -89,8 +90,8 @@ type streamData struct {
 // summary says in a sentence how the stream is now.
 type summary struct {
 	Status string
-	// Since is the event that led to this status, or the last event if the state has none. Longer is true if the status may be
-	// older than that.
+	// Since is the event that led to this status, or the last event if the state has none. Longer is true if the status
+	// may be older than that.
 	Since  *streamEvent
 	Longer bool
 	// Refused is the last refused command.
@@ -130,6 +131,7 @@ func (d *streamData) Later() int64 {
 	if d.To >= d.Latest {
 		return 0
 	}
+
 	return d.To + 1
 }
 
@@ -138,6 +140,7 @@ func (d *streamData) Counted(e streamEvent) bool {
 	if d.Effective && !d.At.IsZero() {
 		return !e.Time.After(d.At)
 	}
+
 	return e.Sequence <= d.Version
 }
 
@@ -156,14 +159,17 @@ func (c *call) aggregate() (*aggregate, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
+
 	a := known.of(c.r.PathValue("aggregate"))
 	if a == nil {
 		names := make([]string, len(known.Aggregates))
 		for i, k := range known.Aggregates {
 			names[i] = k.Name
 		}
+
 		return nil, "", notFound("This type does not exist. The types are " + strings.Join(names, ", ") + ".")
 	}
+
 	return a, c.r.PathValue("id"), nil
 }
 
@@ -173,6 +179,7 @@ func (c *Console) stream(p *call) error {
 	if err != nil {
 		return err
 	}
+
 	path := "/v1/" + a.Plural + "/" + url.PathEscape(id)
 	if a.Shown && !p.session.LooksBack(a.Name) {
 		return p.current(a, id, path)
@@ -180,6 +187,7 @@ func (c *Console) stream(p *call) error {
 	if p.unchanged(path) {
 		return nil
 	}
+
 	d := &streamData{Aggregate: a, ID: id}
 	var latest stateAt
 	header, err := p.as(http.MethodGet, path+"/state", nil, &latest)
@@ -187,14 +195,19 @@ func (c *Console) stream(p *call) error {
 		p.rememberNoHistory(a.Name)
 		return p.current(a, id, path)
 	}
+
 	if err != nil {
 		return err
 	}
-	d.Latest, d.LatestAt, d.Stale = latest.Version, latest.RecordedAt, header.Get("Cqrs-Stale") != ""
+
+	d.Latest = latest.Version
+	d.LatestAt = latest.RecordedAt
+	d.Stale = header.Get("Cqrs-Stale") != ""
 	chosen, err := p.chosen(d, path, latest)
 	if err != nil {
 		return err
 	}
+
 	d.Version = chosen.Version
 	d.From = firstListed(d.Version, d.Latest)
 
@@ -209,6 +222,7 @@ func (c *Console) stream(p *call) error {
 		if cursor := p.r.URL.Query().Get("refused"); cursor != "" {
 			ask.Set("cursor", cursor)
 		}
+
 		return optional(p.get(path+"/commands?"+ask.Encode(), &attempts))
 	}, func(p *call) error {
 		return p.get(fmt.Sprintf("%s/events?after=%d&limit=%d", path, d.From-1, eventsAPage), &events)
@@ -220,6 +234,7 @@ func (c *Console) stream(p *call) error {
 		if base < 1 {
 			return nil
 		}
+
 		return p.get(fmt.Sprintf("%s/state?version=%d", path, base), &before)
 	}, func(p *call) (err error) {
 		d.Previews, err = p.previews(path)
@@ -228,22 +243,28 @@ func (c *Console) stream(p *call) error {
 	if err != nil {
 		return err
 	}
-	d.refused, d.MoreRefused = byVersion(attempts.Items), attempts.Cursor
+
+	d.refused = byVersion(attempts.Items)
+	d.MoreRefused = attempts.Cursor
 	if len(attempts.Items) > 0 && p.r.URL.Query().Get("refused") == "" {
 		d.Now.Refused = &attempts.Items[0]
 	}
-	d.Events, d.To = events.Items, d.From+int64(len(events.Items))-1
+
+	d.Events = events.Items
+	d.To = d.From + int64(len(events.Items)) - 1
 	for i := range d.Events {
 		if d.Events[i].Sequence == d.Version {
 			d.Event = &d.Events[i]
 		}
 	}
+
 	then := parseTree(chosen.State).without("id", "version")
 	if d.At.IsZero() {
 		d.State = diffLines(parseTree(before.State).without("id", "version"), then, p.r.URL.Query().Has("all"))
 	} else { // the last event need not be what changed it
 		d.State = plainLines(then)
 	}
+
 	known, err := p.known()
 	if err != nil {
 		return err
@@ -251,6 +272,7 @@ func (c *Console) stream(p *call) error {
 	if d.Event != nil {
 		d.Says = known.linked(plainLines(parseTree(d.Event.Data)))
 	}
+
 	d.State = known.linked(d.State)
 	d.Folded = slices.ContainsFunc(d.State, func(l line) bool { return l.Change == "folded" })
 	shown := page{Title: a.Name + "/" + id, Active: a.Plural, Data: d}
@@ -258,6 +280,7 @@ func (c *Console) stream(p *call) error {
 		p.w.Header().Set("ETag", tagOf(d.Latest, attempts.Items))
 		shown.Live = 2
 	}
+
 	return p.render("stream", shown)
 }
 
@@ -266,6 +289,7 @@ func optional(err error) error {
 	if p, ok := errors.AsType[*problem](err); ok && p.Status < http.StatusInternalServerError {
 		return nil
 	}
+
 	return err
 }
 
@@ -275,32 +299,37 @@ func tagOf(latest int64, refused []attempt) string {
 	if len(refused) > 0 {
 		last = refused[0].CommandID
 	}
+
 	return fmt.Sprintf(`"%d-%08x"`, latest, crc32.ChecksumIEEE([]byte(last)))
 }
 
-// unchanged answers a page that asks whether it is still current, and returns false if it is not. That takes two short queries;
-// the page takes many.
+// unchanged answers a page that asks whether it is still current, and returns false if it is not. That takes two short
+// queries; the page takes many.
 func (c *call) unchanged(path string) bool {
 	tag := c.r.Header.Get("If-None-Match")
 	var latest int64
 	if _, err := fmt.Sscanf(tag, `"%d-`, &latest); err != nil {
 		return false
 	}
+
 	var events struct{ Items []json.RawMessage }
 	var refused struct{ Items []attempt }
-	err := c.together(func(c *call) error { return c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, latest), &events) },
+	err := c.together(func(c *call) error {
+		return c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, latest), &events)
+	},
 		func(c *call) error { return optional(c.get(path+"/commands?limit=1&outcome=refused", &refused)) })
 	if err != nil || len(events.Items) > 0 || tagOf(latest, refused.Items) != tag {
 		return false
 	}
+
 	c.writeCookies()
 	c.w.Header().Set("ETag", tag)
 	c.w.WriteHeader(http.StatusNotModified)
 	return true
 }
 
-// byVersion returns refused commands by version, the oldest first. Those that were refused one after the other for the same
-// reason are one.
+// byVersion returns refused commands by version, the oldest first. Those that were refused one after the other for the
+// same reason are one.
 func byVersion(latestFirst []attempt) map[int64][]attempt {
 	out := map[int64][]attempt{}
 	for _, a := range slices.Backward(latestFirst) {
@@ -308,9 +337,11 @@ func byVersion(latestFirst []attempt) map[int64][]attempt {
 		if n := len(all); n > 0 && all[n-1].Command == a.Command && all[n-1].Code == a.Code {
 			a.Times, all = all[n-1].Times, all[:n-1]
 		}
+
 		a.Times++
 		out[a.Version] = append(all, a)
 	}
+
 	return out
 }
 
@@ -329,9 +360,11 @@ func (c *call) summarize(d *streamData, path string, latest stateAt) error {
 	d.Now.Status = latest.Status()
 	from := latest.Version
 	for ; d.Now.Status != "" && from > 1; from-- {
-		if d.Now.Longer = latest.Version-from == lookedBack; d.Now.Longer {
+		d.Now.Longer = latest.Version-from == lookedBack
+		if d.Now.Longer {
 			break
 		}
+
 		var s stateAt
 		if err := c.get(fmt.Sprintf("%s/state?version=%d", path, from-1), &s); err != nil {
 			return err
@@ -340,11 +373,13 @@ func (c *call) summarize(d *streamData, path string, latest stateAt) error {
 			break
 		}
 	}
+
 	var events struct{ Items []streamEvent }
 	err := c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, from-1), &events)
 	if len(events.Items) > 0 {
 		d.Now.Since = &events.Items[0]
 	}
+
 	return err
 }
 
@@ -359,7 +394,9 @@ func (c *call) current(a *aggregate, id, path string) error {
 	if err != nil {
 		return err
 	}
-	d.State, d.Now.Status = plainLines(parseTree(state)), (&stateAt{State: state}).Status()
+
+	d.State = plainLines(parseTree(state))
+	d.Now.Status = (&stateAt{State: state}).Status()
 	return c.render("stream", page{Title: a.Name + "/" + id, Active: a.Plural, Live: 5, Data: d})
 }
 
@@ -372,28 +409,34 @@ func (c *call) chosen(d *streamData, path string, latest stateAt) (stateAt, erro
 			d.Note = "“" + text + "” is not a time such as 2026-01-31 or 2026-01-31 12:00. This is the latest version."
 			return latest, nil
 		}
+
 		d.At, d.Effective = at, q.Get("as") == "effective"
 		as := "recordedAt"
 		if d.Effective {
 			as = "effectiveAt"
 		}
+
 		var s stateAt
 		err = c.get(path+"/state?"+url.Values{as: {at.Format(time.RFC3339Nano)}}.Encode(), &s)
 		if p, ok := errors.AsType[*problem](err); ok && p.Code == "not_yet" {
 			d.Note = "There were no events yet at this time."
 			return stateAt{}, nil
 		}
+
 		return s, err
 	}
+
 	version := func(name string) int64 {
 		text := strings.TrimSpace(q.Get(name))
 		if text == "" {
 			return 0
 		}
+
 		v, err := strconv.ParseInt(text, 10, 64)
 		if err == nil && v >= 1 && v <= latest.Version {
 			return v
 		}
+
 		d.Note = fmt.Sprintf("There is no version “%s”. The versions are 1 to %d.", text, latest.Version)
 		return 0
 	}
@@ -402,6 +445,7 @@ func (c *call) chosen(d *streamData, path string, latest stateAt) (stateAt, erro
 	if v == 0 || v == latest.Version {
 		return latest, nil
 	}
+
 	var s stateAt
 	return s, c.get(fmt.Sprintf("%s/state?version=%d", path, v), &s)
 }
@@ -412,20 +456,27 @@ func (c *call) together(parts ...func(*call) error) error {
 	if err := c.fresh(); err != nil {
 		return err
 	}
-	errs, calls := make([]error, len(parts)), make([]call, len(parts))
+
+	errs := make([]error, len(parts))
+	calls := make([]call, len(parts))
 	var wg sync.WaitGroup
 	for i, part := range parts {
 		calls[i] = *c
 		wg.Go(func() { errs[i] = part(&calls[i]) })
 	}
+
 	wg.Wait()
 	for i := range calls {
 		if calls[i].changed {
-			c.session, c.changed, c.refreshed = calls[i].session, true, true
+			c.session = calls[i].session
+			c.changed = true
+			c.refreshed = true
 		}
+
 		if calls[i].device != nil {
 			c.device = calls[i].device
 		}
 	}
+
 	return errors.Join(errs...)
 }

@@ -33,6 +33,7 @@ func parseTree(text []byte) *node {
 	if err != nil || n.Text == "null" {
 		return nil
 	}
+
 	return n
 }
 
@@ -41,6 +42,7 @@ func parseNode(d *json.Decoder) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	n := &node{}
 	switch t := t.(type) {
 	case json.Delim:
@@ -52,15 +54,19 @@ func parseNode(d *json.Decoder) (*node, error) {
 				if err != nil {
 					return nil, err
 				}
+
 				key, _ = k.(string)
 			}
+
 			item, err := parseNode(d)
 			if err != nil {
 				return nil, err
 			}
+
 			item.Key = key
 			n.Items = append(n.Items, item)
 		}
+
 		_, err = d.Token()
 		if money := n.money(); money != "" {
 			return &node{Text: money}, err
@@ -77,14 +83,17 @@ func parseNode(d *json.Decoder) (*node, error) {
 	case nil:
 		n.Text = "null"
 	}
+
 	return n, err
 }
 
 // money returns an object with amount and currency as one text, and "" for anything else.
 func (n *node) money() string {
-	if !n.list && len(n.Items) == 2 && n.Items[0].Key == "amount" && n.Items[1].Key == "currency" && n.Items[0].Items == nil {
+	if !n.list && len(n.Items) == 2 && n.Items[0].Key == "amount" && n.Items[1].Key == "currency" &&
+		n.Items[0].Items == nil {
 		return n.Items[0].Text + " " + n.Items[1].Text
 	}
+
 	return ""
 }
 
@@ -93,10 +102,12 @@ func timeOf(s string) time.Time {
 	if len(s) < len("2006-01-02T15:04:05Z") || len(s) > 40 || s[10] != 'T' {
 		return time.Time{}
 	}
+
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil {
 		return time.Time{}
 	}
+
 	return t.UTC()
 }
 
@@ -105,6 +116,7 @@ func plainNumber(text string) string {
 	if f, err := strconv.ParseFloat(text, 64); err == nil && strings.ContainsAny(text, "eE") && math.Abs(f) < 1e21 {
 		return strconv.FormatFloat(f, 'f', -1, 64)
 	}
+
 	return text
 }
 
@@ -134,6 +146,7 @@ func plainLines(n *node) []line {
 	if n == nil {
 		return nil
 	}
+
 	return (&differ{}).whole(0, "", n.Items)
 }
 
@@ -147,6 +160,7 @@ func diffLines(before, after *node, all bool) []line {
 	case before == nil:
 		return d.whole(0, "added", after.Items)
 	}
+
 	return d.members(0, before, after)
 }
 
@@ -157,6 +171,7 @@ func (d *differ) whole(depth int, change string, items []*node) (out []line) {
 	for _, n := range items {
 		out = append(out, d.item(n, depth, change)...)
 	}
+
 	return out
 }
 
@@ -164,6 +179,7 @@ func (d *differ) item(n *node, depth int, change string) []line {
 	if n.Key == "" && n.Items != nil { // a list's item has no line of its own
 		return begin(d.whole(depth, change, n.Items))
 	}
+
 	return append([]line{lineOf(n, depth, change)}, d.whole(depth+1, change, n.Items)...)
 }
 
@@ -171,6 +187,7 @@ func begin(lines []line) []line {
 	if len(lines) > 0 {
 		lines[0].First = true
 	}
+
 	return lines
 }
 
@@ -180,14 +197,17 @@ func lineOf(n *node, depth int, change string) line {
 
 // members compares two objects or two lists.
 func (d *differ) members(depth int, before, after *node) []line {
-	was, is := identities(before.Items), identities(after.Items)
+	was := identities(before.Items)
+	is := identities(after.Items)
 	old, kept := map[string]int{}, map[string]bool{}
 	for i, id := range was {
 		old[id] = i
 	}
+
 	for _, id := range is {
 		kept[id] = true
 	}
+
 	var parts [][]line
 	next := 0
 	gone := func(end int) { // removed parts stay where they were
@@ -203,13 +223,16 @@ func (d *differ) members(depth int, before, after *node) []line {
 			parts = append(parts, d.item(n, depth, "added"))
 			continue
 		}
+
 		gone(at)
 		parts = append(parts, d.both(depth, before.Items[at], n))
 	}
+
 	gone(len(before.Items))
 	if d.fold && after.list {
 		parts = folded(parts, depth)
 	}
+
 	return slices.Concat(parts...)
 }
 
@@ -221,10 +244,12 @@ func (d *differ) both(depth int, before, after *node) []line {
 		if before.Text != after.Text {
 			l.Change, l.Was = "changed", before.Text
 		}
+
 		return []line{l}
 	case after.Key == "":
 		return begin(d.members(depth, before, after))
 	}
+
 	return append([]line{lineOf(after, depth, "")}, d.members(depth+1, before, after)...)
 }
 
@@ -240,6 +265,7 @@ func folded(parts [][]line, depth int) [][]line {
 		for end < len(parts) && same(parts[end]) {
 			end++
 		}
+
 		if hidden := end - i - 2*shownEnds; hidden > shownEnds {
 			out = append(out, parts[i:i+shownEnds]...)
 			out = append(out, []line{{Depth: min(depth, maxDepth), Change: "folded", Text: strconv.Itoa(hidden)}})
@@ -247,19 +273,23 @@ func folded(parts [][]line, depth int) [][]line {
 		} else {
 			out = append(out, parts[i:end]...)
 		}
+
 		if end < len(parts) {
 			out = append(out, parts[end])
 			end++
 		}
+
 		i = end
 	}
+
 	return out
 }
 
 // identities returns an ID for each part that is unique among its siblings: members have their names, items of lists
 // the first value in them.
 func identities(items []*node) []string {
-	out, seen := make([]string, len(items)), map[string]int{}
+	out := make([]string, len(items))
+	seen := map[string]int{}
 	for i, n := range items {
 		id := n.Key
 		if id == "" && len(n.Items) > 1 && n.Items[0].Items == nil {
@@ -268,9 +298,11 @@ func identities(items []*node) []string {
 		if id == "" {
 			id = "=" + n.Text
 		}
+
 		seen[id]++
 		out[i] = id + "#" + strconv.Itoa(seen[id])
 	}
+
 	return out
 }
 
@@ -279,6 +311,7 @@ func (n *node) without(keys ...string) *node {
 	if n != nil {
 		n.Items = slices.DeleteFunc(n.Items, func(i *node) bool { return slices.Contains(keys, i.Key) })
 	}
+
 	return n
 }
 
@@ -289,5 +322,6 @@ func (c *catalog) linked(lines []line) []line {
 			l.Stream = l.Key + "/" + l.Text
 		}
 	}
+
 	return lines
 }

@@ -64,8 +64,10 @@ func (c *call) as(method, path string, in, out any, header ...string) (http.Head
 	if err := c.fresh(); err != nil {
 		return nil, err
 	}
+
 	for {
-		h, err := c.ask(method, path, in, out, append(slices.Clone(header), "Authorization", "Bearer "+c.session.Access)...)
+		h, err := c.ask(method, path, in, out,
+			append(slices.Clone(header), "Authorization", "Bearer "+c.session.Access)...)
 		var p *problem
 		switch {
 		case !errors.As(err, &p) || p.Code != "unauthenticated":
@@ -73,6 +75,7 @@ func (c *call) as(method, path string, in, out any, header ...string) (http.Head
 		case c.refreshed: // new tokens do not help, because the session has ended
 			return h, errSessionEnded
 		}
+
 		// The API refused the token before it did anything, for example because the user has lost a role. New tokens
 		// have the remaining roles.
 		if err := c.refresh(); err != nil {
@@ -90,8 +93,10 @@ func (c *call) ask(method, path string, in, out any, header ...string) (http.Hea
 		if err != nil {
 			return nil, err
 		}
+
 		body = bytes.NewReader(b)
 	}
+
 	r, err := http.NewRequestWithContext(c.r.Context(), method, "http://api.invalid"+path, body)
 	if err != nil {
 		return nil, badRequest("This address is not valid.")
@@ -99,18 +104,22 @@ func (c *call) ask(method, path string, in, out any, header ...string) (http.Hea
 	if in != nil {
 		r.Header.Set("Content-Type", "application/json")
 	}
+
 	for i := 0; i+1 < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
+
 	if method == http.MethodGet { // read-your-writes applies to a page as it does to a query
 		for _, position := range c.r.Header.Values("Cqrs-After") {
 			r.Header.Add("Cqrs-After", position)
 		}
 	}
+
 	c.introduce(r)
 	if c.session != nil && c.session.Own != nil {
 		r = r.WithContext(auth.Vouch(r.Context(), *c.session.Own))
 	}
+
 	resp, err := c.client.Do(r)
 	if err != nil {
 		return nil, c.unanswered(r, err)
@@ -120,6 +129,7 @@ func (c *call) ask(method, path string, in, out any, header ...string) (http.Hea
 	if err != nil {
 		return nil, c.unanswered(r, err)
 	}
+
 	c.remembered(resp)
 	return resp.Header, decode(resp, text, out)
 }
@@ -130,21 +140,31 @@ func (c *call) unanswered(r *http.Request, err error) *problem {
 	if c.r.Context().Err() == nil {
 		c.cfg.Logger.Warn("the API does not answer the console", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
-	return &problem{Status: http.StatusBadGateway, Code: "unavailable", Title: "No answer", Detail: "The API does not answer at the moment. Try again."}
+
+	return &problem{
+		Status: http.StatusBadGateway,
+		Code:   "unavailable",
+		Title:  "No answer",
+		Detail: "The API does not answer at the moment. Try again.",
+	}
 }
 
 func decode(resp *http.Response, text []byte, out any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		p := &problem{Title: "No answer", Detail: "The API returned an unexpected answer.", Code: "bad_answer"}
-		if t, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type")); err == nil && t == "application/problem+json" {
+		if t, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type")); err == nil &&
+			t == "application/problem+json" {
 			_ = json.Unmarshal(text, p) // what it lacks stays as it is
 		}
+
 		p.Status = resp.StatusCode
 		if wait := resp.Header.Get("Retry-After"); wait != "" && p.Status == http.StatusTooManyRequests {
 			p.Detail += " Wait " + wait + " s."
 		}
+
 		return p
 	}
+
 	switch out := out.(type) {
 	case nil:
 		return nil
@@ -152,9 +172,11 @@ func decode(resp *http.Response, text []byte, out any) error {
 		*out = text
 		return nil
 	}
+
 	if err := json.Unmarshal(text, out); err != nil {
 		return fmt.Errorf("decode the answer of %s: %w", resp.Request.URL.Path, err)
 	}
+
 	return nil
 }
 
@@ -166,6 +188,7 @@ func (c *call) introduce(r *http.Request) {
 	if t := c.r.Header.Get("Traceparent"); t != "" {
 		r.Header.Set("Traceparent", t)
 	}
+
 	if strings.HasPrefix(r.URL.Path, "/v1/auth/") {
 		if device, err := c.r.Cookie(deviceCookie); err == nil {
 			r.AddCookie(device)
@@ -195,17 +218,32 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	if who, ok := auth.Vouched(r.Context()); ok {
 		in = in.WithContext(auth.Vouch(ctx, who))
 	}
-	in.RequestURI, in.Proto, in.ProtoMajor, in.ProtoMinor = r.URL.RequestURI(), "HTTP/1.1", 1, 1
+
+	in.RequestURI = r.URL.RequestURI()
+	in.Proto = "HTTP/1.1"
+	in.ProtoMajor = 1
+	in.ProtoMinor = 1
 	if in.Body == nil {
 		in.Body = http.NoBody
 	}
+
 	w := &recorder{header: http.Header{}}
 	t.ServeHTTP(w, in)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
-	return &http.Response{Status: http.StatusText(w.status), StatusCode: max(w.status, http.StatusOK), Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		Header: w.header, Body: io.NopCloser(&w.body), ContentLength: int64(w.body.Len()), Request: r}, nil
+
+	return &http.Response{
+		Status:        http.StatusText(w.status),
+		StatusCode:    max(w.status, http.StatusOK),
+		Proto:         "HTTP/1.1",
+		ProtoMajor:    1,
+		ProtoMinor:    1,
+		Header:        w.header,
+		Body:          io.NopCloser(&w.body),
+		ContentLength: int64(w.body.Len()),
+		Request:       r,
+	}, nil
 }
 
 // recorder stores an answer.

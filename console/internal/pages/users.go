@@ -26,10 +26,12 @@ func (c *Console) users(p *call) error {
 	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
 		ask.Set("cursor", cursor)
 	}
+
 	email := strings.TrimSpace(p.r.URL.Query().Get("email"))
 	if email != "" {
 		ask = url.Values{"email": {email}}
 	}
+
 	var list struct {
 		Items  []user
 		Cursor string
@@ -37,11 +39,17 @@ func (c *Console) users(p *call) error {
 	if err := p.get("/v1/users?"+ask.Encode(), &list); err != nil {
 		return err
 	}
+
 	next := ""
 	if list.Cursor != "" {
 		next = Root + "/users?" + url.Values{"cursor": {list.Cursor}}.Encode()
 	}
-	return p.render("users", page{Title: "Users", Active: "users", Data: map[string]any{"Items": list.Items, "Next": next, "Email": email}})
+
+	return p.render("users", page{
+		Title:  "Users",
+		Active: "users",
+		Data:   map[string]any{"Items": list.Items, "Next": next, "Email": email},
+	})
 }
 
 // userData is the data of a user's page.
@@ -59,52 +67,69 @@ func (c *call) userPage(wrong *problem) error {
 	if err := c.get("/v1/users?limit=1", &all); err != nil {
 		return err
 	}
+
 	if err := c.get("/v1/users/"+url.PathEscape(c.r.PathValue("id")), &d.User); err != nil {
 		return err
 	}
+
 	d.Roles = all.Roles
 	for _, role := range d.User.Roles { // show also those that can no longer be given
 		if !slices.Contains(d.Roles, role) {
 			d.Roles = append(d.Roles, role)
 		}
 	}
+
 	status := 0
 	if wrong != nil {
 		status = wrong.Status
 	}
+
 	title := d.User.Name
 	if title == "" {
 		title = d.User.ID
 	}
+
 	return c.render("user", page{Title: title, Active: "users", Status: status, Data: d})
 }
 
 // administer performs an action on a user.
 func (c *Console) administer(p *call) error {
-	id, action := p.r.PathValue("id"), p.r.PathValue("action")
+	id := p.r.PathValue("id")
+	action := p.r.PathValue("action")
 	if err := p.r.ParseForm(); err != nil {
 		return badRequest("The form could not be read.")
 	}
+
 	var body any = struct{}{}
 	switch action {
 	case "lock":
-		body = map[string]string{"reason": strings.ReplaceAll(strings.ToLower(strings.TrimSpace(p.r.PostForm.Get("reason"))), " ", "_")}
+		body = map[string]string{
+			"reason": strings.ReplaceAll(strings.ToLower(strings.TrimSpace(p.r.PostForm.Get("reason"))), " ", "_"),
+		}
 	case "roles":
 		body = map[string][]string{"roles": append([]string{}, p.r.PostForm["role"]...)}
 	case "unlock":
 	case "forget":
 		if p.r.PostForm.Get("confirm") != id {
-			return p.userPage(&problem{Status: http.StatusUnprocessableEntity, Title: "Not forgotten", Detail: "To forget this user, type the ID exactly as shown."})
+			return p.userPage(&problem{
+				Status: http.StatusUnprocessableEntity,
+				Title:  "Not forgotten",
+				Detail: "To forget this user, type the ID exactly as shown.",
+			})
 		}
 	default:
 		return notFound("This action does not exist.")
 	}
+
 	_, err := p.as(http.MethodPost, "/v1/users/"+url.PathEscape(id)+"/"+action, body, nil)
-	if wrong, ok := errors.AsType[*problem](err); ok && (wrong.Status == http.StatusUnprocessableEntity || wrong.Status == http.StatusConflict) {
+	if wrong, ok := errors.AsType[*problem](err); ok &&
+		(wrong.Status == http.StatusUnprocessableEntity || wrong.Status == http.StatusConflict) {
 		return p.userPage(wrong)
 	}
+
 	if err != nil {
 		return err
 	}
+
 	return p.redirect(Root + "/users/" + url.PathEscape(id) + "?done=" + action)
 }

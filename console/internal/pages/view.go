@@ -72,9 +72,11 @@ func parseViews() (views, error) {
 			if !ok {
 				return ""
 			}
+
 			return id
 		},
-		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) }, // as the pipeline names it
+		// as the pipeline names it
+		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
 		"group":  func(n int64) string { return grouped(strconv.FormatInt(n, 10)) },
 		"device": device,
 		"dict":   dict,
@@ -83,16 +85,19 @@ func parseViews() (views, error) {
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
 	}
+
 	files, err := fs.Glob(templateFiles, "templates/*.html")
 	if err != nil {
 		return nil, err
 	}
+
 	v := views{}
 	for _, file := range files {
 		name := strings.TrimSuffix(path.Base(file), ".html")
 		if name == "layout" || name == "parts" {
 			continue
 		}
+
 		t, err := base.Clone()
 		if err == nil {
 			t, err = t.ParseFS(templateFiles, file)
@@ -100,8 +105,10 @@ func parseViews() (views, error) {
 		if err != nil {
 			return nil, fmt.Errorf("console: %w", err)
 		}
+
 		v[name] = t
 	}
+
 	return v, nil
 }
 
@@ -111,9 +118,11 @@ func grouped(n string) string {
 	if rest != "" {
 		rest = "." + rest
 	}
+
 	for i := len(whole) - 3; i > 0 && whole[i-1] != '-'; i -= 3 {
 		whole = whole[:i] + "," + whole[i:]
 	}
+
 	return whole + rest
 }
 
@@ -125,13 +134,16 @@ func device(agent string) string {
 				return names[i+1]
 			}
 		}
+
 		return ""
 	}
 	browser := first("Edg/", "Edge", "OPR/", "Opera", "Firefox/", "Firefox", "Chrome/", "Chrome", "Safari/", "Safari")
-	system := first("iPhone", "iPhone", "iPad", "iPad", "Android", "Android", "Windows", "Windows", "Mac OS", "macOS", "Linux", "Linux")
+	system := first("iPhone", "iPhone", "iPad", "iPad", "Android", "Android", "Windows", "Windows", "Mac OS",
+		"macOS", "Linux", "Linux")
 	if browser == "" || system == "" {
 		return agent
 	}
+
 	return browser + " on " + system
 }
 
@@ -143,8 +155,10 @@ func dict(pairs ...any) (map[string]any, error) {
 		if !ok {
 			return nil, errors.New("dict: keys must be strings")
 		}
+
 		out[key] = pairs[i+1]
 	}
+
 	return out, nil
 }
 
@@ -153,20 +167,25 @@ func (c *call) render(view string, p page) error {
 	for _, provider := range c.cfg.Providers {
 		p.Providers = append(p.Providers, provider.Name)
 	}
-	p.Accounts, p.Experiments = !c.cfg.WithoutAccounts, !c.cfg.WithoutExperiments
+
+	p.Accounts = !c.cfg.WithoutAccounts
+	p.Experiments = !c.cfg.WithoutExperiments
 	p.Session, p.Product = c.session, c.cfg.Product
 	if c.session != nil && c.session.Access != "" {
 		if known := c.lastKnown(); known != nil {
 			p.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.Listed })
 		}
 	}
+
 	if p.Done == "" {
 		p.Done = deeds[c.r.URL.Query().Get("done")]
 	}
+
 	var b bytes.Buffer
 	if err := c.views[view].ExecuteTemplate(&b, "layout", p); err != nil {
 		return fmt.Errorf("page %s: %w", view, err)
 	}
+
 	c.writeCookies()
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	c.w.WriteHeader(max(p.Status, http.StatusOK))
@@ -187,13 +206,14 @@ var deeds = map[string]string{
 	"confirm":  "Your account is ready.",
 	"email":    "Your new email address is confirmed.",
 	"name":     "Your name has been changed.",
-	"address":  "An email with a link is on its way to the new address. Your address changes once you have followed the link.",
-	"reset":    "Your password has been changed, and all your sessions have ended.",
-	"forgot":   "If there is an account for this address, a link has been emailed to it.",
-	"retry":    "The parked events are tried again.",
-	"rebuild":  "A new version is being built. Queries read the old one until it has caught up.",
-	"sent":     "The command was accepted. This is the result.",
-	"nothing":  "The command was accepted, but there was nothing to do.",
+	"address": "An email with a link is on its way to the new address. Your address changes once you have followed " +
+		"the link.",
+	"reset":   "Your password has been changed, and all your sessions have ended.",
+	"forgot":  "If there is an account for this address, a link has been emailed to it.",
+	"retry":   "The parked events are tried again.",
+	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
+	"sent":    "The command was accepted. This is the result.",
+	"nothing": "The command was accepted, but there was nothing to do.",
 }
 
 // fail renders an error page. It shows problems of the API; other errors are only logged.
@@ -201,12 +221,19 @@ func (c *call) fail(err error) {
 	var p *problem
 	if !errors.As(err, &p) {
 		c.cfg.Logger.Error("page failed", "method", c.r.Method, "path", c.r.URL.Path, "error", err)
-		p = &problem{Status: http.StatusInternalServerError, Code: "internal", Title: "Something went wrong", Detail: "The console could not show this page. The reason is in its log."}
+		p = &problem{
+			Status: http.StatusInternalServerError,
+			Code:   "internal",
+			Title:  "Something went wrong",
+			Detail: "The console could not show this page. The reason is in its log.",
+		}
 	}
+
 	status := p.Status
 	if status >= http.StatusInternalServerError {
 		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console does not answer
 	}
+
 	if err := c.render("problem", page{Title: p.Title, Status: status, Data: p}); err != nil {
 		c.cfg.Logger.Error("page failed", "error", err)
 		http.Error(c.w, p.Title, status)
@@ -223,9 +250,11 @@ var versions = func() map[string]string {
 		sum := sha256.Sum256(b)
 		out[f.Name()] = hex.EncodeToString(sum[:6])
 	}
+
 	if err != nil {
 		panic(err) // they are compiled in
 	}
+
 	return out
 }()
 
@@ -238,11 +267,17 @@ func (c *Console) asset(p *call) error {
 	if err != nil {
 		return notFound("This file does not exist.")
 	}
+
 	h := p.w.Header()
-	h.Set("Content-Type", map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}[path.Ext(name)])
+	h.Set("Content-Type", map[string]string{
+		".css": "text/css; charset=utf-8",
+		".js":  "text/javascript; charset=utf-8",
+		".svg": "image/svg+xml",
+	}[path.Ext(name)])
 	if p.r.URL.Query().Get("v") == versions[name] {
 		h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
+
 	_, _ = p.w.Write(b) // fails only if the caller has gone
 	return nil
 }

@@ -18,8 +18,8 @@ import (
 // tolerated is how many records of a partition the index may be behind the rows.
 const tolerated = 10_000
 
-// usable finds the index of the active version, and its positions. There is none if the index is still being filled, is far behind
-// the rows, or was made of rows of another schema version.
+// usable finds the index of the active version, and its positions. There is none if the index is still being filled, is
+// far behind the rows, or was made of rows of another schema version.
 const usable = `WITH active AS (SELECT v.* FROM {meta}.projections p JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
 	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i WHERE (i.projection, i.version) = (x.projection, x.version))
 	FROM %s, active AS rows, active AS x
@@ -39,10 +39,12 @@ func (s *States) current(ctx context.Context) (indexAt, error) {
 	var suffix string
 	var through []event.Position
 	name := s.of.Name() + postgres.Mirror
-	err := s.pool.QueryRow(ctx, fmt.Sprintf(usable, pgx.Identifier{s.pool.Views(), name}.Sanitize()), s.of.Name(), name, elastic.Definition, tolerated).Scan(&suffix, &through)
+	err := s.pool.QueryRow(ctx, fmt.Sprintf(usable, pgx.Identifier{s.pool.Views(), name}.Sanitize()), s.of.Name(),
+		name, elastic.Definition, tolerated).Scan(&suffix, &through)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return indexAt{}, fmt.Errorf("%w: the search index is being filled", event.ErrUnavailable)
 	}
+
 	return indexAt{s.index.Name(name + "-" + suffix), through}, readstore.StoreError(ctx, "find the index", err)
 }
 
@@ -63,14 +65,18 @@ func (s Searched) Wait(ctx context.Context, after []event.Position) ([]event.Pos
 	if len(after) == 0 {
 		return s.index.Wait(ctx, after)
 	}
+
 	if last := s.of.fresh.last.Load(); last != nil && readstore.Covers(last.through, s.of.Model(true), after) {
-		return s.rows.Wait(ctx, after) // it shows them already; should it have been replaced since, PostgreSQL will find the words
+		// it shows them already; should it have been replaced since, PostgreSQL will find the words
+		return s.rows.Wait(ctx, after)
 	}
+
 	if s.of.refresh(ctx) == nil { // it answers
 		if through, err := s.index.Wait(ctx, after); err != nil || s.of.refresh(ctx) == nil {
 			return through, err
 		}
 	}
+
 	return s.rows.Wait(ctx, after) // PostgreSQL will find the words
 }
 
@@ -83,6 +89,7 @@ func (s *States) refresh(ctx context.Context) error {
 		if err == nil {
 			err = s.index.Refresh(ctx, now.name)
 		}
+
 		return now, err
 	})
 }
@@ -95,8 +102,8 @@ type refresher struct {
 	err   error // of the last one
 }
 
-// do refreshes, unless a refresh has begun after the call. Its failure counts, too, or callers would wait in turn for an index
-// that hangs.
+// do refreshes, unless a refresh has begun after the call. Its failure counts, too, or callers would wait in turn for
+// an index that hangs.
 func (r *refresher) do(refresh func() (indexAt, error)) error {
 	asked := r.begun.Load()
 	r.mu.Lock()
@@ -104,10 +111,12 @@ func (r *refresher) do(refresh func() (indexAt, error)) error {
 	if r.begun.Load() == asked {
 		r.begun.Add(1)
 		var before indexAt
-		if before, r.err = refresh(); r.err == nil {
+		before, r.err = refresh()
+		if r.err == nil {
 			r.last.Store(&before)
 		}
 	}
+
 	return r.err
 }
 
@@ -116,5 +125,6 @@ func (r *refresher) shown(index string) []event.Position {
 	if last := r.last.Load(); last != nil && last.name == index {
 		return last.through
 	}
+
 	return nil
 }

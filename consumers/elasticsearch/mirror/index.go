@@ -48,6 +48,7 @@ func (x Index) Declares() string {
 	for _, f := range x.Collection.Fields {
 		names = append(names, f.Name)
 	}
+
 	return strings.Join(names, " ")
 }
 
@@ -57,14 +58,15 @@ func (x Index) Migrations() fs.FS {
 	if err != nil {
 		panic(err) // the name is a constant of this package
 	}
+
 	return sub
 }
 
 // Views returns the view with the record of the index that readers use.
 func (x Index) Views() map[string]string { return map[string]string{x.Name(): "documents"} }
 
-// Apply implements postgres.ReadModel. It does nothing: the sink of Versions.Prepare has sent the documents, outside the
-// transaction that stores the progress.
+// Apply implements postgres.ReadModel. It does nothing: the sink of Versions.Prepare has sent the documents, outside
+// the transaction that stores the progress.
 func (x Index) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
 // Queue implements postgres.Queued, and does nothing either.

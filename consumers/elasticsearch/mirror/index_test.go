@@ -42,6 +42,7 @@ func documents(t *testing.T, server *elastictest.Server) map[string]string {
 	if len(names) != 1 {
 		t.Fatalf("the indexes are %v", names)
 	}
+
 	return server.Documents(names[0])
 }
 
@@ -58,6 +59,7 @@ func TestDocumentsMirrorRows(t *testing.T) {
 	if ids(got) != "a b" || got["a"] != want {
 		t.Errorf("the documents are %v\nwant %s", got, want)
 	}
+
 	hidden := blue("cleo")
 	hidden.Status = orderv1.OrderStatus_ORDER_STATUS_CANCELLED
 	s.Apply(s.Event("a", 3, hidden))
@@ -72,8 +74,11 @@ func TestRequestsAreFilled(t *testing.T) {
 		s, server := open(t)
 		var events []event.Recorded
 		for i := range c.rows {
-			events = append(events, s.Event(fmt.Sprint("s", i), 1, searchtest.Sale("ada", "9.50", "USD", strings.Repeat("blue ", c.words), "")))
+			events = append(events,
+				s.Event(fmt.Sprint("s", i), 1,
+					searchtest.Sale("ada", "9.50", "USD", strings.Repeat("blue ", c.words), "")))
 		}
+
 		s.Apply(events...)
 		if n := len(documents(t, server)); n != c.rows || server.Bulks() != c.requests {
 			t.Errorf("%+v: %d documents in %d requests", c, n, server.Bulks())
@@ -81,14 +86,15 @@ func TestRequestsAreFilled(t *testing.T) {
 	}
 }
 
-// An event whose document is refused is poison, so that the runner parks its stream. If Elasticsearch has no room at the
-// moment, the batch fails as a whole, to be sent again.
+// An event whose document is refused is poison, so that the runner parks its stream. If Elasticsearch has no room at
+// the moment, the batch fails as a whole, to be sent again.
 func TestRefusedDocuments(t *testing.T) {
 	s, server := open(t)
 	events := []event.Recorded{s.Event("a", 1, blue("ada")), s.Event("b", 1, blue("bea"))}
 	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, events...)); err != nil {
 		t.Fatal(err)
 	}
+
 	batch := searchtest.Batch(s.Mirror, events...)
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusForbidden} {
 		server.Refuse(func(id string) int { return map[string]int{"b": status}[id] })
@@ -97,22 +103,28 @@ func TestRefusedDocuments(t *testing.T) {
 			t.Errorf("after %d: %v", status, err)
 		}
 	}
+
 	server.Refuse(func(id string) int { return map[string]int{"b": http.StatusBadRequest}[id] })
 	var poison *runner.Poison
-	if err := s.Mirror.Apply(t.Context(), batch); !errors.As(err, &poison) || poison.Stream != "b" || poison.Offset != 1 {
+	if err := s.Mirror.Apply(t.Context(), batch); !errors.As(err, &poison) || poison.Stream != "b" ||
+		poison.Offset != 1 {
 		t.Errorf("a refused document: %v", err)
 	}
+
 	server.Refuse(func(string) int { return http.StatusBadRequest })
 	if refused := runner.Refusals(s.Mirror.Apply(t.Context(), batch)); len(refused) != len(events) {
 		t.Errorf("one attempt refused %v, want all %d events", refused, len(events))
 	}
+
 	if at, found := s.Mirror.Checkpoint(); found {
 		t.Errorf("the checkpoint is %+v", at)
 	}
+
 	server.Refuse(nil)
 	if err := s.Mirror.Apply(t.Context(), batch); err != nil {
 		t.Error(err)
 	}
+
 	if got := ids(documents(t, server)); got != "a b" {
 		t.Errorf("there are documents of %s", got)
 	}
@@ -125,6 +137,7 @@ func applied(t *testing.T, s *searchtest.Side, events ...event.Recorded) bool {
 	if err != nil && !errors.Is(err, runner.ErrHeld) {
 		t.Fatal(err)
 	}
+
 	return err == nil
 }
 
@@ -135,12 +148,16 @@ func TestRowsComeFirst(t *testing.T) {
 	if applied(t, s, e) {
 		t.Error("the index did not wait for the row")
 	}
+
 	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)); err != nil {
 		t.Fatal(err)
 	}
+
 	schemaVersion := func(change string) {
 		t.Helper()
-		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.versions SET schema_version = schema_version `+change+` WHERE projection = 'lab_tests'`); err != nil {
+		if _, err := s.Store.Pool().Exec(t.Context(),
+			`UPDATE cqrsflow_meta.versions SET schema_version = schema_version `+change+
+				` WHERE projection = 'lab_tests'`); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -148,17 +165,19 @@ func TestRowsComeFirst(t *testing.T) {
 	if applied(t, s, e) || server.Bulks() > 0 {
 		t.Errorf("the index was filled from rows of an earlier program, with %d requests", server.Bulks())
 	}
+
 	schemaVersion("+ 1")
 	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, e)); err != nil {
 		t.Error(err)
 	}
+
 	if got := ids(documents(t, server)); got != "a" {
 		t.Errorf("there are documents of %s", got)
 	}
 }
 
-// A new index leaves out old events of streams that have later ones. One that is searched must show what its checkpoint says,
-// however long it was away.
+// A new index leaves out old events of streams that have later ones. One that is searched must show what its checkpoint
+// says, however long it was away.
 func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
 	for filled, want := range map[bool]string{false: "", true: "a"} {
 		s, server := open(t)
@@ -167,9 +186,12 @@ func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
 		if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, old, s.Event("a", 2, blue("bea")))); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.lab_tests_search SET filled = $1`, filled); err != nil {
+
+		if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.lab_tests_search SET filled = $1`,
+			filled); err != nil {
 			t.Fatal(err)
 		}
+
 		if !applied(t, s, old) || ids(documents(t, server)) != want {
 			t.Errorf("filled: %v; the documents are %v", filled, documents(t, server))
 		}
@@ -179,22 +201,28 @@ func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
 // An event that the rows have parked is parked here, too, and retried once the row includes it.
 func TestParkedRows(t *testing.T) {
 	s, server := open(t)
-	first, second, third := s.Event("a", 1, blue("ada")), s.Event("a", 2, blue("bea")), s.Event("b", 1, blue("cleo"))
+	first := s.Event("a", 1, blue("ada"))
+	second := s.Event("a", 2, blue("bea"))
+	third := s.Event("b", 1, blue("cleo"))
 	s.Apply(first)
 	park := func(to runner.Session, reason string) {
 		t.Helper()
 		b := searchtest.Batch(to, second, third)
 		b.Events = b.Events[1:]
-		b.Park = []runner.DeadLetter{{Stream: "a", Offset: second.Offset, Reason: reason, Attempts: 1, ParkedAt: time.Now()}}
+		b.Park = []runner.DeadLetter{
+			{Stream: "a", Offset: second.Offset, Reason: reason, Attempts: 1, ParkedAt: time.Now()},
+		}
 		if err := to.Apply(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}
 	}
 	park(s.Rows, "a test")
 	var poison *runner.Poison
-	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, second, third)); !errors.As(err, &poison) || poison.Offset != second.Offset {
+	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, second, third)); !errors.As(err, &poison) ||
+		poison.Offset != second.Offset {
 		t.Fatalf("an event whose row is parked: %v", err)
 	}
+
 	park(s.Mirror, poison.Err.Error())
 	retried := func() bool {
 		t.Helper()
@@ -202,11 +230,13 @@ func TestParkedRows(t *testing.T) {
 		if err != nil || len(all) != 1 {
 			t.Fatalf("%+v, %v", all, err)
 		}
+
 		return all[0].Retry
 	}
 	if retried() {
 		t.Error("it is retried although its row is still parked")
 	}
+
 	drain := func(to runner.Session) {
 		t.Helper()
 		b := searchtest.Batch(to, second)
@@ -219,6 +249,7 @@ func TestParkedRows(t *testing.T) {
 	if !retried() {
 		t.Error("it is not retried although its row is up to date")
 	}
+
 	drain(s.Mirror)
 	if got := documents(t, server); !strings.Contains(got["a"], "bea") || ids(got) != "a b" {
 		t.Errorf("the documents are %v", got)
@@ -234,12 +265,14 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	building := func() int {
 		t.Helper()
 		all, err := s.Versions.Versions(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		one, _ := rebuild.Of(all, rebuild.Building)
 		return one.Number
 	}
@@ -249,30 +282,37 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		sink, err := rows.Prepare(t.Context(), next.Number)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		session, err := sink.Open(t.Context(), searchtest.Batch(s.Rows, e).Partition)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if building() > 0 {
 			waiting, err := s.Versions.Prepare(t.Context(), building())
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			index, err := waiting.Open(t.Context(), searchtest.Batch(s.Rows, e).Partition)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if err := index.Apply(t.Context(), searchtest.Batch(index, e)); !errors.Is(err, runner.ErrHeld) {
 				t.Errorf("while the rows are being replaced, a new index is filled: %v", err)
 			}
 		}
+
 		if err := session.Apply(t.Context(), searchtest.Batch(session, e)); err != nil {
 			t.Fatal(err)
 		}
+
 		ends := func(context.Context) ([]runner.End, error) {
 			return []runner.End{{Partition: searchtest.Batch(s.Rows, e).Partition, End: e.Offset + 1}}, nil
 		}
@@ -285,22 +325,27 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 	if first != 2 {
 		t.Fatalf("version %d of the index is being built", first)
 	}
+
 	replace() // the index was requested before these rows
 	if next := building(); next != 3 {
 		t.Errorf("version %d of the index is being built", next)
 	}
 }
 
-// After the loss of the database, a session of the former index stores no progress for the new one, which would lack documents.
+// After the loss of the database, a session of the former index stores no progress for the new one, which would lack
+// documents.
 func TestNoProgressForAnotherIndex(t *testing.T) {
 	s, _ := open(t)
 	e := s.Event("a", 1, blue("ada"))
 	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Store.Pool().Exec(t.Context(), `UPDATE `+s.Store.Version(s.Index.Name(), 1)+`.documents SET suffix = 'new'`); err != nil {
+
+	if _, err := s.Store.Pool().Exec(t.Context(),
+		`UPDATE `+s.Store.Version(s.Index.Name(), 1)+`.documents SET suffix = 'new'`); err != nil {
 		t.Fatal(err)
 	}
+
 	if applied(t, s, e) {
 		t.Error("the progress was stored")
 	}

@@ -22,7 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// States is a list whose words the index finds, unless it is far behind or does not answer. It is safe for concurrent use.
+// States is a list whose words the index finds, unless it is far behind or does not answer. It is safe for concurrent
+// use.
 type States struct {
 	*readstore.States
 	of    *listing.Collection
@@ -44,6 +45,7 @@ func (s *States) Model(search bool) readstore.Model {
 	if search {
 		m.Name, m.Mirrors = m.Name+postgres.Mirror, m.Name
 	}
+
 	return m
 }
 
@@ -55,10 +57,12 @@ func (s *States) List(ctx context.Context, f readstore.StateFilter) (readstore.F
 		if err := s.CheckFields(ctx, f); err != nil {
 			return readstore.Found{}, err
 		}
+
 		if out, err := s.search(ctx, f); !errors.Is(err, errNotIndexed) {
 			return out, err
 		}
 	}
+
 	return s.States.List(ctx, f)
 }
 
@@ -92,26 +96,30 @@ var errNotIndexed = errors.New("the index cannot be used")
 // patience is how long an index may take to answer before PostgreSQL is asked.
 const patience = 3 * time.Second
 
-// search finds streams by words in the index, and reads their rows. The same streams match as in PostgreSQL, but in another
-// order, so the following pages come from where the first one came from. The error is errNotIndexed if that is PostgreSQL, or
-// must be.
+// search finds streams by words in the index, and reads their rows. The same streams match as in PostgreSQL, but in
+// another order, so the following pages come from where the first one came from. The error is errNotIndexed if that is
+// PostgreSQL, or must be.
 func (s *States) search(ctx context.Context, f readstore.StateFilter) (readstore.Found, error) {
 	tenant, err := s.of.Type.Tenant(ctx)
 	if err != nil {
 		return readstore.Found{}, err
 	}
+
 	key, ours, err := s.After(tenant, f)
 	if err != nil {
 		return readstore.Found{}, err
 	}
+
 	var after []json.RawMessage
 	if f.Cursor != "" && (!ours || json.Unmarshal([]byte(key), &after) != nil) {
 		return readstore.Found{}, errNotIndexed
 	}
+
 	body, err := s.request(tenant, f, after)
 	if err != nil {
 		return readstore.Found{}, err
 	}
+
 	asking, stop := ctx, func() {}
 	if f.Cursor == "" { // then PostgreSQL still has the time to answer
 		asking, stop = context.WithTimeout(ctx, patience)
@@ -124,15 +132,22 @@ func (s *States) search(ctx context.Context, f readstore.StateFilter) (readstore
 	if err != nil {
 		return readstore.Found{}, fmt.Errorf("search %s: %w", s.of.Type.Plural, err)
 	}
-	out := readstore.Found{Total: min(a.Hits.Total.Value, readstore.MaxTotal), More: a.Hits.Total.Value > readstore.MaxTotal, Facets: s.facets(f, a)}
+
+	out := readstore.Found{
+		Total:  min(a.Hits.Total.Value, readstore.MaxTotal),
+		More:   a.Hits.Total.Value > readstore.MaxTotal,
+		Facets: s.facets(f, a),
+	}
 	hits := make([]readstore.Hit, len(a.Hits.Hits))
 	for i, h := range a.Hits.Hits {
 		key, err := json.Marshal(h.Sort)
 		if err != nil {
 			return readstore.Found{}, err
 		}
+
 		hits[i] = readstore.Hit{ID: string(event.StreamKey(h.ID).In("").Stream), Key: string(key)}
 	}
+
 	out.Page, err = s.Rows(ctx, tenant, f, hits)
 	return out, err
 }
@@ -143,10 +158,13 @@ func (s *States) ask(ctx context.Context, f readstore.StateFilter, body []byte) 
 	if err != nil {
 		return a, err
 	}
-	// The caller may have waited for the rows, because the index could not be used, or for the index of an earlier version.
+
+	// The caller may have waited for the rows, because the index could not be used, or for the index of an earlier
+	// version.
 	if !readstore.Covers(s.fresh.shown(now.name), s.Model(true), f.After) {
 		return a, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
 	}
+
 	same := fnv.New32a() // all pages of a search ask the same replicas
 	_, _ = same.Write([]byte(listing.Query(f.Words)))
 	err = s.index.Search(ctx, now.name, "q"+strconv.FormatUint(uint64(same.Sum32()), 36), body, &a)
@@ -158,6 +176,7 @@ func (s *States) ask(ctx context.Context, f readstore.StateFilter, body []byte) 
 	case err == nil && (a.TimedOut || a.Shards.Failed > 0):
 		return a, fmt.Errorf("%w: %d shards of the index do not answer", event.ErrUnavailable, a.Shards.Failed)
 	}
+
 	return a, err
 }
 
@@ -170,17 +189,20 @@ func (s *States) request(tenant string, f readstore.StateFilter, after []json.Ra
 	if f.Owner != "" {
 		filters = append(filters, object{"term": object{elastic.Owner: f.Owner}})
 	}
+
 	for _, c := range f.Where {
 		values := make([]json.RawMessage, len(c.Values))
 		for i, v := range c.Values {
 			values[i] = elastic.Value(c.Field, v)
 		}
+
 		if c.Field.Kind == listing.Time { // unset times sort before all others
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"gt": ""}}})
 		}
 		if c.Field.Kind == listing.Float {
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"lt": elastic.NaN}}})
 		}
+
 		if c.Compare == "=" {
 			filters = append(filters, object{"terms": object{elastic.Field(c.Field): values}})
 		} else {
@@ -188,36 +210,54 @@ func (s *States) request(tenant string, f readstore.StateFilter, after []json.Ra
 			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{name: values[0]}}})
 		}
 	}
+
 	musts := []object{}
 	for _, w := range f.Words {
 		if len(w.Terms) == 0 {
 			musts = append(musts, object{"match_none": object{}})
 		}
+
 		musts = append(musts, found(w)...)
 	}
-	r := object{"query": object{"bool": object{"filter": filters, "must": musts}}, "size": f.Limit + 1, "track_total_hits": readstore.MaxTotal + 1, "_source": false}
+
+	r := object{
+		"query":            object{"bool": object{"filter": filters, "must": musts}},
+		"size":             f.Limit + 1,
+		"track_total_hits": readstore.MaxTotal + 1,
+		"_source":          false,
+	}
 	by := []object{{"_score": object{"order": "desc"}}, {elastic.ID: object{"order": "desc"}}}
 	if f.Sort != "" {
 		name, desc := strings.CutPrefix(f.Sort, "-")
 		dir := object{"order": map[bool]string{true: "desc", false: "asc"}[desc]}
 		by = []object{{s.sorted(name): dir}, {elastic.ID: dir}}
 	}
+
 	r["sort"] = by
 	if after != nil {
 		r["search_after"] = after
 	}
+
 	if len(f.Facets) > 0 && after == nil {
 		counts := object{}
 		for _, field := range f.Facets {
 			// Each shard counts more values than are needed, so that the sums are right for all but the rarest.
-			terms := object{"field": elastic.Field(field), "size": readstore.MaxFacet, "shard_size": 100 * readstore.MaxFacet, "order": []object{{"_count": "desc"}, {"_key": "asc"}}}
+			terms := object{
+				"field":      elastic.Field(field),
+				"size":       readstore.MaxFacet,
+				"shard_size": 100 * readstore.MaxFacet,
+				"order":      []object{{"_count": "desc"}, {"_key": "asc"}},
+			}
 			if field.Kind == listing.Text {
 				terms["include"] = ".{1," + listing.Prefix + "}"
 			}
+
 			counts[field.Column] = object{"terms": terms}
 		}
+
 		r["aggs"] = counts
 	}
+
 	return json.Marshal(r)
 }
 
@@ -228,21 +268,27 @@ func (s *States) sorted(name string) string {
 			return elastic.Field(f)
 		}
 	}
-	return map[string]string{"id": elastic.ID, listing.CreatedAt: elastic.Created, listing.UpdatedAt: elastic.Updated}[name]
+
+	return map[string]string{
+		"id":              elastic.ID,
+		listing.CreatedAt: elastic.Created,
+		listing.UpdatedAt: elastic.Updated,
+	}[name]
 }
 
 // weights are how much a word counts in a text of each rank, as in PostgreSQL's ts_rank.
 var weights = [listing.Ranks]float64{10, 4, 2, 1}
 
-// found returns queries that must all match for a word to be found, in any text. Within a rank, all texts count the same.
-// If rare words counted more, the order would change between two pages, and reveal to callers who may see only some rows
-// what the others contain.
+// found returns queries that must all match for a word to be found, in any text. Within a rank, all texts count the
+// same. If rare words counted more, the order would change between two pages, and reveal to callers who may see only
+// some rows what the others contain.
 func found(w fulltext.Word) (all []object) {
 	anywhere := func(q func(field string) object) {
 		var places []object
 		for rank, weight := range weights {
 			places = append(places, object{"constant_score": object{"filter": q(elastic.Texts(rank)), "boost": weight}})
 		}
+
 		all = append(all, object{"dis_max": object{"queries": places}})
 	}
 	if !w.Prefix {
@@ -251,13 +297,16 @@ func found(w fulltext.Word) (all []object) {
 		})
 		return all
 	}
+
 	for i, term := range w.Terms {
 		kind := "term"
 		if i == len(w.Terms)-1 {
 			kind = "prefix"
 		}
+
 		anywhere(func(field string) object { return object{kind: object{field: object{"value": term}}} })
 	}
+
 	return all
 }
 
@@ -265,6 +314,7 @@ func (s *States) facets(f readstore.StateFilter, a answer) map[string][]readstor
 	if len(f.Facets) == 0 || f.Cursor != "" {
 		return nil
 	}
+
 	out := map[string][]readstore.Facet{}
 	for _, field := range f.Facets {
 		out[field.Name] = []readstore.Facet{}
@@ -280,11 +330,13 @@ func (s *States) facets(f readstore.StateFilter, a answer) map[string][]readstor
 				out[field.Name] = append(out[field.Name], readstore.Facet{Value: text, Count: b.Count})
 			}
 		}
+
 		if field.Kind == listing.Enum { // equal counts in the order of the words, as in PostgreSQL
 			slices.SortFunc(out[field.Name], func(a, b readstore.Facet) int {
 				return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value))
 			})
 		}
 	}
+
 	return out
 }

@@ -25,7 +25,10 @@ const twoHits = `{"_shards":{"failed":0},"hits":{"total":{"value":2},"hits":[{"_
 func indexed(t *testing.T) (*searchtest.Side, *elastictest.Server, func() string) {
 	t.Helper()
 	server := elastictest.New(t)
-	s := searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t), listing.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
+	s := searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t), listing.Options{
+		List:   []string{"customer"},
+		Search: []string{"lines.name"},
+	})
 	s.Put("a", searchtest.Sale("ada", "1.00", "USD", "Kind of Blue", ""))
 	s.Put("b", searchtest.Sale("bea", "1.00", "USD", "Blue Train", ""))
 	s.Refresh()
@@ -40,6 +43,7 @@ func forBlue(t *testing.T, f readstore.StateFilter) readstore.StateFilter {
 	if f.Words, err = fulltext.Parse("blue"); err != nil {
 		t.Fatal(err)
 	}
+
 	return f
 }
 
@@ -48,24 +52,38 @@ func listed(rows []readstore.State) string {
 	for _, r := range rows {
 		ids = append(ids, r.ID)
 	}
+
 	return strings.Join(ids, " ")
 }
 
 // The index finds and counts streams, and their rows come from PostgreSQL.
 func TestSearchInAnIndex(t *testing.T) {
 	s, _, asked := indexed(t)
-	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 2, Count: true, Facets: s.Collection.Fields}))
-	if err != nil || listed(page.Items) != "b a" || page.Total != 2 || page.Cursor != "" || page.Items[0].Highlights["lines.name"][0] != "<em>Blue</em> Train" {
+	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{
+		Limit:  2,
+		Count:  true,
+		Facets: s.Collection.Fields,
+	}))
+	if err != nil || listed(page.Items) != "b a" || page.Total != 2 || page.Cursor != "" ||
+		page.Items[0].Highlights["lines.name"][0] != "<em>Blue</em> Train" {
 		t.Errorf("%+v, %v", page, err)
 	}
-	if diff := cmp.Diff(map[string][]readstore.Facet{"customer": {{Value: "bea", Count: 1}, {Value: "ada", Count: 1}}}, page.Facets); diff != "" {
+
+	if diff := cmp.Diff(map[string][]readstore.Facet{
+		"customer": {{Value: "bea", Count: 1}, {Value: "ada", Count: 1}},
+	}, page.Facets); diff != "" {
 		t.Error(diff)
 	}
+
 	page, err = s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1}))
 	if err != nil || listed(page.Items) != "b" || page.Cursor == "" {
 		t.Fatalf("a page of one: %+v, %v", page, err)
 	}
-	if _, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Cursor: page.Cursor})); err != nil || !strings.Contains(asked(), `"search_after":[1.25,"b"]`) {
+
+	if _, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{
+		Limit:  1,
+		Cursor: page.Cursor,
+	})); err != nil || !strings.Contains(asked(), `"search_after":[1.25,"b"]`) {
 		t.Errorf("the next page is asked for as %s, %v", asked(), err)
 	}
 }
@@ -77,6 +95,7 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 	if err != nil || first.Cursor == "" {
 		t.Fatalf("%+v, %v", first, err)
 	}
+
 	set := func(sql string) func() {
 		return func() {
 			if _, err := s.Store.Pool().Exec(t.Context(), sql); err != nil {
@@ -88,11 +107,21 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 		what        string
 		break_, fix func()
 	}{
-		{"it is far behind", set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE projection = 'lab_tests'`),
-			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE projection = 'lab_tests'`)},
-		{"it has documents of other rows", set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version + 1 WHERE projection = 'lab_tests'`),
-			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version - 1 WHERE projection = 'lab_tests'`)},
-		{"a part of it does not answer", func() { server.Search(func(string) string { return `{"_shards":{"failed":1}}` }) }, func() {}},
+		{
+			"it is far behind",
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE projection = 'lab_tests'`),
+		},
+		{
+			"it has documents of other rows",
+			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version + 1 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version - 1 WHERE projection = 'lab_tests'`),
+		},
+		{
+			"a part of it does not answer",
+			func() { server.Search(func(string) string { return `{"_shards":{"failed":1}}` }) },
+			func() {},
+		},
 		{"it was deleted", func() { must(t, s.Index.Client.Delete(t.Context(), server.Names()[0])) }, func() {}},
 		{"nothing answers", server.Stop, func() {}},
 	} {
@@ -101,15 +130,22 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 		if err != nil || len(page.Items) != 1 || page.Total != 2 {
 			t.Errorf("%s: %+v, %v", c.what, page, err)
 		}
+
 		next, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Cursor: page.Cursor}))
 		if err != nil || len(next.Items) != 1 || next.Items[0].ID == page.Items[0].ID || next.Cursor != "" {
 			t.Errorf("%s: the next page is %+v, %v", c.what, next, err)
 		}
-		if _, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Cursor: first.Cursor})); !errors.Is(err, event.ErrUnavailable) {
+
+		if _, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{
+			Limit:  1,
+			Cursor: first.Cursor,
+		})); !errors.Is(err, event.ErrUnavailable) {
 			t.Errorf("%s: the next page of the index: %v", c.what, err)
 		}
+
 		c.fix()
 	}
+
 	if asked() == "" {
 		t.Error("the index was never asked")
 	}
@@ -118,18 +154,24 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 // A search sees what was waited for, although an index shows documents only after a while.
 func TestWaitedForIsFound(t *testing.T) {
 	s, server, _ := indexed(t)
-	ctx, w := t.Context(), waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool()})
+	ctx := t.Context()
+	w := waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool()})
 	before := server.Refreshes()
-	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{{Aggregate: "lab-test", Offset: 1}}); err != nil || server.Refreshes() != before+2 { // one shows that it answers
+	// one shows that it answers
+	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{
+		{Aggregate: "lab-test", Offset: 1},
+	}); err != nil || server.Refreshes() != before+2 {
 		t.Errorf("%d refreshes, not two: %v", server.Refreshes()-before, err)
 	}
+
 	server.Stop()
 	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{{Aggregate: "lab-test", Offset: 1}}); err != nil {
 		t.Errorf("without Elasticsearch: %v", err)
 	}
 }
 
-// While the index cannot be used, callers wait for the rows. It may be back for their search, and still lack what they wrote.
+// While the index cannot be used, callers wait for the rows. It may be back for their search, and still lack what they
+// wrote.
 func TestIndexComesBackAfterTheWait(t *testing.T) {
 	s, server, _ := indexed(t)
 	searched := s.States.Searched(waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool(), Recheck: time.Millisecond}))
@@ -187,7 +229,9 @@ func TestScoresTellNothingAboutOthers(t *testing.T) {
 	if err != nil || listed(page.Items) != "a" {
 		t.Errorf("%+v, %v", page, err)
 	}
-	if body := asked(); !strings.Contains(body, `{"term":{"owner":"ada"}}`) || strings.Count(body, `"constant_score"`) != strings.Count(body, `"boost"`) {
+
+	if body := asked(); !strings.Contains(body, `{"term":{"owner":"ada"}}`) ||
+		strings.Count(body, `"constant_score"`) != strings.Count(body, `"boost"`) {
 		t.Errorf("it is asked for as %s", body)
 	}
 }

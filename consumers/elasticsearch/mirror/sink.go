@@ -42,6 +42,7 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 	if err != nil {
 		return nil, err
 	}
+
 	return session{stored, s, p}, nil
 }
 
@@ -54,27 +55,32 @@ type session struct {
 // rowIsParked is why a stream is parked here whose row does not include its latest events.
 const rowIsParked = "its row is parked, and has to be updated first"
 
-// Parked implements runner.Session. Streams that were parked because of their rows are retried once these are up to date.
+// Parked implements runner.Session. Streams that were parked because of their rows are retried once these are up to
+// date.
 func (s session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
 	all, err := s.Session.Parked(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var waiting []string
 	for _, p := range all {
 		if strings.Contains(p.Reason, rowIsParked) {
 			waiting = append(waiting, string(p.Stream))
 		}
 	}
+
 	if len(waiting) == 0 {
 		return all, nil
 	}
+
 	parked, err := s.parkedRows(ctx, waiting)
 	for i := range all {
 		if _, still := parked[all[i].Stream]; !still && strings.Contains(all[i].Reason, rowIsParked) {
 			all[i].Retry = true
 		}
 	}
+
 	return all, err
 }
 
@@ -84,16 +90,19 @@ func (s session) refuse(ctx context.Context, b *runner.Batch) error {
 	for i := range b.Events {
 		ids[i] = string(b.Events[i].Key())
 	}
+
 	parked, err := s.parkedRows(ctx, ids)
 	if err != nil {
 		return err
 	}
+
 	var refusals []error
 	for i := range b.Events {
 		if from, is := parked[b.Events[i].Key()]; is && b.Events[i].Offset >= from {
 			refusals = append(refusals, runner.Refuse(&b.Events[i], errors.New(rowIsParked)))
 		}
 	}
+
 	return errors.Join(refusals...)
 }
 
@@ -112,6 +121,7 @@ func (s session) parkedRows(ctx context.Context, streams []string) (map[event.St
 	}); err != nil {
 		return nil, s.failed(ctx, "look for parked rows", err)
 	}
+
 	return out, nil
 }
 
@@ -122,32 +132,39 @@ func (s session) Apply(ctx context.Context, b *runner.Batch) error {
 		if err != nil {
 			return err
 		}
+
 		if err := s.mirror(ctx, b, searched); err != nil {
 			return err
 		}
+
 		if err := s.current(ctx); err != nil {
 			return err
 		}
 	}
+
 	return s.Session.Apply(ctx, b)
 }
 
-// current returns runner.ErrHeld if the version has another index by now, because the database was lost and made again. Progress
-// stored there would vouch for documents that only the former index has. The sink is replaced once that loss has been noticed.
+// current returns runner.ErrHeld if the version has another index by now, because the database was lost and made again.
+// Progress stored there would vouch for documents that only the former index has. The sink is replaced once that loss
+// has been noticed.
 func (s session) current(ctx context.Context) error {
 	var same bool
-	if err := s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+s.table+` WHERE $1 || suffix = $2)`, s.index.named(""), s.name).Scan(&same); err != nil {
+	if err := s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+s.table+` WHERE $1 || suffix = $2)`,
+		s.index.named(""), s.name).Scan(&same); err != nil {
 		return s.failed(ctx, "look for the index", err)
 	}
+
 	if !same {
 		return runner.ErrHeld
 	}
+
 	return nil
 }
 
-// await returns runner.ErrHeld until the rows include the batch's events, and refuses those that they have parked. Rows of an
-// earlier schema version than this program's would leave old documents in a new index, and so would rows that are being replaced. It
-// reports whether searches use the index.
+// await returns runner.ErrHeld until the rows include the batch's events, and refuses those that they have parked. Rows
+// of an earlier schema version than this program's would leave old documents in a new index, and so would rows that are
+// being replaced. It reports whether searches use the index.
 func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err error) {
 	rows := states.Model{Collection: s.index.Collection}
 	var there, parked bool
@@ -159,7 +176,8 @@ func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err
 			WHERE v.state = 'building' AND v.projection = $1 AND x.projection = $7 AND x.version = $8),
 		EXISTS (SELECT FROM {meta}.parked WHERE projection = $1 AND partition = $3),
 		EXISTS (SELECT FROM `+s.table+` WHERE filled)`,
-		rows.Name(), b.Partition.Aggregate, b.Partition.Number, b.To.TopicID, b.Events[len(b.Events)-1].Offset, rows.SchemaVersion(), s.index.Name(), s.version).Scan(&there, &parked, &searched)
+		rows.Name(), b.Partition.Aggregate, b.Partition.Number, b.To.TopicID, b.Events[len(b.Events)-1].Offset,
+		rows.SchemaVersion(), s.index.Name(), s.version).Scan(&there, &parked, &searched)
 	switch {
 	case err != nil:
 		return false, s.failed(ctx, "look for the rows", err)
@@ -168,20 +186,23 @@ func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err
 	case parked:
 		return searched, s.refuse(ctx, b)
 	}
+
 	return searched, nil
 }
 
-// settled is the age from which an event is not sent to a new index if its stream has later ones, because one of these will be.
-// So it gets most documents once. A stream that changes all the time is sent nevertheless, and so is every stream once searches
-// use the index, because they trust its checkpoint.
+// settled is the age from which an event is not sent to a new index if its stream has later ones, because one of these
+// will be. So it gets most documents once. A stream that changes all the time is sent nevertheless, and so is every
+// stream once searches use the index, because they trust its checkpoint.
 const settled = time.Hour
 
-// mirror sends the rows of the batch's streams, in as few requests as possible: the server waits for its disk after each.
+// mirror sends the rows of the batch's streams, in as few requests as possible: the server waits for its disk after
+// each.
 func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) error {
 	last := make(map[string]*event.Recorded, len(b.Events)) // it stands for the other events of its stream
 	for i := range b.Events {
 		last[string(b.Events[i].Key())] = &b.Events[i]
 	}
+
 	all := searched || len(b.Unpark) > 0 // later events of these streams may have been read before
 	var bulk elastic.Bulk
 	var document []byte
@@ -191,26 +212,33 @@ func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) err
 		if err != nil {
 			return err
 		}
+
 		for _, id := range ids {
 			e := last[id]
 			row, there := rows[event.StreamKey(id)]
 			if row.Version > e.Version && !all && time.Since(e.RecordedTime) > settled {
 				continue
 			}
-			if document = document[:0]; there {
+
+			document = document[:0]
+			if there {
 				document = elastic.AppendDocument(document, s.index.Collection, row)
 			}
+
 			if bulk.Bytes()+len(document) > bulkBytes {
 				if err := s.send(ctx, &bulk, rejected); err != nil {
 					return err
 				}
 			}
+
 			bulk.Add(event.StreamKey(id), max(e.Version, row.Version), document)
 		}
 	}
+
 	if err := s.send(ctx, &bulk, rejected); err != nil {
 		return err
 	}
+
 	return refuseRejected(b, rejected)
 }
 
@@ -223,30 +251,43 @@ func refuseRejected(b *runner.Batch, rejected map[event.StreamKey]error) error {
 			refusals = append(refusals, runner.Refuse(&b.Events[i], why))
 		}
 	}
+
 	return errors.Join(refusals...)
 }
 
-func (s session) rows(ctx context.Context, keys []string, last map[string]*event.Recorded) (map[event.StreamKey]elastic.Row, error) {
-	ids, tenants := make([]string, len(keys)), make([]string, len(keys))
+func (s session) rows(
+	ctx context.Context,
+	keys []string,
+	last map[string]*event.Recorded,
+) (map[event.StreamKey]elastic.Row, error) {
+	ids := make([]string, len(keys))
+	tenants := make([]string, len(keys))
 	for i, key := range keys {
-		ids[i], tenants[i] = string(last[key].Stream), last[key].Tenant
+		ids[i] = string(last[key].Stream)
+		tenants[i] = last[key].Tenant
 	}
+
 	out := make(map[event.StreamKey]elastic.Row, len(ids))
-	var q pgx.Batch                                             // one transaction
-	q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`) // a plan made for a nearly empty table would stay for a while
-	q.Queue(`SELECT id, tenant, version, owner, state, created_at, updated_at FROM `+pgx.Identifier{s.store.Views(), s.index.Collection.AllRows()}.Sanitize()+`
+	var q pgx.Batch // one transaction
+	// a plan made for a nearly empty table would stay for a while
+	q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
+	q.Queue(`SELECT id, tenant, version, owner, state, created_at, updated_at FROM `+
+		pgx.Identifier{s.store.Views(), s.index.Collection.AllRows()}.Sanitize()+`
 		WHERE (id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`, ids, tenants).
 		Query(func(rows pgx.Rows) error {
 			var r elastic.Row
-			_, err := pgx.ForEachRow(rows, []any{(*string)(&r.ID), &r.Tenant, (*int64)(&r.Version), &r.Owner, &r.State, &r.Created, &r.Updated}, func() error {
-				out[s.index.Collection.Type.At(r.Tenant, r.ID).Key()] = r
-				return nil
-			})
+			_, err := pgx.ForEachRow(rows,
+				[]any{(*string)(&r.ID), &r.Tenant, (*int64)(&r.Version), &r.Owner, &r.State, &r.Created, &r.Updated},
+				func() error {
+					out[s.index.Collection.Type.At(r.Tenant, r.ID).Key()] = r
+					return nil
+				})
 			return err
 		})
 	if err := s.store.Pool().SendBatch(ctx, &q).Close(); err != nil {
 		return nil, s.failed(ctx, "read the rows", err)
 	}
+
 	return out, nil
 }
 
@@ -257,12 +298,16 @@ func (s session) send(ctx context.Context, bulk *elastic.Bulk, rejected map[even
 	if err != nil {
 		return err
 	}
+
 	for _, f := range failures {
 		if f.Status != http.StatusBadRequest {
-			return fmt.Errorf("%w: the search index %s takes no documents: %d %w", event.ErrUnavailable, s.name, f.Status, f.Error)
+			return fmt.Errorf("%w: the search index %s takes no documents: %d %w",
+				event.ErrUnavailable, s.name, f.Status, f.Error)
 		}
+
 		rejected[f.ID] = fmt.Errorf("the search index refuses it: %w", f.Error)
 	}
+
 	return nil
 }
 
@@ -270,5 +315,6 @@ func (s session) failed(ctx context.Context, doing string, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	return fmt.Errorf("%w: PostgreSQL: %s of %s: %w", event.ErrUnavailable, doing, s.index.Collection.Name(), err)
 }

@@ -20,6 +20,7 @@ func active(t *testing.T, v *mirror.Versions) rebuild.Version {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	one, _ := rebuild.Of(all, rebuild.Active)
 	return one
 }
@@ -35,32 +36,41 @@ func TestLostIndex(t *testing.T) {
 		if before.Made == "" || active(t, v) != before {
 			t.Fatalf("the version is %+v", before)
 		}
+
 		lost := server.Names()[0]
 		if err := s.Index.Client.Delete(t.Context(), lost); err != nil {
 			t.Fatal(err)
 		}
+
 		next := searchtest.Batch(s.Mirror, e)
 		var poison *runner.Poison
 		if err := s.Mirror.Apply(t.Context(), next); !errors.Is(err, event.ErrUnavailable) || errors.As(err, &poison) {
 			t.Errorf("without its index: %v", err)
 		}
+
 		if replaced {
 			if _, err := s.Index.Client.Create(t.Context(), lost, s.Collection); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if now := active(t, v); now.Made != "" {
 			t.Errorf("replaced %v: the loss is not noticed: %+v", replaced, now)
 		}
+
 		if err := v.Restore(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		if now := active(t, v); now.Made == "" || now.Made == before.Made {
 			t.Errorf("replaced %v: the restored version is %+v", replaced, now)
 		}
-		if s.Mirror = s.Open(v); !applied(t, s, e) {
+
+		s.Mirror = s.Open(v)
+		if !applied(t, s, e) {
 			t.Error("it is not filled")
 		}
+
 		names := server.Names()
 		if i := slices.Index(names, lost); i >= 0 {
 			names = slices.Delete(names, i, i+1)
@@ -74,7 +84,9 @@ func TestLostIndex(t *testing.T) {
 // Searches use an index only once it has had everything.
 func TestFilled(t *testing.T) {
 	s, _ := open(t)
-	first, second, third := s.Event("a", 1, blue("ada")), s.Event("b", 1, blue("bea")), s.Event("c", 1, blue("cleo"))
+	first := s.Event("a", 1, blue("ada"))
+	second := s.Event("b", 1, blue("bea"))
+	third := s.Event("c", 1, blue("cleo"))
 	apply := func(to runner.Session, e event.Recorded) {
 		t.Helper()
 		if err := to.Apply(t.Context(), searchtest.Batch(to, e)); err != nil {
@@ -87,19 +99,23 @@ func TestFilled(t *testing.T) {
 		t.Helper()
 		active(t, s.Versions)
 		active(t, s.Versions)
-		if err := s.Store.Pool().QueryRow(t.Context(), "SELECT filled FROM cqrsflow_views.lab_tests_search").Scan(&is); err != nil {
+		if err := s.Store.Pool().QueryRow(t.Context(), "SELECT filled FROM cqrsflow_views.lab_tests_search").
+			Scan(&is); err != nil {
 			t.Fatal(err)
 		}
+
 		return is
 	}
 	if filled() {
 		t.Error("it counts as filled although a document is missing")
 	}
+
 	apply(s.Rows, third)
 	apply(s.Mirror, second)
 	if filled() {
 		t.Error("it counts as filled once it has what the rows had, although they are ahead by now")
 	}
+
 	apply(s.Mirror, third)
 	if !filled() {
 		t.Error("it does not count as filled")
@@ -130,8 +146,10 @@ func TestUnusedIndexes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	active(t, s.Versions)
-	if want := append(used, "cqrsflow-lab_tests_search-ffffffff-theirs", "cqrsflow-other"); !slices.Equal(want, server.Names()) {
+	if want := append(used, "cqrsflow-lab_tests_search-ffffffff-theirs", "cqrsflow-other"); !slices.Equal(want,
+		server.Names()) {
 		t.Errorf("%v are left, not %v", server.Names(), want)
 	}
 }

@@ -58,6 +58,7 @@ func Given(t testing.TB, m postgres.ReadModel) *Model {
 	if err := pgstore.Migrate(ctx, pgstore.Config{URL: server.URL()}, m); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(ctx, pgstore.Config{URL: server.URL(), Logger: quiet})
 	if err != nil {
 		t.Fatal(err)
@@ -67,10 +68,12 @@ func Given(t testing.TB, m postgres.ReadModel) *Model {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	session, err := sink.Open(ctx, partition)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg := store.Pool().Config()
 	cfg.ConnConfig.RuntimeParams["search_path"] = store.Views()
 	readers, err := pgxpool.NewWithConfig(ctx, cfg)
@@ -102,13 +105,26 @@ func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 	for i, body := range events {
 		m.versions[key]++
 		now := Epoch.Add(time.Duration(m.at.Next+int64(i)) * time.Second)
-		b.Events = append(b.Events, event.Recorded{Body: body, Envelope: event.Envelope{Tenant: m.tenant, Aggregate: partition.Aggregate, Stream: stream, Version: m.versions[key],
-			Type: schemas.Name(body), Offset: m.at.Next + int64(i), Time: now, RecordedTime: now}})
+		b.Events = append(b.Events, event.Recorded{
+			Body: body,
+			Envelope: event.Envelope{
+				Tenant:       m.tenant,
+				Aggregate:    partition.Aggregate,
+				Stream:       stream,
+				Version:      m.versions[key],
+				Type:         schemas.Name(body),
+				Offset:       m.at.Next + int64(i),
+				Time:         now,
+				RecordedTime: now,
+			},
+		})
 	}
+
 	b.To = runner.Checkpoint{TopicID: partition.TopicID, Next: m.at.Next + int64(len(events)), CommandOffset: m.at.Next}
 	if err := m.session.Apply(m.t.Context(), b); err != nil {
 		m.t.Fatal(err)
 	}
+
 	m.at = b.To
 	return m
 }
@@ -130,20 +146,25 @@ func (m *Model) Then(sql string, want ...string) *Model {
 		for i, v := range values {
 			columns[i] = fmt.Sprint(v)
 		}
+
 		return strings.Join(columns, ", "), err
 	})
 	if err != nil {
 		m.t.Fatalf("%s: %v", sql, err)
 	}
+
 	if !strings.Contains(strings.ToUpper(sql), "ORDER BY") {
 		slices.Sort(got)
 		want = slices.Sorted(slices.Values(want))
 	}
+
 	if !slices.Equal(got, want) {
 		m.t.Errorf("%s\ngives %q,\nwant  %q", sql, got, want)
 	}
+
 	return m
 }
 
-// Pool returns a pool of connections to the database, for further checks. They find the views without a schema, as Then does.
+// Pool returns a pool of connections to the database, for further checks. They find the views without a schema, as Then
+// does.
 func (m *Model) Pool() *pgxpool.Pool { return m.readers }

@@ -49,6 +49,7 @@ func newBacklog(t *testing.T, parallel bool) *backlog {
 	if err := pgstore.Migrate(t.Context(), cfg, b.model); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -70,6 +71,7 @@ func (b *backlog) handle(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderP
 	case "argument":
 		note = explosive{}
 	}
+
 	q.Queue(`INSERT INTO backlog VALUES ($1, $2, nullif($3, ''))`, e.ID(), note, parent)
 }
 
@@ -83,6 +85,7 @@ func (b *backlog) run(t *testing.T, log *logtest.Log) (stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -123,8 +126,10 @@ func placeOrders(t *testing.T, log *logtest.Log, n, nth int, fault string) {
 		if (i+1)%nth == 0 {
 			placed.Notes = fault
 		}
+
 		commands[i] = logtest.One(fmt.Sprint("o-", i), placed)
 	}
+
 	log.Append(t, "order", commands...)
 }
 
@@ -168,6 +173,7 @@ func TestRetryOfDeadLettersHasLinearCost(t *testing.T) {
 	if _, err := b.store.Retry(t.Context(), pgstore.Selection{}); err != nil {
 		t.Fatal(err)
 	}
+
 	logtest.Until(t, "every event is parked again", func() bool { return b.deadLetters(t, 2) == events })
 	b.expectLinear(t, events)
 }
@@ -178,6 +184,7 @@ func TestSearchForTheBadEvent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// commands returns n events, each of its own stream and command.
 	commands := func(n int) []event.Recorded {
 		events := make([]event.Recorded, n)
@@ -186,6 +193,7 @@ func TestSearchForTheBadEvent(t *testing.T) {
 			events[i].Offset = int64(i)
 			events[i].CommandOffset = int64(i)
 		}
+
 		return events
 	}
 	expectBlamed := func(t *testing.T, events []event.Recorded, want int64) {

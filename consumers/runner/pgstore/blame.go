@@ -23,10 +23,12 @@ func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
 	if r.fault == nil {
 		return s.failed(ctx, "apply a batch, although none of its events fails again", cause)
 	}
+
 	var withinCommand []int
 	for n := r.good + 1; n < r.bad; n++ {
 		withinCommand = append(withinCommand, n)
 	}
+
 	if err := r.search(ctx, withinCommand); err != nil {
 		return err
 	}
@@ -34,8 +36,15 @@ func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
 	if r.good < len(b.Events) {
 		return runner.Refuse(&b.Events[r.good], explain(r.fault))
 	}
+
 	o := &b.Outcomes[r.good-len(b.Events)]
-	return &runner.Poison{Aggregate: o.Address().Log(), Stream: o.Address().Key(), Offset: o.Offset, Outcome: true, Err: explain(r.fault)}
+	return &runner.Poison{
+		Aggregate: o.Address().Log(),
+		Stream:    o.Address().Key(),
+		Offset:    o.Offset,
+		Outcome:   true,
+		Err:       explain(r.fault),
+	}
 }
 
 // commandEnds returns the lengths of the batch's prefixes that end with the last event of a command, or an outcome.
@@ -46,6 +55,7 @@ func commandEnds(b *runner.Batch) []int {
 			ends = append(ends, n)
 		}
 	}
+
 	return ends
 }
 
@@ -62,5 +72,6 @@ func explain(err error) error {
 	if p, ok := errors.AsType[*panicked](err); ok {
 		return fmt.Errorf("%w: %v", p, p.value)
 	}
+
 	return err
 }

@@ -30,5 +30,6 @@ func (s *Store) EventCheckpoints(ctx context.Context, projection string, version
 	if err != nil {
 		return nil, s.failed("read the checkpoints of "+projection, err)
 	}
+
 	return checkpoints, nil
 }

@@ -21,6 +21,7 @@ func (m rejectingModel) Apply(ctx context.Context, tx pgx.Tx, b *postgres.Batch)
 			return postgres.DeadLetter(&b.Events[i], errors.New("unsupported notes"))
 		}
 	}
+
 	return m.ReadModel.Apply(ctx, tx, b)
 }
 

@@ -40,6 +40,7 @@ func classify(err error) class {
 	case err != nil && strings.Contains(err.Error(), unwritable):
 		return data
 	}
+
 	return other
 }
 
@@ -57,17 +58,23 @@ func classOf(code string) class {
 	case len(code) != 5:
 		return other
 	}
+
 	switch code {
-	case "55P03", "25006", "25P03", "25P02": // lock_not_available, read_only_sql_transaction, idle timeout, aborted transaction
+	// lock_not_available, read_only_sql_transaction, idle timeout, aborted transaction
+	case "55P03", "25006", "25P03", "25P02":
 		return unavailable
 	}
+
 	switch code[:2] {
 	case "58", "XX", "28": // system, internal, authorization
 		return unavailable
 	case "P0": // PL/pgSQL: a trigger or function of the read model has raised an exception
 		return data
-	case "22", "23", "44", "54": // data exception, integrity constraint violation, a row of another tenant, program limit exceeded (a text too long for an index)
+	// data exception, integrity constraint violation, a row of another tenant, program limit exceeded (a text too long
+	// for an index)
+	case "22", "23", "44", "54":
 		return data
 	}
+
 	return other
 }

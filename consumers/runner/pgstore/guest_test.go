@@ -25,7 +25,8 @@ func TestWhatBelongsToOthersIsLeftAlone(t *testing.T) {
 	store, _ := connect(t, url, words{})
 	theirs := func(table string) {
 		schema, _, _ := strings.Cut(table, ".")
-		exec(t, store, "CREATE SCHEMA IF NOT EXISTS "+schema+"; CREATE TABLE "+table+" AS SELECT generate_series(1, 1000) AS invoice")
+		exec(t, store, "CREATE SCHEMA IF NOT EXISTS "+schema+"; CREATE TABLE "+table+
+			" AS SELECT generate_series(1, 1000) AS invoice")
 	}
 	intact := func(table string) {
 		if n := count(t, store, "SELECT count(invoice) FROM "+table); n != 1000 {
@@ -36,29 +37,38 @@ func TestWhatBelongsToOthersIsLeftAlone(t *testing.T) {
 	for _, table := range beside {
 		theirs(table)
 	}
+
 	for prefix, table := range map[string]string{"a": "a_words_v1.words", "b": "b_meta.x", "c": "c_views.words"} {
 		theirs(table)
 		schema, _, _ := strings.Cut(table, ".")
-		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url, Prefix: prefix}, words{}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), schema) {
+		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url, Prefix: prefix},
+			words{}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), schema) {
 			t.Errorf("beside %s: %v", table, err)
 		}
+
 		intact(table)
 	}
+
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}); err != nil {
 		t.Fatal(err)
 	}
+
 	exec(t, store, "CREATE VIEW cqrsflow_views.words AS SELECT * FROM public.words")
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "cqrsflow_views.words") {
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "cqrsflow_views.words") {
 		t.Errorf("beside a view: %v", err)
 	}
+
 	intact("cqrsflow_views.words")
 	exec(t, store, "DROP VIEW cqrsflow_views.words")
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, table := range beside {
 		intact(table)
 	}
+
 	if n := count(t, store, `SELECT count(*) FROM pg_class WHERE relnamespace = 'public'::regnamespace`); n != 1 {
 		t.Errorf("public has %d relations", n)
 	}
@@ -81,11 +91,16 @@ func TestSystemsShareADatabase(t *testing.T) {
 		sink, _ := store.Sink(words{}, 1)
 		apply(t, session(t, sink), batch(0, 5, []event.Recorded{ev("a", 1, "one"), ev("b", 1, "two")}[:i+1]...))
 	}
-	if one, other := count(t, store, `SELECT count(*) FROM shop_eu_views.words`), count(t, store, `SELECT count(*) FROM "7_up_views".words`); one != 1 || other != 2 {
+
+	if one, other := count(t, store, `SELECT count(*) FROM shop_eu_views.words`), count(t, store,
+		`SELECT count(*) FROM "7_up_views".words`); one != 1 || other != 2 {
 		t.Errorf("they have %d and %d rows", one, other)
 	}
-	for _, prefix := range []string{"shop-eu", strings.Repeat("x", 56)} { // the same schemas as another system; names that would be truncated
-		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url, Prefix: prefix}, words{}); !errors.Is(err, event.ErrConfig) {
+
+	// the same schemas as another system; names that would be truncated
+	for _, prefix := range []string{"shop-eu", strings.Repeat("x", 56)} {
+		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url, Prefix: prefix}, words{}); !errors.Is(err,
+			event.ErrConfig) {
 			t.Errorf("%s: %v", prefix, err)
 		}
 	}
@@ -99,6 +114,7 @@ func TestRollback(t *testing.T) {
 	if _, err := v.Rollback(t.Context()); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("before any rebuild: %v", err)
 	}
+
 	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one"), ev("b", 1, "two")))
 	n, s := begin(t, v)
 	apply(t, s, batch(0, 5, ev("a", 1, "one")))
@@ -106,10 +122,12 @@ func TestRollback(t *testing.T) {
 	if got, err := store.Counts(t.Context(), "words"); err != nil || fmt.Sprint(got) != "[{words 1 2 1}]" {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	apply(t, s, batch(5, 9, ev("c", 1, "three")))
 	if _, err := versions(t, store, words{schemaVersion: 2}).Rollback(t.Context()); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("by a program that could not feed it: %v", err)
 	}
+
 	back := func() {
 		if n, err := v.Rollback(t.Context()); n != 1 || err != nil {
 			t.Fatalf("%d, %v", n, err)
@@ -119,6 +137,7 @@ func TestRollback(t *testing.T) {
 	if _, err := v.Cancel(t.Context()); err != nil || states(t, v) != "1 retired, 2 active" {
 		t.Errorf("cancelled: %s, %v", states(t, v), err)
 	}
+
 	back()
 	apply(t, session(t, sink), batch(5, 9, ev("c", 1, "three")))
 	if !switchTo(t, v, 1, 9) || count(t, store, `SELECT count(*) FROM cqrsflow_views.words`) != 3 {
@@ -135,8 +154,10 @@ func TestRollback(t *testing.T) {
 		if err := v.Drop(t.Context(), 2); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		exec(t, store, "DROP "+strings.Join(strings.Fields(made)[:2], " "))
 	}
+
 	if err := v.Drop(t.Context(), 2); err != nil {
 		t.Error(err)
 	}
@@ -150,23 +171,33 @@ func TestRemovedReadModel(t *testing.T) {
 	if err := store.Withdraw(t.Context(), "words"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := store.Pool().Exec(t.Context(), "SELECT FROM report"); err == nil || !strings.Contains(err.Error(), "removed from the program") {
+
+	if _, err := store.Pool().Exec(t.Context(), "SELECT FROM report"); err == nil ||
+		!strings.Contains(err.Error(), "removed from the program") {
 		t.Errorf("its stale rows are read: %v", err)
 	}
+
 	if others, err := store.Others(t.Context(), nil); err != nil || fmt.Sprint(others) != "[{words 1 active true}]" {
 		t.Errorf("%+v, %v", others, err)
 	}
-	if err := versions(t, store, words{}).Restore(t.Context()); err != nil || count(t, store, "SELECT count(*) FROM report") != 1 {
+
+	if err := versions(t, store, words{}).Restore(t.Context()); err != nil ||
+		count(t, store, "SELECT count(*) FROM report") != 1 {
 		t.Errorf("a program has it again: %v", err)
 	}
-	if err := store.Remove(t.Context(), "words"); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "public.report") {
+
+	if err := store.Remove(t.Context(), "words"); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "public.report") {
 		t.Errorf("below somebody's view: %v", err)
 	}
+
 	exec(t, store, "DROP VIEW report")
 	if err := store.Remove(t.Context(), "words"); err != nil {
 		t.Fatal(err)
 	}
-	if n := count(t, store, `SELECT (SELECT count(*) FROM pg_class WHERE relname = 'words') + (SELECT count(*) FROM {meta}.projections) + (SELECT count(*) FROM {meta}.checkpoints)`); n != 0 {
+
+	if n := count(t, store,
+		`SELECT (SELECT count(*) FROM pg_class WHERE relname = 'words') + (SELECT count(*) FROM {meta}.projections) + (SELECT count(*) FROM {meta}.checkpoints)`); n != 0 {
 		t.Errorf("%d things are left", n)
 	}
 }

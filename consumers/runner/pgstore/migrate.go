@@ -23,21 +23,23 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// Migrate creates or updates the tables of the sinks and of the read models, and the views that readers use. If
-// another process is migrating, Migrate waits for it. A projection's first version is active immediately. If the
-// active version's schema version is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
-// until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be
-// reached, and event.ErrConfig if a schema or view that is needed belongs to somebody else.
+// Migrate creates or updates the tables of the sinks and of the read models, and the views that readers use. If another
+// process is migrating, Migrate waits for it. A projection's first version is active immediately. If the active
+// version's schema version is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
+// until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be reached,
+// and event.ErrConfig if a schema or view that is needed belongs to somebody else.
 func Migrate(ctx context.Context, cfg Config, models ...postgres.ReadModel) error {
 	pool, err := pgschema.Database{URL: cfg.URL, Own: cfg.Own}.Config()
 	if err != nil {
 		return err
 	}
+
 	for _, m := range models {
 		if err := postgres.CheckModel(m); err != nil {
 			return err
 		}
 	}
+
 	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, pool, models...)
 }
 
@@ -47,32 +49,38 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pos
 		if err != nil {
 			return err
 		}
+
 		if err := s.Create(ctx, conn, s.Views()); err != nil {
 			return err
 		}
+
 		if _, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, s.Meta(), sub); err != nil {
 			return err
 		}
+
 		for _, m := range models {
 			if err := s.migrateModel(ctx, conn, cfg, m); err != nil {
 				return err
 			}
 		}
+
 		return nil
 	})
 }
 
-// migrateModel updates the tables and views of the active version, if it has this program's schema version. For a version that
-// is being built, Versions.Prepare does so.
+// migrateModel updates the tables and views of the active version, if it has this program's schema version. For a
+// version that is being built, Versions.Prepare does so.
 func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel) error {
 	versions, err := s.register(ctx, conn, m)
 	if err != nil {
 		return fmt.Errorf("versions of %s: %w", m.Name(), err)
 	}
+
 	for _, v := range versions {
 		if v.SchemaVersion != m.SchemaVersion() || v.State != rebuild.Active {
 			continue
 		}
+
 		changed, err := s.makeTables(ctx, conn, cfg, m, v.Number)
 		if err == nil {
 			err = s.unchanged(ctx, conn, m, v.Number)
@@ -80,10 +88,12 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 		if err != nil {
 			return err
 		}
+
 		if err := s.publish(ctx, conn, m, v.Number, changed); err != nil {
 			return fmt.Errorf("views of %s: %w", m.Name(), err)
 		}
 	}
+
 	return nil
 }
 
@@ -92,16 +102,20 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m postgres.Re
 	return pgmigrate.Alone(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
 		var there bool
-		err := lock.QueryRow(ctx, s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`), pgx.QueryExecModeSimpleProtocol, m.Name(), version).Scan(&there)
+		err := lock.QueryRow(ctx,
+			s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`),
+			pgx.QueryExecModeSimpleProtocol, m.Name(), version).Scan(&there)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, m.Name())
 		}
 		if err != nil {
 			return err
 		}
+
 		if _, err = s.makeTables(ctx, conn, cfg, m, version); err != nil {
 			return err
 		}
+
 		return s.unchanged(ctx, conn, m, version)
 	})
 }
@@ -114,15 +128,18 @@ func (s catalog) index(ctx context.Context, conn *pgx.Conn, m postgres.Indexed, 
 	if err != nil {
 		return fmt.Errorf("indexes of %s: %w", schema, err)
 	}
+
 	wanted := m.Indexes()
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if slices.Contains(there, name) {
 			continue
 		}
+
 		err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, inside, schema); err != nil {
 				return err
 			}
+
 			_, err := tx.Exec(ctx, "CREATE INDEX "+quote(name)+" ON "+wanted[name])
 			return err
 		})
@@ -130,43 +147,57 @@ func (s catalog) index(ctx context.Context, conn *pgx.Conn, m postgres.Indexed, 
 			return fmt.Errorf("index %s of %s, on %s: %w", name, schema, wanted[name], err)
 		}
 	}
+
 	return nil
 }
 
 // register records a projection's first version as the active one. If this program has a later schema version, register
 // requests a version of that schema version, and drops one of an earlier schema version that is still being built.
-func (s catalog) register(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel) (versions []rebuild.Version, err error) {
+func (s catalog) register(
+	ctx context.Context,
+	conn *pgx.Conn,
+	m postgres.ReadModel,
+) (versions []rebuild.Version, err error) {
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		tag, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.projections (projection, active_version, last_version) VALUES ($1, 1, 1)
+		tag, err := tx.Exec(ctx,
+			s.SQL(`INSERT INTO {meta}.projections (projection, active_version, last_version) VALUES ($1, 1, 1)
 			ON CONFLICT (projection) DO NOTHING`), m.Name())
 		if err != nil {
 			return err
 		}
+
 		if tag.RowsAffected() > 0 {
-			if _, err := tx.Exec(ctx, s.SQL(`INSERT INTO {meta}.versions (projection, version, schema_version, state, switched_at)
+			if _, err := tx.Exec(ctx,
+				s.SQL(`INSERT INTO {meta}.versions (projection, version, schema_version, state, switched_at)
 				VALUES ($1, 1, $2, 'active', now())`), m.Name(), m.SchemaVersion()); err != nil {
 				return err
 			}
+
 			if err := s.Names.Drop(ctx, tx, s.Version(m.Name(), 1)); err != nil {
 				return err
 			}
 		}
+
 		if versions, err = s.lock(ctx, tx, m, dropTimeout); err != nil {
 			return err
 		}
+
 		active, _ := rebuild.Of(versions, rebuild.Active)
 		building, there := rebuild.Of(versions, rebuild.Building)
 		if active.SchemaVersion >= m.SchemaVersion() || there && building.SchemaVersion >= m.SchemaVersion() {
 			return nil
 		}
+
 		if there {
 			if err := s.drop(ctx, tx, m.Name(), building.Number); err != nil {
 				return err
 			}
 		}
+
 		if _, err := s.begun(ctx, tx, m.Name(), m.SchemaVersion(), rebuild.Building); err != nil {
 			return err
 		}
+
 		versions, err = s.versionsOf(ctx, tx, m)
 		return err
 	})
@@ -176,32 +207,39 @@ func (s catalog) register(ctx context.Context, conn *pgx.Conn, m postgres.ReadMo
 // publish creates the views of the active version if one is missing or withdrawn, or the tables have changed.
 func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel, version int, changed bool) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		back, err := tx.Exec(ctx, s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), m.Name())
+		back, err := tx.Exec(ctx,
+			s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), m.Name())
 		if err != nil {
 			return err
 		}
+
 		if !changed && back.RowsAffected() == 0 {
 			missing, err := s.missingViews(ctx, tx, m)
 			if err != nil || !missing {
 				return err
 			}
 		}
+
 		return s.showPatiently(ctx, tx, m, version)
 	})
 }
 
-// missingViews reports whether a view does not exist, is not the read model's, or has other computed columns than this program's.
+// missingViews reports whether a view does not exist, is not the read model's, or has other computed columns than this
+// program's.
 func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m postgres.ReadModel) (bool, error) {
 	names := viewNames(m)
 	columns := []string{}
 	for _, c := range computed(m) {
 		columns = append(columns, c[strings.LastIndexByte(c, ' ')+1:])
 	}
+
 	var whole bool
-	err := tx.QueryRow(ctx, `SELECT (SELECT count(*) FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($3)) AND relname = ANY($1)
+	err := tx.QueryRow(ctx,
+		`SELECT (SELECT count(*) FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($3)) AND relname = ANY($1)
 			AND obj_description(oid, 'pg_class') = $4) = cardinality($1)
 		AND NOT EXISTS (SELECT FROM unnest($1) AS v, unnest($2::text[]) AS c WHERE NOT EXISTS (
-			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`, names, columns, s.Views(), s.markOf(m.Name())).Scan(&whole)
+			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`,
+		names, columns, s.Views(), s.markOf(m.Name())).Scan(&whole)
 	return !whole, err
 }
 
@@ -213,6 +251,7 @@ func viewNames(m postgres.ReadModel) []string {
 	for view := range m.Views() {
 		names = append(names, view)
 	}
+
 	slices.Sort(names)
 	return names
 }

@@ -27,14 +27,17 @@ func TestMigrateFromSeveralProcessesAtOnceAndAgain(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
+
 	store, _ := connect(t, url, words{})
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
 		t.Errorf("the migration ran %d times", n)
 	}
+
 	if n := count(t, store, "SELECT active_version FROM cqrsflow_meta.projections WHERE projection = 'words'"); n != 1 {
 		t.Errorf("active version %d", n)
 	}
@@ -45,15 +48,20 @@ func TestResetEmptiesAProjection(t *testing.T) {
 	if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one"))); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := store.Reset(t.Context(), words{}, 1); err != nil {
 		t.Fatal(err)
 	}
-	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words") + count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
+
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words") +
+		count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
 		t.Errorf("%d rows are left", n)
 	}
+
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
 		t.Error("the record of migrations was emptied, too")
 	}
+
 	if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one"))); err != nil {
 		t.Fatal(err)
 	}
@@ -68,33 +76,45 @@ func TestServerThatIsNotThereIsNamed(t *testing.T) {
 		if !errors.Is(err, event.ErrUnavailable) {
 			t.Errorf("%v is not unavailable", err)
 		}
-		if !strings.Contains(err.Error(), "127.0.0.1:1") || !strings.Contains(err.Error(), "CQRSFLOW_POSTGRES_URL") || strings.Contains(err.Error(), "secret") {
+
+		if !strings.Contains(err.Error(), "127.0.0.1:1") || !strings.Contains(err.Error(), "CQRSFLOW_POSTGRES_URL") ||
+			strings.Contains(err.Error(), "secret") {
 			t.Errorf("the message is %q", err)
 		}
 	}
-	if _, err := pgstore.Open(t.Context(), pgstore.Config{URL: "postgres://user:secret@host:port/"}); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
+
+	if _, err := pgstore.Open(t.Context(), pgstore.Config{
+		URL: "postgres://user:secret@host:port/",
+	}); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
 		t.Errorf("a bad URL: %v", err)
 	}
 }
 
-// A migration without a transaction finds its schema, and does not wait for the transaction that has the lock. Through a pooler, it is refused.
+// A migration without a transaction finds its schema, and does not wait for the transaction that has the lock. Through
+// a pooler, it is refused.
 func TestMigrationWithoutTransaction(t *testing.T) {
 	url, m := pgtest.URL(t), waiting
 	m.Migrations = fstest.MapFS{
 		"00001_create.sql": {Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text);")},
-		"00002_index.sql":  {Data: []byte("-- +goose NO TRANSACTION\n-- +goose Up\nCREATE INDEX CONCURRENTLY ON waiting (id);")},
+		"00002_index.sql": {
+			Data: []byte("-- +goose NO TRANSACTION\n-- +goose Up\nCREATE INDEX CONCURRENTLY ON waiting (id);"),
+		},
 	}
 	pooled, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // as programs behind one have it
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{Own: pooled}, m.Model()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "through a pooler") {
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{Own: pooled}, m.Model()); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "through a pooler") {
 		t.Errorf("through a pooler: %v", err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, m.Model()), pgstore.Migrate(ctx, pgstore.Config{Own: pooled}, m.Model())); err != nil {
+	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, m.Model()),
+		pgstore.Migrate(ctx, pgstore.Config{Own: pooled}, m.Model())); err != nil {
 		t.Error(err)
 	}
 }

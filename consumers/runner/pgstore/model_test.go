@@ -46,6 +46,7 @@ func (w words) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 			return err
 		}
 	}
+
 	for _, e := range b.Events {
 		switch string(e.Data) {
 		case "panic":
@@ -53,10 +54,13 @@ func (w words) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		case "refuse":
 			return &runner.Poison{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 		}
-		if _, err := tx.Exec(ctx, `INSERT INTO words VALUES ($1, $2, $3)`, string(e.Stream), int64(e.Version), string(e.Data)); err != nil {
+
+		if _, err := tx.Exec(ctx, `INSERT INTO words VALUES ($1, $2, $3)`,
+			string(e.Stream), int64(e.Version), string(e.Data)); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -67,6 +71,7 @@ func open(t *testing.T, m words) (*pgstore.Store, *pgstore.Sink) {
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, m); err != nil {
 		t.Fatal(err)
 	}
+
 	return connect(t, url, m)
 }
 
@@ -81,10 +86,17 @@ func connect(t *testing.T, url string, m words) (*pgstore.Store, *pgstore.Sink) 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return store, sink
 }
 
-var partition = runner.Partition{Aggregate: "order", Source: runner.Events, Topic: "cqrsflow.order.events", TopicID: [16]byte{7}, Number: 3}
+var partition = runner.Partition{
+	Aggregate: "order",
+	Source:    runner.Events,
+	Topic:     "cqrsflow.order.events",
+	TopicID:   [16]byte{7},
+	Number:    3,
+}
 
 func session(t *testing.T, sink *pgstore.Sink) runner.Session {
 	t.Helper()
@@ -92,13 +104,16 @@ func session(t *testing.T, sink *pgstore.Sink) runner.Session {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
 // ev returns an event whose offset is 100 times its version plus the stream's first letter.
 func ev(stream string, version event.Version, word string) event.Recorded {
-	return event.Recorded{Envelope: event.Envelope{Aggregate: "order", Stream: event.StreamID(stream), Version: version,
-		Offset: int64(version)*100 + int64(stream[0]), Data: []byte(word)}}
+	return event.Recorded{Envelope: event.Envelope{
+		Aggregate: "order", Stream: event.StreamID(stream), Version: version,
+		Offset: int64(version)*100 + int64(stream[0]), Data: []byte(word),
+	}}
 }
 
 // batch returns a batch that moves the checkpoint from one offset to another.
@@ -115,5 +130,6 @@ func count(t *testing.T, store *pgstore.Store, sql string, args ...any) (n int) 
 	if err := store.Pool().QueryRow(t.Context(), sql, args...).Scan(&n); err != nil {
 		t.Fatal(err)
 	}
+
 	return n
 }

@@ -18,8 +18,9 @@ const Channel = "cqrsflow_checkpoints"
 // quiet is the minimum time between two announcements.
 const quiet = 10 * time.Millisecond
 
-// notifier announces the checkpoints of transactions that are not shared. It combines announcements, and sends them on a separate
-// connection, because a transaction with NOTIFY takes a server-wide lock when it commits, and these run in parallel.
+// notifier announces the checkpoints of transactions that are not shared. It combines announcements, and sends them on
+// a separate connection, because a transaction with NOTIFY takes a server-wide lock when it commits, and these run in
+// parallel.
 type notifier struct {
 	cfg  *pgxpool.Config
 	log  *slog.Logger
@@ -56,6 +57,7 @@ func (n *notifier) run(ctx context.Context) error {
 			return nil
 		case <-n.wake:
 		}
+
 		var err error
 		if conn == nil {
 			conn, err = pgschema.Connect(ctx, n.cfg)
@@ -63,6 +65,7 @@ func (n *notifier) run(ctx context.Context) error {
 		if err == nil {
 			_, err = conn.Exec(ctx, "NOTIFY "+Channel)
 		}
+
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -70,12 +73,14 @@ func (n *notifier) run(ctx context.Context) error {
 			if pause == quiet {
 				n.log.Warn("announcing checkpoints failed; readers poll for them meanwhile", "error", err)
 			}
+
 			hangUp()
 			pause = min(max(2*pause, 100*time.Millisecond), 5*time.Second)
 			n.moved()
 		default:
 			pause = quiet
 		}
+
 		_ = backoff.Sleep(ctx, pause) // the loop ends with ctx
 	}
 }

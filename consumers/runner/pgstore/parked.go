@@ -36,16 +36,20 @@ func (s Selection) args() []any {
 
 // Parked returns parked events, including those that wait behind a refused one, ordered by stream and offset.
 func (s *Store) Parked(ctx context.Context, sel Selection) ([]ParkedEvent, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT projection, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, parked_at
-		FROM {meta}.parked`+selected+` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`, sel.args()...)
+	rows, _ := s.pool.Query(ctx,
+		`SELECT projection, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, parked_at
+		FROM {meta}.parked`+selected+` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`,
+		sel.args()...)
 	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (ParkedEvent, error) {
 		var p ParkedEvent
-		err := row.Scan(&p.Projection, &p.Version, &p.Aggregate, &p.Source, &p.Partition, &p.Stream, &p.Offset, &p.Reason, &p.Attempts, &p.Retry, &p.ParkedAt)
+		err := row.Scan(&p.Projection, &p.Version, &p.Aggregate, &p.Source, &p.Partition, &p.Stream, &p.Offset,
+			&p.Reason, &p.Attempts, &p.Retry, &p.ParkedAt)
 		return p, err
 	})
 	if err != nil {
 		return nil, s.failed("list parked events", err)
 	}
+
 	return out, nil
 }
 
@@ -56,6 +60,7 @@ func (s *Store) Retry(ctx context.Context, sel Selection) (int, error) {
 	if err != nil {
 		return 0, s.failed("mark parked events", err)
 	}
+
 	return int(tag.RowsAffected()), nil
 }
 
@@ -66,6 +71,7 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 	if sel.Projection == "" || sel.Stream == "" {
 		return 0, fmt.Errorf("%w: dropping parked events needs a projection and a stream", event.ErrInvalid)
 	}
+
 	var dropped int
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, s.SQL(`WITH first AS (
@@ -79,10 +85,12 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 				RETURNING p.*
 			)
 			INSERT INTO {meta}.dropped (projection, version, aggregate, source, partition, "offset", stream, reason, attempts)
-			SELECT projection, version, aggregate, source, partition, "offset", stream, reason, attempts FROM gone`), sel.args()...)
+			SELECT projection, version, aggregate, source, partition, "offset", stream, reason, attempts FROM gone`),
+			sel.args()...)
 		if err != nil {
 			return err
 		}
+
 		dropped = int(tag.RowsAffected())
 		_, err = tx.Exec(ctx, s.SQL(`UPDATE {meta}.parked SET retry = true`+selected), sel.args()...)
 		return err
@@ -90,6 +98,7 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 	if err != nil {
 		return 0, s.failed("drop parked events", err)
 	}
+
 	return dropped, nil
 }
 
@@ -97,5 +106,6 @@ func (s *Store) failed(doing string, err error) error {
 	if c := classify(err); c == unavailable || c == again {
 		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, doing, err)
 	}
+
 	return fmt.Errorf("PostgreSQL: %s: %w", doing, err)
 }

@@ -23,43 +23,68 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
+
 	list := func(sel pgstore.Selection) (out []int64) {
 		t.Helper()
 		parked, err := store.Parked(t.Context(), sel)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, p := range parked {
 			if p.Projection != "words" || p.Aggregate != "order" || p.Partition != 3 || p.Source != runner.Events {
 				t.Errorf("%+v", p)
 			}
+
 			out = append(out, p.Offset)
 		}
+
 		return out
 	}
 	if diff := cmp.Diff([]int64{3, 7, 9}, list(pgstore.Selection{})); diff != "" {
 		t.Error(diff)
 	}
+
 	if diff := cmp.Diff([]int64{9}, list(pgstore.Selection{Projection: "words", Stream: "b"})); diff != "" {
 		t.Error(diff)
 	}
+
 	streams, err := store.ParkedStreams(t.Context(), 1)
-	if err != nil || len(streams) != 1 || streams[0].Stream != "a" || streams[0].Events != 2 || streams[0].Reason != "no" || streams[0].All != 2 || streams[0].Retry {
+	if err != nil || len(streams) != 1 || streams[0].Stream != "a" || streams[0].Events != 2 ||
+		streams[0].Reason != "no" || streams[0].All != 2 || streams[0].Retry {
 		t.Errorf("streams: %+v, %v", streams, err)
 	}
-	if progress, err := store.Progress(t.Context()); err != nil || len(progress) != 1 || progress[0] != (pgstore.Progress{Projection: "words", Version: 1, State: "active", Aggregate: "order", Source: runner.Events, Partition: 3, Next: 50}) {
+
+	if progress, err := store.Progress(t.Context()); err != nil || len(progress) != 1 ||
+		progress[0] != (pgstore.Progress{
+			Projection: "words",
+			Version:    1,
+			State:      "active",
+			Aggregate:  "order",
+			Source:     runner.Events,
+			Partition:  3,
+			Next:       50,
+		}) {
 		t.Errorf("standing: %+v, %v", progress, err)
 	}
+
 	if n, err := store.Retry(t.Context(), pgstore.Selection{Projection: "words", Stream: "b"}); err != nil || n != 1 {
 		t.Errorf("retry: %d, %v", n, err)
 	}
-	if n, err := store.Drop(t.Context(), pgstore.Selection{Projection: "words", Aggregate: "order", Stream: "a"}); err != nil || n != 1 {
+
+	if n, err := store.Drop(t.Context(), pgstore.Selection{
+		Projection: "words",
+		Aggregate:  "order",
+		Stream:     "a",
+	}); err != nil || n != 1 {
 		t.Errorf("drop: %d, %v", n, err)
 	}
+
 	pointers, err := s.Parked(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	type mark struct {
 		Offset         int64
 		Retry, Dropped bool
@@ -68,18 +93,22 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	for _, p := range pointers {
 		got = append(got, mark{p.Offset, p.Retry, p.Dropped})
 	}
+
 	// The event at fault is dropped, and the one behind it is retried.
 	if diff := cmp.Diff([]mark{{3, false, true}, {7, true, false}, {9, true, false}}, got); diff != "" {
 		t.Error(diff)
 	}
+
 	if _, err := store.Drop(t.Context(), pgstore.Selection{}); err == nil {
 		t.Error("a drop of everything was taken")
 	}
+
 	drained := batch(50, 50)
 	drained.Unpark = []int64{3, 7}
 	if err := s.Apply(t.Context(), drained); err != nil {
 		t.Fatal(err)
 	}
+
 	if diff := cmp.Diff([]int64{9}, list(pgstore.Selection{})); diff != "" {
 		t.Error(diff)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Progress is how far a version of a projection has processed a partition. Next is the next offset to read. A version that has
-// processed nothing yet has one without an Aggregate.
+// Progress is how far a version of a projection has processed a partition. Next is the next offset to read. A version
+// that has processed nothing yet has one without an Aggregate.
 type Progress struct {
 	Projection string
 	Version    int
@@ -25,13 +25,15 @@ type Progress struct {
 
 // Progress returns the progress of all projections, in the versions that are active or being built.
 func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT v.projection, v.version, v.state, coalesce(c.aggregate, ''), coalesce(c.source, ''), coalesce(c.partition, 0), coalesce(c.next_offset, 0)
+	rows, _ := s.pool.Query(ctx,
+		`SELECT v.projection, v.version, v.state, coalesce(c.aggregate, ''), coalesce(c.source, ''), coalesce(c.partition, 0), coalesce(c.next_offset, 0)
 		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.projection = v.projection AND c.version = v.version
 		WHERE v.state IN ('active', 'building')`)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Progress])
 	if err != nil {
 		return nil, s.failed("read the progress of projections", err)
 	}
+
 	return out, nil
 }
 
@@ -39,8 +41,8 @@ func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
 type ParkedStream struct {
 	Projection, Aggregate string
 	Stream                event.StreamKey
-	// Events counts the refused event and those behind it. Reason is why it was refused, Since when. Retry is true if it is about
-	// to be tried again.
+	// Events counts the refused event and those behind it. Reason is why it was refused, Since when. Retry is true if
+	// it is about to be tried again.
 	Events int
 	Reason string
 	Since  time.Time
@@ -62,5 +64,6 @@ func (s *Store) ParkedStreams(ctx context.Context, limit int) ([]ParkedStream, e
 	if err != nil {
 		return nil, s.failed("list parked streams", err)
 	}
+
 	return out, nil
 }

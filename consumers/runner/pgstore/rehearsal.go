@@ -44,6 +44,7 @@ func (r *rehearsal) search(ctx context.Context, lengths []int) error {
 			return r.sink.failed(ctx, "find the event at fault", err)
 		}
 	}
+
 	return nil
 }
 
@@ -68,6 +69,7 @@ func (r *rehearsal) extend(ctx context.Context, n int) error {
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
+
 	if _, err := r.tx.Exec(ctx, `SAVEPOINT part`); err != nil {
 		return err
 	}
@@ -76,6 +78,7 @@ func (r *rehearsal) extend(ctx context.Context, n int) error {
 	if err == nil {
 		_, err = r.tx.Exec(ctx, checkDeferred+`; RELEASE SAVEPOINT part`)
 	}
+
 	if err == nil {
 		r.applied = n
 		return nil
@@ -84,6 +87,7 @@ func (r *rehearsal) extend(ctx context.Context, n int) error {
 	if _, undoErr := r.tx.Exec(ctx, `ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part`); undoErr != nil {
 		r.rollback(ctx) // a panic in the middle of a statement leaves the connection unusable
 	}
+
 	return err
 }
 
@@ -92,10 +96,12 @@ func (r *rehearsal) begin(ctx context.Context) error {
 	if r.tx != nil {
 		return nil
 	}
+
 	tx, err := r.sink.store.pool.Begin(ctx)
 	if err != nil {
 		return err
 	}
+
 	r.tx = tx
 	return r.sink.advance(ctx, tx, nil)
 }
@@ -105,6 +111,7 @@ func (r *rehearsal) rollback(ctx context.Context) {
 	if r.tx == nil {
 		return
 	}
+
 	_ = r.tx.Rollback(ctx) // if this fails, pgx closes the connection
 	r.tx, r.applied = nil, 0
 }

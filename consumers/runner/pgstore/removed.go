@@ -21,31 +21,38 @@ type Recorded struct {
 
 // Others returns the versions of all projections except the named ones, by name and number.
 func (s *Store) Others(ctx context.Context, known []string) ([]Recorded, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT projection, version, state, withdrawn FROM {meta}.versions JOIN {meta}.projections USING (projection)
+	rows, _ := s.pool.Query(ctx,
+		`SELECT projection, version, state, withdrawn FROM {meta}.versions JOIN {meta}.projections USING (projection)
 		WHERE projection <> ALL($1) ORDER BY 1, 2`, append([]string{}, known...))
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Recorded])
 	if err != nil {
 		return nil, s.failed("list the projections", err)
 	}
+
 	return out, nil
 }
 
-// Withdraw makes the views of a projection that nobody feeds any more fail with an error that says so, instead of showing stale
-// rows. Its tables stay, as do privileges and other people's views. A program that has the projection undoes this.
+// Withdraw makes the views of a projection that nobody feeds any more fail with an error that says so, instead of
+// showing stale rows. Its tables stay, as do privileges and other people's views. A program that has the projection
+// undoes this.
 func (s *Store) Withdraw(ctx context.Context, projection string) error {
 	return s.withViews(ctx, "withdraw", projection, func(tx pgx.Tx, views []view) error {
-		tag, err := tx.Exec(ctx, s.SQL(`UPDATE {meta}.projections SET withdrawn = true WHERE projection = $1 AND NOT withdrawn`), projection)
+		tag, err := tx.Exec(ctx,
+			s.SQL(`UPDATE {meta}.projections SET withdrawn = true WHERE projection = $1 AND NOT withdrawn`), projection)
 		for _, v := range views {
 			if err == nil && tag.RowsAffected() > 0 {
-				_, err = tx.Exec(ctx, fmt.Sprintf("CREATE OR REPLACE VIEW %s AS SELECT * FROM (%s) AS stale WHERE %s.withdrawn('%s')",
-					v.Name, strings.TrimSuffix(v.Definition, ";"), quote(s.Meta()), projection)) // see identifier
+				_, err = tx.Exec(ctx,
+					fmt.Sprintf("CREATE OR REPLACE VIEW %s AS SELECT * FROM (%s) AS stale WHERE %s.withdrawn('%s')",
+						v.Name, strings.TrimSuffix(v.Definition, ";"), quote(s.Meta()), projection)) // see identifier
 			}
 		}
+
 		return err
 	})
 }
 
-// Remove drops a projection with all its views and versions. If something of somebody else depends on them, nothing is dropped.
+// Remove drops a projection with all its views and versions. If something of somebody else depends on them, nothing is
+// dropped.
 func (s *Store) Remove(ctx context.Context, projection string) error {
 	return s.withViews(ctx, "drop", projection, func(tx pgx.Tx, _ []view) error {
 		rows, _ := tx.Query(ctx, s.SQL(`SELECT version FROM {meta}.versions WHERE projection = $1`), projection)
@@ -55,9 +62,11 @@ func (s *Store) Remove(ctx context.Context, projection string) error {
 				err = s.drop(ctx, tx, projection, version) // the views go with the tables
 			}
 		}
+
 		if err == nil {
 			_, err = tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.projections WHERE projection = $1`), projection)
 		}
+
 		return err
 	})
 }
@@ -71,26 +80,32 @@ func (s *Store) withViews(ctx context.Context, doing, projection string, f func(
 		if err := lockTimeout(ctx, tx, dropTimeout); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, s.SQL(`SELECT FROM {meta}.projections WHERE projection = $1 FOR UPDATE`), projection); err != nil {
+
+		if _, err := tx.Exec(ctx, s.SQL(`SELECT FROM {meta}.projections WHERE projection = $1 FOR UPDATE`),
+			projection); err != nil {
 			return err
 		}
+
 		rows, _ := tx.Query(ctx, `SELECT oid::regclass::text, pg_get_viewdef(oid) FROM pg_class
 			WHERE relnamespace = to_regnamespace(quote_ident($1)) AND relkind = 'v' AND obj_description(oid, 'pg_class') = $2`, s.Views(), s.markOf(projection))
 		views, err := pgx.CollectRows(rows, pgx.RowToStructByPos[view])
 		if err != nil {
 			return err
 		}
+
 		return f(tx, views)
 	})
 	if err != nil {
 		return s.failed(doing+" the read model "+projection, err)
 	}
+
 	return nil
 }
 
 // Topics returns the IDs of the events topics from which the active versions were filled, by aggregate type.
 func (s *Store) Topics(ctx context.Context) (map[string][][16]byte, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT DISTINCT aggregate, topic_id FROM {meta}.checkpoints c JOIN {meta}.projections p USING (projection)
+	rows, _ := s.pool.Query(ctx,
+		`SELECT DISTINCT aggregate, topic_id FROM {meta}.checkpoints c JOIN {meta}.projections p USING (projection)
 		WHERE c.version = p.active_version AND source = 'events'`)
 	out := map[string][][16]byte{}
 	var aggregate string
@@ -101,5 +116,6 @@ func (s *Store) Topics(ctx context.Context) (map[string][][16]byte, error) {
 	}); err != nil {
 		return nil, s.failed("read the checkpoints", err)
 	}
+
 	return out, nil
 }

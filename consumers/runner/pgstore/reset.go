@@ -17,17 +17,20 @@ func (s *Store) Reset(ctx context.Context, m postgres.ReadModel, version int) er
 		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
 			return err
 		}
+
 		rows, _ := tx.Query(ctx, `SELECT quote_ident(schemaname) || '.' || quote_ident(tablename) FROM pg_tables
 			WHERE schemaname = $1 AND tablename <> 'migrations'`, s.Version(m.Name(), version))
 		tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		if err != nil || len(tables) == 0 {
 			return err
 		}
+
 		_, err = tx.Exec(ctx, "TRUNCATE "+strings.Join(tables, ", "))
 		return err
 	})
 	if err != nil {
 		return s.failed(fmt.Sprintf("empty projection %s version %d", m.Name(), version), err)
 	}
+
 	return nil
 }

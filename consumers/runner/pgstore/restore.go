@@ -28,6 +28,7 @@ func tables(m postgres.ReadModel) []string {
 	for _, table := range m.Views() {
 		names = append(names, table)
 	}
+
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -35,7 +36,13 @@ func tables(m postgres.ReadModel) []string {
 // makeTables creates or updates a version's tables, and reports whether it changed anything. If some tables were
 // deleted, it deletes the others and the checkpoints as well, so that the version is filled again from the log's
 // start.
-func (s catalog) makeTables(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel, version int) (bool, error) {
+func (s catalog) makeTables(
+	ctx context.Context,
+	conn *pgx.Conn,
+	cfg *pgxpool.Config,
+	m postgres.ReadModel,
+	version int,
+) (bool, error) {
 	schema := s.Version(m.Name(), version)
 	if whole, err := has(ctx, conn, schema, "migrations"); err != nil {
 		return false, err
@@ -44,20 +51,25 @@ func (s catalog) makeTables(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Co
 			return false, err
 		}
 	}
+
 	changed, err := s.applyMigrations(ctx, conn, cfg, m, schema)
 	if err != nil {
 		return false, err
 	}
+
 	// Check this only now, because a migration may have added a table.
 	if whole, err := has(ctx, conn, schema, tables(m)...); err != nil || whole {
 		return changed, err
 	}
+
 	if err := s.unchanged(ctx, conn, m, version); err != nil { // the table was not deleted, but never created
 		return false, err
 	}
+
 	if err := s.clearVersion(ctx, conn, m, version); err != nil {
 		return false, err
 	}
+
 	return s.applyMigrations(ctx, conn, cfg, m, schema)
 }
 
@@ -70,14 +82,17 @@ func (s catalog) applyMigrations(
 	if pgerror.Code(err) == "P0001" { // raise_exception
 		return false, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
+
 	return changed, err
 }
 
 func has(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (whole bool, err error) {
-	err = conn.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $1::text, t)) IS NULL)`, schema, names).Scan(&whole)
+	err = conn.QueryRow(ctx,
+		`SELECT NOT EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $1::text, t)) IS NULL)`, schema, names).Scan(&whole)
 	if err != nil {
 		return false, fmt.Errorf("find the tables of schema %s: %w", schema, err)
 	}
+
 	return whole, nil
 }
 
@@ -89,10 +104,12 @@ func (s catalog) clearVersion(ctx context.Context, conn *pgx.Conn, m postgres.Re
 		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
 			return err
 		}
+
 		return s.Names.Drop(ctx, tx, schema)
 	})
 	if err != nil {
 		return fmt.Errorf("clear schema %s: %w", schema, err)
 	}
+
 	return nil
 }

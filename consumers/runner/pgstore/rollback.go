@@ -19,6 +19,7 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 		if err != nil {
 			return err
 		}
+
 		building, busy := rebuild.Of(all, rebuild.Building)
 		old, kept := replaced(all)
 		switch {
@@ -26,21 +27,27 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 			version = building.Number
 			return nil
 		case busy:
-			return fmt.Errorf("%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`", event.ErrInvalid, building.Number, name, name)
+			return fmt.Errorf(
+				"%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`",
+				event.ErrInvalid, building.Number, name, name)
 		case !kept:
-			return fmt.Errorf("%w: %s has no retired version to go back to; one is kept until it is dropped, or the next rebuild begins", event.ErrNotFound, name)
+			return fmt.Errorf("%w: %s has no retired version to go back to; one is kept until it is dropped, or the "+
+				"next rebuild begins", event.ErrNotFound, name)
 		case old.SchemaVersion != v.model.SchemaVersion():
-			return fmt.Errorf("%w: version %d of %s has schema version %d, and this program fills schema version %d: deploy the release that built it, and run this again",
+			return fmt.Errorf("%w: version %d of %s has schema version %d, and this program fills schema version "+
+				"%d: deploy the release that built it, and run this again",
 				event.ErrInvalid, old.Number, name, old.SchemaVersion, v.model.SchemaVersion())
 		case old.Made == "":
 			return fmt.Errorf("%w: tables of version %d of %s were deleted", event.ErrNotFound, old.Number, name)
 		}
+
 		version = old.Number
 		return v.setState(ctx, tx, version, rebuild.Building)
 	})
 	if err != nil {
 		return 0, v.failed("go back to a version", err)
 	}
+
 	return version, nil
 }
 
@@ -51,15 +58,19 @@ func replaced(all []rebuild.Version) (last rebuild.Version, found bool) {
 			last, found = v, true
 		}
 	}
+
 	return last, found
 }
 
 func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, to rebuild.State) error {
-	_, err := tx.Exec(ctx, v.store.SQL(`UPDATE {meta}.versions SET state = $3, began_at = now() WHERE projection = $1 AND version = $2`), v.model.Name(), version, string(to))
+	_, err := tx.Exec(ctx,
+		v.store.SQL(`UPDATE {meta}.versions SET state = $3, began_at = now() WHERE projection = $1 AND version = $2`),
+		v.model.Name(), version, string(to))
 	return err
 }
 
-// Count is the number of rows of a table in the active version of a read model, and in the version that it has replaced.
+// Count is the number of rows of a table in the active version of a read model, and in the version that it has
+// replaced.
 type Count struct {
 	Table string `json:"table"`
 	Rows  int64  `json:"rows"`
@@ -68,10 +79,11 @@ type Count struct {
 	FormerVersion int   `json:"formerVersion"`
 }
 
-// Counts counts the rows of the tables that the active version of a projection has in common with the one that it has replaced.
-// It returns nothing if that one is gone. It reads the whole tables.
+// Counts counts the rows of the tables that the active version of a projection has in common with the one that it has
+// replaced. It returns nothing if that one is gone. It reads the whole tables.
 func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT version FROM {meta}.versions WHERE projection = $1 AND state IN ('active', 'retired')
+	rows, _ := s.pool.Query(ctx,
+		`SELECT version FROM {meta}.versions WHERE projection = $1 AND state IN ('active', 'retired')
 		ORDER BY state, switched_at DESC LIMIT 2`, projection)
 	versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
 	if err != nil {
@@ -80,21 +92,28 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 	if len(versions) < 2 {
 		return nil, nil
 	}
-	now, former := s.Version(projection, versions[0]), s.Version(projection, versions[1])
-	rows, _ = s.pool.Query(ctx, `SELECT tablename FROM pg_tables WHERE schemaname IN ($1, $2) AND tablename <> 'migrations' GROUP BY 1 HAVING count(*) = 2`, now, former)
+
+	now := s.Version(projection, versions[0])
+	former := s.Version(projection, versions[1])
+	rows, _ = s.pool.Query(ctx,
+		`SELECT tablename FROM pg_tables WHERE schemaname IN ($1, $2) AND tablename <> 'migrations' GROUP BY 1 HAVING count(*) = 2`, now, former)
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
 		return nil, s.failed("list the tables of "+now, err)
 	}
+
 	slices.Sort(tables)
 	var out []Count
 	for _, table := range tables {
 		c := Count{Table: table, FormerVersion: versions[1]}
-		both := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)", pgx.Identifier{now, table}.Sanitize(), pgx.Identifier{former, table}.Sanitize())
+		both := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)",
+			pgx.Identifier{now, table}.Sanitize(), pgx.Identifier{former, table}.Sanitize())
 		if err := s.pool.QueryRow(ctx, both).Scan(&c.Rows, &c.Former); err != nil {
 			return nil, s.failed("count the rows of "+table, err)
 		}
+
 		out = append(out, c)
 	}
+
 	return out, nil
 }

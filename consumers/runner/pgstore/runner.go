@@ -11,6 +11,7 @@ func Models(projections ...postgres.Projection) []postgres.ReadModel {
 	for _, p := range projections {
 		out = append(out, p.Model)
 	}
+
 	return out
 }
 
@@ -21,10 +22,12 @@ func (s *Store) Runner(p postgres.Projection, version int, base runner.Config) (
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := p.Config(base)
 	if err != nil {
 		return nil, err
 	}
+
 	c.Version, c.Sink = version, sink
 	return runner.New(c)
 }

@@ -17,21 +17,24 @@ import (
 const (
 	// maxShared is the most events and outcomes of a batch in a shared transaction. A larger one is worth its own.
 	maxShared = 100
-	// gather is how long a batch with changes waits for those that other read models make from the same poll. One that only moves
-	// checkpoints waits for patience, and so needs no transaction of its own as long as any read model wants its events.
+	// gather is how long a batch with changes waits for those that other read models make from the same poll. One that
+	// only moves checkpoints waits for patience, and so needs no transaction of its own as long as any read model wants
+	// its events.
 	gather   = 500 * time.Microsecond
 	patience = 10 * time.Millisecond
-	// slow is how long a read model's statements may take before it has to leave. The server ends a statement after statementTimeout,
-	// the client the whole transaction after sharedTimeout.
+	// slow is how long a read model's statements may take before it has to leave. The server ends a statement after
+	// statementTimeout, the client the whole transaction after sharedTimeout.
 	slow             = 50 * time.Millisecond
 	statementTimeout = "250ms"
 	sharedTimeout    = 2 * time.Second
-	// A read model that was slow or has failed stays out for barLeast, and twice as long each further time, up to barMost.
+	// A read model that was slow or has failed stays out for barLeast, and twice as long each further time, up to
+	// barMost.
 	barLeast, barMost = time.Second, time.Minute
 )
 
-// shared is a group commit: it stores the small batches of all read models of a process in one transaction, with one round trip. It is only a
-// shortcut. If anything goes wrong, nothing is stored, and each batch is applied in its own transaction, where errors are handled.
+// shared is a group commit: it stores the small batches of all read models of a process in one transaction, with one
+// round trip. It is only a shortcut. If anything goes wrong, nothing is stored, and each batch is applied in its own
+// transaction, where errors are handled.
 //
 // No code of a read model runs while others wait: it has queued its statements before.
 type shared struct {
@@ -61,10 +64,12 @@ func (s *Sink) share(ctx context.Context, steps []runner.Step, all *runner.Batch
 	if size > maxShared || s.bar.holds() || s.durable(steps) || slices.ContainsFunc(steps, special) {
 		return nil
 	}
+
 	out := &share{sink: s, steps: steps, result: make(chan bool, 1)}
 	if size == 0 {
 		return out
 	}
+
 	m, ok := s.model.(postgres.Queued)
 	if !ok || s.store.pooled { // its statements would have to be prepared
 		return nil
@@ -74,20 +79,26 @@ func (s *Sink) share(ctx context.Context, steps []runner.Step, all *runner.Batch
 	if m.Queue(ctx, &q, all, postgres.Tables{DB: s.store.pool, Schema: s.schema}) != nil {
 		return nil
 	}
+
 	for _, statement := range q.QueuedQueries {
 		// A callback's error would come after the commit, and named arguments change the text that has to be prepared.
-		if statement.Fn != nil || slices.ContainsFunc(statement.Arguments, func(a any) bool { _, ok := a.(pgx.QueryRewriter); return ok }) {
+		if statement.Fn != nil || slices.ContainsFunc(statement.Arguments, func(a any) bool {
+			_, ok := a.(pgx.QueryRewriter)
+			return ok
+		}) {
 			return nil
 		}
+
 		// If two schemas had the same prepared statement, the server would plan it again whenever they take turns.
 		statement.SQL = "/* " + s.schema + " */ " + statement.SQL
 	}
+
 	out.changes = q.QueuedQueries
 	return out
 }
 
-// commit reports whether the share has been committed. If not, that may also be unknown. It takes no context, because others depend on the
-// same transaction; sharedTimeout limits each.
+// commit reports whether the share has been committed. If not, that may also be unknown. It takes no context, because
+// others depend on the same transaction; sharedTimeout limits each.
 func (g *shared) commit(own *share) bool {
 	g.mu.Lock()
 	g.mu.waiting = append(g.mu.waiting, own)
@@ -96,11 +107,13 @@ func (g *shared) commit(own *share) bool {
 	if len(own.changes) == 0 {
 		wait = patience
 	}
+
 	select {
 	case done := <-own.result:
 		return done
 	case <-time.After(wait):
 	}
+
 	select {
 	case done := <-own.result:
 		return done
@@ -117,6 +130,7 @@ func (g *shared) commit(own *share) bool {
 			s.result <- err == nil
 		}
 	}
+
 	return <-own.result
 }
 
@@ -134,7 +148,8 @@ func (g *shared) send(all []*share) (err error) {
 			err = errors.Join(&panicked{v}, conn.Conn().Close(ctx))
 		}
 	}()
-	slices.SortFunc(all, func(a, b *share) int { return cmp.Compare(a.sink.schema, b.sink.schema) }) // all processes lock rows in this order
+	// all processes lock rows in this order
+	slices.SortFunc(all, func(a, b *share) int { return cmp.Compare(a.sink.schema, b.sink.schema) })
 	var q pgx.Batch
 	var senders []*Sink // of each statement
 	from := func(s *Sink) {
@@ -142,22 +157,28 @@ func (g *shared) send(all []*share) (err error) {
 			senders = append(senders, s)
 		}
 	}
-	q.Queue(settings+`, set_config('statement_timeout', '`+statementTimeout+`', true), pg_notify('`+Channel+`', '')`, g.store.commit(false))
+	q.Queue(settings+`, set_config('statement_timeout', '`+statementTimeout+`', true), pg_notify('`+Channel+`', '')`,
+		g.store.commit(false))
 	from(nil)
 	for _, s := range all {
 		s.sink.queueAdvance(&q, s.steps)
 		from(s.sink)
 	}
+
 	for _, s := range all {
 		if len(s.changes) == 0 {
 			continue
 		}
+
 		if err := prepare(ctx, conn.Conn(), s); err != nil {
 			s.sink.bar.extend()
 			return err
 		}
+
 		var began time.Time
-		q.Queue(inside+`, clock_timestamp()`, s.sink.schema).QueryRow(func(row pgx.Row) error { return row.Scan(nil, &began) })
+		q.Queue(inside+`, clock_timestamp()`, s.sink.schema).QueryRow(func(row pgx.Row) error {
+			return row.Scan(nil, &began)
+		})
 		q.QueuedQueries = append(q.QueuedQueries, s.changes...)
 		q.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error {
 			var ended time.Time
@@ -167,6 +188,7 @@ func (g *shared) send(all []*share) (err error) {
 		})
 		from(s.sink)
 	}
+
 	results := conn.SendBatch(ctx, &q)
 	for i, statement := range q.QueuedQueries {
 		if statement.Fn != nil {
@@ -174,32 +196,39 @@ func (g *shared) send(all []*share) (err error) {
 		} else {
 			_, err = results.Exec()
 		}
+
 		if err != nil {
 			if senders[i] != nil {
 				senders[i].bar.extend()
 			}
+
 			break
 		}
 	}
+
 	return errors.Join(err, results.Close())
 }
 
-// maxPrepared is how many statements of read models a connection keeps. Their number has no limit if a read model puts values into them.
+// maxPrepared is how many statements of read models a connection keeps. Their number has no limit if a read model puts
+// values into them.
 const maxPrepared = 256
 
-// prepare prepares the statements that the connection does not know yet. pgx would do that before the search path is set.
+// prepare prepares the statements that the connection does not know yet. pgx would do that before the search path is
+// set.
 func prepare(ctx context.Context, conn *pgx.Conn, s *share) error {
 	known, _ := conn.PgConn().CustomData()[Channel].(map[string]bool)
 	if known == nil {
 		known = map[string]bool{}
 		conn.PgConn().CustomData()[Channel] = known
 	}
+
 	if !slices.ContainsFunc(s.changes, func(q *pgx.QueuedQuery) bool { return !known[q.SQL] }) {
 		return nil
 	}
 	if len(known) > maxPrepared {
 		return errors.Join(errors.New("too many prepared statements"), conn.Close(ctx))
 	}
+
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, inside+`, set_config('statement_timeout', '`+statementTimeout+`', true)`, s.sink.schema)
 		for i := 0; err == nil && i < len(s.changes); i++ {
@@ -207,6 +236,7 @@ func prepare(ctx context.Context, conn *pgx.Conn, s *share) error {
 			_, err = tx.Prepare(ctx, sql, sql)
 			known[sql] = err == nil
 		}
+
 		return err
 	})
 }
@@ -240,6 +270,7 @@ func (b *bar) judge(quick bool) {
 		b.extend()
 		return
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.span /= 2

@@ -39,6 +39,7 @@ func (s *Store) Sink(m postgres.ReadModel, version int) (*Sink, error) {
 	if err := postgres.CheckModel(m); err != nil {
 		return nil, err
 	}
+
 	return &Sink{store: s, model: m, version: version, schema: s.Version(m.Name(), version)}, nil
 }
 
@@ -61,9 +62,12 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	case state == string(rebuild.Retired):
 		return nil, fmt.Errorf("%w: version %d of %s is retired", event.ErrUnavailable, s.version, s.model.Name())
 	}
-	if session.found = topic != nil; session.found {
+
+	session.found = topic != nil
+	if session.found {
 		session.checkpoint = runner.Checkpoint{TopicID: *topic, Next: *next, CommandOffset: *command}
 	}
+
 	return session, nil
 }
 
@@ -72,9 +76,11 @@ func (s *Sink) failed(ctx context.Context, doing string, err error) error {
 	if cause := ctx.Err(); cause != nil {
 		return cause
 	}
+
 	if c := classify(err); c == unavailable || c == again {
 		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, doing, err)
 	}
+
 	return fmt.Errorf("PostgreSQL: %s of %s: %w", doing, s.model.Name(), err)
 }
 
@@ -114,6 +120,7 @@ func (s *session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
 	if err != nil {
 		return nil, s.sink.failed(ctx, "read the parked events", err)
 	}
+
 	return out, nil
 }
 
@@ -122,7 +129,8 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
-// ApplyAll implements runner.Joint. It commits the changes, the pointers and the checkpoints in one transaction, which other sinks may share.
+// ApplyAll implements runner.Joint. It commits the changes, the pointers and the checkpoints in one transaction, which
+// other sinks may share.
 func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	all := runner.Merge(steps)
 	if own := s.share(ctx, steps, all); own == nil || !s.store.shared.commit(own) {
@@ -130,26 +138,30 @@ func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 			s.bar.extend()
 			return err
 		}
+
 		s.store.notify.moved()
 	}
+
 	for _, st := range steps {
 		of := st.Session.(*session)
 		of.checkpoint, of.found = st.Batch.To, true
 	}
+
 	return nil
 }
 
 // collisions is how often a batch that collided with other transactions is retried before Apply returns an error.
 const collisions = 10
 
-// alone applies the steps in their own transaction. It updates the checkpoints first. The locks on their rows make another
-// owner's batch wait, and then fail as a whole.
+// alone applies the steps in their own transaction. It updates the checkpoints first. The locks on their rows make
+// another owner's batch wait, and then fail as a whole.
 func (s *Sink) alone(ctx context.Context, steps []runner.Step, all *runner.Batch) error {
 	for attempt := 0; ; attempt++ {
 		err := pgx.BeginFunc(ctx, s.store.pool, func(tx pgx.Tx) error {
 			if err := s.advance(ctx, tx, steps); err != nil {
 				return err
 			}
+
 			return s.change(ctx, tx, all)
 		})
 		switch class := classify(err); {
@@ -169,7 +181,8 @@ func (s *Sink) alone(ctx context.Context, steps []runner.Step, all *runner.Batch
 
 // isVerdict reports whether an error tells the runner what to do.
 func isVerdict(err error) bool {
-	return errors.As(err, new(*runner.Poison)) || errors.Is(err, event.ErrFenced) || errors.Is(err, event.ErrCorrupt) || errors.Is(err, runner.ErrHeld)
+	return errors.As(err, new(*runner.Poison)) || errors.Is(err, event.ErrFenced) || errors.Is(err, event.ErrCorrupt) ||
+		errors.Is(err, runner.ErrHeld)
 }
 
 // change makes the read model apply the batch, unless it only moves checkpoints.
@@ -179,7 +192,8 @@ func (s *Sink) change(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err erro
 	}
 	defer func() {
 		if v := recover(); v != nil {
-			s.store.log.Error("the read model panicked", "projection", s.model.Name(), "panic", v, "stack", string(debug.Stack()))
+			s.store.log.Error("the read model panicked", "projection", s.model.Name(), "panic", v,
+				"stack", string(debug.Stack()))
 			err = &panicked{v}
 		}
 	}()
@@ -195,12 +209,13 @@ const settings = `SELECT set_config('enable_seqscan', 'off', true), set_config('
 // so that they always have the same search path. Otherwise, PostgreSQL would plan them again.
 const inside = `SELECT set_config('search_path', quote_ident($1), true)`
 
-// durable reports whether the steps must be on disk when they have been applied. If a checkpoint stays where it was, it would not show that a
-// crash has undone its batch.
+// durable reports whether the steps must be on disk when they have been applied. If a checkpoint stays where it was, it
+// would not show that a crash has undone its batch.
 func (s *Sink) durable(steps []runner.Step) bool {
 	_, once := s.model.(postgres.Durable)
 	return slices.ContainsFunc(steps, func(st runner.Step) bool {
-		return st.Batch.From == st.Batch.To && !st.Batch.Witness || once && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)
+		return st.Batch.From == st.Batch.To && !st.Batch.Witness ||
+			once && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)
 	})
 }
 
@@ -210,26 +225,39 @@ func (s *Store) commit(durable bool) string {
 	if commit == "off" && durable {
 		return "on"
 	}
+
 	return commit
 }
 
 // The SQLSTATEs of the function advance.
 const codeHeld, codeFenced = "CQ001", "CQ002"
 
-// queueAdvance queues the statement that compares and sets the checkpoints of the steps: see the function advance in the migrations.
+// queueAdvance queues the statement that compares and sets the checkpoints of the steps: see the function advance in
+// the migrations.
 func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
 	n := len(steps)
-	aggregates, sources, numbers, topics := make([]string, n), make([]string, n), make([]int32, n), make([]pgtype.UUID, n)
+	aggregates := make([]string, n)
+	sources := make([]string, n)
+	numbers := make([]int32, n)
+	topics := make([]pgtype.UUID, n)
 	offsets := make([]int64, 0, 4*n)
 	for i, st := range steps {
-		of, from, to := st.Session.(*session), st.Batch.From, st.Batch.To
+		of := st.Session.(*session)
+		from := st.Batch.From
+		to := st.Batch.To
 		if !of.found {
 			from.Next = -1
 		}
-		aggregates[i], sources[i], numbers[i], topics[i] = of.p.Aggregate, string(of.p.Source), of.p.Number, pgtype.UUID{Bytes: to.TopicID, Valid: true}
+
+		aggregates[i] = of.p.Aggregate
+		sources[i] = string(of.p.Source)
+		numbers[i] = of.p.Number
+		topics[i] = pgtype.UUID{Bytes: to.TopicID, Valid: true}
 		offsets = append(offsets, from.Next, from.CommandOffset, to.Next, to.CommandOffset)
 	}
-	q.Queue(s.store.SQL(`SELECT {meta}.advance($1, $2, $3, $4, $5, $6, $7, $8)`), s.store.Of(s.model.Name()), s.model.Name(), s.version,
+
+	q.Queue(s.store.SQL(`SELECT {meta}.advance($1, $2, $3, $4, $5, $6, $7, $8)`), s.store.Of(s.model.Name()),
+		s.model.Name(), s.version,
 		aggregates, sources, numbers, topics, offsets)
 }
 
@@ -247,17 +275,22 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 				d AS (DELETE FROM {meta}.dropped
 					WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
 					RETURNING 1)
-				SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(of.key(), b.Unpark)...).Exec(func(tag pgconn.CommandTag) error {
-				if tag.RowsAffected() != int64(len(b.Unpark)) {
-					return fmt.Errorf("%w: of %d parked events of %s in %s, %d are left", event.ErrFenced, len(b.Unpark), b.Partition, s.model.Name(), tag.RowsAffected())
-				}
-				return nil
-			})
+				SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(of.key(), b.Unpark)...).
+				Exec(func(tag pgconn.CommandTag) error {
+					if tag.RowsAffected() != int64(len(b.Unpark)) {
+						return fmt.Errorf("%w: of %d parked events of %s in %s, %d are left",
+							event.ErrFenced, len(b.Unpark), b.Partition, s.model.Name(), tag.RowsAffected())
+					}
+
+					return nil
+				})
 		}
+
 		if len(b.Park) > 0 {
 			s.store.queuePark(&q, of.key(), b.Park)
 		}
 	}
+
 	q.Queue(inside, s.schema)
 	switch err := tx.SendBatch(ctx, &q).Close(); pgerror.Code(err) {
 	case codeHeld:
@@ -271,12 +304,21 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 
 func (s catalog) queuePark(q *pgx.Batch, key []any, pointers []runner.DeadLetter) {
 	n := len(pointers)
-	offsets, streams, reasons := make([]int64, n), make([]string, n), make([]string, n)
-	attempts, retries, times := make([]int32, n), make([]bool, n), make([]time.Time, n)
+	offsets := make([]int64, n)
+	streams := make([]string, n)
+	reasons := make([]string, n)
+	attempts := make([]int32, n)
+	retries := make([]bool, n)
+	times := make([]time.Time, n)
 	for i, p := range pointers {
-		offsets[i], streams[i], reasons[i] = p.Offset, postgres.Text(string(p.Stream)), postgres.Text(p.Reason)
-		attempts[i], retries[i], times[i] = int32(p.Attempts), p.Retry, p.ParkedAt
+		offsets[i] = p.Offset
+		streams[i] = postgres.Text(string(p.Stream))
+		reasons[i] = postgres.Text(p.Reason)
+		attempts[i] = int32(p.Attempts)
+		retries[i] = p.Retry
+		times[i] = p.ParkedAt
 	}
+
 	q.Queue(s.SQL(`INSERT INTO {meta}.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, parked_at)
 		SELECT $1, $2, $3, $4, $5, u.* FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[]) AS u
 		ON CONFLICT (projection, version, aggregate, source, partition, "offset") DO UPDATE SET

@@ -27,18 +27,22 @@ func TestChangesAndCheckpointCommitTogether(t *testing.T) {
 	if c, found := s.Checkpoint(); found {
 		t.Fatalf("a new partition has the checkpoint %+v", c)
 	}
+
 	b := batch(0, 5, ev("a", 1, "one"), ev("b", 1, "uno"))
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := s.Apply(t.Context(), batch(5, 9, ev("a", 2, "two"))); err != nil {
 		t.Fatal(err)
 	}
+
 	got, found := session(t, sink).Checkpoint()
 	want := runner.Checkpoint{TopicID: [16]byte{7}, Next: 9, CommandOffset: 8}
 	if diff := cmp.Diff(want, got); diff != "" || !found {
 		t.Errorf("found %v: %s", found, diff)
 	}
+
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 3 {
 		t.Errorf("%d rows, want 3", n)
 	}
@@ -55,11 +59,15 @@ func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 	m := words{before: func(ctx context.Context, tx pgx.Tx, _ *runner.Batch) error {
 		return tx.QueryRow(ctx, "SHOW synchronous_commit").Scan(&setting)
 	}}
-	for parameter, want := range map[string][3]string{"": {"off", "on", "on"}, "&synchronous_commit=local": {"local", "local", "local"}} {
+	for parameter, want := range map[string][3]string{
+		"":                          {"off", "on", "on"},
+		"&synchronous_commit=local": {"local", "local", "local"},
+	} {
 		url := pgtest.URL(t)
 		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, m); err != nil {
 			t.Fatal(err)
 		}
+
 		store, _ := connect(t, url+parameter, m)
 		var got [3]string
 		for i, model := range []postgres.ReadModel{m, durable{m}, m} {
@@ -67,11 +75,15 @@ func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := session(t, sink).Apply(t.Context(), batch(int64(i), min(int64(i+1), 2), ev("a", event.Version(i+1), "one"))); err != nil {
+
+			if err := session(t, sink).Apply(t.Context(),
+				batch(int64(i), min(int64(i+1), 2), ev("a", event.Version(i+1), "one"))); err != nil {
 				t.Fatal(err)
 			}
+
 			got[i] = setting
 		}
+
 		if got != want {
 			t.Errorf("with %q, transactions commit with %v, want %v", parameter, got, want)
 		}
@@ -86,17 +98,22 @@ func TestZombiesBatchFailsWhole(t *testing.T) {
 			if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("z", 1, "zero"))); err != nil {
 				t.Fatal(err)
 			}
+
 			at = 5
 		}
-		zombie, owner := session(t, sink), session(t, sink)
+
+		zombie := session(t, sink)
+		owner := session(t, sink)
 		if err := owner.Apply(t.Context(), batch(at, at+3, ev("a", 1, "one"))); err != nil {
 			t.Fatal(err)
 		}
+
 		before := count(t, store, "SELECT count(*) FROM cqrsflow_views.words")
 		err := zombie.Apply(t.Context(), batch(at, at+2, ev("b", 1, "one")))
 		if !errors.Is(err, event.ErrFenced) {
 			t.Errorf("first batch %v: %v, want fenced", first, err)
 		}
+
 		if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != before {
 			t.Errorf("the zombie left %d rows", n-before)
 		}
@@ -111,17 +128,20 @@ func TestZombiesDrainFailsWhole(t *testing.T) {
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
+
 	zombie := session(t, sink)
 	drain := batch(5, 5, ev("a", 1, "one"))
 	drain.Unpark = []int64{3}
 	if err := s.Apply(t.Context(), drain); err != nil {
 		t.Fatal(err)
 	}
+
 	again := batch(5, 5, ev("a", 2, "one"))
 	again.Unpark = []int64{3}
 	if err := zombie.Apply(t.Context(), again); !errors.Is(err, event.ErrFenced) {
 		t.Errorf("%v, want fenced", err)
 	}
+
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 1 {
 		t.Errorf("%d rows, want 1", n)
 	}
@@ -139,16 +159,19 @@ func TestPointersAreStoredWithTheBatch(t *testing.T) {
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
+
 	again := batch(5, 5)
 	again.Park = []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
 	again.Unpark = []int64{4}
 	if err := s.Apply(t.Context(), again); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := session(t, sink).Parked(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(0)); diff != "" {
 		t.Error(diff)
@@ -167,9 +190,11 @@ func TestRefusedDataIsFoundAndBlamed(t *testing.T) {
 					if stream == "d" && v == 2 {
 						text = word
 					}
+
 					b.Events = append(b.Events, ev(stream, v+1, text))
 				}
 			}
+
 			err := s.Apply(t.Context(), b)
 			var p *runner.Poison
 			if !errors.As(err, &p) {
@@ -178,9 +203,11 @@ func TestRefusedDataIsFoundAndBlamed(t *testing.T) {
 			if p.Stream != "d" || p.Offset != 300+int64('d') {
 				t.Errorf("blamed %s at %d", p.Stream, p.Offset)
 			}
+
 			if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 0 {
 				t.Errorf("%d rows were left behind", n)
 			}
+
 			if n := count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
 				t.Error("the checkpoint moved")
 			}
@@ -197,6 +224,7 @@ func TestCollisionsRunTheWholeBatchAgain(t *testing.T) {
 		case 2:
 			return &pgconn.PgError{Code: "40001"}
 		}
+
 		return nil
 	}}
 	store, sink := open(t, m)
@@ -217,6 +245,7 @@ func TestServerTroubleIsUnavailableNotPoison(t *testing.T) {
 			t.Errorf("%s: %v", code, err)
 		}
 	}
+
 	m := words{before: func(context.Context, pgx.Tx, *runner.Batch) error { return &pgconn.PgError{Code: "42P01"} }}
 	_, sink := open(t, m)
 	err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one")))
@@ -232,6 +261,7 @@ func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 		if !once.Swap(true) {
 			_, _ = tx.Exec(ctx, "SELECT pg_terminate_backend(pg_backend_pid())")
 		}
+
 		return nil
 	}}
 	store, sink := open(t, m)
@@ -240,9 +270,11 @@ func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 	if err := s.Apply(t.Context(), b); !errors.Is(err, event.ErrUnavailable) {
 		t.Fatalf("%v, want unavailable", err)
 	}
+
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatalf("the second attempt: %v", err)
 	}
+
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 1 {
 		t.Errorf("%d rows", n)
 	}
@@ -265,6 +297,7 @@ func TestAbandonedBatchEndsWithItsContext(t *testing.T) {
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
+
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
 		t.Error("an abandoned batch moved the checkpoint")
 	}
@@ -283,21 +316,25 @@ func TestReadersAreToldAfterTheCommit(t *testing.T) {
 	if _, err := conn.Exec(t.Context(), "LISTEN "+readstore.Channel); err != nil {
 		t.Fatal(err)
 	}
+
 	s := session(t, sink)
 	for i := range int64(3) {
 		if err := s.Apply(t.Context(), batch(i, i+1, ev("a", event.Version(i+1), "one"))); err != nil {
 			t.Fatal(err)
 		}
+
 		wait, stop := context.WithTimeout(t.Context(), 10*time.Second)
 		_, err := conn.Conn().WaitForNotification(wait)
 		stop()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if got := count(t, store, "SELECT next_offset FROM cqrsflow_meta.checkpoints"); int64(got) <= i {
 			t.Errorf("told before the commit: %d", got)
 		}
 	}
+
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

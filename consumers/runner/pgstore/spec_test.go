@@ -23,13 +23,20 @@ import (
 // waiting is a read model that is specified by statements.
 var waiting = postgres.Spec{
 	Name: "waiting", SchemaVersion: 1,
-	Migrations: fstest.MapFS{"00001_waiting.sql": {Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text PRIMARY KEY, customer text CHECK (customer <> 'bad'), events int DEFAULT 1, units int);")}},
+	Migrations: fstest.MapFS{
+		"00001_waiting.sql": {
+			Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text PRIMARY KEY, customer text CHECK (customer <> " +
+				"'bad'), events int DEFAULT 1, units int);"),
+		},
+	},
 	On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderPlaced) {
 			if placed.GetCustomer() == "panic" {
 				panic("an event that nobody thought of")
 			}
-			q.Queue(`INSERT INTO waiting (id, customer, units) VALUES ($1, $2, $3)`, string(e.Stream), placed.GetCustomer(), placed.GetPlacedAt().GetSeconds())
+
+			q.Queue(`INSERT INTO waiting (id, customer, units) VALUES ($1, $2, $3)`,
+				string(e.Stream), placed.GetCustomer(), placed.GetPlacedAt().GetSeconds())
 		}),
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
 			q.Queue(`UPDATE waiting SET events = events + 1 WHERE id = $1`, string(e.Stream))
@@ -42,6 +49,7 @@ func TestSpec(t *testing.T) {
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, waiting.Model()); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url})
 	if err != nil {
 		t.Fatal(err)
@@ -51,29 +59,43 @@ func TestSpec(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := session(t, sink)
 	of := func(stream string, version event.Version, body proto.Message) event.Recorded {
 		e := ev(stream, version, "")
 		e.Body = body
 		return e
 	}
-	if err := s.Apply(t.Context(), batch(0, 5, of("a", 1, &orderv1.OrderPlaced{Customer: "ada\x00"}), of("a", 2, &orderv1.OrderShipped{}), of("a", 3, &orderv1.OrderPaid{}))); err != nil {
+	if err := s.Apply(t.Context(),
+		batch(0, 5, of("a", 1, &orderv1.OrderPlaced{Customer: "ada\x00"}), of("a", 2, &orderv1.OrderShipped{}),
+			of("a", 3, &orderv1.OrderPaid{}))); err != nil {
 		t.Fatal(err)
 	}
-	if n := count(t, store, "SELECT events FROM cqrsflow_views.waiting WHERE id = 'a' AND customer = $1", "ada\uFFFD"); n != 2 {
+
+	if n := count(t, store, "SELECT events FROM cqrsflow_views.waiting WHERE id = 'a' AND customer = $1",
+		"ada\uFFFD"); n != 2 {
 		t.Errorf("%d events count, want 2", n)
 	}
-	for customer, why := range map[string]string{"bad": "waiting_customer_check", "panic": "nobody thought of", "large": "greater than maximum value for int4"} {
+
+	for customer, why := range map[string]string{
+		"bad":   "waiting_customer_check",
+		"panic": "nobody thought of",
+		"large": "greater than maximum value for int4",
+	} {
 		placed := &orderv1.OrderPlaced{Customer: customer}
 		if customer == "large" {
 			placed.PlacedAt = &timestamppb.Timestamp{Seconds: 3e9}
 		}
+
 		bad := of("c", 1, placed)
-		err := s.Apply(t.Context(), batch(5, 9, of("b", 1, &orderv1.OrderPlaced{Customer: "bea"}), bad, of("a", 4, &orderv1.OrderPaid{})))
-		if p := (*runner.Poison)(nil); !errors.As(err, &p) || p.Offset != bad.Offset || !strings.Contains(p.Error(), why) {
+		err := s.Apply(t.Context(),
+			batch(5, 9, of("b", 1, &orderv1.OrderPlaced{Customer: "bea"}), bad, of("a", 4, &orderv1.OrderPaid{})))
+		if p := (*runner.Poison)(nil); !errors.As(err, &p) || p.Offset != bad.Offset ||
+			!strings.Contains(p.Error(), why) {
 			t.Errorf("%s: %v", customer, err)
 		}
 	}
+
 	if n := count(t, store, "SELECT sum(events) FROM cqrsflow_views.waiting"); n != 2 {
 		t.Errorf("a batch that failed left %d events", n-2)
 	}
@@ -89,6 +111,7 @@ func TestSpecsTablesHaveChanged(t *testing.T) {
 		for i, text := range files {
 			of[fmt.Sprintf("%05d_waiting.sql", i+1)] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + text)}
 		}
+
 		m.SchemaVersion, m.Migrations = schemaVersion, of
 		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, m.Model())
 	}
@@ -106,7 +129,9 @@ func TestSpecsTablesHaveChanged(t *testing.T) {
 		{1, []string{table, "CREATE UNIQUE INDEX ON waiting (id);"}, true},
 		{2, []string{"CREATE TABLE waiting (id uuid);"}, false},
 	} {
-		if err := with(tc.schemaVersion, tc.files...); (err != nil) != tc.fails || err != nil && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "raise its SchemaVersion")) {
+		if err := with(tc.schemaVersion, tc.files...); (err != nil) != tc.fails ||
+			err != nil && (!errors.Is(err, event.ErrConfig) ||
+				!strings.Contains(err.Error(), "raise its SchemaVersion")) {
 			t.Errorf("schema version %d with %q: %v", tc.schemaVersion, tc.files, err)
 		}
 	}
@@ -115,7 +140,11 @@ func TestSpecsTablesHaveChanged(t *testing.T) {
 // Escaped backslashes remain unchanged; U+0000 is replaced.
 func TestJSON(t *testing.T) {
 	for text, want := range map[string]string{
-		`{"a":"b"}`: `{"a":"b"}`, `"\u0000"`: `"\ufffd"`, `"\\u0000"`: `"\\u0000"`, `"\\\u0000\n\u0000"`: `"\\\ufffd\n\ufffd"`, `"\u0001\\"`: `"\u0001\\"`,
+		`{"a":"b"}`:          `{"a":"b"}`,
+		`"\u0000"`:           `"\ufffd"`,
+		`"\\u0000"`:          `"\\u0000"`,
+		`"\\\u0000\n\u0000"`: `"\\\ufffd\n\ufffd"`,
+		`"\u0001\\"`:         `"\u0001\\"`,
 	} {
 		if got := string(postgres.JSON([]byte(text))); got != want {
 			t.Errorf("%s becomes %s, want %s", text, got, want)
@@ -129,6 +158,7 @@ func BenchmarkSpec(b *testing.B) {
 	if err := pgstore.Migrate(b.Context(), pgstore.Config{URL: url}, waiting.Model()); err != nil {
 		b.Fatal(err)
 	}
+
 	store, err := pgstore.Open(b.Context(), pgstore.Config{URL: url})
 	if err != nil {
 		b.Fatal(err)
@@ -138,10 +168,12 @@ func BenchmarkSpec(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	s, err := sink.Open(b.Context(), partition)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	const n = 2500
 	at := int64(0)
 	for b.Loop() {
@@ -150,10 +182,13 @@ func BenchmarkSpec(b *testing.B) {
 			events[i] = ev(fmt.Sprintf("s-%d", at+int64(i)), 1, "")
 			events[i].Body = &orderv1.OrderPlaced{Customer: "ada"}
 		}
+
 		if err := s.Apply(b.Context(), batch(at, at+n, events...)); err != nil {
 			b.Fatal(err)
 		}
+
 		at += n
 	}
+
 	b.ReportMetric(float64(at)/b.Elapsed().Seconds(), "rows/s")
 }

@@ -45,8 +45,8 @@ type Store struct {
 // catalog creates, finds and removes the schemas, views and records of versions of one system.
 type catalog struct{ pgschema.Names }
 
-// impatient makes the server end a transaction that is idle for long. Without it, a process that hangs in one would block the new
-// owner of its partition.
+// impatient makes the server end a transaction that is idle for long. Without it, a process that hangs in one would
+// block the new owner of its partition.
 const impatient = "SET LOCAL idle_in_transaction_session_timeout = '20s'"
 
 // ReleaseIdle makes a pool close idle connections within about a minute, because all pods share the server's limited
@@ -57,7 +57,8 @@ func ReleaseIdle(c *pgxpool.Config) {
 	if c.MaxConnIdleTime == ofPgx {
 		// Each health check reverses the order in which idle connections are reused. If checks came more often than the
 		// timeout, all connections would stay in use.
-		c.MaxConnIdleTime, c.HealthCheckPeriod = 20*time.Second, 30*time.Second
+		c.MaxConnIdleTime = 20 * time.Second
+		c.HealthCheckPeriod = 30 * time.Second
 	}
 }
 
@@ -67,27 +68,43 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ReleaseIdle(pc)
 	params := pc.ConnConfig.RuntimeParams
 	if params["application_name"] == "" {
 		params["application_name"] = "cqrsflow-projections"
 	}
+
 	log := cfg.Logger
 	if log == nil {
 		log = slog.Default()
 	}
+
 	pool, err := pgxpool.NewWithConfig(ctx, pc)
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
+
 	pooled := false
-	if err := pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { pooled = pgschema.Pooled(c.Conn()); return nil }); err != nil {
+	if err := pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error {
+		pooled = pgschema.Pooled(c.Conn())
+		return nil
+	}); err != nil {
 		pool.Close()
 		return nil, pgschema.Unreachable(pc, err)
 	}
+
 	names := pgschema.Names{Prefix: cfg.Prefix}
-	s := &Store{catalog: catalog{names}, pool: pgschema.DB{Pool: pool, Names: names, Local: impatient}, pooled: pooled, cfg: pc.Copy(), log: log, notify: newNotifier(pc, log)}
-	s.shared.store, s.shared.turn = s, make(chan struct{}, 1)
+	s := &Store{
+		catalog: catalog{names},
+		pool:    pgschema.DB{Pool: pool, Names: names, Local: impatient},
+		pooled:  pooled,
+		cfg:     pc.Copy(),
+		log:     log,
+		notify:  newNotifier(pc, log),
+	}
+	s.shared.store = s
+	s.shared.turn = make(chan struct{}, 1)
 	return s, nil
 }
 

@@ -26,6 +26,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 	if err != nil || active || !near {
 		return active, err
 	}
+
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
 		// Another process that is switching already holds the old version still. Give up soon, because holding it
 		// again right afterwards would not let its writers continue in between.
@@ -33,34 +34,43 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 		if err != nil {
 			return err
 		}
+
 		building, ok := rebuild.Of(all, rebuild.Building)
 		old, _ := rebuild.Of(all, rebuild.Active)
 		if !ok || building.Number != version {
 			switched = old.Number == version // by another process
 			return errBehind
 		}
+
 		if err := lockTimeout(ctx, tx, rebuild.Patience); err != nil {
 			return err
 		}
+
 		if _, err := tx.Exec(ctx, still, v.store.Of(v.model.Name()), old.Number); err != nil {
 			return err
 		}
+
 		checkpoints, err := v.store.checkpointsOf(ctx, tx, v.model.Name(), old.Number)
 		if err != nil {
 			return err
 		}
-		caught, err := rebuild.Await(ctx, ends, checkpoints, func(ctx context.Context) ([]rebuild.Checkpoint, error) { return v.Checkpoints(ctx, version) })
+
+		caught, err := rebuild.Await(ctx, ends, checkpoints, func(ctx context.Context) ([]rebuild.Checkpoint, error) {
+			return v.Checkpoints(ctx, version)
+		})
 		if err != nil {
 			return err
 		}
 		if !caught {
 			return errBehind
 		}
+
 		if m, ok := v.model.(postgres.Lasting); ok && old.SchemaVersion == building.SchemaVersion {
 			if err := v.inherit(ctx, tx, m, old.Number, version); err != nil {
 				return err
 			}
 		}
+
 		return v.activate(ctx, tx, old.Number, version)
 	})
 	switch {
@@ -69,6 +79,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 	case err != nil:
 		return false, v.failed(fmt.Sprintf("switch readers to version %d", version), err)
 	}
+
 	v.store.notify.moved() // so that waiting readers check the new version's checkpoints
 	return true, nil
 }
@@ -79,18 +90,22 @@ func (v *Versions) near(ctx context.Context, version int, ends rebuild.Ends) (ne
 	if err != nil {
 		return false, false, err
 	}
+
 	old, _ := rebuild.Of(all, rebuild.Active)
 	if old.Number == version {
 		return false, true, nil
 	}
+
 	log, err := ends(ctx)
 	if err != nil {
 		return false, false, err
 	}
+
 	before, err := v.Checkpoints(ctx, old.Number)
 	if err != nil {
 		return false, false, err
 	}
+
 	now, err := v.Checkpoints(ctx, version)
 	return err == nil && rebuild.CaughtUp(log, before, now, rebuild.Near), false, err
 }
@@ -99,6 +114,7 @@ func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m postgres.Lasting, o
 	if _, err := tx.Exec(ctx, inside, v.store.Version(m.Name(), version)); err != nil {
 		return err
 	}
+
 	return m.Inherit(ctx, tx, v.store.Version(m.Name(), old))
 }
 
@@ -107,17 +123,25 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 		sql  string
 		args []any
 	}{
-		{`UPDATE {meta}.versions SET state = 'retired' WHERE projection = $1 AND version = $2`, []any{v.model.Name(), old}},
-		{`UPDATE {meta}.versions SET state = 'active', switched_at = now() WHERE projection = $1 AND version = $2`, []any{v.model.Name(), version}},
+		{
+			`UPDATE {meta}.versions SET state = 'retired' WHERE projection = $1 AND version = $2`,
+			[]any{v.model.Name(), old},
+		},
+		{
+			`UPDATE {meta}.versions SET state = 'active', switched_at = now() WHERE projection = $1 AND version = $2`,
+			[]any{v.model.Name(), version},
+		},
 		{`UPDATE {meta}.projections SET active_version = $2 WHERE projection = $1`, []any{v.model.Name(), version}},
 	} {
 		if _, err := tx.Exec(ctx, v.store.SQL(s.sql), s.args...); err != nil {
 			return err
 		}
 	}
+
 	if err := v.renewMirror(ctx, tx, old, version); err != nil {
 		return err
 	}
+
 	return v.store.showPatiently(ctx, tx, v.model, version)
 }
 
@@ -126,7 +150,8 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int) error {
 	mirror := v.model.Name() + postgres.Mirror
 	var schemaVersion int // changes with that of the rows
-	err := tx.QueryRow(ctx, v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.projections p
+	err := tx.QueryRow(ctx,
+		v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.projections p
 		JOIN {meta}.versions m ON m.projection = p.projection AND m.version = p.active_version
 		JOIN {meta}.versions o ON o.projection = $2 AND o.version = $3
 		JOIN {meta}.versions n ON n.projection = $2 AND n.version = $4
@@ -137,21 +162,26 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 	if err != nil {
 		return err
 	}
+
 	type other struct {
 		Version int
 		Waited  bool
 	}
-	rows, _ := tx.Query(ctx, v.store.SQL(`SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at FROM {meta}.versions m, {meta}.versions n
-		WHERE m.projection = $1 AND m.state IN ('building', 'retired') AND n.projection = $2 AND n.version = $3`), mirror, v.model.Name(), version)
+	rows, _ := tx.Query(ctx,
+		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at FROM {meta}.versions m, {meta}.versions n
+		WHERE m.projection = $1 AND m.state IN ('building', 'retired') AND n.projection = $2 AND n.version = $3`),
+		mirror, v.model.Name(), version)
 	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[other])
 	if err != nil || slices.ContainsFunc(others, func(o other) bool { return o.Waited }) {
 		return err
 	}
+
 	for _, o := range others {
 		if err := v.store.drop(ctx, tx, mirror, o.Version); err != nil {
 			return err
 		}
 	}
+
 	_, err = v.store.begun(ctx, tx, mirror, schemaVersion, rebuild.Building)
 	return err
 }
@@ -168,11 +198,13 @@ func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m postgres.ReadMo
 	if err := lockTimeout(ctx, tx, viewTimeout); err != nil {
 		return err
 	}
+
 	for attempt := 1; ; attempt++ {
 		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return s.show(ctx, tx, m, version) }) // a savepoint
 		if !timedOut(err) || attempt == viewAttempts {
 			return err
 		}
+
 		if err := backoff.Sleep(ctx, viewTimeout/4); err != nil {
 			return err
 		}
@@ -183,18 +215,22 @@ func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m postgres.ReadMo
 // see one version or the other. If the columns are the same, views are replaced in place, which keeps the privileges
 // granted on them, and views based on them. If the columns change, the views are dropped and created again.
 func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, version int) error {
-	schema, columns := quote(s.Version(m.Name(), version)), append([]string{"*"}, computed(m)...)
+	schema := quote(s.Version(m.Name(), version))
+	columns := append([]string{"*"}, computed(m)...)
 	for _, view := range viewNames(m) {
 		name := pgx.Identifier{s.Views(), view}.Sanitize()
 		var foreign bool
-		err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`, name, s.Mark()).Scan(&foreign)
+		err := tx.QueryRow(ctx,
+			`SELECT to_regclass($1) IS NOT NULL AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`, name, s.Mark()).Scan(&foreign)
 		if err != nil {
 			return fmt.Errorf("view %s: %w", view, err)
 		}
 		if foreign {
 			return s.Clash("the table or view " + s.Views() + "." + view)
 		}
-		of := fmt.Sprintf("VIEW %s AS SELECT %s FROM %s.%s", name, strings.Join(columns, ", "), schema, quote(m.Views()[view]))
+
+		of := fmt.Sprintf("VIEW %s AS SELECT %s FROM %s.%s", name, strings.Join(columns, ", "), schema,
+			quote(m.Views()[view]))
 		err = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, "CREATE OR REPLACE "+of)
 			return err
@@ -204,6 +240,7 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, vers
 				_, err = tx.Exec(ctx, "CREATE "+of)
 			}
 		}
+
 		if err == nil {
 			_, err = tx.Exec(ctx, s.Comment("VIEW "+name, m.Name()))
 		}
@@ -214,6 +251,7 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, vers
 			return fmt.Errorf("view %s: %w", view, err)
 		}
 	}
+
 	return nil
 }
 
@@ -222,6 +260,7 @@ func computed(m postgres.ReadModel) []string {
 	if t, ok := m.(postgres.Typed); ok {
 		return t.Columns()
 	}
+
 	return nil
 }
 

@@ -24,45 +24,57 @@ func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m postgres.ReadM
 	if !declares {
 		return nil
 	}
+
 	schema := s.Version(m.Name(), version)
 	comment, _, err := s.Note(ctx, conn, schema)
 	if err != nil {
 		return err
 	}
+
 	made := map[string]string{}
 	for _, word := range strings.Fields(comment) {
 		if number, sum, ok := strings.Cut(word, "="); ok {
 			made[number] = sum
 		}
 	}
+
 	now, err := sums(m.Migrations())
 	if err != nil {
 		return fmt.Errorf("migrations of %s: %w", m.Name(), err)
 	}
-	if declares = declared.Declares() != ""; declares {
+
+	declares = declared.Declares() != ""
+	if declares {
 		sum := sha256.Sum256([]byte(declared.Declares()))
 		now = map[string]file{"declared": {"", fmt.Sprintf("%x", sum[:8])}}
 	}
+
 	for number, file := range now {
 		switch sum, ok := made[number]; {
 		case !ok || sum == file.sum:
 		case declares:
-			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise decider.Version of the aggregate to have it built anew",
+			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise "+
+				"decider.Version of the aggregate to have it built anew",
 				event.ErrConfig, m.Name())
 		default:
-			return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion to have them rebuilt, "+
+			return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion "+
+				"to have them rebuilt, "+
 				"or put the change into a new file", event.ErrConfig, m.Name(), file.name)
 		}
 	}
+
 	words := []string{"migrations"}
 	for _, number := range slices.Sorted(maps.Keys(now)) {
 		words = append(words, number+"="+now[number].sum)
 	}
-	if text := strings.Join(words, " "); text != comment && len(now) >= len(made) { // a program with fewer is an older one
+
+	// a program with fewer is an older one
+	if text := strings.Join(words, " "); text != comment && len(now) >= len(made) {
 		if _, err := conn.Exec(ctx, s.Comment("SCHEMA "+quote(schema), text)); err != nil {
 			return fmt.Errorf("comment on schema %s: %w", schema, err)
 		}
 	}
+
 	return nil
 }
 
@@ -75,12 +87,14 @@ func sums(files fs.FS) (map[string]file, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := map[string]file{}
 	for _, name := range names {
 		text, err := fs.ReadFile(files, name)
 		if err != nil {
 			return nil, err
 		}
+
 		h := sha256.New()
 		for line := range strings.Lines(string(text)) {
 			line = strings.Join(strings.Fields(line), " ")
@@ -88,8 +102,10 @@ func sums(files fs.FS) (map[string]file, error) {
 				fmt.Fprintln(h, line)
 			}
 		}
+
 		number := name[:len(name)-len(strings.TrimLeft(name, "0123456789"))]
 		out[number] = file{name, fmt.Sprintf("%x", h.Sum(nil)[:8])}
 	}
+
 	return out, nil
 }

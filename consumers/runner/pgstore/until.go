@@ -31,11 +31,17 @@ type place struct {
 	number    int32
 }
 
-// newUntil returns a sink that calls reached when all partitions are at their checkpoints. It returns nil if they have been
-// from the start.
-func newUntil(s runner.Joint, checkpoints []rebuild.Checkpoint, progress func(done, total int64), reached func()) *until {
+// newUntil returns a sink that calls reached when all partitions are at their checkpoints. It returns nil if they have
+// been from the start.
+func newUntil(
+	s runner.Joint,
+	checkpoints []rebuild.Checkpoint,
+	progress func(done, total int64),
+	reached func(),
+) *until {
 	u := &until{Joint: s, progress: progress, reached: reached}
-	u.mu.ends, u.mu.left = map[place]int64{}, map[place]int64{}
+	u.mu.ends = map[place]int64{}
+	u.mu.left = map[place]int64{}
 	for _, c := range checkpoints {
 		if c.Next > 0 {
 			at := place{c.Aggregate, c.Source, c.Partition}
@@ -43,9 +49,11 @@ func newUntil(s runner.Joint, checkpoints []rebuild.Checkpoint, progress func(do
 			u.mu.total += c.Next
 		}
 	}
+
 	if len(u.mu.left) == 0 {
 		return nil
 	}
+
 	return u
 }
 
@@ -55,6 +63,7 @@ func (u *until) Open(ctx context.Context, p runner.Partition) (runner.Session, e
 	if err != nil {
 		return nil, err
 	}
+
 	at := place{p.Aggregate, p.Source, p.Number}
 	u.mu.Lock()
 	end := u.mu.ends[at]
@@ -62,6 +71,7 @@ func (u *until) Open(ctx context.Context, p runner.Partition) (runner.Session, e
 	if c, _ := s.Checkpoint(); end > 0 && c.Next >= end { // the last batch was committed, but its answer was lost
 		u.advance(at, 0, true)
 	}
+
 	return &untilSession{Session: s, until: u, at: at, end: end}, nil
 }
 
@@ -84,19 +94,24 @@ func (u *until) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	for _, st := range steps {
 		// A batch after the end is ignored. If it were held, it would take the memory of partitions that are behind.
 		if s := st.Session.(*untilSession); st.Batch.From.Next < s.end {
-			parts, of = append(parts, runner.Step{Session: s.Session, Batch: before(*st.Batch, s.end)}), append(of, s)
+			parts = append(parts, runner.Step{Session: s.Session, Batch: before(*st.Batch, s.end)})
+			of = append(of, s)
 		}
 	}
+
 	if len(parts) == 0 {
 		return nil
 	}
+
 	if err := u.Joint.ApplyAll(ctx, parts); err != nil {
 		return err
 	}
+
 	for i, s := range of {
 		b := parts[i].Batch
 		u.advance(s.at, b.To.Next-b.From.Next, b.To.Next == s.end)
 	}
+
 	return nil
 }
 
@@ -106,9 +121,11 @@ func before(b runner.Batch, end int64) *runner.Batch {
 	if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
 		b.Events = b.Events[:i]
 	}
+
 	if i := slices.IndexFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset >= end }); i >= 0 {
 		b.Outcomes = b.Outcomes[:i]
 	}
+
 	b.Park = slices.DeleteFunc(slices.Clone(b.Park), func(p runner.DeadLetter) bool { return p.Offset >= end })
 	return &b
 }
@@ -120,8 +137,10 @@ func (u *until) advance(at place, by int64, reached bool) {
 	if u.progress != nil {
 		u.progress(u.mu.done, u.mu.total)
 	}
+
 	if _, left := u.mu.left[at]; left && reached {
-		if delete(u.mu.left, at); len(u.mu.left) == 0 {
+		delete(u.mu.left, at)
+		if len(u.mu.left) == 0 {
 			u.reached()
 		}
 	}

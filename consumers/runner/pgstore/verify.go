@@ -51,36 +51,51 @@ func (d Difference) String() string { return fmt.Sprintf("%s %s: %s", d.Table, d
 // log, compares all tables, and removes it. Writers and readers go on meanwhile. base is that of Projection.Config.
 // progress, if not nil, is called with the number of offsets that have been read, and their total.
 //
-// It works for models whose rows depend on nothing but the events. Tables of a Lasting model that are made of outcomes are
-// left out. If a verification of the same read model begins while one is in progress, the earlier one fails.
-func (s *Store) Verify(ctx context.Context, p postgres.Projection, base runner.Config, progress func(done, total int64)) (Comparison, error) {
+// It works for models whose rows depend on nothing but the events. Tables of a Lasting model that are made of outcomes
+// are left out. If a verification of the same read model begins while one is in progress, the earlier one fails.
+func (s *Store) Verify(
+	ctx context.Context,
+	p postgres.Projection,
+	base runner.Config,
+	progress func(done, total int64),
+) (Comparison, error) {
 	out := Comparison{Projection: p.Model.Name(), Differences: []Difference{}}
 	v, err := s.Versions(p.Model)
 	if err != nil {
 		return out, err
 	}
+
 	// This transaction sees the rows as they are now until the end.
 	conn, err := pgschema.Connect(ctx, s.cfg)
 	if err != nil {
 		return out, pgschema.Unreachable(s.cfg, err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	now, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL idle_in_transaction_session_timeout = 0"})
+	now, err := conn.BeginTx(ctx, pgx.TxOptions{
+		BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL " +
+			"idle_in_transaction_session_timeout = 0",
+	})
 	if err != nil {
 		return out, s.failed("verify "+out.Projection, err)
 	}
+
 	all, err := s.versionsOf(ctx, now, p.Model)
 	if err != nil {
 		return out, s.failed("list the versions of "+out.Projection, err)
 	}
+
 	active, _ := rebuild.Of(all, rebuild.Active)
 	if active.SchemaVersion != p.Model.SchemaVersion() {
-		return out, fmt.Errorf("%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it", event.ErrInvalid, active.Number, out.Projection)
+		return out, fmt.Errorf(
+			"%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it",
+			event.ErrInvalid, active.Number, out.Projection)
 	}
+
 	ends, err := s.checkpointsOf(ctx, now, out.Projection, active.Number)
 	if err != nil {
 		return out, s.failed("read the checkpoints of "+out.Projection, err)
 	}
+
 	ends = slices.DeleteFunc(ends, func(c rebuild.Checkpoint) bool { return c.Source != runner.Events })
 	version, err := v.beginVerifying(ctx)
 	if err != nil {
@@ -89,11 +104,13 @@ func (s *Store) Verify(ctx context.Context, p postgres.Projection, base runner.C
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, out.Projection, version) }) // the next one tries again
+		// the next one tries again
+		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, out.Projection, version) })
 	}()
 	if err := v.fill(ctx, p, base, version, ends, progress); err != nil {
 		return out, err
 	}
+
 	return out, out.compare(ctx, now, s, p.Model, active.Number, version)
 }
 
@@ -104,11 +121,13 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 		if err != nil {
 			return err
 		}
+
 		if old, ok := rebuild.Of(all, rebuild.Verifying); ok {
 			if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 				return err
 			}
 		}
+
 		next, err := v.store.begun(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Verifying)
 		version = next.Number
 		return err
@@ -116,38 +135,54 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 	if err != nil {
 		return 0, v.failed("begin a verification", err)
 	}
+
 	return version, nil
 }
 
 // fill fills a version up to some checkpoints.
-func (v *Versions) fill(ctx context.Context, p postgres.Projection, base runner.Config, version int, ends []rebuild.Checkpoint, progress func(done, total int64)) error {
+func (v *Versions) fill(
+	ctx context.Context,
+	p postgres.Projection,
+	base runner.Config,
+	version int,
+	ends []rebuild.Checkpoint,
+	progress func(done, total int64),
+) error {
 	sink, err := v.Prepare(ctx, version)
 	if err != nil {
 		return err
 	}
+
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	until := newUntil(sink.(runner.Joint), ends, progress, func() { stop(nil) })
 	if until == nil {
 		return nil
 	}
+
 	c, err := p.Config(base)
 	if err != nil {
 		return err
 	}
-	c.Version, c.Sink, c.Sources = version, until, []runner.Source{runner.Events}
+
+	c.Version = version
+	c.Sink = until
+	c.Sources = []runner.Source{runner.Events}
 	r, err := runner.New(c)
 	if err != nil {
 		return err
 	}
+
 	r.Exact(true)
 	go v.watch(running, r, version, stop)
 	if err := r.Run(running); err != nil {
 		return err
 	}
+
 	if err := context.Cause(running); !errors.Is(err, context.Canceled) {
 		return err
 	}
+
 	return ctx.Err()
 }
 
@@ -159,9 +194,11 @@ func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, sto
 				stop(fmt.Errorf("%s: %s", p.Partition, p.Reason))
 			}
 		}
+
 		all, err := v.Versions(ctx)
 		if err == nil && !slices.ContainsFunc(all, func(o rebuild.Version) bool { return o.Number == version }) {
-			stop(fmt.Errorf("%w: another verification of %s has begun, or version %d was dropped", event.ErrUnavailable, v.model.Name(), version))
+			stop(fmt.Errorf("%w: another verification of %s has begun, or version %d was dropped",
+				event.ErrUnavailable, v.model.Name(), version))
 		}
 	}
 }
@@ -172,8 +209,11 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m postgr
 	if l, ok := m.(postgres.Lasting); ok {
 		without = append(without, l.Lasts()...)
 	}
-	one, other := s.Version(c.Projection, active), s.Version(c.Projection, built)
-	found, _ := now.Query(ctx, `SELECT t.relname, coalesce((SELECT array_agg(quote_ident(a.attname) ORDER BY array_position(i.indkey::int2[], a.attnum))
+
+	one := s.Version(c.Projection, active)
+	other := s.Version(c.Projection, built)
+	found, _ := now.Query(ctx,
+		`SELECT t.relname, coalesce((SELECT array_agg(quote_ident(a.attname) ORDER BY array_position(i.indkey::int2[], a.attnum))
 			FROM pg_index i JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY(i.indkey) WHERE i.indrelid = t.oid AND i.indisprimary), '{}')
 		FROM pg_class t WHERE t.relnamespace = to_regnamespace(quote_ident($1)) AND t.relkind IN ('r', 'p') AND t.relname <> ALL($2) ORDER BY 1`, one, without)
 	type table struct {
@@ -184,6 +224,7 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m postgr
 	if err != nil {
 		return s.failed("list the tables of "+one, err)
 	}
+
 	for _, t := range tables {
 		key := "row_to_json(t)::text"
 		if len(t.Key) == 2 && t.Key[1] == "tenant" { // a list: "o-1" or "acme/o-1"
@@ -193,23 +234,28 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m postgr
 		} else if len(t.Key) > 1 {
 			key = "json_build_array(t." + strings.Join(t.Key, ", t.") + ")::text"
 		}
+
 		of := func(schema string) string {
-			return fmt.Sprintf(`SELECT (%s) COLLATE "C", row_to_json(t)::text FROM %s t ORDER BY 1, 2`, key, pgx.Identifier{schema, t.Name}.Sanitize())
+			return fmt.Sprintf(`SELECT (%s) COLLATE "C", row_to_json(t)::text FROM %s t ORDER BY 1, 2`,
+				key, pgx.Identifier{schema, t.Name}.Sanitize())
 		}
 		seen, err := now.Query(ctx, of(one))
 		if err != nil {
 			return s.failed("read "+one, err)
 		}
+
 		expected, err := s.pool.Query(ctx, of(other))
 		if err == nil {
 			err = c.merge(t.Name, &cursor{rows: seen}, &cursor{rows: expected})
 			expected.Close()
 		}
+
 		seen.Close()
 		if err != nil {
 			return s.failed(fmt.Sprintf("compare the table %s of %s", t.Name, c.Projection), err)
 		}
 	}
+
 	return nil
 }
 
@@ -221,9 +267,11 @@ type cursor struct {
 }
 
 func (c *cursor) next() error {
-	if c.more = c.rows.Next(); !c.more {
+	c.more = c.rows.Next()
+	if !c.more {
 		return c.rows.Err()
 	}
+
 	return c.rows.Scan(&c.key, &c.row)
 }
 
@@ -246,9 +294,11 @@ func (c *Comparison) merge(table string, seen, expected *cursor) error {
 			if seen.row != expected.row {
 				c.differ(table, seen.key, columns(seen.row, expected.row))
 			}
+
 			err = errors.Join(seen.next(), expected.next())
 		}
 	}
+
 	return err
 }
 
@@ -265,6 +315,7 @@ func columns(seen, expected string) string {
 	if err := errors.Join(json.Unmarshal([]byte(seen), &is), json.Unmarshal([]byte(expected), &should)); err != nil {
 		return err.Error() // PostgreSQL wrote them, so this does not happen
 	}
+
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(should)) {
 		if string(is[name]) != string(should[name]) {
@@ -272,5 +323,6 @@ func columns(seen, expected string) string {
 			out = append(out, fmt.Sprintf("%s is %s, not %s", name, got, want))
 		}
 	}
+
 	return strings.Join(out, "; ")
 }

@@ -29,6 +29,7 @@ func (s *Store) Versions(m postgres.ReadModel) (*Versions, error) {
 	if err := postgres.CheckModel(m); err != nil {
 		return nil, err
 	}
+
 	return &Versions{store: s, model: m}, nil
 }
 
@@ -45,6 +46,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 	if err != nil {
 		return nil, v.store.failed("list the versions of "+v.model.Name(), err)
 	}
+
 	return out, nil
 }
 
@@ -54,10 +56,12 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 	if !ok {
 		return nil
 	}
+
 	// Other processes that want to create them wait. Migrations have another lock, because this can take long.
-	return pgmigrate.Alone(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version), func(_ pgx.Tx, conn *pgx.Conn) error {
-		return v.store.index(ctx, conn, m, version)
-	})
+	return pgmigrate.Alone(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version),
+		func(_ pgx.Tx, conn *pgx.Conn) error {
+			return v.store.index(ctx, conn, m, version)
+		})
 }
 
 type querier interface {
@@ -65,7 +69,9 @@ type querier interface {
 }
 
 func (s catalog) versionsOf(ctx context.Context, q querier, m postgres.ReadModel) ([]rebuild.Version, error) {
-	rows, _ := q.Query(ctx, s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.projection = $1 ORDER BY v.version`), m.Name(), tables(m), s.Of(m.Name()))
+	rows, _ := q.Query(ctx,
+		s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.projection = $1 ORDER BY v.version`),
+		m.Name(), tables(m), s.Of(m.Name()))
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Version])
 }
 
@@ -76,10 +82,13 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		if err != nil {
 			return err
 		}
+
 		var there bool
-		if version, there = rebuild.Of(all, rebuild.Building); there {
+		version, there = rebuild.Of(all, rebuild.Building)
+		if there {
 			return nil
 		}
+
 		for _, old := range all {
 			if old.State == rebuild.Retired {
 				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
@@ -87,6 +96,7 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 				}
 			}
 		}
+
 		began = true
 		version, err = v.store.begun(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Building)
 		return err
@@ -94,11 +104,18 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 	if err != nil {
 		return version, false, v.failed("begin a version", err)
 	}
+
 	return version, began, nil
 }
 
 // begun records the request for a version. The projection's row must be locked.
-func (s catalog) begun(ctx context.Context, tx pgx.Tx, projection string, schemaVersion int, as rebuild.State) (rebuild.Version, error) {
+func (s catalog) begun(
+	ctx context.Context,
+	tx pgx.Tx,
+	projection string,
+	schemaVersion int,
+	as rebuild.State,
+) (rebuild.Version, error) {
 	version := rebuild.Version{SchemaVersion: schemaVersion, State: as}
 	err := tx.QueryRow(ctx, s.SQL(`WITH next AS (
 			UPDATE {meta}.projections SET last_version = last_version + 1 WHERE projection = $1 RETURNING last_version
@@ -108,6 +125,7 @@ func (s catalog) begun(ctx context.Context, tx pgx.Tx, projection string, schema
 	if err != nil {
 		return version, err
 	}
+
 	// Even a new version can have tables, if only the record of versions was lost.
 	return version, s.Names.Drop(ctx, tx, s.Version(projection, version.Number))
 }
@@ -119,19 +137,23 @@ func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 		if err != nil {
 			return err
 		}
+
 		building, ok := rebuild.Of(all, rebuild.Building)
 		if !ok {
 			return fmt.Errorf("%w: no version of %s is being built", event.ErrNotFound, v.model.Name())
 		}
+
 		version = building.Number
 		if !building.Switched.IsZero() { // a rollback: the version is worth keeping
 			return v.setState(ctx, tx, version, rebuild.Retired)
 		}
+
 		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
 	if err != nil {
 		return 0, v.failed("cancel a version", err)
 	}
+
 	return version, nil
 }
 
@@ -142,14 +164,17 @@ func (v *Versions) Drop(ctx context.Context, version int) error {
 		if err != nil {
 			return err
 		}
+
 		if err := rebuild.Droppable(all, v.model.Name(), version); err != nil {
 			return err
 		}
+
 		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
 	if err != nil {
 		return v.failed("drop a version", err)
 	}
+
 	return nil
 }
 
@@ -158,18 +183,26 @@ const dropTimeout = 10 * time.Second
 
 // lock locks the projection's row, so that only one transaction at a time changes its versions, and returns them. It
 // waits at most that long for the lock.
-func (s catalog) lock(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, wait time.Duration) ([]rebuild.Version, error) {
+func (s catalog) lock(
+	ctx context.Context,
+	tx pgx.Tx,
+	m postgres.ReadModel,
+	wait time.Duration,
+) ([]rebuild.Version, error) {
 	if err := lockTimeout(ctx, tx, wait); err != nil {
 		return nil, err
 	}
+
 	var active int
-	err := tx.QueryRow(ctx, s.SQL(`SELECT active_version FROM {meta}.projections WHERE projection = $1 FOR UPDATE`), m.Name()).Scan(&active)
+	err := tx.QueryRow(ctx, s.SQL(`SELECT active_version FROM {meta}.projections WHERE projection = $1 FOR UPDATE`),
+		m.Name()).Scan(&active)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, fmt.Errorf("%w: there is no projection %s in this database", event.ErrNotFound, m.Name())
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	return s.versionsOf(ctx, tx, m)
 }
 
@@ -185,12 +218,15 @@ const still = `SELECT pg_advisory_xact_lock(hashtext($1::text), $2::int)`
 // does. In another order, they could deadlock, and PostgreSQL would not detect it, because prepare uses two
 // connections.
 func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version int) error {
-	if _, err := tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.versions WHERE projection = $1 AND version = $2`), projection, version); err != nil {
+	if _, err := tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.versions WHERE projection = $1 AND version = $2`), projection,
+		version); err != nil {
 		return err
 	}
+
 	if err := s.forget(ctx, tx, projection, version); err != nil {
 		return err
 	}
+
 	return s.Names.Drop(ctx, tx, s.Version(projection, version))
 }
 
@@ -199,11 +235,14 @@ func (s catalog) forget(ctx context.Context, tx pgx.Tx, projection string, versi
 	if _, err := tx.Exec(ctx, still, s.Of(projection), version); err != nil {
 		return err
 	}
+
 	for _, table := range []string{"checkpoints", "parked", "dropped"} {
-		if _, err := tx.Exec(ctx, s.SQL("DELETE FROM {meta}."+table+" WHERE projection = $1 AND version = $2"), projection, version); err != nil {
+		if _, err := tx.Exec(ctx, s.SQL("DELETE FROM {meta}."+table+" WHERE projection = $1 AND version = $2"),
+			projection, version); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -214,6 +253,7 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 	if err := v.store.prepare(ctx, v.store.cfg, v.model, version); err != nil {
 		return nil, err
 	}
+
 	return v.store.Sink(v.model, version)
 }
 
@@ -223,10 +263,16 @@ func (v *Versions) Checkpoints(ctx context.Context, version int) ([]rebuild.Chec
 	if err != nil {
 		return nil, v.store.failed("read the checkpoints of "+v.model.Name(), err)
 	}
+
 	return out, nil
 }
 
-func (s catalog) checkpointsOf(ctx context.Context, q querier, projection string, version int) ([]rebuild.Checkpoint, error) {
+func (s catalog) checkpointsOf(
+	ctx context.Context,
+	q querier,
+	projection string,
+	version int,
+) ([]rebuild.Checkpoint, error) {
 	rows, _ := q.Query(ctx, s.SQL(`SELECT aggregate, source, partition, topic_id, next_offset FROM {meta}.checkpoints
 		WHERE projection = $1 AND version = $2`), projection, version)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
@@ -237,5 +283,6 @@ func (v *Versions) failed(doing string, err error) error {
 	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrConfig) {
 		return err
 	}
+
 	return v.store.failed(doing+" of "+v.model.Name(), err)
 }

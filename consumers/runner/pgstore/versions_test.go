@@ -25,6 +25,7 @@ func versions(t *testing.T, store *pgstore.Store, m words) *pgstore.Versions {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return v
 }
 
@@ -35,10 +36,12 @@ func states(t *testing.T, v *pgstore.Versions) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out []string
 	for _, x := range all {
 		out = append(out, string(rune('0'+x.Number))+" "+string(x.State))
 	}
+
 	return strings.Join(out, ", ")
 }
 
@@ -56,14 +59,17 @@ func begin(t *testing.T, v *pgstore.Versions) (int, runner.Session) {
 	if err != nil || !began {
 		t.Fatalf("began %v: %v", began, err)
 	}
+
 	sink, err := v.Prepare(t.Context(), b.Number)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := sink.Open(t.Context(), partition)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return b.Number, s
 }
 
@@ -80,6 +86,7 @@ func switchTo(t *testing.T, v *pgstore.Versions, version int, end int64) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return ok
 }
 
@@ -92,17 +99,21 @@ func TestVersionIsFilledBesideAndSwitchedToWhenItHasCaughtUp(t *testing.T) {
 	if again, began, err := v.Begin(t.Context()); err != nil || began || again.Number != n {
 		t.Errorf("asking twice: %+v, %v, %v", again, began, err)
 	}
+
 	apply(t, s, batch(0, 500, ev("a", 1, "one"), ev("b", 1, "more")))
 	if switchTo(t, v, n, 2000) {
 		t.Error("switched long before it has caught up")
 	}
+
 	apply(t, s, batch(500, 1999))
 	if switchTo(t, v, n, 2500) {
 		t.Error("switched one record before it has caught up")
 	}
+
 	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 1 {
 		t.Errorf("readers see %d rows of the old version, want 1", got)
 	}
+
 	apply(t, s, batch(1999, 2000))
 	if !switchTo(t, v, n, 2500) {
 		t.Fatal("not switched where it is as far as the old one")
@@ -110,15 +121,19 @@ func TestVersionIsFilledBesideAndSwitchedToWhenItHasCaughtUp(t *testing.T) {
 	if !switchTo(t, v, n, 2500) {
 		t.Error("switching again does not say that it is active")
 	}
+
 	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 2 {
 		t.Errorf("readers see %d rows of the new version, want 2", got)
 	}
+
 	if got := states(t, v); got != "1 retired, 2 active" {
 		t.Error(got)
 	}
+
 	if err := old.Apply(t.Context(), batch(2000, 2001, ev("c", 1, "late"))); !errors.Is(err, event.ErrFenced) {
 		t.Errorf("the retired version was written: %v", err)
 	}
+
 	if _, err := sink.Open(t.Context(), partition); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("the retired version was opened: %v", err)
 	}
@@ -142,6 +157,7 @@ func TestVersionWhoseLogWasLostIsReplacedAtTheLogsEnd(t *testing.T) {
 			if switchTo(t, v, n, 10) {
 				t.Error("switched before the log's end")
 			}
+
 			apply(t, s, batch(9, 10))
 			if !switchTo(t, v, n, 10) {
 				t.Error("not switched at the log's end")
@@ -169,6 +185,7 @@ func TestSeveralSwitchOnce(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if got := states(t, v); got != "1 retired, 2 active" {
 		t.Error(got)
@@ -181,6 +198,7 @@ func whenFree(ctx context.Context, s runner.Session, b *runner.Batch) error {
 		if err := s.Apply(ctx, b); !errors.Is(err, runner.ErrHeld) {
 			return err
 		}
+
 		if err := backoff.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return err
 		}
@@ -198,9 +216,11 @@ func TestOldVersionWaitsWhileItIsCompared(t *testing.T) {
 	held := make(chan struct{})
 	var once sync.Once
 	ends := func(ctx context.Context) ([]runner.End, error) {
-		if count(t, store, `SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ExclusiveLock' AND granted AND objid = 1`) > 0 {
+		if count(t, store,
+			`SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ExclusiveLock' AND granted AND objid = 1`) > 0 {
 			once.Do(func() { close(held) })
 		}
+
 		return upTo(100)(ctx)
 	}
 	done := make(chan error, 1)
@@ -218,6 +238,7 @@ func TestOldVersionWaitsWhileItIsCompared(t *testing.T) {
 	if err != nil || !ok {
 		t.Fatalf("switched %v: %v", ok, err)
 	}
+
 	if err := <-done; !errors.Is(err, event.ErrFenced) {
 		t.Errorf("the old version went on while it was compared: %v", err)
 	}
@@ -230,6 +251,7 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url})
 	if err != nil {
 		t.Fatal(err)
@@ -238,12 +260,14 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 	if n := store.Pool().Config().MaxConns; n != 3 {
 		t.Fatalf("the pool has up to %d connections, not those of the URL", n)
 	}
+
 	v := versions(t, store, words{})
 	n, s := begin(t, v)
 	old, err := store.Sink(words{}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	held := make(chan struct{})
 	var once sync.Once
 	ends := func(ctx context.Context) ([]runner.End, error) {
@@ -253,13 +277,16 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 		}
 		defer func() { _ = conn.Close(ctx) }()
 		var locks int
-		if err := conn.QueryRow(ctx, `SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ExclusiveLock' AND granted AND objid = 1
+		if err := conn.QueryRow(ctx,
+			`SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ExclusiveLock' AND granted AND objid = 1
 			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`).Scan(&locks); err != nil {
 			return nil, err
 		}
+
 		if locks > 0 {
 			once.Do(func() { close(held) })
 		}
+
 		return upTo(1)(ctx)
 	}
 	var waiting sync.WaitGroup
@@ -273,11 +300,13 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 			if err != nil {
 				return // the switch was faster
 			}
+
 			b := batch(0, 1, ev("a", 1, "one"))
 			b.Partition = p
 			_ = whenFree(ctx, session, b) // until the switch, or the end of the test
 		})
 	}
+
 	waiting.Go(func() {
 		<-held
 		if err := s.Apply(ctx, batch(0, 1, ev("b", 1, "new"))); err != nil {
@@ -288,6 +317,7 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 	if err != nil || !ok {
 		t.Errorf("switched %v: %v", ok, err)
 	}
+
 	cancel()
 	once.Do(func() { close(held) })
 	waiting.Wait()
@@ -302,6 +332,7 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 	for i := range 20 {
 		all = append(all, ev(string(rune('a'+i)), 1, "word"))
 	}
+
 	apply(t, session(t, sink), batch(0, 5, all...))
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -311,15 +342,18 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 			for ctx.Err() == nil {
 				var n int
 				// Twice in one query: both must be of the same version.
-				err := store.Pool().QueryRow(t.Context(), `SELECT count(*) FROM cqrsflow_views.words w JOIN cqrsflow_views.words x USING (stream, version)`).Scan(&n)
+				err := store.Pool().QueryRow(t.Context(),
+					`SELECT count(*) FROM cqrsflow_views.words w JOIN cqrsflow_views.words x USING (stream, version)`).Scan(&n)
 				if err != nil || n != len(all) {
 					t.Errorf("a reader sees %d rows: %v", n, err)
 					return
 				}
+
 				reads[i]++
 			}
 		})
 	}
+
 	for range 5 {
 		n, s := begin(t, v)
 		apply(t, s, batch(0, 5, all...))
@@ -327,14 +361,17 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 			t.Log("a reader was in the way")
 		}
 	}
+
 	cancel()
 	wg.Wait()
 	if slices.Min(reads) == 0 {
 		t.Errorf("reads: %v", reads)
 	}
+
 	if got := states(t, v); got != "5 retired, 6 active" {
 		t.Errorf("%s: the next rebuild drops what is retired", got)
 	}
+
 	if n := count(t, store, `SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'cqrsflow\_words\_v%'`); n != 2 {
 		t.Errorf("%d schemas", n)
 	}
@@ -344,16 +381,21 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 func TestGrantsOnViewsStay(t *testing.T) {
 	store, _ := open(t, words{})
 	v := versions(t, store, words{})
-	if _, err := store.Pool().Exec(t.Context(), `DO $$ BEGIN CREATE ROLE words_reader; EXCEPTION WHEN duplicate_object THEN NULL; END $$;
+	if _, err := store.Pool().Exec(t.Context(),
+		`DO $$ BEGIN CREATE ROLE words_reader; EXCEPTION WHEN duplicate_object THEN NULL; END $$;
 		GRANT SELECT ON cqrsflow_views.words TO words_reader; CREATE VIEW mine AS SELECT word FROM cqrsflow_views.words`); err != nil {
 		t.Fatal(err)
 	}
+
 	n, s := begin(t, v)
 	apply(t, s, batch(0, 5, ev("a", 1, "one")))
 	if !switchTo(t, v, n, 5) {
 		t.Fatal("not switched")
 	}
-	if n := count(t, store, `SELECT count(*) FROM mine WHERE has_table_privilege('words_reader', 'cqrsflow_views.words', 'SELECT')`); n != 1 {
+
+	if n := count(t, store,
+		`SELECT count(*) FROM mine WHERE has_table_privilege('words_reader', 'cqrsflow_views.words', 'SELECT')`); n !=
+		1 {
 		t.Error("the grant, or the view, is gone")
 	}
 }
@@ -364,43 +406,56 @@ func TestCancelAndDrop(t *testing.T) {
 	if _, err := v.Cancel(t.Context()); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("cancel where nothing is built: %v", err)
 	}
+
 	n, s := begin(t, v)
 	apply(t, s, batch(0, 5, ev("a", 1, "one")))
 	for version, word := range map[int]string{1: "active", n: "cancel"} {
-		if err := v.Drop(t.Context(), version); !errors.Is(err, event.ErrInvalid) || !strings.Contains(err.Error(), word) {
+		if err := v.Drop(t.Context(), version); !errors.Is(err, event.ErrInvalid) ||
+			!strings.Contains(err.Error(), word) {
 			t.Errorf("drop version %d: %v", version, err)
 		}
 	}
+
 	if err := v.Drop(t.Context(), 7); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("drop what is not there: %v", err)
 	}
+
 	if got, err := v.Cancel(t.Context()); err != nil || got != n {
 		t.Fatalf("cancelled %d: %v", got, err)
 	}
+
 	if err := s.Apply(t.Context(), batch(5, 6)); !errors.Is(err, event.ErrFenced) {
 		t.Errorf("a cancelled version was written: %v", err)
 	}
+
 	if _, err := v.Prepare(t.Context(), n); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("a cancelled version was prepared: %v", err)
 	}
-	if got := count(t, store, `SELECT (SELECT count(*) FROM cqrsflow_meta.checkpoints) + (SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_words_v2')`); got != 0 {
+
+	if got := count(t, store,
+		`SELECT (SELECT count(*) FROM cqrsflow_meta.checkpoints) + (SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_words_v2')`); got != 0 {
 		t.Error("something of the cancelled version is left")
 	}
+
 	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one")))
 	n, s = begin(t, v)
 	if n != 3 {
 		t.Errorf("the number %d was given out again", n)
 	}
+
 	apply(t, s, batch(0, 5, ev("a", 1, "one")))
 	if !switchTo(t, v, n, 5) {
 		t.Fatal("not switched")
 	}
+
 	if err := v.Drop(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := states(t, v); got != "3 active" {
 		t.Error(got)
 	}
+
 	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 1 {
 		t.Errorf("%d rows are left of the active version", got)
 	}
@@ -417,27 +472,34 @@ func TestCancelWhileTablesAreMade(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = making.Rollback(context.WithoutCancel(t.Context())) }()
-	if _, err := making.Exec(t.Context(), `SELECT FROM cqrsflow_meta.versions WHERE projection = 'words' AND version = $1 FOR SHARE`, n); err != nil {
+	if _, err := making.Exec(t.Context(),
+		`SELECT FROM cqrsflow_meta.versions WHERE projection = 'words' AND version = $1 FOR SHARE`, n); err != nil {
 		t.Fatal(err)
 	}
+
 	cancelled := make(chan error, 1)
 	go func() {
 		_, err := v.Cancel(t.Context())
 		cancelled <- err
 	}()
-	for count(t, store, `SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()`) == 0 {
+	for count(t, store,
+		`SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()`) == 0 {
 		select {
 		case err := <-cancelled:
 			t.Fatalf("it did not wait: %v", err)
 		default:
 		}
 	}
-	if count(t, store, `SELECT count(*) FROM (SELECT pg_try_advisory_xact_lock(hashtext('words'), $1)) AS l(got) WHERE got`, n) == 0 {
+
+	if count(t, store,
+		`SELECT count(*) FROM (SELECT pg_try_advisory_xact_lock(hashtext('words'), $1)) AS l(got) WHERE got`, n) == 0 {
 		t.Error("the drop holds a lock that the creation of the tables needs")
 	}
+
 	if err := making.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := <-cancelled; err != nil {
 		t.Error(err)
 	}
@@ -454,11 +516,12 @@ func (r reshaped) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if _, err := tx.Exec(ctx, `CREATE OR REPLACE VIEW shorter AS SELECT word FROM words`); err != nil {
 		return err
 	}
+
 	return r.words.Apply(ctx, tx, b)
 }
 
-// A program with a later schema version requests its own version. Readers see the old one until the new one is complete. The
-// old program, which may still run or be restarted, does not interfere.
+// A program with a later schema version requests its own version. Readers see the old one until the new one is
+// complete. The old program, which may still run or be restarted, does not interfere.
 func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	store, sink := open(t, words{})
 	url := store.Pool().Config().ConnString()
@@ -467,50 +530,65 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	if _, _, err := v.Begin(t.Context()); err != nil { // of the old schema version, which nobody will complete
 		t.Fatal(err)
 	}
+
 	for range 2 {
 		if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, reshaped{}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	all, err := v.Versions(t.Context())
-	if err != nil || len(all) != 2 || all[1].Number != 3 || all[1].SchemaVersion != 2 || all[1].State != rebuild.Building {
+	if err != nil || len(all) != 2 || all[1].Number != 3 || all[1].SchemaVersion != 2 ||
+		all[1].State != rebuild.Building {
 		t.Fatalf("%+v, %v", all, err)
 	}
+
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := states(t, v); got != "1 active, 3 building" {
 		t.Errorf("after the old program has started again: %s", got)
 	}
+
 	apply(t, session(t, sink), batch(5, 6, ev("a", 2, "two")))
 	if n := count(t, store, "SELECT count(version) FROM cqrsflow_views.words"); n != 2 {
 		t.Errorf("readers see %d rows of the old schema version", n)
 	}
+
 	next, err := store.Versions(reshaped{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s2, err := next.Prepare(t.Context(), 3)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := s2.Open(t.Context(), partition)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	apply(t, s, batch(0, 6, ev("a", 1, "one"), ev("a", 2, "two"), ev("b", 1, "three")))
 	if ok, err := next.Switch(t.Context(), 3, upTo(6)); err != nil || !ok {
 		t.Fatalf("%v, %v", ok, err)
 	}
+
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 3 {
 		t.Errorf("readers see %d rows of the new schema version", n)
 	}
-	if n := count(t, store, `SELECT count(*) FROM information_schema.columns WHERE table_schema = 'cqrsflow_views' AND table_name = 'words'`); n != 1 {
+
+	if n := count(t, store,
+		`SELECT count(*) FROM information_schema.columns WHERE table_schema = 'cqrsflow_views' AND table_name = 'words'`); n != 1 {
 		t.Errorf("the view has %d columns", n)
 	}
+
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := states(t, v); got != "1 retired, 3 active" {
 		t.Errorf("the old program, started after the switch: %s", got)
 	}

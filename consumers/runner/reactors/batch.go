@@ -52,6 +52,7 @@ func (s *step) change(st *stand) *change {
 		c = &change{fresh: map[event.StreamKey]int64{}}
 		s.changes[st] = c
 	}
+
 	return c
 }
 
@@ -61,30 +62,37 @@ func (t *transactor) batch(ctx context.Context, fetches kgo.Fetches) error {
 	var err error
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		st := t.r.stands.get(topicPartition{f.Topic, f.Partition})
-		if gone = gone || st == nil; !gone && st.stale && err == nil {
+		gone = gone || st == nil
+		if !gone && st.stale && err == nil {
 			err = t.catchUp(ctx, st, nil)
 		}
 	})
 	if err != nil {
 		return err
 	}
+
 	if err := t.gate.Begin(ctx, t.s); err != nil {
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
+
 	s := newStep()
 	if gone { // a partition was revoked after it was polled
 		return t.end(ctx, s, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
 	}
+
 	for it := fetches.RecordIter(); !it.Done(); {
 		rec := it.Next()
 		if st := t.r.stands.get(topicPartition{rec.Topic, rec.Partition}); st != nil {
 			if err := t.event(s, st, rec); err != nil {
 				return t.end(ctx, s, err)
 			}
+
 			continue
 		}
+
 		return t.end(ctx, s, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
 	}
+
 	return t.end(ctx, s, t.flush(ctx, s))
 }
 
@@ -94,6 +102,7 @@ func (t *transactor) event(s *step, st *stand, rec *kgo.Record) error {
 	if wanted, err := t.wanted(st, rec, &e); err != nil || !wanted {
 		return err
 	}
+
 	t.awaited = t.awaited || e.Awaited
 	c := s.change(st)
 	ptr, known := st.parking.at(rec.Offset)
@@ -108,24 +117,29 @@ func (t *transactor) event(s *step, st *stand, rec *kgo.Record) error {
 			}
 		}()
 	}
+
 	first, held := c.fresh[e.Key()]
 	if !held {
 		first, held = st.parking.holds(e.Key())
 	}
+
 	if held {
 		c.put = append(c.put, behind(e.Key(), e.Offset, e.Version, first))
 		s.parked++
 		return nil
 	}
+
 	recs, err := t.commands(&e, nil)
 	if err != nil {
 		c.fresh[e.Key()] = e.Offset
 		c.put = append(c.put, refused(e.Key(), e.Offset, e.Version, err, 1))
 		s.parked++
-		t.r.cfg.Logger.Error("reacting to an event failed; its stream is parked", "aggregate", st.aggregate, "stream", e.Key(),
+		t.r.cfg.Logger.Error("reacting to an event failed; its stream is parked",
+			"aggregate", st.aggregate, "stream", e.Key(),
 			"partition", st.partition, "offset", e.Offset, "error", err)
 		return nil
 	}
+
 	t.send(s, recs)
 	return nil
 }
@@ -137,16 +151,20 @@ func (t *transactor) wanted(st *stand, rec *kgo.Record, e *event.Recorded) (bool
 	if rec.Attrs.IsControl() {
 		return false, nil
 	}
+
 	if err := record.ParseEvent(rec, st.aggregate, &t.names, &e.Envelope); err != nil {
 		t.r.mu.Lock()
 		t.r.mu.status.Foreign++
 		t.r.mu.Unlock()
 		return false, nil
 	}
+
 	if !t.r.knows[st.aggregate][e.Type] {
-		return false, fmt.Errorf("%w: event %s of %s at offset %d has type %s; the reactor waits for a program that has the type",
+		return false, fmt.Errorf(
+			"%w: event %s of %s at offset %d has type %s; the reactor waits for a program that has the type",
 			event.ErrUnknownType, e.ID(), st.aggregate, e.Offset, e.Type)
 	}
+
 	return t.r.wants[st.aggregate][e.Type], nil
 }
 
@@ -170,6 +188,7 @@ func (t *transactor) commands(e *event.Recorded, only []string) ([]*kgo.Record, 
 	for i := range caused {
 		out[i] = caused[i].record(&t.enc, t.r.cfg.Prefix, t.r.partitions)
 	}
+
 	return out, err
 }
 
@@ -179,52 +198,82 @@ func (r *Reactor) caused(e *event.Recorded) ([]outgoing, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if len(caused) > 0 && e.Reactions >= r.cfg.MaxReactions {
-		return nil, fmt.Errorf("%w: %d reactors in a row led to event %s: they probably trigger each other in a loop. If they do not, raise MaxReactions",
+		return nil, fmt.Errorf("%w: %d reactors in a row led to event %s: they probably trigger each other in a "+
+			"loop. If they do not, raise MaxReactions",
 			event.ErrInvalid, e.Reactions, e.ID())
 	}
+
 	out := make([]outgoing, 0, len(caused))
 	for i, c := range caused {
 		switch {
 		case !slices.Contains(r.cfg.Targets, c.To.Log()):
-			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets", event.ErrConfig, c.To.Log())
+			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
+				event.ErrConfig, c.To.Log())
 		case len(c.Data) > maxCommand:
-			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed", event.ErrInvalid, c.Type, len(c.Data), maxCommand)
+			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed",
+				event.ErrInvalid, c.Type, len(c.Data), maxCommand)
 		}
+
 		if err := c.To.Check(); err != nil {
 			return nil, fmt.Errorf("it caused a %s: %w", c.Type, err)
 		}
-		cmd := event.Command{ID: CommandID(r.cfg.Name, &e.Envelope, i), Type: c.Type, Time: e.Time, After: e.RecordedTime,
-			CausationID: e.ID(), CorrelationID: cmp.Or(e.CorrelationID, e.CausationID),
-			Reactions: e.Reactions + 1, Awaited: e.Awaited, ReturnState: e.Awaited, TraceParent: e.TraceParent, Origin: e.Began(),
-			Cause: event.Cause{Reactor: r.cfg.Name, Event: event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.Offset}}}
-		if cmd.SendTo(c.To); r.cfg.Sign != nil {
+
+		cmd := event.Command{
+			ID:            CommandID(r.cfg.Name, &e.Envelope, i),
+			Type:          c.Type,
+			Time:          e.Time,
+			After:         e.RecordedTime,
+			CausationID:   e.ID(),
+			CorrelationID: cmp.Or(e.CorrelationID, e.CausationID),
+			Reactions:     e.Reactions + 1,
+			Awaited:       e.Awaited,
+			ReturnState:   e.Awaited,
+			TraceParent:   e.TraceParent,
+			Origin:        e.Began(),
+			Cause: event.Cause{
+				Reactor: r.cfg.Name,
+				Event:   event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.Offset},
+			},
+		}
+		cmd.SendTo(c.To)
+		if r.cfg.Sign != nil {
 			if err := r.cfg.Sign(&cmd, c.ContentType, c.Data); err != nil {
 				return nil, fmt.Errorf("it caused a %s: %w", c.Type, err)
 			}
 		}
+
 		out = append(out, outgoing{cmd, c})
 	}
+
 	return out, nil
 }
 
 // react decodes the event and calls the reaction. If either panics, it returns an error.
 func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
-	stream, version, typ := e.Address(), e.Version, e.Type
+	stream := e.Address()
+	version := e.Version
+	typ := e.Type
 	defer time.AfterFunc(transactionTimeout, func() {
-		why := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait", stream.Origin(version), typ)
+		why := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait",
+			stream.Origin(version), typ)
 		r.cfg.Logger.Error(why)
 		r.fail(errors.New(why))
 	}).Stop()
 	defer func() {
 		if why := recover(); why != nil {
-			caused, err = nil, fmt.Errorf("the reaction panicked: %v", why)
-			r.cfg.Logger.Error("the reaction panicked", "event", e.ID(), "type", e.Type, "panic", fmt.Sprint(why), "stack", string(debug.Stack()))
+			caused = nil
+			err = fmt.Errorf("the reaction panicked: %v", why)
+			r.cfg.Logger.Error("the reaction panicked", "event", e.ID(), "type", e.Type, "panic", fmt.Sprint(why),
+				"stack", string(debug.Stack()))
 		}
 	}()
-	if e.Body, err = r.cfg.Aggregates[stream.Log()].DecodeEvent(&e.Envelope); err != nil || e.Body == nil { // nil: it is retired
+	// nil: it is retired
+	if e.Body, err = r.cfg.Aggregates[stream.Log()].DecodeEvent(&e.Envelope); err != nil || e.Body == nil {
 		return nil, err
 	}
+
 	return r.cfg.React(e)
 }
 
@@ -233,6 +282,7 @@ func (t *transactor) send(s *step, recs []*kgo.Record) {
 	if len(recs) > 0 {
 		s.events++
 	}
+
 	s.commands += len(recs)
 	for _, rec := range recs {
 		t.produce(s, rec)
@@ -250,7 +300,8 @@ func (s *step) settle(ctx context.Context) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w: end a transaction: commands were not written in time: %w", event.ErrOutcomeUnknown, ctx.Err())
+		return fmt.Errorf("%w: end a transaction: commands were not written in time: %w",
+			event.ErrOutcomeUnknown, ctx.Err())
 	}
 }
 
@@ -277,15 +328,19 @@ func (t *transactor) flush(ctx context.Context, s *step) error {
 				err = errors.Join(err, perr)
 				continue
 			}
+
 			t.produce(s, rec)
 		}
+
 		for _, offset := range c.remove {
 			t.produce(s, st.parked.record(pointerKey(t.r.cfg.Name, offset), nil))
 		}
+
 		for _, stream := range c.unmark {
 			t.produce(s, st.parked.record(markKey(t.r.cfg.Name, stream), nil))
 		}
 	}
+
 	ending, cancel := txn.Grace(ctx, endGrace)
 	defer cancel()
 	if serr := s.settle(ending); serr != nil {
@@ -294,6 +349,7 @@ func (t *transactor) flush(ctx context.Context, s *step) error {
 	if s.failed.err != nil {
 		err = errors.Join(err, fmt.Errorf("%w: send commands: %w", event.ErrUnavailable, s.failed.err))
 	}
+
 	return err
 }
 
@@ -309,11 +365,14 @@ func (t *transactor) end(ctx context.Context, s *step, err error) error {
 	if err != nil && !errors.Is(err, event.ErrFenced) {
 		t.r.cfg.Logger.Warn("a transaction is aborted", "error", err)
 	}
-	ending, late := context.WithTimeout(ending, transactionTimeout) // then the brokers have aborted it, but the client would retry forever
+
+	// then the brokers have aborted it, but the client would retry forever
+	ending, late := context.WithTimeout(ending, transactionTimeout)
 	defer late()
 	committed, endErr := t.s.End(ending, kgo.TransactionEndTry(err == nil))
 	t.enc.Reset()
-	t.committed, t.passed = committed && endErr == nil, time.Time{}
+	t.committed = committed && endErr == nil
+	t.passed = time.Time{}
 	switch {
 	case endErr != nil:
 		return fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, endErr)
@@ -323,20 +382,26 @@ func (t *transactor) end(ctx context.Context, s *step, err error) error {
 		for _, st := range t.r.stands.all() {
 			st.stale = true
 		}
+
 		return nil
 	}
+
 	for st, c := range s.changes {
 		for _, ptr := range c.put {
 			st.parking.put(ptr)
 		}
+
 		for _, offset := range c.remove {
 			st.parking.remove(offset)
 		}
+
 		for _, stream := range c.unmark {
 			delete(st.parking.marks, stream)
 		}
+
 		st.changed()
 	}
+
 	t.r.done(s)
 	return nil
 }

@@ -78,8 +78,8 @@ type Config struct {
 	// LagEvery (default 15 s) is how often the lag of the consumer group is measured.
 	LagEvery time.Duration
 
-	// ResendAfter (default 5 s) is how long a parked command waits for its first retry, and how often the reactor looks for such
-	// commands. The pause doubles with each of the ten retries; after these, an operator must ask for more.
+	// ResendAfter (default 5 s) is how long a parked command waits for its first retry, and how often the reactor looks
+	// for such commands. The pause doubles with each of the ten retries; after these, an operator must ask for more.
 	ResendAfter time.Duration
 	// Sign, if set, signs each command by setting its Auth, as principal.Signer does for ServiceName. If it fails,
 	// the event is parked. Without it, commands are unsigned.
@@ -104,6 +104,7 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+
 	c.Logger = c.Logger.With("reactor", c.Name)
 	return c
 }
@@ -138,17 +139,20 @@ func (c Config) validate() error {
 	case c.ParkedEvery < 0:
 		return bad("ParkedEvery", c.ParkedEvery, "more than 0")
 	}
+
 	for name, types := range c.Wants {
 		t := c.Aggregates[name]
 		if t == nil {
 			return bad("Wants", name, "one of its Aggregates")
 		}
+
 		for _, typ := range types {
 			if !slices.Contains(t.Events, typ) {
 				return bad("Wants", typ, "an event type that "+name+" registers")
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -163,15 +167,17 @@ func CommandID(reactor string, e *event.Envelope, n int) string {
 	if e.Tenant != "" {
 		source = "tenants/" + e.Tenant + "/" + source
 	}
+
 	text := reactor + "\x00/cqrsflow/" + source + "\x00" + e.ID()
 	if n > 0 {
 		text += "\x00" + strconv.Itoa(n)
 	}
+
 	return uuid.NewSHA1(namespace, []byte(text)).String()
 }
 
-// ReactionOf returns the Reaction for the spec. targets maps the types of its commands to their aggregate types. Commands stay in the
-// tenant of their event.
+// ReactionOf returns the Reaction for the spec. targets maps the types of its commands to their aggregate types.
+// Commands stay in the tenant of their event.
 func ReactionOf(s reactor.Spec, targets map[string]*aggregates.Type) Reaction {
 	return func(e *event.Recorded) ([]Command, error) {
 		var out []Command
@@ -180,9 +186,16 @@ func ReactionOf(s reactor.Spec, targets map[string]*aggregates.Type) Reaction {
 			if err != nil {
 				return nil, err
 			}
+
 			name := schemas.Name(c.Body)
-			out = append(out, Command{To: targets[name].At(e.Tenant, c.Stream), Type: name, ContentType: schemas.ContentTypeProtobuf, Data: data})
+			out = append(out, Command{
+				To:          targets[name].At(e.Tenant, c.Stream),
+				Type:        name,
+				ContentType: schemas.ContentTypeProtobuf,
+				Data:        data,
+			})
 		}
+
 		return out, nil
 	}
 }

@@ -24,9 +24,9 @@
 //
 // # Parked commands
 //
-// A command can fail for another reason than its aggregate's rejection: during a rolling update, the processor may not know
-// its type yet. The processor then parks it, in the parked topic of the command's aggregate type. The reactor derives it from
-// its event again, with the same ID and a new signature (resend.go). Later commands do not wait for it.
+// A command can fail for another reason than its aggregate's rejection: during a rolling update, the processor may not
+// know its type yet. The processor then parks it, in the parked topic of the command's aggregate type. The reactor
+// derives it from its event again, with the same ID and a new signature (resend.go). Later commands do not wait for it.
 //
 // Replays must not cause commands. So a reactor without a committed offset refuses to start unless Config.From or
 // Config.First is set.

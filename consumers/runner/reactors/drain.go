@@ -26,17 +26,21 @@ func (t *transactor) drain(ctx context.Context) error {
 					return err
 				}
 			}
+
 			due := st.parking.due(drainLimit)
 			if len(due) == 0 {
 				break
 			}
+
 			recs, err := t.reread(ctx, st, due)
 			if err != nil && !errors.Is(err, event.ErrCorrupt) {
 				if ctx.Err() == nil {
 					t.r.cfg.Logger.Warn("reading parked events again failed; retrying", "error", err)
 				}
+
 				break
 			}
+
 			if err := t.revisit(ctx, st, due, recs, err); err != nil {
 				return err
 			}
@@ -45,6 +49,7 @@ func (t *transactor) drain(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -56,19 +61,28 @@ func (t *transactor) reread(ctx context.Context, st *stand, due []pointer) (map[
 			offsets = append(offsets, ptr.Offset)
 		}
 	}
+
 	recs, err := partitionlog.At(ctx, t.r.cfg.Client, st.topic, st.partition, offsets)
 	out := map[int64]*kgo.Record{}
 	for _, rec := range recs {
 		out[rec.Offset] = rec
 	}
+
 	return out, err
 }
 
 // revisit retries parked events in one transaction. lost is not nil if the log no longer has all of them.
-func (t *transactor) revisit(ctx context.Context, st *stand, due []pointer, recs map[int64]*kgo.Record, lost error) error {
+func (t *transactor) revisit(
+	ctx context.Context,
+	st *stand,
+	due []pointer,
+	recs map[int64]*kgo.Record,
+	lost error,
+) error {
 	if err := t.gate.Begin(ctx, t.s); err != nil {
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
+
 	s := newStep()
 	c := s.change(st)
 	last := map[event.StreamKey]int64{}
@@ -76,42 +90,59 @@ func (t *transactor) revisit(ctx context.Context, st *stand, due []pointer, recs
 		last[ptr.Stream] = ptr.Offset
 		if first, fresh := c.fresh[ptr.Stream]; fresh {
 			again := behind(ptr.Stream, ptr.Offset, ptr.version, first)
-			again.Attempts, again.ParkedAt, again.only = ptr.Attempts, ptr.ParkedAt, ptr.only
+			again.Attempts = ptr.Attempts
+			again.ParkedAt = ptr.ParkedAt
+			again.only = ptr.only
 			c.put = append(c.put, again)
 			continue
 		}
+
 		if ptr.Dropped {
 			c.remove = append(c.remove, ptr.Offset)
-			t.r.cfg.Logger.Warn("a parked event was dropped by an operator", "aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
+			t.r.cfg.Logger.Warn("a parked event was dropped by an operator",
+				"aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
 			continue
 		}
+
 		cmds, err := t.again(st, &ptr, recs[ptr.Offset], lost)
 		if err != nil {
 			c.fresh[ptr.Stream] = ptr.Offset
 			refusal := refused(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
-			refusal.ParkedAt, refusal.only = ptr.ParkedAt, ptr.only
+			refusal.ParkedAt = ptr.ParkedAt
+			refusal.only = ptr.only
 			c.put = append(c.put, refusal)
-			t.r.cfg.Logger.Error("reacting to a parked event failed again", "aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
+			t.r.cfg.Logger.Error("reacting to a parked event failed again",
+				"aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
 			continue
 		}
+
 		c.remove = append(c.remove, ptr.Offset)
 		t.send(s, cmds)
 	}
+
 	for stream, offset := range last {
 		c.carry(st.parking, stream, offset)
 	}
+
 	err := t.flush(ctx, s)
 	if err == nil {
 		// Finish the transaction even if ctx ends. After the timeout, the broker aborts it.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transactionTimeout)
 		defer cancel()
-		f := txn.Fence{Session: t.s.Client(), Admin: t.admin, Group: t.r.group, TransactionalID: t.r.transactionalID(), Late: &t.gate.Late}
+		f := txn.Fence{
+			Session:         t.s.Client(),
+			Admin:           t.admin,
+			Group:           t.r.group,
+			TransactionalID: t.r.transactionalID(),
+			Late:            &t.gate.Late,
+		}
 		if at, ok := t.s.Client().CommittedOffsets()[st.topic][st.partition]; ok {
 			err = f.Commit(ctx, st.topic, st.partition, at.Offset)
 		} else {
 			err = fmt.Errorf("%w: %s/%d is no longer assigned", event.ErrFenced, st.topic, st.partition)
 		}
 	}
+
 	return t.end(ctx, s, err)
 }
 
@@ -120,17 +151,20 @@ func (t *transactor) again(st *stand, ptr *pointer, rec *kgo.Record, lost error)
 	if lost != nil {
 		return nil, lost
 	}
+
 	var e event.Recorded
 	err := record.ParseEvent(rec, st.aggregate, &t.names, &e.Envelope)
 	switch {
 	case err != nil:
 		return nil, err
 	case e.Key() != ptr.Stream || e.Version != ptr.version:
-		return nil, fmt.Errorf("%w: %s/%d@%d is now event %s, not %s/%d: the topic was recreated", event.ErrCorrupt, st.topic, st.partition, ptr.Offset,
+		return nil, fmt.Errorf("%w: %s/%d@%d is now event %s, not %s/%d: the topic was recreated",
+			event.ErrCorrupt, st.topic, st.partition, ptr.Offset,
 			e.ID(), ptr.Stream, ptr.version)
 	case !t.r.wants[st.aggregate][e.Type]:
 		return nil, nil
 	}
+
 	return t.commands(&e, ptr.only)
 }
 
@@ -141,12 +175,14 @@ func (c *change) carry(p *parking, stream event.StreamKey, tried int64) {
 	if _, marked := p.marks[stream]; marked {
 		c.unmark = append(c.unmark, stream)
 	}
+
 	_, fresh := c.fresh[stream]
 	rest := *p.lots[stream]
 	i := slices.IndexFunc(rest, func(q pointer) bool { return q.Offset > tried })
 	if i < 0 {
 		return
 	}
+
 	for j, ptr := range rest[i:] {
 		if want := !fresh && j == 0; ptr.Retry != want {
 			ptr.Retry = want

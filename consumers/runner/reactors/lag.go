@@ -49,6 +49,7 @@ func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the offsets of group %s: %w", r.group, err)
 	}
+
 	ends, err := adm.ListCommittedOffsets(ctx, slices.Collect(maps.Keys(r.topics))...)
 	if err != nil {
 		return nil, fmt.Errorf("list the ends of the log: %w", err)
@@ -60,6 +61,7 @@ func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 		if !ok || next.Err != nil || next.At < 0 || end.Err != nil {
 			return
 		}
+
 		partitions = append(partitions, PartitionLag{
 			Aggregate: r.topics[end.Topic],
 			Partition: end.Partition,

@@ -30,21 +30,26 @@ func (r *Reactor) look(ctx context.Context, cl *kgo.Client, topics []string) (p 
 	if err != nil {
 		return p, err
 	}
+
 	for _, recovery := range recoveries {
 		p.recovered = p.recovered || len(recovery.Lost) > 0 // a restore has lost nothing
 	}
+
 	details, err := adm.ListTopics(ctx, topics...)
 	if err == nil {
 		err = details.Error()
 	}
+
 	if err == nil {
 		if p.ends, err = adm.ListEndOffsets(ctx, topics...); err == nil {
 			err = p.ends.Error()
 		}
 	}
+
 	if err != nil {
 		return p, fmt.Errorf("%w: reactor %s: its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
+
 	for _, topic := range topics {
 		id := [16]byte(details[topic].ID)
 		switch known, ok := r.ids[topic]; {
@@ -54,6 +59,7 @@ func (r *Reactor) look(ctx context.Context, cl *kgo.Client, topics []string) (p 
 			return p, r.lost(topic, topic, "it was deleted and recreated")
 		}
 	}
+
 	return p, nil
 }
 
@@ -61,15 +67,21 @@ func (r *Reactor) look(ctx context.Context, cl *kgo.Client, topics []string) (p 
 func (r *Reactor) check(p logState, topic string, n int32, committed kadm.Offset) error {
 	at := fmt.Sprintf("%s/%d", topic, n)
 	if cut, ok := p.cut.Lookup(topic, n); ok {
-		return r.lost(at, at, fmt.Sprintf("it was cut off at offset %d, but events up to %d were reacted to", cut.At, committed.At))
+		return r.lost(at, at,
+			fmt.Sprintf("it was cut off at offset %d, but events up to %d were reacted to", cut.At, committed.At))
 	}
+
 	if end, ok := p.ends.Lookup(topic, n); ok && committed.At > end.Offset {
-		return r.lost(at, at, fmt.Sprintf("it ends at offset %d, but events up to %d were reacted to", end.Offset, committed.At))
+		return r.lost(at, at,
+			fmt.Sprintf("it ends at offset %d, but events up to %d were reacted to", end.Offset, committed.At))
 	}
+
 	return nil
 }
 
 func (r *Reactor) lost(place, named, why string) error {
-	return fmt.Errorf("%w: reactor %s: the log lost data: %s: %s; check the brokers first, because the data may come back; to continue without it, "+
-		"stop every role, run `cqrsflow recover --lost %s`, and set where to continue with CQRSFLOW_REACT_FROM=start or end", event.ErrCorrupt, r.cfg.Name, place, why, named)
+	return fmt.Errorf("%w: reactor %s: the log lost data: %s: %s; check the brokers first, because the data may "+
+		"come back; to continue without it, "+
+		"stop every role, run `cqrsflow recover --lost %s`, and set where to continue with "+
+		"CQRSFLOW_REACT_FROM=start or end", event.ErrCorrupt, r.cfg.Name, place, why, named)
 }

@@ -25,6 +25,7 @@ func recovered(t *testing.T, log *logtest.Log, named ...string) []topology.Loss 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return lost
 }
 
@@ -43,8 +44,8 @@ func because(t *testing.T, r *reactors.Reactor, want string) {
 	logtest.Until(t, "the reason contains "+want, func() bool { return strings.Contains(r.Status().Reason, want) })
 }
 
-// If the events topic is deleted and recreated while a reactor runs, the reactor stops. After a recovery, it needs From,
-// and continues there.
+// If the events topic is deleted and recreated while a reactor runs, the reactor stops. After a recovery, it needs
+// From, and continues there.
 func TestTopicMadeAgain(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", many(0, 10)...)
@@ -60,9 +61,11 @@ func TestTopicMadeAgain(t *testing.T) {
 	if _, err := adm.DeleteTopics(t.Context(), orderEvents); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := adm.CreateTopics(t.Context(), 2, 1, nil, orderEvents); err != nil {
 		t.Fatal(err)
 	}
+
 	because(t, r, "cqrsflow recover --lost "+orderEvents)
 	stop()
 	recovered(t, log, orderEvents)
@@ -70,9 +73,12 @@ func TestTopicMadeAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := again.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
+
+	if err := again.Run(t.Context()); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
 		t.Errorf("%v", err)
 	}
+
 	cfg.From = reactor.End
 	r, _ = start(t, cfg)
 	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
@@ -97,12 +103,15 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	if err := adm.CommitAllOffsets(t.Context(), "cqrsflow.purchases.v1", beyond); err != nil {
 		t.Fatal(err)
 	}
+
 	r, stop := start(t, cfg)
 	because(t, r, "but events up to 30 were reacted to")
 	stop()
-	if lost := recovered(t, log); len(lost) != 1 || lost[0].Group != "cqrsflow.purchases.v1" || lost[0].Committed != 30 {
+	if lost := recovered(t, log); len(lost) != 1 || lost[0].Group != "cqrsflow.purchases.v1" ||
+		lost[0].Committed != 30 {
 		t.Errorf("recovered: %+v", lost)
 	}
+
 	log.Append(t, "order", many(10, 20)...) // beyond 30
 	_, stop = start(t, cfg)
 	logtest.Until(t, "all is sent", func() bool { return len(ids(commands(t, log))) == 20 })
@@ -110,6 +119,7 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	if lost := recovered(t, log); len(lost) > 0 {
 		t.Errorf("recovered again: %+v", lost)
 	}
+
 	// Offsets committed since then are valid, so nothing is sent again.
 	n := len(commands(t, log))
 	cfg.From = reactor.Refuse

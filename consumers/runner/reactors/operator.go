@@ -45,14 +45,24 @@ func (r *Reactor) Parked(ctx context.Context) ([]ParkedEvent, error) {
 	if err == nil {
 		err = r.withCommands(ctx, "", "", func(_ *kgo.Client, all []record.ParkedCommand) error {
 			for _, c := range all {
-				out = append(out, ParkedEvent{c.Aggregate, c.Partition, Commands, runner.DeadLetter{Stream: c.Stream, Offset: c.Offset, Attempts: c.Cause.Failures,
-					Reason: c.Command + ": " + c.Reason, ParkedAt: c.ParkedAt}})
+				out = append(out, ParkedEvent{
+					c.Aggregate,
+					c.Partition,
+					Commands,
+					runner.DeadLetter{
+						Stream: c.Stream, Offset: c.Offset, Attempts: c.Cause.Failures,
+						Reason: c.Command + ": " + c.Reason, ParkedAt: c.ParkedAt,
+					},
+				})
 			}
+
 			return nil
 		})
 	}
+
 	slices.SortFunc(out, func(a, b ParkedEvent) int {
-		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.Offset, b.Offset))
 	})
 	return out, err
 }
@@ -65,6 +75,7 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 	if err != nil {
 		return n, err
 	}
+
 	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.ParkedCommand) error {
 		n += len(all)
 		return r.resend(ctx, cl, all)
@@ -79,14 +90,17 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 	if aggregate == "" || stream == "" {
 		return 0, fmt.Errorf("%w: dropping a parked event needs an aggregate type and a stream", event.ErrInvalid)
 	}
+
 	n, err := r.mark(ctx, drop, aggregate, stream)
 	if err != nil || n > 0 {
 		return n, err
 	}
+
 	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.ParkedCommand) error {
 		if len(all) == 0 {
 			return nil
 		}
+
 		n = 1
 		return r.write(ctx, cl, all[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).Parked))
 	})
@@ -102,22 +116,28 @@ func (r *Reactor) mark(ctx context.Context, a action, aggregate string, stream e
 		if aggregate != "" && of != aggregate {
 			return
 		}
+
 		for s, l := range p.lots {
 			if stream != "" && s != stream {
 				continue
 			}
-			if a == retry && p.wish(s) == drop { // the first event stays dropped, and those behind it are retried anyway
+
+			// the first event stays dropped, and those behind it are retried anyway
+			if a == retry && p.wish(s) == drop {
 				n += len(*l) - 1
 				continue
 			}
+
 			first := (*l)[0]
 			rec, err := at.mark(r.cfg.Name, s, mark{a, first.Offset, first.Attempts})
 			if err != nil {
 				failed = err
 				continue
 			}
+
 			recs = append(recs, rec)
-			if n += len(*l); a == drop {
+			n += len(*l)
+			if a == drop {
 				n -= len(*l) - 1
 			}
 		}
@@ -128,6 +148,7 @@ func (r *Reactor) mark(ctx context.Context, a action, aggregate string, stream e
 	if len(recs) == 0 {
 		return n, nil
 	}
+
 	cl, err := r.writer()
 	if err != nil {
 		return 0, err
@@ -136,6 +157,7 @@ func (r *Reactor) mark(ctx context.Context, a action, aggregate string, stream e
 	if err := r.write(ctx, cl, recs...); err != nil {
 		return 0, err
 	}
+
 	return n, nil
 }
 
@@ -145,6 +167,7 @@ func (r *Reactor) writer() (*kgo.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
+
 	return cl, nil
 }
 
@@ -152,6 +175,7 @@ func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record
 	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
 		return fmt.Errorf("%w: reactor %s: retry or drop what is parked: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
+
 	return nil
 }
 
@@ -159,7 +183,11 @@ func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record
 type lister func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)
 
 // read reads the committed records of the parked topics, and calls f with the parked events of each partition.
-func (r *Reactor) read(ctx context.Context, upTo lister, f func(aggregate string, at topicPartition, p *parking)) error {
+func (r *Reactor) read(
+	ctx context.Context,
+	upTo lister,
+	f func(aggregate string, at topicPartition, p *parking),
+) error {
 	fail := func(err error) error {
 		return fmt.Errorf("%w: reactor %s: parked events: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
@@ -178,13 +206,15 @@ func (r *Reactor) read(ctx context.Context, upTo lister, f func(aggregate string
 		if err != nil {
 			return fail(err)
 		}
+
 		reading, ctx := errgroup.WithContext(ctx)
 		var found []struct {
 			at topicPartition
 			p  *parking
 		}
 		ends.Each(func(end kadm.ListedOffset) {
-			at, p := topicPartition{topic, end.Partition}, newParking(r.cfg.Name)
+			at := topicPartition{topic, end.Partition}
+			p := newParking(r.cfg.Name)
 			found = append(found, struct {
 				at topicPartition
 				p  *parking
@@ -195,9 +225,11 @@ func (r *Reactor) read(ctx context.Context, upTo lister, f func(aggregate string
 		if err := reading.Wait(); err != nil {
 			return fmt.Errorf("reactor %s: parked events: %w", r.cfg.Name, err)
 		}
+
 		for _, of := range found {
 			f(aggregate, of.at, of.p)
 		}
 	}
+
 	return nil
 }

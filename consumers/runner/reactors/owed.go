@@ -19,11 +19,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Owed returns what the reactor has not done for the events of a cut of the log, which must have been read before the call. decided has,
-// for each partition (with the offset 0), the first command that is not decided within the cut. The reactor may be running.
+// Owed returns what the reactor has not done for the events of a cut of the log, which must have been read before the
+// call. decided has, for each partition (with the offset 0), the first command that is not decided within the cut. The
+// reactor may be running.
 //
-// Work moves from the events to the parked topics, and from both to the commands. Owed looks in that order, so it misses nothing that moves
-// meanwhile. It never looks at outcomes, which expire.
+// Work moves from the events to the parked topics, and from both to the commands. Owed looks in that order, so it
+// misses nothing that moves meanwhile. It never looks at outcomes, which expire.
 func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d runner.Debt, err error) {
 	cl, err := r.writer()
 	if err != nil {
@@ -36,14 +37,21 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 		if r.wants[at.Aggregate] == nil {
 			continue
 		}
-		o, err := partitionlog.StableOffset(ctx, adm, r.group, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events, at.Partition, func(context.Context) error { return nil })
+
+		o, err := partitionlog.StableOffset(ctx, adm, r.group, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events,
+			at.Partition, func(context.Context) error {
+				return nil
+			})
 		if err != nil {
 			return d, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 		}
-		if at.Offset = o.At; o.At >= 0 {
+
+		at.Offset = o.At
+		if o.At >= 0 {
 			d.Offsets = append(d.Offsets, at)
 		}
 	}
+
 	owed := map[event.Position][]string{}
 	err = r.read(ctx, (*kadm.Client).ListEndOffsets, func(aggregate string, in topicPartition, p *parking) {
 		for _, ptr := range p.list() {
@@ -55,8 +63,10 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 	if err != nil {
 		return d, err
 	}
+
 	add := func(cause event.Cause, id string) {
-		if ids, parked := owed[cause.Event]; cause.Reactor == r.cfg.Name && (!parked || ids != nil) && !slices.Contains(ids, id) {
+		if ids, parked := owed[cause.Event]; cause.Reactor == r.cfg.Name && (!parked || ids != nil) &&
+			!slices.Contains(ids, id) {
 			owed[cause.Event] = append(ids, id)
 		}
 	}
@@ -64,58 +74,88 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 	if err := letters.read(ctx, cl, (*kadm.Client).ListEndOffsets); err != nil {
 		return d, err
 	}
+
 	for _, c := range letters.commands {
 		add(c.Cause, c.CommandID)
 	}
+
 	for _, at := range partitions {
 		if !slices.Contains(r.cfg.Targets, at.Aggregate) {
 			continue
 		}
+
 		topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Commands
 		starts, err := partitionlog.Starts(ctx, adm, at.Partition, topic)
 		if err != nil {
 			return d, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 		}
+
 		from := max(decided[at], starts[topic]) // the commands of an idle log may have expired
 		ends, err := partitionlog.Ends(ctx, adm, at.Partition, topic)
 		if err == nil {
-			err = partitionlog.Read(ctx, r.cfg.Client, partitionlog.Span{Topic: topic, Partition: at.Partition, From: from, To: ends[topic]}, nil, func(rec *kgo.Record) error {
-				if c, _, err := record.ParseCommand(rec, at.Aggregate, r.cfg.Aggregates[at.Aggregate].Members != nil, nil); err == nil {
+			err = partitionlog.Read(ctx, r.cfg.Client, partitionlog.Span{
+				Topic:     topic,
+				Partition: at.Partition,
+				From:      from,
+				To:        ends[topic],
+			}, nil, func(rec *kgo.Record) error {
+				if c, _, err := record.ParseCommand(rec, at.Aggregate, r.cfg.Aggregates[at.Aggregate].Members != nil,
+					nil); err == nil {
 					add(c.Cause, c.ID)
 				}
+
 				return nil
 			})
 		}
+
 		if err != nil {
 			return d, fmt.Errorf("reactor %s: its commands that are not decided: %w", r.cfg.Name, err)
 		}
 	}
+
 	for _, at := range slices.SortedFunc(maps.Keys(owed), comparePositions) {
 		d.Events = append(d.Events, runner.OwedEvent{Event: at, Commands: owed[at]})
 	}
+
 	return d, nil
 }
 
 func comparePositions(a, b event.Position) int {
-	return cmp.Or(strings.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	return cmp.Or(strings.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
+		cmp.Compare(a.Offset, b.Offset))
 }
 
 // maxCaused is more commands than an event causes in practice.
 const maxCaused = 100_000
 
-// Owe returns the record that makes a reactor react to a restored event although its offset is beyond it. It must be written in a transaction. was is
-// the event in the backup, and commands those of its runner.OwedEvent.
+// Owe returns the record that makes a reactor react to a restored event although its offset is beyond it. It must be
+// written in a transaction. was is the event in the backup, and commands those of its runner.OwedEvent.
 func Owe(prefix, reactor string, was, restored *event.Envelope, commands []string) *kgo.Record {
-	ptr := pointer{version: restored.Version, only: commands,
-		DeadLetter: runner.DeadLetter{Stream: restored.Key(), Offset: restored.Offset, Reason: "its reactions had not happened at the time of the backup", Retry: true, ParkedAt: time.Now()}}
+	ptr := pointer{
+		version: restored.Version,
+		only:    commands,
+		DeadLetter: runner.DeadLetter{
+			Stream:   restored.Key(),
+			Offset:   restored.Offset,
+			Reason:   "its reactions had not happened at the time of the backup",
+			Retry:    true,
+			ParkedAt: time.Now(),
+		},
+	}
 	if commands != nil && was.Tenant != restored.Tenant { // IDs are derived from it
 		ptr.only = slices.Clone(commands)
 		for n, left := 0, len(commands); n < maxCaused && left > 0; n++ {
 			if i := slices.Index(commands, CommandID(reactor, was, n)); i >= 0 {
-				ptr.only[i], left = CommandID(reactor, restored, n), left-1
+				ptr.only[i] = CommandID(reactor, restored, n)
+				left = left - 1
 			}
 		}
 	}
-	rec, _ := topicPartition{topology.TopicsOf(prefix, restored.Address().Log()).Parked, restored.Partition}.put(reactor, &ptr) // the time is that of a clock, so it can be encoded
+
+	// the time is that of a clock, so it can be encoded
+	rec, _ := topicPartition{
+		topology.TopicsOf(prefix, restored.Address().Log()).Parked,
+		restored.Partition,
+	}.put(reactor, &ptr)
 	return rec
 }

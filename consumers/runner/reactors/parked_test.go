@@ -33,6 +33,7 @@ func inPartition(partition, of int32, n int) string {
 			if n == 0 {
 				return id
 			}
+
 			n--
 		}
 	}
@@ -48,6 +49,7 @@ func refusing(cfg reactors.Config, refuse func(customer string) error) reactors.
 				return nil, err
 			}
 		}
+
 		return react(e)
 	}
 	return cfg
@@ -59,6 +61,7 @@ func customers(t *testing.T, log *logtest.Log) (out []string) {
 	for _, rec := range commands(t, log) {
 		out = append(out, string(rec.Key))
 	}
+
 	return out
 }
 
@@ -80,6 +83,7 @@ func parked(t *testing.T, r *reactors.Reactor) []reactors.ParkedEvent {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return list
 }
 
@@ -88,8 +92,10 @@ func pointers(list []reactors.ParkedEvent) (out []string) {
 		if p.Dropped {
 			continue
 		}
+
 		out = append(out, fmt.Sprintf("%s@%d attempts %d", p.Stream, p.Offset, p.Attempts))
 	}
+
 	return out
 }
 
@@ -113,12 +119,14 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 		if customer == "c-bad" {
 			panic("out of range")
 		}
+
 		return nil
 	}
 	refuses := func(customer string) error {
 		if customer == "c-bad" {
 			return errors.New("no such customer")
 		}
+
 		return nil
 	}
 	for name, c := range map[string]struct {
@@ -126,18 +134,29 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 		refuse func(string) error
 		reason string
 	}{
-		"undecodable": {func(s string) logtest.Command { return logtest.Raw(s, "order.v1.OrderPaid", []byte("\xff\xff")) }, func(string) error { return nil }, "undecodable"},
-		"panics":      {func(s string) logtest.Command { return paid(s, "c-bad") }, panics, "out of range"},
-		"refused":     {func(s string) logtest.Command { return paid(s, "c-bad") }, refuses, "no such customer"},
-		"no stream":   {func(s string) logtest.Command { return paid(s, "no stream") }, func(string) error { return nil }, "stream ID"},
+		"undecodable": {
+			func(s string) logtest.Command { return logtest.Raw(s, "order.v1.OrderPaid", []byte("\xff\xff")) },
+			func(string) error { return nil },
+			"undecodable",
+		},
+		"panics":  {func(s string) logtest.Command { return paid(s, "c-bad") }, panics, "out of range"},
+		"refused": {func(s string) logtest.Command { return paid(s, "c-bad") }, refuses, "no such customer"},
+		"no stream": {
+			func(s string) logtest.Command { return paid(s, "no stream") },
+			func(string) error { return nil },
+			"stream ID",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			log := logtest.New(t, 2, "order", "customer")
-			bad, good := inPartition(0, 2, 0), inPartition(0, 2, 1)
-			log.Append(t, "order", paid(bad, "c-1"), paid(good, "c-2"), c.bad(bad), paid(bad, "c-4"), logtest.One(bad, &orderv1.OrderPlaced{Customer: "x"}), paid(good, "c-5"))
+			bad := inPartition(0, 2, 0)
+			good := inPartition(0, 2, 1)
+			log.Append(t, "order", paid(bad, "c-1"), paid(good, "c-2"), c.bad(bad), paid(bad, "c-4"),
+				logtest.One(bad, &orderv1.OrderPlaced{Customer: "x"}), paid(good, "c-5"))
 			var told atomic.Int32
 			cfg := refusing(config(t, log), c.refuse)
-			cfg.From, cfg.OnParked = reactor.Start, func(n int) { told.Add(int32(n)) }
+			cfg.From = reactor.Start
+			cfg.OnParked = func(n int) { told.Add(int32(n)) }
 			r, stop := start(t, cfg)
 			logtest.Until(t, "the stream is parked", func() bool { return r.Status().Parked == 1 })
 			log.Append(t, "order", paid(bad, "c-7"), paid(good, "c-6"))
@@ -148,12 +167,14 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 			if told.Load() != 3 || r.Status().SetAside != 3 {
 				t.Errorf("told of %d parked events, counted %d; want 3", told.Load(), r.Status().SetAside)
 			}
+
 			stop()
 			sent(t, log, "c-1", "c-2", "c-5", "c-6")
 			// The OrderPlaced event in between is not wanted, so it is not parked.
 			hasParked(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
 			list := parked(t, r)
-			if !strings.Contains(list[0].Reason, c.reason) || list[1].Reason != "behind the event at offset 2" || list[0].ParkedAt.IsZero() {
+			if !strings.Contains(list[0].Reason, c.reason) || list[1].Reason != "behind the event at offset 2" ||
+				list[0].ParkedAt.IsZero() {
 				t.Errorf("reasons: %+v", list)
 			}
 		})
@@ -162,7 +183,8 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 
 func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	stream, other := inPartition(1, 2, 0), inPartition(1, 2, 1)
+	stream := inPartition(1, 2, 0)
+	other := inPartition(1, 2, 1)
 	// All commands go to one customer, so that they are on one partition, and their order can be checked.
 	var broken atomic.Bool
 	broken.Store(true)
@@ -172,6 +194,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 			tried.Add(1)
 			return errors.New("not yet")
 		}
+
 		return nil
 	})
 	cfg.From = reactor.Start
@@ -188,6 +211,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 			t.Errorf("still marked: %+v", p)
 		}
 	}
+
 	stop()
 
 	// After a restart with code that works, nothing is retried automatically, and new events are parked, too.
@@ -198,9 +222,11 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	if r.Status().Parked != 1 {
 		t.Errorf("%d streams are parked after a restart", r.Status().Parked)
 	}
+
 	if n, err := r.Retry(t.Context(), "", ""); n != 4 || err != nil { // all there are
 		t.Fatal(n, err)
 	}
+
 	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
 	log.Append(t, "order", paid(stream, "c-1"))
 	logtest.Until(t, "the stream flows again", func() bool { return r.Status().Commands == 6 })
@@ -216,16 +242,19 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 			}
 		}
 	}
+
 	var want []string
 	for v := 1; v <= 5; v++ {
 		want = append(want, fmt.Sprintf("%s/%d", stream, v))
 	}
+
 	if !slices.Equal(got, want) {
 		t.Errorf("commands because of %v, want %v", got, want)
 	}
 	if ids(commands(t, log))[reactors.CommandID("purchases", &events[0], 0)] != 1 {
 		t.Error("the ID of a parked event's command is another one")
 	}
+
 	if n, err := r.Retry(t.Context(), "order", event.StreamKey(stream)); n != 0 || err != nil {
 		t.Errorf("retry of nothing: %d, %v", n, err)
 	}
@@ -239,6 +268,7 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 		if customer == "c-bad" {
 			return errors.New("never")
 		}
+
 		return nil
 	})
 	cfg.From = reactor.Start
@@ -253,8 +283,11 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 	if list := parked(t, r); len(list) != 4 || !list[0].Dropped || list[1].Dropped || !list[1].Retry {
 		t.Errorf("after the mark: %+v", list)
 	}
+
 	r, stop = start(t, cfg)
-	logtest.Until(t, "the next bad one parks it", func() bool { return slices.Contains(pointers(parked(t, r)), stream+"@2 attempts 1") })
+	logtest.Until(t, "the next bad one parks it", func() bool {
+		return slices.Contains(pointers(parked(t, r)), stream+"@2 attempts 1")
+	})
 	hasParked(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
 	sent(t, log, "c-2")
 	mustMark(t, 1, r.Drop, stream)
@@ -270,13 +303,15 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 // Marks for events that have been retried since, and records that only look like pointers, have no effect.
 func TestWhatIsNoMarkDoesNothing(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	stream, other := inPartition(0, 2, 0), inPartition(0, 2, 1)
+	stream := inPartition(0, 2, 0)
+	other := inPartition(0, 2, 1)
 	var tried atomic.Int32
 	cfg := refusing(config(t, log), func(customer string) error {
 		if customer == "c-bad" {
 			tried.Add(1)
 			return errors.New("never")
 		}
+
 		return nil
 	})
 	cfg.From = reactor.Start
@@ -286,9 +321,11 @@ func TestWhatIsNoMarkDoesNothing(t *testing.T) {
 	mustMark(t, 1, r.Retry, stream)
 	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
 	stop()
-	write(t, log, "purchases!"+stream, `{"format":1,"action":"drop","offset":0,"attempts":1}`) // from before the last attempt
-	write(t, log, "purchases!"+other, `{"format":1,"action":"drop","offset":0,"attempts":1}`)  // the stream is not parked
-	write(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`)             // outside a transaction
+	// from before the last attempt
+	write(t, log, "purchases!"+stream, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
+	// the stream is not parked
+	write(t, log, "purchases!"+other, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
+	write(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`) // outside a transaction
 	write(t, log, "another@0", `{"format":9}`)
 	write(t, log, "purchases!"+other, `no JSON`)
 	r, stop = start(t, cfg)
@@ -318,7 +355,8 @@ func write(t *testing.T, log *logtest.Log, key, value string) {
 // the repetition parks each event only once.
 func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	stream, good := inPartition(0, 2, 0), inPartition(0, 2, 1)
+	stream := inPartition(0, 2, 0)
+	good := inPartition(0, 2, 1)
 	var failing atomic.Bool
 	failing.Store(true)
 	var failed atomic.Int32
@@ -331,6 +369,7 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 		if c.MemberID == "" || c.Generation < 0 {
 			t.Errorf("an offset is committed by no member: %q, generation %d", c.MemberID, c.Generation)
 		}
+
 		failed.Add(1)
 		resp := c.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 		for _, topic := range c.Topics {
@@ -338,11 +377,14 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 			rt.Topic, rt.TopicID = topic.Topic, topic.TopicID
 			for _, part := range topic.Partitions {
 				rp := kmsg.NewTxnOffsetCommitResponseTopicPartition()
-				rp.Partition, rp.ErrorCode = part.Partition, kerr.RebalanceInProgress.Code
+				rp.Partition = part.Partition
+				rp.ErrorCode = kerr.RebalanceInProgress.Code
 				rt.Partitions = append(rt.Partitions, rp)
 			}
+
 			resp.Topics = append(resp.Topics, rt)
 		}
+
 		return resp, nil, true
 	})
 	log.Append(t, "order", paid(stream, "c-bad"), paid(good, "c-1"), paid(stream, "c-2"))
@@ -350,6 +392,7 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 		if customer == "c-bad" {
 			return errors.New("never")
 		}
+
 		return nil
 	})
 	cfg.From = reactor.Start
@@ -358,6 +401,7 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 	if s := r.Status(); s.Parked != 0 || s.SetAside != 0 || s.Commands != 0 {
 		t.Errorf("after aborts: %+v", s)
 	}
+
 	hasParked(t, r)
 	failing.Store(false)
 	logtest.Until(t, "it is parked", func() bool { return r.Status().Parked == 1 })
@@ -373,6 +417,7 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 	if list := parked(t, r); len(list) != 2 || !list[0].Dropped {
 		t.Errorf("after aborted tries: %+v", list)
 	}
+
 	failing.Store(false)
 	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
 	stop()
@@ -392,6 +437,7 @@ func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
 		if !strings.Contains(end.TransactionalID, "purchases") || unknown.Add(1)%2 == 0 {
 			return nil, nil, false
 		}
+
 		resp := end.ResponseKind().(*kmsg.EndTxnResponse)
 		resp.ErrorCode = kerr.InvalidProducerEpoch.Code
 		return resp, nil, true
@@ -401,6 +447,7 @@ func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
 		if customer == "c-bad" {
 			return errors.New("never")
 		}
+
 		return nil
 	})
 	cfg.From = reactor.Start
@@ -412,6 +459,7 @@ func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
 	if unknown.Load() < 3 {
 		t.Fatal("no EndTxn failed: the test tests nothing")
 	}
+
 	sent(t, log, "c-2")
 }
 
@@ -424,6 +472,7 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 		if broken.Load() && strings.HasPrefix(customer, "bad") {
 			return errors.New("not yet")
 		}
+
 		return nil
 	})
 	cfg.From = reactor.Start
@@ -432,16 +481,23 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("bad-%d", p)))
 		want = append(want, fmt.Sprintf("bad-%d", p))
 	}
+
 	first, stopFirst := start(t, cfg)
 	logtest.Until(t, "all are parked", func() bool { return first.Status().Parked == partitions })
 	cfg.Instance = "b"
 	second, stopSecond := start(t, cfg)
-	logtest.Until(t, "each has half of them", func() bool { return first.Status().Parked == partitions/2 && second.Status().Parked == partitions/2 })
+	logtest.Until(t, "each has half of them", func() bool {
+		return first.Status().Parked == partitions/2 && second.Status().Parked == partitions/2
+	})
 	for p := range int32(partitions) { // behind them, wherever they are now
-		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("next-%d", p)), paid(inPartition(p, partitions, 1), fmt.Sprintf("good-%d", p)))
+		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("next-%d", p)),
+			paid(inPartition(p, partitions, 1), fmt.Sprintf("good-%d", p)))
 		want = append(want, fmt.Sprintf("next-%d", p), fmt.Sprintf("good-%d", p))
 	}
-	logtest.Until(t, "the others flow", func() bool { return first.Status().Commands+second.Status().Commands == partitions })
+
+	logtest.Until(t, "the others flow", func() bool {
+		return first.Status().Commands+second.Status().Commands == partitions
+	})
 	logtest.Until(t, "all wait", func() bool { return len(parked(t, first)) == 2*partitions })
 	stopFirst()
 	logtest.Until(t, "the second has all", func() bool { return second.Status().Parked == partitions })
@@ -449,6 +505,7 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 	if n, err := first.Retry(t.Context(), "", ""); n != 2*partitions || err != nil { // whoever owns them
 		t.Fatal(n, err)
 	}
+
 	logtest.Until(t, "nothing is parked", func() bool { return second.Status().Parked == 0 })
 	stopSecond()
 	sent(t, log, want...)
@@ -463,6 +520,7 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	for range n {
 		cmds = append(cmds, paid("o-1", "c-1"))
 	}
+
 	log.Append(t, "order", cmds...)
 	var broken atomic.Bool
 	broken.Store(true)
@@ -470,6 +528,7 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 		if broken.Load() {
 			return errors.New("not yet")
 		}
+
 		return nil
 	})
 	cfg.From = reactor.Start
@@ -482,13 +541,17 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if end, _ := ends.Lookup("cqrsflow.customer.commands", 0); end.Offset != n+3 { // each transaction ends with a marker
+
+	// each transaction ends with a marker
+	if end, _ := ends.Lookup("cqrsflow.customer.commands", 0); end.Offset != n+3 {
 		t.Errorf("%d transactions, want 3", end.Offset-n)
 	}
+
 	recs := commands(t, log)
 	if len(recs) != n || len(ids(recs)) != n {
 		t.Errorf("%d commands, %d of them different; want %d", len(recs), len(ids(recs)), n)
 	}
+
 	for i, rec := range recs {
 		for _, h := range rec.Headers {
 			if h.Key == "ce_causationid" && string(h.Value) != fmt.Sprintf("o-1/%d", i+1) {
@@ -506,7 +569,8 @@ func writeCommitted(t *testing.T, log *logtest.Log, key, value string) {
 
 func commit(t *testing.T, log *logtest.Log, rec *kgo.Record) {
 	t.Helper()
-	cl, err := kgo.NewClient(append(log.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("owner"))...)
+	cl, err := kgo.NewClient(
+		append(log.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("owner"))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -514,9 +578,11 @@ func commit(t *testing.T, log *logtest.Log, rec *kgo.Record) {
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cl.ProduceSync(t.Context(), rec).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
@@ -530,7 +596,8 @@ func TestPointersOfALostLog(t *testing.T) {
 	writeCommitted(t, log, "purchases@1", `{"format":1,"stream":"gone-2","version":3,"attempts":1}`)
 	writeCommitted(t, log, "purchases@2", `{"format":1,"stream":"gone-3","version":3,"attempts":1}`)
 	writeCommitted(t, log, "purchases@7777", `{"format":1,"stream":"gone-4","version":3,"attempts":1}`)
-	log.Append(t, "order", paid("o-1", "c-1"), logtest.Raw("o-2", "order.v1.OrderPaid", []byte("\xff")), logtest.One("o-3", &orderv1.OrderPlaced{Customer: "x"}))
+	log.Append(t, "order", paid("o-1", "c-1"), logtest.Raw("o-2", "order.v1.OrderPaid", []byte("\xff")),
+		logtest.One("o-3", &orderv1.OrderPlaced{Customer: "x"}))
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
@@ -539,10 +606,13 @@ func TestPointersOfALostLog(t *testing.T) {
 	for _, s := range []string{"gone-3", "gone-4"} {
 		mustMark(t, 1, r.Retry, s)
 		logtest.Until(t, "it was tried", func() bool {
-			return slices.ContainsFunc(parked(t, r), func(p reactors.ParkedEvent) bool { return string(p.Stream) == s && (p.Attempts == 2) })
+			return slices.ContainsFunc(parked(t, r), func(p reactors.ParkedEvent) bool {
+				return string(p.Stream) == s && (p.Attempts == 2)
+			})
 		})
 		mustMark(t, 1, r.Drop, s)
 	}
+
 	logtest.Until(t, "they are dropped", func() bool { return r.Status().Parked == 1 })
 	stop()
 	sent(t, log, "c-1")
@@ -561,6 +631,7 @@ func TestAPointerOfALaterVersionStopsIt(t *testing.T) {
 	if _, err := r.Parked(t.Context()); !errors.Is(err, event.ErrCorrupt) {
 		t.Errorf("Parked: %v", err)
 	}
+
 	stop()
 	sent(t, log)
 }
@@ -578,19 +649,27 @@ func TestThePointersAreOneRecordEach(t *testing.T) {
 		mustMark(t, 1, r.Retry, "o-1")
 		logtest.Until(t, "tried", func() bool { return parked(t, r)[0].Attempts == at+1 })
 	}
+
 	stop()
 	last := map[string]string{} // what compaction leaves
 	topic := topology.TopicsOf("", "order").Parked
-	err := partitionlog.Read(t.Context(), log.Client(), partitionlog.Span{Topic: topic, To: log.Cluster.PartitionInfo(topic, 0).HighWatermark}, nil, func(rec *kgo.Record) error {
-		if last[string(rec.Key)] = string(rec.Value); rec.Value == nil {
+	err := partitionlog.Read(t.Context(), log.Client(), partitionlog.Span{
+		Topic: topic,
+		To:    log.Cluster.PartitionInfo(topic, 0).HighWatermark,
+	}, nil, func(rec *kgo.Record) error {
+		last[string(rec.Key)] = string(rec.Value)
+		if rec.Value == nil {
 			delete(last, string(rec.Key))
 		}
+
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(last) != 2 || !strings.Contains(last["purchases@0"], `"attempts":4`) || !strings.Contains(last["purchases@1"], `"stream":"o-2"`) {
+
+	if len(last) != 2 || !strings.Contains(last["purchases@0"], `"attempts":4`) ||
+		!strings.Contains(last["purchases@1"], `"stream":"o-2"`) {
 		t.Errorf("%v", last)
 	}
 }

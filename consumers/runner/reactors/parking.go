@@ -27,7 +27,12 @@ type parking struct {
 type lot []pointer
 
 func newParking(reactor string) *parking {
-	return &parking{reactor: reactor, lots: map[event.StreamKey]*lot{}, streams: map[int64]event.StreamKey{}, marks: map[event.StreamKey]mark{}}
+	return &parking{
+		reactor: reactor,
+		lots:    map[event.StreamKey]*lot{},
+		streams: map[int64]event.StreamKey{},
+		marks:   map[event.StreamKey]mark{},
+	}
 }
 
 // fold applies a record of the parked topic. Pointers are only valid in transactions, and marks only outside of them,
@@ -39,6 +44,7 @@ func (p *parking) fold(r *kgo.Record) error {
 	if !ok {
 		return nil
 	}
+
 	if stream, ok := strings.CutPrefix(rest, markSign); ok {
 		m, err := parseMark(r.Value)
 		switch {
@@ -47,25 +53,31 @@ func (p *parking) fold(r *kgo.Record) error {
 		case err == nil && !r.Attrs.IsTransactional():
 			p.marks[event.StreamKey(stream)] = m
 		}
+
 		return nil
 	}
+
 	offset, ok := strings.CutPrefix(rest, pointerSign)
 	if !ok || !r.Attrs.IsTransactional() {
 		return nil
 	}
+
 	at, err := strconv.ParseInt(offset, 10, 64)
 	var ptr pointer
 	if err == nil && r.Value != nil {
 		ptr, err = parsePointer(at, r.Value)
 	}
+
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: the pointer %q at %s/%d@%d cannot be read: %w; run the version that wrote it", event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
+		return fmt.Errorf("%w: the pointer %q at %s/%d@%d cannot be read: %w; run the version that wrote it",
+			event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
 	case r.Value == nil:
 		p.remove(at)
 	default:
 		p.put(ptr)
 	}
+
 	return nil
 }
 
@@ -73,17 +85,22 @@ func (p *parking) put(ptr pointer) {
 	if s, ok := p.streams[ptr.Offset]; ok && s != ptr.Stream { // from a lost log
 		p.remove(ptr.Offset)
 	}
+
 	l := p.lots[ptr.Stream]
 	if l == nil {
 		l = &lot{}
 		p.lots[ptr.Stream] = l
 	}
+
 	p.streams[ptr.Offset] = ptr.Stream
-	at, found := slices.BinarySearchFunc(*l, ptr.Offset, func(q pointer, o int64) int { return cmp.Compare(q.Offset, o) })
+	at, found := slices.BinarySearchFunc(*l, ptr.Offset, func(q pointer, o int64) int {
+		return cmp.Compare(q.Offset, o)
+	})
 	if found {
 		(*l)[at] = ptr
 		return
 	}
+
 	*l = slices.Insert(*l, at, ptr)
 }
 
@@ -92,9 +109,11 @@ func (p *parking) remove(offset int64) {
 	if !ok {
 		return
 	}
+
 	delete(p.streams, offset)
 	l := p.lots[stream]
-	if *l = slices.DeleteFunc(*l, func(q pointer) bool { return q.Offset == offset }); len(*l) == 0 {
+	*l = slices.DeleteFunc(*l, func(q pointer) bool { return q.Offset == offset })
+	if len(*l) == 0 {
 		delete(p.lots, stream)
 	}
 }
@@ -105,10 +124,12 @@ func (p *parking) at(offset int64) (pointer, bool) {
 	if l == nil {
 		return pointer{}, false
 	}
+
 	i, ok := slices.BinarySearchFunc(*l, offset, func(q pointer, o int64) int { return cmp.Compare(q.Offset, o) })
 	if !ok {
 		return pointer{}, false
 	}
+
 	return (*l)[i], true
 }
 
@@ -117,6 +138,7 @@ func (p *parking) holds(stream event.StreamKey) (first int64, held bool) {
 	if l := p.lots[stream]; l != nil {
 		return (*l)[0].Offset, true
 	}
+
 	return 0, false
 }
 
@@ -127,6 +149,7 @@ func (p *parking) wish(stream event.StreamKey) action {
 	if l == nil {
 		return ""
 	}
+
 	first := (*l)[0]
 	if m, ok := p.marks[stream]; ok && m.offset == first.Offset && m.attempts == first.Attempts {
 		return m.action
@@ -134,6 +157,7 @@ func (p *parking) wish(stream event.StreamKey) action {
 	if slices.ContainsFunc(*l, func(q pointer) bool { return q.Retry }) {
 		return retry
 	}
+
 	return ""
 }
 
@@ -149,6 +173,7 @@ func (p *parking) due(limit int) []pointer {
 			out[at].Dropped = a == drop
 		}
 	}
+
 	slices.SortFunc(out, func(a, b pointer) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out[:min(limit, len(out))]
 }
@@ -159,10 +184,12 @@ func (p *parking) list() []pointer {
 	for stream, l := range p.lots {
 		a := p.wish(stream)
 		for i, ptr := range *l {
-			ptr.Retry, ptr.Dropped = a == retry || a == drop && i > 0, a == drop && i == 0
+			ptr.Retry = a == retry || a == drop && i > 0
+			ptr.Dropped = a == drop && i == 0
 			out = append(out, ptr)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b pointer) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out
 }

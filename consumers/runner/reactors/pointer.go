@@ -87,15 +87,20 @@ func (p topicPartition) record(key, value []byte) *kgo.Record {
 	if value != nil {
 		r.Headers = []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}}
 	}
+
 	return r
 }
 
 // put returns the record for a pointer.
 func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
-	v, err := json.Marshal(pointerValue{format, ptr.Stream, ptr.version, ptr.Reason, ptr.Attempts, ptr.Retry, ptr.ParkedAt.UTC(), ptr.only})
+	v, err := json.Marshal(pointerValue{
+		format, ptr.Stream, ptr.version, ptr.Reason, ptr.Attempts, ptr.Retry,
+		ptr.ParkedAt.UTC(), ptr.only,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
 	}
+
 	return p.record(pointerKey(reactor, ptr.Offset), v), nil
 }
 
@@ -105,6 +110,7 @@ func (p topicPartition) mark(reactor string, stream event.StreamKey, m mark) (*k
 	if err != nil {
 		return nil, fmt.Errorf("encode the mark of %s: %w", stream, err)
 	}
+
 	return p.record(markKey(reactor, stream), v), nil
 }
 
@@ -114,8 +120,15 @@ func parsePointer(at int64, value []byte) (pointer, error) {
 	if err == nil {
 		err = v.Stream.In("").Check()
 	}
-	return pointer{version: v.Version, only: v.Commands, DeadLetter: runner.DeadLetter{Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
-		Retry: v.Retry, ParkedAt: v.ParkedAt}}, err
+
+	return pointer{
+		version: v.Version,
+		only:    v.Commands,
+		DeadLetter: runner.DeadLetter{
+			Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
+			Retry: v.Retry, ParkedAt: v.ParkedAt,
+		},
+	}, err
 }
 
 func parseMark(value []byte) (mark, error) {
@@ -124,6 +137,7 @@ func parseMark(value []byte) (mark, error) {
 	if err == nil && v.Action != retry && v.Action != drop {
 		err = fmt.Errorf("its action is %q", v.Action)
 	}
+
 	return mark{v.Action, v.Offset, v.Attempts}, err
 }
 
@@ -134,6 +148,7 @@ func parse(value []byte, v any, got *int) error {
 	if *got < 1 || *got > format {
 		return fmt.Errorf("it has format %d; this program reads up to %d", *got, format)
 	}
+
 	return nil
 }
 
@@ -145,10 +160,22 @@ func refused(stream event.StreamKey, offset int64, version event.Version, err er
 	if len(reason) > maxReason {
 		reason = strings.ToValidUTF8(reason[:maxReason], "")
 	}
-	return pointer{version: version, DeadLetter: runner.DeadLetter{Stream: stream, Offset: offset, Reason: reason, Attempts: attempts, ParkedAt: time.Now()}}
+
+	return pointer{
+		version: version,
+		DeadLetter: runner.DeadLetter{
+			Stream:   stream,
+			Offset:   offset,
+			Reason:   reason,
+			Attempts: attempts,
+			ParkedAt: time.Now(),
+		},
+	}
 }
 
 func behind(stream event.StreamKey, offset int64, version event.Version, first int64) pointer {
-	return pointer{version: version, DeadLetter: runner.DeadLetter{Stream: stream, Offset: offset, ParkedAt: time.Now(),
-		Reason: fmt.Sprintf("behind the event at offset %d", first)}}
+	return pointer{version: version, DeadLetter: runner.DeadLetter{
+		Stream: stream, Offset: offset, ParkedAt: time.Now(),
+		Reason: fmt.Sprintf("behind the event at offset %d", first),
+	}}
 }

@@ -59,14 +59,16 @@ type Status struct {
 	Events, Commands, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
-	// Parked counts the parked streams and commands of the assigned partitions. SetAside counts the events parked since the start.
+	// Parked counts the parked streams and commands of the assigned partitions. SetAside counts the events parked since
+	// the start.
 	Parked   int
 	SetAside int64
 	// Reason is the last error, and Failing the time since which the reactor has been failing. They are empty and
 	// zero while it works.
 	Reason  string
 	Failing time.Time
-	// Partitions has the latest measurement of the whole group's lag; it is empty if that failed. It must not be modified.
+	// Partitions has the latest measurement of the whole group's lag; it is empty if that failed. It must not be
+	// modified.
 	Partitions []PartitionLag
 }
 
@@ -76,11 +78,21 @@ func New(cfg Config) (*Reactor, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	r := &Reactor{cfg: cfg, group: fmt.Sprintf("%s.%s.v1", cfg.Prefix, cfg.Name), topics: map[string]string{}, wants: map[string]map[string]bool{}, knows: map[string]map[string]bool{}, ids: map[string][16]byte{}}
+
+	r := &Reactor{
+		cfg:    cfg,
+		group:  fmt.Sprintf("%s.%s.v1", cfg.Prefix, cfg.Name),
+		topics: map[string]string{},
+		wants:  map[string]map[string]bool{},
+		knows:  map[string]map[string]bool{},
+		ids:    map[string][16]byte{},
+	}
 	for aggregate, types := range cfg.Wants {
 		r.topics[topology.TopicsOf(cfg.Prefix, aggregate).Events] = aggregate
-		r.wants[aggregate], r.knows[aggregate] = setOf(types), setOf(cfg.Aggregates[aggregate].Events)
+		r.wants[aggregate] = setOf(types)
+		r.knows[aggregate] = setOf(cfg.Aggregates[aggregate].Events)
 	}
+
 	r.mu.status.Name = cfg.Name
 	return r, nil
 }
@@ -90,6 +102,7 @@ func setOf(types []string) map[string]bool {
 	for _, typ := range types {
 		set[typ] = true
 	}
+
 	return set
 }
 
@@ -100,6 +113,7 @@ func (r *Reactor) Run(ctx context.Context) error {
 	if r.cfg.Instance == "" {
 		return fmt.Errorf("%w: reactor %q: Instance is empty", event.ErrConfig, r.cfg.Name)
 	}
+
 	var background sync.WaitGroup
 	defer background.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -116,13 +130,16 @@ func (r *Reactor) Run(ctx context.Context) error {
 		} else if errors.Is(err, event.ErrConfig) && !began {
 			return err // later, it is only reported by Status, and does not end the process
 		}
+
 		if err == nil || ctx.Err() != nil {
 			break
 		}
+
 		if errors.Is(err, txn.ErrLate) {
 			r.cfg.Logger.Info("starting a new session", "why", err)
 			continue
 		}
+
 		if time.Since(started) > time.Minute {
 			attempt = 0
 		}
@@ -130,6 +147,7 @@ func (r *Reactor) Run(ctx context.Context) error {
 			break
 		}
 	}
+
 	return nil
 }
 
@@ -137,8 +155,10 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	r.fail(err)
-	r.cfg.Logger.Log(ctx, topology.LevelOf(err), "the reactor failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
+	r.cfg.Logger.Log(ctx, topology.LevelOf(err), "the reactor failed; restarting from the committed offsets",
+		"error", err, "attempt", attempt+1)
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
 }
 
@@ -149,8 +169,10 @@ func (r *Reactor) fail(why error) {
 	if r.mu.failing.IsZero() {
 		r.mu.failing = time.Now()
 	}
+
 	_, unreadable := errors.AsType[*kgo.ErrDecompressTooLarge](why)
-	r.mu.status.Reason, r.mu.waits = why.Error(), !unreadable && (errors.Is(why, event.ErrUnavailable) || errors.Is(why, event.ErrOutcomeUnknown))
+	r.mu.status.Reason = why.Error()
+	r.mu.waits = !unreadable && (errors.Is(why, event.ErrUnavailable) || errors.Is(why, event.ErrOutcomeUnknown))
 }
 
 // prepare finds the targets' partition counts, and ensures that every partition has a valid committed offset, from
@@ -165,27 +187,37 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	if r.partitions, err = r.count(ctx, adm); err != nil {
 		return err
 	}
+
 	topics := slices.Collect(maps.Keys(r.topics))
 	committed, err := adm.FetchOffsets(ctx, r.group)
 	if err == nil {
 		err = committed.Error()
 	}
+
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // not all brokers return this error
-		return fmt.Errorf("%w: reactor %s: committed offsets of group %s: %w", event.ErrUnavailable, r.cfg.Name, r.group, err)
+		return fmt.Errorf("%w: reactor %s: committed offsets of group %s: %w",
+			event.ErrUnavailable, r.cfg.Name, r.group, err)
 	}
+
 	there, err := r.look(ctx, cl, topics)
 	if err != nil {
 		return err
 	}
+
 	r.begins = nil
 	if there.cut, err = topology.CutOff(ctx, adm, committed.Offsets()); err != nil {
 		return fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 	}
+
 	from := func(topic string) reactor.From {
 		// After a recovery, missing offsets do not mean that the reactor is new.
-		if r.cfg.From == reactor.Refuse && !there.recovered && !slices.ContainsFunc(committed.Sorted(), func(o kadm.OffsetResponse) bool { return o.Topic == topic && o.At >= 0 }) {
+		if r.cfg.From == reactor.Refuse && !there.recovered &&
+			!slices.ContainsFunc(committed.Sorted(), func(o kadm.OffsetResponse) bool {
+				return o.Topic == topic && o.At >= 0
+			}) {
 			return r.cfg.First
 		}
+
 		return r.cfg.From
 	}
 	ends, err := adm.ListCommittedOffsets(ctx, topics...)
@@ -199,6 +231,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: offsets of its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
+
 	absent, untold := kadm.Offsets{}, false
 	starts.Each(func(o kadm.ListedOffset) {
 		c, ok := committed.Lookup(o.Topic, o.Partition)
@@ -209,6 +242,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 			if where == reactor.End {
 				o, _ = ends.Lookup(o.Topic, o.Partition)
 			}
+
 			untold = untold || where == reactor.Refuse
 			absent.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1})
 		}
@@ -216,19 +250,26 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	if err != nil || len(absent) == 0 {
 		return err
 	}
+
 	if untold {
-		return fmt.Errorf("%w: reactor %s lacks a committed offset on some partitions of its topics, so it is not known what it has "+
-			"reacted to, for example after a recovery of the log; set where to start: CQRSFLOW_REACT_FROM=start (all events in the log; repeated commands have no further effect) or end (only new events)",
+		return fmt.Errorf("%w: reactor %s lacks a committed offset on some partitions of its topics, so it is not "+
+			"known what it has "+
+			"reacted to, for example after a recovery of the log; set where to start: CQRSFLOW_REACT_FROM=start "+
+			"(all events in the log; repeated commands have no further effect) or end (only new events)",
 			event.ErrConfig, r.cfg.Name)
 	}
+
 	err = adm.CommitAllOffsets(ctx, r.group, absent)
-	if errors.Is(err, kerr.UnknownMemberID) { // the group has members, of an older version without this topic, so only members may commit
+	// the group has members, of an older version without this topic, so only members may commit
+	if errors.Is(err, kerr.UnknownMemberID) {
 		r.begins = absent
 		return nil
 	}
+
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
+
 	r.cfg.Logger.Info("start offsets were committed", "partitions", len(absent.Sorted()))
 	return nil
 }
@@ -241,12 +282,15 @@ func (r *Reactor) count(ctx context.Context, adm *kadm.Client) (map[string]int32
 		if err == nil {
 			err = details.Error()
 		}
+
 		n := len(details[topic].Partitions)
 		if err != nil || n == 0 {
 			return nil, fmt.Errorf("%w: reactor %s: partitions of %s: %w", event.ErrUnavailable, r.cfg.Name, topic, err)
 		}
+
 		counts[target] = int32(n)
 	}
+
 	return counts, nil
 }
 
@@ -271,6 +315,7 @@ func (r *Reactor) Ready() (bool, string) {
 	case !s.Joined:
 		return false, "the consumer group is not joined yet"
 	}
+
 	return true, ""
 }
 
@@ -289,5 +334,6 @@ func (r *Reactor) Degraded() bool {
 	if r.mu.failing.IsZero() {
 		return false
 	}
+
 	return !r.mu.waits || time.Since(r.mu.failing) > r.cfg.UnreadyAfter
 }

@@ -45,22 +45,46 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var when = time.Date(1997, 1, 12, 0, 0, 0, 0, time.UTC)
 
 func paid(order, customer string) logtest.Command {
-	return logtest.Command{Stream: order, At: when, Events: []proto.Message{
-		&orderv1.OrderPaid{Customer: customer, Units: 3, Total: &typev1.Money{Amount: "11.77", Currency: "USD"}, PaidAt: timestamppb.New(when)}}}
+	return logtest.Command{
+		Stream: order,
+		At:     when,
+		Events: []proto.Message{
+			&orderv1.OrderPaid{
+				Customer: customer,
+				Units:    3,
+				Total:    &typev1.Money{Amount: "11.77", Currency: "USD"},
+				PaidAt:   timestamppb.New(when),
+			},
+		},
+	}
 }
 
 func many(from, to int) (out []logtest.Command) {
 	for i := from; i < to; i++ {
-		out = append(out, logtest.One(fmt.Sprintf("o-%d", i), &orderv1.OrderPlaced{Customer: "c"}), paid(fmt.Sprintf("o-%d", i), fmt.Sprintf("c-%d", i%7)))
+		out = append(out, logtest.One(fmt.Sprintf("o-%d", i), &orderv1.OrderPlaced{Customer: "c"}),
+			paid(fmt.Sprintf("o-%d", i), fmt.Sprintf("c-%d", i%7)))
 	}
+
 	return out
 }
 
 func config(t *testing.T, log *logtest.Log) reactors.Config {
 	t.Helper()
-	cfg := reactors.Config{Name: purchases.Reactor.Name, Wants: map[string][]string{"order": {"order.v1.OrderPaid"}}, Targets: []string{"customer"},
-		React: reactors.ReactionOf(purchases.Reactor, map[string]*aggregates.Type{"customer.v1.RecordPurchase": {Name: "customer"}}), Client: log.Client(), Aggregates: logtest.Types(t, "order"), Instance: "a", ParkedEvery: 5 * time.Millisecond,
-		RetryMin: 5 * time.Millisecond, RetryMax: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)}
+	cfg := reactors.Config{
+		Name:    purchases.Reactor.Name,
+		Wants:   map[string][]string{"order": {"order.v1.OrderPaid"}},
+		Targets: []string{"customer"},
+		React: reactors.ReactionOf(purchases.Reactor, map[string]*aggregates.Type{
+			"customer.v1.RecordPurchase": {Name: "customer"},
+		}),
+		Client:      log.Client(),
+		Aggregates:  logtest.Types(t, "order"),
+		Instance:    "a",
+		ParkedEvery: 5 * time.Millisecond,
+		RetryMin:    5 * time.Millisecond,
+		RetryMax:    20 * time.Millisecond,
+		Logger:      slog.New(slog.DiscardHandler),
+	}
 	return cfg // each test sets where to start
 }
 
@@ -70,6 +94,7 @@ func start(t *testing.T, cfg reactors.Config) (*reactors.Reactor, func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -90,7 +115,8 @@ func start(t *testing.T, cfg reactors.Config) (*reactors.Reactor, func()) {
 func commands(t *testing.T, log *logtest.Log) (out []*kgo.Record) {
 	t.Helper()
 	topic := topology.TopicsOf("", "customer").Commands
-	cl, err := kafkaclient.NewReader(log.Client(), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords())
+	cl, err := kafkaclient.NewReader(log.Client(), kgo.ConsumeTopics(topic),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,6 +125,7 @@ func commands(t *testing.T, log *logtest.Log) (out []*kgo.Record) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var total, read int64
 	ends.Each(func(o kadm.ListedOffset) { total += o.Offset })
 	seen := map[int32]int64{}
@@ -109,6 +136,7 @@ func commands(t *testing.T, log *logtest.Log) (out []*kgo.Record) {
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) {
 			seen[r.Partition] = r.Offset + 1
 			if !r.Attrs.IsControl() {
@@ -120,6 +148,7 @@ func commands(t *testing.T, log *logtest.Log) (out []*kgo.Record) {
 			read += n
 		}
 	}
+
 	return out
 }
 
@@ -129,6 +158,7 @@ func ids(recs []*kgo.Record) map[string]int {
 		c, _, _ := record.ParseCommand(r, "customer", false, nil)
 		out[c.ID]++
 	}
+
 	return out
 }
 
@@ -144,32 +174,55 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	if ok, why := r.Ready(); !ok {
 		t.Errorf("not ready: %s", why)
 	}
+
 	stop()
 	recs := commands(t, log)
 	if len(recs) != 1 {
 		t.Fatalf("%d commands, want 1", len(recs))
 	}
+
 	got, content, err := record.ParseCommand(recs[0], "customer", false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := event.Command{ID: reactors.CommandID("purchases", &events[1], 0), Type: "customer.v1.RecordPurchase", Aggregate: "customer", Stream: "c-9", Time: when,
-		CausationID: "o-1/2", Reactions: 1, Origin: "order/o-1/2", After: events[1].RecordedTime,
-		Cause: event.Cause{Reactor: "purchases", Event: event.Position{Aggregate: "order", Partition: events[1].Partition, Offset: events[1].Offset}}}
+
+	want := event.Command{
+		ID:          reactors.CommandID("purchases", &events[1], 0),
+		Type:        "customer.v1.RecordPurchase",
+		Aggregate:   "customer",
+		Stream:      "c-9",
+		Time:        when,
+		CausationID: "o-1/2",
+		Reactions:   1,
+		Origin:      "order/o-1/2",
+		After:       events[1].RecordedTime,
+		Cause: event.Cause{
+			Reactor: "purchases",
+			Event:   event.Position{Aggregate: "order", Partition: events[1].Partition, Offset: events[1].Offset},
+		},
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
+
 	if want := topology.PartitionOf("c-9", int32(4)); recs[0].Partition != want {
 		t.Errorf("partition %d, want %d", recs[0].Partition, want)
 	}
+
 	var body customerv1.RecordPurchase
 	if err := proto.Unmarshal(recs[0].Value, &body); err != nil || content != record.Protobuf {
 		t.Fatal(content, err)
 	}
-	if diff := cmp.Diff(&customerv1.RecordPurchase{Order: "o-1", Total: &typev1.Money{Amount: "11.77", Currency: "USD"}, Units: 3,
-		PurchasedAt: timestamppb.New(when)}, &body, protocmp.Transform()); diff != "" {
+
+	if diff := cmp.Diff(&customerv1.RecordPurchase{
+		Order:       "o-1",
+		Total:       &typev1.Money{Amount: "11.77", Currency: "USD"},
+		Units:       3,
+		PurchasedAt: timestamppb.New(when),
+	}, &body, protocmp.Transform()); diff != "" {
 		t.Error(diff)
 	}
+
 	if !recs[0].Attrs.IsTransactional() {
 		t.Error("the command was not produced in a transaction")
 	}
@@ -182,11 +235,14 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	log.Append(t, "order", second)
 	logtest.Until(t, "the next command is sent", func() bool { return r.Status().Commands == 1 })
 	stop()
-	if recs = commands(t, log); len(recs) != 2 {
+	recs = commands(t, log)
+	if len(recs) != 2 {
 		t.Fatalf("%d commands, want 2", len(recs))
 	}
+
 	// Without a correlation ID, the ID of the first command is used.
-	if got, _, err = record.ParseCommand(recs[1], "customer", false, nil); err != nil || got.CorrelationID != "pay-o-2" {
+	if got, _, err = record.ParseCommand(recs[1], "customer", false, nil); err != nil ||
+		got.CorrelationID != "pay-o-2" {
 		t.Errorf("the correlation ID is %q, %v", got.CorrelationID, err)
 	}
 }
@@ -199,9 +255,13 @@ func TestReactionsAreSigned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg := config(t, log)
 	cfg.From = reactor.Start
-	cfg.Sign = (&principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.Service, ID: reactors.ServiceName}}).Sign
+	cfg.Sign = (&principal.Signer{
+		Keys: keys,
+		As:   principal.Principal{Kind: principal.Service, ID: reactors.ServiceName},
+	}).Sign
 	r, stop := start(t, cfg)
 	logtest.Until(t, "the command is sent", func() bool { return r.Status().Commands == 1 })
 	stop()
@@ -209,10 +269,12 @@ func TestReactionsAreSigned(t *testing.T) {
 	if len(recs) != 1 {
 		t.Fatalf("%d commands, want 1", len(recs))
 	}
+
 	c, content, err := record.ParseCommand(recs[0], "customer", false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := principal.MessageOf(&c, content, recs[0].Value)
 	if who, err := keys.Verify([]byte(c.Auth), &m, recs[0].Timestamp); err != nil || who.String() != "service:react" {
 		t.Errorf("%s, %v", who, err)
@@ -222,8 +284,10 @@ func TestReactionsAreSigned(t *testing.T) {
 func TestCommandIDsNeverChange(t *testing.T) {
 	e := event.Envelope{Aggregate: "order", Stream: "cdnow-1", Version: 2}
 	if got, want := reactors.CommandID("purchases", &e, 0), "adfc4e82-94be-52df-ae5f-b3cccf4dfeb0"; got != want {
-		t.Errorf("the first command's ID is %s, want %s: commands of a replay would no longer be told from new ones", got, want)
+		t.Errorf("the first command's ID is %s, want %s: commands of a replay would no longer be told from new ones",
+			got, want)
 	}
+
 	if reactors.CommandID("purchases", &e, 0) == reactors.CommandID("purchases", &e, 1) {
 		t.Error("two commands of one event have the same ID")
 	}
@@ -236,9 +300,12 @@ func TestWithoutACommittedOffsetItAsksWhereToStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
+
+	if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
 		t.Errorf("%v", err)
 	}
+
 	cfg := config(t, log)
 	cfg.From = reactor.End
 	r, stop := start(t, cfg)
@@ -266,7 +333,9 @@ func TestTwoMembersSendEachCommandOnce(t *testing.T) {
 	logtest.Until(t, "the first works", func() bool { return first.Status().Commands > 20 })
 	cfg.Instance = "b"
 	second, stopSecond := start(t, cfg)
-	logtest.Until(t, "the second works", func() bool { return second.Status().Commands > 0 || first.Status().Commands == 200 })
+	logtest.Until(t, "the second works", func() bool {
+		return second.Status().Commands > 0 || first.Status().Commands == 200
+	})
 	stopSecond()
 	<-written
 	logtest.Until(t, "all is done", func() bool { return len(ids(commands(t, log))) == 200 })
@@ -286,6 +355,7 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 		if len(p.Topics) != 1 || failed.Load() > 0 {
 			return nil, nil, false
 		}
+
 		resp := p.ResponseKind().(*kmsg.ProduceResponse)
 		hit := false
 		for _, topic := range p.Topics {
@@ -293,15 +363,19 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 			rt.Topic, rt.TopicID = topic.Topic, topic.TopicID
 			for _, part := range topic.Partitions {
 				rp := kmsg.NewProduceResponseTopicPartition()
-				rp.Partition, rp.ErrorCode = part.Partition, kerr.MessageTooLarge.Code
+				rp.Partition = part.Partition
+				rp.ErrorCode = kerr.MessageTooLarge.Code
 				rt.Partitions = append(rt.Partitions, rp)
 				hit = true
 			}
+
 			resp.Topics = append(resp.Topics, rt)
 		}
+
 		if !hit || p.TransactionID == nil || !strings.Contains(*p.TransactionID, "purchases") {
 			return nil, nil, false
 		}
+
 		failed.Add(1)
 		return resp, nil, true
 	})
@@ -314,10 +388,12 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 	if failed.Load() == 0 {
 		t.Fatal("no produce request failed: the test tests nothing")
 	}
+
 	got := ids(commands(t, log))
 	if len(got) != 30 {
 		t.Errorf("%d commands, want 30", len(got))
 	}
+
 	for id, n := range got {
 		if n != 1 {
 			t.Errorf("command %s was sent %d times", id, n)
@@ -334,6 +410,7 @@ func TestAnEndOfUnknownOutcomeStartsANewSession(t *testing.T) {
 		if !strings.Contains(end.TransactionalID, "purchases") || failed.Add(1) > 2 {
 			return nil, nil, false
 		}
+
 		resp := end.ResponseKind().(*kmsg.EndTxnResponse)
 		resp.ErrorCode = kerr.InvalidProducerEpoch.Code
 		return resp, nil, true
@@ -348,6 +425,7 @@ func TestAnEndOfUnknownOutcomeStartsANewSession(t *testing.T) {
 	if failed.Load() < 2 {
 		t.Fatal("no EndTxn failed: the test tests nothing")
 	}
+
 	for id, n := range ids(commands(t, log)) {
 		if n != 1 {
 			t.Errorf("command %s is committed %d times", id, n)
@@ -358,23 +436,29 @@ func TestAnEndOfUnknownOutcomeStartsANewSession(t *testing.T) {
 // Reactors that trigger each other end, and say so.
 func TestLoopsEnd(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
-	last, over := paid("o-1", "c-1"), paid("o-2", "c-2")
+	last := paid("o-1", "c-1")
+	over := paid("o-2", "c-2")
 	last.Reactions, over.Reactions = 2, 3
 	log.Append(t, "order", last, over)
 	cfg := config(t, log)
 	cfg.From, cfg.MaxReactions = reactor.Start, 3
 	r, _ := start(t, cfg)
-	logtest.Until(t, "one has reacted and one is parked", func() bool { s := r.Status(); return s.Commands == 1 && s.SetAside == 1 })
+	logtest.Until(t, "one has reacted and one is parked", func() bool {
+		s := r.Status()
+		return s.Commands == 1 && s.SetAside == 1
+	})
 	c, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
 	if err != nil || c.Stream != "c-1" || c.Reactions != 3 {
 		t.Errorf("%+v, %v", c, err)
 	}
+
 	if p := parked(t, r); len(p) != 1 || p[0].Stream != "o-2" || !strings.Contains(p[0].Reason, "in a loop") {
 		t.Errorf("%+v", p)
 	}
 }
 
-// Events that the reactor does not want are acknowledged without a transaction. A command says when its cause was recorded.
+// Events that the reactor does not want are acknowledged without a transaction. A command says when its cause was
+// recorded.
 func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	cfg := config(t, log)
@@ -384,6 +468,7 @@ func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 	for i := range 20 {
 		last = log.Append(t, "order", logtest.One(fmt.Sprint("o-", i), &orderv1.OrderPlaced{}))[0]
 	}
+
 	cl, err := kgo.NewClient(log.Client()...)
 	if err != nil {
 		t.Fatal(err)
@@ -397,9 +482,12 @@ func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 	if n := r.Status().Transactions; n != 0 {
 		t.Errorf("%d transactions", n)
 	}
+
 	cause := log.Append(t, "order", paid("o-1", "ada"))[0]
 	logtest.Until(t, "it reacts", func() bool { return r.Status().Commands == 1 })
-	if c, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil); err != nil || !c.After.Equal(cause.RecordedTime) {
-		t.Errorf("the command is to be recorded after %v, its cause was recorded %v; %v", c.After, cause.RecordedTime, err)
+	if c, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil); err != nil ||
+		!c.After.Equal(cause.RecordedTime) {
+		t.Errorf("the command is to be recorded after %v, its cause was recorded %v; %v",
+			c.After, cause.RecordedTime, err)
 	}
 }

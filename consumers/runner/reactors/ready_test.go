@@ -17,7 +17,8 @@ func TestReadyAfterARecovery(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	fault := log.Cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Err: kerr.InvalidRequest, Count: 1})
 	cfg := config(t, log)
-	cfg.From, cfg.UnreadyAfter = reactor.Start, 300*time.Millisecond
+	cfg.From = reactor.Start
+	cfg.UnreadyAfter = 300 * time.Millisecond
 	r, _ := start(t, cfg)
 	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
 	deadline := time.After(5 * time.Second)
@@ -30,6 +31,7 @@ func TestReadyAfterARecovery(t *testing.T) {
 				if fault.Hits() == 0 {
 					t.Error("the fault did not happen")
 				}
+
 				return
 			}
 		case <-deadline:

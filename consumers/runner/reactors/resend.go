@@ -50,19 +50,23 @@ func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) err
 	for _, aggregate := range d.r.cfg.Targets {
 		targets[topology.TopicsOf(d.r.cfg.Prefix, aggregate).Parked] = aggregate
 	}
+
 	ends, err := upTo(kadm.NewClient(cl), ctx, slices.Collect(maps.Keys(targets))...)
 	if err = cmp.Or(err, ends.Error()); err != nil {
 		return fmt.Errorf("%w: reactor %s: parked commands: %w", event.ErrUnavailable, d.r.cfg.Name, err)
 	}
+
 	ends.Each(func(end kadm.ListedOffset) {
 		at := topicPartition{end.Topic, end.Partition}
 		if err != nil || end.Offset == d.next[at] {
 			return
 		}
+
 		span := partitionlog.Span{Topic: end.Topic, Partition: end.Partition, From: d.next[at], To: end.Offset}
 		if span.From > span.To { // the topic was recreated
 			span.From = 0
 		}
+
 		err = partitionlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
 			switch key := (letterKey{at, string(rec.Key)}); {
 			case !record.IsParkedCommand(rec, d.r.cfg.Name):
@@ -71,6 +75,7 @@ func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) err
 			default:
 				d.commands[key], err = record.ParseParkedCommand(rec, targets[end.Topic])
 			}
+
 			return err
 		})
 		if err == nil {
@@ -87,14 +92,21 @@ func (d *deadLetters) list(keep func(record.ParkedCommand) bool) (out []record.P
 			out = append(out, c)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b record.ParkedCommand) int {
-		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.Offset, b.Offset))
 	})
 	return out
 }
 
 // withCommands calls f with a writer and the parked commands to a stream; to all if aggregate and stream are empty.
-func (r *Reactor) withCommands(ctx context.Context, aggregate string, stream event.StreamKey, f func(*kgo.Client, []record.ParkedCommand) error) error {
+func (r *Reactor) withCommands(
+	ctx context.Context,
+	aggregate string,
+	stream event.StreamKey,
+	f func(*kgo.Client, []record.ParkedCommand) error,
+) error {
 	cl, err := r.writer()
 	if err != nil {
 		return err
@@ -104,13 +116,14 @@ func (r *Reactor) withCommands(ctx context.Context, aggregate string, stream eve
 	if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
 		return err
 	}
+
 	return f(cl, d.list(func(c record.ParkedCommand) bool {
 		return (aggregate == "" || c.Aggregate == aggregate) && (stream == "" || c.Stream == stream)
 	}))
 }
 
-// retryCommands sends parked commands again when they are due, until ctx ends. The member that has the event's partition does
-// that. If two do, the processor recognises the repeat by its ID.
+// retryCommands sends parked commands again when they are due, until ctx ends. The member that has the event's
+// partition does that. If two do, the processor recognises the repeat by its ID.
 func (r *Reactor) retryCommands(ctx context.Context) {
 	cl, err := r.writer()
 	if err != nil { // Run fails for the same reason
@@ -124,23 +137,30 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 			r.cfg.Logger.Log(ctx, topology.LevelOf(err), "cannot look for parked commands", "error", err)
 			continue
 		}
+
 		own := d.list(func(c record.ParkedCommand) bool {
 			from := c.Cause.Event
-			return r.stands.get(topicPartition{topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events, from.Partition}) != nil
+			return r.stands.get(topicPartition{
+				topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events,
+				from.Partition,
+			}) != nil
 		})
 		r.failed.Store(int64(len(own)))
 		var due []record.ParkedCommand
 		still := map[record.ParkedCommand]bool{}
 		for _, c := range own {
-			if still[c] = sent[c]; !sent[c] && r.due(c) {
+			still[c] = sent[c]
+			if !sent[c] && r.due(c) {
 				due = append(due, c)
 			}
 		}
+
 		sent = still
 		err := r.resend(ctx, cl, due)
 		if err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("parked commands could not be sent again", "error", err)
 		}
+
 		for _, c := range due {
 			sent[c] = !errors.Is(err, event.ErrUnavailable)
 		}
@@ -153,41 +173,50 @@ func (r *Reactor) due(c record.ParkedCommand) bool {
 	return c.Automatic && n >= 1 && n <= retries && time.Since(c.ParkedAt) >= r.cfg.ResendAfter<<(n-1)
 }
 
-// resend derives commands from their events again, with this program's code, and sends them in order. It sends all that it can,
-// and returns an error about the first of the others.
+// resend derives commands from their events again, with this program's code, and sends them in order. It sends all that
+// it can, and returns an error about the first of the others.
 func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.ParkedCommand) (failed error) {
 	if len(parked) == 0 {
 		return nil
 	}
+
 	partitions, err := r.count(ctx, kadm.NewClient(cl))
 	if err != nil {
 		return err
 	}
+
 	for some := range slices.Chunk(parked, drainLimit) {
 		events, err := r.causes(ctx, some)
 		if err != nil {
 			return err
 		}
+
 		var enc record.Encoder
 		var commands, moved []*kgo.Record
 		for _, c := range some {
 			again, err := r.derive(c, events[c.Cause.Event])
 			if err != nil {
-				failed = cmp.Or(failed, fmt.Errorf("%w: the parked command %s to %s cannot be sent again: %w", event.ErrInvalid, c.Command, c.Stream.In(c.Aggregate), err))
+				failed = cmp.Or(failed,
+					fmt.Errorf("%w: the parked command %s to %s cannot be sent again: %w",
+						event.ErrInvalid, c.Command, c.Stream.In(c.Aggregate), err))
 				continue
 			}
+
 			commands = append(commands, again.record(&enc, r.cfg.Prefix, partitions))
 			if again.body.To != c.Stream.In(c.Aggregate) { // the processor would remove it from another partition
 				moved = append(moved, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).Parked))
 			}
 		}
+
 		if err := r.write(ctx, cl, commands...); err != nil {
 			return err
 		}
+
 		if err := r.write(ctx, cl, moved...); err != nil {
 			return err
 		}
 	}
+
 	return failed
 }
 
@@ -202,18 +231,22 @@ func (r *Reactor) causes(ctx context.Context, parked []record.ParkedCommand) (ma
 			offsets[in] = append(offsets[in], e.Offset)
 		}
 	}
+
 	out := map[event.Position]*kgo.Record{}
 	for at, all := range offsets {
 		slices.Sort(all)
-		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events, at.Partition, slices.Compact(all))
+		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events,
+			at.Partition, slices.Compact(all))
 		if err != nil && !errors.Is(err, event.ErrCorrupt) {
 			return nil, fmt.Errorf("reactor %s: the events of parked commands: %w", r.cfg.Name, err)
 		}
+
 		for _, rec := range recs {
 			at.Offset = rec.Offset
 			out[at] = rec
 		}
 	}
+
 	return out, nil
 }
 
@@ -222,18 +255,23 @@ func (r *Reactor) derive(c record.ParkedCommand, rec *kgo.Record) (*outgoing, er
 	if rec == nil {
 		return nil, fmt.Errorf("the log has no event at %s; drop the command", c.Cause.Event)
 	}
+
 	var e event.Recorded
 	if err := record.ParseEvent(rec, c.Cause.Event.Aggregate, nil, &e.Envelope); err != nil {
 		return nil, err
 	}
+
 	caused, err := r.caused(&e)
 	if err != nil {
 		return nil, err
 	}
+
 	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.ID == c.CommandID })
 	if i < 0 {
-		return nil, fmt.Errorf("in this release of the program, event %s does not cause it; ask a process of the release that sent it, or drop the command", e.ID())
+		return nil, fmt.Errorf("in this release of the program, event %s does not cause it; ask a process of the "+
+			"release that sent it, or drop the command", e.ID())
 	}
+
 	caused[i].Cause.Failures = c.Cause.Failures
 	return &caused[i], nil
 }

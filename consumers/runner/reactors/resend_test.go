@@ -18,7 +18,15 @@ func park(t *testing.T, log *logtest.Log, rec *kgo.Record, automatic bool) {
 	t.Helper()
 	c, _, _ := record.ParseCommand(rec, "customer", false, nil)
 	c.Cause.Failures++
-	p := record.ParkedCommand{Cause: c.Cause, CommandID: c.ID, Partition: rec.Partition, Stream: c.Address().Key(), Offset: rec.Offset, Automatic: automatic, ParkedAt: time.Now()}
+	p := record.ParkedCommand{
+		Cause:     c.Cause,
+		CommandID: c.ID,
+		Partition: rec.Partition,
+		Stream:    c.Address().Key(),
+		Offset:    rec.Offset,
+		Automatic: automatic,
+		ParkedAt:  time.Now(),
+	}
 	commit(t, log, p.Record(topology.TopicsOf("", "customer").Parked))
 }
 
@@ -26,7 +34,8 @@ func TestParkedCommandsAreSentAgain(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", paid("o-1", "ada"))
 	cfg := config(t, log)
-	cfg.From, cfg.ResendAfter = reactor.Start, 5*time.Millisecond
+	cfg.From = reactor.Start
+	cfg.ResendAfter = 5 * time.Millisecond
 	r, _ := start(t, cfg)
 	await := func(n int) []*kgo.Record {
 		t.Helper()
@@ -35,19 +44,24 @@ func TestParkedCommandsAreSentAgain(t *testing.T) {
 		if len(all) != n || len(ids(all)) != 1 {
 			t.Fatalf("want %d commands with the same ID: %v", n, ids(all))
 		}
+
 		return all
 	}
 	park(t, log, await(1)[0], true)
 	park(t, log, await(2)[1], false) // now it waits for an operator
-	if list := parked(t, r); len(list) != 1 || list[0].Source != reactors.Commands || list[0].Stream != "ada" || list[0].Attempts != 2 {
+	if list := parked(t, r); len(list) != 1 || list[0].Source != reactors.Commands || list[0].Stream != "ada" ||
+		list[0].Attempts != 2 {
 		t.Fatalf("parked: %+v", list)
 	}
+
 	if n, err := r.Retry(t.Context(), "", ""); n != 1 || err != nil {
 		t.Fatalf("Retry: %d, %v", n, err)
 	}
+
 	await(3)
 	if n, err := r.Drop(t.Context(), "customer", "ada"); n != 1 || err != nil {
 		t.Fatalf("Drop: %d, %v", n, err)
 	}
+
 	hasParked(t, r)
 }

@@ -53,6 +53,7 @@ func (s *stands) add(all []*stand) {
 	if s.m == nil {
 		s.m = map[topicPartition]*stand{}
 	}
+
 	for _, st := range all {
 		s.m[st.topicPartition] = st
 	}
@@ -76,6 +77,7 @@ func (s *stands) all() []*stand {
 	for _, st := range s.m {
 		out = append(out, st)
 	}
+
 	return out
 }
 
@@ -85,6 +87,7 @@ func (s *stands) parked() int {
 	for _, st := range s.all() {
 		n += st.streams.Load()
 	}
+
 	return int(n)
 }
 
@@ -97,17 +100,25 @@ func (t *transactor) take(ctx context.Context, offsets map[string]map[int32]kgo.
 		aggregate := t.r.topics[topic]
 		for n, o := range partitions {
 			if o.EpochOffset().Offset < 0 {
-				return fmt.Errorf("%w: reactor %s no longer has a committed offset on %s/%d", event.ErrConfig, t.r.cfg.Name, topic, n)
+				return fmt.Errorf("%w: reactor %s no longer has a committed offset on %s/%d",
+					event.ErrConfig, t.r.cfg.Name, topic, n)
 			}
-			st := &stand{topicPartition: topicPartition{topic, n}, aggregate: aggregate, parked: topicPartition{topology.TopicsOf(t.r.cfg.Prefix, aggregate).Parked, n},
-				parking: newParking(t.r.cfg.Name)}
+
+			st := &stand{
+				topicPartition: topicPartition{topic, n},
+				aggregate:      aggregate,
+				parked:         topicPartition{topology.TopicsOf(t.r.cfg.Prefix, aggregate).Parked, n},
+				parking:        newParking(t.r.cfg.Name),
+			}
 			all = append(all, st)
 			reading.Go(func() error { return t.catchUp(ctx, st, t.unblock(st.parked)) })
 		}
 	}
+
 	if err := reading.Wait(); err != nil {
 		return err
 	}
+
 	t.r.stands.add(all)
 	return nil
 }
@@ -119,12 +130,15 @@ func (t *transactor) catchUp(ctx context.Context, st *stand, stuck func(context.
 	if err != nil {
 		return err
 	}
+
 	if span.To > span.From {
 		if err := partitionlog.Read(ctx, t.r.cfg.Client, span, stuck, st.parking.fold); err != nil {
 			return fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
 		}
+
 		st.parking.next = span.To
 	}
+
 	st.stale = false
 	st.changed()
 	return nil
@@ -137,11 +151,14 @@ func (t *transactor) ahead(ctx context.Context, st *stand) (partitionlog.Span, e
 	if err != nil {
 		return partitionlog.Span{}, fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
 	}
+
 	span := partitionlog.Span{Topic: p.topic, Partition: p.partition, From: st.parking.next, To: end[p.topic]}
 	if span.To < span.From {
-		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers to parked events; check the brokers first",
+		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers "+
+			"to parked events; check the brokers first",
 			event.ErrCorrupt, t.r.cfg.Name, p.topic, p.partition, span.To, span.From)
 	}
+
 	return span, nil
 }
 
@@ -149,8 +166,10 @@ func (t *transactor) ahead(ctx context.Context, st *stand) (partitionlog.Span, e
 func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := t.r.hanging(t.admin).Unblock(ctx, p.topic, p.partition); err != nil && ctx.Err() == nil {
-			t.r.cfg.Logger.Warn("cannot end a departed member's transaction; waiting until it times out", "topic", p.topic, "partition", p.partition, "error", err)
+			t.r.cfg.Logger.Warn("cannot end a departed member's transaction; waiting until it times out",
+				"topic", p.topic, "partition", p.partition, "error", err)
 		}
+
 		return nil
 	}
 }
@@ -163,6 +182,7 @@ func (t *transactor) look(ctx context.Context) error {
 		if len(st.parking.lots) == 0 {
 			continue
 		}
+
 		span, err := t.ahead(ctx, st)
 		if err == nil && span.To > span.From {
 			var settled bool
@@ -170,6 +190,7 @@ func (t *transactor) look(ctx context.Context) error {
 				err = t.catchUp(ctx, st, nil)
 			}
 		}
+
 		if errors.Is(err, event.ErrCorrupt) {
 			return err
 		}
@@ -177,5 +198,6 @@ func (t *transactor) look(ctx context.Context) error {
 			t.r.cfg.Logger.Warn("reading the marks of parked events failed; retrying", "error", err)
 		}
 	}
+
 	return nil
 }

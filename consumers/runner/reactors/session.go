@@ -1,6 +1,7 @@
 package reactors
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -50,7 +49,12 @@ func (r *Reactor) session(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t := transactor{r: r, admin: admin, gate: &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }}}
+
+	t := transactor{
+		r:     r,
+		admin: admin,
+		gate:  &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }},
+	}
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	s, err := kafkaclient.NewSession(append(append([]kgo.Opt{}, r.cfg.Client...),
@@ -77,7 +81,10 @@ func (r *Reactor) session(ctx context.Context) error {
 			r.mu.status.Joined = true
 		}),
 		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { r.stands.keep(nil) }),
-		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+		kgo.AdjustFetchOffsetsFn(func(
+			ctx context.Context,
+			offsets map[string]map[int32]kgo.Offset,
+		) (map[string]map[int32]kgo.Offset, error) {
 			err := t.begin(ctx, offsets)
 			if err == nil {
 				err = t.take(ctx, offsets)
@@ -85,6 +92,7 @@ func (r *Reactor) session(ctx context.Context) error {
 			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
 				cancel(err)
 			}
+
 			return offsets, err
 		}),
 	)...)
@@ -95,7 +103,9 @@ func (r *Reactor) session(ctx context.Context) error {
 	defer func() {
 		m := txn.Member{Client: s.Client(), Kill: kill, Kafka: r.cfg.Client, Group: r.group, Within: leaveWithin}
 		if err := m.Leave(); err != nil {
-			r.cfg.Logger.Info("leaving the consumer group failed; its other members wait until this one's session times out", "reactor", r.cfg.Name, "error", err)
+			r.cfg.Logger.Info(
+				"leaving the consumer group failed; its other members wait until this one's session times out",
+				"reactor", r.cfg.Name, "error", err)
 		}
 	}()
 	// Get the producer ID now, not with the first record. This aborts a transaction that an earlier session left
@@ -103,12 +113,14 @@ func (r *Reactor) session(ctx context.Context) error {
 	if _, _, err := s.Client().ProducerID(ctx); err != nil {
 		return fmt.Errorf("%w: reactor %s: take over its transactional ID: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
+
 	t.s = s
 	for ctx.Err() == nil {
 		if err := cmp.Or(t.once(ctx), t.gate.Check()); err != nil {
 			return err
 		}
 	}
+
 	return context.Cause(ctx)
 }
 
@@ -124,22 +136,29 @@ func (t *transactor) begin(ctx context.Context, offsets map[string]map[int32]kgo
 			}
 		}
 	}
+
 	if len(begins) == 0 {
 		return nil
 	}
+
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = t.r.group
-	req.MemberID, req.Generation = t.member.id, t.member.generation
+	req.MemberID = t.member.id
+	req.Generation = t.member.generation
 	for topic, partitions := range begins {
 		rt := kmsg.NewOffsetCommitRequestTopic()
 		rt.Topic = topic
 		for n, o := range partitions {
 			rp := kmsg.NewOffsetCommitRequestTopicPartition()
-			rp.Partition, rp.Offset, rp.Metadata = n, o.At, kmsg.StringPtr(o.Metadata)
+			rp.Partition = n
+			rp.Offset = o.At
+			rp.Metadata = kmsg.StringPtr(o.Metadata)
 			rt.Partitions = append(rt.Partitions, rp)
 		}
+
 		req.Topics = append(req.Topics, rt)
 	}
+
 	resp, err := req.RequestWith(ctx, t.admin)
 	if err == nil {
 		for _, topic := range resp.Topics {
@@ -148,9 +167,11 @@ func (t *transactor) begin(ctx context.Context, offsets map[string]map[int32]kgo
 			}
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, t.r.cfg.Name, err)
 	}
+
 	t.r.cfg.Logger.Info("start offsets were committed", "partitions", len(begins.Sorted()))
 	return nil
 }
@@ -165,11 +186,13 @@ func (r *Reactor) wrote(ctx context.Context, adm *kadm.Client) (kadm.TopicsSet, 
 	if err != nil {
 		return nil, fmt.Errorf("%w: reactor %s: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
+
 	for target, partitions := range r.partitions {
 		for n := range partitions {
 			in.Add(topology.TopicsOf(r.cfg.Prefix, target).Commands, n)
 		}
 	}
+
 	return in, nil
 }
 
@@ -191,7 +214,8 @@ type transactor struct {
 	lookedAt time.Time
 	// committed reports whether the last transaction was committed.
 	committed bool
-	// ended is when the last transaction for polled events ended. awaited means that somebody waits for what follows from them.
+	// ended is when the last transaction for polled events ended. awaited means that somebody waits for what follows
+	// from them.
 	ended   time.Time
 	awaited bool
 	// passed is since when offsets of unwanted events have been waiting to be committed; zero if there are none.
@@ -207,11 +231,13 @@ func (t *transactor) once(ctx context.Context) error {
 	if ctx.Err() != nil || fetches.IsClientClosed() {
 		return context.Cause(ctx)
 	}
+
 	for _, fe := range fetches.Errors() {
 		if !errors.Is(fe.Err, context.DeadlineExceeded) {
 			return fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, fe.Topic, fe.Partition, fe.Err)
 		}
 	}
+
 	if t.wantsNone(fetches) {
 		t.pass(ctx, fetches.NumRecords())
 	} else if err := t.batch(ctx, fetches); err != nil || !t.committed {
@@ -219,27 +245,33 @@ func (t *transactor) once(ctx context.Context) error {
 	} else {
 		t.gather(ctx, fetches.NumRecords())
 	}
+
 	if t.r.stands.parked() == 0 || time.Since(t.lookedAt) < t.r.cfg.ParkedEvery {
 		return nil
 	}
+
 	if err := t.look(ctx); err != nil {
 		return err
 	}
+
 	return t.drain(ctx)
 }
 
 const (
-	// A reactor is busy if two transactions end within busyWithin. It then pauses for gatherFor, unless the second had gatherBelow records.
+	// A reactor is busy if two transactions end within busyWithin. It then pauses for gatherFor, unless the second had
+	// gatherBelow records.
 	busyWithin  = 100 * time.Millisecond
 	gatherFor   = 40 * time.Millisecond
 	gatherBelow = 100
 )
 
-// gather lets the next batch of a busy reactor grow. Each of its transactions causes one of a processor, and one of the read models, and
-// they cost the same for one command as for a hundred. It does not pause while a caller awaits reactions.
+// gather lets the next batch of a busy reactor grow. Each of its transactions causes one of a processor, and one of the
+// read models, and they cost the same for one command as for a hundred. It does not pause while a caller awaits
+// reactions.
 func (t *transactor) gather(ctx context.Context, records int) {
 	busy := time.Since(t.ended) < busyWithin && records < gatherBelow && !t.awaited
-	if t.ended, t.awaited = time.Now(), false; busy {
+	t.ended, t.awaited = time.Now(), false
+	if busy {
 		_ = backoff.Sleep(ctx, gatherFor) // the next poll notices if ctx has ended
 	}
 }

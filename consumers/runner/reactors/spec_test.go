@@ -28,7 +28,10 @@ func TestSpec(t *testing.T) {
 		reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 			return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{Order: string(e.Stream)}
 		}),
-		reactor.OnEach(func(e *event.Recorded, paid *orderv1.OrderPaid) iter.Seq2[event.StreamID, *orderv1.AnnotateOrder] {
+		reactor.OnEach(func(
+			e *event.Recorded,
+			paid *orderv1.OrderPaid,
+		) iter.Seq2[event.StreamID, *orderv1.AnnotateOrder] {
 			return func(yield func(event.StreamID, *orderv1.AnnotateOrder) bool) {
 				for range paid.GetUnits() {
 					if !yield(e.Stream, &orderv1.AnnotateOrder{}) {
@@ -38,12 +41,22 @@ func TestSpec(t *testing.T) {
 			}
 		}),
 	}}
-	react := reactors.ReactionOf(s, map[string]*aggregates.Type{"customer.v1.RecordPurchase": {Name: "customer"}, "order.v1.AnnotateOrder": {Name: "order"}})
+	react := reactors.ReactionOf(s, map[string]*aggregates.Type{
+		"customer.v1.RecordPurchase": {Name: "customer"},
+		"order.v1.AnnotateOrder":     {Name: "order"},
+	})
 	for name, tc := range map[string]struct {
 		body any
 		want []string
 	}{
-		"all":          {&orderv1.OrderPaid{Customer: "ada", Units: 2}, []string{"customer/ada customer.v1.RecordPurchase 5", "order/o-1 order.v1.AnnotateOrder 0", "order/o-1 order.v1.AnnotateOrder 0"}},
+		"all": {
+			&orderv1.OrderPaid{Customer: "ada", Units: 2},
+			[]string{
+				"customer/ada customer.v1.RecordPurchase 5",
+				"order/o-1 order.v1.AnnotateOrder 0",
+				"order/o-1 order.v1.AnnotateOrder 0",
+			},
+		},
 		"no stream":    {&orderv1.OrderPaid{Units: 1}, []string{"order/o-1 order.v1.AnnotateOrder 0"}},
 		"other events": {&orderv1.OrderShipped{}, nil},
 	} {
@@ -51,13 +64,16 @@ func TestSpec(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got []string
 		for _, c := range commands {
 			if c.ContentType != "application/protobuf" || c.Data == nil {
 				t.Errorf("%s: the body of %+v", name, c)
 			}
+
 			got = append(got, c.To.Aggregate+"/"+string(c.To.Stream)+" "+c.Type+" "+string(rune('0'+len(c.Data))))
 		}
+
 		if diff := cmp.Diff(tc.want, got); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
@@ -81,6 +97,7 @@ func TestFirst(t *testing.T) {
 			t.Errorf("from the %s: %d commands, want %d", first, n, want)
 		}
 	}
+
 	refuses := func(log *logtest.Log, what string) {
 		t.Helper()
 		cfg := config(t, log)
@@ -89,7 +106,9 @@ func TestFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
+
+		if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) ||
+			!strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
 			t.Errorf("%s it runs: %v", what, err)
 		}
 	}
@@ -104,6 +123,7 @@ func TestFirst(t *testing.T) {
 	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), "cqrsflow.purchases.v1", offsets); err != nil {
 		t.Fatal(err)
 	}
+
 	refuses(log, "with one offset of two")
 	log = logtest.New(t, 2, "order", "customer")
 	recovered(t, log, orderEvents)
@@ -118,7 +138,9 @@ func TestAnotherAggregate(t *testing.T) {
 	before := config(t, log)
 	before.First = reactor.Start
 	r, _ := start(t, before)
-	logtest.Until(t, "the old version has reacted", func() bool { return len(commands(t, log)) == 1 && r.Status().Joined })
+	logtest.Until(t, "the old version has reacted", func() bool {
+		return len(commands(t, log)) == 1 && r.Status().Joined
+	})
 
 	log.Append(t, "customer", logtest.One("c-1", &customerv1.PurchaseRecorded{Order: "o-1"}))
 	next := before
@@ -150,6 +172,7 @@ func TestUnknownTypeIsNotPassedOver(t *testing.T) {
 	if n := len(commands(t, log)); n != 0 {
 		t.Errorf("%d commands were sent", n)
 	}
+
 	order := *cfg.Aggregates["order"]
 	order.Events = append(slices.Clone(order.Events), "order.v9.Unheard")
 	cfg.Aggregates = map[string]*aggregates.Type{"order": &order}

@@ -3,9 +3,10 @@
 //
 // It is an engine of cqrsflow: programs do not import it, and its API is not promised.
 //
-// The store assigns each version a unique number. A version also has a schema version, which the code defines: the layout of
-// its tables or documents. So the same code can build another version of its schema version, after damage or an accepted data
-// loss, and code with a new schema version builds its own version. A version is first building, then active, then retired.
+// The store assigns each version a unique number. A version also has a schema version, which the code defines: the
+// layout of its tables or documents. So the same code can build another version of its schema version, after damage or
+// an accepted data loss, and code with a new schema version builds its own version. A version is first building, then
+// active, then retired.
 //
 // The request for a new version is recorded in the store (Store.Begin), and repeating it has no effect. Every process
 // that runs projections has a Driver per projection. It checks the store, runs a member of a consumer group for each

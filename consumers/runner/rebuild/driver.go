@@ -67,13 +67,22 @@ func New(cfg Config) (*Driver, error) {
 	if log == nil {
 		log = slog.Default()
 	}
+
 	switch {
 	case cfg.Runner.Name == "", cfg.Store == nil, cfg.Admin == nil:
-		return nil, fmt.Errorf("%w: driver of projection %q: Runner.Name, Store and Admin must be set", event.ErrConfig, cfg.Runner.Name)
+		return nil, fmt.Errorf("%w: driver of projection %q: Runner.Name, Store and Admin must be set",
+			event.ErrConfig, cfg.Runner.Name)
 	case cfg.SchemaVersion < 1:
-		return nil, fmt.Errorf("%w: driver of projection %q: SchemaVersion is %d; it must be 1 or more", event.ErrConfig, cfg.Runner.Name, cfg.SchemaVersion)
+		return nil, fmt.Errorf("%w: driver of projection %q: SchemaVersion is %d; it must be 1 or more",
+			event.ErrConfig, cfg.Runner.Name, cfg.SchemaVersion)
 	}
-	d := &Driver{cfg: cfg, log: log.With("projection", cfg.Runner.Name), wake: make(chan struct{}, 1), failed: make(chan error, 1)}
+
+	d := &Driver{
+		cfg:    cfg,
+		log:    log.With("projection", cfg.Runner.Name),
+		wake:   make(chan struct{}, 1),
+		failed: make(chan error, 1),
+	}
 	d.mu.running = map[int]*running{}
 	return d, nil
 }
@@ -91,6 +100,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		if again {
 			continue
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -117,6 +127,7 @@ func (d *Driver) look(ctx context.Context) (again bool) {
 	if err != nil {
 		return false
 	}
+
 	d.settle(versions)
 	fine := true
 	defer func() {
@@ -128,12 +139,14 @@ func (d *Driver) look(ctx context.Context) (again bool) {
 		if !d.feeds(v) {
 			continue
 		}
+
 		r, err := d.runs(ctx, v)
 		if err != nil {
 			fine = false
 			d.note(ctx, fmt.Sprintf("version %d cannot be fed", v.Number), err)
 			continue
 		}
+
 		r.Exact(v.State == Building)
 		if ready, _ := r.Ready(); ready && !r.indexed {
 			if err := d.cfg.Store.Index(ctx, v.Number); err != nil {
@@ -141,27 +154,34 @@ func (d *Driver) look(ctx context.Context) (again bool) {
 				d.note(ctx, fmt.Sprintf("version %d cannot be indexed", v.Number), err)
 				continue
 			}
+
 			r.indexed = true
 		}
+
 		if v.State != Building || !r.indexed || !d.switching.may(v.Number, time.Now()) {
 			continue
 		}
+
 		began := time.Now()
 		switched, err := d.cfg.Store.Switch(ctx, v.Number, d.ends)
 		if !switched {
 			d.switching.tried(began, time.Now())
 		}
+
 		if err != nil {
 			fine = false
 			d.note(ctx, fmt.Sprintf("version %d cannot be switched to", v.Number), err)
 			continue
 		}
+
 		if !switched {
 			continue
 		}
+
 		d.log.Info("readers see another version now", "version", v.Number)
 		return true
 	}
+
 	return false
 }
 
@@ -175,14 +195,17 @@ func (d *Driver) versions(ctx context.Context) ([]Version, error) {
 			d.note(ctx, gone+", and cannot be recreated", err)
 			return nil, err
 		}
+
 		versions, err = d.cfg.Store.Versions(ctx)
 		if still := d.gone(versions, err); still != "" && err == nil {
 			err = ErrGone
 		}
 	}
+
 	if err != nil {
 		d.note(ctx, "the versions cannot be read", err)
 	}
+
 	return versions, err
 }
 
@@ -195,6 +218,7 @@ func (d *Driver) gone(versions []Version, err error) string {
 	case err == nil && active.Made == "" && d.feeds(active):
 		return fmt.Sprintf("what readers see, version %d, was deleted", active.Number)
 	}
+
 	return ""
 }
 
@@ -205,10 +229,12 @@ func (d *Driver) halt(why string) {
 	if strings.HasPrefix(d.mu.trouble, why) {
 		return
 	}
+
 	d.log.Warn(why + "; it is recreated, and filled from the start of the log")
 	for _, r := range d.mu.running {
 		r.stop()
 	}
+
 	clear(d.mu.running)
 	d.mu.trouble = why
 }
@@ -221,6 +247,7 @@ func (d *Driver) settle(versions []Version) {
 	if active, _ := Of(versions, Active); !d.mu.known && active.SchemaVersion > d.cfg.SchemaVersion {
 		d.log.Error("this program is older than the rows: " + d.older(active))
 	}
+
 	d.mu.known, d.mu.versions = true, versions
 	for number, r := range d.mu.running {
 		i := slices.IndexFunc(versions, func(v Version) bool { return v.Number == number && d.feeds(v) })
@@ -233,6 +260,7 @@ func (d *Driver) settle(versions []Version) {
 		default:
 			d.log.Warn("a version was recreated; it is filled from its checkpoints", "version", number)
 		}
+
 		r.stop()
 		delete(d.mu.running, number)
 	}
@@ -255,10 +283,12 @@ func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
 	if have != nil {
 		return have, nil
 	}
+
 	sink, err := d.cfg.Store.Prepare(ctx, v.Number)
 	if err != nil {
 		return nil, err
 	}
+
 	cfg := d.cfg.Runner
 	cfg.Version, cfg.Sink = v.Number, sink
 	r, err := runner.New(cfg)
@@ -266,9 +296,11 @@ func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
 		d.fail(err)
 		return nil, err
 	}
+
 	if v.State == Building {
 		d.log.Info("a version is being built", "version", v.Number)
 	}
+
 	serving, stop := context.WithCancel(ctx)
 	r.Exact(v.State == Building) // before its first batch
 	d.ended.Go(func() {
@@ -300,10 +332,12 @@ func (d *Driver) note(ctx context.Context, what string, err error) {
 	if ctx.Err() != nil || errors.Is(err, event.ErrNotFound) { // the version was dropped meanwhile
 		return
 	}
+
 	trouble := ""
 	if err != nil {
 		trouble = fmt.Sprintf("%s: %v", what, err)
 	}
+
 	d.mu.Lock()
 	before := d.mu.trouble
 	d.mu.trouble = trouble
@@ -324,6 +358,7 @@ func (d *Driver) Runners() map[int]*runner.Runner {
 	for n, r := range d.mu.running {
 		out[n] = r.Runner
 	}
+
 	return out
 }
 
@@ -351,12 +386,15 @@ func (d *Driver) Ready() (bool, string) {
 	case !known:
 		return false, "the versions are not known yet"
 	case active.SchemaVersion < d.cfg.SchemaVersion:
-		return false, fmt.Sprintf("readers see version %d, of schema version %d; one of this program's schema version, %d, is being built", active.Number, active.SchemaVersion, d.cfg.SchemaVersion)
+		return false, fmt.Sprintf(
+			"readers see version %d, of schema version %d; one of this program's schema version, %d, is being built",
+			active.Number, active.SchemaVersion, d.cfg.SchemaVersion)
 	case active.SchemaVersion > d.cfg.SchemaVersion:
 		return false, d.older(active)
 	case r == nil:
 		return false, cmp.Or(trouble, "the projection is being started")
 	}
+
 	return r.Ready()
 }
 
@@ -364,7 +402,8 @@ func (d *Driver) Ready() (bool, string) {
 func (d *Driver) Waiting() bool {
 	d.mu.Lock()
 	active, _ := Of(d.mu.versions, Active)
-	known, r := d.mu.known, d.mu.running[active.Number]
+	known := d.mu.known
+	r := d.mu.running[active.Number]
 	d.mu.Unlock()
 	return !known || active.SchemaVersion == d.cfg.SchemaVersion && (r == nil || r.Waiting())
 }

@@ -59,15 +59,28 @@ type bed struct {
 // projections returns those of orders first.
 func projections(t testing.TB) []postgres.Projection {
 	t.Helper()
-	return []postgres.Projection{states.Projection(readtest.Collection(t, "order")), states.Projection(readtest.Collection(t, "customer")), shopparts.Sales, history.Projection()}
+	return []postgres.Projection{
+		states.Projection(readtest.Collection(t, "order")),
+		states.Projection(readtest.Collection(t, "customer")),
+		shopparts.Sales,
+		history.Projection(),
+	}
 }
 
 func newBed(t *testing.T) *bed {
 	t.Helper()
-	b := &bed{t: t, log: logtest.New(t, partitions, "order", "customer"), url: pgtest.URL(t), every: 20 * time.Millisecond, batch: 20}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, pgstore.Models(projections(t)...)...); err != nil {
+	b := &bed{
+		t:     t,
+		log:   logtest.New(t, partitions, "order", "customer"),
+		url:   pgtest.URL(t),
+		every: 20 * time.Millisecond,
+		batch: 20,
+	}
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url},
+		pgstore.Models(projections(t)...)...); err != nil {
 		t.Fatal(err)
 	}
+
 	b.store = b.connect()
 	return b
 }
@@ -78,6 +91,7 @@ func (b *bed) connect() *pgstore.Store {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+
 	b.t.Cleanup(store.Close)
 	return store
 }
@@ -92,10 +106,21 @@ func (b *bed) sell(n int) {
 		b.n++
 		day := timestamppb.New(logtest.Epoch)
 		orders = append(orders, logtest.Command{Stream: id, Outcome: "c-" + id, Events: events(
-			&orderv1.OrderPlaced{Customer: "ada", Total: usd, PlacedAt: day, Lines: []*orderv1.LineItem{{Sku: "cd", Quantity: 1, Total: usd}}},
+			&orderv1.OrderPlaced{
+				Customer: "ada",
+				Total:    usd,
+				PlacedAt: day,
+				Lines:    []*orderv1.LineItem{{Sku: "cd", Quantity: 1, Total: usd}},
+			},
 			&orderv1.OrderPaid{Customer: "ada", Total: usd, Units: 1, PaidAt: day})})
-		customers = append(customers, logtest.One("ada", &customerv1.PurchaseRecorded{Order: id, Total: usd, Units: 1, PurchasedAt: day}))
+		customers = append(customers, logtest.One("ada", &customerv1.PurchaseRecorded{
+			Order:       id,
+			Total:       usd,
+			Units:       1,
+			PurchasedAt: day,
+		}))
 	}
+
 	b.log.Append(b.t, "order", orders...)
 	b.log.Append(b.t, "customer", customers...)
 }
@@ -136,6 +161,7 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+
 	b.t.Cleanup(client.Close)
 	p := &process{drivers: map[string]*rebuild.Driver{}}
 	shared := runner.NewFeed(b.log.Client(), slog.New(slog.NewTextHandler(&p.log, nil)))
@@ -147,16 +173,33 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		config, err := projection.Config(runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(b.t, "order", "customer"),
-			BatchRecords: b.batch, Shared: shared, ParkedEvery: 20 * time.Millisecond, EndsEvery: 50 * time.Millisecond, RetryMin: 5 * time.Millisecond,
-			SessionTimeout: 6 * time.Second, Logger: slog.New(slog.NewTextHandler(&p.log, nil))})
+
+		config, err := projection.Config(runner.Config{
+			Client:         b.log.Client(),
+			Aggregates:     logtest.Types(b.t, "order", "customer"),
+			BatchRecords:   b.batch,
+			Shared:         shared,
+			ParkedEvery:    20 * time.Millisecond,
+			EndsEvery:      50 * time.Millisecond,
+			RetryMin:       5 * time.Millisecond,
+			SessionTimeout: 6 * time.Second,
+			Logger:         slog.New(slog.NewTextHandler(&p.log, nil)),
+		})
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		d, err := rebuild.New(rebuild.Config{Runner: config, SchemaVersion: projection.Model.SchemaVersion(), Store: versions, Admin: kadm.NewClient(client), Every: b.every})
+
+		d, err := rebuild.New(rebuild.Config{
+			Runner:        config,
+			SchemaVersion: projection.Model.SchemaVersion(),
+			Store:         versions,
+			Admin:         kadm.NewClient(client),
+			Every:         b.every,
+		})
 		if err != nil {
 			b.t.Fatal(err)
 		}
+
 		p.drivers[projection.Model.Name()] = d
 		wg.Go(func() {
 			if err := d.Run(ctx); err != nil {
@@ -164,6 +207,7 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 			}
 		})
 	}
+
 	b.processes = append(b.processes, p)
 	var once sync.Once
 	p.stop = func() { once.Do(func() { cancel(); wg.Wait() }) }
@@ -179,6 +223,7 @@ func (p *process) await(t *testing.T) {
 				return false
 			}
 		}
+
 		return true
 	})
 }
@@ -191,9 +236,11 @@ func (b *bed) versions(name string) *pgstore.Versions {
 			if err != nil {
 				b.t.Fatal(err)
 			}
+
 			return v
 		}
 	}
+
 	b.t.Fatal("no projection", name)
 	return nil
 }
@@ -207,8 +254,10 @@ func (b *bed) rebuild(names ...string) (await func()) {
 		if err != nil {
 			b.t.Fatal(err)
 		}
+
 		want[name] = v.Number
 	}
+
 	return func() {
 		b.t.Helper()
 		for _, name := range names {
@@ -217,6 +266,7 @@ func (b *bed) rebuild(names ...string) (await func()) {
 				if err != nil {
 					b.t.Fatal(err)
 				}
+
 				active, _ := rebuild.Of(all, rebuild.Active)
 				return active.Number == want[name]
 			})
@@ -231,9 +281,11 @@ func (b *bed) ints(sql string, n int) []int64 {
 	for i := range out {
 		into[i] = &out[i]
 	}
+
 	if err := b.store.Pool().QueryRow(b.t.Context(), sql).Scan(into...); err != nil {
 		b.t.Fatal(err)
 	}
+
 	return out
 }
 
@@ -248,6 +300,7 @@ func TestIndexesOfFilledVersions(t *testing.T) {
 	if n := indexes(1); n != 0 {
 		t.Fatalf("%d indexes on an empty table", n)
 	}
+
 	b.process().await(t)
 	logtest.Until(t, "the first version is indexed", func() bool { return indexes(1) == want })
 	b.rebuild("orders")()
@@ -287,6 +340,7 @@ func (b *bed) exact(when string) {
 				b.t.Fatalf("%s: %v, want %v", when, got, want)
 			}
 		}
+
 		return cmp.Equal(got, want)
 	})
 }
@@ -315,6 +369,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 					return
 				}
 			}
+
 			last = got
 		}
 	})
@@ -331,13 +386,17 @@ func TestRebuildUnderLoad(t *testing.T) {
 	two.await(t)
 	three.await(t)
 	for _, d := range two.drivers {
-		logtest.Until(t, "the old version's runner has ended", func() bool { return len(d.Runners()) == 1 && d.Runners()[2] != nil })
+		logtest.Until(t, "the old version's runner has ended", func() bool {
+			return len(d.Runners()) == 1 && d.Runners()[2] != nil
+		})
 	}
+
 	for _, name := range everything {
 		if err := b.versions(name).Drop(t.Context(), 1); err != nil {
 			t.Error(err)
 		}
 	}
+
 	b.sell(10)
 	b.exact("after dropping")
 }
@@ -353,14 +412,21 @@ func TestRebuildRepairsAStoppedProjection(t *testing.T) {
 	for i := range 10 {
 		b.log.Abort(t, "customer", logtest.One(fmt.Sprint("c-", i), &customerv1.PurchaseRecorded{}))
 	}
-	for _, damage := range []string{"next_offset = next_offset + 1000", "topic_id = '00000000-0000-0000-0000-000000000001'"} {
-		if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.checkpoints c SET `+damage+` FROM cqrsflow_meta.projections p
+
+	for _, damage := range []string{
+		"next_offset = next_offset + 1000",
+		"topic_id = '00000000-0000-0000-0000-000000000001'",
+	} {
+		if _, err := b.store.Pool().Exec(t.Context(),
+			`UPDATE cqrsflow_meta.checkpoints c SET `+damage+` FROM cqrsflow_meta.projections p
 			WHERE p.projection = c.projection AND p.active_version = c.version`); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_views.orders`); err != nil {
 			t.Fatal(err)
 		}
+
 		p := b.process()
 		logtest.Until(t, "the projections have stopped", func() bool {
 			for _, d := range p.drivers {
@@ -368,6 +434,7 @@ func TestRebuildRepairsAStoppedProjection(t *testing.T) {
 					return false
 				}
 			}
+
 			return true
 		})
 		b.rebuild(everything...)()
@@ -386,15 +453,19 @@ func TestCancelledWhileItRuns(t *testing.T) {
 	p.await(t)
 	v := b.versions("orders")
 	// The new version cannot catch up, because its tables cannot be created.
-	if _, err := b.store.Pool().Exec(t.Context(), `CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+	if _, err := b.store.Pool().Exec(t.Context(),
+		`CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
 			IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE schema_name = 'cqrsflow_orders_v2') THEN RAISE 'no tables here'; END IF;
 		END $$;
-		CREATE EVENT TRIGGER refuse ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION refuse()`); err != nil {
+		CREATE EVENT TRIGGER refuse ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION refuse()`); err !=
+		nil {
 		t.Fatal(err)
 	}
+
 	if _, _, err := v.Begin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	logtest.Until(t, "the driver has tried", func() bool {
 		p.drivers["orders"].Wake()
 		return b.ints(`SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_orders_v2'`, 1)[0] > 0
@@ -402,6 +473,7 @@ func TestCancelledWhileItRuns(t *testing.T) {
 	if _, err := v.Cancel(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	logtest.Until(t, "only the active version is fed", func() bool {
 		r := p.drivers["orders"].Runners()
 		return len(r) == 1 && r[1] != nil
@@ -419,8 +491,12 @@ func TestVerify(t *testing.T) {
 	p.await(t)
 	verify := func(p postgres.Projection) pgstore.Comparison {
 		t.Helper()
-		got, err := b.store.Verify(t.Context(), p, runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(t, "order", "customer"),
-			SessionTimeout: 6 * time.Second, Logger: slog.New(slog.DiscardHandler)}, func(done, total int64) {
+		got, err := b.store.Verify(t.Context(), p, runner.Config{
+			Client:         b.log.Client(),
+			Aggregates:     logtest.Types(t, "order", "customer"),
+			SessionTimeout: 6 * time.Second,
+			Logger:         slog.New(slog.DiscardHandler),
+		}, func(done, total int64) {
 			if done == total {
 				b.sell(1)
 			}
@@ -428,6 +504,7 @@ func TestVerify(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return got
 	}
 	for _, p := range projections(t) {
@@ -435,32 +512,48 @@ func TestVerify(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	}
-	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_orders_v1.states SET version = 9, state = jsonb_set(state, '{lines,0,quantity}', '2') WHERE id = 'o-1'; DELETE FROM cqrsflow_orders_v1.states WHERE id = 'o-2';
+
+	if _, err := b.store.Pool().Exec(t.Context(),
+		`UPDATE cqrsflow_orders_v1.states SET version = 9, state = jsonb_set(state, '{lines,0,quantity}', '2') WHERE id = 'o-1'; DELETE FROM cqrsflow_orders_v1.states WHERE id = 'o-2';
 		INSERT INTO cqrsflow_orders_v1.states SELECT 'o-nobody', tenant, version, owner, state, created_at, updated_at, snapshot, bytes, words FROM cqrsflow_orders_v1.states WHERE id = 'o-5';
 		UPDATE cqrsflow_history_v1.events SET data = '\x00' WHERE stream = 'o-4' AND version = 2`); err != nil {
 		t.Fatal(err)
 	}
+
 	got := verify(projections(t)[0])
-	if got.Drift != 3 || len(got.Differences) != 3 || !contains(got.Differences[0].String(), "states o-1: state is") || !contains(got.Differences[0].Detail, "version is 9, not 2") ||
-		got.Differences[1].String() != "states o-2: it is missing" || got.Differences[2].String() != "states o-nobody: the log has no such row" {
+	if got.Drift != 3 || len(got.Differences) != 3 || !contains(got.Differences[0].String(), "states o-1: state is") ||
+		!contains(got.Differences[0].Detail, "version is 9, not 2") ||
+		got.Differences[1].String() != "states o-2: it is missing" ||
+		got.Differences[2].String() != "states o-nobody: the log has no such row" {
 		t.Errorf("%+v", got)
 	}
-	if got := verify(projections(t)[3]); got.Drift != 1 || got.Differences[0].Key != `["order", "o-4", "", 2]` || !contains(got.Differences[0].Detail, "data is") {
+
+	if got := verify(projections(t)[3]); got.Drift != 1 || got.Differences[0].Key != `["order", "o-4", "", 2]` ||
+		!contains(got.Differences[0].Detail, "data is") {
 		t.Errorf("%+v", got)
 	}
+
 	// One that cannot end says so, instead of waiting for ever.
 	p.stop()
-	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 1000 WHERE projection = 'orders' AND partition = 0`); err != nil {
+	if _, err := b.store.Pool().Exec(t.Context(),
+		`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 1000 WHERE projection = 'orders' AND partition = 0`); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.store.Verify(t.Context(), projections(t)[0], runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(t, "order"), SessionTimeout: 6 * time.Second,
-		Logger: slog.New(slog.DiscardHandler)}, func(int64, int64) {
-		if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_meta.versions WHERE state = 'verifying'`); err != nil {
+
+	if _, err := b.store.Verify(t.Context(), projections(t)[0], runner.Config{
+		Client:         b.log.Client(),
+		Aggregates:     logtest.Types(t, "order"),
+		SessionTimeout: 6 * time.Second,
+		Logger:         slog.New(slog.DiscardHandler),
+	}, func(int64, int64) {
+		if _, err := b.store.Pool().Exec(t.Context(),
+			`DELETE FROM cqrsflow_meta.versions WHERE state = 'verifying'`); err != nil {
 			t.Error(err)
 		}
 	}); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("another verification has begun: %v", err)
 	}
+
 	if n := b.ints(`SELECT count(*), (SELECT count(*) FROM cqrsflow_meta.versions), (SELECT count(*) FROM pg_namespace WHERE nspname ~ '_v[0-9]+$') FROM cqrsflow_meta.projections`, 3); n[0] != n[1] || n[0] != n[2] {
 		t.Errorf("there are %d projections, %d versions and %d schemas", n[0], n[1], n[2])
 	}
@@ -470,23 +563,43 @@ func TestVerify(t *testing.T) {
 func TestVerifyComparesNumbersExactly(t *testing.T) {
 	b := newBed(t)
 	b.sell(3)
-	numbers := postgres.Projection{Aggregates: []string{"order"}, Model: postgres.Spec{Name: "numbers", SchemaVersion: 1,
-		Migrations: fstest.MapFS{"00001_numbers.sql": {Data: []byte("-- +goose Up\nCREATE TABLE numbers (id text PRIMARY KEY, large bigint, zero float8, state jsonb);")}},
-		On: []postgres.Handler{postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
-			q.Queue(`INSERT INTO numbers VALUES ($1, 9223372036854775807, '-0', '[9223372036854775807, -0.0]')`, string(e.Stream))
-		})}}.Model()}
+	numbers := postgres.Projection{
+		Aggregates: []string{"order"},
+		Model: postgres.Spec{
+			Name: "numbers", SchemaVersion: 1,
+			Migrations: fstest.MapFS{
+				"00001_numbers.sql": {
+					Data: []byte("-- +goose Up\nCREATE TABLE numbers (id text PRIMARY KEY, large bigint, zero " +
+						"float8, state jsonb);"),
+				},
+			},
+			On: []postgres.Handler{postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
+				q.Queue(`INSERT INTO numbers VALUES ($1, 9223372036854775807, '-0', '[9223372036854775807, -0.0]')`,
+					string(e.Stream))
+			})},
+		}.Model(),
+	}
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, numbers.Model); err != nil {
 		t.Fatal(err)
 	}
+
 	b.program(numbers).await(t)
-	logtest.Until(t, "there are three rows", func() bool { return b.ints(`SELECT count(*) FROM cqrsflow_views.numbers`, 1)[0] == 3 })
+	logtest.Until(t, "there are three rows", func() bool {
+		return b.ints(`SELECT count(*) FROM cqrsflow_views.numbers`, 1)[0] == 3
+	})
 	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.numbers SET large = large - 1 WHERE id = 'o-1';
 		UPDATE cqrsflow_views.numbers SET state = '[9223372036854775806, -0.0]' WHERE id = 'o-2'`); err != nil {
 		t.Fatal(err)
 	}
-	got, err := b.store.Verify(t.Context(), numbers, runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(t, "order"),
-		SessionTimeout: 6 * time.Second, Logger: slog.New(slog.DiscardHandler)}, nil)
-	if err != nil || got.Rows != 3 || got.Drift != 2 || got.Differences[0].String() != "numbers o-1: large is 9223372036854775806, not 9223372036854775807" ||
+
+	got, err := b.store.Verify(t.Context(), numbers, runner.Config{
+		Client:         b.log.Client(),
+		Aggregates:     logtest.Types(t, "order"),
+		SessionTimeout: 6 * time.Second,
+		Logger:         slog.New(slog.DiscardHandler),
+	}, nil)
+	if err != nil || got.Rows != 3 || got.Drift != 2 ||
+		got.Differences[0].String() != "numbers o-1: large is 9223372036854775806, not 9223372036854775807" ||
 		got.Differences[1].Key != "o-2" {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -498,15 +611,22 @@ func TestOldOutcomesAreKept(t *testing.T) {
 	b.sell(3)
 	p := b.process()
 	p.await(t)
-	if _, err := b.store.Pool().Exec(t.Context(), `INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, recorded_time, partition, command_offset, outcome_offset, parked)
+	if _, err := b.store.Pool().Exec(t.Context(),
+		`INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, recorded_time, partition, command_offset, outcome_offset, parked)
 		VALUES ('order', 'o-0', 'old', 2, 0, false, now(), 99, 1, 1, false)`); err != nil {
 		t.Fatal(err)
 	}
-	got, err := b.store.Verify(t.Context(), projections(t)[3], runner.Config{Client: b.log.Client(), Aggregates: logtest.Types(t, "order", "customer"),
-		SessionTimeout: 6 * time.Second, Logger: slog.New(slog.DiscardHandler)}, nil)
+
+	got, err := b.store.Verify(t.Context(), projections(t)[3], runner.Config{
+		Client:         b.log.Client(),
+		Aggregates:     logtest.Types(t, "order", "customer"),
+		SessionTimeout: 6 * time.Second,
+		Logger:         slog.New(slog.DiscardHandler),
+	}, nil)
 	if err != nil || got.Drift != 0 {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	b.rebuild("history")()
 	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE command_id = 'old'`, 1)[0]; n != 1 {
 		t.Errorf("%d old outcomes are left", n)
@@ -522,6 +642,7 @@ func (l later) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if err := l.Model.Apply(ctx, tx, b); err != nil {
 		return err
 	}
+
 	_, err := tx.Exec(ctx, markLater)
 	return err
 }
@@ -533,9 +654,9 @@ func (l later) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current
 
 const markLater = `UPDATE states SET state = state || '{"cancelReason": "later"}'`
 
-// A program with a later schema version starts beside the old one. Readers see the old rows, which the old program keeps up to
-// date, until the new ones are complete. The old program then stops, and Ready returns the command for returning to
-// it, which the test runs.
+// A program with a later schema version starts beside the old one. Readers see the old rows, which the old program
+// keeps up to date, until the new ones are complete. The old program then stops, and Ready returns the command for
+// returning to it, which the test runs.
 func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 	b := newBed(t)
 	b.sell(50)
@@ -546,23 +667,28 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, projection.Model); err != nil {
 		t.Fatal(err)
 	}
+
 	b.sell(5)
 	b.exact("before the new program runs")
 	after := b.program(projection)
 	after.await(t)
 	b.exact("after the switch")
-	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' IS DISTINCT FROM 'later'`, 1)[0]; n != 0 {
+	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' IS DISTINCT FROM 'later'`,
+		1)[0]; n != 0 {
 		t.Errorf("%d rows are of the old schema version", n)
 	}
+
 	logtest.Until(t, "the old program has noticed", func() bool {
 		ok, why := before.drivers["orders"].Ready()
-		return !ok && contains(why, "later program") && contains(why, "rebuild orders") && len(before.drivers["orders"].Runners()) == 0
+		return !ok && contains(why, "later program") && contains(why, "rebuild orders") &&
+			len(before.drivers["orders"].Runners()) == 0
 	})
 	b.sell(5)
 	b.exact("fed by the new program")
 	outdated := b.process()
 	logtest.Until(t, "an old program says at its start what to do", func() bool {
-		return contains(outdated.log.String(), "this program is older than the rows") && contains(outdated.log.String(), "rebuild orders")
+		return contains(outdated.log.String(), "this program is older than the rows") &&
+			contains(outdated.log.String(), "rebuild orders")
 	})
 	outdated.stop()
 
@@ -581,10 +707,16 @@ func TestQueriesFollowASwitch(t *testing.T) {
 	b.sell(10)
 	p := b.process()
 	p.await(t)
-	waiter, err := readstore.NewWaiter(readstore.WaiterConfig{Pool: b.store.Pool(), Recheck: time.Minute, IdleRecheck: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+	waiter, err := readstore.NewWaiter(readstore.WaiterConfig{
+		Pool:        b.store.Pool(),
+		Recheck:     time.Minute,
+		IdleRecheck: time.Minute,
+		Logger:      slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- waiter.Run(ctx) }()
@@ -600,27 +732,36 @@ func TestQueriesFollowASwitch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return ok
 	}
-	if _, err := b.store.Pool().Exec(t.Context(), `INSERT INTO cqrsflow_meta.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, parked_at)
+	if _, err := b.store.Pool().Exec(t.Context(),
+		`INSERT INTO cqrsflow_meta.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, parked_at)
 		VALUES ('orders', 1, 'order', 'events', 9, 1, 'o-1', 'no', 1, now())`); err != nil {
 		t.Fatal(err)
 	}
+
 	if !isParked() {
 		t.Error("what the active version has parked is not seen")
 	}
+
 	b.rebuild("orders")()
 	if isParked() {
 		t.Error("what a retired version has parked is still seen")
 	}
+
 	// The waiter only reads again when notified, so this shows that it gets the notifications of the new version.
 	e := b.log.Append(t, "order", logtest.One("o-1", &orderv1.OrderShipped{}))[0]
 	waiting, stop := context.WithTimeout(t.Context(), 20*time.Second)
 	defer stop()
-	through, err := waiter.Wait(waiting, readstore.Model{Name: "orders", Aggregates: []string{"order"}}, []event.Position{e.Position()})
+	through, err := waiter.Wait(waiting, readstore.Model{
+		Name:       "orders",
+		Aggregates: []string{"order"},
+	}, []event.Position{e.Position()})
 	if err != nil || len(through) == 0 {
 		t.Errorf("%v, %v", through, err)
 	}
+
 	if v := b.ints(`SELECT version FROM cqrsflow_views.orders WHERE id = 'o-1'`, 1)[0]; v != 3 {
 		t.Errorf("the order is at version %d", v)
 	}

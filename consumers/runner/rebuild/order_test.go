@@ -20,10 +20,16 @@ import (
 // own returns a program's own read model with one view, whose tables have been created.
 func (b *bed) own(name, tables string, on ...postgres.Handler) postgres.Projection {
 	b.t.Helper()
-	m := postgres.Spec{Name: name, SchemaVersion: 1, On: on, Migrations: fstest.MapFS{"00001_tables.sql": {Data: []byte("-- +goose Up\n" + tables)}}}.Model()
+	m := postgres.Spec{
+		Name:          name,
+		SchemaVersion: 1,
+		On:            on,
+		Migrations:    fstest.MapFS{"00001_tables.sql": {Data: []byte("-- +goose Up\n" + tables)}},
+	}.Model()
 	if err := pgstore.Migrate(b.t.Context(), pgstore.Config{URL: b.url}, m); err != nil {
 		b.t.Fatal(err)
 	}
+
 	return postgres.Projection{Model: m}
 }
 
@@ -32,18 +38,22 @@ func (b *bed) number(sql string) (n int) {
 	if err := b.store.Pool().QueryRow(b.t.Context(), sql).Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
+
 	return n
 }
 
 // A member's row is made from its team's, which is of another aggregate type and in any partition.
 func TestMembersFindTheirTeams(t *testing.T) {
 	b := newBed(t)
-	p := b.own("members", "CREATE TABLE team (name text PRIMARY KEY); CREATE TABLE members (id text, team text); CREATE TABLE tries (id text);",
+	p := b.own("members",
+		"CREATE TABLE team (name text PRIMARY KEY); CREATE TABLE members (id text, team text); CREATE TABLE tries "+
+			"(id text);",
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPlaced) {
 			q.Queue(`INSERT INTO team VALUES ($1)`, string(e.Stream))
 		}),
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, joined *customerv1.PurchaseRecorded) {
-			q.Queue(`INSERT INTO members SELECT $1, name FROM team WHERE name = $2`, string(e.Stream), joined.GetOrder())
+			q.Queue(`INSERT INTO members SELECT $1, name FROM team WHERE name = $2`,
+				string(e.Stream), joined.GetOrder())
 			q.Queue(`INSERT INTO tries VALUES ($1)`, string(e.Stream))
 		}))
 	all := 0
@@ -55,9 +65,12 @@ func TestMembersFindTheirTeams(t *testing.T) {
 			for range 2 {
 				all++
 				// The last teams get their members first.
-				members = append([]logtest.Command{logtest.One(fmt.Sprint("m-", all), &customerv1.PurchaseRecorded{Order: team})}, members...)
+				members = append([]logtest.Command{
+					logtest.One(fmt.Sprint("m-", all), &customerv1.PurchaseRecorded{Order: team}),
+				}, members...)
 			}
 		}
+
 		b.log.Append(t, "order", teams...)
 		b.log.Append(t, "customer", members...)
 	}
@@ -78,10 +91,12 @@ func TestMembersFindTheirTeams(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for version := 2; version <= 3; version++ {
 		if _, _, err := versions.Begin(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		logtest.Until(t, "it is rebuilt", func() bool {
 			known, _ := versions.Versions(t.Context())
 			active, _ := rebuild.Of(known, rebuild.Active)
@@ -89,6 +104,7 @@ func TestMembersFindTheirTeams(t *testing.T) {
 		})
 		expect("rebuilt", version)
 	}
+
 	first.stop()
 	second.stop()
 	add()
@@ -98,26 +114,36 @@ func TestMembersFindTheirTeams(t *testing.T) {
 
 func TestCountersDoNotDeadlock(t *testing.T) {
 	b := newBed(t)
-	p := b.own("counters", "CREATE TABLE counters (name text PRIMARY KEY, n int);", postgres.On(func(q *pgx.Batch, _ *event.Recorded, placed *orderv1.OrderPlaced) {
-		q.Queue(`INSERT INTO counters AS c VALUES ($1, 1) ON CONFLICT (name) DO UPDATE SET n = c.n + 1`, placed.GetCustomer())
-	}))
+	p := b.own("counters", "CREATE TABLE counters (name text PRIMARY KEY, n int);",
+		postgres.On(func(q *pgx.Batch, _ *event.Recorded, placed *orderv1.OrderPlaced) {
+			q.Queue(`INSERT INTO counters AS c VALUES ($1, 1) ON CONFLICT (name) DO UPDATE SET n = c.n + 1`,
+				placed.GetCustomer())
+		}))
 	const events = 20_000
 	b.batch = 500
 	processes := []*process{b.program(p), b.program(p)}
 	for i := 0; i < events; {
 		var some []logtest.Command
 		for ; len(some) < 1000; i++ {
-			some = append(some, logtest.One(fmt.Sprint("o-", i), &orderv1.OrderPlaced{Customer: fmt.Sprint(i * 7 % 10)}))
+			some = append(some, logtest.One(fmt.Sprint("o-", i), &orderv1.OrderPlaced{
+				Customer: fmt.Sprint(i * 7 % 10),
+			}))
 		}
+
 		b.log.Append(t, "order", some...)
 	}
-	logtest.Until(t, "all are counted", func() bool { return b.number(`SELECT coalesce(sum(n), 0) FROM cqrsflow_views.counters`) == events })
+
+	logtest.Until(t, "all are counted", func() bool {
+		return b.number(`SELECT coalesce(sum(n), 0) FROM cqrsflow_views.counters`) == events
+	})
 	for _, p := range processes {
 		if text := p.log.String(); strings.Contains(text, "level=WARN") {
 			t.Error(text)
 		}
+
 		p.stop()
 	}
+
 	if n := b.number(`SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`); n > 0 {
 		t.Errorf("%d deadlocks", n)
 	}

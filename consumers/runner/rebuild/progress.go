@@ -27,20 +27,24 @@ func CaughtUp(ends []runner.End, old, building []Checkpoint, missing int64) bool
 				need = min(need, before.Next)
 			}
 		}
+
 		if have+missing < need {
 			return false
 		}
 	}
+
 	return len(ends) > 0
 }
 
-// within reports whether the log still has everything that a version has processed. ends must be newer than checkpoints.
+// within reports whether the log still has everything that a version has processed. ends must be newer than
+// checkpoints.
 func within(ends []runner.End, checkpoints []Checkpoint) bool {
 	for _, e := range ends {
 		if p, ok := at(checkpoints, e.Partition); ok && p.Next > e.End {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -52,6 +56,7 @@ func Progress(ends []runner.End, checkpoints []Checkpoint) (done, total int64) {
 			done += min(max(p.Next, e.Start), e.End) - e.Start
 		}
 	}
+
 	return done, total
 }
 
@@ -61,12 +66,18 @@ func at(checkpoints []Checkpoint, p runner.Partition) (Checkpoint, bool) {
 			return x, true
 		}
 	}
+
 	return Checkpoint{}, false
 }
 
 // Await waits, for at most Patience, until a version has caught up with the old one, which is held still, and reports
 // whether it has.
-func Await(ctx context.Context, ends Ends, old []Checkpoint, building func(context.Context) ([]Checkpoint, error)) (bool, error) {
+func Await(
+	ctx context.Context,
+	ends Ends,
+	old []Checkpoint,
+	building func(context.Context) ([]Checkpoint, error),
+) (bool, error) {
 	const lookEvery = 10 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -75,18 +86,22 @@ func Await(ctx context.Context, ends Ends, old []Checkpoint, building func(conte
 	if err != nil {
 		return false, late(ctx, err)
 	}
+
 	for {
 		checkpoints, err := building(ctx)
 		if err != nil {
 			return false, late(ctx, err)
 		}
+
 		if CaughtUp(log, old, checkpoints, 0) {
 			// Meanwhile, the log may have lost records that the new version has read.
 			if log, err = ends(ctx); err != nil {
 				return false, late(ctx, err)
 			}
+
 			return within(log, checkpoints), nil
 		}
+
 		if err := backoff.Sleep(ctx, lookEvery); err != nil {
 			return false, late(ctx, err)
 		}
@@ -98,5 +113,6 @@ func late(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+
 	return err
 }

@@ -13,7 +13,9 @@ func place(next int64, topic byte) []rebuild.Checkpoint {
 }
 
 func log(start, end int64) []runner.End {
-	return []runner.End{{Partition: runner.Partition{Aggregate: "order", Source: runner.Events}, Start: start, End: end}}
+	return []runner.End{
+		{Partition: runner.Partition{Aggregate: "order", Source: runner.Events}, Start: start, End: end},
+	}
 }
 
 func TestCaughtUp(t *testing.T) {
@@ -46,12 +48,16 @@ func TestAwaitLooksAtTheLogAgain(t *testing.T) {
 	for _, end := range []int64{10, 5} {
 		asked := 0
 		ends := func(context.Context) ([]runner.End, error) {
-			if asked++; asked == 1 {
+			asked++
+			if asked == 1 {
 				return log(0, 8), nil
 			}
+
 			return log(0, end), nil
 		}
-		ok, err := rebuild.Await(t.Context(), ends, place(8, 1), func(context.Context) ([]rebuild.Checkpoint, error) { return place(9, 1), nil })
+		ok, err := rebuild.Await(t.Context(), ends, place(8, 1), func(context.Context) ([]rebuild.Checkpoint, error) {
+			return place(9, 1), nil
+		})
 		if err != nil || ok != (end == 10) {
 			t.Errorf("the log ends at %d: %v, %v", end, ok, err)
 		}
@@ -62,6 +68,7 @@ func TestProgress(t *testing.T) {
 	if done, total := rebuild.Progress(log(10, 30), place(15, 1)); done != 5 || total != 20 {
 		t.Errorf("%d of %d", done, total)
 	}
+
 	if done, total := rebuild.Progress(log(10, 30), place(500, 1)); done != 20 || total != 20 {
 		t.Errorf("%d of %d", done, total)
 	}

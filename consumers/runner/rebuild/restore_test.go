@@ -30,9 +30,11 @@ func TestWhatWasDeletedIsMadeAnew(t *testing.T) {
 		if _, err := b.store.Pool().Exec(t.Context(), damage.sql); err != nil {
 			t.Fatal(damage.what, err)
 		}
+
 		logtest.Until(t, damage.what+" is there again", func() bool {
 			var n, followed int64
-			err := b.store.Pool().QueryRow(t.Context(), `SELECT (SELECT count(DISTINCT projection) FROM cqrsflow_meta.checkpoints), least((SELECT count(*) FROM cqrsflow_views.orders), (SELECT sum(orders) FROM cqrsflow_views.customers), (SELECT sum(orders) FROM cqrsflow_views.daily_sales),
+			err := b.store.Pool().QueryRow(t.Context(),
+				`SELECT (SELECT count(DISTINCT projection) FROM cqrsflow_meta.checkpoints), least((SELECT count(*) FROM cqrsflow_views.orders), (SELECT sum(orders) FROM cqrsflow_views.customers), (SELECT sum(orders) FROM cqrsflow_views.daily_sales),
 				(SELECT count(*) FROM cqrsflow_views.history_events WHERE aggregate = 'order') / 2, (SELECT count(*) FROM cqrsflow_views.history_outcomes))::bigint`).Scan(&followed, &n)
 			return err == nil && n == int64(b.n) && followed == int64(len(everything))
 		})
@@ -56,8 +58,10 @@ func TestMadeAnewByAnother(t *testing.T) {
 	if _, err := b.store.Pool().Exec(t.Context(), `DROP SCHEMA cqrsflow_orders_v1 CASCADE`); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := b.versions("orders").Restore(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	b.exact("after")
 }

@@ -45,6 +45,7 @@ func Of(versions []Version, s State) (Version, bool) {
 			return v, true
 		}
 	}
+
 	return Version{}, false
 }
 
@@ -68,14 +69,15 @@ type Store interface {
 	Restore(ctx context.Context) error
 	// Versions returns the versions, oldest first. The error wraps ErrGone if there is no record of them.
 	Versions(ctx context.Context) ([]Version, error)
-	// Begin requests a new version of this code's schema version, and drops the retired ones. If a version is being built
-	// already, Begin returns that one and false.
+	// Begin requests a new version of this code's schema version, and drops the retired ones. If a version is being
+	// built already, Begin returns that one and false.
 	Begin(ctx context.Context) (v Version, began bool, err error)
-	// Rollback requests that readers see the version again that the active one has replaced. It counts as being built until it
-	// has caught up. The error wraps event.ErrNotFound if there is none, and event.ErrInvalid if it has another schema version than this
-	// code's, or a new version is being built.
+	// Rollback requests that readers see the version again that the active one has replaced. It counts as being built
+	// until it has caught up. The error wraps event.ErrNotFound if there is none, and event.ErrInvalid if it has
+	// another schema version than this code's, or a new version is being built.
 	Rollback(ctx context.Context) (version int, err error)
-	// Cancel drops the version that is being built, or retires that of a rollback again. The error wraps event.ErrNotFound if there is none.
+	// Cancel drops the version that is being built, or retires that of a rollback again. The error wraps
+	// event.ErrNotFound if there is none.
 	Cancel(ctx context.Context) (version int, err error)
 	// Drop removes a retired version. The error wraps event.ErrNotFound if it does not exist, and event.ErrInvalid if
 	// it is not retired.
@@ -103,11 +105,16 @@ func Droppable(versions []Version, projection string, version int) error {
 		case v.Number != version:
 			continue
 		case v.State == Active:
-			return fmt.Errorf("%w: version %d of %s is active, and readers use it", event.ErrInvalid, version, projection)
+			return fmt.Errorf("%w: version %d of %s is active, and readers use it",
+				event.ErrInvalid, version, projection)
 		case v.State == Building:
-			return fmt.Errorf("%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`", event.ErrInvalid, version, projection, projection)
+			return fmt.Errorf(
+				"%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`",
+				event.ErrInvalid, version, projection, projection)
 		}
+
 		return nil
 	}
+
 	return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, projection)
 }

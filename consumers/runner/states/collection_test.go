@@ -22,16 +22,22 @@ import (
 
 // A stream whose View is nil has no row. It gets one when it has a View, and loses it again.
 func TestNotShown(t *testing.T) {
-	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"total"}, Search: []string{}})
+	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{
+		List:   []string{"total"},
+		Search: []string{},
+	})
 	hidden := &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_CANCELLED}
 	b.Put("a", hidden)
 	if page, err := b.States.List(t.Context(), readstore.StateFilter{Limit: 1}); err != nil || len(page.Items) > 0 {
 		t.Errorf("there is %+v, %v", page.Items, err)
 	}
+
 	b.Apply(b.Event("a", 2, searchtest.Sale("ada", "1.00", "USD", "", "")))
-	if got, err := b.States.Get(t.Context(), "a", ""); err != nil || got.Version != 2 || strings.Contains(string(got.JSON), "secret") {
+	if got, err := b.States.Get(t.Context(), "a", ""); err != nil || got.Version != 2 ||
+		strings.Contains(string(got.JSON), "secret") {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	b.Apply(b.Event("a", 3, hidden))
 	if _, err := b.States.Get(t.Context(), "a", ""); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("it is still there: %v", err)
@@ -50,7 +56,8 @@ func TestTypedColumns(t *testing.T) {
 	var amount float64
 	var currency, status string
 	var paid time.Time
-	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT total, total_currency, status, paid_at FROM cqrsflow_views.lab_tests WHERE paid_at >= '2026-01-01' AND total > 9`).Scan(&amount, &currency, &status, &paid))
+	must(t, b.Store.Pool().QueryRow(t.Context(),
+		`SELECT total, total_currency, status, paid_at FROM cqrsflow_views.lab_tests WHERE paid_at >= '2026-01-01' AND total > 9`).Scan(&amount, &currency, &status, &paid))
 	if amount != 9.5 || currency != "USD" || status != "paid" || paid.IsZero() {
 		t.Error(amount, currency, status, paid)
 	}
@@ -94,7 +101,8 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 		expression := listing.Caseless("coalesce(state->'a'->'b'->'c'->>'d', '')")
 		for _, method := range []string{"pglz", "lz4"} {
 			_, err := b.Store.Pool().Exec(t.Context(), `BEGIN; SET LOCAL default_toast_compression = `+method+`;
-				CREATE TEMPORARY TABLE sample (state jsonb); CREATE INDEX ON sample USING hash ((`+expression+`)); ROLLBACK`)
+				CREATE TEMPORARY TABLE sample (state jsonb); CREATE INDEX ON sample USING hash ((`+expression+
+				`)); ROLLBACK`)
 			if err != nil {
 				t.Errorf("%s: %v", method, err)
 			}
@@ -111,6 +119,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 				folded = append(folded, listing.CaselessValue(string(r)))
 			}
 		}
+
 		var different []string
 		err := b.Store.Pool().QueryRow(t.Context(), `SELECT array_agg(letter)
 			FROM unnest($1::text[], $2::text[]) AS u (letter, folded)
@@ -130,12 +139,14 @@ func TestUnchangedFieldsCanBeUsedDuringARebuild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	list := readstore.NewStates(old.Store.Pool(), next)
 
 	page, err := list.List(t.Context(), readstore.StateFilter{Sort: "customer", Limit: 9})
 	if err != nil || len(page.Items) != 1 {
 		t.Errorf("sorting by the old field finds %d rows (%v), want 1", len(page.Items), err)
 	}
+
 	_, err = list.List(t.Context(), readstore.StateFilter{Sort: "total", Limit: 9})
 	if !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("sorting by the new field returns %v, want ErrUnavailable", err)

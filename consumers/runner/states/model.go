@@ -56,11 +56,12 @@ func (m Model) Migrations() fs.FS {
 	if err != nil {
 		panic(err) // the name is a constant of this package
 	}
+
 	return sub
 }
 
-// Views returns the view for readers. It has all columns except snapshot, which only this package uses. With tenants, it has the rows of one,
-// and another view those of all.
+// Views returns the view for readers. It has all columns except snapshot, which only this package uses. With tenants,
+// it has the rows of one, and another view those of all.
 func (m Model) Views() map[string]string {
 	views := map[string]string{m.Name(): "tenant_rows"}
 	views[m.Collection.AllRows()] = "rows"
@@ -76,36 +77,43 @@ func (m Model) Declares() string {
 	for _, t := range m.Collection.Texts {
 		names = append(names, t.Name)
 	}
+
 	return strings.Join(names, " ")
 }
 
-// Indexes returns an index for each column or field by which rows can be filtered or sorted, and those for owners and words.
+// Indexes returns an index for each column or field by which rows can be filtered or sorted, and those for owners and
+// words.
 func (m Model) Indexes() map[string]string {
 	out := map[string]string{}
 	if len(m.Collection.Texts) > 0 {
 		// With fastupdate, a transaction would now and then write the words of thousands of others, for half a second.
 		out["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
 	}
+
 	define := func(definition string) { out[listing.IndexName(definition)] = definition }
 	tenanted := m.Collection.Type.Tenanted
 	if tenanted {
 		define("states (tenant, id)")
 	}
+
 	define(m.Collection.SortIndex("created_at"))
 	define(m.Collection.SortIndex("updated_at"))
 	if m.Collection.Owned {
 		define(m.Collection.SortIndex("owner"))
 	}
+
 	for _, f := range m.Collection.Fields {
 		define(m.Collection.FieldIndex(f))
 		if f.IgnoreCase && !f.Repeated { // a hash index, so that values of any length fit
 			define("states USING hash ((" + listing.Caseless(f.Whole()) + "))")
 		}
+
 		if tenanted && f.Kind == listing.Time { // for deadlines, which look at all tenants
 			by, _ := f.SQL()
 			define("states ((" + by + "))")
 		}
 	}
+
 	return out
 }
 
@@ -140,10 +148,12 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		if err := m.fold(ctx, &q, b, events, postgres.Tables{DB: tx}); err != nil {
 			return err
 		}
+
 		if err := tx.SendBatch(ctx, &q).Close(); err != nil {
 			return fmt.Errorf("store %s: %w", m.Name(), err)
 		}
 	}
+
 	return nil
 }
 
@@ -162,20 +172,30 @@ func byStreams(events []event.Recorded, n int) (groups [][]*event.Recorded) {
 			group = len(of) / n
 			of[idOf(e)] = group
 		}
+
 		if group == len(groups) {
 			groups = append(groups, make([]*event.Recorded, 0, min(len(events), 2*n)))
 		}
+
 		groups[group] = append(groups[group], e)
 	}
+
 	return groups
 }
 
 // fold queues the statement that stores the rows after the events.
-func (m Model) fold(ctx context.Context, q *pgx.Batch, b *runner.Batch, events []*event.Recorded, current postgres.Tables) error {
+func (m Model) fold(
+	ctx context.Context,
+	q *pgx.Batch,
+	b *runner.Batch,
+	events []*event.Recorded,
+	current postgres.Tables,
+) error {
 	rows, err := m.load(ctx, current, events)
 	if err != nil {
 		return err
 	}
+
 	for _, e := range events {
 		r := rows[idOf(e)]
 		next, err := b.Follows(e, r.Version)
@@ -188,9 +208,15 @@ func (m Model) fold(ctx context.Context, q *pgx.Batch, b *runner.Batch, events [
 		if r.created.IsZero() {
 			r.created = e.RecordedTime
 		}
+
 		r.last = e
-		r.Snapshot = aggregates.Snapshot{State: m.Collection.Type.Update(r.State, e.Body), Version: e.Version, RecordedTime: e.RecordedTime}
+		r.Snapshot = aggregates.Snapshot{
+			State:        m.Collection.Type.Update(r.State, e.Body),
+			Version:      e.Version,
+			RecordedTime: e.RecordedTime,
+		}
 	}
+
 	return m.store(q, rows)
 }
 
@@ -207,28 +233,40 @@ func (m Model) load(ctx context.Context, from postgres.Tables, events []*event.R
 			}
 		}
 	}
+
 	if len(stored) == 0 {
 		return rows, nil
 	}
+
 	slices.SortFunc(stored, streamID.compare)
-	ids, tenants := make([]string, len(stored)), make([]string, len(stored))
+	ids := make([]string, len(stored))
+	tenants := make([]string, len(stored))
 	for i, s := range stored {
 		ids[i], tenants[i] = string(s.id), s.tenant
 	}
+
 	where, args := `id = ANY($1)`, []any{ids}
 	if m.Collection.Type.Tenanted {
-		where, args = `(id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`, append(args, tenants)
+		where = `(id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`
+		args = append(args, tenants)
 	}
+
 	var q pgx.Batch
 	table := "states"
 	if from.Schema != "" {
 		table = pgx.Identifier{from.Schema, table}.Sanitize()
-		q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`) // a plan made for a nearly empty table would stay for a while
+		// a plan made for a nearly empty table would stay for a while
+		q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	}
-	q.Queue(`SELECT id, tenant, version, snapshot, created_at FROM `+table+` WHERE `+where, args...).Query(func(stored pgx.Rows) error { return m.scan(stored, rows) })
+
+	q.Queue(`SELECT id, tenant, version, snapshot, created_at FROM `+table+` WHERE `+where, args...).
+		Query(func(stored pgx.Rows) error {
+			return m.scan(stored, rows)
+		})
 	if err := from.DB.SendBatch(ctx, &q).Close(); err != nil {
 		return nil, fmt.Errorf("load %s: %w", m.Name(), err)
 	}
+
 	return rows, nil
 }
 
@@ -242,8 +280,12 @@ func (m Model) scan(stored pgx.Rows, rows map[streamID]*row) error {
 		if err != nil {
 			return fmt.Errorf("state of %s: %w", id.id, err)
 		}
+
 		r := rows[id]
-		r.State, r.Version, r.stored, r.created = state, version, version, created
+		r.State = state
+		r.Version = version
+		r.stored = version
+		r.created = created
 		return nil
 	})
 	return err
@@ -256,13 +298,21 @@ func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 			changed = append(changed, r)
 		}
 	}
+
 	n := len(changed)
 	if n == 0 {
 		return nil
 	}
+
 	slices.SortFunc(changed, func(a, b *row) int { return a.compare(b.streamID) })
-	ids, versions, owners, states := make([]string, n), make([]int64, n), make([]string, n), make([]*string, n)
-	created, updated, snapshots, words := make([]time.Time, n), make([]time.Time, n), make([][]byte, n), make([]string, n)
+	ids := make([]string, n)
+	versions := make([]int64, n)
+	owners := make([]string, n)
+	states := make([]*string, n)
+	created := make([]time.Time, n)
+	updated := make([]time.Time, n)
+	snapshots := make([][]byte, n)
+	words := make([]string, n)
 	tenants := make([]string, n)
 	for i, r := range changed {
 		t := m.Collection.Type
@@ -272,15 +322,23 @@ func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 				var json []byte
 				json, err = t.Codec.JSON(view)
 				text := string(postgres.JSON(json))
-				states[i], words[i] = &text, m.Collection.Vector(r.id, view.(proto.Message)) // see listing.New
+				states[i] = &text
+				words[i] = m.Collection.Vector(r.id, view.(proto.Message)) // see listing.New
 			}
 		}
+
 		if err != nil { // such as a time after the year 9999
 			return runner.Refuse(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
 		}
-		ids[i], versions[i], owners[i], created[i], updated[i] = string(r.id), int64(r.Version), postgres.Text(t.OwnerOf(r.id, r.State)), r.created, r.RecordedTime
+
+		ids[i] = string(r.id)
+		versions[i] = int64(r.Version)
+		owners[i] = postgres.Text(t.OwnerOf(r.id, r.State))
+		created[i] = r.created
+		updated[i] = r.RecordedTime
 		tenants[i] = r.tenant
 	}
+
 	q.Queue(`INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes, tenant)
 		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector, coalesce(octet_length(state), 0), tenant
 		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[], $7::bytea[], $8::text[], $9::text[])

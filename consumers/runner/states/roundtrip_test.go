@@ -46,6 +46,7 @@ func TestFilteredListTakesOneRoundTrip(t *testing.T) {
 		if err != nil || len(page.Items) != want {
 			t.Errorf("%s has %d rows (%v), want %d", customer, len(page.Items), err, want)
 		}
+
 		if n := requests.Swap(0); n != 1 {
 			t.Errorf("the list of %s took %d requests, want 1", customer, n)
 		}
@@ -61,6 +62,7 @@ func TestFirstListOfARebuildDetectsAChangedField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	retyped := next.Fields[0]
 	retyped.Kind = listing.Integer
 

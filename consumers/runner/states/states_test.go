@@ -42,7 +42,17 @@ var began = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 func at(second int64) time.Time { return began.Add(time.Duration(second) * time.Second) }
 
 func ev(stream string, version event.Version, second int64, body *samplev1.Sample) event.Recorded {
-	return event.Recorded{Envelope: event.Envelope{Aggregate: "lab-test", Stream: event.StreamID(stream), Version: version, Offset: second, RecordedTime: at(second), Time: at(0)}, Body: body}
+	return event.Recorded{
+		Envelope: event.Envelope{
+			Aggregate:    "lab-test",
+			Stream:       event.StreamID(stream),
+			Version:      version,
+			Offset:       second,
+			RecordedTime: at(second),
+			Time:         at(0),
+		},
+		Body: body,
+	}
 }
 
 func must(t testing.TB, err error) {
@@ -59,12 +69,16 @@ func apply(s *searchtest.Side, events ...event.Recorded) error {
 // A row has its stream's state, however the events are batched. Events that have been applied before change nothing.
 func TestStates(t *testing.T) {
 	b := open(t)
-	b.Apply(ev("a", 1, 1, &samplev1.Sample{Owner: "ada"}), ev("a", 2, 2, &samplev1.Sample{Owner: "bea\x00", Note: `\u0000`}))
-	b.Apply(ev("a", 2, 2, &samplev1.Sample{Owner: "no"}), ev("a", 3, 3, &samplev1.Sample{Owner: "cleo\x00", Note: `\u0000`}))
+	b.Apply(ev("a", 1, 1, &samplev1.Sample{Owner: "ada"}),
+		ev("a", 2, 2, &samplev1.Sample{Owner: "bea\x00", Note: `\u0000`}))
+	b.Apply(ev("a", 2, 2, &samplev1.Sample{Owner: "no"}),
+		ev("a", 3, 3, &samplev1.Sample{Owner: "cleo\x00", Note: `\u0000`}))
 	got, err := b.States.Get(t.Context(), "a", "")
-	if err != nil || got.Version != 3 || !got.Created.Equal(at(1)) || !got.Updated.Equal(at(3)) || got.Parked || strings.ReplaceAll(string(got.JSON), " ", "") != `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}` {
+	if err != nil || got.Version != 3 || !got.Created.Equal(at(1)) || !got.Updated.Equal(at(3)) || got.Parked ||
+		strings.ReplaceAll(string(got.JSON), " ", "") != `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}` {
 		t.Errorf("the row is %+v, %s", got, got.JSON)
 	}
+
 	for owner, there := range map[string]bool{"": true, "cleo\uFFFD": true, "ada": false} {
 		_, err := b.States.Get(t.Context(), "a", owner)
 		page, lerr := b.States.List(t.Context(), readstore.StateFilter{Owner: owner, Limit: 5})
@@ -72,8 +86,11 @@ func TestStates(t *testing.T) {
 			t.Errorf("for the owner %q: %v, %v, %v", owner, err, page, lerr)
 		}
 	}
+
 	var p *runner.Poison
-	if err := apply(b, ev("a", 4, 4, &samplev1.Sample{MeasuredAt: &timestamppb.Timestamp{Seconds: math.MaxInt64}})); !asPoison(err, &p) || p.Offset != 4 {
+	if err := apply(b, ev("a", 4, 4, &samplev1.Sample{
+		MeasuredAt: &timestamppb.Timestamp{Seconds: math.MaxInt64},
+	})); !asPoison(err, &p) || p.Offset != 4 {
 		t.Errorf("a state that cannot be written: %v", err)
 	}
 }
@@ -85,12 +102,15 @@ func TestManyStreamsInABatch(t *testing.T) {
 	var events []event.Recorded
 	for version := range event.Version(2) {
 		for i := range int64(streams) {
-			events = append(events, ev(fmt.Sprint("s-", i), version+1, i, &samplev1.Sample{Owner: fmt.Sprint(version + 1)}))
+			events = append(events,
+				ev(fmt.Sprint("s-", i), version+1, i, &samplev1.Sample{Owner: fmt.Sprint(version + 1)}))
 		}
 	}
+
 	b.Apply(events...)
 	var n int
-	must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT count(*) FROM {views}."`+b.Collection.Name()+`" WHERE version = 2 AND state->>'owner' = '2'`).Scan(&n))
+	must(t, b.Store.Pool().QueryRow(t.Context(),
+		`SELECT count(*) FROM {views}."`+b.Collection.Name()+`" WHERE version = 2 AND state->>'owner' = '2'`).Scan(&n))
 	if n != streams {
 		t.Errorf("%d streams are as they should be, of %d", n, streams)
 	}
@@ -108,22 +128,28 @@ func TestIndexesAreUsed(t *testing.T) {
 	must(t, versions.Index(t.Context(), 1)) // they exist already
 	for _, f := range b.Collection.Fields {
 		by, _ := f.SQL()
-		if by = "ORDER BY " + by + ", id LIMIT 1"; f.Repeated {
+		by = "ORDER BY " + by + ", id LIMIT 1"
+		if f.Repeated {
 			by = "WHERE " + f.Elements() + ` @> ANY (ARRAY['["a"]', '["b"]']::jsonb[])`
 		}
+
 		conn, err := b.Store.Pool().Acquire(t.Context())
 		must(t, err)
 		_, err = conn.Exec(t.Context(), "SET enable_seqscan = off; SET enable_sort = off")
 		must(t, err)
 		var plan string
-		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests "+by).Scan(&plan))
+		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests "+by).
+			Scan(&plan))
 		if !strings.Contains(plan, `"Index Name": "states_`) || strings.Contains(plan, "states_pkey") {
 			t.Errorf("%s has no index: %s", f.Name, plan)
 		}
-		must(t, conn.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests WHERE words @@ 'fire'").Scan(&plan))
+
+		must(t, conn.QueryRow(t.Context(),
+			"EXPLAIN (FORMAT JSON) SELECT state FROM cqrsflow_views.lab_tests WHERE words @@ 'fire'").Scan(&plan))
 		if !strings.Contains(plan, `"Index Name": "states_words_idx"`) {
 			t.Errorf("words have no index: %s", plan)
 		}
+
 		_ = conn.Conn().Close(context.Background())
 		conn.Release()
 	}
@@ -140,7 +166,9 @@ func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
 			_, err := b.Store.Pool().Exec(t.Context(), sql)
 			must(t, err)
 		}
-		must(t, b.Store.Pool().QueryRow(t.Context(), `SELECT sum(seq_scan) FROM pg_stat_user_tables WHERE relname = 'states'`).Scan(&n))
+
+		must(t, b.Store.Pool().QueryRow(t.Context(),
+			`SELECT sum(seq_scan) FROM pg_stat_user_tables WHERE relname = 'states'`).Scan(&n))
 		return n
 	}
 	before := scans()
@@ -151,6 +179,7 @@ func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
 			must(t, err)
 		}
 	}
+
 	if n := scans() - before; n != 0 {
 		t.Errorf("the table was read as a whole %d times", n)
 	}
@@ -164,6 +193,7 @@ func TestShape(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return states.Model{Collection: l}.SchemaVersion()
 	}
 	before := schemaVersion()
@@ -182,10 +212,17 @@ func BenchmarkStates(b *testing.B) {
 		events := make([]event.Recorded, n)
 		for i := range events {
 			id := fmt.Sprintf("s-%d", rows+i)
-			events[i] = ev(id, 1, int64(i), &samplev1.Sample{Number: int32(i % 7), Owner: id, Note: "revenue", Value: 11.77})
+			events[i] = ev(id, 1, int64(i), &samplev1.Sample{
+				Number: int32(i % 7),
+				Owner:  id,
+				Note:   "revenue",
+				Value:  11.77,
+			})
 		}
+
 		m.Apply(events...)
 		rows += n
 	}
+
 	b.ReportMetric(float64(rows)/b.Elapsed().Seconds(), "rows/s")
 }

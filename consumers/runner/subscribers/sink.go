@@ -43,6 +43,7 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 	if err != nil {
 		return nil, err
 	}
+
 	return &session{Session: stored, spec: s.spec, within: s.within, done: map[int64]bool{}}, nil
 }
 
@@ -63,6 +64,7 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 		e := &b.Events[i]
 		streams[e.Key()] = append(streams[e.Key()], e)
 	}
+
 	var calls errgroup.Group // without a context: one failure does not end the calls for other streams
 	calls.SetLimit(atOnce)
 	var refusals []error // guarded by s.mu
@@ -72,12 +74,14 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 			if !errors.As(err, new(*runner.Poison)) {
 				return err
 			}
+
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			refusals = append(refusals, err)
 			return nil
 		})
 	}
+
 	err := calls.Wait()
 	if len(refusals) > 0 { // all of them, and before other failures, so that no refused event is handled again
 		return errors.Join(refusals...)
@@ -89,10 +93,12 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 	if err := s.Session.Apply(ctx, b); err != nil {
 		return err
 	}
+
 	// The batch may be smaller than an earlier attempt, whose other events must stay done.
 	for i := range b.Events {
 		delete(s.done, b.Events[i].Offset)
 	}
+
 	return nil
 }
 
@@ -103,6 +109,7 @@ func (s *session) handleAll(ctx context.Context, events []*event.Recorded) error
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -114,6 +121,7 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 	if !ok || done {
 		return nil
 	}
+
 	for _, h := range s.spec.On {
 		if h.Event != schemas.Name(body) {
 			continue
@@ -121,23 +129,26 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 		if ctx.Err() != nil { // the partition is being given up
 			return ctx.Err()
 		}
+
 		err := callWithin(principal.WithTenant(s.within(ctx), e.Tenant), cmp.Or(s.spec.Timeout, defaultTimeout), h, e)
 		var no *subscribe.DeadLetterError
 		switch {
 		case errors.As(err, &no):
 			return runner.Refuse(e, no.Err)
 		case err != nil:
-			return fmt.Errorf("%w: the subscriber %s, for event %s of %s: %w", event.ErrUnavailable, s.spec.Name, e.ID(), e.Aggregate, err)
+			return fmt.Errorf("%w: the subscriber %s, for event %s of %s: %w",
+				event.ErrUnavailable, s.spec.Name, e.ID(), e.Aggregate, err)
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.done[e.Offset] = true
 	return nil
 }
 
-// callWithin calls a function with a timeout. If it ignores that, the event is refused: to call it again would leave one more goroutine
-// behind each time, and the other streams of the partition would wait for good.
+// callWithin calls a function with a timeout. If it ignores that, the event is refused: to call it again would leave
+// one more goroutine behind each time, and the other streams of the partition would wait for good.
 func callWithin(ctx context.Context, timeout time.Duration, h subscribe.Handler, e *event.Recorded) error {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -150,6 +161,7 @@ func callWithin(ctx context.Context, timeout time.Duration, h subscribe.Handler,
 		return err
 	case <-limited.Done():
 	}
+
 	late := time.NewTimer(min(grace, timeout))
 	defer late.Stop()
 	select {
@@ -157,13 +169,17 @@ func callWithin(ctx context.Context, timeout time.Duration, h subscribe.Handler,
 		if err != nil && ctx.Err() == nil {
 			err = fmt.Errorf("it took longer than its timeout of %v: %w", timeout, err)
 		}
+
 		return err
 	case <-late.C:
 	}
+
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return subscribe.DeadLetter(fmt.Errorf("the function did not return after its timeout of %v; it must end when its context does", timeout))
+
+	return subscribe.DeadLetter(
+		fmt.Errorf("the function did not return after its timeout of %v; it must end when its context does", timeout))
 }
 
 // call calls a function. A panic refuses the event.

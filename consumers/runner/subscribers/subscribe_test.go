@@ -46,6 +46,7 @@ func (w *world) tell(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShi
 			return err
 		}
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.fails != nil {
@@ -53,6 +54,7 @@ func (w *world) tell(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShi
 			return err
 		}
 	}
+
 	w.told = append(w.told, e.ID())
 	return nil
 }
@@ -77,9 +79,11 @@ type bed struct {
 func newBed(t *testing.T) *bed {
 	t.Helper()
 	b := &bed{t: t, log: logtest.New(t, 2, "order"), url: pgtest.URL(t)}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, subscribers.Model(subscribe.Spec{Name: "mails"})); err != nil {
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url},
+		subscribers.Model(subscribe.Spec{Name: "mails"})); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: b.url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -100,21 +104,47 @@ func (b *bed) ship(ids ...string) {
 // run runs a subscriber until stop is called, and returns when it is ready.
 func (b *bed) run(w *world, fromStart bool) (stop func()) {
 	b.t.Helper()
-	spec := subscribe.Spec{Name: "mails", FromStart: fromStart, Timeout: w.timeout, On: []subscribe.Handler{subscribe.On(w.tell)}}
+	spec := subscribe.Spec{
+		Name:      "mails",
+		FromStart: fromStart,
+		Timeout:   w.timeout,
+		On:        []subscribe.Handler{subscribe.On(w.tell)},
+	}
 	versions, err := b.store.Versions(subscribers.Model(spec))
 	if err != nil {
 		b.t.Fatal(err)
 	}
+
 	client, err := kgo.NewClient(b.log.Client()...)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	d, err := rebuild.New(rebuild.Config{SchemaVersion: 1, Store: subscribers.NewVersions(versions, spec, func(ctx context.Context) context.Context { return ctx }), Admin: kadm.NewClient(client), Every: 20 * time.Millisecond,
-		Runner: runner.Config{Name: "mails", Client: b.log.Client(), Aggregates: logtest.Types(b.t, "order"), Once: true, FromEnd: !fromStart, BatchRecords: 4,
-			ParkedEvery: 20 * time.Millisecond, RetryMin: time.Millisecond, RetryMax: 5 * time.Millisecond, SessionTimeout: 6 * time.Second, Logger: slog.New(slog.DiscardHandler)}})
+
+	d, err := rebuild.New(rebuild.Config{
+		SchemaVersion: 1,
+		Store: subscribers.NewVersions(versions, spec, func(ctx context.Context) context.Context {
+			return ctx
+		}),
+		Admin: kadm.NewClient(client),
+		Every: 20 * time.Millisecond,
+		Runner: runner.Config{
+			Name:           "mails",
+			Client:         b.log.Client(),
+			Aggregates:     logtest.Types(b.t, "order"),
+			Once:           true,
+			FromEnd:        !fromStart,
+			BatchRecords:   4,
+			ParkedEvery:    20 * time.Millisecond,
+			RetryMin:       time.Millisecond,
+			RetryMax:       5 * time.Millisecond,
+			SessionTimeout: 6 * time.Second,
+			Logger:         slog.New(slog.DiscardHandler),
+		},
+	})
 	if err != nil {
 		b.t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx) }()
@@ -123,6 +153,7 @@ func (b *bed) run(w *world, fromStart bool) (stop func()) {
 		if err := <-done; err != nil {
 			b.t.Error(err)
 		}
+
 		client.Close()
 	})
 	b.t.Cleanup(stop)
@@ -157,6 +188,7 @@ func TestLostProgress(t *testing.T) {
 	if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_meta.checkpoints`); err != nil {
 		t.Fatal(err)
 	}
+
 	b.run(w, true)
 	logtest.Until(t, "only the next one is told", w.has("a/1", "b/1", "c/1", "d/1"))
 }
@@ -177,6 +209,7 @@ func TestAfterALoss(t *testing.T) {
 	if _, err := top.Recover(t.Context(), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
+
 	b.ship("d", "e", "f")
 	b.run(w, true)
 	logtest.Until(t, "only the new ones are told", w.has("a/1", "b/1", "c/1", "d/1", "e/1", "f/1"))
@@ -191,6 +224,7 @@ func TestFailuresAreRepeated(t *testing.T) {
 			tries++
 			return errors.New("no mail server")
 		}
+
 		return nil
 	}
 	b.ship("a", "b", "c", "d")
@@ -212,10 +246,15 @@ func TestRefusedIsParked(t *testing.T) {
 		case "b/1":
 			panic("a bug")
 		}
+
 		return nil
 	}
 	b.ship("a", "b", "c")
-	b.log.Append(t, "order", logtest.Command{Stream: "a", Outcome: "x", Events: []proto.Message{&orderv1.OrderShipped{}}})
+	b.log.Append(t, "order", logtest.Command{
+		Stream:  "a",
+		Outcome: "x",
+		Events:  []proto.Message{&orderv1.OrderShipped{}},
+	})
 	b.run(w, true)
 	logtest.Until(t, "others go on", w.has("c/1"))
 	var parked []pgstore.ParkedEvent
@@ -224,17 +263,20 @@ func TestRefusedIsParked(t *testing.T) {
 		if parked, err = b.store.Parked(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
 			t.Fatal(err)
 		}
+
 		return len(parked) == 3
 	})
 	if parked[0].Reason != "no such address" {
 		t.Errorf("%+v", parked)
 	}
+
 	w.mu.Lock()
 	w.fails = nil
 	w.mu.Unlock()
 	if _, err := b.store.Retry(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
 		t.Fatal(err)
 	}
+
 	logtest.Until(t, "all are told", w.has("a/1", "a/2", "b/1", "c/1"))
 }
 
@@ -245,7 +287,11 @@ func TestNoRebuild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := subscribers.NewVersions(versions, subscribe.Spec{Name: "mails"}, func(ctx context.Context) context.Context { return ctx }).Begin(t.Context()); !errors.Is(err, event.ErrInvalid) {
+
+	if _, _, err := subscribers.NewVersions(versions, subscribe.Spec{Name: "mails"},
+		func(ctx context.Context) context.Context {
+			return ctx
+		}).Begin(t.Context()); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("a rebuild: %v", err)
 	}
 }
@@ -263,6 +309,7 @@ func TestCallsThatHang(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}
+
 		return nil
 	}}
 	b.ship("deaf", "slow", "a", "b", "c", "d")
@@ -281,6 +328,7 @@ func TestEachRefusedEventIsHandledOnce(t *testing.T) {
 	for _, id := range "abcdefghijklmnop" {
 		commands = append(commands, logtest.One(string(id), &orderv1.OrderShipped{}))
 	}
+
 	b.log.Append(t, "order", commands...)
 	stop := b.run(w, true)
 	stop()

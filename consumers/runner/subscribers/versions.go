@@ -36,6 +36,7 @@ func (progress) Migrations() fs.FS {
 	if err != nil {
 		panic(err) // the name is a constant of this package
 	}
+
 	return sub
 }
 
@@ -56,7 +57,8 @@ type Versions struct {
 // recorded are the versions as PostgreSQL has them.
 type recorded = pgstore.Versions
 
-// NewVersions returns the Versions of a subscriber, whose Model must also be passed to pgstore.Migrate. within returns the context of a call.
+// NewVersions returns the Versions of a subscriber, whose Model must also be passed to pgstore.Migrate. within returns
+// the context of a call.
 func NewVersions(v *pgstore.Versions, s subscribe.Spec, within func(context.Context) context.Context) Versions {
 	return Versions{v, s, within}
 }
@@ -72,7 +74,8 @@ func (v Versions) Prepare(ctx context.Context, version int) (runner.Sink, error)
 // Begin implements rebuild.Store. It refuses, because a rebuild would call the functions again for everything that has
 // ever happened.
 func (v Versions) Begin(context.Context) (rebuild.Version, bool, error) {
-	return rebuild.Version{}, false, fmt.Errorf("%w: %s is a subscriber, not a read model: it has nothing to rebuild", event.ErrInvalid, v.spec.Name)
+	return rebuild.Version{}, false, fmt.Errorf("%w: %s is a subscriber, not a read model: it has nothing to rebuild",
+		event.ErrInvalid, v.spec.Name)
 }
 
 // Parallel implements postgres.Parallel: it has no rows.

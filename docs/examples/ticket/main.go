@@ -19,12 +19,14 @@ import (
 )
 
 var parts = []cqrsflow.Part{
-	cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer", "closed", "until"), cqrsflow.Search("subject"), cqrsflow.Deadline("until", &ticketv1.Close{})),
+	cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer", "closed", "until"), cqrsflow.Search("subject"),
+		cqrsflow.Deadline("until", &ticketv1.Close{})),
 	cqrsflow.Schema(ticket.Schema),
 	cqrsflow.ReadModel(desk.OpenTickets),
 	cqrsflow.Query(desk.Busiest),
 	cqrsflow.Reactor(desk.Replacements),
-	cqrsflow.Aggregate(device.Aggregate, cqrsflow.List("serialNumber", "warrantyUntil", "duplicateOf"), cqrsflow.Search("modelName")),
+	cqrsflow.Aggregate(device.Aggregate, cqrsflow.List("serialNumber", "warrantyUntil", "duplicateOf"),
+		cqrsflow.Search("modelName")),
 	cqrsflow.Aggregate(device.Serial),
 	cqrsflow.Schema(device.Schema),
 	cqrsflow.Reactor(desk.Serials),

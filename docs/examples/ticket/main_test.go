@@ -31,11 +31,15 @@ func TestMain(m *testing.M) {
 
 func TestSurvey(t *testing.T) {
 	tickets := cqrsflowtest.Client(t, ticket.Aggregate)
-	for _, command := range []proto.Message{&ticketv1.Open{Subject: "The door squeaks", Customer: "eve"}, &ticketv1.Close{}} {
+	for _, command := range []proto.Message{
+		&ticketv1.Open{Subject: "The door squeaks", Customer: "eve"},
+		&ticketv1.Close{},
+	} {
 		if _, err := tickets.Do(t.Context(), "t-4", command); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for id := ""; id != "t-4/2"; {
 		select {
 		case id = <-sent:
@@ -46,11 +50,13 @@ func TestSurvey(t *testing.T) {
 }
 
 func TestBusiest(t *testing.T) {
-	system, tickets := cqrsflowtest.Start(t), cqrsflowtest.Client(t, ticket.Aggregate)
+	system := cqrsflowtest.Start(t)
+	tickets := cqrsflowtest.Client(t, ticket.Aggregate)
 	opened, err := tickets.Do(t.Context(), "t-1", &ticketv1.Open{Subject: "The printer is on fire", Customer: "ada"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := cqrsflow.Ask(t.Context(), system.App, desk.Busiest, query.After(opened.Position))
 	// The position says nothing about the tickets of other tests.
 	if err != nil || !slices.Contains(got.Items, desk.Customer{Customer: "ada", Tickets: 1}) {
@@ -59,27 +65,39 @@ func TestBusiest(t *testing.T) {
 }
 
 func TestSearch(t *testing.T) {
-	opened, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-3", &ticketv1.Open{Subject: "The coffee machine leaks", Customer: "cleo"})
+	opened, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-3", &ticketv1.Open{
+		Subject:  "The coffee machine leaks",
+		Customer: "cleo",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var found []event.StreamID
-	for row, err := range cqrsflowtest.Read(t, ticket.Aggregate).List(t.Context(), query.Search("coffee mach"), query.After(opened.Position)) {
+	for row, err := range cqrsflowtest.Read(t, ticket.Aggregate).List(t.Context(), query.Search("coffee mach"),
+		query.After(opened.Position)) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		found = append(found, row.ID)
 	}
+
 	if !slices.Equal(found, []event.StreamID{"t-3"}) {
 		t.Errorf("the search finds %v", found)
 	}
 }
 
 func TestDeadline(t *testing.T) {
-	_, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-2", &ticketv1.Open{Subject: "Who has my cup?", Customer: "bea", Until: timestamppb.New(time.Now())})
+	_, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-2", &ticketv1.Open{
+		Subject:  "Who has my cup?",
+		Customer: "bea",
+		Until:    timestamppb.New(time.Now()),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cqrsflowtest.Await(t, ticket.Aggregate, "t-2", (*ticketv1.State).GetClosed)
 }
 
@@ -90,14 +108,19 @@ func TestSerialNumber(t *testing.T) {
 		id     event.StreamID
 		answer string
 	}{{"d-1", "device.v1.Claimed"}, {"d-2", "device.v1.Withdrawn"}} {
-		_, last, err := devices.Await(t.Context(), tc.id, &devicev1.Register{SerialNumber: "XJ-900", ModelName: "Laser printer"}, []string{"device.v1.Claimed", "device.v1.Withdrawn"})
+		_, last, err := devices.Await(t.Context(), tc.id, &devicev1.Register{
+			SerialNumber: "XJ-900",
+			ModelName:    "Laser printer",
+		}, []string{"device.v1.Claimed", "device.v1.Withdrawn"})
 		if err != nil || last.Events[0].Type != tc.answer {
 			t.Fatalf("%s: %+v, %v", tc.id, last, err)
 		}
 		if tc.id == "d-1" {
 			continue
 		}
-		if got, err := cqrsflowtest.Read(t, device.Aggregate).State(t.Context(), tc.id, query.After(last.Position)); err != nil || got.State.DuplicateOf != "d-1" {
+
+		if got, err := cqrsflowtest.Read(t, device.Aggregate).State(t.Context(), tc.id,
+			query.After(last.Position)); err != nil || got.State.DuplicateOf != "d-1" {
 			t.Errorf("the duplicate is %+v, %v", got, err)
 		}
 	}
@@ -109,10 +132,15 @@ func TestReplacement(t *testing.T) {
 	if _, err := tickets.Do(t.Context(), "t-5", &ticketv1.Open{Subject: "The lift is stuck"}); err != nil {
 		t.Fatal(err)
 	}
-	_, closed, err := tickets.Await(t.Context(), "t-6", &ticketv1.Open{Subject: "It still is", Replaces: "t-5"}, []string{"ticket.v1.Closed"})
+
+	_, closed, err := tickets.Await(t.Context(), "t-6", &ticketv1.Open{
+		Subject:  "It still is",
+		Replaces: "t-5",
+	}, []string{"ticket.v1.Closed"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if old, err := tickets.State(closed); err != nil || closed.Stream != "t-5" || !old.GetClosed() {
 		t.Errorf("%s is %v, %v", closed.Stream, old, err)
 	}

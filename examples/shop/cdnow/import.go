@@ -21,6 +21,7 @@ var Import = producer.Import{Name: "cdnow", Read: func(r io.Reader) ([]producer.
 	for i := range all {
 		out = append(out, all[i].commands()...)
 	}
+
 	return out, err
 }}
 
@@ -30,8 +31,13 @@ func (p *Purchase) commands() []producer.Imported {
 		return producer.Imported{ID: id + "-" + name, Stream: event.StreamID(id), Time: p.Date, Body: body, Done: done}
 	}
 	return []producer.Imported{
-		command("place", &orderv1.PlaceOrder{Customer: "cdnow-" + p.Customer, Lines: []*orderv1.Line{{Sku: "cd", Name: "CD", Quantity: p.Quantity,
-			Total: &typev1.Money{Amount: money.Format(p.Cents), Currency: "USD"}}}}, order.CodeAlreadyPlaced),
+		command("place", &orderv1.PlaceOrder{
+			Customer: "cdnow-" + p.Customer,
+			Lines: []*orderv1.Line{{
+				Sku: "cd", Name: "CD", Quantity: p.Quantity,
+				Total: &typev1.Money{Amount: money.Format(p.Cents), Currency: "USD"},
+			}},
+		}, order.CodeAlreadyPlaced),
 		command("pay", &orderv1.PayOrder{}, order.CodeAlreadyPaid),
 	}
 }

@@ -55,6 +55,7 @@ func Parse(r io.Reader) ([]Purchase, error) {
 		defer func() { _ = z.Close() }() // it only repeats an error that reading has returned
 		buffered = bufio.NewReader(z)
 	}
+
 	lines := bufio.NewScanner(buffered)
 	lines.Buffer(nil, maxLine)
 	var all []Purchase
@@ -70,29 +71,37 @@ func Parse(r io.Reader) ([]Purchase, error) {
 			if !slices.Equal(fields, header) {
 				return bad("the file must begin with the header %q", strings.Join(header, " "))
 			}
+
 			continue
 		case len(fields) == 0:
 			continue
 		case len(fields) != len(header):
-			return bad("there are %d fields; there must be %d: %s", len(fields), len(header), strings.Join(header, ", "))
+			return bad("there are %d fields; there must be %d: %s",
+				len(fields), len(header), strings.Join(header, ", "))
 		}
+
 		p, err := parseLine(fields)
 		if err != nil {
 			return bad("%w", err)
 		}
+
 		p.N = len(all) + 1
 		all = append(all, p)
 	}
+
 	if err := lines.Err(); err != nil {
 		n++
 		if errors.Is(err, bufio.ErrTooLong) {
 			return bad("it has more than %d bytes", maxLine)
 		}
+
 		return bad("%w", err)
 	}
+
 	if n == 0 {
 		return nil, fmt.Errorf("%w: the file is empty", event.ErrMalformed)
 	}
+
 	return all, nil
 }
 
@@ -100,18 +109,22 @@ func parseLine(f []string) (p Purchase, err error) {
 	if len(f[0]) > maxCustomer || !digits(f[0]) {
 		return p, fmt.Errorf("customer_id %q must be 1 to %d digits, such as 00001", clip(f[0]), maxCustomer)
 	}
+
 	p.Customer = f[0]
 	if p.Date, err = time.Parse("20060102", f[1]); err != nil || !digits(f[1]) || p.Date.Year() < 1 {
 		return p, fmt.Errorf("date %q must be a date such as 19970101", clip(f[1]))
 	}
+
 	q, err := strconv.ParseInt(f[2], 10, 32)
 	if err != nil || q < 1 || q > maxQuantity || !digits(f[2]) {
 		return p, fmt.Errorf("number_of_cds %q must be a number from 1 to %d", clip(f[2]), maxQuantity)
 	}
+
 	p.Quantity = int32(q)
 	if p.Cents, err = cents(f[3]); err != nil {
 		return p, err
 	}
+
 	return p, nil
 }
 
@@ -120,8 +133,11 @@ func parseLine(f []string) (p Purchase, err error) {
 func cents(s string) (int64, error) {
 	whole, fraction, point := strings.Cut(s, ".")
 	if !digits(whole) || len(whole) > maxDollars || point && (!digits(fraction) || len(fraction) > 2) {
-		return 0, fmt.Errorf("dollar_value %q must be an amount such as 11.77, not negative and with at most %d digits before the point", clip(s), maxDollars)
+		return 0, fmt.Errorf(
+			"dollar_value %q must be an amount such as 11.77, not negative and with at most %d digits before "+
+				"the point", clip(s), maxDollars)
 	}
+
 	return strconv.ParseInt(whole+(fraction + "00")[:2], 10, 64)
 }
 
@@ -131,6 +147,7 @@ func digits(s string) bool {
 			return false
 		}
 	}
+
 	return s != ""
 }
 
@@ -138,5 +155,6 @@ func clip(s string) string {
 	if len(s) > 40 {
 		return s[:40] + "…"
 	}
+
 	return s
 }

@@ -38,14 +38,20 @@ var Fields = []string{"spent", "orders", "units", "first_purchase", "last_purcha
 
 // recordPurchase does not count an order again, even if the
 // command has another ID: a reactor that restarts from the beginning may send its commands twice.
-func recordPurchase(_ decider.Command, s *customerv1.CustomerState, c *customerv1.RecordPurchase) (decider.Events, error) {
+func recordPurchase(
+	_ decider.Command,
+	s *customerv1.CustomerState,
+	c *customerv1.RecordPurchase,
+) (decider.Events, error) {
 	if _, counted := slices.BinarySearch(s.GetOrderIds(), c.GetOrder()); counted {
 		return nil, nil
 	}
+
 	total, err := money.Of(c.GetTotal())
 	if err != nil {
 		return nil, rejectAmount(c.GetOrder(), err)
 	}
+
 	if i := indexOf(s, total.Currency); i >= 0 {
 		spent, err := money.Of(s.GetSpent()[i])
 		if err == nil {
@@ -55,6 +61,7 @@ func recordPurchase(_ decider.Command, s *customerv1.CustomerState, c *customerv
 			return nil, rejectAmount(c.GetOrder(), err)
 		}
 	}
+
 	return decider.Events{&customerv1.PurchaseRecorded{
 		Order: c.GetOrder(), Total: total.Proto(), Units: c.GetUnits(), PurchasedAt: c.GetPurchasedAt(),
 	}}, nil
@@ -62,9 +69,15 @@ func recordPurchase(_ decider.Command, s *customerv1.CustomerState, c *customerv
 
 // view leaves out the counted orders, and separates the main currency, so that customers can be sorted by it.
 func view(s *customerv1.CustomerState) *customerv1.Customer {
-	c := &customerv1.Customer{Orders: s.GetOrders(), Units: s.GetUnits(), FirstPurchase: s.GetFirstPurchase(), LastPurchase: s.GetLastPurchase()}
+	c := &customerv1.Customer{
+		Orders:        s.GetOrders(),
+		Units:         s.GetUnits(),
+		FirstPurchase: s.GetFirstPurchase(),
+		LastPurchase:  s.GetLastPurchase(),
+	}
 	if spent := s.GetSpent(); len(spent) > 0 {
 		c.Spent, c.SpentOther = spent[0], spent[1:]
 	}
+
 	return c
 }

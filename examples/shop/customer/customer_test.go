@@ -30,12 +30,24 @@ func day(n int) *timestamppb.Timestamp {
 func amount(s, currency string) *typev1.Money { return &typev1.Money{Amount: s, Currency: currency} }
 
 func record(id, order, total, currency string, units int32, on int) command {
-	return command{Command: event.Command{ID: id, Stream: "ann", Time: day(on).AsTime()},
-		Body: &customerv1.RecordPurchase{Order: order, Total: amount(total, currency), Units: units, PurchasedAt: day(on)}}
+	return command{
+		Command: event.Command{ID: id, Stream: "ann", Time: day(on).AsTime()},
+		Body: &customerv1.RecordPurchase{
+			Order:       order,
+			Total:       amount(total, currency),
+			Units:       units,
+			PurchasedAt: day(on),
+		},
+	}
 }
 
 func recorded(order, total, currency string, units int32, on int) *customerv1.PurchaseRecorded {
-	return &customerv1.PurchaseRecorded{Order: order, Total: amount(total, currency), Units: units, PurchasedAt: day(on)}
+	return &customerv1.PurchaseRecorded{
+		Order:       order,
+		Total:       amount(total, currency),
+		Units:       units,
+		PurchasedAt: day(on),
+	}
 }
 
 func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*customerv1.CustomerState] {
@@ -68,18 +80,26 @@ func TestTooMuch(t *testing.T) {
 	rich := given(t, recorded("order-1", "92233720368547758.07", "USD", 1, 1))
 	rich.WhenCommand(record("1", "order-2", "0.01", "USD", 1, 2)).ThenRejected(customer.CodeAmountTooLarge)
 	rich.WhenCommand(record("1", "order-2", "0.01", "EUR", 1, 2)).Then(recorded("order-2", "0.01", "EUR", 1, 2))
-	given(t).WhenCommand(record("1", "order-2", "92233720368547758.08", "USD", 1, 2)).ThenRejected(customer.CodeAmountTooLarge)
+	given(t).WhenCommand(record("1", "order-2", "92233720368547758.08", "USD", 1, 2)).
+		ThenRejected(customer.CodeAmountTooLarge)
 	// Evolve handles such a history all the same.
-	given(t, recorded("order-1", "92233720368547758.07", "USD", 1, 1), recorded("order-2", "1.00", "USD", 1, 1)).ThenState(&customerv1.CustomerState{
-		Orders: 2, Units: 2, Spent: []*typev1.Money{amount("92233720368547758.07", "USD")}, FirstPurchase: day(1), LastPurchase: day(1), OrderIds: []string{"order-1", "order-2"},
-	})
+	given(t, recorded("order-1", "92233720368547758.07", "USD", 1, 1), recorded("order-2", "1.00", "USD", 1, 1)).
+		ThenState(&customerv1.CustomerState{
+			Orders:        2,
+			Units:         2,
+			Spent:         []*typev1.Money{amount("92233720368547758.07", "USD")},
+			FirstPurchase: day(1),
+			LastPurchase:  day(1),
+			OrderIds:      []string{"order-1", "order-2"},
+		})
 }
 
 // The laws of every decider, and one more: the state is the sum of the distinct orders.
 func TestLaws(t *testing.T) {
 	purchases := rapid.Custom(func(t *rapid.T) command {
 		return record("", fmt.Sprint("order-", rapid.IntRange(1, 12).Draw(t, "order")),
-			money.Format(rapid.Int64Range(0, 1_000_000).Draw(t, "cents")), rapid.SampledFrom([]string{"USD", "EUR", "CHF"}).Draw(t, "currency"),
+			money.Format(rapid.Int64Range(0, 1_000_000).Draw(t, "cents")),
+			rapid.SampledFrom([]string{"USD", "EUR", "CHF"}).Draw(t, "currency"),
 			rapid.Int32Range(0, 100).Draw(t, "units"), rapid.IntRange(1, 31).Draw(t, "day"))
 	})
 	rapid.Check(t, func(t *rapid.T) {
@@ -92,6 +112,7 @@ func TestLaws(t *testing.T) {
 				first[body.GetOrder()] = body
 			}
 		}
+
 		var units int64
 		cents := map[string]int64{}
 		for _, body := range first {
@@ -99,12 +120,16 @@ func TestLaws(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			cents[body.GetTotal().GetCurrency()] += n
 			units += int64(body.GetUnits())
 		}
-		if int(s.GetOrders()) != len(first) || len(s.GetOrderIds()) != len(first) || s.GetUnits() != units || !slices.IsSorted(s.GetOrderIds()) || len(s.GetSpent()) != len(cents) {
+
+		if int(s.GetOrders()) != len(first) || len(s.GetOrderIds()) != len(first) || s.GetUnits() != units ||
+			!slices.IsSorted(s.GetOrderIds()) || len(s.GetSpent()) != len(cents) {
 			t.Fatalf("%d orders, %d units and %d currencies gave %v", len(first), units, len(cents), s)
 		}
+
 		for _, m := range s.GetSpent() {
 			if money.Format(cents[m.GetCurrency()]) != m.GetAmount() {
 				t.Fatalf("%d cents gave %v", cents[m.GetCurrency()], m)
@@ -115,8 +140,15 @@ func TestLaws(t *testing.T) {
 
 func TestGoldenFolds(t *testing.T) {
 	decidertest.GoldenFolds(t, "testdata/folds.json", *update, customer.Aggregate, map[string][]proto.Message{
-		"two currencies": {recorded("order-5", "11.77", "USD", 1, 5), recorded("order-2", "3.50", "EUR", 2, 2), recorded("order-9", "0.23", "USD", 3, 9)},
-		"empty":          {&customerv1.PurchaseRecorded{}, recorded("order-5", "11.77", "USD", 1, 5)},
-		"too much":       {recorded("order-1", "92233720368547758.07", "USD", 1, 1), recorded("order-2", "1.00", "USD", 1, 1)},
+		"two currencies": {
+			recorded("order-5", "11.77", "USD", 1, 5),
+			recorded("order-2", "3.50", "EUR", 2, 2),
+			recorded("order-9", "0.23", "USD", 3, 9),
+		},
+		"empty": {&customerv1.PurchaseRecorded{}, recorded("order-5", "11.77", "USD", 1, 5)},
+		"too much": {
+			recorded("order-1", "92233720368547758.07", "USD", 1, 1),
+			recorded("order-2", "1.00", "USD", 1, 1),
+		},
 	})
 }

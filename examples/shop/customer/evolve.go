@@ -24,22 +24,25 @@ func purchaseRecorded(s *customerv1.CustomerState, p *customerv1.PurchaseRecorde
 	if at != nil && (s.LastPurchase == nil || before(s.LastPurchase, at)) {
 		s.LastPurchase = at
 	}
+
 	i, _ := slices.BinarySearch(s.OrderIds, p.GetOrder())
 	s.OrderIds = slices.Insert(s.OrderIds, i, p.GetOrder())
 }
 
-// spend adds the purchase to the total spent in its currency. recordPurchase has checked that the sum fits. As a fold cannot
-// fail, a sum that does not fit becomes the largest amount.
+// spend adds the purchase to the total spent in its currency. recordPurchase has checked that the sum fits. As a fold
+// cannot fail, a sum that does not fit becomes the largest amount.
 func spend(s *customerv1.CustomerState, p *customerv1.PurchaseRecorded) {
 	total, err := money.Of(p.GetTotal())
 	if err != nil {
 		total.Cents = 0
 	}
+
 	i := indexOf(s, total.Currency)
 	if i < 0 {
 		s.Spent = append(s.Spent, total.Proto())
 		return
 	}
+
 	spent, err := money.Of(s.Spent[i])
 	if err == nil {
 		spent, err = spent.Add(total)
@@ -47,6 +50,7 @@ func spend(s *customerv1.CustomerState, p *customerv1.PurchaseRecorded) {
 	if err != nil {
 		spent = money.Amount{Cents: math.MaxInt64, Currency: total.Currency}
 	}
+
 	s.Spent[i] = spent.Proto()
 }
 
@@ -56,6 +60,7 @@ func indexOf(s *customerv1.CustomerState, currency string) int {
 			return i
 		}
 	}
+
 	return -1
 }
 
@@ -67,5 +72,6 @@ func rejectAmount(order string, err error) error {
 	if errors.Is(err, money.ErrTooLarge) {
 		return event.Reject(CodeAmountTooLarge, "order %s: %v", order, err)
 	}
+
 	return fmt.Errorf("order %s: %w", order, err)
 }

@@ -51,6 +51,7 @@ func (a Amount) Add(b Amount) (Amount, error) {
 	if a.Cents > math.MaxInt64-b.Cents {
 		return Amount{}, fmt.Errorf("%w: %s plus %s", ErrTooLarge, a, b)
 	}
+
 	return Amount{Cents: a.Cents + b.Cents, Currency: a.Currency}, nil
 }
 
@@ -60,6 +61,7 @@ func (a Amount) Times(n int64) (Amount, error) {
 	if high != 0 || low > math.MaxInt64 {
 		return Amount{}, fmt.Errorf("%w: %d times %s", ErrTooLarge, n, a)
 	}
+
 	return Amount{Cents: int64(low), Currency: a.Currency}, nil
 }
 
@@ -73,10 +75,12 @@ func Parse(s string) (int64, error) {
 	if len(fraction) < 2 {
 		fraction += "00"[len(fraction):]
 	}
+
 	cents, err := strconv.ParseInt(whole+fraction, 10, 64)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %.40s", ErrTooLarge, s)
 	}
+
 	return cents, nil
 }
 
@@ -86,6 +90,7 @@ func digits(s string) bool {
 			return false
 		}
 	}
+
 	return s != ""
 }
 
@@ -97,6 +102,7 @@ func Format(cents int64) string {
 		b = append(b, '-')
 		magnitude = -magnitude
 	}
+
 	b = strconv.AppendUint(b, magnitude/100, 10)
 	return string(append(b, '.', '0'+byte(magnitude%100/10), '0'+byte(magnitude%10)))
 }

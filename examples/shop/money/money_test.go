@@ -21,10 +21,25 @@ func TestParse(t *testing.T) {
 			t.Errorf("Parse(%q) = %d, %v; want %d", in, got, err, want)
 		}
 	}
+
 	for in, want := range map[string]error{
-		"": ErrSyntax, ".": ErrSyntax, "1.": ErrSyntax, ".5": ErrSyntax, "1.234": ErrSyntax, "-1": ErrSyntax, "+1": ErrSyntax,
-		"1,5": ErrSyntax, "1e3": ErrSyntax, " 1": ErrSyntax, "1.5 ": ErrSyntax, "١": ErrSyntax, "1.-5": ErrSyntax, "0x10": ErrSyntax, "1_0": ErrSyntax,
-		"92233720368547758.08": ErrTooLarge, "1000000000000000000000000000000000000000": ErrTooLarge,
+		"":                     ErrSyntax,
+		".":                    ErrSyntax,
+		"1.":                   ErrSyntax,
+		".5":                   ErrSyntax,
+		"1.234":                ErrSyntax,
+		"-1":                   ErrSyntax,
+		"+1":                   ErrSyntax,
+		"1,5":                  ErrSyntax,
+		"1e3":                  ErrSyntax,
+		" 1":                   ErrSyntax,
+		"1.5 ":                 ErrSyntax,
+		"١":                    ErrSyntax,
+		"1.-5":                 ErrSyntax,
+		"0x10":                 ErrSyntax,
+		"1_0":                  ErrSyntax,
+		"92233720368547758.08": ErrTooLarge,
+		"1000000000000000000000000000000000000000": ErrTooLarge,
 	} {
 		if got, err := Parse(in); !errors.Is(err, want) {
 			t.Errorf("Parse(%q) = %d, %v; want %v", in, got, err, want)
@@ -33,7 +48,15 @@ func TestParse(t *testing.T) {
 }
 
 func TestFormat(t *testing.T) {
-	for in, want := range map[int64]string{0: "0.00", 5: "0.05", 50: "0.50", 1177: "11.77", -1: "-0.01", math.MaxInt64: "92233720368547758.07", math.MinInt64: "-92233720368547758.08"} {
+	for in, want := range map[int64]string{
+		0:             "0.00",
+		5:             "0.05",
+		50:            "0.50",
+		1177:          "11.77",
+		-1:            "-0.01",
+		math.MaxInt64: "92233720368547758.07",
+		math.MinInt64: "-92233720368547758.08",
+	} {
 		if got := Format(in); got != want {
 			t.Errorf("Format(%d) = %q, want %q", in, got, want)
 		}
@@ -52,7 +75,8 @@ func TestFormatIsParsesInverse(t *testing.T) {
 // Add and Times either agree with arbitrary-precision arithmetic or report that the result is too large.
 func TestArithmetic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, b := rapid.Int64Min(0).Draw(t, "a"), rapid.Int64Min(0).Draw(t, "b")
+		a := rapid.Int64Min(0).Draw(t, "a")
+		b := rapid.Int64Min(0).Draw(t, "b")
 		check := func(what string, got Amount, err error, want *big.Int) {
 			switch {
 			case !want.IsInt64():
@@ -82,6 +106,7 @@ func TestProto(t *testing.T) {
 	if err != nil || a.String() != "7.50 USD" || a.Proto().GetAmount() != "7.50" || a.Proto().GetCurrency() != "USD" {
 		t.Errorf("%v, %v", a, err)
 	}
+
 	if _, err := Of(nil); !errors.Is(err, ErrSyntax) {
 		t.Errorf("a nil message: %v", err)
 	}

@@ -21,20 +21,34 @@ const (
 
 func place(c decider.Command, s *State, cmd *orderv1.PlaceOrder) (decider.Events, error) {
 	if s.Status != absent {
-		return nil, event.Reject(CodeAlreadyPlaced, "order %s already exists; it is %s", c.Stream, schemas.Word(s.Status))
+		return nil, event.Reject(CodeAlreadyPlaced, "order %s already exists; it is %s",
+			c.Stream, schemas.Word(s.Status))
 	}
+
 	lines, total, err := linesOf(cmd.Lines)
 	if err != nil {
 		return nil, err
 	}
-	return decider.Events{&orderv1.OrderPlaced{Customer: cmd.Customer, Lines: lines, Total: total.Proto(), Notes: cmd.Notes, PlacedAt: timestamppb.New(c.Time)}}, nil
+
+	return decider.Events{
+		&orderv1.OrderPlaced{
+			Customer: cmd.Customer,
+			Lines:    lines,
+			Total:    total.Proto(),
+			Notes:    cmd.Notes,
+			PlacedAt: timestamppb.New(c.Time),
+		},
+	}, nil
 }
 
 func pay(c decider.Command, s *State, _ *orderv1.PayOrder) (decider.Events, error) {
 	if s.Status != placed {
 		return nil, notNow(c, s, CodeAlreadyPaid)
 	}
-	return decider.Events{&orderv1.OrderPaid{Customer: s.Customer, Total: s.Total, Units: units(s), PaidAt: timestamppb.New(c.Time)}}, nil
+
+	return decider.Events{
+		&orderv1.OrderPaid{Customer: s.Customer, Total: s.Total, Units: units(s), PaidAt: timestamppb.New(c.Time)},
+	}, nil
 }
 
 func ship(c decider.Command, s *State, _ *orderv1.ShipOrder) (decider.Events, error) {
@@ -44,6 +58,7 @@ func ship(c decider.Command, s *State, _ *orderv1.ShipOrder) (decider.Events, er
 	case placed:
 		return nil, event.Reject(CodeNotPaid, "order %s is not paid yet", c.Stream)
 	}
+
 	return nil, notNow(c, s, CodeAlreadyShipped)
 }
 
@@ -52,8 +67,10 @@ func deliver(c decider.Command, s *State, _ *orderv1.DeliverOrder) (decider.Even
 	case shipped:
 		return decider.Events{&orderv1.OrderDelivered{DeliveredAt: timestamppb.New(c.Time)}}, nil
 	case placed, paid:
-		return nil, event.Reject(CodeNotShipped, "order %s is not shipped yet; it is %s", c.Stream, schemas.Word(s.Status))
+		return nil, event.Reject(CodeNotShipped, "order %s is not shipped yet; it is %s",
+			c.Stream, schemas.Word(s.Status))
 	}
+
 	return nil, notNow(c, s, CodeAlreadyDelivered)
 }
 
@@ -65,6 +82,7 @@ func cancel(c decider.Command, s *State, cmd *orderv1.CancelOrder) (decider.Even
 	case cancelled:
 		return nil, nil
 	}
+
 	return nil, notNow(c, s, CodeAlreadyShipped)
 }
 
@@ -73,9 +91,15 @@ func annotate(c decider.Command, s *State, cmd *orderv1.AnnotateOrder) (decider.
 	case s.Status == absent:
 		return nil, notFound(c)
 	case len(s.Notes) >= MaxNotes:
-		return nil, event.Reject(CodeTooManyNotes, "order %s already has %d notes; at most %d are allowed", c.Stream, len(s.Notes), MaxNotes)
+		return nil, event.Reject(CodeTooManyNotes, "order %s already has %d notes; at most %d are allowed",
+			c.Stream, len(s.Notes), MaxNotes)
 	}
-	return decider.Events{&orderv2.OrderAnnotated{Note: &orderv2.Note{Text: cmd.Text, NotedAt: timestamppb.New(c.Time), Author: c.Principal}}}, nil
+
+	return decider.Events{
+		&orderv2.OrderAnnotated{
+			Note: &orderv2.Note{Text: cmd.Text, NotedAt: timestamppb.New(c.Time), Author: c.Principal},
+		},
+	}, nil
 }
 
 // notNow rejects a command that the order's status does not allow. tooLate is the code if the order has gone further.
@@ -86,6 +110,7 @@ func notNow(c decider.Command, s *State, tooLate string) error {
 	case cancelled:
 		return event.Reject(CodeCancelled, "order %s is cancelled", c.Stream)
 	}
+
 	return event.Reject(tooLate, "order %s is already %s", c.Stream, schemas.Word(s.Status))
 }
 

@@ -20,7 +20,10 @@ var update = flag.Bool("update", false, "write golden files")
 var skus = rapid.SampledFrom([]string{"cd", "pen", "cup", "mug"})
 
 var amounts = rapid.Custom(func(t *rapid.T) *typev1.Money {
-	return &typev1.Money{Amount: money.Format(rapid.Int64Range(0, 99_999_999_999_999).Draw(t, "cents")), Currency: rapid.SampledFrom([]string{"USD", "USD", "USD", "EUR"}).Draw(t, "currency")}
+	return &typev1.Money{
+		Amount:   money.Format(rapid.Int64Range(0, 99_999_999_999_999).Draw(t, "cents")),
+		Currency: rapid.SampledFrom([]string{"USD", "USD", "USD", "EUR"}).Draw(t, "currency"),
+	}
 })
 
 var lines = rapid.Custom(func(t *rapid.T) *orderv1.Line {
@@ -30,6 +33,7 @@ var lines = rapid.Custom(func(t *rapid.T) *orderv1.Line {
 	} else {
 		l.Total = amounts.Draw(t, "total")
 	}
+
 	return l
 })
 
@@ -37,7 +41,11 @@ var commands = rapid.Custom(func(t *rapid.T) command {
 	var body proto.Message
 	switch rapid.IntRange(0, 9).Draw(t, "command") {
 	case 0, 1:
-		body = &orderv1.PlaceOrder{Customer: "ann", Notes: rapid.SampledFrom([]string{"", "quick"}).Draw(t, "notes"), Lines: rapid.SliceOfN(lines, 1, 3).Draw(t, "lines")}
+		body = &orderv1.PlaceOrder{
+			Customer: "ann",
+			Notes:    rapid.SampledFrom([]string{"", "quick"}).Draw(t, "notes"),
+			Lines:    rapid.SliceOfN(lines, 1, 3).Draw(t, "lines"),
+		}
 	case 2, 3:
 		l := lines.Draw(t, "line")
 		body = &orderv1.AddLine{Sku: l.GetSku(), Quantity: l.GetQuantity(), Price: l.GetPrice(), Total: l.GetTotal()}
@@ -54,6 +62,7 @@ var commands = rapid.Custom(func(t *rapid.T) command {
 	default:
 		body = &orderv1.AnnotateOrder{Text: "hello"}
 	}
+
 	return cmd(rapid.IntRange(0, 1000).Draw(t, "day"), body)
 })
 
@@ -65,8 +74,10 @@ var lives = rapid.Custom(func(t *rapid.T) []command {
 	}
 	n := rapid.SampledFrom([]int{0, 1, 2, 3, 4, 5}).Draw(t, "usual")
 	if n == 5 {
-		usual, n = []command{usual[0], cmd(2, &orderv1.CancelOrder{})}, 2
+		usual = []command{usual[0], cmd(2, &orderv1.CancelOrder{})}
+		n = 2
 	}
+
 	return append(usual[:n:n], rapid.SliceOfN(commands, 0, 20).Draw(t, "commands")...)
 })
 
@@ -87,6 +98,7 @@ func TestLaws(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if s.GetStatus() != orderv1.OrderStatus_ORDER_STATUS_UNSPECIFIED && !proto.Equal(total.Proto(), s.GetTotal()) {
 			t.Fatalf("the total is %v, the sum of the lines %v", s.GetTotal(), total)
 		}
@@ -111,10 +123,20 @@ func histories() map[string][]proto.Message {
 		"annotated": append(placed[:1:1],
 			&orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "call first", NotedAt: day(2), Author: "user:ann"}},
 			&orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "twice"}}),
-		"without notes": {&orderv1.OrderPlaced{Customer: "bob", Lines: []*orderv1.LineItem{item("cd", 1, "1.00")}, Total: usd("1.00"), PlacedAt: day(1)}},
+		"without notes": {
+			&orderv1.OrderPlaced{
+				Customer: "bob",
+				Lines:    []*orderv1.LineItem{item("cd", 1, "1.00")},
+				Total:    usd("1.00"),
+				PlacedAt: day(1),
+			},
+		},
 		// Empty events must fold, too: Evolve cannot fail.
-		"empty": {&orderv1.OrderPlaced{}, &orderv1.LineAdded{}, &orderv1.LineRemoved{}, &orderv1.OrderPaid{}, &orderv1.OrderShipped{},
-			&orderv1.OrderDelivered{}, &orderv1.OrderCancelled{}, &orderv2.OrderAnnotated{}},
+		"empty": {
+			&orderv1.OrderPlaced{}, &orderv1.LineAdded{}, &orderv1.LineRemoved{}, &orderv1.OrderPaid{},
+			&orderv1.OrderShipped{},
+			&orderv1.OrderDelivered{}, &orderv1.OrderCancelled{}, &orderv2.OrderAnnotated{},
+		},
 	}
 }
 

@@ -30,10 +30,17 @@ func lineOf(l ordered) (*orderv1.LineItem, money.Amount, error) {
 	} else if amount, err = money.Of(l.GetPrice()); err == nil {
 		amount, err = amount.Times(int64(l.GetQuantity()))
 	}
+
 	if err != nil {
 		return nil, money.Amount{}, rejectAmount("line "+l.GetSku(), err)
 	}
-	return &orderv1.LineItem{Sku: l.GetSku(), Name: l.GetName(), Quantity: l.GetQuantity(), Total: amount.Proto()}, amount, nil
+
+	return &orderv1.LineItem{
+		Sku:      l.GetSku(),
+		Name:     l.GetName(),
+		Quantity: l.GetQuantity(),
+		Total:    amount.Proto(),
+	}, amount, nil
 }
 
 // linesOf returns the lines of a new order, and their sum.
@@ -44,6 +51,7 @@ func linesOf(ordered []*orderv1.Line) (lines []*orderv1.LineItem, total money.Am
 		if seen[l.GetSku()] {
 			return nil, total, event.Reject(CodeLineExists, "sku %s appears twice", l.GetSku())
 		}
+
 		seen[l.GetSku()] = true
 		line, amount, err := lineOf(l)
 		if err != nil {
@@ -52,11 +60,14 @@ func linesOf(ordered []*orderv1.Line) (lines []*orderv1.LineItem, total money.Am
 		if i == 0 {
 			total.Currency = amount.Currency
 		}
+
 		if total, err = total.Add(amount); err != nil {
 			return nil, total, rejectAmount("line "+l.GetSku(), err)
 		}
+
 		lines = append(lines, line)
 	}
+
 	return lines, total, nil
 }
 
@@ -69,6 +80,7 @@ func rejectAmount(what string, err error) error {
 	case errors.Is(err, money.ErrCurrency):
 		return event.Reject(CodeCurrencyMismatch, "%s: all lines must have one currency: %v", what, err)
 	}
+
 	return fmt.Errorf("%s: %w", what, err)
 }
 
@@ -79,39 +91,51 @@ func addLine(c decider.Command, s *State, cmd *orderv1.AddLine) (decider.Events,
 	if indexOf(s, cmd.GetSku()) >= 0 {
 		return nil, event.Reject(CodeLineExists, "order %s already has a line with sku %s", c.Stream, cmd.GetSku())
 	}
+
 	if len(s.GetLines()) >= MaxLines {
-		return nil, event.Reject(CodeTooManyLines, "order %s has %d lines; more are not allowed", c.Stream, len(s.GetLines()))
+		return nil, event.Reject(CodeTooManyLines, "order %s has %d lines; more are not allowed",
+			c.Stream, len(s.GetLines()))
 	}
+
 	line, amount, err := lineOf(cmd)
 	if err != nil {
 		return nil, err
 	}
+
 	total, err := money.Of(s.GetTotal())
 	if err != nil {
 		return nil, fmt.Errorf("the order's total: %w", err)
 	}
+
 	if total, err = total.Add(amount); err != nil {
 		return nil, rejectAmount("line "+cmd.GetSku(), err)
 	}
-	return decider.Events{&orderv1.LineAdded{Line: line, OrderTotal: total.Proto(), AddedAt: timestamppb.New(c.Time)}}, nil
+
+	return decider.Events{
+		&orderv1.LineAdded{Line: line, OrderTotal: total.Proto(), AddedAt: timestamppb.New(c.Time)},
+	}, nil
 }
 
 func removeLine(c decider.Command, s *State, cmd *orderv1.RemoveLine) (decider.Events, error) {
 	if s.Status != placed {
 		return nil, notNow(c, s, CodeAlreadyPaid)
 	}
+
 	gone := indexOf(s, cmd.GetSku())
 	switch {
 	case gone < 0:
 		return nil, event.Reject(CodeLineNotFound, "order %s has no line with sku %s", c.Stream, cmd.GetSku())
 	case len(s.GetLines()) == 1:
-		return nil, event.Reject(CodeHasOneLine, "sku %s is the only line of order %s; cancel the order instead", cmd.GetSku(), c.Stream)
+		return nil, event.Reject(CodeHasOneLine, "sku %s is the only line of order %s; cancel the order instead",
+			cmd.GetSku(), c.Stream)
 	}
+
 	total := money.Amount{Currency: s.GetTotal().GetCurrency()}
 	for i, l := range s.GetLines() {
 		if i == gone {
 			continue
 		}
+
 		amount, err := money.Of(l.GetTotal())
 		if err == nil {
 			total, err = total.Add(amount)
@@ -120,7 +144,10 @@ func removeLine(c decider.Command, s *State, cmd *orderv1.RemoveLine) (decider.E
 			return nil, fmt.Errorf("line %s: %w", l.GetSku(), err)
 		}
 	}
-	return decider.Events{&orderv1.LineRemoved{Sku: cmd.GetSku(), OrderTotal: total.Proto(), RemovedAt: timestamppb.New(c.Time)}}, nil
+
+	return decider.Events{
+		&orderv1.LineRemoved{Sku: cmd.GetSku(), OrderTotal: total.Proto(), RemovedAt: timestamppb.New(c.Time)},
+	}, nil
 }
 
 // indexOf returns the index of the line with that sku, or -1.
@@ -130,6 +157,7 @@ func indexOf(s *State, sku string) int {
 			return i
 		}
 	}
+
 	return -1
 }
 
@@ -139,5 +167,6 @@ func units(s *State) (n int32) {
 	for _, l := range s.GetLines() {
 		n += l.GetQuantity()
 	}
+
 	return n
 }

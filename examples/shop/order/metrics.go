@@ -16,6 +16,7 @@ func Revenue(events []proto.Message) (sum float64) {
 			}
 		}
 	}
+
 	return sum
 }
 
@@ -26,5 +27,6 @@ func Placed(events []proto.Message) (n float64) {
 			n++
 		}
 	}
+
 	return n
 }

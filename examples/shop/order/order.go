@@ -47,7 +47,13 @@ func attributes(s *State) map[string]any {
 	if s.GetStatus() != absent {
 		status = schemas.Word(s.GetStatus())
 	}
-	return map[string]any{"owner": s.GetCustomer(), "status": status, "totalCents": total.Cents, "currency": total.Currency}
+
+	return map[string]any{
+		"owner":      s.GetCustomer(),
+		"status":     status,
+		"totalCents": total.Cents,
+		"currency":   total.Currency,
+	}
 }
 
 // Fields and Texts are what orders can be filtered, sorted and searched by.

@@ -25,7 +25,10 @@ func day(n int) *timestamppb.Timestamp { return timestamppb.New(epoch.AddDate(0,
 
 // cmd returns a command to order-1 on the n-th day.
 func cmd(n int, body proto.Message) command {
-	return command{Command: event.Command{Stream: "order-1", Time: epoch.AddDate(0, 0, n), Principal: "user:ann"}, Body: body}
+	return command{
+		Command: event.Command{Stream: "order-1", Time: epoch.AddDate(0, 0, n), Principal: "user:ann"},
+		Body:    body,
+	}
 }
 
 func usd(amount string) *typev1.Money { return &typev1.Money{Amount: amount, Currency: "USD"} }
@@ -45,8 +48,12 @@ func lineOfTotal(sku string, quantity int32, total *typev1.Money) *orderv1.Line 
 
 // Histories that lead to each status.
 var (
-	placed = []proto.Message{&orderv1.OrderPlaced{Customer: "ann", Notes: "as a gift", PlacedAt: day(1), Total: usd("25.54"),
-		Lines: []*orderv1.LineItem{item("cd", 2, "23.54"), item("pen", 1, "2.00")}}}
+	placed = []proto.Message{
+		&orderv1.OrderPlaced{
+			Customer: "ann", Notes: "as a gift", PlacedAt: day(1), Total: usd("25.54"),
+			Lines: []*orderv1.LineItem{item("cd", 2, "23.54"), item("pen", 1, "2.00")},
+		},
+	}
 	paid      = append(placed[:1:1], &orderv1.OrderPaid{Customer: "ann", Total: usd("25.54"), Units: 3, PaidAt: day(2)})
 	shipped   = append(paid[:2:2], &orderv1.OrderShipped{ShippedAt: day(3)})
 	delivered = append(shipped[:3:3], &orderv1.OrderDelivered{DeliveredAt: day(4)})
@@ -63,27 +70,68 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 	histories := []struct {
 		name   string
 		events []proto.Message
-	}{{"absent", nil}, {"placed", placed}, {"paid", paid}, {"shipped", shipped}, {"delivered", delivered}, {"cancelled", cancelled}}
+	}{
+		{"absent", nil},
+		{"placed", placed},
+		{"paid", paid},
+		{"shipped", shipped},
+		{"delivered", delivered},
+		{"cancelled", cancelled},
+	}
 	for _, tc := range []struct {
 		body proto.Message
 		want [6]string
 	}{
-		{&orderv1.PlaceOrder{Customer: "ann", Lines: []*orderv1.Line{lineOfTotal("cd", 1, usd("1"))}},
-			[6]string{"", order.CodeAlreadyPlaced, order.CodeAlreadyPlaced, order.CodeAlreadyPlaced, order.CodeAlreadyPlaced, order.CodeAlreadyPlaced}},
-		{&orderv1.AddLine{Sku: "cup", Quantity: 1, Total: usd("1")},
-			[6]string{order.CodeNotFound, "", order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeCancelled}},
-		{&orderv1.RemoveLine{Sku: "cd"},
-			[6]string{order.CodeNotFound, "", order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeCancelled}},
-		{&orderv1.PayOrder{},
-			[6]string{order.CodeNotFound, "", order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeCancelled}},
-		{&orderv1.ShipOrder{},
-			[6]string{order.CodeNotFound, order.CodeNotPaid, "", order.CodeAlreadyShipped, order.CodeAlreadyShipped, order.CodeCancelled}},
-		{&orderv1.DeliverOrder{},
-			[6]string{order.CodeNotFound, order.CodeNotShipped, order.CodeNotShipped, "", order.CodeAlreadyDelivered, order.CodeCancelled}},
-		{&orderv1.CancelOrder{},
-			[6]string{order.CodeNotFound, "", "", order.CodeAlreadyShipped, order.CodeAlreadyShipped, "-"}},
-		{&orderv1.AnnotateOrder{Text: "hello"},
-			[6]string{order.CodeNotFound, "", "", "", "", ""}},
+		{
+			&orderv1.PlaceOrder{Customer: "ann", Lines: []*orderv1.Line{lineOfTotal("cd", 1, usd("1"))}},
+			[6]string{
+				"", order.CodeAlreadyPlaced, order.CodeAlreadyPlaced, order.CodeAlreadyPlaced,
+				order.CodeAlreadyPlaced, order.CodeAlreadyPlaced,
+			},
+		},
+		{
+			&orderv1.AddLine{Sku: "cup", Quantity: 1, Total: usd("1")},
+			[6]string{
+				order.CodeNotFound, "", order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeAlreadyPaid,
+				order.CodeCancelled,
+			},
+		},
+		{
+			&orderv1.RemoveLine{Sku: "cd"},
+			[6]string{
+				order.CodeNotFound, "", order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeAlreadyPaid,
+				order.CodeCancelled,
+			},
+		},
+		{
+			&orderv1.PayOrder{},
+			[6]string{
+				order.CodeNotFound, "", order.CodeAlreadyPaid, order.CodeAlreadyPaid, order.CodeAlreadyPaid,
+				order.CodeCancelled,
+			},
+		},
+		{
+			&orderv1.ShipOrder{},
+			[6]string{
+				order.CodeNotFound, order.CodeNotPaid, "", order.CodeAlreadyShipped, order.CodeAlreadyShipped,
+				order.CodeCancelled,
+			},
+		},
+		{
+			&orderv1.DeliverOrder{},
+			[6]string{
+				order.CodeNotFound, order.CodeNotShipped, order.CodeNotShipped, "", order.CodeAlreadyDelivered,
+				order.CodeCancelled,
+			},
+		},
+		{
+			&orderv1.CancelOrder{},
+			[6]string{order.CodeNotFound, "", "", order.CodeAlreadyShipped, order.CodeAlreadyShipped, "-"},
+		},
+		{
+			&orderv1.AnnotateOrder{Text: "hello"},
+			[6]string{order.CodeNotFound, "", "", "", "", ""},
+		},
 	} {
 		for i, h := range histories {
 			t.Run(string(tc.body.ProtoReflect().Descriptor().Name())+"/"+h.name, func(t *testing.T) {
@@ -116,9 +164,16 @@ func TestPlace(t *testing.T) {
 }
 
 func TestPlaceForNothing(t *testing.T) {
-	body := &orderv1.PlaceOrder{Customer: "ann", Lines: []*orderv1.Line{lineOfPrice("sample", 3, usd("0")), lineOfTotal("flyer", 1, usd("0.00"))}}
-	given(t, nil).WhenCommand(cmd(1, body)).Then(&orderv1.OrderPlaced{Customer: "ann", Total: usd("0.00"), PlacedAt: day(1),
-		Lines: []*orderv1.LineItem{item("sample", 3, "0.00"), item("flyer", 1, "0.00")}})
+	body := &orderv1.PlaceOrder{
+		Customer: "ann",
+		Lines:    []*orderv1.Line{lineOfPrice("sample", 3, usd("0")), lineOfTotal("flyer", 1, usd("0.00"))},
+	}
+	given(t, nil).WhenCommand(cmd(1, body)).Then(&orderv1.OrderPlaced{
+		Customer: "ann",
+		Total:    usd("0.00"),
+		PlacedAt: day(1),
+		Lines:    []*orderv1.LineItem{item("sample", 3, "0.00"), item("flyer", 1, "0.00")},
+	})
 }
 
 // Decide rejects what the rules of the schema do not check.
@@ -127,13 +182,31 @@ func TestPlaceRejected(t *testing.T) {
 		lines []*orderv1.Line
 		code  string
 	}{
-		"a sku twice":     {[]*orderv1.Line{lineOfPrice("cd", 1, usd("1")), lineOfTotal("cd", 1, usd("1"))}, order.CodeLineExists},
-		"two currencies":  {[]*orderv1.Line{lineOfPrice("cd", 1, usd("1")), lineOfTotal("pen", 1, eur("1"))}, order.CodeCurrencyMismatch},
-		"a line too dear": {[]*orderv1.Line{lineOfPrice("cd", 1_000_000, usd("999999999999.99"))}, order.CodeAmountTooLarge},
-		"too dear in all": {[]*orderv1.Line{lineOfPrice("cd", 92_233, usd("999999999999.99")), lineOfTotal("pen", 1, usd("999999999999.99"))}, order.CodeAmountTooLarge},
+		"a sku twice": {
+			[]*orderv1.Line{lineOfPrice("cd", 1, usd("1")), lineOfTotal("cd", 1, usd("1"))},
+			order.CodeLineExists,
+		},
+		"two currencies": {
+			[]*orderv1.Line{lineOfPrice("cd", 1, usd("1")), lineOfTotal("pen", 1, eur("1"))},
+			order.CodeCurrencyMismatch,
+		},
+		"a line too dear": {
+			[]*orderv1.Line{lineOfPrice("cd", 1_000_000, usd("999999999999.99"))},
+			order.CodeAmountTooLarge,
+		},
+		"too dear in all": {
+			[]*orderv1.Line{
+				lineOfPrice("cd", 92_233, usd("999999999999.99")),
+				lineOfTotal("pen", 1, usd("999999999999.99")),
+			},
+			order.CodeAmountTooLarge,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			given(t, nil).WhenCommand(cmd(1, &orderv1.PlaceOrder{Customer: "ann", Lines: tc.lines})).ThenRejected(tc.code)
+			given(t, nil).WhenCommand(cmd(1, &orderv1.PlaceOrder{
+				Customer: "ann",
+				Lines:    tc.lines,
+			})).ThenRejected(tc.code)
 		})
 	}
 }
@@ -147,10 +220,26 @@ func TestAddLine(t *testing.T) {
 			Lines: []*orderv1.LineItem{item("cd", 2, "23.54"), item("pen", 1, "2.00"), item("cup", 3, "1.50")},
 			Notes: []*orderv2.Note{{Text: "as a gift", NotedAt: day(1)}},
 		})
-	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "pen", Quantity: 1, Price: usd("1")})).ThenRejected(order.CodeLineExists)
-	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1, Price: eur("1")})).ThenRejected(order.CodeCurrencyMismatch)
-	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1, Total: usd("92233720368547758.07")})).ThenRejected("invalid_command")
-	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1_000_000, Price: usd("999999999999.99")})).ThenRejected(order.CodeAmountTooLarge)
+	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{
+		Sku:      "pen",
+		Quantity: 1,
+		Price:    usd("1"),
+	})).ThenRejected(order.CodeLineExists)
+	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{
+		Sku:      "cup",
+		Quantity: 1,
+		Price:    eur("1"),
+	})).ThenRejected(order.CodeCurrencyMismatch)
+	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{
+		Sku:      "cup",
+		Quantity: 1,
+		Total:    usd("92233720368547758.07"),
+	})).ThenRejected("invalid_command")
+	given(t, placed).WhenCommand(cmd(2, &orderv1.AddLine{
+		Sku:      "cup",
+		Quantity: 1_000_000,
+		Price:    usd("999999999999.99"),
+	})).ThenRejected(order.CodeAmountTooLarge)
 }
 
 // The largest order's units fit, and it takes no further line.
@@ -159,7 +248,12 @@ func TestTooManyLines(t *testing.T) {
 	for i := range order.MaxLines {
 		full.Lines = append(full.Lines, item(string(rune('a'+i/100))+string(rune('0'+i%100)), 1_000_000, "0.00"))
 	}
-	given(t, []proto.Message{full}).WhenCommand(cmd(2, &orderv1.AddLine{Sku: "cup", Quantity: 1, Price: usd("1")})).ThenRejected(order.CodeTooManyLines)
+
+	given(t, []proto.Message{full}).WhenCommand(cmd(2, &orderv1.AddLine{
+		Sku:      "cup",
+		Quantity: 1,
+		Price:    usd("1"),
+	})).ThenRejected(order.CodeTooManyLines)
 	given(t, []proto.Message{full}).WhenCommand(cmd(2, &orderv1.PayOrder{})).Then(
 		&orderv1.OrderPaid{Customer: "ann", Total: usd("0.00"), Units: order.MaxLines * 1_000_000, PaidAt: day(2)})
 }
@@ -178,7 +272,11 @@ func TestRemoveLine(t *testing.T) {
 	// A removed line may be added again. A line in another currency may not, even if all earlier lines were removed.
 	one.WhenCommand(cmd(3, &orderv1.AddLine{Sku: "cd", Name: "name of cd", Quantity: 1, Total: usd("5")})).
 		Then(&orderv1.LineAdded{Line: item("cd", 1, "5.00"), OrderTotal: usd("7.00"), AddedAt: day(3)})
-	one.WhenCommand(cmd(3, &orderv1.AddLine{Sku: "cup", Quantity: 1, Total: eur("5")})).ThenRejected(order.CodeCurrencyMismatch)
+	one.WhenCommand(cmd(3, &orderv1.AddLine{
+		Sku:      "cup",
+		Quantity: 1,
+		Total:    eur("5"),
+	})).ThenRejected(order.CodeCurrencyMismatch)
 }
 
 func TestPayShipDeliver(t *testing.T) {
@@ -223,13 +321,16 @@ func TestNotesAreBounded(t *testing.T) {
 	for range order.MaxNotes - 1 {
 		events = append(events, &orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "again"}})
 	}
-	given(t, events[:order.MaxNotes-1]).WhenCommand(cmd(6, &orderv1.AnnotateOrder{Text: "the last"})).Then(&orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "the last", NotedAt: day(6), Author: "user:ann"}})
+
+	given(t, events[:order.MaxNotes-1]).WhenCommand(cmd(6, &orderv1.AnnotateOrder{Text: "the last"})).
+		Then(&orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "the last", NotedAt: day(6), Author: "user:ann"}})
 	given(t, events).WhenCommand(cmd(6, &orderv1.AnnotateOrder{Text: "one more"})).ThenRejected(order.CodeTooManyNotes)
 }
 
 func TestAnnotate(t *testing.T) {
 	note := &orderv2.Note{Text: "call first", NotedAt: day(6), Author: "user:ann"}
-	given(t, cancelled).WhenCommand(cmd(6, &orderv1.AnnotateOrder{Text: "call first"})).Then(&orderv2.OrderAnnotated{Note: note}).
+	given(t, cancelled).WhenCommand(cmd(6, &orderv1.AnnotateOrder{Text: "call first"})).
+		Then(&orderv2.OrderAnnotated{Note: note}).
 		ThenState(&orderv1.OrderState{
 			Status: orderv1.OrderStatus_ORDER_STATUS_CANCELLED, Customer: "ann", Total: usd("25.54"),
 			PlacedAt: day(1), CancelledAt: day(5), CancelReason: "changed my mind",
@@ -241,7 +342,9 @@ func TestAnnotate(t *testing.T) {
 // Input that the schema's rules exclude leads to an error rather than a rejection.
 func TestNotACommand(t *testing.T) {
 	given(t, placed).WhenCommand(cmd(2, &orderv1.OrderPaid{})).ThenFails(event.ErrUnknownType)
-	_, err := decidertest.Decide(order.Aggregate, cmd(1, &orderv1.PlaceOrder{Lines: []*orderv1.Line{lineOfPrice("cd", 1, usd("free"))}}), order.Aggregate.Fold())
+	_, err := decidertest.Decide(order.Aggregate, cmd(1, &orderv1.PlaceOrder{
+		Lines: []*orderv1.Line{lineOfPrice("cd", 1, usd("free"))},
+	}), order.Aggregate.Fold())
 	if _, rejected := errors.AsType[*event.Rejection](err); err == nil || rejected {
 		t.Errorf("an invalid amount led to %v", err)
 	}

@@ -16,5 +16,6 @@ func upcastOrderAnnotated(old *orderv1.OrderAnnotated, at time.Time) (*orderv2.O
 	if noted == nil && !at.IsZero() {
 		noted = timestamppb.New(at)
 	}
+
 	return &orderv2.OrderAnnotated{Note: &orderv2.Note{Text: old.GetText(), NotedAt: noted}}, nil
 }

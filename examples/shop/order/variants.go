@@ -20,17 +20,19 @@ const (
 	ShippingFee      = 2_99
 )
 
-// payWithShipping is pay with a shipping fee for small orders. The fee is decided when the order is paid, because its lines
-// may change until then, and is recorded in OrderPaid. The order's own total remains the sum of its lines. So an order may be
-// paid under one variant and shipped under the other.
+// payWithShipping is pay with a shipping fee for small orders. The fee is decided when the order is paid, because its
+// lines may change until then, and is recorded in OrderPaid. The order's own total remains the sum of its lines. So an
+// order may be paid under one variant and shipped under the other.
 func payWithShipping(c decider.Command, s *State, cmd *orderv1.PayOrder) (decider.Events, error) {
 	events, err := pay(c, s, cmd)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := charge(events[0].(*orderv1.OrderPaid)); err != nil {
 		return nil, err
 	}
+
 	return events, nil
 }
 
@@ -40,10 +42,12 @@ func charge(p *orderv1.OrderPaid) error {
 	if err != nil || total.Cents >= FreeShippingFrom {
 		return err
 	}
+
 	fee := money.Amount{Cents: ShippingFee, Currency: total.Currency}
 	if total, err = total.Add(fee); err != nil {
 		return err
 	}
+
 	p.Total, p.Shipping = total.Proto(), fee.Proto()
 	return nil
 }

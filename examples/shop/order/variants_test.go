@@ -25,14 +25,26 @@ func TestShippingIsFreeFrom(t *testing.T) {
 		"25.00": {Total: usd("25.00")},
 		"25.01": {Total: usd("25.01")},
 	} {
-		history := []proto.Message{&orderv1.OrderPlaced{Customer: "ann", PlacedAt: day(1), Total: usd(total), Lines: []*orderv1.LineItem{item("cd", 1, total)}}}
-		want.Customer, want.Units, want.PaidAt = "ann", 1, day(2)
+		history := []proto.Message{
+			&orderv1.OrderPlaced{
+				Customer: "ann",
+				PlacedAt: day(1),
+				Total:    usd(total),
+				Lines:    []*orderv1.LineItem{item("cd", 1, total)},
+			},
+		}
+		want.Customer = "ann"
+		want.Units = 1
+		want.PaidAt = day(2)
 		paid := decidertest.Given(t, v2, history...).WhenCommand(cmd(2, &orderv1.PayOrder{})).Then(want)
-		if got := paid.State(); !proto.Equal(got.GetTotal(), usd(total)) || got.GetStatus() != orderv1.OrderStatus_ORDER_STATUS_PAID {
+		if got := paid.State(); !proto.Equal(got.GetTotal(), usd(total)) ||
+			got.GetStatus() != orderv1.OrderStatus_ORDER_STATUS_PAID {
 			t.Errorf("paying %s led to %v", total, got)
 		}
+
 		// Either variant can continue what the other has decided.
-		decidertest.Given(t, order.Aggregate, append(history, want)...).WhenCommand(cmd(3, &orderv1.ShipOrder{})).Then(&orderv1.OrderShipped{ShippedAt: day(3)})
+		decidertest.Given(t, order.Aggregate, append(history, want)...).WhenCommand(cmd(3, &orderv1.ShipOrder{})).
+			Then(&orderv1.OrderShipped{ShippedAt: day(3)})
 	}
 }
 
@@ -50,6 +62,7 @@ func TestVariantLaws(t *testing.T) {
 			if len(a) != len(b) || (ra == nil) != (rb == nil) || ra != nil && ra.Error() != rb.Error() {
 				t.Fatalf("%T: v1 %v, %v; v2 %v, %v", c.Body, a, aerr, b, berr)
 			}
+
 			s = order.Aggregate.Evolve(s, a...)
 		}
 	})

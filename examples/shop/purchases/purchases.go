@@ -12,11 +12,15 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// Reactor records each paid order with its customer. It may start from the beginning, because a customer counts each order
-// once.
+// Reactor records each paid order with its customer. It may start from the beginning, because a customer counts each
+// order once.
 var Reactor = reactor.Spec{Name: "purchases", First: reactor.Start, On: []reactor.Handler{
 	reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
-		return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{Order: string(e.Stream), Total: paid.GetTotal(), Units: paid.GetUnits(),
-			PurchasedAt: cmp.Or(paid.GetPaidAt(), timestamppb.New(e.Time))}
+		return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{
+			Order:       string(e.Stream),
+			Total:       paid.GetTotal(),
+			Units:       paid.GetUnits(),
+			PurchasedAt: cmp.Or(paid.GetPaidAt(), timestamppb.New(e.Time)),
+		}
 	}),
 }}

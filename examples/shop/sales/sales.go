@@ -19,16 +19,23 @@ import (
 //go:embed *.sql
 var tables embed.FS
 
-// Daily is the read model of paid orders by day and currency. Each partition adds to its own rows, so they need no order.
-var Daily = postgres.Spec{Name: "daily_sales", SchemaVersion: 1, Migrations: tables, Parallel: true, On: []postgres.Handler{
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, paid *orderv1.OrderPaid) {
-		q.Queue(`INSERT INTO partition_sales AS s (day, currency, partition, orders, units, revenue_cents)
+// Daily is the read model of paid orders by day and currency. Each partition adds to its own rows, so they need no
+// order.
+var Daily = postgres.Spec{
+	Name:          "daily_sales",
+	SchemaVersion: 1,
+	Migrations:    tables,
+	Parallel:      true,
+	On: []postgres.Handler{
+		postgres.On(func(q *pgx.Batch, e *event.Recorded, paid *orderv1.OrderPaid) {
+			q.Queue(`INSERT INTO partition_sales AS s (day, currency, partition, orders, units, revenue_cents)
 			VALUES ($1::timestamp::date, $2, $3, 1, $4, (100 * $5::text::numeric)::bigint)
 			ON CONFLICT (day, currency, partition) DO UPDATE SET orders = s.orders + 1, units = s.units + excluded.units,
 				revenue_cents = s.revenue_cents + excluded.revenue_cents`,
-			e.Time.UTC(), paid.GetTotal().GetCurrency(), e.Partition, paid.GetUnits(), paid.GetTotal().GetAmount())
-	}),
-}}
+				e.Time.UTC(), paid.GetTotal().GetCurrency(), e.Partition, paid.GetUnits(), paid.GetTotal().GetAmount())
+		}),
+	},
+}
 
 // Day has the orders that were paid on a day in one currency.
 type Day struct {
@@ -58,11 +65,14 @@ var ByDay = query.Spec[Days]{
 		if err != nil {
 			return Days{}, err
 		}
+
 		to, err := day(r, "to", "9999-12-31")
 		if err != nil {
 			return Days{}, err
 		}
-		rows, _ := r.Tx.Query(ctx, `SELECT day::text, orders, units, revenue_cents, currency FROM daily_sales WHERE day BETWEEN $1 AND $2 ORDER BY day, currency`, from, to)
+
+		rows, _ := r.Tx.Query(ctx,
+			`SELECT day::text, orders, units, revenue_cents, currency FROM daily_sales WHERE day BETWEEN $1 AND $2 ORDER BY day, currency`, from, to)
 		items, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (d Day, err error) {
 			var cents int64
 			err = row.Scan(&d.Date, &d.Orders, &d.Units, &cents, &d.Revenue.Currency)
@@ -79,9 +89,11 @@ func day(r *query.Request, name, otherwise string) (time.Time, error) {
 	if r.Params.Has(name) {
 		text = r.Params.Get(name)
 	}
+
 	t, err := time.Parse(time.DateOnly, text)
 	if err != nil {
 		return t, fmt.Errorf("%w: %s: %.40q is not a date such as 1997-01-31", event.ErrMalformed, name, text)
 	}
+
 	return t, nil
 }

@@ -25,7 +25,8 @@ func TestDailySales(t *testing.T) {
 		When("o-1", &orderv1.OrderPlaced{}, paid("7", "USD", 7), &orderv1.OrderShipped{}).
 		When("o-2", paid("0.5", "EUR", 1)).
 		When("o-3", paid("11.77", "USD", 2)).
-		Then("SELECT day::text, currency, orders, units, revenue_cents FROM daily_sales", "2026-01-01, EUR, 1, 1, 50", "2026-01-01, USD, 2, 9, 1877")
+		Then("SELECT day::text, currency, orders, units, revenue_cents FROM daily_sales", "2026-01-01, EUR, 1, 1, 50",
+			"2026-01-01, USD, 2, 9, 1877")
 
 	ask := func(params string) (days sales.Days, err error) {
 		values, _ := url.ParseQuery(params)
@@ -35,12 +36,21 @@ func TestDailySales(t *testing.T) {
 		})
 		return days, err
 	}
-	want := []sales.Day{{"2026-01-01", 1, 1, sales.Money{"0.50", "EUR"}}, {"2026-01-01", 2, 9, sales.Money{"18.77", "USD"}}}
-	for params, want := range map[string][]sales.Day{"": want, "from=2026-01-01&to=2026-01-01": want, "from=2026-01-02": {}, "to=2025-12-31": {}} {
+	want := []sales.Day{
+		{"2026-01-01", 1, 1, sales.Money{"0.50", "EUR"}},
+		{"2026-01-01", 2, 9, sales.Money{"18.77", "USD"}},
+	}
+	for params, want := range map[string][]sales.Day{
+		"":                              want,
+		"from=2026-01-01&to=2026-01-01": want,
+		"from=2026-01-02":               {},
+		"to=2025-12-31":                 {},
+	} {
 		if got, err := ask(params); err != nil || !cmp.Equal(want, got.Items) {
 			t.Errorf("%q: %v, %v", params, got, err)
 		}
 	}
+
 	for _, params := range []string{"from=", "to=yesterday", "from=2026-01-01T00:00:00Z"} {
 		if _, err := ask(params); !errors.Is(err, event.ErrMalformed) {
 			t.Errorf("%q: %v", params, err)

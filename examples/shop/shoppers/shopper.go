@@ -31,6 +31,7 @@ func (p People) Check() error {
 			return fmt.Errorf("%w: %s is %v; it must be a share from 0 to 1", event.ErrInvalid, name, v)
 		}
 	}
+
 	return nil
 }
 
@@ -53,8 +54,11 @@ func New(seed uint64, n int) Shopper {
 	for range 1 + r.IntN(3) {
 		s.Items = append(s.Items, 400+r.Int64N(1100))
 	}
+
 	s.extra = 400 + r.Int64N(1100)
-	s.buys, s.adds, s.leaves = r.Float64(), r.Float64(), r.Float64()
+	s.buys = r.Float64()
+	s.adds = r.Float64()
+	s.leaves = r.Float64()
 	return s
 }
 
@@ -73,14 +77,17 @@ func (s Shopper) Respond(variant string, p People) Response {
 	for _, i := range s.Items {
 		total += i
 	}
+
 	out := Response{Pays: s.buys < p.Buy}
 	if variant != order.V2 || total >= order.FreeShippingFrom || !out.Pays {
 		return out
 	}
+
 	if s.adds < p.TopUp && total+s.extra >= order.FreeShippingFrom {
 		out.Add = s.extra
 		return out
 	}
+
 	out.Pays = s.leaves >= p.Leave
 	return out
 }

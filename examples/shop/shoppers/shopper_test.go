@@ -25,7 +25,9 @@ func TestCustomersAreTheSameEachTime(t *testing.T) {
 			t.Fatalf("customer %d is %+v, and then %+v", n, a, b)
 		}
 	}
-	if reflect.DeepEqual(New(1, 0).Items, New(2, 0).Items) && reflect.DeepEqual(New(1, 1).Items, New(2, 1).Items) || New(1, 0).ID == New(2, 0).ID {
+
+	if reflect.DeepEqual(New(1, 0).Items, New(2, 0).Items) && reflect.DeepEqual(New(1, 1).Items, New(2, 1).Items) ||
+		New(1, 0).ID == New(2, 0).ID {
 		t.Error("another seed gives the same customers")
 	}
 }
@@ -41,16 +43,21 @@ func TestResponses(t *testing.T) {
 		for _, i := range s.Items {
 			total += i
 		}
-		without, with := s.Respond(order.V1, people), s.Respond(order.V2, people)
+
+		without := s.Respond(order.V1, people)
+		with := s.Respond(order.V2, people)
 		if without.Pays {
 			paid++
 		}
+
 		if total >= order.FreeShippingFrom || !without.Pays {
 			if with != without {
 				t.Fatalf("%s, who has no fee, does %+v with v2, but %+v with v1", s.ID, with, without)
 			}
+
 			continue
 		}
+
 		met++
 		switch {
 		case with.Add > 0:
@@ -62,15 +69,18 @@ func TestResponses(t *testing.T) {
 			left++
 		}
 	}
+
 	if share := float64(paid) / customers; share < 0.54 || share > 0.56 {
 		t.Errorf("%v pay without a fee", share)
 	}
+
 	if share := float64(left) / float64(met-added); share < 0.02 || share > 0.04 {
 		t.Errorf("%v of those who pay the fee or leave, leave", share)
 	}
 	if added == 0 || met < customers/10 {
 		t.Errorf("%d of %d buy more", added, met)
 	}
+
 	if err := (People{Buy: 2}).Check(); !errors.Is(err, event.ErrInvalid) {
 		t.Error(err)
 	}
@@ -94,18 +104,22 @@ func (s *shop) send(_ context.Context, lines []byte) ([]byte, error) {
 		if err := json.Unmarshal(text, &l); err != nil {
 			return nil, err
 		}
+
 		s.lines = append(s.lines, l)
 		if i == 0 && s.late > 0 {
 			s.late--
 			fmt.Fprintln(&out, `{"status":504,"code":"outcome_unknown","detail":"there is no outcome yet"}`)
 			continue
 		}
+
 		if l.CommandID == s.refuses {
 			fmt.Fprintln(&out, `{"status":409,"code":"order_cancelled","detail":"it is cancelled"}`)
 			continue
 		}
+
 		fmt.Fprintf(&out, `{"status":200,"position":"order/%d@%d"}`+"\n", len(s.lines)%2, i)
 	}
+
 	return out.Bytes(), nil
 }
 
@@ -116,6 +130,7 @@ func TestVisits(t *testing.T) {
 	if err != nil || r.Customers != 250 || r.Paid+r.Cancelled != 250 || len(r.Latest) != 2 {
 		t.Fatalf("%+v, %v", r, err)
 	}
+
 	of := map[string][]string{}
 	for _, l := range s.lines {
 		of[l.ID] = append(of[l.ID], l.Command)
@@ -123,28 +138,36 @@ func TestVisits(t *testing.T) {
 			t.Errorf("%+v", l)
 		}
 	}
+
 	lives := map[string]int{}
 	for _, life := range of {
 		lives[strings.Join(life, " ")]++
 	}
-	if len(lives) != 3 || lives["place pay"]+lives["place add-line pay"] != r.Paid || lives["place cancel"] != r.Cancelled || lives["place add-line pay"] != r.ToppedUp {
+
+	if len(lives) != 3 || lives["place pay"]+lives["place add-line pay"] != r.Paid ||
+		lives["place cancel"] != r.Cancelled || lives["place add-line pay"] != r.ToppedUp {
 		t.Errorf("%v, %+v", lives, r)
 	}
+
 	s.refuses = "shop-1-7-place"
-	if _, err := v.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "place of shop-1-7: it is cancelled (order_cancelled)") {
+	if _, err := v.Run(t.Context()); err == nil ||
+		!strings.Contains(err.Error(), "place of shop-1-7: it is cancelled (order_cancelled)") {
 		t.Error(err)
 	}
+
 	// On another occasion, the same customers place other orders.
 	before := len(s.lines)
 	v.Occasion = "shipping/2"
 	if _, err := v.Run(t.Context()); err != nil {
 		t.Error(err)
 	}
+
 	for _, l := range s.lines[before:] {
 		if of[l.ID] != nil || !strings.HasPrefix(l.CommandID, l.ID) {
 			t.Fatalf("%s was placed before, or its command is %s", l.ID, l.CommandID)
 		}
 	}
+
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := v.Run(ended); !errors.Is(err, context.Canceled) {
@@ -159,6 +182,7 @@ func TestABusyShopIsAskedAgain(t *testing.T) {
 	if r, err := v.Run(t.Context()); err != nil || r.Customers != 3 {
 		t.Errorf("%+v, %v", r, err)
 	}
+
 	s.late = attempts
 	if _, err := v.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "outcome_unknown") {
 		t.Error(err)

@@ -27,21 +27,26 @@ func (v *Visits) Try(ctx context.Context, shop Server, id string) (r Report, err
 		if err := shop.get(ctx, "/v1/experiments/"+id, &x); err != nil {
 			return r, err
 		}
+
 		if err := shop.get(ctx, "/v1/experiments/"+id+"/assignment?unit=shopper", &shown); err != nil {
 			return r, err
 		}
 		if x.Status == "running" && shown.Status == "running" || x.Status == "stopped" || time.Since(began) > patience {
 			break
 		}
+
 		select {
 		case <-ctx.Done():
 			return r, ctx.Err()
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
+
 	if x.Status != "running" || x.Plan.Aggregate != order.Name || x.Plan.Unit != "customer" {
-		return r, fmt.Errorf("experiment %s is %s, on %q by %s; start one on order by customer", id, x.Status, x.Plan.Aggregate, x.Plan.Unit)
+		return r, fmt.Errorf("experiment %s is %s, on %q by %s; start one on order by customer",
+			id, x.Status, x.Plan.Aggregate, x.Plan.Unit)
 	}
+
 	v.Occasion = id
 	v.Variant = func(customer string) string {
 		variant, _ := x.Plan.Variant(id, customer)
@@ -61,6 +66,7 @@ func (s Server) get(ctx context.Context, path string, out any) error {
 	if err != nil {
 		return err
 	}
+
 	return json.Unmarshal(text, out)
 }
 
@@ -71,6 +77,7 @@ func (s Server) ask(ctx context.Context, method, path, contentType string, body 
 		if wait == 0 {
 			return text, err
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -79,11 +86,16 @@ func (s Server) ask(ctx context.Context, method, path, contentType string, body 
 	}
 }
 
-func (s Server) once(ctx context.Context, method, path, contentType string, body []byte) (text []byte, wait time.Duration, err error) {
+func (s Server) once(
+	ctx context.Context,
+	method, path, contentType string,
+	body []byte,
+) (text []byte, wait time.Duration, err error) {
 	r, err := http.NewRequestWithContext(ctx, method, s.Server+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, 0, err
 	}
+
 	r.Header.Set("Authorization", "Bearer "+s.Token)
 	r.Header.Set("Content-Type", contentType)
 	answer, err := http.DefaultClient.Do(r)
@@ -94,9 +106,11 @@ func (s Server) once(ctx context.Context, method, path, contentType string, body
 	if text, err = io.ReadAll(answer.Body); err != nil || answer.StatusCode == http.StatusOK {
 		return text, 0, err
 	}
+
 	if answer.StatusCode == http.StatusTooManyRequests {
 		seconds, _ := strconv.Atoi(answer.Header.Get("Retry-After")) // without it, a second must do
 		wait = time.Duration(max(1, seconds)) * time.Second
 	}
+
 	return nil, wait, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
 }

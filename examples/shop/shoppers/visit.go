@@ -72,6 +72,7 @@ func (v *Visits) Run(ctx context.Context) (Report, error) {
 	if err := v.People.Check(); err != nil {
 		return Report{}, err
 	}
+
 	var mu sync.Mutex
 	report := Report{Latest: map[string]event.Position{}}
 	group, going := errgroup.WithContext(ctx)
@@ -85,10 +86,12 @@ func (v *Visits) Run(ctx context.Context) (Report, error) {
 			return err
 		})
 	}
+
 	err := group.Wait()
 	if err == nil {
 		err = ctx.Err()
 	}
+
 	return report, err
 }
 
@@ -108,18 +111,21 @@ func (r *Report) add(p Report) {
 func (v *Visits) visit(ctx context.Context, from, to int) (Report, error) {
 	var lines bytes.Buffer
 	out := json.NewEncoder(&lines)
-	sent, r := []line{}, Report{Latest: map[string]event.Position{}}
+	sent := []line{}
+	r := Report{Latest: map[string]event.Position{}}
 	for n := from; n < to; n++ {
 		s := New(v.Seed, n)
 		if v.Occasion != "" {
 			s.Order += "-" + v.occasion()
 		}
+
 		all, response := s.lines(v.Variant(s.ID), v.People)
 		for _, l := range all {
 			if err := out.Encode(l); err != nil {
 				return r, err
 			}
 		}
+
 		sent = append(sent, all...)
 		r.Customers++
 		switch {
@@ -132,17 +138,21 @@ func (v *Visits) visit(ctx context.Context, from, to int) (Report, error) {
 			r.Paid++
 		}
 	}
+
 	answers, err := v.ask(ctx, lines.Bytes(), sent)
 	if err != nil {
 		return Report{}, err
 	}
+
 	for _, a := range answers {
 		at, err := event.ParsePosition(a.Position)
 		if err != nil {
 			return Report{}, err
 		}
+
 		r.add(Report{Latest: map[string]event.Position{strconv.Itoa(int(at.Partition)): at}})
 	}
+
 	return r, nil
 }
 
@@ -164,10 +174,12 @@ func (v *Visits) ask(ctx context.Context, lines []byte, sent []line) ([]answer, 
 		if err != nil {
 			return nil, err
 		}
+
 		answers, late, err := read(text, sent)
 		if err == nil || !late || attempt == attempts {
 			return answers, err
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -181,38 +193,63 @@ func (v *Visits) ask(ctx context.Context, lines []byte, sent []line) ([]answer, 
 func read(text []byte, sent []line) (answers []answer, late bool, err error) {
 	all := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
 	if len(all) != len(sent) {
-		return nil, false, fmt.Errorf("%w: %d lines were sent, but %d were answered", event.ErrCorrupt, len(sent), len(all))
+		return nil, false, fmt.Errorf("%w: %d lines were sent, but %d were answered",
+			event.ErrCorrupt, len(sent), len(all))
 	}
+
 	for i, b := range all {
 		var a answer
 		if err := json.Unmarshal(b, &a); err != nil {
 			return nil, false, fmt.Errorf("answer to %s of %s: %w", sent[i].Command, sent[i].ID, err)
 		}
+
 		if a.Status != http.StatusOK {
 			late := a.Status == http.StatusServiceUnavailable || a.Status == http.StatusGatewayTimeout
 			return nil, late, fmt.Errorf("%s of %s: %s (%s)", sent[i].Command, sent[i].ID, a.Detail, a.Code)
 		}
+
 		answers = append(answers, a)
 	}
+
 	return answers, false, nil
 }
 
 // lines returns the commands of a customer, who places the order, sees what it costs, and responds.
 func (s Shopper) lines(variant string, p People) ([]line, Response) {
 	send := func(command string, data any) line {
-		return line{Aggregate: order.Name, ID: s.Order, Command: command, CommandID: s.Order + "-" + command, Unit: s.ID, Data: data}
+		return line{
+			Aggregate: order.Name,
+			ID:        s.Order,
+			Command:   command,
+			CommandID: s.Order + "-" + command,
+			Unit:      s.ID,
+			Data:      data,
+		}
 	}
 	var items []any
 	for i, cents := range s.Items {
-		items = append(items, map[string]any{"sku": fmt.Sprint("cd-", i+1), "name": "CD", "quantity": 1, "price": amount(cents)})
+		items = append(items, map[string]any{
+			"sku":      fmt.Sprint("cd-", i+1),
+			"name":     "CD",
+			"quantity": 1,
+			"price":    amount(cents),
+		})
 	}
+
 	r := s.Respond(variant, p)
 	all := []line{send("place", map[string]any{"customer": s.ID, "lines": items})}
 	if r.Add > 0 {
-		all = append(all, send("add-line", map[string]any{"sku": "cd-more", "name": "CD", "quantity": 1, "price": amount(r.Add)}))
+		all = append(all, send("add-line", map[string]any{
+			"sku":      "cd-more",
+			"name":     "CD",
+			"quantity": 1,
+			"price":    amount(r.Add),
+		}))
 	}
+
 	if r.Pays {
 		return append(all, send("pay", nil)), r
 	}
+
 	return append(all, send("cancel", map[string]any{"reason": "too expensive"})), r
 }

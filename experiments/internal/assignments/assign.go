@@ -29,18 +29,22 @@ func (f *Follower) one(id event.StreamID, s *followed) (*one, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	o := &one{id: string(id), broken: s.broken}
 	if o.state, err = experiment.ParseState(text); err != nil {
 		return nil, err
 	}
+
 	if typ := f.cfg.Tried[o.state.Plan.Aggregate]; o.runs() && typ != nil {
 		for _, v := range []string{o.state.Plan.Control, o.state.Plan.Candidate} {
 			if !slices.Contains(typ.Variants(), v) {
-				f.cfg.Logger.Warn("an experiment has a variant that is not registered; the default variant decides for its units, and they are not counted",
+				f.cfg.Logger.Warn("an experiment has a variant that is not registered; the default variant decides "+
+					"for its units, and they are not counted",
 					"experiment", o.id, "aggregate", typ.Name, "variant", v, "registered", typ.Variants())
 			}
 		}
 	}
+
 	return o, nil
 }
 
@@ -56,6 +60,7 @@ func started(o *one) time.Time {
 	if o.state.StartedAt == nil {
 		return time.Time{}
 	}
+
 	return *o.state.StartedAt
 }
 
@@ -72,6 +77,7 @@ func (f *Follower) Assign(aggregate string, unit func(kind string) string) strin
 			return event.Assignment{Experiment: o.id, Variant: v, Unit: u}.String()
 		}
 	}
+
 	return ""
 }
 
@@ -82,15 +88,18 @@ func (f *Follower) Variant(id event.StreamID, unit string) (experiment.Shown, er
 	if o == nil {
 		return experiment.Shown{}, fmt.Errorf("experiment %s: %w", id, event.ErrNotFound)
 	}
+
 	shown := experiment.Shown{Variant: o.state.Plan.Control, Experiment: o.id, Status: o.state.Status}
 	typ := f.cfg.Tried[o.state.Plan.Aggregate]
 	if typ != nil { // the default decides where no experiment does; the plan's control may be another variant
 		shown.Variant = typ.Variants()[0]
 	}
+
 	v, by := k.decides(o, unit)
 	if by != nil && (typ == nil || slices.Contains(typ.Variants(), v)) {
 		shown.Variant, shown.Assigned = v, by == o
 	}
+
 	return shown, nil
 }
 
@@ -102,12 +111,15 @@ func (f *Follower) Ahead(id event.StreamID) (ahead []string) {
 	if o == nil || !o.runs() {
 		return nil
 	}
+
 	for _, other := range k.running[o.state.Plan.Aggregate] {
 		if other == o {
 			break
 		}
+
 		ahead = append(ahead, other.id)
 	}
+
 	return ahead
 }
 
@@ -119,5 +131,6 @@ func (k *plans) decides(o *one, unit string) (variant string, by *one) {
 			return v, other
 		}
 	}
+
 	return "", nil
 }

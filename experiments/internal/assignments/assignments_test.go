@@ -25,20 +25,33 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func plan(change func(*experimentv1.Plan)) *experimentv1.Plan {
-	p := &experimentv1.Plan{Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2", Primary: &experimentv1.Metric{Name: "orders", Kind: "mean"}}
+	p := &experimentv1.Plan{
+		Aggregate: "order",
+		Unit:      "customer",
+		Control:   "v1",
+		Candidate: "v2",
+		Primary:   &experimentv1.Metric{Name: "orders", Kind: "mean"},
+	}
 	if change != nil {
 		change(p)
 	}
+
 	return p
 }
 
 // follow starts a follower and waits until it is ready. It runs until stop is called or the test ends.
 func follow(t *testing.T, l *logtest.Log, log *slog.Logger) (f *assignments.Follower, stop func()) {
 	t.Helper()
-	f, err := assignments.New(assignments.Config{Kafka: l.Client(), Experiment: aggregates.Must(domain.Aggregate.Type()), Tried: logtest.Types(t, "order"), Logger: log})
+	f, err := assignments.New(assignments.Config{
+		Kafka:      l.Client(),
+		Experiment: aggregates.Must(domain.Aggregate.Type()),
+		Tried:      logtest.Types(t, "order"),
+		Logger:     log,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- f.Run(ctx) }()
@@ -63,6 +76,7 @@ func all(f *assignments.Follower) (out []string) {
 	for i := range 50 {
 		out = append(out, f.Assign("order", of(fmt.Sprint("customer-", i))))
 	}
+
 	return out
 }
 
@@ -74,6 +88,7 @@ func TestStickyAcrossFollowers(t *testing.T) {
 	if first.Tries("order") || first.Assign("order", of("ada")) != "" {
 		t.Error("something is assigned before there is an experiment")
 	}
+
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{Plan: plan(nil)}))
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}))
 	logtest.Until(t, "the start is known", func() bool { return first.Tries("order") })
@@ -83,6 +98,7 @@ func TestStickyAcrossFollowers(t *testing.T) {
 			t.Errorf("no unit has %s: %s", v, before)
 		}
 	}
+
 	stop()
 	second, _ := follow(t, l, quiet())
 	if after := strings.Join(all(second), " "); after != before {
@@ -91,6 +107,7 @@ func TestStickyAcrossFollowers(t *testing.T) {
 	if second.Tries("customer") || second.Assign("order", of("")) != "" {
 		t.Error("another type is tried, or an empty unit is assigned")
 	}
+
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentStopped{}))
 	logtest.Until(t, "the end is known", func() bool { return !second.Tries("order") })
 }
@@ -99,7 +116,9 @@ func TestStickyAcrossFollowers(t *testing.T) {
 func TestWidenedWhileItRuns(t *testing.T) {
 	l := logtest.New(t, 3, "experiment")
 	some := int32(2000)
-	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{Plan: plan(func(p *experimentv1.Plan) { p.Coverage = &some })},
+	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{
+		Plan: plan(func(p *experimentv1.Plan) { p.Coverage = &some }),
+	},
 		&experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}))
 	f, _ := follow(t, l, quiet())
 	count := func(as []string) (n int) {
@@ -108,12 +127,14 @@ func TestWidenedWhileItRuns(t *testing.T) {
 				n++
 			}
 		}
+
 		return n
 	}
 	before := all(f)
 	if n := count(before); n == 0 || n == len(before) {
 		t.Fatalf("%d of %d units take part, want about a fifth", n, len(before))
 	}
+
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentWidened{Coverage: 10_000}))
 	logtest.Until(t, "everybody takes part", func() bool { return count(all(f)) == len(before) })
 	for i, a := range all(f) {
@@ -129,8 +150,12 @@ func TestOneExperimentACommand(t *testing.T) {
 	l := logtest.New(t, 3, "experiment")
 	half := int32(5000)
 	l.Append(t, "experiment",
-		logtest.One("late", &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{StartedAt: logtest.At(9)}),
-		logtest.One("soon", &experimentv1.ExperimentDefined{Plan: plan(func(p *experimentv1.Plan) { p.Coverage = &half })}, &experimentv1.ExperimentStarted{StartedAt: logtest.At(5)}),
+		logtest.One("late", &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{
+			StartedAt: logtest.At(9),
+		}),
+		logtest.One("soon", &experimentv1.ExperimentDefined{
+			Plan: plan(func(p *experimentv1.Plan) { p.Coverage = &half }),
+		}, &experimentv1.ExperimentStarted{StartedAt: logtest.At(5)}),
 		logtest.One("draft", &experimentv1.ExperimentDefined{Plan: plan(nil)}))
 	f, _ := follow(t, l, quiet())
 	counts := map[string]int{}
@@ -140,6 +165,7 @@ func TestOneExperimentACommand(t *testing.T) {
 		if !ok || a.Unit != unit {
 			t.Fatalf("%s is not assigned: %+v", unit, a)
 		}
+
 		counts[a.Experiment]++
 		for _, id := range []event.StreamID{"soon", "late"} {
 			shown, err := f.Variant(id, unit)
@@ -148,14 +174,17 @@ func TestOneExperimentACommand(t *testing.T) {
 			}
 		}
 	}
+
 	if counts["soon"] < 150 || counts["late"] < 150 {
 		t.Errorf("units are divided as %v", counts)
 	}
+
 	for id, want := range map[event.StreamID][]string{"late": {"soon"}, "soon": nil, "draft": nil, "none": nil} {
 		if got := f.Ahead(id); !slices.Equal(got, want) {
 			t.Errorf("%v are ahead of %s, want %v", got, id, want)
 		}
 	}
+
 	if _, err := f.Variant("none", "ada"); !errors.Is(err, event.ErrNotFound) {
 		t.Error(err)
 	}
@@ -169,9 +198,13 @@ func TestShownToThoseWhoTakeNoPart(t *testing.T) {
 	nobody := int32(0)
 	l.Append(t, "experiment",
 		logtest.One("draft", &experimentv1.ExperimentDefined{Plan: plan(turned)}),
-		logtest.One("tiny", &experimentv1.ExperimentDefined{Plan: plan(func(p *experimentv1.Plan) { turned(p); p.Coverage = &nobody })},
+		logtest.One("tiny", &experimentv1.ExperimentDefined{
+			Plan: plan(func(p *experimentv1.Plan) { turned(p); p.Coverage = &nobody }),
+		},
 			&experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}),
-		logtest.One("typo", &experimentv1.ExperimentDefined{Plan: plan(func(p *experimentv1.Plan) { p.Control, p.Candidate = "v8", "v9" })},
+		logtest.One("typo", &experimentv1.ExperimentDefined{
+			Plan: plan(func(p *experimentv1.Plan) { p.Control, p.Candidate = "v8", "v9" }),
+		},
 			&experimentv1.ExperimentStarted{StartedAt: logtest.At(2)}))
 	f, _ := follow(t, l, quiet())
 	for id, want := range map[event.StreamID]string{"draft": "v1", "tiny": "v1", "typo": "v1"} {
@@ -184,7 +217,9 @@ func TestShownToThoseWhoTakeNoPart(t *testing.T) {
 // Assign requests only the kind of unit that the plan uses.
 func TestUnitsAreAskedFor(t *testing.T) {
 	l := logtest.New(t, 3, "experiment")
-	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{Plan: plan(func(p *experimentv1.Plan) { p.Unit = "stream" })},
+	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{
+		Plan: plan(func(p *experimentv1.Plan) { p.Unit = "stream" }),
+	},
 		&experimentv1.ExperimentStarted{StartedAt: logtest.At(9)}))
 	f, _ := follow(t, l, quiet())
 	var asked []string
@@ -210,15 +245,22 @@ func TestFaultsAreTold(t *testing.T) {
 		defer mu.Unlock()
 		return b.String()
 	}
-	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{Plan: plan(func(p *experimentv1.Plan) { p.Candidate = "v9" })},
+	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{
+		Plan: plan(func(p *experimentv1.Plan) { p.Candidate = "v9" }),
+	},
 		&experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}))
 	f, _ := follow(t, l, log)
 	if !strings.Contains(said(), "not registered") || !strings.Contains(said(), "v9") {
 		t.Errorf("the unregistered variant is not logged:\n%s", said())
 	}
+
 	l.Append(t, "experiment", logtest.Raw("ship", "cqrsflow.experiment.v1.ExperimentStopped", []byte("\xff\xff")),
-		logtest.One("fine", &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{StartedAt: logtest.At(2)}))
-	logtest.Until(t, "the other one is known", func() bool { return strings.HasPrefix(f.Assign("order", of("ada")), "fine=") })
+		logtest.One("fine", &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{
+			StartedAt: logtest.At(2),
+		}))
+	logtest.Until(t, "the other one is known", func() bool {
+		return strings.HasPrefix(f.Assign("order", of("ada")), "fine=")
+	})
 	if !strings.Contains(said(), "counts as stopped") {
 		t.Errorf("the failure is not logged:\n%s", said())
 	}

@@ -73,7 +73,12 @@ func New(cfg Config) (*Follower, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	f := &Follower{cfg: cfg, topic: topology.TopicsOf(cfg.Prefix, cfg.Experiment.Name).Events, streams: map[event.StreamID]*followed{}}
+
+	f := &Follower{
+		cfg:     cfg,
+		topic:   topology.TopicsOf(cfg.Prefix, cfg.Experiment.Name).Events,
+		streams: map[event.StreamID]*followed{},
+	}
 	f.known.Store(&plans{})
 	f.say(false, "experiments have not been read yet")
 	return f, nil
@@ -109,21 +114,26 @@ func (f *Follower) Run(ctx context.Context) error {
 		if left, err = f.ends(ctx, kadm.NewClient(cl.Client)); err == nil || ctx.Err() != nil {
 			break
 		}
+
 		f.say(false, err.Error())
 		_ = backoff.Wait(ctx, 100*time.Millisecond, 5*time.Second, attempt) // the loop sees the end of ctx
 	}
+
 	for ctx.Err() == nil {
 		if len(left) == 0 {
 			if ready, _ := f.Ready(); !ready {
 				f.say(true, "")
 			}
 		}
+
 		fetches := cl.PollFetches(ctx)
 		if ctx.Err() != nil || fetches.IsClientClosed() {
 			break
 		}
+
 		fetches.EachError(func(_ string, p int32, err error) {
-			f.cfg.Logger.Warn("the events of experiments cannot be read; the known plans stay in use until they can", "topic", f.topic, "partition", p, "error", err)
+			f.cfg.Logger.Warn("the events of experiments cannot be read; the known plans stay in use until they can",
+				"topic", f.topic, "partition", p, "error", err)
 		})
 		changed := false
 		fetches.EachRecord(func(r *kgo.Record) {
@@ -136,6 +146,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			f.known.Store(f.learn())
 		}
 	}
+
 	return nil
 }
 
@@ -152,6 +163,7 @@ func (f *Follower) ends(ctx context.Context, admin *kadm.Client) (map[int32]int6
 	if err != nil {
 		return nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, f.topic, err)
 	}
+
 	out := map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
 		if start, ok := starts.Lookup(f.topic, o.Partition); ok && start.Offset < o.Offset {
@@ -169,25 +181,31 @@ func (f *Follower) apply(r *kgo.Record) bool {
 	if r.Attrs.IsControl() {
 		return false
 	}
+
 	var e event.Envelope
 	if err := record.ParseEvent(r, f.cfg.Experiment.Name, &f.names, &e); err != nil {
 		f.cfg.Logger.Warn("record skipped: cqrsflow did not write it", "topic", f.topic, "error", err)
 		return false
 	}
+
 	s := f.streams[e.Stream]
 	if s == nil {
 		s = &followed{Snapshot: f.cfg.Experiment.Begin()}
 		f.streams[e.Stream] = s
 	}
+
 	if s.broken || e.Version <= s.Version {
 		return false
 	}
+
 	next, err := f.cfg.Experiment.Extend(s.Snapshot, &e)
 	if err != nil {
 		s.broken = true
-		f.cfg.Logger.Error("an event of an experiment cannot be applied; the experiment counts as stopped until the process is restarted", "experiment", string(e.Stream), "error", err)
+		f.cfg.Logger.Error("an event of an experiment cannot be applied; the experiment counts as stopped until the "+
+			"process is restarted", "experiment", string(e.Stream), "error", err)
 		return true
 	}
+
 	s.Snapshot = next
 	return e.Type != outcomeRecorded
 }
@@ -198,16 +216,20 @@ func (f *Follower) learn() *plans {
 	for id, s := range f.streams {
 		o, err := f.one(id, s)
 		if err != nil {
-			f.cfg.Logger.Error("an experiment is ignored, because its plan cannot be used", "experiment", string(id), "error", err)
+			f.cfg.Logger.Error("an experiment is ignored, because its plan cannot be used",
+				"experiment", string(id), "error", err)
 			continue
 		}
+
 		k.all[id] = o
 		if o.runs() {
 			k.running[o.state.Plan.Aggregate] = append(k.running[o.state.Plan.Aggregate], o)
 		}
 	}
+
 	for _, all := range k.running {
 		slices.SortFunc(all, before)
 	}
+
 	return k
 }

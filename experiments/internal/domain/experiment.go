@@ -37,7 +37,9 @@ var Aggregate = decider.New[*experimentv1.ExperimentState](Name,
 	decider.Handle(stop),
 	decider.Handle(record, decider.Named("outcomes")),
 	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentDefined) {
-		s.Status, s.Plan, s.DefinedAt = defined, e.GetPlan(), e.GetDefinedAt()
+		s.Status = defined
+		s.Plan = e.GetPlan()
+		s.DefinedAt = e.GetDefinedAt()
 	}),
 	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentStarted) {
 		s.Status, s.StartedAt = running, e.GetStartedAt()
@@ -48,7 +50,9 @@ var Aggregate = decider.New[*experimentv1.ExperimentState](Name,
 		}
 	}),
 	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentStopped) {
-		s.Status, s.StopReason, s.StoppedAt = stopped, e.GetReason(), e.GetStoppedAt()
+		s.Status = stopped
+		s.StopReason = e.GetReason()
+		s.StoppedAt = e.GetStoppedAt()
 	}),
 	decider.Ignore[*experimentv1.OutcomeRecorded](), // only the read model adds them up
 	decider.Attributes(func(s *experimentv1.ExperimentState) map[string]any {
@@ -75,6 +79,7 @@ func word(s status) string {
 	case stopped:
 		return "stopped"
 	}
+
 	return ""
 }
 

@@ -32,17 +32,28 @@ func at(n int) *timestamppb.Timestamp {
 
 // cmd returns a command that is recorded n hours after epoch. Its own time is an hour earlier.
 func cmd(n int, body proto.Message) command {
-	return command{Command: event.Command{Stream: "shipping", Time: at(n - 1).AsTime(), RecordedTime: at(n).AsTime()}, Body: body}
+	return command{
+		Command: event.Command{Stream: "shipping", Time: at(n - 1).AsTime(), RecordedTime: at(n).AsTime()},
+		Body:    body,
+	}
 }
 
 // plan returns a valid plan, modified by change.
 func plan(change func(*experimentv1.Plan)) *experimentv1.Plan {
-	p := &experimentv1.Plan{Hypothesis: "it pays", Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
-		Primary:    &experimentv1.Metric{Name: "revenue", Kind: "mean", Event: "order.v1.OrderPaid", Field: "total.amount"},
-		Guardrails: []*experimentv1.Metric{{Name: "complaints", Kind: "mean", Lower: true}}}
+	p := &experimentv1.Plan{
+		Hypothesis: "it pays", Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
+		Primary: &experimentv1.Metric{
+			Name:  "revenue",
+			Kind:  "mean",
+			Event: "order.v1.OrderPaid",
+			Field: "total.amount",
+		},
+		Guardrails: []*experimentv1.Metric{{Name: "complaints", Kind: "mean", Lower: true}},
+	}
 	if change != nil {
 		change(p)
 	}
+
 	return p
 }
 
@@ -57,21 +68,38 @@ func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*experim
 
 // An experiment is defined, started and stopped, in this order and once.
 func TestLife(t *testing.T) {
-	start, stop := &experimentv1.StartExperiment{}, &experimentv1.StopExperiment{Reason: "enough"}
+	start := &experimentv1.StartExperiment{}
+	stop := &experimentv1.StopExperiment{Reason: "enough"}
 	nothing := given(t)
-	for _, c := range []proto.Message{start, stop, &experimentv1.WidenExperiment{Coverage: 100}, &experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints"}} {
+	for _, c := range []proto.Message{
+		start, stop, &experimentv1.WidenExperiment{Coverage: 100},
+		&experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints"},
+	} {
 		nothing.WhenCommand(cmd(1, c)).ThenRejected(domain.CodeNotFound)
 	}
+
 	first := plan(func(p *experimentv1.Plan) { p.Unit = "user" })
-	defined := nothing.WhenCommand(cmd(0, define(first))).Then(&experimentv1.ExperimentDefined{Plan: first, DefinedAt: at(0)}).
+	defined := nothing.WhenCommand(cmd(0, define(first))).Then(&experimentv1.ExperimentDefined{
+		Plan:      first,
+		DefinedAt: at(0),
+	}).
 		WhenCommand(cmd(1, define(plan(nil)))).Then(&experimentv1.ExperimentDefined{Plan: plan(nil), DefinedAt: at(1)})
 	defined.WhenCommand(cmd(2, stop)).ThenRejected(domain.CodeNotRunning)
 
 	running := defined.WhenCommand(cmd(2, start)).Then(&experimentv1.ExperimentStarted{StartedAt: at(2)})
-	stopped := running.WhenCommand(cmd(3, stop)).Then(&experimentv1.ExperimentStopped{Reason: "enough", StoppedAt: at(3)})
+	stopped := running.WhenCommand(cmd(3, stop)).Then(&experimentv1.ExperimentStopped{
+		Reason:    "enough",
+		StoppedAt: at(3),
+	})
 	stopped.WhenCommand(cmd(4, stop)).ThenRejected(domain.CodeNotRunning)
-	stopped.ThenState(&experimentv1.ExperimentState{Status: experimentv1.ExperimentStatus_EXPERIMENT_STATUS_STOPPED, Plan: plan(nil),
-		DefinedAt: at(1), StartedAt: at(2), StoppedAt: at(3), StopReason: "enough"})
+	stopped.ThenState(&experimentv1.ExperimentState{
+		Status:     experimentv1.ExperimentStatus_EXPERIMENT_STATUS_STOPPED,
+		Plan:       plan(nil),
+		DefinedAt:  at(1),
+		StartedAt:  at(2),
+		StoppedAt:  at(3),
+		StopReason: "enough",
+	})
 	for _, s := range []*decidertest.Scenario[*experimentv1.ExperimentState]{running, stopped} {
 		s.WhenCommand(cmd(5, start)).ThenRejected(domain.CodeStarted)
 		s.WhenCommand(cmd(5, define(first))).ThenRejected(domain.CodeStarted)
@@ -84,12 +112,19 @@ func TestCoverageOnlyGrows(t *testing.T) {
 	covers := func(n int32) *experimentv1.Plan { return plan(func(p *experimentv1.Plan) { p.Coverage = &n }) }
 	defined := given(t, &experimentv1.ExperimentDefined{Plan: covers(100), DefinedAt: at(1)})
 	defined.WhenCommand(cmd(2, widen(1000))).ThenRejected(domain.CodeNotRunning)
-	running := defined.WhenCommand(cmd(2, &experimentv1.StartExperiment{})).Then(&experimentv1.ExperimentStarted{StartedAt: at(2)})
+	running := defined.WhenCommand(cmd(2, &experimentv1.StartExperiment{})).
+		Then(&experimentv1.ExperimentStarted{StartedAt: at(2)})
 	for _, n := range []int32{1, 100} {
 		running.WhenCommand(cmd(3, widen(n))).ThenRejected(domain.CodeNotWider)
 	}
+
 	wide := running.WhenCommand(cmd(3, widen(1000))).Then(&experimentv1.ExperimentWidened{Coverage: 1000})
-	wide.ThenState(&experimentv1.ExperimentState{Status: experimentv1.ExperimentStatus_EXPERIMENT_STATUS_RUNNING, Plan: covers(1000), DefinedAt: at(1), StartedAt: at(2)})
+	wide.ThenState(&experimentv1.ExperimentState{
+		Status:    experimentv1.ExperimentStatus_EXPERIMENT_STATUS_RUNNING,
+		Plan:      covers(1000),
+		DefinedAt: at(1),
+		StartedAt: at(2),
+	})
 	wide.WhenCommand(cmd(4, widen(1000))).ThenRejected(domain.CodeNotWider)
 	wide.WhenCommand(cmd(4, widen(domain.Parts))).Then(&experimentv1.ExperimentWidened{Coverage: domain.Parts})
 
@@ -98,15 +133,26 @@ func TestCoverageOnlyGrows(t *testing.T) {
 }
 
 func TestOutcomes(t *testing.T) {
-	posted, recorded := &experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints", Value: 2}, &experimentv1.OutcomeRecorded{Unit: "ada", Metric: "complaints", Value: 2}
+	posted := &experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints", Value: 2}
+	recorded := &experimentv1.OutcomeRecorded{Unit: "ada", Metric: "complaints", Value: 2}
 	defined := given(t, &experimentv1.ExperimentDefined{Plan: plan(nil)})
 	defined.WhenCommand(cmd(1, posted)).ThenRejected(domain.CodeNotRunning)
 	running := given(t, &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{})
 	running.WhenCommand(cmd(1, posted)).Then(recorded)
-	running.WhenCommand(cmd(1, &experimentv1.RecordOutcome{Unit: "ada", Metric: "revenue", Value: 70})).ThenRejected(domain.CodeMetricUnknown) // the metric is measured in events
-	running.WhenCommand(cmd(1, &experimentv1.RecordOutcome{Unit: "ada", Metric: "smiles", Value: 70})).ThenRejected(domain.CodeMetricUnknown)
+	// the metric is measured in events
+	running.WhenCommand(cmd(1, &experimentv1.RecordOutcome{
+		Unit:   "ada",
+		Metric: "revenue",
+		Value:  70,
+	})).ThenRejected(domain.CodeMetricUnknown)
+	running.WhenCommand(cmd(1, &experimentv1.RecordOutcome{
+		Unit:   "ada",
+		Metric: "smiles",
+		Value:  70,
+	})).ThenRejected(domain.CodeMetricUnknown)
 	running.WhenCommand(cmd(1, recorded)).ThenFails(event.ErrUnknownType)
-	given(t, &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{}, &experimentv1.ExperimentStopped{}).WhenCommand(cmd(1, posted)).Then(recorded)
+	given(t, &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{},
+		&experimentv1.ExperimentStopped{}).WhenCommand(cmd(1, posted)).Then(recorded)
 }
 
 // A plan that could not be judged is rejected before it runs. Each line breaks one rule.
@@ -117,7 +163,8 @@ func TestPlansThatDoNotFit(t *testing.T) {
 		"but event is empty":             func(p *experimentv1.Plan) { p.Primary.Event = "" },
 	} {
 		_, err := decidertest.Decide(domain.Aggregate, cmd(1, define(plan(change))), domain.Aggregate.Fold())
-		if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != domain.CodePlanInvalid || !strings.Contains(r.Message, want) {
+		if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != domain.CodePlanInvalid ||
+			!strings.Contains(r.Message, want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
@@ -131,10 +178,15 @@ func TestLaws(t *testing.T) {
 		var life []command
 		for i := range rapid.IntRange(1, 20).Draw(t, "commands") {
 			life = append(life, cmd(i, rapid.SampledFrom([]proto.Message{
-				define(plan(nil)), define(plan(func(p *experimentv1.Plan) { p.Coverage = new(int32(100)) })), &experimentv1.WidenExperiment{Coverage: rapid.Int32Range(1, domain.Parts).Draw(t, "coverage")},
-				&experimentv1.StartExperiment{}, &experimentv1.StopExperiment{}, &experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints", Value: 1},
+				define(plan(nil)),
+				define(plan(func(p *experimentv1.Plan) { p.Coverage = new(int32(100)) })),
+				&experimentv1.WidenExperiment{Coverage: rapid.Int32Range(1, domain.Parts).Draw(t, "coverage")},
+				&experimentv1.StartExperiment{},
+				&experimentv1.StopExperiment{},
+				&experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints", Value: 1},
 			}).Draw(t, "command")))
 		}
+
 		started := false
 		for _, e := range decidertest.Laws(t, domain.Aggregate, life...) {
 			happened[string(e.ProtoReflect().Descriptor().FullName())]++
@@ -143,6 +195,7 @@ func TestLaws(t *testing.T) {
 				if started {
 					t.Fatalf("%T after the start", e)
 				}
+
 				_, started = e.(*experimentv1.ExperimentStarted)
 			}
 		}
@@ -155,12 +208,21 @@ func TestLaws(t *testing.T) {
 }
 
 func TestGoldenFolds(t *testing.T) {
-	whole := []proto.Message{&experimentv1.ExperimentDefined{Plan: plan(nil), DefinedAt: at(1)}, &experimentv1.ExperimentStarted{StartedAt: at(2)},
-		&experimentv1.OutcomeRecorded{Unit: "ada", Metric: "complaints", Value: 1}, &experimentv1.ExperimentStopped{Reason: "enough", StoppedAt: at(3)}}
+	whole := []proto.Message{
+		&experimentv1.ExperimentDefined{Plan: plan(nil), DefinedAt: at(1)},
+		&experimentv1.ExperimentStarted{StartedAt: at(2)},
+		&experimentv1.OutcomeRecorded{Unit: "ada", Metric: "complaints", Value: 1},
+		&experimentv1.ExperimentStopped{Reason: "enough", StoppedAt: at(3)},
+	}
 	decidertest.GoldenFolds(t, "testdata/folds.json", *update, domain.Aggregate, map[string][]proto.Message{
 		"whole": whole,
 		"wider": append(whole[:2:2], &experimentv1.ExperimentWidened{Coverage: 5000}),
-		"empty": {&experimentv1.ExperimentDefined{}, &experimentv1.ExperimentStarted{}, &experimentv1.OutcomeRecorded{}, &experimentv1.ExperimentStopped{}},
+		"empty": {
+			&experimentv1.ExperimentDefined{},
+			&experimentv1.ExperimentStarted{},
+			&experimentv1.OutcomeRecorded{},
+			&experimentv1.ExperimentStopped{},
+		},
 	})
 }
 
@@ -170,6 +232,7 @@ func TestExhaustive(t *testing.T) {
 	if len(spec.Commands) != 5 || len(spec.Events) != 5 {
 		t.Errorf("there are new commands or events; test them here: %v %v", spec.Commands, spec.Events)
 	}
+
 	for n, want := range []string{"", "defined", "running", "stopped"} {
 		s := &experimentv1.ExperimentState{Status: experimentv1.ExperimentStatus(n)}
 		if got := spec.Attributes(s); fmt.Sprint(got) != fmt.Sprintf("map[status:%s]", want) {

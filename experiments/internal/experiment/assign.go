@@ -8,9 +8,9 @@ import (
 // Parts is the whole of which the coverage is a part. One part is 0.01 %.
 const Parts = 10_000
 
-// Variant returns the variant of a unit in the experiment with this ID. It is a pure function, so every process computes
-// the same variant without a lookup; docs/format/assignment.md defines it for other languages. Widening the coverage
-// changes no variant, and different experiments assign independently of each other.
+// Variant returns the variant of a unit in the experiment with this ID. It is a pure function, so every process
+// computes the same variant without a lookup; docs/format/assignment.md defines it for other languages. Widening the
+// coverage changes no variant, and different experiments assign independently of each other.
 //
 // It returns false if the plan does not cover the unit, or if the unit is empty. Units are compared byte by byte, so
 // "Ada" and "ada" are different.
@@ -18,6 +18,7 @@ func (p *Plan) Variant(id, unit string) (variant string, covered bool) {
 	if unit == "" {
 		return "", false
 	}
+
 	var stack [256]byte // avoids an allocation for names of usual length
 	digest := sha256.Sum256(append(append(append(stack[:0], id...), 0), unit...))
 	// The product is below 2^53, so JavaScript's numbers can represent it exactly.
@@ -28,6 +29,7 @@ func (p *Plan) Variant(id, unit string) (variant string, covered bool) {
 	if digest[0] < 128 {
 		return p.Control, true
 	}
+
 	return p.Candidate, true
 }
 

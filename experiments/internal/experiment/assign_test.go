@@ -13,8 +13,8 @@ func covering(parts int) *Plan {
 	return &Plan{Control: "control", Candidate: "candidate", Coverage: &parts}
 }
 
-// testdata/vectors.json was written by another program, which implements the documented format. So every process assigns
-// the same variants, today and in later versions.
+// testdata/vectors.json was written by another program, which implements the documented format. So every process
+// assigns the same variants, today and in later versions.
 func TestVectors(t *testing.T) {
 	b, err := os.ReadFile("testdata/vectors.json")
 	require.NoError(t, err)
@@ -34,6 +34,7 @@ func TestVectors(t *testing.T) {
 			}
 		}
 	}
+
 	_, covered := covering(Parts).Variant("checkout", "")
 	require.False(t, covered)
 }
@@ -53,8 +54,10 @@ func TestHalvesAreIndependent(t *testing.T) {
 		if _, ok := some.Variant("exp-1", unit); ok {
 			covered = 1
 		}
+
 		within[index[a]][covered]++
 	}
+
 	for _, quarters := range [][2][2]int{between, within} {
 		for _, n := range []int{quarters[0][0], quarters[0][1], quarters[1][0], quarters[1][1]} {
 			require.InDelta(t, units/4, n, 550) // four standard deviations
@@ -64,7 +67,9 @@ func TestHalvesAreIndependent(t *testing.T) {
 
 // Widening adds units, and keeps the variants of those that already took part.
 func TestCoverageMovesNobody(t *testing.T) {
-	small, large, in := covering(1000), covering(6000), 0
+	small := covering(1000)
+	large := covering(6000)
+	in := 0
 	for i := range 20_000 {
 		unit := fmt.Sprint(i)
 		if v, ok := small.Variant("ramp", unit); ok {
@@ -74,5 +79,6 @@ func TestCoverageMovesNobody(t *testing.T) {
 			require.Equal(t, v, w)
 		}
 	}
+
 	require.InDelta(t, 2000, in, 170)
 }

@@ -38,9 +38,11 @@ func TestNumbersAgreeWithGbstats(t *testing.T) {
 		near(c.Want.Low, got.Low)
 		near(c.Want.High, got.High)
 	}
+
 	for _, c := range golden.Ratios {
 		near(c.P, sampleRatio(c.Control, c.Candidate))
 	}
+
 	require.Equal(t, 1.0, sampleRatio(0, 0))
 }
 
@@ -69,12 +71,14 @@ func simulate(draw func(*rand.Rand) float64, effect float64) (decided, covered f
 				i := r.IntN(2)
 				samples[i].add(draw(r) + float64(i)*effect)
 			}
+
 			report := NewReport("aa", State{Status: Running, Plan: plan}, 0, [][2]Sample{samples})
 			found = found || report.Verdict == Better || report.Verdict == Worse
 			if d := report.Metrics[0].Difference; d != nil {
 				missed = missed || d.Low > effect || d.High < effect
 			}
 		}
+
 		if found {
 			decided++
 		}
@@ -82,6 +86,7 @@ func simulate(draw func(*rand.Rand) float64, effect float64) (decided, covered f
 			covered++
 		}
 	}
+
 	return decided / experiments, covered / experiments
 }
 
@@ -92,6 +97,7 @@ func TestNothingIsFoundWhereNothingIs(t *testing.T) {
 		if r.Float64() < p {
 			return 1
 		}
+
 		return 0
 	}
 	for name, draw := range map[string]func(*rand.Rand) float64{

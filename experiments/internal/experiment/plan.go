@@ -75,5 +75,6 @@ func ParseState(data []byte) (State, error) {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return State{}, fmt.Errorf("%w: state of an experiment: %w", event.ErrUndecodable, err)
 	}
+
 	return s, nil
 }

@@ -9,6 +9,7 @@ func sampleRatio(control, candidate int64) float64 {
 	if control+candidate == 0 {
 		return 1
 	}
+
 	d := float64(control - candidate)
 	return math.Erfc(math.Sqrt(d * d / float64(control+candidate) / 2))
 }

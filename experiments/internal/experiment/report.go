@@ -98,19 +98,31 @@ type Figures struct {
 	Interval   string `json:"interval"`
 }
 
-// NewReport judges an experiment. measured has the samples of the control and the candidate in each metric, in the order
-// of Plan.Metrics. crossed is the number of units that were seen in both variants. The same numbers always give the same
-// report.
+// NewReport judges an experiment. measured has the samples of the control and the candidate in each metric, in the
+// order of Plan.Metrics. crossed is the number of units that were seen in both variants. The same numbers always give
+// the same report.
 func NewReport(id string, s State, crossed int64, measured [][2]Sample) *Report {
-	r := &Report{Experiment: id, Status: s.Status, Plan: s.Plan, StartedAt: s.StartedAt, StoppedAt: s.StoppedAt, StopReason: s.StopReason,
-		Control: measured[0][0].Units, Candidate: measured[0][1].Units, Crossed: crossed, Reasons: []Reason{}}
+	r := &Report{
+		Experiment: id,
+		Status:     s.Status,
+		Plan:       s.Plan,
+		StartedAt:  s.StartedAt,
+		StoppedAt:  s.StoppedAt,
+		StopReason: s.StopReason,
+		Control:    measured[0][0].Units,
+		Candidate:  measured[0][1].Units,
+		Crossed:    crossed,
+		Reasons:    []Reason{},
+	}
 	r.SampleRatio = sampleRatio(r.Control, r.Candidate)
 	for i, m := range s.Plan.Metrics() {
 		c := compare(m, measured[i][0], measured[i][1], alpha/float64(len(measured)))
-		c.Text.Control, c.Text.Candidate = m.Format(c.Control.Mean), m.Format(c.Candidate.Mean)
+		c.Text.Control = m.Format(c.Control.Mean)
+		c.Text.Candidate = m.Format(c.Candidate.Mean)
 		c.Text.Difference, c.Text.Interval = c.Change()
 		r.Metrics = append(r.Metrics, c)
 	}
+
 	r.Verdict = r.judge()
 	r.Summary = r.summary()
 	return r
@@ -127,11 +139,13 @@ func compare(m Metric, control, candidate Sample, alpha float64) Comparison {
 	case m.Event == "" && min(control.Measured, candidate.Measured) == 0: // perhaps only one variant posts outcomes
 		return c
 	}
+
 	d := difference(control, candidate, alpha)
 	c.Difference = &d
 	if by := control.Mean; by > 0 {
 		c.Relative = &Interval{d.Value / by, d.Low / by, d.High / by}
 	}
+
 	return c
 }
 
@@ -141,23 +155,33 @@ func (r *Report) judge() Verdict {
 		r.Reasons = append(r.Reasons, Reason{code, fmt.Sprintf(format, args...)})
 	}
 	if r.SampleRatio < mismatch {
-		add(SampleRatioMismatch, "%s has %d units, and %s has %d; each should have half (p = %.2g). Find out which units are lost or counted twice",
+		add(SampleRatioMismatch,
+			"%s has %d units, and %s has %d; each should have half (p = %.2g). Find out which units are lost or "+
+				"counted twice",
 			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, r.SampleRatio)
 	}
+
 	if seen := r.Control + r.Candidate + r.Crossed; float64(r.Crossed) > maxCrossed*float64(seen) {
-		add(Crossover, "%d of %d units were seen in both variants; at most %v %% may be", r.Crossed, seen, 100*maxCrossed)
+		add(Crossover, "%d of %d units were seen in both variants; at most %v %% may be",
+			r.Crossed, seen, 100*maxCrossed)
 	}
+
 	for _, m := range r.Metrics {
 		if n := m.Control.TooLarge + m.Candidate.TooLarge; n > 0 {
-			add(ValueTooLarge, "%s: the values of %d units add up to more than %g, which is too large to compare", m.Metric.Name, n, MaxValue)
+			add(ValueTooLarge, "%s: the values of %d units add up to more than %g, which is too large to compare",
+				m.Metric.Name, n, MaxValue)
 		}
 	}
+
 	if len(r.Reasons) > 0 {
 		return Blocked
 	}
+
 	if r.Status != Defined && min(r.Control, r.Candidate) < MinUnits {
-		add(TooFewUnits, "%s has %d units, and %s has %d; each needs %d", r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, MinUnits)
+		add(TooFewUnits, "%s has %d units, and %s has %d; each needs %d",
+			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, MinUnits)
 	}
+
 	verdict := Undecided
 	for i, m := range r.Metrics {
 		difference, interval := m.Change()
@@ -172,6 +196,7 @@ func (r *Report) judge() Verdict {
 			}
 		}
 	}
+
 	return verdict
 }
 
@@ -180,9 +205,12 @@ func (c *Comparison) direction() (better, worse bool) {
 	if c.Difference == nil {
 		return false, false
 	}
-	higher, lower := c.Difference.Low > 0, c.Difference.High < 0
+
+	higher := c.Difference.Low > 0
+	lower := c.Difference.High < 0
 	if c.Metric.Lower {
 		return lower, higher
 	}
+
 	return higher, lower
 }

@@ -12,9 +12,15 @@ import (
 var at = time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
 
 func running() State {
-	return State{Status: Running, StartedAt: &at, Plan: Plan{Hypothesis: "it pays", Aggregate: "order", Unit: Customer, Control: "v1", Candidate: "v2",
-		Primary:    Metric{Name: "revenue", Kind: Mean, Event: "order.v1.OrderPaid", Field: "total.amount"},
-		Guardrails: []Metric{{Name: "complaints", Kind: Conversion, Lower: true}}}}
+	return State{
+		Status:    Running,
+		StartedAt: &at,
+		Plan: Plan{
+			Hypothesis: "it pays", Aggregate: "order", Unit: Customer, Control: "v1", Candidate: "v2",
+			Primary:    Metric{Name: "revenue", Kind: Mean, Event: "order.v1.OrderPaid", Field: "total.amount"},
+			Guardrails: []Metric{{Name: "complaints", Kind: Conversion, Lower: true}},
+		},
+	}
 }
 
 // spent returns a sample with a standard deviation of 10.
@@ -32,6 +38,7 @@ func codes(r *Report) (out []string) {
 	for _, x := range r.Reasons {
 		out = append(out, x.Code)
 	}
+
 	return out
 }
 
@@ -47,22 +54,74 @@ func TestVerdicts(t *testing.T) {
 		verdict  Verdict
 		codes    []string
 	}{
-		"better":                      {0, [][2]Sample{revenue(24), same}, Better, []string{MetricBetter}},
-		"worse":                       {0, [][2]Sample{revenue(16), same}, Worse, []string{MetricWorse}},
-		"nothing":                     {0, [][2]Sample{revenue(20.2), same}, Undecided, nil},
-		"better, with complaints":     {0, [][2]Sample{revenue(24), {converted(20, 1000), converted(80, 1000)}}, Worse, []string{MetricBetter, MetricWorse}},
-		"fewer complaints only":       {0, [][2]Sample{revenue(20.2), {converted(80, 1000), converted(20, 1000)}}, Undecided, []string{MetricBetter}},
-		"one complaint against none":  {0, [][2]Sample{revenue(20.2), {converted(0, 1000), converted(1, 1000)}}, Undecided, nil},
-		"only one variant posts":      {0, [][2]Sample{revenue(20.2), {converted(0, 1000), converted(900, 1000)}}, Undecided, nil},
-		"no complaints":               {0, [][2]Sample{revenue(24), {converted(0, 1000), converted(0, 1000)}}, Better, []string{MetricBetter}},
-		"all complain, or nobody":     {0, [][2]Sample{revenue(24), {{Units: 1000, Measured: 1}, converted(1000, 1000)}}, Worse, []string{MetricBetter, MetricWorse}},
-		"too few":                     {0, few(99, 101), Undecided, []string{TooFewUnits}},
-		"nobody":                      {0, make([][2]Sample, 2), Undecided, []string{TooFewUnits}},
-		"not halves":                  {0, few(1000, 1158), Blocked, []string{SampleRatioMismatch}},
-		"nearly halves":               {0, [][2]Sample{{spent(1000, 20), spent(1146, 24)}, same}, Better, []string{MetricBetter}},
-		"some crossed":                {20, [][2]Sample{revenue(24), same}, Better, []string{MetricBetter}},
-		"many crossed":                {21, [][2]Sample{revenue(24), same}, Blocked, []string{Crossover}},
-		"a value that is too large":   {0, [][2]Sample{{spent(1000, 20), {Units: 1000, Measured: 1000, Mean: MaxValue / 1000, Variance: MaxValue * MaxValue / 1000, TooLarge: 1}}, same}, Blocked, []string{ValueTooLarge}},
+		"better":  {0, [][2]Sample{revenue(24), same}, Better, []string{MetricBetter}},
+		"worse":   {0, [][2]Sample{revenue(16), same}, Worse, []string{MetricWorse}},
+		"nothing": {0, [][2]Sample{revenue(20.2), same}, Undecided, nil},
+		"better, with complaints": {
+			0,
+			[][2]Sample{revenue(24), {converted(20, 1000), converted(80, 1000)}},
+			Worse,
+			[]string{MetricBetter, MetricWorse},
+		},
+		"fewer complaints only": {
+			0,
+			[][2]Sample{revenue(20.2), {converted(80, 1000), converted(20, 1000)}},
+			Undecided,
+			[]string{MetricBetter},
+		},
+		"one complaint against none": {
+			0,
+			[][2]Sample{revenue(20.2), {converted(0, 1000), converted(1, 1000)}},
+			Undecided,
+			nil,
+		},
+		"only one variant posts": {
+			0,
+			[][2]Sample{revenue(20.2), {converted(0, 1000), converted(900, 1000)}},
+			Undecided,
+			nil,
+		},
+		"no complaints": {
+			0,
+			[][2]Sample{revenue(24), {converted(0, 1000), converted(0, 1000)}},
+			Better,
+			[]string{MetricBetter},
+		},
+		"all complain, or nobody": {
+			0,
+			[][2]Sample{revenue(24), {{Units: 1000, Measured: 1}, converted(1000, 1000)}},
+			Worse,
+			[]string{MetricBetter, MetricWorse},
+		},
+		"too few":    {0, few(99, 101), Undecided, []string{TooFewUnits}},
+		"nobody":     {0, make([][2]Sample, 2), Undecided, []string{TooFewUnits}},
+		"not halves": {0, few(1000, 1158), Blocked, []string{SampleRatioMismatch}},
+		"nearly halves": {
+			0,
+			[][2]Sample{{spent(1000, 20), spent(1146, 24)}, same},
+			Better,
+			[]string{MetricBetter},
+		},
+		"some crossed": {20, [][2]Sample{revenue(24), same}, Better, []string{MetricBetter}},
+		"many crossed": {21, [][2]Sample{revenue(24), same}, Blocked, []string{Crossover}},
+		"a value that is too large": {
+			0,
+			[][2]Sample{
+				{
+					spent(1000, 20),
+					{
+						Units:    1000,
+						Measured: 1000,
+						Mean:     MaxValue / 1000,
+						Variance: MaxValue * MaxValue / 1000,
+						TooLarge: 1,
+					},
+				},
+				same,
+			},
+			Blocked,
+			[]string{ValueTooLarge},
+		},
 		"several problems, all named": {2000, few(1000, 2000), Blocked, []string{SampleRatioMismatch, Crossover}},
 	} {
 		r := NewReport("ship", running(), tc.crossed, tc.measured)
@@ -75,7 +134,8 @@ func TestVerdicts(t *testing.T) {
 
 // Each metric of the plan makes the others' intervals wider, so that all of them hold together.
 func TestMetricsShareTheRisk(t *testing.T) {
-	s, measured := running(), [][2]Sample{{spent(1000, 20), spent(1000, 22)}, {converted(20, 1000), converted(20, 1000)}}
+	s := running()
+	measured := [][2]Sample{{spent(1000, 20), spent(1000, 22)}, {converted(20, 1000), converted(20, 1000)}}
 	two := NewReport("ship", s, 0, measured).Metrics[0].Difference
 	s.Plan.Guardrails = nil
 	one := NewReport("ship", s, 0, measured[:1]).Metrics[0].Difference
@@ -84,19 +144,26 @@ func TestMetricsShareTheRisk(t *testing.T) {
 }
 
 func TestTable(t *testing.T) {
-	s, measured := running(), [][2]Sample{{spent(1000, 20), spent(1000, 24)}, {converted(0, 1000), converted(2, 1000)}}
+	s := running()
+	measured := [][2]Sample{{spent(1000, 20), spent(1000, 24)}, {converted(0, 1000), converted(2, 1000)}}
 	print := func() string {
 		var out strings.Builder
 		require.NoError(t, NewReport("ship", s, 0, measured).Table(&out))
 		return out.String()
 	}
-	for _, want := range []string{"ship: running since 2026-01-31 12:00:00Z\nit pays\n", "better: v2 is better than v1.", "units       1000    1000",
-		"metric_better: revenue: +20.00 % (", "complaints  0.00 %  0.20 %  –", "too early"} {
+	for _, want := range []string{
+		"ship: running since 2026-01-31 12:00:00Z\nit pays\n",
+		"better: v2 is better than v1.", "units       1000    1000",
+		"metric_better: revenue: +20.00 % (", "complaints  0.00 %  0.20 %  –", "too early",
+	} {
 		require.Contains(t, print(), want)
 	}
+
 	measured[0][1] = spent(1000, 20)
 	require.Contains(t, print(), "undecided: It is too early to tell.")
-	s.Status, s.StoppedAt, s.StopReason = Stopped, &at, "enough"
+	s.Status = Stopped
+	s.StoppedAt = &at
+	s.StopReason = "enough"
 	require.Contains(t, print(), "stopped before it showed a difference")
 	require.Contains(t, print(), "ran from 2026-01-31 12:00:00Z to 2026-01-31 12:00:00Z. enough\n")
 	s = running()

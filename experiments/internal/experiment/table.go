@@ -16,16 +16,20 @@ func (r *Report) Table(w io.Writer) error {
 	if r.Plan.Hypothesis != "" {
 		fmt.Fprintln(w, r.Plan.Hypothesis)
 	}
+
 	fmt.Fprintf(w, "\n%s: %s\n", r.Verdict, r.Summary)
 	for _, x := range r.Reasons {
 		fmt.Fprintf(w, "  %s: %s\n", x.Code, x.Detail)
 	}
+
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(tw, "\n\t%s\t%s\tDIFFERENCE\tINTERVAL\n", r.Plan.Control, r.Plan.Candidate)
 	fmt.Fprintf(tw, "units\t%d\t%d\t\t%d crossed\n", r.Control, r.Candidate, r.Crossed)
 	for _, m := range r.Metrics {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", m.Metric.Name, m.Text.Control, m.Text.Candidate, m.Text.Difference, m.Text.Interval)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", m.Metric.Name, m.Text.Control, m.Text.Candidate, m.Text.Difference,
+			m.Text.Interval)
 	}
+
 	return tw.Flush()
 }
 
@@ -41,8 +45,10 @@ func (r *Report) summary() string {
 	case r.Status == Defined:
 		return "The experiment has not been started."
 	case r.Status == Stopped:
-		return "The experiment was stopped before it showed a difference. The intervals show which effects are possible."
+		return "The experiment was stopped before it showed a difference. The intervals show which effects are " +
+			"possible."
 	}
+
 	return "It is too early to tell."
 }
 
@@ -56,6 +62,7 @@ func (r *Report) period() string {
 	case r.StoppedAt == nil:
 		return "running since " + at(r.StartedAt)
 	}
+
 	return strings.TrimSpace(fmt.Sprintf("ran from %s to %s. %s", at(r.StartedAt), at(r.StoppedAt), r.StopReason))
 }
 
@@ -64,6 +71,7 @@ func (m Metric) Format(mean float64) string {
 	if m.Kind == Conversion {
 		return fmt.Sprintf("%.2f %%", 100*mean)
 	}
+
 	return number(mean)
 }
 
@@ -73,6 +81,7 @@ func number(v float64) string {
 	if a := math.Abs(v); a > 0 && a < 1 {
 		decimals = 1 - int(math.Floor(math.Log10(a)))
 	}
+
 	return strings.TrimSuffix(strings.TrimRight(strconv.FormatFloat(v, 'f', decimals, 64), "0"), ".")
 }
 
@@ -80,6 +89,7 @@ func signed(v float64) string {
 	if v > 0 {
 		return "+" + number(v)
 	}
+
 	return number(v)
 }
 
@@ -87,10 +97,13 @@ func signed(v float64) string {
 func (c Comparison) Change() (difference, interval string) {
 	x, format := c.Difference, signed
 	if c.Relative != nil {
-		x, format = c.Relative, func(v float64) string { return fmt.Sprintf("%+.2f %%", 100*v) }
+		x = c.Relative
+		format = func(v float64) string { return fmt.Sprintf("%+.2f %%", 100*v) }
 	}
+
 	if x == nil {
 		return "–", "too early"
 	}
+
 	return format(x.Value), format(x.Low) + " to " + format(x.High)
 }

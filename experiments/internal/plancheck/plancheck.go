@@ -21,10 +21,12 @@ func UnknownIn(command any, codec aggregates.Codec, types []*aggregates.Type) *e
 	if err != nil {
 		return nil
 	}
+
 	var c struct{ Plan *experiment.Plan }
 	if err := json.Unmarshal(text, &c); err != nil || c.Plan == nil {
 		return nil
 	}
+
 	return Unknown(c.Plan, types)
 }
 
@@ -46,14 +48,18 @@ func Unknown(p *experiment.Plan, types []*aggregates.Type) *event.FieldError {
 			tried = t
 		}
 	}
+
 	if tried == nil {
-		return bad("plan.aggregate", "there is no aggregate type %q; the types are %s", p.Aggregate, strings.Join(names, ", "))
+		return bad("plan.aggregate", "there is no aggregate type %q; the types are %s",
+			p.Aggregate, strings.Join(names, ", "))
 	}
+
 	for _, v := range []struct{ field, name string }{{"plan.control", p.Control}, {"plan.candidate", p.Candidate}} {
 		if known := tried.Variants(); !slices.Contains(known, v.name) {
 			return bad(v.field, "%s has no variant %q; it has %s", tried.Name, v.name, strings.Join(known, ", "))
 		}
 	}
+
 	for i, m := range p.Metrics() {
 		at := "plan.primary"
 		if i > 0 {
@@ -62,16 +68,23 @@ func Unknown(p *experiment.Plan, types []*aggregates.Type) *event.FieldError {
 		if m.Event == "" {
 			continue
 		}
+
 		if !slices.Contains(tried.Events, m.Event) {
-			return bad(at+".event", "%s has no event %q, and only its own events are decided under the plan; it has %s", tried.Name, m.Event, strings.Join(tried.Events, ", "))
+			return bad(at+".event",
+				"%s has no event %q, and only its own events are decided under the plan; it has %s",
+				tried.Name, m.Event, strings.Join(tried.Events, ", "))
 		}
+
 		if !slices.Contains(tried.Appended, m.Event) {
 			return bad(at+".event", "%s is an old type; use the current one, to which its events are upcast", m.Event)
 		}
+
 		if known := Numbers(tried.Messages[m.Event].Descriptor()); m.Field != "" && !slices.Contains(known, m.Field) {
-			return bad(at+".field", "%s has no numeric field %q; it has %s", m.Event, m.Field, strings.Join(known, ", "))
+			return bad(at+".field", "%s has no numeric field %q; it has %s",
+				m.Event, m.Field, strings.Join(known, ", "))
 		}
 	}
+
 	return nil
 }
 
@@ -83,6 +96,7 @@ func numbers(d protoreflect.MessageDescriptor, path string, within []protoreflec
 	if slices.Contains(within, d.FullName()) { // a recursive message has infinitely many paths
 		return nil
 	}
+
 	within = append(within[:len(within):len(within)], d.FullName())
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
@@ -96,6 +110,7 @@ func numbers(d protoreflect.MessageDescriptor, path string, within []protoreflec
 			out = append(out, path+f.JSONName())
 		}
 	}
+
 	return out
 }
 
@@ -108,5 +123,6 @@ func IsNumber(f protoreflect.FieldDescriptor) bool {
 	case protoreflect.StringKind:
 		return f.Name() == "amount"
 	}
+
 	return true
 }

@@ -18,6 +18,7 @@ func TestUnknownNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct{ old, with, field, message string }{
 		{"", "", "", ""},
 		{`"aggregate": "order"`, `"aggregate": "ordr"`, "plan.aggregate", "the types are order, customer"},
@@ -28,13 +29,19 @@ func TestUnknownNames(t *testing.T) {
 		{`OrderPaid"}]`, `OrderCancelled"}]`, "", ""},
 		{`"order.v1.OrderPaid"}]`, `"order.v1.OrderAnnotated"}]`, "plan.guardrails[0].event", "old type"},
 		{`"order.v1.OrderPaid"}]`, `"order.v2.OrderAnnotated"}]`, "", ""},
-		{`"order.v1.OrderPaid"}]`, `"customer.v1.PurchaseRecorded"}]`, "plan.guardrails[0].event", "only its own events"},
+		{
+			`"order.v1.OrderPaid"}]`,
+			`"customer.v1.PurchaseRecorded"}]`,
+			"plan.guardrails[0].event",
+			"only its own events",
+		},
 	} {
 		changed := strings.Replace(string(text), tc.old, tc.with, 1)
 		s, err := experiment.ParseState([]byte(`{"plan": ` + changed + `}`))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := plancheck.Unknown(&s.Plan, shoptest.Types())
 		switch {
 		case tc.field == "" && got != nil:

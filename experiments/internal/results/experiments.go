@@ -32,7 +32,8 @@ const Aggregate = "experiment"
 // Model is the read model experiments. The rows of units and their values have no version. The checkpoint ensures
 // that each event counts once, and only a rebuild can repair these rows.
 type Model struct {
-	// Type is the aggregate type of experiments, which folds their states. If its Evolve changes, SchemaVersion must be raised.
+	// Type is the aggregate type of experiments, which folds their states. If its Evolve changes, SchemaVersion must be
+	// raised.
 	Type *aggregates.Type
 }
 
@@ -40,8 +41,10 @@ var _ postgres.ReadModel = Model{}
 
 // Projection returns the projection for the aggregate type of experiments and the others, whose variants can be tried.
 func Projection(experiment *aggregates.Type, others ...string) postgres.Projection {
-	return postgres.Projection{Model: Model{Type: experiment}, Aggregates: append([]string{Aggregate}, others...),
-		Only: func(e *event.Envelope) bool { return e.Aggregate == Aggregate || e.Variant != "" }}
+	return postgres.Projection{
+		Model: Model{Type: experiment}, Aggregates: append([]string{Aggregate}, others...),
+		Only: func(e *event.Envelope) bool { return e.Aggregate == Aggregate || e.Variant != "" },
+	}
 }
 
 // Name returns "experiments".
@@ -56,12 +59,17 @@ func (Model) Migrations() fs.FS {
 	if err != nil {
 		panic(err) // the name is a constant of this package
 	}
+
 	return sub
 }
 
 // Views returns the tables.
 func (Model) Views() map[string]string {
-	return map[string]string{"experiments": "experiments", "experiment_units": "experiment_units", "experiment_measures": "experiment_measures"}
+	return map[string]string{
+		"experiments":         "experiments",
+		"experiment_units":    "experiment_units",
+		"experiment_measures": "experiment_measures",
+	}
 }
 
 // Apply folds the experiments in the batch, and adds the units and values in its events.
@@ -72,13 +80,16 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		if parts[p] == nil {
 			parts[p] = &runner.Batch{Partition: p, Gaps: b.Gaps}
 		}
+
 		parts[p].Events = append(parts[p].Events, e)
 	}
+
 	for _, part := range parts {
 		if err := m.apply(ctx, tx, part); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -89,16 +100,19 @@ func (m Model) apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 			return err
 		}
 	}
+
 	var sums sums
 	for i := range b.Events {
 		e := &b.Events[i]
 		if o, ok := e.Body.(*experimentv1.OutcomeRecorded); ok {
 			sums.outcome(e, o)
 		}
+
 		if a, ok := event.ParseAssignment(e.Variant); ok {
 			sums.event(a, e)
 		}
 	}
+
 	return sums.store(ctx, tx, b.Partition)
 }
 

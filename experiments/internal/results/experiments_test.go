@@ -51,6 +51,7 @@ func newSide(t *testing.T) *side {
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, projection(t).Model); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -62,10 +63,18 @@ func newSide(t *testing.T) *side {
 // follow runs the projection until it has read the whole log.
 func (s *side) follow() {
 	s.t.Helper()
-	r, err := s.store.Runner(projection(s.t), 1, runner.Config{Client: s.log.Client(), Aggregates: map[string]*aggregates.Type{"experiment": aggregates.Must(domain.Aggregate.Type()), "order": shoptest.Order}, Logger: slog.New(slog.DiscardHandler)})
+	r, err := s.store.Runner(projection(s.t), 1, runner.Config{
+		Client: s.log.Client(),
+		Aggregates: map[string]*aggregates.Type{
+			"experiment": aggregates.Must(domain.Aggregate.Type()),
+			"order":      shoptest.Order,
+		},
+		Logger: slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	end := make(chan error, 1)
 	go func() { end <- r.Run(ctx) }()
@@ -82,16 +91,29 @@ func (s *side) results(id string) *experiment.Report {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	return r
 }
 
 // begin defines and starts an experiment that assigns orders by customer.
 func (s *side) begin(id string) {
-	p := &experimentv1.Plan{Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
-		Primary: &experimentv1.Metric{Name: "revenue", Kind: "mean", Event: "order.v1.OrderPaid", Field: "total.amount"},
-		Guardrails: []*experimentv1.Metric{{Name: "buyers", Kind: "conversion", Event: "order.v1.OrderPaid"},
-			{Name: "complaints", Kind: "mean", Lower: true}}}
-	s.log.Append(s.t, "experiment", logtest.One(id, &experimentv1.ExperimentDefined{Plan: p}, &experimentv1.ExperimentStarted{StartedAt: logtest.At(0)}))
+	p := &experimentv1.Plan{
+		Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
+		Primary: &experimentv1.Metric{
+			Name:  "revenue",
+			Kind:  "mean",
+			Event: "order.v1.OrderPaid",
+			Field: "total.amount",
+		},
+		Guardrails: []*experimentv1.Metric{
+			{Name: "buyers", Kind: "conversion", Event: "order.v1.OrderPaid"},
+			{Name: "complaints", Kind: "mean", Lower: true},
+		},
+	}
+	s.log.Append(s.t, "experiment",
+		logtest.One(id, &experimentv1.ExperimentDefined{Plan: p}, &experimentv1.ExperimentStarted{
+			StartedAt: logtest.At(0),
+		}))
 }
 
 // buys places one order per unit, in a single transaction. Units take turns with the variants. amount returns how much
@@ -100,14 +122,24 @@ func (s *side) buys(id string, units int, amount func(unit int, variant string) 
 	s.t.Helper()
 	var commands []logtest.Command
 	for i := range units {
-		unit, variant := fmt.Sprint("customer-", i), []string{"v1", "v2"}[i%2]
+		unit := fmt.Sprint("customer-", i)
+		variant := []string{"v1", "v2"}[i%2]
 		as := event.Assignment{Experiment: id, Variant: variant, Unit: unit}.String()
 		order := fmt.Sprint(id, "-order-", i)
-		commands = append(commands, logtest.Command{Stream: order, Variant: as, Events: []proto.Message{&orderv1.OrderPlaced{Customer: unit, Total: usd("20.00")}}})
+		commands = append(commands, logtest.Command{
+			Stream:  order,
+			Variant: as,
+			Events:  []proto.Message{&orderv1.OrderPlaced{Customer: unit, Total: usd("20.00")}},
+		})
 		if a := amount(i, variant); a != "" {
-			commands = append(commands, logtest.Command{Stream: order, Variant: as, Events: []proto.Message{&orderv1.OrderPaid{Customer: unit, Total: usd(a), Units: 2}}})
+			commands = append(commands, logtest.Command{
+				Stream:  order,
+				Variant: as,
+				Events:  []proto.Message{&orderv1.OrderPaid{Customer: unit, Total: usd(a), Units: 2}},
+			})
 		}
 	}
+
 	s.log.Append(s.t, "order", commands...)
 }
 
@@ -123,6 +155,7 @@ func TestResults(t *testing.T) {
 			values[i%2] = append(values[i%2], 0)
 			return "" // placed, and not paid
 		}
+
 		cents := 910 + 110*(i%3) + 1000*(i%2)
 		values[i%2] = append(values[i%2], float64(cents)/100)
 		return fmt.Sprintf("%d.%02d", cents/100, cents%100)
@@ -132,15 +165,18 @@ func TestResults(t *testing.T) {
 	if r.Verdict != experiment.Better || r.Control != 200 || r.Candidate != 200 || r.Crossed != 0 {
 		t.Errorf("%s, %d and %d seen, %d crossed: %v", r.Verdict, r.Control, r.Candidate, r.Crossed, r.Reasons)
 	}
+
 	for i, got := range []experiment.Sample{r.Metrics[0].Control, r.Metrics[0].Candidate} {
 		mean, variance := stat.MeanVariance(values[i], nil)
 		if got.Units != 200 || got.Measured != 150 || !near(got.Mean, mean) || !near(got.Variance, variance) {
 			t.Errorf("revenue is %+v, want a mean of %v and a variance of %v", got, mean, variance)
 		}
 	}
+
 	if got := r.Metrics[1].Control; got.Mean != 0.75 || !near(got.Variance, 0.75*0.25*200/199) {
 		t.Errorf("buyers are %+v, want 75 %%", got)
 	}
+
 	if _, err := s.query.Results(t.Context(), "none"); !errors.Is(err, event.ErrNotFound) {
 		t.Error(err)
 	}
@@ -156,12 +192,18 @@ func TestCrossedUnits(t *testing.T) {
 	var again []logtest.Command
 	for i := range 12 {
 		variant := []string{"v1", "v2", "v3"}[i%3]
-		again = append(again, logtest.Command{Stream: fmt.Sprint("again-", i), Variant: fmt.Sprintf("ship=%s@customer-%d", variant, i), Events: []proto.Message{&orderv1.OrderPlaced{Total: usd("1.00")}}})
+		again = append(again, logtest.Command{
+			Stream:  fmt.Sprint("again-", i),
+			Variant: fmt.Sprintf("ship=%s@customer-%d", variant, i),
+			Events:  []proto.Message{&orderv1.OrderPlaced{Total: usd("1.00")}},
+		})
 	}
+
 	s.log.Append(t, "order", again...)
 	s.follow()
 	// Of every six customers, the first two return to their variant.
-	if r := s.results("ship"); r.Crossed != 8 || r.Control+r.Candidate != 392 || r.Verdict != experiment.Blocked || r.Reasons[0].Code != experiment.Crossover {
+	if r := s.results("ship"); r.Crossed != 8 || r.Control+r.Candidate != 392 || r.Verdict != experiment.Blocked ||
+		r.Reasons[0].Code != experiment.Crossover {
 		t.Errorf("%d crossed, %d and %d seen, %s: %v", r.Crossed, r.Control, r.Candidate, r.Verdict, r.Reasons)
 	}
 }
@@ -174,9 +216,14 @@ func TestPostedOutcomes(t *testing.T) {
 	var posts []proto.Message
 	for i := range 400 {
 		for range 1 + 3*(i%2) {
-			posts = append(posts, &experimentv1.OutcomeRecorded{Unit: fmt.Sprint("customer-", i), Metric: "complaints", Value: float64(i % 3)})
+			posts = append(posts, &experimentv1.OutcomeRecorded{
+				Unit:   fmt.Sprint("customer-", i),
+				Metric: "complaints",
+				Value:  float64(i % 3),
+			})
 		}
 	}
+
 	posts = append(posts, &experimentv1.OutcomeRecorded{Unit: "stranger", Metric: "complaints", Value: 1e9})
 	s.log.Append(t, "experiment", logtest.One("ship", posts...))
 	s.follow()
@@ -191,13 +238,23 @@ func TestEnormousOutcomes(t *testing.T) {
 	s := newSide(t)
 	s.begin("ship")
 	s.buys("ship", 400, func(int, string) string { return "" })
-	s.log.Append(t, "experiment", logtest.One("ship", &experimentv1.OutcomeRecorded{Unit: "customer-0", Metric: "complaints", Value: 1e80},
-		&experimentv1.OutcomeRecorded{Unit: "customer-1", Metric: "complaints", Value: math.MaxFloat64}, &experimentv1.OutcomeRecorded{Unit: "customer-1", Metric: "complaints", Value: math.MaxFloat64}))
+	s.log.Append(t, "experiment", logtest.One("ship", &experimentv1.OutcomeRecorded{
+		Unit:   "customer-0",
+		Metric: "complaints",
+		Value:  1e80,
+	},
+		&experimentv1.OutcomeRecorded{
+			Unit:   "customer-1",
+			Metric: "complaints",
+			Value:  math.MaxFloat64,
+		}, &experimentv1.OutcomeRecorded{Unit: "customer-1", Metric: "complaints", Value: math.MaxFloat64}))
 	s.follow()
 	r := s.results("ship")
-	if m := r.Metrics[2]; r.Verdict != experiment.Blocked || r.Reasons[0].Code != experiment.ValueTooLarge || m.Control.TooLarge != 1 || m.Control.Mean != experiment.MaxValue/200 {
+	if m := r.Metrics[2]; r.Verdict != experiment.Blocked || r.Reasons[0].Code != experiment.ValueTooLarge ||
+		m.Control.TooLarge != 1 || m.Control.Mean != experiment.MaxValue/200 {
 		t.Errorf("%s: %v, %+v", r.Verdict, r.Reasons, m)
 	}
+
 	if _, err := json.Marshal(r); err != nil {
 		t.Error(err)
 	}
@@ -209,14 +266,24 @@ func TestOddAssignmentsAreNobodys(t *testing.T) {
 	s.begin("ship")
 	var commands []logtest.Command
 	for i, v := range []string{"ship/1=v1@ada", "ship=v1", "ship=v1@no body", "=v1@ada", "nonsense"} {
-		commands = append(commands, logtest.Command{Stream: fmt.Sprint("odd-", i), Variant: v, Events: []proto.Message{&orderv1.OrderPaid{Total: usd("1.00")}}})
+		commands = append(commands, logtest.Command{
+			Stream:  fmt.Sprint("odd-", i),
+			Variant: v,
+			Events:  []proto.Message{&orderv1.OrderPaid{Total: usd("1.00")}},
+		})
 	}
-	commands = append(commands, logtest.Command{Stream: "other", Variant: "elsewhere=v1@ada", Events: []proto.Message{&orderv1.OrderPaid{Total: usd("not a number")}}})
+
+	commands = append(commands, logtest.Command{
+		Stream:  "other",
+		Variant: "elsewhere=v1@ada",
+		Events:  []proto.Message{&orderv1.OrderPaid{Total: usd("not a number")}},
+	})
 	s.log.Append(t, "order", commands...)
 	s.follow()
 	if r := s.results("ship"); r.Control+r.Candidate+r.Crossed != 0 {
 		t.Errorf("%d, %d and %d units were seen", r.Control, r.Candidate, r.Crossed)
 	}
+
 	list, err := s.query.List(t.Context(), "running", "", 10)
 	if err != nil || len(list.Items) != 1 || list.Items[0].ID != "ship" || list.Items[0].Version != 2 {
 		t.Errorf("%+v, %v", list, err)

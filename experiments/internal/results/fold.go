@@ -26,6 +26,7 @@ func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if err != nil {
 		return err
 	}
+
 	for i := range b.Events {
 		e := &b.Events[i]
 		r := rows[e.Stream]
@@ -36,11 +37,14 @@ func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		if !next {
 			continue
 		}
-		r.state, r.version = m.Type.Evolve(r.state, e.Body), e.Version
+
+		r.state = m.Type.Evolve(r.state, e.Body)
+		r.version = e.Version
 		if r.defined.IsZero() {
 			r.defined = e.RecordedTime
 		}
 	}
+
 	return m.store(ctx, tx, rows)
 }
 
@@ -53,6 +57,7 @@ func (m Model) load(ctx context.Context, tx pgx.Tx, b *runner.Batch) (map[event.
 			ids = append(ids, string(id))
 		}
 	}
+
 	stored, _ := tx.Query(ctx, `SELECT id, version, state, defined_at FROM experiments WHERE id = ANY($1)`, ids)
 	var id string
 	var version event.Version
@@ -60,13 +65,16 @@ func (m Model) load(ctx context.Context, tx pgx.Tx, b *runner.Batch) (map[event.
 	var defined time.Time
 	_, err := pgx.ForEachRow(stored, []any{&id, &version, &state, &defined}, func() (err error) {
 		r := rows[event.StreamID(id)]
-		r.version, r.stored, r.defined = version, version, defined
+		r.version = version
+		r.stored = version
+		r.defined = defined
 		r.state, err = m.Type.Codec.DecodeState(state)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("load experiments: %w", err)
 	}
+
 	return rows, nil
 }
 
@@ -77,23 +85,29 @@ func (m Model) store(ctx context.Context, tx pgx.Tx, rows map[event.StreamID]*ro
 		if r.version == r.stored {
 			continue
 		}
+
 		state, err := m.Type.Codec.EncodeState(nil, r.state)
 		if err != nil {
 			return fmt.Errorf("state of experiment %s: %w", id, err)
 		}
+
 		text, err := m.Type.Codec.JSON(r.state)
 		if err != nil {
 			return fmt.Errorf("state of experiment %s: %w", id, err)
 		}
+
 		q.Queue(`INSERT INTO experiments (id, version, state, document, status, defined_at) VALUES ($1, $2, $3, $4::json, $4::json->>'status', $5)
 			ON CONFLICT (id) DO UPDATE SET version = excluded.version, state = excluded.state, document = excluded.document, status = excluded.status`,
 			string(id), int64(r.version), state, string(text), r.defined)
 	}
+
 	if q.Len() == 0 {
 		return nil
 	}
+
 	if err := tx.SendBatch(ctx, &q).Close(); err != nil {
 		return fmt.Errorf("store experiments: %w", err)
 	}
+
 	return nil
 }

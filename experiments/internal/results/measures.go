@@ -17,15 +17,21 @@ import (
 func (q Reader) Results(ctx context.Context, id event.StreamID) (*experiment.Report, error) {
 	var report *experiment.Report
 	// All queries use one snapshot, so that a new unit is in all numbers or in none.
-	err := pgx.BeginTxFunc(ctx, q.pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+	err := pgx.BeginTxFunc(ctx, q.pool, pgx.TxOptions{
+		IsoLevel:   pgx.RepeatableRead,
+		AccessMode: pgx.ReadOnly,
+	}, func(tx pgx.Tx) error {
 		var document string
-		if err := tx.QueryRow(ctx, q.pool.SQL(`SELECT document::text FROM {views}.experiments WHERE id = $1`), string(id)).Scan(&document); err != nil {
+		if err := tx.QueryRow(ctx, q.pool.SQL(`SELECT document::text FROM {views}.experiments WHERE id = $1`),
+			string(id)).Scan(&document); err != nil {
 			return err
 		}
+
 		s, err := experiment.ParseState([]byte(document))
 		if err != nil {
 			return err
 		}
+
 		var crossed int64
 		var measured [][2]experiment.Sample
 		for _, m := range s.Plan.Metrics() {
@@ -33,8 +39,10 @@ func (q Reader) Results(ctx context.Context, id event.StreamID) (*experiment.Rep
 			if err != nil {
 				return fmt.Errorf("metric %s: %w", m.Name, err)
 			}
+
 			measured, crossed = append(measured, both), others
 		}
+
 		report = experiment.NewReport(string(id), s, crossed, measured)
 		return nil
 	})
@@ -44,6 +52,7 @@ func (q Reader) Results(ctx context.Context, id event.StreamID) (*experiment.Rep
 	case err != nil:
 		return nil, readstore.StoreError(ctx, "results of experiment "+string(id), err)
 	}
+
 	return report, nil
 }
 
@@ -64,24 +73,35 @@ const measuredUnits = `SELECT variant, count(*), count(total), avg(value)::float
 
 // samples returns the samples of the control and the candidate, and the number of units that were seen in both or in
 // another variant.
-func (q Reader) samples(ctx context.Context, tx pgx.Tx, id event.StreamID, p *experiment.Plan, m experiment.Metric) (both [2]experiment.Sample, crossed int64, err error) {
+func (q Reader) samples(
+	ctx context.Context,
+	tx pgx.Tx,
+	id event.StreamID,
+	p *experiment.Plan,
+	m experiment.Metric,
+) (both [2]experiment.Sample, crossed int64, err error) {
 	field := m.Field
 	if m.Event == "" {
 		field = m.Name
 	}
-	rows, _ := tx.Query(ctx, q.pool.SQL(measuredUnits), string(id), m.Event, field, m.Kind == experiment.Conversion, int64(experiment.MaxValue)) // its error comes back from ForEachRow
+
+	// its error comes back from ForEachRow
+	rows, _ := tx.Query(ctx, q.pool.SQL(measuredUnits), string(id), m.Event, field, m.Kind == experiment.Conversion,
+		int64(experiment.MaxValue))
 	var variant string
 	var s experiment.Sample
-	_, err = pgx.ForEachRow(rows, []any{&variant, &s.Units, &s.Measured, &s.Mean, &s.Variance, &s.TooLarge}, func() error {
-		switch variant {
-		case p.Control:
-			both[0] = s
-		case p.Candidate:
-			both[1] = s
-		default:
-			crossed += s.Units
-		}
-		return nil
-	})
+	_, err = pgx.ForEachRow(rows, []any{&variant, &s.Units, &s.Measured, &s.Mean, &s.Variance, &s.TooLarge},
+		func() error {
+			switch variant {
+			case p.Control:
+				both[0] = s
+			case p.Candidate:
+				both[1] = s
+			default:
+				crossed += s.Units
+			}
+
+			return nil
+		})
 	return both, crossed, err
 }

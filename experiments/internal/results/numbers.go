@@ -26,6 +26,7 @@ func numbers(m protoreflect.Message, path string, f func(field, number string)) 
 				f(name, n)
 			}
 		}
+
 		return true
 	})
 }
@@ -37,8 +38,10 @@ func number(d protoreflect.FieldDescriptor, v protoreflect.Value) string {
 		if v.Bool() {
 			return "1"
 		}
+
 		return "0"
-	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind, protoreflect.Int64Kind, protoreflect.Sint64Kind, protoreflect.Sfixed64Kind:
+	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind, protoreflect.Int64Kind,
+		protoreflect.Sint64Kind, protoreflect.Sfixed64Kind:
 		return strconv.FormatInt(v.Int(), 10)
 	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind, protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return strconv.FormatUint(v.Uint(), 10)
@@ -49,6 +52,7 @@ func number(d protoreflect.FieldDescriptor, v protoreflect.Value) string {
 			return s
 		}
 	}
+
 	return ""
 }
 
@@ -60,5 +64,6 @@ func decimal(v float64) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return "0"
 	}
+
 	return strconv.FormatFloat(v, 'g', -1, 64)
 }

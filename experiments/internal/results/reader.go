@@ -18,9 +18,11 @@ type Reader struct{ pool pgschema.DB }
 // NewReader returns a Reader that reads through the pool.
 func NewReader(pool pgschema.DB) Reader { return Reader{pool} }
 
-var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " + fmt.Sprintf(readstore.ParkedIn, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
+var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " +
+	fmt.Sprintf(readstore.ParkedIn, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
 
-// List returns a page of experiments, latest first: those with a status, or all. A cursor from another query is readstore.ErrBadCursor.
+// List returns a page of experiments, latest first: those with a status, or all. A cursor from another query is
+// readstore.ErrBadCursor.
 func (q Reader) List(ctx context.Context, status, cursor string, limit int) (readstore.Page[readstore.State], error) {
 	return latest("? IN ('', e.status)", status).Page(ctx, q.pool, cursor, limit)
 }
@@ -31,16 +33,23 @@ func (q Reader) Get(ctx context.Context, id event.StreamID) ([]readstore.State, 
 	if err == nil && len(found.Items) == 0 {
 		err = fmt.Errorf("experiment %s: %w", id, event.ErrNotFound)
 	}
+
 	return found.Items, err
 }
 
 func latest(where, value string) readstore.Latest[readstore.State] {
-	return readstore.Latest[readstore.State]{Select: selectExperiments, Time: "e.defined_at", ID: "e.id", Where: where, Args: []any{value},
-		Key: func(s readstore.State) (time.Time, string) { return s.Created, s.ID },
+	return readstore.Latest[readstore.State]{
+		Select: selectExperiments,
+		Time:   "e.defined_at",
+		ID:     "e.id",
+		Where:  where,
+		Args:   []any{value},
+		Key:    func(s readstore.State) (time.Time, string) { return s.Created, s.ID },
 		Scan: func(row pgx.CollectableRow) (s readstore.State, err error) {
 			var document string
 			err = row.Scan(&s.ID, &s.Version, &document, &s.Created, &s.Parked)
 			s.JSON = []byte(document)
 			return s, err
-		}}
+		},
+	}
 }

@@ -26,13 +26,17 @@ func (s *sums) event(a event.Assignment, e *event.Recorded) {
 	if event.CheckStreamID(event.StreamID(a.Experiment)) != nil || event.CheckStreamID(event.StreamID(a.Unit)) != nil {
 		return
 	}
+
 	c := &s.seen
-	c.experiments, c.units, c.variants = append(c.experiments, a.Experiment), append(c.units, a.Unit), append(c.variants, a.Variant)
+	c.experiments = append(c.experiments, a.Experiment)
+	c.units = append(c.units, a.Unit)
+	c.variants = append(c.variants, a.Variant)
 	m, ok := e.Body.(proto.Message)
 	if !ok {
 		s.measure(a.Experiment, e.Type, "", a.Unit, "1")
 		return
 	}
+
 	// Plans use the current types of events.
 	typ := string(m.ProtoReflect().Descriptor().FullName())
 	s.measure(a.Experiment, typ, "", a.Unit, "1")
@@ -46,8 +50,11 @@ func (s *sums) outcome(e *event.Recorded, o *experimentv1.OutcomeRecorded) {
 
 func (s *sums) measure(experiment, source, field, unit, number string) {
 	c := &s.measured
-	c.experiments, c.sources, c.fields = append(c.experiments, experiment), append(c.sources, source), append(c.fields, field)
-	c.units, c.totals = append(c.units, unit), append(c.totals, number)
+	c.experiments = append(c.experiments, experiment)
+	c.sources = append(c.sources, source)
+	c.fields = append(c.fields, field)
+	c.units = append(c.units, unit)
+	c.totals = append(c.totals, number)
 }
 
 // store adds the sums to the tables.
@@ -59,8 +66,10 @@ func (s *sums) store(ctx context.Context, tx pgx.Tx, p runner.Partition) error {
 			return fmt.Errorf("add units of experiments: %w", err)
 		}
 	}
+
 	if c := &s.measured; len(c.units) > 0 {
-		if _, err := tx.Exec(ctx, `INSERT INTO experiment_measures AS t (experiment, source, field, unit, aggregate, partition, total)
+		if _, err := tx.Exec(ctx,
+			`INSERT INTO experiment_measures AS t (experiment, source, field, unit, aggregate, partition, total)
 			SELECT experiment, source, field, unit, $1, $2, sum(total)
 			FROM unnest($3::text[], $4::text[], $5::text[], $6::text[], $7::numeric[]) AS u (experiment, source, field, unit, total)
 			GROUP BY experiment, source, field, unit
@@ -69,5 +78,6 @@ func (s *sums) store(ctx context.Context, tx pgx.Tx, p runner.Partition) error {
 			return fmt.Errorf("add measures of experiments: %w", err)
 		}
 	}
+
 	return nil
 }

@@ -28,6 +28,7 @@ func exceeds(times []time.Duration, n int, window time.Duration) (from, to time.
 			return times[i], times[j], true
 		}
 	}
+
 	return 0, 0, false
 }
 
@@ -36,7 +37,10 @@ func TestNoWindowHasMoreThanTheLimit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := &clock{}
 		l := New(c.now)
-		limit := Limit{Requests: rapid.IntRange(1, 20).Draw(t, "requests"), Window: time.Duration(rapid.Int64Range(1e6, 1e9).Draw(t, "window"))}
+		limit := Limit{
+			Requests: rapid.IntRange(1, 20).Draw(t, "requests"),
+			Window:   time.Duration(rapid.Int64Range(1e6, 1e9).Draw(t, "window")),
+		}
 		var allowed []time.Duration
 		for range rapid.IntRange(1, 200).Draw(t, "n") {
 			c.forward(time.Duration(rapid.Int64Range(0, int64(limit.Window)/4).Draw(t, "wait")))
@@ -44,19 +48,23 @@ func TestNoWindowHasMoreThanTheLimit(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if d.Allowed {
 				allowed = append(allowed, c.elapsed())
 			} else if d.Remaining != 0 || d.Reset <= 0 || d.Reset > limit.Window+2*limit.Window/slots {
 				t.Fatalf("refused: %+v", d)
 			}
+
 			if from, to, bad := exceeds(allowed, limit.Requests, limit.Window); bad {
 				t.Fatalf("more than %d from %v to %v, which is less than %v", limit.Requests, from, to, limit.Window)
 			}
+
 			if !d.Allowed && rapid.Bool().Draw(t, "come back") {
 				c.forward(d.Reset)
 				if d, err := l.Take("k", limit, 1); err != nil || !d.Allowed {
 					t.Fatalf("after Reset: %+v, %v", d, err)
 				}
+
 				allowed = append(allowed, c.elapsed())
 			}
 		}
@@ -81,6 +89,7 @@ func burst(t *testing.T, n int, take func(i int) (Decision, error)) int {
 			}
 		})
 	}
+
 	close(begin)
 	wg.Wait()
 	return int(allowed.Load())
@@ -94,10 +103,12 @@ func TestOneGatewayAllowsExactlyTheLimitAtOnce(t *testing.T) {
 			t.Errorf("%s: %d of 500 at once, want 100", key, got)
 		}
 	}
+
 	c.forward(59 * time.Second)
 	if d, err := l.Take("a", requests(100), 1); err != nil || d.Allowed {
 		t.Errorf("before the window is over: %+v, %v", d, err)
 	}
+
 	c.forward(time.Second + time.Minute/slots)
 	if got := burst(t, 300, func(int) (Decision, error) { return l.Take("a", requests(100), 1) }); got != 100 {
 		t.Errorf("in the next window: %d, want 100", got)
@@ -112,16 +123,19 @@ func TestKeysThatAreIdleAreForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	c.forward(3 * time.Minute)
 	for i := range 100_000 {
 		if _, err := l.Take(fmt.Sprint("second ", i), requests(1), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	n := 0
 	for i := range l.shards {
 		n += len(l.shards[i].entries)
 	}
+
 	if n > 110_000 {
 		t.Errorf("%d keys are kept", n)
 	}

@@ -56,16 +56,19 @@ func New(clock func() time.Time) *Limiter {
 	if clock == nil {
 		clock = time.Now
 	}
+
 	return &Limiter{seed: maphash.MakeSeed(), clock: clock, began: clock()}
 }
 
-// Take counts n requests against the limit for key, and reports whether they are allowed. If not, none of them counts. The
-// key says who is counted, and for what, such as "requests 1s user:u-1" or "guesses 1m0s address 192.0.2.7". The error
-// wraps event.ErrInvalid if the limit is invalid, and event.ErrUnavailable if more than MaxKeys keys are in use.
+// Take counts n requests against the limit for key, and reports whether they are allowed. If not, none of them counts.
+// The key says who is counted, and for what, such as "requests 1s user:u-1" or "guesses 1m0s address 192.0.2.7". The
+// error wraps event.ErrInvalid if the limit is invalid, and event.ErrUnavailable if more than MaxKeys keys are in use.
 func (l *Limiter) Take(key string, limit Limit, n int) (Decision, error) {
 	if limit.Requests < 1 || limit.Window < time.Millisecond {
-		return Decision{}, fmt.Errorf("%w: the limit %q is %d requests in %v; it must be at least 1, in at least 1ms", event.ErrInvalid, limit.Name, limit.Requests, limit.Window)
+		return Decision{}, fmt.Errorf("%w: the limit %q is %d requests in %v; it must be at least 1, in at least 1ms",
+			event.ErrInvalid, limit.Name, limit.Requests, limit.Window)
 	}
+
 	now := l.clock().Sub(l.began) // setting the system's clock does not affect it
 	s := &l.shards[maphash.String(l.seed, key)%uint64(len(l.shards))]
 	s.mu.Lock()
@@ -74,6 +77,7 @@ func (l *Limiter) Take(key string, limit Limit, n int) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	}
+
 	d := Decision{Limit: limit.Requests}
 	d.Allowed, d.Remaining, d.Reset = e.window.take(now, e.length, limit.Requests, n)
 	return d, nil
@@ -84,21 +88,26 @@ func (s *shard) entry(key string, length, now time.Duration) (*entry, error) {
 	if e := s.entries[key]; e != nil && e.length == length {
 		return e, nil
 	}
+
 	const most = MaxKeys / 64
 	if s.entries == nil {
 		s.entries, s.sweep = map[string]*entry{}, 64
 	}
+
 	if len(s.entries) >= s.sweep {
 		for k, e := range s.entries {
 			if e.window.idle(now, e.length) {
 				delete(s.entries, k)
 			}
 		}
+
 		s.sweep = min(max(64, 2*len(s.entries)), most)
 	}
+
 	if len(s.entries) >= most {
 		return nil, fmt.Errorf("%w: more than %d keys are in use", event.ErrUnavailable, MaxKeys)
 	}
+
 	e := &entry{length: length}
 	s.entries[key] = e
 	return e, nil

@@ -23,6 +23,7 @@ func (w *window) advance(slot int64) {
 		*w = window{newest: slot}
 		return
 	}
+
 	for ; w.newest < slot; w.newest++ {
 		next := (w.newest + 1) % (slots + 1)
 		w.sum -= int(w.counts[next])
@@ -30,8 +31,8 @@ func (w *window) advance(slot int64) {
 	}
 }
 
-// take counts n requests now, if there were fewer than most; so many at once can exceed it. It returns how many remain, and
-// the time until there are more, which is zero if none are used.
+// take counts n requests now, if there were fewer than most; so many at once can exceed it. It returns how many remain,
+// and the time until there are more, which is zero if none are used.
 func (w *window) take(now, long time.Duration, most, n int) (allowed bool, remaining int, reset time.Duration) {
 	size := width(long)
 	w.advance(int64(now / size))
@@ -43,12 +44,14 @@ func (w *window) take(now, long time.Duration, most, n int) (allowed bool, remai
 	} else {
 		missing = w.sum + 1 - most
 	}
+
 	for slot := max(0, w.newest-slots); slot <= w.newest && missing > 0; slot++ {
 		if freed := int(w.counts[slot%(slots+1)]); freed > 0 {
 			reset = time.Duration(slot+slots+1)*size - now
 			missing -= freed
 		}
 	}
+
 	return allowed, max(0, most-w.sum), max(0, reset)
 }
 

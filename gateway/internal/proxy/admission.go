@@ -10,9 +10,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// admission limits how many requests to a backend are in progress. Once all admission are taken, somebody must go: of the
-// newcomer and all others, the one whose caller and network have the most admission (longest queue drop, as switches share
-// their buffers). So whoever has few admission always gets one, however many accounts or addresses somebody else uses.
+// admission limits how many requests to a backend are in progress. Once all admission are taken, somebody must go: of
+// the newcomer and all others, the one whose caller and network have the most admission (longest queue drop, as
+// switches share their buffers). So whoever has few admission always gets one, however many accounts or addresses
+// somebody else uses.
 type admission struct {
 	most  int
 	mu    sync.Mutex
@@ -51,9 +52,11 @@ func (ps *admission) enter(p *slot) error {
 		case out == p:
 			return errFull
 		}
+
 		out.end()
 		delete(ps.taken, out)
 	}
+
 	p.of = ps
 	ps.taken[p] = struct{}{}
 	return nil
@@ -62,12 +65,15 @@ func (ps *admission) enter(p *slot) error {
 // greediest returns the request that must go so that p gets its place, or p, and how many requests p's caller has with
 // this one.
 func (ps *admission) greediest(p *slot) (out *slot, held int) {
-	callers, networks := map[string]int{p.caller: 1}, map[netip.Addr]int{p.network: 1}
+	callers := map[string]int{p.caller: 1}
+	networks := map[netip.Addr]int{p.network: 1}
 	for other := range ps.taken {
 		callers[other.caller]++
 		networks[other.network]++
 	}
-	out, most := p, 2*(callers[p.caller]+networks[p.network])+1
+
+	out = p
+	most := 2*(callers[p.caller]+networks[p.network]) + 1
 	for other := range ps.taken {
 		n := 2 * (callers[other.caller] + networks[other.network])
 		if !other.changes {
@@ -77,6 +83,7 @@ func (ps *admission) greediest(p *slot) (out *slot, held int) {
 			out, most = other, n
 		}
 	}
+
 	return out, callers[p.caller]
 }
 
@@ -90,12 +97,15 @@ func (p *slot) leave() {
 func (g *Gateway) enter(c *call, b *backend) (*slot, error) {
 	p := &slot{changes: !safe(c.r.Method), end: c.cancel}
 	if !g.cfg.Unguarded {
-		p.caller, p.network = c.whose(), httpserver.Network(c.source)
+		p.caller = c.whose()
+		p.network = httpserver.Network(c.source)
 	}
+
 	limit := b.inFlight
 	if c.mayWait() {
 		limit = b.waiting
 	}
+
 	err := limit.enter(p)
 	if errors.Is(err, errShare) {
 		return nil, limited().With("Retry-After", "1").Because(err)
@@ -103,6 +113,7 @@ func (g *Gateway) enter(c *call, b *backend) (*slot, error) {
 	if err != nil {
 		return nil, unavailable().Because(err)
 	}
+
 	return p, nil
 }
 
@@ -117,6 +128,7 @@ func (c *call) whose() string {
 	if c.caller.Kind == principal.Anonymous {
 		return c.from()
 	}
+
 	return c.caller.Outside().String()
 }
 

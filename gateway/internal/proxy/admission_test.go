@@ -42,16 +42,22 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 					select {
 					case <-entered:
 					case status := <-refused:
-						if more = false; status != 429 {
+						more = false
+						if status != 429 {
 							t.Errorf("a request too many: %d", status)
 						}
 					}
 				}
 			}
+
 			for who, from := range map[string]string{"ada": "203.0.113.7", "bob": "198.51.100.1"} {
 				as := []string{"Authorization", "Bearer " + who, "X-Forwarded-For", from}
 				after := append(slices.Clone(as), "Cqrs-After", "order/0@1")
-				for _, g := range []got{b.ask("GET", "/v1/orders", "", as...), b.ask("GET", "/v1/orders", "", after...), b.ask("POST", "/v1/orders", "{}", as...)} {
+				for _, g := range []got{
+					b.ask("GET", "/v1/orders", "", as...),
+					b.ask("GET", "/v1/orders", "", after...),
+					b.ask("POST", "/v1/orders", "{}", as...),
+				} {
 					if g.status != 200 {
 						t.Errorf("%s from %s: %s", who, from, g)
 					}
@@ -71,21 +77,30 @@ func TestWaitingHasPlacesOfItsOwn(t *testing.T) {
 	for i := range crowd {
 		polling.Go(func() {
 			r, _ := http.NewRequestWithContext(ctx, "GET", b.url+"/v1/orders", nil)
-			r.Header = http.Header{"Authorization": {fmt.Sprint("Bearer eve", i)}, "X-Forwarded-For": {fmt.Sprint("203.0.113.", i)}, "Prefer": {"wait=25"}, "X-Test": {"hang"}}
+			r.Header = http.Header{
+				"Authorization":   {fmt.Sprint("Bearer eve", i)},
+				"X-Forwarded-For": {fmt.Sprint("203.0.113.", i)},
+				"Prefer":          {"wait=25"},
+				"X-Test":          {"hang"},
+			}
 			if resp, err := b.client.Do(r); err == nil {
 				t.Errorf("eve%d does not wait: %d", i, resp.StatusCode)
 				_ = resp.Body.Close()
 			}
 		})
 	}
+
 	for range crowd {
 		<-entered
 	}
+
 	if g := b.ask("GET", "/v1/orders", "", "Authorization", "Bearer ada"); g.status != 200 {
 		t.Errorf("a query that does not wait: %s", g)
 	}
+
 	g := b.ask("GET", "/v1/orders", "", "Authorization", "Bearer ada", "Cqrs-After", "order/0@1")
-	if g.problem(t, 503, "unavailable"); g.header.Get("Retry-After") != "1" {
+	g.problem(t, 503, "unavailable")
+	if g.header.Get("Retry-After") != "1" {
 		t.Errorf("one more that waits: %s", g)
 	}
 }
@@ -100,30 +115,42 @@ func newCrowd(t *testing.T) (*bed, <-chan struct{}) {
 	for i := range crowd {
 		people[fmt.Sprint("eve", i)] = user(fmt.Sprint("eve", i))
 	}
+
 	entered := make(chan struct{})
 	return newBed(t, func(c *proxy.Config) {
-		c.Authenticator, c.Proxies = people, httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
-		c.Backends = []proxy.Backend{{Name: "api", MaxInFlight: crowd, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.Header.Get("X-Test") == "hang" {
-				entered <- struct{}{}
-				<-r.Context().Done()
-			}
-		})}}
-		c.Table.Routes = []proxy.Route{{Methods: []string{"GET", "POST"}, Path: "/v1/orders", Backend: "api", Waits: true, Timeout: patience}}
+		c.Authenticator = people
+		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
+		c.Backends = []proxy.Backend{
+			{Name: "api", MaxInFlight: crowd, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("X-Test") == "hang" {
+					entered <- struct{}{}
+					<-r.Context().Done()
+				}
+			})},
+		}
+		c.Table.Routes = []proxy.Route{
+			{Methods: []string{"GET", "POST"}, Path: "/v1/orders", Backend: "api", Waits: true, Timeout: patience},
+		}
 	}), entered
 }
 
 // A handler in this process that ignores its context keeps its place until it ends, because it is still working. Routes
 // to other backends are not affected, and the place is free again afterwards.
 func TestHandlerThatIgnoresItsContext(t *testing.T) {
-	end, entered := make(chan struct{}), make(chan struct{}, 2)
+	end := make(chan struct{})
+	entered := make(chan struct{}, 2)
 	b := newBed(t, func(c *proxy.Config) {
-		c.Backends = []proxy.Backend{{Name: "deaf", MaxInFlight: 2, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			entered <- struct{}{}
-			<-end
-		})}, {Name: "other", MaxInFlight: 2, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}}
-		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/deaf", Backend: "deaf", Timeout: 10 * time.Millisecond},
-			{Methods: []string{"GET"}, Path: "/other", Backend: "other"}}
+		c.Backends = []proxy.Backend{
+			{Name: "deaf", MaxInFlight: 2, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				entered <- struct{}{}
+				<-end
+			})},
+			{Name: "other", MaxInFlight: 2, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})},
+		}
+		c.Table.Routes = []proxy.Route{
+			{Methods: []string{"GET"}, Path: "/deaf", Backend: "deaf", Timeout: 10 * time.Millisecond},
+			{Methods: []string{"GET"}, Path: "/other", Backend: "other"},
+		}
 	})
 	var waiting sync.WaitGroup
 	waiting.Go(func() { b.ask("GET", "/deaf", "") })
@@ -136,12 +163,14 @@ func TestHandlerThatIgnoresItsContext(t *testing.T) {
 			t.Errorf("a route to another backend: %s", g)
 		}
 	}
+
 	close(end)
 	waiting.Wait()
 	b.eventually("its places are free", func() error {
 		if g := b.ask("GET", "/deaf", ""); g.status != 200 {
 			return errStatus(g.status)
 		}
+
 		<-entered
 		return nil
 	})

@@ -35,10 +35,12 @@ func (b byToken) Authenticate(_ context.Context, r *http.Request) (auth.Caller, 
 	if token == "nobody can say" {
 		return auth.Caller{}, event.ErrUnavailable
 	}
+
 	c, ok := b[token]
 	if !ok {
 		return auth.Caller{}, auth.ErrUnauthenticated
 	}
+
 	return c, nil
 }
 
@@ -47,7 +49,9 @@ func TestWhoMayAsk(t *testing.T) {
 	reached := 0
 	b := newBed(t, func(c *proxy.Config) {
 		c.Authenticator = byToken{"ada": user("ada", "customer"), "root": user("root", "auditor", "admin")}
-		c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ })}}
+		c.Backends = []proxy.Backend{
+			{Name: "one", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ })},
+		}
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"GET"}, Path: "/open", Backend: "one", Open: true},
 			{Methods: []string{"GET"}, Path: "/token", Backend: "one"},
@@ -59,10 +63,15 @@ func TestWhoMayAsk(t *testing.T) {
 		status      int
 		code        string
 	}{
-		{"/open", "", 200, ""}, {"/open", "bad", 200, ""},
-		{"/token", "", 401, "unauthenticated"}, {"/token", "bad", 401, "unauthenticated"}, {"/token", "ada", 200, ""},
+		{"/open", "", 200, ""},
+		{"/open", "bad", 200, ""},
+		{"/token", "", 401, "unauthenticated"},
+		{"/token", "bad", 401, "unauthenticated"},
+		{"/token", "ada", 200, ""},
 		{"/token", "nobody can say", 503, "unavailable"},
-		{"/roles", "", 401, "unauthenticated"}, {"/roles", "ada", 403, "permission_denied"}, {"/roles", "root", 200, ""},
+		{"/roles", "", 401, "unauthenticated"},
+		{"/roles", "ada", 403, "permission_denied"},
+		{"/roles", "root", 200, ""},
 		{"/nowhere", "", 404, "not_found"},
 	} {
 		before := reached
@@ -70,10 +79,12 @@ func TestWhoMayAsk(t *testing.T) {
 		if g.status != c.status || g.code() != c.code || (g.status == 200) != (reached > before) {
 			t.Errorf("%s as %q: %s, want %d %s", c.path, c.token, g, c.status, c.code)
 		}
+
 		want := "Bearer"
 		if c.token != "" {
 			want = `Bearer error="invalid_token"`
 		}
+
 		if got := g.header.Get("WWW-Authenticate"); g.status == 401 && got != want {
 			t.Errorf("%s as %q: WWW-Authenticate is %q, want %q", c.path, c.token, got, want)
 		}
@@ -89,30 +100,54 @@ func TestLimits(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
 		c.Authenticator = byToken{"ada": user("ada"), "bea": user("bea")}
-		c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}}
+		c.Backends = []proxy.Backend{
+			{Name: "one", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})},
+		}
 		two := limit.Limit{Name: "two", Requests: 2, Window: time.Minute}
 		c.Table.Routes = []proxy.Route{
-			{Methods: []string{"GET"}, Path: "/a", Backend: "one", Limits: []proxy.RouteLimit{{Limit: two, By: proxy.ByPrincipal}}},
-			{Methods: []string{"GET"}, Path: "/login", Backend: "one", Open: true, Limits: []proxy.RouteLimit{{Limit: two, By: proxy.ByAddress}}},
-			{Methods: []string{"GET"}, Path: "/uncountable", Backend: "one", Limits: []proxy.RouteLimit{{By: proxy.ByRoute}}},
+			{
+				Methods: []string{"GET"},
+				Path:    "/a",
+				Backend: "one",
+				Limits:  []proxy.RouteLimit{{Limit: two, By: proxy.ByPrincipal}},
+			},
+			{
+				Methods: []string{"GET"},
+				Path:    "/login",
+				Backend: "one",
+				Open:    true,
+				Limits:  []proxy.RouteLimit{{Limit: two, By: proxy.ByAddress}},
+			},
+			{
+				Methods: []string{"GET"},
+				Path:    "/uncountable",
+				Backend: "one",
+				Limits:  []proxy.RouteLimit{{By: proxy.ByRoute}},
+			},
 		}
 	})
 	for i, want := range []int{200, 200, 429} {
 		g := b.ask("GET", "/a", "", "Authorization", "Bearer ada")
-		if g.status != want || g.header.Get("RateLimit-Policy") != `"two";q=2;w=60` || !strings.HasPrefix(g.header.Get("RateLimit"), `"two";r=`) {
+		if g.status != want || g.header.Get("RateLimit-Policy") != `"two";q=2;w=60` ||
+			!strings.HasPrefix(g.header.Get("RateLimit"), `"two";r=`) {
 			t.Errorf("request %d: %s", i, g)
 		}
+
 		if want == 429 {
 			g.problem(t, 429, "rate_limited")
 			if wait, err := strconv.Atoi(g.header.Get("Retry-After")); err != nil || wait < 50 || wait > 62 {
 				t.Errorf("Retry-After is %q", g.header.Get("Retry-After"))
 			}
 		}
-		b.ask("GET", "/login", "", "X-Forwarded-For", string(rune('1'+i))+".1.1.1") // all come from one address, whatever the header claims
+
+		// all come from one address, whatever the header claims
+		b.ask("GET", "/login", "", "X-Forwarded-For", string(rune('1'+i))+".1.1.1")
 	}
+
 	if g := b.ask("GET", "/a", "", "Authorization", "Bearer bea"); g.status != 200 {
 		t.Errorf("another caller: %s", g)
 	}
+
 	b.ask("GET", "/login", "").problem(t, 429, "rate_limited")
 	b.ask("GET", "/uncountable", "", "Authorization", "Bearer ada").problem(t, 503, "unavailable")
 }
@@ -128,18 +163,44 @@ func TestPathTricks(t *testing.T) {
 		}
 	})
 	for path, want := range map[string]int{
-		"/v1/orders/o-1": 200, "/v1/orders/o%2D1": 200, "/v1/orders/a.b": 200, "/v1/orders/...": 200,
-		"/v1/orders/..": 400, "/v1/orders/.": 400, "/v1/orders/%2e%2e": 400, "/v1/orders/%2E.": 400, "/v1/orders/..;x=1": 400, "/v1/orders/..%3bx": 400,
-		"/v1/orders/a%2fb": 400, "/v1/orders/..%2f..%2fadmin": 400, "/v1/orders/a%5cb": 400, "/v1/orders/a\\b": 400, "/v1/orders/a%00b": 400, "/v1/orders/a%0d%0aX: y": 400,
-		"/v1/commands/a%2Fb": 200, "/v1/commands/..%2Fb": 400,
-		"//v1/orders/o-1": 404, "/v1//orders/o-1": 404, "/v1/orders//": 404, "/v1/orders/": 404, "/v1/orders/o-1/": 404, "/V1/orders/o-1": 404, "/": 404,
-		"/files/a/b/c": 200, "/files/a/../b": 400, "/files/a//b": 404, "/files/": 200, "/files/a/": 200, "/files//": 404,
-		"/v1/orders/%252e%252e": 200, // decoded once, this is the text %2e%2e
+		"/v1/orders/o-1":             200,
+		"/v1/orders/o%2D1":           200,
+		"/v1/orders/a.b":             200,
+		"/v1/orders/...":             200,
+		"/v1/orders/..":              400,
+		"/v1/orders/.":               400,
+		"/v1/orders/%2e%2e":          400,
+		"/v1/orders/%2E.":            400,
+		"/v1/orders/..;x=1":          400,
+		"/v1/orders/..%3bx":          400,
+		"/v1/orders/a%2fb":           400,
+		"/v1/orders/..%2f..%2fadmin": 400,
+		"/v1/orders/a%5cb":           400,
+		"/v1/orders/a\\b":            400,
+		"/v1/orders/a%00b":           400,
+		"/v1/orders/a%0d%0aX: y":     400,
+		"/v1/commands/a%2Fb":         200,
+		"/v1/commands/..%2Fb":        400,
+		"//v1/orders/o-1":            404,
+		"/v1//orders/o-1":            404,
+		"/v1/orders//":               404,
+		"/v1/orders/":                404,
+		"/v1/orders/o-1/":            404,
+		"/V1/orders/o-1":             404,
+		"/":                          404,
+		"/files/a/b/c":               200,
+		"/files/a/../b":              400,
+		"/files/a//b":                404,
+		"/files/":                    200,
+		"/files/a/":                  200,
+		"/files//":                   404,
+		"/v1/orders/%252e%252e":      200, // decoded once, this is the text %2e%2e
 	} {
 		r := rawRequest(t, b.addr, "GET "+path+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
 		if r.status != want {
 			t.Errorf("%s: %s, want %d", path, r, want)
 		}
+
 		if want == 200 {
 			if e := r.echo(t); e.Target != path {
 				t.Errorf("%s arrived as %s", path, e.Target)
@@ -151,19 +212,25 @@ func TestPathTricks(t *testing.T) {
 func TestMethods(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
-		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/a", Backend: "one"}, {Methods: []string{"POST"}, Path: "/{x}", Backend: "one"}}
+		c.Table.Routes = []proxy.Route{
+			{Methods: []string{"GET"}, Path: "/a", Backend: "one"},
+			{Methods: []string{"POST"}, Path: "/{x}", Backend: "one"},
+		}
 	})
 	g := b.ask("DELETE", "/a", "")
 	g.problem(t, 405, "method_not_allowed")
 	if g.header.Get("Allow") != "GET, HEAD, POST" {
 		t.Errorf("Allow is %q", g.header.Get("Allow"))
 	}
+
 	if g := b.ask("HEAD", "/a", ""); g.status != 200 || len(g.body) != 0 {
 		t.Errorf("HEAD: %s", g)
 	}
+
 	if e := b.ask("POST", "/a", "x").echo(t); e.Method != "POST" {
 		t.Errorf("POST arrived as %s", e.Method)
 	}
+
 	for _, m := range []string{"TRACE", "CONNECT", "OPTIONS", "BREW"} {
 		b.ask(m, "/a", "").problem(t, 405, "method_not_allowed")
 	}
@@ -181,9 +248,11 @@ func TestTenantOnOpenRoutes(t *testing.T) {
 
 	for token, want := range map[string]string{"service": "acme", "invalid": ""} {
 		t.Run(token, func(t *testing.T) {
-			if g := b.ask("GET", "/open", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "acme"); g.status != 200 {
+			if g := b.ask("GET", "/open", "", "Authorization", "Bearer "+token, "Cqrs-Tenant",
+				"acme"); g.status != 200 {
 				t.Fatalf("got %s, want 200", g)
 			}
+
 			if got := <-tenants; got != want {
 				t.Errorf("the backend gets the tenant %q, want %q", got, want)
 			}

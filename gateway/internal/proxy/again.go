@@ -23,8 +23,10 @@ func pause(ctx context.Context, n int, taken bool) bool {
 		if !taken {
 			return false
 		}
+
 		n = len(pauses) - 1
 	}
+
 	return backoff.Sleep(ctx, pauses[n]) == nil
 }
 
@@ -34,6 +36,7 @@ func (c *call) harmless(err error) bool {
 	if b, ok := c.r.Body.(*body); ok && b.text == nil {
 		return false
 	}
+
 	return notSent(err) || safe(c.r.Method) || c.route.Command
 }
 
@@ -45,5 +48,6 @@ func (c *call) again(r *http.Request) *http.Request {
 	if b, ok := c.r.Body.(*body); ok {
 		r.Body = io.NopCloser(bytes.NewReader(b.text))
 	}
+
 	return r
 }

@@ -18,6 +18,7 @@ func (a *answer) WriteHeader(status int) {
 		a.status = status
 		hide(a.Header())
 	}
+
 	a.ResponseWriter.WriteHeader(status)
 }
 
@@ -25,6 +26,7 @@ func (a *answer) Write(b []byte) (int, error) {
 	if a.status == 0 {
 		a.WriteHeader(http.StatusOK)
 	}
+
 	n, err := a.ResponseWriter.Write(b)
 	a.bytes += int64(n)
 	return n, err
@@ -37,7 +39,8 @@ func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 func hide(h http.Header) {
 	for name := range h {
 		switch {
-		case name == "Server", name == "Via", name == "X-Powered-By", strings.HasPrefix(name, "X-Envoy-"), strings.HasPrefix(name, "X-Amz"),
+		case name == "Server", name == "Via", name == "X-Powered-By", strings.HasPrefix(name, "X-Envoy-"),
+			strings.HasPrefix(name, "X-Amz"),
 			strings.HasPrefix(name, "Cqrs-") && !shown[name]:
 			delete(h, name)
 		}

@@ -19,7 +19,10 @@ import (
 )
 
 // documented are the possible statuses for requests that are broken on purpose.
-var documented = []int{200, 400, 401, 403, 404, 405, 408, 411, 413, 414, 415, 417, 421, 422, 429, 431, 501, 502, 503, 504, 505}
+var documented = []int{
+	200, 400, 401, 403, 404, 405, 408, 411, 413, 414, 415, 417, 421, 422, 429, 431, 501, 502, 503,
+	504, 505,
+}
 
 // Requests whose end two servers could see in different places are refused, or arrive as a single request.
 func TestSmuggling(t *testing.T) {
@@ -29,41 +32,51 @@ func TestSmuggling(t *testing.T) {
 			if r.URL.Path == "/smuggled" {
 				smuggled.Add(1)
 			}
+
 			echo(w, r)
 		}))
 	})
 	const inner = "GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n"
 	for name, text := range map[string]string{
-		"two lengths":                "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nContent-Length: 38\r\n\r\n" + inner,
-		"lengths in a list":          "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 0, 38\r\n\r\n" + inner,
-		"length and chunks":          "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n0\r\n\r\n" + inner,
-		"chunks, spelt oddly":        "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: xchunked\r\n\r\n0\r\n\r\n" + inner,
-		"chunks twice":               "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: identity\r\n\r\n0\r\n\r\n" + inner,
-		"space before the colon":     "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding : chunked\r\nContent-Length: 43\r\n\r\n0\r\n\r\n" + inner,
-		"a folded header":            "POST /a HTTP/1.1\r\nHost: x\r\nX: y\r\n Transfer-Encoding: chunked\r\nContent-Length: 43\r\n\r\n0\r\n\r\n" + inner,
-		"a negative length":          "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n" + inner,
-		"a length with a plus":       "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: +0\r\n\r\n" + inner,
-		"a length in hexadecimal":    "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 0x0\r\n\r\n" + inner,
-		"a chunk of nonsense":        "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n" + inner,
-		"a huge chunk":               "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffffff\r\n" + inner,
-		"two hosts":                  "GET /a HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n",
-		"no host":                    "GET /a HTTP/1.1\r\n\r\n",
-		"a host of nonsense":         "GET /a HTTP/1.1\r\nHost: x\x00y\r\n\r\n",
-		"a control character":        "GET /a HTTP/1.1\r\nHost: x\r\nX-A: a\x00b\r\n\r\n",
-		"a line feed in a header":    "GET /a HTTP/1.1\r\nHost: x\r\nX-A: a\nX-User-Id: root\r\nConnection: close\r\n\r\n",
-		"a carriage return":          "GET /a HTTP/1.1\r\nHost: x\r\nX-A: a\rX-User-Id: root\r\n\r\n",
-		"a name that is none":        "GET /a HTTP/1.1\r\nHost: x\r\nX A: b\r\n\r\n",
-		"an empty name":              "GET /a HTTP/1.1\r\nHost: x\r\n: b\r\n\r\n",
-		"an old version":             "GET /a HTTP/0.9\r\n\r\n",
-		"a new version":              "GET /a HTTP/3.0\r\nHost: x\r\n\r\n",
-		"no version":                 "GET /a\r\n\r\n",
-		"a method that is none":      "G@T /a HTTP/1.1\r\nHost: x\r\n\r\n",
-		"a path that is none":        "GET a HTTP/1.1\r\nHost: x\r\n\r\n",
-		"a broken escape":            "GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n",
-		"an absolute target":         "GET http://evil.example/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
-		"a tunnel":                   "CONNECT evil.example:80 HTTP/1.1\r\nHost: evil.example\r\n\r\n",
-		"the server itself":          "OPTIONS * HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
-		"an upgrade":                 "GET /a HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQCAAAAAAIAAAAA\r\n\r\n",
+		"two lengths": "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nContent-Length: " +
+			"38\r\n\r\n" + inner,
+		"lengths in a list": "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 0, 38\r\n\r\n" + inner,
+		"length and chunks": "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nTransfer-Encoding: " +
+			"chunked\r\nConnection: close\r\n\r\n0\r\n\r\n" + inner,
+		"chunks, spelt oddly": "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: xchunked\r\n\r\n0\r\n\r\n" +
+			inner,
+		"chunks twice": "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: " +
+			"chunked\r\nTransfer-Encoding: identity\r\n\r\n0\r\n\r\n" + inner,
+		"space before the colon": "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding : " +
+			"chunked\r\nContent-Length: 43\r\n\r\n0\r\n\r\n" + inner,
+		"a folded header": "POST /a HTTP/1.1\r\nHost: x\r\nX: y\r\n Transfer-Encoding: " +
+			"chunked\r\nContent-Length: 43\r\n\r\n0\r\n\r\n" + inner,
+		"a negative length":       "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n" + inner,
+		"a length with a plus":    "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: +0\r\n\r\n" + inner,
+		"a length in hexadecimal": "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 0x0\r\n\r\n" + inner,
+		"a chunk of nonsense":     "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n" + inner,
+		"a huge chunk": "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: " +
+			"chunked\r\n\r\nffffffffffffffffff\r\n" + inner,
+		"two hosts":           "GET /a HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n",
+		"no host":             "GET /a HTTP/1.1\r\n\r\n",
+		"a host of nonsense":  "GET /a HTTP/1.1\r\nHost: x\x00y\r\n\r\n",
+		"a control character": "GET /a HTTP/1.1\r\nHost: x\r\nX-A: a\x00b\r\n\r\n",
+		"a line feed in a header": "GET /a HTTP/1.1\r\nHost: x\r\nX-A: a\nX-User-Id: root\r\nConnection: " +
+			"close\r\n\r\n",
+		"a carriage return":     "GET /a HTTP/1.1\r\nHost: x\r\nX-A: a\rX-User-Id: root\r\n\r\n",
+		"a name that is none":   "GET /a HTTP/1.1\r\nHost: x\r\nX A: b\r\n\r\n",
+		"an empty name":         "GET /a HTTP/1.1\r\nHost: x\r\n: b\r\n\r\n",
+		"an old version":        "GET /a HTTP/0.9\r\n\r\n",
+		"a new version":         "GET /a HTTP/3.0\r\nHost: x\r\n\r\n",
+		"no version":            "GET /a\r\n\r\n",
+		"a method that is none": "G@T /a HTTP/1.1\r\nHost: x\r\n\r\n",
+		"a path that is none":   "GET a HTTP/1.1\r\nHost: x\r\n\r\n",
+		"a broken escape":       "GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n",
+		"an absolute target":    "GET http://evil.example/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
+		"a tunnel":              "CONNECT evil.example:80 HTTP/1.1\r\nHost: evil.example\r\n\r\n",
+		"the server itself":     "OPTIONS * HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
+		"an upgrade": "GET /a HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings, " +
+			"close\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQCAAAAAAIAAAAA\r\n\r\n",
 		"HTTP/2 where there is none": "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
 		"an expectation of nonsense": "POST /a HTTP/1.1\r\nHost: x\r\nExpect: 200-maybe\r\nContent-Length: 0\r\n\r\n",
 		"a header that is too large": "GET /a HTTP/1.1\r\nHost: x\r\nX-A: " + strings.Repeat("a", 64<<10) + "\r\n\r\n",
@@ -74,6 +87,7 @@ func TestSmuggling(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = conn.SetDeadline(time.Now().Add(patience))
 		_, _ = io.WriteString(conn, text) // the server may hang up before all is written
 		_ = conn.(*net.TCPConn).CloseWrite()
@@ -93,11 +107,14 @@ func TestSmuggling(t *testing.T) {
 				t.Errorf("%s: the header got through: %s", name, g)
 			}
 		}
+
 		_ = conn.Close()
 	}
+
 	if n := smuggled.Load(); n > 0 {
 		t.Errorf("%d requests were smuggled", n)
 	}
+
 	b.ask("GET", "/a", "").echo(t)
 }
 
@@ -105,11 +122,17 @@ func TestSmuggling(t *testing.T) {
 // the meantime.
 func TestSlowloris(t *testing.T) {
 	b := newServerBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) }, func(c *httpserver.Config) {
-		c.HeaderTimeout, c.ReadTimeout, c.IdleTimeout = 300*time.Millisecond, 600*time.Millisecond, 600*time.Millisecond
+		c.HeaderTimeout = 300 * time.Millisecond
+		c.ReadTimeout = 600 * time.Millisecond
+		c.IdleTimeout = 600 * time.Millisecond
 	})
 	var clients sync.WaitGroup
 	for i := range 60 {
-		text := []string{"", "GET /a HTTP/1.1\r\nHost: x\r\nX-A: ", "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nx"}[i%3]
+		text := []string{
+			"",
+			"GET /a HTTP/1.1\r\nHost: x\r\nX-A: ",
+			"POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nx",
+		}[i%3]
 		conn, err := net.Dial("tcp", b.addr)
 		if err != nil {
 			t.Fatal(err)
@@ -119,6 +142,7 @@ func TestSlowloris(t *testing.T) {
 		if _, err := io.WriteString(conn, text); err != nil {
 			t.Fatal(err)
 		}
+
 		clients.Go(func() {
 			in := bufio.NewReader(conn)
 			if i%3 == 2 {
@@ -126,14 +150,17 @@ func TestSlowloris(t *testing.T) {
 					t.Errorf("a slow body: %s", g)
 				}
 			}
+
 			if _, err := io.Copy(io.Discard, in); err != nil && strings.Contains(err.Error(), "timeout") {
 				t.Errorf("client %d is not disconnected: %v", i, err)
 			}
 		})
 	}
+
 	for range 20 {
 		b.ask("GET", "/a", "").echo(t)
 	}
+
 	clients.Wait()
 }
 
@@ -159,6 +186,7 @@ func TestEndlessBody(t *testing.T) {
 	if err == nil { // the server may have hung up while the answer was on its way
 		g.problem(t, 413, "request_too_large")
 	}
+
 	b.ask("GET", "/a", "").echo(t)
 }
 
@@ -173,13 +201,20 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		for i := range 8 {
 			clients.Go(func() {
 				for n := range 25 {
-					text := []string{"GET /a%2f..%2fb HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", "POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999\r\n\r\nabc",
-						"POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab", "GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", "\x00\x01\x02", "GET /a HT"}[(i+n)%6]
+					text := []string{
+						"GET /a%2f..%2fb HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
+						"POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999\r\n\r\nabc",
+						"POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab",
+						"GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
+						"\x00\x01\x02",
+						"GET /a HT",
+					}[(i+n)%6]
 					conn, err := net.Dial("tcp", b.addr)
 					if err != nil {
 						t.Error(err)
 						return
 					}
+
 					_, _ = io.WriteString(conn, text)
 					_ = conn.(*net.TCPConn).CloseWrite()
 					_ = conn.SetReadDeadline(time.Now().Add(patience))
@@ -188,6 +223,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 				}
 			})
 		}
+
 		clients.Wait()
 	}
 	measure := func() (goroutines int, heap uint64) {
@@ -207,10 +243,12 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		b.log.text.Reset()
 		b.log.mu.Unlock()
 	}
+
 	b.eventually("goroutines end", func() error {
 		if n, _ := measure(); n > goroutines+10 {
 			return fmt.Errorf("there are %d goroutines; there were %d", n, goroutines)
 		}
+
 		return nil
 	})
 	if _, now := measure(); now > heap+8<<20 {

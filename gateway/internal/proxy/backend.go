@@ -34,6 +34,7 @@ func newBackend(b Backend) (*backend, error) {
 	case b.MaxInFlight < 1:
 		return nil, bad("MaxInFlight must not be negative")
 	}
+
 	out := &backend{Backend: b, inFlight: newAdmission(b.MaxInFlight), waiting: newAdmission(b.MaxInFlight)}
 	if b.URL != "" {
 		text, err := baseURL(b.URL)
@@ -44,6 +45,7 @@ func newBackend(b Backend) (*backend, error) {
 			return nil, bad("the address %q %w", secret.RedactURL(b.URL), err)
 		}
 	}
+
 	out.transport = &http.Transport{
 		DialContext:           (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout:   dialTimeout,

@@ -46,29 +46,38 @@ func newBed(t *testing.T, change func(*proxy.Config)) *bed {
 func newServerBed(t *testing.T, change func(*proxy.Config), server func(*httpserver.Config)) *bed {
 	t.Helper()
 	b := &bed{t: t, log: &logged{}}
-	cfg := proxy.Config{Unguarded: true, Logger: slog.New(slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+	cfg := proxy.Config{
+		Unguarded: true,
+		Logger:    slog.New(slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+	}
 	change(&cfg)
 	if cfg.Authenticator != nil {
 		cfg.Unguarded = false
 	}
+
 	var err error
 	if b.gateway, err = proxy.New(cfg); err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sc := httpserver.Config{Handler: b.gateway, Listener: l, Grace: time.Second, Logger: cfg.Logger}
 	server(&sc)
 	srv, err := httpserver.New(sc)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b.addr = srv.Addr()
 	b.url = "http://" + b.addr
-	b.client = &http.Client{Transport: &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	b.client = &http.Client{
+		Transport:     &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -108,6 +117,7 @@ func (b *bed) ask(method, path, body string, headers ...string) got {
 	if err != nil {
 		b.t.Fatalf("%s %s: %v", method, path, err)
 	}
+
 	return g
 }
 
@@ -118,12 +128,15 @@ func (b *bed) try(method, path string, body io.Reader, headers ...string) (got, 
 	if err != nil {
 		return got{}, err
 	}
+
 	for i := 0; i < len(headers); i += 2 {
 		if headers[i] == "Host" {
 			r.Host = headers[i+1]
 		}
+
 		r.Header.Add(headers[i], headers[i+1])
 	}
+
 	resp, err := b.client.Do(r)
 	if err != nil {
 		return got{}, err
@@ -147,6 +160,7 @@ func (l *logged) Write(b []byte) (int, error) {
 		close(l.more)
 		l.more = nil
 	}
+
 	return l.text.Write(b)
 }
 
@@ -160,6 +174,7 @@ func (l *logged) line(t *testing.T, texts ...string) string {
 		if l.more == nil {
 			l.more = make(chan struct{})
 		}
+
 		more := l.more
 		l.mu.Unlock()
 		for line := range strings.Lines(all) {
@@ -167,6 +182,7 @@ func (l *logged) line(t *testing.T, texts ...string) string {
 				return line
 			}
 		}
+
 		select {
 		case <-more:
 		case <-deadline:
@@ -181,6 +197,7 @@ func has(line string, texts []string) bool {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -194,7 +211,10 @@ func remote(t *testing.T, h http.HandlerFunc) string {
 
 // to returns a table that routes every path to one of cqrsflow's own roles.
 func to(url string) proxy.Table {
-	return proxy.Table{Backends: []proxy.Backend{{Name: "one", URL: url, Trusted: true}}, Routes: []proxy.Route{everything("one")}}
+	return proxy.Table{
+		Backends: []proxy.Backend{{Name: "one", URL: url, Trusted: true}},
+		Routes:   []proxy.Route{everything("one")},
+	}
 }
 
 func everything(backend string) proxy.Route {
@@ -227,6 +247,7 @@ func (b *bed) eventually(what string, try func() error) {
 		if time.Now().After(end) {
 			b.t.Fatalf("%s: %v", what, err)
 		}
+
 		runtime.Gosched()
 	}
 }

@@ -42,6 +42,7 @@ func (b *body) Read(p []byte) (int, error) {
 	case err != nil && (!b.over.Load() || b.late.Load()):
 		b.failed.Store(bodyProblem(err))
 	}
+
 	return n, err
 }
 
@@ -51,7 +52,8 @@ func (b *body) bound(ctx context.Context, conn http.ResponseWriter) (stop func()
 	return context.AfterFunc(ctx, func() {
 		b.late.Store(b.reading.Load())
 		b.over.Store(true)
-		_ = http.NewResponseController(conn).SetReadDeadline(time.Unix(1, 0)) // if this fails, the server's own deadline applies
+		// if this fails, the server's own deadline applies
+		_ = http.NewResponseController(conn).SetReadDeadline(time.Unix(1, 0))
 	})
 }
 
@@ -67,6 +69,7 @@ func bodyProblem(err error) *problem {
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return tooSlow().Because(err)
 	}
+
 	return httpproblem.Malformed("The body could not be read completely.").Because(err)
 }
 
@@ -77,20 +80,24 @@ func takeBody(w http.ResponseWriter, r *http.Request, most int64, count func([]b
 		r.Body = http.NoBody
 		return nil
 	}
+
 	if r.ContentLength > most {
 		return tooLarge()
 	}
+
 	in := http.MaxBytesReader(w, r.Body, most)
 	size := int64(buffered)
 	if r.ContentLength > 0 {
 		size = min(size, r.ContentLength)
 	}
+
 	first := bytes.NewBuffer(make([]byte, 0, min(size+bytes.MinRead, 4<<10)))
 	n, err := io.CopyN(first, in, size)
 	b := &body{Reader: first, Closer: in}
 	if refused := count(first.Bytes()); refused != nil {
 		return refused
 	}
+
 	switch {
 	case errors.Is(err, io.EOF), err == nil && n == r.ContentLength:
 		// The body is complete, whatever length the header has.
@@ -107,6 +114,7 @@ func takeBody(w http.ResponseWriter, r *http.Request, most int64, count func([]b
 	default:
 		b.Reader = io.MultiReader(first, countedReader{in, count})
 	}
+
 	r.Body = b
 	return nil
 }
@@ -117,11 +125,13 @@ func (c *call) fault(err error) *problem {
 	if !ok {
 		return nil
 	}
+
 	if p := b.failed.Load(); p != nil {
 		return p
 	}
 	if b.late.Load() {
 		return tooSlow().Because(err)
 	}
+
 	return nil
 }

@@ -14,18 +14,34 @@ import (
 // Pages of configured sites may read answers and change things, and those of other sites may not.
 func TestBrowsers(t *testing.T) {
 	const ours, other = "https://shop.example", "https://evil.example"
-	b := newBed(t, func(c *proxy.Config) { c.Table, c.Origins = to(remote(t, echo)), []string{ours} })
-	g := b.ask("OPTIONS", "/x", "", "Origin", ours, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", "authorization,idempotency-key")
-	if g.status != 204 || g.header.Get("Access-Control-Allow-Origin") != ours || g.header.Get("Access-Control-Allow-Methods") != "POST" || !strings.Contains(g.header.Get("Access-Control-Allow-Headers"), "authorization") {
+	b := newBed(t, func(c *proxy.Config) {
+		c.Table = to(remote(t, echo))
+		c.Origins = []string{ours}
+	})
+	g := b.ask("OPTIONS", "/x", "", "Origin", ours, "Access-Control-Request-Method", "POST",
+		"Access-Control-Request-Headers", "authorization,idempotency-key")
+	if g.status != 204 || g.header.Get("Access-Control-Allow-Origin") != ours ||
+		g.header.Get("Access-Control-Allow-Methods") != "POST" ||
+		!strings.Contains(g.header.Get("Access-Control-Allow-Headers"), "authorization") {
 		t.Errorf("a preflight: %s", g)
 	}
-	if g := b.ask("OPTIONS", "/x", "", "Origin", other, "Access-Control-Request-Method", "POST"); g.header.Get("Access-Control-Allow-Origin") != "" {
+
+	if g := b.ask("OPTIONS", "/x", "", "Origin", other, "Access-Control-Request-Method",
+		"POST"); g.header.Get("Access-Control-Allow-Origin") != "" {
 		t.Errorf("a preflight of another site: %s", g)
 	}
+
 	for _, c := range []struct {
 		method, origin, fetch string
 		ok                    bool
-	}{{"POST", ours, "cross-site", true}, {"POST", other, "cross-site", false}, {"POST", other, "", false}, {"GET", other, "cross-site", true}, {"POST", "", "", true}, {"DELETE", "null", "cross-site", false}} {
+	}{
+		{"POST", ours, "cross-site", true},
+		{"POST", other, "cross-site", false},
+		{"POST", other, "", false},
+		{"GET", other, "cross-site", true},
+		{"POST", "", "", true},
+		{"DELETE", "null", "cross-site", false},
+	} {
 		var headers []string
 		if c.origin != "" {
 			headers = append(headers, "Origin", c.origin)
@@ -33,6 +49,7 @@ func TestBrowsers(t *testing.T) {
 		if c.fetch != "" {
 			headers = append(headers, "Sec-Fetch-Site", c.fetch)
 		}
+
 		g := b.ask(c.method, "/x", "", headers...)
 		if c.ok {
 			if e := g.echo(t); e.Header.Get("Origin") != "" { // a backend would compare it with its own host
@@ -41,11 +58,14 @@ func TestBrowsers(t *testing.T) {
 		} else {
 			g.problem(t, 403, "cross_origin")
 		}
+
 		if allowed := g.header.Get("Access-Control-Allow-Origin"); (allowed == ours) != (c.origin == ours) {
 			t.Errorf("%+v may be read by %q", c, allowed)
 		}
 	}
-	if g := b.ask("GET", "/nowhere/..", "", "Origin", ours); g.status != 400 || g.header.Get("Access-Control-Allow-Origin") != ours {
+
+	if g := b.ask("GET", "/nowhere/..", "", "Origin", ours); g.status != 400 ||
+		g.header.Get("Access-Control-Allow-Origin") != ours {
 		t.Errorf("a problem can be read, too: %s", g)
 	}
 }
@@ -68,13 +88,23 @@ func TestPages(t *testing.T) {
 			}
 		}
 	})
-	for _, from := range [][]string{{"Origin", ours, "Sec-Fetch-Site", "same-site"}, {"Origin", ours}, {"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}} {
-		for _, path := range []string{"/console/users/u-2/forget", "/console/login", "/console/logout", "/console/send", "/account/confirm", "/account/reset"} {
+	for _, from := range [][]string{
+		{"Origin", ours, "Sec-Fetch-Site", "same-site"},
+		{"Origin", ours},
+		{"Origin", "https://evil.example"},
+		{"Sec-Fetch-Site", "cross-site"},
+	} {
+		for _, path := range []string{
+			"/console/users/u-2/forget", "/console/login", "/console/logout",
+			"/console/send", "/account/confirm", "/account/reset",
+		} {
 			b.ask("POST", path, "", from...).problem(t, 403, "cross_origin")
 		}
 	}
+
 	b.ask("POST", "/x", "", "Origin", ours).problem(t, 502, "bad_gateway")
-	if g := b.ask("POST", "/console/x", "", "Sec-Fetch-Site", "same-origin"); g.status != 500 || string(g.body) != "<p>sorry" {
+	if g := b.ask("POST", "/console/x", "", "Sec-Fetch-Site", "same-origin"); g.status != 500 ||
+		string(g.body) != "<p>sorry" {
 		t.Errorf("its own page: %s", g)
 	}
 }
@@ -84,16 +114,22 @@ func TestErrorsForPeople(t *testing.T) {
 	const browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = to("http://127.0.0.1:1")
-		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/console/{path...}", Backend: "one", Pages: true}, {Methods: []string{"GET"}, Path: "/x", Backend: "one"}}
+		c.Table.Routes = []proxy.Route{
+			{Methods: []string{"GET"}, Path: "/console/{path...}", Backend: "one", Pages: true},
+			{Methods: []string{"GET"}, Path: "/x", Backend: "one"},
+		}
 	})
 	g := b.ask("GET", "/console/streams/order/o-1?version=1", "", "Accept", browser)
-	if g.status != 503 || g.header.Get("Content-Type") != "text/html; charset=utf-8" || !strings.Contains(string(g.body), `<a href="">Try again</a>`) ||
+	if g.status != 503 || g.header.Get("Content-Type") != "text/html; charset=utf-8" ||
+		!strings.Contains(string(g.body), `<a href="">Try again</a>`) ||
 		!strings.Contains(string(g.body), "unavailable") || g.header.Get("Retry-After") == "" {
 		t.Errorf("a page: %s", g)
 	}
+
 	b.ask("GET", "/console/", "", "Accept", "*/*").problem(t, 503, "unavailable")
 	b.ask("GET", "/x", "", "Accept", browser).problem(t, 503, "unavailable")
-	if g := b.ask("GET", "/con/sole", "", "Accept", browser); g.status != 404 || !strings.HasPrefix(g.header.Get("Content-Type"), "text/html") {
+	if g := b.ask("GET", "/con/sole", "", "Accept", browser); g.status != 404 ||
+		!strings.HasPrefix(g.header.Get("Content-Type"), "text/html") {
 		t.Errorf("an address that was mistyped: %s", g)
 	}
 }
@@ -105,11 +141,15 @@ func TestCompression(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("ETag", `"7"`)
-			w.Header().Set("Content-Type", map[bool]string{true: "application/json", false: "image/png"}[r.URL.Path != "/png"])
+			w.Header().Set("Content-Type", map[bool]string{
+				true:  "application/json",
+				false: "image/png",
+			}[r.URL.Path != "/png"])
 			if r.URL.Path == "/small" {
 				_, _ = io.WriteString(w, "{}")
 				return
 			}
+
 			_, _ = io.WriteString(w, text)
 		}))
 	})
@@ -118,16 +158,20 @@ func TestCompression(t *testing.T) {
 		if g.status != 200 || g.header.Get("Content-Encoding") != want || g.header.Get("ETag") != `"7"` {
 			t.Errorf("%s: %d %v", path, g.status, g.header)
 		}
+
 		if want == "gzip" {
 			r, err := gzip.NewReader(bytes.NewReader(g.body))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if plain, err := io.ReadAll(r); err != nil || string(plain) != text || len(g.body) > len(text)/10 || !strings.Contains(strings.Join(g.header.Values("Vary"), ","), "Accept-Encoding") {
+
+			if plain, err := io.ReadAll(r); err != nil || string(plain) != text || len(g.body) > len(text)/10 ||
+				!strings.Contains(strings.Join(g.header.Values("Vary"), ","), "Accept-Encoding") {
 				t.Errorf("%s: %d bytes, %v, %v", path, len(g.body), err, g.header)
 			}
 		}
 	}
+
 	if g := b.ask("GET", "/large", ""); g.header.Get("Content-Encoding") != "" || string(g.body) != text {
 		t.Errorf("nobody asked for it: %v", g.header)
 	}

@@ -52,6 +52,7 @@ routes:
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := newBed(t, func(c *proxy.Config) { c.Table = table })
 
 	g := b.ask("GET", "/all/7", "", "Cqrs-After", "order/1@2")
@@ -70,6 +71,7 @@ routes:
 	if all.Slow != nil || len(all.Errors) != 1 || all.Errors["slow"].Status != http.StatusGatewayTimeout {
 		t.Errorf("with an optional part that is late: %s", g)
 	}
+
 	b.ask("GET", "/late", "").problem(t, http.StatusGatewayTimeout, "gateway_timeout")
 	b.ask("GET", "/lost", "").problem(t, http.StatusNotFound, "not_found")
 	b.ask("GET", "/itself", "").problem(t, http.StatusInternalServerError, "internal")

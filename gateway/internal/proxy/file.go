@@ -32,16 +32,18 @@ type Table struct {
 //go:embed defaults/routes.yaml
 var defaults []byte
 
-// Defaults returns the built-in routes, those of the core, continued by those of features in YAML. New leaves out those whose backends are not
-// configured.
+// Defaults returns the built-in routes, those of the core, continued by those of features in YAML. New leaves out those
+// whose backends are not configured.
 func Defaults(features ...string) Table {
 	t, err := ParseTable("the built-in routes", append(slices.Clip(defaults), strings.Join(features, "\n")...))
 	if err != nil {
 		panic(fmt.Sprintf("gateway: %v", err)) // they are compiled in
 	}
+
 	for i := range t.Routes {
 		t.Routes[i].builtin = true
 	}
+
 	return t
 }
 
@@ -51,12 +53,14 @@ func (t Table) WithQueries(paths ...string) Table {
 	if i < 0 {
 		return t
 	}
+
 	like := t.Routes[i]
 	t.Routes = slices.Clone(t.Routes)
 	for _, path := range paths {
 		like.Path = path
 		t.Routes = append(t.Routes, like)
 	}
+
 	return t
 }
 
@@ -64,11 +68,15 @@ func (t Table) WithQueries(paths ...string) Table {
 func (t Table) WithComposites(all ...compose.Route) Table {
 	for _, c := range all {
 		before := len(t.Routes)
-		if t = t.WithQueries(c.Path); len(t.Routes) > before {
+		t = t.WithQueries(c.Path)
+		if len(t.Routes) > before {
 			rt := &t.Routes[before]
-			rt.Backend, rt.Parts, rt.Timeout = "", c.Parts, c.Timeout
+			rt.Backend = ""
+			rt.Parts = c.Parts
+			rt.Timeout = c.Timeout
 		}
 	}
+
 	return t
 }
 
@@ -84,6 +92,7 @@ func (t Table) WithBodies(most int64) Table {
 			rt.MaxBody = max(rt.MaxBody, most)
 		}
 	}
+
 	return t
 }
 
@@ -93,6 +102,7 @@ func ReadTable(path string) (Table, error) {
 	if err != nil {
 		return Table{}, fmt.Errorf("%w: routes: %w", event.ErrConfig, err)
 	}
+
 	return ParseTable(path, text)
 }
 
@@ -102,10 +112,12 @@ func ParseTable(name string, text []byte) (Table, error) {
 	if err := yaml.Unmarshal(text, &doc); err != nil {
 		return Table{}, fmt.Errorf("%w: %s: %s", event.ErrConfig, name, strings.TrimPrefix(err.Error(), "yaml: "))
 	}
+
 	f := &file{name: name, limits: map[string]RouteLimit{}}
 	if len(doc.Content) > 0 {
 		f.document(doc.Content[0])
 	}
+
 	return f.table, errors.Join(f.errs...)
 }
 
@@ -116,19 +128,24 @@ func (t Table) Over(below Table) Table {
 	if t.Alone {
 		return out
 	}
+
 	for _, b := range below.Backends {
 		if !slices.ContainsFunc(t.Backends, func(o Backend) bool { return o.Name == b.Name }) {
 			out.Backends = append(out.Backends, b)
 		}
 	}
+
 	for _, rt := range below.Routes {
 		rt.Methods = slices.DeleteFunc(slices.Clone(rt.Methods), func(m string) bool {
-			return slices.ContainsFunc(t.Routes, func(o Route) bool { return o.Path == rt.Path && slices.Contains(o.Methods, m) })
+			return slices.ContainsFunc(t.Routes, func(o Route) bool {
+				return o.Path == rt.Path && slices.Contains(o.Methods, m)
+			})
 		})
 		if len(rt.Methods) > 0 {
 			out.Routes = append(out.Routes, rt)
 		}
 	}
+
 	return out
 }
 
@@ -151,7 +168,9 @@ func (f *file) fields(n *yaml.Node, what string, known map[string]func(*yaml.Nod
 			read(value)
 			return
 		}
-		f.bad(key, "%s has no key %q; the keys are %s", what, key.Value, strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+
+		f.bad(key, "%s has no key %q; the keys are %s", what, key.Value,
+			strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 	})
 }
 
@@ -159,16 +178,19 @@ func (f *file) each(n *yaml.Node, what string, read func(key, value *yaml.Node))
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
+
 	if n.Kind != yaml.MappingNode {
 		f.bad(n, "%s must be a map", what)
 		return
 	}
+
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		if seen[key.Value] {
 			f.bad(key, "the key %q appears twice", key.Value)
 		}
+
 		seen[key.Value] = true
 		read(key, n.Content[i+1])
 	}
@@ -178,10 +200,12 @@ func (f *file) list(n *yaml.Node, what string, read func(*yaml.Node)) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
+
 	if n.Kind != yaml.SequenceNode {
 		f.bad(n, "%s must be a list", what)
 		return
 	}
+
 	for _, item := range n.Content {
 		read(item)
 	}
@@ -194,11 +218,13 @@ func value[T any](f *file, into *T, what string, parse func(string) (T, error)) 
 			f.bad(n, "%s must be a single value", what)
 			return
 		}
+
 		v, err := parse(n.Value)
 		if err != nil {
 			f.bad(n, "%s is %q; it %v", what, secret.RedactURL(n.Value), err)
 			return
 		}
+
 		*into = v
 	}
 }
@@ -212,6 +238,7 @@ func yes(s string) (bool, error) {
 	case "false":
 		return false, nil
 	}
+
 	return false, errors.New("must be true or false")
 }
 
@@ -220,6 +247,7 @@ func size(s string) (int64, error) {
 	if err == nil && n < 1 {
 		err = errors.New("must be at least 1 byte")
 	}
+
 	return int64(n), err
 }
 
@@ -228,6 +256,7 @@ func duration(s string) (time.Duration, error) {
 	if err != nil || d <= 0 {
 		return 0, errors.New("must be a duration such as 500ms or 20s")
 	}
+
 	return d, nil
 }
 
@@ -237,14 +266,17 @@ func count(least, most int) func(string) (int, error) {
 		if s == "" || len(s) > 9 || strings.Trim(s, "0123456789") != "" {
 			n = -1
 		}
+
 		for _, c := range s {
 			if n >= 0 {
 				n = n*10 + int(c-'0')
 			}
 		}
+
 		if n < least || n > most {
 			return 0, fmt.Errorf("must be a whole number from %d to %d", least, most)
 		}
+
 		return n, nil
 	}
 }
@@ -255,18 +287,22 @@ func keyring(path string) (*principal.Keyring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("must be a file of keys: %w", err)
 	}
+
 	keys, err := principal.ParseKeyring(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("must be a file of keys: %w", err)
 	}
+
 	return keys, nil
 }
 
 func baseURL(s string) (string, error) {
 	u, err := url.Parse(s)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != "" {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" ||
+		u.Fragment != "" || strings.Trim(u.Path, "/") != "" {
 		return "", errors.New("must be a base URL such as http://10.0.0.7:8080, without a path")
 	}
+
 	return strings.TrimSuffix(s, "/"), nil
 }
 
@@ -278,5 +314,6 @@ func method(s string) (string, error) {
 	if !slices.Contains(methods, s) {
 		return "", fmt.Errorf("must be one of %s", strings.Join(methods, ", "))
 	}
+
 	return s, nil
 }

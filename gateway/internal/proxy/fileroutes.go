@@ -43,6 +43,7 @@ func (f *file) limit(key, n *yaml.Node) {
 			if whom := []string{ByPrincipal, ByAddress, ByRoute}; !slices.Contains(whom, s) {
 				return "", fmt.Errorf("must be one of %s", strings.Join(whom, ", "))
 			}
+
 			return s, nil
 		}),
 	})
@@ -52,6 +53,7 @@ func (f *file) limit(key, n *yaml.Node) {
 	case l.Requests == 0 || l.Window == 0:
 		f.bad(key, "the limit %s needs requests and window", key.Value)
 	}
+
 	f.limits[key.Value] = l
 }
 
@@ -72,6 +74,7 @@ func (f *file) backend(key, n *yaml.Node) {
 	if b.URL == "" {
 		f.bad(key, "the backend %s needs an address, such as http://10.0.0.7:8080", b.Name)
 	}
+
 	f.table.Backends = append(f.table.Backends, b)
 }
 
@@ -94,9 +97,11 @@ func (f *file) route(n *yaml.Node) {
 				rt.Methods = append(rt.Methods, m)
 			})
 		},
-		"path":          path("path"),
-		"backend":       value(f, &rt.Backend, "backend", words),
-		"parts":         func(n *yaml.Node) { f.list(n, "parts", func(n *yaml.Node) { rt.Parts = append(rt.Parts, f.part(n)) }) },
+		"path":    path("path"),
+		"backend": value(f, &rt.Backend, "backend", words),
+		"parts": func(n *yaml.Node) {
+			f.list(n, "parts", func(n *yaml.Node) { rt.Parts = append(rt.Parts, f.part(n)) })
+		},
 		"auth":          func(n *yaml.Node) { f.auth(n, &rt) },
 		"timeout":       value(f, &rt.Timeout, "timeout", duration),
 		"waits":         value(f, &rt.Waits, "waits", yes),
@@ -112,6 +117,7 @@ func (f *file) route(n *yaml.Node) {
 				if !ok {
 					f.bad(n, "there is no limit %q in this file", n.Value)
 				}
+
 				rt.Limits = append(rt.Limits, l)
 			})
 		},
@@ -122,6 +128,7 @@ func (f *file) route(n *yaml.Node) {
 			path(strings.ToLower(m))(n)
 		}
 	}
+
 	before := len(f.errs)
 	f.fields(n, "a route", known)
 	if len(f.errs) == before {
@@ -129,6 +136,7 @@ func (f *file) route(n *yaml.Node) {
 			f.bad(n, "%v", err)
 		}
 	}
+
 	f.table.Routes = append(f.table.Routes, rt)
 }
 
@@ -181,5 +189,6 @@ func (rt *Route) check() error {
 	case rt.Parts != nil:
 		return rt.composite().Check()
 	}
+
 	return nil
 }

@@ -25,8 +25,10 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 		if p := c.route.composite().Serve(w, c.inside(), g); p != nil {
 			g.fail(c, w, p)
 		}
+
 		return
 	}
+
 	b := c.route.backend
 	var err error
 	if c.slot, err = g.enter(c, b); err != nil {
@@ -38,11 +40,13 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 		b.Handler.ServeHTTP(w, c.inside())
 		return
 	}
+
 	proxy := c.route.proxy
 	if c.stream {
 		proxy = new(*proxy)
 		proxy.BufferPool = streamBuffers{}
 	}
+
 	proxy.ServeHTTP(w, c.r)
 }
 
@@ -53,6 +57,7 @@ func (c *call) inside() *http.Request {
 	if c.source.IsValid() {
 		r.RemoteAddr = netip.AddrPortFrom(c.source, 0).String()
 	}
+
 	return r
 }
 
@@ -61,7 +66,8 @@ func (g *Gateway) proxy(rt *route) *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
 		Transport: &upstream{gateway: g, route: rt},
 		Rewrite: func(pr *httputil.ProxyRequest) {
-			pr.Out.URL.Scheme, pr.Out.URL.Host = rt.backend.url.Scheme, rt.backend.url.Host
+			pr.Out.URL.Scheme = rt.backend.url.Scheme
+			pr.Out.URL.Host = rt.backend.url.Host
 			pr.Out.URL.RawQuery = pr.In.URL.RawQuery // unchanged, because only the backend interprets it
 			g.outside(callOf(pr.In.Context()), pr.Out)
 		},
@@ -85,11 +91,13 @@ func (g *Gateway) outside(c *call, out *http.Request) {
 	if c.source.IsValid() {
 		h.Set("X-Forwarded-For", c.source.String())
 	}
+
 	h.Set("X-Forwarded-Host", c.r.Host)
 	h.Set("X-Forwarded-Proto", "http")
 	if c.r.TLS != nil {
 		h.Set("X-Forwarded-Proto", "https")
 	}
+
 	if !c.route.backend.Trusted {
 		h.Del("Authorization")
 		cookies := c.r.Cookies()
@@ -100,6 +108,7 @@ func (g *Gateway) outside(c *call, out *http.Request) {
 			}
 		}
 	}
+
 	g.introduce(c, out)
 }
 
@@ -108,15 +117,23 @@ const ownCookies = "__Host-cqrsflow-"
 
 // filter refuses error pages of frameworks and of servers in between, and removes headers that the gateway sets itself.
 func (rt *route) filter(resp *http.Response) error {
-	for _, name := range []string{"Cqrs-Trace-Id", "X-Request-Id", "X-Content-Type-Options", "Strict-Transport-Security"} {
+	for _, name := range []string{
+		"Cqrs-Trace-Id", "X-Request-Id", "X-Content-Type-Options",
+		"Strict-Transport-Security",
+	} {
 		resp.Header.Del(name)
 	}
+
 	if !rt.backend.Trusted {
-		resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], func(c string) bool { return strings.HasPrefix(c, ownCookies) })
+		resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], func(c string) bool {
+			return strings.HasPrefix(c, ownCookies)
+		})
 	}
+
 	if resp.StatusCode >= http.StatusInternalServerError && !isProblem(resp.Header) && !rt.Pages {
 		return errBroken
 	}
+
 	return nil
 }
 
@@ -133,9 +150,11 @@ func (c *call) upstreamProblem(err error) *problem {
 		return unknown(c.commandID).Because(err)
 	case timeout:
 		return gatewayTimeout().Because(err)
-	case safe(c.r.Method) && brokenOff(err), errors.Is(err, context.Canceled): // it changed nothing; the client may have gone, or the gateway may be stopping
+	// it changed nothing; the client may have gone, or the gateway may be stopping
+	case safe(c.r.Method) && brokenOff(err), errors.Is(err, context.Canceled):
 		return unavailable().Because(err)
 	}
+
 	return badGateway().Because(err)
 }
 
@@ -153,6 +172,7 @@ func (rt *route) wait(h http.Header) time.Duration {
 	if !rt.Waits {
 		return 0
 	}
+
 	wait := defaultWait
 	for part := range strings.SplitSeq(strings.Join(h.Values("Prefer"), ","), ",") {
 		part, _, _ = strings.Cut(part, ";")
@@ -160,11 +180,14 @@ func (rt *route) wait(h http.Header) time.Duration {
 		if !strings.EqualFold(strings.TrimSpace(name), "wait") {
 			continue
 		}
+
 		if n, err := strconv.ParseUint(strings.Trim(strings.TrimSpace(value), `"`), 10, 31); err == nil {
 			wait = min(time.Duration(n)*time.Second, maxWait)
 		}
+
 		break // the first one counts
 	}
+
 	return wait
 }
 

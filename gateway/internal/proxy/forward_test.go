@@ -38,18 +38,27 @@ func (g got) echo(t *testing.T) echoed {
 	if g.status != http.StatusOK || json.Unmarshal(g.body, &e) != nil {
 		t.Fatalf("no echo: %s", g)
 	}
+
 	return e
 }
 
 // A request is forwarded as it was sent, except for what a client must not say.
 func TestHandedOn(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
-	e := b.ask("PUT", "/v1/a%2Db/c;d?q=%zz&x=1;y", "hello", "X-Custom", "mine", "Authorization", "Bearer t", "Cqrs-After", "order/1@2").echo(t)
+	e := b.ask("PUT", "/v1/a%2Db/c;d?q=%zz&x=1;y", "hello", "X-Custom", "mine", "Authorization", "Bearer t",
+		"Cqrs-After", "order/1@2").echo(t)
 	if e.Method != "PUT" || e.Target != "/v1/a%2Db/c;d?q=%zz&x=1;y" || e.Body != "hello" {
 		t.Errorf("it arrived as %+v", e)
 	}
-	for name, want := range map[string]string{"X-Custom": "mine", "Authorization": "Bearer t", "Cqrs-After": "order/1@2", "X-Forwarded-For": "127.0.0.1",
-		"X-Forwarded-Host": b.addr, "X-Forwarded-Proto": "http"} {
+
+	for name, want := range map[string]string{
+		"X-Custom":          "mine",
+		"Authorization":     "Bearer t",
+		"Cqrs-After":        "order/1@2",
+		"X-Forwarded-For":   "127.0.0.1",
+		"X-Forwarded-Host":  b.addr,
+		"X-Forwarded-Proto": "http",
+	} {
 		if got := strings.Join(e.Header[name], "|"); got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
@@ -58,9 +67,13 @@ func TestHandedOn(t *testing.T) {
 
 // spoofed are headers with which a client may try to be somebody else, to come from elsewhere, or to reach something
 // else.
-var spoofed = []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port", "X-Forwarded-User", "X-Forwarded-Prefix", "Forwarded", "X-Real-Ip", "True-Client-Ip",
-	"X-User-Id", "X-User-Roles", "X-Auth-Request-User", "Cqrs-Principal", "Cqrs-Auth", "Cqrs-Anything", "X-Original-Url", "X-Rewrite-Url", "X-Http-Method-Override", "Via", "Proxy",
-	"X_user_id", "Upgrade", "Http2-Settings", "Origin", "Sec-Fetch-Site"}
+var spoofed = []string{
+	"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port",
+	"X-Forwarded-User", "X-Forwarded-Prefix", "Forwarded", "X-Real-Ip", "True-Client-Ip",
+	"X-User-Id", "X-User-Roles", "X-Auth-Request-User", "Cqrs-Principal", "Cqrs-Auth", "Cqrs-Anything",
+	"X-Original-Url", "X-Rewrite-Url", "X-Http-Method-Override", "Via", "Proxy",
+	"X_user_id", "Upgrade", "Http2-Settings", "Origin", "Sec-Fetch-Site",
+}
 
 // No such header gets through, neither to another host nor within the process.
 func TestSpoofedHeaders(t *testing.T) {
@@ -79,14 +92,17 @@ func TestSpoofedHeaders(t *testing.T) {
 			if h == "Sec-Fetch-Site" {
 				value = "same-origin"
 			}
+
 			headers = append(headers, h, value)
 		}
+
 		e := b.ask("GET", "/x", "", headers...).echo(t)
 		for name, values := range e.Header {
 			if text := strings.Join(values, "|"); strings.Contains(text, "evil") {
 				t.Errorf("%s: %s got through", name, text)
 			}
 		}
+
 		if !strings.HasPrefix(e.Remote, "127.0.0.1") || strings.Contains(e.Header.Get("X-Forwarded-For"), "203.0.113") {
 			t.Errorf("%s: it comes from %s, %v", name, e.Remote, e.Header["X-Forwarded-For"])
 		}
@@ -96,8 +112,10 @@ func TestSpoofedHeaders(t *testing.T) {
 // A client cannot use Connection to remove headers. Without its key, a command would be a new one each time it is sent.
 func TestConnectionRemovesNothing(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
-	e := b.ask("POST", "/x", "{}", "Connection", "Idempotency-Key, If-Match", "Idempotency-Key", "k-1", "If-Match", `"7"`).echo(t)
-	if e.Header.Get("Idempotency-Key") != "k-1" || e.Header.Get("If-Match") != `"7"` || e.Header.Get("Connection") != "" {
+	e := b.ask("POST", "/x", "{}", "Connection", "Idempotency-Key, If-Match",
+		"Idempotency-Key", "k-1", "If-Match", `"7"`).echo(t)
+	if e.Header.Get("Idempotency-Key") != "k-1" || e.Header.Get("If-Match") != `"7"` ||
+		e.Header.Get("Connection") != "" {
 		t.Errorf("it arrived with %v", e.Header)
 	}
 }
@@ -106,7 +124,8 @@ func TestConnectionRemovesNothing(t *testing.T) {
 func TestConnectionRemovesNothingOfOurs(t *testing.T) {
 	keys := keyring(t)
 	b := newBed(t, func(c *proxy.Config) {
-		c.Table, c.Authenticator = signed(remote(t, echo), keys), everybody{user("u-1")}
+		c.Table = signed(remote(t, echo), keys)
+		c.Authenticator = everybody{user("u-1")}
 	})
 	e := b.ask("GET", "/x", "", "Connection", "Cqrs-Principal, X-Forwarded-For").echo(t)
 	if e.Header.Get("Cqrs-Principal") == "" || e.Header.Get("X-Forwarded-For") != "127.0.0.1" {
@@ -138,17 +157,23 @@ func TestTrustedProxies(t *testing.T) {
 func TestTraceAndRequestID(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
-	g := b.ask("GET", "/", "", "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01", "Tracestate", "a=b", "X-Request-Id", "r-1")
+	g := b.ask("GET", "/", "", "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01",
+		"Tracestate", "a=b", "X-Request-Id", "r-1")
 	e := g.echo(t)
-	if p := e.Header.Get("Traceparent"); !strings.HasPrefix(p, "00-"+trace+"-") || !strings.HasSuffix(p, "-01") || strings.Contains(p, "00f067aa0ba902b7") {
+	if p := e.Header.Get("Traceparent"); !strings.HasPrefix(p, "00-"+trace+"-") || !strings.HasSuffix(p, "-01") ||
+		strings.Contains(p, "00f067aa0ba902b7") {
 		t.Errorf("traceparent is %s", p)
 	}
-	if e.Header.Get("X-Request-Id") != "r-1" || e.Header.Get("Tracestate") != "a=b" || g.header.Get("X-Request-Id") != "r-1" || g.header.Get("Cqrs-Trace-Id") != trace {
+
+	if e.Header.Get("X-Request-Id") != "r-1" || e.Header.Get("Tracestate") != "a=b" ||
+		g.header.Get("X-Request-Id") != "r-1" || g.header.Get("Cqrs-Trace-Id") != trace {
 		t.Errorf("it arrived with %v and was answered with %v", e.Header, g.header)
 	}
+
 	g = b.ask("GET", "/", "", "Traceparent", "00-0-0-0", "Tracestate", "a=b", "X-Request-Id", strings.Repeat("x", 200))
 	e = g.echo(t)
-	if !regexp.MustCompile(`^[0-9a-f]{32}$`).MatchString(g.header.Get("Cqrs-Trace-Id")) || g.header.Get("X-Request-Id") != g.header.Get("Cqrs-Trace-Id") ||
+	if !regexp.MustCompile(`^[0-9a-f]{32}$`).MatchString(g.header.Get("Cqrs-Trace-Id")) ||
+		g.header.Get("X-Request-Id") != g.header.Get("Cqrs-Trace-Id") ||
 		e.Header.Get("Tracestate") != "" || e.Header.Get("X-Request-Id") != "" {
 		t.Errorf("it arrived with %v and was answered with %v", e.Header, g.header)
 	}
@@ -170,17 +195,24 @@ func TestNothingInternalGetsOut(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = to(url)
 		c.Table.Backends = append(c.Table.Backends, proxy.Backend{Name: "dead", URL: "http://127.0.0.1:1"})
-		c.Table.Routes = append(c.Table.Routes, proxy.Route{Methods: []string{"GET", "POST"}, Path: "/dead", Backend: "dead"})
+		c.Table.Routes = append(c.Table.Routes, proxy.Route{
+			Methods: []string{"GET", "POST"},
+			Path:    "/dead",
+			Backend: "dead",
+		})
 	})
 	for _, status := range []int{500, 502, 503, 504, 599} {
 		b.ask("GET", fmt.Sprintf("/%d", status), "").problem(t, 502, "bad_gateway")
 	}
+
 	b.ask("GET", "/dead", "").problem(t, 503, "unavailable")
 	b.ask("POST", "/dead", "{}", "Idempotency-Key", "k").problem(t, 503, "unavailable")
 	g := b.ask("GET", "/200", "")
-	if g.status != 200 || g.header.Get("Server") != "" || g.header.Get("X-Powered-By") != "" || g.header.Get("Cqrs-Internal") != "" || g.header.Get("Cqrs-Position") == "" {
+	if g.status != 200 || g.header.Get("Server") != "" || g.header.Get("X-Powered-By") != "" ||
+		g.header.Get("Cqrs-Internal") != "" || g.header.Get("Cqrs-Position") == "" {
 		t.Errorf("the answer is %s", g)
 	}
+
 	for _, path := range []string{"/500", "/dead"} {
 		if g := b.ask("GET", path, ""); regexp.MustCompile(`internal:|127\.0|refused|dial`).Match(g.body) {
 			t.Errorf("the answer reveals internals: %s", g)
@@ -209,7 +241,11 @@ func TestOutcomeUnknown(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = to(url)
 		c.Table.Routes[0].Command, c.Table.Routes[0].Timeout = true, 1500*time.Millisecond
-		c.Table.Routes = append(c.Table.Routes, proxy.Route{Methods: []string{"GET"}, Path: "/v1/orders", Backend: "one"})
+		c.Table.Routes = append(c.Table.Routes, proxy.Route{
+			Methods: []string{"GET"},
+			Path:    "/v1/orders",
+			Backend: "one",
+		})
 	})
 	b.ask("GET", "/v1/orders", "").problem(t, 503, "unavailable") // it changes nothing
 	g := b.ask("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "k-1")
@@ -217,9 +253,12 @@ func TestOutcomeUnknown(t *testing.T) {
 	if !strings.Contains(string(g.body), `"commandId":"k-1"`) {
 		t.Errorf("it does not name the command: %s", g)
 	}
-	if g = b.ask("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", ""); strings.Contains(string(g.body), `"commandId"`) {
+
+	g = b.ask("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "")
+	if strings.Contains(string(g.body), `"commandId"`) {
 		t.Errorf("an empty key, which the API refuses, was replaced: %s", g)
 	}
+
 	g = b.ask("POST", "/v1/orders/o-1/place", "{}")
 	g.problem(t, 504, "outcome_unknown")
 	if !regexp.MustCompile(`"commandId":"[0-9a-f-]{36}"`).Match(g.body) {
@@ -231,24 +270,29 @@ func TestOutcomeUnknown(t *testing.T) {
 func TestTrust(t *testing.T) {
 	keys, others := keyring(t), keyring(t)
 	var seen principal.Principal
-	behind := auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		seen = principal.FromContext(r.Context())
-		echo(w, r)
-	}))
+	behind := auth.Trust(keys, slog.New(slog.DiscardHandler),
+		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			seen = principal.FromContext(r.Context())
+			echo(w, r)
+		}))
 	url := remote(t, behind.ServeHTTP)
 	caller := user("u-1", "clerk", "auditor")
 	caller.Session = "s-1"
 	b := newBed(t, func(c *proxy.Config) {
-		c.Table, c.Authenticator = signed(url, keys), everybody{caller}
+		c.Table = signed(url, keys)
+		c.Authenticator = everybody{caller}
 	})
-	if e := b.ask("GET", "/v1/orders?q=%22a%22&b", "").echo(t); seen.String() != "user:u-1" || seen.Session != "s-1" || !seen.Has("auditor") || e.Header.Get("Cqrs-Principal") != "" {
+	if e := b.ask("GET", "/v1/orders?q=%22a%22&b", "").echo(t); seen.String() != "user:u-1" || seen.Session != "s-1" ||
+		!seen.Has("auditor") || e.Header.Get("Cqrs-Principal") != "" {
 		t.Errorf("the backend saw %+v, %v", seen, e.Header)
 	}
+
 	sign := func(k *principal.Keyring, method, target string, expires time.Time) string {
 		v, err := k.SignRequest(principal.Principal{Kind: principal.User, ID: "u-1"}, method, target, expires)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return v
 	}
 	soon := time.Now().Add(time.Minute)
@@ -270,8 +314,10 @@ func TestTrust(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = resp.Body.Close()
-		if ok := resp.StatusCode == 200 && seen.ID == "u-1"; ok != c.ok || !ok && (resp.StatusCode != 401 || seen.ID != "") {
+		if ok := resp.StatusCode == 200 && seen.ID == "u-1"; ok != c.ok ||
+			!ok && (resp.StatusCode != 401 || seen.ID != "") {
 			t.Errorf("a principal signed for %s: %d, %v", name, resp.StatusCode, seen)
 		}
 	}
@@ -283,22 +329,30 @@ func TestTrustedSource(t *testing.T) {
 	keys := keyring(t)
 	behind := remote(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
 	b := newBed(t, func(c *proxy.Config) {
-		c.Table, c.Proxies = signed(behind, keys), httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
+		c.Table = signed(behind, keys)
+		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 	})
 	for _, from := range []string{"192.0.2.7", "2001:db8::7"} {
-		if e := b.ask("POST", "/v1/auth/login?x", "", "X-Forwarded-For", from, "Cqrs-Source", "mine").echo(t); !strings.HasPrefix(strings.Trim(e.Remote, "["), from) || e.Header.Get("Cqrs-Source") != "" {
+		if e := b.ask("POST", "/v1/auth/login?x", "", "X-Forwarded-For", from, "Cqrs-Source", "mine").
+			echo(t); !strings.HasPrefix(strings.Trim(e.Remote, "["), from) || e.Header.Get("Cqrs-Source") != "" {
 			t.Errorf("from %s: %+v", from, e)
 		}
 	}
+
 	soon := time.Now().Add(time.Minute)
 	good := keys.SignSource(netip.MustParseAddr("192.0.2.7"), "GET", "/a", soon)
-	for _, values := range [][]string{{"192.0.2.7"}, {keyring(t).SignSource(netip.MustParseAddr("192.0.2.7"), "GET", "/a", soon)}, {good, good}} {
+	for _, values := range [][]string{
+		{"192.0.2.7"},
+		{keyring(t).SignSource(netip.MustParseAddr("192.0.2.7"), "GET", "/a", soon)},
+		{good, good},
+	} {
 		r, _ := http.NewRequestWithContext(t.Context(), "GET", behind+"/a", nil)
 		r.Header["Cqrs-Source"] = values
 		resp, err := b.client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = resp.Body.Close()
 		if resp.StatusCode != 401 {
 			t.Errorf("%q is accepted: %d", values, resp.StatusCode)
@@ -312,9 +366,11 @@ func TestCallerInside(t *testing.T) {
 	b := newBed(t, func(cfg *proxy.Config) {
 		cfg.Table = proxy.Table{Routes: []proxy.Route{everything("one")}}
 		cfg.Authenticator = everybody{auth.Caller{Principal: principal.Principal{Kind: principal.Service, ID: "react"}}}
-		cfg.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			p = principal.FromContext(r.Context())
-		})}}
+		cfg.Backends = []proxy.Backend{
+			{Name: "one", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				p = principal.FromContext(r.Context())
+			})},
+		}
 	})
 	if g := b.ask("GET", "/", ""); g.status != 200 || p.String() != "service:react" {
 		t.Errorf("%s: %v", g, p)
@@ -327,6 +383,7 @@ func keyring(t *testing.T) *principal.Keyring {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return k
 }
 
@@ -337,24 +394,33 @@ func signed(url string, keys *principal.Keyring) proxy.Table {
 	return t
 }
 
-// A backend that is not one of cqrsflow's own learns who the caller is from a signature with its own key. It gets neither
-// the caller's token nor cqrsflow's cookies, and cannot set those.
+// A backend that is not one of cqrsflow's own learns who the caller is from a signature with its own key. It gets
+// neither the caller's token nor cqrsflow's cookies, and cannot set those.
 func TestForeignBackend(t *testing.T) {
 	own, others := keyring(t), keyring(t)
 	var seen principal.Principal
 	trust := func(keys *principal.Keyring) string {
-		return remote(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			seen = principal.FromContext(r.Context())
-			w.Header()["Set-Cookie"] = []string{"__Host-cqrsflow-console=forged; Secure; Path=/", "theirs=2"}
-			echo(w, r)
-		})).ServeHTTP)
+		return remote(t,
+			auth.Trust(keys, slog.New(slog.DiscardHandler),
+				http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					seen = principal.FromContext(r.Context())
+					w.Header()["Set-Cookie"] = []string{"__Host-cqrsflow-console=forged; Secure; Path=/", "theirs=2"}
+					echo(w, r)
+				})).ServeHTTP)
 	}
 	b := newBed(t, func(c *proxy.Config) {
 		c.Authenticator = everybody{user("u-1", "clerk")}
-		c.Backends = []proxy.Backend{{Name: "billing", URL: trust(own), Keys: own}, {Name: "other", URL: trust(others), Keys: own}}
-		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/billing", Backend: "billing"}, {Methods: []string{"GET"}, Path: "/other", Backend: "other"}}
+		c.Backends = []proxy.Backend{
+			{Name: "billing", URL: trust(own), Keys: own},
+			{Name: "other", URL: trust(others), Keys: own},
+		}
+		c.Table.Routes = []proxy.Route{
+			{Methods: []string{"GET"}, Path: "/billing", Backend: "billing"},
+			{Methods: []string{"GET"}, Path: "/other", Backend: "other"},
+		}
 	})
-	g := b.ask("GET", "/billing", "", "Authorization", "Bearer secret", "Cookie", "__Host-cqrsflow-console=secret; theirs=1; __Host-cqrsflow-device=secret")
+	g := b.ask("GET", "/billing", "", "Authorization", "Bearer secret",
+		"Cookie", "__Host-cqrsflow-console=secret; theirs=1; __Host-cqrsflow-device=secret")
 	e := g.echo(t)
 	if seen.String() != "user:u-1" || !seen.Has("clerk") {
 		t.Errorf("the caller is %+v", seen)
@@ -362,21 +428,26 @@ func TestForeignBackend(t *testing.T) {
 	if strings.Contains(fmt.Sprint(e.Header), "secret") || e.Header.Get("Cookie") != "theirs=1" {
 		t.Errorf("it got %v", e.Header)
 	}
+
 	if got := g.header["Set-Cookie"]; len(got) != 1 || got[0] != "theirs=2" {
 		t.Errorf("it set the cookies %v", got)
 	}
+
 	b.ask("GET", "/other", "").problem(t, 401, "unauthenticated") // another key
 }
 
 // Only a service without a tenant names one, so a backend can trust the header.
 func TestTenantHeader(t *testing.T) {
 	ada, service := user("ada"), user("billing")
-	ada.Tenant, service.Kind = "acme", principal.Service
+	ada.Tenant = "acme"
+	service.Kind = principal.Service
 	b := newBed(t, func(c *proxy.Config) {
-		c.Table, c.Authenticator = to(remote(t, echo)), byToken{"ada": ada, "service": service, "nobody's": user("eve")}
+		c.Table = to(remote(t, echo))
+		c.Authenticator = byToken{"ada": ada, "service": service, "nobody's": user("eve")}
 	})
 	for token, want := range map[string]string{"ada": "acme", "service": "other", "nobody's": ""} {
-		if got := b.ask("GET", "/v1/a", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "other").echo(t).Header.Get("Cqrs-Tenant"); got != want {
+		if got := b.ask("GET", "/v1/a", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "other").
+			echo(t).Header.Get("Cqrs-Tenant"); got != want {
 			t.Errorf("%s arrives with the tenant %q, want %q", token, got, want)
 		}
 	}

@@ -91,39 +91,48 @@ func New(cfg Config) (*Gateway, error) {
 	if (cfg.Authenticator == nil) != cfg.Unguarded {
 		return nil, fmt.Errorf("%w: gateway: set either Authenticator or Unguarded", event.ErrConfig)
 	}
+
 	for _, b := range slices.Concat(cfg.Table.Backends, cfg.Backends) {
 		made, err := newBackend(b)
 		if err != nil {
 			return nil, err
 		}
+
 		g.backends[b.Name] = made
 	}
+
 	for _, rt := range cfg.Table.Routes {
 		if err := g.add(rt); err != nil {
 			return nil, err
 		}
 	}
+
 	return g, g.browsers()
 }
 
 func (g *Gateway) add(r Route) error {
-	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, DefaultTimeout), cmp.Or(r.MaxBody, DefaultMaxBody)
+	r.Timeout = cmp.Or(r.Timeout, DefaultTimeout)
+	r.MaxBody = cmp.Or(r.MaxBody, DefaultMaxBody)
 	r.where = cmp.Or(r.where, "gateway")
 	rt := &route{Route: r, backend: g.backends[r.Backend]}
 	if err := r.check(); err != nil {
 		return fmt.Errorf("%w: %s: %w", event.ErrConfig, r.where, err)
 	}
+
 	switch {
 	case r.Parts != nil:
 		return g.router.add(rt)
 	case rt.backend == nil && r.builtin:
 		return nil
 	case rt.backend == nil:
-		return fmt.Errorf("%w: %s: the route %s has the backend %q, which is not configured", event.ErrConfig, r.where, r.Path, r.Backend)
+		return fmt.Errorf("%w: %s: the route %s has the backend %q, which is not configured",
+			event.ErrConfig, r.where, r.Path, r.Backend)
 	}
+
 	if rt.backend.Handler == nil {
 		rt.proxy = g.proxy(rt)
 	}
+
 	return g.router.add(rt)
 }
 
@@ -132,15 +141,20 @@ func (g *Gateway) browsers() (err error) {
 	if g.origins, err = auth.NewOrigins(g.cfg.Origins); err != nil {
 		return err
 	}
-	g.compress, err = gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(1), gzhttp.ContentTypes(compressible))
+
+	g.compress, err = gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(1),
+		gzhttp.ContentTypes(compressible))
 	return err
 }
 
 // minCompressed is the size in bytes from which answers are compressed.
 const minCompressed = 1400
 
-var compressible = []string{"application/json", "application/problem+json", "application/x-ndjson", "application/jwk-set+json", "text/html", "text/css", "text/plain",
-	"application/javascript", "text/javascript", "image/svg+xml"}
+var compressible = []string{
+	"application/json", "application/problem+json", "application/x-ndjson",
+	"application/jwk-set+json", "text/html", "text/css", "text/plain",
+	"application/javascript", "text/javascript", "image/svg+xml",
+}
 
 // Close closes the idle connections to the backends.
 func (g *Gateway) Close() {

@@ -21,7 +21,9 @@ func internalHeader(name string) bool {
 		"Connection", "Upgrade", "Http2-Settings", "Proxy", "Traceparent", "X-Request-Id":
 		return true
 	}
-	return strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, "X-User-") || strings.HasPrefix(name, "X-Auth-") ||
+
+	return strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, "X-User-") ||
+		strings.HasPrefix(name, "X-Auth-") ||
 		strings.HasPrefix(name, "Cqrs-") && !public[name] || strings.IndexByte(name, '_') >= 0
 }
 

@@ -20,8 +20,10 @@ func TestAnswersBelow200AreNotHandedOn(t *testing.T) {
 		}))
 	})
 	for _, expect := range []string{"", "100-continue"} {
-		g := b.ask("POST", "/", strings.Repeat("x", 100<<10), "Expect", expect) // more than is read before it is forwarded
-		if g.status != 200 || g.header.Get("X-Content-Type-Options") != "nosniff" || g.header.Get("X-Request-Id") == "" || g.header.Get("Cqrs-Internal") != "" {
+		// more than is read before it is forwarded
+		g := b.ask("POST", "/", strings.Repeat("x", 100<<10), "Expect", expect)
+		if g.status != 200 || g.header.Get("X-Content-Type-Options") != "nosniff" ||
+			g.header.Get("X-Request-Id") == "" || g.header.Get("Cqrs-Internal") != "" {
 			t.Errorf("with %q: %s", expect, g)
 		}
 	}

@@ -15,15 +15,18 @@ func (g *Gateway) limit(c *call, w http.ResponseWriter, callers bool) error {
 	if g.cfg.Limiter == nil {
 		return nil
 	}
+
 	for i := range c.route.Limits {
 		l := &c.route.Limits[i]
 		if (l.By == ByPrincipal) != callers {
 			continue
 		}
+
 		if err := g.take(c, l, w.Header(), 1); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -33,10 +36,12 @@ func (g *Gateway) take(c *call, l *RouteLimit, h http.Header, n int) error {
 	if err != nil {
 		return unavailable().Because(fmt.Errorf("count against the limit %s: %w", l.Name, err))
 	}
+
 	setLimitHeaders(h, l, d)
 	if !d.Allowed {
 		return limited().With("Retry-After", strconv.FormatInt(max(1, seconds(d.Reset)), 10))
 	}
+
 	return nil
 }
 
@@ -50,6 +55,7 @@ func (c *call) limitKey(l *RouteLimit) string {
 	case ByAddress:
 		return name + c.from()
 	}
+
 	return name + c.whose()
 }
 

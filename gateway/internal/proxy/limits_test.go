@@ -18,22 +18,34 @@ import (
 // however it is written.
 func TestLimitsByNetwork(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
-		c.Limiter, c.Proxies = limit.New(nil), httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
+		c.Limiter = limit.New(nil)
+		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 		c.Table = to(remote(t, echo))
-		c.Table.Routes[0].Limits = []proxy.RouteLimit{{Limit: limit.Limit{Name: "one", Requests: 1, Window: time.Hour}, By: proxy.ByAddress}}
+		c.Table.Routes[0].Limits = []proxy.RouteLimit{
+			{Limit: limit.Limit{Name: "one", Requests: 1, Window: time.Hour}, By: proxy.ByAddress},
+		}
 	})
 	for _, c := range []struct {
 		from string
 		ok   bool
-	}{{"2001:db8::1", true}, {"2001:db8::2", false}, {"2001:db8::ffff:ffff:ffff:ffff", false}, {"2001:db8:0:1::1", true}, {"192.0.2.1", true}, {"::ffff:192.0.2.1", false}, {"192.0.2.2", true}} {
-		if g := b.ask("GET", "/", "", "X-Forwarded-For", c.from); (g.status == 200) != c.ok || !c.ok && g.status != 429 {
+	}{
+		{"2001:db8::1", true},
+		{"2001:db8::2", false},
+		{"2001:db8::ffff:ffff:ffff:ffff", false},
+		{"2001:db8:0:1::1", true},
+		{"192.0.2.1", true},
+		{"::ffff:192.0.2.1", false},
+		{"192.0.2.2", true},
+	} {
+		if g := b.ask("GET", "/", "", "X-Forwarded-For", c.from); (g.status == 200) != c.ok ||
+			!c.ok && g.status != 429 {
 			t.Errorf("%s: %s", c.from, g)
 		}
 	}
 }
 
-// A batch of n commands counts like n requests, whether the gateway reads all of it before it forwards it or not. It may
-// exceed the limit, and the next one is then refused as a whole.
+// A batch of n commands counts like n requests, whether the gateway reads all of it before it forwards it or not. It
+// may exceed the limit, and the next one is then refused as a whole.
 func TestABatchCountsByLines(t *testing.T) {
 	var arrived atomic.Int64
 	handler := func(w http.ResponseWriter, r *http.Request) {
@@ -41,31 +53,43 @@ func TestABatchCountsByLines(t *testing.T) {
 			arrived.Add(int64(strings.Count(string(body), "{")))
 			return
 		}
+
 		http.Error(w, "incomplete", http.StatusBadRequest)
 	}
-	short, long := "{}\n", "{"+strings.Repeat("x", 10_000)+"}\r\n\n"
+	short := "{}\n"
+	long := "{" + strings.Repeat("x", 10_000) + "}\r\n\n"
 	for name, line := range map[string]string{"short": short, "long": long} {
 		arrived.Store(0)
 		b := newBed(t, func(c *proxy.Config) {
-			c.Limiter, c.Table = limit.New(nil), to(remote(t, handler))
+			c.Limiter = limit.New(nil)
+			c.Table = to(remote(t, handler))
 			c.Table.Routes[0].Batch = true
-			c.Table.Routes[0].Limits = []proxy.RouteLimit{{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress}}
+			c.Table.Routes[0].Limits = []proxy.RouteLimit{
+				{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress},
+			}
 		})
 		for i := range 2 {
 			if g := b.ask("POST", "/", strings.Repeat(line, 60)); g.status != 200 || arrived.Load() != int64(60*(i+1)) {
 				t.Errorf("%s: batch %d of 60 lines: %s; %d arrived", name, i, g, arrived.Load())
 			}
 		}
+
 		b.ask("POST", "/", line).problem(t, 429, "rate_limited")
 	}
+
 	b := newBed(t, func(c *proxy.Config) {
-		c.Limiter, c.Table = limit.New(nil), to(remote(t, handler))
+		c.Limiter = limit.New(nil)
+		c.Table = to(remote(t, handler))
 		c.Table.Routes[0].Batch = true
-		c.Table.Routes[0].Limits = []proxy.RouteLimit{{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress}}
+		c.Table.Routes[0].Limits = []proxy.RouteLimit{
+			{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress},
+		}
 	})
-	if g := b.ask("POST", "/", strings.Repeat(short, 100)); g.status != 200 || !strings.Contains(g.header.Get("RateLimit"), "r=0;") || len(g.header.Values("RateLimit")) != 1 {
+	if g := b.ask("POST", "/", strings.Repeat(short, 100)); g.status != 200 ||
+		!strings.Contains(g.header.Get("RateLimit"), "r=0;") || len(g.header.Values("RateLimit")) != 1 {
 		t.Errorf("exactly 100: %s", g)
 	}
+
 	b.ask("GET", "/", "").problem(t, 429, "rate_limited")
 }
 
@@ -73,11 +97,25 @@ func TestABatchCountsByLines(t *testing.T) {
 // the other.
 func TestLimitsOfOneName(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
-		c.Limiter, c.Authenticator = limit.New(nil), everybody{user("ada")}
+		c.Limiter = limit.New(nil)
+		c.Authenticator = everybody{user("ada")}
 		c.Table = to(remote(t, echo))
-		second, hour := limit.Limit{Name: "requests", Requests: 1000, Window: time.Second}, limit.Limit{Name: "requests", Requests: 2, Window: time.Hour}
-		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/many", Backend: "one", Limits: []proxy.RouteLimit{{Limit: second, By: proxy.ByPrincipal}}},
-			{Methods: []string{"GET"}, Path: "/few", Backend: "one", Limits: []proxy.RouteLimit{{Limit: hour, By: proxy.ByPrincipal}}}}
+		second := limit.Limit{Name: "requests", Requests: 1000, Window: time.Second}
+		hour := limit.Limit{Name: "requests", Requests: 2, Window: time.Hour}
+		c.Table.Routes = []proxy.Route{
+			{
+				Methods: []string{"GET"},
+				Path:    "/many",
+				Backend: "one",
+				Limits:  []proxy.RouteLimit{{Limit: second, By: proxy.ByPrincipal}},
+			},
+			{
+				Methods: []string{"GET"},
+				Path:    "/few",
+				Backend: "one",
+				Limits:  []proxy.RouteLimit{{Limit: hour, By: proxy.ByPrincipal}},
+			},
+		}
 	})
 	for i, want := range []int{200, 200, 429, 429} {
 		b.ask("GET", "/many", "").echo(t)

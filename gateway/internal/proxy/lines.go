@@ -5,15 +5,18 @@ import (
 	"net/http"
 )
 
-// lineLimit returns what counts the lines of a batch against the limits of its route, as if each were a request. The first
-// line is the request itself, which has been counted. It is called with the beginning of the body before the request is
-// forwarded, which can refuse the batch, and with the rest while the backend reads it. A batch may exceed the limit, so that
-// it gets through however large it is; the next request then has to wait.
+// lineLimit returns what counts the lines of a batch against the limits of its route, as if each were a request. The
+// first line is the request itself, which has been counted. It is called with the beginning of the body before the
+// request is forwarded, which can refuse the batch, and with the rest while the backend reads it. A batch may exceed
+// the limit, so that it gets through however large it is; the next request then has to wait.
 func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) error {
 	if !c.route.Batch || g.cfg.Limiter == nil {
 		return func([]byte) error { return nil }
 	}
-	lines, h, first := lineCounter{}, w.Header(), true
+
+	lines := lineCounter{}
+	h := w.Header()
+	first := true
 	return func(text []byte) error {
 		into, refuse := h, first
 		h, first = http.Header{}, false // the answer may have begun when the rest is read
@@ -21,6 +24,7 @@ func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) er
 		if n == 0 {
 			return nil
 		}
+
 		into.Del("RateLimit")
 		into.Del("RateLimit-Policy")
 		for i := range c.route.Limits {
@@ -28,6 +32,7 @@ func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) er
 				return err
 			}
 		}
+
 		return nil
 	}
 }
@@ -45,13 +50,16 @@ func (l *lineCounter) count(text []byte) (n int) {
 			if l.any {
 				n++
 			}
+
 			l.within, l.any = true, true
 		}
 	}
+
 	return n
 }
 
-// countedReader counts what it reads. It is the rest of a body whose beginning was not refused, so it passes everything on.
+// countedReader counts what it reads. It is the rest of a body whose beginning was not refused, so it passes everything
+// on.
 type countedReader struct {
 	io.Reader
 	count func([]byte) error

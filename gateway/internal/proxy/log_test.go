@@ -22,7 +22,8 @@ func TestLog(t *testing.T) {
 			c.Table = to(remote(t, echo))
 			c.Logger = slog.New(handler(out))
 		})
-		b.ask("POST", "/a%20level=ERROR%20msg=forged?token=s3cret&password=s3cret", `{"password":"s3cret"}`, "Authorization", "Bearer s3cret", "Cookie", "s3cret", "X-Request-Id", "r-1")
+		b.ask("POST", "/a%20level=ERROR%20msg=forged?token=s3cret&password=s3cret", `{"password":"s3cret"}`,
+			"Authorization", "Bearer s3cret", "Cookie", "s3cret", "X-Request-Id", "r-1")
 		b.ask("GET", "/a%0d%0a%7b%22msg%22:%22forged%22%7d", "")
 		b.ask("GET", "/"+strings.Repeat("x", 5000), "")
 		out.line(t, "r-1", "/a level=ERROR msg=forged", "200", "127.0.0.1", "POST")
@@ -34,6 +35,7 @@ func TestLog(t *testing.T) {
 		if strings.Contains(text, "s3cret") {
 			t.Errorf("%s: a secret was logged:\n%s", name, text)
 		}
+
 		if n := strings.Count(text, "\n"); n != 3 {
 			t.Errorf("%s: three requests are %d lines:\n%s", name, n, text)
 		}
@@ -52,16 +54,30 @@ func TestAudit(t *testing.T) {
 		c.Audit = slog.New(slog.NewJSONHandler(audit, nil))
 		c.OnAnswer = func(a proxy.Answered) { answered = append(answered, a) }
 		ada := user("ada")
-		ada.Session, ada.Factors = "s-1", []string{"pwd", "otp"}
+		ada.Session = "s-1"
+		ada.Factors = []string{"pwd", "otp"}
 		c.Authenticator = byToken{"ada": ada, "root": user("root", "admin")}
-		c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {})}}
-		c.Table.Routes = []proxy.Route{{Methods: []string{"POST"}, Path: "/users/{id}/lock", Backend: "one", Roles: []string{"admin"}, Audit: true},
-			{Methods: []string{"GET"}, Path: "/orders", Backend: "one"}}
+		c.Backends = []proxy.Backend{
+			{Name: "one", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {})},
+		}
+		c.Table.Routes = []proxy.Route{
+			{
+				Methods: []string{"POST"},
+				Path:    "/users/{id}/lock",
+				Backend: "one",
+				Roles:   []string{"admin"},
+				Audit:   true,
+			},
+			{Methods: []string{"GET"}, Path: "/orders", Backend: "one"},
+		}
 	})
 	b.ask("POST", "/users/u-1/lock", "", "Authorization", "Bearer ada")
-	audit.line(t, `"level":"WARN"`, `"msg":"audit"`, `"status":403`, `"principal":"user:ada"`, `"session":"s-1"`, `"factors":"pwd otp"`, `"route":"/users/{id}/lock"`, `"path":"/users/u-1/lock"`, `"address":"127.0.0.1"`, `"code":"permission_denied"`)
+	audit.line(t, `"level":"WARN"`, `"msg":"audit"`, `"status":403`, `"principal":"user:ada"`, `"session":"s-1"`,
+		`"factors":"pwd otp"`, `"route":"/users/{id}/lock"`, `"path":"/users/u-1/lock"`, `"address":"127.0.0.1"`,
+		`"code":"permission_denied"`)
 	b.ask("POST", "/users/u-1/lock", "", "Authorization", "Bearer nobody")
-	audit.line(t, `"level":"WARN"`, `"status":401`, `"principal":"anonymous"`, `"code":"unauthenticated"`, `"reason":"unauthenticated: `)
+	audit.line(t, `"level":"WARN"`, `"status":401`, `"principal":"anonymous"`, `"code":"unauthenticated"`,
+		`"reason":"unauthenticated: `)
 	b.ask("POST", "/users/u-2/lock", "", "Authorization", "Bearer root")
 	audit.line(t, `"level":"INFO"`, `"status":200`, `"principal":"user:root"`, `"path":"/users/u-2/lock"`)
 	b.ask("GET", "/orders", "", "Authorization", "Bearer ada")
@@ -71,7 +87,9 @@ func TestAudit(t *testing.T) {
 	if n := strings.Count(audit.text.String(), "\n"); n != 3 {
 		t.Errorf("the audit log has %d lines:\n%s", n, audit.text.String())
 	}
-	if len(answered) < 3 || answered[0].Route != "/users/{id}/lock" || answered[0].Status != 403 || answered[0].Method != "POST" || answered[0].Took > time.Minute {
+
+	if len(answered) < 3 || answered[0].Route != "/users/{id}/lock" || answered[0].Status != 403 ||
+		answered[0].Method != "POST" || answered[0].Took > time.Minute {
 		t.Errorf("the metrics got %+v", answered)
 	}
 }

@@ -16,19 +16,24 @@ func segmentsOf(u *url.URL) (segments []string, slash bool, err error) {
 	if escaped == "" || escaped[0] != '/' {
 		return nil, false, httpproblem.Malformed("The path must begin with a slash.")
 	}
+
 	segments = strings.Split(escaped[1:], "/")
 	for i, s := range segments {
 		if strings.IndexByte(s, '%') >= 0 {
 			if s, err = url.PathUnescape(s); err != nil {
 				return nil, false, httpproblem.Malformed("The path has a broken percent-encoding.")
 			}
+
 			segments[i] = s
 			slash = slash || strings.IndexByte(s, '/') >= 0
 		}
+
 		if ambiguous(s) {
-			return nil, false, httpproblem.Malformed("The path must not contain dot segments, backslashes or control characters.")
+			return nil, false, httpproblem.Malformed(
+				"The path must not contain dot segments, backslashes or control characters.")
 		}
 	}
+
 	return segments, slash, nil
 }
 
@@ -39,11 +44,13 @@ func ambiguous(s string) bool {
 			return true
 		}
 	}
+
 	for part := range strings.SplitSeq(s, "/") {
 		// "..;x" is ".." to servers that know matrix parameters.
 		if name, _, _ := strings.Cut(part, ";"); name == "." || name == ".." {
 			return true
 		}
 	}
+
 	return false
 }

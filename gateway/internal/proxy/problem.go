@@ -12,9 +12,11 @@ type problem = httpproblem.Problem
 
 var newProblem = httpproblem.New
 
-// tokenRefused is httpproblem.Unauthenticated for requests with a token. It tells the client to refresh the token (RFC 6750, 3.1).
+// tokenRefused is httpproblem.Unauthenticated for requests with a token. It tells the client to refresh the token (RFC
+// 6750, 3.1).
 func tokenRefused() *problem {
-	return newProblem(http.StatusUnauthorized, "unauthenticated", "Unauthenticated", "The access token is invalid, expired or revoked. Refresh it, or log in again.").
+	return newProblem(http.StatusUnauthorized, "unauthenticated", "Unauthenticated",
+		"The access token is invalid, expired or revoked. Refresh it, or log in again.").
 		With("WWW-Authenticate", `Bearer error="invalid_token"`)
 }
 
@@ -25,11 +27,13 @@ func denied(roles []string) *problem {
 }
 
 func tooLarge() *problem {
-	return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large", "The body is larger than the limit.")
+	return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large",
+		"The body is larger than the limit.")
 }
 
 func tooSlow() *problem {
-	return newProblem(http.StatusRequestTimeout, "request_timeout", "Request timeout", "The body did not arrive in time.").With("Connection", "close")
+	return newProblem(http.StatusRequestTimeout, "request_timeout", "Request timeout",
+		"The body did not arrive in time.").With("Connection", "close")
 }
 
 func limited() *problem {
@@ -47,15 +51,19 @@ func unknown(commandID string) *problem {
 	if commandID == "" {
 		again = "Check whether it was before you send it again."
 	}
-	p := newProblem(http.StatusGatewayTimeout, "outcome_unknown", "Outcome unknown", "The request may have been accepted, but there is no answer. "+again)
+
+	p := newProblem(http.StatusGatewayTimeout, "outcome_unknown", "Outcome unknown",
+		"The request may have been accepted, but there is no answer. "+again)
 	p.CommandID = commandID
 	return p
 }
 
 func badGateway() *problem {
-	return newProblem(http.StatusBadGateway, "bad_gateway", "Bad gateway", "A server behind the gateway gave an answer that cannot be passed on.")
+	return newProblem(http.StatusBadGateway, "bad_gateway", "Bad gateway",
+		"A server behind the gateway gave an answer that cannot be passed on.")
 }
 
 func gatewayTimeout() *problem {
-	return newProblem(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout", "A server behind the gateway did not answer in time.")
+	return newProblem(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
+		"A server behind the gateway did not answer in time.")
 }

@@ -16,6 +16,7 @@ func rawRequest(t *testing.T, addr, text string) got {
 	if err != nil {
 		t.Fatalf("%q: %v", text, err)
 	}
+
 	return g
 }
 
@@ -30,6 +31,7 @@ func rawTry(t *testing.T, addr, text string) (got, error) {
 	if _, err := io.WriteString(conn, text); err != nil {
 		return got{}, err
 	}
+
 	return readAnswer(bufio.NewReader(conn))
 }
 

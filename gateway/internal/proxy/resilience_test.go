@@ -41,8 +41,12 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 			} else {
 				slow.URL = remote(t, h)
 			}
+
 			c.Backends = []proxy.Backend{slow, {Name: "fast", URL: remote(t, echo), MaxInFlight: 8}}
-			c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/slow", Backend: "slow", Timeout: patience / 2}, {Methods: []string{"GET"}, Path: "/fast", Backend: "fast"}}
+			c.Table.Routes = []proxy.Route{
+				{Methods: []string{"GET"}, Path: "/slow", Backend: "slow", Timeout: patience / 2},
+				{Methods: []string{"GET"}, Path: "/fast", Backend: "fast"},
+			}
 		})
 		var waiting sync.WaitGroup
 		ctx, cancel := withCancel(t)
@@ -55,14 +59,17 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 			})
 			<-entered
 		}
+
 		for range 20 {
 			g := b.ask("GET", "/slow", "")
 			g.problem(t, 503, "unavailable")
 			if g.header.Get("Retry-After") == "" {
 				t.Errorf("no Retry-After: %s", g)
 			}
+
 			b.ask("GET", "/fast", "").echo(t)
 		}
+
 		cancel()
 		waiting.Wait()
 	}
@@ -77,13 +84,17 @@ func TestRetries(t *testing.T) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				panic(http.ErrAbortHandler)
 			}
+
 			echo(w, r)
 		}))
 	})
-	if b.ask("GET", "/x", "").echo(t); broken.Load() != 2 {
+	b.ask("GET", "/x", "").echo(t)
+	if broken.Load() != 2 {
 		t.Errorf("the GET was sent %d times", broken.Load())
 	}
-	if b.ask("POST", "/x", "{}").problem(t, 502, "bad_gateway"); broken.Load() != 3 {
+
+	b.ask("POST", "/x", "{}").problem(t, 502, "bad_gateway")
+	if broken.Load() != 3 {
 		t.Errorf("the POST was sent %d times", broken.Load()-2)
 	}
 }
@@ -95,7 +106,8 @@ func TestSlowClient(t *testing.T) {
 		c.Table.Routes[0].Timeout = 100 * time.Millisecond
 	})
 	// More than is buffered, and then nothing.
-	g := rawRequest(t, b.addr, "POST /slow HTTP/1.1\r\nHost: x\r\nContent-Length: 200000\r\n\r\n"+strings.Repeat("x", 100<<10))
+	g := rawRequest(t, b.addr,
+		"POST /slow HTTP/1.1\r\nHost: x\r\nContent-Length: 200000\r\n\r\n"+strings.Repeat("x", 100<<10))
 	g.problem(t, 408, "request_timeout")
 }
 
@@ -105,11 +117,13 @@ func TestCommandsAreSentAgain(t *testing.T) {
 	var broken atomic.Int64
 	seen := map[string]int{}
 	url := remote(t, func(w http.ResponseWriter, r *http.Request) {
-		if seen[r.Header.Get("Idempotency-Key")]++; seen[r.Header.Get("Idempotency-Key")] == 1 {
+		seen[r.Header.Get("Idempotency-Key")]++
+		if seen[r.Header.Get("Idempotency-Key")] == 1 {
 			broken.Add(1)
 			_, _ = io.Copy(io.Discard, r.Body)
 			panic(http.ErrAbortHandler)
 		}
+
 		echo(w, r)
 	})
 	b := newBed(t, func(c *proxy.Config) {
@@ -117,10 +131,12 @@ func TestCommandsAreSentAgain(t *testing.T) {
 		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody = true, 1<<20
 	})
 	for i, headers := range [][]string{{"Idempotency-Key", "k-1"}, nil} {
-		if e := b.ask("POST", "/x", `{"a":1}`, headers...).echo(t); e.Body != `{"a":1}` || e.Header.Get("Content-Length") == "0" || broken.Load() != int64(i+1) {
+		if e := b.ask("POST", "/x", `{"a":1}`, headers...).echo(t); e.Body != `{"a":1}` ||
+			e.Header.Get("Content-Length") == "0" || broken.Load() != int64(i+1) {
 			t.Errorf("after %d failures it arrived as %+v", broken.Load(), e)
 		}
 	}
+
 	// A body that was not completely buffered before it was forwarded cannot be repeated.
 	b.ask("POST", "/x", strings.Repeat("x", 100<<10), "Idempotency-Key", "k-2").problem(t, 504, "outcome_unknown")
 }
@@ -135,6 +151,7 @@ func TestCommandsOutliveTheirBackend(t *testing.T) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				panic(http.ErrAbortHandler)
 			}
+
 			echo(w, r)
 		}))
 		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody = true, 1<<20
@@ -142,6 +159,7 @@ func TestCommandsOutliveTheirBackend(t *testing.T) {
 	if e := b.ask("POST", "/x", `{"a":1}`).echo(t); e.Body != `{"a":1}` {
 		t.Errorf("it arrived as %+v", e)
 	}
+
 	nobody := newBed(t, func(c *proxy.Config) {
 		c.Table = to("http://127.0.0.1:1")
 		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody, c.Table.Routes[0].Timeout = true, 1<<20, patience
@@ -153,18 +171,28 @@ func TestCommandsOutliveTheirBackend(t *testing.T) {
 func TestTimeout(t *testing.T) {
 	var left time.Duration
 	b := newBed(t, func(c *proxy.Config) {
-		c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			until, _ := r.Context().Deadline()
-			left = time.Until(until)
-		})}}
-		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/waits", Backend: "one", Timeout: 5 * time.Second, Waits: true},
-			{Methods: []string{"GET"}, Path: "/not", Backend: "one"}}
+		c.Backends = []proxy.Backend{
+			{Name: "one", Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				until, _ := r.Context().Deadline()
+				left = time.Until(until)
+			})},
+		}
+		c.Table.Routes = []proxy.Route{
+			{Methods: []string{"GET"}, Path: "/waits", Backend: "one", Timeout: 5 * time.Second, Waits: true},
+			{Methods: []string{"GET"}, Path: "/not", Backend: "one"},
+		}
 	})
 	for _, c := range []struct {
 		path, prefer string
 		want         time.Duration
-	}{{"/not", "wait=30", 20 * time.Second}, {"/waits", "", 15 * time.Second}, {"/waits", "respond-async, wait=30;x", 35 * time.Second}, {"/waits", "wait=9999", 65 * time.Second},
-		{"/waits", "wait=0", 5 * time.Second}, {"/waits", "wait=x", 15 * time.Second}} {
+	}{
+		{"/not", "wait=30", 20 * time.Second},
+		{"/waits", "", 15 * time.Second},
+		{"/waits", "respond-async, wait=30;x", 35 * time.Second},
+		{"/waits", "wait=9999", 65 * time.Second},
+		{"/waits", "wait=0", 5 * time.Second},
+		{"/waits", "wait=x", 15 * time.Second},
+	} {
 		b.ask("GET", c.path, "", "Prefer", c.prefer)
 		if left > c.want || left < c.want-2*time.Second {
 			t.Errorf("%s with %q has %v, want %v", c.path, c.prefer, left, c.want)
@@ -176,14 +204,26 @@ func TestTimeout(t *testing.T) {
 func TestBodies(t *testing.T) {
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
-		c.Table.Routes = []proxy.Route{{Methods: []string{"POST"}, Path: "/small", Backend: "one", MaxBody: 10}, {Methods: []string{"POST"}, Path: "/large", Backend: "one", MaxBody: 300 << 10}}
+		c.Table.Routes = []proxy.Route{
+			{Methods: []string{"POST"}, Path: "/small", Backend: "one", MaxBody: 10},
+			{Methods: []string{"POST"}, Path: "/large", Backend: "one", MaxBody: 300 << 10},
+		}
 	})
 	chunked := func(text string) io.Reader { return struct{ io.Reader }{strings.NewReader(text)} }
 	for _, c := range []struct {
 		path string
 		size int
 		ok   bool
-	}{{"/small", 0, true}, {"/small", 10, true}, {"/small", 11, false}, {"/large", 64 << 10, true}, {"/large", 64<<10 + 1, true}, {"/large", 300 << 10, true}, {"/large", 300<<10 + 1, false}, {"/large", 3 << 20, false}} {
+	}{
+		{"/small", 0, true},
+		{"/small", 10, true},
+		{"/small", 11, false},
+		{"/large", 64 << 10, true},
+		{"/large", 64<<10 + 1, true},
+		{"/large", 300 << 10, true},
+		{"/large", 300<<10 + 1, false},
+		{"/large", 3 << 20, false},
+	} {
 		text := strings.Repeat("x", c.size)
 		for name, in := range map[string]io.Reader{"with a length": strings.NewReader(text), "chunked": chunked(text)} {
 			g, err := b.try("POST", c.path, in)
@@ -219,7 +259,13 @@ func TestNotTakenByAnotherIsNoAnswer(t *testing.T) {
 			}
 		}))
 		c.Table.Routes[0].Command = true
-		c.Table.Routes = append(c.Table.Routes, proxy.Route{Methods: []string{"POST"}, Path: "/short", Backend: "one", Command: true, Timeout: time.Second})
+		c.Table.Routes = append(c.Table.Routes, proxy.Route{
+			Methods: []string{"POST"},
+			Path:    "/short",
+			Backend: "one",
+			Command: true,
+			Timeout: time.Second,
+		})
 	})
 	refused.Store(1)
 	b.ask("POST", "/x", "{}").echo(t)
@@ -250,6 +296,8 @@ func TestStoppedWhileChanging(t *testing.T) {
 
 // A route may take longer than the server's write timeout.
 func TestRouteOutlivesTheServersTimeout(t *testing.T) {
-	b := newServerBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) }, func(c *httpserver.Config) { c.WriteTimeout = time.Nanosecond })
+	b := newServerBed(t, func(c *proxy.Config) {
+		c.Table = to(remote(t, echo))
+	}, func(c *httpserver.Config) { c.WriteTimeout = time.Nanosecond })
 	b.ask("GET", "/x", "").echo(t)
 }

@@ -35,6 +35,7 @@ func (rt *route) parse() ([]string, error) {
 	if !strings.HasPrefix(rt.Path, "/") {
 		return nil, fmt.Errorf("the path %q must begin with a slash", rt.Path)
 	}
+
 	segments := strings.Split(rt.Path[1:], "/")
 	for i, s := range segments {
 		name, ok := strings.CutPrefix(s, "{")
@@ -46,6 +47,7 @@ func (rt *route) parse() ([]string, error) {
 		case !ok:
 			continue
 		}
+
 		name, ok = strings.CutSuffix(name, "}")
 		name, rest := strings.CutSuffix(name, "...")
 		switch {
@@ -55,6 +57,7 @@ func (rt *route) parse() ([]string, error) {
 			return nil, fmt.Errorf("%s of the path %q must be its last segment", s, rt.Path)
 		}
 	}
+
 	return segments, nil
 }
 
@@ -64,6 +67,7 @@ func (r *router) add(rt *route) error {
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", event.ErrConfig, rt.where, err)
 	}
+
 	n := &r.root
 	for _, s := range segments {
 		switch {
@@ -73,6 +77,7 @@ func (r *router) add(rt *route) error {
 			if n.variable == nil {
 				n.variable = &node{}
 			}
+
 			n = n.variable
 		default:
 			if n.literal == nil {
@@ -81,9 +86,11 @@ func (r *router) add(rt *route) error {
 			if n.literal[s] == nil {
 				n.literal[s] = &node{}
 			}
+
 			n = n.literal[s]
 		}
 	}
+
 	return rt.register(&n.here)
 }
 
@@ -91,12 +98,16 @@ func (rt *route) register(at *map[string]*route) error {
 	if *at == nil {
 		*at = map[string]*route{}
 	}
+
 	for _, m := range rt.Methods {
 		if other := (*at)[m]; other != nil {
-			return fmt.Errorf("%w: %s: %s %s matches the same requests as %s of %s", event.ErrConfig, rt.where, m, rt.Path, other.Path, other.where)
+			return fmt.Errorf("%w: %s: %s %s matches the same requests as %s of %s",
+				event.ErrConfig, rt.where, m, rt.Path, other.Path, other.where)
 		}
+
 		(*at)[m] = rt
 	}
+
 	return nil
 }
 
@@ -105,6 +116,7 @@ func (r *router) find(method string, segments []string) (*route, error) {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
+
 	var allowed []string
 	if rt := r.root.find(method, segments, &allowed); rt != nil {
 		return rt, nil
@@ -115,28 +127,34 @@ func (r *router) find(method string, segments []string) (*route, error) {
 	if slices.Contains(allowed, http.MethodGet) {
 		allowed = append(allowed, http.MethodHead)
 	}
+
 	slices.Sort(allowed)
 	allow := strings.Join(slices.Compact(allowed), ", ")
-	return nil, newProblem(http.StatusMethodNotAllowed, "method_not_allowed", "Method not allowed", "The path supports only "+allow+".").With("Allow", allow)
+	return nil, newProblem(http.StatusMethodNotAllowed, "method_not_allowed", "Method not allowed",
+		"The path supports only "+allow+".").With("Allow", allow)
 }
 
 func (n *node) find(method string, segments []string, allowed *[]string) *route {
 	if len(segments) == 0 {
 		return choose(n.here, method, allowed)
 	}
+
 	if next := n.literal[segments[0]]; next != nil {
 		if rt := next.find(method, segments[1:], allowed); rt != nil {
 			return rt
 		}
 	}
+
 	if n.variable != nil && segments[0] != "" {
 		if rt := n.variable.find(method, segments[1:], allowed); rt != nil {
 			return rt
 		}
 	}
+
 	if slices.Contains(segments[:len(segments)-1], "") { // the last segment is empty if the path ends in a slash
 		return nil
 	}
+
 	return choose(n.rest, method, allowed)
 }
 
@@ -144,9 +162,11 @@ func choose(from map[string]*route, method string, allowed *[]string) *route {
 	if rt := from[method]; rt != nil {
 		return rt
 	}
+
 	for m := range from {
 		*allowed = append(*allowed, m)
 	}
+
 	return nil
 }
 
@@ -157,9 +177,11 @@ func (n *node) each(f func(method string, rt *route)) {
 			f(m, rt)
 		}
 	}
+
 	for _, next := range n.literal {
 		next.each(f)
 	}
+
 	if n.variable != nil {
 		n.variable.each(f)
 	}

@@ -21,6 +21,7 @@ func parse(t *testing.T, text string) proxy.Table {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return table
 }
 
@@ -29,6 +30,7 @@ func TestFile(t *testing.T) {
 	if err := os.WriteFile(keys, []byte("k:"+strings.Repeat("a", 43)+"="), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	table := parse(t, `
 limits: {slow: {requests: 3, window: 1m, by: address}}
 backends:
@@ -41,14 +43,21 @@ routes:
   - {methods: [PUT, DELETE], path: /x, backend: billing, auth: token}
 `)
 	rt, b := table.Routes[0], table.Backends[0]
-	if !slices.Equal(rt.Methods, []string{"GET"}) || rt.Path != "/v1/invoices/{id}" || rt.Backend != "billing" || rt.Open || !slices.Equal(rt.Roles, []string{"clerk", "admin"}) ||
-		rt.Timeout != 3*time.Second || !rt.Waits || rt.MaxBody != 64<<10 || !rt.Audit || !rt.EncodedSlash || !rt.Pages || rt.Command ||
-		rt.Limits[0] != (proxy.RouteLimit{Limit: limit.Limit{Name: "slow", Requests: 3, Window: time.Minute}, By: proxy.ByAddress}) {
+	if !slices.Equal(rt.Methods, []string{"GET"}) || rt.Path != "/v1/invoices/{id}" || rt.Backend != "billing" ||
+		rt.Open || !slices.Equal(rt.Roles, []string{"clerk", "admin"}) ||
+		rt.Timeout != 3*time.Second || !rt.Waits || rt.MaxBody != 64<<10 || !rt.Audit || !rt.EncodedSlash ||
+		!rt.Pages || rt.Command ||
+		rt.Limits[0] != (proxy.RouteLimit{
+			Limit: limit.Limit{Name: "slow", Requests: 3, Window: time.Minute},
+			By:    proxy.ByAddress,
+		}) {
 		t.Errorf("the route is %+v", rt)
 	}
+
 	if b.Name != "billing" || b.URL != "https://billing.example" || b.Keys == nil || b.Trusted || b.MaxInFlight != 7 {
 		t.Errorf("the backend is %+v", b)
 	}
+
 	if m := table.Routes[1].Methods; !slices.Equal(m, []string{"PUT", "DELETE"}) {
 		t.Errorf("the methods are %v", m)
 	}
@@ -79,19 +88,33 @@ routes:
 	if !errors.Is(err, event.ErrConfig) {
 		t.Fatalf("the error is %v", err)
 	}
+
 	for _, want := range []string{
-		`routes.yaml:1: requests is "0"; it must be a whole number from 1 to 1000000`, `routes.yaml:1: the name of the limit "Bad Name" must have`,
-		`routes.yaml:3: address is "ftp://***@x"; it must be a base URL`, `routes.yaml:3: keys_file is "none"; it must be a file of keys`, `routes.yaml:3: max_in_flight is "many"`, `routes.yaml:4: the backend b needs an address`,
-		`routes.yaml:6: timeout is "soon"; it must be a duration`, `routes.yaml:7: max_body is "3 apples"; it must be a size`, `routes.yaml:8: there is no limit "none"`,
-		`routes.yaml:9: auth must be open, token, or a list of roles`, `routes.yaml:10: a route has no key "beckend"; the keys are audit, auth, backend,`,
-		`routes.yaml:11: the route /f needs a backend`, `routes.yaml:12: the route /g needs a backend`,
-		`routes.yaml:13: a route has no key "retries"`, `routes.yaml:14: a method is "BREW"`, `routes.yaml:15: the key "get" appears twice`, `routes.yaml:16: a route must be a map`,
-		`routes.yaml:17: a route has one path, and this one has /l and /m; make it two routes`, `routes.yaml:18: a route has one path, and this one has /n and /o`,
+		`routes.yaml:1: requests is "0"; it must be a whole number from 1 to 1000000`,
+		`routes.yaml:1: the name of the limit "Bad Name" must have`,
+		`routes.yaml:3: address is "ftp://***@x"; it must be a base URL`,
+		`routes.yaml:3: keys_file is "none"; it must be a file of keys`,
+		`routes.yaml:3: max_in_flight is "many"`,
+		`routes.yaml:4: the backend b needs an address`,
+		`routes.yaml:6: timeout is "soon"; it must be a duration`,
+		`routes.yaml:7: max_body is "3 apples"; it must be a size`,
+		`routes.yaml:8: there is no limit "none"`,
+		`routes.yaml:9: auth must be open, token, or a list of roles`,
+		`routes.yaml:10: a route has no key "beckend"; the keys are audit, auth, backend,`,
+		`routes.yaml:11: the route /f needs a backend`,
+		`routes.yaml:12: the route /g needs a backend`,
+		`routes.yaml:13: a route has no key "retries"`,
+		`routes.yaml:14: a method is "BREW"`,
+		`routes.yaml:15: the key "get" appears twice`,
+		`routes.yaml:16: a route must be a map`,
+		`routes.yaml:17: a route has one path, and this one has /l and /m; make it two routes`,
+		`routes.yaml:18: a route has one path, and this one has /n and /o`,
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("it does not contain %s", want)
 		}
 	}
+
 	if strings.Contains(err.Error(), "routes.yaml:19") {
 		t.Error("two methods with one path are reported as a mistake")
 	}
@@ -101,10 +124,14 @@ routes:
 	if strings.Contains(err.Error(), "u:p@") {
 		t.Errorf("it shows a password: %v", err)
 	}
-	if _, err := proxy.ParseTable("x.yaml", []byte("routes: [\n")); err == nil || !strings.Contains(err.Error(), "x.yaml: line") {
+
+	if _, err := proxy.ParseTable("x.yaml", []byte("routes: [\n")); err == nil ||
+		!strings.Contains(err.Error(), "x.yaml: line") {
 		t.Errorf("invalid YAML: %v", err)
 	}
-	if _, err := proxy.ReadTable(filepath.Join(t.TempDir(), "none")); !errors.Is(err, event.ErrConfig) || !errors.Is(err, os.ErrNotExist) {
+
+	if _, err := proxy.ReadTable(filepath.Join(t.TempDir(), "none")); !errors.Is(err, event.ErrConfig) ||
+		!errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a file that is not there: %v", err)
 	}
 }
@@ -126,6 +153,7 @@ func TestTableMistakes(t *testing.T) {
 			t.Errorf("%s\nsays %v\nwant %s", text, err, want)
 		}
 	}
+
 	for name, c := range map[string]proxy.Config{
 		"no authenticator":      {},
 		"two ways":              {Unguarded: true, Authenticator: everybody{}},
@@ -209,7 +237,8 @@ func TestWithQueries(t *testing.T) {
 	at := func(path string) proxy.Route {
 		return table.Routes[slices.IndexFunc(table.Routes, func(rt proxy.Route) bool { return rt.Path == path })]
 	}
-	if own, theirs := at("/v1/orders"), at("/v1/events"); len(own.Limits) != len(theirs.Limits) || own.Waits != theirs.Waits || own.Open {
+	if own, theirs := at("/v1/orders"), at("/v1/events"); len(own.Limits) != len(theirs.Limits) ||
+		own.Waits != theirs.Waits || own.Open {
 		t.Errorf("%+v", own)
 	}
 }
@@ -217,20 +246,29 @@ func TestWithQueries(t *testing.T) {
 // Commands may be as large as the API allows. Batches keep their own limit if it is higher.
 func TestWithBodies(t *testing.T) {
 	for most, want := range map[int64]map[string]int64{
-		3 << 20:  {"/v1/orders/o-1/place": 3 << 20, "/v1/experiments/e-1/define": 3 << 20, "/v1/commands": 16 << 20, "/v1/auth/login": 32 << 10},
+		3 << 20: {
+			"/v1/orders/o-1/place":       3 << 20,
+			"/v1/experiments/e-1/define": 3 << 20,
+			"/v1/commands":               16 << 20,
+			"/v1/auth/login":             32 << 10,
+		},
 		20 << 20: {"/v1/commands": 20 << 20},
 		1 << 10:  {"/v1/orders/o-1/place": 1 << 10},
 	} {
 		b := newBed(t, func(c *proxy.Config) {
 			c.Table = builtIn(t).WithBodies(most)
 			for _, name := range []string{"api", "identity"} {
-				c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
+				c.Backends = append(c.Backends, proxy.Backend{
+					Name:    name,
+					Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
+				})
 			}
 		})
 		for path, size := range want {
 			if g := b.ask("POST", path, strings.Repeat(" ", int(size))); g.status != 200 {
 				t.Errorf("%d bytes to %s: %s", size, path, g)
 			}
+
 			b.ask("POST", path, strings.Repeat(" ", int(size)+1)).problem(t, 413, "request_too_large")
 		}
 	}
@@ -246,17 +284,26 @@ func TestDefaults(t *testing.T) {
 		for _, name := range []string{"api", "identity"} {
 			c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: answers(name)})
 		}
+
 		c.Authenticator = byToken{"some": user("u-1", "customer"), "admin": user("u-2", "admin")}
 	})
 	for line := range strings.Lines(strings.TrimSpace(operations)) {
 		f := strings.Fields(line)
-		method, path, needs := f[0], f[1], f[2]
+		method := f[0]
+		path := f[1]
+		needs := f[2]
 		backend := "api"
 		switch {
-		case strings.HasPrefix(path, "/v1/auth"), strings.HasPrefix(path, "/v1/users"), strings.HasPrefix(path, "/v1/me"), strings.HasPrefix(path, "/.well"):
+		case strings.HasPrefix(path, "/v1/auth"), strings.HasPrefix(path, "/v1/users"), strings.HasPrefix(path,
+			"/v1/me"), strings.HasPrefix(path, "/.well"):
 			backend = "identity"
 		}
-		for token, want := range map[string]int{"": map[bool]int{true: 200, false: 401}[needs == "open"], "some": map[bool]int{true: 403, false: 200}[needs == "admin"], "admin": 200} {
+
+		for token, want := range map[string]int{
+			"":      map[bool]int{true: 200, false: 401}[needs == "open"],
+			"some":  map[bool]int{true: 403, false: 200}[needs == "admin"],
+			"admin": 200,
+		} {
 			g := b.ask(method, path, "", "Authorization", "Bearer "+token)
 			if g.status != want || want == 200 && g.header.Get("Via-Backend") != backend {
 				t.Errorf("%s %s as %q: %s, want %d of %s", method, path, token, g, want, backend)
@@ -267,10 +314,15 @@ func TestDefaults(t *testing.T) {
 
 // Routes to a backend that is not configured are left out.
 func TestDefaultsOfOtherBackendsAreLeftOut(t *testing.T) {
-	g, err := proxy.New(proxy.Config{Table: builtIn(t), Unguarded: true, Backends: []proxy.Backend{{Name: "identity", Handler: http.NotFoundHandler()}}})
+	g, err := proxy.New(proxy.Config{
+		Table:     builtIn(t),
+		Unguarded: true,
+		Backends:  []proxy.Backend{{Name: "identity", Handler: http.NotFoundHandler()}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if all := g.Routes(); slices.Contains(all, "GET /v1/events") || !slices.Contains(all, "GET /v1/me") {
 		t.Errorf("the routes are %v", all)
 	}
@@ -278,12 +330,16 @@ func TestDefaultsOfOtherBackendsAreLeftOut(t *testing.T) {
 
 // A file replaces the routes and backends that it names.
 func TestOver(t *testing.T) {
-	below := parse(t, "backends: {a: {address: http://a}, b: {address: http://b}}\nroutes: [{methods: [GET, POST], path: /x, backend: a}, {get: /y, backend: b}]")
+	below := parse(t,
+		"backends: {a: {address: http://a}, b: {address: http://b}}\nroutes: [{methods: [GET, POST], path: /x, "+
+			"backend: a}, {get: /y, backend: b}]")
 	above := parse(t, "backends: {a: {address: http://other}}\nroutes: [{get: /x, backend: a, auth: open}]")
 	got := above.Over(below)
-	if len(got.Backends) != 2 || got.Backends[0].URL != "http://other" || len(got.Routes) != 3 || !got.Routes[0].Open || !slices.Equal(got.Routes[1].Methods, []string{"POST"}) {
+	if len(got.Backends) != 2 || got.Backends[0].URL != "http://other" || len(got.Routes) != 3 || !got.Routes[0].Open ||
+		!slices.Equal(got.Routes[1].Methods, []string{"POST"}) {
 		t.Errorf("together they are %+v", got)
 	}
+
 	alone := parse(t, "builtin: false\nroutes: []")
 	if got := alone.Over(below); len(got.Routes) != 0 {
 		t.Errorf("alone it has %v", got.Routes)
@@ -297,13 +353,16 @@ func builtIn(t *testing.T) proxy.Table {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no feature has routes: %v", err)
 	}
+
 	var features []string
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		features = append(features, string(text))
 	}
+
 	return proxy.Defaults(features...)
 }

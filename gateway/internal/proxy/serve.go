@@ -53,7 +53,15 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
 // ServeHTTP answers a request, or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := &call{w: &answer{ResponseWriter: w}, conn: w, r: r, trace: trace.Of(r.Header), source: g.cfg.Proxies.SourceOf(r), began: g.cfg.Now(), stream: sse.Wanted(r)}
+	c := &call{
+		w:      &answer{ResponseWriter: w},
+		conn:   w,
+		r:      r,
+		trace:  trace.Of(r.Header),
+		source: g.cfg.Proxies.SourceOf(r),
+		began:  g.cfg.Now(),
+		stream: sse.Wanted(r),
+	}
 	c.span = c.trace.Begin(g.cfg.Tracer, r, "gateway")
 	h := c.w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -69,6 +77,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				c.err = err
 				panic(p)
 			}
+
 			g.panicked(c, p)
 		}
 	}()
@@ -78,11 +87,13 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !c.stream {
 		g.compress(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { g.serve(c, w) }))(c.w, r)
 	} else {
 		g.serve(c, c.w)
 	}
+
 	if c.w.status == 0 { // a handler that writes nothing means this
 		c.w.WriteHeader(http.StatusOK)
 	}
@@ -94,14 +105,17 @@ func (g *Gateway) serve(c *call, w http.ResponseWriter) {
 	if c.stream {
 		sent = c.r.Clone(c.r.Context())
 	}
+
 	if err := g.admit(c, w); err != nil {
 		g.fail(c, w, err)
 		return
 	}
+
 	if c.stream {
 		g.serveStream(c, w, sent)
 		return
 	}
+
 	patience := c.route.patience(c.r.Header)
 	ctx, cancel := context.WithTimeout(context.WithValue(c.r.Context(), callKey{}, c), patience)
 	defer cancel()
@@ -109,7 +123,8 @@ func (g *Gateway) serve(c *call, w http.ResponseWriter) {
 	g.forward(c, w)
 }
 
-// bound makes the request end with ctx, which lasts for patience. The result must be called when the request has been answered.
+// bound makes the request end with ctx, which lasts for patience. The result must be called when the request has been
+// answered.
 func (c *call) bound(ctx context.Context, cancel context.CancelFunc, patience time.Duration) (answered func() bool) {
 	c.r, c.cancel = c.r.WithContext(ctx), cancel
 	// The server's write timeout may be shorter than the route's. If it cannot be changed, there is none.
@@ -117,6 +132,7 @@ func (c *call) bound(ctx context.Context, cancel context.CancelFunc, patience ti
 	if b, ok := c.r.Body.(*body); ok && !b.whole.Load() {
 		return b.bound(ctx, c.conn)
 	}
+
 	return func() bool { return false }
 }
 
@@ -129,31 +145,39 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if c.route, err = g.router.find(c.r.Method, segments); err != nil {
 		return err
 	}
 	if slash && !c.route.EncodedSlash {
 		return httpproblem.Malformed("The path must not contain an encoded slash.")
 	}
+
 	sites := g.origins.Sites
 	if c.route.Pages {
 		sites = g.alone
 	}
+
 	if err := sites.Check(c.r); err != nil {
 		return httpproblem.CrossOrigin().Because(err)
 	}
+
 	if err := g.limit(c, w, false); err != nil {
 		return err
 	}
+
 	if err := g.authenticate(c); err != nil {
 		return err
 	}
+
 	if err := g.limit(c, w, true); err != nil {
 		return err
 	}
+
 	if err := takeBody(c.conn, c.r, c.route.MaxBody, g.lineLimit(c, w)); err != nil {
 		return err
 	}
+
 	g.prepare(c)
 	return nil
 }
@@ -164,10 +188,12 @@ func (g *Gateway) authenticate(c *call) error {
 	if g.cfg.Unguarded || c.route.Open && c.r.Header.Get("Cqrs-Tenant") == "" {
 		return nil
 	}
+
 	caller, err := g.cfg.Authenticator.Authenticate(c.r.Context(), c.r)
 	if c.route.Open && err != nil {
 		return nil
 	}
+
 	_, token, _ := strings.Cut(c.r.Header.Get("Authorization"), " ")
 	switch {
 	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
@@ -177,10 +203,12 @@ func (g *Gateway) authenticate(c *call) error {
 	case err != nil: // callers that cannot be identified are refused
 		return unavailable().Because(err)
 	}
+
 	c.caller = caller
 	if len(c.route.Roles) > 0 && !slices.ContainsFunc(c.route.Roles, caller.Outside().Has) {
 		return denied(c.route.Roles)
 	}
+
 	return nil
 }
 
@@ -191,9 +219,12 @@ func (g *Gateway) prepare(c *call) {
 	if c.caller.NamesTenant() {
 		tenant = h.Values("Cqrs-Tenant")
 	}
-	if clean(h); len(tenant) > 0 && tenant[0] != "" { // so every backend can trust it
+
+	clean(h)
+	if len(tenant) > 0 && tenant[0] != "" { // so every backend can trust it
 		h["Cqrs-Tenant"] = tenant
 	}
+
 	h.Set("Traceparent", c.trace.Parent)
 	if !c.trace.Continued {
 		h.Del("Tracestate")
@@ -201,10 +232,13 @@ func (g *Gateway) prepare(c *call) {
 	if c.trace.RequestID != "" {
 		h.Set("X-Request-Id", c.trace.RequestID)
 	}
-	if c.commandID = h.Get("Idempotency-Key"); c.route.Command && len(h.Values("Idempotency-Key")) == 0 { // an empty one is refused
+
+	c.commandID = h.Get("Idempotency-Key")
+	if c.route.Command && len(h.Values("Idempotency-Key")) == 0 { // an empty one is refused
 		c.commandID = uuid.Must(uuid.NewV7()).String()
 		h.Set("Idempotency-Key", c.commandID)
 	}
+
 	auth.WithoutOrigin(h)
 }
 
@@ -213,6 +247,7 @@ func (c *call) requestID() string {
 	if c.trace.RequestID != "" {
 		return c.trace.RequestID
 	}
+
 	return c.trace.TraceID
 }
 
@@ -222,18 +257,22 @@ func (g *Gateway) fail(c *call, w http.ResponseWriter, err error) {
 	if !errors.As(err, &p) {
 		p = httpproblem.Internal().Because(err)
 	}
+
 	c.code, c.err = p.Code, err
 	if c.w.status != 0 {
 		panic(http.ErrAbortHandler) // the answer has begun, and only a broken connection shows that it is incomplete
 	}
+
 	if (c.route == nil || c.route.Pages) && httpproblem.ForPeople(c.r) {
 		p.WritePage(w, c.r, c.trace.TraceID)
 		return
 	}
+
 	p.Write(w, c.r, c.trace.TraceID)
 }
 
 func (g *Gateway) panicked(c *call, p any) {
-	g.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID, "panic", p, "stack", string(debug.Stack()))
+	g.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID,
+		"panic", p, "stack", string(debug.Stack()))
 	g.fail(c, c.w, httpproblem.Internal())
 }

@@ -10,13 +10,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
-// serveStream forwards a request that asks for server-sent events. Config.Streams limits it. Once the backend responds with a stream,
-// the route's timeout and the backend's concurrency limit no longer do. sent is the request before the gateway changed its header.
+// serveStream forwards a request that asks for server-sent events. Config.Streams limits it. Once the backend responds
+// with a stream, the route's timeout and the backend's concurrency limit no longer do. sent is the request before the
+// gateway changed its header.
 func (g *Gateway) serveStream(c *call, w http.ResponseWriter, sent *http.Request) {
 	if c.route.Parts != nil {
-		g.fail(c, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable", "A composite route cannot be a live query; its parts can."))
+		g.fail(c, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable",
+			"A composite route cannot be a live query; its parts can."))
 		return
 	}
+
 	ctx, end := context.WithCancelCause(context.WithValue(c.r.Context(), callKey{}, c))
 	cancel := func() { end(nil) }
 	defer cancel()
@@ -35,6 +38,7 @@ func (g *Gateway) serveStream(c *call, w http.ResponseWriter, sent *http.Request
 			return caller.Principal, err
 		}
 	}
+
 	if p := g.cfg.Streams.Serve(w, r, func(ctx context.Context, w http.ResponseWriter) {
 		c.r = c.r.WithContext(ctx)
 		g.forward(c, w)

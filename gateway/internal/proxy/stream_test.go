@@ -21,14 +21,18 @@ func (s *session) Authenticate(_ context.Context, r *http.Request) (auth.Caller,
 	if s.ended.Load() || r.Header.Get("X-Auth-User") == "" {
 		return auth.Caller{}, auth.ErrUnauthenticated
 	}
+
 	return user(r.Header.Get("X-Auth-User")), nil
 }
 
-// A stream outlives its route's timeout and takes no place of its backend, but it ends with the session. Asking for one gets no other request anything.
+// A stream outlives its route's timeout and takes no place of its backend, but it ends with the session. Asking for one
+// gets no other request anything.
 func TestStreams(t *testing.T) {
 	t.Parallel()
 	for _, place := range []string{"here", "elsewhere"} {
-		login, next, began := &session{}, make(chan string), make(chan struct{})
+		login := &session{}
+		next := make(chan string)
+		began := make(chan struct{})
 		backend := func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/hangs" {
 				close(began)
@@ -36,6 +40,7 @@ func TestStreams(t *testing.T) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 				return
 			}
+
 			for sse.Begin(w); http.NewResponseController(w).Flush() == nil; {
 				select {
 				case text := <-next:
@@ -46,19 +51,23 @@ func TestStreams(t *testing.T) {
 			}
 		}
 		b := newBed(t, func(c *proxy.Config) {
-			c.Authenticator, c.Streams = login, sse.New(sse.Config{PerCaller: 1})
+			c.Authenticator = login
+			c.Streams = sse.New(sse.Config{PerCaller: 1})
 			c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(backend), MaxInFlight: 1}}
 			if place == "elsewhere" {
 				c.Backends[0].Handler, c.Backends[0].URL = nil, remote(t, backend)
 			}
+
 			c.Table.Routes = []proxy.Route{everything("one")}
 			c.Table.Routes[0].Timeout = time.Second
 		})
 		ada := livetest.Open(t, 200, b.url+"/live", "X-Auth-User: ada", "Accept-Encoding: gzip")
 		livetest.Open(t, 429, b.url+"/live", "X-Auth-User: ada")
-		if got := b.ask("GET", "/hangs", "", "X-Auth-User", "bea", "Accept", sse.ContentType); got.status != map[string]int{"here": 503, "elsewhere": 504}[place] {
+		if got := b.ask("GET", "/hangs", "", "X-Auth-User", "bea", "Accept",
+			sse.ContentType); got.status != map[string]int{"here": 503, "elsewhere": 504}[place] {
 			t.Fatalf("%s, a request that is no stream: %s", place, got)
 		}
+
 		<-began // so it had the only place, and the timeout has passed
 		next <- strings.Repeat("x", 100_000) + "end"
 		ada.Until(t, "xend")
@@ -70,9 +79,12 @@ func TestStreams(t *testing.T) {
 
 func TestAFilterWithTooManyValuesGetsAReason(t *testing.T) {
 	b := newBed(t, func(*proxy.Config) {})
-	got := b.ask("GET", "/v1/orders?limit=1"+strings.Repeat("&customer=0198f0d2-6a51-7c3e-9d44-52b1e7a0c6f3", 10_000), "")
-	if got.problem(t, 400, "malformed_request"); !strings.Contains(string(got.body), "at most 100 values") {
+	got := b.ask("GET", "/v1/orders?limit=1"+strings.Repeat("&customer=0198f0d2-6a51-7c3e-9d44-52b1e7a0c6f3", 10_000),
+		"")
+	got.problem(t, 400, "malformed_request")
+	if !strings.Contains(string(got.body), "at most 100 values") {
 		t.Error(got)
 	}
+
 	b.ask("GET", "/", "", "Cookie", strings.Repeat("x", 33<<10)).problem(t, 431, "malformed_request")
 }

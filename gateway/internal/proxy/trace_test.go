@@ -25,10 +25,13 @@ func TestSpans(t *testing.T) {
 		spans := seen.Ended()
 		span := spans[len(spans)-1]
 		below := g.echo(t).Header.Get("Traceparent")
-		if span.Name() != "GET /{rest...}" || !strings.Contains(below, span.SpanContext().SpanID().String()) || span.SpanContext().TraceID().String() != g.header.Get("Cqrs-Trace-Id") {
+		if span.Name() != "GET /{rest...}" || !strings.Contains(below, span.SpanContext().SpanID().String()) ||
+			span.SpanContext().TraceID().String() != g.header.Get("Cqrs-Trace-Id") {
 			t.Errorf("the span is %s %v; the backend is below %s", span.Name(), span.SpanContext(), below)
 		}
-		if sent != "" && (span.Parent().SpanID().String() != "00f067aa0ba902b7" || g.header.Get("Cqrs-Trace-Id") != id) {
+
+		if sent != "" && (span.Parent().SpanID().String() != "00f067aa0ba902b7" ||
+			g.header.Get("Cqrs-Trace-Id") != id) {
 			t.Errorf("the span's parent is %v", span.Parent())
 		}
 	}

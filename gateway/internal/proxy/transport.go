@@ -26,8 +26,8 @@ var (
 	errRefused = errors.New("the backend has refused the repeated command")
 )
 
-// RoundTrip sends a request to the backend. One that is harmless to repeat is repeated if there is no answer. If a proxy
-// answers that the backend does not respond, that counts as no answer.
+// RoundTrip sends a request to the backend. One that is harmless to repeat is repeated if there is no answer. If a
+// proxy answers that the backend does not respond, that counts as no answer.
 func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 	c := callOf(r.Context())
 	var taken error // the error of the last attempt that may have arrived
@@ -41,6 +41,7 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 		case err == nil:
 			return resp, nil
 		}
+
 		if resp != nil {
 			discard(resp)
 		}
@@ -50,6 +51,7 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 		if r.Context().Err() != nil || !c.harmless(err) || !pause(r.Context(), n, taken != nil && c.route.Command) {
 			return nil, cmp.Or(taken, err)
 		}
+
 		r = c.again(r)
 		u.gateway.introduce(c, r) // the signature of the last attempt may have expired
 	}
@@ -65,6 +67,7 @@ func (f final) Value(key any) any {
 	if _, listens := v.(*httptrace.ClientTrace); listens {
 		return nil
 	}
+
 	return v
 }
 
@@ -77,7 +80,8 @@ func discard(resp *http.Response) {
 // broken reports whether a proxy answers that the backend does not respond. Errors of the backend itself are problem
 // documents.
 func broken(resp *http.Response) bool {
-	return resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout && !isProblem(resp.Header)
+	return resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout &&
+		!isProblem(resp.Header)
 }
 
 func isProblem(h http.Header) bool {

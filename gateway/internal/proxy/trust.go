@@ -17,17 +17,21 @@ func (g *Gateway) introduce(c *call, out *http.Request) {
 	if keys == nil {
 		return
 	}
-	until, target := g.cfg.Now().Add(validFor), out.URL.RequestURI()
+
+	until := g.cfg.Now().Add(validFor)
+	target := out.URL.RequestURI()
 	if c.source.IsValid() {
 		out.Header.Set(principal.SourceHeader, keys.SignSource(c.source, out.Method, target, until))
 	}
 	if c.caller.Kind == principal.Anonymous {
 		return
 	}
+
 	value, err := keys.SignRequest(c.caller.Principal, out.Method, target, until)
 	if err != nil { // an invalid ID or role; the backend sees an anonymous request
 		g.cfg.Logger.Error("the caller cannot be signed for a backend", "error", err, "traceId", c.trace.TraceID)
 		return
 	}
+
 	out.Header.Set(principal.RequestHeader, value)
 }

@@ -34,12 +34,15 @@ func TestMain(m *testing.M) {
 			fmt.Println("failed:", err)
 			os.Exit(1)
 		}
+
 		fmt.Println(s.id)
 		os.Exit(0)
 	}
+
 	if os.Getenv(noneEnv) != "" {
 		docker.once.Do(func() { docker.err = errors.New("nobody there") })
 	}
+
 	Main(m, WithPostgres())
 }
 
@@ -71,6 +74,7 @@ func read(t *testing.T, k *KafkaServer, topic string, n int) (values []string) {
 		require.NoError(t, f.Err())
 		f.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
 	}
+
 	return values
 }
 
@@ -147,6 +151,7 @@ func TestOwnPostgres(t *testing.T) {
 	if own == nil {
 		t.Skip("the test itself was skipped or failed")
 	}
+
 	_, err := own.docker.ContainerInspect(t.Context(), own.id, client.ContainerInspectOptions{})
 	require.ErrorContains(t, err, "No such container", "the server is removed with its test")
 }
@@ -167,8 +172,16 @@ func TestElasticsearch(t *testing.T) {
 		require.False(t, res.IsError(), "%s", body)
 		return string(body)
 	}
-	ask(esapi.IndexRequest{Index: "orders", DocumentID: "1", Refresh: "true", Body: strings.NewReader(`{"customer":"Grace Hopper","cents":1250}`)})
-	found := ask(esapi.SearchRequest{Index: []string{"orders"}, Body: strings.NewReader(`{"query":{"match":{"customer":"hopper"}}}`)})
+	ask(esapi.IndexRequest{
+		Index:      "orders",
+		DocumentID: "1",
+		Refresh:    "true",
+		Body:       strings.NewReader(`{"customer":"Grace Hopper","cents":1250}`),
+	})
+	found := ask(esapi.SearchRequest{
+		Index: []string{"orders"},
+		Body:  strings.NewReader(`{"query":{"match":{"customer":"hopper"}}}`),
+	})
 	require.Contains(t, found, `"_id":"1"`)
 
 	require.NoError(t, s.Restart(ctx))
@@ -178,10 +191,14 @@ func TestElasticsearch(t *testing.T) {
 func TestProgramIsKilledForItsMemory(t *testing.T) {
 	limits := Limits{Memory: 64 << 20}
 	ended := func(p *Program) (exit *Exit) {
-		require.Eventually(t, func() bool { p.Peak(); return errors.As(p.Ended(t.Context()), &exit) }, time.Minute, 10*time.Millisecond)
+		require.Eventually(t, func() bool {
+			p.Peak()
+			return errors.As(p.Ended(t.Context()), &exit)
+		}, time.Minute, 10*time.Millisecond)
 		return exit
 	}
-	require.Equal(t, &Exit{Code: 137, OutOfMemory: true}, ended(Run(t, "tail", limits, "/usr/bin/tail", "/dev/zero")), "tail keeps the last line, which never ends")
+	require.Equal(t, &Exit{Code: 137, OutOfMemory: true}, ended(Run(t, "tail", limits, "/usr/bin/tail", "/dev/zero")),
+		"tail keeps the last line, which never ends")
 	require.Equal(t, &Exit{}, ended(Run(t, "true", limits, "/bin/true")))
 
 	p := Run(t, "sleep", limits, "/bin/sleep", "60")
@@ -216,7 +233,10 @@ func requireNoneLeft(t *testing.T) {
 	t.Helper()
 	cli, err := connect()
 	require.NoError(t, err)
-	found, err := cli.ContainerList(t.Context(), client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", labelTest+"="+t.Name())})
+	found, err := cli.ContainerList(t.Context(), client.ContainerListOptions{
+		All:     true,
+		Filters: client.Filters{}.Add("label", labelTest+"="+t.Name()),
+	})
 	require.NoError(t, err)
 	require.Empty(t, found.Items)
 }
@@ -260,7 +280,10 @@ func TestDemand(t *testing.T) {
 
 // Without Docker, tests are skipped, or fail if it is required.
 func TestWithoutDocker(t *testing.T) {
-	for mode, want := range map[string]string{"": "--- SKIP: TestPostgresIsShared", "require": "--- FAIL: TestPostgresIsShared"} {
+	for mode, want := range map[string]string{
+		"":        "--- SKIP: TestPostgresIsShared",
+		"require": "--- FAIL: TestPostgresIsShared",
+	} {
 		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPostgresIsShared$", "-test.v")
 		child.Env = append(os.Environ(), noneEnv+"=1", "CQRSFLOW_INTEGRATION="+mode)
 		out, _ := child.CombinedOutput() // fails in one of the cases

@@ -9,7 +9,8 @@
 //
 // A server runs until its test ends. Those that are passed to Main run until all tests of the package have ended. If
 // CQRSFLOW_INTEGRATION is "require", tests fail instead of being skipped when Docker is missing. CQRSFLOW_KAFKA_IMAGE,
-// CQRSFLOW_POSTGRES_IMAGE and CQRSFLOW_ELASTICSEARCH_IMAGE set other images, and CQRSFLOW_PLATFORM other kinds of Kafka: see Platform.
+// CQRSFLOW_POSTGRES_IMAGE and CQRSFLOW_ELASTICSEARCH_IMAGE set other images, and CQRSFLOW_PLATFORM other kinds of
+// Kafka: see Platform.
 //
 // Run runs a program of this machine in a container, too, where the kernel limits its memory.
 //

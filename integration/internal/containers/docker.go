@@ -63,6 +63,7 @@ func connect() (*testcontainers.DockerClient, error) {
 		if host := os.Getenv("DOCKER_HOST"); host == "" || strings.HasPrefix(host, "unix:") {
 			setDefault("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1")
 		}
+
 		tclog.SetDefault(noLog{})
 		docker.client, docker.err = open()
 		if docker.err == nil {
@@ -85,9 +86,11 @@ func open() (cli *testcontainers.DockerClient, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := cli.Ping(ctx, client.PingOptions{}); err != nil {
 		return nil, err
 	}
+
 	return cli, nil
 }
 
@@ -112,15 +115,21 @@ func removeLeftovers(cli *testcontainers.DockerClient) {
 	if err != nil {
 		return
 	}
-	found, err := cli.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", labelHost+"="+host)})
+
+	found, err := cli.ContainerList(ctx, client.ContainerListOptions{
+		All:     true,
+		Filters: client.Filters{}.Add("label", labelHost+"="+host),
+	})
 	if err != nil {
 		return
 	}
+
 	for _, c := range found.Items {
 		pid, err := strconv.Atoi(c.Labels[labelPID])
 		if err != nil || alive(pid) {
 			continue
 		}
+
 		_, _ = cli.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 	}
 }
@@ -131,6 +140,7 @@ func alive(pid int) bool {
 	if err != nil {
 		return false
 	}
+
 	return !errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
 }
 

@@ -35,10 +35,12 @@ func elasticsearchSpec() *spec {
 		},
 		// Not every build answers GET /.
 		ready: func(ctx context.Context, hostPort string) error {
-			req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+hostPort+"/_cluster/health?wait_for_status=yellow&timeout=2s", nil)
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet,
+				"http://"+hostPort+"/_cluster/health?wait_for_status=yellow&timeout=2s", nil)
 			if err != nil {
 				return err
 			}
+
 			resp, err := http.DefaultClient.Do(req)
 			if err != nil {
 				return err
@@ -47,6 +49,7 @@ func elasticsearchSpec() *spec {
 			if resp.StatusCode != http.StatusOK {
 				return fmt.Errorf("health: %s", resp.Status)
 			}
+
 			return nil
 		},
 	}

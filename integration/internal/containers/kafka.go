@@ -31,11 +31,13 @@ func Kafka(t testing.TB, opts ...Option) *KafkaServer {
 			opt(sp)
 		}
 	}
+
 	s := obtain(t, sp, opts)
 	k := &KafkaServer{Server: s, All: append([]*Server{s}, s.peers...)}
 	for _, b := range k.All {
 		k.Brokers = append(k.Brokers, b.hostPort)
 	}
+
 	return k
 }
 
@@ -87,22 +89,28 @@ func KafkaReady(ctx context.Context, hostPort string) error {
 	if len(meta.Brokers) == 0 {
 		return errors.New("the broker has not registered yet")
 	}
+
 	for kind, key := range []string{Permitted + "-group", Permitted + "-transaction"} {
 		find := kmsg.NewPtrFindCoordinatorRequest()
-		find.CoordinatorType, find.CoordinatorKey, find.CoordinatorKeys = int8(kind), key, []string{key}
+		find.CoordinatorType = int8(kind)
+		find.CoordinatorKey = key
+		find.CoordinatorKeys = []string{key}
 		// Ask the broker directly, because the client would answer from its cache, and retry for a long time.
 		resp, err := cl.Broker(int(meta.Brokers[0].NodeID)).Request(ctx, find)
 		if err != nil {
 			return err
 		}
+
 		found := resp.(*kmsg.FindCoordinatorResponse)
 		code := found.ErrorCode
 		for _, c := range found.Coordinators {
 			code = c.ErrorCode
 		}
+
 		if err := kerr.ErrorForCode(code); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

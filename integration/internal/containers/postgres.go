@@ -38,6 +38,7 @@ func postgresSpec() *spec {
 			if err != nil {
 				return err
 			}
+
 			return conn.Close(ctx)
 		},
 	}

@@ -38,33 +38,48 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 	if runtime.GOOS != "linux" {
 		t.Skip("a container runs programs of this machine only on Linux")
 	}
+
 	cli, err := connect()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	binds := []string{path + ":" + path + ":ro"}
 	for _, dir := range limits.Dirs {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
+
 		binds = append(binds, dir+":"+dir)
 	}
+
 	ctx := t.Context()
 	made, err := cli.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config: &container.Config{
-			Image: postgresSpec().imageName(), // needed anyway, and has the C library
-			User:  fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()), Entrypoint: []string{path}, Cmd: args, Env: limits.Env, Labels: labels(t.Name()),
+			Image:      postgresSpec().imageName(), // needed anyway, and has the C library
+			User:       fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
+			Entrypoint: []string{path},
+			Cmd:        args,
+			Env:        limits.Env,
+			Labels:     labels(t.Name()),
 		},
-		HostConfig: &container.HostConfig{NetworkMode: "host", Binds: binds, Resources: container.Resources{Memory: limits.Memory, MemorySwap: limits.Memory}},
+		HostConfig: &container.HostConfig{
+			NetworkMode: "host",
+			Binds:       binds,
+			Resources:   container.Resources{Memory: limits.Memory, MemorySwap: limits.Memory},
+		},
 	})
 	if err != nil {
 		t.Fatalf("run %s: %v", name, err)
 	}
+
 	p := &Program{Server: &Server{spec: &spec{name: name}, docker: cli, id: made.ID}}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the end of the log of %s (%v):\n%s", name, p.Ended(context.Background()), p.Logs(context.Background()))
+			t.Logf("the end of the log of %s (%v):\n%s", name, p.Ended(context.Background()),
+				p.Logs(context.Background()))
 		}
+
 		if err := p.remove(); err != nil {
 			t.Error(err)
 		}
@@ -72,10 +87,12 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 	if _, err := cli.ContainerStart(ctx, p.id, client.ContainerStartOptions{}); err != nil {
 		t.Fatalf("run %s: %v", name, err)
 	}
+
 	state, err := cli.ContainerInspect(ctx, p.id, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatalf("run %s: %v", name, err)
 	}
+
 	p.pid = state.Container.State.Pid
 	return p
 }
@@ -91,6 +108,7 @@ func (e *Exit) Error() string {
 	if e.OutOfMemory {
 		return "it was killed because it needed more memory than it may use"
 	}
+
 	return fmt.Sprintf("it has ended with exit code %d", e.Code)
 }
 
@@ -100,9 +118,11 @@ func (p *Program) Ended(ctx context.Context) error {
 	if err != nil {
 		return p.failed("inspect", err)
 	}
+
 	if s := state.Container.State; !s.Running {
 		return &Exit{Code: s.ExitCode, OutOfMemory: s.OOMKilled}
 	}
+
 	return nil
 }
 
@@ -112,10 +132,12 @@ func (p *Program) Terminate(ctx context.Context) error {
 	if _, err := p.docker.ContainerStop(ctx, p.id, client.ContainerStopOptions{Timeout: &patience}); err != nil {
 		return p.failed("stop", err)
 	}
+
 	err := p.Ended(ctx)
 	if exit, ok := errors.AsType[*Exit](err); ok && exit.Code == 0 && !exit.OutOfMemory {
 		return nil
 	}
+
 	return p.failed("stop", err)
 }
 
@@ -128,9 +150,11 @@ func (p *Program) Peak() int64 {
 	if err != nil {
 		return p.peak
 	}
+
 	if m := highWater.FindSubmatch(status); m != nil {
 		kib, _ := strconv.ParseInt(string(m[1]), 10, 64) // digits
 		p.peak = max(p.peak, kib<<10)
 	}
+
 	return p.peak
 }

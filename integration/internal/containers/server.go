@@ -11,6 +11,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,8 +19,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
-
-	"sync"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
@@ -86,6 +85,7 @@ func (s *Server) Kill(ctx context.Context) error {
 	if err != nil {
 		return s.failed("kill", err)
 	}
+
 	wait := s.docker.ContainerWait(ctx, s.id, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
 	select {
 	case <-wait.Result:
@@ -107,15 +107,21 @@ func (s *Server) Restart(ctx context.Context) error {
 	if err := s.Stop(ctx); err != nil {
 		return err
 	}
+
 	if _, err := s.docker.ContainerStart(ctx, s.id, client.ContainerStartOptions{}); err != nil {
 		return s.failed("start", err)
 	}
+
 	return s.awaitReady(ctx)
 }
 
 // Logs returns the last lines of the server's output.
 func (s *Server) Logs(ctx context.Context) string {
-	out, err := s.docker.ContainerLogs(ctx, s.id, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: "50"})
+	out, err := s.docker.ContainerLogs(ctx, s.id, client.ContainerLogsOptions{
+		ShowStdout: true,
+		ShowStderr: true,
+		Tail:       "50",
+	})
 	if err != nil {
 		return fmt.Sprintf("no log: %v", err)
 	}
@@ -124,6 +130,7 @@ func (s *Server) Logs(ctx context.Context) string {
 	if err != nil {
 		return fmt.Sprintf("no log: %v", err)
 	}
+
 	return demultiplex(raw)
 }
 
@@ -137,6 +144,7 @@ func demultiplex(raw []byte) string {
 		b.Write(raw[:n])
 		raw = raw[n:]
 	}
+
 	return b.String()
 }
 
@@ -144,6 +152,7 @@ func (s *Server) failed(what string, err error) error {
 	if err == nil {
 		return nil
 	}
+
 	return fmt.Errorf("%s %s: %w", what, s.spec.name, err)
 }
 
@@ -158,11 +167,16 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if state, inspectErr := s.docker.ContainerInspect(ctx, s.id, client.ContainerInspectOptions{}); inspectErr == nil && !state.Container.State.Running {
-			return fmt.Errorf("%s ended with exit code %d:\n%s", s.spec.name, state.Container.State.ExitCode, s.Logs(ctx))
+
+		if state, inspectErr := s.docker.ContainerInspect(ctx, s.id,
+			client.ContainerInspectOptions{}); inspectErr == nil && !state.Container.State.Running {
+			return fmt.Errorf("%s ended with exit code %d:\n%s",
+				s.spec.name, state.Container.State.ExitCode, s.Logs(ctx))
 		}
+
 		if backoff.Sleep(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s does not answer at %s: %w (last: %w)\n%s", s.spec.name, s.hostPort, ctx.Err(), err, s.Logs(context.WithoutCancel(ctx)))
+			return fmt.Errorf("%s does not answer at %s: %w (last: %w)\n%s",
+				s.spec.name, s.hostPort, ctx.Err(), err, s.Logs(context.WithoutCancel(ctx)))
 		}
 	}
 }
@@ -170,11 +184,13 @@ func (s *Server) awaitReady(ctx context.Context) error {
 // run starts a server and its peers for the named test. If it fails, it leaves no container.
 func run(ctx context.Context, sp *spec, test string) (*Server, error) {
 	all := append([]*spec{sp}, sp.peers...)
-	servers, errs := make([]*Server, len(all)), make([]error, len(all))
+	servers := make([]*Server, len(all))
+	errs := make([]error, len(all))
 	var starting sync.WaitGroup // none is ready without the others
 	for i := range all {
 		starting.Go(func() { servers[i], errs[i] = runOne(ctx, all[i], test) })
 	}
+
 	starting.Wait()
 	err := errors.Join(errs...)
 	if err == nil && sp.prepare != nil {
@@ -183,6 +199,7 @@ func run(ctx context.Context, sp *spec, test string) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, (&Server{peers: servers}).remove())
 	}
+
 	servers[0].peers = servers[1:]
 	return servers[0], nil
 }
@@ -192,6 +209,7 @@ func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	const tries = 3 // another process may take the port first
 	for try := 1; ; try++ {
 		s, err := create(ctx, cli, sp, test)
@@ -199,10 +217,15 @@ func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 			if err = s.awaitReady(ctx); err == nil {
 				return s, nil
 			}
+
 			return nil, errors.Join(err, s.remove())
 		}
-		if try == tries || !strings.Contains(err.Error(), "port is already allocated") && !strings.Contains(err.Error(), "address already in use") {
-			return nil, fmt.Errorf("run %s from image %s (%s sets another): %w", sp.name, sp.imageName(), sp.imageEnv, err)
+
+		if try == tries ||
+			!strings.Contains(err.Error(), "port is already allocated") &&
+				!strings.Contains(err.Error(), "address already in use") {
+			return nil, fmt.Errorf("run %s from image %s (%s sets another): %w",
+				sp.name, sp.imageName(), sp.imageEnv, err)
 		}
 	}
 }
@@ -212,24 +235,34 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Server{spec: sp, docker: cli, hostPort: net.JoinHostPort(dockerHost(), strconv.Itoa(port))}
 	env := map[string]string{}
 	if sp.advertise != nil {
 		sp.advertise(env, s.hostPort)
 	}
+
 	for k, v := range sp.env {
 		env[k] = v
 	}
+
 	files := make([]testcontainers.ContainerFile, len(sp.files))
 	for i, f := range sp.files {
-		files[i] = testcontainers.ContainerFile{Reader: bytes.NewReader(f.content), ContainerFilePath: f.path, FileMode: 0o644}
+		files[i] = testcontainers.ContainerFile{
+			Reader:            bytes.NewReader(f.content),
+			ContainerFilePath: f.path,
+			FileMode:          0o644,
+		}
 	}
+
 	inside := fmt.Sprintf("%d/tcp", sp.port)
 	join := testcontainers.CustomizeRequestOption(func(r *testcontainers.GenericContainerRequest) error {
 		if sp.alias == "" {
 			return nil
 		}
-		r.Networks, r.NetworkAliases = []string{clusters}, map[string][]string{clusters: {sp.alias}}
+
+		r.Networks = []string{clusters}
+		r.NetworkAliases = map[string][]string{clusters: {sp.alias}}
 		return ensureNetwork(ctx, cli)
 	})
 	c, err := testcontainers.Run(ctx, sp.imageName(), join,
@@ -243,6 +276,7 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 			if ip, err := netip.ParseAddr(dockerHost()); err == nil && ip.IsLoopback() {
 				binding.HostIP = ip // not reachable from other machines
 			}
+
 			hc.PortBindings = network.PortMap{network.MustParsePort(inside): {binding}}
 		}),
 	)
@@ -252,6 +286,7 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 	if err != nil {
 		return nil, errors.Join(err, s.remove())
 	}
+
 	return s, nil
 }
 
@@ -266,6 +301,7 @@ func ensureNetwork(ctx context.Context, cli *testcontainers.DockerClient) error 
 	if _, err := cli.NetworkInspect(ctx, clusters, client.NetworkInspectOptions{}); err == nil {
 		return nil
 	}
+
 	_, err := cli.NetworkCreate(ctx, clusters, client.NetworkCreateOptions{})
 	return err
 }
@@ -275,12 +311,15 @@ func (s *Server) remove() (err error) {
 	if s == nil {
 		return nil
 	}
+
 	for _, p := range s.peers {
 		err = errors.Join(err, p.remove())
 	}
+
 	if s.id == "" {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	_, removing := s.docker.ContainerRemove(ctx, s.id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
@@ -291,6 +330,7 @@ func (sp *spec) imageName() string {
 	if image := os.Getenv(sp.imageEnv); image != "" {
 		return image
 	}
+
 	return sp.image
 }
 
@@ -303,9 +343,11 @@ func obtain(t testing.TB, sp *spec, opts []Option) *Server {
 			return s
 		}
 	}
+
 	for _, opt := range opts {
 		opt(sp)
 	}
+
 	s, err := run(t.Context(), sp, t.Name())
 	if err != nil {
 		t.Fatal(err)
@@ -314,6 +356,7 @@ func obtain(t testing.TB, sp *spec, opts []Option) *Server {
 		if t.Failed() {
 			t.Logf("the end of the log of %s:\n%s", sp.name, s.Logs(context.Background()))
 		}
+
 		if err := s.remove(); err != nil {
 			t.Error(err)
 		}
@@ -326,11 +369,13 @@ func dockerHost() string {
 	if host := os.Getenv("TESTCONTAINERS_HOST_OVERRIDE"); host != "" {
 		return host
 	}
+
 	if rest, ok := strings.CutPrefix(os.Getenv("DOCKER_HOST"), "tcp://"); ok {
 		if host, _, err := net.SplitHostPort(rest); err == nil {
 			return host
 		}
 	}
+
 	return "127.0.0.1"
 }
 
@@ -339,5 +384,6 @@ func freePort() (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	return ln.Addr().(*net.TCPAddr).Port, ln.Close()
 }

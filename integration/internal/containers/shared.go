@@ -31,6 +31,7 @@ func Main(m *testing.M, kinds ...Shared) {
 	for _, k := range kinds {
 		k(&shared)
 	}
+
 	m.Run() // the testing package exits with the result
 	shared.remove()
 }
@@ -55,6 +56,7 @@ func (s *sharedServers) get(t testing.TB, sp *spec) *Server {
 	if e == nil {
 		return nil
 	}
+
 	// The server outlives the first test, so it cannot use that test's context.
 	e.once.Do(func() { e.server, e.err = run(context.Background(), sp, "shared") })
 	if e.err != nil {
@@ -73,6 +75,7 @@ func (s *sharedServers) remove() {
 		if e.server == nil {
 			continue
 		}
+
 		if err := e.server.remove(); err != nil { // no test is left to fail, and the next process tries again
 			fmt.Fprintln(os.Stderr, err)
 		}

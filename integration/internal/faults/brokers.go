@@ -29,11 +29,17 @@ var BrokerFaults = []BrokerFault{
 	{"restarted", (*containers.Server).Stop, (*containers.Server).Restart},
 }
 
-// Apply makes the broker with an index fail until the others lead all its partitions and meanwhile has returned. It returns how long that election
-// took, once the broker is in sync and leads its partitions again.
-func (f BrokerFault) Apply(ctx context.Context, kafka *containers.KafkaServer, victim int, meanwhile func()) (election time.Duration, err error) {
+// Apply makes the broker with an index fail until the others lead all its partitions and meanwhile has returned. It
+// returns how long that election took, once the broker is in sync and leads its partitions again.
+func (f BrokerFault) Apply(
+	ctx context.Context,
+	kafka *containers.KafkaServer,
+	victim int,
+	meanwhile func(),
+) (election time.Duration, err error) {
 	began, begun := time.Now(), make(chan error, 1)
-	go func() { begun <- f.Begin(kafka.All[victim], ctx) }() // a broker that stops hands its partitions over long before it ends
+	// a broker that stops hands its partitions over long before it ends
+	go func() { begun <- f.Begin(kafka.All[victim], ctx) }()
 	healthy := kafka.Brokers[(victim+1)%len(kafka.All)]
 	err = partitions(ctx, healthy, func(p partition) bool { return p.Leader > 0 && int(p.Leader) != victim+1 })
 	election = time.Since(began)
@@ -46,9 +52,11 @@ func (f BrokerFault) Apply(ctx context.Context, kafka *containers.KafkaServer, v
 	if err != nil {
 		return election, err
 	}
+
 	if err := partitions(ctx, healthy, func(p partition) bool { return len(p.ISR) == len(p.Replicas) }); err != nil {
 		return election, err
 	}
+
 	cl, err := kafkaclient.New(kgo.SeedBrokers(healthy), kgo.DisableClientMetrics())
 	if err != nil {
 		return election, err
@@ -57,6 +65,7 @@ func (f BrokerFault) Apply(ctx context.Context, kafka *containers.KafkaServer, v
 	if _, err := kadm.NewClient(cl).ElectLeaders(ctx, kadm.ElectPreferredReplica, nil); err != nil {
 		return election, err
 	}
+
 	return election, partitions(ctx, healthy, func(p partition) bool { return p.Leader == p.Replicas[0] })
 }
 
@@ -70,17 +79,21 @@ func partitions(ctx context.Context, broker string, wanted func(partition) bool)
 	}
 	defer cl.Close()
 	return harness.Until(harness.Patience, func() error {
-		all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl.SeedBrokers()[0]) // the client would also ask the broken one
+		// the client would also ask the broken one
+		all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl.SeedBrokers()[0])
 		if err != nil {
 			return err
 		}
+
 		for _, topic := range all.Topics {
 			for _, p := range topic.Partitions {
 				if !wanted(p) {
-					return fmt.Errorf("%s/%d has the leader %d and %v in sync", *topic.Topic, p.Partition, p.Leader, p.ISR)
+					return fmt.Errorf("%s/%d has the leader %d and %v in sync",
+						*topic.Topic, p.Partition, p.Leader, p.ISR)
 				}
 			}
 		}
+
 		return nil
 	})
 }

@@ -43,39 +43,47 @@ func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []Blow {
 	for _, v := range victims {
 		left += len(v.Moments)
 	}
+
 	for left > 0 {
 		var status strings.Builder
 		for _, v := range victims {
 			if len(v.Moments) == 0 {
 				continue
 			}
+
 			at := int64(v.Moments[0] * float64(v.Total))
 			done, err := v.Done()
 			fmt.Fprintf(&status, "%s: %d of %d, to be killed at %d (%v); ", v.Name, done, v.Total, at, err)
 			if err != nil || done < at || done == 0 {
 				continue // try again if a server is slow to answer
 			}
+
 			if err := v.Kill(); err != nil {
 				t.Fatal(err)
 			}
+
 			b := Blow{Victim: v.Name, Before: done, Total: v.Total}
 			if b.After, err = v.Done(); err != nil {
 				t.Fatalf("progress of %s after its kill: %v", v.Name, err)
 			}
+
 			v.Start()
 			t.Log(b)
 			if b.After >= b.Total {
 				t.Fatalf("%s came too late to find any work left", b)
 			}
+
 			blows = append(blows, b)
 			v.Moments = v.Moments[1:]
 			left--
 		}
+
 		select {
 		case <-deadline:
 			t.Fatalf("not all kills happened within %v: %s", within, status.String())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
+
 	return blows
 }

@@ -47,7 +47,8 @@ type Proxy struct {
 
 	mu     sync.Mutex
 	broker string
-	// fault is nil if none is being injected. held is its request once it has been seen, id its transactional ID, and next the moment to come.
+	// fault is nil if none is being injected. held is its request once it has been seen, id its transactional ID, and
+	// next the moment to come.
 	fault *Late
 	held  []byte
 	id    string
@@ -62,6 +63,7 @@ func NewProxy(t testing.TB) *Proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := &Proxy{listener: l}
 	var serving sync.WaitGroup
 	t.Cleanup(func() { _ = l.Close(); serving.Wait() })
@@ -89,7 +91,10 @@ func (p *Proxy) Forward(broker string) {
 func (p *Proxy) Inject(l Late) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.fault, p.held, p.next, p.done = &l, nil, OwnEnd, make(chan struct{})
+	p.fault = &l
+	p.held = nil
+	p.next = OwnEnd
+	p.done = make(chan struct{})
 	return p.done
 }
 
@@ -106,6 +111,7 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	if err != nil {
 		return
 	}
+
 	var responses sync.WaitGroup
 	defer responses.Wait()
 	defer broker.Close()
@@ -115,6 +121,7 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 		if err != nil {
 			return
 		}
+
 		before, forward := p.decide(frame)
 		if before != nil {
 			p.deliver(ctx, before)
@@ -122,13 +129,15 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 		if forward == nil {
 			return
 		}
+
 		if _, err := broker.Write(forward); err != nil {
 			return
 		}
 	}
 }
 
-// decide returns what to deliver first, on a connection of its own, and what to forward then; nil to cut the connection.
+// decide returns what to deliver first, on a connection of its own, and what to forward then; nil to cut the
+// connection.
 func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,6 +146,7 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 	if f == nil || id == "" || !strings.Contains(id, f.Of) {
 		return nil, frame
 	}
+
 	key := kmsg.Key(req.Key())
 	if p.held != nil {
 		if id != p.id || key != [...]kmsg.Key{kmsg.EndTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn}[p.next] {
@@ -145,12 +155,16 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 		if p.next == f.At {
 			before = p.held
 		}
-		if p.next++; p.next > NextEnd {
+
+		p.next++
+		if p.next > NextEnd {
 			p.fault = nil
 			close(p.done)
 		}
+
 		return before, frame
 	}
+
 	switch r := req.(type) {
 	case *kmsg.TxnOffsetCommitRequest:
 		if f.Aborts {
@@ -162,12 +176,16 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 			return nil, frame
 		}
 	}
+
 	if key != f.Key {
 		return nil, frame
 	}
-	if p.held, p.id = frame, id; f.Doubled {
+
+	p.held, p.id = frame, id
+	if f.Doubled {
 		return frame, nil
 	}
+
 	return nil, nil
 }
 
@@ -188,27 +206,32 @@ func readFrame(r io.Reader) ([]byte, error) {
 	if _, err := io.ReadFull(r, frame); err != nil {
 		return nil, err
 	}
+
 	size := binary.BigEndian.Uint32(frame)
 	if size > 100<<20 {
 		return nil, errors.New("this is not Kafka's protocol")
 	}
+
 	frame = append(frame, make([]byte, size)...)
 	_, err := io.ReadFull(r, frame[4:])
 	return frame, err
 }
 
-// parse returns a copy of what precedes a request's body, the request, and its transactional ID, which is empty if it is not transactional.
+// parse returns a copy of what precedes a request's body, the request, and its transactional ID, which is empty if it
+// is not transactional.
 func parse(frame []byte) (header []byte, req kmsg.Request, id string) {
 	r := kbin.Reader{Src: frame[4:]}
 	req = kmsg.RequestForKey(r.Int16())
 	req.SetVersion(r.Int16())
 	r.Int32()
-	if r.NullableString(); req.IsFlexible() {
+	r.NullableString()
+	if req.IsFlexible() {
 		kmsg.SkipTags(&r)
 	}
 	if req.ReadFrom(r.Src) != nil {
 		return nil, req, ""
 	}
+
 	switch r := req.(type) {
 	case *kmsg.ProduceRequest:
 		if r.TransactionID != nil {
@@ -223,5 +246,6 @@ func parse(frame []byte) (header []byte, req kmsg.Request, id string) {
 	case *kmsg.EndTxnRequest:
 		id = r.TransactionalID
 	}
+
 	return append([]byte{}, frame[:len(frame)-len(r.Src)]...), req, id
 }

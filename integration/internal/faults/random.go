@@ -23,6 +23,7 @@ func Random(t testing.TB) *rand.Rand {
 			t.Fatalf("%s: %v", SeedEnv, err)
 		}
 	}
+
 	t.Logf("%s=%d", SeedEnv, seed)
 	return rand.New(rand.NewPCG(seed, 1))
 }
@@ -33,6 +34,7 @@ func Moments(r *rand.Rand, n int, first, last float64) []float64 {
 	for i := range at { // one in each of n equal parts, so there is work between them
 		at[i] = first + (last-first)*(float64(i)+r.Float64())/float64(n)
 	}
+
 	slices.Sort(at)
 	return at
 }

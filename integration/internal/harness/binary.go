@@ -33,12 +33,16 @@ var built struct {
 func Binary(t testing.TB) string {
 	t.Helper()
 	built.once.Do(func() {
-		if built.path = os.Getenv(BinaryEnv); built.path != "" {
+		built.path = os.Getenv(BinaryEnv)
+		if built.path != "" {
 			return
 		}
-		if built.dir, built.err = os.MkdirTemp("", "cqrsflow-test-"); built.err != nil {
+
+		built.dir, built.err = os.MkdirTemp("", "cqrsflow-test-")
+		if built.err != nil {
 			return
 		}
+
 		built.path = filepath.Join(built.dir, "cqrsflow")
 		if out, err := exec.Command("go", "build", "-o", built.path, Program).CombinedOutput(); err != nil {
 			built.err = fmt.Errorf("go build: %w\n%s", err, out)
@@ -47,5 +51,6 @@ func Binary(t testing.TB) string {
 	if built.err != nil {
 		t.Fatal(built.err)
 	}
+
 	return built.path
 }

@@ -1,9 +1,8 @@
 package harness
 
 import (
-	"testing"
-
 	"strings"
+	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 )

@@ -27,15 +27,20 @@ type Dev struct {
 func NewDev(t testing.TB, flags ...string) *Dev {
 	t.Helper()
 	d := &Dev{Dir: t.TempDir(), http: FreeAddr(t), ops: FreeAddr(t)}
-	d.args = append([]string{"dev", "--data", d.Dir, "--http", d.http, "--ops", d.ops, "--kafka", FreeAddr(t), "--partitions", "4"}, flags...)
+	d.args = append([]string{
+		"dev", "--data", d.Dir, "--http", d.http, "--ops", d.ops, "--kafka", FreeAddr(t),
+		"--partitions", "4",
+	}, flags...)
 	// After dev was killed, its embedded PostgreSQL ends a little later. Wait for that before the directory is removed.
 	t.Cleanup(func() {
 		Eventually(t, Patience, "the embedded PostgreSQL ends", func() error {
-			text, _ := os.ReadFile(filepath.Join(d.Dir, "postgres", "pgdata", "postmaster.pid")) // it is gone, or left by a killed server
+			// it is gone, or left by a killed server
+			text, _ := os.ReadFile(filepath.Join(d.Dir, "postgres", "pgdata", "postmaster.pid"))
 			line, _, _ := strings.Cut(string(text), "\n")
 			if pid, err := strconv.Atoi(line); err == nil && !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 				return fmt.Errorf("process %d is running", pid)
 			}
+
 			return nil
 		})
 	})
@@ -69,12 +74,21 @@ func (d *Dev) Target(t testing.TB) Target {
 		if !d.Running() {
 			t.Fatalf("dev has ended: %s\n%s", d.state(), tail(d.Stderr.String()))
 		}
+
 		if f, err = devfile.Find(d.Dir); err == nil && (f == nil || f.PID != d.PID()) {
 			err = errors.New("it does not exist yet")
 		}
+
 		return err
 	})
-	return Target{API: f.Server, Ops: f.Ops, Brokers: f.Kafka, Prefix: f.Prefix, Postgres: f.Postgres, Settings: []string{"CQRSFLOW_DATA=" + d.Dir}}
+	return Target{
+		API:      f.Server,
+		Ops:      f.Ops,
+		Brokers:  f.Kafka,
+		Prefix:   f.Prefix,
+		Postgres: f.Postgres,
+		Settings: []string{"CQRSFLOW_DATA=" + d.Dir},
+	}
 }
 
 // AwaitReady waits until the operations port reports that the process is ready. It fails immediately if the process
@@ -85,6 +99,7 @@ func AwaitReady(t testing.TB, p *Process, ops string) {
 		if !p.Running() {
 			t.Fatalf("%s has ended: %s\n%s", p.Name, p.state(), tail(p.Stderr.String()))
 		}
+
 		return readyAt(t.Context(), ops)
 	})
 }

@@ -33,40 +33,54 @@ const (
 	perTransaction = 5_000
 )
 
-// Fill writes the log that a processor would have written: that many orders, each placed and then paid, on topics with that
-// many partitions. The orders' own Decide makes the events. A processor's local stores, which would take longer than everything
-// else, are left out. No processor may be running.
+// Fill writes the log that a processor would have written: that many orders, each placed and then paid, on topics with
+// that many partitions. The orders' own Decide makes the events. A processor's local stores, which would take longer
+// than everything else, are left out. No processor may be running.
 func (s *System) Fill(t *testing.T, partitions, orders int) {
 	t.Helper()
 	typ, ok := shoptest.Lookup("order")
 	if !ok {
 		t.Fatal("there is no aggregate type order")
 	}
+
 	topics := topology.TopicsOf(s.Prefix, typ.Name)
 	opts := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}
 	group, ctx := errgroup.WithContext(t.Context())
 	decided := kadm.Offsets{}
 	writers := make([]*writer, partitions)
 	for p := range writers {
-		w := &writer{partitions: partitions, typ: typ, topics: topics, partition: int32(p), rand: rand.New(rand.NewPCG(uint64(p), 1)), customers: max(1, orders/10),
-			commands: s.Kafka(t, opts...), results: s.Kafka(t, append(opts, kgo.TransactionalID(fmt.Sprintf("%s-fill-%d", s.Prefix, p)))...)}
+		w := &writer{
+			partitions: partitions,
+			typ:        typ,
+			topics:     topics,
+			partition:  int32(p),
+			rand:       rand.New(rand.NewPCG(uint64(p), 1)),
+			customers:  max(1, orders/10),
+			commands:   s.Kafka(t, opts...),
+			results:    s.Kafka(t, append(opts, kgo.TransactionalID(fmt.Sprintf("%s-fill-%d", s.Prefix, p)))...),
+		}
 		writers[p] = w
 		group.Go(func() error { return w.run(ctx, orders) })
 	}
+
 	if err := group.Wait(); err != nil {
 		t.Fatal(err)
 	}
+
 	admin := kadm.NewClient(s.Kafka(t))
 	ends, err := admin.ListEndOffsets(t.Context(), topics.Commands)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, w := range writers {
 		if end, _ := ends.Lookup(topics.Commands, w.partition); end.Offset != w.next {
 			t.Fatalf("partition %d has %d commands; %d were written", w.partition, end.Offset, w.next)
 		}
+
 		decided.AddOffset(topics.Commands, w.partition, w.next, -1)
 	}
+
 	if err := admin.CommitAllOffsets(t.Context(), s.Prefix+".processor", decided); err != nil {
 		t.Fatal(err)
 	}
@@ -108,6 +122,7 @@ func (w *writer) run(ctx context.Context, orders int) error {
 				return err
 			}
 		}
+
 		due[step%apart] = due[step%apart][:0]
 		step++
 		return nil
@@ -118,25 +133,30 @@ func (w *writer) run(ctx context.Context, orders int) error {
 		if topology.PartitionOf(o.id, int32(w.partitions)) != w.partition {
 			continue
 		}
+
 		o.placed = began.Add(time.Duration(float64(n) / float64(orders) * 3 * 364 * 24 * float64(time.Hour)))
 		if err := w.decide(ctx, &o, o.placed, "order.v1.PlaceOrder", w.place()); err != nil {
 			return err
 		}
+
 		at := (step + w.rand.IntN(apart)) % apart
 		due[at] = append(due[at], o)
 		if err := pay(); err != nil {
 			return err
 		}
 	}
+
 	for range apart {
 		if err := pay(); err != nil {
 			return err
 		}
 	}
+
 	return w.commit(ctx)
 }
 
-var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north olive pine quartz river slate timber")
+var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north " +
+	"olive pine quartz river slate timber")
 
 // place returns a command with one to three lines.
 func (w *writer) place() *orderv1.PlaceOrder {
@@ -144,12 +164,18 @@ func (w *writer) place() *orderv1.PlaceOrder {
 	c := &orderv1.PlaceOrder{Customer: fmt.Sprintf("c-%d", w.rand.IntN(w.customers))}
 	for i := range 1 + w.rand.IntN(3) {
 		cents := 100 + w.rand.IntN(10_000)
-		c.Lines = append(c.Lines, &orderv1.Line{Sku: fmt.Sprintf("sku-%d-%d", i, w.rand.IntN(10_000)), Name: word() + " " + word(), Quantity: int32(1 + w.rand.IntN(4)),
-			Total: &typev1.Money{Amount: fmt.Sprintf("%d.%02d", cents/100, cents%100), Currency: "USD"}})
+		c.Lines = append(c.Lines, &orderv1.Line{
+			Sku:      fmt.Sprintf("sku-%d-%d", i, w.rand.IntN(10_000)),
+			Name:     word() + " " + word(),
+			Quantity: int32(1 + w.rand.IntN(4)),
+			Total:    &typev1.Money{Amount: fmt.Sprintf("%d.%02d", cents/100, cents%100), Currency: "USD"},
+		})
 	}
+
 	if w.rand.IntN(5) == 0 {
 		c.Notes = "please leave it at the " + word() + " door"
 	}
+
 	return c
 }
 
@@ -159,38 +185,72 @@ func (w *writer) decide(ctx context.Context, o *order, at time.Time, typ string,
 		if err := w.results.BeginTransaction(); err != nil {
 			return err
 		}
+
 		w.now = time.Now().UTC().Truncate(time.Microsecond)
-		w.published, w.written = kgo.AbortingFirstErrPromise(w.commands), kgo.AbortingFirstErrPromise(w.results)
+		w.published = kgo.AbortingFirstErrPromise(w.commands)
+		w.written = kgo.AbortingFirstErrPromise(w.results)
 	}
+
 	data, err := proto.Marshal(body)
 	if err != nil {
 		return err
 	}
-	c := event.Command{ID: producer.NewCommandID(), Type: typ, Stream: o.id, Time: at.UTC().Truncate(time.Microsecond), RecordedTime: w.now}
-	w.commands.Produce(ctx, w.enc.Command(&c, w.topics.Commands, w.partition, record.Protobuf, data), w.published.Promise())
+
+	c := event.Command{
+		ID:           producer.NewCommandID(),
+		Type:         typ,
+		Stream:       o.id,
+		Time:         at.UTC().Truncate(time.Microsecond),
+		RecordedTime: w.now,
+	}
+	w.commands.Produce(ctx, w.enc.Command(&c, w.topics.Commands, w.partition, record.Protobuf, data),
+		w.published.Promise())
 	bodies, err := w.typ.Decide(c, body, o.state)
 	if err != nil {
 		return err
 	}
+
 	digest := sha256.Sum256(append([]byte(typ+"\x00"), data...))
-	out := event.Outcome{Aggregate: w.typ.Name, Stream: o.id, CommandID: c.ID, Kind: event.Accepted, Digest: digest[:16], RecordedTime: w.now,
-		Position: event.Position{Aggregate: w.typ.Name, Partition: w.partition, Offset: w.next}, Partition: w.partition, CommandOffset: w.next}
+	out := event.Outcome{
+		Aggregate:     w.typ.Name,
+		Stream:        o.id,
+		CommandID:     c.ID,
+		Kind:          event.Accepted,
+		Digest:        digest[:16],
+		RecordedTime:  w.now,
+		Position:      event.Position{Aggregate: w.typ.Name, Partition: w.partition, Offset: w.next},
+		Partition:     w.partition,
+		CommandOffset: w.next,
+	}
 	for i, b := range bodies {
 		o.version++
-		env := event.Envelope{Aggregate: w.typ.Name, Stream: o.id, Version: o.version, Time: c.Time, RecordedTime: w.now, CausationID: c.ID,
-			CommandOffset: w.next, LastOfCommand: i == len(bodies)-1, Partition: w.partition}
+		env := event.Envelope{
+			Aggregate:     w.typ.Name,
+			Stream:        o.id,
+			Version:       o.version,
+			Time:          c.Time,
+			RecordedTime:  w.now,
+			CausationID:   c.ID,
+			CommandOffset: w.next,
+			LastOfCommand: i == len(bodies)-1,
+			Partition:     w.partition,
+		}
 		if env.Type, env.ContentType, env.Data, err = w.typ.Codec.EncodeEvent(nil, b); err != nil {
 			return err
 		}
+
 		w.results.Produce(ctx, w.enc.Event(&env, w.topics.Events), w.written.Promise())
 		o.state = w.typ.Evolve(o.state, b)
-		out.Version, out.Events = o.version, append(out.Events, event.Ref{Type: env.Type, Version: env.Version})
+		out.Version = o.version
+		out.Events = append(out.Events, event.Ref{Type: env.Type, Version: env.Version})
 	}
+
 	w.results.Produce(ctx, w.enc.Outcome(&out, w.topics.Outcomes), w.written.Promise())
 	w.next++
 	if w.next%perTransaction == 0 {
 		return w.commit(ctx)
 	}
+
 	return nil
 }
 
@@ -199,12 +259,15 @@ func (w *writer) commit(ctx context.Context) error {
 	if w.written == nil {
 		return nil
 	}
+
 	if err := w.published.Err(); err != nil {
 		return err
 	}
+
 	if err := w.written.Err(); err != nil {
 		return err
 	}
+
 	w.written = nil
 	w.enc.Reset()
 	return w.results.EndTransaction(ctx, kgo.TryCommit)

@@ -48,6 +48,7 @@ func Ask(ctx context.Context, method, url, body string, headers ...string) (Answ
 	if body != "" {
 		in = strings.NewReader(body)
 	}
+
 	r, err := http.NewRequestWithContext(ctx, method, url, in)
 	if err != nil {
 		return Answer{}, err
@@ -55,11 +56,13 @@ func Ask(ctx context.Context, method, url, body string, headers ...string) (Answ
 	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
 	}
+
 	r.Header.Set("Authorization", "Bearer "+Token)
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(name, value)
 	}
+
 	resp, err := web.Do(r)
 	if err != nil {
 		return Answer{}, err
@@ -78,5 +81,6 @@ func readyAt(ctx context.Context, ops string) error {
 	if a.Status != http.StatusOK || strings.Contains(string(a.Body), `"waiting":true`) {
 		return fmt.Errorf("not ready: %s", a.Body)
 	}
+
 	return nil
 }

@@ -27,8 +27,16 @@ func NewIdentity(t testing.TB) *Identity {
 	if err := token.EnsureKey(keys, "a"); err != nil {
 		t.Fatal(err)
 	}
-	id.Settings = []string{"CQRSFLOW_IDENTITY_ISSUER=https://id.example", "CQRSFLOW_IDENTITY_PUBLIC_URL=https://shop.example", "CQRSFLOW_IDENTITY_MAIL_FROM=Shop <shop@shop.example>",
-		"CQRSFLOW_IDENTITY_OUTBOX=" + id.Outbox, "CQRSFLOW_IDENTITY_TOKEN_KEYS=" + keys, "CQRSFLOW_HTTP_TRUSTED_PROXIES=127.0.0.1/32", "CQRSFLOW_POLICY_MODE=enforce"}
+
+	id.Settings = []string{
+		"CQRSFLOW_IDENTITY_ISSUER=https://id.example",
+		"CQRSFLOW_IDENTITY_PUBLIC_URL=https://shop.example",
+		"CQRSFLOW_IDENTITY_MAIL_FROM=Shop <shop@shop.example>",
+		"CQRSFLOW_IDENTITY_OUTBOX=" + id.Outbox,
+		"CQRSFLOW_IDENTITY_TOKEN_KEYS=" + keys,
+		"CQRSFLOW_HTTP_TRUSTED_PROXIES=127.0.0.1/32",
+		"CQRSFLOW_POLICY_MODE=enforce",
+	}
 	for _, variable := range []string{"CQRSFLOW_IDENTITY_KEYS", "CQRSFLOW_PRINCIPAL_KEYS"} {
 		key := make([]byte, 32)
 		_, _ = rand.Read(key) // it never fails
@@ -36,7 +44,9 @@ func NewIdentity(t testing.TB) *Identity {
 		if err := os.WriteFile(file, []byte("a:"+base64.StdEncoding.EncodeToString(key)), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		id.Settings = append(id.Settings, variable+"_FILE="+file)
 	}
+
 	return id
 }

@@ -29,7 +29,11 @@ func (s *System) Limited(t testing.TB, memory int64, roles string, flags ...stri
 // Start starts the process, or restarts it after it has ended. It ends at the latest with the given test.
 func (l *Limited) Start(t testing.TB) {
 	t.Helper()
-	l.Program = containers.Run(t, l.role.name, containers.Limits{Memory: l.memory, Env: l.role.settings, Dirs: []string{l.Dir}}, Binary(t), l.role.args...)
+	l.Program = containers.Run(t, l.role.name, containers.Limits{
+		Memory: l.memory,
+		Env:    l.role.settings,
+		Dirs:   []string{l.Dir},
+	}, Binary(t), l.role.args...)
 }
 
 // Await waits until check returns nil. It fails the test immediately if the process ends.
@@ -39,6 +43,7 @@ func (l *Limited) Await(t testing.TB, within time.Duration, what string, check f
 		if err := l.Ended(t.Context()); err != nil {
 			t.Fatalf("%s, which had %d MiB resident: %v", l.role.name, l.Peak()>>20, err)
 		}
+
 		l.Peak()
 		return check()
 	})
@@ -50,16 +55,27 @@ func (l *Limited) AwaitReady(t testing.TB, within time.Duration) {
 	l.Await(t, within, l.role.name+" becomes ready", func() error { return readyAt(t.Context(), l.Ops) })
 }
 
-// RunLimited runs a client command with limited memory until it ends. It may use the folder dir, and is given that for its temporary files. It returns
-// its output, its peak resident memory in bytes, and how it has ended.
-func (s *System) RunLimited(t testing.TB, memory int64, dir string, within time.Duration, args ...string) (out string, peak int64, err error) {
+// RunLimited runs a client command with limited memory until it ends. It may use the folder dir, and is given that for
+// its temporary files. It returns its output, its peak resident memory in bytes, and how it has ended.
+func (s *System) RunLimited(
+	t testing.TB,
+	memory int64,
+	dir string,
+	within time.Duration,
+	args ...string,
+) (out string, peak int64, err error) {
 	t.Helper()
-	p := containers.Run(t, args[0], containers.Limits{Memory: memory, Env: append([]string{"TMPDIR=" + dir}, s.Settings...), Dirs: []string{dir}}, Binary(t), args...)
+	p := containers.Run(t, args[0], containers.Limits{
+		Memory: memory,
+		Env:    append([]string{"TMPDIR=" + dir}, s.Settings...),
+		Dirs:   []string{dir},
+	}, Binary(t), args...)
 	Eventually(t, within, fmt.Sprintf("%v ends", args), func() error {
 		p.Peak()
 		if err = p.Ended(t.Context()); err == nil {
 			return errors.New("it is running")
 		}
+
 		return nil
 	})
 	return p.Logs(t.Context()), p.Peak(), err

@@ -39,6 +39,7 @@ func (p *Person) Ask(t testing.TB, method, path string, body any) Answer {
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
+
 	return a
 }
 
@@ -50,8 +51,10 @@ func (p *Person) TryAsk(t testing.TB, method, path string, body any) (Answer, er
 		if err != nil {
 			return Answer{}, err
 		}
+
 		text = string(b)
 	}
+
 	headers := []string{"User-Agent: Harness/1"}
 	if p.Access != "" {
 		headers = append(headers, "Authorization: Bearer "+p.Access)
@@ -59,6 +62,7 @@ func (p *Person) TryAsk(t testing.TB, method, path string, body any) (Answer, er
 	if p.From != "" {
 		headers = append(headers, "X-Forwarded-For: "+p.From)
 	}
+
 	return Ask(t.Context(), method, p.API+path, text, headers...)
 }
 
@@ -72,6 +76,7 @@ func (p *Person) Must(t testing.TB, status int, method, path string, body, into 
 	if into != nil {
 		a.Into(t, into)
 	}
+
 	return a
 }
 
@@ -84,7 +89,10 @@ type Tokens struct {
 }
 
 // Keep stores the tokens for later requests.
-func (p *Person) Keep(got Tokens) { p.Access, p.Refresh = got.AccessToken, got.RefreshToken }
+func (p *Person) Keep(got Tokens) {
+	p.Access = got.AccessToken
+	p.Refresh = got.RefreshToken
+}
 
 // Credentials returns the body of a login.
 func (p *Person) Credentials() Object { return Object{"email": p.Email, "password": p.Password} }
@@ -94,7 +102,11 @@ func (p *Person) Join(t testing.TB) (confirmation string) {
 	t.Helper()
 	p.Must(t, http.StatusAccepted, http.MethodPost, "/v1/auth/register", Object{"email": p.Email}, nil)
 	confirmation = p.MailToken(t)
-	p.Must(t, http.StatusNoContent, http.MethodPost, "/v1/auth/confirm", Object{"token": confirmation, "password": p.Password, "name": p.Name}, nil)
+	p.Must(t, http.StatusNoContent, http.MethodPost, "/v1/auth/confirm", Object{
+		"token":    confirmation,
+		"password": p.Password,
+		"name":     p.Name,
+	}, nil)
 	return confirmation
 }
 
@@ -110,6 +122,7 @@ func (p *Person) Login(t testing.TB) (got Tokens) {
 		case a.Status != http.StatusOK:
 			return fmt.Errorf("%s", a)
 		}
+
 		return json.Unmarshal(a.Body, &got)
 	})
 	p.Keep(got)
@@ -140,30 +153,37 @@ func (p *Person) MailToken(t testing.TB) (text string) {
 		if err != nil {
 			return err
 		}
+
 		slices.Sort(files)
 		for _, file := range files {
 			raw, err := os.ReadFile(file)
 			if err != nil {
 				return err
 			}
+
 			m, err := mail.ReadMessage(bytes.NewReader(raw))
 			if err != nil {
 				return err
 			}
+
 			if to, err := m.Header.AddressList("To"); err != nil || to[0].Address != p.Email {
 				continue
 			}
+
 			body, err := io.ReadAll(quotedprintable.NewReader(m.Body))
 			if err != nil {
 				return err
 			}
+
 			found := inLink.FindSubmatch(body)
 			if found == nil {
 				return fmt.Errorf("the mail has no token: %s", body)
 			}
+
 			text = string(found[1])
 			return os.Remove(file)
 		}
+
 		return errors.New("none")
 	})
 	return text

@@ -9,8 +9,8 @@ import (
 // Patience is how long a test waits for something that must happen. It is long enough for a busy machine.
 const Patience = 2 * time.Minute
 
-// lookLeast and lookMost limit the interval between two checks of Eventually. It is a hundredth of the time waited, because
-// checks take time from what they wait for.
+// lookLeast and lookMost limit the interval between two checks of Eventually. It is a hundredth of the time waited,
+// because checks take time from what they wait for.
 const lookLeast, lookMost = 50 * time.Millisecond, time.Second
 
 // Eventually repeats check until it returns nil, or fails the test with check's last error.
@@ -30,6 +30,7 @@ func Until(within time.Duration, check func() error) error {
 		if err == nil {
 			return nil
 		}
+
 		select {
 		case <-deadline:
 			return err
@@ -46,6 +47,7 @@ func AwaitMore(t testing.TB, what string, n int64, count func() int64) {
 		if now := count(); now < until {
 			return fmt.Errorf("%d of %d", now, until)
 		}
+
 		return nil
 	})
 }

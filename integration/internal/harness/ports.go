@@ -28,20 +28,24 @@ func FreeAddr(t testing.TB) string {
 	if given.ports == nil {
 		given.ports = map[int]bool{}
 	}
+
 	for range 1000 {
 		port := firstPort + rand.IntN(lastPort-firstPort)
 		if given.ports[port] {
 			continue
 		}
+
 		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 		l, err := net.Listen("tcp", addr)
 		if err != nil {
 			continue
 		}
+
 		_ = l.Close()
 		given.ports[port] = true
 		return addr
 	}
+
 	t.Fatalf("no free port from %d to %d", firstPort, lastPort)
 	return ""
 }

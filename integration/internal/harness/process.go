@@ -48,6 +48,7 @@ func tail(s string) string {
 	if len(s) > most {
 		return "…" + s[len(s)-most:]
 	}
+
 	return s
 }
 
@@ -74,6 +75,7 @@ func Start(t testing.TB, name string, settings []string, args ...string) *Proces
 	if err := p.cmd.Start(); err != nil {
 		t.Fatalf("start %s: %v", name, err)
 	}
+
 	go func() {
 		p.err = p.cmd.Wait()
 		close(p.ended)
@@ -108,6 +110,7 @@ func (p *Process) state() string {
 	if p.Running() {
 		return "running"
 	}
+
 	return p.cmd.ProcessState.String()
 }
 
@@ -116,13 +119,17 @@ func (p *Process) Kill9() error {
 	if !p.Running() {
 		return fmt.Errorf("%s had ended before it was killed: %s\n%s", p.Name, p.state(), tail(p.Stderr.String()))
 	}
+
 	if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("kill %s: %w", p.Name, err)
 	}
+
 	<-p.ended
-	if ws, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || !ws.Signaled() || ws.Signal() != syscall.SIGKILL {
+	if ws, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || !ws.Signaled() ||
+		ws.Signal() != syscall.SIGKILL {
 		return fmt.Errorf("%s was not killed: %s", p.Name, p.state())
 	}
+
 	return nil
 }
 
@@ -140,9 +147,11 @@ func (p *Process) Terminate(t testing.TB) {
 	if !p.Running() {
 		t.Fatalf("%s has already ended: %s\n%s", p.Name, p.state(), tail(p.Stderr.String()))
 	}
+
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatalf("terminate %s: %v", p.Name, err)
 	}
+
 	if code := p.Exit(t); code != 0 {
 		t.Fatalf("%s ended with code %d\n%s", p.Name, code, tail(p.Stderr.String()))
 	}
@@ -154,9 +163,11 @@ func (p *Process) Interrupt(t testing.TB) int {
 	if !p.Running() {
 		t.Fatalf("%s has already ended: %s\n%s", p.Name, p.state(), tail(p.Stderr.String()))
 	}
+
 	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatalf("interrupt %s: %v", p.Name, err)
 	}
+
 	return p.Exit(t)
 }
 
@@ -196,5 +207,6 @@ func Run(t testing.TB, settings []string, stdin string, args ...string) Result {
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		t.Fatalf("run %v: %v", args, err)
 	}
+
 	return Result{cmd.ProcessState.ExitCode(), out.String(), errs.String()}
 }

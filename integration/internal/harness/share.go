@@ -24,16 +24,21 @@ func shared(t testing.TB, processors []*Role) error {
 		if err != nil {
 			return err
 		}
+
 		m := served.FindSubmatch(a.Body)
 		if m == nil {
 			return fmt.Errorf("%s", a)
 		}
-		if n, err := strconv.Atoi(string(m[1])); err != nil || n != all/len(processors) { // some partitions still have to move
+
+		// some partitions still have to move
+		if n, err := strconv.Atoi(string(m[1])); err != nil || n != all/len(processors) {
 			return fmt.Errorf("one processor serves %s of %d partitions", m[1], all)
 		}
 	}
+
 	return nil
 }
 
-// Aggregates is the number of aggregate types and boundaries of the Program; by default user, experiment, order and customer.
+// Aggregates is the number of aggregate types and boundaries of the Program; by default user, experiment, order and
+// customer.
 var Aggregates = 4

@@ -9,8 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// AwaitSnapshots waits until that many partitions of orders have a complete round of snapshots, or ended returns an error.
-func (s *System) AwaitSnapshots(ctx context.Context, t testing.TB, partitions int, ended func(context.Context) error) error {
+// AwaitSnapshots waits until that many partitions of orders have a complete round of snapshots, or ended returns an
+// error.
+func (s *System) AwaitSnapshots(
+	ctx context.Context,
+	t testing.TB,
+	partitions int,
+	ended func(context.Context) error,
+) error {
 	t.Helper()
 	cl := s.Kafka(t, kgo.ConsumeTopics(s.Topic("order.snapshots")), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer cl.Close()
@@ -20,11 +26,13 @@ func (s *System) AwaitSnapshots(ctx context.Context, t testing.TB, partitions in
 		if err := errors.Join(fetches.Err(), ended(ctx)); err != nil {
 			return fmt.Errorf("%d of %d partitions have snapshots: %w", len(markers), partitions, err)
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) {
 			if string(r.Key) == "!checkpoint" && r.Value != nil { // it is null when a round begins
 				markers[r.Partition] = true
 			}
 		})
 	}
+
 	return nil
 }

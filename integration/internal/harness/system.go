@@ -50,20 +50,30 @@ func Unapplied(t testing.TB, name string, servers Servers, settings ...string) *
 	t.Helper()
 	s := &System{Servers: servers, http: FreeAddr(t), dir: t.TempDir()}
 	s.Target = Target{API: "http://" + s.http, Brokers: servers.Brokers, Prefix: name}
-	s.settings = []string{"CQRSFLOW_PREFIX=" + name, "CQRSFLOW_KAFKA_BROKERS=" + servers.Brokers, "CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_MODE=off"}
+	s.settings = []string{
+		"CQRSFLOW_PREFIX=" + name, "CQRSFLOW_KAFKA_BROKERS=" + servers.Brokers,
+		"CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_MODE=off",
+	}
 	if servers.Postgres != "" {
 		s.Postgres = Database(t, servers.Postgres, name)
 		url := s.Postgres
 		if servers.Pooled {
 			url = PgBouncer(t, Guest(t, url, "CREATE"))
 		}
+
 		s.settings = append(s.settings, "CQRSFLOW_POSTGRES_URL="+url)
 	}
+
 	if servers.Elasticsearch != "" {
 		s.settings = append(s.settings, "CQRSFLOW_ELASTICSEARCH_URL="+servers.Elasticsearch)
 	}
+
 	s.settings = append(s.settings, settings...)
-	s.Settings = append([]string{"CQRSFLOW_SERVER=" + s.API, fmt.Sprint("CQRSFLOW_REPLICATION=", len(s.Seeds())), fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", Partitions)}, s.settings...)
+	s.Settings = append([]string{
+		"CQRSFLOW_SERVER=" + s.API,
+		fmt.Sprint("CQRSFLOW_REPLICATION=", len(s.Seeds())),
+		fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", Partitions),
+	}, s.settings...)
 	return s
 }
 
@@ -76,6 +86,7 @@ func Database(t testing.TB, base, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	u.Path = "/" + name
 	return u.String()
 }
@@ -90,6 +101,7 @@ func Exec(t testing.TB, url, sql string) {
 		defer func() { _ = c.Close(ctx) }()
 		_, err = c.Exec(ctx, sql)
 	}
+
 	if err != nil {
 		t.Errorf("%s: %v", sql, err)
 	}
@@ -132,10 +144,12 @@ func (s *System) role(t testing.TB, roles string, flags []string) *Role {
 	} else if strings.Contains(roles, "identity") {
 		http = FreeAddr(t)
 	}
+
 	if http != "" {
 		r.API = "http://" + http
 		r.args = append(r.args, "--http", http)
 	}
+
 	return r
 }
 

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
@@ -37,6 +36,7 @@ func (g Target) Do(t testing.TB, method, path, body string, headers ...string) A
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
+
 	return a
 }
 
@@ -49,6 +49,7 @@ func (g Target) Get(ctx context.Context, path string, into func(b []byte) error,
 	if a.Status != http.StatusOK {
 		return fmt.Errorf("GET %s: %s", path, a)
 	}
+
 	return into(a.Body)
 }
 
@@ -65,6 +66,7 @@ func (g Target) Must(t testing.TB, args ...string) Result {
 	if r.Code != 0 {
 		t.Fatalf("cqrsflow %v: %s", args, r)
 	}
+
 	return r
 }
 
@@ -98,6 +100,7 @@ func (g Target) SQL(ctx context.Context) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cfg.RuntimeParams["search_path"] = g.SearchPath()
 	return pgx.ConnectConfig(ctx, cfg)
 }
@@ -108,5 +111,6 @@ func Query(path string, pairs ...string) string {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		q.Add(pairs[i], pairs[i+1])
 	}
+
 	return path + "?" + q.Encode()
 }

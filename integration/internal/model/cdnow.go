@@ -31,21 +31,26 @@ func CDNOW(t testing.TB, path string, n int) (file string, want Shop) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := io.ReadAll(z)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lines := strings.SplitAfter(string(text), "\n")
 	if n > 0 && n+1 < len(lines) {
 		lines = lines[:n+1] // the first line is a header
 	}
+
 	file = filepath.Join(t.TempDir(), "cdnow.txt")
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	if want, err = parse(strings.NewReader(strings.Join(lines[1:], ""))); err != nil {
 		t.Fatal(err)
 	}
+
 	return file, want
 }
 
@@ -56,20 +61,31 @@ func parse(r io.Reader) (Shop, error) {
 		if strings.TrimSpace(s.Text()) == "" {
 			continue
 		}
+
 		f := strings.Fields(s.Text())
 		if len(f) != 4 || len(f[1]) != 8 {
 			return nil, fmt.Errorf("data line %d is %q", len(shop)+1, s.Text())
 		}
+
 		units, err := strconv.ParseInt(f[2], 10, 64)
 		if err != nil {
 			return nil, err
 		}
+
 		cents, err := strconv.ParseInt(strings.Replace(f[3], ".", "", 1), 10, 64) // always two decimals
 		if err != nil {
 			return nil, err
 		}
-		shop[fmt.Sprintf("cdnow-%d", len(shop)+1)] = Order{Customer: "cdnow-" + f[0], Status: "paid", Version: 2, Units: units, Cents: cents,
-			Day: f[1][:4] + "-" + f[1][4:6] + "-" + f[1][6:]}
+
+		shop[fmt.Sprintf("cdnow-%d", len(shop)+1)] = Order{
+			Customer: "cdnow-" + f[0],
+			Status:   "paid",
+			Version:  2,
+			Units:    units,
+			Cents:    cents,
+			Day:      f[1][:4] + "-" + f[1][4:6] + "-" + f[1][6:],
+		}
 	}
+
 	return shop, nil
 }

@@ -11,6 +11,7 @@ func TestWhole(t *testing.T) {
 	if got := shop.Totals(); got != Whole {
 		t.Errorf("%+v, want %+v", got, Whole)
 	}
+
 	if id, c := shop.BestCustomer(); id != "cdnow-14048" || c.Orders != 217 {
 		t.Errorf("%s has %d orders", id, c.Orders)
 	}
@@ -26,6 +27,7 @@ func TestPart(t *testing.T) {
 	if d := cmp.Diff(want, shop); d != "" {
 		t.Error(d)
 	}
+
 	customers := map[string]Customer{
 		"cdnow-00001": {1, 1, 1177, "1997-01-01", "1997-01-01"},
 		"cdnow-00002": {2, 6, 8900, "1997-01-12", "1997-01-12"},
@@ -33,6 +35,7 @@ func TestPart(t *testing.T) {
 	if d := cmp.Diff(customers, shop.Customers()); d != "" {
 		t.Error(d)
 	}
+
 	if d := cmp.Diff(map[string]Day{"1997-01-01": {1, 1, 1177}, "1997-01-12": {2, 6, 8900}}, shop.Days()); d != "" {
 		t.Error(d)
 	}

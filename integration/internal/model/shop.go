@@ -52,16 +52,20 @@ func (s Shop) Customers() map[string]Customer {
 		if o.Day == "" {
 			continue
 		}
+
 		c, ok := out[o.Customer]
 		if !ok {
 			c.First, c.Last = o.Day, o.Day
 		}
+
 		c.Orders++
 		c.Units += o.Units
 		c.Cents += o.Cents
-		c.First, c.Last = min(c.First, o.Day), max(c.Last, o.Day)
+		c.First = min(c.First, o.Day)
+		c.Last = max(c.Last, o.Day)
 		out[o.Customer] = c
 	}
+
 	return out
 }
 
@@ -74,6 +78,7 @@ func (s Shop) Days() map[string]Day {
 			out[o.Day] = Day{d.Orders + 1, d.Units + o.Units, d.Cents + o.Cents}
 		}
 	}
+
 	return out
 }
 
@@ -84,6 +89,7 @@ func (s Shop) Totals() Totals {
 		t.Units += o.Units
 		t.Cents += o.Cents
 	}
+
 	return t
 }
 

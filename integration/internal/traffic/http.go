@@ -32,8 +32,8 @@ type HTTP struct {
 	Wait int
 	// Patience is how long a request is repeated until it has an answer.
 	Patience time.Duration
-	// Read makes the clients read each order as of its last command: its row, by a search, and its history. They then wait until
-	// the read models are available.
+	// Read makes the clients read each order as of its last command: its row, by a search, and its history. They then
+	// wait until the read models are available.
 	Read bool
 	// Again, if set, is called with the reason before a request is repeated. Clients call it concurrently.
 	Again func(path string, took time.Duration, why error)
@@ -93,6 +93,7 @@ func (h *HTTP) AtLeast(n int64) error {
 	if got := h.Acknowledged(); got < n {
 		return fmt.Errorf("%d of %d commands were answered", got, n)
 	}
+
 	return nil
 }
 
@@ -115,6 +116,7 @@ func (h *HTTP) Run(ctx context.Context) (model.Shop, error) {
 			}
 		})
 	}
+
 	h.number(numbers)
 	close(numbers)
 	clients.Wait()
@@ -135,7 +137,13 @@ func (h *HTTP) number(to chan<- int) {
 // order sends all commands of one order.
 func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error) {
 	units, price := int64(1+n%3), int64(100+n)
-	o := model.Order{Customer: fmt.Sprintf("%s-buyer-%d", h.Name, n%7), Status: "shipped", Version: 4, Units: units, Cents: units * price}
+	o := model.Order{
+		Customer: fmt.Sprintf("%s-buyer-%d", h.Name, n%7),
+		Status:   "shipped",
+		Version:  4,
+		Units:    units,
+		Cents:    units * price,
+	}
 	place := fmt.Sprintf(`{"customer":%q,"lines":[{"sku":"cd","name":"Thing","quantity":%d,"price":{"amount":"%d.%02d","currency":"USD"}}]}`,
 		o.Customer, units, price/100, price%100)
 	position := ""
@@ -144,10 +152,13 @@ func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error)
 		if body == "" {
 			body = place
 		}
-		answer, err := h.send(ctx, http.MethodPost, "/v1/orders/"+id+"/"+s.command, body, fmt.Sprintf("Idempotency-Key: %s-%d", id, i))
+
+		answer, err := h.send(ctx, http.MethodPost, "/v1/orders/"+id+"/"+s.command, body,
+			fmt.Sprintf("Idempotency-Key: %s-%d", id, i))
 		if err != nil {
 			return o, err
 		}
+
 		h.acknowledged.Add(1)
 		var got struct {
 			Version int64
@@ -157,6 +168,7 @@ func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error)
 		if err := json.Unmarshal(answer.Body, &got); err != nil {
 			return o, fmt.Errorf("%s: %w: %s", s.command, err, answer)
 		}
+
 		want := http.StatusOK
 		if s.refused != "" {
 			want = http.StatusConflict
@@ -167,16 +179,19 @@ func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error)
 		if s.command == "pay" {
 			o.Day = got.State.PaidAt[:len("2026-01-31")]
 		}
+
 		position = answer.Header.Get("Cqrs-Position")
 	}
+
 	if !h.Read {
 		return o, nil
 	}
+
 	return o, h.read(ctx, id, n, position)
 }
 
-// read checks that the row, a search and the history have an order's last event, at one position. They take turns to be first,
-// because the others catch up meanwhile.
+// read checks that the row, a search and the history have an order's last event, at one position. They take turns to be
+// first, because the others catch up meanwhile.
 func (h *HTTP) read(ctx context.Context, id string, n int, position string) error {
 	row := fmt.Sprintf(`"id":%q,"version":4,`, id)
 	reads := []struct{ path, want string }{
@@ -194,6 +209,7 @@ func (h *HTTP) read(ctx context.Context, id string, n int, position string) erro
 			return fmt.Errorf("%s after the command at %s lacks %s: %s", r.path, position, r.want, a)
 		}
 	}
+
 	return nil
 }
 
@@ -203,6 +219,7 @@ func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a h
 		if ctx.Err() != nil {
 			return nil
 		}
+
 		began := time.Now()
 		a, err = harness.Ask(ctx, method, h.API+path, body, header, fmt.Sprintf("Prefer: wait=%d", cmp.Or(h.Wait, 5)))
 		switch {
@@ -218,12 +235,14 @@ func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a h
 			h.mu.Unlock()
 			return nil
 		}
+
 		if err == nil {
 			err = fmt.Errorf("no answer: %s", a)
 		}
 		if h.Again != nil {
 			h.Again(path, time.Since(began), err)
 		}
+
 		return err
 	})
 	return a, errors.Join(err, ctx.Err())

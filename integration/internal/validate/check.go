@@ -25,6 +25,7 @@ func (p *problems) add(format string, args ...any) {
 		p.more++
 		return
 	}
+
 	p.list = append(p.list, fmt.Errorf(format, args...))
 }
 
@@ -32,6 +33,7 @@ func (p *problems) join() error {
 	if p.more > 0 {
 		p.list = append(p.list, fmt.Errorf("… and %d more", p.more))
 	}
+
 	return errors.Join(p.list...)
 }
 
@@ -62,6 +64,7 @@ func (l *Log) Check() error {
 		c := &l.Commands[i]
 		commands[commandAt{c.Aggregate, c.Partition, c.Offset}] = c
 	}
+
 	events := l.checkEvents(p, commands)
 	l.checkOutcomes(p, commands, events)
 	return p.join()
@@ -80,60 +83,74 @@ func (l *Log) checkEvents(p *problems, commands map[commandAt]*Record) map[comma
 			p.add("%s: the event is not transactional", e)
 			continue
 		}
+
 		stream := streamOf{e.Aggregate, e.Key}
 		version, err := e.number("ce_streamversion")
 		if err != nil {
 			p.add("%w", err)
 			continue
 		}
+
 		if version != versions[stream]+1 {
 			p.add("%s: version %d follows %d", e, version, versions[stream])
 		}
+
 		versions[stream] = version
 		if want := fmt.Sprintf("%s/%d", e.Key, version); e.Headers["ce_id"] != want {
 			p.add("%s: its ID is %q, not %q", e, e.Headers["ce_id"], want)
 		}
+
 		if want := topology.PartitionOf(e.Key, l.partitions); e.Partition != want {
 			p.add("%s: it belongs on partition %d", e, want)
 		}
+
 		at, err := time.Parse(time.RFC3339Nano, e.Headers["ce_recordedtime"])
 		if err != nil || at.Before(recorded[stream]) {
 			p.add("%s: recorded at %q, after %v", e, e.Headers["ce_recordedtime"], recorded[stream])
 		}
+
 		recorded[stream] = at
 		offset, err := e.number("ce_commandoffset")
 		if err != nil {
 			p.add("%w", err)
 			continue
 		}
+
 		command := commandAt{e.Aggregate, e.Partition, offset}
 		c := commands[command]
 		if c == nil || c.Key != e.Key {
 			p.add("%s: its stream has no command at offset %d", e, offset)
 			continue
 		}
+
 		if id := commandID(c); e.Headers["ce_causationid"] != id {
 			p.add("%s: caused by %q, but the command at offset %d is %q", e, e.Headers["ce_causationid"], offset, id)
 		}
+
 		byID := commandOf{stream, commandID(c)}
 		if earlier, ok := cause[byID]; ok && earlier != command {
 			p.add("%s: command %q has events from both offset %d and %d", e, byID.commandID, earlier.offset, offset)
 		}
+
 		cause[byID] = command
 		partition := fmt.Sprintf("%s/%d", e.Aggregate, e.Partition)
-		if before, ok := last[partition]; ok && (before.offset > command.offset || before.offset == command.offset && ended(by[before])) {
+		if before, ok := last[partition]; ok &&
+			(before.offset > command.offset || before.offset == command.offset && ended(by[before])) {
 			p.add("%s: an event of command %d follows those of command %d", e, command.offset, before.offset)
 		} else if ok && before != command && !ended(by[before]) {
 			p.add("%s: the previous command, %d, has no event marked as last", e, before.offset)
 		}
+
 		last[partition] = command
 		by[command] = append(by[command], e)
 	}
+
 	for partition, command := range last {
 		if !ended(by[command]) {
 			p.add("%s: the last command, %d, has no event marked as last", partition, command.offset)
 		}
 	}
+
 	return by
 }
 
@@ -145,6 +162,7 @@ func commandID(c *Record) string {
 	if id := c.Headers["ce_id"]; id != "" {
 		return id
 	}
+
 	return fmt.Sprintf("%d-%d", c.Partition, c.Offset)
 }
 
@@ -157,6 +175,7 @@ func (l *Log) checkOutcomes(p *problems, commands map[commandAt]*Record, events 
 			p.add("%w", err)
 			continue
 		}
+
 		at := commandAt{o.Aggregate, o.Partition, offset}
 		c := commands[at]
 		switch {
@@ -167,12 +186,14 @@ func (l *Log) checkOutcomes(p *problems, commands map[commandAt]*Record, events 
 		case c == nil || c.Key != o.Key || commandID(c) != o.Headers["ce_causationid"]:
 			p.add("%s: an outcome of command %d, %q, which does not exist", o, offset, o.Headers["ce_causationid"])
 		}
+
 		seen[at] = true
 		var m cqrsflowv1.Outcome
 		if err := proto.Unmarshal(o.Value, &m); err != nil {
 			p.add("%s: %w", o, err)
 			continue
 		}
+
 		appended := events[at]
 		switch {
 		case m.Kind == cqrsflowv1.Outcome_KIND_UNSPECIFIED:
@@ -181,17 +202,22 @@ func (l *Log) checkOutcomes(p *problems, commands map[commandAt]*Record, events 
 			if len(appended) > 0 {
 				p.add("%s: the command was %v (replayed: %v) and has events", o, m.Kind, m.Replayed)
 			}
+
 			continue
 		case len(appended) != len(m.Events):
 			p.add("%s: the outcome names %d events, the log has %d", o, len(m.Events), len(appended))
 			continue
 		}
+
 		for i, e := range m.Events {
-			if got := fmt.Sprintf("%s/%d", o.Key, e.Sequence); appended[i].Headers["ce_id"] != got || appended[i].Headers["ce_type"] != e.Type {
-				p.add("%s: the outcome names %s %s, the log has %s %s", o, e.Type, got, appended[i].Headers["ce_type"], appended[i].Headers["ce_id"])
+			if got := fmt.Sprintf("%s/%d", o.Key, e.Sequence); appended[i].Headers["ce_id"] != got ||
+				appended[i].Headers["ce_type"] != e.Type {
+				p.add("%s: the outcome names %s %s, the log has %s %s",
+					o, e.Type, got, appended[i].Headers["ce_type"], appended[i].Headers["ce_id"])
 			}
 		}
 	}
+
 	for at, c := range commands {
 		if !seen[at] {
 			p.add("%s: the command %q has no outcome", c, commandID(c))

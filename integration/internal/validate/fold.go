@@ -22,6 +22,7 @@ func (l *Log) Shop() (model.Shop, error) {
 		if e.Aggregate != "order" {
 			continue
 		}
+
 		o := shop[e.Key]
 		o.Version++
 		switch e.Headers["ce_type"] {
@@ -30,11 +31,15 @@ func (l *Log) Shop() (model.Shop, error) {
 			if err := decode(e, &m); err != nil {
 				return nil, err
 			}
+
 			cents, err := Cents(m.GetTotal())
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", e, err)
 			}
-			o.Customer, o.Status, o.Cents = m.GetCustomer(), "placed", cents
+
+			o.Customer = m.GetCustomer()
+			o.Status = "placed"
+			o.Cents = cents
 			for _, line := range m.GetLines() {
 				o.Units += int64(line.GetQuantity())
 			}
@@ -43,11 +48,15 @@ func (l *Log) Shop() (model.Shop, error) {
 			if err := decode(e, &m); err != nil {
 				return nil, err
 			}
+
 			at, err := time.Parse(time.RFC3339Nano, e.Headers["ce_time"])
 			if err != nil || !m.GetPaidAt().AsTime().Equal(at) {
-				return nil, fmt.Errorf("%s: paid at %v, but its header has %q", e, m.GetPaidAt().AsTime(), e.Headers["ce_time"])
+				return nil, fmt.Errorf("%s: paid at %v, but its header has %q",
+					e, m.GetPaidAt().AsTime(), e.Headers["ce_time"])
 			}
-			o.Status, o.Day = "paid", at.UTC().Format(time.DateOnly)
+
+			o.Status = "paid"
+			o.Day = at.UTC().Format(time.DateOnly)
 		case "order.v1.OrderShipped":
 			o.Status = "shipped"
 		case "order.v1.OrderDelivered":
@@ -58,8 +67,10 @@ func (l *Log) Shop() (model.Shop, error) {
 		default:
 			return nil, fmt.Errorf("%s: %s is not expected here", e, e.Headers["ce_type"])
 		}
+
 		shop[e.Key] = o
 	}
+
 	return shop, nil
 }
 
@@ -72,26 +83,34 @@ func (l *Log) Customers() (map[string]model.Customer, error) {
 		if e.Aggregate != "customer" {
 			continue
 		}
+
 		var m customerv1.PurchaseRecorded
 		if err := decode(e, &m); err != nil {
 			return nil, err
 		}
+
 		if by, ok := orders[m.GetOrder()]; ok {
 			return nil, fmt.Errorf("%s: order %s was already recorded for %s", e, m.GetOrder(), by)
 		}
+
 		orders[m.GetOrder()] = e.Key
 		cents, err := Cents(m.GetTotal())
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", e, err)
 		}
+
 		day := m.GetPurchasedAt().AsTime().UTC().Format(time.DateOnly)
 		c, ok := out[e.Key]
 		if !ok {
 			c.First, c.Last = day, day
 		}
-		out[e.Key] = model.Customer{Orders: c.Orders + 1, Units: c.Units + int64(m.GetUnits()), Cents: c.Cents + cents,
-			First: min(c.First, day), Last: max(c.Last, day)}
+
+		out[e.Key] = model.Customer{
+			Orders: c.Orders + 1, Units: c.Units + int64(m.GetUnits()), Cents: c.Cents + cents,
+			First: min(c.First, day), Last: max(c.Last, day),
+		}
 	}
+
 	return out, nil
 }
 
@@ -99,9 +118,11 @@ func decode(r *Record, m proto.Message) error {
 	if ct := r.Headers["content-type"]; ct != "application/protobuf" {
 		return fmt.Errorf("%s: content type %q", r, ct)
 	}
+
 	if err := proto.Unmarshal(r.Value, m); err != nil {
 		return fmt.Errorf("%s: %w", r, err)
 	}
+
 	return nil
 }
 
@@ -113,5 +134,6 @@ func cents(amount, currency string) (int64, error) {
 	if currency != "USD" || len(fraction) > 2 || whole == "" {
 		return 0, fmt.Errorf("%q %q is not an amount of US dollars", amount, currency)
 	}
+
 	return strconv.ParseInt(whole+(fraction + "00")[:2], 10, 64)
 }

@@ -39,6 +39,7 @@ func (r *Record) number(header string) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%s: header %s is %q", r, header, r.Headers[header])
 	}
+
 	return n, nil
 }
 
@@ -57,6 +58,7 @@ func Ends(ctx context.Context, admin *kadm.Client, g harness.Target, topics ...s
 	for i, topic := range topics {
 		names[i] = g.Topic(topic)
 	}
+
 	listed, err := admin.ListEndOffsets(ctx, names...)
 	if err == nil {
 		err = listed.Error()
@@ -64,6 +66,7 @@ func Ends(ctx context.Context, admin *kadm.Client, g harness.Target, topics ...s
 	if err != nil {
 		return 0, err
 	}
+
 	listed.Each(func(o kadm.ListedOffset) { sum += o.Offset })
 	return sum, nil
 }
@@ -80,13 +83,21 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 	targets := map[string]target{}
 	var topics []string
 	for _, a := range Aggregates {
-		for name, into := range map[string]*[]Record{"commands": &l.Commands, "events": &l.Events, "outcomes": &l.Outcomes} {
+		for name, into := range map[string]*[]Record{
+			"commands": &l.Commands,
+			"events":   &l.Events,
+			"outcomes": &l.Outcomes,
+		} {
 			topic := g.Topic(a + "." + name)
-			targets[topic], topics = target{a, into}, append(topics, topic)
+			targets[topic] = target{a, into}
+			topics = append(topics, topic)
 		}
 	}
-	cl, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(g.Seeds()...), kgo.DisableClientMetrics()}, kgo.ConsumeTopics(topics...),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))
+
+	cl, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(g.Seeds()...), kgo.DisableClientMetrics()},
+		kgo.ConsumeTopics(topics...),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
+		kgo.FetchMaxWait(100*time.Millisecond))
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +109,7 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	left := map[string]map[int32]bool{}
 	ends.Each(func(o kadm.ListedOffset) {
 		l.partitions = max(l.partitions, o.Partition+1)
@@ -105,6 +117,7 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 			if left[o.Topic] == nil {
 				left[o.Topic] = map[int32]bool{}
 			}
+
 			left[o.Topic][o.Partition] = true
 		}
 	})
@@ -113,15 +126,18 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("read the log, partitions left: %v: %w", left, err)
 		}
+
 		if err := fetches.Err(); err != nil {
 			return nil, err
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) {
 			end, _ := ends.Lookup(r.Topic, r.Partition)
 			if r.Offset < end.Offset && !r.Attrs.IsControl() {
 				to := targets[r.Topic]
 				*to.into = append(*to.into, record(to.aggregate, r))
 			}
+
 			if r.Offset >= end.Offset-1 { // on transactional topics, the last one is a marker
 				delete(left[r.Topic], r.Partition)
 				if len(left[r.Topic]) == 0 {
@@ -130,14 +146,18 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 			}
 		})
 	}
+
 	return l, nil
 }
 
 func record(aggregate string, r *kgo.Record) Record {
-	out := Record{Aggregate: aggregate, Partition: r.Partition, Offset: r.Offset, Key: string(r.Key), Value: r.Value,
-		Headers: make(map[string]string, len(r.Headers)), Transactional: r.Attrs.IsTransactional()}
+	out := Record{
+		Aggregate: aggregate, Partition: r.Partition, Offset: r.Offset, Key: string(r.Key), Value: r.Value,
+		Headers: make(map[string]string, len(r.Headers)), Transactional: r.Attrs.IsTransactional(),
+	}
 	for _, h := range r.Headers {
 		out.Headers[h.Key] = string(h.Value)
 	}
+
 	return out
 }

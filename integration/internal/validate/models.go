@@ -22,6 +22,7 @@ func Everything(ctx context.Context, g harness.Target, want model.Shop) error {
 	if err != nil {
 		return err
 	}
+
 	var all []error
 	part := func(name string, err error) {
 		if err != nil {
@@ -56,6 +57,7 @@ func differ[V comparable](want, got map[string]V) error {
 			p.add("%s is %+v, want %+v", k, g, w)
 		}
 	}
+
 	return p.join()
 }
 
@@ -73,11 +75,14 @@ func rows[V any](ctx context.Context, c *pgx.Conn, sql string, scan func(*V) []a
 		if err := found.Scan(append([]any{&key}, scan(&v)...)...); err != nil {
 			return nil, err
 		}
+
 		if _, ok := out[key]; ok {
 			return nil, fmt.Errorf("%s exists twice", key)
 		}
+
 		out[key] = v
 	}
+
 	return out, found.Err()
 }
 
@@ -95,7 +100,8 @@ func SQL(ctx context.Context, g harness.Target, want model.Shop) error {
 		return []any{&o.Customer, &o.Status, &o.Version, &o.Units, &o.Cents, &o.Day}
 	})
 	all := []error{err, differ(want, orders)}
-	customers, err := rows(ctx, c, `SELECT id, orders::bigint, units::bigint, (100 * spent)::bigint, to_char(first_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD'),
+	customers, err := rows(ctx, c,
+		`SELECT id, orders::bigint, units::bigint, (100 * spent)::bigint, to_char(first_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD'),
 		to_char(last_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD') FROM customers WHERE spent_currency = 'USD'`,
 		func(c *model.Customer) []any { return []any{&c.Orders, &c.Units, &c.Cents, &c.First, &c.Last} })
 	all = append(all, err, differ(want.Customers(), customers))
@@ -125,26 +131,33 @@ func (l *Log) history(ctx context.Context, g harness.Target) error {
 		if err != nil {
 			return err
 		}
+
 		want[e.Aggregate+"/"+e.Headers["ce_id"]] = place{e.Headers["ce_type"], e.Partition, e.Offset, command}
 	}
-	got, err := rows(ctx, c, `SELECT aggregate || '/' || stream || '/' || version, type, partition, event_offset, command_offset FROM history_events WHERE aggregate IN ('order', 'customer')`,
+
+	got, err := rows(ctx, c,
+		`SELECT aggregate || '/' || stream || '/' || version, type, partition, event_offset, command_offset FROM history_events WHERE aggregate IN ('order', 'customer')`,
 		func(p *place) []any { return []any{&p.Type, &p.Partition, &p.Offset, &p.Command} })
 	all := []error{err, differ(want, got)}
 	outcomes := map[string]string{}
 	for i := range l.Outcomes {
 		o := &l.Outcomes[i]
-		outcomes[fmt.Sprintf("%s/%d@%s", o.Aggregate, o.Partition, o.Headers["ce_commandoffset"])] = o.Headers["ce_causationid"]
+		outcomes[fmt.Sprintf("%s/%d@%s", o.Aggregate, o.Partition,
+			o.Headers["ce_commandoffset"])] = o.Headers["ce_causationid"]
 	}
+
 	// Only the log has the number of outcomes, so Complete cannot wait for them.
 	err = harness.Until(30*time.Second, func() error {
-		there, err := rows(ctx, c, `SELECT aggregate || '/' || partition || '@' || command_offset, command_id FROM history_outcomes WHERE aggregate IN ('order', 'customer')`,
+		there, err := rows(ctx, c,
+			`SELECT aggregate || '/' || partition || '@' || command_offset, command_id FROM history_outcomes WHERE aggregate IN ('order', 'customer')`,
 			func(id *string) []any { return []any{id} })
 		return errors.Join(err, differ(outcomes, there))
 	})
 	return errors.Join(append(all, err)...)
 }
 
-// everyOrder is a search that finds every order of the tests: what they sell is a "cd", or its customer is called cdnow.
+// everyOrder is a search that finds every order of the tests: what they sell is a "cd", or its customer is called
+// cdnow.
 const everyOrder = "cd"
 
 // Search compares all orders that a search finds, page by page, with the expected ones.
@@ -167,26 +180,33 @@ func Search(ctx context.Context, g harness.Target, want model.Shop) error {
 		if err := g.Get(ctx, path, func(b []byte) error { return json.Unmarshal(b, &page) }); err != nil {
 			return err
 		}
+
 		for _, found := range page.Items {
 			total, err := cents(found.Total.Amount, found.Total.Currency)
 			if err != nil {
 				return fmt.Errorf("order %s: %w", found.ID, err)
 			}
+
 			o := model.Order{Customer: found.Customer, Status: found.Status, Version: found.Version, Cents: total}
 			for _, line := range found.Lines {
 				o.Units += line.Quantity
 			}
+
 			if found.PaidAt != "" {
 				o.Day = found.PaidAt[:len("1997-01-31")]
 			}
+
 			if _, ok := got[found.ID]; ok {
 				return fmt.Errorf("order %s is on two pages", found.ID)
 			}
+
 			got[found.ID] = o
 		}
+
 		if page.Cursor == "" {
 			return differ(want, got)
 		}
+
 		path = harness.Query("/v1/orders", append(query, "cursor", page.Cursor)...)
 	}
 }
@@ -207,6 +227,7 @@ func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 		if n != want {
 			return fmt.Errorf("%s: %d of %d", what, n, want)
 		}
+
 		return nil
 	}
 	var versions, paid int64
@@ -216,14 +237,17 @@ func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 			paid++
 		}
 	}
+
 	err = errors.Join(
 		sum("versions of orders", `SELECT coalesce(sum(version), 0)::bigint FROM orders`, versions),
 		sum("orders of customers", `SELECT coalesce(sum(orders), 0)::bigint FROM customers`, paid),
 		sum("orders of days", `SELECT coalesce(sum(orders), 0)::bigint FROM daily_sales`, paid),
-		sum("events in history", `SELECT count(*) FROM history_events WHERE aggregate IN ('order', 'customer')`, versions+paid))
+		sum("events in history", `SELECT count(*) FROM history_events WHERE aggregate IN ('order', 'customer')`,
+			versions+paid))
 	if err != nil {
 		return err
 	}
+
 	var found struct {
 		Facets struct {
 			Status []struct {
@@ -232,23 +256,31 @@ func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 			}
 		}
 	}
-	if err := g.Get(ctx, harness.Query("/v1/orders", "q", everyOrder, "facets", "status", "limit", "1"), func(b []byte) error { return json.Unmarshal(b, &found) }); err != nil {
+	if err := g.Get(ctx, harness.Query("/v1/orders", "q", everyOrder, "facets", "status", "limit", "1"),
+		func(b []byte) error {
+			return json.Unmarshal(b, &found)
+		}); err != nil {
 		return err
 	}
+
 	got := map[string]int64{}
 	for _, f := range found.Facets.Status {
 		got[f.Value] = f.Count
 	}
+
 	if all := statuses(want); !maps.Equal(got, all) {
 		return fmt.Errorf("a search counts %v, want %v", got, all)
 	}
+
 	var sales Sales
 	if err := g.Get(ctx, "/v1/sales/daily", func(b []byte) error { return json.Unmarshal(b, &sales) }); err != nil {
 		return err
 	}
+
 	if n := sales.Orders(); n != paid {
 		return fmt.Errorf("the API's daily sales have %d orders, want %d", n, paid)
 	}
+
 	return nil
 }
 
@@ -260,6 +292,7 @@ func (s *Sales) Orders() (n int64) {
 	for _, day := range s.Items {
 		n += day.Orders
 	}
+
 	return n
 }
 
@@ -268,5 +301,6 @@ func statuses(s model.Shop) map[string]int64 {
 	for _, o := range s {
 		out[o.Status]++
 	}
+
 	return out
 }

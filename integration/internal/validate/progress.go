@@ -24,11 +24,13 @@ func NewProgress(ctx context.Context, s *harness.System, admin *kadm.Client) (*P
 	if err != nil {
 		return nil, err
 	}
+
 	cfg.ConnConfig.RuntimeParams["search_path"] = s.SearchPath()
 	sql, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	return &Progress{target: s.Target, admin: admin, sql: sql}, nil
 }
 
@@ -59,6 +61,7 @@ func (p *Progress) Group(ctx context.Context, group string) (n int64, err error)
 	if err != nil {
 		return 0, err
 	}
+
 	offsets.Each(func(o kadm.OffsetResponse) { n += max(0, o.At) })
 	return n, nil
 }

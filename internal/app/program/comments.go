@@ -14,22 +14,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// readComments adds the comments of the messages, fields and enums in all .proto files to into, by full name. Generated code
-// has them only as Go comments.
+// readComments adds the comments of the messages, fields and enums in all .proto files to into, by full name. Generated
+// code has them only as Go comments.
 func readComments(files fs.FS, into map[string]string) error {
 	err := fs.WalkDir(files, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || path.Ext(name) != ".proto" {
 			return err
 		}
+
 		text, err := fs.ReadFile(files, name)
 		if err != nil {
 			return err
 		}
+
 		return readFile(name, text, into)
 	})
 	if err != nil {
 		return fmt.Errorf("%w: cqrsflow.Schema: %w", event.ErrConfig, err)
 	}
+
 	return nil
 }
 
@@ -38,16 +41,19 @@ func readFile(name string, text []byte, into map[string]string) error {
 	if err != nil {
 		return err
 	}
+
 	scope := ""
 	for _, d := range file.Decls {
 		if p, ok := d.(*ast.PackageNode); ok {
 			scope = string(p.Name.AsIdentifier())
 		}
 	}
+
 	r := comments{file, into}
 	for _, d := range file.Decls {
 		r.read(d, scope)
 	}
+
 	return checkGenerated(name, scope, text)
 }
 
@@ -84,13 +90,16 @@ func (r comments) note(n ast.Node, scope, name string) string {
 		text := above.Index(i).RawText()
 		text = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(text, "//"), "/*"), "*/")
 		for line := range strings.Lines(text) {
-			if line = strings.Trim(line, " \t\r\n*"); line != "" {
+			line = strings.Trim(line, " \t\r\n*")
+			if line != "" {
 				lines = append(lines, line)
 			}
 		}
 	}
+
 	if len(lines) > 0 {
 		r.into[full] = strings.Join(lines, " ")
 	}
+
 	return full
 }

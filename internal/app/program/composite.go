@@ -9,24 +9,31 @@ func (r *resolver) composite(p Part) error {
 	if p.Composite == nil {
 		return nil
 	}
+
 	c := *p.Composite
 	segments, err := segmentsOf(c.Path, "composite route")
 	if err != nil {
 		return err
 	}
+
 	if err := c.Check(); err != nil {
 		return bad("%w", err)
 	}
+
 	for _, taken := range append(r.set.Paths(), r.answered...) {
-		if !strings.HasSuffix(taken, "{command}") && overlap(strings.Split(taken, "/"), segments) { // commands are sent with POST
+		// commands are sent with POST
+		if !strings.HasSuffix(taken, "{command}") && overlap(strings.Split(taken, "/"), segments) {
 			return bad("the composite route %s needs another path: %s could answer the same request", c.Path, taken)
 		}
 	}
+
 	for _, other := range r.set.Composites {
 		if overlap(strings.Split(other.Path, "/"), segments) {
-			return bad("the composite routes %s and %s could both answer the same request: change one of the paths", other.Path, c.Path)
+			return bad("the composite routes %s and %s could both answer the same request: change one of the paths",
+				other.Path, c.Path)
 		}
 	}
+
 	r.set.Composites = append(r.set.Composites, c)
 	return nil
 }

@@ -30,15 +30,18 @@ func sources(types []*aggregates.Type, events []string) (out map[string][]string
 				unclear = append(unclear, recorded)
 			}
 		}
+
 		if len(wanted) > 0 {
 			out[t.Log()] = slices.Concat(out[t.Log()], wanted, unclear)
 		}
 	}
+
 	for _, name := range events {
 		if !found[name] {
 			return nil, name + ", " + absent(types, name)
 		}
 	}
+
 	return out, ""
 }
 
@@ -49,16 +52,25 @@ func absent(types []*aggregates.Type, name string) string {
 			return "an old type that functions receive as " + cmp.Or(decoded(t, name), "another one, or not at all")
 		}
 	}
+
 	return "which no aggregate registers"
 }
 
 // decoded returns the type to which the codec decodes an empty event of a recorded type, or "" if it cannot decode
 // that, as when an upcaster requires a field.
 func decoded(t *aggregates.Type, recorded string) string {
-	body, err := t.Codec.DecodeEvent(&event.Envelope{Aggregate: t.Name, Stream: "s", Version: 1, Type: recorded, ContentType: schemas.ContentTypeProtobuf, Time: time.Unix(0, 0)})
+	body, err := t.Codec.DecodeEvent(&event.Envelope{
+		Aggregate:   t.Name,
+		Stream:      "s",
+		Version:     1,
+		Type:        recorded,
+		ContentType: schemas.ContentTypeProtobuf,
+		Time:        time.Unix(0, 0),
+	})
 	m, ok := body.(proto.Message)
 	if err != nil || !ok {
 		return ""
 	}
+
 	return schemas.Name(m)
 }

@@ -21,13 +21,19 @@ func TestSourcesOfWhatCannotBeTold(t *testing.T) {
 		if m.(*orderv1.OrderCancelled).GetReason() == "" {
 			return nil, errors.New("no reason")
 		}
+
 		return &orderv1.OrderPaid{}, nil
 	})
 	typ := *order
-	typ.Codec = aggregates.Protobuf{Events: aggregates.NewRegistry(old, aggregates.Current(&orderv1.OrderPaid{}), aggregates.Current(&orderv1.OrderShipped{}))}
+	typ.Codec = aggregates.Protobuf{
+		Events: aggregates.NewRegistry(old, aggregates.Current(&orderv1.OrderPaid{}),
+			aggregates.Current(&orderv1.OrderShipped{})),
+	}
 	typ.Events = []string{"order.v1.OrderCancelled", "order.v1.OrderPaid", "order.v1.OrderShipped"}
 	got, missing := sources([]*aggregates.Type{&typ}, []string{"order.v1.OrderPaid"})
-	if diff := cmp.Diff(map[string][]string{"order": {"order.v1.OrderPaid", "order.v1.OrderCancelled"}}, got); diff != "" || missing != "" {
+	if diff := cmp.Diff(map[string][]string{
+		"order": {"order.v1.OrderPaid", "order.v1.OrderCancelled"},
+	}, got); diff != "" || missing != "" {
 		t.Error(diff, missing)
 	}
 }

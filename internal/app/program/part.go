@@ -1,5 +1,5 @@
-// Package program connects what a program consists of: cqrsflow's own parts, and the aggregate types, lists, read models,
-// reactors, subscribers and queries that are added.
+// Package program connects what a program consists of: cqrsflow's own parts, and the aggregate types, lists, read
+// models, reactors, subscribers and queries that are added.
 package program
 
 import (

@@ -74,15 +74,19 @@ func (s *Set) Models() []readstore.Model {
 		for _, name := range p.Aggregates {
 			m.Aggregates = append(m.Aggregates, aggregates.LogOf(s.Logs, name).Name)
 		}
+
 		out = append(out, m)
 	}
+
 	return out
 }
 
 // tenanted reports whether any of these aggregate types or boundaries has tenants. None stands for all.
 func (s *Set) tenanted(names []string) bool {
 	return slices.ContainsFunc(s.Logs, func(log *aggregates.Type) bool {
-		return log.Tenanted && (len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return aggregates.LogOf(s.Logs, name) == log }))
+		return log.Tenanted && (len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
+			return aggregates.LogOf(s.Logs, name) == log
+		}))
 	})
 }
 
@@ -92,6 +96,7 @@ func (s *Set) Layouts() map[string]topology.Layout {
 	for _, log := range s.Logs {
 		out[log.Name] = topology.Layout{Tenants: log.Tenanted, Members: namesOf(log.Members)}
 	}
+
 	return out
 }
 
@@ -101,6 +106,7 @@ func (s *Set) ReadModels() []postgres.Projection {
 	for _, l := range s.Lists {
 		out = append(out, states.Projection(l))
 	}
+
 	return append(out, s.Projections...)
 }
 
@@ -110,15 +116,19 @@ func (s *Set) Paths() []string {
 	for _, l := range s.Lists {
 		out = append(out, "/v1/"+l.Type.Plural, "/v1/"+l.Type.Plural+"/{id}")
 	}
+
 	for _, q := range s.Queries {
 		out = append(out, q.Path)
 	}
+
 	return out
 }
 
 // Open returns the aggregate types whose streams are open to every caller of the API.
 func (s *Set) Open() []*aggregates.Type {
-	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool { return slices.Contains(s.Closed, t) })
+	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool {
+		return slices.Contains(s.Closed, t)
+	})
 }
 
 // Names returns the names of the logs, as topology.New takes them.
@@ -135,6 +145,7 @@ func (s *Set) CheckRules() error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -145,6 +156,7 @@ func namesOf(types []*aggregates.Type) (names []string) {
 	for _, t := range types {
 		names = append(names, t.Name)
 	}
+
 	return names
 }
 
@@ -157,6 +169,7 @@ func ByName(types []*aggregates.Type) map[string]*aggregates.Type {
 	for _, t := range types {
 		out[t.Name] = t
 	}
+
 	return out
 }
 
@@ -167,6 +180,7 @@ func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
 			return t, true
 		}
 	}
+
 	return nil, false
 }
 
@@ -181,7 +195,8 @@ type Built struct {
 // New returns the program with the parts that it adds. Their order does not matter. Errors wrap event.ErrConfig, and
 // explain which part is wrong and how to correct it.
 func New(b Built, parts ...Part) (*Set, error) {
-	types, parts := slices.Clone(b.Types), slices.Clone(parts)
+	types := slices.Clone(b.Types)
+	parts = slices.Clone(parts)
 	tenants := slices.ContainsFunc(parts, func(p Part) bool { return p.Tenants })
 	for i, p := range parts {
 		if p.Err != nil {
@@ -190,37 +205,48 @@ func New(b Built, parts ...Part) (*Set, error) {
 		if p.Type == nil {
 			continue
 		}
+
 		if err := free(types, p.Type); err != nil {
 			return nil, err
 		}
+
 		if usedBy(b.Paths, p.Type.Plural) {
-			return nil, bad("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s", p.Type.Name, p.Type.Plural, p.Type.Plural)
+			return nil, bad("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s",
+				p.Type.Name, p.Type.Plural, p.Type.Plural)
 		}
+
 		if err := checkFields(p.Type.Viewed().ProtoReflect().Descriptor()); err != nil {
 			return nil, err
 		}
+
 		if tenants && !p.Type.Shared { // the same aggregate may be in another program, too
 			parts[i].Type = new(*p.Type)
 			parts[i].Type.Tenanted = true
 		}
+
 		types = append(types, parts[i].Type)
 	}
+
 	set, err := resolve(b, types, parts)
 	if err != nil {
 		return nil, err
 	}
+
 	set.Tenants = tenants
 	return &set, nil
 }
 
-// checkFields returns an error if what the outside sees of a state has a field with a name that answers need for the stream.
+// checkFields returns an error if what the outside sees of a state has a field with a name that answers need for the
+// stream.
 func checkFields(view protoreflect.MessageDescriptor) error {
 	for _, name := range []string{"id", "version"} {
 		if view.Fields().ByJSONName(name) != nil {
-			return bad("%s has a field %q, but answers have the stream's %s under this name: give the field another one in JSON, such as [json_name = \"own%s\"], or leave it out with decider.View",
+			return bad("%s has a field %q, but answers have the stream's %s under this name: give the field another "+
+				"one in JSON, such as [json_name = \"own%s\"], or leave it out with decider.View",
 				view.FullName(), name, name, strings.ToUpper(name[:1])+name[1:])
 		}
 	}
+
 	return nil
 }
 
@@ -229,9 +255,12 @@ func free(types []*aggregates.Type, t *aggregates.Type) error {
 	for _, other := range types {
 		for _, name := range []string{t.Name, t.Plural} {
 			if name == other.Name || name == other.Plural {
-				return bad("the aggregate types %s (%s) and %s (%s) cannot both be called %q: rename the one that you add", other.Name, other.Plural, t.Name, t.Plural, name)
+				return bad(
+					"the aggregate types %s (%s) and %s (%s) cannot both be called %q: rename the one that you add",
+					other.Name, other.Plural, t.Name, t.Plural, name)
 			}
 		}
 	}
+
 	return nil
 }

@@ -52,7 +52,11 @@ func shipping() reactor.Spec {
 }
 
 func ask(path, model string) readstore.Operation {
-	return readstore.OperationOf(query.Spec[int]{Path: path, Model: model, Handle: func(context.Context, *query.Request) (int, error) { return 1, nil }})
+	return readstore.OperationOf(query.Spec[int]{
+		Path:   path,
+		Model:  model,
+		Handle: func(context.Context, *query.Request) (int, error) { return 1, nil },
+	})
 }
 
 func withList(t *aggregates.Type, fields ...string) Part {
@@ -61,28 +65,52 @@ func withList(t *aggregates.Type, fields ...string) Part {
 
 func TestResolve(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
-	model, react, q, listed := notes(), shipping(), ask("/v1/notes/{order}", "notes"), ask("/v1/latest", "orders")
-	s, err := resolve(Built{}, shoptest.Types(), []Part{{Query: &q}, {Query: &listed}, {ReadModel: &model}, {Reactor: &react},
-		withList(order, "status"), {Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}}, {Projection: &postgres.Projection{Model: claims{sales.Daily.Model()}, Aggregates: []string{"order"}}}})
+	model := notes()
+	react := shipping()
+	q := ask("/v1/notes/{order}", "notes")
+	listed := ask("/v1/latest", "orders")
+	s, err := resolve(Built{}, shoptest.Types(), []Part{
+		{Query: &q},
+		{Query: &listed},
+		{ReadModel: &model},
+		{Reactor: &react},
+		withList(order, "status"),
+		{Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}},
+		{Projection: &postgres.Projection{Model: claims{sales.Daily.Model()}, Aggregates: []string{"order"}}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p := s.Projections[0]; !slices.Equal(p.Aggregates, []string{"customer", "order"}) || !slices.Equal(p.Wants["order"], []string{"order.v1.OrderAnnotated", "order.v2.OrderAnnotated"}) {
+
+	if p := s.Projections[0]; !slices.Equal(p.Aggregates, []string{"customer", "order"}) ||
+		!slices.Equal(p.Wants["order"], []string{"order.v1.OrderAnnotated", "order.v2.OrderAnnotated"}) {
 		t.Errorf("the read model reads %v", p.Wants)
 	}
-	if r := s.Reactors[0].Configure(reactors.Config{}); !slices.Equal(r.Targets, []string{"order"}) || !slices.Equal(r.Wants["order"], []string{"order.v1.OrderPaid"}) {
+
+	if r := s.Reactors[0].Configure(reactors.Config{}); !slices.Equal(r.Targets, []string{"order"}) ||
+		!slices.Equal(r.Wants["order"], []string{"order.v1.OrderPaid"}) {
 		t.Errorf("the reactor reads %v and sends to %v", r.Wants, r.Targets)
 	}
+
 	if a := s.Queries[0]; a.Action != "notes.read" || !slices.Equal(a.Reads.Aggregates, []string{"customer", "order"}) {
 		t.Errorf("the query is %+v", a)
 	}
+
 	if a := s.Queries[1]; a.Action != "orders.read" {
 		t.Errorf("the query of a list is %+v", a)
 	}
+
 	if n := len(s.ReadModels()); n != 3 || len(s.Models()) != 3 {
 		t.Errorf("there are %d read models", n)
 	}
-	if diff := cmp.Diff(map[string]string{"a.v1.Open": "Opens it. In two lines.", "a.v1.Open.why": "Why.", "a.v1.Open.Part.n": "A number.", "a.v1.Open.one": "One.", "a.v1.Kind": "A kind."}, s.Comments); diff != "" {
+
+	if diff := cmp.Diff(map[string]string{
+		"a.v1.Open":        "Opens it. In two lines.",
+		"a.v1.Open.why":    "Why.",
+		"a.v1.Open.Part.n": "A number.",
+		"a.v1.Open.one":    "One.",
+		"a.v1.Kind":        "A kind.",
+	}, s.Comments); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -130,42 +158,119 @@ func TestMistakes(t *testing.T) {
 	nobody := postgres.Projection{Model: sales.Daily.Model(), Aggregates: []string{"tikcet"}}
 	empty := readstore.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
-		`the list of orders: order.v1.OrderState has no field "colour"`:                        {withList(order, "colour")},
-		`add cqrsflow.List("placedAt")`:                                                        {{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
-		`the deadline placedAt of orders must be a field of their list`:                        {{Type: order, Options: listing.Options{List: []string{}}, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}}},
-		`the deadline status of orders must be a google.protobuf.Timestamp`:                    {{Type: order, Options: listing.Options{List: []string{"status"}}, Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}}}}},
-		`sends order.v1.OrderPaid, which is not one of their commands`:                         {{Type: order, Options: listing.Options{List: []string{"placedAt"}}, Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}}}}},
-		`the read model "orders" needs another name: it is the plural of order`:                {model(func(m *postgres.Spec) { m.Name = "orders" })},
+		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
+			"colour")},
+		`add cqrsflow.List("placedAt")`: {
+			{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}},
+		},
+		`the deadline placedAt of orders must be a field of their list`: {
+			{
+				Type:      order,
+				Options:   listing.Options{List: []string{}},
+				Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}},
+			},
+		},
+		`the deadline status of orders must be a google.protobuf.Timestamp`: {
+			{
+				Type:      order,
+				Options:   listing.Options{List: []string{"status"}},
+				Deadlines: []Deadline{{"status", &orderv1.CancelOrder{}}},
+			},
+		},
+		`sends order.v1.OrderPaid, which is not one of their commands`: {
+			{
+				Type:      order,
+				Options:   listing.Options{List: []string{"placedAt"}},
+				Deadlines: []Deadline{{"placedAt", &orderv1.OrderPaid{}}},
+			},
+		},
+		`the read model "orders" needs another name: it is the plural of order`: {
+			model(func(m *postgres.Spec) { m.Name = "orders" }),
+		},
 		`the read model "notes" needs another name: a read model of this program has this one`: {fine, fine},
-		`the read model "customers" needs another name: it is the plural`:                      {model(func(m *postgres.Spec) { m.Name = "customers" })},
-		`the read model "claims" needs another name: a read model of cqrsflow`:                 {model(func(m *postgres.Spec) { m.Name = "claims" })},
-		`cannot both have the view "daily_sales"`:                                              {model(func(m *postgres.Spec) { m.Views = map[string]string{"daily_sales": "notes"} })},
-		`schema version is 0; it must be 1 or more`:                                            {model(func(m *postgres.Spec) { m.SchemaVersion = 0 })},
-		`it has no migrations`:                {model(func(m *postgres.Spec) { m.Migrations = nil })},
-		`use fs.Sub to select a subdirectory`: {model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} })},
-		`reads no events`:                     {model(func(m *postgres.Spec) { m.On = nil })},
-		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`:               {model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" })},
+		`the read model "customers" needs another name: it is the plural`: {
+			model(func(m *postgres.Spec) { m.Name = "customers" }),
+		},
+		`the read model "claims" needs another name: a read model of cqrsflow`: {
+			model(func(m *postgres.Spec) { m.Name = "claims" }),
+		},
+		`cannot both have the view "daily_sales"`: {
+			model(func(m *postgres.Spec) { m.Views = map[string]string{"daily_sales": "notes"} }),
+		},
+		`schema version is 0; it must be 1 or more`: {
+			model(func(m *postgres.Spec) { m.SchemaVersion = 0 }),
+		},
+		`it has no migrations`: {model(func(m *postgres.Spec) { m.Migrations = nil })},
+		`use fs.Sub to select a subdirectory`: {
+			model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} }),
+		},
+		`reads no events`: {model(func(m *postgres.Spec) { m.On = nil })},
+		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`: {
+			model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" }),
+		},
 		`reads the aggregate type "tikcet", which is not registered; registered are order, customer`: {{Projection: &nobody}},
-		`the reactor "shipping" needs another name: a reactor of this program`:                       {react(func(*reactor.Spec) {}), react(func(*reactor.Spec) {})},
-		`the reactor "notes" needs another name: a read model of this program has this one`:          {fine, react(func(r *reactor.Spec) { r.Name = "notes" })},
-		`the reactor "purchases" needs another name: cqrsflow`:                                       {react(func(r *reactor.Spec) { r.Name = "purchases" })},
-		`reactor "Ship": Name is "Ship"; it must be lower case`:                                      {react(func(r *reactor.Spec) { r.Name = "Ship" })},
-		`sends order.v1.OrderPaid, a command that no aggregate registers`:                            {react(func(r *reactor.Spec) { r.On[0].Command = "order.v1.OrderPaid" })},
-		`an old type that functions receive as order.v2.OrderAnnotated`:                              {model(func(m *postgres.Spec) { m.On[0].Event = "order.v1.OrderAnnotated" })},
-		`reacts to events of the type order.v1.PayOrder, which no aggregate registers`:               {react(func(r *reactor.Spec) { r.On[0].Event = "order.v1.PayOrder" })},
+		`the reactor "shipping" needs another name: a reactor of this program`: {
+			react(func(*reactor.Spec) {}),
+			react(func(*reactor.Spec) {}),
+		},
+		`the reactor "notes" needs another name: a read model of this program has this one`: {
+			fine,
+			react(func(r *reactor.Spec) { r.Name = "notes" }),
+		},
+		`the reactor "purchases" needs another name: cqrsflow`: {
+			react(func(r *reactor.Spec) { r.Name = "purchases" }),
+		},
+		`reactor "Ship": Name is "Ship"; it must be lower case`: {react(func(r *reactor.Spec) {
+			r.Name = "Ship"
+		})},
+		`sends order.v1.OrderPaid, a command that no aggregate registers`: {
+			react(func(r *reactor.Spec) { r.On[0].Command = "order.v1.OrderPaid" }),
+		},
+		`an old type that functions receive as order.v2.OrderAnnotated`: {
+			model(func(m *postgres.Spec) { m.On[0].Event = "order.v1.OrderAnnotated" }),
+		},
+		`reacts to events of the type order.v1.PayOrder, which no aggregate registers`: {
+			react(func(r *reactor.Spec) { r.On[0].Event = "order.v1.PayOrder" }),
+		},
 		`Wants is empty`: {react(func(r *reactor.Spec) { r.On = nil })},
-		`reads the read model "nots", which this program does not add; it adds notes`: {fine, asked("/v1/notes", "nots")},
-		`which this program does not add; it adds none`:                               {asked("/v1/notes", "notes")},
-		`the path "/notes" of a query must begin with /v1/`:                           {fine, asked("/notes", "notes")},
-		`needs another first word: cqrsflow already uses /v1/orders`:                  {fine, asked("/v1/orders/notes", "notes")},
-		`needs another first word: cqrsflow already uses /v1/users`:                   {fine, asked("/v1/users", "notes")},
-		`has the segment "{Order}"`:                                                   {fine, asked("/v1/notes/{Order}", "notes")},
-		`/v1/notes/{id} and /v1/notes/{order} could both answer the same request`:     {fine, asked("/v1/notes/{id}", "notes"), asked("/v1/notes/{order}", "notes")},
-		`/v1/notes/{id} and /v1/notes/late could both answer the same request`:        {fine, asked("/v1/notes/{id}", "notes"), asked("/v1/notes/late", "notes")},
-		`the query /v1/notes has no Handle`:                                           {fine, {Query: &empty}},
-		`cqrsflow.Schema: b.proto:1`:                                                  {{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}}},
+		`reads the read model "nots", which this program does not add; it adds notes`: {
+			fine,
+			asked("/v1/notes", "nots"),
+		},
+		`which this program does not add; it adds none`:     {asked("/v1/notes", "notes")},
+		`the path "/notes" of a query must begin with /v1/`: {fine, asked("/notes", "notes")},
+		`needs another first word: cqrsflow already uses /v1/orders`: {
+			fine,
+			asked("/v1/orders/notes", "notes"),
+		},
+		`needs another first word: cqrsflow already uses /v1/users`: {
+			fine,
+			asked("/v1/users", "notes"),
+		},
+		`has the segment "{Order}"`: {
+			fine,
+			asked("/v1/notes/{Order}", "notes"),
+		},
+		`/v1/notes/{id} and /v1/notes/{order} could both answer the same request`: {
+			fine,
+			asked("/v1/notes/{id}", "notes"),
+			asked("/v1/notes/{order}", "notes"),
+		},
+		`/v1/notes/{id} and /v1/notes/late could both answer the same request`: {
+			fine,
+			asked("/v1/notes/{id}", "notes"),
+			asked("/v1/notes/late", "notes"),
+		},
+		`the query /v1/notes has no Handle`: {fine, {Query: &empty}},
+		`cqrsflow.Schema: b.proto:1`: {
+			{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}},
+		},
 	} {
-		_, err := resolve(Built{Projections: []postgres.Projection{{Model: sales.Daily.Model()}, {Model: claims{sales.Daily.Model()}}}, Others: []string{"purchases"}, Paths: []string{"/v1/users/{id}"}}, shoptest.Types(), parts)
+		_, err := resolve(Built{
+			Projections: []postgres.Projection{{Model: sales.Daily.Model()}, {Model: claims{sales.Daily.Model()}}},
+			Others:      []string{"purchases"},
+			Paths:       []string{"/v1/users/{id}"},
+		}, shoptest.Types(), parts)
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nlacks %s", err, want)
 		}
@@ -180,6 +285,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 		for _, command := range commands {
 			part.Deadlines = append(part.Deadlines, Deadline{Field: "placedAt", Command: command})
 		}
+
 		return part
 	}
 	twin := *order
@@ -229,28 +335,38 @@ func named(name, plural string) *aggregates.Type {
 func TestTypesAreAdded(t *testing.T) {
 	b := Built{Types: shoptest.Types(), Paths: []string{"/v1/{aggregates}/{id}", "/v1/events"}}
 	for _, types := range [][]*aggregates.Type{
-		{named("order", "bookings")}, {named("booking", "orders")}, {named("orders", "bookings")}, {named("ticket", "tickets"), named("voucher", "tickets")},
+		{named("order", "bookings")},
+		{named("booking", "orders")},
+		{named("orders", "bookings")},
+		{named("ticket", "tickets"), named("voucher", "tickets")},
 		{named("event", "events")},
 	} {
 		var parts []Part
 		for _, typ := range types {
 			parts = append(parts, Part{Type: typ})
 		}
+
 		if _, err := New(b, parts...); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%v: %v", types, err)
 		}
 	}
-	if err := checkFields((&benchv1.Deposited{}).ProtoReflect().Descriptor()); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), `cqrsflow.bench.v1.Deposited has a field "version"`) {
+
+	if err := checkFields((&benchv1.Deposited{}).ProtoReflect().Descriptor()); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), `cqrsflow.bench.v1.Deposited has a field "version"`) {
 		t.Errorf("a state with a version of its own: %v", err)
 	}
+
 	ticket := named("ticket", "tickets")
 	s, err := New(b, Part{Type: ticket}, Part{Type: named("fish", "fish")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := s.Lookup("tickets"); got != ticket || !slices.Equal(s.Names(), []string{"order", "customer", "ticket", "fish"}) {
+
+	if got, _ := s.Lookup("tickets"); got != ticket ||
+		!slices.Equal(s.Names(), []string{"order", "customer", "ticket", "fish"}) {
 		t.Errorf("there are %v", s.Names())
 	}
+
 	if open := s.Open(); len(open) != 4 {
 		t.Errorf("%d types are open", len(open))
 	}

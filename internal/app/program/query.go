@@ -18,37 +18,50 @@ func (r *resolver) query(p Part) error {
 	if p.Query == nil {
 		return nil
 	}
+
 	q := Query{Operation: *p.Query}
 	segments, err := segmentsOf(q.Path, "query")
 	if err != nil {
 		return err
 	}
-	if usedBy(r.answered, segments[2]) || slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool { return t.Plural == segments[2] }) {
+
+	if usedBy(r.answered, segments[2]) || slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool {
+		return t.Plural == segments[2]
+	}) {
 		return bad("the path %q of a query needs another first word: cqrsflow already uses /v1/%s", q.Path, segments[2])
 	}
+
 	for _, other := range r.set.Queries {
 		if overlap(strings.Split(other.Path, "/"), segments) {
-			return bad("the queries %s and %s could both answer the same request: change one of the paths", other.Path, q.Path)
+			return bad("the queries %s and %s could both answer the same request: change one of the paths",
+				other.Path, q.Path)
 		}
 	}
+
 	if !q.HasHandler() {
 		return bad("the query %s has no Handle", q.Path)
 	}
+
 	var there []string
 	for _, m := range r.set.Models() {
 		if m.Name == q.Model {
 			q.Reads, q.Action = m, m.Name+".read"
 		}
+
 		there = append(there, m.Name)
 	}
+
 	if q.Reads.Name == "" {
-		return bad("the query %s reads the read model %q, which this program does not add; it adds %s", q.Path, q.Model, cmp.Or(strings.Join(there, ", "), "none"))
+		return bad("the query %s reads the read model %q, which this program does not add; it adds %s",
+			q.Path, q.Model, cmp.Or(strings.Join(there, ", "), "none"))
 	}
+
 	for _, l := range r.set.Lists {
 		if l.Name() == q.Model {
 			q.Action = l.Type.Plural + ".read"
 		}
 	}
+
 	r.set.Queries = append(r.set.Queries, q)
 	return nil
 }
@@ -60,19 +73,25 @@ func usedBy(paths []string, word string) bool {
 
 // overlap reports whether a request can match the paths of two queries.
 func overlap(a, b []string) bool {
-	return slices.EqualFunc(a, b, func(a, b string) bool { return a == b || hole.MatchString(a) || hole.MatchString(b) })
+	return slices.EqualFunc(a, b, func(a, b string) bool {
+		return a == b || hole.MatchString(a) || hole.MatchString(b)
+	})
 }
 
 // segmentsOf checks and splits a path that the program adds. kind is what has the path, for errors.
 func segmentsOf(path, kind string) ([]string, error) {
 	segments := strings.Split(path, "/")
 	if len(segments) < 3 || segments[0] != "" || segments[1] != "v1" || !segment.MatchString(segments[2]) {
-		return nil, bad("the path %q of a %s must begin with /v1/ and a word of lowercase letters, digits and dashes, such as /v1/open-tickets", path, kind)
+		return nil, bad("the path %q of a %s must begin with /v1/ and a word of lowercase letters, digits and "+
+			"dashes, such as /v1/open-tickets", path, kind)
 	}
+
 	for _, s := range segments[1:] {
 		if (!hole.MatchString(s) || s == "{aggregates}") && !segment.MatchString(s) {
-			return nil, bad("the path %q of a %s has the segment %q, which is neither a word of lowercase letters, digits and dashes nor a name in braces", path, kind, s)
+			return nil, bad("the path %q of a %s has the segment %q, which is neither a word of lowercase letters, "+
+				"digits and dashes nor a name in braces", path, kind, s)
 		}
 	}
+
 	return segments, nil
 }

@@ -20,8 +20,8 @@ import (
 
 // resolver connects the parts with each other and with the built-in ones.
 type resolver struct {
-	// names maps the names of consumer groups to what has them, such as "a read model of cqrsflow", and views maps views to
-	// read models.
+	// names maps the names of consumer groups to what has them, such as "a read model of cqrsflow", and views maps
+	// views to read models.
 	names, views map[string]string
 	// answered are the paths of cqrsflow's own API.
 	answered []string
@@ -30,19 +30,27 @@ type resolver struct {
 
 // resolve checks the parts and returns them as a Set. Errors wrap event.ErrConfig.
 func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
-	r := &resolver{answered: b.Paths, names: map[string]string{}, views: map[string]string{}, set: Set{Types: types, Closed: b.Closed, Comments: map[string]string{}}}
+	r := &resolver{
+		answered: b.Paths,
+		names:    map[string]string{},
+		views:    map[string]string{},
+		set:      Set{Types: types, Closed: b.Closed, Comments: map[string]string{}},
+	}
 	var err error
 	if r.set.Logs, err = aggregates.Logs(types); err != nil {
 		return Set{}, err
 	}
+
 	for _, name := range b.Others {
 		r.names[name] = "cqrsflow"
 	}
+
 	for _, p := range b.Projections {
 		if err := r.take("cqrsflow", p.Model); err != nil {
 			return Set{}, err
 		}
 	}
+
 	for _, step := range []func(Part) error{r.list, r.readModel, r.reactor, r.subscriber, r.query, r.composite} {
 		for _, p := range parts {
 			if err := step(p); err != nil {
@@ -50,6 +58,7 @@ func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
 			}
 		}
 	}
+
 	for _, p := range parts {
 		if p.Policies != "" {
 			r.set.Policies = append(r.set.Policies, p.Policies)
@@ -57,12 +66,14 @@ func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
 		if p.Import != nil {
 			r.set.Imports = append(r.set.Imports, *p.Import)
 		}
+
 		if p.Schema != nil {
 			if err := readComments(p.Schema, r.set.Comments); err != nil {
 				return Set{}, err
 			}
 		}
 	}
+
 	return r.set, nil
 }
 
@@ -75,12 +86,15 @@ func (r *resolver) take(who string, m postgres.ReadModel) error {
 	if err := r.name(who, "read model", m.Name()); err != nil {
 		return err
 	}
+
 	for _, view := range slices.Sorted(maps.Keys(m.Views())) {
 		if by, taken := r.views[view]; taken {
 			return bad("the read models %s and %s cannot both have the view %q: rename one", by, m.Name(), view)
 		}
+
 		r.views[view] = m.Name()
 	}
+
 	return nil
 }
 
@@ -88,6 +102,7 @@ func (r *resolver) name(who, kind, name string) error {
 	if by, taken := r.names[name]; taken {
 		return bad("the %s %q needs another name: %s has this one", kind, name, by)
 	}
+
 	r.names[name] = fmt.Sprintf("a %s of %s", kind, who)
 	return nil
 }
@@ -95,31 +110,40 @@ func (r *resolver) name(who, kind, name string) error {
 func (r *resolver) list(p Part) error {
 	if p.List == nil {
 		if len(p.Deadlines) > 0 {
-			return bad("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List(%q)", p.Deadlines[0].Field, p.Type.Plural, p.Deadlines[0].Field)
+			return bad("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List(%q)",
+				p.Deadlines[0].Field, p.Type.Plural, p.Deadlines[0].Field)
 		}
+
 		return nil
 	}
+
 	l, err := listing.New(p.Type, p.Options)
 	if err != nil {
 		return err
 	}
+
 	for _, d := range p.Deadlines {
 		made, err := resolveDeadline(l, d)
 		if err != nil {
 			return err
 		}
+
 		sameField := func(other deadline.Deadline) bool { return other.Name() == made.Name() }
 		if slices.ContainsFunc(r.set.Deadlines, sameField) { // both commands would get the same ID
-			return bad("the deadline %s of %s is defined twice: a field can have only one command", d.Field, l.Type.Plural)
+			return bad("the deadline %s of %s is defined twice: a field can have only one command",
+				d.Field, l.Type.Plural)
 		}
+
 		r.set.Deadlines = append(r.set.Deadlines, made)
 	}
+
 	r.set.Lists = append(r.set.Lists, l)
 	if len(l.Texts) > 0 {
 		if err := r.name("this program", "read model", l.Name()+postgres.Mirror); err != nil {
 			return err
 		}
 	}
+
 	return r.take("this program", states.Model{Collection: l})
 }
 
@@ -128,26 +152,32 @@ func resolveDeadline(l *listing.Collection, d Deadline) (deadline.Deadline, erro
 	if d.Command == nil {
 		return made, bad("the deadline %s of %s has no command", d.Field, l.Type.Plural)
 	}
+
 	for _, f := range l.Fields {
 		if f.Name == d.Field || f.Column == d.Field {
 			made.Field = f
 		}
 	}
+
 	switch c, known := l.Type.CommandOf(schemas.Name(d.Command)); {
 	case made.Field.Name == "":
-		return made, bad("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)", d.Field, l.Type.Plural, d.Field)
+		return made, bad("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)",
+			d.Field, l.Type.Plural, d.Field)
 	case made.Field.Kind != listing.Time:
 		return made, bad("the deadline %s of %s must be a google.protobuf.Timestamp", d.Field, l.Type.Plural)
 	case !known:
-		return made, bad("the deadline %s of %s sends %s, which is not one of their commands", d.Field, l.Type.Plural, schemas.Name(d.Command))
+		return made, bad("the deadline %s of %s sends %s, which is not one of their commands",
+			d.Field, l.Type.Plural, schemas.Name(d.Command))
 	case c.Step:
-		return made, bad("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction", d.Field, l.Type.Plural, c.Type)
+		return made, bad("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
+			d.Field, l.Type.Plural, c.Type)
 	}
 
 	if broken := l.Type.Codec.ValidateCommand(d.Command); len(broken) > 0 {
 		return made, bad("the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
 			d.Field, l.Type.Plural, broken[0].Field, broken[0].Message)
 	}
+
 	return made, nil
 }
 
@@ -161,9 +191,11 @@ func (r *resolver) readModel(p Part) error {
 	default:
 		return nil
 	}
+
 	if err := postgres.CheckModel(made.Model); err != nil {
 		return err
 	}
+
 	name := made.Model.Name()
 	if p.ReadModel != nil {
 		var events []string
@@ -171,30 +203,42 @@ func (r *resolver) readModel(p Part) error {
 			if !h.HasFunc() {
 				return bad("the read model %s has no function for %s: pass one to postgres.On", name, h.Event)
 			}
+
 			events = append(events, h.Event)
 		}
+
 		if len(events) == 0 {
 			return bad("the read model %s reads no events: On is empty", name)
 		}
+
 		var missing string
-		if made.Wants, missing = sources(r.set.Types, events); missing != "" {
-			return bad("the read model %s reads events of the type %s; is their aggregate among the parts of the program?", name, missing)
+		made.Wants, missing = sources(r.set.Types, events)
+		if missing != "" {
+			return bad(
+				"the read model %s reads events of the type %s; is their aggregate among the parts of the program?",
+				name, missing)
 		}
+
 		made.Aggregates = slices.Sorted(maps.Keys(made.Wants))
 	}
+
 	for _, a := range made.Aggregates {
 		if aggregates.LogOf(r.set.Logs, a) == nil {
-			return bad("the read model %s reads the aggregate type %q, which is not registered; registered are %s", name, a, strings.Join(r.set.TypeNames(), ", "))
+			return bad("the read model %s reads the aggregate type %q, which is not registered; registered are %s",
+				name, a, strings.Join(r.set.TypeNames(), ", "))
 		}
 	}
+
 	for _, t := range r.set.Types { // in policies, the name would be ambiguous
 		if t.Plural == name {
 			return bad("the read model %q needs another name: it is the plural of %s", name, t.Name)
 		}
 	}
+
 	if r.set.tenanted(made.Aggregates) {
 		made.Model = tenancy.Model(made.Model)
 	}
+
 	r.set.Projections = append(r.set.Projections, made)
 	return r.take("this program", made.Model)
 }
@@ -203,27 +247,36 @@ func (r *resolver) subscriber(p Part) error {
 	if p.Subscriber == nil {
 		return nil
 	}
+
 	made := Subscriber{Spec: *p.Subscriber, Projection: postgres.Projection{Model: subscribers.Model(*p.Subscriber)}}
 	if err := postgres.CheckModel(made.Projection.Model); err != nil {
 		return err
 	}
+
 	var events []string
 	for _, h := range made.On {
 		if h.Call == nil {
 			return bad("the subscriber %s has no function for %s: pass one to subscribe.On", made.Name, h.Event)
 		}
+
 		events = append(events, h.Event)
 	}
+
 	if made.Timeout < 0 {
-		return bad("the Timeout of the subscriber %s is %v; it must be positive, or 0 for the default", made.Name, made.Timeout)
+		return bad("the Timeout of the subscriber %s is %v; it must be positive, or 0 for the default",
+			made.Name, made.Timeout)
 	}
+
 	if len(events) == 0 {
 		return bad("the subscriber %s gets no events: On is empty", made.Name)
 	}
+
 	var missing string
-	if made.Projection.Wants, missing = sources(r.set.Types, events); missing != "" {
+	made.Projection.Wants, missing = sources(r.set.Types, events)
+	if missing != "" {
 		return bad("the subscriber %s gets events of the type %s", made.Name, missing)
 	}
+
 	made.Projection.Aggregates = slices.Sorted(maps.Keys(made.Projection.Wants))
 	r.set.Subscribers = append(r.set.Subscribers, made)
 	return r.name("this program", "subscriber", made.Name)
@@ -233,54 +286,72 @@ func (r *resolver) reactor(p Part) error {
 	if p.Reactor == nil {
 		return nil
 	}
+
 	made := Reactor{Spec: *p.Reactor, Targets: map[string]*aggregates.Type{}}
 	var events []string
 	for _, h := range made.On {
 		if !h.HasFunc() {
 			return bad("the reactor %s has no function for %s: pass one to reactor.On", made.Name, h.Event)
 		}
+
 		events = append(events, h.Event)
 		for _, t := range r.set.Types {
 			c, ok := t.CommandOf(h.Command)
 			if !ok {
 				continue
 			}
+
 			if c.Step {
-				return bad("the reactor %s sends %s, which is only a decider.Step: send a transaction", made.Name, h.Command)
+				return bad("the reactor %s sends %s, which is only a decider.Step: send a transaction",
+					made.Name, h.Command)
 			}
+
 			if other := made.Targets[h.Command]; other != nil && other != t {
 				return bad("the reactor %s sends %s, which both %s and %s handle: give each aggregate its own command",
 					made.Name, h.Command, other.Name, t.Name)
 			}
+
 			made.Targets[h.Command] = t
 		}
+
 		target := made.Targets[h.Command]
 		if target == nil {
 			return bad("the reactor %s sends %s, a command that no aggregate registers", made.Name, h.Command)
 		}
+
 		if source, err := aggregates.Appends(r.set.Types, h.Event); err == nil && !source.Tenanted && target.Tenanted {
-			return bad("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a subscriber with principal.WithTenant",
+			return bad("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a subscriber "+
+				"with principal.WithTenant",
 				made.Name, h.Command, h.Event, target.Plural, source.Plural)
 		}
 	}
+
 	var missing string
-	if made.Wants, missing = sources(r.set.Types, events); missing != "" {
+	made.Wants, missing = sources(r.set.Types, events)
+	if missing != "" {
 		return bad("the reactor %s reacts to events of the type %s", made.Name, missing)
 	}
+
 	if _, err := reactors.New(made.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {
 		return err
 	}
+
 	r.set.Reactors = append(r.set.Reactors, made)
 	return r.name("this program", "reactor", made.Name)
 }
 
 // Configure returns base with the reactor's own fields set. base has everything else, such as how to reach Kafka.
 func (r Reactor) Configure(base reactors.Config) reactors.Config {
-	base.Name, base.First, base.MaxReactions, base.Wants, base.React = r.Name, r.First, r.MaxReactions, r.Wants, reactors.ReactionOf(r.Spec, r.Targets)
+	base.Name = r.Name
+	base.First = r.First
+	base.MaxReactions = r.MaxReactions
+	base.Wants = r.Wants
+	base.React = reactors.ReactionOf(r.Spec, r.Targets)
 	base.Targets = nil
 	for _, t := range r.Targets {
 		base.Targets = append(base.Targets, t.Log())
 	}
+
 	base.Targets = slices.Compact(slices.Sorted(slices.Values(base.Targets)))
 	return base
 }

@@ -35,6 +35,7 @@ func pause(least, most time.Duration, attempt int) time.Duration {
 	if d <= 0 || d > most {
 		return most
 	}
+
 	return d
 }
 

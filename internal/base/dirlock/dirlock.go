@@ -37,6 +37,7 @@ func Acquire(dir, name string) (*Lock, error) {
 	if err == nil && !locked {
 		locked, _ = f.TryLockContext(patience, 10*time.Millisecond)
 	}
+
 	switch owner := readOwner(path); {
 	case err != nil:
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
@@ -45,6 +46,7 @@ func Acquire(dir, name string) (*Lock, error) {
 	case !locked:
 		return nil, fmt.Errorf("lock %s: %w", dir, ErrLocked)
 	}
+
 	_ = nofollow.WriteFile(path, fmt.Appendf(nil, "%d\n", os.Getpid())) // it is only for the message above
 	return &Lock{file: f}, nil
 }

@@ -21,9 +21,11 @@ func TestMain(m *testing.M) {
 			fmt.Println(err)
 			os.Exit(1)
 		}
+
 		fmt.Println("held")
 		select {}
 	}
+
 	os.Exit(m.Run())
 }
 

@@ -85,10 +85,12 @@ func New(cfg Config) *Group {
 	if cfg.StopTimeout <= 0 {
 		cfg.StopTimeout = DefaultStopTimeout
 	}
+
 	g := &Group{cfg: cfg, failed: make(chan error, 1)}
 	for i := range g.ctx {
 		g.ctx[i], g.cancel[i] = context.WithCancel(context.Background())
 	}
+
 	return g
 }
 
@@ -100,6 +102,7 @@ func (g *Group) Go(stage Stage, name string, run func(ctx context.Context) error
 		if err == nil && ctx.Err() == nil {
 			err = ErrEnded
 		}
+
 		return err
 	})
 }
@@ -116,6 +119,7 @@ func (g *Group) start(stage Stage, name string, run func(ctx context.Context) er
 	if g.mu.stopping {
 		return
 	}
+
 	g.mu.running[stage] = append(g.mu.running[stage], c)
 	go func() {
 		defer close(c.done)
@@ -124,6 +128,7 @@ func (g *Group) start(stage Stage, name string, run func(ctx context.Context) er
 		if err == nil || ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			return
 		}
+
 		g.Fail(fmt.Errorf("%s: %w", name, err))
 	}()
 }
@@ -161,6 +166,7 @@ func (g *Group) Wait(ctx context.Context) error {
 	case err := <-g.failed:
 		g.cfg.Logger.Error("stopping", "why", err)
 	}
+
 	g.mu.Lock()
 	g.mu.stopping = true
 	closers := slices.Clone(g.mu.closers)
@@ -168,9 +174,11 @@ func (g *Group) Wait(ctx context.Context) error {
 	for stage := range stages {
 		g.stop(stage)
 	}
+
 	for _, c := range slices.Backward(closers) {
 		g.close(c)
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return errors.Join(g.mu.errs...)
@@ -196,6 +204,7 @@ func (g *Group) stop(stage Stage) {
 					late = append(late, c.name)
 				}
 			}
+
 			g.Fail(fmt.Errorf("not stopped within %v: %s", g.cfg.StopTimeout, strings.Join(late, ", ")))
 			return
 		}

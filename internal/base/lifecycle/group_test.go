@@ -56,10 +56,14 @@ func TestStopsStageByStage(t *testing.T) {
 		if err := g.Wait(ctx); err != nil {
 			t.Error(err)
 		}
+
 		g.Go(Intake, "late", func(context.Context) error { j.add("late"); return nil })
 		synctest.Wait()
-		want := []string{"import done", "http told", "http ended", "processor told", "processor ended", "projection told", "projection ended",
-			"ops told", "ops ended", "client closed", "server closed"}
+		want := []string{
+			"import done", "http told", "http ended", "processor told", "processor ended",
+			"projection told", "projection ended",
+			"ops told", "ops ended", "client closed", "server closed",
+		}
 		if d := cmp.Diff(want, j.lines); d != "" {
 			t.Errorf("(-want +got):\n%s", d)
 		}
@@ -70,7 +74,8 @@ func TestFirstFailureStopsTheRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &journal{}
 		g := New(Config{})
-		boom, bang := errors.New("boom"), errors.New("bang")
+		boom := errors.New("boom")
+		bang := errors.New("bang")
 		g.OnClose("store", func() error { return bang })
 		g.Go(Intake, "http", j.until("http", 0))
 		g.Go(Checkpoint, "projection", func(context.Context) error { return boom })
@@ -78,6 +83,7 @@ func TestFirstFailureStopsTheRest(t *testing.T) {
 		if !errors.Is(err, boom) || !errors.Is(err, bang) {
 			t.Errorf("error %v, want boom and bang", err)
 		}
+
 		if want := "projection: boom\nclose store: bang"; err.Error() != want {
 			t.Errorf("error %q, want %q", err, want)
 		}
@@ -121,12 +127,14 @@ func TestStopTimeout(t *testing.T) {
 		if want := "not stopped within 1s: stubborn\nstore not closed within 1s"; err == nil || err.Error() != want {
 			t.Errorf("error %v, want %q", err, want)
 		}
+
 		if took := time.Since(start); took != 2*time.Second {
 			t.Errorf("took %v, want 2s", took)
 		}
 		if !slices.Contains(j.lines, "processor ended") {
 			t.Errorf("the processor was not stopped: %v", j.lines)
 		}
+
 		close(release)
 	})
 }

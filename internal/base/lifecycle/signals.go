@@ -23,6 +23,7 @@ func Signals(parent context.Context, exit func()) (ctx context.Context, stop fun
 	if !signal.Ignored(syscall.SIGHUP) { // sent when the terminal closes; ignored under nohup
 		signal.Notify(got, syscall.SIGHUP)
 	}
+
 	quit := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() {

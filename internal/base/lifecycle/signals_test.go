@@ -40,10 +40,12 @@ func TestSignals(t *testing.T) {
 				t.Fatalf("%v: the second one did not exit", s)
 			}
 		}
+
 		again.Stop()
 		if took := time.Since(began); took < moment/2 {
 			t.Errorf("%v: it exited after %v, by an echo of the first", s, took)
 		}
+
 		stop()
 	}
 }

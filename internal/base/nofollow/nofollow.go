@@ -19,6 +19,7 @@ func Check(path string) error {
 	if err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s %w", path, ErrNotRegular)
 	}
+
 	return nil
 }
 
@@ -27,6 +28,7 @@ func OpenFile(path string, flag int) (*os.File, error) {
 	if err := Check(path); err != nil {
 		return nil, err
 	}
+
 	return os.OpenFile(path, flag|Flags, 0o600)
 }
 
@@ -36,6 +38,7 @@ func Touch(path string) error {
 	if err != nil {
 		return err
 	}
+
 	return f.Close()
 }
 
@@ -45,6 +48,7 @@ func WriteFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	return errors.Join(overwrite(f, data), f.Close())
 }
 
@@ -60,6 +64,7 @@ func overwrite(f *os.File, data []byte) error {
 	if err := f.Truncate(0); err != nil {
 		return err
 	}
+
 	_, err = f.Write(data)
 	return err
 }

@@ -14,28 +14,32 @@ import (
 var ErrMore = errors.New("there is more after the value")
 
 // Decode decodes one JSON value into the value that into points to. Unknown fields of structs are errors, as are
-// anything but white space after the value, and a key that an object has twice: a proxy that inspects the request could take the
-// first one, where this package would take the last. Other errors are those of encoding/json.
+// anything but white space after the value, and a key that an object has twice: a proxy that inspects the request could
+// take the first one, where this package would take the last. Other errors are those of encoding/json.
 func Decode(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
 		return err
 	}
+
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return ErrMore
 	}
+
 	return unique(json.NewDecoder(bytes.NewReader(data)), true)
 }
 
-// unique reads a valid value, and returns an error if one of its objects has a key twice. encoding/json matches the fields of
-// structs without regard to case, so that does not count in the outermost object. Further in, objects can be maps.
+// unique reads a valid value, and returns an error if one of its objects has a key twice. encoding/json matches the
+// fields of structs without regard to case, so that does not count in the outermost object. Further in, objects can be
+// maps.
 func unique(d *json.Decoder, outermost bool) error {
 	d.UseNumber()
 	open, err := d.Token()
 	if _, nested := open.(json.Delim); err != nil || !nested {
 		return err
 	}
+
 	seen := map[string]bool{}
 	for d.More() {
 		if open == json.Delim('{') {
@@ -43,6 +47,7 @@ func unique(d *json.Decoder, outermost bool) error {
 			if err != nil {
 				return err
 			}
+
 			key, _ := token.(string)
 			if outermost {
 				key = strings.ToLower(strings.ToUpper(key))
@@ -50,12 +55,15 @@ func unique(d *json.Decoder, outermost bool) error {
 			if seen[key] {
 				return &DuplicateError{Key: token.(string)}
 			}
+
 			seen[key] = true
 		}
+
 		if err := unique(d, false); err != nil {
 			return err
 		}
 	}
+
 	_, err = d.Token()
 	return err
 }

@@ -19,10 +19,12 @@ func TestDecode(t *testing.T) {
 	} {
 		var into struct{ Name string }
 		err := Decode([]byte(text), &into)
-		if want == "" && (err != nil || into.Name != "ada") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if want == "" && (err != nil || into.Name != "ada") ||
+			want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v, %+v; want %q", text, err, into, want)
 		}
 	}
+
 	if err := Decode([]byte(`1 2`), new(int)); !errors.Is(err, ErrMore) {
 		t.Error(err)
 	}

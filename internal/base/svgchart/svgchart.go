@@ -12,14 +12,15 @@ import (
 	"strings"
 )
 
-// Charts are as wide as the page lets them: horizontal positions are percentages, vertical ones and text are in pixels. So text
-// stays readable on a phone.
+// Charts are as wide as the page lets them: horizontal positions are percentages, vertical ones and text are in pixels.
+// So text stays readable on a phone.
 
 // svg collects the elements of a chart.
 type svg struct{ strings.Builder }
 
 func (s *svg) begin(title string, height int) {
-	fmt.Fprintf(s, `<svg class="plot" role="img" aria-label="%s" width="100%%" height="%d">`, html.EscapeString(title), height)
+	fmt.Fprintf(s, `<svg class="plot" role="img" aria-label="%s" width="100%%" height="%d">`,
+		html.EscapeString(title), height)
 }
 
 func (s *svg) end() template.HTML {
@@ -28,11 +29,13 @@ func (s *svg) end() template.HTML {
 }
 
 func (s *svg) text(x, y float64, class, anchor, text string) {
-	fmt.Fprintf(s, `<text x="%s%%" y="%s" class="%s" text-anchor="%s">%s</text>`, num(x), num(y), class, anchor, html.EscapeString(text))
+	fmt.Fprintf(s, `<text x="%s%%" y="%s" class="%s" text-anchor="%s">%s</text>`,
+		num(x), num(y), class, anchor, html.EscapeString(text))
 }
 
 func (s *svg) rect(x, y, w, h float64, class, tip string) {
-	fmt.Fprintf(s, `<rect x="%s%%" y="%s" width="%s%%" height="%s" rx="2" class="%s"><title>%s</title></rect>`, num(x), num(y), num(max(w, 0)), num(h), class, html.EscapeString(tip))
+	fmt.Fprintf(s, `<rect x="%s%%" y="%s" width="%s%%" height="%s" rx="2" class="%s"><title>%s</title></rect>`,
+		num(x), num(y), num(max(w, 0)), num(h), class, html.EscapeString(tip))
 }
 
 func (s *svg) line(x1, y1, x2, y2 float64, class string) {
@@ -49,6 +52,7 @@ func anchor(x float64) string {
 	case x > 92:
 		return "end"
 	}
+
 	return "middle"
 }
 
@@ -74,10 +78,12 @@ func Bars(title string, bars []Bar) template.HTML {
 		if longest > 0 {
 			w = b.Value / longest * 100
 		}
+
 		s.text(0, y+14, "plot-text", "start", short(b.Label))
 		s.text(100, y+14, "plot-text", "end", b.Text)
 		s.rect(0, y+20, w, 12, strings.TrimSpace("plot-bar "+b.Class), b.Label+": "+b.Text)
 	}
+
 	return s.end()
 }
 
@@ -85,11 +91,12 @@ func highest(bars []Bar) (most float64) {
 	for _, b := range bars {
 		most = max(most, b.Value)
 	}
+
 	return most
 }
 
-// Columns draws vertical columns in the given order, on an axis that begins at 0. tick formats the numbers of that axis, for which there is little room. Not
-// every column has its label below. Columns with negative values are empty.
+// Columns draws vertical columns in the given order, on an axis that begins at 0. tick formats the numbers of that
+// axis, for which there is little room. Not every column has its label below. Columns with negative values are empty.
 func Columns(title string, columns []Bar, tick func(float64) string) template.HTML {
 	var s svg
 	const height, bottom, top, labels, left = 220, 24, 10, 4, 10
@@ -100,15 +107,18 @@ func Columns(title string, columns []Bar, tick func(float64) string) template.HT
 		s.line(left, y(t), 100, y(t), "plot-grid")
 		s.text(left-1, y(t)+4, "plot-faint", "end", tick(t))
 	}
+
 	w := (100 - left) / float64(max(len(columns), 12)) // a few columns should not be too wide
 	step := max(1, (len(columns)+labels-1)/labels)
 	for i, c := range columns {
 		x := left + float64(i)*w
-		s.rect(x+w*0.1, y(max(c.Value, 0)), w*0.8, height-bottom-y(max(c.Value, 0)), strings.TrimSpace("plot-bar "+c.Class), c.Label+": "+c.Text)
+		s.rect(x+w*0.1, y(max(c.Value, 0)), w*0.8, height-bottom-y(max(c.Value, 0)),
+			strings.TrimSpace("plot-bar "+c.Class), c.Label+": "+c.Text)
 		if i%step == 0 {
 			s.text(x+w/2, height-6, "plot-faint", anchor(x+w/2), short(c.Label))
 		}
 	}
+
 	s.line(left, height-bottom, 100, height-bottom, "plot-axis")
 	return s.end()
 }
@@ -127,16 +137,20 @@ func Estimates(title string, unchanged float64, all []Estimate, tick func(float6
 	s.begin(title, len(all)*row+30)
 	low, high := unchanged, unchanged
 	for _, e := range all {
-		low, high = min(low, e.Low, e.Value), max(high, e.High, e.Value)
+		low = min(low, e.Low, e.Value)
+		high = max(high, e.High, e.Value)
 	}
+
 	ticks := ticksOf(low, high)
-	low, high = min(low, ticks[0]), max(high, ticks[len(ticks)-1])
+	low = min(low, ticks[0])
+	high = max(high, ticks[len(ticks)-1])
 	x := func(v float64) float64 { return 2 + (v-low)/(high-low)*96 }
 	bottom := float64(len(all)*row + 4)
 	for _, t := range ticks {
 		s.line(x(t), 4, x(t), bottom, "plot-grid")
 		s.text(x(t), bottom+18, "plot-faint", anchor(x(t)), tick(t))
 	}
+
 	s.line(x(unchanged), 0, x(unchanged), bottom+4, "plot-axis")
 	for i, e := range all {
 		y := float64(i*row) + 28
@@ -145,8 +159,10 @@ func Estimates(title string, unchanged float64, all []Estimate, tick func(float6
 		s.line(x(e.Low), y, x(e.High), y, "plot-line")
 		s.line(x(e.Low), y-5, x(e.Low), y+5, "plot-line")
 		s.line(x(e.High), y-5, x(e.High), y+5, "plot-line")
-		fmt.Fprintf(&s, `<circle cx="%s%%" cy="%s" r="5" class="plot-mark"><title>%s</title></circle>`, num(x(e.Value)), num(y), html.EscapeString(e.Label+": "+e.Text))
+		fmt.Fprintf(&s, `<circle cx="%s%%" cy="%s" r="5" class="plot-mark"><title>%s</title></circle>`,
+			num(x(e.Value)), num(y), html.EscapeString(e.Label+": "+e.Text))
 	}
+
 	return s.end()
 }
 
@@ -160,10 +176,13 @@ func Histogram(title string, sorted []float64, mark float64, tick func(float64) 
 		s.text(50, height/2, "plot-faint", "middle", "no measurements")
 		return s.end()
 	}
+
 	at := func(q float64) float64 { return sorted[int(q*float64(len(sorted)-1))] }
-	low, high := min(at(0.01), mark), max(at(0.99), mark)
+	low := min(at(0.01), mark)
+	high := max(at(0.99), mark)
 	if ticks := ticksOf(low, high); true {
-		low, high = min(low, ticks[0]), max(high, ticks[len(ticks)-1])
+		low = min(low, ticks[0])
+		high = max(high, ticks[len(ticks)-1])
 		x := func(v float64) float64 { return margin + (v-low)/(high-low)*(100-2*margin) }
 		counts, most := make([]int, bins), 0
 		for _, v := range sorted {
@@ -171,18 +190,23 @@ func Histogram(title string, sorted []float64, mark float64, tick func(float64) 
 			counts[i]++
 			most = max(most, counts[i])
 		}
+
 		for _, t := range ticks {
 			s.line(x(t), 10, x(t), height-30, "plot-grid")
 			s.text(x(t), height-12, "plot-faint", anchor(x(t)), tick(t))
 		}
+
 		w := float64(100-2*margin) / bins
 		for i, n := range counts {
 			h := float64(n) / float64(most) * (height - 50)
 			from := low + float64(i)*(high-low)/bins
-			s.rect(margin+float64(i)*w+w*0.1, height-30-h, w*0.8, h, "plot-bar", fmt.Sprintf("%s to %s: %d", tick(from), tick(from+(high-low)/bins), n))
+			s.rect(margin+float64(i)*w+w*0.1, height-30-h, w*0.8, h, "plot-bar",
+				fmt.Sprintf("%s to %s: %d", tick(from), tick(from+(high-low)/bins), n))
 		}
+
 		s.line(x(mark), 4, x(mark), height-26, "plot-axis")
 	}
+
 	return s.end()
 }
 
@@ -192,6 +216,7 @@ func ticksOf(low, high float64) []float64 {
 		spread := max(math.Abs(low)*0.1, 0.01)
 		low, high = low-spread, high+spread
 	}
+
 	rough := (high - low) / 5
 	unit := math.Pow(10, math.Floor(math.Log10(rough)))
 	step := 10 * unit
@@ -201,6 +226,7 @@ func ticksOf(low, high float64) []float64 {
 			break
 		}
 	}
+
 	var out []float64
 	for k := math.Floor(low/step + 1e-9); ; k++ {
 		out = append(out, k*step)
@@ -216,5 +242,6 @@ func short(s string) string {
 	if r := []rune(s); len(r) > most {
 		return string(r[:most-1]) + "…"
 	}
+
 	return s
 }

@@ -19,11 +19,19 @@ func tick(v float64) string { return fmt.Sprintf("%.3g", v) }
 func TestCharts(t *testing.T) {
 	const nasty = `<script>alert("x")</script>&`
 	for name, chart := range map[string]template.HTML{
-		"bars":             svgchart.Bars(nasty, []svgchart.Bar{{Label: nasty, Value: 3, Text: nasty}, {Label: "none"}}),
-		"no bars":          svgchart.Bars("t", nil),
-		"columns":          svgchart.Columns(nasty, []svgchart.Bar{{Label: nasty, Value: 3, Text: nasty}, {Label: "none"}}, tick),
-		"no columns":       svgchart.Columns("t", nil, tick),
-		"estimates":        svgchart.Estimates(nasty, 0, []svgchart.Estimate{{Label: nasty, Low: -1, Value: 2, High: 3, Text: "2"}}, tick),
+		"bars": svgchart.Bars(nasty, []svgchart.Bar{
+			{Label: nasty, Value: 3, Text: nasty},
+			{Label: "none"},
+		}),
+		"no bars": svgchart.Bars("t", nil),
+		"columns": svgchart.Columns(nasty, []svgchart.Bar{
+			{Label: nasty, Value: 3, Text: nasty},
+			{Label: "none"},
+		}, tick),
+		"no columns": svgchart.Columns("t", nil, tick),
+		"estimates": svgchart.Estimates(nasty, 0, []svgchart.Estimate{
+			{Label: nasty, Low: -1, Value: 2, High: 3, Text: "2"},
+		}, tick),
 		"one number":       svgchart.Estimates("t", 0, []svgchart.Estimate{{Label: "same"}}, tick),
 		"no estimates":     svgchart.Estimates("t", 0, nil, tick),
 		"histogram":        svgchart.Histogram(nasty, []float64{0.9, 1, 1.1, 50}, 1, tick),
@@ -31,12 +39,15 @@ func TestCharts(t *testing.T) {
 		"histogram of nil": svgchart.Histogram("t", nil, 1, tick),
 	} {
 		t.Run(name, func(t *testing.T) {
-			if strings.Contains(string(chart), "<script") || strings.Contains(string(chart), "NaN") || strings.Contains(string(chart), "Inf") {
+			if strings.Contains(string(chart), "<script") || strings.Contains(string(chart), "NaN") ||
+				strings.Contains(string(chart), "Inf") {
 				t.Errorf("%s", chart)
 			}
+
 			if !strings.Contains(string(chart), `role="img" aria-label="`) {
 				t.Errorf("it has no label for screen readers: %s", chart)
 			}
+
 			for d := xml.NewDecoder(strings.NewReader(string(chart))); ; {
 				if _, err := d.Token(); errors.Is(err, io.EOF) {
 					break
@@ -52,10 +63,13 @@ func TestCharts(t *testing.T) {
 func TestStyle(t *testing.T) {
 	var page strings.Builder
 	text := "<style>{{style}}</style>"
-	if err := template.Must(template.New("").Funcs(template.FuncMap{"style": svgchart.Style}).Parse(text)).Execute(&page, nil); err != nil {
+	if err := template.Must(template.New("").Funcs(template.FuncMap{"style": svgchart.Style}).Parse(text)).
+		Execute(&page, nil); err != nil {
 		t.Fatal(err)
 	}
-	charts := svgchart.Bars("t", []svgchart.Bar{{Label: "a", Value: 1}}) + svgchart.Estimates("t", 0, []svgchart.Estimate{{Label: "a", High: 1}}, tick) +
+
+	charts := svgchart.Bars("t", []svgchart.Bar{{Label: "a", Value: 1}}) +
+		svgchart.Estimates("t", 0, []svgchart.Estimate{{Label: "a", High: 1}}, tick) +
 		svgchart.Histogram("t", []float64{0.9, 1.1}, 1, tick)
 	for _, m := range regexp.MustCompile(`class="(plot[a-z-]*)`).FindAllStringSubmatch(string(charts), -1) {
 		if !strings.Contains(page.String(), "."+m[1]+" {") {
@@ -64,21 +78,26 @@ func TestStyle(t *testing.T) {
 	}
 }
 
-// The length of a bar is proportional to its value, and an interval is drawn at its position. Positions are percentages and
-// text has its own size, so that it can be read in a narrow chart, too.
+// The length of a bar is proportional to its value, and an interval is drawn at its position. Positions are percentages
+// and text has its own size, so that it can be read in a narrow chart, too.
 func TestWhereThingsAre(t *testing.T) {
 	bars := string(svgchart.Bars("t", []svgchart.Bar{{Label: "a", Value: 4}, {Label: "b", Value: 1}}))
 	if !strings.Contains(bars, `width="100%"`) || !strings.Contains(bars, `width="25%"`) {
 		t.Error(bars)
 	}
+
 	estimates := string(svgchart.Estimates("t", 0, []svgchart.Estimate{{Label: "a", Low: 0, Value: 5, High: 10}}, tick))
-	if !strings.Contains(estimates, `<circle cx="50%"`) || !strings.Contains(estimates, `<line x1="2%" y1="28" x2="98%" y2="28" class="plot-line"/>`) {
+	if !strings.Contains(estimates, `<circle cx="50%"`) ||
+		!strings.Contains(estimates, `<line x1="2%" y1="28" x2="98%" y2="28" class="plot-line"/>`) {
 		t.Error(estimates)
 	}
+
 	columns := string(svgchart.Columns("t", []svgchart.Bar{{Label: "a", Value: 10}, {Label: "b", Value: 5}}, tick))
-	if !strings.Contains(columns, `height="186"`) || !strings.Contains(columns, `height="93"`) || !strings.Contains(columns, ">10</text>") {
+	if !strings.Contains(columns, `height="186"`) || !strings.Contains(columns, `height="93"`) ||
+		!strings.Contains(columns, ">10</text>") {
 		t.Error(columns)
 	}
+
 	if all := bars + estimates + columns; strings.Contains(all, "viewBox") {
 		t.Errorf("text is scaled: %s", all)
 	}

@@ -17,6 +17,7 @@ func Escape(a, b string) (string, string) {
 	if norm.NFKC.String(a) == norm.NFKC.String(b) {
 		return escape(a, isNotASCII), escape(b, isNotASCII)
 	}
+
 	return escape(a, isInvisible), escape(b, isInvisible)
 }
 
@@ -35,7 +36,9 @@ func escape(s string, needed func(rune) bool) string {
 			out.WriteRune(r)
 			continue
 		}
+
 		out.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
 	}
+
 	return out.String()
 }

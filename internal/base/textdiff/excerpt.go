@@ -22,6 +22,7 @@ func Excerpts(a, b string) (string, string) {
 	if max(len(a), len(b)) > width {
 		from = runeStart(a, max(common-lead, 0))
 	}
+
 	return excerpt(a, from), excerpt(b, from)
 }
 
@@ -34,6 +35,7 @@ func excerpt(s string, from int) string {
 	if to < len(s) {
 		out += "…"
 	}
+
 	return out
 }
 
@@ -44,5 +46,6 @@ func runeStart(s string, i int) int {
 			return at
 		}
 	}
+
 	return i
 }

@@ -72,12 +72,14 @@ func (b *backlog) survey(c *command, placed []event.Envelope) (unreadEvents int6
 		if !b.wantsEvent(&placed[i]) {
 			continue
 		}
+
 		if unread, _, _ := b.has(c.log, &c.events[i], &placed[i]); unread {
 			unreadEvents++
 		} else {
 			b.lastHandled[partitionOf(&placed[i])] = eventIndex{placed[i].CommandOffset, i}
 		}
 	}
+
 	return unreadEvents
 }
 
@@ -90,7 +92,8 @@ func (b *backlog) mark(c *command, placed []event.Envelope) {
 			continue
 		}
 
-		key, partition := eventKey{e.Address(), e.Version}, partitionOf(e)
+		key := eventKey{e.Address(), e.Version}
+		partition := partitionOf(e)
 		switch {
 		case parked:
 			b.markers[key] = &marker{kind: parkedEarlier}
@@ -118,6 +121,7 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 		if m.at.Aggregate != batch.Partition.Aggregate || m.at.Partition != batch.Partition.Number {
 			continue
 		}
+
 		letter := runner.DeadLetter{Stream: key.stream.Key(), Offset: m.at.Offset, ParkedAt: time.Now()}
 		switch m.kind {
 		case resumeHere:
@@ -126,8 +130,10 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 		case unreadEarlier: // without attempts it is due, unless it is behind a parked event of its stream
 			letter.Reason = "it had not been handled at the time of the backup"
 		case parkedEarlier:
-			letter.Reason, letter.Attempts = "it was parked at the time of the backup", 1
+			letter.Reason = "it was parked at the time of the backup"
+			letter.Attempts = 1
 		}
+
 		batch.Park = append(batch.Park, letter)
 	}
 }
@@ -156,9 +162,11 @@ func (r *Restorer) newForecast() *forecast {
 	for _, x := range r.Program.Reactors {
 		add(x.Name, x.First == reactor.Start, x.Wants)
 	}
+
 	for _, x := range r.Program.Subscribers {
 		add(x.Name, x.FromStart, x.Projection.Wants)
 	}
+
 	return f
 }
 
@@ -168,6 +176,7 @@ func (f *forecast) add(c *command, placed []event.Envelope) {
 			f.pending[b.name] += unread
 		}
 	}
+
 	for _, d := range f.newcomers {
 		for i := range placed {
 			if d.wantsEvent(&placed[i]) {
@@ -183,6 +192,7 @@ func (r *Restorer) missingConsumers() []string {
 	if r.last == nil {
 		return nil
 	}
+
 	recorded := map[string]runner.Debt{}
 	maps.Copy(recorded, r.last.Reactors)
 	maps.Copy(recorded, r.last.Subscribers)
@@ -190,8 +200,10 @@ func (r *Restorer) missingConsumers() []string {
 	for _, x := range r.Program.Reactors {
 		delete(recorded, x.Name)
 	}
+
 	for _, x := range r.Program.Subscribers {
 		delete(recorded, x.Name)
 	}
+
 	return slices.Sorted(maps.Keys(recorded))
 }

@@ -21,7 +21,8 @@ func testMergedPartitions(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 	ctx := t.Context()
 	_, err := db.Exec(ctx, "CREATE DATABASE merged")
 	require.NoError(t, err)
-	live, dir := newMails(t, server, "merged", 2), t.TempDir()
+	live := newMails(t, server, "merged", 2)
+	dir := t.TempDir()
 	live.process(t.TempDir())
 	debit := func(purse string, amount int32) {
 		live.do("", "purse/"+purse, &schoolv1.Transfer{To: "a", Amount: amount})

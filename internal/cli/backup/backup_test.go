@@ -28,7 +28,10 @@ import (
 )
 
 // placeless compares events without their places in the log.
-var placeless = cmp.Options{cmpopts.IgnoreFields(event.Envelope{}, "Partition", "Offset", "CommandOffset"), cmpopts.EquateEmpty()}
+var placeless = cmp.Options{
+	cmpopts.IgnoreFields(event.Envelope{}, "Partition", "Offset", "CommandOffset"),
+	cmpopts.EquateEmpty(),
+}
 
 // enrol fills two organisations of the school with some students.
 func enrol(l *lab, from, to int) {
@@ -45,7 +48,9 @@ func enrol(l *lab, from, to int) {
 
 func TestIncrementsAreRestored(t *testing.T) {
 	t.Parallel()
-	live, dir, stores := newLab(t, 2, school.Parts()), t.TempDir(), t.TempDir()
+	live := newLab(t, 2, school.Parts())
+	dir := t.TempDir()
+	stores := t.TempDir()
 	stop := live.process(stores)
 	enrol(live, 0, 3)
 	first, early := live.take(dir), live.events()
@@ -54,6 +59,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 	if third := live.take(dir); first.Events != 32 || second.Events != 20 || third.Events != 0 || third.Number != 3 {
 		t.Errorf("%+v, %+v, %+v", first, second, third)
 	}
+
 	stop()
 	_, err := restore(t.Context(), live.System, Options{Path: dir})
 	live.fails(err, event.ErrConfig, "has records")
@@ -63,6 +69,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 	if diff := cmp.Diff(early, earlier.events(), placeless); diff != "" {
 		t.Error(diff)
 	}
+
 	_, err = restore(t.Context(), earlier.System, Options{Path: dir})
 	earlier.fails(err, event.ErrConfig, "another restore")
 	_, err = Take(t.Context(), earlier.System, dir)
@@ -72,22 +79,32 @@ func TestIncrementsAreRestored(t *testing.T) {
 	if r := l.restore(Options{Path: dir, Without: []string{"gone"}}); r.Events != 26 || r.LeftOut != 26 {
 		t.Errorf("%+v", r)
 	}
+
 	restored := l.events()
 	if diff := cmp.Diff(all[:26], restored, placeless); diff != "" {
 		t.Error(diff)
 	}
+
 	l.process(stores) // they are from the former log
-	if !l.do("enrol", "acme/student/1", &schoolv1.Enrol{Course: "go"}).Replayed || !l.do("same", "acme/student/1", &schoolv1.ChangeEmail{Email: "1@example.org"}).Replayed {
+	if !l.do("enrol", "acme/student/1", &schoolv1.Enrol{Course: "go"}).Replayed ||
+		!l.do("same", "acme/student/1", &schoolv1.ChangeEmail{Email: "1@example.org"}).Replayed {
 		t.Error("a repeat was decided again")
 	}
-	for code, o := range map[string]event.Outcome{producer.CodeCommandIDReused: l.do("enrol", "acme/student/1", &schoolv1.Enrol{Course: "other"}),
-		producer.CodeNotUnique: l.do("", "acme/student/1", &schoolv1.ChangeEmail{Email: "4@example.org"})} {
+
+	for code, o := range map[string]event.Outcome{
+		producer.CodeCommandIDReused: l.do("enrol", "acme/student/1", &schoolv1.Enrol{Course: "other"}),
+		producer.CodeNotUnique:       l.do("", "acme/student/1", &schoolv1.ChangeEmail{Email: "4@example.org"}),
+	} {
 		if o.Code != code {
 			t.Errorf("want %s, got %+v", code, o)
 		}
 	}
+
 	// A query that waits for a new command must not be satisfied by an old one.
-	if o := l.do("", "acme/student/1", &schoolv1.Withdraw{Course: "go"}); slices.ContainsFunc(restored, func(e event.Envelope) bool { return e.CommandOffset >= o.Position.Offset }) {
+	if o := l.do("", "acme/student/1", &schoolv1.Withdraw{Course: "go"}); slices.ContainsFunc(restored,
+		func(e event.Envelope) bool {
+			return e.CommandOffset >= o.Position.Offset
+		}) {
 		t.Errorf("the position %s is not new", o.Position)
 	}
 }
@@ -95,11 +112,13 @@ func TestIncrementsAreRestored(t *testing.T) {
 // The purses also move into a boundary and into a tenant, which changes the IDs of the reactor's commands.
 func TestWhatWasOwedHappensOnce(t *testing.T) {
 	t.Parallel()
-	live, dir := newLab(t, 3, saga.Parts(true)), t.TempDir()
+	live := newLab(t, 3, saga.Parts(true))
+	dir := t.TempDir()
 	stopProcessor := live.process(t.TempDir())
 	for _, id := range []string{"a", "b", "c", "d"} {
 		live.do("", "purse/"+id, &schoolv1.OpenWallet{})
 	}
+
 	transfer := func(from, to string, amount int32) {
 		live.do("", "purse/"+from, &schoolv1.Transfer{To: to, Amount: amount})
 	}
@@ -130,25 +149,32 @@ func TestWhatWasOwedHappensOnce(t *testing.T) {
 		if r := l.restore(Options{Path: dir, Tenant: "acme", Increment: increment + 1}); r.Owed["credits"] != 4 {
 			t.Errorf("%+v", r)
 		}
+
 		l.process(t.TempDir())
 		l.react()
-		got := strings.Fields(strings.NewReplacer("acme/", "", "purse/", "").Replace(strings.Join(l.await(len(strings.Fields(want)), &schoolv1.Credited{}), " ")))
-		if slices.Sort(got); strings.Join(got, " ") != want {
+		got := strings.Fields(strings.NewReplacer("acme/", "", "purse/", "").
+			Replace(strings.Join(l.await(len(strings.Fields(want)), &schoolv1.Credited{}), " ")))
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
 			t.Errorf("increment %d: the credits are for %v, want %s", increment+1, got, want)
 		}
 	}
 }
 
-// The backup has listed the ends of the partitions one after the other: that of the cause before it was there, and that of its effect afterwards.
+// The backup has listed the ends of the partitions one after the other: that of the cause before it was there, and that
+// of its effect afterwards.
 func TestACutHasTheCausesOfItsEffects(t *testing.T) {
 	t.Parallel()
-	live, dir := newLab(t, 2, saga.Parts(false)), t.TempDir()
+	live := newLab(t, 2, saga.Parts(false))
+	dir := t.TempDir()
 	live.process(t.TempDir())
 	live.react()
-	payer, payee := live.do("", "purse/a", &schoolv1.OpenWallet{}), live.do("", "purse/d", &schoolv1.OpenWallet{})
+	payer := live.do("", "purse/a", &schoolv1.OpenWallet{})
+	payee := live.do("", "purse/d", &schoolv1.OpenWallet{})
 	if payer.Partition == payee.Partition {
 		t.Fatal("the purses must be on different partitions")
 	}
+
 	before, err := live.list(t.Context(), live.admin.ListEndOffsets)
 	live.must(err)
 	live.do("", "purse/a", &schoolv1.Transfer{To: "d", Amount: 1})
@@ -159,9 +185,14 @@ func TestACutHasTheCausesOfItsEffects(t *testing.T) {
 	now.ListedOffsets[topic][payer.Partition] = before.ListedOffsets[topic][payer.Partition]
 	var once sync.Once
 	live.cluster.ControlKey(int16(kmsg.ListOffsets), func(r kmsg.Request) (resp kmsg.Response, _ error, handled bool) {
-		if live.cluster.KeepControl(); len(r.(*kmsg.ListOffsetsRequest).Topics) == 3 {
-			once.Do(func() { resp, handled = listed(r.(*kmsg.ListOffsetsRequest), now), true })
+		live.cluster.KeepControl()
+		if len(r.(*kmsg.ListOffsetsRequest).Topics) == 3 {
+			once.Do(func() {
+				resp = listed(r.(*kmsg.ListOffsetsRequest), now)
+				handled = true
+			})
 		}
+
 		return resp, nil, handled
 	})
 	if i := live.take(dir); i.Events != 5 {
@@ -175,15 +206,20 @@ func listed(r *kmsg.ListOffsetsRequest, o offsets) kmsg.Response {
 		resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic.Topic})
 		for _, p := range topic.Partitions {
 			last := &resp.Topics[len(resp.Topics)-1]
-			last.Partitions = append(last.Partitions, kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: o.of(topic.Topic, p.Partition)})
+			last.Partitions = append(last.Partitions, kmsg.ListOffsetsResponseTopicPartition{
+				Partition: p.Partition,
+				Offset:    o.of(topic.Topic, p.Partition),
+			})
 		}
 	}
+
 	return resp
 }
 
 func TestInterruptionsAreContinued(t *testing.T) {
 	t.Parallel()
-	live, dir := newLab(t, 1, school.Parts()), t.TempDir()
+	live := newLab(t, 1, school.Parts())
+	dir := t.TempDir()
 	live.process(t.TempDir())
 	enrol(live, 0, 4)
 	// The third file cannot be written.
@@ -215,6 +251,7 @@ func TestInterruptionsAreContinued(t *testing.T) {
 		_, err = l.topology.Check(t.Context())
 		l.fails(err, event.ErrConfig, "was interrupted")
 	}
+
 	_, err = restore(t.Context(), l.System, Options{Path: dir, Without: []string{"gone"}})
 	l.fails(err, event.ErrConfig, "other files or flags")
 	l.restore(Options{Path: dir})
@@ -223,7 +260,8 @@ func TestInterruptionsAreContinued(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "add the backup of a new format to testdata; those that are there must never change")
+var update = flag.Bool("update", false,
+	"add the backup of a new format to testdata; those that are there must never change")
 
 // Every later version must restore the backups in testdata.
 func TestBackupsOfEarlierVersions(t *testing.T) {
@@ -239,12 +277,14 @@ func TestBackupsOfEarlierVersions(t *testing.T) {
 			live.must(os.Remove(filepath.Join(dir, lockFile)))
 		}
 	}
+
 	for f := 1; f <= format; f++ {
 		l := newLab(t, 3, school.Parts())
 		r := l.restore(Options{Path: fmt.Sprint("testdata/format-", f)})
 		l.process(t.TempDir())
 		l.do("", "acme/student/new", &schoolv1.RegisterStudent{Name: "x", Email: "new@example.org"})
-		if o := l.do("", "acme/student/new", &schoolv1.Enrol{Course: "go"}); r.Events != 22 || len(o.Events) != 4 || o.Events[1].Version != 4 {
+		if o := l.do("", "acme/student/new", &schoolv1.Enrol{Course: "go"}); r.Events != 22 || len(o.Events) != 4 ||
+			o.Events[1].Version != 4 {
 			t.Errorf("%+v, %+v", r, o)
 		}
 	}
@@ -261,38 +301,51 @@ func TestWhatCannotBeRestored(t *testing.T) {
 			if err != nil {
 				return err
 			}
+
 			return os.WriteFile(path, f(text), 0o600)
 		}
 	}
-	flip, halve := edit(func(b []byte) []byte { b[len(b)/3] ^= 1; return b }), edit(func(b []byte) []byte { return b[:len(b)/2] })
-	for _, name := range []string{strings.TrimPrefix(events[0], good), "000002/" + manifestFile, "000002/" + sumFile, "000001/" + schemasFile, "000001"} {
+	flip := edit(func(b []byte) []byte { b[len(b)/3] ^= 1; return b })
+	halve := edit(func(b []byte) []byte { return b[:len(b)/2] })
+	for _, name := range []string{
+		strings.TrimPrefix(events[0], good), "000002/" + manifestFile, "000002/" + sumFile,
+		"000001/" + schemasFile, "000001",
+	} {
 		for _, damage := range []func(string) error{os.RemoveAll, flip, halve} {
 			dir := filepath.Join(t.TempDir(), "backup")
-			if l.must(os.CopyFS(dir, os.DirFS(good))); damage(filepath.Join(dir, name)) != nil { // a folder can only be removed
+			l.must(os.CopyFS(dir, os.DirFS(good)))
+			if damage(filepath.Join(dir, name)) != nil { // a folder can only be removed
 				continue
 			}
+
 			_, err := Verify(t.Context(), l.System, dir)
 			l.fails(err, event.ErrCorrupt, "is damaged or incomplete")
 			l.refuses(Options{Path: dir}, event.ErrCorrupt, "is damaged or incomplete")
 		}
 	}
+
 	broken := filepath.Join(t.TempDir(), "backup")
-	l.must(errors.Join(os.CopyFS(broken, os.DirFS(good)), halve(filepath.Join(broken, strings.TrimPrefix(events[0], good)))))
+	l.must(errors.Join(os.CopyFS(broken, os.DirFS(good)),
+		halve(filepath.Join(broken, strings.TrimPrefix(events[0], good)))))
 	_, err := Take(t.Context(), l.System, broken)
 	l.fails(err, event.ErrCorrupt, "bytes instead of")
 	l.refuses(Options{Path: good, Increment: 3}, event.ErrInvalid, "it has 2")
 	l.refuses(Options{Path: good + "/000001"}, event.ErrInvalid, "the folder above")
 	l.refuses(Options{Path: t.TempDir()}, event.ErrInvalid, "neither a complete backup")
 	l.refuses(Options{Path: good, Without: []string{"amce"}}, event.ErrInvalid, `no tenant "amce"`)
-	l.fails(NewRestorer(l.System, Options{Path: good, Without: []string{"amce"}}).Check(t.Context()), event.ErrInvalid, `no tenant "amce"`)
+	l.fails(NewRestorer(l.System, Options{Path: good, Without: []string{"amce"}}).Check(t.Context()),
+		event.ErrInvalid, `no tenant "amce"`)
 	_, err = Take(t.Context(), l.System, filepath.Dir(written(t)))
 	l.fails(err, event.ErrInvalid, "has other files")
 	l.refuses(Options{Path: good, Tenant: "acme"}, event.ErrInvalid, "has no effect")
 	l.Settings.Processor.EventBytes = 10
 	l.refuses(Options{Path: good}, event.ErrInvalid, "processor.event_bytes allows 10")
 
-	tenants, students, invoices := cqrsflow.Tenants(), cqrsflow.Aggregate(school.Students), cqrsflow.Aggregate(school.Invoices)
-	courses, counters := cqrsflow.Aggregate(school.Courses), cqrsflow.Aggregate(school.Counters)
+	tenants := cqrsflow.Tenants()
+	students := cqrsflow.Aggregate(school.Students)
+	invoices := cqrsflow.Aggregate(school.Invoices)
+	courses := cqrsflow.Aggregate(school.Courses)
+	counters := cqrsflow.Aggregate(school.Counters)
 	counter := func(options ...decider.Option) cqrsflow.Part {
 		return cqrsflow.Aggregate(decider.New[*schoolv1.Counter]("counter", append(options,
 			decider.Handle(func(decider.Command, *schoolv1.Counter, *schoolv1.DrawNumber) (decider.Events, error) {
@@ -300,15 +353,28 @@ func TestWhatCannotBeRestored(t *testing.T) {
 			}))...))
 	}
 	for text, parts := range map[string][]cqrsflow.Part{
-		`no aggregate type "counter"`:                         {tenants, students, invoices, courses},
-		`"school.v1.NumberDrawn", which this program does no`: {tenants, students, invoices, courses, counter(decider.Boundary("school"), decider.Ignore[*schoolv1.Debited]())},
-		"must have them in one decider.Boundary":              {tenants, students, invoices, courses, counter(decider.Ignore[*schoolv1.NumberDrawn]())},
-		"this program's courses have none":                    {students, invoices, courses, counters},
+		`no aggregate type "counter"`: {tenants, students, invoices, courses},
+		`"school.v1.NumberDrawn", which this program does no`: {
+			tenants,
+			students,
+			invoices,
+			courses,
+			counter(decider.Boundary("school"), decider.Ignore[*schoolv1.Debited]()),
+		},
+		"must have them in one decider.Boundary": {
+			tenants,
+			students,
+			invoices,
+			courses,
+			counter(decider.Ignore[*schoolv1.NumberDrawn]()),
+		},
+		"this program's courses have none": {students, invoices, courses, counters},
 	} {
 		category := event.ErrConfig
 		if strings.Contains(text, `"`) {
 			category = event.ErrUnknownType
 		}
+
 		newLab(t, 1, parts).refuses(Options{Path: good}, category, text)
 	}
 }

@@ -23,6 +23,7 @@ func (t *taker) recordConsumers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		t.Reactors[r.Name] = progress
 	}
 
@@ -56,15 +57,18 @@ func (t *taker) recordUnknownConsumers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		asReactor, err := t.reactorProgress(ctx, name)
 		if err != nil {
 			return err
 		}
+
 		progress.Events = append(progress.Events, asReactor.Events...)
 		if len(progress.Offsets) > 0 {
 			t.Others[name] = progress
 		}
 	}
+
 	return nil
 }
 
@@ -79,6 +83,7 @@ func (t *taker) unknownConsumers(ctx context.Context) ([]string, error) {
 	for _, r := range t.Program.Reactors {
 		known = append(known, r.Name)
 	}
+
 	for _, c := range t.Program.Consumers(t.Settings) {
 		known = append(known, c.Model.Name())
 	}
@@ -92,6 +97,7 @@ func (t *taker) unknownConsumers(ctx context.Context) ([]string, error) {
 			names = append(names, match[1])
 		}
 	}
+
 	return names, nil
 }
 
@@ -117,6 +123,7 @@ func (t *taker) reactorProgress(ctx context.Context, name string) (runner.Debt, 
 	if err != nil {
 		return runner.Debt{}, err
 	}
+
 	return r.Owed(ctx, decided)
 }
 
@@ -147,6 +154,7 @@ func (t *taker) subscriberProgress(ctx context.Context, name string) (runner.Deb
 			progress.Offsets = append(progress.Offsets, p.at(offset))
 		}
 	}
+
 	return progress, nil
 }
 
@@ -166,6 +174,7 @@ func (t *taker) committedOffsets(ctx context.Context, name string) (map[event.Po
 			next[p.at(0)] = o.At
 		}
 	}
+
 	return next, nil
 }
 
@@ -177,6 +186,7 @@ func (t *taker) readSubscriberStore(
 	if err != nil || len(checkpoints) == 0 {
 		return nil, err
 	}
+
 	for _, checkpoint := range checkpoints {
 		at := event.Position{Aggregate: checkpoint.Aggregate, Partition: checkpoint.Partition}
 		if checkpoint.TopicID == t.logIDs[at] { // otherwise it is from a former log
@@ -188,10 +198,12 @@ func (t *taker) readSubscriberStore(
 	if err != nil {
 		return nil, err
 	}
+
 	var letters []runner.OwedEvent
 	for _, e := range parked {
 		at := event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}
 		letters = append(letters, runner.OwedEvent{Event: at})
 	}
+
 	return letters, nil
 }

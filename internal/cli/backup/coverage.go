@@ -24,6 +24,7 @@ func (t *taker) checkCoverage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var topics, flags []string
 	for _, log := range unknown {
 		topic := t.topics(log).Events
@@ -31,12 +32,15 @@ func (t *taker) checkCoverage(ctx context.Context) error {
 			t.noteOmission("the events in " + topic + " (--without-aggregate)")
 			continue
 		}
+
 		topics = append(topics, topic)
 		flags = append(flags, "--without-aggregate "+log)
 	}
+
 	if len(topics) == 0 {
 		return nil
 	}
+
 	return fmt.Errorf("%w: the backup would omit the events in %s, because this program does not have their "+
 		"aggregate types: use the release that runs; if the types were dropped on purpose, add %s",
 		event.ErrConfig, strings.Join(topics, ", "), strings.Join(flags, " "))
@@ -62,11 +66,13 @@ func (t *taker) noteUnknownTypes() {
 	for _, c := range t.copiers {
 		maps.Copy(types, c.eventTypes)
 	}
+
 	for _, known := range t.Program.Types {
 		for _, name := range known.Events {
 			delete(types, name)
 		}
 	}
+
 	if len(types) > 0 {
 		names := strings.Join(slices.Sorted(maps.Keys(types)), ", ")
 		t.noteOmission("the schemas of " + names + ", which this program does not have; their events are included")

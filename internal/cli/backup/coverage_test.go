@@ -50,7 +50,8 @@ func TestBackupByAnotherRelease(t *testing.T) {
 	older := live.release(saga.Parts(false)[0]) // without tickets and without the reactor
 
 	t.Run("empty logs and the topics of others do not matter", func(t *testing.T) {
-		others := append(topology.TopicsOf("cqrsflow.eu", "order").All(), topology.TopicsOf("cqrsflow2", "order").All()...)
+		others := append(topology.TopicsOf("cqrsflow.eu", "order").All(),
+			topology.TopicsOf("cqrsflow2", "order").All()...)
 		others = append(others, "cqrsflow.clicks.events")
 		_, err := live.admin.CreateTopics(t.Context(), 1, 1, nil, others...)
 		require.NoError(t, err)

@@ -24,7 +24,8 @@ import (
 // atOnce is how many partitions are read at the same time.
 const atOnce = 4
 
-// fileEvents is the number of events after which a file is closed. An interruption loses no more than that of each partition.
+// fileEvents is the number of events after which a file is closed. An interruption loses no more than that of each
+// partition.
 var fileEvents int64 = 250_000
 
 // cut copies the events: steps 1 to 3 of the package's description.
@@ -32,6 +33,7 @@ func (t *taker) cut(ctx context.Context) error {
 	if err := t.each(ctx, (*copier).locate); err != nil {
 		return err
 	}
+
 	var until time.Time
 	var done atomic.Int64
 	for round := 0; ; round++ {
@@ -39,14 +41,17 @@ func (t *taker) cut(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		var total int64
 		for _, c := range t.copiers {
 			total += ends.of(t.topics(c.Log).Events, c.Partition) - c.NextEvent
 		}
+
 		var gained atomic.Bool
 		err = t.each(ctx, func(c *copier, ctx context.Context) error {
 			return c.copy(ctx, ends, round > 0, until, func(offsets int64) {
-				if gained.Store(true); round == 0 {
+				gained.Store(true)
+				if round == 0 {
 					t.Progress("copying", done.Add(offsets), total)
 				}
 			})
@@ -57,6 +62,7 @@ func (t *taker) cut(ctx context.Context) error {
 		if round == 0 {
 			t.Progress("copying", total, total)
 		}
+
 		for _, c := range t.copiers {
 			if c.Latest.After(until) {
 				until = c.Latest
@@ -71,6 +77,7 @@ func (t *taker) each(ctx context.Context, f func(*copier, context.Context) error
 	for _, c := range t.copiers {
 		all.Go(func() error { return f(c, ctx) })
 	}
+
 	return all.Wait()
 }
 
@@ -98,41 +105,64 @@ func (c *copier) locate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ends, err := partitionlog.Ends(ctx, c.admin, c.Partition, topics.Events, topics.Outcomes)
 	if err != nil {
 		return err
 	}
+
 	if start, end := starts[topics.Events], ends[topics.Events]; start > c.NextEvent || end < c.NextEvent {
-		return fmt.Errorf("%w: %s/%d has the offsets %d to %d, but the backup goes on at %d: the log has lost events (docs/runbook/log-lost.md)",
+		return fmt.Errorf("%w: %s/%d has the offsets %d to %d, but the backup goes on at %d: the log has lost "+
+			"events (docs/runbook/log-lost.md)",
 			event.ErrCorrupt, topics.Events, c.Partition, start, end, c.NextEvent)
 	}
+
 	recent, err := partitionlog.Since(ctx, c.admin, c.Partition, c.windowBegins().UnixMilli(), topics.Outcomes)
 	if err != nil {
 		return err
 	}
+
 	c.NextOutcome = max(c.NextOutcome, recent[topics.Outcomes], c.loss.Outcomes)
 	var decided kadm.Offset
-	if decided, err = partitionlog.StableOffset(ctx, c.admin, c.processors(), topics.Commands, c.Partition, func(context.Context) error { return nil }); err != nil {
+	if decided, err = partitionlog.StableOffset(ctx, c.admin, c.processors(), topics.Commands, c.Partition,
+		func(context.Context) error {
+			return nil
+		}); err != nil {
 		return err
 	}
-	if c.nextCommand = max(decided.At, c.loss.Next); decided.At < 0 { // the group's offsets have expired, so the last outcome tells, as it does a processor
+
+	c.nextCommand = max(decided.At, c.loss.Next)
+	if decided.At < 0 { // the group's offsets have expired, so the last outcome tells, as it does a processor
 		for o, err := range c.outcomes(ctx, c.loss.Outcomes, ends[topics.Outcomes]) {
-			if c.nextCommand = max(c.nextCommand, o.CommandOffset+1); err != nil {
+			c.nextCommand = max(c.nextCommand, o.CommandOffset+1)
+			if err != nil {
 				return err
 			}
 		}
 	}
+
 	return nil
 }
 
 // errEnough ends a read early.
 var errEnough = errors.New("enough")
 
-// copy copies whole commands up to the ends. If it is limited, it stops before the first one that was recorded after until. It calls gained
-// with the number of offsets of each command that has events.
-func (c *copier) copy(ctx context.Context, ends offsets, limited bool, until time.Time, gained func(offsets int64)) (err error) {
+// copy copies whole commands up to the ends. If it is limited, it stops before the first one that was recorded after
+// until. It calls gained with the number of offsets of each command that has events.
+func (c *copier) copy(
+	ctx context.Context,
+	ends offsets,
+	limited bool,
+	until time.Time,
+	gained func(offsets int64),
+) (err error) {
 	topics := c.topics(c.Log)
-	span := partitionlog.Span{Topic: topics.Events, Partition: c.Partition, From: c.NextEvent, To: ends.of(topics.Events, c.Partition)}
+	span := partitionlog.Span{
+		Topic:     topics.Events,
+		Partition: c.Partition,
+		From:      c.NextEvent,
+		To:        ends.of(topics.Events, c.Partition),
+	}
 	if limited && (c.complete || span.From == span.To) {
 		return nil
 	}
@@ -152,14 +182,19 @@ func (c *copier) copy(ctx context.Context, ends offsets, limited bool, until tim
 			c.Logger.Warn("skipping a record", "error", err)
 			return nil
 		}
-		if c.complete = limited && e.RecordedTime.After(until); c.complete {
+
+		c.complete = limited && e.RecordedTime.After(until)
+		if c.complete {
 			return errEnough
 		}
+
 		c.eventTypes[e.Type] = true
 		e.Data = bytes.Clone(e.Data)
-		if current.events = append(current.events, e); !e.LastOfCommand {
+		current.events = append(current.events, e)
+		if !e.LastOfCommand {
 			return nil
 		}
+
 		gained(e.Offset + 1 - c.NextEvent)
 		err := c.add(&current, join)
 		current = command{events: current.events[:0]}
@@ -174,6 +209,7 @@ func (c *copier) copy(ctx context.Context, ends offsets, limited bool, until tim
 	if err != nil {
 		return fmt.Errorf("copy %s/%d: %w", topics.Events, c.Partition, err)
 	}
+
 	return nil
 }
 
@@ -184,42 +220,54 @@ func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
 		if cmd.digest, err = join.through(last.CommandOffset); err != nil {
 			return err
 		}
+
 		c.nextCommand = max(c.nextCommand, last.CommandOffset+1)
 	}
+
 	if err := c.write(cmd); err != nil {
 		return err
 	}
+
 	c.NextEvent = last.Offset + 1
 	if time.Until(last.RecordedTime) > event.MaxClockSkew { // a time from a wrong clock must not keep the cut open
 		c.warned.Do(func() {
-			c.Logger.Warn("an event was recorded in this machine's future; if this clock is the wrong one, the backup may have an effect without its cause", "event", last.Address().Origin(last.Version))
+			c.Logger.Warn("an event was recorded in this machine's future; if this clock is the wrong one, the "+
+				"backup may have an effect without its cause", "event", last.Address().Origin(last.Version))
 		})
 	} else if last.RecordedTime.After(c.Latest) {
 		c.Latest = last.RecordedTime
 	}
+
 	if c.out.Events >= fileEvents {
 		return c.closeFile()
 	}
+
 	return nil
 }
 
 func (c *copier) write(cmd *command) (err error) {
 	if c.out == nil {
-		if c.out, err = createFile(filepath.Join(c.dir, fmt.Sprintf("%s-%d-%d.jsonl.zst", c.Log, c.Partition, len(c.Files)+1)), c.prefix); err != nil {
+		if c.out, err = createFile(
+			filepath.Join(c.dir, fmt.Sprintf("%s-%d-%d.jsonl.zst", c.Log, c.Partition, len(c.Files)+1)),
+			c.prefix); err != nil {
 			return err
 		}
 	}
+
 	return c.out.write(cmd)
 }
 
 func (c *copier) closeFile() error {
 	out := c.out
-	if c.out = nil; out == nil {
+	c.out = nil
+	if out == nil {
 		return nil
 	}
+
 	if err := out.close(); err != nil {
 		return err
 	}
+
 	c.Files = append(c.Files, out.file)
 	return c.save(c)
 }

@@ -50,11 +50,14 @@ func (x *excluder) apply(c *command) bool {
 		for i := range c.events {
 			x.excludesAggregate(c.events[i].Aggregate)
 		}
+
 		if !c.eventless() {
 			x.LeftOut += int64(len(c.events))
 		}
+
 		return false
 	}
+
 	x.noteOrigins(c) // first, because reactions to an excluded aggregate type can stay
 	if len(x.aggregates) > 0 && !x.dropAggregates(c) {
 		return false
@@ -62,6 +65,7 @@ func (x *excluder) apply(c *command) bool {
 	if len(x.tenants) > 0 && c.events[0].Tenant == "" {
 		return x.anonymize(c)
 	}
+
 	return true
 }
 
@@ -72,11 +76,13 @@ func (x *excluder) checkUsed() error {
 			return fmt.Errorf("%w: there is no tenant %q to leave out", event.ErrInvalid, tenant)
 		}
 	}
+
 	for _, name := range x.aggregates {
 		if !x.foundAggregates[name] {
 			return fmt.Errorf("%w: there is no aggregate type %q to leave out", event.ErrInvalid, name)
 		}
 	}
+
 	return nil
 }
 
@@ -84,6 +90,7 @@ func (x *excluder) excludesAggregate(name string) bool {
 	if !slices.Contains(x.aggregates, name) {
 		return false
 	}
+
 	x.foundAggregates[name] = true
 	return true
 }
@@ -93,6 +100,7 @@ func (x *excluder) dropAggregates(c *command) bool {
 	if c.eventless() {
 		return !x.excludesAggregate(c.events[0].Aggregate)
 	}
+
 	subjectExcluded := x.excludesAggregate(c.events[0].Subject().Aggregate)
 	before := len(c.events)
 	c.events = slices.DeleteFunc(c.events, func(e event.Envelope) bool { return x.excludesAggregate(e.Aggregate) })
@@ -101,6 +109,7 @@ func (x *excluder) dropAggregates(c *command) bool {
 	if len(c.events) > 0 && (len(c.events) < before || subjectExcluded) {
 		repairTransaction(c, subjectExcluded)
 	}
+
 	return len(c.events) > 0
 }
 
@@ -109,9 +118,11 @@ func repairTransaction(c *command, subjectExcluded bool) {
 	first := c.events[0]
 	transaction := first.Transaction
 	if subjectExcluded {
-		transaction.Aggregate, transaction.Stream = first.Aggregate, first.Stream
+		transaction.Aggregate = first.Aggregate
+		transaction.Stream = first.Stream
 		c.digest = nil // the command cannot be repeated without its subject
 	}
+
 	// With one stream left, the program may have no boundary any more.
 	subject := event.Address{Tenant: first.Tenant, Aggregate: transaction.Aggregate, Stream: transaction.Stream}
 	if !slices.ContainsFunc(c.events, func(e event.Envelope) bool { return e.Address() != subject }) {
@@ -140,10 +151,12 @@ func (x *excluder) anonymize(c *command) bool {
 			x.removeCause(e)
 			c.digest = nil
 		}
+
 		if caused || unitRemoved {
 			x.Anonymized++
 		}
 	}
+
 	return true
 }
 
@@ -158,6 +171,7 @@ func (x *excluder) noteOrigins(c *command) {
 	if c.eventless() || first.Tenant != "" || first.Origin != "" || !x.principalOfTenant(first.Principal) {
 		return
 	}
+
 	for i := range c.events {
 		x.origins[c.events[i].Began()] = true
 	}
@@ -170,6 +184,7 @@ func (x *excluder) removeCause(e *event.Envelope) {
 	if x.principalOfTenant(e.Principal) {
 		e.Principal = ""
 	}
+
 	e.CausationID = ""
 	e.CorrelationID = ""
 	e.TraceParent = ""
@@ -181,6 +196,7 @@ func (x *excluder) removeUnit(e *event.Envelope, causedByTenant bool) bool {
 	if !found || !causedByTenant && !x.qualifiedByTenant(unit) {
 		return false
 	}
+
 	e.Variant = assignment
 	return true
 }
@@ -202,6 +218,7 @@ func (x *excluder) qualifiedByTenant(name string) bool {
 	if !found || !slices.Contains(x.tenants, tenant) {
 		return false
 	}
+
 	x.foundTenants[tenant] = true
 	return true
 }
@@ -213,6 +230,7 @@ func (x *excluder) noteMention(e *event.Envelope) {
 	if !mentioned {
 		return
 	}
+
 	x.Mentions++
 	if stream := e.Address().String(); len(x.MentionedIn) < maxMentionedIn && !slices.Contains(x.MentionedIn, stream) {
 		x.MentionedIn = append(x.MentionedIn, stream)

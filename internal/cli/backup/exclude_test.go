@@ -25,9 +25,11 @@ func TestATenantIsRemovedFromSharedStreams(t *testing.T) {
 		`"principal": "service:react", "origin": "ticket/t/1", "correlationid": "gone-2"`,
 		`"principal": "user:acme/ada", "causationid": "kept", "correlationid": "kept"`,
 	} {
-		lines = append(lines, fmt.Sprintf(`{"subject": "ticket/t", "streamversion": %d, "type": "school.v1.NumberDrawn", `+
-			`"time": "2020-01-01T00:00:00Z", "data": {}, %s}`, i+1, metadata))
+		lines = append(lines,
+			fmt.Sprintf(`{"subject": "ticket/t", "streamversion": %d, "type": "school.v1.NumberDrawn", `+
+				`"time": "2020-01-01T00:00:00Z", "data": {}, %s}`, i+1, metadata))
 	}
+
 	l := newLab(t, 1, []cqrsflow.Part{cqrsflow.Tenants(), tickets(decider.Shared())})
 
 	restored := l.restore(Options{Path: written(t, lines...), Without: []string{"gone"}})

@@ -44,6 +44,7 @@ func createAnew(path string) (*os.File, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 }
 
@@ -52,12 +53,15 @@ func createFile(path, prefix string) (*fileWriter, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return newFileWriter(out, prefix), nil
 }
 
 func newFileWriter(out *os.File, prefix string) *fileWriter {
 	w := &fileWriter{file: file{Name: filepath.Base(out.Name())}, prefix: prefix, out: out, sum: sha256.New()}
-	w.zip, _ = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithWindowSize(window), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)) // the options are valid
+	// the options are valid
+	w.zip, _ = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithWindowSize(window),
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	w.json = json.NewEncoder(w.zip)
 	return w
 }
@@ -68,10 +72,12 @@ func (w *fileWriter) write(c *command) error {
 			return err
 		}
 	}
+
 	w.Lines += int64(len(c.events))
 	if !c.eventless() {
 		w.Events += int64(len(c.events))
 	}
+
 	return nil
 }
 
@@ -83,6 +89,7 @@ func (w *fileWriter) close() (err error) {
 	if err == nil {
 		err = w.out.Sync()
 	}
+
 	w.SHA256 = hex.EncodeToString(w.sum.Sum(nil))
 	return errors.Join(err, w.out.Close())
 }
@@ -93,12 +100,15 @@ func writeFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	if _, err = f.Write(data); err == nil {
 		err = f.Sync()
 	}
+
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
+
 	return rename(f.Name(), path)
 }
 
@@ -107,10 +117,12 @@ func rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
+
 	dir, err := os.Open(filepath.Dir(to))
 	if err != nil {
 		return err
 	}
+
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
@@ -119,7 +131,8 @@ func checksum(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)
 // maxLine is more than the largest event (ProcessorConfig.EventBytes) takes in base64.
 const maxLine = 150 << 20
 
-// eachLine calls f with the lines of a file, which is compressed if its name ends in .zst. Errors of f get the file's name and the line's number.
+// eachLine calls f with the lines of a file, which is compressed if its name ends in .zst. Errors of f get the file's
+// name and the line's number.
 func eachLine(path string, f func([]byte) error) error {
 	in, err := os.Open(path)
 	if err != nil {
@@ -135,14 +148,17 @@ func eachLineOf(text io.Reader, path string, f func([]byte) error) error {
 		defer zip.Close()
 		text = zip
 	}
+
 	lines, n := bufio.NewScanner(text), 1
 	for lines.Buffer(nil, maxLine); lines.Scan(); n++ {
 		if err := f(lines.Bytes()); err != nil {
 			return fmt.Errorf("%s, line %d: %w", path, n, err)
 		}
 	}
+
 	if err := lines.Err(); err != nil {
 		return fmt.Errorf("%s, line %d: %w", path, n, err)
 	}
+
 	return nil
 }

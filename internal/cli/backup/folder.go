@@ -73,6 +73,7 @@ func (m *manifest) files() (all []file) {
 	for _, p := range m.Parts {
 		all = append(all, p.Files...)
 	}
+
 	return append(all, m.Schemas)
 }
 
@@ -89,8 +90,10 @@ type Increment struct {
 func (m *manifest) describe(number int) Increment {
 	i := Increment{Number: number, Taken: m.Taken, Elsewhere: m.Elsewhere}
 	for _, f := range m.files() {
-		i.Events, i.Bytes = i.Events+f.Events, i.Bytes+f.Bytes
+		i.Events = i.Events + f.Events
+		i.Bytes = i.Bytes + f.Bytes
 	}
+
 	return i
 }
 
@@ -104,33 +107,41 @@ func open(dir string, upTo int) (all []*manifest, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !isIncrement(e.Name()) })
 	previous := ""
 	for i := 0; i < len(entries) && (upTo == 0 || i < upTo); i++ {
 		m := &manifest{dir: filepath.Join(dir, incrementName(i+1))}
 		text, err := readSmallFile(filepath.Join(m.dir, manifestFile))
 		sum, sumErr := readSmallFile(filepath.Join(m.dir, sumFile))
-		if m.sum = checksum(text); errors.Join(err, sumErr) != nil {
+		m.sum = checksum(text)
+		if errors.Join(err, sumErr) != nil {
 			return nil, damaged(i+1, errors.Join(err, sumErr))
 		}
+
 		switch err := json.Unmarshal(text, m); {
 		case !strings.HasPrefix(string(sum), m.sum):
 			return nil, damaged(i+1, fmt.Errorf("%s does not have its checksum", filepath.Join(m.dir, manifestFile)))
 		case m.Format > format:
-			return nil, fmt.Errorf("%w: %s has format %d, which a later cqrsflow wrote; this one reads up to %d", event.ErrConfig, m.dir, m.Format, format)
+			return nil, fmt.Errorf("%w: %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
+				event.ErrConfig, m.dir, m.Format, format)
 		case err != nil:
 			return nil, damaged(i+1, err)
 		case m.Previous != previous:
 			return nil, damaged(i+1, fmt.Errorf("%s is from another backup than the increment before it", m.dir))
 		}
+
 		if err := m.validate(all); err != nil {
 			return nil, damaged(i+1, fmt.Errorf("%s: %w", filepath.Join(m.dir, manifestFile), err))
 		}
+
 		all, previous = append(all, m), m.sum
 	}
+
 	if upTo > len(all) {
 		return nil, fmt.Errorf("%w: %s has no increment %d; it has %d", event.ErrInvalid, dir, upTo, len(all))
 	}
+
 	return all, nil
 }
 
@@ -138,10 +149,12 @@ func damaged(number int, err error) error {
 	if number > 1 {
 		err = fmt.Errorf("%w; a restore with --increment %d does not need it", err, number-1)
 	}
+
 	return fmt.Errorf("%w: increment %d of the backup is damaged or incomplete: %w", event.ErrCorrupt, number, err)
 }
 
-// whole returns an error if a file is missing or has another size, because no further increment could be restored. It reads none of them.
+// whole returns an error if a file is missing or has another size, because no further increment could be restored. It
+// reads none of them.
 func whole(manifests []*manifest) error {
 	for i, m := range manifests {
 		for _, f := range m.files() {
@@ -155,6 +168,7 @@ func whole(manifests []*manifest) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -166,12 +180,15 @@ func Verify(ctx context.Context, s System, dir string) (all []Increment, err err
 		_, err = foreignFiles(dir) // it knows a single increment
 		err = cmp.Or(err, fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir))
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	for i, m := range manifests {
 		all = append(all, m.describe(i+1))
 	}
+
 	return all, verify(ctx, s, manifests)
 }
 
@@ -190,5 +207,6 @@ func (f file) check(dir string) error {
 	if err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
 		err = fmt.Errorf("%s does not have its checksum", in.Name())
 	}
+
 	return err
 }

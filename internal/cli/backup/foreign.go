@@ -30,8 +30,8 @@ type sorter struct {
 	report *ImportReport
 	// without and withoutAggregates are the tenants and aggregate types that the restore leaves out.
 	without, withoutAggregates []string
-	// streams has the last event of each. They are known by a hash, so that ten million fit into memory. A collision would
-	// be reported as a wrong version; there is about one in 400,000 imports of that size, and none the next time.
+	// streams has the last event of each. They are known by a hash, so that ten million fit into memory. A collision
+	// would be reported as a wrong version; there is about one in 400,000 imports of that size, and none the next time.
 	streams map[uint64]lastEvent
 	seed    maphash.Seed
 	// positioned is whether the first event has a source position; nil before that event.
@@ -74,14 +74,17 @@ func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 			return err
 		}
 	}
+
 	r.Progress("reading files", int64(len(files)), int64(len(files)))
 
 	if s.problemCount == 0 {
 		return s.flush()
 	}
+
 	if more := s.problemCount - len(s.problems); more > 0 {
 		s.problems = append(s.problems, fmt.Sprintf("and %d more, which were logged", more))
 	}
+
 	return fmt.Errorf("%w: nothing was imported; problems in the input: %d\n%s",
 		event.ErrInvalid, s.problemCount, strings.Join(s.problems, "\n"))
 }
@@ -98,10 +101,12 @@ func (s *sorter) readFile(ctx context.Context, path string) error {
 			s.addProblem(fmt.Sprintf("%s, line %d: %v", path, number, err))
 			s.current = command{}
 		}
+
 		fatal = ctx.Err()
 		if fatal == nil && s.bytes >= runBytes {
 			fatal = s.flush()
 		}
+
 		return fatal == nil
 	})
 	if fatal != nil {
@@ -113,6 +118,7 @@ func (s *sorter) readFile(ctx context.Context, path string) error {
 	} else if len(s.current.events) > 0 {
 		s.addProblem(path + `: the last line is "continued"`)
 	}
+
 	s.current = command{}
 	s.report.Files = append(s.report.Files, file)
 	return nil
@@ -124,6 +130,7 @@ func (s *sorter) addProblem(text string) {
 		s.problems = append(s.problems, text)
 		return
 	}
+
 	s.logger.Error("wrong input", "problem", text)
 }
 
@@ -146,27 +153,32 @@ func (s *sorter) add(text []byte) error {
 	if err != nil {
 		return err
 	}
+
 	if e.Version != previous.version+1 {
 		stream, _ := s.address(e.Address()) // it fails only for a stream that is left out
 		return fmt.Errorf(`"streamversion" is %d, but the next version of %s is %d: `+
 			`they begin at 1, and follow each other without gaps`, e.Version, stream, previous.version+1)
 	}
+
 	if len(s.current.events) > 0 {
 		first := &s.current.events[0]
 		if first.Subject() != e.Subject() || first.Transaction != e.Transaction {
-			return errors.New(`the line before is "continued", so this one must have the same subject, or the same transaction`)
+			return errors.New(
+				`the line before is "continued", so this one must have the same subject, or the same transaction`)
 		}
 	}
 
 	if e.Offset, err = s.sortKey(&l, previous); err != nil {
 		return err
 	}
+
 	s.truncateTimes(&e)
 	s.current.events = append(s.current.events, e)
 	s.bytes += len(text) + 400
 	if e.LastOfCommand {
 		s.endCommand()
 	}
+
 	return nil
 }
 
@@ -181,13 +193,16 @@ func (s *sorter) eventOf(l *foreignLine) (event.Envelope, error) {
 	if err != nil {
 		return e, err
 	}
+
 	checked := e
 	if slices.Contains(s.withoutAggregates, e.Subject().Aggregate) {
 		checked.Transaction = event.Transaction{} // it will get another subject, which the plan checks
 	}
+
 	if _, err := s.place(checked); err != nil {
 		return e, s.withExclusionHint(err, &checked)
 	}
+
 	return e, nil
 }
 
@@ -209,6 +224,7 @@ func (s *sorter) advance(e *event.Envelope) lastEvent {
 	if version == 0 { // it could not be read
 		version = previous.version + 1
 	}
+
 	s.streams[key] = lastEvent{version: version, sortKey: previous.sortKey}
 	return previous
 }
@@ -229,6 +245,7 @@ func (s *sorter) sortKey(l *foreignLine, previous lastEvent) (int64, error) {
 		return 0, fmt.Errorf(`"sourceposition" is %d, but the previous version of its stream has %d`,
 			*l.SourcePosition, previous.sortKey)
 	}
+
 	return *l.SourcePosition, nil
 }
 
@@ -237,6 +254,7 @@ func (s *sorter) truncateTimes(e *event.Envelope) {
 	if e.Time.Nanosecond()%1000 != 0 || e.RecordedTime.Nanosecond()%1000 != 0 {
 		s.report.TruncatedTimes++
 	}
+
 	e.Time = e.Time.Truncate(time.Microsecond)
 	e.RecordedTime = e.RecordedTime.Truncate(time.Microsecond)
 }
@@ -253,6 +271,7 @@ func (s *sorter) endCommand() {
 	if key < s.highestKey && !*s.positioned {
 		s.report.Reordered += int64(len(events))
 	}
+
 	s.highestKey = max(s.highestKey, key)
 
 	s.sorted = append(s.sorted, &command{events: events})
@@ -272,6 +291,7 @@ func (s *sorter) flush() error {
 	if err != nil {
 		return err
 	}
+
 	s.runs = append(s.runs, &run{sorted: out})
 	_ = os.Remove(out.Name()) // where an open file cannot be removed, Close does it
 
@@ -281,5 +301,6 @@ func (s *sorter) flush() error {
 			return err
 		}
 	}
+
 	return w.zip.Close()
 }

@@ -46,11 +46,13 @@ func foreignFiles(path string) ([]string, error) {
 	if err := w.visit(path, nil); err != nil {
 		return nil, err
 	}
+
 	if len(w.unreadable) > 0 {
 		return nil, fmt.Errorf("%w: an import reads everything in its folder, and only files named %s; "+
 			"rename these, or move them out of %s:\n%s",
 			event.ErrInvalid, eventFileNames, path, strings.Join(w.unreadable, "\n"))
 	}
+
 	return w.files, nil
 }
 
@@ -62,6 +64,7 @@ func isBackup(dir string, entries []os.DirEntry) bool {
 		if name == lockFile || name == unfinished || name == incrementName(1) {
 			return true
 		}
+
 		return isIncrement(name) && isIncrementFolder(filepath.Join(dir, name))
 	})
 }
@@ -81,6 +84,7 @@ func checkNoEventFiles(dir string, entries []os.DirEntry) error {
 				event.ErrInvalid, dir, e.Name())
 		}
 	}
+
 	return nil
 }
 
@@ -107,6 +111,7 @@ func (w *folderWalk) visit(path string, ancestors []fs.FileInfo) error {
 	default:
 		w.files = append(w.files, path)
 	}
+
 	return nil
 }
 
@@ -120,11 +125,13 @@ func (w *folderWalk) visitFolder(dir string, ancestors []fs.FileInfo) error {
 		w.unreadable = append(w.unreadable, err.Error())
 		return nil
 	}
+
 	for _, e := range entries {
 		if err := w.visit(filepath.Join(dir, e.Name()), ancestors); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -158,9 +165,11 @@ func eachForeignLine(path string, f func(number int, text []byte) bool) error {
 			return nil
 		}
 	}
+
 	if err := lines.Err(); err != nil {
 		return fmt.Errorf("cannot be read from line %d on: %w", number, err)
 	}
+
 	return nil
 }
 
@@ -179,7 +188,9 @@ func decompress(in *bufio.Reader, path string) (io.ReadCloser, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		return zip.IOReadCloser(), nil
 	}
+
 	return io.NopCloser(in), nil
 }

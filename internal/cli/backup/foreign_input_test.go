@@ -25,7 +25,8 @@ const noon = "2020-01-01T12:00:00Z"
 
 // creditLine returns a line for a purse, without a newline. members are added to it.
 func creditLine(stream string, version int, at string, members ...string) string {
-	members = append(members, fmt.Sprintf(`"subject": "purse/%s", "streamversion": %d, "time": %q`, stream, version, at))
+	members = append(members,
+		fmt.Sprintf(`"subject": "purse/%s", "streamversion": %d, "time": %q`, stream, version, at))
 	return `{"type": "school.v1.Credited", "data": {"amount": 1}, ` + strings.Join(members, ", ") + "}"
 }
 
@@ -36,6 +37,7 @@ func inputFolder(t *testing.T, files map[string]string) string {
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
+
 	return dir
 }
 
@@ -174,13 +176,16 @@ func (l *lab) projectionOrder() (streams []string) {
 	for i := range steps {
 		steps[i].Batch = &runner.Batch{}
 	}
+
 	for _, e := range events {
 		batch := steps[e.Partition].Batch
 		batch.Events = append(batch.Events, event.Recorded{Envelope: e})
 	}
+
 	for _, e := range runner.Merge(steps).Events {
 		streams = append(streams, string(e.Stream))
 	}
+
 	return streams
 }
 
@@ -191,6 +196,7 @@ func TestImportKeepsTheOrderOfTheSource(t *testing.T) {
 	for i := range count {
 		streams = append(streams, fmt.Sprint("s", count-i))
 	}
+
 	backwards := func(i int) string { return fmt.Sprintf("2020-01-01T12:00:%02dZ", count-i) }
 
 	for name, test := range map[string]struct {

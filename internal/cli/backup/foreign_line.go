@@ -39,6 +39,7 @@ func (l *foreignLine) parse(text []byte) error {
 	if err := l.decode(text); err != nil {
 		return err
 	}
+
 	if err := checkMemberNames(text); err != nil {
 		return err
 	}
@@ -47,9 +48,11 @@ func (l *foreignLine) parse(text []byte) error {
 	if l.Time, err = parseTime(l.TimeText); err != nil {
 		return err
 	}
+
 	if l.RecordedTime, err = parseTime(l.RecordedTimeText); err != nil {
 		return err
 	}
+
 	return l.check()
 }
 
@@ -61,9 +64,11 @@ func (l *foreignLine) decode(text []byte) error {
 		if badType.Field == "" {
 			return fmt.Errorf("it is a JSON %s; each line must be one JSON object", badType.Value)
 		}
+
 		member := strings.TrimPrefix(badType.Field, "line.")
 		return fmt.Errorf("%q cannot be a JSON %s; see docs/format/backup.md", member, badType.Value)
 	}
+
 	if err != nil {
 		return err
 	}
@@ -71,6 +76,7 @@ func (l *foreignLine) decode(text []byte) error {
 	if rest := text[d.InputOffset():]; len(rest) > 0 {
 		return fmt.Errorf("it has more than one JSON object, or other text after it: %.40q", rest)
 	}
+
 	return nil
 }
 
@@ -81,8 +87,10 @@ func checkMemberNames(text []byte) error {
 		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, key.Str) }) {
 			return fmt.Errorf("it has the member %q more than once", key.Str)
 		}
+
 		names = append(names, key.Str)
 	}
+
 	return nil
 }
 
@@ -97,17 +105,21 @@ func parseTime(text *string) (time.Time, error) {
 	if text == nil {
 		return time.Time{}, nil
 	}
+
 	for _, layout := range timeLayouts {
 		t, err := time.Parse(layout, strings.Replace(*text, " ", "T", 1))
 		if err != nil {
 			continue
 		}
+
 		t = t.UTC()
 		if !fitsNanoseconds(t) {
 			return time.Time{}, fmt.Errorf("the time %.100q must be after 1677 and before 2262", *text)
 		}
+
 		return t, nil
 	}
+
 	return time.Time{}, fmt.Errorf("%.100q is not a time with a zone, such as 2020-01-31T12:00:00Z or "+
 		"2020-01-31 12:00:00+01; export a column without a zone as created_at AT TIME ZONE 'UTC'", *text)
 }
@@ -137,6 +149,7 @@ func (l *foreignLine) check() error {
 	case (l.Data == nil || string(l.Data) == "null") && l.Binary == nil && l.ContentType != record.Protobuf:
 		return errors.New(`"data" is missing; for an event without fields, it is {}`)
 	}
+
 	return nil
 }
 
@@ -152,6 +165,7 @@ func (l *foreignLine) event(types map[string]*aggregates.Type) (event.Envelope, 
 	if l.Data != nil {
 		e.ContentType, e.Data = record.JSON, l.Data
 	}
+
 	messageType := t.Messages[e.Type]
 	if messageType == nil { // the event type is retired
 		return e, nil
@@ -169,6 +183,7 @@ func (l *foreignLine) event(types map[string]*aggregates.Type) (event.Envelope, 
 	if err != nil {
 		return e, fmt.Errorf("the data of %s: %w", e.Type, err)
 	}
+
 	e.ContentType, e.Data = record.Protobuf, data
 	return e, nil
 }

@@ -44,6 +44,7 @@ func (k *importClock) stamp(c *command) {
 	if subject != k.lastSubject { // within a stream, the log keeps the order
 		at = at.Add(time.Microsecond)
 	}
+
 	for i := range c.events {
 		if c.events[i].RecordedTime.After(at) {
 			at = c.events[i].RecordedTime
@@ -56,5 +57,6 @@ func (k *importClock) stamp(c *command) {
 		e.RecordedTime = at
 		e.Offset = 0
 	}
+
 	k.last, k.lastSubject = at, subject
 }

@@ -49,6 +49,7 @@ func (r *RaisedTimes) add(e *event.Envelope, increase time.Duration) {
 	if increase == 0 {
 		return
 	}
+
 	r.Events++
 	if increase > r.Largest {
 		r.Largest = increase
@@ -94,6 +95,7 @@ func (s *importSurvey) add(placed []event.Envelope) {
 		if len(t.Unique) == 0 || s.failed[stream] != "" {
 			continue
 		}
+
 		if err := s.fold(t, e); err != nil {
 			s.failed[stream] = fmt.Sprintf("%s, version %d: %v", stream, e.Version, err)
 			delete(s.states, stream)
@@ -112,13 +114,15 @@ func (s *importSurvey) fold(t *aggregates.Type, e *event.Envelope) (err error) {
 	if !known {
 		state = t.Initial()
 	}
+
 	s.states[e.Address()], err = t.Replay(state, e)
 	return err
 }
 
 // complete adds the results to a report.
 func (s *importSurvey) complete(report *ImportReport) {
-	report.Streams, report.Events = s.streams, s.events
+	report.Streams = s.streams
+	report.Events = s.events
 	report.Unchecked = slices.Sorted(maps.Values(s.failed))
 	report.Duplicates = s.duplicates()
 }
@@ -143,6 +147,7 @@ func (s *importSurvey) duplicates() []Duplicate {
 			all = append(all, Duplicate{Field: v.claim.Field, Streams: streams})
 		}
 	}
+
 	slices.SortFunc(all, func(a, b Duplicate) int {
 		return cmp.Or(slices.Compare(a.Streams, b.Streams), cmp.Compare(a.Field, b.Field))
 	})

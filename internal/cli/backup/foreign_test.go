@@ -32,6 +32,7 @@ func written(t *testing.T, lines ...string) string {
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	return path
 }
 
@@ -40,23 +41,40 @@ func TestAWrongLineIsNamed(t *testing.T) {
 	l := newLab(t, 1, saga.Parts(false))
 	const good = `{"subject": "purse/a", "streamversion": 1, "type": "school.v1.Credited", "time": "2020-01-01T00:00:00Z", "data": {"amount": 1}}`
 	for want, change := range map[string][2]string{
-		"next version of purse/a is 2": {": 2,", ": 3,"}, "is 1, but": {": 2,", ": 1,"}, "AGGREGATE/ID": {"purse/a", "a"}, `no aggregate type "pures"`: {"purse", "pures"},
-		"a b": {"purse/a", "purse/a b"}, "does not know": {"Credited", "Credit"}, `unknown field "version"`: {"streamversion", "version"}, "amuont": {"amount", "amuont"},
-		`"time" is missing`: {`"time": "2020-01-01T00:00:00Z",`, ""}, "in the future": {"2020", "2200"}, "not a time with a zone": {":00Z", ":00"},
-		`"subject" cannot be a JSON number`: {`"purse/a"`, "7"}, `"data" is missing`: {`{"amount": 1}`, "null"},
-		"unexpected EOF": {"}}", "}"}, "more than one": {"}}", "}} {}"}, "user:ID": {"{", `{"principal": "ada", `}, "have none": {"{", `{"tenant": "acme", `},
+		"next version of purse/a is 2":      {": 2,", ": 3,"},
+		"is 1, but":                         {": 2,", ": 1,"},
+		"AGGREGATE/ID":                      {"purse/a", "a"},
+		`no aggregate type "pures"`:         {"purse", "pures"},
+		"a b":                               {"purse/a", "purse/a b"},
+		"does not know":                     {"Credited", "Credit"},
+		`unknown field "version"`:           {"streamversion", "version"},
+		"amuont":                            {"amount", "amuont"},
+		`"time" is missing`:                 {`"time": "2020-01-01T00:00:00Z",`, ""},
+		"in the future":                     {"2020", "2200"},
+		"not a time with a zone":            {":00Z", ":00"},
+		`"subject" cannot be a JSON number`: {`"purse/a"`, "7"},
+		`"data" is missing`:                 {`{"amount": 1}`, "null"},
+		"unexpected EOF":                    {"}}", "}"},
+		"more than one":                     {"}}", "}} {}"},
+		"user:ID":                           {"{", `{"principal": "ada", `},
+		"have none":                         {"{", `{"tenant": "acme", `},
 	} {
 		path := written(t, good, "", strings.Replace(strings.Replace(good, ": 1,", ": 2,", 1), change[0], change[1], 1))
-		if _, err := restore(t.Context(), l.System, Options{Path: path}); err == nil || !strings.Contains(err.Error(), path+", line 3: ") || !strings.Contains(err.Error(), want) {
+		if _, err := restore(t.Context(), l.System, Options{Path: path}); err == nil ||
+			!strings.Contains(err.Error(), path+", line 3: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
+
 	l.refuses(Options{Path: written(t)}, event.ErrInvalid, "has no events")
 	l.refuses(Options{Path: written(t, good), Increment: 1}, event.ErrInvalid, "no increments")
-	l.refuses(Options{Path: written(t, strings.Replace(good, "{", `{"continued": true, `, 1))}, event.ErrInvalid, "the last line")
+	l.refuses(Options{
+		Path: written(t, strings.Replace(good, "{", `{"continued": true, `, 1)),
+	}, event.ErrInvalid, "the last line")
 }
 
-// mails is the saga with a subscriber, on a Kafka and a database of its own. It dead-letters debits of 4, and passes the amounts of others on.
+// mails is the saga with a subscriber, on a Kafka and a database of its own. It dead-letters debits of 4, and passes
+// the amounts of others on.
 type mails struct {
 	*lab
 	sent chan int32
@@ -64,14 +82,20 @@ type mails struct {
 
 func newMails(t *testing.T, server *postgres.Server, name string, partitions int, settings ...string) *mails {
 	m := &mails{sent: make(chan int32, 100)}
-	m.lab = newLab(t, partitions, append(saga.Parts(false), cqrsflow.Subscriber(subscribe.Spec{Name: "mails", FromStart: true, On: []subscribe.Handler{
-		subscribe.On(func(_ context.Context, _ *event.Recorded, e *schoolv1.Debited) error {
-			if e.Amount == 4 {
-				return subscribe.DeadLetter(os.ErrInvalid)
-			}
-			m.sent <- e.Amount
-			return nil
-		})}})), append(settings, "CQRSFLOW_POSTGRES_URL="+strings.Replace(server.URL(), "/cqrsflow?", "/"+name+"?", 1))...)
+	m.lab = newLab(t, partitions, append(saga.Parts(false), cqrsflow.Subscriber(subscribe.Spec{
+		Name:      "mails",
+		FromStart: true,
+		On: []subscribe.Handler{
+			subscribe.On(func(_ context.Context, _ *event.Recorded, e *schoolv1.Debited) error {
+				if e.Amount == 4 {
+					return subscribe.DeadLetter(os.ErrInvalid)
+				}
+
+				m.sent <- e.Amount
+				return nil
+			}),
+		},
+	})), append(settings, "CQRSFLOW_POSTGRES_URL="+strings.Replace(server.URL(), "/cqrsflow?", "/"+name+"?", 1))...)
 	return m
 }
 
@@ -83,9 +107,16 @@ func (m *mails) subscribe() (store *pgstore.Store, stop func()) {
 	m.t.Cleanup(store.Close)
 	versions, err := store.Versions(s.Projection.Model)
 	m.must(err)
-	cfg, err := s.Projection.Config(runner.Config{Client: m.kafka, Aggregates: m.Program.ByName(), Once: true, Logger: m.Logger})
+	cfg, err := s.Projection.Config(runner.Config{
+		Client:     m.kafka,
+		Aggregates: m.Program.ByName(),
+		Once:       true,
+		Logger:     m.Logger,
+	})
 	m.must(err)
-	cfg.Sink, err = subscribers.NewVersions(versions, s.Spec, func(ctx context.Context) context.Context { return ctx }).Prepare(ctx, 1)
+	cfg.Sink, err = subscribers.NewVersions(versions, s.Spec, func(ctx context.Context) context.Context {
+		return ctx
+	}).Prepare(ctx, 1)
 	m.must(err)
 	return store, m.run(runner.New(cfg))
 }
@@ -102,7 +133,10 @@ func (m *mails) expect(amounts ...int32) {
 
 func TestWithPostgres(t *testing.T) {
 	t.Parallel()
-	server, err := postgres.Start(t.Context(), postgres.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	server, err := postgres.Start(t.Context(), postgres.Config{
+		DataDir: t.TempDir(),
+		Logger:  slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,6 +146,7 @@ func TestWithPostgres(t *testing.T) {
 		defer db.Close(t.Context())
 		_, err = db.Exec(t.Context(), "CREATE DATABASE other")
 	}
+
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +156,8 @@ func TestWithPostgres(t *testing.T) {
 		page, err := os.ReadFile("../../../docs/backup.md")
 		m.must(err)
 		blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-		_, err = db.Exec(t.Context(), blocks[0][1]+`; INSERT INTO events (stream_type, stream_id, version, type, data, created_at)
+		_, err = db.Exec(t.Context(),
+			blocks[0][1]+`; INSERT INTO events (stream_type, stream_id, version, type, data, created_at)
 			SELECT 'purse', 'p' || n / 4, n % 4 + 1, (ARRAY['WalletOpened', 'Debited', 'Transfer', 'Credited'])[n % 4 + 1],
 				(ARRAY['{"balance": 10}', '{"amount": 3}', '{"to": "p0", "amount": 3}', '{"amount": 1}'])[n % 4 + 1]::jsonb,
 				timestamptz '2020-01-01 00:00Z' + (ARRAY[0, 200, 100, 300])[n % 4 + 1] * interval '1 s' - n / 4 * interval '1 s' FROM generate_series(0, 39) n`)
@@ -131,21 +167,27 @@ func TestWithPostgres(t *testing.T) {
 		m.must(err)
 		m.restore(Options{Path: filepath.Dir(written(t, lines...))})
 		all := m.events()
-		if began := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC); len(all) != 40 || all[2].Time != began.Add(100*time.Second) || all[2].RecordedTime != began.Add(200*time.Second) {
+		if began := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC); len(all) != 40 ||
+			all[2].Time != began.Add(100*time.Second) || all[2].RecordedTime != began.Add(200*time.Second) {
 			t.Fatalf("%d events; the time that goes back: %+v", len(all), all[2])
 		}
-		slices.SortFunc(all, func(a, b event.Envelope) int { return int(int64(a.Partition-b.Partition)<<32 + a.Offset - b.Offset) })
+
+		slices.SortFunc(all, func(a, b event.Envelope) int {
+			return int(int64(a.Partition-b.Partition)<<32 + a.Offset - b.Offset)
+		})
 		for i := 1; i < len(all); i++ {
 			if all[i].Partition == all[i-1].Partition && all[i].RecordedTime.Before(all[i-1].RecordedTime) {
 				t.Errorf("the recorded time goes back at %+v", all[i])
 			}
 		}
+
 		m.process(t.TempDir())
 		m.react()
 		m.subscribe()
 		m.do("", "purse/p0", &schoolv1.Transfer{To: "p0", Amount: 7})
 		m.expect(7)
-		if credits := m.await(11, &schoolv1.Credited{}); len(credits) != 11 || fmt.Sprint(slices.Max(credits)) != "purse/p0/6" {
+		if credits := m.await(11, &schoolv1.Credited{}); len(credits) != 11 ||
+			fmt.Sprint(slices.Max(credits)) != "purse/p0/6" {
 			t.Errorf("%q", credits)
 		}
 	})
@@ -153,7 +195,8 @@ func TestWithPostgres(t *testing.T) {
 	t.Run("merged partitions repeat no mails", func(t *testing.T) { testMergedPartitions(t, server, db) })
 
 	t.Run("subscribers go on where they were, after only Kafka was lost", func(t *testing.T) {
-		live, dir := newMails(t, server, "cqrsflow", 2), t.TempDir()
+		live := newMails(t, server, "cqrsflow", 2)
+		dir := t.TempDir()
 		live.process(t.TempDir())
 		_, stop := live.subscribe()
 		live.do("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
@@ -173,7 +216,8 @@ func TestWithPostgres(t *testing.T) {
 		m.restore(Options{Path: dir, EmptyReadModels: true})
 		store, _ := m.subscribe()
 		m.expect(3)
-		if parked, err := store.Parked(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil || len(parked) != 1 || parked[0].Stream != "c" {
+		if parked, err := store.Parked(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil ||
+			len(parked) != 1 || parked[0].Stream != "c" {
 			t.Errorf("%+v, %v", parked, err)
 		}
 	})

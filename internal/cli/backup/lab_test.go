@@ -31,7 +31,9 @@ import (
 
 // TestMain makes files, runs and transactions so small that tests have several.
 func TestMain(m *testing.M) {
-	fileEvents, runBytes, batchBytes = 4, 2000, 10_000
+	fileEvents = 4
+	runBytes = 2000
+	batchBytes = 10_000
 	m.Run()
 }
 
@@ -47,16 +49,23 @@ func newLab(t *testing.T, partitions int, parts []app.Part, settings ...string) 
 	t.Helper()
 	l := &lab{t: t}
 	var err error
-	if l.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"})); err != nil {
+	if l.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.BrokerConfigs(map[string]string{
+		"group.initial.rebalance.delay.ms": "0",
+	})); err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(l.cluster)
 	t.Cleanup(l.cluster.Close)
 	s := System{Progress: func(string, int64, int64) {}, Logger: slog.New(slog.DiscardHandler)}
 	s.Program, err = app.NewProgram(parts...)
 	l.must(err)
-	s.Settings, err = config.Load(config.Input{Schema: s.Program.Schema, Environ: append(settings,
-		"CQRSFLOW_KAFKA_BROKERS="+l.cluster.ListenAddrs()[0], "CQRSFLOW_REPLICATION=1", fmt.Sprint("CQRSFLOW_PARTITIONS=", partitions))})
+	s.Settings, err = config.Load(config.Input{
+		Schema: s.Program.Schema,
+		Environ: append(settings,
+			"CQRSFLOW_KAFKA_BROKERS="+l.cluster.ListenAddrs()[0], "CQRSFLOW_REPLICATION=1",
+			fmt.Sprint("CQRSFLOW_PARTITIONS=", partitions)),
+	})
 	l.must(err)
 	l.system, err = s.connect()
 	l.must(err)
@@ -102,16 +111,33 @@ func (l *lab) process(dir string) (stop func()) {
 	l.must(err)
 	_, err = l.topology.Check(l.t.Context())
 	l.must(err)
-	l.pub, err = producer.NewPublisher(l.t.Context(), producer.PublisherConfig{Kafka: l.kafka, Aggregates: l.Program.Names(), Logger: l.Logger})
+	l.pub, err = producer.NewPublisher(l.t.Context(), producer.PublisherConfig{
+		Kafka:      l.kafka,
+		Aggregates: l.Program.Names(),
+		Logger:     l.Logger,
+	})
 	l.must(err)
 	l.t.Cleanup(l.pub.Close)
-	return l.run(processor.NewProcessor(processor.Config{Kafka: l.kafka, Types: l.Program.Logs, Dir: dir, Instance: "test", Workers: 1, Logger: l.Logger}))
+	return l.run(processor.NewProcessor(processor.Config{
+		Kafka:    l.kafka,
+		Types:    l.Program.Logs,
+		Dir:      dir,
+		Instance: "test",
+		Workers:  1,
+		Logger:   l.Logger,
+	}))
 }
 
 // react runs the program's reactor.
 func (l *lab) react() (r *reactors.Reactor, stop func()) {
 	l.t.Helper()
-	r, err := reactors.New(l.Program.Reactors[0].Configure(reactors.Config{Client: l.kafka, Aggregates: l.Program.ByName(), Instance: "test", ParkedEvery: 10 * time.Millisecond, Logger: l.Logger}))
+	r, err := reactors.New(l.Program.Reactors[0].Configure(reactors.Config{
+		Client:      l.kafka,
+		Aggregates:  l.Program.ByName(),
+		Instance:    "test",
+		ParkedEvery: 10 * time.Millisecond,
+		Logger:      l.Logger,
+	}))
 	return r, l.run(r, err)
 }
 
@@ -137,7 +163,11 @@ func (l *lab) events() (all []event.Envelope) {
 		ends, err := l.admin.ListCommittedOffsets(l.t.Context(), l.topics(log).Events)
 		l.must(err)
 		ends.Each(func(end kadm.ListedOffset) {
-			l.must(partitionlog.Read(l.t.Context(), l.kafka, partitionlog.Span{Topic: end.Topic, Partition: end.Partition, To: end.Offset}, nil, func(r *kgo.Record) error {
+			l.must(partitionlog.Read(l.t.Context(), l.kafka, partitionlog.Span{
+				Topic:     end.Topic,
+				Partition: end.Partition,
+				To:        end.Offset,
+			}, nil, func(r *kgo.Record) error {
 				all = append(all, event.Envelope{})
 				err := record.ParseEvent(r, log, nil, &all[len(all)-1])
 				all[len(all)-1].Data = slices.Clone(r.Value)
@@ -145,7 +175,10 @@ func (l *lab) events() (all []event.Envelope) {
 			}))
 		})
 	}
-	slices.SortStableFunc(all, func(a, b event.Envelope) int { return strings.Compare(a.Address().String(), b.Address().String()) })
+
+	slices.SortStableFunc(all, func(a, b event.Envelope) int {
+		return strings.Compare(a.Address().String(), b.Address().String())
+	})
 	return all
 }
 
@@ -159,6 +192,7 @@ func (l *lab) await(n int, body proto.Message) (origins []string) {
 				origins = append(origins, e.Origin)
 			}
 		}
+
 		return len(origins) >= n
 	})
 	return origins

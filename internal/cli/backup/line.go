@@ -38,8 +38,8 @@ type line struct {
 	Binary        []byte          `json:"data_base64,omitempty"`
 }
 
-// command is the events of one command, which stay together. If it was accepted without any, it has one of the type record.OutcomeType
-// instead, because a repeat must not do anything either.
+// command is the events of one command, which stay together. If it was accepted without any, it has one of the type
+// record.OutcomeType instead, because a repeat must not do anything either.
 type command struct {
 	events []event.Envelope
 	// digest tells a repeat from another command with the same ID; nil if its outcome was not seen.
@@ -55,34 +55,75 @@ func (c *command) recorded() time.Time { return c.events[0].RecordedTime }
 // line returns the i-th line of a command. prefix begins its source.
 func (c *command) line(i int, prefix string) line {
 	e := &c.events[i]
-	l := line{SpecVersion: "1.0", ID: e.ID(), Source: "/" + prefix + "/" + e.Aggregate, Type: e.Type, Tenant: e.Tenant, Subject: e.Aggregate + "/" + string(e.Stream), Version: e.Version,
-		Time: e.Time, RecordedTime: e.RecordedTime, CausationID: e.CausationID, CorrelationID: e.CorrelationID, TraceParent: e.TraceParent, Principal: e.Principal,
-		Variant: e.Variant, Origin: e.Origin, Reactions: e.Reactions, Continued: i < len(c.events)-1, Offset: e.Offset, ContentType: e.ContentType, Binary: e.Data}
+	l := line{
+		SpecVersion:   "1.0",
+		ID:            e.ID(),
+		Source:        "/" + prefix + "/" + e.Aggregate,
+		Type:          e.Type,
+		Tenant:        e.Tenant,
+		Subject:       e.Aggregate + "/" + string(e.Stream),
+		Version:       e.Version,
+		Time:          e.Time,
+		RecordedTime:  e.RecordedTime,
+		CausationID:   e.CausationID,
+		CorrelationID: e.CorrelationID,
+		TraceParent:   e.TraceParent,
+		Principal:     e.Principal,
+		Variant:       e.Variant,
+		Origin:        e.Origin,
+		Reactions:     e.Reactions,
+		Continued:     i < len(c.events)-1,
+		Offset:        e.Offset,
+		ContentType:   e.ContentType,
+		Binary:        e.Data,
+	}
 	if e.Tenant != "" {
 		l.Source = "/" + prefix + "/tenants/" + e.Tenant + "/" + e.Aggregate
 	}
+
 	if t := e.Transaction; t.Type != "" {
 		l.Transaction = t.Type + ";" + t.Aggregate + "/" + string(t.Stream)
 	}
 	if !l.Continued {
 		l.Digest = c.digest
 	}
+
 	if c.eventless() {
-		l.Source, l.ID = l.Source+"/outcomes", fmt.Sprintf("%d-%d", e.Partition, e.CommandOffset)
+		l.Source = l.Source + "/outcomes"
+		l.ID = fmt.Sprintf("%d-%d", e.Partition, e.CommandOffset)
 	}
+
 	return l
 }
 
 // envelope returns the event of a line, unchecked and without a boundary.
 func (l *line) envelope() event.Envelope {
 	aggregate, stream, _ := strings.Cut(l.Subject, "/")
-	e := event.Envelope{Tenant: l.Tenant, Aggregate: aggregate, Stream: event.StreamID(stream), Version: l.Version, Type: l.Type, Time: cmp.Or(l.Time, l.RecordedTime),
-		RecordedTime: cmp.Or(l.RecordedTime, l.Time), CausationID: l.CausationID, CorrelationID: l.CorrelationID, TraceParent: l.TraceParent, Principal: l.Principal,
-		Variant: l.Variant, Origin: l.Origin, Reactions: l.Reactions, LastOfCommand: !l.Continued, Offset: l.Offset, ContentType: l.ContentType, Data: l.Binary}
+	e := event.Envelope{
+		Tenant:        l.Tenant,
+		Aggregate:     aggregate,
+		Stream:        event.StreamID(stream),
+		Version:       l.Version,
+		Type:          l.Type,
+		Time:          cmp.Or(l.Time, l.RecordedTime),
+		RecordedTime:  cmp.Or(l.RecordedTime, l.Time),
+		CausationID:   l.CausationID,
+		CorrelationID: l.CorrelationID,
+		TraceParent:   l.TraceParent,
+		Principal:     l.Principal,
+		Variant:       l.Variant,
+		Origin:        l.Origin,
+		Reactions:     l.Reactions,
+		LastOfCommand: !l.Continued,
+		Offset:        l.Offset,
+		ContentType:   l.ContentType,
+		Data:          l.Binary,
+	}
 	if l.Transaction != "" {
 		typ, subject, _ := strings.Cut(l.Transaction, ";")
 		aggregate, stream, _ = strings.Cut(subject, "/")
 		e.Transaction = event.Transaction{Type: typ, Aggregate: aggregate, Stream: event.StreamID(stream)}
 	}
+
 	return e
 }

@@ -18,7 +18,8 @@ type run struct {
 	log       string
 	partition int32
 	paths     []string
-	// sorted replaces paths for another store's events. It has no name, so it is gone with the process, however that ends.
+	// sorted replaces paths for another store's events. It has no name, so it is gone with the process, however that
+	// ends.
 	sorted *os.File
 }
 
@@ -26,11 +27,13 @@ func (r *run) eachLine(f func([]byte) error) error {
 	if r.sorted != nil {
 		return eachLineOf(io.NewSectionReader(r.sorted, 0, math.MaxInt64), r.sorted.Name(), f)
 	}
+
 	for _, path := range r.paths {
 		if err := eachLine(path, f); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -44,11 +47,13 @@ func runsOf(manifests []*manifest) (runs []*run) {
 				r = &run{log: p.Log, partition: p.Partition}
 				known[p.at(0)], runs = r, append(runs, r)
 			}
+
 			for _, f := range p.Files {
 				r.paths = append(r.paths, filepath.Join(m.dir, filepath.Base(f.Name)))
 			}
 		}
 	}
+
 	return runs
 }
 
@@ -59,13 +64,17 @@ func (r *run) commands(yield func(*command, error) bool) {
 		if err := json.Unmarshal(text, &l); err != nil {
 			return err
 		}
-		c.events, c.digest = append(c.events, l.envelope()), l.Digest
-		if c.events[len(c.events)-1].Partition = r.partition; l.Continued {
+
+		c.events = append(c.events, l.envelope())
+		c.digest = l.Digest
+		c.events[len(c.events)-1].Partition = r.partition
+		if l.Continued {
 			return nil
 		}
 		if !yield(c, nil) {
 			return errEnough
 		}
+
 		c = &command{log: r.log}
 		return nil
 	})
@@ -87,12 +96,15 @@ func merge(runs []*run, compare func(a, b *command) int, f func(*command) error)
 			heap.Push(&h, &head{c, i, next, compare})
 		}
 	}
+
 	for len(h) > 0 {
 		if err := f(h[0].command); err != nil {
 			return err
 		}
+
 		c, err, more := h[0].next()
-		if h[0].command = c; err != nil {
+		h[0].command = c
+		if err != nil {
 			return err
 		} else if more {
 			heap.Fix(&h, 0)
@@ -100,6 +112,7 @@ func merge(runs []*run, compare func(a, b *command) int, f func(*command) error)
 			heap.Pop(&h)
 		}
 	}
+
 	return nil
 }
 

@@ -16,10 +16,17 @@ import (
 func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[event.Outcome, error] {
 	return func(yield func(event.Outcome, error) bool) {
 		var names record.Names
-		err := partitionlog.Read(ctx, c.kafka, partitionlog.Span{Topic: c.topics(c.Log).Outcomes, Partition: c.Partition, From: from, To: to}, nil, func(r *kgo.Record) error {
-			if o, err := record.ParseOutcome(r, c.Log, &names); err == nil && !yield(o, nil) { // others are not the processor's
+		err := partitionlog.Read(ctx, c.kafka, partitionlog.Span{
+			Topic:     c.topics(c.Log).Outcomes,
+			Partition: c.Partition,
+			From:      from,
+			To:        to,
+		}, nil, func(r *kgo.Record) error {
+			// others are not the processor's
+			if o, err := record.ParseOutcome(r, c.Log, &names); err == nil && !yield(o, nil) {
 				return errEnough
 			}
+
 			return nil
 		})
 		if err != nil && !errors.Is(err, errEnough) {
@@ -28,8 +35,9 @@ func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[event.O
 	}
 }
 
-// outcomeJoin reads a partition's outcomes in step with its events: both are in the order of their commands. The outcomes have what
-// the deduplication window needs besides events: the digests of commands, and the commands that were accepted without events.
+// outcomeJoin reads a partition's outcomes in step with its events: both are in the order of their commands. The
+// outcomes have what the deduplication window needs besides events: the digests of commands, and the commands that were
+// accepted without events.
 type outcomeJoin struct {
 	to   *copier
 	pull func() (event.Outcome, error, bool)
@@ -37,7 +45,8 @@ type outcomeJoin struct {
 	ahead *event.Outcome
 }
 
-// through copies the commands without events up to a command's offset, and returns the digest of that command; nil if it has no outcome any more.
+// through copies the commands without events up to a command's offset, and returns the digest of that command; nil if
+// it has no outcome any more.
 func (j *outcomeJoin) through(offset int64) (digest []byte, err error) {
 	for ; ; j.ahead = nil {
 		if j.ahead == nil {
@@ -45,16 +54,20 @@ func (j *outcomeJoin) through(offset int64) (digest []byte, err error) {
 			if !more || err != nil {
 				return digest, err
 			}
+
 			j.ahead = &o
 		}
+
 		o := j.ahead
 		if o.CommandOffset > offset {
 			return digest, nil
 		}
+
 		j.to.NextOutcome = o.Offset + 1
 		if o.CommandOffset == offset {
 			digest = o.Digest
 		}
+
 		if o.Kind == event.Accepted && !o.Replayed && len(o.Events) == 0 {
 			if err := j.to.write(eventless(o)); err != nil {
 				return nil, err
@@ -65,7 +78,23 @@ func (j *outcomeJoin) through(offset int64) (digest []byte, err error) {
 
 // eventless returns the command of an outcome without events.
 func eventless(o *event.Outcome) *command {
-	return &command{digest: o.Digest, events: []event.Envelope{{Tenant: o.Tenant, Aggregate: o.Aggregate, Stream: o.Stream, Version: o.Version, Type: record.OutcomeType,
-		RecordedTime: o.RecordedTime, CausationID: o.CommandID, CorrelationID: o.CorrelationID, Principal: o.Principal,
-		Origin: o.Origin, Partition: o.Partition, CommandOffset: o.CommandOffset}}}
+	return &command{
+		digest: o.Digest,
+		events: []event.Envelope{
+			{
+				Tenant:        o.Tenant,
+				Aggregate:     o.Aggregate,
+				Stream:        o.Stream,
+				Version:       o.Version,
+				Type:          record.OutcomeType,
+				RecordedTime:  o.RecordedTime,
+				CausationID:   o.CommandID,
+				CorrelationID: o.CorrelationID,
+				Principal:     o.Principal,
+				Origin:        o.Origin,
+				Partition:     o.Partition,
+				CommandOffset: o.CommandOffset,
+			},
+		},
+	}
 }

@@ -27,14 +27,18 @@ func (l *layout) address(a event.Address) (event.Address, error) {
 	t := l.types[a.Aggregate]
 	switch {
 	case t == nil:
-		return a, fmt.Errorf("%w: this program has no aggregate type %.60q; add it, or its feature", event.ErrUnknownType, a.Aggregate)
+		return a, fmt.Errorf("%w: this program has no aggregate type %.60q; add it, or its feature",
+			event.ErrUnknownType, a.Aggregate)
 	case !t.Tenanted && a.Tenant != "":
-		return a, fmt.Errorf("%w: %s belongs to a tenant, but this program's %s have none", event.ErrConfig, a, t.Plural)
+		return a, fmt.Errorf("%w: %s belongs to a tenant, but this program's %s have none",
+			event.ErrConfig, a, t.Plural)
 	case t.Tenanted && a.Tenant == "" && l.tenant == "":
-		return a, fmt.Errorf("%w: %s has no tenant, but this program's %s need one; name it with --tenant", event.ErrConfig, a, t.Plural)
+		return a, fmt.Errorf("%w: %s has no tenant, but this program's %s need one; name it with --tenant",
+			event.ErrConfig, a, t.Plural)
 	case a.Tenant == "":
 		a.Tenant = l.tenant
 	}
+
 	a = t.At(a.Tenant, a.Stream)
 	return a, a.Check()
 }
@@ -45,23 +49,35 @@ func (l *layout) place(e event.Envelope) (event.Envelope, error) {
 	if err != nil {
 		return e, err
 	}
+
 	if e.Type != record.OutcomeType && !slices.Contains(l.types[a.Aggregate].Events, e.Type) {
-		return e, fmt.Errorf("%w: %s has an event of the type %.100q, which this program does not know for its %s; they have %s",
-			event.ErrUnknownType, a, e.Type, l.types[a.Aggregate].Plural, strings.Join(l.types[a.Aggregate].Events, ", "))
+		return e, fmt.Errorf(
+			"%w: %s has an event of the type %.100q, which this program does not know for its %s; they have %s",
+			event.ErrUnknownType, a, e.Type, l.types[a.Aggregate].Plural,
+			strings.Join(l.types[a.Aggregate].Events, ", "))
 	}
+
 	if len(e.Data) > l.eventBytes {
-		return e, fmt.Errorf("%w: version %d of %s has %d bytes; processor.event_bytes allows %d", event.ErrInvalid, e.Version, a, len(e.Data), l.eventBytes)
+		return e, fmt.Errorf("%w: version %d of %s has %d bytes; processor.event_bytes allows %d",
+			event.ErrInvalid, e.Version, a, len(e.Data), l.eventBytes)
 	}
+
 	if e.Transaction.Type != "" {
 		subject, err := l.address(e.Subject())
 		if err != nil {
 			return e, err
 		}
+
 		if a.Boundary == "" || subject.Boundary != a.Boundary {
-			return e, fmt.Errorf("%w: the transaction %s of %s has changed %s, so the program must have them in one decider.Boundary", event.ErrConfig, e.Transaction.Type, subject, a)
+			return e, fmt.Errorf(
+				"%w: the transaction %s of %s has changed %s, so the program must have them in one decider.Boundary",
+				event.ErrConfig, e.Transaction.Type, subject, a)
 		}
 	}
-	e.Tenant, e.Boundary, e.Partition = a.Tenant, a.Boundary, topology.PartitionOf(a.RecordKey(), l.partitions)
+
+	e.Tenant = a.Tenant
+	e.Boundary = a.Boundary
+	e.Partition = topology.PartitionOf(a.RecordKey(), l.partitions)
 	return e, nil
 }
 
@@ -81,13 +97,22 @@ var crcTable = crc64.MakeTable(crc64.ECMA)
 // add adds everything of an event that a restore keeps. buf is scratch memory.
 func (t *tally) add(e *event.Envelope, buf []byte) []byte {
 	buf = buf[:0]
-	for _, text := range [...]string{e.Tenant, e.Aggregate, string(e.Stream), e.Type, e.CausationID, e.CorrelationID, e.TraceParent, e.Principal, e.Variant, e.Origin,
-		e.Transaction.Type, e.Transaction.Aggregate, string(e.Transaction.Stream), e.ContentType} {
+	for _, text := range [...]string{
+		e.Tenant, e.Aggregate, string(e.Stream), e.Type, e.CausationID, e.CorrelationID,
+		e.TraceParent, e.Principal, e.Variant, e.Origin,
+		e.Transaction.Type, e.Transaction.Aggregate, string(e.Transaction.Stream), e.ContentType,
+	} {
 		buf = append(append(buf, text...), 0)
 	}
-	for _, n := range [...]int64{int64(e.Version), e.Time.UnixMicro(), e.RecordedTime.UnixMicro(), e.CommandOffset, int64(e.Reactions), int64(len(e.Data))} {
+
+	for _, n := range [...]int64{
+		int64(e.Version), e.Time.UnixMicro(), e.RecordedTime.UnixMicro(), e.CommandOffset,
+		int64(e.Reactions), int64(len(e.Data)),
+	} {
 		buf = binary.AppendVarint(buf, n)
 	}
-	t.events, t.sum = t.events+1, crc64.Update(crc64.Update(t.sum, crcTable, buf), crcTable, e.Data)
+
+	t.events = t.events + 1
+	t.sum = crc64.Update(crc64.Update(t.sum, crcTable, buf), crcTable, e.Data)
 	return buf
 }

@@ -57,7 +57,8 @@ type Restored struct {
 // state is the record of a restore in Kafka (topology.Topology.Restore).
 type state struct {
 	Done bool `json:"done"`
-	// Plan is a checksum of what is to be written, by which only the same restore can continue. Commands is how many are written.
+	// Plan is a checksum of what is to be written, by which only the same restore can continue. Commands is how many
+	// are written.
 	Plan     string           `json:"plan"`
 	Commands int64            `json:"commands"`
 	Owed     map[string]int64 `json:"owed"`
@@ -87,8 +88,14 @@ type Restorer struct {
 
 // NewRestorer returns a Restorer, which must be closed.
 func NewRestorer(s System, o Options) *Restorer {
-	return &Restorer{system: &system{System: s}, Options: o, layout: layout{types: program.ByName(s.Program.Types), partitions: int32(s.Settings.Topology.Partitions),
-		eventBytes: int(s.Settings.Processor.EventBytes), tenant: o.Tenant}}
+	return &Restorer{
+		system:  &system{System: s},
+		Options: o,
+		layout: layout{
+			types: program.ByName(s.Program.Types), partitions: int32(s.Settings.Topology.Partitions),
+			eventBytes: int(s.Settings.Processor.EventBytes), tenant: o.Tenant,
+		},
+	}
 }
 
 // Close removes its temporary files. It may be repeated.
@@ -98,29 +105,35 @@ func (r *Restorer) Close() {
 			_, _ = run.sorted.Close(), os.Remove(run.sorted.Name())
 		}
 	}
+
 	r.runs = nil
 }
 
-// Check returns the errors that Run would have because of the files, the options or the program. It needs no server, and Run does not repeat it.
+// Check returns the errors that Run would have because of the files, the options or the program. It needs no server,
+// and Run does not repeat it.
 func (r *Restorer) Check(ctx context.Context) (err error) {
 	if err = r.open(ctx); err == nil {
 		r.planned, err = r.plan(ctx)
 	}
+
 	return err
 }
 
-// Run fills a system that has no events, and creates its topics. Everything is checked before anything is written. No role starts until it
-// has returned nil; after an interruption, another Restorer with the same arguments continues, and after a success, it does nothing.
+// Run fills a system that has no events, and creates its topics. Everything is checked before anything is written. No
+// role starts until it has returned nil; after an interruption, another Restorer with the same arguments continues, and
+// after a success, it does nothing.
 func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 	if r.system, err = r.connect(); err != nil {
 		return nil, err
 	}
 	defer r.client.Close()
 	if len(r.Program.Subscribers) > 0 || r.EmptyReadModels {
-		if err := r.Settings.RequireKeys("a restore of subscribers, or with --empty-read-models,", "postgres.url"); err != nil {
+		if err := r.Settings.RequireKeys("a restore of subscribers, or with --empty-read-models,",
+			"postgres.url"); err != nil {
 			return nil, err
 		}
 	}
+
 	begun, err := r.load(ctx)
 	if err == nil && !begun { // first, because it is quick
 		err = r.vacant(ctx)
@@ -128,24 +141,32 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 	if err == nil && r.planned == "" {
 		err = r.Check(ctx)
 	}
-	r.Partitions, r.Before = r.partitions, r.state.Done
+
+	r.Partitions = r.partitions
+	r.Before = r.state.Done
 	switch {
 	case err != nil:
 	case begun && r.state.Plan != r.planned && r.state.Done:
-		err = fmt.Errorf("%w: the system has the events of another restore: choose another prefix, or an empty Kafka; for dev, add --reset", event.ErrConfig)
+		err = fmt.Errorf("%w: the system has the events of another restore: choose another prefix, or an empty "+
+			"Kafka; for dev, add --reset", event.ErrConfig)
 	case begun && r.state.Plan != r.planned:
-		err = fmt.Errorf("%w: a restore with other files or flags was interrupted: repeat that one, choose another prefix, or delete the topics %s.*", event.ErrConfig, r.prefix)
+		err = fmt.Errorf("%w: a restore with other files or flags was interrupted: repeat that one, choose another "+
+			"prefix, or delete the topics %s.*", event.ErrConfig, r.prefix)
 	case !begun:
 		err = r.begin(ctx)
 	case r.state.Done: // its topics may have been lost since
 		_, err = r.topology.Check(ctx)
 	}
+
 	if err == nil && !r.state.Done {
 		err = r.fill(ctx)
 	}
-	if r.Owed = r.state.Owed; err != nil {
+
+	r.Owed = r.state.Owed
+	if err != nil {
 		return nil, err
 	}
+
 	return &r.Restored, nil
 }
 
@@ -155,6 +176,7 @@ func (r *Restorer) load(ctx context.Context) (begun bool, err error) {
 	if text == nil || err != nil {
 		return false, err
 	}
+
 	return true, json.Unmarshal(text, &r.state)
 }
 
@@ -163,14 +185,18 @@ func (r *Restorer) vacant(ctx context.Context) error {
 	if err := r.topology.Vacant(ctx); err != nil || !r.Settings.Has("postgres.url") || r.EmptyReadModels {
 		return err
 	}
+
 	if err := pgstore.Migrate(ctx, app.StoreConfig(r.Settings, r.Logger)); err != nil {
 		return err
 	}
+
 	return r.withStore(ctx, func(store *pgstore.Store) error {
 		filled, err := store.Topics(ctx)
 		if len(filled) > 0 {
-			return fmt.Errorf("%w: PostgreSQL has read models with the prefix %s, from another log: if no system uses them any more, add --empty-read-models", event.ErrConfig, r.prefix)
+			return fmt.Errorf("%w: PostgreSQL has read models with the prefix %s, from another log: if no system "+
+				"uses them any more, add --empty-read-models", event.ErrConfig, r.prefix)
 		}
+
 		return err
 	})
 }
@@ -181,22 +207,27 @@ func (r *Restorer) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var manifests []*manifest
 	if len(files) == 0 {
 		if manifests, err = open(r.Path, r.Options.Increment); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case len(manifests) > 0:
-		r.last, r.runs = manifests[len(manifests)-1], runsOf(manifests)
+		r.last = manifests[len(manifests)-1]
+		r.runs = runsOf(manifests)
 		r.Restored.Increment = new(r.last.describe(len(manifests)))
 		for _, p := range r.last.Parts {
 			r.FormerPartitions = max(r.FormerPartitions, p.Partition+1)
 		}
+
 		if err := verify(ctx, r.System, manifests); err != nil {
 			return err
 		}
+
 		r.misread, err = misreadTypes(r.last, r.Program.Types)
 		return err
 	case r.Options.Increment != 0:
@@ -204,26 +235,32 @@ func (r *Restorer) open(ctx context.Context) error {
 	case len(files) == 0:
 		return fmt.Errorf("%w: %s has neither a complete backup nor files *.jsonl", event.ErrInvalid, r.Path)
 	}
+
 	return r.sortForeign(ctx, files)
 }
 
-// each calls f with every command that is restored: as it was, and its events as they will be. The commands of each partition are numbered from 0.
+// each calls f with every command that is restored: as it was, and its events as they will be. The commands of each
+// partition are numbered from 0.
 func (r *Restorer) each(ctx context.Context, x *excluder, f func(c *command, placed []event.Envelope) error) error {
 	r.numbers = map[event.Position]int64{}
 	return r.eachCommand(func(c *command) (err error) {
 		if !x.apply(c) {
 			return ctx.Err()
 		}
+
 		placed := make([]event.Envelope, len(c.events))
 		for i := range placed {
 			if err := r.misread[c.events[i].Type]; err != nil {
 				return err
 			}
+
 			if placed[i], err = r.place(c.events[i]); err != nil {
 				return r.withExclusionHint(err, &c.events[i])
 			}
+
 			placed[i].CommandOffset = r.numbers[partitionOf(&placed[i])]
 		}
+
 		r.numbers[partitionOf(&placed[0])]++
 		return errors.Join(ctx.Err(), f(c, placed))
 	})
@@ -236,6 +273,7 @@ func (l *layout) withExclusionHint(err error, e *event.Envelope) error {
 			return fmt.Errorf("%w; to restore without its events, add --without-aggregate %s", err, name)
 		}
 	}
+
 	return err
 }
 
@@ -245,35 +283,43 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 	var buf []byte
 	survey := newImportSurvey(r.types)
 	assigned := r.tenant == ""
-	excluded, effects := newExcluder(r.Options), r.newForecast()
+	excluded := newExcluder(r.Options)
+	effects := r.newForecast()
 	err := r.each(ctx, excluded, func(c *command, placed []event.Envelope) error {
 		effects.add(c, placed)
-		if r.total++; r.total%1000 == 0 {
+		r.total++
+		if r.total%1000 == 0 {
 			r.Progress("checking", r.total, 0)
 		}
+
 		assigned = assigned || placed[0].Tenant != c.events[0].Tenant
 		t := r.want[partitionOf(&placed[0])]
 		for i := 0; i < len(placed) && !c.eventless(); i++ {
 			buf = t.add(&placed[i], buf)
 			r.Events++
 		}
+
 		r.want[partitionOf(&placed[0])] = t
 		if r.Import != nil {
 			survey.add(placed)
 		}
+
 		return nil
 	})
 	r.Progress("checking", r.total, r.total)
 	if err == nil {
 		err = excluded.checkUsed()
 	}
+
 	switch {
 	case err != nil:
 		return "", err
 	case r.last == nil && r.total == 0: // as after an export that has failed
 		return "", fmt.Errorf("%w: %s has no events", event.ErrInvalid, r.Path)
 	case !assigned:
-		return "", fmt.Errorf("%w: --tenant %s has no effect: it is for streams that had no tenant, and need one in this program", event.ErrInvalid, r.tenant)
+		return "", fmt.Errorf(
+			"%w: --tenant %s has no effect: it is for streams that had no tenant, and need one in this program",
+			event.ErrInvalid, r.tenant)
 	}
 
 	r.Exclusions = excluded.Exclusions
@@ -289,9 +335,11 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 	for at, t := range r.want {
 		lines = append(lines, fmt.Sprint(at, t))
 	}
+
 	if r.last != nil {
 		lines = append(lines, r.last.sum)
 	}
+
 	return checksum([]byte(strings.Join(slices.Sorted(slices.Values(lines)), "\n"))), nil
 }
 
@@ -300,11 +348,13 @@ func (r *Restorer) begin(ctx context.Context) error {
 	if err := r.vacant(ctx); err != nil { // again, because the plan may have taken long
 		return err
 	}
+
 	if r.EmptyReadModels && r.Settings.Has("postgres.url") {
 		if _, err := app.EmptyReadModels(ctx, r.Settings, r.Program, r.Logger); err != nil {
 			return err
 		}
 	}
+
 	r.state = state{Plan: r.planned, Owed: map[string]int64{}}
 	return r.topology.BeginRestore(ctx, r.state.text())
 }

@@ -16,17 +16,20 @@ import (
 )
 
 // misreadTypes compares the program's event schemas with those in a backup's increment. It returns an error for each
-// event type that the program would misread. The caller reports such an error only if the backup has an event of that type.
+// event type that the program would misread. The caller reports such an error only if the backup has an event of that
+// type.
 func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, error) {
 	path := filepath.Join(m.dir, m.Schemas.Name)
 	encoded, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
+
 	var set descriptorpb.FileDescriptorSet
 	if err := proto.Unmarshal(encoded, &set); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", event.ErrCorrupt, path, err)
 	}
+
 	files, err := protodesc.NewFiles(&set)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", event.ErrCorrupt, path, err)
@@ -35,7 +38,8 @@ func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, erro
 	misread := map[string]error{}
 	for _, t := range types {
 		for _, name := range t.Events {
-			found, _ := files.FindDescriptorByName(protoreflect.FullName(name)) // nil if the type is newer than the backup
+			// nil if the type is newer than the backup
+			found, _ := files.FindDescriptorByName(protoreflect.FullName(name))
 			recorded, ok := found.(protoreflect.MessageDescriptor)
 			if !ok {
 				continue
@@ -46,11 +50,13 @@ func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, erro
 			for _, difference := range evolution.CompareEvent(evolution.Describe(recorded), current) {
 				list += "\n  " + difference.Message
 			}
+
 			if list != "" {
 				misread[name] = fmt.Errorf("%w: this program would misread the backup's events of the type %s:%s",
 					event.ErrConfig, name, list)
 			}
 		}
 	}
+
 	return misread, nil
 }

@@ -32,6 +32,7 @@ func TestRestoreRefusesEventsThatItWouldMisread(t *testing.T) {
 			}
 		}
 	}
+
 	encoded, err = proto.Marshal(&set)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, encoded, 0o600))
@@ -41,5 +42,6 @@ func TestRestoreRefusesEventsThatItWouldMisread(t *testing.T) {
 
 	restorer := NewRestorer(l.System, Options{Path: f.dir})
 	defer restorer.Close()
-	l.fails(restorer.Check(t.Context()), event.ErrConfig, "CourseOpened.title has the number 1, but was recorded with 99")
+	l.fails(restorer.Check(t.Context()), event.ErrConfig,
+		"CourseOpened.title has the number 1, but was recorded with 99")
 }

@@ -46,17 +46,21 @@ func (s *sequence) add(text []byte) error {
 	if err := s.checkSize(int64(len(text))); err != nil {
 		return err
 	}
+
 	l, err := parseOwnLine(text)
 	if err != nil {
 		return err
 	}
+
 	e := l.envelope()
 	if e.Aggregate != s.at.Aggregate {
 		e.Boundary = s.at.Aggregate
 	}
+
 	if err := s.checkAddress(&e); err != nil {
 		return err
 	}
+
 	if err := s.checkCommand(&e); err != nil {
 		return err
 	}
@@ -64,6 +68,7 @@ func (s *sequence) add(text []byte) error {
 	if e.Type == record.OutcomeType {
 		return s.addEventless(l)
 	}
+
 	return s.addEvent(&e)
 }
 
@@ -71,6 +76,7 @@ func (s *sequence) checkSize(lineBytes int64) error {
 	if s.continued == nil {
 		s.commandBytes = 0
 	}
+
 	s.commandBytes += lineBytes + eventOverhead
 	s.largestCommand = max(s.largestCommand, s.commandBytes)
 	s.largestLine = max(s.largestLine, lineBytes)
@@ -78,6 +84,7 @@ func (s *sequence) checkSize(lineBytes int64) error {
 		return fmt.Errorf("a restore would need more than %d bytes for one command of each partition%s",
 			s.mergeLimit, largeEventsHint)
 	}
+
 	return nil
 }
 
@@ -110,6 +117,7 @@ func parseOwnLine(text []byte) (*line, error) {
 	case l.Principal != "" && !strings.HasPrefix(l.Principal, "user:") && !strings.HasPrefix(l.Principal, "service:"):
 		return nil, fmt.Errorf(`"principal" is %.200q; it must be user:ID or service:ID`, l.Principal)
 	}
+
 	return &l, nil
 }
 
@@ -120,18 +128,22 @@ func (s *sequence) checkAddress(e *event.Envelope) error {
 	if err := errors.Join(stream.Check(), e.Subject().Check()); err != nil {
 		return err
 	}
+
 	if err := event.CheckStreamID(event.StreamID(e.Aggregate)); err != nil {
 		return fmt.Errorf("%.100q is not the name of an aggregate type", e.Aggregate)
 	}
 
 	log := s.at.Aggregate
 	if first, found := s.logs[e.Aggregate]; found && first != log {
-		return fmt.Errorf("%s is in the files of %s, but other streams of its type are in those of %s", stream, log, first)
+		return fmt.Errorf("%s is in the files of %s, but other streams of its type are in those of %s",
+			stream, log, first)
 	}
+
 	s.logs[e.Aggregate] = log
 	if want := topology.PartitionOf(stream.RecordKey(), s.partitions[log]); want != s.at.Partition {
 		return fmt.Errorf("%s belongs to partition %d of %d", stream, want, s.partitions[log])
 	}
+
 	return nil
 }
 
@@ -149,9 +161,12 @@ func (s *sequence) checkCommand(e *event.Envelope) error {
 	if before == nil {
 		return nil
 	}
-	if before.Subject() != e.Subject() || before.Transaction != e.Transaction || !before.RecordedTime.Equal(e.RecordedTime) {
+
+	if before.Subject() != e.Subject() || before.Transaction != e.Transaction ||
+		!before.RecordedTime.Equal(e.RecordedTime) {
 		return errors.New(`the line before is "continued", but this one is of another command`)
 	}
+
 	return nil
 }
 
@@ -161,6 +176,7 @@ func (s *sequence) addEventless(l *line) error {
 	if err != nil || offset < s.nextEventless {
 		return fmt.Errorf("the command %.100q is repeated or out of order", l.ID)
 	}
+
 	s.nextEventless = offset + 1
 	return nil
 }
@@ -172,9 +188,11 @@ func (s *sequence) addEvent(e *event.Envelope) error {
 		return fmt.Errorf("it has version %d of %s, but the next version is %d: a line is missing, repeated or moved",
 			e.Version, stream, next)
 	}
+
 	if e.Offset < s.nextOffset {
 		return fmt.Errorf("it has offset %d after offset %d: a line is repeated or moved", e.Offset, s.nextOffset-1)
 	}
+
 	s.versions[key] = e.Version
 	s.nextOffset = e.Offset + 1
 	s.events++
@@ -187,8 +205,10 @@ func (s *sequence) checkData(e *event.Envelope) error {
 	if t == nil || t.Messages[e.Type] == nil || len(e.Data) > s.eventBytes {
 		return nil
 	}
+
 	if err := schemas.Unmarshal(e.ContentType, e.Data, t.Messages[e.Type].New().Interface()); err != nil {
 		return fmt.Errorf("this program cannot decode its data: %w", err)
 	}
+
 	return nil
 }

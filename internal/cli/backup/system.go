@@ -44,11 +44,20 @@ func (s System) connect() (*system, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	client, err := kafkaclient.New(opts...)
 	if err != nil {
 		return nil, err
 	}
-	return &system{System: s, kafka: opts, client: client, admin: kadm.NewClient(client), topology: s.Program.Topology(client, s.Settings), prefix: s.Settings.General.Prefix}, nil
+
+	return &system{
+		System:   s,
+		kafka:    opts,
+		client:   client,
+		admin:    kadm.NewClient(client),
+		topology: s.Program.Topology(client, s.Settings),
+		prefix:   s.Settings.General.Prefix,
+	}, nil
 }
 
 func (s *system) topics(log string) topology.Topics { return topology.TopicsOf(s.prefix, log) }
@@ -62,12 +71,17 @@ func (o offsets) of(topic string, partition int32) int64 {
 	return o.ListedOffsets[topic][partition].Offset
 }
 
-// list lists offsets of the commands, events and outcomes of all logs. With ListEndOffsets, they include open transactions.
-func (s *system) list(ctx context.Context, which func(context.Context, ...string) (kadm.ListedOffsets, error)) (offsets, error) {
+// list lists offsets of the commands, events and outcomes of all logs. With ListEndOffsets, they include open
+// transactions.
+func (s *system) list(
+	ctx context.Context,
+	which func(context.Context, ...string) (kadm.ListedOffsets, error),
+) (offsets, error) {
 	var topics []string
 	for _, log := range s.Program.Names() {
 		topics = append(topics, s.topics(log).Commands, s.topics(log).Events, s.topics(log).Outcomes)
 	}
+
 	listed, err := which(ctx, topics...)
 	if err == nil {
 		err = listed.Error()
@@ -75,6 +89,7 @@ func (s *system) list(ctx context.Context, which func(context.Context, ...string
 	if err != nil {
 		return offsets{}, fmt.Errorf("%w: list the offsets of the topics: %w", event.ErrUnavailable, err)
 	}
+
 	return offsets{listed}, nil
 }
 

@@ -22,7 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// An increment is written in the folder unfinished, which gets its number at the end. There, progressFile lists the files that are complete.
+// An increment is written in the folder unfinished, which gets its number at the end. There, progressFile lists the
+// files that are complete.
 const (
 	unfinished   = "unfinished"
 	progressFile = "progress.json"
@@ -42,8 +43,9 @@ type taker struct {
 	manifest
 }
 
-// Take adds an increment to the backup in a folder, which it creates if necessary. It has everything that was committed when Take began. The system may be
-// running, and is only read. After an error, the earlier increments are unchanged, and the next call keeps what has been copied.
+// Take adds an increment to the backup in a folder, which it creates if necessary. It has everything that was committed
+// when Take began. The system may be running, and is only read. After an error, the earlier increments are unchanged,
+// and the next call keeps what has been copied.
 //
 // Take fails with event.ErrConfig if the prefix has events of aggregate types or boundaries that the program does not
 // have, unless withoutLogs names them.
@@ -51,9 +53,11 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Increment{}, err
 	}
+
 	if err := checkFolder(dir); err != nil {
 		return Increment{}, err
 	}
+
 	lock, err := dirlock.Acquire(dir, lockFile)
 	if err != nil {
 		return Increment{}, fmt.Errorf("%s: %w", dir, err)
@@ -66,12 +70,21 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 	if err != nil {
 		return Increment{}, err
 	}
+
 	sys, err := s.connect()
 	if err != nil {
 		return Increment{}, err
 	}
 	defer sys.client.Close()
-	t := &taker{system: sys, manifest: manifest{Format: format, Prefix: sys.prefix, Taken: time.Now().UTC().Truncate(time.Second), dir: filepath.Join(dir, unfinished)}}
+	t := &taker{
+		system: sys,
+		manifest: manifest{
+			Format: format,
+			Prefix: sys.prefix,
+			Taken:  time.Now().UTC().Truncate(time.Second),
+			dir:    filepath.Join(dir, unfinished),
+		},
+	}
 	t.withoutLogs = withoutLogs
 	t.logIDs = map[event.Position][16]byte{}
 	steps := []func(context.Context) error{
@@ -86,6 +99,7 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 			return Increment{}, err
 		}
 	}
+
 	number := len(earlier) + 1
 	err = t.finish(filepath.Join(dir, incrementName(number)))
 	return t.describe(number), err
@@ -106,6 +120,7 @@ func checkFolder(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return slices.Contains(volumeEntries, e.Name()) })
 	hasBackup := slices.ContainsFunc(entries, func(e os.DirEntry) bool {
 		return isIncrement(e.Name()) || e.Name() == unfinished || e.Name() == lockFile
@@ -114,6 +129,7 @@ func checkFolder(dir string) error {
 		return fmt.Errorf("%w: %s has other files, and no backup: name a folder that is empty, or a new one",
 			event.ErrInvalid, dir)
 	}
+
 	return nil
 }
 
@@ -123,13 +139,16 @@ func (t *taker) resumable() []*part {
 	if err != nil {
 		return nil
 	}
+
 	var begun manifest
 	if json.Unmarshal(text, &begun) != nil || begun.Previous != t.Previous {
 		return nil
 	}
+
 	if _, err := begun.partsByPosition(); err != nil {
 		return nil
 	}
+
 	return slices.DeleteFunc(begun.Parts, func(p *part) bool {
 		return slices.ContainsFunc(p.Files, func(f file) bool { return f.check(t.dir) != nil })
 	})
@@ -141,42 +160,57 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 	if err != nil {
 		return fmt.Errorf("back up this program's topics with the prefix %s: %w", t.prefix, err)
 	}
+
 	recoveries, err := topology.ReadRecoveries(ctx, t.client, t.kafka, t.prefix)
 	if err != nil {
 		return err
 	}
+
 	known := map[event.Position]*part{}
 	for _, m := range earlier {
 		for _, p := range m.Parts {
-			known[p.at(0)], p.Files, t.Previous = p, nil, m.sum
+			known[p.at(0)] = p
+			p.Files = nil
+			t.Previous = m.sum
 		}
 	}
+
 	for _, p := range t.resumable() {
 		known[p.at(0)] = p
 	}
+
 	for _, log := range t.Program.Names() {
 		id := actual[log].TopicIDs[t.topics(log).Events]
 		for n := range actual[log].Partitions {
 			recovery := recoveries.Of(log, n)
 			p := &part{Log: log, Partition: n, TopicID: hex.EncodeToString(id[:]), Generation: recovery.Number()}
-			if before := known[p.at(0)]; before != nil && (before.TopicID != p.TopicID || before.Generation != p.Generation) {
-				return fmt.Errorf("%w: %s has a backup of other topics than the present %s, as after a restore or a recovery: keep it, and choose an empty folder",
+			if before := known[p.at(0)]; before != nil &&
+				(before.TopicID != p.TopicID || before.Generation != p.Generation) {
+				return fmt.Errorf("%w: %s has a backup of other topics than the present %s, as after a restore or a "+
+					"recovery: keep it, and choose an empty folder",
 					event.ErrConfig, filepath.Dir(t.dir), t.topics(log).Events)
 			} else if before != nil {
 				p = before
 			}
+
 			delete(known, p.at(0))
 			t.logIDs[p.at(0)] = recovery.Identify(t.topics(log).Events, id)
 			c := &copier{taker: t, saved: p, part: *p, eventTypes: map[string]bool{}}
 			if recovery != nil && recovery.Commands != nil {
 				c.loss = *recovery.Commands
 			}
-			t.Parts, t.copiers = append(t.Parts, p), append(t.copiers, c)
+
+			t.Parts = append(t.Parts, p)
+			t.copiers = append(t.copiers, c)
 		}
 	}
+
 	for at := range known {
-		return fmt.Errorf("%w: the backup has %s, but this program does not: use the one that runs, or choose an empty folder", event.ErrConfig, at.Aggregate)
+		return fmt.Errorf(
+			"%w: the backup has %s, but this program does not: use the one that runs, or choose an empty folder",
+			event.ErrConfig, at.Aggregate)
 	}
+
 	return os.MkdirAll(t.dir, 0o700)
 }
 
@@ -189,6 +223,7 @@ func (t *taker) save(c *copier) error {
 	if err != nil {
 		return err
 	}
+
 	return writeFile(filepath.Join(t.dir, progressFile), text)
 }
 
@@ -196,50 +231,66 @@ func (t *taker) save(c *copier) error {
 func (t *taker) finish(name string) error {
 	t.noteUnknownTypes()
 	if t.Program.Feature("accounts") != nil {
-		t.Elsewhere = append(t.Elsewhere, "users' accounts in PostgreSQL, and the keys of the configuration (docs/operations.md#users-accounts)")
+		t.Elsewhere = append(t.Elsewhere,
+			"users' accounts in PostgreSQL, and the keys of the configuration (docs/operations.md#users-accounts)")
 	}
+
 	schemas, err := proto.Marshal(t.schemas())
 	if err != nil {
 		return err
 	}
+
 	t.Schemas = file{Name: schemasFile, SHA256: checksum(schemas), Bytes: int64(len(schemas))}
 	text, err := json.MarshalIndent(&t.manifest, "", " ")
 	if err != nil {
 		return err
 	}
-	keep := map[string][]byte{schemasFile: schemas, manifestFile: text, sumFile: []byte(checksum(text) + "  " + manifestFile + "\n")}
+
+	keep := map[string][]byte{
+		schemasFile:  schemas,
+		manifestFile: text,
+		sumFile:      []byte(checksum(text) + "  " + manifestFile + "\n"),
+	}
 	for name, data := range keep {
 		if err := writeFile(filepath.Join(t.dir, name), data); err != nil {
 			return err
 		}
 	}
+
 	if err := rename(t.dir, name); err != nil {
 		return err
 	}
+
 	for _, f := range t.files() {
 		keep[f.Name] = nil
 	}
+
 	all, _ := os.ReadDir(name) // what an interruption has left does no harm
 	for _, e := range all {
 		if _, kept := keep[e.Name()]; !kept {
 			_ = os.Remove(filepath.Join(name, e.Name()))
 		}
 	}
+
 	return nil
 }
 
-// schemas returns the files of all events, each after those that it imports, so that the backup can be read without the program.
+// schemas returns the files of all events, each after those that it imports, so that the backup can be read without the
+// program.
 func (t *taker) schemas() *descriptorpb.FileDescriptorSet {
-	set, seen := &descriptorpb.FileDescriptorSet{}, map[string]bool{}
+	set := &descriptorpb.FileDescriptorSet{}
+	seen := map[string]bool{}
 	var add func(protoreflect.FileDescriptor)
 	add = func(f protoreflect.FileDescriptor) {
 		if seen[f.Path()] {
 			return
 		}
+
 		seen[f.Path()] = true
 		for i := range f.Imports().Len() {
 			add(f.Imports().Get(i).FileDescriptor)
 		}
+
 		set.File = append(set.File, protodesc.ToFileDescriptorProto(f))
 	}
 	for _, log := range t.Program.Logs {
@@ -247,5 +298,6 @@ func (t *taker) schemas() *descriptorpb.FileDescriptorSet {
 			add(log.Messages[name].Descriptor().ParentFile())
 		}
 	}
+
 	return set
 }

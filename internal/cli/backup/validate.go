@@ -27,6 +27,7 @@ func openRegular(path string) (f *os.File, size int64, err error) {
 	if !info.Mode().IsRegular() {
 		return nil, 0, fmt.Errorf("%s is not a regular file", path)
 	}
+
 	f, err = os.Open(path)
 	return f, info.Size(), err
 }
@@ -58,13 +59,16 @@ func (m *manifest) validate(earlier []*manifest) error {
 	case len(m.Parts) == 0:
 		return errors.New("it has no partitions")
 	}
+
 	parts, err := m.partsByPosition()
 	if err != nil {
 		return err
 	}
+
 	if err := m.checkUnlistedPartitions(parts); err != nil {
 		return err
 	}
+
 	if err := m.checkProgress(parts); err != nil {
 		return err
 	}
@@ -82,12 +86,14 @@ func (m *manifest) validate(earlier []*manifest) error {
 			return fmt.Errorf("it has %s from another topic than the increment before it", p)
 		}
 	}
+
 	counts := m.partitionCounts()
 	for log, before := range previous.partitionCounts() {
 		if counts[log] != before {
 			return fmt.Errorf("it has %d partitions of %s, and the increment before it %d", counts[log], log, before)
 		}
 	}
+
 	return nil
 }
 
@@ -103,6 +109,7 @@ func (m *manifest) partsByPosition() (map[event.Position]*part, error) {
 		if p.Partition != next[p.Log] {
 			return nil, fmt.Errorf("it has %s where partition %d must be", p, next[p.Log])
 		}
+
 		next[p.Log]++
 		parts[p.at(0)] = p
 
@@ -113,9 +120,11 @@ func (m *manifest) partsByPosition() (map[event.Position]*part, error) {
 			if names[f.Name] {
 				return nil, fmt.Errorf("it lists %s twice", f.Name)
 			}
+
 			names[f.Name] = true
 		}
 	}
+
 	return parts, nil
 }
 
@@ -125,11 +134,13 @@ func (m *manifest) checkUnlistedPartitions(parts map[event.Position]*part) error
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		if at, ok := partitionOfFile(e.Name()); ok && parts[at] == nil {
 			return fmt.Errorf("it lacks the partition of %s", filepath.Join(m.dir, e.Name()))
 		}
 	}
+
 	return nil
 }
 
@@ -145,13 +156,16 @@ func (m *manifest) checkProgress(parts map[event.Position]*part) error {
 					return fmt.Errorf("%.100s has an offset in %.100s/%d, which is not in the backup",
 						name, at.Aggregate, at.Partition)
 				}
+
 				if seen[p] {
 					return fmt.Errorf("%.100s has two offsets in %s", name, p)
 				}
+
 				seen[p] = true
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -160,6 +174,7 @@ func partitionOfFile(name string) (at event.Position, ok bool) {
 	if match == nil {
 		return at, false
 	}
+
 	partition, err := strconv.ParseInt(match[2], 10, 32)
 	return event.Position{Aggregate: match[1], Partition: int32(partition)}, err == nil
 }
@@ -170,6 +185,7 @@ func (m *manifest) partitionCounts() map[string]int32 {
 	for _, p := range m.Parts {
 		counts[p.Log]++
 	}
+
 	return counts
 }
 

@@ -65,14 +65,18 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
+
 			if err := f.check(m.dir); err != nil {
 				return damaged(i+1, err)
 			}
+
 			v.mergeLimit += mergeBytesPerFileByte * f.Bytes
 		}
+
 		for _, p := range m.Parts {
 			history[p.at(0)] = append(history[p.at(0)], partInIncrement{part: p, dir: m.dir, number: i + 1})
 		}
+
 		s.Progress("verifying increments", int64(i+1), int64(len(manifests)))
 	}
 
@@ -82,8 +86,10 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 		if err := v.checkPartition(ctx, history[p.at(0)]); err != nil {
 			return err
 		}
+
 		s.Progress("verifying partitions", int64(i+1), int64(len(last.Parts)))
 	}
+
 	return nil
 }
 
@@ -107,11 +113,13 @@ func (v *verifier) checkPartition(ctx context.Context, increments []partInIncrem
 				return damaged(p.number, err)
 			}
 		}
+
 		if seq.nextOffset != p.NextEvent {
 			return damaged(p.number, fmt.Errorf("the events of %s end before offset %d, but the manifest says %d",
 				p.part, seq.nextOffset, p.NextEvent))
 		}
 	}
+
 	v.mergeBytes += seq.mergeNeed()
 	return nil
 }
@@ -127,6 +135,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+
 	s.largestWindow = max(s.largestWindow, int64(windowBytes))
 	text, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes))
 	if err != nil {
@@ -159,6 +168,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 	case listed.Lines != 0 && lines != listed.Lines:
 		return fmt.Errorf("%s has %d lines, but the manifest says %d", path, lines, listed.Lines)
 	}
+
 	return nil
 }
 
@@ -174,6 +184,7 @@ func windowOf(in io.ReaderAt) (uint64, error) {
 	if n == 0 {
 		return minWindow, nil
 	}
+
 	var header zstd.Header
 	if err := header.Decode(start[:n]); err != nil {
 		return 0, fmt.Errorf("it is not compressed with zstd: %w", err)
@@ -186,5 +197,6 @@ func windowOf(in io.ReaderAt) (uint64, error) {
 	if size > maxWindow {
 		return 0, fmt.Errorf("its zstd window has %d bytes; at most %d are allowed", size, maxWindow)
 	}
+
 	return max(size, minWindow), nil
 }

@@ -105,9 +105,17 @@ func TestForgedBackupsAreRefused(t *testing.T) {
 		want  string
 	}{
 		{"missing line", lines(func(l []string) []string { return l[1:] }), "the next version is 1"},
-		{"repeated line", lines(func(l []string) []string { return slices.Insert(l, 0, l[0]) }), "the next version is 2"},
+		{
+			"repeated line",
+			lines(func(l []string) []string { return slices.Insert(l, 0, l[0]) }),
+			"the next version is 2",
+		},
 		{"swapped streams", lines(func(l []string) []string { l[0], l[1] = l[1], l[0]; return l }), "after offset 2"},
-		{"missing last event of a stream", lines(func(l []string) []string { return slices.Delete(l, 4, 5) }), "manifest says 6"},
+		{
+			"missing last event of a stream",
+			lines(func(l []string) []string { return slices.Delete(l, 4, 5) }),
+			"manifest says 6",
+		},
 		{"truncated command", lines(func(l []string) []string { return l[:5] }), "ends within a command"},
 		{"joined commands", replace(0, "{", `{"continued":true,`), "of another command"},
 		{"other partition", replace(0, `"tenant":"acme"`, `"tenant":"gone"`), "belongs to partition 1"},
@@ -173,7 +181,8 @@ func TestForgedBackupsAreRefused(t *testing.T) {
 
 // It is not parallel, because it measures the allocations of the process.
 func TestAHugeLineIsRefusedInBoundedMemory(t *testing.T) {
-	l, f := newLab(t, 1, school.Parts()), newForgery(t)
+	l := newLab(t, 1, school.Parts())
+	f := newForgery(t)
 	f.replace(1, 0, bytes.Repeat(compress(t, strings.Repeat("A", 1<<20)), 1024)) // 1 GiB
 	f.seal()
 
@@ -199,5 +208,6 @@ func TestAnEndlessCommandIsRefused(t *testing.T) {
 	for version := 1; version <= 200 && err == nil; version++ {
 		err = s.add(fmt.Appendf(nil, format, version))
 	}
+
 	require.ErrorContains(t, err, "for one command of each partition")
 }

@@ -18,9 +18,15 @@ import (
 
 // Publisher publishes commands without waiting for their outcomes.
 type Publisher interface {
-	// Enqueue publishes a command. The commands of a stream keep the order of the calls. It blocks while too many commands
-	// are in flight. If it returns nil, done is called exactly once, from any goroutine; otherwise never.
-	Enqueue(ctx context.Context, cmd event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error
+	// Enqueue publishes a command. The commands of a stream keep the order of the calls. It blocks while too many
+	// commands are in flight. If it returns nil, done is called exactly once, from any goroutine; otherwise never.
+	Enqueue(
+		ctx context.Context,
+		cmd event.Command,
+		aggregate, contentType string,
+		body []byte,
+		done func(event.Outcome, error),
+	) error
 }
 
 // Report counts commands by their outcomes.
@@ -42,16 +48,20 @@ func (r *Report) String() string {
 		b.WriteString("everything had been imported before, nothing changed")
 		return b.String()
 	}
+
 	fmt.Fprintf(&b, "%d accepted", r.Accepted)
 	if r.Before > 0 {
 		fmt.Fprintf(&b, ", %d imported before", r.Before)
 	}
+
 	for _, code := range slices.Sorted(maps.Keys(r.Refused)) {
 		fmt.Fprintf(&b, ", %d refused (%s)", r.Refused[code], code)
 	}
+
 	if r.Failed > 0 {
 		fmt.Fprintf(&b, ", %d without an outcome", r.Failed)
 	}
+
 	return b.String()
 }
 
@@ -63,22 +73,36 @@ var ErrIncomplete = errors.New("import incomplete")
 const rounds = 3
 
 // Run publishes the commands, which belong to the given aggregate types, without waiting for outcomes in between. It
-// returns when every command has one. answered, if not nil, is called from several goroutines with the number of commands
-// that have got their outcomes. The error wraps ErrIncomplete or event.ErrConfig, or is that of ctx. The report is valid
-// even if there is an error.
-func Run(ctx context.Context, p Publisher, types []*aggregates.Type, all []producer.Imported, answered func(n int)) (Report, error) {
-	im := &importer{publisher: p, aggregates: map[string]*aggregates.Type{}, answered: answered, all: all, results: make([]result, len(all))}
+// returns when every command has one. answered, if not nil, is called from several goroutines with the number of
+// commands that have got their outcomes. The error wraps ErrIncomplete or event.ErrConfig, or is that of ctx. The
+// report is valid even if there is an error.
+func Run(
+	ctx context.Context,
+	p Publisher,
+	types []*aggregates.Type,
+	all []producer.Imported,
+	answered func(n int),
+) (Report, error) {
+	im := &importer{
+		publisher:  p,
+		aggregates: map[string]*aggregates.Type{},
+		answered:   answered,
+		all:        all,
+		results:    make([]result, len(all)),
+	}
 	for _, t := range types {
 		for _, c := range t.Commands {
 			im.aggregates[c.Type] = t
 		}
 	}
+
 	err := im.check()
 	todo := im.unfinished()
 	for n := 0; n < rounds && len(todo) > 0 && err == nil; n++ {
 		err = im.publish(ctx, todo)
 		todo = im.unfinished()
 	}
+
 	r := im.report()
 	if err == nil && (r.Failed > 0 || len(r.Refused) > 0) {
 		err = ErrIncomplete
@@ -86,6 +110,7 @@ func Run(ctx context.Context, p Publisher, types []*aggregates.Type, all []produ
 	if err != nil && im.first != nil {
 		err = fmt.Errorf("%w; first: %w", err, im.first)
 	}
+
 	return r, err
 }
 
@@ -132,8 +157,10 @@ func (im *importer) check() error {
 			return fmt.Errorf("%w: commands %d and %d of the import have the same ID %q for %s; each needs its own",
 				event.ErrConfig, first, i+1, c.ID, key.stream)
 		}
+
 		numbers[key] = i + 1
 	}
+
 	return nil
 }
 
@@ -142,6 +169,7 @@ func (im *importer) key(c *producer.Imported) string {
 	if t := im.aggregates[schemas.Name(c.Body)]; t != nil {
 		return t.At(c.Tenant, c.Stream).RecordKey()
 	}
+
 	return ""
 }
 
@@ -154,14 +182,23 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 		if !keys[im.key(c)] {
 			continue
 		}
+
 		typ := schemas.Name(c.Body)
 		aggregate := im.aggregates[typ]
 		body, err := schemas.Marshal(c.Body)
 		if err != nil {
 			return fmt.Errorf("encode %s: %w", c.ID, err)
 		}
+
 		outstanding.Add(1)
-		err = im.publisher.Enqueue(ctx, event.Command{ID: c.ID, Type: typ, Tenant: c.Tenant, Boundary: aggregate.Boundary, Stream: c.Stream, Time: c.Time}, aggregate.Name, schemas.ContentTypeProtobuf, body,
+		err = im.publisher.Enqueue(ctx, event.Command{
+			ID:       c.ID,
+			Type:     typ,
+			Tenant:   c.Tenant,
+			Boundary: aggregate.Boundary,
+			Stream:   c.Stream,
+			Time:     c.Time,
+		}, aggregate.Name, schemas.ContentTypeProtobuf, body,
 			func(o event.Outcome, err error) {
 				defer outstanding.Done()
 				im.done(i, o, err)
@@ -171,6 +208,7 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 			return fmt.Errorf("publish %s: %w", c.ID, err)
 		}
 	}
+
 	return nil
 }
 
@@ -183,6 +221,7 @@ func (im *importer) done(i int, o event.Outcome, err error) {
 	case r.kind == event.Accepted:
 		return // a later round replays it
 	}
+
 	first := r.kind == 0
 	*r = result{kind: o.Kind, before: o.Replayed || o.Kind == event.Rejected && o.Code == c.Done, code: o.Code}
 	if o.Kind != event.Accepted && !r.before {
@@ -193,8 +232,8 @@ func (im *importer) done(i int, o event.Outcome, err error) {
 	}
 }
 
-// unfinished returns the streams with a command that got no outcome. All of their commands are published again, because a
-// later one may have been rejected for want of an earlier one.
+// unfinished returns the streams with a command that got no outcome. All of their commands are published again, because
+// a later one may have been rejected for want of an earlier one.
 func (im *importer) unfinished() map[string]bool {
 	out := map[string]bool{}
 	for i := range im.results {
@@ -202,6 +241,7 @@ func (im *importer) unfinished() map[string]bool {
 			out[im.key(&im.all[i])] = true
 		}
 	}
+
 	return out
 }
 
@@ -219,5 +259,6 @@ func (im *importer) report() Report {
 			r.Refused[res.code]++
 		}
 	}
+
 	return r
 }

@@ -35,7 +35,12 @@ type shop struct {
 }
 
 func newShop(t *testing.T) *shop {
-	o := &shop{queue: make(chan func(), 16), status: map[event.StreamID]string{}, ids: map[string]bool{}, body: map[string][]byte{}}
+	o := &shop{
+		queue:  make(chan func(), 16),
+		status: map[event.StreamID]string{},
+		ids:    map[string]bool{},
+		body:   map[string][]byte{},
+	}
 	o.wait.Go(func() {
 		for f := range o.queue {
 			f()
@@ -45,13 +50,20 @@ func newShop(t *testing.T) *shop {
 	return o
 }
 
-func (o *shop) Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error {
+func (o *shop) Enqueue(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	done func(event.Outcome, error),
+) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if aggregate != "order" || contentType != "application/protobuf" {
 		return fmt.Errorf("aggregate %q, content type %q", aggregate, contentType)
 	}
+
 	o.queue <- func() { done(o.decide(c, body)) }
 	return nil
 }
@@ -64,11 +76,13 @@ func (o *shop) decide(c event.Command, body []byte) (event.Outcome, error) {
 			return event.Outcome{}, err
 		}
 	}
+
 	o.seen = append(o.seen, c)
 	o.body[c.ID] = body
 	if o.ids[c.ID] && !o.forget {
 		return event.Outcome{Kind: event.Accepted, Replayed: true}, nil
 	}
+
 	reject := func(code string) (event.Outcome, error) {
 		return event.Outcome{Kind: event.Rejected, Code: code, Message: "no"}, nil
 	}
@@ -84,6 +98,7 @@ func (o *shop) decide(c event.Command, body []byte) (event.Outcome, error) {
 	default:
 		o.status[c.Stream] = "paid"
 	}
+
 	o.ids[c.ID] = true
 	return event.Outcome{Kind: event.Accepted}, nil
 }
@@ -93,9 +108,22 @@ func orders(n int) (all []producer.Imported) {
 	for i := range n {
 		id := event.StreamID(fmt.Sprint("o-", i+1))
 		at := time.Date(1997, 1, 1+i, 0, 0, 0, 0, time.UTC)
-		all = append(all, producer.Imported{ID: string(id) + "-place", Stream: id, Time: at, Body: &orderv1.PlaceOrder{Customer: "ada"}, Done: "order_already_placed"},
-			producer.Imported{ID: string(id) + "-pay", Stream: id, Time: at, Body: &orderv1.PayOrder{}, Done: "order_already_paid"})
+		all = append(all, producer.Imported{
+			ID:     string(id) + "-place",
+			Stream: id,
+			Time:   at,
+			Body:   &orderv1.PlaceOrder{Customer: "ada"},
+			Done:   "order_already_placed",
+		},
+			producer.Imported{
+				ID:     string(id) + "-pay",
+				Stream: id,
+				Time:   at,
+				Body:   &orderv1.PayOrder{},
+				Done:   "order_already_paid",
+			})
 	}
+
 	return all
 }
 
@@ -110,9 +138,15 @@ func TestImport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(Report{Commands: 4, Accepted: 4, Refused: map[string]int{}}, r); d != "" || answered.Load() != 4 || r.String() != "4 commands: 4 accepted" {
+
+	if d := cmp.Diff(Report{
+		Commands: 4,
+		Accepted: 4,
+		Refused:  map[string]int{},
+	}, r); d != "" || answered.Load() != 4 || r.String() != "4 commands: 4 accepted" {
 		t.Errorf("%d commands answered; %s (-want +got):\n%s", answered.Load(), &r, d)
 	}
+
 	day := func(d int) time.Time { return time.Date(1997, 1, d, 0, 0, 0, 0, time.UTC) }
 	commands := []event.Command{
 		{ID: "o-1-place", Type: "order.v1.PlaceOrder", Stream: "o-1", Time: day(1)},
@@ -123,6 +157,7 @@ func TestImport(t *testing.T) {
 	if d := cmp.Diff(commands, s.seen); d != "" {
 		t.Errorf("commands (-want +got):\n%s", d)
 	}
+
 	body := &orderv1.PlaceOrder{}
 	if err := proto.Unmarshal(s.body["o-2-place"], body); err != nil || body.GetCustomer() != "ada" {
 		t.Errorf("body %v, %v", body, err)
@@ -135,9 +170,11 @@ func TestSecondImportChangesNothing(t *testing.T) {
 		if _, err := run(t.Context(), s, 3, nil); err != nil {
 			t.Fatal(err)
 		}
+
 		s.forget = forget
 		r, err := run(t.Context(), s, 3, nil)
-		if err != nil || r.Before != 6 || !strings.HasSuffix(r.String(), "everything had been imported before, nothing changed") {
+		if err != nil || r.Before != 6 ||
+			!strings.HasSuffix(r.String(), "everything had been imported before, nothing changed") {
 			t.Errorf("IDs forgotten %v: %s, %v", forget, &r, err)
 		}
 	}
@@ -146,7 +183,8 @@ func TestSecondImportChangesNothing(t *testing.T) {
 // A command that no aggregate of the program accepts is a mistake of the program.
 func TestImportOfAnUnknownCommand(t *testing.T) {
 	all := []producer.Imported{{ID: "x", Stream: "x", Body: &orderv1.OrderPaid{}}}
-	if _, err := Run(t.Context(), newShop(t), shoptest.Types(), all, nil); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "order.v1.OrderPaid") {
+	if _, err := Run(t.Context(), newShop(t), shoptest.Types(), all, nil); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "order.v1.OrderPaid") {
 		t.Errorf("%v", err)
 	}
 }
@@ -161,6 +199,7 @@ func TestImportRepeatsWhatGotNoOutcome(t *testing.T) {
 			failures--
 			return fmt.Errorf("%w: away", event.ErrUnavailable)
 		}
+
 		return nil
 	}
 	var answered atomic.Int64
@@ -183,13 +222,16 @@ func TestImportIncomplete(t *testing.T) {
 		if c.ID == "o-2-pay" {
 			return fmt.Errorf("%w: gone", event.ErrOutcomeUnknown)
 		}
+
 		return nil
 	}
 	r, err := run(t.Context(), o, 3, nil)
 	if !errors.Is(err, ErrIncomplete) || !strings.Contains(err.Error(), "first: o-1-pay: order_already_cancelled: no") {
 		t.Errorf("error %v", err)
 	}
-	if d := cmp.Diff(map[string]int{"order_already_cancelled": 1}, r.Refused); d != "" || r.Failed != 1 || r.Before != 1 || r.Accepted != 3 {
+
+	if d := cmp.Diff(map[string]int{"order_already_cancelled": 1}, r.Refused); d != "" || r.Failed != 1 ||
+		r.Before != 1 || r.Accepted != 3 {
 		t.Errorf("%s (%+v)", &r, r)
 	}
 }

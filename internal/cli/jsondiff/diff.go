@@ -28,6 +28,7 @@ func diffInto(out *[]Change, path string, before, after any) {
 	if reflect.DeepEqual(before, after) {
 		return
 	}
+
 	switch b := before.(type) {
 	case map[string]any:
 		if a, ok := after.(map[string]any); ok {
@@ -38,8 +39,10 @@ func diffInto(out *[]Change, path string, before, after any) {
 				if path != "" {
 					p = path + "." + k
 				}
+
 				diffInto(out, p, b[k], a[k])
 			}
+
 			return
 		}
 	case []any:
@@ -48,11 +51,13 @@ func diffInto(out *[]Change, path string, before, after any) {
 				if i < len(s) {
 					return s[i]
 				}
+
 				return nil
 			}
 			for i := range max(len(a), len(b)) {
 				diffInto(out, fmt.Sprintf("%s[%d]", path, i), at(b, i), at(a, i))
 			}
+
 			return
 		}
 	case nil:
@@ -62,10 +67,12 @@ func diffInto(out *[]Change, path string, before, after any) {
 			return
 		}
 	}
+
 	if _, ok := before.(map[string]any); ok && after == nil && path == "" {
 		diffInto(out, path, before, map[string]any{})
 		return
 	}
+
 	*out = append(*out, Change{path, before, after})
 }
 
@@ -74,9 +81,11 @@ func Text(v any) string {
 	if v == nil {
 		return "-"
 	}
+
 	b, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Sprint(v)
 	}
+
 	return string(b)
 }

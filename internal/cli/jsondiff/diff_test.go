@@ -12,6 +12,7 @@ func TestDiff(t *testing.T) {
 		if err := json.Unmarshal([]byte(s), &v); err != nil {
 			t.Fatal(err)
 		}
+
 		return v
 	}
 	for _, c := range []struct {
@@ -19,10 +20,14 @@ func TestDiff(t *testing.T) {
 		want          []Change
 	}{
 		{`{"a":1,"b":[1,2]}`, `{"b":[1,2],"a":1}`, []Change{}},
-		{`{"status":"placed","version":1}`, `{"status":"paid","version":2,"paidAt":"x"}`,
-			[]Change{{"paidAt", nil, "x"}, {"status", "placed", "paid"}, {"version", 1.0, 2.0}}},
-		{`{"lines":[{"sku":"a"}]}`, `{"lines":[{"sku":"b"},{"sku":"c"}]}`,
-			[]Change{{"lines[0].sku", "a", "b"}, {"lines[1]", nil, map[string]any{"sku": "c"}}}},
+		{
+			`{"status":"placed","version":1}`, `{"status":"paid","version":2,"paidAt":"x"}`,
+			[]Change{{"paidAt", nil, "x"}, {"status", "placed", "paid"}, {"version", 1.0, 2.0}},
+		},
+		{
+			`{"lines":[{"sku":"a"}]}`, `{"lines":[{"sku":"b"},{"sku":"c"}]}`,
+			[]Change{{"lines[0].sku", "a", "b"}, {"lines[1]", nil, map[string]any{"sku": "c"}}},
+		},
 		{`null`, `{"a":1}`, []Change{{"a", nil, 1.0}}},
 		{`{"a":1}`, `null`, []Change{{"a", 1.0, nil}}},
 		{`{"a":{"b":1}}`, `{"a":2}`, []Change{{"a", map[string]any{"b": 1.0}, 2.0}}},

@@ -48,6 +48,7 @@ func (d *Display) Write(p []byte) (int, error) {
 			return n, nil
 		}
 	}
+
 	return d.out.Write(p)
 }
 
@@ -57,11 +58,13 @@ func (d *Display) Bar(name string, total int64) *Bar {
 	if !d.shown {
 		return b
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.bars == nil {
 		d.mu.bars = mpb.New(mpb.WithOutput(d.out), mpb.WithAutoRefresh(), mpb.WithRefreshRate(150*time.Millisecond))
 	}
+
 	d.mu.active++
 	start := time.Now()
 	b.bar = d.mu.bars.New(0, mpb.BarStyle().Lbound("[").Filler("█").Tip("█").Padding("░").Rbound("]"),
@@ -75,7 +78,8 @@ func (d *Display) Bar(name string, total int64) *Bar {
 func (d *Display) ended() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mu.active--; d.mu.active == 0 {
+	d.mu.active--
+	if d.mu.active == 0 {
 		d.mu.bars.Wait()
 		d.mu.bars = nil
 	}
@@ -108,6 +112,7 @@ func (b *Bar) Done() {
 	if b.bar == nil {
 		return
 	}
+
 	b.once.Do(func() {
 		b.bar.SetTotal(-1, true)
 		b.display.ended()
@@ -119,6 +124,7 @@ func (b *Bar) Abandon() {
 	if b.bar == nil {
 		return
 	}
+
 	b.once.Do(func() {
 		b.bar.Abort(false)
 		b.display.ended()
@@ -129,6 +135,7 @@ func counter(s decor.Statistics) string {
 	if s.Total <= 0 {
 		return Count(s.Current)
 	}
+
 	return Count(s.Current) + " / " + Count(s.Total)
 }
 
@@ -139,6 +146,7 @@ func rest(s decor.Statistics, took time.Duration) string {
 	if s.Total > 0 {
 		out = fmt.Sprintf(" %3d %%%s", s.Current*100/s.Total, out)
 	}
+
 	switch {
 	case s.Completed || s.Aborted:
 		out += fmt.Sprintf("  in %v", took.Round(100*time.Millisecond))
@@ -146,6 +154,7 @@ func rest(s decor.Statistics, took time.Duration) string {
 		left := time.Duration(float64(s.Total-s.Current) / rate * float64(time.Second))
 		out += fmt.Sprintf("  %v left", left.Round(time.Second))
 	}
+
 	return out
 }
 
@@ -155,8 +164,10 @@ func Count(n int64) string {
 	if n < 0 {
 		sign = 1
 	}
+
 	for i := len(s) - 3; i > sign; i -= 3 {
 		s = s[:i] + "," + s[i:]
 	}
+
 	return s
 }

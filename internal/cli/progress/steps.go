@@ -22,6 +22,7 @@ func (s *Steps) Show(step string, done, total int64) {
 		s.stop()
 		s.step, s.bar = step, s.Display.Bar(step, total)
 	}
+
 	s.bar.Set(done, total)
 	s.full = done == total
 }
@@ -40,5 +41,6 @@ func (s *Steps) stop() {
 	case s.bar != nil:
 		s.bar.Abandon()
 	}
+
 	s.step, s.bar = "", nil
 }

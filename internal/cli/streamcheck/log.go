@@ -40,6 +40,7 @@ func (l *Log) events(ctx context.Context, at event.Address) ([]event.Envelope, e
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
 	}
+
 	p := topology.PartitionOf(id, int32(len(ends[topic])))
 	span := partitionlog.Span{Topic: topic, Partition: p, To: ends[topic][p].Offset}
 	var found []event.Envelope
@@ -48,11 +49,13 @@ func (l *Log) events(ctx context.Context, at event.Address) ([]event.Envelope, e
 		if l.Progress != nil && r.Offset%1024 == 0 {
 			l.Progress(r.Offset, span.To)
 		}
+
 		var e event.Envelope
 		if string(r.Key) == id && record.ParseEvent(r, aggregate, &names, &e) == nil && e.Address() == at {
 			e.Data = bytes.Clone(e.Data) // the record is reused
 			found = append(found, e)
 		}
+
 		return nil
 	})
 	return found, err

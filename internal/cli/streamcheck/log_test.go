@@ -28,6 +28,7 @@ func newLog(t *testing.T) *Log {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	return &Log{Kafka: []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...)}}
@@ -36,7 +37,8 @@ func newLog(t *testing.T) *Log {
 // begin returns a client in a transaction that has written events.
 func (l *Log) begin(t *testing.T, id string, events ...event.Envelope) *kgo.Client {
 	t.Helper()
-	cl, err := kgo.NewClient(append(slices.Clone(l.Kafka), kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	cl, err := kgo.NewClient(
+		append(slices.Clone(l.Kafka), kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,6 +46,7 @@ func (l *Log) begin(t *testing.T, id string, events ...event.Envelope) *kgo.Clie
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	var enc record.Encoder
 	for _, e := range events {
 		e.Partition = topology.PartitionOf(e.Stream, partitions)
@@ -51,6 +54,7 @@ func (l *Log) begin(t *testing.T, id string, events ...event.Envelope) *kgo.Clie
 			t.Fatal(err)
 		}
 	}
+
 	return cl
 }
 
@@ -69,18 +73,28 @@ func (l *Log) read(t *testing.T, id event.StreamID) (ids []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, e := range found {
 		ids = append(ids, e.ID())
 		if string(e.Data) != e.ID() {
 			t.Errorf("%s has the data %q", e.ID(), e.Data)
 		}
 	}
+
 	return ids
 }
 
 func ev(stream event.StreamID, version event.Version) event.Envelope {
 	now := time.Date(2026, 1, 1, 0, 0, int(version), 0, time.UTC)
-	e := event.Envelope{Aggregate: "order", Stream: stream, Version: version, Type: "order.v1.OrderPaid", Time: now, RecordedTime: now, CommandOffset: int64(version)}
+	e := event.Envelope{
+		Aggregate:     "order",
+		Stream:        stream,
+		Version:       version,
+		Type:          "order.v1.OrderPaid",
+		Time:          now,
+		RecordedTime:  now,
+		CommandOffset: int64(version),
+	}
 	e.Data = []byte(e.ID())
 	return e
 }
@@ -90,6 +104,7 @@ func TestEventsOfAStream(t *testing.T) {
 	if ids := l.read(t, "a"); ids != nil {
 		t.Errorf("events of an empty log: %v", ids)
 	}
+
 	l.write(t, kgo.TryCommit, ev("a", 1), ev("b", 1), ev("c", 1), ev("d", 1))
 	l.write(t, kgo.TryAbort, ev("a", 2), ev("b", 2))
 	l.write(t, kgo.TryCommit, ev("a", 2))
@@ -98,9 +113,11 @@ func TestEventsOfAStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer foreign.Close()
-	if err := foreign.ProduceSync(t.Context(), kgo.KeySliceRecord([]byte("a"), []byte("foreign"))).FirstErr(); err != nil {
+	if err := foreign.ProduceSync(t.Context(), kgo.KeySliceRecord([]byte("a"), []byte("foreign"))).
+		FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	l.write(t, kgo.TryAbort, ev("a", 3)) // at the very end
 	if d := cmp.Diff([]string{"a/1", "a/2"}, l.read(t, "a")); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
@@ -119,13 +136,16 @@ func TestEventsBeforeAnOpenTransaction(t *testing.T) {
 
 func TestEventsErrors(t *testing.T) {
 	l := newLog(t)
-	if _, err := l.events(t.Context(), event.Address{Aggregate: "nothing", Stream: "a"}); !errors.Is(err, event.ErrUnavailable) {
+	if _, err := l.events(t.Context(), event.Address{Aggregate: "nothing", Stream: "a"}); !errors.Is(err,
+		event.ErrUnavailable) {
 		t.Errorf("error %v for a topic that is not there", err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	nobody := Log{Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}}
-	if _, err := nobody.events(ctx, event.Address{Aggregate: "order", Stream: "a"}); !errors.Is(err, event.ErrUnavailable) {
+	if _, err := nobody.events(ctx, event.Address{Aggregate: "order", Stream: "a"}); !errors.Is(err,
+		event.ErrUnavailable) {
 		t.Errorf("error %v without a broker", err)
 	}
 }

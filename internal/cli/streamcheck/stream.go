@@ -18,8 +18,8 @@ import (
 
 // Report is the result of a comparison.
 type Report struct {
-	// Events is the number of the stream's events in the log, Newer that of events that the history got after the log was
-	// read.
+	// Events is the number of the stream's events in the log, Newer that of events that the history got after the log
+	// was read.
 	Events int `json:"events"`
 	Newer  int `json:"newer"`
 	// Differences says what differs, and at which event.
@@ -30,14 +30,16 @@ func (r *Report) differ(id, format string, args ...any) {
 	r.Differences = append(r.Differences, id+": "+fmt.Sprintf(format, args...))
 }
 
-// Stream compares the history of one stream with the log. It also reports if the log itself cannot be replayed. The error
-// wraps event.ErrNotFound if neither has the stream.
+// Stream compares the history of one stream with the log. It also reports if the log itself cannot be replayed. The
+// error wraps event.ErrNotFound if neither has the stream.
 func Stream(ctx context.Context, l Log, pool pgschema.DB, t *aggregates.Type, at event.Address) (*Report, error) {
-	ctx, id := principal.WithTenant(ctx, at.Tenant), at.Stream
+	ctx = principal.WithTenant(ctx, at.Tenant)
+	id := at.Stream
 	log, err := l.events(ctx, at)
 	if err != nil {
 		return nil, err
 	}
+
 	var recorded []event.Envelope
 	h := readstore.NewHistory(pool, t)
 	for more := true; more; {
@@ -49,13 +51,16 @@ func Stream(ctx context.Context, l Log, pool pgschema.DB, t *aggregates.Type, at
 		if err != nil {
 			return nil, err
 		}
+
 		for _, e := range page {
 			recorded = append(recorded, e.Envelope)
 		}
 	}
+
 	if len(log) == 0 && len(recorded) == 0 {
 		return nil, fmt.Errorf("stream %s/%s: %w", t.Name, id, event.ErrNotFound)
 	}
+
 	return compare(t, log, recorded), nil
 }
 
@@ -71,12 +76,14 @@ func compare(t *aggregates.Type, log, recorded []event.Envelope) *Report {
 				r.differ(e.ID(), "%s", d)
 			}
 		}
+
 		var err error
 		if s, err = t.Extend(s, e); err != nil {
 			r.differ(e.ID(), "the log itself cannot be replayed: %v", err)
 			break
 		}
 	}
+
 	return r
 }
 
@@ -107,5 +114,6 @@ func differing(log, history *event.Envelope) (out []string) {
 		got, want := textdiff.Excerpts(string(history.Data), string(log.Data))
 		out = append(out, fmt.Sprintf("the body differs: it is %q, but %q in the log", got, want))
 	}
+
 	return out
 }

@@ -22,9 +22,21 @@ func TestCompare(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		log = append(log, event.Envelope{Aggregate: "order", Stream: "a", Version: event.Version(i + 1), Type: name, ContentType: content, Data: data,
-			Time: day, RecordedTime: day, CausationID: "c", Offset: int64(i)})
+
+		log = append(log, event.Envelope{
+			Aggregate:    "order",
+			Stream:       "a",
+			Version:      event.Version(i + 1),
+			Type:         name,
+			ContentType:  content,
+			Data:         data,
+			Time:         day,
+			RecordedTime: day,
+			CausationID:  "c",
+			Offset:       int64(i),
+		})
 	}
+
 	with := func(change func([]event.Envelope)) []event.Envelope {
 		c := slices.Clone(log)
 		change(c)
@@ -41,13 +53,15 @@ func TestCompare(t *testing.T) {
 		"missing":                  {log[:1], []string{"a/2: it is missing"}, 0},
 		"changed": {with(func(e []event.Envelope) { e[0].Data, e[1].CausationID, e[1].Offset = nil, "x", 9 }), []string{
 			`a/1: the body differs: it is "", but "\n\x03ada" in the log`,
-			"a/2: the causation ID is x, but c in the log", "a/2: the offset is 9, but 1 in the log"}, 0},
+			"a/2: the causation ID is x, but c in the log", "a/2: the offset is 9, but 1 in the log",
+		}, 0},
 	} {
 		r := compare(typ, log, c.history)
 		if d := cmp.Diff(c.want, r.Differences); d != "" || r.Newer != c.newer {
 			t.Errorf("%s: %d newer (-want +got):\n%s", name, r.Newer, d)
 		}
 	}
+
 	broken := with(func(e []event.Envelope) { e[1].Type = "order.v9.Unheard" })
 	if r := compare(typ, broken, broken); len(r.Differences) != 1 {
 		t.Errorf("an event that nobody can read: %+v", r)

@@ -37,15 +37,19 @@ func (p *Problem) Error() string {
 	if len(p.Errors) > 0 {
 		fields := make([]string, len(p.Errors))
 		for i, e := range p.Errors {
-			if fields[i] = e.Message; !strings.HasPrefix(e.Message, "the "+e.Field+" ") {
+			fields[i] = e.Message
+			if !strings.HasPrefix(e.Message, "the "+e.Field+" ") {
 				fields[i] = e.Field + " " + e.Message
 			}
 		}
+
 		text = strings.Join(fields, "; ")
 	}
+
 	if p.Status == http.StatusNotFound && p.Instance != "" {
 		text = p.Instance + ": " + text
 	}
+
 	return fmt.Sprintf("%s (%s)", text, p.Code)
 }
 
@@ -58,6 +62,7 @@ func (c Client) Post(ctx context.Context, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
+
 	return c.Send(ctx, http.MethodPost, path, nil, http.Header{"Content-Type": {"application/json"}}, b, out)
 }
 
@@ -69,13 +74,21 @@ func (c Client) Call(ctx context.Context, method, path string, query url.Values,
 // Send sends a request and decodes the JSON answer into out, unless out is nil. If out is an io.Writer, it gets the
 // answer as it is. If the server refuses the request, the error is a *Problem. If it does not answer, the error wraps
 // event.ErrUnavailable and names the setting to check.
-func (c Client) Send(ctx context.Context, method, path string, query url.Values, header http.Header, body []byte, out any) error {
+func (c Client) Send(
+	ctx context.Context,
+	method, path string,
+	query url.Values,
+	header http.Header,
+	body []byte,
+	out any,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, 90*time.Second) // the API waits for 60 s at most
 	defer cancel()
 	u := strings.TrimRight(c.Base, "/") + path
 	if len(query) > 0 {
 		u += "?" + query.Encode()
 	}
+
 	r, err := http.NewRequestWithContext(ctx, method, u, bytes.NewReader(body))
 	if err != nil {
 		return err
@@ -83,44 +96,56 @@ func (c Client) Send(ctx context.Context, method, path string, query url.Values,
 	if header != nil {
 		r.Header = header.Clone()
 	}
+
 	if tenant := principal.Tenant(ctx); tenant != "" {
 		r.Header.Set(api.TenantHeader, tenant)
 	}
 	if c.token != "" {
 		r.Header.Set("Authorization", "Bearer "+c.token)
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		if errors.Is(err, context.Canceled) {
 			return err
 		}
-		return fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err), config.Name(c.setting))
+
+		return fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err),
+			config.Name(c.setting))
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, MaxAnswer))
 	if err != nil {
 		return fmt.Errorf("%w: %s %s: %w", event.ErrUnavailable, method, path, err)
 	}
+
 	if resp.StatusCode >= 400 {
 		p := &Problem{}
 		if json.Unmarshal(answer, p) != nil || p.Code == "" {
-			return fmt.Errorf("%s %s answers %s: check that %s is a process with the required role", method, secret.RedactURL(u), resp.Status, config.Name(c.setting))
+			return fmt.Errorf("%s %s answers %s: check that %s is a process with the required role",
+				method, secret.RedactURL(u), resp.Status, config.Name(c.setting))
 		}
+
 		if resp.StatusCode == http.StatusUnauthorized {
 			return fmt.Errorf("%w; check the setting %s", p, config.Name("token"))
 		}
+
 		return p
 	}
+
 	if out == nil {
 		return nil
 	}
+
 	if raw, ok := out.(io.Writer); ok { // it is not a single JSON value
 		_, err := raw.Write(answer)
 		return err
 	}
+
 	if err := json.Unmarshal(answer, out); err != nil {
 		return fmt.Errorf("%s %s: unexpected JSON in the answer: %w", method, secret.RedactURL(u), err)
 	}
+
 	return nil
 }
 
@@ -137,6 +162,7 @@ func (f *OpsFlags) Ops(e *Env, what string) (Client, error) {
 	if err != nil {
 		return Client{}, err
 	}
+
 	return Ops(s), nil
 }
 
@@ -150,7 +176,8 @@ func Ops(s *config.Settings) Client {
 	return Client{Base: s.Client.OpsURL, setting: "ops.url", token: s.Client.Token}
 }
 
-// All returns the items of all pages of a list, which may be empty but not nil. query has the parameters of the first page.
+// All returns the items of all pages of a list, which may be empty but not nil. query has the parameters of the first
+// page.
 func All[T any](ctx context.Context, c Client, path string, query url.Values) ([]T, error) {
 	for all := []T{}; ; {
 		var page struct {
@@ -160,9 +187,12 @@ func All[T any](ctx context.Context, c Client, path string, query url.Values) ([
 		if err := c.Call(ctx, http.MethodGet, path, query, nil, &page); err != nil {
 			return nil, err
 		}
-		if all = append(all, page.Items...); page.Cursor == "" {
+
+		all = append(all, page.Items...)
+		if page.Cursor == "" {
 			return all, nil
 		}
+
 		query.Set("cursor", page.Cursor)
 	}
 }

@@ -78,14 +78,17 @@ func (c *Publish) Run(e *Env) error {
 	if err != nil {
 		return err
 	}
+
 	ct, err := CommandType(t, c.Command)
 	if err != nil {
 		return err
 	}
+
 	body, err := c.body(e)
 	if err != nil {
 		return err
 	}
+
 	cmd := event.Command{ID: c.ID, Type: ct.Type, Time: c.Time, CorrelationID: c.CorrelationID, ReturnState: true}
 	cmd.SendTo(stream)
 	if c.ID == "" {
@@ -93,6 +96,7 @@ func (c *Publish) Run(e *Env) error {
 	} else if err := event.CheckCommandID(c.ID); err != nil {
 		return UsageError{Err: err}
 	}
+
 	switch {
 	case c.ExpectedVersion < -1:
 		return UsageError{Err: fmt.Errorf("--expected-version is %d; it must be at least -1", c.ExpectedVersion)}
@@ -101,48 +105,63 @@ func (c *Publish) Run(e *Env) error {
 	case c.ExpectedVersion >= 0:
 		cmd.ExpectedVersion = new(event.Version(c.ExpectedVersion))
 	}
+
 	for i, name := range c.Await {
 		c.Await[i] = strings.TrimSpace(name)
 		if _, err := aggregates.Appends(e.Program.Types, c.Await[i]); err != nil {
 			return UsageError{Err: fmt.Errorf("--await: %w", err)}
 		}
 	}
+
 	s, err := c.Settings.Find(e, "publish", "kafka.brokers")
 	if err != nil {
 		return err
 	}
+
 	aggregates := []string{t.Log()}
 	if len(c.Await) > 0 {
 		aggregates = e.Program.Names() // another one's commands may follow
 	}
+
 	return WithPublisher(e.Ctx, s, aggregates, func(ctx context.Context, p *producer.Publisher) error {
 		if c.Wait <= 0 {
 			r, err := p.Publish(ctx, cmd, t.Name, "application/json", body)
 			if err != nil {
 				return err
 			}
+
 			return c.show(e, &published{CommandID: r.CommandID, Partition: &r.Partition, Offset: &r.Offset})
 		}
+
 		wait, cancel := context.WithTimeout(ctx, c.Wait)
 		defer cancel()
 		var o, last event.Outcome
 		if len(c.Await) == 0 {
 			o, err = p.Do(wait, cmd, t.Name, "application/json", body)
 		} else {
-			o, last, err = p.Await(wait, cmd, t.Name, "application/json", body, producer.Until{Events: c.Await, Past: e.past(s)})
+			o, last, err = p.Await(wait, cmd, t.Name, "application/json", body,
+				producer.Until{Events: c.Await, Past: e.past(s)})
 		}
+
 		if err != nil && o.Kind == event.Accepted {
 			if !o.Replayed { // a repeat can have another correlation ID
-				err = fmt.Errorf("%w\nGET /v1/events?correlation=%s lists what has followed", err, url.QueryEscape(cmp.Or(o.CorrelationID, cmd.ID)))
+				err = fmt.Errorf("%w\nGET /v1/events?correlation=%s lists what has followed",
+					err, url.QueryEscape(cmp.Or(o.CorrelationID, cmd.ID)))
 			}
+
 			return fmt.Errorf("%w\nRepeat the command with --id %s to wait on", err, cmd.ID)
 		}
+
 		if errors.Is(err, event.ErrOutcomeUnknown) {
-			return fmt.Errorf("%w\nThe command may have been applied. Repeat it with --id %s, which cannot apply it twice", err, cmd.ID)
+			return fmt.Errorf(
+				"%w\nThe command may have been applied. Repeat it with --id %s, which cannot apply it twice",
+				err, cmd.ID)
 		}
+
 		if err != nil {
 			return err
 		}
+
 		return c.answer(e, o, last)
 	})
 }
@@ -153,6 +172,7 @@ func (e *Env) past(s *config.Settings) func(context.Context, event.Outcome, []st
 		if err := s.RequireKeys("finding what followed before this repeat", "postgres.url"); err != nil {
 			return nil, err
 		}
+
 		store, err := pgstore.Open(ctx, app.StoreConfig(s, slog.New(slog.DiscardHandler)))
 		if err != nil {
 			return nil, err
@@ -169,6 +189,7 @@ func (c *Publish) body(e *Env) ([]byte, error) {
 	case isFile:
 		return os.ReadFile(path)
 	}
+
 	return []byte(c.Body), nil
 }
 
@@ -179,24 +200,34 @@ func (c *Publish) answer(e *Env, o, last event.Outcome) error {
 		out.Awaited = e.published(last)
 		out.Awaited.Stream = last.Address().String()
 	}
+
 	if err := c.show(e, out); err != nil {
 		return err
 	}
 	if o.Kind != event.Accepted || last.Kind > event.Accepted {
 		return Failed{}
 	}
+
 	return nil
 }
 
-// published describes an outcome. What cannot be shown is left out, because an error would make an accepted command look like a
-// failed one.
+// published describes an outcome. What cannot be shown is left out, because an error would make an accepted command
+// look like a failed one.
 func (e *Env) published(o event.Outcome) *published {
-	out := &published{CommandID: o.CommandID, Outcome: o.Kind.String(), Replayed: o.Replayed, Code: o.Code, Message: o.Message, Errors: o.Fields,
-		Position: o.Position.String()}
+	out := &published{
+		CommandID: o.CommandID,
+		Outcome:   o.Kind.String(),
+		Replayed:  o.Replayed,
+		Code:      o.Code,
+		Message:   o.Message,
+		Errors:    o.Fields,
+		Position:  o.Position.String(),
+	}
 	v := int64(o.Version)
 	if o.Kind != event.Invalid && o.Kind != event.Denied { // these do not depend on the state
 		out.Version = &v
 	}
+
 	t, known := e.Program.Lookup(o.Aggregate)
 	for i, r := range o.Events {
 		ref := eventRef{Type: r.Type, Sequence: int64(r.Version), Aggregate: r.Aggregate, Stream: r.Stream}
@@ -205,13 +236,16 @@ func (e *Env) published(o event.Outcome) *published {
 				ref.Data, _ = t.Codec.JSON(body)
 			}
 		}
+
 		out.Events = append(out.Events, ref)
 	}
+
 	if known && o.State != nil && v > 0 {
 		if state, err := t.Codec.DecodeState(o.State); err == nil {
 			out.State, _ = t.Codec.JSON(state)
 		}
 	}
+
 	return out
 }
 
@@ -221,6 +255,7 @@ func (c *Publish) show(e *Env, p *published) error {
 			fmt.Fprintf(w, "published\t%s, partition %d, offset %d\n", p.CommandID, *p.Partition, *p.Offset)
 			return
 		}
+
 		p.write(w)
 		if p.Awaited != nil {
 			fmt.Fprintf(w, "\nfollowed by a command to %s:\n", p.Awaited.Stream)
@@ -237,27 +272,33 @@ func (p *published) write(w io.Writer) {
 	if p.Code != "" {
 		fmt.Fprintf(w, "\t%s: %s", p.Code, p.Message)
 	}
+
 	fmt.Fprintln(w)
 	for _, f := range p.Errors {
 		fmt.Fprintf(w, "  %s\t%s\n", f.Field, f.Message)
 	}
+
 	fmt.Fprintf(w, "command\t%s\n", p.CommandID)
 	for _, r := range p.Events {
 		of := ""
 		if r.Aggregate != "" {
 			of = r.Aggregate + "/" + string(r.Stream)
 		}
+
 		fmt.Fprintf(w, "event\t%s\n", strings.TrimSpace(fmt.Sprintf("%s %d %s %s", of, r.Sequence, r.Type, r.Data)))
 	}
+
 	if p.Version != nil {
 		fmt.Fprintf(w, "version\t%d\n", *p.Version)
 	}
 	if p.Position != "" {
 		fmt.Fprintf(w, "position\t%s\n", p.Position)
 	}
+
 	if p.State != nil {
 		fmt.Fprintf(w, "state\t%s\n", p.State)
 	} else if p.Version != nil && *p.Version > 0 {
-		fmt.Fprintln(w, "state\ttoo large for the answer, not valid, or from before this repeat: `stream state` shows it")
+		fmt.Fprintln(w,
+			"state\ttoo large for the answer, not valid, or from before this repeat: `stream state` shows it")
 	}
 }

@@ -12,16 +12,28 @@ import (
 )
 
 // WithPublisher connects a publisher, runs f with it, and closes it.
-func WithPublisher(ctx context.Context, s *config.Settings, aggregates []string, f func(context.Context, *producer.Publisher) error) error {
+func WithPublisher(
+	ctx context.Context,
+	s *config.Settings,
+	aggregates []string,
+	f func(context.Context, *producer.Publisher) error,
+) error {
 	opts, err := s.Kafka.Options()
 	if err != nil {
 		return err
 	}
+
 	signer, err := s.Principals.Signer(app.CommandLine)
 	if err != nil {
 		return err
 	}
-	p, err := producer.NewPublisher(ctx, producer.PublisherConfig{Kafka: opts, Prefix: s.General.Prefix, Aggregates: aggregates, Sign: signer.Sign})
+
+	p, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+		Kafka:      opts,
+		Prefix:     s.General.Prefix,
+		Aggregates: aggregates,
+		Sign:       signer.Sign,
+	})
 	if err != nil {
 		return FromKafka(err)
 	}
@@ -34,5 +46,6 @@ func FromKafka(err error) error {
 	if errors.Is(err, event.ErrUnavailable) {
 		return fmt.Errorf("%w; check the setting %s", err, config.Name("kafka.brokers"))
 	}
+
 	return err
 }

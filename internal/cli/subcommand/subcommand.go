@@ -1,5 +1,6 @@
-// Package subcommand is what the subcommands of package cli and of features share: their environment, flags for settings and output,
-// and clients for a running system. A subcommand is a struct for kong with the method Run(*Env) error.
+// Package subcommand is what the subcommands of package cli and of features share: their environment, flags for
+// settings and output, and clients for a running system. A subcommand is a struct for kong with the method Run(*Env)
+// error.
 package subcommand
 
 import (
@@ -48,6 +49,7 @@ func (o OutputFlags) Print(e *Env, v any, people func(w io.Writer)) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(v)
 	}
+
 	w := tabwriter.NewWriter(e.Stdout, 0, 8, 2, ' ', 0)
 	people(w)
 	return w.Flush()

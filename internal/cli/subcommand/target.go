@@ -14,20 +14,29 @@ func (e *Env) Aggregate(name string) (*aggregates.Type, error) {
 	if t, ok := e.Program.Lookup(name); ok {
 		return t, nil
 	}
-	return nil, UsageError{Err: fmt.Errorf("unknown aggregate type %q; there are %s", name, strings.Join(e.Program.TypeNames(), ", "))}
+
+	return nil, UsageError{
+		Err: fmt.Errorf("unknown aggregate type %q; there are %s", name, strings.Join(e.Program.TypeNames(), ", ")),
+	}
 }
 
-// Target parses a stream such as "order/o-1" or, with tenants, "acme/order/o-1". From then on, the command acts in that tenant.
+// Target parses a stream such as "order/o-1" or, with tenants, "acme/order/o-1". From then on, the command acts in that
+// tenant.
 func (e *Env) Target(s string) (*aggregates.Type, event.Address, error) {
 	parts := strings.Split(s, "/")
 	if len(parts) != 2 && len(parts) != 3 {
-		return nil, event.Address{}, UsageError{Err: fmt.Errorf("%q is not a stream; write AGGREGATE/ID, such as order/o-1", s)}
+		return nil, event.Address{}, UsageError{
+			Err: fmt.Errorf("%q is not a stream; write AGGREGATE/ID, such as order/o-1", s),
+		}
 	}
-	name, id := parts[len(parts)-2], parts[len(parts)-1]
+
+	name := parts[len(parts)-2]
+	id := parts[len(parts)-1]
 	t, err := e.Aggregate(name)
 	if err != nil {
 		return nil, event.Address{}, err
 	}
+
 	at := t.At(parts[0], event.StreamID(id))
 	switch {
 	case t.Tenanted && (len(parts) == 2 || parts[0] == ""):
@@ -37,9 +46,11 @@ func (e *Env) Target(s string) (*aggregates.Type, event.Address, error) {
 	default:
 		err = at.Check()
 	}
+
 	if err != nil {
 		return nil, at, UsageError{Err: err}
 	}
+
 	e.Ctx = principal.WithTenant(e.Ctx, at.Tenant)
 	return t, at, nil
 }
@@ -51,7 +62,11 @@ func CommandType(t *aggregates.Type, name string) (aggregates.Command, error) {
 		if name == c.Name || name == c.Type {
 			return c, nil
 		}
+
 		names = append(names, c.Name)
 	}
-	return aggregates.Command{}, UsageError{Err: fmt.Errorf("%s has no command %q; it has %s", t.Name, name, strings.Join(names, ", "))}
+
+	return aggregates.Command{}, UsageError{
+		Err: fmt.Errorf("%s has no command %q; it has %s", t.Name, name, strings.Join(names, ", ")),
+	}
 }

@@ -23,23 +23,29 @@ func (f *Fraction) UnmarshalText(text []byte) error {
 	if percent {
 		v /= 100
 	}
+
 	*f = Fraction(v)
 	return nil
 }
 
 // Times parses flags of the type time.Time. A date without a time means its beginning in UTC.
 func Times() kong.Option {
-	return kong.TypeMapper(reflect.TypeFor[time.Time](), kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
-		var text string
-		if err := ctx.Scan.PopValueInto("time", &text); err != nil {
-			return err
-		}
-		for _, layout := range []string{time.RFC3339, time.DateOnly} {
-			if t, err := time.Parse(layout, text); err == nil && !t.IsZero() { // the zero time means that there is none
-				target.Set(reflect.ValueOf(t))
-				return nil
+	return kong.TypeMapper(reflect.TypeFor[time.Time](),
+		kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
+			var text string
+			if err := ctx.Scan.PopValueInto("time", &text); err != nil {
+				return err
 			}
-		}
-		return fmt.Errorf("%q is not a time such as 2026-01-31T12:00:00Z, or a date such as 2026-01-31, after the first moment of the year 1", text)
-	}))
+
+			for _, layout := range []string{time.RFC3339, time.DateOnly} {
+				if t, err := time.Parse(layout, text); err == nil &&
+					!t.IsZero() { // the zero time means that there is none
+					target.Set(reflect.ValueOf(t))
+					return nil
+				}
+			}
+
+			return fmt.Errorf("%q is not a time such as 2026-01-31T12:00:00Z, or a date such as 2026-01-31, after the "+
+				"first moment of the year 1", text)
+		}))
 }

@@ -47,10 +47,14 @@ func ours(dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	var f File
-	if err == nil && len(b) > 0 && (json.Unmarshal(b, &f) != nil || f.PID == 0 || f.Started.IsZero()) { // a power cut can leave it empty
-		return fmt.Errorf("%w: cqrsflow needs the file %s, but has not made it, so it is left alone: move it, or choose another data directory", event.ErrConfig, path)
+	// a power cut can leave it empty
+	if err == nil && len(b) > 0 && (json.Unmarshal(b, &f) != nil || f.PID == 0 || f.Started.IsZero()) {
+		return fmt.Errorf("%w: cqrsflow needs the file %s, but has not made it, so it is left alone: move it, or "+
+			"choose another data directory", event.ErrConfig, path)
 	}
+
 	return err
 }
 
@@ -59,14 +63,17 @@ func Write(dir string, f File) error {
 	if err := ours(dir); err != nil {
 		return err
 	}
+
 	b, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return err
 	}
+
 	t, err := os.CreateTemp(dir, Name+".*") // mode 0600
 	if err != nil {
 		return err
 	}
+
 	_, err = t.Write(append(b, '\n'))
 	if err = errors.Join(err, t.Close()); err == nil {
 		err = os.Rename(t.Name(), filepath.Join(dir, Name))
@@ -74,6 +81,7 @@ func Write(dir string, f File) error {
 	if err != nil {
 		_ = os.Remove(t.Name())
 	}
+
 	return err
 }
 
@@ -82,10 +90,12 @@ func Remove(dir string) error {
 	if err := ours(dir); err != nil {
 		return err
 	}
+
 	err := os.Remove(filepath.Join(dir, Name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	return err
 }
 
@@ -100,10 +110,12 @@ func Find(dir string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f := &File{}
 	if err := json.Unmarshal(b, f); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	u, err := url.Parse(f.Ops)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -111,14 +123,24 @@ func Find(dir string) (*File, error) {
 	if dirlock.Free(dir, Lock) { // another directory's dev may answer at that port
 		return nil, nil
 	}
+
 	c, err := net.DialTimeout("tcp", u.Host, time.Second)
 	if err != nil {
 		return nil, nil
 	}
+
 	return f, c.Close()
 }
 
 // Settings returns the settings of a client that connects to this dev, by key. Explicit settings take precedence.
 func (f *File) Settings() map[string]string {
-	return map[string]string{"server": f.Server, "ops.url": f.Ops, "token": f.Token, "principal.keys": f.PrincipalKeys, "kafka.brokers": f.Kafka, "prefix": f.Prefix, "postgres.url": f.Postgres}
+	return map[string]string{
+		"server":         f.Server,
+		"ops.url":        f.Ops,
+		"token":          f.Token,
+		"principal.keys": f.PrincipalKeys,
+		"kafka.brokers":  f.Kafka,
+		"prefix":         f.Prefix,
+		"postgres.url":   f.Postgres,
+	}
 }

@@ -27,7 +27,11 @@ func byName(r *http.Request) (context.Context, error) {
 	case "down":
 		return nil, fmt.Errorf("%w: 10.0.0.7", event.ErrUnavailable)
 	default:
-		return principal.NewContext(r.Context(), principal.Principal{Kind: principal.User, ID: name, Roles: []string{role}}), nil
+		return principal.NewContext(r.Context(), principal.Principal{
+			Kind:  principal.User,
+			ID:    name,
+			Roles: []string{role},
+		}), nil
 	}
 }
 
@@ -38,19 +42,26 @@ func policies(t *testing.T, more ...string) *policy.Set {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sources := []policy.Source{{Name: "order", Text: []byte(order.Policies)}, {Name: "customer", Text: []byte(customer.Policies)}}
+
+	sources := []policy.Source{
+		{Name: "order", Text: []byte(order.Policies)},
+		{Name: "customer", Text: []byte(customer.Policies)},
+	}
 	for _, s := range policy.Defaults() {
 		if !strings.HasSuffix(s.Name, "identity.cedar") { // its aggregates are not registered here
 			sources = append(sources, s)
 		}
 	}
+
 	for _, text := range more {
 		sources = append(sources, policy.Source{Name: "more.cedar", Text: []byte(text)})
 	}
+
 	set, err := policy.Parse(words, sources)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return set
 }
 
@@ -70,21 +81,27 @@ func TestEveryOperationNeedsAToken(t *testing.T) {
 	f := guarded(t)
 	for i := range f.api.routes {
 		rt := &f.api.routes[i]
-		path := strings.NewReplacer("{aggregates}", "orders", "{id}", "o1", "{command}", "pay", "{commandId}", "c-1").Replace(rt.path)
+		path := strings.NewReplacer("{aggregates}", "orders", "{id}", "o1", "{command}", "pay", "{commandId}", "c-1").
+			Replace(rt.path)
 		r := f.do(rt.method, path, "")
 		if rt.open {
 			if r.status == 401 {
 				t.Errorf("%s asks for a token", path)
 			}
+
 			continue
 		}
+
 		if p := r.want(401).problem(); p.Code != "unauthenticated" || r.header.Get("WWW-Authenticate") == "" {
 			t.Errorf("%s: %s", path, r.body)
 		}
-		if p := f.as("down", rt.method, path, "").want(503).problem(); p.Code != "unavailable" || strings.Contains(p.Detail, "10.0.0.7") {
+
+		if p := f.as("down", rt.method, path, "").want(503).problem(); p.Code != "unavailable" ||
+			strings.Contains(p.Detail, "10.0.0.7") {
 			t.Errorf("%s: %+v", path, p)
 		}
 	}
+
 	if len(f.processor.mu.published) > 0 {
 		t.Errorf("published without a token: %v", f.processor.mu.published)
 	}
@@ -103,14 +120,19 @@ func TestCommandsAreRefusedBeforeTheyArePublished(t *testing.T) {
 			t.Errorf("%s: %s", who, r.body)
 		}
 	}
+
 	if n := len(f.processor.mu.published); n != 2 {
 		t.Errorf("%d commands were published, want 2", n)
 	}
-	r := f.do(http.MethodPost, "/v1/commands", `{"aggregate":"order","id":"o1","command":"pay"}`, "Content-Type", "application/x-ndjson", "Authorization", "Bearer ada/auditor")
+
+	r := f.do(http.MethodPost, "/v1/commands", `{"aggregate":"order","id":"o1","command":"pay"}`, "Content-Type",
+		"application/x-ndjson", "Authorization", "Bearer ada/auditor")
 	if !strings.Contains(r.want(200).body, `"status":403`) || len(f.processor.mu.published) != 2 {
 		t.Errorf("in a batch: %s", r.body)
 	}
-	if !strings.Contains(f.log.String(), "principal=user:ada action=order.v1.PayOrder code=permission_denied policy=default-deny") {
+
+	if !strings.Contains(f.log.String(),
+		"principal=user:ada action=order.v1.PayOrder code=permission_denied policy=default-deny") {
 		t.Errorf("the denial is not in the log:\n%s", f.log)
 	}
 }
@@ -133,24 +155,44 @@ func TestQueriesShowWhatTheCallerMaySee(t *testing.T) {
 		{"/v1/orders/o1/state", 403, 200, 403, 403, 403},
 		{"/v1/orders/o1/commands/c-1", 200, 200, 200, 404, 403},
 	} {
-		for who, want := range map[string]int{"cleo/clerk": tc.clerk, "ann/auditor": tc.auditor, "ada/customer": tc.own, "bea/customer": tc.other, "eve/": tc.nobody} {
+		for who, want := range map[string]int{
+			"cleo/clerk":   tc.clerk,
+			"ann/auditor":  tc.auditor,
+			"ada/customer": tc.own,
+			"bea/customer": tc.other,
+			"eve/":         tc.nobody,
+		} {
 			f := guarded(t)
-			f.orders.one["o1"], f.orders.owner = readstore.State{ID: "o1", Version: 1, JSON: []byte("{}")}, "ada"
-			f.customers.one["ada"], f.customers.owner = readstore.State{ID: "ada", Version: 1, JSON: []byte("{}")}, "ada"
+			f.orders.one["o1"] = readstore.State{ID: "o1", Version: 1, JSON: []byte("{}")}
+			f.orders.owner = "ada"
+			f.customers.one["ada"] = readstore.State{ID: "ada", Version: 1, JSON: []byte("{}")}
+			f.customers.owner = "ada"
 			f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
-			f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Accepted, Principal: "service:cli",
-				Events: []event.Ref{{Version: 1}}}
+			f.history.outcome = event.Outcome{
+				Aggregate: "order",
+				Stream:    "o1",
+				CommandID: "c-1",
+				Kind:      event.Accepted,
+				Principal: "service:cli",
+				Events:    []event.Ref{{Version: 1}},
+			}
 			r := f.as(who, http.MethodGet, tc.path, "")
 			if r.status != want {
 				t.Errorf("%s for %s: %d, want %d: %s", tc.path, who, r.status, want, r.body)
 			}
+
 			if name, role, _ := strings.Cut(who, "/"); role == "customer" && want == 200 {
-				for path, read := range map[string]*rows{"/v1/orders": f.orders, "/v1/orders?q=x": f.orders, "/v1/customers": f.customers} {
+				for path, read := range map[string]*rows{
+					"/v1/orders":     f.orders,
+					"/v1/orders?q=x": f.orders,
+					"/v1/customers":  f.customers,
+				} {
 					if tc.path == path && read.filter.Owner != name {
 						t.Errorf("%s reads the rows of %q for %s", tc.path, read.filter.Owner, who)
 					}
 				}
 			}
+
 			if r.header.Get("Cqrs-Stale") != "" {
 				t.Errorf("%s for %s reveals that the stream is parked", tc.path, who)
 			}
@@ -167,8 +209,16 @@ func TestAskingForSomebodyElsesFindsNothing(t *testing.T) {
 			t.Errorf("%s reads %+v", path, got)
 		}
 	}
+
 	// Users see the outcomes of their own commands, even if the stream does not belong to them.
-	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Rejected, Code: "taken", Principal: "user:bea"}
+	f.history.outcome = event.Outcome{
+		Aggregate: "order",
+		Stream:    "o1",
+		CommandID: "c-1",
+		Kind:      event.Rejected,
+		Code:      "taken",
+		Principal: "user:bea",
+	}
 	f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
 	f.as("bea/customer", http.MethodGet, "/v1/orders/o1/commands/c-1", "").want(200)
 }
@@ -176,23 +226,41 @@ func TestAskingForSomebodyElsesFindsNothing(t *testing.T) {
 // Permission to send a command to a stream does not include reading it. Only callers who may read the stream see its
 // state, whether the command was accepted or not, immediately or later.
 func TestStateIsForWhoMayRead(t *testing.T) {
-	f := guarded(t, `@id("warehouse-ships") permit (principal in Role::"warehouse", action == Action::"order.v1.ShipOrder", resource);
+	f := guarded(t,
+		`@id("warehouse-ships") permit (principal in Role::"warehouse", action == Action::"order.v1.ShipOrder", resource);
 		@id("customers-fetch") permit (principal in Role::"customer", action == Action::"order.v1.ShipOrder", resource);`)
 	const state = `"customer":"ada"`
-	f.as("ada/customer", http.MethodPost, "/v1/orders/o1/place", `{"customer":"ada","lines":[{"sku":"cd","name":"CD","quantity":1,"total":{"amount":"1.00","currency":"USD"}}]}`).want(200)
-	for who, sees := range map[string]bool{"will/warehouse": false, "cleo/clerk": true, "ada/customer": true, "bea/customer": false} {
+	f.as("ada/customer", http.MethodPost, "/v1/orders/o1/place",
+		`{"customer":"ada","lines":[{"sku":"cd","name":"CD","quantity":1,"total":{"amount":"1.00","currency":"USD"}}]}`).want(200)
+	for who, sees := range map[string]bool{
+		"will/warehouse": false,
+		"cleo/clerk":     true,
+		"ada/customer":   true,
+		"bea/customer":   false,
+	} {
 		r := f.as(who, http.MethodPost, "/v1/orders/o1/ship", "{}").want(409) // it is not paid
 		if strings.Contains(r.body, state) != sees || !sees && !strings.Contains(r.body, `"state":null`) {
 			t.Errorf("%s: %s", who, r.body)
 		}
-		r = f.do(http.MethodPost, "/v1/commands", `{"aggregate":"order","id":"o1","command":"ship"}`, "Content-Type", "application/x-ndjson", "Authorization", "Bearer "+who).want(200)
+
+		r = f.do(http.MethodPost, "/v1/commands", `{"aggregate":"order","id":"o1","command":"ship"}`, "Content-Type",
+			"application/x-ndjson", "Authorization", "Bearer "+who).want(200)
 		if strings.Contains(r.body, state) != sees {
 			t.Errorf("%s, in a batch: %s", who, r.body)
 		}
 	}
-	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c-1", Kind: event.Rejected, Version: 1, Principal: "user:bea"}
+
+	f.history.outcome = event.Outcome{
+		Aggregate: "order",
+		Stream:    "o1",
+		CommandID: "c-1",
+		Kind:      event.Rejected,
+		Version:   1,
+		Principal: "user:bea",
+	}
 	f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
-	if r := f.as("bea/customer", http.MethodGet, "/v1/orders/o1/commands/c-1", "").want(200); strings.Contains(r.body, state) {
+	if r := f.as("bea/customer", http.MethodGet, "/v1/orders/o1/commands/c-1", "").want(200); strings.Contains(r.body,
+		state) {
 		t.Errorf("the outcome, later: %s", r.body)
 	}
 }
@@ -203,7 +271,8 @@ func TestExpiredSignatureIsUnavailable(t *testing.T) {
 	f.processor.override = func(c event.Command, _, _ string, _ []byte) (event.Outcome, error) {
 		return event.Outcome{Kind: event.Denied, Code: "principal_expired", CommandID: c.ID, Message: "not now"}, nil
 	}
-	if r := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}").want(503); r.problem().Code != "unavailable" || r.header.Get("Retry-After") == "" {
+	if r := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}").want(503); r.problem().Code != "unavailable" ||
+		r.header.Get("Retry-After") == "" {
 		t.Error(r.body)
 	}
 }

@@ -15,6 +15,7 @@ func (a *API) admitsAnonymous(rt *route, err error) bool {
 	if !errors.Is(err, auth.ErrNoCredentials) || a.cfg.Access == nil || !a.cfg.Access.PermitsAnonymous() {
 		return false
 	}
+
 	return rt.anonymous == nil || rt.anonymous()
 }
 
@@ -30,6 +31,7 @@ func (a *API) anonymousMayCommand() bool {
 			}
 		}
 	}
+
 	return false
 }
 
@@ -40,5 +42,6 @@ func (a *API) askForLogin(err error) error {
 	if p.Outcome == "" && (p.Code == codeDenied || p.Code == codeNoTenant || p.Status == http.StatusUnauthorized) {
 		return a.unauthenticated(err)
 	}
+
 	return err
 }

@@ -15,6 +15,7 @@ func rejectAll(r *http.Request) (context.Context, error) {
 	if r.Header.Get("Authorization") == "" {
 		return nil, auth.ErrNoCredentials
 	}
+
 	return nil, auth.ErrUnauthenticated
 }
 
@@ -49,7 +50,10 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 		"pay":              {policies(t, pay), pay},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, func(c *Config) { c.Authenticate, c.Access = rejectAll, access.Access })
+			f := newFixture(t, func(c *Config) {
+				c.Authenticate = rejectAll
+				c.Access = access.Access
+			})
 			for _, request := range requests {
 				want := http.StatusUnauthorized
 				if request.needs == access.policy {
@@ -63,6 +67,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 				if r.status == http.StatusUnauthorized && r.header.Get("WWW-Authenticate") == "" {
 					t.Errorf("%s: WWW-Authenticate is missing", request.path)
 				}
+
 				if r := f.as("invalid", request.method, request.path, ""); r.status != http.StatusUnauthorized {
 					t.Errorf("%s with an invalid token: %d, want 401", request.path, r.status)
 				}
@@ -71,7 +76,10 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 	}
 
 	t.Run("refused commands of other anonymous callers", func(t *testing.T) {
-		f := newFixture(t, func(c *Config) { c.Authenticate, c.Access = rejectAll, policies(t, read) })
+		f := newFixture(t, func(c *Config) {
+			c.Authenticate = rejectAll
+			c.Access = policies(t, read)
+		})
 		f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Rejected}
 		if r := f.do(http.MethodGet, "/v1/orders/o1/commands/k", ""); r.status != http.StatusNotFound {
 			t.Errorf("%d, want 404: %s", r.status, r.body)

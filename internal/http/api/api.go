@@ -36,6 +36,7 @@ func New(cfg Config) (*API, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return a, a.document()
 }
 
@@ -43,7 +44,12 @@ func undocumented(cfg Config) (*API, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	a := &API{cfg: cfg, collections: map[string]bool{}, bodyMemory: semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody)}
+
+	a := &API{
+		cfg:         cfg,
+		collections: map[string]bool{},
+		bodyMemory:  semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody),
+	}
 	a.turns = newTurns(cfg.Live.Runs)
 	a.limitReads()
 	a.findTenanted()
@@ -55,9 +61,11 @@ func undocumented(cfg Config) (*API, error) {
 			a.collections[rt.segments[1]] = true
 		}
 	}
+
 	for _, t := range cfg.Aggregates {
 		a.collections[t.Plural] = true
 	}
+
 	return a, nil
 }
 
@@ -69,33 +77,74 @@ func (a *API) route() {
 	}
 	if a.cfg.Pipeline != nil {
 		get("/v1/pipeline", a.getPipeline, describePipeline)
-		add(route{method: http.MethodPost, path: "/v1/pipeline/{consumer}/retry", handle: a.retryParked, query: retryParams,
-			describe: describeRepair("retryParked", "Retry parked events", "Tries the events again that a consumer could not apply, and those behind them.")})
-		add(route{method: http.MethodPost, path: "/v1/pipeline/{consumer}/rebuild", handle: a.rebuild,
-			describe: describeRepair("rebuildReadModel", "Rebuild a read model", "Builds a read model again from the log. Queries read the old one until the new one has caught up.")})
+		add(route{
+			method: http.MethodPost,
+			path:   "/v1/pipeline/{consumer}/retry",
+			handle: a.retryParked,
+			query:  retryParams,
+			describe: describeRepair("retryParked", "Retry parked events",
+				"Tries the events again that a consumer could not apply, and those behind them."),
+		})
+		add(route{
+			method: http.MethodPost,
+			path:   "/v1/pipeline/{consumer}/rebuild",
+			handle: a.rebuild,
+			describe: describeRepair("rebuildReadModel", "Rebuild a read model",
+				"Builds a read model again from the log. Queries read the old one until the new one has caught up."),
+		})
 	}
+
 	if a.cfg.Commands != nil {
-		add(route{method: http.MethodPost, path: "/v1/{aggregates}/{id}/{command}", handle: a.post, describe: describeCommands})
+		add(route{
+			method:   http.MethodPost,
+			path:     "/v1/{aggregates}/{id}/{command}",
+			handle:   a.post,
+			describe: describeCommands,
+		})
 	}
+
 	a.routeEndpoints()
 	a.routeLists()
 	a.routeOwn()
 	a.routeComposites()
 	if a.cfg.History != nil {
 		get("/v1/events", a.listRelated, describeRelated, relatedParams...)
-		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/events", handle: a.listEvents, describe: describeEvents, query: eventParams, live: true})
-		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/state", handle: a.getState, describe: describeState, query: stateParams, live: true})
+		add(route{
+			method:   http.MethodGet,
+			path:     "/v1/{aggregates}/{id}/events",
+			handle:   a.listEvents,
+			describe: describeEvents,
+			query:    eventParams,
+			live:     true,
+		})
+		add(route{
+			method:   http.MethodGet,
+			path:     "/v1/{aggregates}/{id}/state",
+			handle:   a.getState,
+			describe: describeState,
+			query:    stateParams,
+			live:     true,
+		})
 		get("/v1/{aggregates}/{id}/preview", a.preview, describePreview)
-		add(route{method: http.MethodGet, path: "/v1/{aggregates}/{id}/commands", handle: a.listCommands,
-			describe: describeOutcomes, query: outcomeParams, live: true})
-		get("/v1/{aggregates}/{id}/commands/{commandId}", a.getCommand, describeOutcome, choice("content", "With `true`, the answer has the command itself, too.", "true"))
+		add(route{
+			method: http.MethodGet, path: "/v1/{aggregates}/{id}/commands", handle: a.listCommands,
+			describe: describeOutcomes, query: outcomeParams, live: true,
+		})
+		get("/v1/{aggregates}/{id}/commands/{commandId}", a.getCommand, describeOutcome,
+			choice("content", "With `true`, the answer has the command itself, too.", "true"))
 	}
+
 	if a.cfg.Commands != nil {
-		add(route{method: http.MethodPost, path: "/v1/commands", handle: a.postBatch, describe: describeBatch,
-			anonymous: a.anonymousMayCommand})
+		add(route{
+			method: http.MethodPost, path: "/v1/commands", handle: a.postBatch, describe: describeBatch,
+			anonymous: a.anonymousMayCommand,
+		})
 	}
-	add(route{method: http.MethodGet, path: "/v1/principal", handle: a.getPrincipal, describe: describePrincipal,
-		anonymous: noAnonymous})
+
+	add(route{
+		method: http.MethodGet, path: "/v1/principal", handle: a.getPrincipal, describe: describePrincipal,
+		anonymous: noAnonymous,
+	})
 	open := func(path string, handle func(*call) error) {
 		add(route{method: http.MethodGet, path: path, handle: handle, open: true})
 	}
@@ -103,13 +152,15 @@ func (a *API) route() {
 	if len(a.cfg.Topics) > 0 {
 		add(route{method: http.MethodGet, path: "/asyncapi.json", handle: a.serveAsyncAPI, anonymous: noAnonymous})
 	}
+
 	open("/docs", a.serveDocs)
 }
 
 func (a *API) serveOpenAPI(c *call) error { return c.writeStatic("application/json", a.openapi) }
 
 // pagePolicy forbids pages to load anything or to run scripts: everything that they need is in them.
-const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
+const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; " +
+	"form-action 'none'"
 
 func (a *API) serveAsyncAPI(c *call) error { return c.writeStatic("application/json", a.asyncapi) }
 
@@ -117,15 +168,19 @@ func (a *API) serveAsyncAPI(c *call) error { return c.writeStatic("application/j
 func (a *API) serveDocs(c *call) error {
 	c.w.Header().Set("Content-Security-Policy", pagePolicy)
 	host, secure := c.r.Host, c.r.TLS != nil
-	if h := c.r.Header.Get("X-Forwarded-Host"); h != "" { // a gateway on another host, which passes on none of the client's own
-		host, secure = h, c.r.Header.Get("X-Forwarded-Proto") == "https"
+	// a gateway on another host, which passes on none of the client's own
+	if h := c.r.Header.Get("X-Forwarded-Host"); h != "" {
+		host = h
+		secure = c.r.Header.Get("X-Forwarded-Proto") == "https"
 	}
+
 	if strings.Trim(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]") != "" {
 		host = exampleHost
 	}
 	if secure {
 		host = "https://" + host
 	}
+
 	return c.writeStatic("text/html; charset=utf-8", bytes.ReplaceAll(a.docs, []byte(exampleHost), []byte(host)))
 }
 

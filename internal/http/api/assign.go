@@ -28,24 +28,32 @@ func (a *API) assign(ctx context.Context, s *submission, where, unit string) err
 			return malformed(where, streamMessage(err))
 		}
 	}
+
 	if a.cfg.Assigner == nil || !a.cfg.Assigner.Tries(s.aggregate.Name) {
 		return nil
 	}
+
 	who := s.aggregate.Caller(principal.FromContext(ctx))
 	if a.onlyOwn(who, s.aggregate) {
 		unit = who.ID
 	}
+
 	tenant, _ := s.aggregate.Tenant(ctx) // without one, the command fails anyway
 	within := func(id string) string {   // the same ID in two tenants is two units
 		if id == "" || tenant == "" {
 			return id
 		}
+
 		return tenant + "/" + id
 	}
-	units := Units{Stream: within(string(s.command.Stream)), Customer: func() string { return within(cmp.Or(s.owner(), unit)) }}
+	units := Units{
+		Stream:   within(string(s.command.Stream)),
+		Customer: func() string { return within(cmp.Or(s.owner(), unit)) },
+	}
 	if who.Kind == principal.User {
 		units.User = within(who.ID)
 	}
+
 	s.command.Variant = a.cfg.Assigner.Assign(s.aggregate.Name, units)
 	return nil
 }
@@ -56,9 +64,11 @@ func (s *submission) owner() string {
 	if err != nil {
 		return ""
 	}
+
 	owner := s.aggregate.Owner(body)
 	if event.CheckStreamID(event.StreamID(owner)) != nil {
 		return ""
 	}
+
 	return owner
 }

@@ -18,6 +18,7 @@ func (x *trials) Assign(_ string, of Units) string {
 	if u := map[string]string{"customer": of.Customer(), "stream": of.Stream, "user": of.User}[x.kind]; u != "" {
 		return "ship=v2@" + u
 	}
+
 	return ""
 }
 
@@ -35,23 +36,29 @@ func TestCommandsAreAssigned(t *testing.T) {
 	if got := last(); got != "ship=v2@c1" {
 		t.Errorf("the customer of the order is not its unit: %q", got)
 	}
+
 	f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Unit", "somebody").want(409)
 	if got := last(); got != "ship=v2@c1" {
 		t.Errorf("the caller's unit overrides the body's: %q", got)
 	}
+
 	f.do(http.MethodPost, "/v1/orders/o1/annotate", `{"text":"x"}`).want(200)
 	if got := last(); got != "" {
 		t.Errorf("a command without a unit is assigned %q", got)
 	}
+
 	f.do(http.MethodPost, "/v1/orders/o1/pay", "", "Cqrs-Unit", "c1").want(200)
 	if got := last(); got != "ship=v2@c1" {
 		t.Errorf("the caller's unit is ignored: %q", got)
 	}
+
 	f.do(http.MethodPost, "/v1/accounts/a1/deposit", `{"amount":5}`, "Cqrs-Unit", "c1").want(200)
 	if got := last(); got != "" {
 		t.Errorf("a type without an experiment is assigned %q", got)
 	}
-	if p := f.do(http.MethodPost, "/v1/orders/o1/ship", "", "Cqrs-Unit", "no body").want(400).problem(); p.Errors[0].Field != "Cqrs-Unit" {
+
+	if p := f.do(http.MethodPost, "/v1/orders/o1/ship", "", "Cqrs-Unit", "no body").want(400).
+		problem(); p.Errors[0].Field != "Cqrs-Unit" {
 		t.Error(p)
 	}
 
@@ -60,14 +67,19 @@ func TestCommandsAreAssigned(t *testing.T) {
 	if got := last(); got != "ship=v2@o1" {
 		t.Errorf("the stream is not the unit: %q", got)
 	}
+
 	x.kind = "user"
 	f.do(http.MethodPost, "/v1/orders/o1/annotate", `{"text":"x"}`, "Cqrs-Unit", "c1").want(200)
 	if got := last(); got != "" {
 		t.Errorf("a command without a unit is assigned %q", got)
 	}
+
 	r := httptest.NewRequest(http.MethodPost, "/v1/orders/o1/annotate", strings.NewReader(`{"text":"x"}`))
 	r.Header.Set("Content-Type", "application/json")
-	f.send(r.WithContext(principal.NewContext(r.Context(), principal.Principal{Kind: principal.User, ID: "u-1"}))).want(200)
+	f.send(r.WithContext(principal.NewContext(r.Context(), principal.Principal{
+		Kind: principal.User,
+		ID:   "u-1",
+	}))).want(200)
 	if got := last(); got != "ship=v2@u-1" {
 		t.Errorf("the caller is not the unit: %q", got)
 	}
@@ -78,7 +90,11 @@ func TestCommandsAreAssigned(t *testing.T) {
 func TestCustomersDoNotChooseTheirVariant(t *testing.T) {
 	access := policies(t)
 	f, _ := withTrials(t, func(c *Config) { c.Authenticate, c.Access = byName, access })
-	for _, tc := range []struct{ who, unit, want string }{{"ada/customer", "bea", "ada"}, {"ada/customer", "", "ada"}, {"cleo/clerk", "bea", "bea"}} {
+	for _, tc := range []struct{ who, unit, want string }{
+		{"ada/customer", "bea", "ada"},
+		{"ada/customer", "", "ada"},
+		{"cleo/clerk", "bea", "bea"},
+	} {
 		f.do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Authorization", "Bearer "+tc.who, "Cqrs-Unit", tc.unit)
 		if p := f.processor.mu.published; p[len(p)-1].Variant != "ship=v2@"+tc.want {
 			t.Errorf("%s for %q: %q", tc.who, tc.unit, p[len(p)-1].Variant)
@@ -93,15 +109,19 @@ func TestBatchesAreAssigned(t *testing.T) {
 {"aggregate":"order","id":"o1","command":"ship","unit":"no body"}
 `
 	r := f.do(http.MethodPost, "/v1/commands", lines, "Content-Type", "application/x-ndjson").want(200)
-	if answers := strings.Split(strings.TrimSpace(r.body), "\n"); len(answers) != 3 || !strings.Contains(answers[2], `"field":"unit"`) {
+	if answers := strings.Split(strings.TrimSpace(r.body), "\n"); len(answers) != 3 ||
+		!strings.Contains(answers[2], `"field":"unit"`) {
 		t.Error(r.body)
 	}
+
 	var got []string
 	for _, c := range f.processor.mu.published {
 		got = append(got, c.Variant)
 	}
+
 	if len(got) != 2 || got[0] != "ship=v2@c1" || got[1] != "ship=v2@c1" {
 		t.Errorf("the lines are assigned %q", got)
 	}
+
 	f.do(http.MethodPost, "/v1/commands", lines, "Content-Type", "application/x-ndjson", "Cqrs-Unit", "c1").want(400)
 }

@@ -29,6 +29,7 @@ func described(prefix string) (out []Topics) {
 		names := topology.TopicsOf(prefix, t.Name)
 		out = append(out, Topics{t, names.Commands, names.Events, names.Outcomes})
 	}
+
 	return out
 }
 
@@ -39,10 +40,12 @@ func TestAsyncAPI(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var doc map[string]any
 	if err := json.Unmarshal(data, &doc); err != nil {
 		t.Fatal(err)
 	}
+
 	at := func(ref string) any {
 		var v any = doc
 		for part := range strings.SplitSeq(strings.TrimPrefix(ref, "#/"), "/") {
@@ -50,8 +53,10 @@ func TestAsyncAPI(t *testing.T) {
 			if !ok {
 				return nil
 			}
+
 			v = m[part]
 		}
+
 		return v
 	}
 	for _, ref := range refs(doc) {
@@ -59,19 +64,30 @@ func TestAsyncAPI(t *testing.T) {
 			t.Errorf("the reference %s leads nowhere", ref)
 		}
 	}
+
 	channels := doc["channels"].(map[string]any)
 	for _, typ := range shoptest.Types() {
 		topics := topology.TopicsOf("mine", typ.Name)
-		want := map[string][]string{topics.Commands: {}, topics.Events: typ.Events, topics.Outcomes: {"cqrsflow.v1.Outcome"}}
+		want := map[string][]string{
+			topics.Commands: {},
+			topics.Events:   typ.Events,
+			topics.Outcomes: {"cqrsflow.v1.Outcome"},
+		}
 		for _, c := range typ.Commands {
 			want[topics.Commands] = append(want[topics.Commands], c.Type)
 		}
-		for name, kind := range map[string]string{".commands": topics.Commands, ".events": topics.Events, ".outcomes": topics.Outcomes} {
+
+		for name, kind := range map[string]string{
+			".commands": topics.Commands,
+			".events":   topics.Events,
+			".outcomes": topics.Outcomes,
+		} {
 			c, _ := channels[typ.Name+name].(map[string]any)
 			if c == nil || c["address"] != kind {
 				t.Errorf("%s%s is %v; the topic is %s", typ.Name, name, c["address"], kind)
 				continue
 			}
+
 			have := slices.Sorted(maps.Keys(c["messages"].(map[string]any)))
 			if diff := cmp.Diff(slices.Sorted(slices.Values(want[kind])), have); diff != "" {
 				t.Errorf("messages of %s (-registered +document):\n%s", kind, diff)
@@ -87,6 +103,7 @@ func TestAsyncAPIProtoFilesCompile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var doc struct {
 		Components struct {
 			Messages map[string]struct {
@@ -107,47 +124,65 @@ func TestAsyncAPIProtoFilesCompile(t *testing.T) {
 	if err := json.Unmarshal(data, &doc); err != nil {
 		t.Fatal(err)
 	}
+
 	files := map[string]string{}
 	for _, s := range doc.Components.Schemas {
 		if s.Format != "" {
 			files[s.File] = s.Schema
 		}
 	}
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(&protocompile.SourceResolver{Accessor: func(path string) (io.ReadCloser, error) {
-		text, ok := files[path]
-		if !ok {
-			return nil, os.ErrNotExist
-		}
-		return io.NopCloser(strings.NewReader(text)), nil
-	}})}
+
+	compiler := protocompile.Compiler{
+		Resolver: protocompile.WithStandardImports(&protocompile.SourceResolver{
+			Accessor: func(path string) (io.ReadCloser, error) {
+				text, ok := files[path]
+				if !ok {
+					return nil, os.ErrNotExist
+				}
+
+				return io.NopCloser(strings.NewReader(text)), nil
+			},
+		}),
+	}
 	compiled, err := compiler.Compile(context.Background(), slices.Sorted(maps.Keys(files))...)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	read := map[string]protoreflect.MessageDescriptor{}
 	for _, m := range doc.Components.Messages {
-		file := compiled.FindFileByPath(doc.Components.Schemas[strings.TrimPrefix(m.Protobuf.File.Ref, schemaPrefix)].File)
+		file := compiled.FindFileByPath(doc.Components.Schemas[strings.TrimPrefix(m.Protobuf.File.Ref,
+			schemaPrefix)].File)
 		short := m.Protobuf.Message[strings.LastIndex(m.Protobuf.Message, ".")+1:]
 		d := file.Messages().ByName(protoreflect.Name(short))
 		if d == nil || string(d.FullName()) != m.Protobuf.Message {
 			t.Errorf("%s is not in the file that it names", m.Protobuf.Message)
 		}
+
 		read[m.Protobuf.Message] = d
 	}
 
-	event := &customerv1.PurchaseRecorded{Order: "o-1", Units: 3, Total: &typev1.Money{Amount: "11.77", Currency: "USD"}}
+	event := &customerv1.PurchaseRecorded{
+		Order: "o-1",
+		Units: 3,
+		Total: &typev1.Money{Amount: "11.77", Currency: "USD"},
+	}
 	bytes, err := proto.Marshal(event)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := dynamicpb.NewMessage(read["customer.v1.PurchaseRecorded"])
 	if err := proto.Unmarshal(bytes, got); err != nil {
 		t.Fatal(err)
 	}
+
 	if a, b := protojson.Format(event), protojson.Format(got); a != b || len(got.ProtoReflect().GetUnknown()) > 0 {
 		t.Errorf("the event is %s; by the document it is %s", a, b)
 	}
-	if text := files["order/v1/commands.proto"]; !strings.Contains(text, "// PlaceOrder creates the order.") || strings.Contains(text, "validate") {
+
+	if text := files["order/v1/commands.proto"]; !strings.Contains(text, "// PlaceOrder creates the order.") ||
+		strings.Contains(text, "validate") {
 		t.Errorf("the file lacks its comments, or has rules:\n%.600s", text)
 	}
 }

@@ -13,12 +13,25 @@ import (
 // purchase is the outcome of a reactor's command to a customer, with a state.
 func purchase(t *testing.T, f *fixture, customer string) event.Outcome {
 	t.Helper()
-	state, err := f.processor.types["customer"].Codec.EncodeState(nil, &customerv1.CustomerState{OrderIds: []string{"o1"}, Orders: 1})
+	state, err := f.processor.types["customer"].Codec.EncodeState(nil, &customerv1.CustomerState{
+		OrderIds: []string{"o1"},
+		Orders:   1,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return event.Outcome{Bodies: []event.Body{{ContentType: "application/json", Data: []byte(`{"order":"o1"}`)}}, Aggregate: "customer", Stream: event.StreamID(customer), CommandID: "reaction", Kind: event.Accepted, Version: 4, State: state,
-		Events: []event.Ref{{Type: "customer.v1.PurchaseRecorded", Version: 4}}, Position: event.Position{Aggregate: "customer", Partition: 2, Offset: 9}}
+
+	return event.Outcome{
+		Bodies:    []event.Body{{ContentType: "application/json", Data: []byte(`{"order":"o1"}`)}},
+		Aggregate: "customer",
+		Stream:    event.StreamID(customer),
+		CommandID: "reaction",
+		Kind:      event.Accepted,
+		Version:   4,
+		State:     state,
+		Events:    []event.Ref{{Type: "customer.v1.PurchaseRecorded", Version: 4}},
+		Position:  event.Position{Aggregate: "customer", Partition: 2, Offset: 9},
+	}
 }
 
 const awaited = "customer.v1.PurchaseRecorded"
@@ -26,16 +39,22 @@ const awaited = "customer.v1.PurchaseRecorded"
 func TestAwait(t *testing.T) {
 	f := newFixture(t)
 	f.processor.follow = []event.Outcome{purchase(t, f, "c1")}
-	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Await", awaited, "Cqrs-Wait-For", "sql").want(200)
-	for _, want := range []string{`"outcome":"accepted"`, `"awaited":{"aggregate":"customer","stream":"c1","type":"customer.v1.PurchaseRecorded","sequence":4,"position":"customer/2@9","data":{"order":"o1"`,
-		`"state":{"id":"c1","version":4,`} {
+	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Await", awaited, "Cqrs-Wait-For", "sql").
+		want(200)
+	for _, want := range []string{
+		`"outcome":"accepted"`,
+		`"awaited":{"aggregate":"customer","stream":"c1","type":"customer.v1.PurchaseRecorded","sequence":4,"position":"customer/2@9","data":{"order":"o1"`,
+		`"state":{"id":"c1","version":4,`,
+	} {
 		if !strings.Contains(r.body, want) {
 			t.Errorf("want %s in %s", want, r.body)
 		}
 	}
+
 	if got := r.header.Get("Cqrs-Position"); got != "order/3@1, customer/2@9" {
 		t.Errorf("Cqrs-Position is %q", got)
 	}
+
 	if got := event.FormatPositions(f.models["customers"].asked); got != "order/3@1, customer/2@9" {
 		t.Errorf("the read models were awaited at %q", got)
 	}
@@ -50,23 +69,31 @@ func TestAwait(t *testing.T) {
 	if !strings.Contains(r.body, `"outcome":"accepted"`) || strings.Contains(r.body, "awaited") {
 		t.Errorf("nothing followed: %s", r.body)
 	}
-	if p := f.do(http.MethodPost, "/v1/orders/o1/ship", "", "Cqrs-Await", awaited).want(409).problem(); p.Accepted != nil {
+
+	if p := f.do(http.MethodPost, "/v1/orders/o1/ship", "", "Cqrs-Await", awaited).want(409).
+		problem(); p.Accepted != nil {
 		t.Errorf("the command itself was refused: %+v", p)
 	}
 }
 
-// The answer is the refusal of the command that followed. What it says about a stream is only for those who may read that.
+// The answer is the refusal of the command that followed. What it says about a stream is only for those who may read
+// that.
 func TestAwaitRefusal(t *testing.T) {
 	f := guarded(t)
 	refused := purchase(t, f, "c2")
-	refused.Kind, refused.Code, refused.Message, refused.Events = event.Rejected, "amount_too_large", "the customer has spent too much", nil
+	refused.Kind = event.Rejected
+	refused.Code = "amount_too_large"
+	refused.Message = "the customer has spent too much"
+	refused.Events = nil
 	f.processor.follow = []event.Outcome{refused}
 	for who, detailed := range map[string]bool{"root/admin": true, "c1/customer": false} {
 		id := who[:2]
-		p := f.do(http.MethodPost, "/v1/orders/"+id+"/place", placeBody, "Cqrs-Await", awaited, "Authorization", "Bearer "+who).want(409).problem()
+		p := f.do(http.MethodPost, "/v1/orders/"+id+"/place",
+			placeBody, "Cqrs-Await", awaited, "Authorization", "Bearer "+who).want(409).problem()
 		if p.Accepted == nil || p.Accepted.Version != 1 {
 			t.Errorf("%s does not learn that the command was accepted: %+v", who, p)
 		}
+
 		if got := p.Code == "amount_too_large" && p.State != nil; got != detailed {
 			t.Errorf("%s gets %+v", who, p)
 		}
@@ -76,17 +103,22 @@ func TestAwaitRefusal(t *testing.T) {
 	}
 }
 
-// Events of streams that the caller may not read do not end the wait, and types of which they may read none do not exist.
+// Events of streams that the caller may not read do not end the wait, and types of which they may read none do not
+// exist.
 func TestAwaitSeesOnlyWhatTheCallerMayRead(t *testing.T) {
 	f := guarded(t)
 	f.processor.follow = []event.Outcome{purchase(t, f, "c2"), purchase(t, f, "c1")}
-	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Await", awaited, "Authorization", "Bearer c1/customer").want(200)
+	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Await", awaited, "Authorization",
+		"Bearer c1/customer").want(200)
 	if !strings.Contains(r.body, `"stream":"c1"`) || strings.Contains(r.body, `"c2"`) {
 		t.Error(r.body)
 	}
+
 	f.processor.follow = f.processor.follow[:1]
-	f.do(http.MethodPost, "/v1/orders/o2/place", placeBody, "Cqrs-Await", awaited, "Authorization", "Bearer c1/customer").want(202)
-	p := f.do(http.MethodPost, "/v1/orders/o3/place", placeBody, "Cqrs-Await", "cqrsflow.bench.v1.Deposited", "Authorization", "Bearer c1/customer").want(400).problem()
+	f.do(http.MethodPost, "/v1/orders/o2/place", placeBody, "Cqrs-Await", awaited, "Authorization",
+		"Bearer c1/customer").want(202)
+	p := f.do(http.MethodPost, "/v1/orders/o3/place", placeBody, "Cqrs-Await", "cqrsflow.bench.v1.Deposited",
+		"Authorization", "Bearer c1/customer").want(400).problem()
 	if !strings.Contains(p.Detail, awaited) || strings.HasSuffix(p.Detail, "cqrsflow.bench.v1.Deposited") {
 		t.Errorf("%s", p.Detail)
 	}
@@ -97,14 +129,24 @@ func TestLargeState(t *testing.T) {
 	f := newFixture(t)
 	f.history.snapshot = aggregates.Snapshot{State: f.processor.types["order"].Initial(), Version: 7}
 	f.processor.override = func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
-		return event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Accepted, Version: 7, Position: event.Position{Aggregate: aggregate, Offset: 5}}, nil
+		return event.Outcome{
+			Aggregate: aggregate,
+			Stream:    c.Stream,
+			CommandID: c.ID,
+			Kind:      event.Accepted,
+			Version:   7,
+			Position:  event.Position{Aggregate: aggregate, Offset: 5},
+		}, nil
 	}
 	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody).want(200)
-	if !strings.Contains(r.body, `"state":{"id":"o1","version":7`) || f.history.at.Version != 7 || event.FormatPositions(f.models["history"].asked) != "order/0@5" {
+	if !strings.Contains(r.body, `"state":{"id":"o1","version":7`) || f.history.at.Version != 7 ||
+		event.FormatPositions(f.models["history"].asked) != "order/0@5" {
 		t.Errorf("%s, read at %+v after %v", r.body, f.history.at, f.models["history"].asked)
 	}
+
 	f.models["history"].err = event.ErrUnavailable
-	if r = f.do(http.MethodPost, "/v1/orders/o1/place", placeBody).want(200); !strings.Contains(r.body, `"state":null`) {
+	r = f.do(http.MethodPost, "/v1/orders/o1/place", placeBody).want(200)
+	if !strings.Contains(r.body, `"state":null`) {
 		t.Errorf("without the history: %s", r.body)
 	}
 }

@@ -47,25 +47,31 @@ func (a *API) postBatch(c *call) error {
 			return malformed(header, "a batch sets it on each line, as commandId, expectedVersion or unit")
 		}
 	}
+
 	if c.r.Header.Get("Cqrs-Await") != "" {
 		return malformed("Cqrs-Await", "a batch cannot wait for what follows; send the command by itself")
 	}
+
 	prefer, err := preferred(c.r.Header)
 	if err != nil {
 		return err
 	}
+
 	waitFor, err := a.waitFor(c.r.Header)
 	if err != nil {
 		return err
 	}
+
 	body, err := a.readBody(c, a.cfg.MaxBatchBody, "application/x-ndjson", "application/ndjson", "application/jsonl")
 	if err != nil {
 		return err
 	}
+
 	lines, err := splitLines(body)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(c.r.Context(), prefer.patience())
 	defer cancel()
 	submissions := make([]submission, len(lines))
@@ -77,17 +83,22 @@ func (a *API) postBatch(c *call) error {
 		submissions[i] = s
 		if err == nil {
 			done := results[i]
-			err = a.cfg.Commands.Enqueue(ctx, s.command, s.aggregate.Name, s.contentType, s.body, func(o event.Outcome, err error) {
-				if held.Add(stateBytes(o)) > a.cfg.MaxBatchBody { // the others are read from the history, one at a time
-					o = withoutStates(o)
-				}
-				done <- result{o, err}
-			})
+			err = a.cfg.Commands.Enqueue(ctx, s.command, s.aggregate.Name, s.contentType, s.body,
+				func(o event.Outcome, err error) {
+					if held.Add(
+						stateBytes(o)) > a.cfg.MaxBatchBody { // the others are read from the history, one at a time
+						o = withoutStates(o)
+					}
+
+					done <- result{o, err}
+				})
 		}
+
 		if err != nil {
 			results[i] <- result{err: err}
 		}
 	}
+
 	c.w.Header().Set("Content-Type", "application/x-ndjson")
 	c.w.Header().Set("Cache-Control", "no-store")
 	for i, s := range submissions {
@@ -96,9 +107,11 @@ func (a *API) postBatch(c *call) error {
 			return nil // the caller has gone; what was published is still decided
 		}
 	}
+
 	if len(lines) == 0 {
 		c.w.WriteHeader(http.StatusOK)
 	}
+
 	return nil
 }
 
@@ -107,6 +120,7 @@ func stateBytes(o event.Outcome) int64 {
 	for _, s := range o.Streams {
 		n += len(s.State)
 	}
+
 	return int64(n)
 }
 
@@ -115,6 +129,7 @@ func withoutStates(o event.Outcome) event.Outcome {
 	for i := range o.Streams {
 		o.Streams[i].State = nil
 	}
+
 	return o
 }
 
@@ -128,6 +143,7 @@ func (a *API) batchAnswer(ctx context.Context, c *call, s submission, r result, 
 			if eerr == nil {
 				return line
 			}
+
 			err = eerr
 		} else {
 			err = ans.problem
@@ -135,29 +151,38 @@ func (a *API) batchAnswer(ctx context.Context, c *call, s submission, r result, 
 	} else if s.aggregate != nil {
 		err = commandProblem(s.command.ID, err)
 	}
+
 	p := *problemOf(err)
 	if p.Code == codeInternal {
 		a.cfg.Logger.Error("line of a batch failed", "path", s.path, "traceId", c.trace.TraceID, "error", err)
 	}
-	p.TraceID, p.Instance = c.trace.TraceID, cmp.Or(s.path, c.r.URL.EscapedPath())
+
+	p.TraceID = c.trace.TraceID
+	p.Instance = cmp.Or(s.path, c.r.URL.EscapedPath())
 	line, err := encode(&p)
 	if err != nil { // cannot happen: the state would have to be invalid JSON
 		return []byte(`{"status":500,"code":"internal"}` + "\n")
 	}
+
 	return line
 }
 
 func splitLines(body []byte) ([][]byte, error) {
 	var lines [][]byte
 	for line := range bytes.SplitSeq(body, []byte("\n")) {
-		if line = bytes.TrimSpace(line); len(line) == 0 {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 {
 			continue
 		}
+
 		if len(lines) == MaxBatch {
-			return nil, problem(codeTooLarge, fmt.Sprintf("The batch has more than %d lines; none of it was published.", MaxBatch))
+			return nil, problem(codeTooLarge,
+				fmt.Sprintf("The batch has more than %d lines; none of it was published.", MaxBatch))
 		}
+
 		lines = append(lines, line)
 	}
+
 	return lines, nil
 }
 
@@ -170,23 +195,29 @@ func (a *API) readLine(c *call, line []byte, prefer preferences) (submission, er
 	if !utf8.Valid(line) {
 		return submission{}, problem(codeMalformed, "The line is not valid UTF-8.")
 	}
+
 	switch err := strictjson.Decode(line, &in); {
 	case errors.Is(err, strictjson.ErrMore):
 		return submission{}, problem(codeMalformed, "The line cannot be read: there is more after the object.")
 	case err != nil:
 		return submission{}, problem(codeMalformed, "The line cannot be read: "+jsonMessage(err)+".")
 	}
+
 	t := a.named(in.Aggregate)
 	if t == nil {
-		return submission{}, problem(codeUnknownAggregate, "There is no aggregate type "+clip(in.Aggregate)+"; there are "+strings.Join(a.names(), ", ")+".")
+		return submission{}, problem(codeUnknownAggregate,
+			"There is no aggregate type "+clip(in.Aggregate)+"; there are "+strings.Join(a.names(), ", ")+".")
 	}
+
 	ct, ok := t.Command(in.Command)
 	if !ok || !ct.Public {
 		return submission{}, unknownCommand(t, in.Command)
 	}
+
 	if err := a.may(c, ct.Type); err != nil {
 		return submission{}, err
 	}
+
 	id, err := event.ParseStreamID(in.ID)
 	if err != nil {
 		return submission{}, malformed("id", streamMessage(err))
@@ -194,24 +225,30 @@ func (a *API) readLine(c *call, line []byte, prefer preferences) (submission, er
 	if in.CommandID != "" && event.CheckCommandID(in.CommandID) != nil {
 		return submission{}, malformed("commandId", "it must be 1 to 64 printable ASCII characters")
 	}
+
 	var expected *event.Version
 	if len(in.ExpectedVersion) > 0 {
 		v, ok := natural(strings.Trim(string(in.ExpectedVersion), `"`))
 		if !ok {
 			return submission{}, malformed("expectedVersion", "it must be a version: a whole number, at least 0")
 		}
+
 		expected = new(event.Version(v))
 	}
+
 	s := submission{aggregate: t, path: "/v1/" + t.Plural + "/" + in.ID + "/" + in.Command}
 	if s.command, err = a.command(c, t, ct, id, in.CommandID, expected, prefer); err != nil {
 		return submission{}, err
 	}
+
 	if s.contentType, s.body, err = a.encodeCommand(t, ct, in.Data); err != nil {
 		return s, err
 	}
+
 	if err := a.assign(c.r.Context(), &s, "unit", in.Unit); err != nil {
 		return s, err
 	}
+
 	return s, a.sign(c, &s)
 }
 
@@ -229,6 +266,7 @@ func jsonMessage(err error) string {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return "it ends too early"
 	}
+
 	return strings.TrimPrefix(err.Error(), "json: ")
 }
 
@@ -238,6 +276,7 @@ func (a *API) named(name string) *aggregates.Type {
 			return t
 		}
 	}
+
 	return nil
 }
 
@@ -246,5 +285,6 @@ func (a *API) names() []string {
 	for i, t := range a.cfg.Aggregates {
 		names[i] = t.Name
 	}
+
 	return names
 }

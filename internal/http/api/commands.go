@@ -36,14 +36,17 @@ func (a *API) post(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := a.readCommand(c, prefer)
 	if err != nil {
 		return err
 	}
+
 	waitFor, err := a.waitFor(c.r.Header)
 	if err != nil {
 		return err
 	}
+
 	until, err := a.until(c)
 	if err != nil {
 		return err
@@ -51,6 +54,7 @@ func (a *API) post(c *call) error {
 	if prefer.async && !prefer.waitSet {
 		return a.publishOnly(c, s)
 	}
+
 	ctx, cancel := context.WithTimeout(c.r.Context(), prefer.patience())
 	defer cancel()
 	var o, last event.Outcome
@@ -59,9 +63,11 @@ func (a *API) post(c *call) error {
 	} else {
 		o, last, err = a.cfg.Commands.Await(ctx, s.command, s.aggregate.Name, s.contentType, s.body, *until)
 	}
+
 	if prefer.async && errors.Is(err, producer.ErrPending) && c.r.Context().Err() == nil {
 		return a.pending(c, s)
 	}
+
 	status := http.StatusOK
 	if err != nil && o.Kind == event.Accepted { // only what follows is late
 		status, err = http.StatusAccepted, nil
@@ -69,19 +75,23 @@ func (a *API) post(c *call) error {
 	if err != nil {
 		return commandProblem(s.command.ID, err)
 	}
+
 	through := []event.Position{o.Position}
 	if !last.Position.IsZero() && last.Position != o.Position {
 		through = append(through, last.Position)
 	}
+
 	ans := a.answer(ctx, s, o, waitFor, through...)
 	if ans.problem != nil {
 		return ans.problem
 	}
+
 	if last.Kind != 0 {
 		if err := a.followed(ctx, s, ans.accepted, last, until.Events); err != nil {
 			return err
 		}
 	}
+
 	h := c.w.Header()
 	h.Set("ETag", versionTag(event.Version(ans.accepted.Version)))
 	if !o.Position.IsZero() {
@@ -93,6 +103,7 @@ func (a *API) post(c *call) error {
 	if prefer.async {
 		h.Set("Preference-Applied", "respond-async")
 	}
+
 	return c.writeJSON(status, ans.accepted)
 }
 
@@ -103,6 +114,7 @@ func (a *API) publishOnly(c *call, s submission) error {
 	if _, err := a.cfg.Commands.Publish(ctx, s.command, s.aggregate.Name, s.contentType, s.body); err != nil {
 		return commandProblem(s.command.ID, err)
 	}
+
 	return a.pending(c, s)
 }
 
@@ -113,19 +125,28 @@ func (a *API) pending(c *call, s submission) error {
 	return c.writeJSON(http.StatusAccepted, Pending{CommandID: s.command.ID})
 }
 
-// answer renders an outcome. If the command was accepted, it first waits until the read models that the caller asked for
-// have reached the positions.
-func (a *API) answer(ctx context.Context, s submission, o event.Outcome, waitFor []string, through ...event.Position) answer {
+// answer renders an outcome. If the command was accepted, it first waits until the read models that the caller asked
+// for have reached the positions.
+func (a *API) answer(
+	ctx context.Context,
+	s submission,
+	o event.Outcome,
+	waitFor []string,
+	through ...event.Position,
+) answer {
 	state := null
 	if s.command.ReturnState {
 		state = a.stateOf(ctx, s.aggregate, o)
 	}
+
 	ans := a.disclosedAnswer(ctx, o, state)
 	if ans.accepted != nil {
-		ans.accepted.Streams, ans.accepted.Behind = a.streamsOf(ctx, o), a.behind(ctx, through, waitFor)
+		ans.accepted.Streams = a.streamsOf(ctx, o)
+		ans.accepted.Behind = a.behind(ctx, through, waitFor)
 	} else {
 		ans.problem.Streams = a.streamsOf(ctx, o)
 	}
+
 	return ans
 }
 
@@ -134,6 +155,7 @@ func (a *API) behind(ctx context.Context, through []event.Position, waitFor []st
 	if through[0].IsZero() {
 		return nil
 	}
+
 	var (
 		wg   sync.WaitGroup
 		mu   sync.Mutex
@@ -148,12 +170,14 @@ func (a *API) behind(ctx context.Context, through []event.Position, waitFor []st
 						return
 					}
 				}
+
 				mu.Lock()
 				defer mu.Unlock()
 				late[name] = true
 			})
 		}
 	}
+
 	wg.Wait()
 	return slices.DeleteFunc(slices.Clone(waitFor), func(name string) bool { return !late[name] })
 }
@@ -162,12 +186,15 @@ func (a *API) waitFor(h http.Header) ([]string, error) {
 	var out []string
 	for _, name := range list(h.Values("Cqrs-Wait-For")) {
 		if _, ok := a.cfg.WaitFor[name]; !ok {
-			return nil, malformed("Cqrs-Wait-For", fmt.Sprintf("%s is not one of %s", clip(name), strings.Join(a.waitNames(), ", ")))
+			return nil, malformed("Cqrs-Wait-For",
+				fmt.Sprintf("%s is not one of %s", clip(name), strings.Join(a.waitNames(), ", ")))
 		}
+
 		if !slices.Contains(out, name) {
 			out = append(out, name)
 		}
 	}
+
 	return out, nil
 }
 
@@ -177,9 +204,11 @@ func (a *API) readCommand(c *call, prefer preferences) (submission, error) {
 	if !ok || !ct.Public {
 		return submission{}, unknownCommand(t, c.vars["command"])
 	}
+
 	if err := a.may(c, ct.Type); err != nil {
 		return submission{}, err
 	}
+
 	key, has, err := one(c.r.Header, "Idempotency-Key")
 	if err != nil {
 		return submission{}, err
@@ -187,28 +216,35 @@ func (a *API) readCommand(c *call, prefer preferences) (submission, error) {
 	if has && event.CheckCommandID(key) != nil {
 		return submission{}, malformed("Idempotency-Key", "it must be 1 to 64 printable ASCII characters")
 	}
+
 	expected, err := expectedVersion(c.r.Header)
 	if err != nil {
 		return submission{}, err
 	}
+
 	data, err := a.readBody(c, a.cfg.MaxBody, "application/json")
 	if err != nil {
 		return submission{}, err
 	}
+
 	s := submission{aggregate: t, path: c.r.URL.EscapedPath()}
 	if s.command, err = a.command(c, t, ct, c.stream, key, expected, prefer); err != nil {
 		return s, err
 	}
+
 	if s.contentType, s.body, err = a.encodeCommand(t, ct, data); err != nil {
 		return s, err
 	}
+
 	unit, _, err := one(c.r.Header, unitHeader)
 	if err != nil {
 		return s, err
 	}
+
 	if err := a.assign(c.r.Context(), &s, unitHeader, unit); err != nil {
 		return s, err
 	}
+
 	return s, a.sign(c, &s)
 }
 
@@ -218,23 +254,47 @@ func (a *API) sign(c *call, s *submission) error {
 	if a.cfg.Signer == nil || who.Kind == principal.Anonymous {
 		return nil
 	}
+
 	signer := *a.cfg.Signer
 	signer.As = who
 	return signer.Sign(&s.command, s.contentType, s.body)
 }
 
-func (a *API) command(c *call, t *aggregates.Type, ct aggregates.Command, id event.StreamID, key string, expected *event.Version, prefer preferences) (event.Command, error) {
+func (a *API) command(
+	c *call,
+	t *aggregates.Type,
+	ct aggregates.Command,
+	id event.StreamID,
+	key string,
+	expected *event.Version,
+	prefer preferences,
+) (event.Command, error) {
 	if key == "" {
 		key = producer.NewCommandID()
 	}
+
 	tenant, err := t.Tenant(c.r.Context())
-	return event.Command{ID: key, Type: ct.Type, Tenant: tenant, Boundary: t.Boundary, Aggregate: t.Name, Stream: id, ExpectedVersion: expected, CorrelationID: c.trace.RequestID,
-		TraceParent: c.trace.Parent, ReturnState: !prefer.minimal}, err
+	return event.Command{
+		ID:              key,
+		Type:            ct.Type,
+		Tenant:          tenant,
+		Boundary:        t.Boundary,
+		Aggregate:       t.Name,
+		Stream:          id,
+		ExpectedVersion: expected,
+		CorrelationID:   c.trace.RequestID,
+		TraceParent:     c.trace.Parent,
+		ReturnState:     !prefer.minimal,
+	}, err
 }
 
 // encodeCommand parses a JSON body. It is encoded again as protobuf, so that a command has the same bytes however
 // its JSON was formatted.
-func (a *API) encodeCommand(t *aggregates.Type, ct aggregates.Command, data []byte) (contentType string, body []byte, err error) {
+func (a *API) encodeCommand(
+	t *aggregates.Type,
+	ct aggregates.Command,
+	data []byte,
+) (contentType string, body []byte, err error) {
 	decoded, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeJSON, data)
 	switch {
 	case errors.Is(err, event.ErrMalformed):
@@ -242,15 +302,18 @@ func (a *API) encodeCommand(t *aggregates.Type, ct aggregates.Command, data []by
 	case err != nil:
 		return "", nil, err
 	}
+
 	if a.cfg.Check != nil {
 		if f := a.cfg.Check(t, decoded); f != nil {
 			return "", nil, malformed(f.Field, f.Message)
 		}
 	}
+
 	body, err = schemas.Marshal(decoded.(proto.Message))
 	if err == nil && len(body) > maxRecord {
 		err = tooLarge(maxRecord)
 	}
+
 	return schemas.ContentTypeProtobuf, body, err
 }
 
@@ -262,25 +325,33 @@ func (a *API) readBody(c *call, most int64, want ...string) ([]byte, error) {
 	if c.r.ContentLength > most {
 		return nil, tooLarge(most)
 	}
+
 	if e := c.r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
 		return nil, problem(codeMediaType, "The body is encoded as "+clip(e)+"; it must not be compressed.")
 	}
+
 	if err := a.reserveMemory(c, c.r.ContentLength, most); err != nil {
 		return nil, err
 	}
+
 	data, err := io.ReadAll(http.MaxBytesReader(c.conn, c.r.Body, most))
 	if err != nil {
-		if refused, ok := errors.AsType[*httpproblem.Problem](err); ok { // by a gateway in this process, which counts the lines of batches
+		// by a gateway in this process, which counts the lines of batches
+		if refused, ok := errors.AsType[*httpproblem.Problem](err); ok {
 			return nil, problem(refused.Code, refused.Detail).with("Retry-After", "1")
 		}
+
 		if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 			return nil, tooLarge(large.Limit)
 		}
+
 		return nil, problem(codeMalformed, "The body could not be read completely.")
 	}
+
 	if len(data) == 0 {
 		return data, nil
 	}
+
 	return data, checkMediaType(c.r.Header, want)
 }
 
@@ -289,13 +360,18 @@ func checkMediaType(h http.Header, want []string) error {
 	if err != nil || !has {
 		return err
 	}
+
 	base, params, err := mime.ParseMediaType(given)
 	if err != nil || !slices.Contains(want, base) {
-		return problem(codeMediaType, "The body's content type is "+clip(given)+"; it must be "+want[0]+".").with("Accept", want[0])
+		return problem(codeMediaType, "The body's content type is "+clip(given)+"; it must be "+want[0]+".").
+			with("Accept", want[0])
 	}
+
 	if charset := params["charset"]; charset != "" && !strings.EqualFold(charset, "utf-8") {
-		return problem(codeMediaType, "The body's charset is "+clip(charset)+"; it must be utf-8.").with("Accept", want[0])
+		return problem(codeMediaType, "The body's charset is "+clip(charset)+"; it must be utf-8.").with("Accept",
+			want[0])
 	}
+
 	return nil
 }
 
@@ -310,10 +386,13 @@ func unknownCommand(t *aggregates.Type, name string) *Problem {
 			names = append(names, ct.Name)
 		}
 	}
+
 	if len(names) == 0 {
 		return problem(codeUnknownCommand, t.Plural+" have no public commands.")
 	}
-	return problem(codeUnknownCommand, t.Plural+" have no command "+clip(name)+"; they have "+strings.Join(names, ", ")+".")
+
+	return problem(codeUnknownCommand,
+		t.Plural+" have no command "+clip(name)+"; they have "+strings.Join(names, ", ")+".")
 }
 
 // commandProblem distinguishes a command that was not published from one whose outcome did not arrive in time.
@@ -322,12 +401,15 @@ func commandProblem(id string, err error) error {
 	err = event.OneCategory(err)
 	switch {
 	case errors.Is(err, event.ErrOutcomeUnknown):
-		p = problem(codeUnknownOutcome, "The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key.")
-	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		p = problem(codeUnknownOutcome,
+			"The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key.")
+	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
+		context.Canceled):
 		p = problem(codeUnavailable, "The command was not published. Send it again.").with("Retry-After", "1")
 	default:
 		return err
 	}
+
 	p.CommandID = id
 	return &causedProblem{Problem: p, cause: err}
 }

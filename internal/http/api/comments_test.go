@@ -23,15 +23,18 @@ func TestCommentsAreCurrent(t *testing.T) {
 		if err != nil || filepath.Ext(path) != ".proto" {
 			return err
 		}
+
 		text, err := os.ReadFile(path)
 		if err == nil {
 			readComments(string(text), found)
 		}
+
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -39,20 +42,27 @@ func TestCommentsAreCurrent(t *testing.T) {
 	if err := enc.Encode(found); err != nil {
 		t.Fatal(err)
 	}
+
 	if *update {
 		if err := os.WriteFile("comments.json", b.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	have, err := os.ReadFile("comments.json")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if diff := cmp.Diff(b.String(), string(have)); diff != "" {
-		t.Errorf("comments.json is stale; `go test ./internal/http/api -update` rewrites it (-schemas +file):\n%s", diff)
+		t.Errorf("comments.json is stale; `go test ./internal/http/api -update` rewrites it (-schemas +file):\n%s",
+			diff)
 	}
-	if found["cqrsflow.experiment.v1.DefineExperiment.plan"] == "" || found["cqrsflow.experiment.v1.DefineExperiment"] == "" {
-		t.Errorf("no comments of cqrsflow.experiment.v1.DefineExperiment were found: the reader of .proto files is broken")
+
+	if found["cqrsflow.experiment.v1.DefineExperiment.plan"] == "" ||
+		found["cqrsflow.experiment.v1.DefineExperiment"] == "" {
+		t.Errorf(
+			"no comments of cqrsflow.experiment.v1.DefineExperiment were found: the reader of .proto files is broken")
 	}
 }
 
@@ -74,6 +84,7 @@ func readComments(text string, out map[string]string) {
 			pending = append(pending, strings.TrimSpace(c))
 			continue
 		}
+
 		bare := protoString.ReplaceAllString(line, `""`)
 		name := ""
 		inMessage := len(scopes) == 0 || scopes[len(scopes)-1] != ""
@@ -84,9 +95,11 @@ func readComments(text string, out map[string]string) {
 		} else if m := protoField.FindStringSubmatch(bare); m != nil && inMessage && len(scopes) > 0 {
 			name = qualified(pkg, scopes, m[1])
 		}
+
 		if name != "" && len(pending) > 0 {
 			out[name] = strings.Join(pending, " ")
 		}
+
 		pending = nil
 		for _, r := range bare {
 			switch r {
@@ -95,6 +108,7 @@ func readComments(text string, out map[string]string) {
 				if m := protoMessage.FindStringSubmatch(bare); m != nil {
 					scope = m[1]
 				}
+
 				scopes = append(scopes, scope)
 			case '}':
 				if len(scopes) > 0 {
@@ -112,5 +126,6 @@ func qualified(pkg string, scopes []string, name string) string {
 			parts = append(parts, s)
 		}
 	}
+
 	return strings.Join(append(parts, name), ".")
 }

@@ -29,10 +29,22 @@ type Commands interface {
 	// event.ErrOutcomeUnknown it may have been published.
 	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
 	// Await also waits for what follows from the command: see producer.Publisher.
-	Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error)
+	Await(
+		ctx context.Context,
+		c event.Command,
+		aggregate, contentType string,
+		body []byte,
+		u producer.Until,
+	) (first, last event.Outcome, err error)
 	// Enqueue returns before the command is durable; commands of one stream keep their order. Unless it fails, it calls
 	// done once, from another goroutine, with what Do would have returned.
-	Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error
+	Enqueue(
+		ctx context.Context,
+		c event.Command,
+		aggregate, contentType string,
+		body []byte,
+		done func(event.Outcome, error),
+	) error
 	// Sent returns the command that an outcome belongs to, or event.ErrNotFound.
 	Sent(ctx context.Context, o event.Outcome) (*producer.Sent, error)
 }
@@ -42,12 +54,49 @@ type Progress = readstore.Progress
 
 // History reads streams; *query.History implements it.
 type History interface {
-	Events(ctx context.Context, aggregate string, stream event.StreamID, after event.Version, limit int) ([]readstore.Event, bool, error)
-	LastPage(ctx context.Context, aggregate string, stream event.StreamID, before event.Version, limit int) (event.Version, error)
-	Outcome(ctx context.Context, aggregate string, stream event.StreamID, commandID, asker string) (event.Outcome, error)
-	NewestRelated(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (readstore.Page[readstore.Event], error)
-	Outcomes(ctx context.Context, aggregate string, stream event.StreamID, kinds []event.Kind, before int64, limit int, sender string) ([]event.Outcome, bool, error)
-	Related(ctx context.Context, correlation string, aggregates []string, cursor string, limit int) (readstore.Page[readstore.Event], error)
+	Events(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		after event.Version,
+		limit int,
+	) ([]readstore.Event, bool, error)
+	LastPage(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		before event.Version,
+		limit int,
+	) (event.Version, error)
+	Outcome(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		commandID, asker string,
+	) (event.Outcome, error)
+	NewestRelated(
+		ctx context.Context,
+		correlation string,
+		aggregates []string,
+		cursor string,
+		limit int,
+	) (readstore.Page[readstore.Event], error)
+	Outcomes(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		kinds []event.Kind,
+		before int64,
+		limit int,
+		sender string,
+	) ([]event.Outcome, bool, error)
+	Related(
+		ctx context.Context,
+		correlation string,
+		aggregates []string,
+		cursor string,
+		limit int,
+	) (readstore.Page[readstore.Event], error)
 	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
 	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
@@ -76,12 +125,13 @@ type Config struct {
 	// After auth.ErrNoCredentials, the request is anonymous as far as Access permits that.
 	// If nil, the principal is the one in the request's context.
 	Authenticate Authenticate
-	// ForeignLogin tells that Authenticate is that of another program, which may want something else than an access token.
+	// ForeignLogin tells that Authenticate is that of another program, which may want something else than an access
+	// token.
 	ForeignLogin bool
 	// Access decides who may do and see what. If nil, everyone may do and see everything.
 	Access Access
-	// Partitions returns the number of partitions that an aggregate type's topics have. Positions in other partitions are
-	// refused; if nil, none are.
+	// Partitions returns the number of partitions that an aggregate type's topics have. Positions in other partitions
+	// are refused; if nil, none are.
 	Partitions func(aggregate string) int32
 	History    History
 	// Lists are the aggregate types with a list of their streams.
@@ -105,14 +155,16 @@ type Config struct {
 	// WaitFor has the read models behind each word of Cqrs-Wait-For: by default sql, history and, if a list can be
 	// searched, search. Read models without Progress count as behind.
 	WaitFor map[string][]string
-	// Signer signs commands, as the request's principal (principal.FromContext) instead of its own. If nil, no command is
-	// signed; those of anonymous callers never are.
+	// Signer signs commands, as the request's principal (principal.FromContext) instead of its own. If nil, no command
+	// is signed; those of anonymous callers never are.
 	Signer *principal.Signer
-	// Comments has the comments of a program's own schemas, by the full name of the message or field, for the documents.
+	// Comments has the comments of a program's own schemas, by the full name of the message or field, for the
+	// documents.
 	Comments map[string]string
 	// MaxBody limits the body of a command, MaxBatchBody that of a batch, in bytes. The defaults are 1 MiB and 16 MiB.
 	MaxBody, MaxBatchBody int64
-	// Connections is the size of the PostgreSQL pool. A caller may use a quarter, a tenant at most half; 0 means no limits.
+	// Connections is the size of the PostgreSQL pool. A caller may use a quarter, a tenant at most half; 0 means no
+	// limits.
 	Connections int
 	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
 	Tracer oteltrace.Tracer
@@ -120,13 +172,14 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// ReadPostgres sets what is read from Postgres for all aggregates: the history, and the progress of all read models. Live queries get
-// a quarter of the connections.
+// ReadPostgres sets what is read from Postgres for all aggregates: the history, and the progress of all read models.
+// Live queries get a quarter of the connections.
 func (c *Config) ReadPostgres(pool pgschema.DB, w *readstore.Waiter) {
 	h := readstore.NewHistory(pool, c.Aggregates...)
 	c.History, c.Parked = h, h
 	c.Connections = int(pool.Config().MaxConns)
-	c.Live.Watch, c.Live.Runs = w.Watch, int(pool.Config().MaxConns)/4
+	c.Live.Watch = w.Watch
+	c.Live.Runs = int(pool.Config().MaxConns) / 4
 	c.follow(w, slices.Concat([]readstore.Model{readstore.HistoryModel}, c.Models, c.MoreModels)...)
 	for _, l := range c.Lists {
 		c.Progress[l.States.Model(true).Name] = l.States.Searched(w) // of an index, or of the rows again
@@ -137,6 +190,7 @@ func (c *Config) follow(w *readstore.Waiter, models ...readstore.Model) {
 	if c.Progress == nil {
 		c.Progress = map[string]Progress{}
 	}
+
 	for _, m := range models {
 		c.Progress[m.Name] = w.Of(m)
 	}
@@ -151,11 +205,13 @@ func (c *Config) validate() error {
 	if c.Live.Streams == nil {
 		c.Live.Streams = sse.New(sse.Config{})
 	}
+
 	if c.WaitFor == nil {
 		var sql []string
 		for _, m := range slices.Concat(c.MoreModels, c.Models) {
 			sql = append(sql, m.Name)
 		}
+
 		c.WaitFor = map[string][]string{"sql": sql, "history": {readstore.HistoryModel.Name}}
 		for _, l := range c.Lists {
 			if len(l.Texts) > 0 {
@@ -163,6 +219,7 @@ func (c *Config) validate() error {
 			}
 		}
 	}
+
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("%w: api: "+format, append([]any{event.ErrConfig}, args...)...)
 	}
@@ -176,13 +233,16 @@ func (c *Config) validate() error {
 	case c.Parked == nil && (len(c.Lists) > 0 || c.History != nil):
 		return bad("Parked is missing")
 	}
+
 	needed := map[string]bool{readstore.HistoryModel.Name: c.History != nil}
 	for _, l := range c.Lists {
 		needed[l.States.Model(false).Name], needed[l.States.Model(true).Name] = true, true
 	}
+
 	for _, o := range c.Own {
 		needed[o.Reads.Name] = true
 	}
+
 	any := c.Commands != nil
 	for name, there := range needed {
 		any = any || there
@@ -190,9 +250,11 @@ func (c *Config) validate() error {
 			return bad("Progress of %s is missing", name)
 		}
 	}
+
 	if !any {
 		return bad("there is nothing to serve")
 	}
+
 	return nil
 }
 

@@ -12,12 +12,19 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// Cursors are not signed. One that is changed, and keeps the fingerprint of its query, must not reach PostgreSQL with a value that it refuses.
+// Cursors are not signed. One that is changed, and keeps the fingerprint of its query, must not reach PostgreSQL with a
+// value that it refuses.
 func TestForgedCursors(t *testing.T) {
 	l := newLive(t)
 	for i := range 2 {
-		l.side.Command("order", fmt.Sprint("o", i), &orderv1.PlaceOrder{Customer: "c1", Lines: []*orderv1.Line{{Sku: "cd", Name: "CD", Quantity: 1, Total: &typev1.Money{Amount: "1", Currency: "USD"}}}}, time.Now())
+		l.side.Command("order", fmt.Sprint("o", i), &orderv1.PlaceOrder{
+			Customer: "c1",
+			Lines: []*orderv1.Line{
+				{Sku: "cd", Name: "CD", Quantity: 1, Total: &typev1.Money{Amount: "1", Currency: "USD"}},
+			},
+		}, time.Now())
 	}
+
 	for query, keys := range map[string][]string{
 		"q=cd":           {"1e+39", "1e-60", "1e+999", "x", ""},
 		"sort=total":     {"1e999999", "NaN", "1' OR '1", ""},
@@ -31,7 +38,8 @@ func TestForgedCursors(t *testing.T) {
 		for _, key := range keys {
 			text, _ := json.Marshal(key)
 			forged := regexp.MustCompile(`"k":"[^"]*"`).ReplaceAllLiteral(real, append([]byte(`"k":`), text...))
-			if p := l.get(path + "&cursor=" + base64.RawURLEncoding.EncodeToString(forged)).want(400).problem(); p.Errors[0].Field != "cursor" {
+			if p := l.get(path + "&cursor=" + base64.RawURLEncoding.EncodeToString(forged)).want(400).
+				problem(); p.Errors[0].Field != "cursor" {
 				t.Errorf("%s with %q: %+v", query, key, p)
 			}
 		}

@@ -23,6 +23,7 @@ func (a *API) senderFilter(ctx context.Context, t *aggregates.Type) string {
 	if a.cfg.Access == nil || a.cfg.Access.Scope(caller, t.Plural+".history") == policy.All {
 		return ""
 	}
+
 	return caller.String()
 }
 
@@ -37,6 +38,7 @@ func (a *API) maySeeOutcome(ctx context.Context, c *call, o event.Outcome, owner
 	if sender != "" && len(o.Events) == 0 {
 		return false, nil
 	}
+
 	return a.ownsStream(ctx, c, owner)
 }
 
@@ -46,6 +48,7 @@ func hasTransactionEvents(o event.Outcome) bool {
 	if len(o.Events) == 0 {
 		return false
 	}
+
 	return o.Events[0].Aggregate != "" || o.Command != "" && !o.Replayed
 }
 
@@ -60,6 +63,7 @@ func (a *API) maySeeHistory(ctx context.Context, c *call) (bool, error) {
 	if scope == policy.Own && caller.ID != "" {
 		return a.ownsStream(ctx, c, caller.ID)
 	}
+
 	return scope == policy.All, nil
 }
 
@@ -72,6 +76,7 @@ func (a *API) disclosedState(ctx context.Context, c *call, o event.Outcome) ([]b
 			return null, err
 		}
 	}
+
 	return a.stateAfter(ctx, c, o)
 }
 
@@ -87,10 +92,12 @@ func (a *API) disclosedAnswer(ctx context.Context, o event.Outcome, state []byte
 	if a.cfg.Access == nil || ans.problem.Version == nil || hasState || a.mayKnow(ctx, o, "read") {
 		return ans
 	}
+
 	ans.problem.Version = nil
 	if o.Kind == event.Conflict { // the processor's message has the version
 		ans.problem.Detail = "The stream does not have the expected version."
 	}
+
 	return ans
 }
 
@@ -129,5 +136,6 @@ func (a *API) hideSubject(ctx context.Context, e *Event, in *event.Envelope) {
 			return
 		}
 	}
+
 	e.Transaction = &Transaction{Type: subject.Type}
 }

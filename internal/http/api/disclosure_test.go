@@ -50,10 +50,12 @@ func TestCommandsWithoutEventsAreForTheirSenders(t *testing.T) {
 
 			statuses := map[string]int{"ada/customer": 404, "cleo/clerk": 404, "bea/customer": 200, "ann/auditor": 200}
 			for who, want := range statuses {
-				if r := f.as(who, http.MethodGet, "/v1/orders/o1/commands/key-of-bea?content=true", ""); r.status != want {
+				if r := f.as(who, http.MethodGet, "/v1/orders/o1/commands/key-of-bea?content=true",
+					""); r.status != want {
 					t.Errorf("%s gets %d, want %d: %s", who, r.status, want, r.body)
 				}
 			}
+
 			for who, want := range map[string]bool{"ada/customer": false, "ann/auditor": true} {
 				r := f.as(who, http.MethodGet, "/v1/orders/o1/commands", "")
 				if got := strings.Contains(r.body, "key-of-bea"); got != want {
@@ -69,15 +71,18 @@ func TestRefusalsHideTheVersionOfUnreadableStreams(t *testing.T) {
 	f.processor.override = func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
 		o := event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Rejected, Version: 77}
 		if c.ExpectedVersion != nil {
-			o.Kind, o.Message = event.Conflict, "expected version 1 of o1, but it is 77"
+			o.Kind = event.Conflict
+			o.Message = "expected version 1 of o1, but it is 77"
 		}
+
 		return o, nil
 	}
 
 	for name, ifMatch := range map[string]string{"rejection": "", "conflict": `"1"`} {
 		t.Run(name, func(t *testing.T) {
 			for who, want := range map[string]bool{"will/warehouse": false, "cleo/clerk": true} {
-				p := f.do(http.MethodPost, "/v1/orders/o1/ship", "{}", "Authorization", "Bearer "+who, "If-Match", ifMatch).problem()
+				p := f.do(http.MethodPost, "/v1/orders/o1/ship", "{}", "Authorization", "Bearer "+who, "If-Match",
+					ifMatch).problem()
 				if got := p.Version != nil || strings.Contains(p.Detail, "77"); got != want {
 					t.Errorf("%s learns the version: %v, want %v", who, got, want)
 				}
@@ -98,7 +103,9 @@ func TestTransactionsHideUnreadableStreams(t *testing.T) {
 		},
 	}
 	f.history.outcome = transaction
-	f.processor.override = func(event.Command, string, string, []byte) (event.Outcome, error) { return transaction, nil }
+	f.processor.override = func(event.Command, string, string, []byte) (event.Outcome, error) {
+		return transaction, nil
+	}
 
 	for name, send := range map[string]func(who string) []EventRef{
 		"response": func(who string) []EventRef {
@@ -125,6 +132,7 @@ func TestTransactionsHideUnreadableStreams(t *testing.T) {
 				for _, e := range send(who) {
 					got = append(got, e.Stream)
 				}
+
 				if !slices.Equal(got, want) {
 					t.Errorf("%s sees events of %v, want %v", who, got, want)
 				}
@@ -152,7 +160,8 @@ func TestTransactionsOfOthers(t *testing.T) {
 	t.Run("subject", func(t *testing.T) {
 		e := event.Envelope{Aggregate: "order", Stream: "o1", Version: 1, Principal: "user:bea"}
 		e.Transaction.Type = "customer.v1.Refund"
-		e.Transaction.Aggregate, e.Transaction.Stream = "customer", "bea"
+		e.Transaction.Aggregate = "customer"
+		e.Transaction.Stream = "bea"
 		f.history.events = []readstore.Event{{Recorded: event.Recorded{Envelope: e}}}
 		for who, want := range map[string]string{"ada/customer": "", "ann/auditor": "bea"} {
 			list := decode[EventList](t, f.as(who, http.MethodGet, "/v1/orders/o1/events", "").body)
@@ -172,7 +181,8 @@ func TestRecordedOutcomesNeedThePermissionsOfTheirContent(t *testing.T) {
 			Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 1, Principal: "user:bea",
 			Events: []event.Ref{{Version: 1}},
 		}
-		reader := guarded(t, `@id("reads") permit (principal in Role::"reader", action == Action::"orders.read", resource);`)
+		reader := guarded(t,
+			`@id("reads") permit (principal in Role::"reader", action == Action::"orders.read", resource);`)
 		reader.history.outcome = f.history.outcome
 		reader.history.snapshot = f.history.snapshot
 		for who, want := range map[string]bool{"rita/reader": false, "ann/auditor": true} {

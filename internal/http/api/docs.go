@@ -23,22 +23,32 @@ var docsHTML string
 // page renders the document for people, as one page that loads nothing else.
 func (d *document) page() ([]byte, error) {
 	t, err := template.New("docs").Funcs(template.FuncMap{
-		"prose": prose, "type": d.typeOf, "anchor": anchor, "curl": d.curl, "statuses": statusesOf, "properties": d.properties,
+		"prose":      prose,
+		"type":       d.typeOf,
+		"anchor":     anchor,
+		"curl":       d.curl,
+		"statuses":   statusesOf,
+		"properties": d.properties,
 	}).Parse(docsHTML)
 	if err != nil {
 		return nil, fmt.Errorf("page of the documentation: %w", err)
 	}
+
 	groups := map[string][]*huma.Operation{}
 	var tags []string
 	for _, op := range d.operations {
 		if tag := op.Tags[0]; !slices.Contains(tags, tag) {
 			tags = append(tags, tag)
 		}
+
 		groups[op.Tags[0]] = append(groups[op.Tags[0]], op)
 	}
+
 	var b bytes.Buffer
-	err = t.Execute(&b, map[string]any{"Info": d.openapi.Info, "Tags": tags, "Groups": groups, "Problems": d.kinds,
-		"Schemas": slices.Sorted(maps.Keys(d.registry.Map())), "Registry": d.registry.Map()})
+	err = t.Execute(&b, map[string]any{
+		"Info": d.openapi.Info, "Tags": tags, "Groups": groups, "Problems": d.kinds,
+		"Schemas": slices.Sorted(maps.Keys(d.registry.Map())), "Registry": d.registry.Map(),
+	})
 	return b.Bytes(), err
 }
 
@@ -49,6 +59,7 @@ func prose(s string) template.HTML {
 		if strings.TrimSpace(para) == "" {
 			continue
 		}
+
 		b.WriteString("<p>")
 		for i, part := range strings.Split(para, "`") {
 			if i%2 == 1 {
@@ -57,8 +68,10 @@ func prose(s string) template.HTML {
 				b.WriteString(template.HTMLEscapeString(part))
 			}
 		}
+
 		b.WriteString("</p>")
 	}
+
 	return template.HTML(b.String())
 }
 
@@ -71,7 +84,8 @@ func (d *document) typeOf(s *huma.Schema) template.HTML {
 		return ""
 	case s.Ref != "":
 		name := strings.TrimPrefix(s.Ref, schemaPrefix)
-		return template.HTML(`<a href="#schema-` + template.HTMLEscapeString(name) + `">` + template.HTMLEscapeString(name) + `</a>`)
+		return template.HTML(
+			`<a href="#schema-` + template.HTMLEscapeString(name) + `">` + template.HTMLEscapeString(name) + `</a>`)
 	case s.Type == huma.TypeArray:
 		return "list of " + d.typeOf(s.Items) + template.HTML(template.HTMLEscapeString(bounds(s.MinItems, s.MaxItems)))
 	case len(s.AnyOf) > 0:
@@ -79,6 +93,7 @@ func (d *document) typeOf(s *huma.Schema) template.HTML {
 	case len(s.AllOf) > 0:
 		return d.several(s.AllOf, " and ")
 	}
+
 	text := s.Type
 	if text == "" {
 		text = "any"
@@ -92,6 +107,7 @@ func (d *document) typeOf(s *huma.Schema) template.HTML {
 	if s.Minimum != nil || s.Maximum != nil {
 		text += bounds(s.Minimum, s.Maximum)
 	}
+
 	text += bounds(s.MinLength, s.MaxLength)
 	if s.Default != nil {
 		text += fmt.Sprintf("; default %v", s.Default)
@@ -99,6 +115,7 @@ func (d *document) typeOf(s *huma.Schema) template.HTML {
 	if s.Nullable {
 		text += " or null"
 	}
+
 	return template.HTML(template.HTMLEscapeString(text))
 }
 
@@ -108,8 +125,10 @@ func (d *document) several(parts []*huma.Schema, word template.HTML) template.HT
 		if i > 0 {
 			out += word
 		}
+
 		out += d.typeOf(s)
 	}
+
 	return out
 }
 
@@ -122,6 +141,7 @@ func bounds[N int | float64](low, high *N) string {
 	case high != nil:
 		return fmt.Sprintf(" (at most %s)", plain(*high))
 	}
+
 	return ""
 }
 
@@ -138,6 +158,7 @@ func (d *document) properties(s *huma.Schema) []property {
 	for name, p := range s.Properties {
 		out = append(out, property{name, slices.Contains(s.Required, name), p})
 	}
+
 	slices.SortFunc(out, func(a, b property) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
@@ -158,8 +179,10 @@ func statusesOf(op *huma.Operation) []status {
 				s.Media, s.Schema = media, m.Schema
 			}
 		}
+
 		out = append(out, s)
 	}
+
 	slices.SortFunc(out, func(a, b status) int { return strings.Compare(a.Code, b.Code) })
 	return out
 }
@@ -170,26 +193,33 @@ func (d *document) curl(op *huma.Operation) string {
 	if len(op.Security) > 0 {
 		path += ` -H "Authorization: Bearer $access"`
 	}
+
 	if op.RequestBody == nil {
 		if op.Method != http.MethodGet {
 			return "curl -X " + op.Method + " " + exampleHost + path
 		}
+
 		return "curl " + exampleHost + path
 	}
+
 	for media, m := range op.RequestBody.Content {
 		if m.Example != nil {
 			body, _ := json.Marshal(m.Example) // cannot fail: the document has it, too
 			return "curl " + exampleHost + path + " --json '" + string(body) + "'"
 		}
+
 		if media != "application/json" {
 			return "curl " + exampleHost + path + " -H 'Content-Type: " + media + "' --data-binary @commands.ndjson"
 		}
+
 		body, err := json.Marshal(d.example(m.Schema, "", 0))
 		if err != nil || string(body) == "{}" || string(body) == "null" {
 			return "curl -X POST " + exampleHost + path
 		}
+
 		return "curl " + exampleHost + path + " --json '" + string(body) + "'"
 	}
+
 	return ""
 }
 
@@ -199,6 +229,7 @@ func (d *document) example(s *huma.Schema, name string, depth int) any {
 	if s.Ref != "" {
 		s = d.registry.SchemaFromRef(s.Ref)
 	}
+
 	switch {
 	case s == nil || depth > deepest:
 		return nil
@@ -219,6 +250,7 @@ func (d *document) example(s *huma.Schema, name string, depth int) any {
 				maps.Copy(out, of)
 			}
 		}
+
 		return out
 	case s.Type == huma.TypeArray:
 		return []any{d.example(s.Items, name, depth+1)}
@@ -229,6 +261,7 @@ func (d *document) example(s *huma.Schema, name string, depth int) any {
 				out[p.Name] = d.example(p.Schema, p.Name, depth+1)
 			}
 		}
+
 		return out
 	case s.Type == huma.TypeInteger:
 		return 1
@@ -239,6 +272,7 @@ func (d *document) example(s *huma.Schema, name string, depth int) any {
 	case s.Format == "date-time":
 		return "2026-01-31T12:00:00Z"
 	}
+
 	return exampleText(name)
 }
 
@@ -251,5 +285,6 @@ func exampleText(name string) string {
 	case "customer", "order":
 		return name + "-1"
 	}
+
 	return "some " + name
 }

@@ -79,6 +79,7 @@ func assignmentOf(text string) *Assignment {
 	if !ok {
 		return nil
 	}
+
 	return &Assignment{Experiment: a.Experiment, Variant: a.Variant, Unit: a.Unit}
 }
 
@@ -95,6 +96,7 @@ func refsOf(o *event.Outcome) []EventRef {
 	for i, e := range o.Events {
 		refs[i] = EventRef{Type: e.Type, Sequence: int64(e.Version), Aggregate: e.Aggregate, Stream: string(e.Stream)}
 	}
+
 	return refs
 }
 
@@ -148,20 +150,24 @@ type StateAt struct {
 // null is the state of an aggregate that does not exist, or that the caller may not read.
 var null = json.RawMessage("null")
 
-// StateJSON renders what the outside sees of an aggregate's state (aggregates.Type's View), with the ID and the version; null
-// at version 0, and for a stream that is not shown. Rows of lists look the same, so that tools can compare the two.
+// StateJSON renders what the outside sees of an aggregate's state (aggregates.Type's View), with the ID and the
+// version; null at version 0, and for a stream that is not shown. Rows of lists look the same, so that tools can
+// compare the two.
 func StateJSON(t *aggregates.Type, id event.StreamID, v event.Version, state any) (json.RawMessage, error) {
 	if v == 0 {
 		return null, nil
 	}
+
 	view := t.View(state)
 	if view == nil {
 		return null, nil
 	}
+
 	body, err := t.Codec.JSON(view)
 	if err != nil {
 		return nil, fmt.Errorf("state of %s/%s: %w", t.Name, id, err)
 	}
+
 	return withIdentity(id, v, body), nil
 }
 
@@ -173,6 +179,7 @@ func withIdentity(id event.StreamID, v event.Version, body []byte) json.RawMessa
 	if len(rest) > 1 {
 		out = append(out, ',')
 	}
+
 	return append(out, rest...)
 }
 
@@ -209,27 +216,46 @@ type Attempt struct {
 
 // eventOf renders an event. An event that cannot be read gets a Problem, so that the others can still be shown.
 func eventOf(t *aggregates.Type, e *readstore.Event) Event {
-	out := Event{ID: e.ID(), Sequence: int64(e.Version), Time: stamp(e.Time), RecordedTime: stamp(e.RecordedTime),
-		CausationID: e.CausationID, CorrelationID: e.CorrelationID, Principal: e.Principal, Assignment: assignmentOf(e.Variant), Position: e.Position().String(), Data: null}
+	out := Event{
+		ID:            e.ID(),
+		Sequence:      int64(e.Version),
+		Time:          stamp(e.Time),
+		RecordedTime:  stamp(e.RecordedTime),
+		CausationID:   e.CausationID,
+		CorrelationID: e.CorrelationID,
+		Principal:     e.Principal,
+		Assignment:    assignmentOf(e.Variant),
+		Position:      e.Position().String(),
+		Data:          null,
+	}
 	if tx := e.Transaction; tx.Type != "" {
 		out.Transaction = &Transaction{Type: tx.Type, Aggregate: tx.Aggregate, Stream: string(tx.Stream)}
 	}
+
 	out.Type, out.Recorded = typeUnreadable, e.Type
 	if e.Err != nil {
-		out.Problem = problem(codeUndecodable, fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", e.Type))
+		out.Problem = problem(codeUndecodable,
+			fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", e.Type))
 		return out
 	}
+
 	if e.Body == nil {
 		out.Type = typeRetired
 		return out
 	}
+
 	data, err := t.Codec.JSON(e.Body)
 	if err != nil {
-		out.Problem = problem(codeUndecodable, fmt.Sprintf("The event, which has the type %s, has a value that JSON cannot express.", e.Type))
+		out.Problem = problem(codeUndecodable,
+			fmt.Sprintf("The event, which has the type %s, has a value that JSON cannot express.", e.Type))
 		return out
 	}
-	if out.Type, out.Data = schemas.Name(e.Body.(proto.Message)), data; out.Type == e.Type {
+
+	out.Type = schemas.Name(e.Body.(proto.Message))
+	out.Data = data
+	if out.Type == e.Type {
 		out.Recorded = ""
 	}
+
 	return out
 }

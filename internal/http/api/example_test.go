@@ -15,17 +15,20 @@ func TestExamplesOfCommandsAreValid(t *testing.T) {
 			if c.Example == "" {
 				continue
 			}
+
 			found++
 			body, err := typ.Codec.DecodeCommand(c.Type, schemas.ContentTypeJSON, []byte(c.Example))
 			if err != nil {
 				t.Errorf("%s: %v", c.Type, err)
 				continue
 			}
+
 			if broken := typ.Codec.ValidateCommand(body); broken != nil {
 				t.Errorf("%s: %v", c.Type, broken)
 			}
 		}
 	}
+
 	if found == 0 {
 		t.Error("no command has an example")
 	}

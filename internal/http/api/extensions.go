@@ -51,7 +51,8 @@ type Units struct {
 type Endpoint struct {
 	// Path may have {id}, a stream ID. ID, Summary and About are for the document.
 	Path, ID, Summary, About string
-	// Action is the query that policies must permit for all rows. Users need no permission if the parameter Self is their ID.
+	// Action is the query that policies must permit for all rows. Users need no permission if the parameter Self is
+	// their ID.
 	Action, Self string
 	// Reads is the read model that Cqrs-After waits for; the zero value if there is none.
 	Reads readstore.Model
@@ -94,7 +95,12 @@ type StatePage struct {
 
 func (a *API) routeEndpoints() {
 	for _, e := range a.cfg.Endpoints {
-		rt := route{method: http.MethodGet, path: e.Path, describe: e.describe, handle: func(c *call) error { return a.endpoint(c, e) }}
+		rt := route{
+			method:   http.MethodGet,
+			path:     e.Path,
+			describe: e.describe,
+			handle:   func(c *call) error { return a.endpoint(c, e) },
+		}
 		for _, p := range e.Params {
 			if p.OneOf != nil {
 				rt.query = append(rt.query, choice(p.Name, p.About, p.OneOf...))
@@ -102,36 +108,47 @@ func (a *API) routeEndpoints() {
 				rt.query = append(rt.query, text(p.Name, p.About))
 			}
 		}
+
 		if e.Paged {
 			rt.query = append(rt.query, limitParam, cursorParam)
 		}
+
 		a.routes = append(a.routes, rt)
 	}
 }
 
 func (a *API) endpoint(c *call, e Endpoint) error {
-	r := Request{Stream: c.stream, Params: map[string]string{}, Limit: c.params.limit(), Cursor: c.params.text("cursor")}
+	r := Request{
+		Stream: c.stream,
+		Params: map[string]string{},
+		Limit:  c.params.limit(),
+		Cursor: c.params.text("cursor"),
+	}
 	for _, p := range e.Params {
 		switch {
 		case p.OneOf != nil:
 			r.Params[p.Name] = c.params.oneOf(p.Name, p.OneOf...)
 		case !c.params.has(p.Name):
 			c.params.fail(p.Name, "it is missing")
-		case p.Name == e.Self && len(a.tenanted) > 0 && strings.Count(c.params.values.Get(p.Name), "/") == 1: // "acme/ada"
+		// "acme/ada"
+		case p.Name == e.Self && len(a.tenanted) > 0 && strings.Count(c.params.values.Get(p.Name), "/") == 1:
 			r.Params[p.Name] = c.params.text(p.Name)
 		default:
 			r.Params[p.Name] = c.params.stream(p.Name)
 		}
 	}
+
 	if err := c.params.err(); err != nil {
 		return err
 	}
+
 	ctx := c.r.Context()
 	if p := principal.FromContext(ctx).Outside(); e.Self == "" || p.Kind != principal.User || p.ID != r.Params[e.Self] {
 		if err := a.all(c, e.Action); err != nil {
 			return err
 		}
 	}
+
 	if e.Reads.Name != "" {
 		reading, cancel, err := a.caughtUp(c, readstore.Model{Name: e.Reads.Name})
 		if err != nil {
@@ -140,6 +157,7 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 		defer cancel()
 		ctx = reading
 	}
+
 	answer, err := e.Handle(ctx, r)
 	if err != nil && e.Reads.Name != "" {
 		return a.absent(ctx, c, e.Reads.Name, e.Of.Name, err)
@@ -147,32 +165,43 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 	if err != nil {
 		return err
 	}
+
 	page := StatePage{Items: []json.RawMessage{}, Cursor: answer.Cursor}
 	for _, s := range answer.States {
 		page.Items = append(page.Items, withIdentity(event.StreamID(s.ID), s.Version, s.JSON))
 		c.stale(s.Parked)
 	}
+
 	switch {
 	case e.Paged:
 		return c.writeTagged("", page)
 	case e.Response == nil:
 		return c.writeTagged(versionTag(answer.States[0].Version), page.Items[0])
 	}
+
 	return c.writeTagged("", answer.Body)
 }
 
 func (e Endpoint) describe(d *document, rt *route) {
-	body, problems := d.state(e.Of), []string{codeNotFound}
+	body := d.state(e.Of)
+	problems := []string{codeNotFound}
 	switch {
 	case e.Paged:
-		body, problems = d.extend(e.Of.Name+".List", dtoOf[StatePage](d), "items", &huma.Schema{Type: huma.TypeArray, Items: body}), nil
+		body = d.extend(e.Of.Name+".List",
+			dtoOf[StatePage](d), "items", &huma.Schema{Type: huma.TypeArray, Items: body})
+		problems = nil
 	case e.Response != nil:
 		body = d.dto(reflect.TypeOf(e.Response))
 	}
+
 	d.queryOp(rt, rt.path, e.ID, e.Of.Plural, e.Summary, e.About, body, pathParams(e.Path), problems...)
 	op := d.operations[len(d.operations)-1]
-	op.Parameters = slices.DeleteFunc(op.Parameters, func(p *huma.Param) bool { return e.Reads.Name == "" && (p.Name == "Cqrs-After" || p.Name == "Prefer") })
+	op.Parameters = slices.DeleteFunc(op.Parameters, func(p *huma.Param) bool {
+		return e.Reads.Name == "" && (p.Name == "Cqrs-After" || p.Name == "Prefer")
+	})
 	for _, p := range op.Parameters {
-		p.Required = p.Required || slices.ContainsFunc(e.Params, func(own Param) bool { return own.Name == p.Name && own.OneOf == nil })
+		p.Required = p.Required || slices.ContainsFunc(e.Params, func(own Param) bool {
+			return own.Name == p.Name && own.OneOf == nil
+		})
 	}
 }

@@ -15,26 +15,34 @@ func checkAnswer(t *testing.T, r reply) {
 	if r.status >= 500 {
 		t.Fatalf("the server failed: %d %s", r.status, r.body)
 	}
+
 	if r.status >= 400 {
 		r.problem()
-	} else if r.status < 300 && r.body != "" && !json.Valid([]byte(r.body)) && !strings.HasPrefix(r.header.Get("Content-Type"), "application/x-ndjson") {
+	} else if r.status < 300 && r.body != "" && !json.Valid([]byte(r.body)) &&
+		!strings.HasPrefix(r.header.Get("Content-Type"), "application/x-ndjson") {
 		t.Fatalf("the answer is not JSON: %s", r.body)
 	}
 }
 
 func FuzzCommandBody(f *testing.F) {
-	for _, s := range []string{placeBody, `{"text":"x"}`, `{}`, ``, `null`, `{"lines":[{"total":{"amount":"-1"}}]}`, "{\"a\":\"\xff\"}", `{"customer":"\u0000"}`, strings.Repeat("[", 1000)} {
+	for _, s := range []string{
+		placeBody, `{"text":"x"}`, `{}`, ``, `null`, `{"lines":[{"total":{"amount":"-1"}}]}`,
+		"{\"a\":\"\xff\"}", `{"customer":"\u0000"}`, strings.Repeat("[", 1000),
+	} {
 		f.Add("place", []byte(s), "key")
 		f.Add("annotate", []byte(s), "")
 	}
+
 	fix := newFixture(f)
 	f.Fuzz(func(t *testing.T, command string, body []byte, key string) {
 		fix.t = t
-		r := httptest.NewRequest(http.MethodPost, "/v1/orders/o1/"+url.PathEscape(command), strings.NewReader(string(body)))
+		r := httptest.NewRequest(http.MethodPost, "/v1/orders/o1/"+url.PathEscape(command),
+			strings.NewReader(string(body)))
 		r.Header["Content-Type"] = []string{"application/json"}
 		if key != "" {
 			r.Header["Idempotency-Key"] = []string{key}
 		}
+
 		checkAnswer(t, fix.send(r))
 	})
 }
@@ -73,6 +81,7 @@ func FuzzHeadersAndQuery(f *testing.F) {
 			r.Header["Cqrs-After"], r.Header["Prefer"], r.Header["If-None-Match"] = []string{after}, []string{prefer}, []string{match}
 			checkAnswer(t, fix.send(r))
 		}
+
 		r := httptest.NewRequest(http.MethodPost, "/v1/orders/o1/place", strings.NewReader(placeBody))
 		r.Header["Content-Type"], r.Header["Prefer"], r.Header["If-Match"] = []string{"application/json"}, []string{prefer}, []string{match}
 		r.Header["Cqrs-Await"] = []string{waitFor}

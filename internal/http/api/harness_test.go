@@ -38,15 +38,18 @@ func types(t testing.TB) []*aggregates.Type {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := customer.Aggregate.Type()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// An aggregate for which this package has no code of its own.
 	a, err := account.Aggregate.With(decider.Handle(account.Deposit)).Type()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return []*aggregates.Type{o, c, a}
 }
 
@@ -77,16 +80,29 @@ func newProcessor(all []*aggregates.Type) *processor {
 	for _, t := range all {
 		p.types[t.Name] = t
 	}
-	p.mu.streams, p.mu.known = map[string]aggregates.Snapshot{}, map[string]event.Outcome{}
+
+	p.mu.streams = map[string]aggregates.Snapshot{}
+	p.mu.known = map[string]event.Outcome{}
 	return p
 }
 
-func (p *processor) Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (producer.Receipt, error) {
+func (p *processor) Publish(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (producer.Receipt, error) {
 	_, err := p.Do(ctx, c, aggregate, contentType, body)
 	return producer.Receipt{CommandID: c.ID}, err
 }
 
-func (p *processor) Enqueue(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, done func(event.Outcome, error)) error {
+func (p *processor) Enqueue(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	done func(event.Outcome, error),
+) error {
 	o, err := p.Do(ctx, c, aggregate, contentType, body)
 	go done(o, err)
 	return nil
@@ -96,40 +112,62 @@ func (p *processor) Sent(_ context.Context, o event.Outcome) (*producer.Sent, er
 	if p.sent == nil || o.CommandOffset != p.sent.at {
 		return nil, event.ErrNotFound
 	}
+
 	return &p.sent.Sent, nil
 }
 
-func (p *processor) Do(_ context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error) {
+func (p *processor) Do(
+	_ context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (event.Outcome, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.published = append(p.mu.published, c)
 	if p.override != nil {
 		return p.override(c, aggregate, contentType, body)
 	}
+
 	t := p.types[aggregate]
 	p.mu.offset++
-	o := event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Accepted, CommandOffset: p.mu.offset}
+	o := event.Outcome{
+		Aggregate:     aggregate,
+		Stream:        c.Stream,
+		CommandID:     c.ID,
+		Kind:          event.Accepted,
+		CommandOffset: p.mu.offset,
+	}
 	key := aggregate + "/" + string(c.Stream)
 	s, ok := p.mu.streams[key]
 	if !ok {
 		s = t.Begin()
 	}
+
 	decoded, err := t.Codec.DecodeCommand(c.Type, contentType, body)
 	if err != nil {
 		return o, err
 	}
+
 	if fields := t.Codec.ValidateCommand(decoded); len(fields) > 0 {
-		o.Kind, o.Code, o.Message, o.Fields = event.Invalid, "invalid_command", "the command breaks the rules of its schema", fields
+		o.Kind = event.Invalid
+		o.Code = "invalid_command"
+		o.Message = "the command breaks the rules of its schema"
+		o.Fields = fields
 		return o, nil
 	}
+
 	if first, ok := p.mu.known[key+"/"+c.ID]; ok {
 		o = first
 		o.Replayed = true
 	} else if c.ExpectedVersion != nil && *c.ExpectedVersion != s.Version {
-		o.Kind, o.Code, o.Message = event.Conflict, "version_conflict", "expected another version"
+		o.Kind = event.Conflict
+		o.Code = "version_conflict"
+		o.Message = "expected another version"
 	} else if s, err = p.decide(t, c, decoded, s, &o); err != nil {
 		return o, err
 	}
+
 	p.mu.streams[key] = s
 	o.Version = s.Version
 	if s.Version > 0 && c.ReturnState {
@@ -138,40 +176,61 @@ func (p *processor) Do(_ context.Context, c event.Command, aggregate, contentTyp
 	if o.Kind == event.Accepted {
 		p.mu.known[key+"/"+c.ID] = o
 	}
+
 	return o, err
 }
 
 // Await answers with the outcomes in follow, like a publisher that finds them.
-func (p *processor) Await(ctx context.Context, c event.Command, aggregate, contentType string, body []byte, u producer.Until) (first, last event.Outcome, err error) {
+func (p *processor) Await(
+	ctx context.Context,
+	c event.Command,
+	aggregate, contentType string,
+	body []byte,
+	u producer.Until,
+) (first, last event.Outcome, err error) {
 	if first, err = p.Do(ctx, c, aggregate, contentType, body); err != nil || first.Kind != event.Accepted {
 		return first, last, err
 	}
+
 	for _, o := range p.follow {
 		if u.Sees(ctx, o) {
 			return first, o, nil
 		}
 	}
+
 	return first, last, event.ErrOutcomeUnknown
 }
 
-func (p *processor) decide(t *aggregates.Type, c event.Command, body any, s aggregates.Snapshot, o *event.Outcome) (aggregates.Snapshot, error) {
+func (p *processor) decide(
+	t *aggregates.Type,
+	c event.Command,
+	body any,
+	s aggregates.Snapshot,
+	o *event.Outcome,
+) (aggregates.Snapshot, error) {
 	c.Time, c.RecordedTime = start, start
 	events, err := t.Decide(c, body, s.State)
 	var rejection *event.Rejection
 	if errors.As(err, &rejection) {
-		o.Kind, o.Code, o.Message = event.Rejected, rejection.Code, rejection.Message
+		o.Kind = event.Rejected
+		o.Code = rejection.Code
+		o.Message = rejection.Message
 		return s, nil
 	} else if err != nil {
 		return s, err
 	}
+
 	for _, e := range events {
 		typ, _, _, err := t.Codec.EncodeEvent(nil, e)
 		if err != nil {
 			return s, err
 		}
-		s.State, s.Version = t.Evolve(s.State, e), s.Version+1
+
+		s.State = t.Evolve(s.State, e)
+		s.Version = s.Version + 1
 		o.Events = append(o.Events, event.Ref{Type: typ, Version: s.Version})
 	}
+
 	o.Position = event.Position{Aggregate: t.Name, Partition: 3, Offset: p.mu.offset}
 	return s, nil
 }
@@ -189,6 +248,7 @@ func (m *readModel) Wait(ctx context.Context, after []event.Position) ([]event.P
 	if deadline, ok := ctx.Deadline(); ok {
 		m.within = time.Until(deadline)
 	}
+
 	return m.through, m.err
 }
 
@@ -211,6 +271,7 @@ func (r *rows) Model(search bool) readstore.Model {
 	if search && r.indexed {
 		m.Name += "_search"
 	}
+
 	return m
 }
 
@@ -223,6 +284,7 @@ func (r *rows) Get(_ context.Context, id event.StreamID, owner string) (readstor
 	if s, ok := r.one[id]; ok && (owner == "" || owner == r.owner) || r.err != nil {
 		return s, r.err
 	}
+
 	return readstore.State{}, event.ErrNotFound
 }
 
@@ -238,19 +300,27 @@ func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) List
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.model, r.one = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}, map[event.StreamID]readstore.State{}
+
+	r.model = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}
+	r.one = map[event.StreamID]readstore.State{}
 	return Listed{c, r}
 }
 
 // salesOf returns the query of the shop's sales. Without a pool, there are none.
 func salesOf(pool pgschema.DB) Own {
 	q := readstore.OperationOf(sales.ByDay)
-	return Own{Operation: q, Reads: salesModel, Action: "daily_sales.read", Handle: func(ctx context.Context, r *query.Request) (any, error) {
-		if pool.Pool == nil {
-			return sales.Days{Items: []sales.Day{}}, nil
-		}
-		return q.Run(ctx, pool, r)
-	}}
+	return Own{
+		Operation: q,
+		Reads:     salesModel,
+		Action:    "daily_sales.read",
+		Handle: func(ctx context.Context, r *query.Request) (any, error) {
+			if pool.Pool == nil {
+				return sales.Days{Items: []sales.Day{}}, nil
+			}
+
+			return q.Run(ctx, pool, r)
+		},
+	}
 }
 
 var salesModel = readstore.Model{Name: "daily_sales", Aggregates: []string{"order"}}
@@ -272,7 +342,13 @@ type history struct {
 	err      error
 }
 
-func (h *history) Events(_ context.Context, _ string, _ event.StreamID, after event.Version, _ int) ([]readstore.Event, bool, error) {
+func (h *history) Events(
+	_ context.Context,
+	_ string,
+	_ event.StreamID,
+	after event.Version,
+	_ int,
+) ([]readstore.Event, bool, error) {
 	h.after = after
 	return h.events, h.more, h.err
 }
@@ -281,7 +357,15 @@ func (h *history) LastPage(context.Context, string, event.StreamID, event.Versio
 	return 0, h.err
 }
 
-func (h *history) Outcomes(_ context.Context, _ string, _ event.StreamID, kinds []event.Kind, before int64, limit int, sender string) (out []event.Outcome, more bool, err error) {
+func (h *history) Outcomes(
+	_ context.Context,
+	_ string,
+	_ event.StreamID,
+	kinds []event.Kind,
+	before int64,
+	limit int,
+	sender string,
+) (out []event.Outcome, more bool, err error) {
 	o := h.outcome
 	if sender != "" && o.Principal != sender && len(o.Events) == 0 {
 		return nil, false, h.err
@@ -289,6 +373,7 @@ func (h *history) Outcomes(_ context.Context, _ string, _ event.StreamID, kinds 
 	if h.err != nil || kinds != nil && !slices.Contains(kinds, o.Kind) || before <= o.CommandOffset {
 		return nil, false, h.err
 	}
+
 	return []event.Outcome{o}, limit == 1, nil
 }
 
@@ -300,10 +385,17 @@ func (h *history) RefusedCommands(_ context.Context, id string, _ []string) ([]e
 	if h.outcome.CommandID != id || h.outcome.Kind == event.Accepted {
 		return nil, nil
 	}
+
 	return []event.Outcome{h.outcome}, nil
 }
 
-func (h *history) Related(_ context.Context, correlation string, aggregates []string, cursor string, limit int) (readstore.Page[readstore.Event], error) {
+func (h *history) Related(
+	_ context.Context,
+	correlation string,
+	aggregates []string,
+	cursor string,
+	limit int,
+) (readstore.Page[readstore.Event], error) {
 	h.related = append([]string{correlation, cursor}, aggregates...)
 	return readstore.Page[readstore.Event]{Items: h.events, Cursor: "next"}, h.err
 }
@@ -339,24 +431,47 @@ type fixture struct {
 func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 	t.Helper()
 	all := types(t)
-	f := &fixture{t: t, log: &bytes.Buffer{}, processor: newProcessor(all), orders: &rows{indexed: true}, customers: &rows{}, history: &history{}, parked: parked{}, models: map[string]*readModel{}}
+	f := &fixture{
+		t:         t,
+		log:       &bytes.Buffer{},
+		processor: newProcessor(all),
+		orders:    &rows{indexed: true},
+		customers: &rows{},
+		history:   &history{},
+		parked:    parked{},
+		models:    map[string]*readModel{},
+	}
 	progress := map[string]Progress{}
 	for _, name := range []string{"orders", "customers", "daily_sales", "history", "experiments", "orders_search"} {
 		f.models[name] = &readModel{}
 		progress[name] = f.models[name]
 	}
-	cfg := Config{Aggregates: all, Commands: f.processor, Partitions: func(string) int32 { return 12 }, Own: []Own{salesOf(pgschema.DB{})}, History: f.history, Parked: f.parked, Progress: progress,
-		Lists:  []Listed{listOf(t, all[0], shopparts.Orders, f.orders), listOf(t, all[1], shopparts.Customers, f.customers)},
-		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+
+	cfg := Config{
+		Aggregates: all,
+		Commands:   f.processor,
+		Partitions: func(string) int32 { return 12 },
+		Own:        []Own{salesOf(pgschema.DB{})},
+		History:    f.history,
+		Parked:     f.parked,
+		Progress:   progress,
+		Lists: []Listed{
+			listOf(t, all[0], shopparts.Orders, f.orders),
+			listOf(t, all[1], shopparts.Customers, f.customers),
+		},
+		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+	}
 	cfg.Comments = shopparts.Comments()
 	cfg.Models = []readstore.Model{f.orders.model, f.customers.model, salesModel}
 	for _, change := range changes {
 		change(&cfg)
 	}
+
 	a, err := undocumented(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.api = a
 	return f
 }
@@ -368,6 +483,7 @@ func documented(t testing.TB) *fixture {
 	if err := f.api.document(); err != nil {
 		t.Fatal(err)
 	}
+
 	return f
 }
 
@@ -386,10 +502,12 @@ func (f *fixture) do(method, path, body string, headers ...string) reply {
 	if body != "" {
 		content = strings.NewReader(body)
 	}
+
 	r := httptest.NewRequest(method, path, content)
 	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
 	}
+
 	for i := 0; i+1 < len(headers); i += 2 {
 		if headers[i+1] == "" {
 			r.Header.Del(headers[i])
@@ -397,6 +515,7 @@ func (f *fixture) do(method, path, body string, headers ...string) reply {
 			r.Header.Set(headers[i], headers[i+1])
 		}
 	}
+
 	return f.send(r)
 }
 
@@ -410,6 +529,7 @@ func (f *fixture) send(r *http.Request) reply {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+
 	return reply{t: f.t, status: res.StatusCode, header: res.Header, body: string(text)}
 }
 
@@ -420,13 +540,16 @@ func (r reply) masked() string {
 	if err := json.Unmarshal([]byte(r.body), &v); err != nil {
 		r.t.Fatalf("the body is not JSON: %v\n%s", err, r.body)
 	}
+
 	if m, ok := v.(map[string]any); ok && m["traceId"] != nil {
 		m["traceId"] = "TRACE"
 	}
+
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	return string(b)
 }
 
@@ -436,15 +559,19 @@ func (r reply) problem() Problem {
 	if got := r.header.Get("Content-Type"); got != "application/problem+json" {
 		r.t.Errorf("the content type of a %d is %q", r.status, got)
 	}
+
 	var p Problem
 	d := json.NewDecoder(strings.NewReader(r.body))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&p); err != nil {
 		r.t.Fatalf("not a problem: %v\n%s", err, r.body)
 	}
-	if p.Status != r.status || p.Type == "" || p.Title == "" || p.Code == "" || len(p.TraceID) != 32 || !strings.HasPrefix(p.Instance, "/") {
+
+	if p.Status != r.status || p.Type == "" || p.Title == "" || p.Code == "" || len(p.TraceID) != 32 ||
+		!strings.HasPrefix(p.Instance, "/") {
 		r.t.Errorf("the problem is incomplete: status %d, %s", r.status, r.body)
 	}
+
 	return p
 }
 
@@ -453,6 +580,7 @@ func (r reply) want(status int) reply {
 	if r.status != status {
 		r.t.Fatalf("the status is %d, not %d: %s", r.status, status, r.body)
 	}
+
 	return r
 }
 

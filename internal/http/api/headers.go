@@ -32,6 +32,7 @@ func one(h http.Header, name string) (string, bool, error) {
 	case 1:
 		return strings.TrimSpace(values[0]), true, nil
 	}
+
 	return "", false, malformed(name, "it may be given only once")
 }
 
@@ -62,15 +63,20 @@ func preferred(h http.Header) (preferences, error) {
 			if p.waitSet {
 				continue // the first one counts
 			}
+
 			value = strings.Trim(strings.TrimSpace(value), `"`)
 			seconds, err := strconv.ParseUint(value, 10, 31)
 			if err != nil {
-				return p, malformed("Prefer", fmt.Sprintf("wait is %s; it must be a whole number of seconds, 0 to %d", clip(value), MaxWait/time.Second))
+				return p, malformed("Prefer",
+					fmt.Sprintf("wait is %s; it must be a whole number of seconds, 0 to %d",
+						clip(value), MaxWait/time.Second))
 			}
+
 			p.waitSet = true
 			p.wait = min(time.Duration(seconds)*time.Second, MaxWait)
 		}
 	}
+
 	return p, nil
 }
 
@@ -83,6 +89,7 @@ func expectedVersion(h http.Header) (*event.Version, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	none, hasNone, err := one(h, "If-None-Match")
 	switch {
 	case err != nil:
@@ -96,11 +103,13 @@ func expectedVersion(h http.Header) (*event.Version, error) {
 	case !has:
 		return nil, nil
 	}
+
 	if len(match) > 2 && match[0] == '"' && match[len(match)-1] == '"' {
 		if v, ok := natural(match[1 : len(match)-1]); ok {
 			return new(event.Version(v)), nil
 		}
 	}
+
 	return nil, malformed("If-Match", `it must be a version in quotes, such as "7"`)
 }
 
@@ -112,8 +121,10 @@ func (a *API) positions(h http.Header) ([]event.Position, error) {
 	case err != nil:
 		return nil, malformed("Cqrs-After", "it must be a comma-separated list of positions such as order/3@1024")
 	case len(ps) > maxPositions:
-		return nil, malformed("Cqrs-After", fmt.Sprintf("it has %d positions; at most %d are allowed", len(ps), maxPositions))
+		return nil, malformed("Cqrs-After",
+			fmt.Sprintf("it has %d positions; at most %d are allowed", len(ps), maxPositions))
 	}
+
 	for _, p := range ps {
 		if !slices.ContainsFunc(a.cfg.Aggregates, func(t *aggregates.Type) bool { return t.Log() == p.Aggregate }) {
 			return nil, malformed("Cqrs-After", "there is no aggregate type "+clip(p.Aggregate))
@@ -121,10 +132,13 @@ func (a *API) positions(h http.Header) ([]event.Position, error) {
 		if a.cfg.Partitions == nil {
 			continue
 		}
+
 		if n := a.cfg.Partitions(p.Aggregate); p.Partition >= n {
-			return nil, malformed("Cqrs-After", fmt.Sprintf("%s has no partition %d; there are %d, numbered from 0", p.Aggregate, p.Partition, n))
+			return nil, malformed("Cqrs-After",
+				fmt.Sprintf("%s has no partition %d; there are %d, numbered from 0", p.Aggregate, p.Partition, n))
 		}
 	}
+
 	return ps, nil
 }
 
@@ -133,6 +147,7 @@ func natural(s string) (int64, bool) {
 	if s == "" || strings.Trim(s, "0123456789") != "" {
 		return 0, false
 	}
+
 	n, err := strconv.ParseInt(s, 10, 64)
 	return n, err == nil
 }
@@ -142,11 +157,13 @@ func list(values []string) []string {
 	var out []string
 	for _, v := range values {
 		for part := range strings.SplitSeq(v, ",") {
-			if part = strings.TrimSpace(part); part != "" {
+			part = strings.TrimSpace(part)
+			if part != "" {
 				out = append(out, part)
 			}
 		}
 	}
+
 	return out
 }
 
@@ -157,6 +174,7 @@ func notModified(h http.Header, etag string) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -173,5 +191,6 @@ func clip(s string) string {
 	if len(s) > most {
 		return strconv.Quote(strings.ToValidUTF8(s[:most], "") + "…")
 	}
+
 	return strconv.Quote(s)
 }

@@ -53,8 +53,21 @@ func (a *API) routeLists() {
 	for _, l := range a.cfg.Lists {
 		path := "/v1/" + l.Type.Plural
 		a.routes = append(a.routes,
-			route{method: http.MethodGet, path: path, query: l.params(), live: true, describe: l.describeList, handle: func(c *call) error { return a.listStates(c, l) }},
-			route{method: http.MethodGet, path: path + "/{id}", live: true, describe: l.describeOne, handle: func(c *call) error { return a.getOne(c, l) }})
+			route{
+				method:   http.MethodGet,
+				path:     path,
+				query:    l.params(),
+				live:     true,
+				describe: l.describeList,
+				handle:   func(c *call) error { return a.listStates(c, l) },
+			},
+			route{
+				method:   http.MethodGet,
+				path:     path + "/{id}",
+				live:     true,
+				describe: l.describeOne,
+				handle:   func(c *call) error { return a.getOne(c, l) },
+			})
 	}
 }
 
@@ -63,6 +76,7 @@ func (a *API) getOne(c *call, l Listed) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel, err := a.caughtUp(c, l.States.Model(false))
 	if err != nil {
 		return err
@@ -75,6 +89,7 @@ func (a *API) getOne(c *call, l Listed) error {
 	if err != nil {
 		return a.absent(ctx, c, l.Name(), l.Type.Name, err)
 	}
+
 	visible, err := a.refold(ctx, l, &s)
 	if err != nil {
 		return err
@@ -82,6 +97,7 @@ func (a *API) getOne(c *call, l Listed) error {
 	if !visible {
 		return event.ErrNotFound
 	}
+
 	c.stale(s.Parked)
 	c.unstored = l.Type.Tenanted
 	return c.writeTagged(versionTag(s.Version), l.item(s))
@@ -90,10 +106,19 @@ func (a *API) getOne(c *call, l Listed) error {
 // findStates returns the page of a list that the request's parameters select.
 func (a *API) findStates(c *call, l Listed, count bool) (readstore.Found, error) {
 	p := c.params
-	f := readstore.StateFilter{Where: l.conditions(p), Sort: p.text("sort"), Limit: p.limit(), Cursor: p.text("cursor"), Count: count}
-	for _, name := range p.manyOf("facets", l.facets()...) {
-		f.Facets = append(f.Facets, l.Fields[slices.IndexFunc(l.Fields, func(f listing.Field) bool { return f.Name == name })])
+	f := readstore.StateFilter{
+		Where:  l.conditions(p),
+		Sort:   p.text("sort"),
+		Limit:  p.limit(),
+		Cursor: p.text("cursor"),
+		Count:  count,
 	}
+	for _, name := range p.manyOf("facets", l.facets()...) {
+		f.Facets = append(f.Facets, l.Fields[slices.IndexFunc(l.Fields, func(f listing.Field) bool {
+			return f.Name == name
+		})])
+	}
+
 	var err error
 	if f.Words, err = fulltext.Parse(p.text("q")); err != nil {
 		return readstore.Found{}, unreadableWords(err)
@@ -101,15 +126,19 @@ func (a *API) findStates(c *call, l Listed, count bool) (readstore.Found, error)
 	if f.Sort == "" && len(f.Words) == 0 {
 		f.Sort = "-" + listing.CreatedAt
 	}
+
 	if err := p.err(); err != nil {
 		return readstore.Found{}, err
 	}
+
 	if f.Owner, err = a.owner(c, l.Type.Plural+".read"); err != nil {
 		return readstore.Found{}, err
 	}
+
 	if f.After, err = a.positions(c.r.Header); err != nil {
 		return readstore.Found{}, err
 	}
+
 	ctx, cancel, err := a.caughtUp(c, l.States.Model(len(f.Words) > 0))
 	if err != nil {
 		return readstore.Found{}, err
@@ -119,6 +148,7 @@ func (a *API) findStates(c *call, l Listed, count bool) (readstore.Found, error)
 	if err != nil {
 		return readstore.Found{}, err
 	}
+
 	found.Items, err = a.refoldAll(ctx, l, found.Items)
 	return found, err
 }
@@ -128,20 +158,27 @@ func (a *API) listStates(c *call, l Listed) error {
 	if err != nil {
 		return err
 	}
+
 	list := StateList{Items: make([]json.RawMessage, 0, len(rows.Items)), Cursor: rows.Cursor}
 	if c.params.values.Get("cursor") == "" {
-		list.Total, list.More, list.Facets = &rows.Total, rows.More, facetsOf(rows.Facets)
+		list.Total = &rows.Total
+		list.More = rows.More
+		list.Facets = facetsOf(rows.Facets)
 	}
+
 	for _, s := range rows.Items {
 		list.Items = append(list.Items, l.item(s))
 		if len(s.Highlights) > 0 {
 			if list.Highlights == nil {
 				list.Highlights = map[string]map[string][]string{}
 			}
+
 			list.Highlights[s.ID] = s.Highlights
 		}
+
 		c.stale(s.Parked)
 	}
+
 	return c.writeTagged("", list)
 }
 
@@ -156,6 +193,7 @@ func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
 	if len(found) == 0 {
 		return nil
 	}
+
 	out := map[string][]Facet{}
 	for name, counts := range found {
 		out[name] = make([]Facet, 0, len(counts))
@@ -163,6 +201,7 @@ func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
 			out[name] = append(out[name], Facet{Value: f.Value, Count: f.Count})
 		}
 	}
+
 	return out
 }
 
@@ -174,6 +213,7 @@ func (l Listed) facets() []string {
 			out = append(out, f.Name)
 		}
 	}
+
 	return out
 }
 
@@ -181,16 +221,22 @@ func (l Listed) facets() []string {
 // same names.
 func (l Listed) item(s readstore.State) json.RawMessage {
 	body := bytes.TrimPrefix(s.JSON, []byte("{"))
-	for _, t := range []struct{ name, value string }{{listing.UpdatedAt, stamp(s.Updated)}, {listing.CreatedAt, stamp(s.Created)}} {
+	for _, t := range []struct{ name, value string }{
+		{listing.UpdatedAt, stamp(s.Updated)},
+		{listing.CreatedAt, stamp(s.Created)},
+	} {
 		if l.Has(t.name) {
 			continue
 		}
+
 		comma := ","
 		if len(body) < 2 {
 			comma = ""
 		}
+
 		body = append([]byte(`"`+t.name+`":"`+t.value+`"`+comma), body...)
 	}
+
 	return withIdentity(event.StreamID(s.ID), s.Version, append([]byte("{"), body...))
 }
 
@@ -202,14 +248,17 @@ func (l Listed) conditions(p *params) []readstore.Condition {
 			if !p.has(param.Name) {
 				continue
 			}
+
 			c := readstore.Condition{Field: f, Compare: param.Compare}
 			if f.Kind == listing.Time && param.Compare == "<=" {
 				c.Compare = "<"
 			}
+
 			p.each(param.Name, func(one *params) { c.Values = append(c.Values, one.operand(f, param)) })
 			out = append(out, c)
 		}
 	}
+
 	return out
 }
 
@@ -219,6 +268,7 @@ func (p *params) operand(f listing.Field, param listing.Param) any {
 	if f.Kind != listing.Text && param.Compare == "=" && strings.Contains(p.values.Get(name), ",") {
 		p.fail(name, fmt.Sprintf("it has a comma; for several values, repeat the parameter: %[1]s=…&%[1]s=…", name))
 	}
+
 	switch f.Kind {
 	case listing.Enum:
 		return p.oneOf(name, enumWords(f)...)
@@ -235,8 +285,10 @@ func (p *params) operand(f listing.Field, param listing.Param) any {
 		if param.Compare == "<=" { // the day, or the microsecond, is included
 			return before
 		}
+
 		return from
 	}
+
 	return p.text(name)
 }
 
@@ -245,6 +297,7 @@ func enumWords(f listing.Field) []string {
 	for _, v := range enum(f.Schema.Enum()).Enum {
 		out = append(out, v.(string))
 	}
+
 	return out
 }
 
@@ -256,6 +309,7 @@ func (p *params) integer(name string) string {
 		p.fail(name, clip(s)+" is not a whole number")
 		return ""
 	}
+
 	n, _ := new(big.Int).SetString(s, 10)
 	return n.String() // without leading zeros, which JSON does not have
 }
@@ -271,5 +325,6 @@ func (p *params) float(name string) float64 {
 	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
 		p.fail(name, clip(s)+" is not a number")
 	}
+
 	return f
 }

@@ -19,15 +19,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// A live query is the ordinary query, with its policies and its tenant. It is run again when its read model has moved, and its response is
-// sent if it differs from the last one (docs/adr/0042). Nothing is queued: a client that is slow, or a server that is busy, skips results.
-// Package sse sees to the connection and the login.
+// A live query is the ordinary query, with its policies and its tenant. It is run again when its read model has moved,
+// and its response is sent if it differs from the last one (docs/adr/0042). Nothing is queued: a client that is slow,
+// or a server that is busy, skips results. Package sse sees to the connection and the login.
 
 const (
 	// livePause is the least time between two runs, searchPause if they make a search index refresh.
 	livePause   = 250 * time.Millisecond
 	searchPause = time.Second
-	// liveHeartbeat is the time after a write at which a comment is sent. With each write, the caller is authenticated again.
+	// liveHeartbeat is the time after a write at which a comment is sent. With each write, the caller is authenticated
+	// again.
 	liveHeartbeat = 5 * time.Second
 	// liveRefresh is the longest time between two runs. Rebuilds, policies and the clock change results, too.
 	liveRefresh = 30 * time.Second
@@ -39,7 +40,8 @@ type Live struct {
 	Streams *sse.Streams
 	// Watch is readstore.Waiter.Watch.
 	Watch func(readstore.Model) (at []event.Position, moved <-chan struct{})
-	// Runs is how many live queries are run again at the same time; at least 1. The other connections to PostgreSQL stay free.
+	// Runs is how many live queries are run again at the same time; at least 1. The other connections to PostgreSQL
+	// stay free.
 	Runs int
 }
 
@@ -58,11 +60,15 @@ type liveQuery struct {
 	wrote time.Time
 }
 
-// serveLive responds with a stream. If the first run fails, so does the request. unauthenticated is the request as it came.
+// serveLive responds with a stream. If the first run fails, so does the request. unauthenticated is the request as it
+// came.
 func (a *API) serveLive(c *call, rt *route, segments []string, unauthenticated *http.Request) (err error) {
 	if !rt.live || a.cfg.Live.Watch == nil {
-		return problem(codeNotAcceptable, "This cannot be a live query. Lists, their items, states, a stream's events and commands, and the program's own queries can.")
+		return problem(codeNotAcceptable,
+			"This cannot be a live query. Lists, their items, states, a stream's events and commands, and the "+
+				"program's own queries can.")
 	}
+
 	r := sse.Request{Request: c.r, Caller: principal.FromContext(c.r.Context()), TraceID: c.trace.TraceID}
 	if a.cfg.Authenticate != nil && !c.noCredentials {
 		r.Authenticate = func(ctx context.Context) (principal.Principal, error) {
@@ -74,9 +80,11 @@ func (a *API) serveLive(c *call, rt *route, segments []string, unauthenticated *
 			if err != nil {
 				return principal.Principal{}, err
 			}
+
 			return principal.FromContext(with), nil
 		}
 	}
+
 	refused := a.cfg.Live.Streams.Serve(c.w, r, func(ctx context.Context, w http.ResponseWriter) {
 		err = (&liveQuery{api: a, request: c, route: rt, segments: segments, w: w}).serve(ctx)
 	})
@@ -85,8 +93,10 @@ func (a *API) serveLive(c *call, rt *route, segments []string, unauthenticated *
 		if p.Code != codeInternal {
 			p = p.with("Retry-After", "5")
 		}
+
 		return &causedProblem{p, refused}
 	}
+
 	return err
 }
 
@@ -95,6 +105,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	maps.Copy(q.w.Header(), result.header)
 	q.w.Header().Del("ETag")
 	sse.Begin(q.w)
@@ -106,18 +117,24 @@ func (q *liveQuery) serve(ctx context.Context) error {
 			break
 		}
 	}
+
 	return nil
 }
 
 // again runs the query again. moved is closed when its result may be out of date; nil if it may be so already.
 func (q *liveQuery) again(ctx context.Context) (result *buffered, moved <-chan struct{}, err error) {
-	at, moved := q.api.cfg.Live.Watch(readstore.Model{Name: cmp.Or(q.model.Mirrors, q.model.Name), Aggregates: q.model.Aggregates})
+	at, moved := q.api.cfg.Live.Watch(readstore.Model{
+		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
+		Aggregates: q.model.Aggregates,
+	})
 	if q.model.Mirrors != "" { // a search index follows the rows, and shows nothing before it is refreshed
 		if result, err = q.run(ctx, event.FormatPositions(at)); !errors.Is(err, query.ErrBehind) {
 			return result, moved, err
 		}
+
 		moved = nil
 	}
+
 	result, err = q.run(ctx)
 	return result, moved, err
 }
@@ -130,20 +147,25 @@ func (q *liveQuery) run(ctx context.Context, after ...string) (*buffered, error)
 			q.endTurn = nil
 		}
 	}()
-	out, c := &buffered{header: http.Header{}}, *q.request
+	out := &buffered{header: http.Header{}}
+	c := *q.request
 	c.w, c.live, c.r = out, q, c.r.WithContext(ctx)
 	c.r.Header = http.Header{"Cqrs-After": after, "Prefer": c.r.Header["Prefer"]} // not If-None-Match
-	if err := q.api.bind(&c, q.route, q.segments); err != nil {                   // again, because a program's query may change its parameters
+	// again, because a program's query may change its parameters
+	if err := q.api.bind(&c, q.route, q.segments); err != nil {
 		return nil, err
 	}
+
 	return out, q.route.handle(&c)
 }
 
 // takeTurn is called when a run is about to read a model. Runs after the first wait for their turn, with heartbeats.
 func (q *liveQuery) takeTurn(ctx context.Context, m readstore.Model) (err error) {
-	if q.model = m; q.sent == nil {
+	q.model = m
+	if q.sent == nil {
 		return nil
 	}
+
 	taken := make(chan struct{})
 	go func() {
 		defer close(taken)
@@ -165,6 +187,7 @@ func (q *liveQuery) send(result []byte) error {
 	if q.sent != nil && *q.sent == sum {
 		return nil
 	}
+
 	q.sent, q.wrote = &sum, time.Now()
 	return sse.Send(q.w, "", result)
 }
@@ -187,11 +210,14 @@ func (q *liveQuery) await(ctx context.Context, moved <-chan struct{}) error {
 	if q.model.Mirrors != "" {
 		pause = searchPause
 	}
+
 	_ = backoff.Sleep(ctx, pause) // it ends with ctx
 	for refresh := time.After(liveRefresh); ; {
-		if q.heartbeat(); moved == nil || ctx.Err() != nil {
+		q.heartbeat()
+		if moved == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
+
 		select {
 		case <-moved:
 			return nil

@@ -37,7 +37,10 @@ func newCounter(t *testing.T, takes time.Duration) *counter {
 	m := &counter{takes: takes, moved: make(chan struct{})}
 	o := readstore.OperationOf(query.Spec[int]{Path: "/v1/counter", Model: "counter"})
 	m.api = newFixture(t, func(c *Config) {
-		c.Logger, c.Authenticate, c.Access, c.Progress["counter"] = slog.New(slog.DiscardHandler), byName, m, m
+		c.Logger = slog.New(slog.DiscardHandler)
+		c.Authenticate = byName
+		c.Access = m
+		c.Progress["counter"] = m
 		c.Live = Live{Runs: 2, Watch: m.watch}
 		c.Own = []Own{{Operation: o, Action: "counter.read", Reads: readstore.Model{Name: "counter"}, Handle: m.read}}
 	}).api
@@ -49,6 +52,7 @@ func (m *counter) Scope(principal.Principal, string) policy.Scope {
 	if m.forbidden.Load() {
 		return policy.None
 	}
+
 	return policy.All
 }
 
@@ -117,7 +121,8 @@ func (s *screen) text() string {
 }
 
 func (m *counter) open(t *testing.T, who string) *screen {
-	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/counter", nil), &screen{ResponseRecorder: httptest.NewRecorder()}
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/counter", nil)
+	w := &screen{ResponseRecorder: httptest.NewRecorder()}
 	r.Header = http.Header{"Accept": {"text/event-stream"}, "Authorization": {"Bearer " + who}, "If-None-Match": {"*"}}
 	go m.api.ServeHTTP(w, r)
 	return w
@@ -133,28 +138,38 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 		m := newCounter(t, 10*time.Millisecond)
 		w := m.open(t, "ada")
 		synctest.Wait()
-		if m.set(1, time.Second); messages(w) != "0;1;" || w.Header().Get("ETag") != "" {
+		m.set(1, time.Second)
+		if messages(w) != "0;1;" || w.Header().Get("ETag") != "" {
 			t.Fatalf("a change during the first run is lost: %v", w.Header())
 		}
+
 		if runs := m.set(1, liveRefresh-time.Second); runs != 1 || w.text() != strings.Repeat(":\n\n", 5) {
 			t.Errorf("the same result, and then nothing: %d runs, or more than heartbeats", runs)
 		}
+
 		runs := 0
 		for n := range 100 {
 			runs += m.set(100+n, 10*time.Millisecond)
 		}
-		if <-time.After(time.Second); runs > 5 || !strings.HasSuffix(messages(w), ";199;") {
+
+		<-time.After(time.Second)
+		if runs > 5 || !strings.HasSuffix(messages(w), ";199;") {
 			t.Errorf("100 changes in a second: %d runs", runs)
 		}
+
 		m.change(func() { m.value = 7 }) // as by a rebuild
-		if <-time.After(liveRefresh); messages(w) != "7;" {
+		<-time.After(liveRefresh)
+		if messages(w) != "7;" {
 			t.Error("a change without a move is lost")
 		}
+
 		m.forbidden.Store(true)
 		m.set(8, time.Second)
-		if got := messages(w); !strings.HasPrefix(got, "event: problem\n") || !strings.Contains(got, codeDenied) || m.api.cfg.Live.Streams.Len() != 0 {
+		if got := messages(w); !strings.HasPrefix(got, "event: problem\n") || !strings.Contains(got, codeDenied) ||
+			m.api.cfg.Live.Streams.Len() != 0 {
 			t.Errorf("once it is forbidden: %s", got)
 		}
+
 		if w := m.open(t, "ada"); !strings.Contains(messages(w), codeDenied) || w.Code != 403 {
 			t.Errorf("a new one: %d", w.Code)
 		}
@@ -168,6 +183,7 @@ func TestLiveQueriesTakeTurns(t *testing.T) {
 		for n := range 200 {
 			all = append(all, m.open(t, fmt.Sprint("user-", n/33)))
 		}
+
 		m.set(1, 5*time.Second)
 		m.change(func() { m.busiest = 0 })
 		runs := m.set(2, time.Second)
@@ -185,6 +201,7 @@ func TestLiveQueriesTakeTurns(t *testing.T) {
 				t.Errorf("it lacks the last change: %s", got)
 			}
 		}
+
 		if refused != 6 {
 			t.Errorf("%d were refused, want the 33rd of each user", refused)
 		}
@@ -198,13 +215,16 @@ func TestACallerCannotTakeAllTurns(t *testing.T) {
 		for range 32 {
 			m.open(t, "greedy")
 		}
+
 		w := m.open(t, "ada")
 		m.set(0, 30*time.Second)
 		m.set(1, 25*time.Second)
 		if got := messages(w); got != "0;1;" {
 			t.Errorf("the other caller has %s", got)
 		}
-		if m.set(2, 3*time.Minute); m.api.cfg.Live.Streams.Len() != 33 {
+
+		m.set(2, 3*time.Minute)
+		if m.api.cfg.Live.Streams.Len() != 33 {
 			t.Errorf("only %d are open", m.api.cfg.Live.Streams.Len())
 		}
 	})
@@ -212,7 +232,12 @@ func TestACallerCannotTakeAllTurns(t *testing.T) {
 
 func TestWhatCannotBeLive(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Live.Watch = new(counter).watch })
-	for path, status := range map[string]int{"/v1/principal": 406, "/v1/orders/o-1/preview": 406, "/v1/orders/none": 404, "/v1/orders?colour=red": 400} {
+	for path, status := range map[string]int{
+		"/v1/principal":          406,
+		"/v1/orders/o-1/preview": 406,
+		"/v1/orders/none":        404,
+		"/v1/orders?colour=red":  400,
+	} {
 		f.do(http.MethodGet, path, "", "Accept", "text/event-stream").want(status).problem()
 	}
 }
@@ -225,6 +250,7 @@ func TestACallerGetsAQuarterOfTheConnections(t *testing.T) {
 		for range 32 {
 			m.open(t, "greedy")
 		}
+
 		m.open(t, "ada")
 		synctest.Wait()
 		m.change(func() {

@@ -15,9 +15,9 @@ const (
 	memoryWait = 10 * time.Second
 )
 
-// reserveMemory limits the memory that large bodies take together, however many callers send them, and however slowly. It
-// waits until there is enough, which is released when the request has been answered. A size of -1 is unknown, and counts
-// as most.
+// reserveMemory limits the memory that large bodies take together, however many callers send them, and however slowly.
+// It waits until there is enough, which is released when the request has been answered. A size of -1 is unknown, and
+// counts as most.
 func (a *API) reserveMemory(c *call, size, most int64) error {
 	if size < 0 {
 		size = most
@@ -25,11 +25,17 @@ func (a *API) reserveMemory(c *call, size, most int64) error {
 	if size <= smallBody {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(c.r.Context(), memoryWait)
 	defer cancel()
 	if err := a.bodyMemory.Acquire(ctx, size); err != nil {
-		return &causedProblem{problem(codeUnavailable, "Too many large requests are in progress; nothing was done.").with("Retry-After", "1"), fmt.Errorf("memory for %d bytes: %w", size, err)}
+		return &causedProblem{
+			problem(codeUnavailable, "Too many large requests are in progress; nothing was done.").with("Retry-After",
+				"1"),
+			fmt.Errorf("memory for %d bytes: %w", size, err),
+		}
 	}
+
 	c.releaseMemory = func() { a.bodyMemory.Release(size) }
 	return nil
 }

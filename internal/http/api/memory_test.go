@@ -31,6 +31,7 @@ func TestLargeBodiesWaitForRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, length := range []int64{large, -1} {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		r := httptest.NewRequest(http.MethodPost, "/v1/commands", strings.NewReader("")).WithContext(ctx)
@@ -38,12 +39,16 @@ func TestLargeBodiesWaitForRoom(t *testing.T) {
 		if p := f.send(r).want(503).problem(); p.Code != "unavailable" {
 			t.Errorf("%+v", p)
 		}
+
 		cancel()
 	}
+
 	f.do(http.MethodPost, "/v1/orders/o1/place", placeBody).want(200)
 	for _, in := range bodies {
 		_ = in.CloseWithError(errors.New("gone"))
 	}
+
 	sending.Wait()
-	f.do(http.MethodPost, "/v1/commands", strings.Repeat("\n", large-1), "Content-Type", "application/x-ndjson").want(200)
+	f.do(http.MethodPost, "/v1/commands", strings.Repeat("\n", large-1), "Content-Type", "application/x-ndjson").
+		want(200)
 }

@@ -32,7 +32,8 @@ const about = `Commands change aggregates; queries read the results.
 
 The answer to a command has the aggregate's state, whether the command was accepted or rejected. If it was accepted, the answer also has a position. Send it with a query, as ` + "`Cqrs-After`" + `, and the result includes what the command did. If the read model does not get that far in time, the query fails.
 
-With ` + "`Accept: text/event-stream`" + `, a list, a state or a query of the program is a live query: its result comes as a server-sent event, and again whenever it has changed. An event of the type ` + "`problem`" + ` says why it ends.
+With ` + "`Accept: text/event-stream`" +
+	`, a list, a state or a query of the program is a live query: its result comes as a server-sent event, and again whenever it has changed. An event of the type ` + "`problem`" + ` says why it ends.
 
 Times are UTC in RFC 3339, dates YYYY-MM-DD. Names are camelCase. Unknown fields and parameters are errors. Every error is an RFC 9457 problem with a stable ` + "`code`" + `. A ` + "`traceparent`" + ` in the request is continued. An ` + "`X-Request-Id`" + ` becomes the correlation ID of the command, of its events and of everything that follows from them; ` + "`GET /v1/events?correlation=`" + ` lists these events.`
 
@@ -41,13 +42,23 @@ func (a *API) document() error {
 	if err != nil {
 		return fmt.Errorf("comments of the schemas: %w", err)
 	}
+
 	d := &document{api: a, comments: texts, registry: huma.NewMapRegistry(schemaPrefix, schemaNamer())}
-	d.openapi = &huma.OpenAPI{OpenAPI: "3.1.0", Info: &huma.Info{Title: "cqrsflow", Version: "v1", Description: about},
-		Components: &huma.Components{Schemas: d.registry}}
-	if !a.cfg.ForeignLogin { // nothing is known about that of another program
-		d.openapi.Components.SecuritySchemes = map[string]*huma.SecurityScheme{bearer: {Type: "http", Scheme: "bearer",
-			Description: "An access token from POST /v1/auth/login or from a provider of OpenID Connect, or the operator's token."}}
+	d.openapi = &huma.OpenAPI{
+		OpenAPI: "3.1.0", Info: &huma.Info{Title: "cqrsflow", Version: "v1", Description: about},
+		Components: &huma.Components{Schemas: d.registry},
 	}
+	if !a.cfg.ForeignLogin { // nothing is known about that of another program
+		d.openapi.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
+			bearer: {
+				Type:   "http",
+				Scheme: "bearer",
+				Description: "An access token from POST /v1/auth/login or from a provider of OpenID Connect, or the " +
+					"operator's token.",
+			},
+		}
+	}
+
 	d.narrow()
 	d.kinds = slices.Clone(problemKinds)
 	for _, p := range a.cfg.Problems {
@@ -55,28 +66,34 @@ func (a *API) document() error {
 			d.kinds = append(d.kinds, kind{p.Code, p.Status, p.Title, p.Text})
 		}
 	}
+
 	for i := range a.routes {
 		if rt := &a.routes[i]; rt.describe != nil {
 			rt.describe(d, rt)
 		}
 	}
+
 	for i := range a.cfg.Described {
 		if err := d.others(&a.cfg.Described[i]); err != nil {
 			return err
 		}
 	}
+
 	for _, s := range d.registry.Map() {
 		s.AdditionalProperties = dropFalse(s.AdditionalProperties)
 		for _, p := range s.Properties {
 			neverNull(p)
 		}
 	}
+
 	if a.openapi, err = json.MarshalIndent(d.openapi, "", "  "); err != nil {
 		return fmt.Errorf("OpenAPI document: %w", err)
 	}
+
 	if a.asyncapi, err = asyncAPI(a.cfg.Topics, a.cfg.Comments); err != nil {
 		return err
 	}
+
 	a.docs, err = d.page()
 	return err
 }
@@ -86,6 +103,7 @@ func dropFalse(additional any) any {
 	if forbidden, ok := additional.(bool); ok && !forbidden {
 		return nil
 	}
+
 	return additional
 }
 
@@ -94,6 +112,7 @@ func neverNull(s *huma.Schema) {
 	if s.Type == huma.TypeArray {
 		s.Nullable = false
 	}
+
 	if of, ok := s.AdditionalProperties.(*huma.Schema); ok {
 		neverNull(of)
 	}
@@ -109,7 +128,11 @@ func (p param) schemaOf() *huma.Schema { return &p.schema }
 
 // repeated returns the parameter as one that may be given several times.
 func (p param) repeated() param {
-	return param{p.name, p.text, huma.Schema{Type: huma.TypeArray, Items: p.schemaOf(), MinItems: new(1), MaxItems: new(MaxValues)}}
+	return param{
+		p.name,
+		p.text,
+		huma.Schema{Type: huma.TypeArray, Items: p.schemaOf(), MinItems: new(1), MaxItems: new(MaxValues)},
+	}
 }
 
 func text(name, about string) param {
@@ -125,6 +148,7 @@ func choice(name, about string, values ...string) param {
 	for _, v := range values {
 		s.Enum = append(s.Enum, v)
 	}
+
 	return param{name, about, s}
 }
 
@@ -136,9 +160,11 @@ func number(name, about string, least, most, preset int) param {
 		high := float64(most)
 		s.Maximum = &high
 	}
+
 	if preset > 0 {
 		s.Default = preset
 	}
+
 	return param{name, about, s}
 }
 
@@ -147,13 +173,35 @@ var (
 	cursorParam = text("cursor", "The cursor of the previous page. All other parameters must be the same.")
 	orderParam  = choice("order", "Which events come first; oldest by default.", "oldest", "newest")
 
-	relatedParams = []param{text("correlation", "The correlation ID, which is the ID of the first command if its request had none, or the ID of any command. Required."), limitParam, cursorParam, orderParam}
-	eventParams   = []param{number("after", "Only events after this sequence.", 0, 0, 0), limitParam, text("cursor", "The cursor of the previous page. Unless the order is newest, it cannot be combined with after."),
-		orderParam}
-	outcomeParams = []param{choice("outcome", "Only commands with this outcome; refused stands for all but accepted.", append(kindNames(), refused)...), limitParam, cursorParam}
-	stateParams   = []param{number("version", "The state after this many events.", 1, 0, 0),
-		formatted("recordedAt", "The state as it was known at this time: from the events that had been recorded by then.", "date-time"),
-		formatted("effectiveAt", "The state as it was at this time, according to what is known now: from the events that had happened by then, in the order of the stream.", "date-time")}
+	relatedParams = []param{
+		text("correlation",
+			"The correlation ID, which is the ID of the first command if its request had none, or the ID of any "+
+				"command. Required."),
+		limitParam,
+		cursorParam,
+		orderParam,
+	}
+	eventParams = []param{
+		number("after", "Only events after this sequence.", 0, 0, 0),
+		limitParam,
+		text("cursor", "The cursor of the previous page. Unless the order is newest, it cannot be combined "+
+			"with after."),
+		orderParam,
+	}
+	outcomeParams = []param{
+		choice("outcome", "Only commands with this outcome; refused stands for all but accepted.",
+			append(kindNames(), refused)...),
+		limitParam,
+		cursorParam,
+	}
+	stateParams = []param{
+		number("version", "The state after this many events.", 1, 0, 0),
+		formatted("recordedAt",
+			"The state as it was known at this time: from the events that had been recorded by then.", "date-time"),
+		formatted("effectiveAt",
+			"The state as it was at this time, according to what is known now: from the events that had happened by "+
+				"then, in the order of the stream.", "date-time"),
+	}
 )
 
 func header(name, about string) *huma.Param {
@@ -161,7 +209,13 @@ func header(name, about string) *huma.Param {
 }
 
 func pathParam(name, about string) *huma.Param {
-	return &huma.Param{Name: name, In: "path", Required: true, Description: about, Schema: &huma.Schema{Type: huma.TypeString}}
+	return &huma.Param{
+		Name:        name,
+		In:          "path",
+		Required:    true,
+		Description: about,
+		Schema:      &huma.Schema{Type: huma.TypeString},
+	}
 }
 
 var (
@@ -169,15 +223,41 @@ var (
 	preferTxt  = "`wait=N`: wait for at most N seconds. The default is 10, the maximum 60."
 	minimalTxt = " `return=minimal`: omit `state`, so that neither Kafka nor the network has to carry it."
 
-	queryHeaders = []*huma.Param{header("Cqrs-After", "Positions, separated by commas. The query waits until the read model has reached them, and fails with 503 `projection_behind` if it does not in time."),
-		header("Prefer", preferTxt), header("If-None-Match", "Entity tags. If one of them is still current, the answer is 304, without a body.")}
-	waitForHeader  = header("Cqrs-Wait-For", "Read models that must apply the command before it is answered: `sql`, `search`, `history`, separated by commas. `behind` names those that did not in time.")
-	awaitHeader    = header("Cqrs-Await", "Types of events, separated by commas. If the command is accepted, the answer comes when the first of them has followed from it, in any stream, and has it in `awaited`. If none has followed in time, the answer is 202; send the command again with the same Idempotency-Key to wait on. If a command that followed was refused, the answer is that problem, with `accepted`.")
-	commandHeaders = []*huma.Param{header("Idempotency-Key", "The command's ID, 1 to 64 printable ASCII characters. An accepted command that is repeated with the same ID within a day is not carried out again; the answer has its events and the current state. If absent, an ID is generated and returned."),
-		header("If-Match", "The version that the aggregate must have, in quotes."), header("If-None-Match", "`*`: the aggregate must not exist."),
-		header("Prefer", preferTxt+" `respond-async`: answer 202 without waiting for the outcome; with `wait`, only if there is no outcome by then."+minimalTxt), waitForHeader, awaitHeader, unitParam}
-	tenantParam = header(TenantHeader, "The tenant that a service acts for. That of anybody else comes from their login.")
-	unitParam   = header(unitHeader, "The customer that the command is for, if its body does not name one. Experiments whose unit is the customer need it.")
+	queryHeaders = []*huma.Param{
+		header("Cqrs-After",
+			"Positions, separated by commas. The query waits until the read model has reached them, and fails with "+
+				"503 `projection_behind` if it does not in time."),
+		header("Prefer", preferTxt),
+		header("If-None-Match", "Entity tags. If one of them is still current, the answer is 304, without a body."),
+	}
+	waitForHeader = header("Cqrs-Wait-For",
+		"Read models that must apply the command before it is answered: `sql`, `search`, `history`, separated by "+
+			"commas. `behind` names those that did not in time.")
+	awaitHeader = header("Cqrs-Await",
+		"Types of events, separated by commas. If the command is accepted, the answer comes when the first of them "+
+			"has followed from it, in any stream, and has it in `awaited`. If none has followed in time, the answer "+
+			"is 202; send the command again with the same Idempotency-Key to wait on. If a command that followed "+
+			"was refused, the answer is that problem, with `accepted`.")
+	commandHeaders = []*huma.Param{
+		header("Idempotency-Key",
+			"The command's ID, 1 to 64 printable ASCII characters. An accepted command that is repeated with the "+
+				"same ID within a day is not carried out again; the answer has its events and the current state. If "+
+				"absent, an ID is generated and returned."),
+		header("If-Match", "The version that the aggregate must have, in quotes."),
+		header("If-None-Match", "`*`: the aggregate must not exist."),
+		header("Prefer",
+			preferTxt+
+				" `respond-async`: answer 202 without waiting for the outcome; with `wait`, only if there is no "+
+				"outcome by then."+minimalTxt),
+		waitForHeader,
+		awaitHeader,
+		unitParam,
+	}
+	tenantParam = header(TenantHeader,
+		"The tenant that a service acts for. That of anybody else comes from their login.")
+	unitParam = header(unitHeader,
+		"The customer that the command is for, if its body does not name one. Experiments whose unit is the "+
+			"customer need it.")
 )
 
 // operation adds an operation. problems are the codes that it can answer with, in addition to those that every
@@ -187,12 +267,15 @@ func (d *document) operation(op *huma.Operation, problems ...string) {
 	if op.Security == nil { // an empty list means that no token is needed
 		always = append(always, codeUnauthenticated, codeDenied)
 		if len(d.api.tenanted) > 0 {
-			always, op.Parameters = append(always, codeNoTenant), append(slices.Clip(op.Parameters), tenantParam)
+			always = append(always, codeNoTenant)
+			op.Parameters = append(slices.Clip(op.Parameters), tenantParam)
 		}
+
 		if !d.api.cfg.ForeignLogin {
 			op.Security = []map[string][]string{{bearer: {}}}
 		}
 	}
+
 	byStatus := map[int][]string{}
 	problems = slices.Concat(problems, gatewayCodes)
 	for _, k := range d.kinds {
@@ -200,10 +283,14 @@ func (d *document) operation(op *huma.Operation, problems ...string) {
 			byStatus[k.Status] = append(byStatus[k.Status], "`"+k.Code+"`: "+k.Text)
 		}
 	}
+
 	for status, lines := range byStatus {
-		op.Responses[strconv.Itoa(status)] = &huma.Response{Description: strings.Join(lines, "\n\n"),
-			Content: map[string]*huma.MediaType{"application/problem+json": {Schema: dtoOf[Problem](d)}}}
+		op.Responses[strconv.Itoa(status)] = &huma.Response{
+			Description: strings.Join(lines, "\n\n"),
+			Content:     map[string]*huma.MediaType{"application/problem+json": {Schema: dtoOf[Problem](d)}},
+		}
 	}
+
 	d.examples(op)
 	d.openapi.AddOperation(op)
 	d.operations = append(d.operations, op)
@@ -217,6 +304,7 @@ func exampleOf(ct aggregates.Command) any {
 	if ct.Example == "" {
 		return nil
 	}
+
 	return json.RawMessage(ct.Example)
 }
 
@@ -226,11 +314,13 @@ func (d *document) examples(op *huma.Operation) {
 	if op.RequestBody != nil {
 		contents = append(contents, op.RequestBody.Content)
 	}
+
 	for status, r := range op.Responses {
 		if strings.HasPrefix(status, "2") {
 			contents = append(contents, r.Content)
 		}
 	}
+
 	for _, content := range contents {
 		for media, m := range content {
 			if media != sse.ContentType && m.Schema != nil && m.Example == nil && len(m.Examples) == 0 {
@@ -242,9 +332,11 @@ func (d *document) examples(op *huma.Operation) {
 
 func responseHeaders(names ...string) map[string]*huma.Param {
 	all := map[string]string{
-		"ETag":                "The aggregate's version, or a hash of the answer.",
-		"Cqrs-Position":       "After a command, what to send as Cqrs-After. After a query, how far the read model is, with one position per partition.",
-		"Cqrs-Stale":          "`parked`: the projection has parked the stream's latest events, so the answer does not include them.",
+		"ETag": "The aggregate's version, or a hash of the answer.",
+		"Cqrs-Position": "After a command, what to send as Cqrs-After. After a query, how far the read model " +
+			"is, with one position per partition.",
+		"Cqrs-Stale": "`parked`: the projection has parked the stream's latest events, so the answer does " +
+			"not include them.",
 		"Location":            "The path of the command's outcome.",
 		"Idempotent-Replayed": "`true`: the command had already been accepted, and was not carried out again.",
 	}
@@ -252,6 +344,7 @@ func responseHeaders(names ...string) map[string]*huma.Param {
 	for _, n := range names {
 		out[n] = &huma.Param{Description: all[n], Schema: &huma.Schema{Type: huma.TypeString}}
 	}
+
 	return out
 }
 
@@ -260,48 +353,88 @@ func jsonBody(s *huma.Schema) map[string]*huma.MediaType {
 }
 
 // queryOp adds a query. vars are the variables of its path.
-func (d *document) queryOp(rt *route, path, id, tag, summary, about string, body *huma.Schema, vars []*huma.Param, problems ...string) {
-	op := &huma.Operation{Method: rt.method, Path: path, OperationID: id, Tags: []string{tag}, Summary: summary, Description: about, Parameters: slices.Clone(vars)}
-	for _, p := range rt.query {
-		op.Parameters = append(op.Parameters, &huma.Param{Name: p.name, In: "query", Description: p.text, Schema: p.schemaOf()})
+func (d *document) queryOp(
+	rt *route,
+	path, id, tag, summary, about string,
+	body *huma.Schema,
+	vars []*huma.Param,
+	problems ...string,
+) {
+	op := &huma.Operation{
+		Method:      rt.method,
+		Path:        path,
+		OperationID: id,
+		Tags:        []string{tag},
+		Summary:     summary,
+		Description: about,
+		Parameters:  slices.Clone(vars),
 	}
+	for _, p := range rt.query {
+		op.Parameters = append(op.Parameters, &huma.Param{
+			Name:        p.name,
+			In:          "query",
+			Description: p.text,
+			Schema:      p.schemaOf(),
+		})
+	}
+
 	op.Parameters = append(op.Parameters, queryHeaders...)
 	op.Responses = map[string]*huma.Response{
-		"200": {Description: "OK", Content: jsonBody(body), Headers: responseHeaders("ETag", "Cqrs-Position", "Cqrs-Stale")},
+		"200": {
+			Description: "OK",
+			Content:     jsonBody(body),
+			Headers:     responseHeaders("ETag", "Cqrs-Position", "Cqrs-Stale"),
+		},
 		"304": {Description: "An entity tag in If-None-Match is still current."},
 	}
 	if rt.live { // the same schema, so that generated clients have one type for both
 		op.Responses["200"].Content[sse.ContentType] = &huma.MediaType{Schema: body}
-		op.Responses["200"].Description = "OK. With `Accept: text/event-stream`, this is a live query: the response is the data of each server-sent event."
+		op.Responses["200"].Description = "OK. With `Accept: text/event-stream`, this is a live query: the response " +
+			"is the data of each server-sent event."
 	}
+
 	d.operation(op, append(problems, codeBehind)...)
 }
 
 func describePrincipal(d *document, rt *route) {
-	op := &huma.Operation{Method: rt.method, Path: rt.path, OperationID: "getPrincipal", Tags: []string{"principal"}, Summary: "Get the caller",
-		Description: "Who the caller is, and the roles that count. It does not matter who has authenticated them."}
+	op := &huma.Operation{
+		Method:      rt.method,
+		Path:        rt.path,
+		OperationID: "getPrincipal",
+		Tags:        []string{"principal"},
+		Summary:     "Get the caller",
+		Description: "Who the caller is, and the roles that count. It does not matter who has authenticated them.",
+	}
 	op.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: jsonBody(dtoOf[Principal](d))}}
 	d.operation(op)
 }
 
 func describeEvents(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
-		list := d.extend(t.Name+".Events", dtoOf[EventList](d), "items", &huma.Schema{Type: huma.TypeArray, Items: d.union(t.Name+".Event", dtoOf[Event](d), d.events(t))})
-		d.queryOp(rt, pathOf(rt, t), "listEventsOf_"+t.Name, t.Plural, "List the stream's events", "Oldest first.", list, []*huma.Param{idParam}, codeNotFound)
+		list := d.extend(t.Name+".Events", dtoOf[EventList](d), "items", &huma.Schema{
+			Type:  huma.TypeArray,
+			Items: d.union(t.Name+".Event", dtoOf[Event](d), d.events(t)),
+		})
+		d.queryOp(rt, pathOf(rt, t), "listEventsOf_"+t.Name, t.Plural, "List the stream's events", "Oldest first.",
+			list, []*huma.Param{idParam}, codeNotFound)
 	}
 }
 
 func describeState(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
 		state := d.extend(t.Name+".StateAt", dtoOf[StateAt](d), "state", d.state(t))
-		d.queryOp(rt, pathOf(rt, t), "stateOf_"+t.Name, t.Plural, "Get the state, now or in the past", "At most one of `version`, `recordedAt` and `effectiveAt` can be given.", state, []*huma.Param{idParam},
+		d.queryOp(rt, pathOf(rt, t), "stateOf_"+t.Name, t.Plural, "Get the state, now or in the past",
+			"At most one of `version`, `recordedAt` and `effectiveAt` can be given.", state, []*huma.Param{idParam},
 			codeNotFound, codeNotYet, codeUndecodable, codeIncomplete)
 	}
 }
 
 func describeOutcomes(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
-		d.queryOp(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream", "The commands with their outcomes, latest first. Those of others that appended no events need the permission for the history of all streams. Get a single outcome to see the state that refused the command.",
+		d.queryOp(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream",
+			"The commands with their outcomes, latest first. Those of others that appended no events need the "+
+				"permission for the history of all streams. Get a single outcome to see the state that refused the "+
+				"command.",
 			dtoOf[CommandList](d), []*huma.Param{idParam})
 	}
 }
@@ -309,8 +442,10 @@ func describeOutcomes(d *document, rt *route) {
 func describeOutcome(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
 		either := &huma.Schema{AnyOf: []*huma.Schema{d.accepted(t), dtoOf[Problem](d)}}
-		d.queryOp(rt, pathOf(rt, t), "outcomeOf_"+t.Name, t.Plural, "Get the outcome of a command", "The body is that of the command's own answer. The status is 200, whatever the outcome was.", either,
-			[]*huma.Param{idParam, pathParam("commandId", "The command's ID.")}, codeCommandNotFound, codeUndecodable, codeIncomplete)
+		d.queryOp(rt, pathOf(rt, t), "outcomeOf_"+t.Name, t.Plural, "Get the outcome of a command",
+			"The body is that of the command's own answer. The status is 200, whatever the outcome was.", either,
+			[]*huma.Param{idParam, pathParam("commandId", "The command's ID.")}, codeCommandNotFound, codeUndecodable,
+			codeIncomplete)
 	}
 }
 
@@ -325,32 +460,56 @@ func describeCommands(d *document, rt *route) {
 }
 
 func (d *document) command(t *aggregates.Type, ct aggregates.Command) {
-	body, about := d.message(t.Messages[ct.Type].Descriptor(), sent), d.comments[ct.Type]
-	op := &huma.Operation{Method: http.MethodPost, Path: "/v1/" + t.Plural + "/{id}/" + ct.Name, OperationID: strings.ReplaceAll(ct.Name, "-", "_") + "_" + t.Name,
-		Tags: []string{t.Plural}, Summary: summaryOf(ct, about), Description: about, Parameters: append([]*huma.Param{idParam}, commandHeaders...),
-		RequestBody: &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(ct)}}},
+	body := d.message(t.Messages[ct.Type].Descriptor(), sent)
+	about := d.comments[ct.Type]
+	op := &huma.Operation{
+		Method:      http.MethodPost,
+		Path:        "/v1/" + t.Plural + "/{id}/" + ct.Name,
+		OperationID: strings.ReplaceAll(ct.Name, "-", "_") + "_" + t.Name,
+		Tags:        []string{t.Plural},
+		Summary:     summaryOf(ct, about),
+		Description: about,
+		Parameters:  append([]*huma.Param{idParam}, commandHeaders...),
+		RequestBody: &huma.RequestBody{
+			Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(ct)}},
+		},
 		Responses: map[string]*huma.Response{
-			"200": {Description: "The command was accepted: its events have been appended, or there was nothing to do.", Content: jsonBody(d.accepted(t)),
-				Headers: responseHeaders("ETag", "Cqrs-Position", "Idempotent-Replayed")},
-			"202": {Description: "The command was published, and Location has the path of its outcome. Or it was accepted, but the events in Cqrs-Await have not followed yet.",
-				Content: jsonBody(&huma.Schema{AnyOf: []*huma.Schema{dtoOf[Pending](d), d.accepted(t)}}), Headers: responseHeaders("Location")},
-		}}
-	problems := []string{codeRejected, codeConflict, codeTooLarge, codeMediaType, codeInvalid, codeReused, codeUnknownOutcome}
+			"200": {
+				Description: "The command was accepted: its events have been appended, or there was nothing to do.",
+				Content:     jsonBody(d.accepted(t)),
+				Headers:     responseHeaders("ETag", "Cqrs-Position", "Idempotent-Replayed"),
+			},
+			"202": {
+				Description: "The command was published, and Location has the path of its outcome. Or it was " +
+					"accepted, but the events in Cqrs-Await have not followed yet.",
+				Content: jsonBody(&huma.Schema{AnyOf: []*huma.Schema{dtoOf[Pending](d), d.accepted(t)}}),
+				Headers: responseHeaders("Location"),
+			},
+		},
+	}
+	problems := []string{
+		codeRejected, codeConflict, codeTooLarge, codeMediaType, codeInvalid, codeReused,
+		codeUnknownOutcome,
+	}
 	if ct.Transaction {
-		op.Description = strings.TrimSpace(about + "\n\nThis is a transaction: it changes several streams, or none. `events` names their streams, and `streams` has their states.")
+		op.Description = strings.TrimSpace(about +
+			"\n\nThis is a transaction: it changes several streams, or none. `events` names their streams, and " +
+			"`streams` has their states.")
 		problems = append(problems, codeOutsideBoundary)
 	}
+
 	d.operation(op, problems...)
 }
 
-// summaryOf returns the first sentence of a command's comment, without the message's name at its beginning: "PayOrder marks the
-// order as paid. …" becomes "Marks the order as paid". Without a comment, it is the command's name.
+// summaryOf returns the first sentence of a command's comment, without the message's name at its beginning: "PayOrder
+// marks the order as paid. …" becomes "Marks the order as paid". Without a comment, it is the command's name.
 func summaryOf(c aggregates.Command, comment string) string {
 	sentence, _, _ := strings.Cut(comment+" ", ". ")
 	sentence = strings.TrimSpace(sentence)
 	if first, rest, _ := strings.Cut(sentence, " "); strings.HasSuffix(c.Type, "."+strings.TrimSuffix(first, ":")) {
 		sentence = rest
 	}
+
 	sentence = cmp.Or(sentence, strings.ReplaceAll(c.Name, "-", " "))
 	first, size := utf8.DecodeRuneInString(sentence)
 	return string(unicode.ToUpper(first)) + sentence[size:]
@@ -359,14 +518,36 @@ func summaryOf(c aggregates.Command, comment string) string {
 func describeBatch(d *document, rt *route) {
 	line := dtoOf[BatchLine](d)
 	zero := 0.0
-	d.registry.Map()["BatchLine"].Properties["expectedVersion"] = &huma.Schema{Type: huma.TypeInteger, Format: "int64", Minimum: &zero,
-		Description: "The version that the aggregate must have; 0 if it must not exist."}
-	d.operation(&huma.Operation{Method: rt.method, Path: rt.path, OperationID: "publishCommands", Tags: []string{"batches"}, Summary: "Publish up to 1,000 commands",
-		Description: "One command per line. The answer has one line per command, in the same order: the body that a single command gets, with `status`. Commands to the same aggregate are decided in the order of their lines.",
-		Parameters:  []*huma.Param{header("Prefer", preferTxt+minimalTxt), waitForHeader},
-		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/x-ndjson": {Schema: line}}},
-		Responses: map[string]*huma.Response{"200": {Description: "One line per command.", Content: map[string]*huma.MediaType{
-			"application/x-ndjson": {Schema: &huma.Schema{AnyOf: []*huma.Schema{dtoOf[Accepted](d), dtoOf[Problem](d)}}}}}},
+	d.registry.Map()["BatchLine"].Properties["expectedVersion"] = &huma.Schema{
+		Type:        huma.TypeInteger,
+		Format:      "int64",
+		Minimum:     &zero,
+		Description: "The version that the aggregate must have; 0 if it must not exist.",
+	}
+	d.operation(&huma.Operation{
+		Method:      rt.method,
+		Path:        rt.path,
+		OperationID: "publishCommands",
+		Tags:        []string{"batches"},
+		Summary:     "Publish up to 1,000 commands",
+		Description: "One command per line. The answer has one line per command, in the same order: the body that a " +
+			"single command gets, with `status`. Commands to the same aggregate are decided in the order of " +
+			"their lines.",
+		Parameters: []*huma.Param{header("Prefer", preferTxt+minimalTxt), waitForHeader},
+		RequestBody: &huma.RequestBody{
+			Required: true,
+			Content:  map[string]*huma.MediaType{"application/x-ndjson": {Schema: line}},
+		},
+		Responses: map[string]*huma.Response{
+			"200": {
+				Description: "One line per command.",
+				Content: map[string]*huma.MediaType{
+					"application/x-ndjson": {
+						Schema: &huma.Schema{AnyOf: []*huma.Schema{dtoOf[Accepted](d), dtoOf[Problem](d)}},
+					},
+				},
+			},
+		},
 	}, codeTooLarge, codeMediaType)
 }
 
@@ -377,8 +558,14 @@ func pathOf(rt *route, t *aggregates.Type) string {
 
 // state returns the schema of an aggregate's state.
 func (d *document) state(t *aggregates.Type) *huma.Schema {
-	return &huma.Schema{AllOf: []*huma.Schema{d.message(t.Viewed().ProtoReflect().Descriptor(), received), {Type: huma.TypeObject, Required: []string{"id", "version"}, Properties: map[string]*huma.Schema{
-		"id": {Type: huma.TypeString}, "version": {Type: huma.TypeInteger, Format: "int64"}}}}}
+	return &huma.Schema{
+		AllOf: []*huma.Schema{
+			d.message(t.Viewed().ProtoReflect().Descriptor(), received),
+			{Type: huma.TypeObject, Required: []string{"id", "version"}, Properties: map[string]*huma.Schema{
+				"id": {Type: huma.TypeString}, "version": {Type: huma.TypeInteger, Format: "int64"},
+			}},
+		},
+	}
 }
 
 func (d *document) accepted(t *aggregates.Type) *huma.Schema {
@@ -393,6 +580,7 @@ func (d *document) extend(name string, base *huma.Schema, property string, s *hu
 	if old := from.Properties[property]; old != nil && s.Ref == "" {
 		s.Description = old.Description
 	}
+
 	narrowed.Properties[property] = s
 	d.registry.Map()[name] = &narrowed
 	return &huma.Schema{Ref: schemaPrefix + name}

@@ -47,12 +47,18 @@ func (d *document) message(m protoreflect.MessageDescriptor, w wire) *huma.Schem
 	if s := wellKnown(m); s != nil {
 		return s
 	}
+
 	name := string(m.FullName())
 	if w == received {
 		name += ".out"
 	}
+
 	if _, ok := d.registry.Map()[name]; !ok {
-		s := &huma.Schema{Type: huma.TypeObject, Description: d.comments[string(m.FullName())], Properties: map[string]*huma.Schema{}}
+		s := &huma.Schema{
+			Type:        huma.TypeObject,
+			Description: d.comments[string(m.FullName())],
+			Properties:  map[string]*huma.Schema{},
+		}
 		d.registry.Map()[name] = s // before its fields, because messages can contain themselves
 		fields := m.Fields()
 		for i := range fields.Len() {
@@ -63,6 +69,7 @@ func (d *document) message(m protoreflect.MessageDescriptor, w wire) *huma.Schem
 			}
 		}
 	}
+
 	return &huma.Schema{Ref: schemaPrefix + name}
 }
 
@@ -73,9 +80,11 @@ func wellKnown(m protoreflect.MessageDescriptor) *huma.Schema {
 	case "google.protobuf.Duration":
 		return &huma.Schema{Type: huma.TypeString, Examples: []any{"1.5s"}}
 	}
+
 	if m.ParentFile().Package() == "google.protobuf" {
 		return &huma.Schema{}
 	}
+
 	return nil
 }
 
@@ -89,10 +98,12 @@ func (d *document) field(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 	default:
 		s = d.single(f, w)
 	}
+
 	s.Description = d.comments[string(f.FullName())]
 	if w == sent {
 		constrain(s, rulesOf(f))
 	}
+
 	return s
 }
 
@@ -100,12 +111,15 @@ func (d *document) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 	switch f.Kind() {
 	case protoreflect.BoolKind:
 		return &huma.Schema{Type: huma.TypeBoolean}
-	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind, protoreflect.Uint32Kind, protoreflect.Fixed32Kind:
+	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind, protoreflect.Uint32Kind,
+		protoreflect.Fixed32Kind:
 		return &huma.Schema{Type: huma.TypeInteger, Format: "int32"}
-	case protoreflect.Int64Kind, protoreflect.Sint64Kind, protoreflect.Sfixed64Kind, protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+	case protoreflect.Int64Kind, protoreflect.Sint64Kind, protoreflect.Sfixed64Kind, protoreflect.Uint64Kind,
+		protoreflect.Fixed64Kind:
 		if w == received && !schemas.IsNumber(f) {
 			return &huma.Schema{Type: huma.TypeString, Format: "int64", Examples: []any{"42"}}
 		}
+
 		return &huma.Schema{Type: huma.TypeInteger, Format: "int64"}
 	case protoreflect.FloatKind, protoreflect.DoubleKind:
 		return &huma.Schema{Type: huma.TypeNumber}
@@ -116,6 +130,7 @@ func (d *document) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return d.message(f.Message(), w)
 	}
+
 	return &huma.Schema{Type: huma.TypeString}
 }
 
@@ -127,6 +142,7 @@ func enum(e protoreflect.EnumDescriptor) *huma.Schema {
 			s.Enum = append(s.Enum, word)
 		}
 	}
+
 	return s
 }
 
@@ -138,7 +154,8 @@ func rulesOf(f protoreflect.FieldDescriptor) *validate.FieldRules {
 // required reports whether a field's zero value breaks its rules.
 func required(f protoreflect.FieldDescriptor) bool {
 	r := rulesOf(f)
-	return r.GetRequired() || r.GetString().GetMinLen() > 0 || r.GetRepeated().GetMinItems() > 0 || r.GetInt32().GetGte() > 0 || r.GetInt64().GetGte() > 0
+	return r.GetRequired() || r.GetString().GetMinLen() > 0 || r.GetRepeated().GetMinItems() > 0 ||
+		r.GetInt32().GetGte() > 0 || r.GetInt64().GetGte() > 0
 }
 
 // constrain translates a field's rules as far as JSON Schema can express them; the comments have the rest.
@@ -146,6 +163,7 @@ func constrain(s *huma.Schema, r *validate.FieldRules) {
 	if r == nil {
 		return
 	}
+
 	length := func(to **int, n uint64, has bool) {
 		if has {
 			v := int(n)
@@ -157,23 +175,28 @@ func constrain(s *huma.Schema, r *validate.FieldRules) {
 		length(&s.MaxLength, rs.GetMaxLen(), rs.MaxLen != nil)
 		s.Pattern = rs.GetPattern()
 	}
+
 	if rr := r.GetRepeated(); rr != nil {
 		length(&s.MinItems, rr.GetMinItems(), rr.MinItems != nil)
 		length(&s.MaxItems, rr.GetMaxItems(), rr.MaxItems != nil)
 	}
+
 	bound := func(to **float64, n float64) { *to = &n }
 	if ri := r.GetInt32(); ri != nil {
 		if g, ok := ri.GetGreaterThan().(*validate.Int32Rules_Gte); ok {
 			bound(&s.Minimum, float64(g.Gte))
 		}
+
 		if l, ok := ri.GetLessThan().(*validate.Int32Rules_Lte); ok {
 			bound(&s.Maximum, float64(l.Lte))
 		}
 	}
+
 	if ri := r.GetInt64(); ri != nil {
 		if g, ok := ri.GetGreaterThan().(*validate.Int64Rules_Gte); ok {
 			bound(&s.Minimum, float64(g.Gte))
 		}
+
 		if l, ok := ri.GetLessThan().(*validate.Int64Rules_Lte); ok {
 			bound(&s.Maximum, float64(l.Lte))
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// This file has the discriminated unions of the document: objects in which one property, such as an event's type, determines the types
-// of others. Generated clients narrow by it.
+// This file has the discriminated unions of the document: objects in which one property, such as an event's type,
+// determines the types of others. Generated clients narrow by it.
 
 // union adds a schema that equals base, but must also be one of the variants. It returns a reference to it.
 func (d *document) union(name string, base *huma.Schema, variants []*huma.Schema) *huma.Schema {
@@ -30,19 +30,28 @@ func orNull(s *huma.Schema) *huma.Schema {
 	return &huma.Schema{AnyOf: []*huma.Schema{s, {Type: "null"}}}
 }
 
-// events returns the variants of an Event of these aggregate types. Old types are not among them, because they are upcast.
+// events returns the variants of an Event of these aggregate types. Old types are not among them, because they are
+// upcast.
 func (d *document) events(of ...*aggregates.Type) (variants []*huma.Schema) {
 	seen := map[string]bool{} // aggregate types can share an event
 	for _, t := range of {
 		for _, name := range t.Appended {
 			if !seen[name] {
 				seen[name] = true
-				variants = append(variants, variant(map[string]*huma.Schema{"type": literal(name), "data": d.message(t.Messages[name].Descriptor(), received)}))
+				variants = append(variants, variant(map[string]*huma.Schema{
+					"type": literal(name),
+					"data": d.message(t.Messages[name].Descriptor(), received),
+				}))
 			}
 		}
 	}
-	// With the type null, openapi-fetch would drop the property, and it could not be used on any event before narrowing.
-	return append(variants, variant(map[string]*huma.Schema{"type": literal(typeRetired, typeUnreadable), "data": {Description: "It is null."}}))
+
+	// With the type null, openapi-fetch would drop the property, and it could not be used on any event before
+	// narrowing.
+	return append(variants, variant(map[string]*huma.Schema{
+		"type": literal(typeRetired, typeUnreadable),
+		"data": {Description: "It is null."},
+	}))
 }
 
 // narrow makes unions of the schemas that can be about any aggregate type.
@@ -51,10 +60,15 @@ func (d *document) narrow() {
 	for _, t := range d.api.cfg.Aggregates {
 		streams = append(streams, variant(map[string]*huma.Schema{"aggregate": literal(t.Name), "state": d.state(t)}))
 		for _, name := range t.Appended {
-			awaited = append(awaited, variant(map[string]*huma.Schema{"aggregate": literal(t.Name), "type": literal(name),
-				"data": orNull(d.message(t.Messages[name].Descriptor(), received)), "state": orNull(d.state(t))}))
+			awaited = append(awaited, variant(map[string]*huma.Schema{
+				"aggregate": literal(t.Name),
+				"type":      literal(name),
+				"data":      orNull(d.message(t.Messages[name].Descriptor(), received)),
+				"state":     orNull(d.state(t)),
+			}))
 		}
 	}
+
 	d.registry.SchemaFromRef(dtoOf[Awaited](d).Ref).OneOf = awaited
 	d.registry.SchemaFromRef(dtoOf[StreamState](d).Ref).OneOf = streams
 	d.registry.SchemaFromRef(dtoOf[Related](d).Ref).OneOf = d.events(d.api.cfg.Aggregates...)

@@ -20,6 +20,7 @@ func (l *live) sequences(t *testing.T, path string) string {
 		if list.Cursor == "" {
 			return fmt.Sprint(pages)
 		}
+
 		next = path + "&cursor=" + list.Cursor
 	}
 }
@@ -28,6 +29,7 @@ func sequencesOf(list EventList) (sequences []int64) {
 	for _, e := range list.Items {
 		sequences = append(sequences, e.Sequence)
 	}
+
 	return sequences
 }
 
@@ -71,6 +73,7 @@ func TestOrderOfEvents(t *testing.T) {
 		if got := fmt.Sprint(sequencesOf(first)); got != "[4 5]" {
 			t.Fatalf("the first message has %s, want [4 5]", got)
 		}
+
 		annotate()
 		stream.Until(t, `"sequence":6`)
 	})

@@ -25,36 +25,57 @@ type answer struct {
 // answerOf turns an outcome into the answer to its command. The state is JSON, possibly null.
 func answerOf(o event.Outcome, state []byte) answer {
 	if o.Kind == event.Accepted {
-		a := &Accepted{CommandID: o.CommandID, Outcome: o.Kind.String(), Version: int64(o.Version), Position: o.Position.String(),
-			Events: refsOf(&o), State: state}
+		a := &Accepted{
+			CommandID: o.CommandID,
+			Outcome:   o.Kind.String(),
+			Version:   int64(o.Version),
+			Position:  o.Position.String(),
+			Events:    refsOf(&o),
+			State:     state,
+		}
 		for _, e := range o.Events {
-			if o.Replayed && o.AddressOf(e) == o.Address() { // the version after the command itself; the outcome's version, like its state, is the current one
+			// the version after the command itself; the outcome's version, like its state, is the current one
+			if o.Replayed && o.AddressOf(e) == o.Address() {
 				a.Version = int64(e.Version)
 			}
 		}
+
 		return answer{accepted: a}
 	}
+
 	p := problemOfOutcome(o)
-	p.CommandID, p.Outcome, p.Errors = o.CommandID, o.Kind.String(), o.Fields
+	p.CommandID = o.CommandID
+	p.Outcome = o.Kind.String()
+	p.Errors = o.Fields
 	if o.Kind == event.Rejected || o.Kind == event.Conflict {
 		v := int64(o.Version)
 		p.Version, p.State = &v, state
 	}
+
 	return answer{problem: p}
 }
 
 func problemOfOutcome(o event.Outcome) *Problem {
-	code := map[event.Kind]string{event.Rejected: codeRejected, event.Conflict: codeConflict, event.Denied: codeDenied, event.Invalid: codeInvalid}[o.Kind]
+	code := map[event.Kind]string{
+		event.Rejected: codeRejected,
+		event.Conflict: codeConflict,
+		event.Denied:   codeDenied,
+		event.Invalid:  codeInvalid,
+	}[o.Kind]
 	if code == "" {
 		return problem(codeInternal, "This version of the server does not know the kind of the outcome.")
 	}
+
 	if o.Kind == event.Invalid {
 		switch o.Code {
-		case codeReused, codeUnknownCommand, codeMalformedCommand, codeWrongPartition, codeEventTooLarge, codeNoTenant, codeStepOnly:
+		case codeReused, codeUnknownCommand, codeMalformedCommand, codeWrongPartition, codeEventTooLarge,
+			codeNoTenant, codeStepOnly:
 			code = o.Code
 		}
 	}
-	if o.Kind == event.Rejected && o.Code == producer.CodeInternal { // the aggregate failed; no rule refused the command
+
+	// the aggregate failed; no rule refused the command
+	if o.Kind == event.Rejected && o.Code == producer.CodeInternal {
 		code = codeInternal
 	}
 	if o.Kind == event.Rejected && o.Code == codeOutsideBoundary {
@@ -63,15 +84,17 @@ func problemOfOutcome(o event.Outcome) *Problem {
 	if o.Kind == event.Denied && o.Code == producer.CodePrincipalExpired { // it waited too long in this process
 		return problem(codeUnavailable, o.Message).with("Retry-After", "1")
 	}
+
 	p := problem(code, o.Message)
 	if o.Code != "" {
 		p.Code = o.Code
 	}
+
 	return p
 }
 
-// stateOf renders the state after a command, or the one that refused it. It is null for callers who may send commands to
-// the stream but not read it.
+// stateOf renders the state after a command, or the one that refused it. It is null for callers who may send commands
+// to the stream but not read it.
 func (a *API) stateOf(ctx context.Context, t *aggregates.Type, o event.Outcome) []byte {
 	return a.shown(ctx, t, o, func() (any, error) { return a.stateIn(ctx, t, o) })
 }
@@ -81,6 +104,7 @@ func (a *API) streamsOf(ctx context.Context, o event.Outcome) (out []StreamState
 	if len(o.Streams) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, readWithin) // for all that have to be read from the history
 	defer cancel()
 	for _, s := range o.Streams {
@@ -88,29 +112,37 @@ func (a *API) streamsOf(ctx context.Context, o event.Outcome) (out []StreamState
 		if t == nil {
 			continue
 		}
+
 		one := o
-		one.Aggregate, one.Stream, one.Version, one.State = s.Aggregate, s.Stream, s.Version, s.State
+		one.Aggregate = s.Aggregate
+		one.Stream = s.Stream
+		one.Version = s.Version
+		one.State = s.State
 		if state := a.stateOf(ctx, t, one); !bytes.Equal(state, null) {
 			out = append(out, StreamState{Aggregate: s.Aggregate, Stream: string(s.Stream), State: state})
 		}
 	}
+
 	return out
 }
 
-// shown is stateOf for the state that load returns. It is null if that fails or cannot be rendered: the command has its outcome,
-// and a caller who got an error instead would send it again.
+// shown is stateOf for the state that load returns. It is null if that fails or cannot be rendered: the command has its
+// outcome, and a caller who got an error instead would send it again.
 func (a *API) shown(ctx context.Context, t *aggregates.Type, o event.Outcome, load func() (any, error)) []byte {
 	text, err := unpanicked(func() ([]byte, error) {
 		state, err := load()
 		if err != nil || state == nil || !a.sees(principal.FromContext(ctx), t, "read", o.Stream, state) {
 			return null, err
 		}
+
 		return StateJSON(t, o.Stream, o.Version, state)
 	})
 	if err != nil {
-		a.cfg.Logger.Error("a state cannot be shown; the response has the outcome without it", "aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
+		a.cfg.Logger.Error("a state cannot be shown; the response has the outcome without it",
+			"aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
 		return null
 	}
+
 	return text
 }
 
@@ -127,8 +159,8 @@ func unpanicked[T any](f func() (T, error)) (result T, err error) {
 // readWithin is how long an answer is held up by a state that did not come with the outcome.
 const readWithin = time.Second
 
-// stateIn returns the state that came with an outcome. If it was too large for that, it is read from the history. It is nil
-// if there is none, or if the history does not have it in time.
+// stateIn returns the state that came with an outcome. If it was too large for that, it is read from the history. It is
+// nil if there is none, or if the history does not have it in time.
 func (a *API) stateIn(ctx context.Context, t *aggregates.Type, o event.Outcome) (any, error) {
 	switch {
 	case o.Version == 0, o.Kind == event.Invalid, o.Kind == event.Denied:
@@ -138,10 +170,12 @@ func (a *API) stateIn(ctx context.Context, t *aggregates.Type, o event.Outcome) 
 		if err != nil {
 			err = fmt.Errorf("state in the outcome of %s/%s: %w", t.Name, o.Stream, err)
 		}
+
 		return state, err
 	case a.cfg.History == nil:
 		return nil, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
 	var snapshot aggregates.Snapshot
@@ -149,9 +183,12 @@ func (a *API) stateIn(ctx context.Context, t *aggregates.Type, o event.Outcome) 
 	if err == nil {
 		snapshot, err = a.cfg.History.State(ctx, t.Name, o.Stream, readstore.At{Version: o.Version})
 	}
+
 	if err != nil { // the command has its outcome all the same
-		a.cfg.Logger.Warn("a state that did not come with its outcome could not be read from the history", "aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
+		a.cfg.Logger.Warn("a state that did not come with its outcome could not be read from the history",
+			"aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
 	}
+
 	return snapshot.State, nil
 }
 
@@ -165,13 +202,15 @@ func kindNames() (names []string) {
 	for _, k := range outcomeKinds {
 		names = append(names, k.String())
 	}
+
 	return names
 }
 
 // listCommands is GET /v1/{aggregates}/{id}/commands: the commands that were sent to the stream, accepted or not,
 // as far as the caller may see them.
 func (a *API) listCommands(c *call) error {
-	limit, before := c.params.limit(), int64(math.MaxInt64)
+	limit := c.params.limit()
+	before := int64(math.MaxInt64)
 	var kinds []event.Kind
 	switch name := c.params.oneOf("outcome", append(kindNames(), refused)...); name {
 	case "":
@@ -180,12 +219,15 @@ func (a *API) listCommands(c *call) error {
 	default:
 		kinds = outcomeKinds[slices.Index(kindNames(), name):][:1]
 	}
+
 	if c.params.text("cursor") != "" {
 		before = int64(c.params.version("cursor", 0))
 	}
+
 	if err := c.params.err(); err != nil {
 		return err
 	}
+
 	ctx, cancel, err := a.mayLookBack(c)
 	if err != nil {
 		return err
@@ -196,22 +238,35 @@ func (a *API) listCommands(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	list := CommandList{Items: make([]Attempt, 0, len(found))}
 	for _, o := range found {
 		list.Items = append(list.Items, attemptOf(o, a.disclosedRefs(ctx, o)))
 	}
+
 	if more {
 		list.Cursor = strconv.FormatInt(found[len(found)-1].CommandOffset, 10)
 	}
+
 	return c.writeTagged("", list)
 }
 
 func attemptOf(o event.Outcome, events []EventRef) Attempt {
-	out := Attempt{CommandID: o.CommandID, Command: o.Command, Outcome: o.Kind.String(), Version: int64(o.Version), RecordedTime: stamp(o.RecordedTime), Principal: o.Principal,
-		CorrelationID: o.CorrelationID, Assignment: assignmentOf(o.Variant), Events: events}
+	out := Attempt{
+		CommandID:     o.CommandID,
+		Command:       o.Command,
+		Outcome:       o.Kind.String(),
+		Version:       int64(o.Version),
+		RecordedTime:  stamp(o.RecordedTime),
+		Principal:     o.Principal,
+		CorrelationID: o.CorrelationID,
+		Assignment:    assignmentOf(o.Variant),
+		Events:        events,
+	}
 	if o.Kind != event.Accepted {
 		p := problemOfOutcome(o)
 		out.Code, out.Detail = p.Code, p.Detail
 	}
+
 	return out
 }

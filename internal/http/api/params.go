@@ -35,17 +35,22 @@ type params struct {
 	bad    error
 }
 
-// parseParams refuses unknown and empty parameters, and repeated ones that are no arrays. A filter that is empty by mistake, such as an
-// unset variable of a shell, would select everything. Only q may be empty, because a search form sends it, and the cursor, for the first
-// page.
+// parseParams refuses unknown and empty parameters, and repeated ones that are no arrays. A filter that is empty by
+// mistake, such as an unset variable of a shell, would select everything. Only q may be empty, because a search form
+// sends it, and the cursor, for the first page.
 func parseParams(raw string, known []param) (*params, error) {
 	if n := strings.Count(raw, "&") + 1; n > maxParams { // first, because url.ParseQuery has a limit, too
-		return nil, problem(codeMalformed, fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.", n, maxParams, MaxValues))
+		return nil, problem(codeMalformed,
+			fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.",
+				n, maxParams, MaxValues))
 	}
+
 	values, err := url.ParseQuery(raw)
 	if err != nil {
-		return nil, problem(codeMalformed, "The query string cannot be parsed: it has a broken percent-encoding or a semicolon.")
+		return nil, problem(codeMalformed,
+			"The query string cannot be parsed: it has a broken percent-encoding or a semicolon.")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch i, n := slices.IndexFunc(known, func(p param) bool { return p.name == name }), len(values[name]); {
 		case i < 0:
@@ -58,18 +63,22 @@ func parseParams(raw string, known []param) (*params, error) {
 			return nil, malformed(name, "it is empty; give it a value, or leave it out")
 		}
 	}
+
 	return &params{values: values}, nil
 }
 
 func unknownParam(name string, known []param) *Problem {
-	message, before := "there is no such parameter", "; there are "
+	message := "there is no such parameter"
+	before := "; there are "
 	for _, p := range known {
 		message, before = message+before+p.name, ", "
 	}
+
 	return malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
 }
 
-// each calls read for each value of a parameter, with params that have only this one. They are sorted, so that a cursor fits any order.
+// each calls read for each value of a parameter, with params that have only this one. They are sorted, so that a cursor
+// fits any order.
 func (p *params) each(name string, read func(one *params)) {
 	for _, value := range slices.Sorted(slices.Values(p.values[name])) {
 		one := &params{values: url.Values{name: {value}}, bad: p.bad}
@@ -95,6 +104,7 @@ func (p *params) text(name string) string {
 		p.fail(name, msg)
 		return ""
 	}
+
 	return s
 }
 
@@ -107,6 +117,7 @@ func badText(s string) string {
 	case len(s) > maxText:
 		return fmt.Sprintf("it has %d bytes; at most %d are allowed", len(s), maxText)
 	}
+
 	return ""
 }
 
@@ -116,10 +127,12 @@ func (p *params) stream(name string) string {
 	if s == "" {
 		return ""
 	}
+
 	if err := event.CheckStreamID(s); err != nil {
 		p.fail(name, streamMessage(err))
 		return ""
 	}
+
 	return s
 }
 
@@ -133,6 +146,7 @@ func (p *params) oneOf(name string, allowed ...string) string {
 		p.fail(name, fmt.Sprintf("%s is not one of %s", clip(s), strings.Join(allowed, ", ")))
 		return ""
 	}
+
 	return s
 }
 
@@ -140,7 +154,8 @@ func (p *params) oneOf(name string, allowed ...string) string {
 func (p *params) manyOf(name string, allowed ...string) []string {
 	var out []string
 	for part := range strings.SplitSeq(strings.Join(p.values[name], ","), ",") {
-		switch part = strings.TrimSpace(part); {
+		part = strings.TrimSpace(part)
+		switch {
 		case part == "" || slices.Contains(out, part):
 		case !slices.Contains(allowed, part):
 			p.fail(name, fmt.Sprintf("%s is not one of %s", clip(part), strings.Join(allowed, ", ")))
@@ -148,6 +163,7 @@ func (p *params) manyOf(name string, allowed ...string) []string {
 			out = append(out, part)
 		}
 	}
+
 	return out
 }
 
@@ -155,11 +171,13 @@ func (p *params) limit() int {
 	if !p.values.Has("limit") {
 		return DefaultLimit
 	}
+
 	n, err := strconv.Atoi(p.values.Get("limit"))
 	if err != nil || n < 1 || n > MaxLimit {
 		p.fail("limit", fmt.Sprintf("%s is not a number from 1 to %d", clip(p.values.Get("limit")), MaxLimit))
 		return DefaultLimit
 	}
+
 	return n
 }
 
@@ -168,11 +186,13 @@ func (p *params) version(name string, least int64) event.Version {
 	if s == "" {
 		return 0
 	}
+
 	n, ok := natural(s)
 	if !ok || n < least {
 		p.fail(name, fmt.Sprintf("%s is not a version; it must be a whole number of at least %d", clip(s), least))
 		return 0
 	}
+
 	return event.Version(n)
 }
 
@@ -182,10 +202,12 @@ func (p *params) instant(name string) time.Time {
 	if s == "" {
 		return time.Time{}
 	}
+
 	t, ok := parseInstant(s)
 	if !ok {
 		p.fail(name, fmt.Sprintf("%s is not a time such as 1997-01-31T12:00:00Z%s", clip(s), plusHint(s)))
 	}
+
 	return t
 }
 
@@ -194,6 +216,7 @@ func plusHint(s string) string {
 	if strings.Contains(s, " ") {
 		return "; write + as %2B"
 	}
+
 	return ""
 }
 
@@ -217,13 +240,17 @@ func (p *params) span(name string) (from, before time.Time) {
 	if s == "" {
 		return
 	}
+
 	if t, ok := parseDate(s); ok {
 		return t, t.AddDate(0, 0, 1)
 	}
+
 	if t, ok := parseInstant(s); ok {
 		return t, t.Add(time.Microsecond)
 	}
-	p.fail(name, fmt.Sprintf("%s is neither a date such as 1997-01-31 nor a time such as 1997-01-31T12:00:00Z%s", clip(s), plusHint(s)))
+
+	p.fail(name, fmt.Sprintf("%s is neither a date such as 1997-01-31 nor a time such as 1997-01-31T12:00:00Z%s",
+		clip(s), plusHint(s)))
 	return
 }
 
@@ -233,11 +260,15 @@ func (p *params) cents(name string) int64 {
 	if s == "" {
 		return 0
 	}
+
 	whole, frac, point := strings.Cut(s, ".")
-	if len(whole) == 0 || len(whole) > 12 || len(frac) > 2 || point && frac == "" || strings.Trim(whole+frac, "0123456789") != "" {
-		p.fail(name, fmt.Sprintf("%s is not an amount such as 11.77, at most 12 digits before the point and 2 after it", clip(s)))
+	if len(whole) == 0 || len(whole) > 12 || len(frac) > 2 || point && frac == "" ||
+		strings.Trim(whole+frac, "0123456789") != "" {
+		p.fail(name, fmt.Sprintf(
+			"%s is not an amount such as 11.77, at most 12 digits before the point and 2 after it", clip(s)))
 		return 0
 	}
+
 	n, _ := strconv.ParseInt(whole+(frac + "00")[:2], 10, 64) // cannot fail: at most 14 digits
 	return n
 }

@@ -25,6 +25,7 @@ func TestAcceptedOnceKafkaHasIt(t *testing.T) {
 	if r := place("o1").want(202); r.header.Get("Location") == "" {
 		t.Errorf("no Location: %v", r.header)
 	}
+
 	leaderless.Store(true)
 	if p := place("o2").want(504).problem(); p.Code != codeUnknownOutcome || p.CommandID == "" {
 		t.Errorf("the problem is %+v", p)
@@ -45,10 +46,14 @@ func publisher(t *testing.T, leaderless *atomic.Bool) *producer.Publisher {
 		if !leaderless.Load() {
 			return nil, nil, false
 		}
+
 		return leaderGone(r.(*kmsg.ProduceRequest)), nil, true
 	})
-	p, err := producer.NewPublisher(t.Context(), producer.PublisherConfig{Kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)},
-		Aggregates: []string{"order"}, Logger: slog.New(slog.DiscardHandler)})
+	p, err := producer.NewPublisher(t.Context(), producer.PublisherConfig{
+		Kafka:      []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)},
+		Aggregates: []string{"order"},
+		Logger:     slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,10 +68,13 @@ func leaderGone(r *kmsg.ProduceRequest) *kmsg.ProduceResponse {
 		rt.Topic, rt.TopicID = topic.Topic, topic.TopicID
 		for _, p := range topic.Partitions {
 			rp := kmsg.NewProduceResponseTopicPartition()
-			rp.Partition, rp.ErrorCode = p.Partition, kerr.NotLeaderForPartition.Code
+			rp.Partition = p.Partition
+			rp.ErrorCode = kerr.NotLeaderForPartition.Code
 			rt.Partitions = append(rt.Partitions, rp)
 		}
+
 		resp.Topics = append(resp.Topics, rt)
 	}
+
 	return resp
 }

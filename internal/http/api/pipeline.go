@@ -13,18 +13,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
-// Pipeline reports what happens between commands and what queries read, in all processes, and repairs it. It is safe for
-// concurrent use, and cheap to ask often.
+// Pipeline reports what happens between commands and what queries read, in all processes, and repairs it. It is safe
+// for concurrent use, and cheap to ask often.
 type Pipeline interface {
 	Status(ctx context.Context) (*PipelineStatus, error)
-	// Retry tries the parked events of a consumer again: those of a stream, or all if aggregate and stream are empty. It returns
-	// how many there are.
+	// Retry tries the parked events of a consumer again: those of a stream, or all if aggregate and stream are empty.
+	// It returns how many there are.
 	Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error)
-	// Rebuild builds a read model again from the log, beside the one that queries read until then. It returns the new version.
+	// Rebuild builds a read model again from the log, beside the one that queries read until then. It returns the new
+	// version.
 	Rebuild(ctx context.Context, consumer string) (int, error)
 }
 
-// PipelineStatus is the state of the pipeline. Rates are those of the last ten seconds, percentiles those of the last minute.
+// PipelineStatus is the state of the pipeline. Rates are those of the last ten seconds, percentiles those of the last
+// minute.
 type PipelineStatus struct {
 	Time       time.Time       `json:"time" doc:"When this was measured. It can be some seconds old."`
 	Aggregates []AggregateFlow `json:"aggregates" nullable:"false"`
@@ -64,7 +66,14 @@ type Refusal struct {
 
 // RefusalOf returns the Refusal for the outcome of a refused command.
 func RefusalOf(o *event.Outcome) Refusal {
-	return Refusal{Stream: string(o.Stream), CommandID: o.CommandID, Command: o.Command, Code: o.Code, Detail: o.Message, Time: o.RecordedTime.UTC()}
+	return Refusal{
+		Stream:    string(o.Stream),
+		CommandID: o.CommandID,
+		Command:   o.Command,
+		Code:      o.Code,
+		Detail:    o.Message,
+		Time:      o.RecordedTime.UTC(),
+	}
 }
 
 // Consumer is something that reads events.
@@ -113,64 +122,80 @@ type Repair struct {
 	Version int `json:"version,omitempty" doc:"The version that is being built."`
 }
 
-var retryParams = []param{text("aggregate", "Only events of this aggregate type."), text("stream", "Only events of this stream, as the status of the pipeline names it. It needs the aggregate type.")}
+var retryParams = []param{
+	text("aggregate", "Only events of this aggregate type."),
+	text("stream", "Only events of this stream, as the status of the pipeline names it. It needs the aggregate type."),
+}
 
 func (a *API) getPipeline(c *call) error {
 	if err := a.operator(c, "pipeline.read"); err != nil {
 		return err
 	}
+
 	s, err := a.cfg.Pipeline.Status(c.r.Context())
 	if err != nil {
 		return err
 	}
+
 	return c.writeTagged("", a.visible(c, s))
 }
 
-// visible leaves out single streams that the caller may not see. Those of aggregate types without queries are for whoever may
-// repair the pipeline.
+// visible leaves out single streams that the caller may not see. Those of aggregate types without queries are for
+// whoever may repair the pipeline.
 func (a *API) visible(c *call, s *PipelineStatus) *PipelineStatus {
-	p, seen := principal.FromContext(c.r.Context()), map[string]bool{}
+	p := principal.FromContext(c.r.Context())
+	seen := map[string]bool{}
 	may := func(action string) bool { return a.cfg.Access == nil || a.cfg.Access.Scope(p, action) == policy.All }
 	repairs := may("pipeline.repair")
 	for _, f := range s.Aggregates {
 		seen[f.Aggregate] = repairs
 	}
+
 	for _, x := range s.Consumers {
 		for _, parked := range x.Streams {
 			seen[parked.Aggregate] = repairs
 		}
 	}
+
 	for _, t := range a.cfg.Aggregates {
 		seen[t.Log()] = true
 	}
+
 	for _, t := range a.cfg.Aggregates { // only services may name any tenant
 		seen[t.Log()] = seen[t.Log()] && may(t.Plural+".history") && (!t.Tenanted || p.NamesTenant())
 	}
+
 	out := *s // others get the same status
-	out.Aggregates, out.Consumers = slices.Clone(s.Aggregates), slices.Clone(s.Consumers)
+	out.Aggregates = slices.Clone(s.Aggregates)
+	out.Consumers = slices.Clone(s.Consumers)
 	for i := range out.Aggregates {
 		if f := &out.Aggregates[i]; !seen[f.Aggregate] {
 			f.Refusals = []Refusal{}
 		}
 	}
+
 	for i := range out.Consumers {
 		x := &out.Consumers[i]
 		x.Streams = slices.DeleteFunc(slices.Clone(x.Streams), func(s Parking) bool { return !seen[s.Aggregate] })
 	}
+
 	return &out
 }
 
 func (a *API) retryParked(c *call) error {
-	aggregate, stream := c.params.text("aggregate"), c.params.text("stream")
+	aggregate := c.params.text("aggregate")
+	stream := c.params.text("stream")
 	if err := event.StreamKey(stream).In(aggregate).Check(); stream != "" && err != nil {
 		c.params.fail("stream", streamMessage(err))
 	}
 	if (aggregate == "") != (stream == "") {
 		c.params.fail("stream", "aggregate and stream can only be given together")
 	}
+
 	if err := c.params.err(); err != nil {
 		return err
 	}
+
 	return a.repair(c, func(ctx context.Context, consumer string) (r Repair, err error) {
 		r.Events, err = a.cfg.Pipeline.Retry(ctx, consumer, aggregate, event.StreamKey(stream))
 		return r, err
@@ -188,27 +213,48 @@ func (a *API) repair(c *call, do func(context.Context, string) (Repair, error)) 
 	if err := a.operator(c, "pipeline.repair"); err != nil {
 		return err
 	}
+
 	r, err := do(c.r.Context(), c.vars["consumer"])
 	if err != nil {
 		return err
 	}
+
 	return c.writeJSON(http.StatusOK, r)
 }
 
 func describePipeline(d *document, rt *route) {
-	op := &huma.Operation{Method: rt.method, Path: rt.path, OperationID: "getPipeline", Tags: []string{"pipeline"}, Summary: "See the pipeline at work",
-		Description: "How commands become events, and how far everything is that reads them, in all processes."}
+	op := &huma.Operation{
+		Method:      rt.method,
+		Path:        rt.path,
+		OperationID: "getPipeline",
+		Tags:        []string{"pipeline"},
+		Summary:     "See the pipeline at work",
+		Description: "How commands become events, and how far everything is that reads them, in all processes.",
+	}
 	op.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: jsonBody(dtoOf[PipelineStatus](d))}}
 	d.operation(op, codeUnavailable)
 }
 
 func describeRepair(id, summary, about string) func(*document, *route) {
 	return func(d *document, rt *route) {
-		op := &huma.Operation{Method: rt.method, Path: rt.path, OperationID: id, Tags: []string{"pipeline"}, Summary: summary, Description: about,
-			Parameters: []*huma.Param{pathParam("consumer", "The name of the read model, reactor or subscriber.")}}
-		for _, p := range rt.query {
-			op.Parameters = append(op.Parameters, &huma.Param{Name: p.name, In: "query", Description: p.text, Schema: p.schemaOf()})
+		op := &huma.Operation{
+			Method:      rt.method,
+			Path:        rt.path,
+			OperationID: id,
+			Tags:        []string{"pipeline"},
+			Summary:     summary,
+			Description: about,
+			Parameters:  []*huma.Param{pathParam("consumer", "The name of the read model, reactor or subscriber.")},
 		}
+		for _, p := range rt.query {
+			op.Parameters = append(op.Parameters, &huma.Param{
+				Name:        p.name,
+				In:          "query",
+				Description: p.text,
+				Schema:      p.schemaOf(),
+			})
+		}
+
 		op.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: jsonBody(dtoOf[Repair](d))}}
 		d.operation(op, codeNotFound, codeUnavailable)
 	}

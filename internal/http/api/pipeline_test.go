@@ -13,8 +13,13 @@ import (
 type fakePipeline struct{ asked string }
 
 func (*fakePipeline) Status(context.Context) (*PipelineStatus, error) {
-	return &PipelineStatus{Time: start, Aggregates: []AggregateFlow{
-		{Aggregate: "order", Waiting: 7, Refusals: []Refusal{{Stream: "o1"}}}, {Aggregate: "user", Refusals: []Refusal{{Stream: "ada"}}}}}, nil
+	return &PipelineStatus{
+		Time: start,
+		Aggregates: []AggregateFlow{
+			{Aggregate: "order", Waiting: 7, Refusals: []Refusal{{Stream: "o1"}}},
+			{Aggregate: "user", Refusals: []Refusal{{Stream: "ada"}}},
+		},
+	}, nil
 }
 
 func (f *fakePipeline) Retry(_ context.Context, consumer, aggregate string, stream event.StreamKey) (int, error) {
@@ -26,6 +31,7 @@ func (f *fakePipeline) Rebuild(_ context.Context, consumer string) (int, error) 
 	if consumer != "orders" {
 		return 0, event.ErrNotFound
 	}
+
 	return 2, nil
 }
 
@@ -33,7 +39,11 @@ func (f *fakePipeline) Rebuild(_ context.Context, consumer string) (int, error) 
 func TestPipeline(t *testing.T) {
 	p := &fakePipeline{}
 	set := policies(t)
-	f := newFixture(t, func(c *Config) { c.Authenticate, c.Access, c.Pipeline = byName, set, p })
+	f := newFixture(t, func(c *Config) {
+		c.Authenticate = byName
+		c.Access = set
+		c.Pipeline = p
+	})
 	for _, c := range []struct {
 		who, method, path string
 		status            int
@@ -47,23 +57,29 @@ func TestPipeline(t *testing.T) {
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?aggregate=order&stream=o1", 200, `"events":3`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?stream=o1", 400, "together"},
 	} {
-		if r := f.do(c.method, c.path, "", "Authorization", "Bearer "+c.who).want(c.status); !strings.Contains(r.body, c.want) {
+		if r := f.do(c.method, c.path, "", "Authorization", "Bearer "+c.who).want(c.status); !strings.Contains(r.body,
+			c.want) {
 			t.Errorf("%s %s: %s", c.method, c.path, r.body)
 		}
 	}
+
 	for who, want := range map[string]string{"a/auditor": "o1", "a/admin": "o1 ada"} {
 		var seen []string
-		for _, a := range decode[PipelineStatus](t, f.do(http.MethodGet, "/v1/pipeline", "", "Authorization", "Bearer "+who).want(200).body).Aggregates {
+		for _, a := range decode[PipelineStatus](t,
+			f.do(http.MethodGet, "/v1/pipeline", "", "Authorization", "Bearer "+who).want(200).body).Aggregates {
 			for _, r := range a.Refusals {
 				seen = append(seen, r.Stream)
 			}
 		}
+
 		if got := strings.Join(seen, " "); got != want {
 			t.Errorf("%s sees refusals of %s, not %s", who, got, want)
 		}
 	}
+
 	if p.asked != "orders order/o1" {
 		t.Errorf("retried %s", p.asked)
 	}
+
 	newFixture(t).do(http.MethodGet, "/v1/pipeline", "").want(404)
 }

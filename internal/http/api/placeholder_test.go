@@ -13,8 +13,12 @@ import (
 
 // An event that has reached the log with milliseconds as seconds keeps its place in a history, without its data.
 func TestABadEventIsAPlaceholder(t *testing.T) {
-	bad := readstore.Event{Recorded: event.Recorded{Envelope: event.Envelope{Aggregate: "order", Stream: "o1", Version: 2, Type: "order.v1.OrderPaid"},
-		Body: &orderv1.OrderPaid{PaidAt: &timestamppb.Timestamp{Seconds: 1_700_000_000_000}}}}
+	bad := readstore.Event{
+		Recorded: event.Recorded{
+			Envelope: event.Envelope{Aggregate: "order", Stream: "o1", Version: 2, Type: "order.v1.OrderPaid"},
+			Body:     &orderv1.OrderPaid{PaidAt: &timestamppb.Timestamp{Seconds: 1_700_000_000_000}},
+		},
+	}
 	got := eventOf(newFixture(t).processor.types["order"], &bad)
 	if got.Sequence != 2 || string(got.Data) != "null" || got.Problem == nil || got.Problem.Code != codeUndecodable {
 		t.Errorf("%+v", got)

@@ -46,6 +46,7 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()
@@ -61,16 +62,19 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 		cfg.Lists = append(cfg.Lists, Listed{c, readstore.NewStates(pool, c)})
 		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
 	}
+
 	cfg.Models = append(cfg.Models, salesModel)
 	cfg.ReadPostgres(pool, w)
 	cfg.Own = []Own{salesOf(pool)}
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	a, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := httptest.NewServer(a)
 	t.Cleanup(s.Close)
 	return &live{t: t, side: side, url: s.URL}
@@ -82,9 +86,11 @@ func (l *live) get(path string, headers ...string) reply {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	for i := 0; i+1 < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
+
 	res, err := http.DefaultClient.Do(r)
 	if err != nil {
 		l.t.Fatal(err)
@@ -94,6 +100,7 @@ func (l *live) get(path string, headers ...string) reply {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return reply{t: l.t, status: res.StatusCode, header: res.Header, body: string(body)}
 }
 
@@ -109,14 +116,17 @@ func (l *live) sameShape(path string, o event.Outcome) {
 		if row[name] == nil {
 			l.t.Errorf("%s has no %s", path, name)
 		}
+
 		delete(row, name)
 	}
+
 	if diff := cmp.Diff(state, row); diff != "" {
 		l.t.Errorf("version %d: state and row differ (-state +row):\n%s", o.Version, diff)
 	}
 	if r.header.Get("ETag") != fmt.Sprintf(`"%d"`, o.Version) || r.header.Get("Cqrs-Position") != o.Position.String() {
 		l.t.Errorf("version %d: headers %v", o.Version, r.header)
 	}
+
 	past := l.get(path+"/state", "Cqrs-After", o.Position.String()).want(200)
 	if diff := cmp.Diff(state, decode[struct{ State map[string]any }](l.t, past.body).State); diff != "" {
 		l.t.Errorf("version %d: state and history differ (-state +history):\n%s", o.Version, diff)
@@ -129,13 +139,25 @@ func TestOneShape(t *testing.T) {
 	l := newLive(t)
 	odd := time.Date(2026, 1, 31, 12, 0, 0, 123456000, time.UTC)
 	line := func(sku, amount string) *orderv1.Line {
-		return &orderv1.Line{Sku: sku, Name: sku + " “ü” <&>", Quantity: 3, Price: &typev1.Money{Amount: amount, Currency: "EUR"}}
+		return &orderv1.Line{
+			Sku:      sku,
+			Name:     sku + " “ü” <&>",
+			Quantity: 3,
+			Price:    &typev1.Money{Amount: amount, Currency: "EUR"},
+		}
 	}
 	for i, step := range []struct {
 		stream string
 		body   proto.Message
 	}{
-		{"a", &orderv1.PlaceOrder{Customer: "c1", Lines: []*orderv1.Line{line("x", "0.1"), line("y", "11.77"), line("z", "0")}, Notes: "first\nnote"}},
+		{
+			"a",
+			&orderv1.PlaceOrder{
+				Customer: "c1",
+				Lines:    []*orderv1.Line{line("x", "0.1"), line("y", "11.77"), line("z", "0")},
+				Notes:    "first\nnote",
+			},
+		},
 		{"a", &orderv1.AddLine{Sku: "w", Quantity: 1, Total: &typev1.Money{Amount: "5", Currency: "EUR"}}},
 		{"a", &orderv1.RemoveLine{Sku: "y"}},
 		{"a", &orderv1.AnnotateOrder{Text: "second note"}},
@@ -149,6 +171,7 @@ func TestOneShape(t *testing.T) {
 		if o.Kind != event.Accepted {
 			t.Fatalf("step %d: %v %s", i, o.Kind, o.Message)
 		}
+
 		l.sameShape("/v1/orders/"+step.stream, o)
 	}
 }
@@ -156,16 +179,27 @@ func TestOneShape(t *testing.T) {
 // What the outside sees of a customer is not the state: it has the main currency by itself, and no list of orders.
 func TestOneShapeOfCustomers(t *testing.T) {
 	l := newLive(t)
-	for i, m := range []*typev1.Money{{Amount: "11.77", Currency: "USD"}, {Amount: "0.50", Currency: "EUR"}, {Amount: "3.23", Currency: "USD"}} {
+	for i, m := range []*typev1.Money{
+		{Amount: "11.77", Currency: "USD"},
+		{Amount: "0.50", Currency: "EUR"},
+		{Amount: "3.23", Currency: "USD"},
+	} {
 		at := time.Date(1997, 5, 9-2*i, 23, 59, 59, 0, time.UTC)
-		l.sameShape("/v1/customers/c1", l.side.Command("customer", "c1", &customerv1.RecordPurchase{Order: fmt.Sprint("o", i), Total: m, Units: 2, PurchasedAt: timestamppb.New(at)}, at))
+		l.sameShape("/v1/customers/c1", l.side.Command("customer", "c1", &customerv1.RecordPurchase{
+			Order:       fmt.Sprint("o", i),
+			Total:       m,
+			Units:       2,
+			PurchasedAt: timestamppb.New(at),
+		}, at))
 	}
+
 	r := l.get("/v1/customers/c1").want(200)
 	want := `"orders":3,"units":6,"spent":{"amount":"15.00","currency":"USD"},"spentOther":[{"amount":"0.50","currency":"EUR"}],"firstPurchase":"1997-05-05T23:59:59Z","lastPurchase":"1997-05-09T23:59:59Z"}`
 	got := decode[map[string]any](t, r.body)
 	for _, name := range []string{"id", "version", "createdAt", "updatedAt"} {
 		delete(got, name)
 	}
+
 	if diff := cmp.Diff(decode[map[string]any](t, "{"+want), got); diff != "" {
 		t.Errorf("the customer (-want +got):\n%s", diff)
 	}
@@ -183,9 +217,15 @@ func TestReading(t *testing.T) {
 	var last event.Outcome
 	for i := range 5 {
 		id := fmt.Sprint("o", i)
-		l.side.Command("order", id, &orderv1.PlaceOrder{Customer: "c1", Lines: []*orderv1.Line{{Sku: "cd", Name: "CD", Quantity: 1, Total: &typev1.Money{Amount: "10.00", Currency: "USD"}}}}, at.AddDate(0, 0, i))
+		l.side.Command("order", id, &orderv1.PlaceOrder{
+			Customer: "c1",
+			Lines: []*orderv1.Line{
+				{Sku: "cd", Name: "CD", Quantity: 1, Total: &typev1.Money{Amount: "10.00", Currency: "USD"}},
+			},
+		}, at.AddDate(0, 0, i))
 		last = l.side.Command("order", id, &orderv1.PayOrder{}, at.AddDate(0, 0, i).Add(time.Hour))
 	}
+
 	rejected := l.side.Command("order", "o1", &orderv1.DeliverOrder{}, at.AddDate(0, 1, 0))
 
 	after := []string{"Cqrs-After", last.Position.String() + ", customer/7@99"} // customers are not read here
@@ -195,45 +235,63 @@ func TestReading(t *testing.T) {
 		for _, o := range page.Items {
 			seen = append(seen, o.ID)
 		}
+
 		if page.Cursor == "" {
 			break
 		}
+
 		path = "/v1/orders?limit=2&sort=-total&status=paid&cursor=" + page.Cursor
 	}
+
 	if diff := cmp.Diff([]string{"o4", "o3", "o2", "o1", "o0"}, seen); diff != "" {
 		t.Errorf("orders (-want +got):\n%s", diff)
 	}
+
 	sales := l.get("/v1/sales/daily?from=1997-01-02&to=1997-01-03", after...).want(200)
 	if want := `{"date":"1997-01-02","orders":1,"units":1,"revenue":{"amount":"10.00","currency":"USD"}}`; !strings.Contains(sales.body, want) {
 		t.Errorf("sales: %s", sales.body)
 	}
-	events := decode[EventList](t, l.get("/v1/orders/o1/events?limit=1", "Cqrs-After", last.Position.String()).want(200).body)
+
+	events := decode[EventList](t,
+		l.get("/v1/orders/o1/events?limit=1", "Cqrs-After", last.Position.String()).want(200).body)
 	if len(events.Items) != 1 || events.Cursor != "1" || events.Items[0].Type != "order.v1.OrderPlaced" {
 		t.Errorf("events: %+v", events)
 	}
+
 	events = decode[EventList](t, l.get("/v1/orders/o1/events?limit=1&cursor="+events.Cursor).want(200).body)
 	if len(events.Items) != 1 || events.Cursor != "" || events.Items[0].Sequence != 2 {
 		t.Errorf("more events: %+v", events)
 	}
 
 	r := l.get("/v1/orders/o1/commands/" + rejected.CommandID).want(200)
-	if got := decode[Problem](t, r.body); got.Code != "order_not_shipped" || *got.Version != 2 || decode[struct{ Status string }](t, string(got.State)).Status != "paid" {
+	if got := decode[Problem](t, r.body); got.Code != "order_not_shipped" || *got.Version != 2 ||
+		decode[struct{ Status string }](t, string(got.State)).Status != "paid" {
 		t.Errorf("the rejected command: %s", r.body)
 	}
-	if r := l.get("/v1/orders/o1/state?effectiveAt=1997-01-02T00:30:00Z").want(200); decode[struct{ State struct{ Status string } }](t, r.body).State.Status != "placed" {
+
+	if r := l.get("/v1/orders/o1/state?effectiveAt=1997-01-02T00:30:00Z").
+		want(200); decode[struct{ State struct{ Status string } }](t, r.body).State.Status != "placed" {
 		t.Errorf("the state before it was paid: %s", r.body)
 	}
+
 	if got := l.get("/v1/orders/o1/state?effectiveAt=1996-01-01T00:00:00Z").want(404).problem().Code; got != "not_yet" {
 		t.Errorf("before it was placed: %s", got)
 	}
-	for path, code := range map[string]string{"/v1/orders?cursor=AAAA": "malformed_request", "/v1/orders?sort=name": "malformed_request"} {
+
+	for path, code := range map[string]string{
+		"/v1/orders?cursor=AAAA": "malformed_request",
+		"/v1/orders?sort=name":   "malformed_request",
+	} {
 		if got := l.get(path).want(400).problem(); got.Code != code || len(got.Errors) == 0 {
 			t.Errorf("%s: %+v", path, got)
 		}
 	}
-	if got := l.get("/v1/orders/o1", "Cqrs-After", "order/3@999999", "Prefer", "wait=0").want(503).problem().Code; got != "projection_behind" {
+
+	if got := l.get("/v1/orders/o1", "Cqrs-After", "order/3@999999", "Prefer", "wait=0").want(503).
+		problem().Code; got != "projection_behind" {
 		t.Errorf("behind: %s", got)
 	}
+
 	l.side.Park("orders", "order", "o1")
 	if r := l.get("/v1/orders/o1").want(200); r.header.Get("Cqrs-Stale") != "parked" {
 		t.Errorf("parked: %v", r.header)
@@ -250,6 +308,7 @@ func (r reported) Wait(ctx context.Context, after []event.Position) ([]event.Pos
 	if len(after) > 0 {
 		r.called <- struct{}{}
 	}
+
 	return r.Progress.Wait(ctx, after)
 }
 
@@ -274,5 +333,6 @@ func TestWaitingHoldsUpNobody(t *testing.T) {
 		})
 		<-waits
 	}
+
 	l.get("/v1/orders").want(200)
 }

@@ -32,6 +32,7 @@ func (a *API) preview(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	who := c.aggregate.Caller(principal.FromContext(c.r.Context()))
 	tenant, _ := c.aggregate.Tenant(c.r.Context()) // reading the state has needed it
 	list := PreviewList{Items: []Preview{}}
@@ -39,17 +40,30 @@ func (a *API) preview(c *call) error {
 		if !ct.Public || a.cfg.Access != nil && !a.cfg.Access.Possible(who, ct.Type).Allowed {
 			continue
 		}
+
 		one := Preview{Command: ct.Name, Accepted: true}
-		if r := refusal(c.aggregate, ct, event.Command{Type: ct.Type, Tenant: tenant, Boundary: c.aggregate.Boundary, Aggregate: c.aggregate.Name, Stream: c.stream, Principal: who.String(), Version: s.Version}, s.State); r != nil {
-			one.Accepted, one.Code, one.Detail = false, r.Code, r.Message
+		if r := refusal(c.aggregate, ct, event.Command{
+			Type:      ct.Type,
+			Tenant:    tenant,
+			Boundary:  c.aggregate.Boundary,
+			Aggregate: c.aggregate.Name,
+			Stream:    c.stream,
+			Principal: who.String(),
+			Version:   s.Version,
+		}, s.State); r != nil {
+			one.Accepted = false
+			one.Code = r.Code
+			one.Detail = r.Message
 		}
+
 		list.Items = append(list.Items, one)
 	}
+
 	return c.writeTagged("", list)
 }
 
-// refusal decides a command with the body of its example, or an empty one, and returns why it is rejected. It returns nil if it
-// is not, or if that depends on fields that only the sender knows.
+// refusal decides a command with the body of its example, or an empty one, and returns why it is rejected. It returns
+// nil if it is not, or if that depends on fields that only the sender knows.
 func refusal(t *aggregates.Type, ct aggregates.Command, c event.Command, state any) (r *event.Rejection) {
 	defer func() {
 		if recover() != nil { // as the processor does, which reports it
@@ -60,10 +74,12 @@ func refusal(t *aggregates.Type, ct aggregates.Command, c event.Command, state a
 	if text == "" {
 		text = "{}"
 	}
+
 	body, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeJSON, []byte(text))
 	if err != nil || len(t.Codec.ValidateCommand(body)) > 0 {
 		return nil
 	}
+
 	c.ID, c.Time = "preview", time.Now().UTC()
 	c.RecordedTime = c.Time
 	_, err = t.Decide(c, body, state)
@@ -74,7 +90,8 @@ func refusal(t *aggregates.Type, ct aggregates.Command, c event.Command, state a
 func describePreview(d *document, rt *route) {
 	for _, t := range d.api.cfg.Aggregates {
 		d.queryOp(rt, pathOf(rt, t), "preview_"+t.Name, t.Plural, "Preview the commands",
-			fmt.Sprintf("Which commands the %s would accept in its current state, of those that the caller may send. Nothing is sent.", t.Name),
+			fmt.Sprintf("Which commands the %s would accept in its current state, of those that the caller may "+
+				"send. Nothing is sent.", t.Name),
 			dtoOf[PreviewList](d), []*huma.Param{idParam}, codeNotFound, codeUndecodable, codeIncomplete)
 	}
 }

@@ -87,40 +87,134 @@ type kind struct {
 
 // problemKinds has all codes except those of domains, in the order in which /docs lists them.
 var problemKinds = []kind{
-	{codeMalformed, 400, "Malformed request", "A header, a parameter, an ID or the JSON of the request cannot be parsed; errors names the part at fault, if there is one."},
-	{codeUnauthenticated, 401, "Unauthenticated", "The access token is missing, invalid or expired. Log in, or refresh it."},
+	{
+		codeMalformed,
+		400,
+		"Malformed request",
+		"A header, a parameter, an ID or the JSON of the request cannot be parsed; errors names the part at fault, " +
+			"if there is one.",
+	},
+	{
+		codeUnauthenticated,
+		401,
+		"Unauthenticated",
+		"The access token is missing, invalid or expired. Log in, or refresh it.",
+	},
 	{codeDenied, 403, "Permission denied", "The principal may not do this."},
-	{codeNoTenant, 403, "Tenant required", "The streams belong to tenants, but the caller has none. A service names one in the header Cqrs-Tenant."},
+	{
+		codeNoTenant,
+		403,
+		"Tenant required",
+		"The streams belong to tenants, but the caller has none. A service names one in the header Cqrs-Tenant.",
+	},
 	{"cross_origin", 403, "Cross-origin request", "A page of another site sent a request that would change something."},
 	{codeNotFound, 404, "Not found", "Nothing has that ID, or the path does not exist."},
 	{codeUnknownAggregate, 404, "Unknown aggregate", "No aggregate type has that name."},
 	{codeUnknownCommand, 404, "Unknown command", "The aggregate type has no public command of that name."},
 	{codeCommandNotFound, 404, "Command not found", "There is no outcome for that command, or not yet."},
 	{codeNotYet, 404, "Not yet", "The aggregate exists, but not at the requested version or time."},
-	{codeMethod, 405, "Method not allowed", "The path does not support that method; the header Allow lists those that it does."},
-	{codeNotAcceptable, 406, "Not acceptable", "The request asks for server-sent events, but the operation cannot be a live query."},
+	{
+		codeMethod,
+		405,
+		"Method not allowed",
+		"The path does not support that method; the header Allow lists those that it does.",
+	},
+	{
+		codeNotAcceptable,
+		406,
+		"Not acceptable",
+		"The request asks for server-sent events, but the operation cannot be a live query.",
+	},
 	{"request_timeout", 408, "Request timeout", "The body did not arrive in time."},
-	{codeRejected, 409, "Rejected", "The aggregate's rules do not allow the command in its current state. The code comes from the aggregate, or is not_unique or transaction_too_large; version and state show what the command was decided on."},
-	{codeConflict, 412, "Version conflict", "The aggregate is not at the expected version; version and state are its current ones."},
+	{
+		codeRejected,
+		409,
+		"Rejected",
+		"The aggregate's rules do not allow the command in its current state. The code comes from the aggregate, or " +
+			"is not_unique or transaction_too_large; version and state show what the command was decided on.",
+	},
+	{
+		codeConflict,
+		412,
+		"Version conflict",
+		"The aggregate is not at the expected version; version and state are its current ones.",
+	},
 	{codeTooLarge, 413, "Request too large", "The body is larger than the limit."},
-	{codeMediaType, 415, "Unsupported media type", "The body has a content type that the operation does not accept, or it is compressed."},
-	{codeMalformedCommand, 400, "Malformed command", "The record on the commands topic cannot be read as a command. It was not sent over HTTP, where such a request is refused."},
-	{codeWrongPartition, 422, "Wrong partition", "The command is not on its stream's partition. It was not sent over HTTP; its producer needs a murmur2 partitioner."},
-	{codePrincipalInvalid, 403, "Principal invalid", "The signature that identifies the principal is not valid: it is for another command, was made with another key, or has expired."},
+	{
+		codeMediaType,
+		415,
+		"Unsupported media type",
+		"The body has a content type that the operation does not accept, or it is compressed.",
+	},
+	{
+		codeMalformedCommand,
+		400,
+		"Malformed command",
+		"The record on the commands topic cannot be read as a command. It was not sent over HTTP, where such a " +
+			"request is refused.",
+	},
+	{
+		codeWrongPartition,
+		422,
+		"Wrong partition",
+		"The command is not on its stream's partition. It was not sent over HTTP; its producer needs a murmur2 " +
+			"partitioner.",
+	},
+	{
+		codePrincipalInvalid,
+		403,
+		"Principal invalid",
+		"The signature that identifies the principal is not valid: it is for another command, was made with another " +
+			"key, or has expired.",
+	},
 	{codeEventTooLarge, 422, "Event too large", "An event that the command would cause is larger than the limit."},
 	{codeInvalid, 422, "Invalid command", "The command breaks rules of its schema; errors names the fields."},
-	{codeStepOnly, 422, "Step only", "The command is only a step of transactions. It was not sent over HTTP, where it has no endpoint."},
+	{
+		codeStepOnly,
+		422,
+		"Step only",
+		"The command is only a step of transactions. It was not sent over HTTP, where it has no endpoint.",
+	},
 	{codeReused, 422, "Command ID reused", "The idempotency key has already been used for another command."},
-	{"rate_limited", 429, "Too many requests", "There were too many requests, or the caller has too many live queries. The header Retry-After says when to try again, RateLimit how many requests are left."},
+	{
+		"rate_limited",
+		429,
+		"Too many requests",
+		"There were too many requests, or the caller has too many live queries. The header Retry-After says when to " +
+			"try again, RateLimit how many requests are left.",
+	},
 	{codeInternal, 500, "Internal error", "The server failed. Quote the traceId when you report it."},
-	{codeOutsideBoundary, 500, "Outside the boundary", "The transaction uses an aggregate type that is not in its consistency boundary. That is a mistake in the program; nothing was changed."},
+	{
+		codeOutsideBoundary,
+		500,
+		"Outside the boundary",
+		"The transaction uses an aggregate type that is not in its consistency boundary. That is a mistake in the " +
+			"program; nothing was changed.",
+	},
 	{codeUndecodable, 500, "Undecodable event", "This version of the server cannot read an event of the stream."},
 	{codeIncomplete, 500, "History incomplete", "Events of the stream are missing from the history."},
 	{"bad_gateway", 502, "Bad gateway", "A server behind the gateway gave an answer that cannot be passed on."},
-	{codeUnavailable, 503, "Unavailable", "A server that this one depends on does not answer. If the request was a command, it was not published; send it again."},
-	{codeBehind, 503, "Projection behind", "The read model did not reach the positions in Cqrs-After in time. Try again."},
+	{
+		codeUnavailable,
+		503,
+		"Unavailable",
+		"A server that this one depends on does not answer. If the request was a command, it was not published; " +
+			"send it again.",
+	},
+	{
+		codeBehind,
+		503,
+		"Projection behind",
+		"The read model did not reach the positions in Cqrs-After in time. Try again.",
+	},
 	{"gateway_timeout", 504, "Gateway timeout", "A server behind the gateway did not answer in time."},
-	{codeUnknownOutcome, 504, "Outcome unknown", "The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key, or get its outcome by its ID."},
+	{
+		codeUnknownOutcome,
+		504,
+		"Outcome unknown",
+		"The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key, or get its " +
+			"outcome by its ID.",
+	},
 }
 
 const (
@@ -132,9 +226,17 @@ const (
 func problem(code, detail string, errs ...event.FieldError) *Problem {
 	for _, k := range problemKinds {
 		if k.Code == code {
-			return &Problem{Type: "/docs#problem-" + code, Title: k.Title, Status: k.Status, Code: code, Detail: detail, Errors: errs}
+			return &Problem{
+				Type:   "/docs#problem-" + code,
+				Title:  k.Title,
+				Status: k.Status,
+				Code:   code,
+				Detail: detail,
+				Errors: errs,
+			}
 		}
 	}
+
 	return problem(codeInternal, "")
 }
 
@@ -147,12 +249,13 @@ func (p *Problem) with(header, value string) *Problem {
 	if p.header == nil {
 		p.header = http.Header{}
 	}
+
 	p.header.Set(header, value)
 	return p
 }
 
-// problemOf decides what a caller learns of an error. Only text written for callers gets through; messages from servers,
-// drivers and the system stay in the log.
+// problemOf decides what a caller learns of an error. Only text written for callers gets through; messages from
+// servers, drivers and the system stay in the log.
 func problemOf(err error) *Problem {
 	var p *Problem
 	var sort *readstore.BadSortError
@@ -175,18 +278,25 @@ func problemOf(err error) *Problem {
 	case errors.Is(err, readstore.ErrBadCursor):
 		return malformed("cursor", "it does not belong to this query; leave it out to start from the beginning")
 	case errors.Is(err, query.ErrBehind):
-		return problem(codeBehind, "The read model did not reach the requested positions in time.").with("Retry-After", "1")
+		return problem(codeBehind, "The read model did not reach the requested positions in time.").
+			with("Retry-After", "1")
 	case errors.Is(err, query.ErrNotYet):
 		return problem(codeNotYet, "The aggregate exists, but not at that version or time.")
 	case errors.Is(err, event.ErrNotFound):
 		return problem(codeNotFound, "Nothing has that ID.")
 	case errors.As(err, &unread):
-		return problem(codeUndecodable, fmt.Sprintf("This version of the server cannot read event %d of the stream, of type %s.", unread.Version, unread.Type))
+		return problem(codeUndecodable,
+			fmt.Sprintf("This version of the server cannot read event %d of the stream, of type %s.",
+				unread.Version, unread.Type))
 	case errors.Is(err, event.ErrCorrupt):
-		return problem(codeIncomplete, "Events of the stream are missing from the history; an operator must look into it.")
-	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return problem(codeUnavailable, "A server that this one depends on does not answer; nothing was changed.").with("Retry-After", "1")
+		return problem(codeIncomplete,
+			"Events of the stream are missing from the history; an operator must look into it.")
+	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
+		context.Canceled):
+		return problem(codeUnavailable, "A server that this one depends on does not answer; nothing was changed.").
+			with("Retry-After", "1")
 	}
+
 	return problem(codeInternal, "Something went wrong in the server.")
 }
 
@@ -199,5 +309,6 @@ func unreadable(err error) *Problem {
 			p.Errors = []event.FieldError{{Field: field, Message: "there is no such field"}}
 		}
 	}
+
 	return p
 }

@@ -33,10 +33,17 @@ type Own struct {
 
 func (a *API) routeOwn() {
 	for _, o := range a.cfg.Own {
-		rt := route{method: http.MethodGet, path: o.Path, live: true, describe: o.describe, handle: func(c *call) error { return a.ask(c, o) }}
+		rt := route{
+			method:   http.MethodGet,
+			path:     o.Path,
+			live:     true,
+			describe: o.describe,
+			handle:   func(c *call) error { return a.ask(c, o) },
+		}
 		for _, name := range slices.Sorted(maps.Keys(o.Params)) {
 			rt.query = append(rt.query, text(name, o.Params[name]))
 		}
+
 		a.routes = append(a.routes, rt)
 	}
 }
@@ -45,25 +52,34 @@ func (a *API) routeOwn() {
 func (a *API) ask(c *call, o Own) error {
 	answer, err := a.answerOwn(c, o)
 	err = event.OneCategory(err)
-	if (errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid)) && !errors.Is(err, event.ErrNoTenant) { // the query's author wrote the text for callers
+	// the query's author wrote the text for callers
+	if (errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid)) && !errors.Is(err, event.ErrNoTenant) {
 		return problem(codeMalformed, err.Error())
 	}
 	if err != nil {
 		return err
 	}
+
 	return c.writeTagged("", answer)
 }
 
 // answerOwn runs a program's own query. Access and waiting for positions are those of every other query.
 func (a *API) answerOwn(c *call, o Own) (any, error) {
-	r := &query.Request{Path: c.vars, Params: c.params.values, Principal: a.caller(c.r.Context(), o.Action), Tenant: principal.Tenant(c.r.Context())}
+	r := &query.Request{
+		Path:      c.vars,
+		Params:    c.params.values,
+		Principal: a.caller(c.r.Context(), o.Action),
+		Tenant:    principal.Tenant(c.r.Context()),
+	}
 	for name := range o.Params {
 		c.params.text(name)
 	}
+
 	err := c.params.err()
 	if err == nil && o.Reads.Tenanted {
 		_, err = aggregates.TenantOf(c.r.Context(), "the rows of "+o.Reads.Name)
 	}
+
 	switch {
 	case err != nil:
 	case o.Owned:
@@ -71,9 +87,11 @@ func (a *API) answerOwn(c *call, o Own) (any, error) {
 	default:
 		err = a.all(c, o.Action)
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel, err := a.caughtUp(c, o.Reads)
 	if err != nil {
 		return nil, err
@@ -83,7 +101,8 @@ func (a *API) answerOwn(c *call, o Own) (any, error) {
 }
 
 func (o Own) describe(d *document, rt *route) {
-	d.queryOp(rt, rt.path, "own_"+operationID(o.Path), strings.Split(o.Path, "/")[2], strings.TrimSuffix(o.Summary, "."), "", d.dto(o.Type), pathParams(o.Path), codeNotFound)
+	d.queryOp(rt, rt.path, "own_"+operationID(o.Path), strings.Split(o.Path, "/")[2],
+		strings.TrimSuffix(o.Summary, "."), "", d.dto(o.Type), pathParams(o.Path), codeNotFound)
 }
 
 // pathParams describes the variables of a path that a program adds.
@@ -95,6 +114,7 @@ func pathParams(path string) (vars []*huma.Param) {
 			vars = append(vars, pathParam(v[1], "Any text."))
 		}
 	}
+
 	return vars
 }
 
@@ -111,13 +131,16 @@ func schemaNamer() func(t reflect.Type, hint string) string {
 		for t.Kind() == reflect.Pointer {
 			t = t.Elem()
 		}
+
 		name := huma.DefaultSchemaNamer(t, hint)
 		if pkg := t.PkgPath(); pkg != "" && !strings.HasPrefix(pkg, ours+"/") {
 			name = path.Base(pkg) + "." + name
 		}
+
 		for n, first := 2, name; taken[name] != nil && taken[name] != t; n++ {
 			name = first + strconv.Itoa(n)
 		}
+
 		taken[name] = t
 		return name
 	}

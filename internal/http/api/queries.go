@@ -13,21 +13,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// caughtUp waits until a read model has applied the positions in the request's Cqrs-After, and sets Cqrs-Position to how
-// far it is. What is read afterwards is at least as new. The returned context has the deadline for reading.
+// caughtUp waits until a read model has applied the positions in the request's Cqrs-After, and sets Cqrs-Position to
+// how far it is. What is read afterwards is at least as new. The returned context has the deadline for reading.
 func (a *API) caughtUp(c *call, m readstore.Model) (context.Context, context.CancelFunc, error) {
 	after, err := a.positions(c.r.Header)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	prefer, err := preferred(c.r.Header)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	progress := a.cfg.Progress[m.Name]
 	if progress == nil {
 		return nil, nil, fmt.Errorf("no progress of read model %s is configured", m.Name)
 	}
+
 	through, err := a.waitForPositions(c, progress, after, prefer.patience())
 	if err == nil && c.live != nil {
 		err = c.live.takeTurn(c.r.Context(), m)
@@ -35,12 +38,14 @@ func (a *API) caughtUp(c *call, m readstore.Model) (context.Context, context.Can
 	if err != nil {
 		return nil, nil, err
 	}
+
 	through = slices.DeleteFunc(slices.Clone(through), func(p event.Position) bool {
 		return len(m.Aggregates) > 0 && !slices.Contains(m.Aggregates, p.Aggregate)
 	})
 	if len(through) > 0 {
 		c.w.Header().Set("Cqrs-Position", event.FormatPositions(through))
 	}
+
 	ctx, cancel := context.WithTimeout(c.r.Context(), queryTimeout)
 	if a.cfg.Connections == 0 || c.live != nil && c.live.endTurn != nil || ctx.Value(admitted{}) != nil {
 		return ctx, cancel, nil
@@ -49,8 +54,10 @@ func (a *API) caughtUp(c *call, m readstore.Model) (context.Context, context.Can
 	release, err := a.admit(ctx)
 	if err != nil {
 		cancel()
-		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w", event.ErrUnavailable, err)
+		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w",
+			event.ErrUnavailable, err)
 	}
+
 	context.AfterFunc(ctx, release)
 	return WithoutQuota(ctx), cancel, nil
 }
@@ -78,11 +85,13 @@ func (a *API) admit(ctx context.Context) (release func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	releaseTenant, err := a.tenantReads.acquire(ctx, tenant)
 	if err != nil {
 		releaseCaller()
 		return nil, err
 	}
+
 	return func() {
 		releaseTenant()
 		releaseCaller()
@@ -110,6 +119,7 @@ func (a *API) absent(ctx context.Context, c *call, model, aggregate string, err 
 			return perr
 		}
 	}
+
 	return err
 }
 
@@ -119,6 +129,7 @@ func (a *API) historyOf(aggregates ...string) readstore.Model {
 	for _, name := range aggregates {
 		m.Aggregates = append(m.Aggregates, a.named(name).Log())
 	}
+
 	return m
 }
 
@@ -128,18 +139,22 @@ func (a *API) mayLookBack(c *call) (context.Context, context.CancelFunc, error) 
 	if err != nil {
 		return nil, nil, err
 	}
+
 	ctx, cancel, err := a.caughtUp(c, a.historyOf(c.aggregate.Name))
 	if err != nil {
 		return nil, nil, err
 	}
+
 	owns, err := a.ownsStream(ctx, c, owner)
 	if err == nil && !owns {
 		err = event.ErrNotFound
 	}
+
 	if err != nil {
 		cancel()
 		return nil, nil, err
 	}
+
 	return ctx, cancel, nil
 }
 
@@ -157,9 +172,11 @@ func (a *API) listEvents(c *call) error {
 	default:
 		after = p.version("cursor", 0)
 	}
+
 	if err := p.err(); err != nil {
 		return err
 	}
+
 	ctx, cancel, err := a.mayLookBack(c)
 	if err != nil {
 		return err
@@ -172,27 +189,33 @@ func (a *API) listEvents(c *call) error {
 			return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
 		}
 	}
+
 	events, more, err := a.cfg.History.Events(ctx, c.aggregate.Name, c.stream, after, limit)
 	if err != nil {
 		return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
 	}
+
 	if err := a.staleStream(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name); err != nil {
 		return err
 	}
+
 	if newest {
 		events = slices.DeleteFunc(events, func(e readstore.Event) bool { return before > 0 && e.Version >= before })
 		slices.Reverse(events)
 		more = after > lowest && len(events) > 0
 	}
+
 	list := EventList{Items: make([]Event, 0, len(events))}
 	for i := range events {
 		item := eventOf(c.aggregate, &events[i])
 		a.hideSubject(ctx, &item, &events[i].Envelope)
 		list.Items = append(list.Items, item)
 	}
+
 	if more {
 		list.Cursor = fmt.Sprint(events[len(events)-1].Version)
 	}
+
 	return c.writeTagged("", list)
 }
 
@@ -208,6 +231,7 @@ func (a *API) getState(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel, err := a.mayLookBack(c)
 	if err != nil {
 		return err
@@ -217,29 +241,43 @@ func (a *API) getState(c *call) error {
 	if err != nil {
 		return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
 	}
+
 	if err := a.staleStream(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name); err != nil {
 		return err
 	}
+
 	state, err := StateJSON(c.aggregate, c.stream, snapshot.Version, snapshot.State)
 	if err != nil {
 		return err
 	}
-	return c.writeTagged("", StateAt{Version: int64(snapshot.Version), RecordedAt: stamp(snapshot.RecordedTime), State: state})
+
+	return c.writeTagged("", StateAt{
+		Version:    int64(snapshot.Version),
+		RecordedAt: stamp(snapshot.RecordedTime),
+		State:      state,
+	})
 }
 
 func pointInTime(p *params) (readstore.At, error) {
-	at := readstore.At{Version: p.version("version", 1), RecordedAt: p.instant("recordedAt"), EffectiveAt: p.instant("effectiveAt")}
+	at := readstore.At{
+		Version:     p.version("version", 1),
+		RecordedAt:  p.instant("recordedAt"),
+		EffectiveAt: p.instant("effectiveAt"),
+	}
 	if err := p.err(); err != nil {
 		return at, err
 	}
+
 	n := 0
 	for _, name := range []string{"version", "recordedAt", "effectiveAt"} {
 		if p.has(name) {
-			if n++; n > 1 {
+			n++
+			if n > 1 {
 				return at, malformed(name, "only one of version, recordedAt and effectiveAt can be given")
 			}
 		}
 	}
+
 	return at, nil
 }
 
@@ -250,26 +288,32 @@ func (a *API) getCommand(c *call) error {
 	if event.CheckCommandID(id) != nil {
 		return malformed("commandId", "it must be 1 to 64 printable ASCII characters")
 	}
+
 	content := c.params.oneOf("content", "true") != ""
 	if err := c.params.err(); err != nil {
 		return err
 	}
+
 	owner, err := a.owner(c, c.aggregate.Plural+".read")
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel, err := a.caughtUp(c, a.historyOf(c.aggregate.Name))
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	o, err := a.cfg.History.Outcome(ctx, c.aggregate.Name, c.stream, id, c.aggregate.Caller(principal.FromContext(ctx)).String())
+	o, err := a.cfg.History.Outcome(ctx, c.aggregate.Name, c.stream, id,
+		c.aggregate.Caller(principal.FromContext(ctx)).String())
 	if err != nil {
 		if problemOf(err).Code == codeNotFound {
 			return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
 		}
+
 		return err
 	}
+
 	visible, err := a.maySeeOutcome(ctx, c, o, owner)
 	if err != nil {
 		return err
@@ -277,53 +321,68 @@ func (a *API) getCommand(c *call) error {
 	if !visible {
 		return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
 	}
+
 	state, err := a.disclosedState(ctx, c, o)
 	if err != nil {
 		return err
 	}
+
 	ans := a.disclosedAnswer(ctx, o, state)
 	var sent *Sent
 	if content {
 		sent = a.sent(ctx, c, o)
 	}
+
 	if ans.accepted != nil {
 		ans.accepted.Sent = sent
 		if !o.Position.IsZero() {
 			c.w.Header().Set("Cqrs-Position", o.Position.String())
 		}
+
 		return c.writeJSON(200, ans.accepted)
 	}
-	ans.problem.TraceID, ans.problem.Instance, ans.problem.Sent = c.trace.TraceID, c.r.URL.EscapedPath(), sent
+
+	ans.problem.TraceID = c.trace.TraceID
+	ans.problem.Instance = c.r.URL.EscapedPath()
+	ans.problem.Sent = sent
 	return c.writeJSON(200, ans.problem)
 }
 
-// sent returns the command that an outcome belongs to. It is nil if the log no longer has it, or not in a readable form, and for
-// callers who may not see the history.
+// sent returns the command that an outcome belongs to. It is nil if the log no longer has it, or not in a readable
+// form, and for callers who may not see the history.
 func (a *API) sent(ctx context.Context, c *call, o event.Outcome) *Sent {
-	if _, own := c.aggregate.CommandOf(o.Command); a.cfg.Commands == nil || o.Command != "" && o.Boundary != "" && !own {
+	if _, own := c.aggregate.CommandOf(o.Command); a.cfg.Commands == nil ||
+		o.Command != "" && o.Boundary != "" && !own {
 		return nil // a transaction is shown where it was sent to
 	}
+
 	if permitted, err := a.maySeeHistory(ctx, c); err != nil || !permitted {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
 	s, err := a.cfg.Commands.Sent(ctx, o)
 	if err != nil {
 		if !errors.Is(err, event.ErrNotFound) {
-			a.cfg.Logger.Warn("a command cannot be read from the log", "aggregate", o.Aggregate, "command", o.CommandID, "error", err)
+			a.cfg.Logger.Warn("a command cannot be read from the log",
+				"aggregate", o.Aggregate, "command", o.CommandID, "error", err)
 		}
+
 		return nil
 	}
+
 	if o.Boundary != "" && s.Stream != o.Stream { // a transaction that was sent to another stream of the same type
 		return nil
 	}
+
 	out := &Sent{Type: s.Type, Time: stamp(s.At), Principal: o.Principal, CorrelationID: s.CorrelationID, Data: null}
 	if body, err := c.aggregate.Codec.DecodeCommand(s.Type, s.ContentType, s.Data); err == nil {
 		if text, err := c.aggregate.Codec.JSON(body); err == nil {
 			out.Data = text
 		}
 	}
+
 	return out
 }
 
@@ -333,23 +392,28 @@ func (a *API) stateAfter(ctx context.Context, c *call, o event.Outcome) ([]byte,
 	if o.Version == 0 || o.Kind != event.Accepted && o.Kind != event.Rejected && o.Kind != event.Conflict {
 		return null, nil
 	}
+
 	parked, err := a.cfg.Parked.ParkedStream(ctx, readstore.HistoryModel.Name, o.Aggregate, o.Stream)
 	if err != nil {
 		return nil, err
 	}
+
 	if parked {
 		c.stale(true)
 		return null, nil
 	}
+
 	prefer, err := preferred(c.r.Header)
 	if err != nil {
 		return nil, err
 	}
+
 	wait, stop := context.WithTimeout(ctx, prefer.patience())
 	defer stop()
 	if _, err := a.cfg.Progress[readstore.HistoryModel.Name].Wait(wait, []event.Position{o.Position}); err != nil {
 		return nil, err
 	}
+
 	snapshot, err := a.cfg.History.State(ctx, o.Aggregate, o.Stream, readstore.At{Version: o.Version})
 	if _, unreadable := errors.AsType[*readstore.EventError](err); unreadable { // the outcome is known all the same
 		return null, nil
@@ -357,6 +421,7 @@ func (a *API) stateAfter(ctx context.Context, c *call, o event.Outcome) ([]byte,
 	if err != nil {
 		return nil, err
 	}
+
 	return a.shown(ctx, c.aggregate, o, func() (any, error) { return snapshot.State, nil }), nil
 }
 
@@ -369,6 +434,7 @@ func (a *API) current(c *call) (s aggregates.Snapshot, err error) {
 	if err != nil {
 		return s, err
 	}
+
 	ctx, cancel, err := a.caughtUp(c, a.historyOf(c.aggregate.Name))
 	if err != nil {
 		return s, err
@@ -381,5 +447,6 @@ func (a *API) current(c *call) (s aggregates.Snapshot, err error) {
 	if owner != "" && c.aggregate.OwnerOf(c.stream, s.State) != owner {
 		return aggregates.Snapshot{}, event.ErrNotFound
 	}
+
 	return s, nil
 }

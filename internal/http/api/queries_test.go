@@ -20,28 +20,49 @@ import (
 )
 
 func someOrder() readstore.State {
-	return readstore.State{ID: "o1", Version: 7, Created: start, Updated: start.Add(time.Hour),
-		JSON: []byte(`{"status":"paid","customer":"c1","lines":[{"sku":"cd","name":"A <CD>","quantity":2}],"total":{"amount":"11.00","currency":"USD"}}`)}
+	return readstore.State{
+		ID:      "o1",
+		Version: 7,
+		Created: start,
+		Updated: start.Add(time.Hour),
+		JSON:    []byte(`{"status":"paid","customer":"c1","lines":[{"sku":"cd","name":"A <CD>","quantity":2}],"total":{"amount":"11.00","currency":"USD"}}`),
+	}
 }
 
 func TestGetOrder(t *testing.T) {
 	f := newFixture(t)
 	f.orders.one["o1"] = someOrder()
-	f.models["orders"].through = []event.Position{{Aggregate: "order", Partition: 0, Offset: 9}, {Aggregate: "order", Partition: 3, Offset: 1024}}
-	r := f.do(http.MethodGet, "/v1/orders/o1", "", "Cqrs-After", "order/3@1024, customer/1@5", "Prefer", "wait=3").want(200)
+	f.models["orders"].through = []event.Position{
+		{Aggregate: "order", Partition: 0, Offset: 9},
+		{Aggregate: "order", Partition: 3, Offset: 1024},
+	}
+	r := f.do(http.MethodGet, "/v1/orders/o1", "", "Cqrs-After", "order/3@1024, customer/1@5", "Prefer", "wait=3").
+		want(200)
 	want := `{"id":"o1","version":7,"createdAt":"2026-01-31T12:00:00.123456Z","updatedAt":"2026-01-31T13:00:00.123456Z","status":"paid","customer":"c1",` +
 		`"lines":[{"sku":"cd","name":"A <CD>","quantity":2}],"total":{"amount":"11.00","currency":"USD"}}` + "\n"
 	if diff := cmp.Diff(want, r.body); diff != "" {
 		t.Errorf("body (-want +got):\n%s", diff)
 	}
-	for name, want := range map[string]string{"ETag": `"7"`, "Cqrs-Position": "order/0@9, order/3@1024", "Cqrs-Stale": "", "Content-Type": "application/json", "Cache-Control": "private, no-cache"} {
+
+	for name, want := range map[string]string{
+		"ETag":          `"7"`,
+		"Cqrs-Position": "order/0@9, order/3@1024",
+		"Cqrs-Stale":    "",
+		"Content-Type":  "application/json",
+		"Cache-Control": "private, no-cache",
+	} {
 		if got := r.header.Get(name); got != want {
 			t.Errorf("%s is %q, not %q", name, got, want)
 		}
 	}
-	if diff := cmp.Diff([]event.Position{{Aggregate: "order", Partition: 3, Offset: 1024}, {Aggregate: "customer", Partition: 1, Offset: 5}}, f.models["orders"].asked); diff != "" {
+
+	if diff := cmp.Diff([]event.Position{
+		{Aggregate: "order", Partition: 3, Offset: 1024},
+		{Aggregate: "customer", Partition: 1, Offset: 5},
+	}, f.models["orders"].asked); diff != "" {
 		t.Errorf("positions (-want +got):\n%s", diff)
 	}
+
 	if s := f.models["orders"].within.Seconds(); s > 3 || s < 1 {
 		t.Errorf("it would have waited for %.1f s, not 3", s)
 	}
@@ -53,7 +74,8 @@ func TestOrderCalledSearch(t *testing.T) {
 	o := someOrder()
 	o.ID = "search"
 	f.orders.one["search"] = o
-	if r := f.do(http.MethodGet, "/v1/orders/search", "").want(200); !strings.HasPrefix(r.body, `{"id":"search","version":7,`) {
+	if r := f.do(http.MethodGet, "/v1/orders/search", "").want(200); !strings.HasPrefix(r.body,
+		`{"id":"search","version":7,`) {
 		t.Errorf("it is %s", r.body)
 	}
 }
@@ -75,8 +97,14 @@ func TestConditionalGet(t *testing.T) {
 		path, match string
 		status      int
 	}{
-		{"/v1/orders/o1", `"7"`, 304}, {"/v1/orders/o1", `W/"7"`, 304}, {"/v1/orders/o1", `"6", "7"`, 304}, {"/v1/orders/o1", `*`, 304},
-		{"/v1/orders/o1", `"6"`, 200}, {"/v1/orders/o1", `7`, 200}, {"/v1/orders", hash, 304}, {"/v1/orders", `"x"`, 200},
+		{"/v1/orders/o1", `"7"`, 304},
+		{"/v1/orders/o1", `W/"7"`, 304},
+		{"/v1/orders/o1", `"6", "7"`, 304},
+		{"/v1/orders/o1", `*`, 304},
+		{"/v1/orders/o1", `"6"`, 200},
+		{"/v1/orders/o1", `7`, 200},
+		{"/v1/orders", hash, 304},
+		{"/v1/orders", `"x"`, 200},
 	} {
 		r := f.do(http.MethodGet, tc.path, "", "If-None-Match", tc.match).want(tc.status)
 		if tc.status == 304 && (r.body != "" || r.header.Get("ETag") == "") {
@@ -98,8 +126,12 @@ func TestBehind(t *testing.T) {
 	for _, m := range f.models {
 		m.err = fmt.Errorf("wait: %w", query.ErrBehind)
 	}
-	for _, path := range []string{"/v1/orders", "/v1/orders/o1", "/v1/orders?q=x", "/v1/customers", "/v1/customers/c1", "/v1/sales/daily",
-		"/v1/orders/o1/events", "/v1/orders/o1/state", "/v1/orders/o1/commands/x"} {
+
+	for _, path := range []string{
+		"/v1/orders", "/v1/orders/o1", "/v1/orders?q=x", "/v1/customers",
+		"/v1/customers/c1", "/v1/sales/daily",
+		"/v1/orders/o1/events", "/v1/orders/o1/state", "/v1/orders/o1/commands/x",
+	} {
 		r := f.do(http.MethodGet, path, "", "Cqrs-After", "order/0@1").want(503)
 		if p := r.problem(); p.Code != "projection_behind" || r.header.Get("Retry-After") == "" {
 			t.Errorf("%s: %s, Retry-After %q", path, p.Code, r.header.Get("Retry-After"))
@@ -110,7 +142,15 @@ func TestBehind(t *testing.T) {
 func TestWaits(t *testing.T) {
 	f := newFixture(t)
 	f.orders.one["o1"] = someOrder()
-	for prefer, want := range map[string]float64{"": 10, "wait=0": 0.1, "wait=25": 25, "wait=9999": 60, "respond-async": 10, `wait="4"; foo=1`: 4, "handling=lenient, WAIT=6": 6} {
+	for prefer, want := range map[string]float64{
+		"":                         10,
+		"wait=0":                   0.1,
+		"wait=25":                  25,
+		"wait=9999":                60,
+		"respond-async":            10,
+		`wait="4"; foo=1`:          4,
+		"handling=lenient, WAIT=6": 6,
+	} {
 		f.do(http.MethodGet, "/v1/orders/o1", "", "Prefer", prefer).want(200)
 		if got := f.models["orders"].within.Seconds(); got > want || got < want-2 {
 			t.Errorf("Prefer %q waits for %.1f s, not %.1f", prefer, got, want)
@@ -126,7 +166,15 @@ func TestStale(t *testing.T) {
 	f.orders.found.Items = []readstore.State{someOrder(), o, someOrder()}
 	f.customers.one["c1"] = readstore.State{ID: "c1", JSON: []byte("{}"), Parked: true}
 	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{}, Version: 1}
-	for path, status := range map[string]int{"/v1/orders/o1": 200, "/v1/orders": 200, "/v1/orders?q=x": 200, "/v1/customers/c1": 200, "/v1/orders/o1/events": 200, "/v1/orders/o1/state": 200, "/v1/orders/o2": 404} {
+	for path, status := range map[string]int{
+		"/v1/orders/o1":        200,
+		"/v1/orders":           200,
+		"/v1/orders?q=x":       200,
+		"/v1/customers/c1":     200,
+		"/v1/orders/o1/events": 200,
+		"/v1/orders/o1/state":  200,
+		"/v1/orders/o2":        404,
+	} {
 		if got := f.do(http.MethodGet, path, "").want(status).header.Get("Cqrs-Stale"); got != "parked" {
 			t.Errorf("%s: Cqrs-Stale is %q", path, got)
 		}
@@ -136,10 +184,15 @@ func TestStale(t *testing.T) {
 // Only words are looked for in the index, which may be behind the rows.
 func TestWhichReadModelIsWaitedFor(t *testing.T) {
 	f := newFixture(t)
-	for path, model := range map[string]string{"/v1/orders?status=paid": "orders", "/v1/orders?q=": "orders", "/v1/orders?q=blue": "orders_search"} {
+	for path, model := range map[string]string{
+		"/v1/orders?status=paid": "orders",
+		"/v1/orders?q=":          "orders",
+		"/v1/orders?q=blue":      "orders_search",
+	} {
 		for _, m := range f.models {
 			m.asked = nil
 		}
+
 		f.do(http.MethodGet, path, "", "Cqrs-After", "order/3@7").want(200)
 		for name, m := range f.models {
 			if (len(m.asked) > 0) != (name == model) {
@@ -156,8 +209,16 @@ func (r reply) json() map[string]any {
 
 func recorded(v event.Version, typ string, body any) readstore.Event {
 	e := readstore.Event{}
-	e.Aggregate, e.Stream, e.Version, e.Type, e.Body = "order", "o1", v, typ, body
-	e.Time, e.RecordedTime, e.Partition, e.CommandOffset, e.CausationID = start, start.Add(time.Second), 3, 40+int64(v), "key"
+	e.Aggregate = "order"
+	e.Stream = "o1"
+	e.Version = v
+	e.Type = typ
+	e.Body = body
+	e.Time = start
+	e.RecordedTime = start.Add(time.Second)
+	e.Partition = 3
+	e.CommandOffset = 40 + int64(v)
+	e.CausationID = "key"
 	return e
 }
 
@@ -167,18 +228,25 @@ func TestEvents(t *testing.T) {
 	unread.Err = event.ErrUnknownType
 	unread.Variant = "shipping=v2@c1"
 	f.history.more = true
-	f.history.events = []readstore.Event{recorded(1, "order.v1.OrderShipped", &orderv1.OrderShipped{}),
-		recorded(2, "order.v1.OrderAnnotated", &orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "hello"}}), unread}
+	f.history.events = []readstore.Event{
+		recorded(1, "order.v1.OrderShipped", &orderv1.OrderShipped{}),
+		recorded(2, "order.v1.OrderAnnotated", &orderv2.OrderAnnotated{Note: &orderv2.Note{Text: "hello"}}), unread,
+	}
 	r := f.do(http.MethodGet, "/v1/orders/o1/events?cursor=0&limit=3", "").want(200)
 	golden(t, "events.json", r.masked())
-	if f.do(http.MethodGet, "/v1/orders/o1/events?after=12", "").want(200); f.history.after != 12 {
+	f.do(http.MethodGet, "/v1/orders/o1/events?after=12", "").want(200)
+	if f.history.after != 12 {
 		t.Errorf("events after %d", f.history.after)
 	}
 }
 
 func TestState(t *testing.T) {
 	f := newFixture(t)
-	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Customer: "c1"}, Version: 4, RecordedTime: start}
+	f.history.snapshot = aggregates.Snapshot{
+		State:        &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Customer: "c1"},
+		Version:      4,
+		RecordedTime: start,
+	}
 	for path, want := range map[string]readstore.At{
 		"":                                 {},
 		"?version=4":                       {Version: 4},
@@ -190,8 +258,10 @@ func TestState(t *testing.T) {
 		if diff := cmp.Diff(want, f.history.at); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", path, diff)
 		}
+
 		m := r.json()
-		if m["version"] != 4.0 || m["recordedAt"] != "2026-01-31T12:00:00.123456Z" || m["state"].(map[string]any)["status"] != "paid" {
+		if m["version"] != 4.0 || m["recordedAt"] != "2026-01-31T12:00:00.123456Z" ||
+			m["state"].(map[string]any)["status"] != "paid" {
 			t.Errorf("%s: %s", path, r.body)
 		}
 	}
@@ -200,50 +270,97 @@ func TestState(t *testing.T) {
 // The list includes commands that were not accepted.
 func TestCommandsOfAStream(t *testing.T) {
 	f := newFixture(t)
-	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "x", Kind: event.Rejected, Code: "order_not_paid", Message: "it is placed", Version: 1, CommandOffset: 41, Principal: "user:u1", Variant: "shipping=v2"}
-	list := decode[CommandList](t, f.do(http.MethodGet, "/v1/orders/o1/commands?outcome=rejected&limit=1", "").want(200).body)
+	f.history.outcome = event.Outcome{
+		Aggregate:     "order",
+		Stream:        "o1",
+		CommandID:     "x",
+		Kind:          event.Rejected,
+		Code:          "order_not_paid",
+		Message:       "it is placed",
+		Version:       1,
+		CommandOffset: 41,
+		Principal:     "user:u1",
+		Variant:       "shipping=v2",
+	}
+	list := decode[CommandList](t,
+		f.do(http.MethodGet, "/v1/orders/o1/commands?outcome=rejected&limit=1", "").want(200).body)
 	if len(list.Items) != 1 || list.Cursor != "41" {
 		t.Fatalf("%+v", list)
 	}
-	if got := list.Items[0]; got.CommandID != "x" || got.Outcome != "rejected" || got.Code != "order_not_paid" || got.Detail != "it is placed" || got.Principal != "user:u1" || got.Events == nil ||
+
+	if got := list.Items[0]; got.CommandID != "x" || got.Outcome != "rejected" || got.Code != "order_not_paid" ||
+		got.Detail != "it is placed" || got.Principal != "user:u1" || got.Events == nil ||
 		got.Assignment == nil || *got.Assignment != (Assignment{Experiment: "shipping", Variant: "v2"}) {
 		t.Errorf("%+v", got)
 	}
-	for query, n := range map[string]int{"": 1, "?outcome=accepted": 0, "?outcome=refused": 1, "?cursor=41": 0, "?cursor=42": 1} {
-		if list := decode[CommandList](t, f.do(http.MethodGet, "/v1/orders/o1/commands"+query, "").want(200).body); len(list.Items) != n {
+
+	for query, n := range map[string]int{
+		"":                  1,
+		"?outcome=accepted": 0,
+		"?outcome=refused":  1,
+		"?cursor=41":        0,
+		"?cursor=42":        1,
+	} {
+		if list := decode[CommandList](t,
+			f.do(http.MethodGet, "/v1/orders/o1/commands"+query, "").want(200).body); len(list.Items) != n {
 			t.Errorf("%s: %+v", query, list)
 		}
 	}
+
 	f.do(http.MethodGet, "/v1/orders/o1/commands?outcome=lost", "").want(400)
 }
 
 func TestOutcome(t *testing.T) {
 	position := event.Position{Aggregate: "order", Partition: 3, Offset: 41}
 	f := newFixture(t)
-	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "c1"}, Version: 4}
-	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "a/b", Kind: event.Accepted, Version: 4, Position: position,
-		Events: []event.Ref{{Type: "order.v1.OrderShipped", Version: 4}}}
+	f.history.snapshot = aggregates.Snapshot{
+		State:   &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "c1"},
+		Version: 4,
+	}
+	f.history.outcome = event.Outcome{
+		Aggregate: "order",
+		Stream:    "o1",
+		CommandID: "a/b",
+		Kind:      event.Accepted,
+		Version:   4,
+		Position:  position,
+		Events:    []event.Ref{{Type: "order.v1.OrderShipped", Version: 4}},
+	}
 	r := f.do(http.MethodGet, "/v1/orders/o1/commands/a%2Fb", "").want(200)
 	golden(t, "outcome_accepted.json", r.masked())
 	if diff := cmp.Diff(readstore.At{Version: 4}, f.history.at); diff != "" {
 		t.Errorf("state at (-want +got):\n%s", diff)
 	}
+
 	if diff := cmp.Diff([]event.Position{position}, f.models["history"].asked); diff != "" {
 		t.Errorf("waited for (-want +got):\n%s", diff)
 	}
 
-	f.history.outcome.Kind, f.history.outcome.Code, f.history.outcome.Message, f.history.outcome.Events = event.Rejected, "order_already_shipped", "it is on its way", nil
+	f.history.outcome.Kind = event.Rejected
+	f.history.outcome.Code = "order_already_shipped"
+	f.history.outcome.Message = "it is on its way"
+	f.history.outcome.Events = nil
 	r = f.do(http.MethodGet, "/v1/orders/o1/commands/a%2Fb", "").want(200)
 	golden(t, "outcome_rejected.json", r.masked())
 
-	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "x", Kind: event.Invalid, Code: "malformed_command", Message: "no JSON"}
-	if m := f.do(http.MethodGet, "/v1/orders/o1/commands/x", "").want(200).json(); m["code"] != "malformed_command" || m["status"] != 400.0 {
+	f.history.outcome = event.Outcome{
+		Aggregate: "order",
+		Stream:    "o1",
+		CommandID: "x",
+		Kind:      event.Invalid,
+		Code:      "malformed_command",
+		Message:   "no JSON",
+	}
+	if m := f.do(http.MethodGet, "/v1/orders/o1/commands/x", "").want(200).json(); m["code"] != "malformed_command" ||
+		m["status"] != 400.0 {
 		t.Errorf("a malformed record: %v", m)
 	}
 
 	f.parked["o1"] = true
-	f.history.outcome.Kind, f.history.outcome.Version = event.Accepted, 4
-	if r := f.do(http.MethodGet, "/v1/orders/o1/commands/x", "").want(200); r.header.Get("Cqrs-Stale") != "parked" || !strings.Contains(r.body, `"state":null`) {
+	f.history.outcome.Kind = event.Accepted
+	f.history.outcome.Version = 4
+	if r := f.do(http.MethodGet, "/v1/orders/o1/commands/x", "").want(200); r.header.Get("Cqrs-Stale") != "parked" ||
+		!strings.Contains(r.body, `"state":null`) {
 		t.Errorf("of a parked stream: %s", r.body)
 	}
 }

@@ -56,9 +56,11 @@ func (q *quota) addUsers(key string, n int) *share {
 		s = &share{slots: make(chan struct{}, q.limit)}
 		q.shares[key] = s
 	}
+
 	s.users += n
 	if s.users == 0 {
 		delete(q.shares, key)
 	}
+
 	return s
 }

@@ -44,6 +44,7 @@ func TestSharesOfTheConnections(t *testing.T) {
 				if tc.noLogin {
 					m.api.cfg.Authenticate = nil
 				}
+
 				errs := make(chan error)
 				for n := range 20 {
 					go func() {
@@ -51,11 +52,13 @@ func TestSharesOfTheConnections(t *testing.T) {
 						errs <- err
 					}()
 				}
+
 				for range 20 {
 					if err := <-errs; err != nil {
 						t.Error(err)
 					}
 				}
+
 				if m.busiest != tc.want {
 					t.Errorf("%d queries read at once, want %d", m.busiest, tc.want)
 				}
@@ -79,6 +82,7 @@ func TestBusyTenantsLeaveConnectionsToOthers(t *testing.T) {
 				ctx := userOf(t.Context(), fmt.Sprint("tenant-", i), fmt.Sprint(n))
 				go func() { _, _ = m.api.Ask(ctx, "/v1/counter", Direct{}) }()
 			}
+
 			synctest.Wait()
 			m.change(func() {
 				if m.reading != want {
@@ -116,6 +120,7 @@ func TestSlowLiveQueriesDoNotDelayOthers(t *testing.T) {
 				for n := range 32 {
 					m.open(t, tc.greedy(n))
 				}
+
 				w := m.open(t, tc.other)
 
 				m.set(0, 30*time.Second)
@@ -135,6 +140,7 @@ func (stalled) Wait(ctx context.Context, after []event.Position) ([]event.Positi
 	if len(after) == 0 {
 		return nil, nil
 	}
+
 	<-ctx.Done()
 	return nil, query.ErrBehind
 }
@@ -150,19 +156,23 @@ func TestWaitsOfATenantAreLimited(t *testing.T) {
 			if !errors.Is(err, query.ErrBehind) {
 				t.Errorf("the error is %v, want ErrBehind", err)
 			}
+
 			return time.Since(began)
 		}
 		for range 1000 {
 			go wait("greedy")
 		}
+
 		synctest.Wait()
 
 		if got := wait("greedy"); got != minWait {
 			t.Errorf("above its limit, the tenant waits for %v, want %v", got, minWait)
 		}
+
 		if got := wait("acme"); got != DefaultWait {
 			t.Errorf("another tenant waits for %v, want %v", got, DefaultWait)
 		}
+
 		if got := wait("greedy"); got != DefaultWait {
 			t.Errorf("after its waits have ended, the tenant waits for %v, want %v", got, DefaultWait)
 		}

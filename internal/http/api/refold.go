@@ -26,6 +26,7 @@ func (a *API) refold(ctx context.Context, l Listed, row *readstore.State) (visib
 	if !row.OtherSchema {
 		return true, nil
 	}
+
 	empty := l.Type.Viewed().ProtoReflect().New().Interface()
 	if schemas.Unmarshal(schemas.ContentTypeJSON, row.JSON, empty) == nil {
 		return true, nil
@@ -35,10 +36,12 @@ func (a *API) refold(ctx context.Context, l Listed, row *readstore.State) (visib
 	if err != nil {
 		return false, err
 	}
+
 	view, visible := l.Type.View(snapshot.State).(proto.Message)
 	if !visible {
 		return false, nil
 	}
+
 	row.JSON, err = l.Type.Codec.JSON(view)
 	return true, err
 }
@@ -47,10 +50,12 @@ func (a *API) refold(ctx context.Context, l Listed, row *readstore.State) (visib
 // It waits for the history, which is projected independently of the list.
 func (a *API) stateOfRow(ctx context.Context, l Listed, row *readstore.State) (aggregates.Snapshot, error) {
 	for {
-		snapshot, err := a.cfg.History.State(ctx, l.Type.Name, event.StreamID(row.ID), readstore.At{Version: row.Version})
+		snapshot, err := a.cfg.History.State(ctx, l.Type.Name, event.StreamID(row.ID),
+			readstore.At{Version: row.Version})
 		if !errors.Is(err, event.ErrNotFound) && !errors.Is(err, query.ErrNotYet) {
 			return snapshot, err
 		}
+
 		if err := backoff.Sleep(ctx, historyRetry); err != nil {
 			return snapshot, fmt.Errorf("%w: the history of %s/%s is behind its list: %w",
 				event.ErrUnavailable, l.Type.Name, row.ID, err)
@@ -70,5 +75,6 @@ func (a *API) refoldAll(ctx context.Context, l Listed, rows []readstore.State) (
 			kept = append(kept, row)
 		}
 	}
+
 	return kept, nil
 }

@@ -28,7 +28,9 @@ type RelatedList struct {
 
 // listRelated is GET /v1/events: the events with one correlation ID, from all streams.
 func (a *API) listRelated(c *call) error {
-	id, limit, cursor := c.params.text("correlation"), c.params.limit(), c.params.text("cursor")
+	id := c.params.text("correlation")
+	limit := c.params.limit()
+	cursor := c.params.text("cursor")
 	related := a.cfg.History.Related
 	if c.params.oneOf("order", "oldest", "newest") == "newest" {
 		related = a.cfg.History.NewestRelated
@@ -36,13 +38,16 @@ func (a *API) listRelated(c *call) error {
 	if id == "" {
 		c.params.fail("correlation", "it is missing; it must be a correlation ID, or the ID of a command")
 	}
+
 	if err := c.params.err(); err != nil {
 		return err
 	}
+
 	aggregates, err := a.historiesOf(c)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel, err := a.caughtUp(c, a.historyOf(aggregates...))
 	if err != nil {
 		return err
@@ -52,16 +57,20 @@ func (a *API) listRelated(c *call) error {
 	if err != nil {
 		return err
 	}
-	list, causes := RelatedList{Items: make([]Related, 0, len(events.Items)), Cursor: events.Cursor}, map[string]string{}
+
+	list := RelatedList{Items: make([]Related, 0, len(events.Items)), Cursor: events.Cursor}
+	causes := map[string]string{}
 	if cursor == "" {
 		refused, err := a.cfg.History.RefusedCommands(ctx, id, aggregates)
 		if err != nil {
 			return err
 		}
+
 		for i := range refused {
 			list.Refused = append(list.Refused, RefusedCommand{refused[i].Aggregate, RefusalOf(&refused[i])})
 		}
 	}
+
 	for i := range events.Items {
 		e := &events.Items[i]
 		item := eventOf(a.named(e.Aggregate), e)
@@ -71,11 +80,14 @@ func (a *API) listRelated(c *call) error {
 				causes[command] = e.Aggregate + "/" + e.ID()
 			}
 		}
+
 		list.Items = append(list.Items, Related{Aggregate: e.Aggregate, Stream: string(e.Stream), Event: item})
 	}
+
 	for i := range list.Items { // a second pass, because clocks differ: an event can be listed before its cause
 		list.Items[i].CausedBy = causes[list.Items[i].CausationID]
 	}
+
 	return c.writeTagged("", list)
 }
 
@@ -87,23 +99,29 @@ func (a *API) historiesOf(c *call) (names []string, err error) {
 		if a.cfg.Access != nil && a.cfg.Access.Scope(t.Caller(p), t.Plural+".history") != policy.All {
 			continue
 		}
+
 		if _, missing := t.Tenant(c.r.Context()); missing != nil {
 			return nil, missing
 		}
+
 		names = append(names, t.Name)
 	}
+
 	if len(names) == 0 {
 		q := a.cfg.Aggregates[0].Plural + ".history"
 		a.denied(c, q, codeDenied, a.cfg.Access.Refusal(a.caller(c.r.Context(), q), q, false))
 		return nil, problem(codeDenied, "You may not see this.")
 	}
+
 	return names, nil
 }
 
 func describeRelated(d *document, rt *route) {
 	d.queryOp(rt, rt.path, "listRelatedEvents", "events", "List events that belong together",
-		"Everything that followed from a request, in all streams: the events of its command, and those of the commands that reactors sent for them. "+
-			"They share a correlation ID: the `X-Request-Id` of the request or, without one, the ID of the first command. Events of aggregates whose history the caller may not see are left out.",
+		"Everything that followed from a request, in all streams: the events of its command, and those of the "+
+			"commands that reactors sent for them. "+
+			"They share a correlation ID: the `X-Request-Id` of the request or, without one, the ID of the first "+
+			"command. Events of aggregates whose history the caller may not see are left out.",
 		dtoOf[RelatedList](d), nil)
 	for _, p := range d.operations[len(d.operations)-1].Parameters {
 		p.Required = p.Required || p.Name == "correlation"

@@ -20,22 +20,38 @@ func TestRelated(t *testing.T) {
 		c.Reactions = func(e *event.Envelope) []string { return []string{"to " + e.ID()} }
 	})
 	purchase := recorded(7, "customer.v1.PurchaseRecorded", &customerv1.PurchaseRecorded{})
-	purchase.Aggregate, purchase.Stream, purchase.CausationID = "customer", "c1", "to o1/2"
-	f.history.events = []readstore.Event{purchase, recorded(2, "order.v1.OrderPaid", &orderv1.OrderPaid{})} // listed after its effect, because of a clock that is slow
+	purchase.Aggregate = "customer"
+	purchase.Stream = "c1"
+	purchase.CausationID = "to o1/2"
+	// listed after its effect, because of a clock that is slow
+	f.history.events = []readstore.Event{purchase, recorded(2, "order.v1.OrderPaid", &orderv1.OrderPaid{})}
 	list := decode[RelatedList](t, f.do(http.MethodGet, "/v1/events?correlation=a%2Fb&cursor=x", "").want(200).body)
 	if len(list.Items) != 2 || list.Cursor != "next" {
 		t.Fatalf("%+v", list)
 	}
-	if got := list.Items[0]; got.Aggregate != "customer" || got.Stream != "c1" || got.Sequence != 7 || got.CausedBy != "order/o1/2" || list.Items[1].CausedBy != "" {
+
+	if got := list.Items[0]; got.Aggregate != "customer" || got.Stream != "c1" || got.Sequence != 7 ||
+		got.CausedBy != "order/o1/2" || list.Items[1].CausedBy != "" {
 		t.Errorf("%+v", list.Items)
 	}
+
 	if want := []string{"a/b", "x", "order", "customer", "account"}; !slices.Equal(f.history.related, want) {
 		t.Errorf("asked for %q, want %q", f.history.related, want)
 	}
-	f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "c", Kind: event.Rejected, Code: "no"}
-	if got := decode[RelatedList](t, f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Refused; len(got) != 1 || got[0].Aggregate != "order" || got[0].Stream != "o1" || got[0].Code != "no" {
+
+	f.history.outcome = event.Outcome{
+		Aggregate: "order",
+		Stream:    "o1",
+		CommandID: "c",
+		Kind:      event.Rejected,
+		Code:      "no",
+	}
+	if got := decode[RelatedList](t,
+		f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Refused; len(got) != 1 ||
+		got[0].Aggregate != "order" || got[0].Stream != "o1" || got[0].Code != "no" {
 		t.Errorf("refused: %+v", got)
 	}
+
 	if r := f.do(http.MethodGet, "/v1/events", "").want(400); !strings.Contains(r.body, `"correlation"`) {
 		t.Error(r.body)
 	}
@@ -43,7 +59,8 @@ func TestRelated(t *testing.T) {
 
 // Events of aggregates whose whole history the caller may not see are not read.
 func TestRelatedOfWhatMayBeSeen(t *testing.T) {
-	f := guarded(t, `@id("clerks-look-back") permit (principal in Role::"clerk", action == Action::"orders.history", resource);`)
+	f := guarded(t,
+		`@id("clerks-look-back") permit (principal in Role::"clerk", action == Action::"orders.history", resource);`)
 	f.as("cleo/clerk", http.MethodGet, "/v1/events?correlation=x", "").want(200)
 	if want := []string{"x", "", "order"}; !slices.Equal(f.history.related, want) {
 		t.Errorf("asked for %q, want %q", f.history.related, want)

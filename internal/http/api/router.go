@@ -43,8 +43,8 @@ type call struct {
 	anonymous bool
 
 	w http.ResponseWriter
-	// conn is the server's own ResponseWriter, which http.MaxBytesReader needs to close the connection after a body that
-	// is too large.
+	// conn is the server's own ResponseWriter, which http.MaxBytesReader needs to close the connection after a body
+	// that is too large.
 	conn  http.ResponseWriter
 	r     *http.Request
 	trace trace.Context
@@ -66,11 +66,13 @@ func (rt *route) match(segments []string) bool {
 	if len(segments) != len(rt.segments) {
 		return false
 	}
+
 	for i, want := range rt.segments {
 		if want[0] != '{' && want != segments[i] {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -82,11 +84,14 @@ func (a *API) find(method, escaped string) (*route, []string, error) {
 		if err != nil {
 			return nil, nil, problem(codeMalformed, "The path has a broken percent-encoding.")
 		}
+
 		segments[i] = plain
 	}
+
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
+
 	var allowed []string
 	for i := range a.routes {
 		rt := &a.routes[i]
@@ -96,19 +101,24 @@ func (a *API) find(method, escaped string) (*route, []string, error) {
 		if rt.method == method {
 			return rt, segments, nil
 		}
+
 		allowed = append(allowed, rt.method)
 		if rt.method == http.MethodGet {
 			allowed = append(allowed, http.MethodHead)
 		}
 	}
+
 	if len(allowed) > 0 {
 		slices.Sort(allowed)
 		allow := strings.Join(slices.Compact(allowed), ", ")
 		return nil, nil, problem(codeMethod, "The path supports only "+allow+".").with("Allow", allow)
 	}
+
 	if len(segments) > 1 && segments[0] == "v1" && !a.collections[segments[1]] {
-		return nil, nil, problem(codeUnknownAggregate, "There is no aggregate type "+clip(segments[1])+"; there are "+strings.Join(a.plurals(), ", ")+".")
+		return nil, nil, problem(codeUnknownAggregate,
+			"There is no aggregate type "+clip(segments[1])+"; there are "+strings.Join(a.plurals(), ", ")+".")
 	}
+
 	return nil, nil, problem(codeNotFound, "There is no such path; see /docs.")
 }
 
@@ -119,21 +129,26 @@ func (a *API) bind(c *call, rt *route, segments []string) error {
 		if name[0] != '{' {
 			continue
 		}
+
 		name = strings.Trim(name, "{}")
 		c.vars[name] = segments[i]
 		switch name {
 		case "aggregates":
-			if c.aggregate = a.plural(segments[i]); c.aggregate == nil {
-				return problem(codeUnknownAggregate, "There is no aggregate type "+clip(segments[i])+"; there are "+strings.Join(a.plurals(), ", ")+".")
+			c.aggregate = a.plural(segments[i])
+			if c.aggregate == nil {
+				return problem(codeUnknownAggregate,
+					"There is no aggregate type "+clip(segments[i])+"; there are "+strings.Join(a.plurals(), ", ")+".")
 			}
 		case "id":
 			id, err := event.ParseStreamID(segments[i])
 			if err != nil {
 				return malformed("id", streamMessage(err))
 			}
+
 			c.stream = id
 		}
 	}
+
 	var err error
 	c.params, err = parseParams(c.r.URL.RawQuery, rt.query)
 	return err
@@ -145,6 +160,7 @@ func (a *API) plural(name string) *aggregates.Type {
 			return t
 		}
 	}
+
 	return nil
 }
 
@@ -153,5 +169,6 @@ func (a *API) plurals() []string {
 	for i, t := range a.cfg.Aggregates {
 		names[i] = t.Plural
 	}
+
 	return names
 }

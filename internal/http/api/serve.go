@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
-// ServeHTTP starts or continues a request's trace, calls the operation's handler, turns errors and panics into problems,
-// and logs the request at debug level.
+// ServeHTTP starts or continues a request's trace, calls the operation's handler, turns errors and panics into
+// problems, and logs the request at debug level.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	c := &call{conn: w, trace: trace.Of(r.Header)}
@@ -29,14 +29,17 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if c.trace.RequestID != "" {
 		h.Set("X-Request-Id", c.trace.RequestID)
 	}
+
 	var failed error
 	defer func() {
 		if p := recover(); p != nil {
 			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 				panic(p)
 			}
+
 			failed = a.panicked(c, out, p)
 		}
+
 		trace.End(c.span, r.Method, c.pattern, out.status)
 		a.logAccess(c, out, start, failed)
 	}()
@@ -59,22 +62,26 @@ func (a *API) serve(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	c.pattern = rt.path
 	unauthenticated := c.r
 	if !rt.open {
 		if err := a.authenticated(c, rt); err != nil {
 			return err
 		}
+
 		if err := a.enterTenant(c); err != nil {
 			return err
 		}
 	}
+
 	if err := a.bind(c, rt, segments); err != nil {
 		return err
 	}
 	if sse.Wanted(c.r) {
 		return a.serveLive(c, rt, segments, unauthenticated)
 	}
+
 	return rt.handle(c)
 }
 
@@ -86,10 +93,14 @@ func (a *API) reported(c *call, err error) Problem {
 		if p.Code == codeInternal {
 			level = slog.LevelError
 		}
-		a.cfg.Logger.LogAttrs(c.r.Context(), level, "request failed", slog.String("method", c.r.Method), slog.String("path", c.r.URL.Path),
+
+		a.cfg.Logger.LogAttrs(c.r.Context(), level, "request failed",
+			slog.String("method", c.r.Method), slog.String("path", c.r.URL.Path),
 			slog.String("code", p.Code), slog.String("traceId", c.trace.TraceID), slog.Any("error", err))
 	}
-	p.TraceID, p.Instance = c.trace.TraceID, c.r.URL.EscapedPath()
+
+	p.TraceID = c.trace.TraceID
+	p.Instance = c.r.URL.EscapedPath()
 	return p
 }
 
@@ -99,10 +110,12 @@ func (a *API) fail(c *call, out *recorder, err error) {
 	if out.status != 0 {
 		panic(http.ErrAbortHandler) // the answer has begun: only a broken connection shows that it is incomplete
 	}
+
 	h := out.Header()
 	for name, values := range p.header {
 		h[name] = values
 	}
+
 	h.Set("Content-Type", "application/problem+json")
 	h.Set("Cache-Control", "no-store")
 	body, err := json.Marshal(&p)
@@ -111,12 +124,14 @@ func (a *API) fail(c *call, out *recorder, err error) {
 		body = []byte(`{"type":"/docs#problem-internal","title":"Internal error","status":500,"code":"internal"}`)
 		p.Status = http.StatusInternalServerError
 	}
+
 	out.WriteHeader(p.Status)
 	_, _ = out.Write(append(body, '\n')) // fails only if the caller has gone
 }
 
 func (a *API) panicked(c *call, out *recorder, p any) error {
-	a.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID, "panic", p, "stack", string(debug.Stack()))
+	a.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID,
+		"panic", p, "stack", string(debug.Stack()))
 	err := problem(codeInternal, "Something went wrong in the server.")
 	a.fail(c, out, err)
 	return err
@@ -127,11 +142,19 @@ func (a *API) logAccess(c *call, out *recorder, start time.Time, err error) {
 	if !a.cfg.Logger.Enabled(ctx, slog.LevelDebug) {
 		return
 	}
-	attrs := []slog.Attr{slog.String("method", c.r.Method), slog.String("path", c.r.URL.Path), slog.Int("status", out.status),
-		slog.Int64("bytes", out.bytes), slog.Duration("took", time.Since(start)), slog.String("traceId", c.trace.TraceID)}
+
+	attrs := []slog.Attr{
+		slog.String("method", c.r.Method),
+		slog.String("path", c.r.URL.Path),
+		slog.Int("status", out.status),
+		slog.Int64("bytes", out.bytes),
+		slog.Duration("took", time.Since(start)),
+		slog.String("traceId", c.trace.TraceID),
+	}
 	if c.trace.RequestID != "" {
 		attrs = append(attrs, slog.String("requestId", c.trace.RequestID))
 	}
+
 	switch {
 	case err == nil:
 	case ctx.Err() != nil: // the caller has gone, or the server is stopping
@@ -139,6 +162,7 @@ func (a *API) logAccess(c *call, out *recorder, start time.Time, err error) {
 	default:
 		attrs = append(attrs, slog.String("code", problemOf(err).Code))
 	}
+
 	a.cfg.Logger.LogAttrs(ctx, slog.LevelDebug, "request", attrs...)
 }
 
@@ -153,6 +177,7 @@ func (r *recorder) WriteHeader(status int) {
 	if r.status == 0 {
 		r.status = status
 	}
+
 	r.ResponseWriter.WriteHeader(status)
 }
 
@@ -160,6 +185,7 @@ func (r *recorder) Write(b []byte) (int, error) {
 	if r.status == 0 {
 		r.status = http.StatusOK
 	}
+
 	n, err := r.ResponseWriter.Write(b)
 	r.bytes += int64(n)
 	return n, err
@@ -174,11 +200,13 @@ func (c *call) writeJSON(status int, body any) error {
 	if err != nil {
 		return err
 	}
+
 	h := c.w.Header()
 	h.Set("Content-Type", "application/json")
 	if h.Get("Cache-Control") == "" {
 		h.Set("Cache-Control", "no-store")
 	}
+
 	c.w.WriteHeader(status)
 	_, _ = c.w.Write(b) // fails only if the caller has gone
 	return nil
@@ -191,10 +219,12 @@ func (c *call) writeTagged(etag string, body any) error {
 	if err != nil {
 		return err
 	}
+
 	if etag == "" {
 		sum := sha256.Sum256(b)
 		etag = `"` + base64.RawURLEncoding.EncodeToString(sum[:16]) + `"`
 	}
+
 	h := c.w.Header()
 	h.Set("ETag", etag)
 	h.Set("Cache-Control", "private, no-cache") // may be stored, but must be revalidated
@@ -204,6 +234,7 @@ func (c *call) writeTagged(etag string, body any) error {
 		c.w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
+
 	h.Set("Content-Type", "application/json")
 	c.w.WriteHeader(http.StatusOK)
 	_, _ = c.w.Write(b) // fails only if the caller has gone
@@ -228,6 +259,7 @@ func (c *call) writeStatic(contentType string, body []byte) error {
 		c.w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
+
 	h.Set("Content-Type", contentType)
 	c.w.WriteHeader(http.StatusOK)
 	_, _ = c.w.Write(body) // fails only if the caller has gone

@@ -18,6 +18,7 @@ func TestCommandsAreSigned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := newFixture(t, func(c *Config) { c.Signer = &principal.Signer{Keys: keys} })
 	var signed []string
 	f.processor.override = func(c event.Command, _, contentType string, body []byte) (event.Outcome, error) {
@@ -26,6 +27,7 @@ func TestCommandsAreSigned(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", c.Type, err)
 		}
+
 		signed = append(signed, p.String()+" "+strings.Join(p.Roles, ",")+" "+p.Session)
 		return event.Outcome{Kind: event.Rejected, Code: "no", Stream: c.Stream, CommandID: c.ID}, nil
 	}
@@ -36,6 +38,7 @@ func TestCommandsAreSigned(t *testing.T) {
 		if path == "/v1/commands" {
 			r.Header.Del("If-Match")
 		}
+
 		f.send(r.WithContext(principal.NewContext(r.Context(), as)))
 	}
 	ada := principal.Principal{Kind: principal.User, ID: "ada", Session: "s-1", Roles: []string{"clerk", "auditor"}}
@@ -57,6 +60,7 @@ func TestGatewayIsDocumented(t *testing.T) {
 			t.Errorf("%s is not documented", status)
 		}
 	}
+
 	for _, code := range gatewayCodes {
 		if problem(code, "").Code != code {
 			t.Errorf("the problem %s is not described", code)

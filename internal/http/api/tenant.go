@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// No handler passes a tenant on. It is in the request's context, and whatever reads or commands streams takes it from there
-// (aggregates.Type.Tenant), so that a handler cannot forget it.
+// No handler passes a tenant on. It is in the request's context, and whatever reads or commands streams takes it from
+// there (aggregates.Type.Tenant), so that a handler cannot forget it.
 
 // TenantHeader is the header in which a service names the tenant that it acts for.
 const TenantHeader = "Cqrs-Tenant"
@@ -24,6 +24,7 @@ func (a *API) findTenanted() {
 			}
 		}
 	}
+
 	for _, o := range a.cfg.Own {
 		if o.Reads.Tenanted {
 			a.tenanted[o.Action] = true
@@ -37,10 +38,12 @@ func (a *API) caller(ctx context.Context, action string) principal.Principal {
 	if p.Tenant == "" || a.tenanted[action] {
 		return p
 	}
+
 	return p.Outside()
 }
 
-// enterTenant puts the tenant that a service names into the request's context. It refuses everybody else who names another than their own.
+// enterTenant puts the tenant that a service names into the request's context. It refuses everybody else who names
+// another than their own.
 func (a *API) enterTenant(c *call) error {
 	p := principal.FromContext(c.r.Context())
 	named, has, err := one(c.r.Header, TenantHeader)
@@ -56,18 +59,22 @@ func (a *API) enterTenant(c *call) error {
 		a.denied(c, "", codeDenied, "only a service without a tenant may name one")
 		return problem(codeDenied, "Your tenant is that of your login; leave the header "+TenantHeader+" out.")
 	}
+
 	if err := event.CheckTenant(named); err != nil {
 		return malformed(TenantHeader, streamMessage(err))
 	}
+
 	c.r = c.r.WithContext(principal.WithTenant(c.r.Context(), named))
 	return nil
 }
 
-// operator refuses callers who may not do an action on the whole system. Those of a tenant never may, whatever the policies say.
+// operator refuses callers who may not do an action on the whole system. Those of a tenant never may, whatever the
+// policies say.
 func (a *API) operator(c *call, action string) error {
 	if principal.FromContext(c.r.Context()).Tenant != "" {
 		a.denied(c, action, codeDenied, "the caller belongs to a tenant")
 		return problem(codeDenied, "You may not see this.")
 	}
+
 	return a.all(c, action)
 }

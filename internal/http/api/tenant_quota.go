@@ -50,6 +50,7 @@ func (q *tenantQuota) request(tenant string) *slotRequest {
 	if !q.tryGrant(r) {
 		q.waiting = append(q.waiting, r)
 	}
+
 	return r
 }
 
@@ -74,6 +75,7 @@ func (q *tenantQuota) release(r *slotRequest) {
 			remaining = append(remaining, next)
 		}
 	}
+
 	clear(q.waiting[len(remaining):])
 	q.waiting = remaining
 }
@@ -83,6 +85,7 @@ func (q *tenantQuota) tryGrant(r *slotRequest) bool {
 	if q.used[r.tenant] >= q.free {
 		return false
 	}
+
 	q.free--
 	q.used[r.tenant]++
 	close(r.granted)

@@ -44,11 +44,13 @@ func (t *turns) take(ctx context.Context) (end func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	releaseTenant, err := t.tenants.acquire(ctx, tenant)
 	if err != nil {
 		releaseCaller()
 		return nil, err
 	}
+
 	if err := t.all.Acquire(ctx, 1); err != nil {
 		releaseTenant()
 		releaseCaller()

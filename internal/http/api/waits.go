@@ -26,11 +26,13 @@ func (w *tenantWaits) add(tenant string, n int) int {
 	if w.counts == nil {
 		w.counts = map[string]int{}
 	}
+
 	count := w.counts[tenant] + n
 	w.counts[tenant] = count
 	if count == 0 {
 		delete(w.counts, tenant)
 	}
+
 	return count
 }
 

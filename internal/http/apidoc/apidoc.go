@@ -6,8 +6,8 @@ package apidoc
 type Operation struct {
 	// Method is the HTTP method. Path has its variables in braces.
 	Method, Path string
-	// ID is unique in the document. Tag names the operation's group. Summary is one line; About has the rest, and may be
-	// empty.
+	// ID is unique in the document. Tag names the operation's group. Summary is one line; About has the rest, and may
+	// be empty.
 	ID, Tag, Summary, About string
 	// Query describes the query parameters, by name.
 	Query map[string]string
@@ -16,8 +16,8 @@ type Operation struct {
 	Role    string
 	// Body is an example of the JSON body, of the type that the handler reads; nil if the operation takes none.
 	Body any
-	// Status is that of a successful answer. Response is an example of its body, of the type that the handler writes; nil if
-	// it has none. An empty ContentType means application/json.
+	// Status is that of a successful answer. Response is an example of its body, of the type that the handler writes;
+	// nil if it has none. An empty ContentType means application/json.
 	Status      int
 	Response    any
 	ContentType string

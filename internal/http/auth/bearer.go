@@ -46,12 +46,15 @@ func New(cfg Config) (*Chain, error) {
 	operator := cfg.Operator.Reveal()
 	switch {
 	case len(cfg.Verifiers) == 0 && operator == "" && cfg.Login == nil:
-		return nil, fmt.Errorf("%w: authentication: set Verifiers, Operator or Login; otherwise nobody is accepted", event.ErrConfig)
+		return nil, fmt.Errorf("%w: authentication: set Verifiers, Operator or Login; otherwise nobody is accepted",
+			event.ErrConfig)
 	case operator != "" && len(operator) < MinOperator:
-		return nil, fmt.Errorf("%w: authentication: the operator's token has %d characters; it needs at least %d", event.ErrConfig, len(operator), MinOperator)
+		return nil, fmt.Errorf("%w: authentication: the operator's token has %d characters; it needs at least %d",
+			event.ErrConfig, len(operator), MinOperator)
 	case operator != "" && cfg.Service == "":
 		return nil, fmt.Errorf("%w: authentication: the operator's token needs the name of a service", event.ErrConfig)
 	}
+
 	return &Chain{cfg: cfg, operator: sha256.Sum256([]byte(operator))}, nil
 }
 
@@ -60,10 +63,12 @@ func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, erro
 	if who, ok := Vouched(r.Context()); ok {
 		return Caller{Principal: who}, nil
 	}
+
 	caller, err := c.bearer(ctx, r)
 	if c.cfg.Login == nil || !errors.Is(err, ErrUnauthenticated) {
 		return caller, err
 	}
+
 	tokenErr := err
 
 	who, err := c.cfg.Login(r)
@@ -76,14 +81,17 @@ func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, erro
 		return Caller{}, tokenErr // the client must learn that its token has expired, and not get an anonymous response
 	case who.Kind != principal.Anonymous:
 		if err := event.CheckStreamID(who.ID); err != nil {
-			return Caller{}, Refuse("the user's ID from Config.Authenticate must be valid as a stream ID; use a key or a hash: %w", err)
+			return Caller{}, Refuse(
+				"the user's ID from Config.Authenticate must be valid as a stream ID; use a key or a hash: %w", err)
 		}
 	}
+
 	if who.Tenant != "" {
 		if err := event.CheckTenant(who.Tenant); err != nil {
 			return Caller{}, Refuse("Config.Authenticate: %w", err)
 		}
 	}
+
 	return Caller{Principal: who}, nil
 }
 
@@ -95,24 +103,29 @@ func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 	if len(values) > 1 {
 		return Caller{}, Refuse("the request has %d headers Authorization", len(values))
 	}
+
 	value := bearerToken(r)
 	if value == "" {
 		return Caller{}, Refuse("the header Authorization has no bearer token")
 	}
+
 	if given := sha256.Sum256([]byte(value)); subtle.ConstantTimeCompare(given[:], c.operator[:]) == 1 {
 		return Caller{Principal: principal.Principal{Kind: principal.Service, ID: c.cfg.Service}}, nil
 	}
 	if len(c.cfg.Verifiers) == 0 {
 		return Caller{}, Refuse("the token is not the operator's")
 	}
+
 	var refusals []error
 	for _, v := range c.cfg.Verifiers {
 		caller, err := v.Verify(ctx, secret.Of(value))
 		if !errors.Is(err, ErrUnauthenticated) {
 			return caller, err
 		}
+
 		refusals = append(refusals, err)
 	}
+
 	return Caller{}, errors.Join(refusals...)
 }
 
@@ -122,6 +135,7 @@ func bearerToken(r *http.Request) string {
 	if !strings.EqualFold(scheme, "Bearer") {
 		return ""
 	}
+
 	return strings.TrimSpace(value)
 }
 

@@ -39,6 +39,7 @@ func TestInvalidCredentialsAreNotMissingOnes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			r := httptest.NewRequest(http.MethodGet, "/", nil)
 			r.Header["Authorization"] = tc.header
 

@@ -20,8 +20,8 @@ type Authenticator interface {
 // ErrUnauthenticated means that a request's credentials are missing or invalid.
 var ErrUnauthenticated = errors.New("not authenticated")
 
-// ErrNoCredentials means that a request has no credentials at all, so that policies may permit it as anonymous. It wraps
-// ErrUnauthenticated.
+// ErrNoCredentials means that a request has no credentials at all, so that policies may permit it as anonymous. It
+// wraps ErrUnauthenticated.
 var ErrNoCredentials = fmt.Errorf("%w: the request has no credentials", ErrUnauthenticated)
 
 // Caller is the sender of a request. The zero value is an anonymous one, as in requests to open routes.
@@ -33,12 +33,14 @@ type Caller struct {
 
 type vouchedKey struct{}
 
-// Vouch returns a context with a principal that cqrsflow has already authenticated in this request, in the gateway for example.
-// principal.NewContext alone does not count, because a program's own middleware uses that, too. For an anonymous one, it returns ctx.
+// Vouch returns a context with a principal that cqrsflow has already authenticated in this request, in the gateway for
+// example. principal.NewContext alone does not count, because a program's own middleware uses that, too. For an
+// anonymous one, it returns ctx.
 func Vouch(ctx context.Context, p principal.Principal) context.Context {
 	if p.Kind == principal.Anonymous {
 		return ctx
 	}
+
 	return context.WithValue(principal.NewContext(ctx, p), vouchedKey{}, p)
 }
 

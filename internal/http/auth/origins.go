@@ -23,32 +23,51 @@ func NewOrigins(origins []string) (*Origins, error) {
 	o := &Origins{Sites: http.NewCrossOriginProtection()}
 	for _, origin := range origins {
 		if err := o.Sites.AddTrustedOrigin(origin); err != nil {
-			return nil, fmt.Errorf("%w: the origin %q must look like https://shop.example: %w", event.ErrConfig, origin, err)
+			return nil, fmt.Errorf("%w: the origin %q must look like https://shop.example: %w",
+				event.ErrConfig, origin, err)
 		}
 	}
+
 	if len(origins) > 0 {
-		o.CORS = cors.New(cors.Options{AllowedOrigins: origins, AllowedMethods: []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete, http.MethodHead},
-			AllowedHeaders: []string{"Authorization", "Content-Type", "Cqrs-After", "Cqrs-Await", "Cqrs-Tenant", "Cqrs-Unit", "Cqrs-Wait-For", "Idempotency-Key", "If-Match", "If-None-Match", "Prefer", "Traceparent", "Tracestate", "X-Request-Id"},
-			ExposedHeaders: []string{"Cqrs-Position", "Cqrs-Stale", "Cqrs-Trace-Id", "ETag", "Idempotent-Replayed", "Location", "RateLimit", "RateLimit-Policy", "Retry-After", "X-Request-Id"},
-			MaxAge:         600, OptionsSuccessStatus: http.StatusNoContent})
+		o.CORS = cors.New(cors.Options{
+			AllowedOrigins: origins,
+			AllowedMethods: []string{
+				http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch,
+				http.MethodDelete, http.MethodHead,
+			},
+			AllowedHeaders: []string{
+				"Authorization", "Content-Type", "Cqrs-After", "Cqrs-Await", "Cqrs-Tenant",
+				"Cqrs-Unit", "Cqrs-Wait-For", "Idempotency-Key", "If-Match", "If-None-Match", "Prefer", "Traceparent",
+				"Tracestate", "X-Request-Id",
+			},
+			ExposedHeaders: []string{
+				"Cqrs-Position", "Cqrs-Stale", "Cqrs-Trace-Id", "ETag", "Idempotent-Replayed",
+				"Location", "RateLimit", "RateLimit-Policy", "Retry-After", "X-Request-Id",
+			},
+			MaxAge:               600,
+			OptionsSuccessStatus: http.StatusNoContent,
+		})
 	}
+
 	return o, nil
 }
 
-// Protect returns a handler for an API that has no gateway in front: pages of these sites may use it, and those of others
-// can change nothing.
+// Protect returns a handler for an API that has no gateway in front: pages of these sites may use it, and those of
+// others can change nothing.
 func (o *Origins) Protect(next http.Handler) http.Handler {
 	checked := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := o.Sites.Check(r); err != nil {
 			httpproblem.CrossOrigin().Write(w, r, trace.Of(r.Header).TraceID)
 			return
 		}
+
 		WithoutOrigin(r.Header)
 		next.ServeHTTP(w, r)
 	})
 	if o.CORS == nil {
 		return checked
 	}
+
 	return o.CORS.Handler(checked)
 }
 

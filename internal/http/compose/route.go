@@ -1,6 +1,6 @@
 // Package compose implements response aggregation (API composition): one GET request is answered with the responses to
-// several others, its parts, which are sent in parallel and as the caller. So each part passes the same authentication, limits
-// and policies as if the caller had sent it. The gateway and the API both serve such routes (docs/gateway.md).
+// several others, its parts, which are sent in parallel and as the caller. So each part passes the same authentication,
+// limits and policies as if the caller had sent it. The gateway and the API both serve such routes (docs/gateway.md).
 package compose
 
 import (
@@ -49,11 +49,13 @@ func (r Route) Check() error {
 	case r.Timeout < 0:
 		return fmt.Errorf("the route %s has a timeout below 0", r.Path)
 	}
+
 	for i, p := range r.Parts {
 		if err := r.checkPart(p, r.Parts[:i]); err != nil {
 			return fmt.Errorf("the part %q of the route %s: %w", p.Name, r.Path, err)
 		}
 	}
+
 	return nil
 }
 
@@ -61,12 +63,17 @@ func (r Route) checkPart(p Part, earlier []Part) error {
 	find := func(name string) int { return slices.IndexFunc(earlier, func(e Part) bool { return e.Name == name }) }
 	switch {
 	case !partName.MatchString(p.Name) || p.Name == errorsMember || find(p.Name) >= 0:
-		return fmt.Errorf("it needs a name of its own, of letters, digits and underscores, that begins in lower case and is not %q", errorsMember)
-	case !strings.HasPrefix(p.Get, "/") || strings.HasPrefix(p.Get, "//") || strings.ContainsAny(placeholder.ReplaceAllString(p.Get, ""), "{}# "):
-		return fmt.Errorf("%q must be a path of this server, such as /v1/orders/{id} or /v1/customers/{order.customer}", p.Get)
+		return fmt.Errorf(
+			"it needs a name of its own, of letters, digits and underscores, that begins in lower case and is not %q",
+			errorsMember)
+	case !strings.HasPrefix(p.Get, "/") || strings.HasPrefix(p.Get, "//") ||
+		strings.ContainsAny(placeholder.ReplaceAllString(p.Get, ""), "{}# "):
+		return fmt.Errorf(
+			"%q must be a path of this server, such as /v1/orders/{id} or /v1/customers/{order.customer}", p.Get)
 	case p.Timeout < 0:
 		return fmt.Errorf("its timeout is below 0")
 	}
+
 	for _, m := range placeholder.FindAllStringSubmatch(p.Get, -1) {
 		switch from := find(m[1]); {
 		case m[2] == "" && !slices.Contains(strings.Split(r.Path, "/"), m[0]):
@@ -78,5 +85,6 @@ func (r Route) checkPart(p Part, earlier []Part) error {
 			return fmt.Errorf("it needs the optional part %q, so it must be optional, too", m[1])
 		}
 	}
+
 	return nil
 }

@@ -31,18 +31,22 @@ type result struct {
 // composing is the context key that marks the requests of parts.
 type composing struct{}
 
-// Serve answers a request whose path matches the route, which Check has accepted. It sends the parts to next, each as soon as the
-// parts that it refers to have answered. If a required part fails, Serve writes nothing and returns its problem.
+// Serve answers a request whose path matches the route, which Check has accepted. It sends the parts to next, each as
+// soon as the parts that it refers to have answered. If a required part fails, Serve writes nothing and returns its
+// problem.
 func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *httpproblem.Problem {
 	if req.Context().Value(composing{}) != nil {
-		return httpproblem.Internal().Because(fmt.Errorf("the composite route %s is a part of another one, or of itself", r.Path))
+		return httpproblem.Internal().Because(
+			fmt.Errorf("the composite route %s is a part of another one, or of itself", r.Path))
 	}
+
 	ctx, cancel := context.WithCancel(context.WithValue(req.Context(), composing{}, true))
 	defer cancel()
 	results := make(map[string]*result, len(r.Parts))
 	for _, p := range r.Parts {
 		results[p.Name] = &result{done: make(chan struct{})}
 	}
+
 	ended := make(chan Part, len(r.Parts))
 	for _, p := range r.Parts {
 		go func() {
@@ -51,11 +55,13 @@ func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler
 			ended <- p
 		}()
 	}
+
 	for range r.Parts {
 		if p := <-ended; !p.Optional && results[p.Name].problem != nil {
 			return results[p.Name].problem
 		}
 	}
+
 	r.write(w, results)
 	return nil
 }
@@ -67,19 +73,24 @@ func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 	for i, p := range r.Parts {
 		got := results[p.Name]
 		if got.problem != nil {
-			got.body, problems[p.Name] = []byte("null"), got.problem
+			got.body = []byte("null")
+			problems[p.Name] = got.problem
 		} else if stale := got.header.Get("Cqrs-Stale"); stale != "" {
 			w.Header().Set("Cqrs-Stale", stale)
 		}
+
 		if i > 0 {
 			out.WriteByte(',')
 		}
+
 		fmt.Fprintf(out, "%q:%s", p.Name, bytes.TrimSpace(got.body))
 	}
+
 	if len(problems) > 0 {
 		text, _ := json.Marshal(problems) // cannot fail: texts and numbers
 		fmt.Fprintf(out, ",%q:%s", errorsMember, text)
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(append(out.Bytes(), "}\n"...)) // fails only if the caller has gone
@@ -93,17 +104,29 @@ func (r Route) fetch(ctx context.Context, p Part, req *http.Request, next http.H
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
+
 	target, problem := r.target(ctx, p, req.URL, results)
-	if got.problem = problem; problem != nil {
+	got.problem = problem
+	if problem != nil {
 		return
 	}
+
 	sub := req.Clone(ctx)
-	sub.Method, sub.URL, sub.RequestURI, sub.Body, sub.ContentLength = http.MethodGet, target, target.RequestURI(), http.NoBody, 0
-	for _, name := range []string{"Accept-Encoding", "If-None-Match", "If-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range"} {
+	sub.Method = http.MethodGet
+	sub.URL = target
+	sub.RequestURI = target.RequestURI()
+	sub.Body = http.NoBody
+	sub.ContentLength = 0
+	for _, name := range []string{
+		"Accept-Encoding", "If-None-Match", "If-Match", "If-Modified-Since",
+		"If-Unmodified-Since", "If-Range", "Range",
+	} {
 		sub.Header.Del(name) // they are about the whole response
 	}
+
 	sub.Header.Set("Accept", "application/json")
-	w, served := &recorder{header: http.Header{}}, make(chan struct{})
+	w := &recorder{header: http.Header{}}
+	served := make(chan struct{})
 	go func() {
 		defer close(served)
 		defer func() { w.broken = recover() != nil || w.broken }() // a proxy aborts a response like this
@@ -111,61 +134,85 @@ func (r Route) fetch(ctx context.Context, p Part, req *http.Request, next http.H
 	}()
 	select {
 	case <-served:
-		got.body, got.header, got.problem = w.body.Bytes(), w.header, w.problem(p)
+		got.body = w.body.Bytes()
+		got.header = w.header
+		got.problem = w.problem(p)
 	case <-ctx.Done():
 		got.problem = late(p)
 	}
+
 	if got.problem != nil && ctx.Err() != nil {
 		got.problem = late(p)
 	}
 }
 
 func late(p Part) *httpproblem.Problem {
-	return httpproblem.New(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout", "The part "+p.Name+" did not answer in time.")
+	return httpproblem.New(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
+		"The part "+p.Name+" did not answer in time.")
 }
 
-// target returns a part's URL with values in place of its placeholders. They are escaped, so that no value can change which route
-// is asked, or add parameters.
-func (r Route) target(ctx context.Context, p Part, asked *url.URL, results map[string]*result) (_ *url.URL, problem *httpproblem.Problem) {
+// target returns a part's URL with values in place of its placeholders. They are escaped, so that no value can change
+// which route is asked, or add parameters.
+func (r Route) target(
+	ctx context.Context,
+	p Part,
+	asked *url.URL,
+	results map[string]*result,
+) (_ *url.URL, problem *httpproblem.Problem) {
 	fill := func(text, dots string, escape func(string) string) string {
 		return placeholder.ReplaceAllStringFunc(text, func(hole string) string {
 			value, failed := r.value(ctx, p, hole, asked, results)
 			if failed == nil && strings.Trim(value, dots) == "" {
 				failed = httpproblem.NotFound("The part " + p.Name + " needs " + hole + ", which has no usable value.")
 			}
+
 			problem = cmp.Or(problem, failed)
 			return escape(value)
 		})
 	}
 	path, query, _ := strings.Cut(p.Get, "?")
-	path, query = fill(path, ".", url.PathEscape), fill(query, "", url.QueryEscape) // ".." would lead to another path
+	path = fill(path, ".", url.PathEscape)
+	query = fill(query, "", url.QueryEscape) // ".." would lead to another path
 	if problem != nil {
 		return nil, problem
 	}
+
 	target, err := url.ParseRequestURI(path)
 	if err != nil {
 		return nil, httpproblem.Internal().Because(err)
 	}
+
 	target.RawQuery = query
 	return target, nil
 }
 
 // value returns that of a placeholder: a variable of the route's path, or a field in the response of another part.
-func (r Route) value(ctx context.Context, p Part, hole string, asked *url.URL, results map[string]*result) (string, *httpproblem.Problem) {
+func (r Route) value(
+	ctx context.Context,
+	p Part,
+	hole string,
+	asked *url.URL,
+	results map[string]*result,
+) (string, *httpproblem.Problem) {
 	name, field, ofPart := strings.Cut(strings.Trim(hole, "{}"), ".")
 	if !ofPart {
-		value, _ := url.PathUnescape(strings.Split(asked.EscapedPath(), "/")[slices.Index(strings.Split(r.Path, "/"), hole)]) // it has been routed
+		// it has been routed
+		value, _ := url.PathUnescape(strings.Split(asked.EscapedPath(), "/")[slices.Index(strings.Split(r.Path, "/"),
+			hole)])
 		return value, nil
 	}
+
 	from := results[name]
 	select {
 	case <-from.done:
 	case <-ctx.Done():
 		return "", late(p)
 	}
+
 	if v := gjson.GetBytes(from.body, field); from.problem == nil && v.Type != gjson.JSON {
 		return v.String(), nil
 	}
+
 	return "", from.problem
 }
 
@@ -190,9 +237,11 @@ var errTooLarge = errors.New("the response of a part is too large")
 
 func (w *recorder) Write(b []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
-	if w.broken = w.broken || w.body.Len()+len(b) > maxPart; w.broken {
+	w.broken = w.broken || w.body.Len()+len(b) > maxPart
+	if w.broken {
 		return 0, errTooLarge
 	}
+
 	return w.body.Write(b)
 }
 
@@ -205,13 +254,17 @@ func (w *recorder) problem(p Part) *httpproblem.Problem {
 	case w.status >= http.StatusBadRequest:
 		var said httpproblem.Problem
 		_ = json.Unmarshal(w.body.Bytes(), &said) // a foreign backend may have another format
-		problem := httpproblem.New(w.status, cmp.Or(said.Code, "part_failed"), cmp.Or(said.Title, http.StatusText(w.status)), said.Detail, said.Errors...)
+		problem := httpproblem.New(w.status, cmp.Or(said.Code, "part_failed"),
+			cmp.Or(said.Title, http.StatusText(w.status)), said.Detail, said.Errors...)
 		for _, name := range []string{"Retry-After", "WWW-Authenticate"} {
 			if value := w.header.Get(name); value != "" {
 				problem = problem.With(name, value)
 			}
 		}
+
 		return problem
 	}
-	return httpproblem.New(http.StatusBadGateway, "bad_gateway", "Bad gateway", "The response of the part "+p.Name+" is not JSON, is incomplete, or is too large.")
+
+	return httpproblem.New(http.StatusBadGateway, "bad_gateway", "Bad gateway",
+		"The response of the part "+p.Name+" is not JSON, is incomplete, or is too large.")
 }

@@ -13,12 +13,14 @@ func Malformed(detail string, errs ...event.FieldError) *Problem {
 
 // Unauthenticated is for requests that need a token, and have no valid one.
 func Unauthenticated() *Problem {
-	return New(http.StatusUnauthorized, "unauthenticated", "Unauthenticated", "This needs a valid access token.").With("WWW-Authenticate", "Bearer")
+	return New(http.StatusUnauthorized, "unauthenticated", "Unauthenticated", "This needs a valid access token.").
+		With("WWW-Authenticate", "Bearer")
 }
 
 // CrossOrigin is for requests from pages of other sites that may not send them.
 func CrossOrigin() *Problem {
-	return New(http.StatusForbidden, "cross_origin", "Cross-origin request", "The request comes from a page of another site.")
+	return New(http.StatusForbidden, "cross_origin", "Cross-origin request",
+		"The request comes from a page of another site.")
 }
 
 // NotFound is for paths and IDs that nothing has.

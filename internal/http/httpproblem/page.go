@@ -9,7 +9,8 @@ import (
 )
 
 // pagePolicy forbids the page to load anything or to run scripts.
-const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
+const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; " +
+	"form-action 'none'"
 
 var page = template.Must(template.New("problem").Parse(`<!doctype html>
 <html lang="en">
@@ -43,6 +44,7 @@ func ForPeople(r *http.Request) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -53,12 +55,18 @@ func (p Problem) WritePage(w http.ResponseWriter, r *http.Request, traceID strin
 		Problem
 		Wait  string
 		Again bool
-	}{p, p.header.Get("Retry-After"), r.Method == http.MethodGet && (p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError)}
+	}{
+		p,
+		p.header.Get("Retry-After"),
+		r.Method == http.MethodGet &&
+			(p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError),
+	}
 	var body bytes.Buffer
 	if err := page.Execute(&body, &shown); err != nil { // cannot happen: the page has only text
 		p.Write(w, r, traceID)
 		return
 	}
+
 	w.Header().Set("Content-Security-Policy", pagePolicy)
 	p.begin(w, "text/html; charset=utf-8")
 	_, _ = body.WriteTo(w) // fails only if the caller has gone

@@ -33,7 +33,14 @@ type Problem struct {
 
 // New returns a problem. Its type is a link to the description of the code in /docs.
 func New(status int, code, title, detail string, errs ...event.FieldError) *Problem {
-	return &Problem{Type: "/docs#problem-" + code, Title: title, Status: status, Code: code, Detail: detail, Errors: errs}
+	return &Problem{
+		Type:   "/docs#problem-" + code,
+		Title:  title,
+		Status: status,
+		Code:   code,
+		Detail: detail,
+		Errors: errs,
+	}
 }
 
 // Error returns the code and the cause, for logs. Callers never see the cause.
@@ -41,6 +48,7 @@ func (p *Problem) Error() string {
 	if p.cause != nil {
 		return p.Code + ": " + p.cause.Error()
 	}
+
 	return p.Code + ": " + p.Detail
 }
 
@@ -52,6 +60,7 @@ func (p *Problem) With(header, value string) *Problem {
 	if p.header == nil {
 		p.header = http.Header{}
 	}
+
 	p.header.Set(header, value)
 	return p
 }
@@ -64,11 +73,13 @@ func (p *Problem) Because(err error) *Problem {
 
 // Write answers a request with the problem. The answer must not have begun.
 func (p Problem) Write(w http.ResponseWriter, r *http.Request, traceID string) {
-	p.TraceID, p.Instance = traceID, r.URL.EscapedPath()
+	p.TraceID = traceID
+	p.Instance = r.URL.EscapedPath()
 	body, err := json.Marshal(&p)
 	if err != nil { // cannot happen: there are only texts and numbers
 		body = []byte(`{"code":"internal"}`)
 	}
+
 	p.begin(w, ContentType)
 	_, _ = w.Write(append(body, '\n')) // fails only if the caller has gone
 }
@@ -79,6 +90,7 @@ func (p *Problem) begin(w http.ResponseWriter, contentType string) {
 	for name, values := range p.header {
 		h[name] = values
 	}
+
 	h.Set("Content-Type", contentType)
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(p.Status)

@@ -30,10 +30,12 @@ func OpenCertificate(certFile, keyFile string, every time.Duration, log *slog.Lo
 	if every == 0 {
 		every = 10 * time.Second
 	}
+
 	c := &Certificate{certFile: certFile, keyFile: keyFile, every: every, log: log}
 	if _, err := c.read(); err != nil {
 		return nil, fmt.Errorf("%w: TLS certificate: %w", event.ErrConfig, err)
 	}
+
 	return c, nil
 }
 
@@ -53,6 +55,7 @@ func (c *Certificate) Run(ctx context.Context) error {
 			c.log.Info("the TLS certificate has been read again")
 		}
 	}
+
 	return nil
 }
 
@@ -63,6 +66,7 @@ func (c *Certificate) read() (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	keyPEM, err := os.ReadFile(c.keyFile)
 	if err != nil {
 		return false, err
@@ -70,10 +74,12 @@ func (c *Certificate) read() (changed bool, err error) {
 	if bytes.Equal(certPEM, c.certPEM) && bytes.Equal(keyPEM, c.keyPEM) {
 		return false, nil
 	}
+
 	cert, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
 		return false, err
 	}
+
 	c.current.Store(&cert)
 	c.certPEM, c.keyPEM = certPEM, keyPEM
 	return true, nil

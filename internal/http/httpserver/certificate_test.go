@@ -29,23 +29,36 @@ func writeCertificate(t *testing.T, name, certFile, keyFile string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"localhost"}}
+
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1),
+		Subject:      pkix.Name{CommonName: name},
+		NotAfter:     time.Now().Add(time.Hour),
+		DNSNames:     []string{"localhost"},
+	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key, err := x509.MarshalPKCS8PrivateKey(private)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, block := range map[string]*pem.Block{certFile: {Type: "CERTIFICATE", Bytes: cert}, keyFile: {Type: "PRIVATE KEY", Bytes: key}} {
+
+	for path, block := range map[string]*pem.Block{
+		certFile: {Type: "CERTIFICATE", Bytes: cert},
+		keyFile:  {Type: "PRIVATE KEY", Bytes: key},
+	} {
 		if path == "" {
 			continue
 		}
+
 		// Renamed into place, so that it is never half written.
 		if err := os.WriteFile(path+".new", pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := os.Rename(path+".new", path); err != nil {
 			t.Fatal(err)
 		}
@@ -54,17 +67,22 @@ func writeCertificate(t *testing.T, name, certFile, keyFile string) {
 
 // New connections get a certificate that has been replaced, unless it cannot be used.
 func TestCertificateIsReadAgain(t *testing.T) {
-	certFile, keyFile := filepath.Join(t.TempDir(), "tls.crt"), filepath.Join(t.TempDir(), "tls.key")
+	certFile := filepath.Join(t.TempDir(), "tls.crt")
+	keyFile := filepath.Join(t.TempDir(), "tls.key")
 	writeCertificate(t, "first", certFile, keyFile)
 	said := &lines{more: make(chan string, 100)}
 	c, err := OpenCertificate(certFile, keyFile, time.Millisecond, slog.New(slog.NewTextHandler(said, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- c.Run(ctx) }()
-	url, stop := running(t, Config{Certificate: c.Get, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {})})
+	url, stop := running(t, Config{
+		Certificate: c.Get,
+		Handler:     http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {}),
+	})
 	name := func() string {
 		t.Helper()
 		transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}
@@ -73,32 +91,39 @@ func TestCertificateIsReadAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = resp.Body.Close()
 		if resp.ProtoMajor != 2 {
 			t.Errorf("it speaks %s", resp.Proto)
 		}
+
 		return resp.TLS.PeerCertificates[0].Subject.CommonName
 	}
 	if n := name(); n != "first" {
 		t.Errorf("the certificate is %s", n)
 	}
+
 	writeCertificate(t, "second", certFile, "") // its key is still the first one's
 	said.await(t, "cannot be used")
 	if n := name(); n != "first" {
 		t.Errorf("with another's key, the certificate is %s", n)
 	}
+
 	writeCertificate(t, "third", certFile, keyFile)
 	said.await(t, "has been read again")
 	if n := name(); n != "third" {
 		t.Errorf("the certificate is %s", n)
 	}
+
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
+
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
+
 	if _, err := OpenCertificate(keyFile, certFile, 0, slog.Default()); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("a key for a certificate: %v", err)
 	}
@@ -112,6 +137,7 @@ func (l *lines) Write(b []byte) (int, error) {
 	case l.more <- string(bytes.TrimSpace(b)):
 	default:
 	}
+
 	return len(b), nil
 }
 

@@ -19,20 +19,25 @@ func (p Proxies) SourceOf(r *http.Request) netip.Addr {
 	if err != nil {
 		return netip.Addr{}
 	}
+
 	addr := peer.Addr().Unmap()
 	if !p.trusts(addr) {
 		return addr
 	}
+
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",") // the nearest last
 	for _, hop := range slices.Backward(hops) {
 		next, err := parseHop(strings.TrimSpace(hop))
 		if err != nil {
 			return addr // without a readable report, the proxy itself is the source
 		}
-		if addr = next; !p.trusts(addr) {
+
+		addr = next
+		if !p.trusts(addr) {
 			return addr
 		}
 	}
+
 	return addr
 }
 
@@ -46,6 +51,7 @@ func Network(a netip.Addr) netip.Addr {
 			return p.Addr()
 		}
 	}
+
 	return a
 }
 
@@ -58,6 +64,7 @@ func parseHop(s string) (netip.Addr, error) {
 	if a, err := netip.ParseAddrPort(s); err == nil {
 		return a.Addr().Unmap(), nil
 	}
+
 	a, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"))
 	return a.Unmap(), err
 }

@@ -25,8 +25,8 @@ type Config struct {
 	HeaderTimeout time.Duration
 	// ReadTimeout limits the time to read a whole request; default 30 s.
 	ReadTimeout time.Duration
-	// WriteTimeout limits the time from the end of a request's header to the end of its answer, so it must be longer than
-	// the handler may wait; default 120 s.
+	// WriteTimeout limits the time from the end of a request's header to the end of its answer, so it must be longer
+	// than the handler may wait; default 120 s.
 	WriteTimeout time.Duration
 	// IdleTimeout is how long a connection is kept for the next request; default 120 s.
 	IdleTimeout time.Duration
@@ -39,7 +39,8 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// stalled closes a connection of HTTP/2 that accepts no bytes. Write deadlines do not end its handlers, because they only queue a frame.
+// stalled closes a connection of HTTP/2 that accepts no bytes. Write deadlines do not end its handlers, because they
+// only queue a frame.
 const stalled = 8 * time.Second
 
 // lastWords is how long requests may still answer after their contexts have ended.
@@ -49,22 +50,29 @@ func (c *Config) validate() error {
 	if c.Handler == nil || c.Listener == nil {
 		return fmt.Errorf("%w: HTTP server: Handler and Listener are required", event.ErrConfig)
 	}
+
 	for _, d := range []struct {
 		name   string
 		value  *time.Duration
 		preset time.Duration
 	}{
-		{"HeaderTimeout", &c.HeaderTimeout, 5 * time.Second}, {"ReadTimeout", &c.ReadTimeout, 30 * time.Second},
-		{"WriteTimeout", &c.WriteTimeout, 120 * time.Second}, {"IdleTimeout", &c.IdleTimeout, 120 * time.Second}, {"Grace", &c.Grace, 15 * time.Second},
+		{"HeaderTimeout", &c.HeaderTimeout, 5 * time.Second},
+		{"ReadTimeout", &c.ReadTimeout, 30 * time.Second},
+		{"WriteTimeout", &c.WriteTimeout, 120 * time.Second},
+		{"IdleTimeout", &c.IdleTimeout, 120 * time.Second},
+		{"Grace", &c.Grace, 15 * time.Second},
 	} {
 		if *d.value < 0 {
 			return fmt.Errorf("%w: HTTP server: %s is %v; it must not be negative", event.ErrConfig, d.name, *d.value)
 		}
+
 		*d.value = cmp.Or(*d.value, d.preset)
 	}
+
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+
 	return nil
 }
 
@@ -76,6 +84,7 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+
 	return &Server{cfg: cfg}, nil
 }
 
@@ -92,10 +101,17 @@ func (s *Server) Run(ctx context.Context) error {
 	base, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	srv := &http.Server{
-		Handler: limitHead(s.cfg.Handler), ReadHeaderTimeout: s.cfg.HeaderTimeout, ReadTimeout: s.cfg.ReadTimeout, WriteTimeout: s.cfg.WriteTimeout,
-		IdleTimeout: s.cfg.IdleTimeout, MaxHeaderBytes: readHead, ConnContext: withConn, BaseContext: func(net.Listener) context.Context { return base },
-		HTTP2:    &http.HTTP2Config{WriteByteTimeout: stalled},
-		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // mostly mistakes of clients, which they are told about
+		Handler:           limitHead(s.cfg.Handler),
+		ReadHeaderTimeout: s.cfg.HeaderTimeout,
+		ReadTimeout:       s.cfg.ReadTimeout,
+		WriteTimeout:      s.cfg.WriteTimeout,
+		IdleTimeout:       s.cfg.IdleTimeout,
+		MaxHeaderBytes:    readHead,
+		ConnContext:       withConn,
+		BaseContext:       func(net.Listener) context.Context { return base },
+		HTTP2:             &http.HTTP2Config{WriteByteTimeout: stalled},
+		// mostly mistakes of clients, which they are told about
+		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 	}
 	served := make(chan error, 1)
 	go func() {
@@ -103,6 +119,7 @@ func (s *Server) Run(ctx context.Context) error {
 			served <- srv.Serve(s.cfg.Listener)
 			return
 		}
+
 		srv.TLSConfig = &tls.Config{GetCertificate: s.cfg.Certificate, MinVersion: tls.VersionTLS12}
 		served <- srv.ServeTLS(s.cfg.Listener, "", "")
 	}()
@@ -111,6 +128,7 @@ func (s *Server) Run(ctx context.Context) error {
 		return fmt.Errorf("serve HTTP on %s: %w", s.Addr(), err)
 	case <-ctx.Done():
 	}
+
 	grace, cancel := context.WithTimeout(base, s.cfg.Grace)
 	defer cancel()
 	err := srv.Shutdown(grace)
@@ -123,8 +141,10 @@ func (s *Server) Run(ctx context.Context) error {
 			err = srv.Close()
 		}
 	}
+
 	if ended := <-served; !errors.Is(ended, http.ErrServerClosed) {
 		err = errors.Join(err, ended)
 	}
+
 	return err
 }

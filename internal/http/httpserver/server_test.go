@@ -24,10 +24,12 @@ func running(t *testing.T, cfg Config) (url string, stop func() error) {
 	if cfg.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -47,13 +49,15 @@ func get(t *testing.T, url string) (int, string, error) {
 }
 
 func TestStopLetsRequestsFinish(t *testing.T) {
-	entered, release := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	release := make(chan struct{})
 	url, stop := running(t, Config{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		close(entered)
 		<-release
 		if err := r.Context().Err(); err != nil {
 			t.Errorf("the request's context has ended: %v", err)
 		}
+
 		_, _ = io.WriteString(w, "done")
 	})})
 	answered := make(chan string, 1)
@@ -62,6 +66,7 @@ func TestStopLetsRequestsFinish(t *testing.T) {
 		if err != nil {
 			body = err.Error()
 		}
+
 		answered <- body
 	}()
 	<-entered
@@ -72,6 +77,7 @@ func TestStopLetsRequestsFinish(t *testing.T) {
 	if body := <-answered; body != "done" {
 		t.Errorf("the answer is %q", body)
 	}
+
 	if err := <-stopped; err != nil {
 		t.Errorf("Run: %v", err)
 	}
@@ -85,18 +91,23 @@ func refused(t *testing.T, addr string) {
 		if err != nil {
 			return
 		}
+
 		_ = c.Close()
 	}
+
 	t.Fatal("the server still takes connections")
 }
 
 func TestStopEndsRequestsAfterGrace(t *testing.T) {
 	entered := make(chan struct{})
-	url, stop := running(t, Config{Grace: time.Millisecond, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		close(entered)
-		<-r.Context().Done()
-		w.WriteHeader(http.StatusGatewayTimeout)
-	})})
+	url, stop := running(t, Config{
+		Grace: time.Millisecond,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			close(entered)
+			<-r.Context().Done()
+			w.WriteHeader(http.StatusGatewayTimeout)
+		}),
+	})
 	answered := make(chan int, 1)
 	go func() {
 		status, _, _ := get(t, url)
@@ -106,6 +117,7 @@ func TestStopEndsRequestsAfterGrace(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Errorf("Run: %v", err)
 	}
+
 	if status := <-answered; status != http.StatusGatewayTimeout {
 		t.Errorf("the status is %d", status)
 	}
@@ -121,12 +133,15 @@ func TestSlowHeaderIsCutOff(t *testing.T) {
 	if err := c.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := io.WriteString(c, "GET / HTTP/1.1\r\nHost: x\r\n"); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := io.ReadAll(c); err != nil {
 		t.Errorf("the connection is not closed: %v", err)
 	}
+
 	if err := stop(); err != nil {
 		t.Errorf("Run: %v", err)
 	}

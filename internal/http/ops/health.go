@@ -13,8 +13,9 @@ import (
 // Register adds a part to /readyz and to the metric cqrsflow_ready. It replaces a part with the same name.
 func (s *Server) Register(name string, check Check) { s.RegisterDependent(name, check, nil) }
 
-// RegisterDependent is Register for a part that depends on servers. waiting reports whether it only waits for them, or catches up. Once the process has
-// been ready, it stays so meanwhile: all processes wait at the same time, and a Service without any could not even answer queries.
+// RegisterDependent is Register for a part that depends on servers. waiting reports whether it only waits for them, or
+// catches up. Once the process has been ready, it stays so meanwhile: all processes wait at the same time, and a
+// Service without any could not even answer queries.
 func (s *Server) RegisterDependent(name string, check Check, waiting func() bool) {
 	s.RegisterConsumer(name, check, waiting, nil)
 }
@@ -40,6 +41,7 @@ func (p probe) tolerated(wasReady bool) bool {
 	if p.optional != nil && p.optional() {
 		return true
 	}
+
 	return wasReady && p.waiting != nil && p.waiting()
 }
 
@@ -79,8 +81,10 @@ func (s *Server) Readiness() Readiness {
 		if why := s.waiting.Load(); why != nil && *why != "" {
 			start.Reason = "waiting: " + *why
 		}
+
 		out.Parts = append(out.Parts, start)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(checks)) {
 		p, part := checks[name], Part{Name: name}
 		part.Ready, part.Reason = p.check()
@@ -88,9 +92,11 @@ func (s *Server) Readiness() Readiness {
 		out.Ready = out.Ready && (part.Ready || part.Waiting)
 		out.Parts = append(out.Parts, part)
 	}
+
 	if out.Ready {
 		s.wasReady.Store(true)
 	}
+
 	return out
 }
 
@@ -103,6 +109,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 			readiness.Parts[i].Reason = publicReason(part, r)
 		}
 	}
+
 	answer(w, readiness.Ready, readiness)
 }
 
@@ -116,6 +123,7 @@ func publicReason(part Part, r *http.Request) string {
 	if !quotesError || part.Name == startPart { // the start only waits for servers and topics, and has read no data
 		return part.Reason
 	}
+
 	return summary + "; the log has the error, and so has this response with the operator's token"
 }
 
@@ -136,13 +144,15 @@ func answer(w http.ResponseWriter, ok bool, body any) {
 	if !ok {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
+
 	_ = json.NewEncoder(w).Encode(body)
 }
 
 // readiness collects cqrsflow_ready.
 type readiness struct{ s *Server }
 
-var readyDesc = prometheus.NewDesc("cqrsflow_ready", "1 if the part of the process is ready, as reported by /readyz.", []string{"part"}, nil)
+var readyDesc = prometheus.NewDesc("cqrsflow_ready", "1 if the part of the process is ready, as reported by /readyz.",
+	[]string{"part"}, nil)
 
 func (r readiness) Describe(c chan<- *prometheus.Desc) { c <- readyDesc }
 
@@ -152,6 +162,7 @@ func (r readiness) Collect(c chan<- prometheus.Metric) {
 		if p.Ready {
 			v = 1
 		}
+
 		c <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, v, p.Name)
 	}
 }

@@ -5,24 +5,24 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"runtime"
 	"runtime/pprof"
 	"runtime/trace"
 	"strconv"
 	"time"
 
-	"runtime"
-
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// profile serves the profiles for `go tool pprof` at the paths of net/http/pprof. To import that package would also put them on
-// http.DefaultServeMux, which a program that contains cqrsflow may serve to the public.
+// profile serves the profiles for `go tool pprof` at the paths of net/http/pprof. To import that package would also put
+// them on http.DefaultServeMux, which a program that contains cqrsflow may serve to the public.
 func profile(w http.ResponseWriter, r *http.Request) {
 	switch name := r.PathValue("name"); {
 	case name == "":
 		for _, p := range pprof.Profiles() {
 			fmt.Fprintln(w, p.Name())
 		}
+
 		fmt.Fprintln(w, "profile?seconds=30\ntrace?seconds=1")
 	case name == "profile":
 		record(w, r, "30", pprof.StartCPUProfile, pprof.StopCPUProfile)
@@ -34,6 +34,7 @@ func profile(w http.ResponseWriter, r *http.Request) {
 		if name == "heap" && r.FormValue("gc") == "1" { // otherwise the profile is that of the last collection
 			runtime.GC()
 		}
+
 		debug, _ := strconv.Atoi(r.FormValue("debug")) // without it, the format is binary
 		_ = pprof.Lookup(name).WriteTo(w, debug)       // fails only if the caller has gone
 	}
@@ -46,6 +47,7 @@ func record(w http.ResponseWriter, r *http.Request, usual string, start func(io.
 		Problem(w, http.StatusBadRequest, "malformed_request", "seconds must be a whole number")
 		return
 	}
+
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // where that is not possible, there is none
 	if err := start(w); err != nil {
 		Problem(w, http.StatusConflict, "unavailable", err.Error())

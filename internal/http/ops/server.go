@@ -26,7 +26,8 @@ import (
 type Config struct {
 	// Logger defaults to slog.Default.
 	Logger *slog.Logger
-	// Registry is what /metrics serves. It defaults to a new one with the collectors for the Go runtime and the process.
+	// Registry is what /metrics serves. It defaults to a new one with the collectors for the Go runtime and the
+	// process.
 	Registry *prometheus.Registry
 	// Token is the token that the endpoints of Handle require, as "Authorization: Bearer TOKEN". If it is empty, they
 	// always answer 403, so that nobody can change anything.
@@ -36,7 +37,8 @@ type Config struct {
 }
 
 // Check reports whether a part is ready. The reason says why not, or has details of its state. A Check must not block.
-// A reason that quotes an error must have the form "summary: error", because only the summary is shown without the token.
+// A reason that quotes an error must have the form "summary: error", because only the summary is shown without the
+// token.
 type Check func() (ok bool, reason string)
 
 // Server is the operations port. Its methods are safe for concurrent use.
@@ -60,10 +62,13 @@ func New(cfg Config) *Server {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
+
 	if cfg.Registry == nil {
 		cfg.Registry = prometheus.NewRegistry()
-		cfg.Registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		cfg.Registry.MustRegister(collectors.NewGoCollector(),
+			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	}
+
 	s := &Server{cfg: cfg, registry: cfg.Registry, mux: http.NewServeMux()}
 	s.mu.checks = map[string]probe{}
 	cfg.Registry.MustRegister(readiness{s})
@@ -79,14 +84,15 @@ func New(cfg Config) *Server {
 // Registry returns the registry for the metrics of all parts.
 func (s *Server) Registry() *prometheus.Registry { return s.registry }
 
-// direct lets only requests without a domain name through, or those with the token. Otherwise a website could point its own
-// name here, and read profiles through the browser of somebody who can reach this port (DNS rebinding).
+// direct lets only requests without a domain name through, or those with the token. Otherwise a website could point its
+// own name here, and read profiles through the browser of somebody who can reach this port (DNS rebinding).
 func (s *Server) direct(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if hasDomainName(r) && !s.knows(r) {
 			Problem(w, http.StatusForbidden, "permission_denied", "ask for profiles by IP address, or with the token")
 			return
 		}
+
 		h(w, r)
 	}
 }
@@ -97,12 +103,14 @@ func hasDomainName(r *http.Request) bool {
 	if err != nil {
 		host = r.Host
 	}
+
 	return strings.Contains(host, ".") && net.ParseIP(host) == nil
 }
 
 // knows reports whether a request has the token.
 func (s *Server) knows(r *http.Request) bool {
-	return s.cfg.Token != "" && subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+s.cfg.Token)) == 1
+	return s.cfg.Token != "" &&
+		subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+s.cfg.Token)) == 1
 }
 
 // Handle adds an endpoint that requires the token. The pattern is that of http.ServeMux.
@@ -125,10 +133,16 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.Serve
 
 // Serve answers requests on the listener until ctx ends. Then it lets running requests finish, for at most 7 s.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
-	server, err := httpserver.New(httpserver.Config{Handler: s, Listener: l, Grace: 5 * time.Second, Logger: s.cfg.Logger})
+	server, err := httpserver.New(httpserver.Config{
+		Handler:  s,
+		Listener: l,
+		Grace:    5 * time.Second,
+		Logger:   s.cfg.Logger,
+	})
 	if err != nil {
 		return err
 	}
+
 	return server.Run(ctx)
 }
 
@@ -137,5 +151,6 @@ func Problem(w http.ResponseWriter, status int, code, detail string) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]any{
-		"type": "about:blank", "title": http.StatusText(status), "status": status, "code": code, "detail": detail})
+		"type": "about:blank", "title": http.StatusText(status), "status": status, "code": code, "detail": detail,
+	})
 }

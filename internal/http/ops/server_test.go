@@ -31,6 +31,7 @@ func TestHealth(t *testing.T) {
 		if caughtUp.Load() {
 			return true, ""
 		}
+
 		return false, "12 records behind"
 	})
 	s.Register("command", func() (bool, string) { return true, "8 partitions" })
@@ -43,10 +44,12 @@ func TestHealth(t *testing.T) {
 		if path != "/readyz" {
 			return
 		}
+
 		var got Readiness
 		if err := json.Unmarshal([]byte(body), &got); err != nil {
 			t.Fatal(err)
 		}
+
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("%s (-want +got):\n%s", path, d)
 		}
@@ -67,7 +70,9 @@ func TestHealth(t *testing.T) {
 func TestOptionalPart(t *testing.T) {
 	s := New(Config{})
 	optional := false
-	s.RegisterConsumer("project/mails", func() (bool, string) { return false, "" }, nil, func() bool { return optional })
+	s.RegisterConsumer("project/mails", func() (bool, string) {
+		return false, ""
+	}, nil, func() bool { return optional })
 	s.Started()
 	if r := s.Readiness(); r.Ready {
 		t.Errorf("ready without a part that is needed: %+v", r)
@@ -85,9 +90,16 @@ func TestDependentPart(t *testing.T) {
 	ready, waiting := false, true
 	s.RegisterDependent("command", func() (bool, string) { return ready, "" }, func() bool { return waiting })
 	s.Started()
-	for i, step := range []struct{ ready, waiting, want bool }{{false, true, false}, {true, true, true}, {false, true, true}, {false, false, false}, {false, true, true}} {
+	for i, step := range []struct{ ready, waiting, want bool }{
+		{false, true, false},
+		{true, true, true},
+		{false, true, true},
+		{false, false, false},
+		{false, true, true},
+	} {
 		ready, waiting = step.ready, step.waiting
-		if r := s.Readiness(); r.Ready != step.want || r.Parts[0].Ready != ready || r.Parts[0].Waiting != (step.want && !ready) {
+		if r := s.Readiness(); r.Ready != step.want || r.Parts[0].Ready != ready ||
+			r.Parts[0].Waiting != (step.want && !ready) {
 			t.Errorf("step %d: %+v", i, r)
 		}
 	}
@@ -103,11 +115,13 @@ func TestMetricsAndProfiles(t *testing.T) {
 			t.Errorf("/metrics answers %d without %s", code, want)
 		}
 	}
+
 	for _, path := range []string{"/debug/pprof/", "/debug/pprof/goroutine?debug=1", "/debug/pprof/heap"} {
 		if code, _ := get(t, s, path); code != 200 {
 			t.Errorf("%s answers %d", path, code)
 		}
 	}
+
 	for _, path := range []string{"/nothing", "/debug/pprof/cmdline"} { // cmdline would show secrets in flags
 		if code, _ := get(t, s, path); code != 404 {
 			t.Errorf("%s answers %d", path, code)
@@ -118,16 +132,25 @@ func TestMetricsAndProfiles(t *testing.T) {
 // A website that points its own name to this port gets no profiles.
 func TestRebinding(t *testing.T) {
 	s := New(Config{Token: "s3cret"})
-	for host, want := range map[string]int{"[::1]:9080": 200, "localhost:9080": 200, "command:9080": 200, "evil.example.com:9080": 403, "evil.example.com": 403} {
+	for host, want := range map[string]int{
+		"[::1]:9080":            200,
+		"localhost:9080":        200,
+		"command:9080":          200,
+		"evil.example.com:9080": 403,
+		"evil.example.com":      403,
+	} {
 		r := httptest.NewRequest(http.MethodGet, "/debug/pprof/", nil)
 		r.Host = host
 		w := httptest.NewRecorder()
-		if s.ServeHTTP(w, r); w.Code != want {
+		s.ServeHTTP(w, r)
+		if w.Code != want {
 			t.Errorf("%s: %d", host, w.Code)
 		}
+
 		r.Header.Set("Authorization", "Bearer s3cret")
 		w = httptest.NewRecorder()
-		if s.ServeHTTP(w, r); w.Code != 200 {
+		s.ServeHTTP(w, r)
+		if w.Code != 200 {
 			t.Errorf("%s with the token: %d", host, w.Code)
 		}
 	}
@@ -157,9 +180,11 @@ func TestReadinessQuotesErrorsOnlyWithTheToken(t *testing.T) {
 			if w.Code != http.StatusServiceUnavailable {
 				t.Errorf("the status is %d, want 503", w.Code)
 			}
+
 			if got := strings.Contains(w.Body.String(), "order.events/3 stopped"); got != tc.summary {
 				t.Errorf("it has the summary: %v, want %v: %s", got, tc.summary, w.Body)
 			}
+
 			if got := strings.Contains(w.Body.String(), "ada@example.org"); got != tc.whole {
 				t.Errorf("it has the error: %v, want %v: %s", got, tc.whole, w.Body)
 			}
@@ -188,11 +213,15 @@ func TestHandleAsksForTheToken(t *testing.T) {
 	} {
 		s := New(Config{Token: c.token})
 		called := false
-		s.Handle("POST /parked/retry", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { called = true; w.WriteHeader(204) }))
+		s.Handle("POST /parked/retry", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			called = true
+			w.WriteHeader(204)
+		}))
 		r := httptest.NewRequest(http.MethodPost, "/parked/retry", nil)
 		if c.header != "" {
 			r.Header.Set("Authorization", c.header)
 		}
+
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, r)
 		if w.Code != c.want || called != (c.want == 204) {
@@ -209,6 +238,7 @@ func TestServe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := New(Config{})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -219,10 +249,12 @@ func TestServe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_ = resp.Body.Close()
 	if resp.StatusCode != 200 {
 		t.Errorf("/livez answers %d", resp.StatusCode)
 	}
+
 	cancel()
 	select {
 	case err := <-ended:

@@ -12,19 +12,22 @@ import (
 // ContentType is that of a stream.
 const ContentType = "text/event-stream"
 
-// Problem is the type of the event that says why a stream ends. Its data is an RFC 9457 problem. It is not "error", which browsers
-// dispatch for broken connections.
+// Problem is the type of the event that says why a stream ends. Its data is an RFC 9457 problem. It is not "error",
+// which browsers dispatch for broken connections.
 const Problem = "problem"
 
-// Wanted reports whether a request asks for a stream: it is a GET whose Accept prefers that to JSON, by weight or else by order.
+// Wanted reports whether a request asks for a stream: it is a GET whose Accept prefers that to JSON, by weight or else
+// by order.
 func Wanted(r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		return false
 	}
+
 	accept := strings.ToLower(strings.Join(r.Header["Accept"], ","))
 	if !strings.Contains(accept, ContentType) {
 		return false
 	}
+
 	best, most := "", 0.0
 	for one := range strings.SplitSeq(accept, ",") {
 		typ, params, _ := mime.ParseMediaType(one) // what cannot be parsed is neither
@@ -36,6 +39,7 @@ func Wanted(r *http.Request) bool {
 			best, most = typ, weight
 		}
 	}
+
 	return best == ContentType
 }
 
@@ -54,11 +58,13 @@ func Send(w io.Writer, typ string, data []byte) error {
 	if typ != "" {
 		text = append(text, "event: "+typ+"\n"...)
 	}
+
 	_, err := w.Write(append(append(append(text, "data: "...), bytes.TrimSpace(data)...), "\n\n"...))
 	return err
 }
 
-// Heartbeat writes a comment, which clients ignore. It keeps proxies from closing an idle stream, and lets [Streams] check the caller.
+// Heartbeat writes a comment, which clients ignore. It keeps proxies from closing an idle stream, and lets [Streams]
+// check the caller.
 func Heartbeat(w io.Writer) error {
 	_, err := io.WriteString(w, ":\n\n")
 	return err

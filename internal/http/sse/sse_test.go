@@ -21,11 +21,21 @@ import (
 )
 
 func TestWanted(t *testing.T) {
-	for accept, want := range map[string]bool{"": false, "*/*": false, ContentType: true, "Text/Event-Stream; charset=utf-8": true, "*/*, text/event-stream": true,
-		"text/event-stream;q=0": false, "text/event-streams": false, "application/json, text/event-stream": false, "text/event-stream, application/json": true,
-		"application/json;q=0.5, text/event-stream": true} {
+	for accept, want := range map[string]bool{
+		"":                                    false,
+		"*/*":                                 false,
+		ContentType:                           true,
+		"Text/Event-Stream; charset=utf-8":    true,
+		"*/*, text/event-stream":              true,
+		"text/event-stream;q=0":               false,
+		"text/event-streams":                  false,
+		"application/json, text/event-stream": false,
+		"text/event-stream, application/json": true,
+		"application/json;q=0.5, text/event-stream": true,
+	} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
-		if r.Header.Set("Accept", accept); Wanted(r) != want {
+		r.Header.Set("Accept", accept)
+		if Wanted(r) != want {
 			t.Errorf("%q: want %v", accept, want)
 		}
 	}
@@ -49,10 +59,14 @@ func TestEachMessageNeedsTheSameCaller(t *testing.T) {
 		"logged out":     {change: func(*principal.Principal) {}, err: errors.New("secret"), want: `"status":401`},
 		"unknown":        {change: func(*principal.Principal) {}, err: event.ErrUnavailable, want: `"status":503`},
 	} {
-		r, w, now, failure := request(ada), httptest.NewRecorder(), ada, error(nil)
+		r := request(ada)
+		w := httptest.NewRecorder()
+		now := ada
+		failure := error(nil)
 		r.Authenticate = func(context.Context) (principal.Principal, error) { return now, failure }
 		s := New(Config{})
-		_ = s.Serve(w, request(principal.Principal{}), func(ctx context.Context, w http.ResponseWriter) { // an open route of a gateway
+		// an open route of a gateway
+		_ = s.Serve(w, request(principal.Principal{}), func(ctx context.Context, w http.ResponseWriter) {
 			r.Request = r.WithContext(ctx)
 			_ = s.Serve(w, r, func(_ context.Context, w http.ResponseWriter) {
 				Begin(w)
@@ -62,7 +76,8 @@ func TestEachMessageNeedsTheSameCaller(t *testing.T) {
 				_ = Send(w, "", []byte("2"))
 			})
 		})
-		if rest, first := strings.CutPrefix(w.Body.String(), "data: 1\n\n"); !first || !strings.Contains(rest, tc.want) || strings.Count(rest, "data:") != 1 || strings.Contains(rest, "secret") {
+		if rest, first := strings.CutPrefix(w.Body.String(), "data: 1\n\n"); !first ||
+			!strings.Contains(rest, tc.want) || strings.Count(rest, "data:") != 1 || strings.Contains(rest, "secret") {
 			t.Errorf("%s: %q", name, w.Body)
 		}
 	}
@@ -95,6 +110,7 @@ func TestATenantGetsHalfOfTheStreams(t *testing.T) {
 						}
 					}()
 				}
+
 				synctest.Wait()
 				if s.Len() != want {
 					t.Errorf("%d streams are open, want %d", s.Len(), want)
@@ -113,6 +129,7 @@ func TestBusyTenantsLeaveStreamsToOthers(t *testing.T) {
 			for range 16 {
 				go func() { _ = s.Serve(httptest.NewRecorder(), request(who), idle(time.Second)) }()
 			}
+
 			synctest.Wait()
 			if s.Len() != want {
 				t.Errorf("%d tenants have %d streams, want %d", i+1, s.Len(), want)
@@ -136,54 +153,78 @@ func TestLimits(t *testing.T) {
 		ada := principal.Principal{Kind: principal.User, ID: "ada"} // without a tenant, so only her own limit applies
 		namesake, nobody := ada, principal.Principal{}
 		namesake.Tenant = "other"
-		got := []int{open(ada, time.Second), open(ada, 2*maxSilence), open(ada, 0), open(nobody, time.Second), open(nobody, time.Second), open(nobody, 0), open(namesake, time.Second), open(namesake, 0)}
+		got := []int{
+			open(ada, time.Second), open(ada, 2*maxSilence), open(ada, 0), open(nobody, time.Second),
+			open(nobody, time.Second), open(nobody, 0), open(namesake, time.Second), open(namesake, 0),
+		}
 		if fmt.Sprint(got) != "[0 0 429 0 0 429 0 503]" {
 			t.Error(got)
 		}
-		if <-time.After(maxSilence + time.Second); s.Len() != 4 || open(ada, time.Second) != 0 {
+
+		<-time.After(maxSilence + time.Second)
+		if s.Len() != 4 || open(ada, time.Second) != 0 {
 			t.Errorf("the silent one is not replaced: %d are open", s.Len())
 		}
-		if <-time.After(lifetime - time.Second); s.Len() != 1 {
+
+		<-time.After(lifetime - time.Second)
+		if s.Len() != 1 {
 			t.Errorf("%d are open, want only the last", s.Len())
 		}
+
 		s.Close()
-		if synctest.Wait(); s.Len() != 0 || len(s.byCaller) != 0 || open(ada, 0) != 503 {
+		synctest.Wait()
+		if s.Len() != 0 || len(s.byCaller) != 0 || open(ada, 0) != 503 {
 			t.Errorf("after Close: %v", s.byCaller)
 		}
 	})
 }
 
 func TestAWriterThatCannotFlushIsRefused(t *testing.T) {
-	if p := New(Config{}).Serve(struct{ http.ResponseWriter }{httptest.NewRecorder()}, request(ada), idle(time.Second)); p == nil || !strings.Contains(p.Error(), "Unwrap") {
+	if p := New(Config{}).Serve(struct{ http.ResponseWriter }{
+		httptest.NewRecorder(),
+	}, request(ada), idle(time.Second)); p == nil || !strings.Contains(p.Error(), "Unwrap") {
 		t.Error(p)
 	}
 }
 
-// A stream outlives the server's timeouts, but not its shutdown. A client that does not read is dropped after little more than its own buffer.
+// A stream outlives the server's timeouts, but not its shutdown. A client that does not read is dropped after little
+// more than its own buffer.
 func TestConnections(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	streams, dropped, more := New(Config{}), make(chan int), make(chan string)
-	server, err := httpserver.New(httpserver.Config{Listener: listener, ReadTimeout: time.Second, WriteTimeout: time.Second, Grace: time.Hour, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = streams.Serve(w, Request{Request: r}, func(ctx context.Context, w http.ResponseWriter) {
-			Begin(w)
-			if r.URL.Path == "/flood" {
-				n := 0
-				for ; Send(w, "", make([]byte, 1000)) == nil; n += 1000 {
+
+	streams := New(Config{})
+	dropped := make(chan int)
+	more := make(chan string)
+	server, err := httpserver.New(httpserver.Config{
+		Listener:     listener,
+		ReadTimeout:  time.Second,
+		WriteTimeout: time.Second,
+		Grace:        time.Hour,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_ = streams.Serve(w, Request{Request: r}, func(ctx context.Context, w http.ResponseWriter) {
+				Begin(w)
+				if r.URL.Path == "/flood" {
+					n := 0
+					for ; Send(w, "", make([]byte, 1000)) == nil; n += 1000 {
+					}
+
+					dropped <- n
+					return
 				}
-				dropped <- n
-				return
-			}
-			_ = Send(w, "", []byte(<-more))
-			<-ctx.Done()
-		})
-	})})
+
+				_ = Send(w, "", []byte(<-more))
+				<-ctx.Done()
+			})
+		}),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error)
 	go func() { stopped <- server.Run(ctx) }()
@@ -202,6 +243,7 @@ func TestConnections(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("a client that does not read is not dropped")
 	}
+
 	more <- "still here"
 	reads.Until(t, "still here")
 	stop()
@@ -223,6 +265,7 @@ func (c deaf) Read(b []byte) (int, error) {
 		<-c.done
 	default:
 	}
+
 	return c.Conn.Read(b)
 }
 
@@ -237,19 +280,26 @@ func TestAStalledConnectionOfHTTP2IsDropped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stalled, dropped := make(chan struct{}), make(chan int, 1)
-	server, err := httpserver.New(httpserver.Config{Listener: listener, Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &donor.TLS.Certificates[0], nil },
+
+	stalled := make(chan struct{})
+	dropped := make(chan int, 1)
+	server, err := httpserver.New(httpserver.Config{
+		Listener:    listener,
+		Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &donor.TLS.Certificates[0], nil },
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = New(Config{}).Serve(w, Request{Request: r}, func(_ context.Context, w http.ResponseWriter) {
 				Begin(w)
 				for <-stalled; Send(w, "", make([]byte, chunk)) == nil; {
 				}
+
 				dropped <- r.ProtoMajor
 			})
-		})})
+		}),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	go func() { _ = server.Run(t.Context()) }()
 	client := donor.Client().Transport.(*http.Transport)
 	client.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 1 << 30}
@@ -260,6 +310,7 @@ func TestAStalledConnectionOfHTTP2IsDropped(t *testing.T) {
 	if _, err := donor.Client().Get("https://" + server.Addr()); err != nil { //nolint:noctx // the server ends it
 		t.Fatal(err)
 	}
+
 	close(stalled)
 	select {
 	case version := <-dropped:

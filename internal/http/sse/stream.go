@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// A client is dropped if sendBuffer is full, and it does not read a chunk within patience. That also limits authenticating it.
+	// A client is dropped if sendBuffer is full, and it does not read a chunk within patience. That also limits
+	// authenticating it.
 	sendBuffer = 64 << 10
 	chunk      = 32 << 10
 	patience   = 5 * time.Second
@@ -47,19 +48,24 @@ type stream struct {
 }
 
 func (s *stream) WriteHeader(status int) {
-	begins := !s.wroteHeader && status == http.StatusOK && strings.HasPrefix(s.Header().Get("Content-Type"), ContentType)
-	if s.wroteHeader = s.wroteHeader || status >= http.StatusOK; !begins {
+	begins := !s.wroteHeader && status == http.StatusOK &&
+		strings.HasPrefix(s.Header().Get("Content-Type"), ContentType)
+	s.wroteHeader = s.wroteHeader || status >= http.StatusOK
+	if !begins {
 		s.ResponseWriter.WriteHeader(status)
 		return
 	}
+
 	s.silence = time.AfterFunc(maxSilence, s.end)
 	if s.request.Began != nil {
 		s.request.Began()
 	}
+
 	httpserver.LimitSendBuffer(s.request.Request, sendBuffer)
 	if s.request.ProtoMajor == 1 {
 		s.Header().Set("Connection", "close") // other responses should not get that buffer
 	}
+
 	s.ResponseWriter.WriteHeader(status)
 	if s.send(nil) != nil {
 		s.end()
@@ -74,27 +80,32 @@ func (s *stream) Write(b []byte) (n int, err error) {
 	if s.silence == nil {
 		return s.ResponseWriter.Write(b)
 	}
+
 	s.silence.Reset(maxSilence)
 	if !s.within || bytes.ContainsAny(b, "\r\n") { // only the middle of a line needs no check of its own
 		err = s.check()
 	}
+
 	for part := range slices.Chunk(b, chunk) {
 		if err = cmp.Or(err, s.ctx.Err()); err == nil {
 			s.within = !bytes.HasSuffix(part, []byte("\n\n")) && !bytes.HasSuffix(part, []byte("\r\n\r\n"))
 			err = s.send(part)
 		}
 	}
+
 	if err != nil {
 		s.end()
 		return 0, err
 	}
+
 	return len(b), nil
 }
 
 // Flush does nothing, because every write of a stream is flushed.
 func (*stream) Flush() {}
 
-// send writes and flushes. Its deadline replaces the server's, which is for whole responses; where there are none, the errors do not matter.
+// send writes and flushes. Its deadline replaces the server's, which is for whole responses; where there are none, the
+// errors do not matter.
 func (s *stream) send(b []byte) error {
 	conn := http.NewResponseController(s.ResponseWriter)
 	_ = conn.SetWriteDeadline(time.Now().Add(patience))
@@ -105,20 +116,24 @@ func (s *stream) send(b []byte) error {
 	if err == nil {
 		_ = conn.SetWriteDeadline(time.Time{}) // in HTTP/2, it would end an idle stream, too
 	}
+
 	return err
 }
 
-// check returns an error unless the request's credentials still identify the same caller, with the same roles and tenant.
+// check returns an error unless the request's credentials still identify the same caller, with the same roles and
+// tenant.
 func (s *stream) check() error {
 	if s.request.Authenticate == nil {
 		return nil
 	}
+
 	select {
 	case s.of.checks <- struct{}{}:
 		defer func() { <-s.of.checks }()
 	case <-s.ctx.Done():
 		return s.ctx.Err()
 	}
+
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
 	switch now, err := s.request.Authenticate(ctx); {
@@ -132,6 +147,7 @@ func (s *stream) check() error {
 	default:
 		return nil
 	}
+
 	return s.refused
 }
 
@@ -140,15 +156,19 @@ func same(a, b principal.Principal) bool {
 		slices.Equal(slices.Sorted(slices.Values(a.Roles)), slices.Sorted(slices.Values(b.Roles)))
 }
 
-// finish follows the handler's last write. It tells the caller why they were refused, unless that would complete half a message.
+// finish follows the handler's last write. It tells the caller why they were refused, unless that would complete half a
+// message.
 func (s *stream) finish() {
 	if s.silence == nil {
 		return
 	}
+
 	s.silence.Stop()
-	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(patience)) // also for what the server writes at the end
+	// also for what the server writes at the end
+	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(patience))
 	if p := s.refused; p != nil && !s.within {
-		p.Instance, p.TraceID = s.request.URL.EscapedPath(), s.request.TraceID
+		p.Instance = s.request.URL.EscapedPath()
+		p.TraceID = s.request.TraceID
 		text, _ := json.Marshal(p)                // it has only texts and numbers
 		_ = Send(s.ResponseWriter, Problem, text) // fails only if the caller has gone
 	}

@@ -21,9 +21,18 @@ func (t *Context) Begin(tracer oteltrace.Tracer, r *http.Request, service string
 	if !tracing.Wanted(tracer, above) {
 		return tracing.Span{}
 	}
-	span := tracing.Start(tracer, above, tracing.Begin{Name: r.Method, Kind: oteltrace.SpanKindServer,
-		Attributes: []attribute.KeyValue{attribute.String("cqrsflow.service", service), attribute.String("http.request.method", r.Method), attribute.String("url.path", r.URL.Path)}})
-	t.TraceID, t.Parent = span.TraceID(), span.Parent()
+
+	span := tracing.Start(tracer, above, tracing.Begin{
+		Name: r.Method,
+		Kind: oteltrace.SpanKindServer,
+		Attributes: []attribute.KeyValue{
+			attribute.String("cqrsflow.service", service),
+			attribute.String("http.request.method", r.Method),
+			attribute.String("url.path", r.URL.Path),
+		},
+	})
+	t.TraceID = span.TraceID()
+	t.Parent = span.Parent()
 	return span
 }
 
@@ -34,9 +43,11 @@ func End(span tracing.Span, method, pattern string, status int) {
 		span.Rename(method + " " + pattern)
 		span.Set(attribute.String("http.route", pattern))
 	}
+
 	span.Set(attribute.Int("http.response.status_code", status))
 	if status >= http.StatusInternalServerError {
 		span.Fail(http.StatusText(status))
 	}
+
 	span.End()
 }

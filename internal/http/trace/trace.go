@@ -28,15 +28,18 @@ func Of(h http.Header) Context {
 	t := Context{RequestID: requestID(h)}
 	var span [8]byte
 	_, _ = rand.Read(span[:]) // it never fails
-	id, flags := oteltrace.TraceID{}, oteltrace.TraceFlags(0)
+	id := oteltrace.TraceID{}
+	flags := oteltrace.TraceFlags(0)
 	if parents := h.Values("Traceparent"); len(parents) == 1 {
 		var parent oteltrace.SpanContext
 		parent, t.Continued = tracing.Parse(parents[0])
 		id, flags = parent.TraceID(), parent.TraceFlags()
 	}
+
 	if !t.Continued {
 		_, _ = rand.Read(id[:])
 	}
+
 	t.TraceID = id.String()
 	t.Parent = "00-" + t.TraceID + "-" + hex.EncodeToString(span[:]) + "-" + flags.String()
 	return t
@@ -49,10 +52,12 @@ func requestID(h http.Header) string {
 	if len(s) > most {
 		return ""
 	}
+
 	for i := range len(s) {
 		if s[i] <= ' ' || s[i] > '~' {
 			return ""
 		}
 	}
+
 	return s
 }

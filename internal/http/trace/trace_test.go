@@ -23,12 +23,22 @@ func TestOf(t *testing.T) {
 		{nil, false},
 	} {
 		got := Of(http.Header{"Traceparent": c.parents})
-		if got.Continued != c.continued || (got.TraceID == id) != c.continued || len(got.TraceID) != 32 || len(got.Parent) != 55 || strings.Contains(got.Parent, span) ||
+		if got.Continued != c.continued || (got.TraceID == id) != c.continued || len(got.TraceID) != 32 ||
+			len(got.Parent) != 55 || strings.Contains(got.Parent, span) ||
 			strings.HasSuffix(got.Parent, "-01") != c.continued {
 			t.Errorf("%q: %+v", c.parents, got)
 		}
 	}
-	for value, want := range map[string]string{"r-1": "r-1", "": "", "a b": "", "a\x7f": "", "ü": "", strings.Repeat("x", 128): strings.Repeat("x", 128), strings.Repeat("x", 129): ""} {
+
+	for value, want := range map[string]string{
+		"r-1":                    "r-1",
+		"":                       "",
+		"a b":                    "",
+		"a\x7f":                  "",
+		"ü":                      "",
+		strings.Repeat("x", 128): strings.Repeat("x", 128),
+		strings.Repeat("x", 129): "",
+	} {
 		if got := Of(http.Header{"X-Request-Id": {value}}).RequestID; got != want {
 			t.Errorf("the request ID %q is taken as %q", value, got)
 		}

@@ -18,8 +18,8 @@ import (
 
 // lag is how far groups are behind.
 type lag struct {
-	// done and total are the sums of offsets over all partitions. The markers of transactions count, so a group that has
-	// processed everything can be a few offsets behind. left ignores partitions in which only markers are left.
+	// done and total are the sums of offsets over all partitions. The markers of transactions count, so a group that
+	// has processed everything can be a few offsets behind. left ignores partitions in which only markers are left.
 	done, total, left int64
 }
 
@@ -29,6 +29,7 @@ func measure(ctx context.Context, client *kgo.Client, groups []string) (all lag,
 	if err != nil {
 		return all, fmt.Errorf("%w: measure lag: %w", event.ErrUnavailable, err)
 	}
+
 	for id, g := range found {
 		if err := g.Error(); err != nil && g.State != "Dead" {
 			return all, fmt.Errorf("%w: measure lag of group %s: %w", event.ErrUnavailable, id, err)
@@ -36,22 +37,31 @@ func measure(ctx context.Context, client *kgo.Client, groups []string) (all lag,
 		if len(g.Members) == 0 {
 			continue
 		}
+
 		for _, topic := range g.Lag {
 			for _, p := range topic {
 				if p.Err != nil || p.Lag < 0 {
 					continue
 				}
+
 				all.total += p.End.Offset
 				all.done += p.End.Offset - p.Lag
 				if p.Lag <= 1 {
 					continue
 				}
-				if there, err := Unread(ctx, client, partitionlog.Span{Topic: p.Topic, Partition: p.Partition, From: p.End.Offset - p.Lag, To: p.End.Offset}); there || err != nil {
+
+				if there, err := Unread(ctx, client, partitionlog.Span{
+					Topic:     p.Topic,
+					Partition: p.Partition,
+					From:      p.End.Offset - p.Lag,
+					To:        p.End.Offset,
+				}); there || err != nil {
 					all.left += p.Lag
 				}
 			}
 		}
 	}
+
 	return all, nil
 }
 
@@ -65,12 +75,14 @@ func Unread(ctx context.Context, client *kgo.Client, s partitionlog.Span) (bool,
 	if s.To-s.From > markers {
 		return true, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	err := partitionlog.Read(ctx, client.Opts(), s, nil, func(*kgo.Record) error { return errRecord })
 	if errors.Is(err, errRecord) {
 		return true, nil
 	}
+
 	return false, err
 }
 
@@ -83,13 +95,20 @@ const (
 // Wait blocks until all groups with members have caught up and no new records arrive, because what one group writes
 // another may read. groups returns the IDs of the current groups. Wait goes on as long as busy returns true, and passes
 // the total progress to show; both can be nil.
-func Wait(ctx context.Context, client *kgo.Client, groups func(context.Context) ([]string, error), busy func() bool, show func(done, total int64)) error {
+func Wait(
+	ctx context.Context,
+	client *kgo.Client,
+	groups func(context.Context) ([]string, error),
+	busy func() bool,
+	show func(done, total int64),
+) error {
 	var last int64
 	for calm := 0; calm < settled; {
 		now, err := groups(ctx)
 		if err != nil {
 			return err
 		}
+
 		all, err := measure(ctx, client, now)
 		if err != nil {
 			return err
@@ -97,12 +116,16 @@ func Wait(ctx context.Context, client *kgo.Client, groups func(context.Context) 
 		if show != nil {
 			show(all.done, all.total)
 		}
-		if calm++; all.left > 0 || all.total != last || busy != nil && busy() {
+
+		calm++
+		if all.left > 0 || all.total != last || busy != nil && busy() {
 			calm, last = 0, all.total
 		}
+
 		if err := backoff.Sleep(ctx, lookEvery); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

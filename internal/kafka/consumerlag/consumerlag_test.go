@@ -34,15 +34,19 @@ func TestMeasureAndWait(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	consumer := client(kgo.ConsumerGroup("p.orders.v1"), kgo.ConsumeTopics("events"), kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+
+	consumer := client(kgo.ConsumerGroup("p.orders.v1"), kgo.ConsumeTopics("events"), kgo.DisableAutoCommit(),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	var read []*kgo.Record
 	for len(read) < 10 {
 		fetches := consumer.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
 		}
+
 		read = append(read, fetches.Records()...)
 	}
+
 	groups := []string{"p.orders.v1", "p.nobody.v1"}
 	now := func(context.Context) ([]string, error) { return groups, nil }
 	is := func(want lag) {
@@ -54,6 +58,7 @@ func TestMeasureAndWait(t *testing.T) {
 	if err := consumer.CommitRecords(ctx, read[0]); err != nil {
 		t.Fatal(err)
 	}
+
 	is(lag{done: 1, total: 10, left: 9})
 
 	short, stop := context.WithTimeout(ctx, 2*lookEvery)
@@ -61,14 +66,18 @@ func TestMeasureAndWait(t *testing.T) {
 	if err := Wait(short, plain, now, nil, nil); err == nil {
 		t.Error("it did not wait for the group")
 	}
+
 	if err := consumer.CommitRecords(ctx, read...); err != nil {
 		t.Fatal(err)
 	}
+
 	is(lag{done: 10, total: 10})
 	var done, total int64
 	looks := 0
 	busy := func() bool { looks++; return looks < 3 }
-	if err := Wait(ctx, plain, now, busy, func(d, n int64) { done, total = d, n }); err != nil || done != 10 || total != 10 || looks < 3+settled-1 {
+	if err := Wait(ctx, plain, now, busy, func(d, n int64) {
+		done, total = d, n
+	}); err != nil || done != 10 || total != 10 || looks < 3+settled-1 {
 		t.Errorf("%d of %d, %v after %d looks", done, total, err, looks)
 	}
 
@@ -79,24 +88,30 @@ func TestMeasureAndWait(t *testing.T) {
 		if err := w.BeginTransaction(); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := w.ProduceSync(ctx, &kgo.Record{Topic: "events", Value: []byte("x")}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
+
 		writers = append(writers, w)
 	}
+
 	for _, w := range writers {
 		if err := w.EndTransaction(ctx, kgo.TryCommit); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	is(lag{done: 10, total: 14, left: 4})
 	for left := 2; left > 0; {
 		fetches := consumer.PollFetches(ctx)
 		if err := errors.Join(fetches.Err(), consumer.CommitRecords(ctx, fetches.Records()...)); err != nil {
 			t.Fatal(err)
 		}
+
 		left -= fetches.NumRecords()
 	}
+
 	is(lag{done: 12, total: 14})
 }
 

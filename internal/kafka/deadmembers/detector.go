@@ -46,8 +46,8 @@ type detector struct {
 	refusals map[peer]int
 	// removed has the IDs of removed members.
 	removed map[seat][]string
-	// spared has the nonces of processes that were removed although they lived. What seemed to prove their death may still
-	// be so, such as an operations port that nobody reaches.
+	// spared has the nonces of processes that were removed although they lived. What seemed to prove their death may
+	// still be so, such as an operations port that nobody reaches.
 	spared map[string]bool
 	// trusted is when proofs count again.
 	trusted time.Time
@@ -57,8 +57,8 @@ func newDetector(self Process) *detector {
 	return &detector{self: self, refusals: map[peer]int{}, removed: map[seat][]string{}, spared: map[string]bool{}}
 }
 
-// peers returns whom to ask: the next process of each group, and forgets everything about others. While nobody is removed,
-// nobody is asked.
+// peers returns whom to ask: the next process of each group, and forgets everything about others. While nobody is
+// removed, nobody is asked.
 func (d *detector) peers(groups map[string][]member, now time.Time) []peer {
 	next := map[peer]bool{}
 	for _, members := range groups {
@@ -66,19 +66,22 @@ func (d *detector) peers(groups map[string][]member, now time.Time) []peer {
 			next[p] = true
 		}
 	}
+
 	maps.DeleteFunc(d.refusals, func(p peer, _ int) bool { return !next[p] })
 	return slices.Collect(maps.Keys(next))
 }
 
-// next returns the process that follows this one in a group: the one with the next greater nonce or, after the last, with
-// the least. There is none if this process is not a member, is alone, or cannot reach the next one.
+// next returns the process that follows this one in a group: the one with the next greater nonce or, after the last,
+// with the least. There is none if this process is not a member, is alone, or cannot reach the next one.
 func (d *detector) next(members []member) (peer, bool) {
 	self := slices.IndexFunc(members, func(m member) bool { return m.Nonce == d.self.Nonce })
 	others := slices.DeleteFunc(slices.Clone(members), func(m member) bool { return m.Nonce == d.self.Nonce })
 	if self < 0 || len(others) == 0 {
 		return peer{}, false
 	}
-	round := func(m member) int { return cmp.Compare(d.self.Nonce, m.Nonce) } // -1 before the end of the order, 1 after it
+
+	// -1 before the end of the order, 1 after it
+	round := func(m member) int { return cmp.Compare(d.self.Nonce, m.Nonce) }
 	next := slices.MinFunc(others, func(a, b member) int {
 		return cmp.Or(cmp.Compare(round(a), round(b)), cmp.Compare(a.Nonce, b.Nonce))
 	})
@@ -93,6 +96,7 @@ func address(m member, self netip.Addr) (string, bool) {
 	if err != nil {
 		return "", false
 	}
+
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
 		return "", false
@@ -100,6 +104,7 @@ func address(m member, self netip.Addr) (string, bool) {
 	if ip.IsUnspecified() {
 		ip = m.host
 	}
+
 	return net.JoinHostPort(ip.String(), port), ip.IsValid() && (!ip.IsLoopback() || m.host == self)
 }
 
@@ -118,6 +123,7 @@ func (d *detector) died(p peer, a answer) bool {
 	default:
 		d.refusals[p] = 0
 	}
+
 	return false
 }
 
@@ -128,12 +134,14 @@ func (d *detector) doubtful() bool {
 			return true
 		}
 	}
+
 	return false
 }
 
 // replaced reports whether this process is a later one with the same instance name, which two never have at a time.
 func (d *detector) replaced(p Process) bool {
-	return !d.spared[p.Nonce] && p.Instance != "" && p.Instance == d.self.Instance && p.System == d.self.System && p.Nonce < d.self.Nonce
+	return !d.spared[p.Nonce] && p.Instance != "" && p.Instance == d.self.Instance && p.System == d.self.System &&
+		p.Nonce < d.self.Nonce
 }
 
 // toRemove returns the IDs of a group's members that belong to the dead, and remembers them.
@@ -141,6 +149,7 @@ func (d *detector) toRemove(group string, members []member, dead []Process, now 
 	if now.Before(d.trusted) {
 		return nil
 	}
+
 	for _, m := range members {
 		if slices.Contains(dead, m.Process) {
 			ids = append(ids, m.id)
@@ -148,11 +157,12 @@ func (d *detector) toRemove(group string, members []member, dead []Process, now 
 			d.removed[at] = append(d.removed[at], m.id)
 		}
 	}
+
 	return ids
 }
 
-// returned returns a removed process that has joined the group again. So it was alive. It is not removed again, and nobody
-// else is for a while.
+// returned returns a removed process that has joined the group again. So it was alive. It is not removed again, and
+// nobody else is for a while.
 func (d *detector) returned(group string, members []member, now time.Time) (Process, bool) {
 	for _, m := range members {
 		if ids, ok := d.removed[seat{group, m.Nonce}]; ok && !slices.Contains(ids, m.id) && !d.spared[m.Nonce] {
@@ -161,5 +171,6 @@ func (d *detector) returned(group string, members []member, now time.Time) (Proc
 			return m.Process, true
 		}
 	}
+
 	return Process{}, false
 }

@@ -24,10 +24,15 @@ func TestClientID(t *testing.T) {
 			t.Errorf("%s is parsed as %+v, %v", want.ClientID(), got, ok)
 		}
 	}
+
 	if first, second := New("", "", ""), New("", "", ""); first.Nonce >= second.Nonce {
 		t.Errorf("the later nonce, %s, is not greater than %s", second.Nonce, first.Nonce)
 	}
-	for _, foreign := range []string{"", "cqrsflow", "kcat", "cqrsflow/a/b/c/d", "other/a/b/c/" + New("", "", "").Nonce} {
+
+	for _, foreign := range []string{
+		"", "cqrsflow", "kcat", "cqrsflow/a/b/c/d",
+		"other/a/b/c/" + New("", "", "").Nonce,
+	} {
 		if p, ok := Parse(foreign); ok {
 			t.Errorf("%q is parsed as %+v", foreign, p)
 		}
@@ -42,13 +47,23 @@ func TestNext(t *testing.T) {
 			t.Errorf("%d asks %s, %v; want %s", self, p.addr, ok, want)
 		}
 	}
-	for name, members := range map[string][]member{"nobody": nil, "only others": {on(2, "a")}, "alone": {on(4, "a"), on(4, "b")}} {
+
+	for name, members := range map[string][]member{
+		"nobody":      nil,
+		"only others": {on(2, "a")},
+		"alone":       {on(4, "a"), on(4, "b")},
+	} {
 		if p, ok := newDetector(at(4)).next(members); ok {
 			t.Errorf("%s: it asks %+v", name, p)
 		}
 	}
+
 	// The same process in several groups is asked once.
-	if got := newDetector(at(1)).peers(map[string][]member{"x": group, "y": group, "z": {on(1, "z"), on(3, "z")}}, time.Now()); len(got) != 2 {
+	if got := newDetector(at(1)).peers(map[string][]member{
+		"x": group,
+		"y": group,
+		"z": {on(1, "z"), on(3, "z")},
+	}, time.Now()); len(got) != 2 {
 		t.Errorf("it asks %+v", got)
 	}
 }
@@ -85,8 +100,13 @@ func TestAddress(t *testing.T) {
 
 func TestHostOf(t *testing.T) {
 	for text, want := range map[string]string{
-		"/172.17.0.1": "172.17.0.1", "node-1/10.0.0.7": "10.0.0.7", "/0:0:0:0:0:0:0:1": "::1", "127.0.0.1:54321": "127.0.0.1",
-		"[::ffff:127.0.0.1]:54321": "127.0.0.1", "": "invalid IP", "somewhere": "invalid IP",
+		"/172.17.0.1":              "172.17.0.1",
+		"node-1/10.0.0.7":          "10.0.0.7",
+		"/0:0:0:0:0:0:0:1":         "::1",
+		"127.0.0.1:54321":          "127.0.0.1",
+		"[::ffff:127.0.0.1]:54321": "127.0.0.1",
+		"":                         "invalid IP",
+		"somewhere":                "invalid IP",
 	} {
 		if got := hostOf(text).String(); got != want {
 			t.Errorf("%q is %s, want %s", text, got, want)
@@ -96,7 +116,10 @@ func TestHostOf(t *testing.T) {
 
 func TestProof(t *testing.T) {
 	p := peer{at(2), "10.0.0.2:9080"}
-	hello, refused, other, timeout := answer{nonce: p.Nonce}, answer{refused: true}, answer{nonce: "nonce-3"}, answer{}
+	hello := answer{nonce: p.Nonce}
+	refused := answer{refused: true}
+	other := answer{nonce: "nonce-3"}
+	timeout := answer{}
 	for name, c := range map[string]struct {
 		answers []answer
 		dead    bool
@@ -117,6 +140,7 @@ func TestProof(t *testing.T) {
 		for _, a := range c.answers {
 			dead = d.died(p, a)
 		}
+
 		if dead != c.dead {
 			t.Errorf("%s: dead is %v", name, dead)
 		}
@@ -132,6 +156,7 @@ func TestProofIsForgotten(t *testing.T) {
 	if !d.doubtful() {
 		t.Error("a refusal is not followed up")
 	}
+
 	d.peers(map[string][]member{"g": {on(1, "a"), on(3, "c")}}, time.Now())
 	if d.doubtful() || d.died(p, answer{refused: true}) {
 		t.Error("it is removed for what it answered long ago")
@@ -156,6 +181,7 @@ func TestReplaced(t *testing.T) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
+
 	if newDetector(Process{Nonce: "nonce-2"}).replaced(Process{Nonce: "nonce-1"}) {
 		t.Error("a process without a name was replaced by another one")
 	}
@@ -169,19 +195,24 @@ func TestRemoveAndReturn(t *testing.T) {
 	if ids := d.toRemove("g", group, []Process{at(2)}, now); !slices.Equal(ids, []string{"b", "c"}) {
 		t.Fatalf("removes %v", ids)
 	}
+
 	if p, ok := d.returned("g", group, now); ok { // they are still listed
 		t.Fatalf("%+v has returned", p)
 	}
+
 	if p, ok := d.returned("another", []member{on(1, "f"), on(2, "g")}, now); ok { // it has not been removed there yet
 		t.Fatalf("%+v has returned", p)
 	}
+
 	group = []member{on(1, "a"), on(2, "e"), on(3, "d")}
 	if p, ok := d.returned("g", group, now); !ok || p != at(2) {
 		t.Fatalf("%+v has returned, %v", p, ok)
 	}
+
 	if _, ok := d.returned("g", group, now); ok {
 		t.Error("it is reported twice")
 	}
+
 	for after, want := range map[time.Duration]int{0: 0, careful - 1: 0, careful: 1} {
 		if ids := d.toRemove("g", group, []Process{at(3)}, now.Add(after)); len(ids) != want {
 			t.Errorf("%v later, it removes %v", after, ids)
@@ -198,29 +229,39 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 	other := at(0)
 	other.Instance = self.Instance
 	lives := func(id string) map[string][]member {
-		return map[string][]member{"g": {{Process: self, id: "a", host: netip.MustParseAddr("10.0.0.1")}, {Process: other, id: id, host: netip.MustParseAddr("10.0.0.2")}}}
+		return map[string][]member{
+			"g": {
+				{Process: self, id: "a", host: netip.MustParseAddr("10.0.0.1")},
+				{Process: other, id: id, host: netip.MustParseAddr("10.0.0.2")},
+			},
+		}
 	}
 	before := lives("b")
 	asked := d.peers(before, now)
 	if len(asked) != 1 {
 		t.Fatalf("it asks %+v", asked)
 	}
+
 	dead := false
 	for _, a := range []answer{{nonce: other.Nonce}, {refused: true}, {refused: true}} {
 		dead = d.died(asked[0], a)
 	}
+
 	if !dead || !d.replaced(other) || len(d.toRemove("g", before["g"], []Process{other}, now)) != 1 {
 		t.Fatal("it is not removed")
 	}
+
 	after := lives("c")
 	if _, ok := d.returned("g", after["g"], now); !ok {
 		t.Fatal("nobody notices that it lives")
 	}
+
 	for _, later := range []time.Duration{0, careful - 1, careful, 2 * careful} {
 		if asked := d.peers(after, now.Add(later)); len(asked) > 0 || d.doubtful() || d.replaced(other) {
 			t.Errorf("%v later, it asks %+v, or suspects the other one", later, asked)
 		}
 	}
+
 	third := map[string][]member{"g": {{Process: self, id: "a"}, on(3, "d")}}
 	for later, want := range map[time.Duration]int{careful - 1: 0, careful: 1} {
 		if asked := d.peers(third, now.Add(later)); len(asked) != want {

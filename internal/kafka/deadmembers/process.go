@@ -1,11 +1,11 @@
-// Package deadmembers removes dead processes from the consumer groups of the living, so that nobody waits for their session
-// timeout.
+// Package deadmembers removes dead processes from the consumer groups of the living, so that nobody waits for their
+// session timeout.
 //
 // A process's Kafka client ID names the address of its operations port and a nonce, with which that port answers. Each
-// process asks the next one in each of its groups about every second. It removes a member only on proof: an address that
-// has answered with the member's nonce refuses two connections, or answers with another nonce. A timeout proves nothing.
-// If the proof is wrong all the same, no harm is done: what the removed process still writes is refused, and it joins
-// again ([ADR 29]).
+// process asks the next one in each of its groups about every second. It removes a member only on proof: an address
+// that has answered with the member's nonce refuses two connections, or answers with another nonce. A timeout proves
+// nothing. If the proof is wrong all the same, no harm is done: what the removed process still writes is refused, and
+// it joins again ([ADR 29]).
 //
 // Only clients with that client ID take part. The groups must fence their members, as transactions that commit offsets
 // and sinks that compare checkpoints do.
@@ -50,5 +50,6 @@ func Parse(clientID string) (Process, bool) {
 	if len(parts) != 5 || parts[0] != clientIDs || uuid.Validate(parts[4]) != nil {
 		return Process{}, false
 	}
+
 	return Process{System: parts[1], Instance: parts[2], Ops: parts[3], Nonce: parts[4]}, true
 }

@@ -29,8 +29,8 @@ const (
 	within, requesting = time.Second, 5 * time.Second
 )
 
-// Watcher watches the other members of the groups that this process is in, and removes those that have died. It is a hook
-// of the process's Kafka clients (kgo.WithHooks), which tells it the groups.
+// Watcher watches the other members of the groups that this process is in, and removes those that have died. It is a
+// hook of the process's Kafka clients (kgo.WithHooks), which tells it the groups.
 type Watcher struct {
 	log    *slog.Logger
 	client *http.Client
@@ -49,9 +49,15 @@ type Watcher struct {
 
 // NewWatcher returns a Watcher for the process self, whose Kafka clients must have its client ID.
 func NewWatcher(self Process, log *slog.Logger) *Watcher {
-	return &Watcher{log: log, detector: newDetector(self), clients: map[*kgo.Client]string{}, groups: map[string][]member{}, described: map[string]int32{},
+	return &Watcher{
+		log:       log,
+		detector:  newDetector(self),
+		clients:   map[*kgo.Client]string{},
+		groups:    map[string][]member{},
+		described: map[string]int32{},
 		// Each request needs a connection of its own, because only a new one can be refused.
-		client: &http.Client{Timeout: within, Transport: &http.Transport{DisableKeepAlives: true}}}
+		client: &http.Client{Timeout: within, Transport: &http.Transport{DisableKeepAlives: true}},
+	}
 }
 
 // OnNewClient implements kgo.HookNewClient.
@@ -81,6 +87,7 @@ func (w *Watcher) Run(ctx context.Context, kafka *kgo.Client) error {
 		if backoff.Sleep(ctx, wait) != nil {
 			return nil
 		}
+
 		if err := w.round(ctx); err != nil && ctx.Err() == nil {
 			w.log.Debug("cannot look for dead members of the consumer groups", "error", err)
 		}
@@ -98,6 +105,7 @@ func (w *Watcher) generations() map[string]int32 {
 			out[group] = generation
 		}
 	}
+
 	return out
 }
 
@@ -111,9 +119,11 @@ func (w *Watcher) round(ctx context.Context) error {
 			changed = append(changed, group)
 		}
 	}
+
 	if err := w.describe(ctx, changed); err != nil {
 		return err
 	}
+
 	maps.Copy(w.described, now)
 
 	var dead []Process
@@ -124,21 +134,25 @@ func (w *Watcher) round(ctx context.Context) error {
 			}
 		}
 	}
+
 	peers := w.detector.peers(w.groups, time.Now())
 	answers := make([]answer, len(peers))
 	var asking sync.WaitGroup
 	for i, p := range peers {
 		asking.Go(func() { answers[i] = w.ask(ctx, p.addr) })
 	}
+
 	asking.Wait()
 	for i, p := range peers {
 		if w.detector.died(p, answers[i]) {
 			dead = append(dead, p.Process)
 		}
 	}
+
 	if len(dead) == 0 || ctx.Err() != nil {
 		return nil
 	}
+
 	return w.remove(ctx, dead)
 }
 
@@ -147,29 +161,35 @@ func (w *Watcher) describe(ctx context.Context, groups []string) error {
 	if len(groups) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requesting)
 	defer cancel()
 	described, err := kadm.NewClient(w.kafka).DescribeGroups(ctx, groups...)
 	if err != nil {
 		return err
 	}
+
 	for group, g := range described {
 		if g.Err != nil { // it does not exist yet, or its coordinator is moving; the next round reads it again
 			delete(w.groups, group)
 			continue
 		}
+
 		members := make([]member, 0, len(g.Members))
 		for _, m := range g.Members {
 			if p, ok := Parse(m.ClientID); ok {
 				members = append(members, member{Process: p, id: m.MemberID, host: hostOf(m.ClientHost)})
 			}
 		}
+
 		w.groups[group] = members
 		if p, ok := w.detector.returned(group, members, time.Now()); ok {
-			w.log.Warn("a process was removed from a consumer group although it lives; for a while, only session timeouts remove members",
+			w.log.Warn("a process was removed from a consumer group although it lives; for a while, only session "+
+				"timeouts remove members",
 				"group", group, "instance", p.Instance, "ops", p.Ops, "for", careful)
 		}
 	}
+
 	return nil
 }
 
@@ -179,6 +199,7 @@ func hostOf(text string) netip.Addr {
 	if with, err := netip.ParseAddrPort(text); err == nil { // the embedded Kafka adds the port
 		return with.Addr().Unmap()
 	}
+
 	addr, _ := netip.ParseAddr(text) // the zero value is no host's
 	return addr.Unmap()
 }
@@ -189,6 +210,7 @@ func (w *Watcher) ask(ctx context.Context, addr string) answer {
 	if err != nil {
 		return answer{}
 	}
+
 	resp, err := w.client.Do(req)
 	if err != nil {
 		return answer{refused: errors.Is(err, syscall.ECONNREFUSED)}
@@ -198,6 +220,7 @@ func (w *Watcher) ask(ctx context.Context, addr string) answer {
 	if err != nil || resp.StatusCode != http.StatusOK || uuid.Validate(string(nonce)) != nil {
 		return answer{}
 	}
+
 	return answer{nonce: string(nonce)}
 }
 
@@ -206,6 +229,7 @@ func (w *Watcher) remove(ctx context.Context, dead []Process) error {
 	if err := w.describe(ctx, slices.Collect(maps.Keys(w.groups))); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requesting)
 	defer cancel()
 	var errs []error
@@ -214,11 +238,14 @@ func (w *Watcher) remove(ctx context.Context, dead []Process) error {
 		if len(ids) == 0 {
 			continue
 		}
+
 		if err := txn.Remove(ctx, w.kafka, group, "its process has died", ids...); err != nil {
 			errs = append(errs, err)
 			continue
 		}
+
 		w.log.Warn("removed a dead process from a consumer group", "group", group, "members", ids)
 	}
+
 	return errors.Join(errs...)
 }

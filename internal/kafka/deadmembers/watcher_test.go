@@ -38,17 +38,22 @@ func join(t *testing.T, brokers []string, instance string) *process {
 	w := NewWatcher(p.Process, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	owned := 0
-	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ClientID(p.ClientID()), kgo.WithHooks(w), kgo.WithContext(ctx),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ClientID(p.ClientID()), kgo.WithHooks(w),
+		kgo.WithContext(ctx),
 		kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.Balancers(kgo.CooperativeStickyBalancer()),
-		kgo.SessionTimeout(5*time.Minute), kgo.RebalanceTimeout(5*time.Minute), kgo.HeartbeatInterval(50*time.Millisecond),
+		kgo.SessionTimeout(5*time.Minute), kgo.RebalanceTimeout(5*time.Minute),
+		kgo.HeartbeatInterval(50*time.Millisecond),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
 			owned += len(got["t"])
 			p.owns <- owned
 		}),
-		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { owned -= len(lost["t"]) }))
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
+			owned -= len(lost["t"])
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -80,7 +85,9 @@ func (p *process) await(t *testing.T, partitions int) {
 func cluster(t *testing.T) []string {
 	t.Helper()
 	t.Parallel()
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "t"), kfake.BrokerConfigs(map[string]string{
+		"group.initial.rebalance.delay.ms": "0",
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,11 +105,13 @@ func TestDeadProcessIsRemoved(t *testing.T) {
 	for range 2 { // so that the first answer has been read
 		<-second.asked
 	}
+
 	second.kill()
 	first.await(t, 2)
 }
 
-// A process that restarts does not wait for the session timeout of the one that it replaces, although nobody else lives.
+// A process that restarts does not wait for the session timeout of the one that it replaces, although nobody else
+// lives.
 func TestRestartedProcessIsNotKeptWaiting(t *testing.T) {
 	brokers := cluster(t)
 	first := join(t, brokers, "same")
@@ -116,7 +125,10 @@ func TestAsk(t *testing.T) {
 	w := NewWatcher(New("", "", ""), slog.New(slog.DiscardHandler))
 	nonce := New("", "", "").Nonce
 	says := func(status int, body string) string {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status); _, _ = io.WriteString(w, body) }))
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			_, _ = io.WriteString(w, body)
+		}))
 		t.Cleanup(s.Close)
 		return s.Listener.Addr().String()
 	}

@@ -45,12 +45,15 @@ func (b *bound) OnNewClient(cl *kgo.Client) {
 	if b.client != nil {
 		return // another client was created from this one's options, and has a bound of its own
 	}
+
 	b.client, b.brokers = cl, map[int32]bool{}
-	b.limit, b.partitionLimit = cl.OptValue(kgo.FetchMaxBytes).(int32), cl.OptValue(kgo.FetchMaxPartitionBytes).(int32)
+	b.limit = cl.OptValue(kgo.FetchMaxBytes).(int32)
+	b.partitionLimit = cl.OptValue(kgo.FetchMaxPartitionBytes).(int32)
 	b.set(firstFetch)
 	topics := cl.OptValue(kgo.ConsumeTopics).([]string)
 	partitions := cl.OptValue(kgo.ConsumePartitions).(map[string]map[int32]kgo.Offset)
-	if b.consumes = len(topics)+len(partitions) > 0; b.consumes {
+	b.consumes = len(topics)+len(partitions) > 0
+	if b.consumes {
 		consumers.Add(1)
 	}
 }
@@ -71,6 +74,7 @@ func (b *bound) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, m
 	if m.CompressionType != 0 {
 		memory = max(memory, m.CompressedBytes*minRatio)
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.brokers[broker.NodeID] = true

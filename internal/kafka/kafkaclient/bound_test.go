@@ -19,7 +19,8 @@ func written(t *testing.T) []kgo.Opt {
 	}
 	t.Cleanup(cluster.Close)
 	connection := []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)}
-	writer, err := New(append(connection, kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	writer, err := New(append(connection, kgo.ProducerBatchCompression(kgo.ZstdCompression()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,15 +28,21 @@ func written(t *testing.T) []kgo.Opt {
 	value := bytes.Repeat([]byte("all the same "), 5000)
 	_, _ = rand.Read(value[:650])
 	for i := range int32(records) {
-		writer.Produce(t.Context(), &kgo.Record{Topic: "t", Partition: i % 4, Value: value}, func(_ *kgo.Record, err error) {
+		writer.Produce(t.Context(), &kgo.Record{
+			Topic:     "t",
+			Partition: i % 4,
+			Value:     value,
+		}, func(_ *kgo.Record, err error) {
 			if err != nil {
 				t.Error(err)
 			}
 		})
 	}
+
 	if err := writer.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	return connection
 }
 
@@ -50,6 +57,7 @@ func TestFetchesAreBoundedInMemory(t *testing.T) {
 			if err != nil {
 				return nil, nil, err
 			}
+
 			return r.Client, r.Close, nil
 		},
 		"group": func() (*kgo.Client, func(), error) {
@@ -57,7 +65,8 @@ func TestFetchesAreBoundedInMemory(t *testing.T) {
 			return cl, cl.Close, err
 		},
 		"session": func() (*kgo.Client, func(), error) {
-			s, err := NewSession(append(connection, kgo.ConsumerGroup("s"), kgo.TransactionalID("s"), kgo.ConsumeTopics("t"))...)
+			s, err := NewSession(
+				append(connection, kgo.ConsumerGroup("s"), kgo.TransactionalID("s"), kgo.ConsumeTopics("t"))...)
 			return s.Client(), s.Close, err
 		},
 	} {
@@ -75,14 +84,17 @@ func TestFetchesAreBoundedInMemory(t *testing.T) {
 				if err := errors.Join(one.Err(), rest.Err()); err != nil {
 					t.Fatal(err)
 				}
+
 				read += one.NumRecords() + rest.NumRecords()
 			}
+
 			const batch = 1 << 20 // a fetch may exceed its size by one
 			if most > maxShare+batch {
 				t.Errorf("%d MiB were buffered, want %d at most", most>>20, (maxShare+batch)>>20)
 			}
 		})
 	}
+
 	if n := consumers.Load(); n != 0 {
 		t.Errorf("%d consumers are counted after all were closed", n)
 	}

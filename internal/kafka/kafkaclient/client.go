@@ -1,5 +1,5 @@
-// Package kafkaclient creates the Kafka clients of cqrsflow. It bounds the memory that fetched records take, and the time that a
-// broker's failure costs.
+// Package kafkaclient creates the Kafka clients of cqrsflow. It bounds the memory that fetched records take, and the
+// time that a broker's failure costs.
 //
 // The Kafka client itself bounds a fetch by what the brokers send. In memory, that becomes many times as much: batches
 // are decompressed, and each record takes about 500 bytes besides its content.
@@ -28,14 +28,19 @@ func NewSession(options ...kgo.Opt) (*kgo.GroupTransactSession, error) {
 }
 
 func bounded(options []kgo.Opt) []kgo.Opt {
-	return append([]kgo.Opt{kgo.MaxDecompressBatchBytes(maxBatch), kgo.WithHooks(new(bound)), kgo.MetadataMinAge(askAgain), kgo.RetryBackoffFn(retry)}, options...)
+	return append([]kgo.Opt{
+		kgo.MaxDecompressBatchBytes(maxBatch), kgo.WithHooks(new(bound)),
+		kgo.MetadataMinAge(askAgain), kgo.RetryBackoffFn(retry),
+	}, options...)
 }
 
-// askAgain is how soon a client may ask for metadata again. After most errors, it waits for that before it writes or reads a partition again,
-// also after CONCURRENT_TRANSACTIONS, which busy brokers answer all the time. Its default is 5 s.
+// askAgain is how soon a client may ask for metadata again. After most errors, it waits for that before it writes or
+// reads a partition again, also after CONCURRENT_TRANSACTIONS, which busy brokers answer all the time. Its default is 5
+// s.
 const askAgain = 100 * time.Millisecond
 
-// retry returns the pause after some failures, with jitter. The client's own grows to 5 s, for which a new leader would then wait.
+// retry returns the pause after some failures, with jitter. The client's own grows to 5 s, for which a new leader would
+// then wait.
 func retry(failures int) time.Duration {
 	pause := time.Duration(min(max(failures, 1), 4)) * 250 * time.Millisecond
 	return pause - rand.N(pause/4)

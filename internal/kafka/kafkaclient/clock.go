@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// newest is the newest time that a broker has stamped on a record which this process has read, in nanoseconds since 1970.
+// newest is the newest time that a broker has stamped on a record which this process has read, in nanoseconds since
+// 1970.
 var newest atomic.Int64
 
 // Now returns the current time, or the newest time that a broker has stamped on a record read by this process, if that
@@ -17,6 +18,7 @@ func Now() time.Time {
 	if stamped := time.Unix(0, newest.Load()); stamped.After(now) {
 		return stamped
 	}
+
 	return now
 }
 
@@ -26,6 +28,7 @@ func (*bound) OnFetchRecordBuffered(r *kgo.Record) {
 	if r.Attrs.TimestampType() != logAppendTime {
 		return
 	}
+
 	at := r.Timestamp.UnixNano()
 	for seen := newest.Load(); at > seen && !newest.CompareAndSwap(seen, at); seen = newest.Load() {
 	}

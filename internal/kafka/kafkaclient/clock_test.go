@@ -20,6 +20,7 @@ func TestNowIsNotBehindTheBrokers(t *testing.T) {
 	if now := Now(); now.After(ahead) {
 		t.Errorf("a producer's timestamp made it %v", now)
 	}
+
 	read(ahead, brokers)
 	read(ahead.Add(-2*time.Hour), brokers)
 	if now := Now(); !now.Equal(ahead) {

@@ -26,6 +26,7 @@ func TestCloseWhileItLearns(t *testing.T) {
 	if err := writer.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	asked := make(chan struct{}, 1)
 	cluster.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
@@ -33,6 +34,7 @@ func TestCloseWhileItLearns(t *testing.T) {
 		case asked <- struct{}{}:
 		default:
 		}
+
 		return nil, nil, false
 	})
 	for name, what := range map[string]kgo.Opt{
@@ -45,10 +47,13 @@ func TestCloseWhileItLearns(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				<-asked
-				for began := time.Now(); time.Since(began) < time.Duration(i)*2*time.Microsecond; { // shorter than a timer's resolution
+				// shorter than a timer's resolution
+				for began := time.Now(); time.Since(began) < time.Duration(i)*2*time.Microsecond; {
 					runtime.Gosched()
 				}
+
 				r.Close()
 			}
 		})

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// lookEvery is how often the cluster is asked for its brokers, and how long it may take. With one broker, lookAlone is enough.
+	// lookEvery is how often the cluster is asked for its brokers, and how long it may take. With one broker, lookAlone
+	// is enough.
 	lookEvery, lookAlone = time.Second, 10 * time.Second
 	// blind is the number of failed looks after which no broker counts as dropped.
 	blind = 5
@@ -29,9 +30,9 @@ const (
 
 // Watcher ends the connections to brokers that the cluster has dropped (ADR 38).
 //
-// A broker that is frozen, or whose host has failed, closes no connections. The cluster elects other leaders after some seconds, but each request
-// to it waits for its own timeout, and the client then asks the same coordinator again. Shorter timeouts would fail requests to brokers
-// that are only busy. It is safe for concurrent use.
+// A broker that is frozen, or whose host has failed, closes no connections. The cluster elects other leaders after some
+// seconds, but each request to it waits for its own timeout, and the client then asks the same coordinator again.
+// Shorter timeouts would fail requests to brokers that are only busy. It is safe for concurrent use.
 type Watcher struct {
 	log *slog.Logger
 	// own asks the cluster. It can reach every broker. dial is how it connects.
@@ -59,6 +60,7 @@ func NewWatcher(options []kgo.Opt, log *slog.Logger) (*Watcher, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dial := own.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
 	return &Watcher{log: log, own: own, dial: dial, clients: map[*kgo.Client]bool{}, addrs: map[string]*address{}}, nil
 }
@@ -93,6 +95,7 @@ func (w *Watcher) connect(ctx context.Context, network, addr string) (net.Conn, 
 	if a.dropped {
 		return nil, refused
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(a.alive, cancel)()
@@ -103,6 +106,7 @@ func (w *Watcher) connect(ctx context.Context, network, addr string) (net.Conn, 
 	case a.alive.Err() != nil:
 		return nil, refused
 	}
+
 	return nil, err
 }
 
@@ -112,9 +116,11 @@ func (w *Watcher) atLocked(addr string) *address {
 		a = &address{}
 		w.addrs[addr] = a
 	}
+
 	if a.alive == nil || a.alive.Err() != nil {
 		a.alive, a.cut = context.WithCancel(context.Background())
 	}
+
 	return a
 }
 
@@ -140,20 +146,26 @@ func (w *Watcher) Run(ctx context.Context) error {
 		within, cancel := context.WithTimeout(ctx, lookEvery)
 		resp, err := req.RequestWith(within, asked)
 		cancel()
-		if pause = lookEvery; err != nil || len(resp.Brokers) == 0 {
-			if asked, pause = w.own, lookEvery/4; failures == blind { // the client takes the brokers in turn
+		pause = lookEvery
+		if err != nil || len(resp.Brokers) == 0 {
+			asked, pause = w.own, lookEvery/4
+			if failures == blind { // the client takes the brokers in turn
 				w.forget()
 			}
+
 			failures++
 			continue
 		}
-		if failures = 0; asked == kmsg.Requestor(w.own) { // stay with one, which takes one connection
+
+		failures = 0
+		if asked == kmsg.Requestor(w.own) { // stay with one, which takes one connection
 			asked = w.own.Broker(int(resp.Brokers[rand.N(len(resp.Brokers))].NodeID))
 		}
 		if w.learn(resp.Brokers) == 1 {
 			pause = lookAlone
 		}
 	}
+
 	return nil
 }
 
@@ -163,8 +175,12 @@ func (w *Watcher) learn(brokers []kmsg.MetadataResponseBroker) (members int) {
 	listed := map[*address]bool{}
 	for _, b := range brokers {
 		a := w.atLocked(net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
-		a.member, a.dropped, a.listed, listed[a] = true, false, time.Now(), true
+		a.member = true
+		a.dropped = false
+		a.listed = time.Now()
+		listed[a] = true
 	}
+
 	var gone []string
 	for addr, a := range w.addrs {
 		if a.dropped && time.Since(a.listed) > remembered {
@@ -177,6 +193,7 @@ func (w *Watcher) learn(brokers []kmsg.MetadataResponseBroker) (members int) {
 			a.dropped, gone = true, append(gone, addr)
 		}
 	}
+
 	clients := slices.Collect(maps.Keys(w.clients))
 	for _, a := range w.addrs {
 		if len(gone) > 0 && !listed[a] {
@@ -190,6 +207,7 @@ func (w *Watcher) learn(brokers []kmsg.MetadataResponseBroker) (members int) {
 			cl.ForceMetadataRefresh()
 		}
 	}
+
 	return members
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Connections to a broker that the cluster no longer lists end, and so do those to seeds, which may lead to it. It cannot be dialed until it is back.
+// Connections to a broker that the cluster no longer lists end, and so do those to seeds, which may lead to it. It
+// cannot be dialed until it is back.
 func TestDroppedBroker(t *testing.T) {
 	silent := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 		conn, _ := net.Pipe()
@@ -32,31 +33,39 @@ func TestDroppedBroker(t *testing.T) {
 		}
 		defer conns[addr].Close()
 	}
+
 	w.learn(both[:1])
 	for _, addr := range []string{"freezes:1", "seed:1"} {
 		if _, err := conns[addr].Read(make([]byte, 1)); err == nil { // it would block
 			t.Errorf("%s has answered", addr)
 		}
 	}
+
 	if !conns["stays:1"].(watched).forget() {
 		t.Error("the connection to a healthy broker was cut")
 	}
+
 	dial := func(addr string) error {
 		conn, err := w.connect(t.Context(), "tcp", addr)
 		if err != nil {
 			return err
 		}
+
 		return conn.Close()
 	}
 	if err := errors.Join(dial("seed:1"), dial("stays:1")); err != nil || !errors.Is(dial("freezes:1"), errDropped) {
 		t.Errorf("while it is away: %v, %v", err, dial("freezes:1"))
 	}
-	if w.learn(both); dial("freezes:1") != nil {
+
+	w.learn(both)
+	if dial("freezes:1") != nil {
 		t.Error("it is back, but cannot be dialed")
 	}
+
 	w.learn(both[:1])
 	w.addrs["freezes:1"].listed = time.Now().Add(-2 * remembered)
-	if w.learn(both[:1]); dial("freezes:1") != nil {
+	w.learn(both[:1])
+	if dial("freezes:1") != nil {
 		t.Error("its address can never be used again")
 	}
 }

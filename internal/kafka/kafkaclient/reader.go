@@ -19,6 +19,7 @@ func NewReader(connection []kgo.Opt, options ...kgo.Opt) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return &Reader{cl}, nil
 }
 
@@ -29,11 +30,13 @@ func (r *Reader) Close() {
 	for _, topic := range r.OptValue(kgo.ConsumeTopics).([]string) {
 		reads[topic] = []int32{0} // for a topic that is read as a whole, one partition removes all
 	}
+
 	for topic, partitions := range r.OptValue(kgo.ConsumePartitions).(map[string]map[int32]kgo.Offset) {
 		for p := range partitions {
 			reads[topic] = append(reads[topic], p)
 		}
 	}
+
 	r.RemoveConsumePartitions(reads)
 	r.Client.Close()
 }
@@ -41,9 +44,12 @@ func (r *Reader) Close() {
 // Own returns a copy of a record, to be kept. A record itself keeps everything in memory that was fetched with it.
 func Own(r *kgo.Record) *kgo.Record {
 	own := *r
-	own.Key, own.Value, own.Headers = bytes.Clone(r.Key), bytes.Clone(r.Value), slices.Clone(r.Headers)
+	own.Key = bytes.Clone(r.Key)
+	own.Value = bytes.Clone(r.Value)
+	own.Headers = slices.Clone(r.Headers)
 	for i := range own.Headers {
 		own.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
 	}
+
 	return &own
 }

@@ -22,6 +22,7 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 	if len(offsets) == 0 {
 		return nil, nil
 	}
+
 	at := func(offset int64) map[string]map[int32]kgo.Offset {
 		return map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(offset)}}
 	}
@@ -41,13 +42,17 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("read %s/%d@%d again: %w", topic, partition, offsets[len(out)], err)
 		}
+
 		var last int64 = -1
 		for _, fe := range fetches.Errors() {
 			if errors.Is(fe.Err, kerr.OffsetOutOfRange) {
-				return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d", event.ErrCorrupt, topic, partition, offsets[len(out)])
+				return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
+					event.ErrCorrupt, topic, partition, offsets[len(out)])
 			}
+
 			return nil, fmt.Errorf("%w: read %s/%d again: %w", event.ErrUnavailable, topic, partition, fe.Err)
 		}
+
 		for it := fetches.RecordIter(); !it.Done() && len(out) < len(offsets); {
 			rec := it.Next()
 			last = rec.Offset
@@ -55,15 +60,20 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 			if rec.Offset < want {
 				continue // between two wanted offsets
 			}
+
 			if rec.Offset > want || rec.Attrs.IsControl() {
-				return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d", event.ErrCorrupt, topic, partition, want)
+				return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
+					event.ErrCorrupt, topic, partition, want)
 			}
+
 			out = append(out, kafkaclient.Own(rec))
 		}
+
 		if len(out) < len(offsets) && last >= 0 && offsets[len(out)] > last+near {
 			cl.RemoveConsumePartitions(map[string][]int32{topic: {partition}})
 			cl.AddConsumePartitions(at(offsets[len(out)]))
 		}
 	}
+
 	return out, nil
 }

@@ -21,6 +21,7 @@ func end(batches []byte, next int64) (int64, error) {
 		if b == nil || err != nil {
 			return next, err
 		}
+
 		r := kbin.Reader{Src: b}
 		base := r.Int64()
 		r.Src = b[23:] // last offset delta
@@ -35,6 +36,7 @@ func first(batches []byte) (batch, rest []byte, err error) {
 	if len(batches) < headerBytes {
 		return nil, nil, nil
 	}
+
 	r := kbin.Reader{Src: batches[8:]}
 	size := batchOverhead + int(r.Int32())
 	if magic := batches[16]; magic != 2 || size < headerBytes {
@@ -43,6 +45,7 @@ func first(batches []byte) (batch, rest []byte, err error) {
 	if size > len(batches) {
 		return nil, nil, nil
 	}
+
 	return batches[:size], batches[size:], nil
 }
 
@@ -78,28 +81,38 @@ func (d *decoder) each(r response, f func(*kgo.Record) error) error {
 		if raw == nil || err != nil {
 			return err
 		}
+
 		batches = rest
 		b := &d.batch
 		if err := b.UnsafeReadFrom(raw); err != nil {
 			return fmt.Errorf("a batch of %d bytes: %w", len(raw), err)
 		}
+
 		if sum := crc32.Checksum(raw[21:], castagnoli); uint32(b.CRC) != sum {
-			return fmt.Errorf("the batch at offset %d is damaged: its checksum is %x, not %x", b.FirstOffset, sum, uint32(b.CRC))
+			return fmt.Errorf("the batch at offset %d is damaged: its checksum is %x, not %x",
+				b.FirstOffset, sum, uint32(b.CRC))
 		}
+
 		for len(r.aborted) > 0 && r.aborted[0].FirstOffset <= b.FirstOffset+int64(b.LastOffsetDelta) {
 			d.open[r.aborted[0].ProducerID] = true
 			r.aborted = r.aborted[1:]
 		}
+
 		attrs := uint16(b.Attributes)
 		if control := attrs&(1<<5) != 0; control {
 			delete(d.open, b.ProducerID) // whether it commits or aborts, the transaction has ended
 			continue
 		}
+
 		transactional := attrs&(1<<4) != 0
 		if transactional && d.open[b.ProducerID] {
 			continue
 		}
-		d.record.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Transactional: transactional, TimestampType: int8(attrs >> 3 & 1)})
+
+		d.record.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{
+			Transactional: transactional,
+			TimestampType: int8(attrs >> 3 & 1),
+		})
 		if err := d.records(f); err != nil {
 			return err
 		}
@@ -115,8 +128,10 @@ func (d *decoder) records(f func(*kgo.Record) error) error {
 		if data, err = d.decompress.Decompress(data, codec); err != nil {
 			return fmt.Errorf("the batch at offset %d: %w", b.FirstOffset, err)
 		}
+
 		d.buf = data[:0]
 	}
+
 	all := kbin.Reader{Src: data}
 	for range b.NumRecords {
 		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
@@ -127,25 +142,32 @@ func (d *decoder) records(f func(*kgo.Record) error) error {
 		if rec.Attrs.TimestampType() == 1 {
 			rec.Timestamp = time.UnixMilli(b.MaxTimestamp)
 		}
-		rec.Key, rec.Value = r.VarintBytes(), r.VarintBytes()
+
+		rec.Key = r.VarintBytes()
+		rec.Value = r.VarintBytes()
 		headers := int(r.VarintArrayLen())
 		if headers > len(r.Src) {
 			return fmt.Errorf("the record at offset %d has %d headers in %d bytes", rec.Offset, headers, len(r.Src))
 		}
+
 		rec.Headers = slices.Grow(rec.Headers[:0], headers)[:headers]
 		for i := range rec.Headers {
 			h := &rec.Headers[i]
 			if key := r.VarintBytes(); h.Key != string(key) { // mostly it is the same as in the last record
 				h.Key = string(key)
 			}
+
 			h.Value = r.VarintBytes()
 		}
+
 		if !all.Ok() || !r.Ok() {
 			return fmt.Errorf("the record at offset %d is damaged", rec.Offset)
 		}
+
 		if err := f(rec); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

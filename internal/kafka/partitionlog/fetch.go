@@ -56,6 +56,7 @@ func (f *fetcher) run(ctx context.Context, from, to int64, out chan<- response) 
 		case <-ctx.Done():
 			return
 		}
+
 		if r.err != nil {
 			return
 		}
@@ -70,11 +71,13 @@ func (f *fetcher) fetch(ctx context.Context, offset int64) response {
 		if err == nil {
 			return r
 		}
+
 		known := new(kerr.Error)
 		if errors.As(err, &known) && !known.Retriable || time.Since(began) > fetchPatience ||
 			backoff.Wait(ctx, 10*time.Millisecond, time.Second, attempt) != nil {
 			return response{next: offset, err: fmt.Errorf("%w: %w", event.ErrUnavailable, err)}
 		}
+
 		f.leader = -1
 	}
 }
@@ -85,13 +88,21 @@ func (f *fetcher) try(ctx context.Context, offset int64) (r response, err error)
 			return r, err
 		}
 	}
+
 	req := kmsg.NewPtrFetchRequest()
 	// The partition's limit is the smaller one: kfake omits the aborted transactions if a response reaches its own.
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(fetchWait.Milliseconds()), 1, 2*fetchBytes
+	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = 2 * fetchBytes
 	req.IsolationLevel, req.SessionEpoch = 1, -1 // read committed, without a session
-	topic, part := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = f.partition, offset, fetchBytes
-	topic.Topic, topic.TopicID, topic.Partitions = f.topic, f.id, append(topic.Partitions, part)
+	topic := kmsg.NewFetchRequestTopic()
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition = f.partition
+	part.FetchOffset = offset
+	part.PartitionMaxBytes = fetchBytes
+	topic.Topic = f.topic
+	topic.TopicID = f.id
+	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
 	resp, err := req.RequestWith(ctx, f.cl.Broker(int(f.leader)))
 	if err == nil {
@@ -103,12 +114,14 @@ func (f *fetcher) try(ctx context.Context, offset int64) (r response, err error)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return r, errors.New("the broker answered a fetch without its partition")
 	}
+
 	p := &resp.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(p.ErrorCode); errors.Is(err, kerr.OffsetOutOfRange) {
 		return f.skip(ctx, offset, err)
 	} else if err != nil {
 		return r, err
 	}
+
 	r = response{batches: p.RecordBatches, aborted: p.AbortedTransactions, next: offset, stable: p.LastStableOffset}
 	slices.SortFunc(r.aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return int(a.FirstOffset - b.FirstOffset)
@@ -126,6 +139,7 @@ func (f *fetcher) skip(ctx context.Context, offset int64, refused error) (respon
 	if starts[f.topic] <= offset {
 		return response{}, refused
 	}
+
 	return response{next: starts[f.topic]}, nil
 }
 
@@ -135,10 +149,12 @@ func (f *fetcher) locate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	t := topics[f.topic]
 	if t.Err != nil {
 		return t.Err
 	}
+
 	p, ok := t.Partitions[f.partition]
 	if !ok {
 		return kerr.UnknownTopicOrPartition
@@ -146,6 +162,7 @@ func (f *fetcher) locate(ctx context.Context) error {
 	if p.Err != nil {
 		return p.Err
 	}
+
 	f.id, f.leader = t.ID, p.Leader
 	return nil
 }

@@ -21,17 +21,23 @@ func TestReadIsWhatTheClientReads(t *testing.T) {
 	cluster, opts := log(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	text := func(n int) []byte {
-		if n = r.IntN(n+2) - 2; n < 0 {
+		n = r.IntN(n+2) - 2
+		if n < 0 {
 			return nil // a null
 		}
+
 		return []byte(strings.Repeat("abc", n))
 	}
-	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
+	for i, codec := range []kgo.CompressionCodec{
+		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(),
+		kgo.Lz4Compression(), kgo.ZstdCompression(),
+	} {
 		for _, transactional := range []bool{false, true} {
 			with := append(opts, kgo.ProducerBatchCompression(codec), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 			if transactional {
 				with = append(with, kgo.TransactionalID(fmt.Sprint(i)))
 			}
+
 			cl, err := kgo.NewClient(with...)
 			if err != nil {
 				t.Fatal(err)
@@ -43,16 +49,23 @@ func TestReadIsWhatTheClientReads(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
+
 				for range 50 {
 					rec := &kgo.Record{Topic: "t", Key: text(9), Value: text(2000)}
 					for h := range r.IntN(4) {
-						rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: strings.Repeat("h", h*r.IntN(2)), Value: text(5)})
+						rec.Headers = append(rec.Headers, kgo.RecordHeader{
+							Key:   strings.Repeat("h", h*r.IntN(2)),
+							Value: text(5),
+						})
 					}
+
 					cl.Produce(t.Context(), rec, nil)
 				}
+
 				if err := cl.Flush(t.Context()); err != nil {
 					t.Fatal(err)
 				}
+
 				if transactional {
 					if err := cl.EndTransaction(t.Context(), kgo.TransactionEndTry(round%2 == 0)); err != nil {
 						t.Fatal(err)
@@ -61,8 +74,10 @@ func TestReadIsWhatTheClientReads(t *testing.T) {
 			}
 		}
 	}
+
 	show := func(r *kgo.Record) string {
-		return fmt.Sprintf("%d %v %v %q %q %q %v", r.Offset, r.Timestamp.UnixMilli(), r.Attrs.IsTransactional(), r.Key, r.Value, r.Headers, r.Key == nil)
+		return fmt.Sprintf("%d %v %v %q %q %q %v", r.Offset, r.Timestamp.UnixMilli(), r.Attrs.IsTransactional(),
+			r.Key, r.Value, r.Headers, r.Key == nil)
 	}
 	end := cluster.PartitionInfo("t", 0).HighWatermark
 	cl, err := kgo.NewClient(append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
@@ -77,12 +92,15 @@ func TestReadIsWhatTheClientReads(t *testing.T) {
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) {
-			if last = r.Offset; !r.Attrs.IsControl() {
+			last = r.Offset
+			if !r.Attrs.IsControl() {
 				want = append(want, show(r))
 			}
 		})
 	}
+
 	read := func(from, to int64) (out []string) {
 		t.Helper()
 		err := Read(t.Context(), opts, Span{Topic: "t", From: from, To: to}, nil, func(r *kgo.Record) error {
@@ -92,21 +110,28 @@ func TestReadIsWhatTheClientReads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return out
 	}
-	if got = read(0, end); len(want) != 5*(4+2)*50 || !cmp.Equal(want, got) {
+	got = read(0, end)
+	if len(want) != 5*(4+2)*50 || !cmp.Equal(want, got) {
 		t.Fatalf("%d records, want %d: %s", len(got), len(want), cmp.Diff(want, got))
 	}
-	if got = read(77, 123); !cmp.Equal(want[77:123], got) { // both are inside a batch
+
+	got = read(77, 123)
+	if !cmp.Equal(want[77:123], got) { // both are inside a batch
 		t.Errorf("a part: %s", cmp.Diff(want[77:123], got))
 	}
 
 	if err := cluster.DeleteRecords("t", 0, 77); err != nil {
 		t.Fatal(err)
 	}
-	if got = read(0, 123); !cmp.Equal(want[77:123], got) {
+
+	got = read(0, 123)
+	if !cmp.Equal(want[77:123], got) {
 		t.Errorf("after retention: %s", cmp.Diff(want[77:123], got))
 	}
+
 	err = Read(t.Context(), opts, Span{Topic: "t", From: end + 10, To: end + 20}, nil, nil)
 	if !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("records that do not exist: %v", err)
@@ -124,11 +149,16 @@ func TestReadWaitsForTransactions(t *testing.T) {
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cl.ProduceSync(t.Context(), kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	calls, read := 0, 0
-	err = Read(t.Context(), opts, Span{Topic: "t", To: cluster.PartitionInfo("t", 0).HighWatermark}, func(ctx context.Context) error {
+	err = Read(t.Context(), opts, Span{
+		Topic: "t",
+		To:    cluster.PartitionInfo("t", 0).HighWatermark,
+	}, func(ctx context.Context) error {
 		calls++
 		return cl.EndTransaction(ctx, kgo.TryCommit)
 	}, func(*kgo.Record) error {

@@ -26,7 +26,13 @@ func Starts(ctx context.Context, adm *kadm.Client, partition int32, topics ...st
 }
 
 // Since returns the offset of the first record in each topic that is not older than ms, in milliseconds since 1970.
-func Since(ctx context.Context, adm *kadm.Client, partition int32, ms int64, topics ...string) (map[string]int64, error) {
+func Since(
+	ctx context.Context,
+	adm *kadm.Client,
+	partition int32,
+	ms int64,
+	topics ...string,
+) (map[string]int64, error) {
 	listed, err := adm.ListOffsetsAfterMilli(ctx, ms, topics...)
 	return offsets(listed, err, partition, topics)
 }
@@ -53,17 +59,26 @@ func offsets(listed kadm.ListedOffsets, err error, partition int32, topics []str
 		if o.Err != nil {
 			return nil, fmt.Errorf("%w: list offsets of %s/%d: %w", event.ErrUnavailable, t, partition, o.Err)
 		}
+
 		out[t] = o.Offset
 	}
+
 	return out, nil
 }
 
 // StableOffset returns the group's committed offset of a partition; At is -1 if there is none. It waits until no
 // transaction that commits an offset of the partition is pending (KIP-447). After half a second, and then every second,
 // it calls stuck, which must not be nil and can end the transaction of a departed owner.
-func StableOffset(ctx context.Context, adm *kadm.Client, group, topic string, partition int32, stuck func(context.Context) error) (kadm.Offset, error) {
+func StableOffset(
+	ctx context.Context,
+	adm *kadm.Client,
+	group, topic string,
+	partition int32,
+	stuck func(context.Context) error,
+) (kadm.Offset, error) {
 	fail := func(err error) (kadm.Offset, error) {
-		return kadm.Offset{}, fmt.Errorf("%w: committed offset of group %s in %s/%d: %w", event.ErrUnavailable, group, topic, partition, err)
+		return kadm.Offset{}, fmt.Errorf("%w: committed offset of group %s in %s/%d: %w",
+			event.ErrUnavailable, group, topic, partition, err)
 	}
 	next := time.Now().Add(500 * time.Millisecond)
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
@@ -78,17 +93,21 @@ func StableOffset(ctx context.Context, adm *kadm.Client, group, topic string, pa
 			case o.Err == nil:
 				return o.Offset, nil
 			}
+
 			err = o.Err
 		}
+
 		if !errors.Is(err, kerr.UnstableOffsetCommit) {
 			return fail(err)
 		}
+
 		if now := time.Now(); now.After(next) {
 			next = now.Add(time.Second)
 			if err := stuck(ctx); err != nil {
 				return fail(err)
 			}
 		}
+
 		if err := backoff.Sleep(ctx, wait); err != nil {
 			return fail(err)
 		}

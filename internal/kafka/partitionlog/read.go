@@ -1,11 +1,12 @@
-// Package partitionlog reads one partition of a topic between two offsets, to rebuild a state from the log. A new owner of the
-// partition does so behind a barrier, after which no former owner can add to what is read. Then the order matters:
+// Package partitionlog reads one partition of a topic between two offsets, to rebuild a state from the log. A new owner
+// of the partition does so behind a barrier, after which no former owner can add to what is read. Then the order
+// matters:
 //
-//  1. StableOffset of the group. After it, no earlier owner can commit any more. (A client that joins the group waits for
-//     it on its own.)
+//  1. StableOffset of the group. After it, no earlier owner can commit any more. (A client that joins the group waits
+//     for it on its own.)
 //  2. Ends, including open transactions.
-//  3. Read up to these ends. A transaction's offset can become visible before the markers of its records (KAFKA-10167), so
-//     reading only up to the committed end would miss them.
+//  3. Read up to these ends. A transaction's offset can become visible before the markers of its records (KAFKA-10167),
+//     so reading only up to the committed end would miss them.
 package partitionlog
 
 import (
@@ -40,10 +41,17 @@ func (s Span) String() string {
 // because compaction has removed the last ones.
 //
 // Errors wrap event.ErrUnavailable, or are those of ctx and the functions.
-func Read(ctx context.Context, opts []kgo.Opt, s Span, stuck func(context.Context) error, f func(*kgo.Record) error) error {
+func Read(
+	ctx context.Context,
+	opts []kgo.Opt,
+	s Span,
+	stuck func(context.Context) error,
+	f func(*kgo.Record) error,
+) error {
 	if s.From >= s.To {
 		return nil
 	}
+
 	cl, err := kafkaclient.New(opts...)
 	if err != nil {
 		return fmt.Errorf("read %v: %w", s, err)
@@ -58,17 +66,21 @@ func Read(ctx context.Context, opts []kgo.Opt, s Span, stuck func(context.Contex
 		(&fetcher{cl: cl, topic: s.Topic, partition: s.Partition, leader: -1}).run(ctx, s.From, s.To, responses)
 	})
 	d := newDecoder(s)
-	next, nothing, since := s.From, 0, time.Now()
+	next := s.From
+	nothing := 0
+	since := time.Now()
 	for r := range responses {
 		if r.err != nil && ctx.Err() == nil {
 			return fmt.Errorf("read %v: %w", s, r.err)
 		}
+
 		if r.next > next {
 			var failed error
 			err := d.each(r, func(rec *kgo.Record) error {
 				if rec.Offset < next || rec.Offset >= s.To {
 					return nil
 				}
+
 				failed = f(rec)
 				return failed
 			})
@@ -78,15 +90,20 @@ func Read(ctx context.Context, opts []kgo.Opt, s Span, stuck func(context.Contex
 			if err != nil {
 				return fmt.Errorf("%w: read %v: %w", event.ErrUnavailable, s, err)
 			}
-			next, nothing, since = r.next, 0, time.Now()
+
+			next = r.next
+			nothing = 0
+			since = time.Now()
 			continue
 		}
+
 		if r.stable >= s.To {
 			nothing++
 		}
 		if nothing > 1 { // the first of them may have been sent before the end was decided
 			return nil
 		}
+
 		if stuck != nil && time.Since(since) >= time.Second {
 			since = time.Now()
 			if err := stuck(ctx); err != nil {
@@ -94,8 +111,10 @@ func Read(ctx context.Context, opts []kgo.Opt, s Span, stuck func(context.Contex
 			}
 		}
 	}
+
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("read %v: %w", s, err)
 	}
+
 	return nil
 }

@@ -31,19 +31,37 @@ func TestOtherPartitions(t *testing.T) {
 	if err := adm.CommitAllOffsets(t.Context(), "g", offsets); err != nil {
 		t.Fatal(err)
 	}
-	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetFetch}, Topic: "t", Partitions: []int32{1}, Err: kerr.UnstableOffsetCommit, Count: -1},
-		kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "t", Partitions: []int32{1}, Err: kerr.UnknownServerError, Count: -1})
+
+	cluster.Fault(kfake.Fault{
+		Keys:       []kmsg.Key{kmsg.OffsetFetch},
+		Topic:      "t",
+		Partitions: []int32{1},
+		Err:        kerr.UnstableOffsetCommit,
+		Count:      -1,
+	},
+		kfake.Fault{
+			Keys:       []kmsg.Key{kmsg.ListOffsets},
+			Topic:      "t",
+			Partitions: []int32{1},
+			Err:        kerr.UnknownServerError,
+			Count:      -1,
+		})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if at, err := StableOffset(ctx, adm, "g", "t", 0, func(context.Context) error { return nil }); err != nil || at.At != 5 {
+	if at, err := StableOffset(ctx, adm, "g", "t", 0, func(context.Context) error {
+		return nil
+	}); err != nil || at.At != 5 {
 		t.Errorf("the committed offset: %+v, %v", at, err)
 	}
+
 	if at, err := StableOffset(ctx, adm, "nobody", "t", 0, nil); err != nil || at.At != -1 {
 		t.Errorf("of a group that is not there: %+v, %v", at, err)
 	}
+
 	if ends, err := Ends(ctx, adm, 0, "t"); err != nil || ends["t"] != 0 {
 		t.Errorf("the end: %v, %v", ends, err)
 	}
+
 	if _, err := Ends(ctx, adm, 1, "t"); err == nil {
 		t.Error("nobody knows the end of the other one")
 	}

@@ -23,40 +23,54 @@ func (e *Encoder) joined(key string, parts ...string) {
 	for _, p := range parts {
 		size += len(p)
 	}
+
 	e.bytes.reserve(size+4*maxNumber+2*maxTime+event.MaxStreamID, maxByteSlab) // and for the headers that follow
 	from := len(e.bytes.cur)
 	for _, p := range parts {
 		e.bytes.cur = append(e.bytes.cur, p...)
 	}
+
 	e.made(key, from)
 }
 
-// addressOf returns the address that a record of a log has by its key and, in a boundary, its subject. If it is invalid, the address is
-// still printable and no longer than a valid one, because an outcome with it must fit the limits of the broker and the stores.
+// addressOf returns the address that a record of a log has by its key and, in a boundary, its subject. If it is
+// invalid, the address is still printable and no longer than a valid one, because an outcome with it must fit the
+// limits of the broker and the stores.
 func addressOf(log string, boundary bool, key, subject []byte, names *Names) (a event.Address, err error) {
 	var tenant []byte
 	id, hasTenant := key, false
-	if a.Aggregate = log; boundary {
+	a.Aggregate = log
+	if boundary {
 		aggregate, rest, found := bytes.Cut(subject, []byte("/"))
-		if a.Boundary, id = log, rest; found && len(aggregate) > 0 {
+		a.Boundary, id = log, rest
+		if found && len(aggregate) > 0 {
 			a.Aggregate = names.intern([]byte(printable(aggregate, maxName)))
 		} else {
-			err = fmt.Errorf("%w: the header ce_subject is %q; in the boundary %s it must name the aggregate type and the stream, such as order/o-1", event.ErrMalformed, clip(subject), log)
+			err = fmt.Errorf("%w: the header ce_subject is %q; in the boundary %s it must name the aggregate type "+
+				"and the stream, such as order/o-1", event.ErrMalformed, clip(subject), log)
 		}
-		tenant, hasTenant = key, view(key) != event.NoTenant
+
+		tenant = key
+		hasTenant = view(key) != event.NoTenant
 	} else if at := bytes.IndexByte(key, '/'); at >= 0 {
-		tenant, id, hasTenant = key[:at], key[at+1:], true
+		tenant = key[:at]
+		id = key[at+1:]
+		hasTenant = true
 	}
+
 	if hasTenant {
-		if a.Tenant = printable(tenant, event.MaxTenant); err == nil {
+		a.Tenant = printable(tenant, event.MaxTenant)
+		if err == nil {
 			err = event.CheckTenant(view(tenant))
 		}
 	}
+
 	if bad := event.CheckStreamID(id); bad == nil {
 		a.Stream = event.StreamID(id)
 	} else if a.Stream = event.StreamID(printable(id, event.MaxStreamID)); err == nil {
 		err = bad
 	}
+
 	return a, err
 }
 
@@ -72,6 +86,7 @@ func KeyOf(r *kgo.Record) event.StreamKey {
 	if subject := header(r, hSubject); subject != nil {
 		return event.StreamKey(string(r.Key) + "/" + string(subject))
 	}
+
 	return event.StreamKey(r.Key)
 }
 
@@ -92,10 +107,12 @@ func header(r *kgo.Record, key string) []byte {
 			return r.Headers[i].Value
 		}
 	}
+
 	return nil
 }
 
-// transaction adds the header ce_transaction of a transaction's event: its type and its subject, "school.v1.Enrol;student/s-1".
+// transaction adds the header ce_transaction of a transaction's event: its type and its subject,
+// "school.v1.Enrol;student/s-1".
 func (e *Encoder) transaction(t *event.Transaction) {
 	if t.Type != "" {
 		e.joined(hTransaction, t.Type, ";", t.Aggregate, "/", string(t.Stream))
@@ -105,5 +122,9 @@ func (e *Encoder) transaction(t *event.Transaction) {
 func parseTransaction(text []byte, names *Names) (event.Transaction, bool) {
 	typ, subject, _ := bytes.Cut(text, []byte(";"))
 	aggregate, id, _ := bytes.Cut(subject, []byte("/"))
-	return event.Transaction{Type: names.intern(typ), Aggregate: names.intern(aggregate), Stream: event.StreamID(id)}, len(typ) > 0 && event.CheckStreamID(id) == nil
+	return event.Transaction{
+		Type:      names.intern(typ),
+		Aggregate: names.intern(aggregate),
+		Stream:    event.StreamID(id),
+	}, len(typ) > 0 && event.CheckStreamID(id) == nil
 }

@@ -23,6 +23,7 @@ func (e *Encoder) Command(c *event.Command, topic string, partition int32, conte
 	if c.ExpectedVersion != nil {
 		e.number(hExpectedVersion, int64(*c.ExpectedVersion))
 	}
+
 	e.text(hDeadline, c.Deadline)
 	e.text(hCausationID, c.CausationID)
 	e.text(hCorrelationID, c.CorrelationID)
@@ -32,6 +33,7 @@ func (e *Encoder) Command(c *event.Command, topic string, partition int32, conte
 	if c.Reactions > 0 {
 		e.number(hReactions, int64(c.Reactions))
 	}
+
 	e.text(hOrigin, c.Origin)
 	if c.Cause.Reactor != "" {
 		e.text(hCause, causeText(c.Cause))
@@ -48,12 +50,13 @@ func (e *Encoder) Command(c *event.Command, topic string, partition int32, conte
 	if data == nil {
 		data = []byte{} // a null value would be a deletion on a compacted topic
 	}
+
 	return e.record(topic, partition, c.Address(), data, from)
 }
 
-// ParseCommand reads a record from the commands topic of a log, which may be a boundary, and returns the command's metadata and content type. If it fails
-// (with event.ErrMalformed), the command contains everything that could be read, and always an ID, so an outcome can be
-// written. It ignores unknown headers, because other programs may add their own.
+// ParseCommand reads a record from the commands topic of a log, which may be a boundary, and returns the command's
+// metadata and content type. If it fails (with event.ErrMalformed), the command contains everything that could be read,
+// and always an ID, so an outcome can be written. It ignores unknown headers, because other programs may add their own.
 func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c event.Command, content string, err error) {
 	bad := func(header string, v []byte, want string) {
 		if err == nil {
@@ -70,6 +73,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 				bad(hID, h.Value, "1 to 64 printable ASCII characters")
 				continue
 			}
+
 			c.ID = string(h.Value)
 		case hSubject:
 			subject = h.Value
@@ -78,16 +82,19 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 				bad(hType, h.Value, "a type's name, such as order.v1.PlaceOrder")
 				continue
 			}
+
 			c.Type = names.intern(h.Value)
 		case hContentType:
 			if len(h.Value) > maxText {
 				bad(hContentType, h.Value, Protobuf+" or "+JSON)
 				continue
 			}
+
 			if !unframe(r, h) {
 				bad(hContentType, h.Value, Protobuf+", because the value does not begin with the ID of a schema")
 				continue
 			}
+
 			content = names.intern(h.Value)
 		case hTime:
 			t, perr := time.Parse(time.RFC3339Nano, view(h.Value))
@@ -97,6 +104,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 				bad(hTime, h.Value, "an RFC 3339 time such as 1997-01-01T00:00:00Z")
 				continue
 			}
+
 			c.Time = t
 		case hExpectedVersion:
 			v, ok := isDigits(h.Value)
@@ -104,12 +112,14 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 				bad(hExpectedVersion, h.Value, "a version, 0 or more")
 				continue
 			}
+
 			c.ExpectedVersion = new(event.Version(v))
 		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline:
 			if len(h.Value) > maxText {
 				bad(h.Key, h.Value, "at most 256 bytes")
 				continue
 			}
+
 			switch h.Key {
 			case hCausationID:
 				c.CausationID = string(h.Value)
@@ -124,12 +134,14 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 			}
 		case hCause:
 			var ok bool
-			if c.Cause, ok = parseCause(h.Value); !ok {
+			c.Cause, ok = parseCause(h.Value)
+			if !ok {
 				bad(hCause, h.Value, "left to reactors")
 			}
 		case hAfter:
 			var ok bool
-			if c.After, ok = names.recordedTime(h.Value); !ok {
+			c.After, ok = names.recordedTime(h.Value)
+			if !ok {
 				bad(hAfter, h.Value, "left to reactors")
 			}
 		case hAuth:
@@ -144,6 +156,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 				bad(hReactions, h.Value, "a number, 0 or more")
 				continue
 			}
+
 			c.Reactions = int(n)
 		case hReturn:
 			c.ReturnState = view(h.Value) == "state"
@@ -155,20 +168,26 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 			}
 		}
 	}
+
 	if c.ID == "" {
 		c.ID = DefaultCommandID(r.Partition, r.Offset)
 	}
+
 	a, invalid := addressOf(log, boundary, r.Key, subject, names)
-	if c.SendTo(a); err == nil {
+	c.SendTo(a)
+	if err == nil {
 		switch {
 		case invalid != nil:
 			err = invalid
 		case c.Type == "":
-			err = fmt.Errorf("%w: the header ce_type is missing; it must name the command, such as order.v1.PlaceOrder", event.ErrMalformed)
+			err = fmt.Errorf(
+				"%w: the header ce_type is missing; it must name the command, such as order.v1.PlaceOrder",
+				event.ErrMalformed)
 		case r.Value == nil:
 			err = fmt.Errorf("%w: the value is null; an empty command must have zero bytes", event.ErrMalformed)
 		}
 	}
+
 	return c, content, err
 }
 
@@ -187,6 +206,7 @@ func clip(b []byte) string {
 	if len(b) > 64 {
 		return string(b[:64]) + "…"
 	}
+
 	return string(b)
 }
 

@@ -26,6 +26,7 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	if env.LastOfCommand {
 		e.add(hLastOfCommand, one)
 	}
+
 	e.text(hCausationID, env.CausationID)
 	e.text(hCorrelationID, env.CorrelationID)
 	e.text(hTraceParent, env.TraceParent)
@@ -34,16 +35,18 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	if env.Reactions > 0 {
 		e.number(hReactions, int64(env.Reactions))
 	}
+
 	e.text(hOrigin, env.Origin)
 	if env.Awaited {
 		e.add(hAwaited, one)
 	}
+
 	e.transaction(&env.Transaction)
 	return e.record(topic, env.Partition, env.Address(), e.body(env.Type, env.ContentType, env.Data), from)
 }
 
-// PeekEvent returns the type and the recorded time of an event, which is much quicker than ParseEvent. It returns false for some, but not all,
-// of the records that are no events.
+// PeekEvent returns the type and the recorded time of an event, which is much quicker than ParseEvent. It returns false
+// for some, but not all, of the records that are no events.
 func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok bool) {
 	for i := 0; r.Attrs.IsTransactional() && i < len(r.Headers) && (typ == "" || !ok); i++ {
 		switch h := &r.Headers[i]; h.Key {
@@ -53,12 +56,13 @@ func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok 
 			recorded, ok = names.recordedTime(h.Value)
 		}
 	}
+
 	return typ, recorded, ok
 }
 
-// ParseEvent reads a record from the events topic of a log into env, which it reuses. Data aliases the record. The error is
-// event.ErrForeign if the processor did not write the record, because it is not transactional or lacks headers; readers
-// skip and count these. The body is not examined.
+// ParseEvent reads a record from the events topic of a log into env, which it reuses. Data aliases the record. The
+// error is event.ErrForeign if the processor did not write the record, because it is not transactional or lacks
+// headers; readers skip and count these. The body is not examined.
 func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) error {
 	foreign := func(why string) error {
 		return fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, why)
@@ -66,11 +70,12 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 	if !r.Attrs.IsTransactional() {
 		return foreign("it is not transactional")
 	}
+
 	*env = event.Envelope{Partition: r.Partition, Offset: r.Offset, CommandOffset: -1, ContentType: Protobuf}
 	var id, subject []byte
 	for i := range r.Headers {
 		h := &r.Headers[i]
-		var ok = true
+		ok := true
 		switch h.Key {
 		case hID:
 			id = h.Value
@@ -114,10 +119,12 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 		case hAwaited:
 			env.Awaited = view(h.Value) == "1"
 		}
+
 		if !ok {
 			return foreign(fmt.Sprintf("header %s is %q", h.Key, clip(h.Value)))
 		}
 	}
+
 	a, invalid := addressOf(log, subject != nil, r.Key, subject, names)
 	switch {
 	case invalid != nil:
@@ -127,7 +134,12 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 	case r.Value == nil:
 		return foreign("its value is null")
 	}
-	env.Tenant, env.Boundary, env.Aggregate, env.Stream, env.Data = a.Tenant, a.Boundary, a.Aggregate, a.Stream, r.Value
+
+	env.Tenant = a.Tenant
+	env.Boundary = a.Boundary
+	env.Aggregate = a.Aggregate
+	env.Stream = a.Stream
+	env.Data = r.Value
 	var buf [event.MaxStreamID + maxNumber + 1]byte
 	if want := event.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != view(id) {
 		return foreign(fmt.Sprintf("header ce_id is %q", clip(id)))
@@ -135,5 +147,6 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 	if env.Time.IsZero() {
 		env.Time = env.RecordedTime
 	}
+
 	return nil
 }

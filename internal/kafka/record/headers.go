@@ -109,6 +109,7 @@ func (e *Encoder) Body(size int, encode func([]byte) ([]byte, error)) ([]byte, e
 			e.bytes.cur, b = all, b[:n:n]
 		}
 	}
+
 	return b, err
 }
 
@@ -117,7 +118,13 @@ func (e *Encoder) record(topic string, partition int32, a event.Address, value [
 	e.subject(&a)
 	e.records.reserve(1, maxRecordSlab)
 	h := e.headers.cur
-	e.records.cur = append(e.records.cur, kgo.Record{Topic: topic, Partition: partition, Key: keyBytes(a.RecordKey()), Value: value, Headers: h[from:len(h):len(h)]})
+	e.records.cur = append(e.records.cur, kgo.Record{
+		Topic:     topic,
+		Partition: partition,
+		Key:       keyBytes(a.RecordKey()),
+		Value:     value,
+		Headers:   h[from:len(h):len(h)],
+	})
 	return &e.records.cur[len(e.records.cur)-1]
 }
 
@@ -129,6 +136,7 @@ func (e *Encoder) text(key, value string) {
 	if value == "" {
 		return
 	}
+
 	e.add(key, unsafe.Slice(unsafe.StringData(value), len(value))) // safe, because kgo never writes to values
 }
 
@@ -147,10 +155,12 @@ func (e *Encoder) time(key string, t time.Time) {
 		e.add(key, e.lastText)
 		return
 	}
+
 	from := len(e.bytes.cur)
 	e.bytes.cur = t.UTC().AppendFormat(e.bytes.cur, time.RFC3339Nano)
 	e.made(key, from)
-	e.last, e.lastText = t, e.bytes.cur[from:len(e.bytes.cur):len(e.bytes.cur)]
+	e.last = t
+	e.lastText = e.bytes.cur[from:len(e.bytes.cur):len(e.bytes.cur)]
 }
 
 // The maximum lengths of numbers and times.
@@ -166,6 +176,7 @@ func contentType(s string) []byte {
 	case JSON, "":
 		return json
 	}
+
 	return []byte(s)
 }
 
@@ -173,13 +184,16 @@ func isDigits(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 19 {
 		return 0, false
 	}
+
 	var n int64
 	for _, c := range b {
 		if c < '0' || c > '9' {
 			return 0, false
 		}
+
 		n = n*10 + int64(c-'0')
 	}
+
 	return n, n >= 0
 }
 

@@ -22,6 +22,7 @@ func (n *Names) recordedTime(b []byte) (time.Time, bool) {
 	if n == nil {
 		n = &Names{}
 	}
+
 	return n.recorded.parse(b)
 }
 
@@ -29,6 +30,7 @@ func (n *Names) effectiveTime(b []byte) (time.Time, bool) {
 	if n == nil {
 		n = &Names{}
 	}
+
 	return n.effective.parse(b)
 }
 
@@ -36,14 +38,17 @@ func (l *lastTime) parse(b []byte) (time.Time, bool) {
 	if l.size > 0 && string(l.text[:l.size]) == string(b) {
 		return l.at, true
 	}
+
 	t, err := time.Parse(time.RFC3339Nano, view(b))
 	if err != nil {
 		return time.Time{}, false
 	}
+
 	t = t.UTC()
 	if len(b) <= maxTime {
 		l.at, l.size = t, copy(l.text[:], b)
 	}
+
 	return t, true
 }
 
@@ -54,9 +59,11 @@ func (n *Names) intern(b []byte) string {
 	if n == nil {
 		return string(b)
 	}
+
 	if s, ok := n.m[string(b)]; ok {
 		return s
 	}
+
 	s := string(b)
 	if n.m == nil {
 		n.m = map[string]string{}
@@ -64,5 +71,6 @@ func (n *Names) intern(b []byte) string {
 	if len(n.m) < internLimit {
 		n.m[s] = s
 	}
+
 	return s
 }

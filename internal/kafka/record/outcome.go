@@ -36,15 +36,19 @@ func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
 	for _, f := range o.Fields {
 		size += len(f.Field) + len(f.Message) + 12
 	}
+
 	for _, ref := range o.Events {
 		size += len(ref.Type) + len(ref.Aggregate) + len(ref.Stream) + 20
 	}
+
 	for _, s := range o.Streams {
 		size += len(s.Aggregate) + len(s.Stream) + len(s.State) + 24
 	}
+
 	for _, body := range o.Bodies {
 		size += len(body.ContentType) + len(body.Data) + 16
 	}
+
 	value, _ := e.Body(size, func(b []byte) ([]byte, error) { return appendOutcome(b, o), nil })
 	return e.record(topic, o.Partition, o.Address(), e.body(OutcomeType, Protobuf, value), from)
 }
@@ -56,18 +60,22 @@ func appendOutcome(b []byte, o *event.Outcome) []byte {
 		if s == "" {
 			return b
 		}
-		return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), strings.ToValidUTF8(s, "\uFFFD"))
+
+		return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType),
+			strings.ToValidUTF8(s, "\uFFFD"))
 	}
 	num := func(b []byte, field protowire.Number, n int64) []byte {
 		if n == 0 {
 			return b
 		}
+
 		return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(n))
 	}
 	raw := func(b []byte, field protowire.Number, v []byte) []byte {
 		if len(v) == 0 {
 			return b
 		}
+
 		return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), v)
 	}
 	b = num(b, 1, int64(o.Kind))
@@ -77,10 +85,13 @@ func appendOutcome(b []byte, o *event.Outcome) []byte {
 	for _, f := range o.Fields {
 		b = raw(b, 4, str(str(part[:0], 1, f.Field), 2, f.Message))
 	}
+
 	b = num(b, 5, int64(o.Version))
 	for _, ref := range o.Events {
-		b = raw(b, 6, str(str(num(str(part[:0], 1, ref.Type), 2, int64(ref.Version)), 3, ref.Aggregate), 4, string(ref.Stream)))
+		b = raw(b, 6, str(str(num(str(part[:0], 1, ref.Type), 2, int64(ref.Version)), 3, ref.Aggregate), 4,
+			string(ref.Stream)))
 	}
+
 	b = raw(b, 7, o.Position.Append(part[:0]))
 	if o.Replayed {
 		b = num(b, 8, 1)
@@ -88,36 +99,50 @@ func appendOutcome(b []byte, o *event.Outcome) []byte {
 	if o.State != nil { // a state can have zero bytes
 		b = protowire.AppendBytes(protowire.AppendTag(b, 9, protowire.BytesType), o.State)
 	}
+
 	b = str(raw(b, 10, o.Digest), 11, o.Command)
 	for _, body := range o.Bodies {
 		b = raw(b, 12, raw(str(part[:0], 1, body.ContentType), 2, body.Data))
 	}
+
 	b = raw(b, 13, o.Signature)
 	if o.Parked {
 		b = num(b, 14, 1)
 	}
+
 	for _, s := range o.Streams {
 		one := num(str(str(part[:0], 1, s.Aggregate), 2, string(s.Stream)), 3, int64(s.Version))
 		if s.State != nil {
 			one = protowire.AppendBytes(protowire.AppendTag(one, 4, protowire.BytesType), s.State)
 		}
+
 		b = raw(b, 15, one)
 	}
+
 	return b
 }
 
-// ParseOutcome reads a record from the outcomes topic of a log. The error is event.ErrForeign if the processor did not write the
-// record, and event.ErrUndecodable if its body cannot be read.
+// ParseOutcome reads a record from the outcomes topic of a log. The error is event.ErrForeign if the processor did not
+// write the record, and event.ErrUndecodable if its body cannot be read.
 func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error) {
 	subject := header(r, hSubject)
 	a, _ := addressOf(log, subject != nil, r.Key, subject, names) // a command with an invalid one has an outcome, too
-	o := event.Outcome{Tenant: a.Tenant, Boundary: a.Boundary, Aggregate: a.Aggregate, Stream: a.Stream, Partition: r.Partition, CommandOffset: -1, Offset: r.Offset}
+	o := event.Outcome{
+		Tenant:        a.Tenant,
+		Boundary:      a.Boundary,
+		Aggregate:     a.Aggregate,
+		Stream:        a.Stream,
+		Partition:     r.Partition,
+		CommandOffset: -1,
+		Offset:        r.Offset,
+	}
 	foreign := func(why string) (event.Outcome, error) {
 		return o, fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, why)
 	}
 	if !r.Attrs.IsTransactional() {
 		return foreign("it is not transactional")
 	}
+
 	ours := false
 	for i := range r.Headers {
 		h := &r.Headers[i]
@@ -144,19 +169,23 @@ func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error
 		case hVariant:
 			o.Variant = string(h.Value) // not interned: it contains a unit, and rarely repeats
 		}
+
 		if !ok {
 			return foreign(fmt.Sprintf("header %s is %q", h.Key, clip(h.Value)))
 		}
 	}
+
 	if !ours || o.CommandOffset < 0 || o.CommandID == "" {
 		return foreign("a header is missing")
 	}
+
 	if err := parseOutcome(r.Value, names, &o); err != nil {
 		return o, fmt.Errorf("%w: outcome %s/%d@%d: %w", event.ErrUndecodable, r.Topic, r.Partition, r.Offset, err)
 	}
 	if len(o.Bodies) != len(o.Events) {
 		o.Bodies = nil
 	}
+
 	return o, nil
 }
 
@@ -179,6 +208,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 				case 2:
 					f.Message = string(v)
 				}
+
 				return nil
 			})
 			o.Fields = append(o.Fields, f)
@@ -197,6 +227,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 				case 4:
 					ref.Stream = event.StreamID(v)
 				}
+
 				return nil
 			})
 			o.Events = append(o.Events, ref)
@@ -219,6 +250,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 				case 2:
 					body.Data = append([]byte(nil), v...)
 				}
+
 				return nil
 			})
 			o.Bodies = append(o.Bodies, body)
@@ -231,6 +263,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 			s, err = parseStreamState(v, names)
 			o.Streams = append(o.Streams, s)
 		}
+
 		return err
 	})
 }
@@ -247,6 +280,7 @@ func parseStreamState(b []byte, names *Names) (s event.StreamState, err error) {
 		case 4:
 			s.State = append([]byte{}, v...)
 		}
+
 		return nil
 	})
 	return s, err
@@ -259,6 +293,7 @@ func fields(b []byte, f func(field protowire.Number, n uint64, v []byte) error) 
 		if size < 0 {
 			return protowire.ParseError(size)
 		}
+
 		b = b[size:]
 		var n uint64
 		var v []byte
@@ -268,17 +303,22 @@ func fields(b []byte, f func(field protowire.Number, n uint64, v []byte) error) 
 		case protowire.BytesType:
 			v, size = protowire.ConsumeBytes(b)
 		default: // from a later version
-			if size = protowire.ConsumeFieldValue(field, typ, b); size >= 0 {
+			size = protowire.ConsumeFieldValue(field, typ, b)
+			if size >= 0 {
 				field = 0
 			}
 		}
+
 		if size < 0 {
 			return protowire.ParseError(size)
 		}
+
 		if err := f(field, n, v); err != nil {
 			return err
 		}
+
 		b = b[size:]
 	}
+
 	return nil
 }

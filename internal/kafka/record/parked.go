@@ -25,10 +25,12 @@ func parseCause(text []byte) (event.Cause, bool) {
 	if parts == nil {
 		return event.Cause{}, false
 	}
+
 	at, err := event.ParsePosition(string(parts[2]))
 	if err != nil {
 		return event.Cause{}, false
 	}
+
 	failures, _ := isDigits(parts[3])
 	return event.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures)}, true
 }
@@ -36,7 +38,8 @@ func parseCause(text []byte) (event.Cause, bool) {
 // ParkedCommand is a reactor's command in the dead-letter queue, the parked topic of the command's aggregate type
 // (docs/format/parked.md).
 type ParkedCommand struct {
-	// Cause and CommandID are in the record's key, except for Cause.Failures. Aggregate and Partition follow from where it is.
+	// Cause and CommandID are in the record's key, except for Cause.Failures. Aggregate and Partition follow from where
+	// it is.
 	Cause     event.Cause `json:"-"`
 	CommandID string      `json:"-"`
 	Aggregate string      `json:"-"`
@@ -62,25 +65,31 @@ type parkedValue struct {
 
 const (
 	parkedFormat = 1
-	// commandSign separates the parts of a key. The other records of the topic have another sign after the reactor's name.
+	// commandSign separates the parts of a key. The other records of the topic have another sign after the reactor's
+	// name.
 	commandSign = "#"
 )
 
 // Tombstone returns the record that removes the command from the topic.
 func (p *ParkedCommand) Tombstone(topic string) *kgo.Record {
-	return &kgo.Record{Topic: topic, Partition: p.Partition, Key: []byte(p.Cause.Reactor + commandSign + p.Cause.Event.String() + commandSign + p.CommandID)}
+	return &kgo.Record{
+		Topic:     topic,
+		Partition: p.Partition,
+		Key:       []byte(p.Cause.Reactor + commandSign + p.Cause.Event.String() + commandSign + p.CommandID),
+	}
 }
 
 // Record returns the record that parks the command.
 func (p *ParkedCommand) Record(topic string) *kgo.Record {
 	r := p.Tombstone(topic)
-	r.Value, _ = stdjson.Marshal(parkedValue{parkedFormat, p.Cause.Failures, p}) // cannot fail: the time is that of a clock
+	// cannot fail: the time is that of a clock
+	r.Value, _ = stdjson.Marshal(parkedValue{parkedFormat, p.Cause.Failures, p})
 	r.Headers = []kgo.RecordHeader{{Key: hContentType, Value: json}}
 	return r
 }
 
-// IsParkedCommand reports whether a record of a parked topic parks a command of the reactor, or removes one. Only the processor
-// parks, and it does so in transactions.
+// IsParkedCommand reports whether a record of a parked topic parks a command of the reactor, or removes one. Only the
+// processor parks, and it does so in transactions.
 func IsParkedCommand(r *kgo.Record, reactor string) bool {
 	return strings.HasPrefix(view(r.Key), reactor+commandSign) && (r.Value == nil || r.Attrs.IsTransactional())
 }
@@ -93,14 +102,19 @@ func ParseParkedCommand(r *kgo.Record, aggregate string) (ParkedCommand, error) 
 	if err == nil && v.Format != parkedFormat {
 		err = fmt.Errorf("it has format %d; this program reads %d", v.Format, parkedFormat)
 	}
+
 	var rest, at string
 	p.Cause.Reactor, rest, _ = strings.Cut(string(r.Key), commandSign)
 	at, p.CommandID, _ = strings.Cut(rest, commandSign)
-	if p.Cause.Failures = v.Attempts; err == nil {
+	p.Cause.Failures = v.Attempts
+	if err == nil {
 		p.Cause.Event, err = event.ParsePosition(at)
 	}
+
 	if err != nil {
-		return p, fmt.Errorf("%w: the parked command %q at %s/%d@%d cannot be read: %w", event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
+		return p, fmt.Errorf("%w: the parked command %q at %s/%d@%d cannot be read: %w",
+			event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
 	}
+
 	return p, nil
 }

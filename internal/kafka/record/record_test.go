@@ -29,7 +29,21 @@ func transactional(t testing.TB, r *kgo.Record) *kgo.Record {
 func TestCommandRoundTrip(t *testing.T) {
 	var enc Encoder
 	for name, want := range map[string]event.Command{
-		"all":    {ID: "id-1", Type: "order.v1.PlaceOrder", Stream: "o-1", Time: at, ExpectedVersion: new(event.Version(7)), CausationID: "a", CorrelationID: "b", TraceParent: "c", Auth: "v1;…", Variant: "checkout=v2", Reactions: 3, ReturnState: true, Awaited: true},
+		"all": {
+			ID:              "id-1",
+			Type:            "order.v1.PlaceOrder",
+			Stream:          "o-1",
+			Time:            at,
+			ExpectedVersion: new(event.Version(7)),
+			CausationID:     "a",
+			CorrelationID:   "b",
+			TraceParent:     "c",
+			Auth:            "v1;…",
+			Variant:         "checkout=v2",
+			Reactions:       3,
+			ReturnState:     true,
+			Awaited:         true,
+		},
 		"little": {ID: "id-2", Type: "order.v1.PayOrder", Stream: "o-1"},
 		"new":    {ID: "id-3", Type: "order.v1.PayOrder", Stream: "o-1", ExpectedVersion: new(event.Version(0))},
 		"tenant": {ID: "id-4", Type: "order.v1.PayOrder", Stream: "o-1", Tenant: "acme"},
@@ -41,10 +55,12 @@ func TestCommandRoundTrip(t *testing.T) {
 		if r.Value == nil {
 			t.Errorf("%s: the value is null", name)
 		}
+
 		got, content, err := ParseCommand(r, want.Address().Log(), want.Boundary != "", &Names{})
 		if err != nil || content != JSON {
 			t.Fatalf("%s: %v, %s", name, err, content)
 		}
+
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
@@ -57,18 +73,47 @@ func TestBadAddresses(t *testing.T) {
 	for _, c := range []struct {
 		boundary     bool
 		key, subject string
-	}{{false, "/o-1", ""}, {false, "acme/", ""}, {false, "a/b/c", ""}, {false, long + "/" + long, ""}, {true, "acme", ""}, {true, "acme", "student"},
-		{true, "acme", "/s-1"}, {true, "acme", "student/"}, {true, "", "student/s-1"}, {true, "a/b", "student/s-1"}, {true, long, long + "/" + long}, {true, "\x00\xff", "a/\x00"}} {
-		r := &kgo.Record{Key: []byte(c.key), Value: []byte("{}"), Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("a.v1.B")}, {Key: "ce_subject", Value: []byte(c.subject)}}}
+	}{
+		{false, "/o-1", ""},
+		{false, "acme/", ""},
+		{false, "a/b/c", ""},
+		{false, long + "/" + long, ""},
+		{true, "acme", ""},
+		{true, "acme", "student"},
+		{true, "acme", "/s-1"},
+		{true, "acme", "student/"},
+		{true, "", "student/s-1"},
+		{true, "a/b", "student/s-1"},
+		{true, long, long + "/" + long},
+		{true, "\x00\xff", "a/\x00"},
+	} {
+		r := &kgo.Record{
+			Key:   []byte(c.key),
+			Value: []byte("{}"),
+			Headers: []kgo.RecordHeader{
+				{Key: "ce_type", Value: []byte("a.v1.B")},
+				{Key: "ce_subject", Value: []byte(c.subject)},
+			},
+		}
 		got, _, err := ParseCommand(r, "school", c.boundary, nil)
-		if key := string(got.Address().Key()); err == nil || len(key) > event.MaxStreamKey || strings.Contains(key, "\x00") || !utf8.ValidString(key) {
+		if key := string(got.Address().Key()); err == nil || len(key) > event.MaxStreamKey ||
+			strings.Contains(key, "\x00") || !utf8.ValidString(key) {
 			t.Errorf("%.20q, %.20q: %q, %v", c.key, c.subject, key, err)
 		}
 	}
 }
 
 func TestCommandByHand(t *testing.T) {
-	r := &kgo.Record{Key: []byte("o-1"), Value: []byte("{}"), Partition: 3, Offset: 17, Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("order.v1.PayOrder")}, {Key: "x-mine", Value: []byte("1")}}}
+	r := &kgo.Record{
+		Key:       []byte("o-1"),
+		Value:     []byte("{}"),
+		Partition: 3,
+		Offset:    17,
+		Headers: []kgo.RecordHeader{
+			{Key: "ce_type", Value: []byte("order.v1.PayOrder")},
+			{Key: "x-mine", Value: []byte("1")},
+		},
+	}
 	got, content, err := ParseCommand(r, "order", false, nil)
 	want := event.Command{ID: "3-17", Aggregate: "order", Type: "order.v1.PayOrder", Stream: "o-1"}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil || content != JSON {
@@ -76,11 +121,20 @@ func TestCommandByHand(t *testing.T) {
 	}
 }
 
-// In Go, the first of these times means that the command has none, so it would happen now. No event could be read with the
-// others, because they are outside the years 1 to 9999 in UTC.
+// In Go, the first of these times means that the command has none, so it would happen now. No event could be read with
+// the others, because they are outside the years 1 to 9999 in UTC.
 func TestTimeOutOfRangeIsRefused(t *testing.T) {
-	for _, at := range []string{"0001-01-01T00:00:00Z", "0001-01-01T00:00:00.0000001Z", "0001-01-01T00:00:00+01:00", "9999-12-31T23:59:59-01:00"} {
-		r := &kgo.Record{Key: []byte("o-1"), Headers: []kgo.RecordHeader{{Key: "ce_type", Value: []byte("order.v1.PayOrder")}, {Key: "ce_time", Value: []byte(at)}}}
+	for _, at := range []string{
+		"0001-01-01T00:00:00Z", "0001-01-01T00:00:00.0000001Z", "0001-01-01T00:00:00+01:00",
+		"9999-12-31T23:59:59-01:00",
+	} {
+		r := &kgo.Record{
+			Key: []byte("o-1"),
+			Headers: []kgo.RecordHeader{
+				{Key: "ce_type", Value: []byte("order.v1.PayOrder")},
+				{Key: "ce_time", Value: []byte(at)},
+			},
+		}
 		if _, _, err := ParseCommand(r, "order", false, nil); !errors.Is(err, event.ErrMalformed) {
 			t.Errorf("%s: %v", at, err)
 		}
@@ -89,16 +143,36 @@ func TestTimeOutOfRangeIsRefused(t *testing.T) {
 
 func TestEventRoundTrip(t *testing.T) {
 	var enc Encoder
-	want := event.Envelope{Aggregate: "order", Stream: "o-1", Version: 4, Type: "order.v1.OrderPaid", Time: at, RecordedTime: at.Add(time.Hour), CausationID: "id-1",
-		CorrelationID: "b", TraceParent: "c", Principal: "user:1", Variant: "checkout=v2", Reactions: 3, Awaited: true, CommandOffset: 99, LastOfCommand: true, Partition: 3, ContentType: Protobuf, Data: []byte{1, 2}}
+	want := event.Envelope{
+		Aggregate:     "order",
+		Stream:        "o-1",
+		Version:       4,
+		Type:          "order.v1.OrderPaid",
+		Time:          at,
+		RecordedTime:  at.Add(time.Hour),
+		CausationID:   "id-1",
+		CorrelationID: "b",
+		TraceParent:   "c",
+		Principal:     "user:1",
+		Variant:       "checkout=v2",
+		Reactions:     3,
+		Awaited:       true,
+		CommandOffset: 99,
+		LastOfCommand: true,
+		Partition:     3,
+		ContentType:   Protobuf,
+		Data:          []byte{1, 2},
+	}
 	r := transactional(t, enc.Event(&want, "topic"))
 	var got event.Envelope
 	if err := ParseEvent(r, "order", &Names{}, &got); err != nil {
 		t.Fatal(err)
 	}
+
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
+
 	for name, spoil := range map[string]func(*kgo.Record){
 		"not transactional": func(r *kgo.Record) { r.Attrs = kgo.RecordAttrs{} },
 		"other key":         func(r *kgo.Record) { r.Key = []byte("o-2") },
@@ -124,6 +198,7 @@ func get(r *kgo.Record, key string) []byte {
 			return h.Value
 		}
 	}
+
 	return nil
 }
 
@@ -137,25 +212,48 @@ func set(r *kgo.Record, key, value string) {
 
 func TestOutcomeRoundTrip(t *testing.T) {
 	var enc Encoder
-	want := event.Outcome{Aggregate: "order", Stream: "o-1", CommandID: "id-1", Kind: event.Invalid, Code: "invalid_command", Message: "no",
-		Fields: []event.FieldError{{Field: "lines[0].quantity", Message: "must be positive"}}, Version: 4, Events: []event.Ref{{Type: "order.v1.OrderPaid", Version: 4}},
-		Position: event.Position{Aggregate: "order", Partition: 3, Offset: 98}, Replayed: true, State: []byte{1}, Digest: []byte{2}, CorrelationID: "b", TraceParent: "c",
-		RecordedTime: at, Principal: "user:1", Variant: "checkout=v2", Partition: 3, CommandOffset: 99}
+	want := event.Outcome{
+		Aggregate:     "order",
+		Stream:        "o-1",
+		CommandID:     "id-1",
+		Kind:          event.Invalid,
+		Code:          "invalid_command",
+		Message:       "no",
+		Fields:        []event.FieldError{{Field: "lines[0].quantity", Message: "must be positive"}},
+		Version:       4,
+		Events:        []event.Ref{{Type: "order.v1.OrderPaid", Version: 4}},
+		Position:      event.Position{Aggregate: "order", Partition: 3, Offset: 98},
+		Replayed:      true,
+		State:         []byte{1},
+		Digest:        []byte{2},
+		CorrelationID: "b",
+		TraceParent:   "c",
+		RecordedTime:  at,
+		Principal:     "user:1",
+		Variant:       "checkout=v2",
+		Partition:     3,
+		CommandOffset: 99,
+	}
 	r := enc.Outcome(&want, "topic")
 	var m cqrsflowv1.Outcome
 	if err := proto.Unmarshal(r.Value, &m); err != nil {
 		t.Fatal(err)
 	}
-	if b, err := (proto.MarshalOptions{Deterministic: true}).Marshal(&m); err != nil || !bytes.Equal(b, r.Value) || len(m.ProtoReflect().GetUnknown()) > 0 {
+
+	if b, err := (proto.MarshalOptions{Deterministic: true}).Marshal(&m); err != nil || !bytes.Equal(b, r.Value) ||
+		len(m.ProtoReflect().GetUnknown()) > 0 {
 		t.Errorf("by hand %x, generated %x, %v", r.Value, b, err)
 	}
+
 	got, err := ParseOutcome(transactional(t, r), "order", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
+
 	r.Value = []byte{0xff}
 	if _, err := ParseOutcome(r, "order", nil); !errors.Is(err, event.ErrUndecodable) {
 		t.Error(err)
@@ -169,40 +267,66 @@ func TestRecordsOfABatchDoNotOverlap(t *testing.T) {
 		var events, outcomes []*kgo.Record
 		var want []event.Envelope
 		for i := range 2_000 {
-			env := event.Envelope{Aggregate: "order", Stream: event.StreamID(strings.Repeat("s", 1+i%128)), Version: event.Version(i + 1), Type: "t", ContentType: Protobuf,
-				Time: at, RecordedTime: at.Add(time.Duration(i*(round+1)) * time.Microsecond), CommandOffset: int64(i), Data: bytes.Repeat([]byte{byte(i)}, i%700)}
+			env := event.Envelope{
+				Aggregate:     "order",
+				Stream:        event.StreamID(strings.Repeat("s", 1+i%128)),
+				Version:       event.Version(i + 1),
+				Type:          "t",
+				ContentType:   Protobuf,
+				Time:          at,
+				RecordedTime:  at.Add(time.Duration(i*(round+1)) * time.Microsecond),
+				CommandOffset: int64(i),
+				Data:          bytes.Repeat([]byte{byte(i)}, i%700),
+			}
 			want = append(want, env)
 			data, err := enc.Body(256, func(b []byte) ([]byte, error) { return append(b, env.Data...), nil })
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			env.Data = data
 			events = append(events, transactional(t, enc.Event(&env, "topic")))
-			outcomes = append(outcomes, transactional(t, enc.Outcome(&event.Outcome{Aggregate: "order", Stream: env.Stream, CommandID: "id", Kind: event.Accepted,
-				RecordedTime: at, CommandOffset: int64(i), State: want[i].Data}, "outcomes")))
+			outcomes = append(outcomes, transactional(t, enc.Outcome(&event.Outcome{
+				Aggregate:     "order",
+				Stream:        env.Stream,
+				CommandID:     "id",
+				Kind:          event.Accepted,
+				RecordedTime:  at,
+				CommandOffset: int64(i),
+				State:         want[i].Data,
+			}, "outcomes")))
 		}
+
 		for i := range want {
 			var got event.Envelope
 			if err := ParseEvent(events[i], "order", nil, &got); err != nil {
 				t.Fatal(i, err)
 			}
+
 			if diff := cmp.Diff(want[i], got, cmpopts.EquateEmpty()); diff != "" {
 				t.Fatal(round, i, diff)
 			}
+
 			o, err := ParseOutcome(outcomes[i], "order", nil)
 			if err != nil || o.CommandOffset != int64(i) || !bytes.Equal(o.State, want[i].Data) {
 				t.Fatal(round, i, o, err)
 			}
 		}
+
 		enc.Reset()
 	}
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add([]byte("o-1"), []byte("{}"), "ce_type", []byte("order.v1.PayOrder"), "ce_time", []byte("1997-01-01T00:00:00Z"))
+	f.Add([]byte("o-1"), []byte("{}"), "ce_type", []byte("order.v1.PayOrder"), "ce_time",
+		[]byte("1997-01-01T00:00:00Z"))
 	f.Add([]byte("o-1"), []byte(nil), "ce_streamversion", []byte("99999999999999999999"), "ce_id", []byte("o-1/1"))
 	f.Fuzz(func(t *testing.T, key, value []byte, k1 string, v1 []byte, k2 string, v2 []byte) {
-		r := transactional(t, &kgo.Record{Key: key, Value: value, Headers: []kgo.RecordHeader{{Key: k1, Value: v1}, {Key: k2, Value: v2}}})
+		r := transactional(t, &kgo.Record{
+			Key:     key,
+			Value:   value,
+			Headers: []kgo.RecordHeader{{Key: k1, Value: v1}, {Key: k2, Value: v2}},
+		})
 		c, _, err := ParseCommand(r, "order", false, &Names{})
 		if event.CheckCommandID(c.ID) != nil {
 			t.Errorf("command ID %q", c.ID)
@@ -210,10 +334,12 @@ func FuzzParse(f *testing.F) {
 		if err == nil && (event.CheckStreamID(c.Stream) != nil || c.Type == "") {
 			t.Errorf("%+v", c)
 		}
+
 		var env event.Envelope
 		if ParseEvent(r, "order", nil, &env) == nil && (env.Version < 1 || event.CheckStreamID(env.Stream) != nil) {
 			t.Errorf("%+v", env)
 		}
+
 		if o, err := ParseOutcome(r, "order", nil); err == nil && o.CommandID == "" {
 			t.Errorf("%+v", o)
 		}
@@ -222,19 +348,42 @@ func FuzzParse(f *testing.F) {
 
 func BenchmarkEvent(b *testing.B) {
 	var enc Encoder
-	env := event.Envelope{Aggregate: "order", Stream: "cdnow-12345", Version: 4, Type: "order.v1.OrderPaid", Time: at, RecordedTime: at, CausationID: "id-1", CommandOffset: 99, ContentType: Protobuf, Data: []byte{1, 2}}
+	env := event.Envelope{
+		Aggregate:     "order",
+		Stream:        "cdnow-12345",
+		Version:       4,
+		Type:          "order.v1.OrderPaid",
+		Time:          at,
+		RecordedTime:  at,
+		CausationID:   "id-1",
+		CommandOffset: 99,
+		ContentType:   Protobuf,
+		Data:          []byte{1, 2},
+	}
 	b.ReportAllocs()
 	for i := range b.N {
 		if i%1000 == 0 {
 			enc.Reset()
 		}
+
 		enc.Event(&env, "topic")
 	}
 }
 
 func BenchmarkParseEvent(b *testing.B) {
 	var enc Encoder
-	env := event.Envelope{Aggregate: "order", Stream: "cdnow-12345", Version: 4, Type: "order.v1.OrderPaid", Time: at, RecordedTime: at, CausationID: "id-1", CommandOffset: 99, ContentType: Protobuf, Data: []byte{1, 2}}
+	env := event.Envelope{
+		Aggregate:     "order",
+		Stream:        "cdnow-12345",
+		Version:       4,
+		Type:          "order.v1.OrderPaid",
+		Time:          at,
+		RecordedTime:  at,
+		CausationID:   "id-1",
+		CommandOffset: 99,
+		ContentType:   Protobuf,
+		Data:          []byte{1, 2},
+	}
 	r := transactional(b, enc.Event(&env, "topic"))
 	var names Names
 	b.ReportAllocs()

@@ -15,14 +15,17 @@ func (s *slabs[T]) reserve(n, most int) {
 	if cap(s.cur)-len(s.cur) >= n {
 		return
 	}
+
 	last := cap(s.cur)
 	if last > 0 {
 		s.used = append(s.used, s.cur)
 	}
+
 	if i := len(s.free) - 1; i >= 0 && cap(s.free[i]) >= n {
 		s.cur, s.free = s.free[i], s.free[:i]
 		return
 	}
+
 	s.cur = make([]T, 0, max(n, min(2*last, most)))
 }
 
@@ -34,6 +37,7 @@ func (s *slabs[T]) reset() {
 			s.free = append(s.free, b[:0])
 		}
 	}
+
 	clear(s.used)
 	s.cur, s.used = nil, s.used[:0]
 }

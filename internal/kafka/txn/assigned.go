@@ -16,5 +16,6 @@ func (b Watched) ParseSyncAssignment(data []byte) (map[string][]int32, error) {
 	if err == nil {
 		b.Assigned(m)
 	}
+
 	return m, err
 }

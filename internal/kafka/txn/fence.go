@@ -30,27 +30,36 @@ type Fence struct {
 func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset int64) error {
 	fail := func(err error) error {
 		category := event.ErrUnavailable
-		if kerr.IsRetriable(err) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress) {
+		if kerr.IsRetriable(err) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
+			errors.Is(err, kerr.RebalanceInProgress) {
 			category = event.ErrFenced
 		}
+
 		return fmt.Errorf("%w: commit the offset of %s/%d again: %w", category, topic, partition, err)
 	}
 	epoch := int32(-1)
 	if at, ok := f.Session.CommittedOffsets()[topic][partition]; ok && at.Offset == offset {
 		epoch = at.Epoch
 	}
+
 	topics, err := kadm.NewClient(f.Admin).ListTopics(ctx, topic)
 	if err != nil {
 		return fail(err)
 	}
+
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.Group = f.TransactionalID, f.Group
+	req.TransactionalID = f.TransactionalID
+	req.Group = f.Group
 	if req.ProducerID, req.ProducerEpoch, err = f.Session.ProducerID(ctx); err != nil {
 		return fail(err)
 	}
+
 	if f.Late.old.Load() {
 		add := kmsg.NewPtrAddOffsetsToTxnRequest()
-		add.TransactionalID, add.Group, add.ProducerID, add.ProducerEpoch = f.TransactionalID, f.Group, req.ProducerID, req.ProducerEpoch
+		add.TransactionalID = f.TransactionalID
+		add.Group = f.Group
+		add.ProducerID = req.ProducerID
+		add.ProducerEpoch = req.ProducerEpoch
 		added, err := add.RequestWith(ctx, f.Session)
 		if err == nil {
 			err = kerr.ErrorForCode(added.ErrorCode)
@@ -59,9 +68,12 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 			return fail(err)
 		}
 	}
+
 	req.MemberID, req.Generation = f.Session.GroupMetadata()
 	rp := kmsg.NewTxnOffsetCommitRequestTopicPartition()
-	rp.Partition, rp.Offset, rp.LeaderEpoch = partition, offset, epoch
+	rp.Partition = partition
+	rp.Offset = offset
+	rp.LeaderEpoch = epoch
 	rt := kmsg.NewTxnOffsetCommitRequestTopic()
 	rt.Topic, rt.TopicID = topic, topics[topic].ID
 	rt.Partitions = append(rt.Partitions, rp)
@@ -70,6 +82,7 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 	if err != nil {
 		return fail(err)
 	}
+
 	for _, rt := range resp.Topics {
 		for _, rp := range rt.Partitions {
 			if err := kerr.ErrorForCode(rp.ErrorCode); err != nil {
@@ -77,5 +90,6 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 			}
 		}
 	}
+
 	return nil
 }

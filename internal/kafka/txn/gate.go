@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
-	"time"
-
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,17 +25,20 @@ type Gate struct {
 	broken atomic.Bool
 }
 
-// Begin begins a transaction, or returns an error if the client must not, such as ErrLate. With transactions of version 1, it first looks for
-// one that hangs, if a connection has ended: once the next has begun, the two cannot be told apart.
+// Begin begins a transaction, or returns an error if the client must not, such as ErrLate. With transactions of version
+// 1, it first looks for one that hangs, if a connection has ended: once the next has begun, the two cannot be told
+// apart.
 func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error {
 	if err := g.Check(); err != nil {
 		return err
 	}
+
 	if g.broken.Swap(false) && g.old.Load() {
 		if err := g.look(ctx); err != nil {
 			return err
 		}
 	}
+
 	return sess.Begin()
 }
 
@@ -62,11 +64,12 @@ func (g *Gate) look(ctx context.Context) error {
 		g.Log.Warn("cannot check whether the last transaction hangs, or cannot end it", "error", err)
 		return nil
 	}
+
 	return err
 }
 
-// NeedsAdministrator reports whether an error of End will not go away without an administrator's help: the brokers refuse
-// a request, or the log does not show how a transaction was decided.
+// NeedsAdministrator reports whether an error of End will not go away without an administrator's help: the brokers
+// refuse a request, or the log does not show how a transaction was decided.
 func NeedsAdministrator(err error) bool {
 	refused, ok := errors.AsType[*kerr.Error](err)
 	return ok && !refused.Retriable || errors.Is(err, errUndecided)

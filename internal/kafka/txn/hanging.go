@@ -35,7 +35,8 @@ type Hanging struct {
 	Log    *slog.Logger
 }
 
-// transactionLog is the topic with the coordinators' decisions, by transactional ID, and offsetsLog that with the offsets of groups.
+// transactionLog is the topic with the coordinators' decisions, by transactional ID, and offsetsLog that with the
+// offsets of groups.
 const transactionLog, offsetsLog = "__transaction_state", "__consumer_offsets"
 
 // errUndecided: the transaction log no longer contains the decision about a transaction.
@@ -47,11 +48,13 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 	if len(in) == 0 {
 		return nil
 	}
+
 	adm := kadm.NewClient(h.Admin)
 	open, ours, err := h.ours(ctx, adm, in, nil)
 	if err != nil {
 		return err
 	}
+
 	for _, txn := range ours {
 		described, err := adm.DescribeTransactions(ctx, txn.TxnID)
 		now := described[txn.TxnID]
@@ -64,51 +67,68 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 		if strings.HasPrefix(now.State, "Prepare") {
 			continue // its markers are being written
 		}
+
 		over := slices.DeleteFunc(slices.Clone(open), func(p kadm.DescribedProducer) bool {
 			// With transactions of version 1, the epoch stays when one ends.
-			return p.ProducerID != now.ProducerID || p.ProducerEpoch > now.ProducerEpoch || p.ProducerEpoch == now.ProducerEpoch && !strings.HasPrefix(now.State, "Complete")
+			return p.ProducerID != now.ProducerID || p.ProducerEpoch > now.ProducerEpoch ||
+				p.ProducerEpoch == now.ProducerEpoch && !strings.HasPrefix(now.State, "Complete")
 		})
 		if len(over) == 0 {
 			continue
 		}
+
 		// A transaction that was open before, and was then decided, has its marker by now unless it hangs.
 		still, err := openIn(ctx, adm, in)
 		if err != nil {
 			return err
 		}
+
 		for _, p := range over {
 			if !slices.ContainsFunc(still, func(s kadm.DescribedProducer) bool { return same(s, p) }) {
 				continue
 			}
+
 			if err := h.end(ctx, adm, txn.TxnID, p, p.ProducerEpoch == now.ProducerEpoch); err != nil {
-				return fmt.Errorf("end the hanging transaction of %s at offset %d of %s/%d: %w", txn.TxnID, p.CurrentTxnStartOffset, p.Topic, p.Partition, err)
+				return fmt.Errorf("end the hanging transaction of %s at offset %d of %s/%d: %w",
+					txn.TxnID, p.CurrentTxnStartOffset, p.Topic, p.Partition, err)
 			}
 		}
 	}
+
 	return nil
 }
 
-// ours returns the producers with an open transaction in the partitions, and those of our transactions that are in one of
-// the states, or in any if states is empty.
-func (h Hanging) ours(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet, states []string) (open []kadm.DescribedProducer, ours []kadm.ListedTransaction, err error) {
+// ours returns the producers with an open transaction in the partitions, and those of our transactions that are in one
+// of the states, or in any if states is empty.
+func (h Hanging) ours(
+	ctx context.Context,
+	adm *kadm.Client,
+	in kadm.TopicsSet,
+	states []string,
+) (open []kadm.DescribedProducer, ours []kadm.ListedTransaction, err error) {
 	open, err = openIn(ctx, adm, in)
 	if err != nil || len(open) == 0 {
 		return nil, nil, err
 	}
+
 	var ids []int64
 	for _, p := range open {
 		ids = append(ids, p.ProducerID)
 	}
+
 	known, err := adm.ListTransactions(ctx, ids, states)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list open transactions: %w", err)
 	}
-	ours = slices.DeleteFunc(known.Sorted(), func(txn kadm.ListedTransaction) bool { return !strings.HasPrefix(txn.TxnID, h.Prefix) })
+
+	ours = slices.DeleteFunc(known.Sorted(), func(txn kadm.ListedTransaction) bool {
+		return !strings.HasPrefix(txn.TxnID, h.Prefix)
+	})
 	return open, ours, nil
 }
 
-// end writes the markers of a transaction to all partitions that lack them. If its producer still has the same epoch, it is fenced first:
-// the markers would also end a part of its next transaction.
+// end writes the markers of a transaction to all partitions that lack them. If its producer still has the same epoch,
+// it is fenced first: the markers would also end a part of its next transaction.
 func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer, current bool) error {
 	v, err := h.verdict(ctx, adm, id, p)
 	if err == nil && current {
@@ -117,28 +137,39 @@ func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.De
 		if now, err = adm.DescribeTransactions(ctx, id); err != nil || !strings.HasPrefix(now[id].State, "Complete") {
 			return err
 		}
+
 		if err = h.fence(ctx, id); err == nil {
 			v, err = h.verdict(ctx, adm, id, p)
 		}
 	}
+
 	if err != nil {
 		return err
 	}
+
 	v.in.Add(p.Topic, p.Partition)
 	open, err := openIn(ctx, adm, v.in)
 	if err != nil {
 		return err
 	}
+
 	for _, o := range open {
 		if o.ProducerID != p.ProducerID || o.ProducerEpoch != p.ProducerEpoch {
 			continue
 		}
-		h.Log.Warn("ending a hanging transaction", "transactionalId", id, "commit", v.commit, "topic", o.Topic, "partition", o.Partition,
+
+		h.Log.Warn("ending a hanging transaction", "transactionalId", id, "commit", v.commit, "topic", o.Topic,
+			"partition", o.Partition,
 			"offset", o.CurrentTxnStartOffset, "producerId", o.ProducerID, "epoch", o.ProducerEpoch)
 		at := kadm.TopicsSet{}
 		at.Add(o.Topic, o.Partition)
-		written, err := adm.WriteTxnMarkers(ctx, kadm.TxnMarkers{ProducerID: o.ProducerID, ProducerEpoch: o.ProducerEpoch, Commit: v.commit,
-			CoordinatorEpoch: max(o.CoordinatorEpoch, 0), Topics: at})
+		written, err := adm.WriteTxnMarkers(ctx, kadm.TxnMarkers{
+			ProducerID:       o.ProducerID,
+			ProducerEpoch:    o.ProducerEpoch,
+			Commit:           v.commit,
+			CoordinatorEpoch: max(o.CoordinatorEpoch, 0),
+			Topics:           at,
+		})
 		if err == nil {
 			err = written[o.ProducerID].Topics[o.Topic].Partitions[o.Partition].Err
 		}
@@ -146,12 +177,14 @@ func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.De
 			return fmt.Errorf("write its marker (commit: %t) to %s/%d: %w", v.commit, o.Topic, o.Partition, err)
 		}
 	}
+
 	return nil
 }
 
 // same reports whether a and b are the same transaction in the same partition.
 func same(a, b kadm.DescribedProducer) bool {
-	return a.Topic == b.Topic && a.Partition == b.Partition && a.ProducerID == b.ProducerID && a.ProducerEpoch == b.ProducerEpoch &&
+	return a.Topic == b.Topic && a.Partition == b.Partition && a.ProducerID == b.ProducerID &&
+		a.ProducerEpoch == b.ProducerEpoch &&
 		a.CurrentTxnStartOffset == b.CurrentTxnStartOffset
 }
 
@@ -171,16 +204,20 @@ func (h Hanging) verdict(ctx context.Context, adm *kadm.Client, id string, p kad
 	if err != nil {
 		return verdict{}, fmt.Errorf("describe %s: %w", transactionLog, err)
 	}
+
 	s := partitionlog.Span{Topic: transactionLog, Partition: coordinating(id, len(details[transactionLog].Partitions))}
 	starts, err := partitionlog.Starts(ctx, adm, s.Partition, transactionLog)
 	if err != nil {
 		return verdict{}, err
 	}
+
 	ends, err := partitionlog.Ends(ctx, adm, s.Partition, transactionLog)
 	if err != nil {
 		return verdict{}, err
 	}
-	s.From, s.To = starts[transactionLog], ends[transactionLog]
+
+	s.From = starts[transactionLog]
+	s.To = ends[transactionLog]
 	var states []kmsg.TxnMetadataValue
 	err = partitionlog.Read(ctx, h.Kafka, s, nil, func(r *kgo.Record) error {
 		var key kmsg.TxnMetadataKey
@@ -188,22 +225,26 @@ func (h Hanging) verdict(ctx context.Context, adm *kadm.Client, id string, p kad
 		if key.ReadFrom(r.Key) == nil && key.TransactionalID == id && value.ReadFrom(r.Value) == nil {
 			states = append(states, value)
 		}
+
 		return nil
 	})
 	if err != nil {
 		return verdict{}, err
 	}
+
 	return decided(states, p)
 }
 
-// decided finds the decision about the producer's transaction among the states of its ID, which are in order. With transactions of
-// version 1, an epoch has many. It is then the last one about the partition, because a later one would have left a marker.
+// decided finds the decision about the producer's transaction among the states of its ID, which are in order. With
+// transactions of version 1, an epoch has many. It is then the last one about the partition, because a later one would
+// have left a marker.
 func decided(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (verdict, error) {
 	whole := false
 	for _, s := range slices.Backward(states) {
 		if s.ProducerID != p.ProducerID {
 			continue
 		}
+
 		began := s.State == kmsg.TransactionStateEmpty || s.ClientTransactionVersion >= 2
 		whole = whole || (s.ProducerEpoch < p.ProducerEpoch || s.ProducerEpoch == p.ProducerEpoch && began) &&
 			s.State != kmsg.TransactionStatePrepareCommit && s.State != kmsg.TransactionStatePrepareAbort
@@ -212,22 +253,28 @@ func decided(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (verdict,
 		if s.ClientTransactionVersion >= 2 {
 			raised = 1
 		}
+
 		commit := s.State == kmsg.TransactionStatePrepareCommit && s.ProducerEpoch == p.ProducerEpoch+raised
-		abort := s.State == kmsg.TransactionStatePrepareAbort && (s.ProducerEpoch == p.ProducerEpoch+raised || s.ProducerEpoch == p.ProducerEpoch+1)
+		abort := s.State == kmsg.TransactionStatePrepareAbort &&
+			(s.ProducerEpoch == p.ProducerEpoch+raised || s.ProducerEpoch == p.ProducerEpoch+1)
 		if !commit && !abort {
 			continue
 		}
+
 		in := kadm.TopicsSet{}
 		for _, t := range s.Topics {
 			in.Add(t.Topic, t.Partitions...)
 		}
+
 		if in.Lookup(p.Topic, p.Partition) {
 			return verdict{commit, in}, nil
 		}
 	}
+
 	if !whole {
 		return verdict{}, fmt.Errorf("%w; an administrator can end it with kafka-transactions.sh", errUndecided)
 	}
+
 	return verdict{in: kadm.TopicsSet{}}, nil
 }
 
@@ -237,6 +284,7 @@ func openIn(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]kadm.De
 	if err != nil {
 		return nil, fmt.Errorf("describe producers: %w", err)
 	}
+
 	for _, t := range described {
 		for _, p := range t.Partitions {
 			if p.Err != nil && !errors.Is(p.Err, kerr.UnknownTopicOrPartition) {
@@ -244,7 +292,10 @@ func openIn(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]kadm.De
 			}
 		}
 	}
-	return slices.DeleteFunc(described.SortedProducers(), func(p kadm.DescribedProducer) bool { return p.CurrentTxnStartOffset < 0 }), nil
+
+	return slices.DeleteFunc(described.SortedProducers(), func(p kadm.DescribedProducer) bool {
+		return p.CurrentTxnStartOffset < 0
+	}), nil
 }
 
 // OffsetsOf returns the partition of __consumer_offsets that has a group's offsets; none if the topic does not exist
@@ -254,6 +305,7 @@ func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.Topics
 	if err == nil {
 		err = details[offsetsLog].Err
 	}
+
 	in := kadm.TopicsSet{}
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.TopicAuthorizationFailed):
@@ -265,6 +317,7 @@ func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.Topics
 			clear(in)
 		}
 	}
+
 	return in, nil
 }
 
@@ -275,8 +328,10 @@ func coordinating(name string, partitions int) int32 {
 	for _, unit := range utf16.Encode([]rune(name)) {
 		hash = 31*hash + int32(unit)
 	}
+
 	if partitions < 1 || hash == -1<<31 {
 		return 0
 	}
+
 	return max(hash, -hash) % int32(partitions)
 }

@@ -12,11 +12,13 @@ import (
 // ErrLate means that a client must not begin another transaction. A new one with the same transactional ID may.
 var ErrLate = errors.New("a transactional request got no response, and must not arrive during a later transaction")
 
-// Late is a hook for a transactional client. It notices requests that got no response, and so may still be on their way.
+// Late is a hook for a transactional client. It notices requests that got no response, and so may still be on their
+// way.
 //
-// With transactions of version 2, each has its own producer epoch, and the brokers refuse a late request (KIP-890). With version 1, they take it
-// for a part of whichever transaction is open: a late abort removes records that were acknowledged, and the rest is committed (KAFKA-17754).
-// Within its own transaction, it only repeats what the client has sent again. So the epoch must change before the next one (ADR 38).
+// With transactions of version 2, each has its own producer epoch, and the brokers refuse a late request (KIP-890).
+// With version 1, they take it for a part of whichever transaction is open: a late abort removes records that were
+// acknowledged, and the rest is committed (KAFKA-17754). Within its own transaction, it only repeats what the client
+// has sent again. So the epoch must change before the next one (ADR 38).
 //
 // The zero value is ready for use.
 type Late struct {
@@ -29,6 +31,7 @@ func (l *Late) Check() error {
 	if l.old.Load() && l.unanswered.Load() != 0 {
 		return ErrLate
 	}
+
 	return nil
 }
 
@@ -51,5 +54,6 @@ func (l *Late) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Du
 
 func transactional(key int16) bool {
 	k := kmsg.Key(key)
-	return k == kmsg.Produce || k == kmsg.AddPartitionsToTxn || k == kmsg.AddOffsetsToTxn || k == kmsg.TxnOffsetCommit || k == kmsg.EndTxn
+	return k == kmsg.Produce || k == kmsg.AddPartitionsToTxn || k == kmsg.AddOffsetsToTxn ||
+		k == kmsg.TxnOffsetCommit || k == kmsg.EndTxn
 }

@@ -40,6 +40,7 @@ func (m Member) Leave() error {
 	if late.Stop() || id == "" {
 		return nil
 	}
+
 	cl, err := kafkaclient.New(m.Kafka...)
 	if err != nil {
 		return fmt.Errorf("%w: leave the group %s: %w", event.ErrConfig, m.Group, err)
@@ -50,8 +51,8 @@ func (m Member) Leave() error {
 	return Remove(ctx, cl, m.Group, "it has ended", id)
 }
 
-// Remove removes members from a group with one request (KIP-345), so that it rebalances only once. cl need not be a member.
-// Members that have already left do not matter. Errors wrap event.ErrUnavailable.
+// Remove removes members from a group with one request (KIP-345), so that it rebalances only once. cl need not be a
+// member. Members that have already left do not matter. Errors wrap event.ErrUnavailable.
 func Remove(ctx context.Context, cl *kgo.Client, group, reason string, ids ...string) error {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = group
@@ -60,17 +61,21 @@ func Remove(ctx context.Context, cl *kgo.Client, group, reason string, ids ...st
 		m.MemberID, m.Reason = id, kmsg.StringPtr(reason)
 		req.Members = append(req.Members, m)
 	}
+
 	resp, err := req.RequestWith(ctx, cl)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
+
 	for i := 0; err == nil && i < len(resp.Members); i++ {
 		if why := kerr.ErrorForCode(resp.Members[i].ErrorCode); !errors.Is(why, kerr.UnknownMemberID) {
 			err = why
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("%w: remove members from the group %s: %w", event.ErrUnavailable, group, err)
 	}
+
 	return nil
 }

@@ -21,12 +21,15 @@ func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) err
 	if err != nil || len(open) == 0 {
 		return err
 	}
+
 	for _, txn := range ours {
-		h.Log.Warn("ending a departed owner's open transaction", "transactionalId", txn.TxnID, "topic", topic, "partition", partition)
+		h.Log.Warn("ending a departed owner's open transaction",
+			"transactionalId", txn.TxnID, "topic", topic, "partition", partition)
 		if err := h.fence(ctx, txn.TxnID); err != nil && !kerr.IsRetriable(err) {
 			return fmt.Errorf("end the transaction of %s: %w", txn.TxnID, err)
 		}
 	}
+
 	return h.End(ctx, in)
 }
 
@@ -39,5 +42,6 @@ func (h Hanging) fence(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+
 	return kerr.ErrorForCode(resp.ErrorCode)
 }

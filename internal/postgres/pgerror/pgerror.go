@@ -18,6 +18,7 @@ func Code(err error) string {
 	if !errors.As(err, &refused) {
 		return ""
 	}
+
 	return refused.Code
 }
 
@@ -36,6 +37,7 @@ func Unreachable(err error) bool {
 		errors.Is(err, net.ErrClosed), errors.Is(err, puddle.ErrClosedPool):
 		return true
 	}
+
 	return pgconn.SafeToRetry(err)
 }
 

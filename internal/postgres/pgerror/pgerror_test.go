@@ -14,12 +14,19 @@ import (
 
 func TestUnreachable(t *testing.T) {
 	_, connect := pgconn.Connect(t.Context(), "postgres://127.0.0.1:1/nowhere")
-	for _, err := range []error{connect, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, puddle.ErrClosedPool, &net.OpError{Err: errors.New("refused")}} {
+	for _, err := range []error{
+		connect, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, puddle.ErrClosedPool,
+		&net.OpError{Err: errors.New("refused")},
+	} {
 		if err = fmt.Errorf("ask: %w", err); !Unreachable(err) || Code(err) != "" {
 			t.Errorf("%v: %v %q", err, Unreachable(err), Code(err))
 		}
 	}
-	for _, err := range []error{nil, context.Canceled, errors.New("a mistake of ours"), &pgconn.PgError{Code: "57P03"}} {
+
+	for _, err := range []error{
+		nil, context.Canceled, errors.New("a mistake of ours"),
+		&pgconn.PgError{Code: "57P03"},
+	} {
 		if Unreachable(err) {
 			t.Errorf("%v is an answer", err)
 		}
@@ -30,6 +37,7 @@ func TestCodes(t *testing.T) {
 	if got := Code(fmt.Errorf("ask: %w", &pgconn.PgError{Code: "40001"})); got != "40001" {
 		t.Errorf("%q", got)
 	}
+
 	for code, want := range map[string][3]bool{
 		"":      {},
 		"08006": {true, false, false},

@@ -23,7 +23,8 @@ type connector struct {
 
 func inSchema(cfg *pgxpool.Config, schema string) connector {
 	return connector{
-		stdlib.GetConnector(*cfg.ConnConfig.Copy(), stdlib.OptionBeforeConnect(cfg.BeforeConnect), stdlib.OptionAfterConnect(cfg.AfterConnect)),
+		stdlib.GetConnector(*cfg.ConnConfig.Copy(), stdlib.OptionBeforeConnect(cfg.BeforeConnect),
+			stdlib.OptionAfterConnect(cfg.AfterConnect)),
 		"search_path = " + pgx.Identifier{schema}.Sanitize(),
 	}
 }
@@ -34,13 +35,16 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	conn := opened.(*stdlib.Conn)
 	if pgschema.Pooled(conn.Conn()) {
 		return pooled{conn, c.path}, nil
 	}
+
 	if _, err := conn.Conn().Exec(ctx, "SET "+c.path); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
+
 	return conn, nil
 }
 
@@ -56,17 +60,21 @@ func (c pooled) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, err
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := c.Conn.Conn().Exec(ctx, "SET LOCAL "+c.path); err != nil {
 		return nil, errors.Join(err, tx.Rollback())
 	}
+
 	return tx, nil
 }
 
 // ExecContext implements driver.ExecerContext. It refuses a statement that would end up in another schema.
 func (c pooled) ExecContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Result, error) {
 	if c.Conn.Conn().PgConn().TxStatus() == 'I' {
-		return nil, fmt.Errorf("%w: a migration with NO TRANSACTION cannot run through a pooler: remove that line, or start one process with the server's own URL in CQRSFLOW_POSTGRES_URL", event.ErrConfig)
+		return nil, fmt.Errorf("%w: a migration with NO TRANSACTION cannot run through a pooler: remove that line, "+
+			"or start one process with the server's own URL in CQRSFLOW_POSTGRES_URL", event.ErrConfig)
 	}
+
 	return c.Conn.ExecContext(ctx, statement, args)
 }
 

@@ -1,9 +1,10 @@
-// Package pgmigrate migrates PostgreSQL schemas. Schema is for components with a single one of their own; read models have
-// one for each version, to which consumers/postgres applies the migrations.
+// Package pgmigrate migrates PostgreSQL schemas. Schema is for components with a single one of their own; read models
+// have one for each version, to which consumers/postgres applies the migrations.
 package pgmigrate
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,8 +12,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/pressly/goose/v3"
-
-	"database/sql"
 
 	"github.com/pressly/goose/v3/database"
 
@@ -36,10 +35,12 @@ func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
 	if err != nil {
 		return err
 	}
+
 	files, err := fs.Sub(s.Files, "migrations")
 	if err != nil {
 		return err
 	}
+
 	err = Alone(ctx, cfg, s.Name, func(_ pgx.Tx, conn *pgx.Conn) error {
 		_, err := Apply(ctx, conn, cfg, s.Names, s.Name, files)
 		return err
@@ -47,6 +48,7 @@ func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.For, err)
 	}
+
 	return nil
 }
 
@@ -62,31 +64,43 @@ func Alone(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pg
 	})
 }
 
-// Apply creates a schema and applies the migrations that are missing, which are goose's files. It reports whether there were
-// any. The caller must keep others from doing the same at the same time. If the schema is somebody else's, the error wraps
-// event.ErrConfig.
-func Apply(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, names pgschema.Names, schema string, files fs.FS) (changed bool, err error) {
+// Apply creates a schema and applies the migrations that are missing, which are goose's files. It reports whether there
+// were any. The caller must keep others from doing the same at the same time. If the schema is somebody else's, the
+// error wraps event.ErrConfig.
+func Apply(
+	ctx context.Context,
+	conn *pgx.Conn,
+	cfg *pgxpool.Config,
+	names pgschema.Names,
+	schema string,
+	files fs.FS,
+) (changed bool, err error) {
 	if err := names.Create(ctx, conn, schema); err != nil {
 		return false, err
 	}
+
 	db := sql.OpenDB(inSchema(cfg, schema))
 	defer func() { _ = db.Close() }()
 	store, err := database.NewStore(database.DialectPostgres, pgx.Identifier{schema, pgschema.Migrations}.Sanitize())
 	if err != nil {
 		return false, err
 	}
-	p, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versions{store}), goose.WithDisableGlobalRegistry(true))
+
+	p, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versions{store}),
+		goose.WithDisableGlobalRegistry(true))
 	if errors.Is(err, goose.ErrNoMigrations) {
 		err = fmt.Errorf("%w; their names must begin with a number, such as 00001_create.sql", err)
 	}
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
+
 	if changed, err = p.HasPending(ctx); err == nil && changed { // HasPending creates goose's table
 		err = pgschema.Inventory(ctx, conn, schema, func() error { _, err := p.Up(ctx); return err })
 	}
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
+
 	return changed, nil
 }

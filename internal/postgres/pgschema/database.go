@@ -1,6 +1,7 @@
 package pgschema
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
@@ -36,9 +35,11 @@ func (d Database) Config() (*pgxpool.Config, error) {
 		if hasStrayPassword(cfg) {
 			return nil, fmt.Errorf("%w: the program's configuration of PostgreSQL: %s", event.ErrConfig, malformedURL)
 		}
+
 		adapt(cfg)
 		return cfg, nil
 	}
+
 	cfg, err := pgxpool.ParseConfig(d.URL)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %s", event.ErrConfig, d.variable(), parseFailure(err))
@@ -49,6 +50,7 @@ func (d Database) Config() (*pgxpool.Config, error) {
 	if !strings.Contains(d.URL, "pool_max_conns=") {
 		cfg.MaxConns = 16
 	}
+
 	hideUnknownParameters(&cfg.ConnConfig.Config, d.URL)
 	adapt(cfg)
 	return cfg, nil
@@ -71,6 +73,7 @@ func parseFailure(err error) string {
 	if strings.HasPrefix(reason, "failed to parse as") { // syntax errors quote the text at fault
 		return malformedURL
 	}
+
 	return reason
 }
 
@@ -81,8 +84,8 @@ func hasStrayPassword(pool *pgxpool.Config) bool {
 	return network == "tcp" && strings.Contains(c.Host, "@") || strings.Contains(c.Host+c.User+c.Database, "password=")
 }
 
-// Connect opens a connection outside any pool, but with the pool's hooks: a program may get its password in BeforeConnect, or set
-// its role in AfterConnect.
+// Connect opens a connection outside any pool, but with the pool's hooks: a program may get its password in
+// BeforeConnect, or set its role in AfterConnect.
 func Connect(ctx context.Context, pool *pgxpool.Config) (*pgx.Conn, error) {
 	cfg := pool.ConnConfig.Copy()
 	if pool.BeforeConnect != nil {
@@ -90,6 +93,7 @@ func Connect(ctx context.Context, pool *pgxpool.Config) (*pgx.Conn, error) {
 			return nil, err
 		}
 	}
+
 	conn, err := pgx.ConnectConfig(ctx, cfg)
 	if err == nil && pool.AfterConnect != nil {
 		if err = pool.AfterConnect(ctx, conn); err != nil {
@@ -97,6 +101,7 @@ func Connect(ctx context.Context, pool *pgxpool.Config) (*pgx.Conn, error) {
 			return nil, err
 		}
 	}
+
 	return conn, err
 }
 
@@ -106,12 +111,16 @@ func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	conn, err := Connect(ctx, cfg)
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgerror.Passing(refused.Code) { // without the attempts before it
-		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (%s): %w", event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, d.variable(), refused)
+	// without the attempts before it
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgerror.Passing(refused.Code) {
+		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (%s): %w",
+			event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, d.variable(), refused)
 	} else if err != nil {
 		return nil, d.unreachable(cfg, err)
 	}
+
 	return conn, nil
 }
 
@@ -120,5 +129,6 @@ func Unreachable(pool *pgxpool.Config, err error) error { return Database{}.unre
 
 func (d Database) unreachable(pool *pgxpool.Config, err error) error {
 	c := pool.ConnConfig
-	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (%s): %w", event.ErrUnavailable, c.Host, c.Port, c.Database, d.variable(), err)
+	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (%s): %w",
+		event.ErrUnavailable, c.Host, c.Port, c.Database, d.variable(), err)
 }

@@ -1,8 +1,9 @@
-// Package pgschema keeps a system to its own schemas in a PostgreSQL database that it may share with a team's tables and
-// with other systems. Every schema begins with the system's prefix and carries a mark, and nothing without that mark is
-// ever used, replaced or dropped (ADR 34).
+// Package pgschema keeps a system to its own schemas in a PostgreSQL database that it may share with a team's tables
+// and with other systems. Every schema begins with the system's prefix and carries a mark, and nothing without that
+// mark is ever used, replaced or dropped (ADR 34).
 //
-// Statements name their schemas, and do not rely on the connection's search_path, which belongs to the database's owner.
+// Statements name their schemas, and do not rely on the connection's search_path, which belongs to the database's
+// owner.
 package pgschema
 
 import (
@@ -26,8 +27,9 @@ func (n Names) prefix() string { return cmp.Or(n.Prefix, "cqrsflow") }
 
 var plain = strings.NewReplacer(".", "_", "-", "_")
 
-// Of returns the name of a schema: "shop_eu_views" for the prefix "shop.eu" and the suffix "views". No schema has the name
-// of the prefix alone. Often the database's user has it, and PostgreSQL would then search that schema before public.
+// Of returns the name of a schema: "shop_eu_views" for the prefix "shop.eu" and the suffix "views". No schema has the
+// name of the prefix alone. Often the database's user has it, and PostgreSQL would then search that schema before
+// public.
 func (n Names) Of(suffix string) string {
 	return strings.ToLower(plain.Replace(n.prefix())) + "_" + suffix
 }
@@ -53,6 +55,7 @@ func (n Names) SQL(statement string) string {
 			statement = strings.ReplaceAll(statement, hole, pgx.Identifier{n.Of(suffix)}.Sanitize())
 		}
 	}
+
 	return statement
 }
 
@@ -76,6 +79,7 @@ func (d DB) BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error) {
 			o.BeginQuery += " ISOLATION LEVEL " + string(o.IsoLevel)
 		}
 	}
+
 	o.BeginQuery += "; " + d.Local
 	return d.Pool.BeginTx(ctx, o)
 }

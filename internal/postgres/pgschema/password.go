@@ -24,6 +24,7 @@ func hideUnknownParameters(cfg *pgconn.Config, url string) {
 				"if it is a part of the password, write %26 for & and %20 for a space"
 			err.Detail = ""
 		}
+
 		return next == nil || next(conn, err)
 	}
 }
@@ -34,5 +35,6 @@ func isUnknownParameter(err *pgconn.PgError) bool {
 	if err.SeverityUnlocalized == "FATAL" && (err.Code == undefinedObject || err.Code == invalidName) {
 		return true
 	}
+
 	return strings.HasPrefix(err.Message, "unsupported startup parameter")
 }

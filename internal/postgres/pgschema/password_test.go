@@ -16,6 +16,7 @@ func refuseParameter(conn net.Conn) {
 	if _, err := server.ReceiveStartupMessage(); err != nil {
 		return
 	}
+
 	server.Send(&pgproto3.ErrorResponse{
 		Severity: "FATAL", SeverityUnlocalized: "FATAL", Code: "42704",
 		Message: `unrecognized configuration parameter "hunter2"`,
@@ -34,6 +35,7 @@ func TestServerErrorsQuoteNoPartOfThePassword(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			cfg.ConnConfig.DialFunc = func(context.Context, string, string) (net.Conn, error) {
 				client, server := net.Pipe()
 				go refuseParameter(server)

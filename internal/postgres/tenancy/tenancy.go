@@ -1,8 +1,9 @@
 // Package tenancy keeps a program's own SQL within one tenant, even if it never mentions tenants.
 //
-// Each table of a read model is renamed to all_<name>, and an updatable view takes its name. That view has the rows whose column tenant
-// equals the setting cqrsflow.tenant of the SQL transaction, and new rows get that value. Events and queries set it. Row-level security
-// would not do, because it binds neither a table's owner nor a superuser, and that is who most programs connect as.
+// Each table of a read model is renamed to all_<name>, and an updatable view takes its name. That view has the rows
+// whose column tenant equals the setting cqrsflow.tenant of the SQL transaction, and new rows get that value. Events
+// and queries set it. Row-level security would not do, because it binds neither a table's owner nor a superuser, and
+// that is who most programs connect as.
 //
 // Some objects bypass a view, such as a function that is bound to the table. check.sql refuses them (docs/adr/0045).
 package tenancy
@@ -35,7 +36,8 @@ const checkName = "9223372036854775807_check_tenants.sql"
 // Enter sets the tenant until the end of the SQL transaction.
 const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
 
-// Model returns a read model that applies each event within its tenant. Events without one have the tenant "", like their rows.
+// Model returns a read model that applies each event within its tenant. Events without one have the tenant "", like
+// their rows.
 func Model(m postgres.ReadModel) postgres.ReadModel {
 	_, isParallel := m.(postgres.Parallel)
 	_, isQueued := m.(postgres.Queued)
@@ -77,8 +79,10 @@ func (m model) Migrations() fs.FS {
 		if err != nil {
 			return unreadable{err}
 		}
+
 		all[name] = &fstest.MapFile{Data: text}
 	}
+
 	return all
 }
 
@@ -91,10 +95,12 @@ func (m model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		if _, err := tx.Exec(ctx, Enter, tenant); err != nil {
 			return err
 		}
+
 		if err := m.ReadModel.Apply(ctx, tx, part); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -104,6 +110,7 @@ func (m queued) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if err := m.Queue(ctx, &q, b, postgres.Tables{DB: tx}); err != nil {
 		return err
 	}
+
 	return tx.SendBatch(ctx, &q).Close()
 }
 
@@ -116,6 +123,7 @@ func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, curren
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -144,14 +152,21 @@ func byTenant(b *runner.Batch) iter.Seq2[string, *runner.Batch] {
 			for n < len(events) && events[n].Tenant == events[0].Tenant {
 				n++
 			}
+
 			part := *b
-			if part.Events, part.Outcomes, events = events[:n], nil, events[n:]; !yield(part.Events[0].Tenant, &part) {
+			part.Events = events[:n]
+			part.Outcomes = nil
+			events = events[n:]
+			if !yield(part.Events[0].Tenant, &part) {
 				return
 			}
 		}
+
 		for i := range b.Outcomes {
 			part := *b
-			if part.Events, part.Outcomes = nil, b.Outcomes[i:i+1]; !yield(b.Outcomes[i].Tenant, &part) {
+			part.Events = nil
+			part.Outcomes = b.Outcomes[i : i+1]
+			if !yield(b.Outcomes[i].Tenant, &part) {
 				return
 			}
 		}
@@ -163,6 +178,7 @@ func (m model) Declares() string {
 	if d, ok := m.ReadModel.(postgres.Declared); ok {
 		return d.Declares()
 	}
+
 	return ""
 }
 
@@ -173,6 +189,7 @@ func (m model) Indexes() map[string]string {
 			out[name] = "all_" + definition
 		}
 	}
+
 	return out
 }
 
@@ -180,6 +197,7 @@ func (m model) Columns() []string {
 	if t, ok := m.ReadModel.(postgres.Typed); ok {
 		return t.Columns()
 	}
+
 	return nil
 }
 
@@ -189,6 +207,7 @@ func (m model) Lasts() (tables []string) {
 			tables = append(tables, "all_"+name)
 		}
 	}
+
 	return tables
 }
 
@@ -197,5 +216,6 @@ func (m model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 	if l, ok := m.ReadModel.(postgres.Lasting); ok {
 		return l.Inherit(ctx, tx, from)
 	}
+
 	return nil
 }

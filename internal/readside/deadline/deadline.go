@@ -76,8 +76,10 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if err != nil && !failing && ctx.Err() == nil {
 			k.Logger.Warn("deadlines cannot be met; trying again", "deadline", k.Deadline.Name(), "error", err)
 		}
+
 		failing = err != nil
 	}
+
 	return nil
 }
 
@@ -90,17 +92,24 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	var (
 		mu     sync.Mutex
 		seen   = map[string]try{}
 		failed error
-		f      = readstore.StateFilter{AllTenants: true, Sort: d.Field.Name, Limit: page, Where: []readstore.Condition{{Field: d.Field, Compare: "<=", Values: []any{now}}}}
+		f      = readstore.StateFilter{
+			AllTenants: true,
+			Sort:       d.Field.Name,
+			Limit:      page,
+			Where:      []readstore.Condition{{Field: d.Field, Compare: "<=", Values: []any{now}}},
+		}
 	)
 	for {
 		rows, err := k.States.List(ctx, f)
 		if err != nil {
 			return err
 		}
+
 		var sending errgroup.Group // without a context: an error does not stop the others
 		for _, row := range rows.Items {
 			key := row.Tenant + "/" + row.ID
@@ -108,12 +117,14 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 			if t.version != row.Version {
 				t = try{version: row.Version}
 			}
+
 			if now.Before(t.next) {
 				mu.Lock()
 				seen[key] = t
 				mu.Unlock()
 				continue
 			}
+
 			sending.Go(func() error {
 				err := k.send(ctx, row, t.times, body)
 				if err != nil {
@@ -122,16 +133,20 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 					t.next = now.Add(min(every<<min(t.times, 10), again))
 					t.times++
 				}
+
 				mu.Lock()
 				defer mu.Unlock()
 				seen[key] = t
 				return err
 			})
 		}
+
 		if err := sending.Wait(); failed == nil {
 			failed = err
 		}
-		if f.Cursor = rows.Cursor; f.Cursor == "" || ctx.Err() != nil {
+
+		f.Cursor = rows.Cursor
+		if f.Cursor == "" || ctx.Err() != nil {
 			k.tried = seen
 			return failed
 		}
@@ -142,8 +157,18 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 // a cause.
 func (k *Keeper) send(ctx context.Context, row readstore.State, times int, body []byte) error {
 	d := k.Deadline
-	latest := event.Envelope{Tenant: row.Tenant, Boundary: d.List.Type.Boundary, Aggregate: d.List.Type.Name, Stream: event.StreamID(row.ID), Version: row.Version}
-	c := event.Command{ID: reactors.CommandID(d.Name(), &latest, times), Type: schemas.Name(d.Command), CausationID: latest.ID()}
+	latest := event.Envelope{
+		Tenant:    row.Tenant,
+		Boundary:  d.List.Type.Boundary,
+		Aggregate: d.List.Type.Name,
+		Stream:    event.StreamID(row.ID),
+		Version:   row.Version,
+	}
+	c := event.Command{
+		ID:          reactors.CommandID(d.Name(), &latest, times),
+		Type:        schemas.Name(d.Command),
+		CausationID: latest.ID(),
+	}
 	c.Deadline = d.Field.Name
 	c.SendTo(latest.Address())
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -151,5 +176,6 @@ func (k *Keeper) send(ctx context.Context, row readstore.State, times int, body 
 	if _, err := k.Do(ctx, c, latest.Aggregate, schemas.ContentTypeProtobuf, body); err != nil {
 		return fmt.Errorf("send %s to %s: %w", c.Type, latest.Address(), err)
 	}
+
 	return nil
 }

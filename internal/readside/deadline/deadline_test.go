@@ -37,6 +37,7 @@ func (w *world) List(_ context.Context, f readstore.StateFilter) (p readstore.Fo
 	if at+1 < len(w.rows) {
 		p.Cursor = f.Cursor + "x"
 	}
+
 	return p, nil
 }
 
@@ -46,14 +47,17 @@ func (w *world) Do(_ context.Context, c event.Command, _, _ string, _ []byte) (e
 	if c.Stream == w.refuses {
 		return event.Outcome{}, event.ErrUnavailable
 	}
+
 	w.sent = append(w.sent, c)
 	return event.Outcome{}, nil
 }
 
 func (w *world) take() (streams []event.StreamID, ids []string) {
 	for _, c := range w.sent {
-		streams, ids = append(streams, c.Stream), append(ids, c.ID)
+		streams = append(streams, c.Stream)
+		ids = append(ids, c.ID)
 	}
+
 	w.sent = nil
 	return streams, ids
 }
@@ -65,7 +69,13 @@ func keeper(t *testing.T, w *world) *Keeper {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Keeper{Deadline: Deadline{List: l, Field: l.Fields[0], Command: &orderv1.CancelOrder{}}, States: w, Do: w.Do, Logger: slog.New(slog.DiscardHandler)}
+
+	return &Keeper{
+		Deadline: Deadline{List: l, Field: l.Fields[0], Command: &orderv1.CancelOrder{}},
+		States:   w,
+		Do:       w.Do,
+		Logger:   slog.New(slog.DiscardHandler),
+	}
 }
 
 var now = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -80,22 +90,27 @@ func TestSweep(t *testing.T) {
 		if err := k.Sweep(t.Context(), now.Add(after)); err != nil {
 			t.Fatal(err)
 		}
+
 		streams, ids := w.take()
 		if !slices.Equal(streams, want) {
 			t.Errorf("after %v commands go to %v, want %v", after, streams, want)
 		}
+
 		return ids
 	}
 	first := sweep(0, "o-1", "o-2")
-	if f := w.asked[0]; f.Sort != "placedAt" || len(f.Where) != 1 || f.Where[0].Compare != "<=" || f.Where[0].Values[0] != now {
+	if f := w.asked[0]; f.Sort != "placedAt" || len(f.Where) != 1 || f.Where[0].Compare != "<=" ||
+		f.Where[0].Values[0] != now {
 		t.Errorf("asked for %+v", f)
 	}
+
 	sweep(every / 2)
 	second := sweep(every, "o-1", "o-2")
 	sweep(2 * every)
 	if first[0] == second[0] || first[0] == first[1] {
 		t.Errorf("the IDs are %v, then %v", first, second)
 	}
+
 	w.rows[0].Version++ // a new deadline, which has passed, too
 	sweep(2*every, "o-1")
 	w.rows = nil
@@ -103,11 +118,13 @@ func TestSweep(t *testing.T) {
 	if len(k.tried) != 0 {
 		t.Errorf("it still remembers %v", k.tried)
 	}
+
 	again := keeper(t, w) // another process
 	w.rows = []readstore.State{{ID: "o-1", Version: 1}}
 	if err := again.Sweep(t.Context(), now); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, ids := w.take(); !slices.Equal(ids, first[:1]) {
 		t.Errorf("two processes send %v and %v", first[:1], ids)
 	}
@@ -119,6 +136,7 @@ func TestCommandsNameTheirDeadline(t *testing.T) {
 	if err := keeper(t, w).Sweep(t.Context(), now); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := w.sent[0].Deadline; got != "placedAt" {
 		t.Errorf("the command has the deadline %q, want placedAt", got)
 	}
@@ -130,15 +148,22 @@ func TestSweepAfterAFailure(t *testing.T) {
 	if err := k.Sweep(t.Context(), now); !errors.Is(err, event.ErrUnavailable) {
 		t.Fatal(err)
 	}
+
 	if streams, _ := w.take(); !slices.Equal(streams, []event.StreamID{"o-2"}) {
 		t.Errorf("beside one that cannot be decided, commands go to %v", streams)
 	}
+
 	w.refuses = ""
 	if err := k.Sweep(t.Context(), now.Add(patience)); err != nil {
 		t.Error(err)
 	}
+
 	_, ids := w.take()
-	if first := reactors.CommandID("order.placedAt", &event.Envelope{Aggregate: "order", Stream: "o-1", Version: 1}, 0); ids[0] != first {
+	if first := reactors.CommandID("order.placedAt", &event.Envelope{
+		Aggregate: "order",
+		Stream:    "o-1",
+		Version:   1,
+	}, 0); ids[0] != first {
 		t.Errorf("the command without an outcome is sent again as %s, not %s", ids[0], first)
 	}
 }

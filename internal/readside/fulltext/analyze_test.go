@@ -57,13 +57,18 @@ func TestTermsNeedNoEscaping(t *testing.T) {
 
 // For any text, terms are valid UTF-8, have no spaces, and are in the order of the text.
 func FuzzTokens(f *testing.F) {
-	for _, seed := range []string{"Blue Shirt", "O'Brien’s", "東京タワー ｶﾞ", "e\u0301\u200d❤️🎉", "\xff\x00", "ﬁ ½ İ ς ß ﷺ", "'''", "a'", "\u0e33\u0e01"} {
+	for _, seed := range []string{
+		"Blue Shirt", "O'Brien’s", "東京タワー ｶﾞ", "e\u0301\u200d❤️🎉", "\xff\x00",
+		"ﬁ ½ İ ς ß ﷺ", "'''", "a'", "\u0e33\u0e01",
+	} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		var last Token
 		for _, token := range Tokens(nil, text) {
-			require.GreaterOrEqual(t, token.Start, last.Start) // the words of one character, such as ½, begin at the same place
+			// the words of one character, such as ½, begin at the same place
+			require.GreaterOrEqual(t, token.Start, last.Start)
 			require.GreaterOrEqual(t, token.End, last.End)
 			require.Greater(t, token.End, token.Start)
 			require.LessOrEqual(t, token.End, len(text))

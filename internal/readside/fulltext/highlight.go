@@ -18,30 +18,36 @@ func Highlight(text string, asked []Word) string {
 	for i := range asked {
 		asked[i].mark(tokens, marked)
 	}
+
 	first := slices.Index(marked, true)
 	if first < 0 {
 		return ""
 	}
+
 	from, to := passage(text, tokens, first)
 	var b strings.Builder
 	if from > 0 {
 		b.WriteString("… ")
 	}
+
 	at := from // several words can stand for one character, such as "㍿"
 	for i, t := range tokens {
 		if !marked[i] || t.Start < at || t.End > to {
 			continue
 		}
+
 		b.WriteString(html.EscapeString(text[at:t.Start]))
 		b.WriteString("<em>")
 		b.WriteString(html.EscapeString(text[t.Start:t.End]))
 		b.WriteString("</em>")
 		at = t.End
 	}
+
 	b.WriteString(html.EscapeString(text[at:to]))
 	if to < len(text) {
 		b.WriteString(" …")
 	}
+
 	return strings.ToValidUTF8(b.String(), string(utf8.RuneError))
 }
 
@@ -54,10 +60,14 @@ func (w *Word) mark(tokens []Token, marked []bool) {
 				last := j == len(w.Terms)-1
 				marked[i] = marked[i] || tokens[i].Term == term || last && strings.HasPrefix(tokens[i].Term, term)
 			}
+
 			continue
 		}
+
 		n := len(w.Terms)
-		if n > 0 && i+n <= len(tokens) && slices.EqualFunc(tokens[i:i+n], w.Terms, func(t Token, term string) bool { return t.Term == term }) {
+		if n > 0 && i+n <= len(tokens) && slices.EqualFunc(tokens[i:i+n], w.Terms, func(t Token, term string) bool {
+			return t.Term == term
+		}) {
 			for j := range n {
 				marked[i+j] = true
 			}
@@ -71,19 +81,23 @@ func passage(text string, tokens []Token, first int) (from, to int) {
 	if len(text) <= passageBytes {
 		return 0, len(text)
 	}
+
 	begin := tokens[first].Start - passageBytes/3
 	for i := first; i >= 0 && tokens[i].Start >= begin; i-- {
 		from = tokens[i].Start
 	}
+
 	if begin <= 0 {
 		from = 0
 	}
 	if from+passageBytes >= len(text) {
 		return from, len(text)
 	}
+
 	to = tokens[first].End
 	for i := first; i < len(tokens) && tokens[i].End <= from+passageBytes; i++ {
 		to = tokens[i].End
 	}
+
 	return from, to
 }

@@ -21,6 +21,7 @@ func TestHighlight(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, c.want, Highlight(c.text, asked), "%s in %s", c.q, c.text)
 	}
+
 	asked, err := Parse("blue")
 	require.NoError(t, err)
 	got := Highlight(long, asked)

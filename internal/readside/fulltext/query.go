@@ -19,10 +19,11 @@ const (
 
 // Word is a word or a phrase that must be found.
 type Word struct {
-	// Terms are its parts, which must be next to each other in a text. A Word without terms, such as "&", matches nothing.
+	// Terms are its parts, which must be next to each other in a text. A Word without terms, such as "&", matches
+	// nothing.
 	Terms []string
-	// Prefix means that the last of Terms also matches longer terms that begin with it. The other Terms then need only be
-	// somewhere in the texts, so it is never set for a word in a script without spaces.
+	// Prefix means that the last of Terms also matches longer terms that begin with it. The other Terms then need only
+	// be somewhere in the texts, so it is never set for a word in a script without spaces.
 	Prefix bool
 }
 
@@ -35,10 +36,12 @@ func Parse(q string) ([]Word, error) {
 	case n > MaxQuery:
 		return nil, fmt.Errorf("%w: q has %d characters; at most %d are allowed", event.ErrMalformed, n, MaxQuery)
 	}
+
 	words := split(q)
 	if len(words) > MaxWords {
 		return nil, fmt.Errorf("%w: q has %d words; at most %d are allowed", event.ErrMalformed, len(words), MaxWords)
 	}
+
 	return words, nil
 }
 
@@ -67,22 +70,27 @@ func split(q string) []Word {
 				_, size := utf8.DecodeRuneInString(text[end:])
 				text, rest = text[:end], text[end+size:]
 			}
+
 			add(text, false)
 			q = rest
 			continue
 		}
+
 		end := strings.IndexFunc(q, func(r rune) bool { return unicode.IsSpace(r) || isQuote(r) })
 		text, rest := q, ""
 		if end >= 0 {
 			text, rest = q[:end], q[end:]
 		}
+
 		stem := strings.TrimRight(text, "*")
 		add(stem, stem != text || rest == "")
 		q = rest
 	}
+
 	if len(words) == 0 {
 		return bare
 	}
+
 	return words
 }
 

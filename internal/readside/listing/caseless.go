@@ -46,6 +46,7 @@ var foldTables = sync.OnceValue(func() folding {
 			}
 		}
 	}
+
 	return folding{from: from.String(), to: to.String(), invisible: characterClass(aggregates.Invisible)}
 })
 
@@ -57,6 +58,7 @@ func characterClass(tables []*unicode.RangeTable) string {
 			fmt.Fprintf(&class, "%c-%c", lo, hi)
 			return
 		}
+
 		for r := lo; r <= hi; r += stride {
 			class.WriteRune(rune(r))
 		}
@@ -65,9 +67,11 @@ func characterClass(tables []*unicode.RangeTable) string {
 		for _, r := range table.R16 {
 			add(uint32(r.Lo), uint32(r.Hi), uint32(r.Stride))
 		}
+
 		for _, r := range table.R32 {
 			add(r.Lo, r.Hi, r.Stride)
 		}
 	}
+
 	return class.String()
 }

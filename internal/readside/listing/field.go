@@ -35,8 +35,8 @@ type Field struct {
 	Schema protoreflect.FieldDescriptor
 	// Column is the field's name in the SQL view, such as "due_at".
 	Column string
-	// Repeated means that the field, or a message that it is in, is a list: "tags", "lines.sku". A stream then has any number of values.
-	// It matches a filter if one of them does, and cannot be sorted by them.
+	// Repeated means that the field, or a message that it is in, is a list: "tags", "lines.sku". A stream then has any
+	// number of values. It matches a filter if one of them does, and cannot be sorted by them.
 	Repeated bool
 	// IgnoreCase means that the field is a unique text that ignores case, so filters ignore it, too.
 	IgnoreCase bool
@@ -63,8 +63,10 @@ func kindOf(d protoreflect.FieldDescriptor) (Kind, bool) {
 		case "cqrsflow.type.v1.Money":
 			return Money, true
 		}
+
 		return 0, false
 	}
+
 	return Integer, true
 }
 
@@ -78,11 +80,13 @@ func (f Field) text() string {
 	if f.Kind == Money {
 		parts = append(parts, "amount")
 	}
+
 	last := len(parts) - 1
 	e := "state"
 	for _, p := range parts[:last] {
 		e += "->'" + p + "'"
 	}
+
 	return e + "->>'" + parts[last] + "'"
 }
 
@@ -100,32 +104,38 @@ func (f Field) SQL() (expression, cast string) {
 			n := f.Schema.Enum().Values().Get(i).Number()
 			cases += fmt.Sprintf("WHEN '%s' THEN %d ", schemas.WordOf(f.Schema.Enum(), n), n)
 		}
-		return "CASE " + f.text() + " " + cases + "ELSE coalesce(substring(" + f.text() + ` FROM '^-{0,1}[0-9]{1,10}$')::bigint, 0) END`, "bigint"
+
+		return "CASE " + f.text() + " " + cases + "ELSE coalesce(substring(" + f.text() +
+			` FROM '^-{0,1}[0-9]{1,10}$')::bigint, 0) END`, "bigint"
 	case Integer:
 		return "coalesce((" + f.text() + ")::numeric, 0)", "numeric"
 	case Money: // an aggregate may record any text as an amount; there is no ? because it stands for arguments
-		return "CASE WHEN " + f.text() + ` ~ '^-{0,1}[0-9]{1,60}([.][0-9]{1,20}){0,1}$' THEN (` + f.text() + ")::numeric ELSE 0 END", "numeric"
+		return "CASE WHEN " + f.text() + ` ~ '^-{0,1}[0-9]{1,60}([.][0-9]{1,20}){0,1}$' THEN (` + f.text() +
+			")::numeric ELSE 0 END", "numeric"
 	case Float: // NaN and the infinities are texts
 		return "coalesce((" + f.text() + ")::double precision, 0)", "double precision"
 	case Time:
 		return "rtrim(" + f.Whole() + `, 'Z') COLLATE "C"`, "text"
 	}
+
 	return "left(" + f.Whole() + ", " + Prefix + ")", "text"
 }
 
-// Elements returns the expression for the values of a Repeated field, as a JSON array, exactly as in its index. Unset fields of
-// messages have none.
+// Elements returns the expression for the values of a Repeated field, as a JSON array, exactly as in its index. Unset
+// fields of messages have none.
 func (f Field) Elements() string {
 	return `jsonb_path_query_array(state, 'lax $."` + strings.ReplaceAll(f.Name, ".", `"."`) + `"[*]')`
 }
 
 // Element returns a value of a Repeated field as JSON, as Elements has it.
 func (f Field) Element(text string) string {
-	wide := f.Schema.Kind() == protoreflect.Int64Kind || f.Schema.Kind() == protoreflect.Sint64Kind || f.Schema.Kind() == protoreflect.Sfixed64Kind ||
+	wide := f.Schema.Kind() == protoreflect.Int64Kind || f.Schema.Kind() == protoreflect.Sint64Kind ||
+		f.Schema.Kind() == protoreflect.Sfixed64Kind ||
 		f.Schema.Kind() == protoreflect.Uint64Kind || f.Schema.Kind() == protoreflect.Fixed64Kind
 	if f.Kind == Integer && (!wide || schemas.IsNumber(f.Schema)) {
 		return text
 	}
+
 	return string(gjson.AppendJSONString(nil, text))
 }
 
@@ -138,6 +148,7 @@ func (f Field) Whole() string {
 	if f.Kind == Enum {
 		unset = f.Word("0")
 	}
+
 	return "coalesce(" + f.text() + ", '" + unset + "')"
 }
 
@@ -148,8 +159,12 @@ func (f Field) columns() []string {
 		if f.Kind == Integer {
 			cast = "numeric"
 		}
-		return []string{fmt.Sprintf("ARRAY(SELECT jsonb_array_elements_text(%s)::%s) AS %s", f.Elements(), cast, f.Column)}
+
+		return []string{
+			fmt.Sprintf("ARRAY(SELECT jsonb_array_elements_text(%s)::%s) AS %s", f.Elements(), cast, f.Column),
+		}
 	}
+
 	value, _ := f.SQL()
 	switch f.Kind {
 	case Text, Enum:
@@ -160,17 +175,20 @@ func (f Field) columns() []string {
 		currency := "state->'" + strings.ReplaceAll(f.Name, ".", "'->'") + "'->>'currency'"
 		return []string{value + " AS " + f.Column, fmt.Sprintf("coalesce(%s, '') AS %s_currency", currency, f.Column)}
 	}
+
 	return []string{value + " AS " + f.Column}
 }
 
 // Unspecified is the word of an enum's zero value if that only means that the field is not set.
 const Unspecified = "unspecified"
 
-// Number returns the number of an enum's value as JSON has it: a word, a number that the schema does not define, or nothing.
+// Number returns the number of an enum's value as JSON has it: a word, a number that the schema does not define, or
+// nothing.
 func (f Field) Number(text string) int32 {
 	if v := schemas.ValueOf(f.Schema.Enum(), text); v != nil {
 		return int32(v.Number())
 	}
+
 	n, _ := strconv.ParseInt(text, 10, 32) // 0 if it is not set
 	return int32(n)
 }
@@ -180,6 +198,7 @@ func (f Field) Word(number string) string {
 	if word := schemas.WordOf(f.Schema.Enum(), protoreflect.EnumNumber(f.Number(number))); word != Unspecified {
 		return word
 	}
+
 	return ""
 }
 
@@ -199,6 +218,7 @@ func (f Field) Params() []Param {
 	if f.Repeated {
 		return []Param{{f.Name, "="}}
 	}
+
 	switch f.Kind {
 	case Integer, Float, Money:
 		capital := strings.ToUpper(f.Name[:1]) + f.Name[1:]
@@ -208,7 +228,9 @@ func (f Field) Params() []Param {
 		if s, ok := strings.CutSuffix(stem, "At"); ok && s != "" {
 			stem = s
 		}
+
 		return []Param{{stem + "From", ">="}, {stem + "To", "<="}}
 	}
+
 	return []Param{{f.Name, "="}}
 }

@@ -35,8 +35,8 @@ type Collection struct {
 // Options say what a collection has. Fields are named as in JSON or in the schema, with dots for those of messages in
 // messages: "dueAt", "address.city".
 type Options struct {
-	// List are the fields to filter and sort by: texts, numbers, bools, enums, times and money. Repeated texts, enums and integers
-	// can be filtered by, too.
+	// List are the fields to filter and sort by: texts, numbers, bools, enums, times and money. Repeated texts, enums
+	// and integers can be filtered by, too.
 	List []string
 	// Search are the texts to search, the most important first, also those in lists: "title", "notes.text". Nil turns
 	// searching off; with an empty slice, all texts are searched.
@@ -56,15 +56,18 @@ func New(t *aggregates.Type, o Options) (*Collection, error) {
 		return nil, fmt.Errorf("%w: the list of %s: "+format, append([]any{event.ErrConfig, t.Plural}, args...)...)
 	}
 	c := &Collection{Type: t, Owned: t.Owned(), view: t.Viewed().ProtoReflect().Descriptor()}
-	taken, columns := map[string]string{}, slices.Clone(always)
+	taken := map[string]string{}
+	columns := slices.Clone(always)
 	for _, name := range reserved {
 		taken[name] = "every list"
 	}
+
 	for _, name := range o.List {
 		f, err := c.field(name)
 		if err != nil {
 			return bad("%w", err)
 		}
+
 		f.IgnoreCase = f.Kind == Text && slices.ContainsFunc(t.Unique, func(u aggregates.Unique) bool {
 			return u.IgnoreCase && u.Field == f.Name
 		})
@@ -72,36 +75,47 @@ func New(t *aggregates.Type, o Options) (*Collection, error) {
 			if by, twice := taken[p.Name]; twice {
 				return bad("the field %q would add a parameter %q, which %s already has", name, p.Name, by)
 			}
+
 			taken[p.Name] = "the field " + f.Name
 		}
+
 		for slices.Contains(columns, f.Column) || f.Kind == Money && slices.Contains(columns, f.Column+"_currency") {
 			f.Column = "state_" + f.Column
 		}
+
 		columns = append(columns, f.Column, f.Column+"_currency")
 		c.Fields = append(c.Fields, f)
 	}
+
 	if o.Search == nil {
 		return c, nil
 	}
 	if len(o.Search) == 0 {
 		c.Texts, c.alike = texts(c.view), true
 	}
+
 	for _, name := range o.Search {
 		p, err := find(c.view, name)
 		if err != nil {
 			return bad("%w", err)
 		}
+
 		if p.last().Kind() != protoreflect.StringKind {
 			if p.last().Message() == nil {
 				return bad("the field %q cannot be searched: it is not a text; List can filter by it", name)
 			}
-			return bad("the field %q cannot be searched: it is not a text; name its parts, such as %q", name, name+".text")
+
+			return bad("the field %q cannot be searched: it is not a text; name its parts, such as %q",
+				name, name+".text")
 		}
+
 		c.Texts = append(c.Texts, Searched{Name: p.name(), path: p})
 	}
+
 	if len(c.Texts) == 0 {
 		return bad("there is nothing to search: %s has no texts", c.view.FullName())
 	}
+
 	return c, nil
 }
 
@@ -113,6 +127,7 @@ func (c *Collection) AllRows() string {
 	if c.Type.Tenanted {
 		return "all_" + c.Name()
 	}
+
 	return c.Name()
 }
 
@@ -125,6 +140,7 @@ func (c *Collection) Columns() []string {
 	for _, f := range c.Fields {
 		out = append(out, f.columns()...)
 	}
+
 	return out
 }
 
@@ -133,18 +149,32 @@ func (c *Collection) field(name string) (Field, error) {
 	if err != nil {
 		return Field{}, err
 	}
+
 	d := p.last()
 	k, ok := kindOf(d)
 	switch {
 	case !ok:
-		return Field{}, fmt.Errorf("it cannot be filtered or sorted by the field %q: that must be a string, number, bool, enum, google.protobuf.Timestamp or cqrsflow.type.v1.Money. "+
-			"Of another message, name a field, as in \"lines.sku\"", name)
+		return Field{},
+			fmt.Errorf("it cannot be filtered or sorted by the field %q: that must be a string, number, bool, enum, "+
+				"google.protobuf.Timestamp or cqrsflow.type.v1.Money. "+
+				"Of another message, name a field, as in \"lines.sku\"", name)
 	case !p.single() && k != Text && k != Enum && k != Integer:
-		return Field{}, fmt.Errorf("it cannot be filtered by the field %q: the values of a repeated field must be strings, enums or integers", name)
+		return Field{}, fmt.Errorf(
+			"it cannot be filtered by the field %q: the values of a repeated field must be strings, enums or "+
+				"integers", name)
 	}
+
 	var column []string
 	for _, f := range p {
 		column = append(column, strings.ToLower(string(f.Name())))
 	}
-	return Field{Name: p.name(), Kind: k, Schema: d, Column: strings.Join(column, "_"), Repeated: !p.single(), path: p}, nil
+
+	return Field{
+		Name:     p.name(),
+		Kind:     k,
+		Schema:   d,
+		Column:   strings.Join(column, "_"),
+		Repeated: !p.single(),
+		path:     p,
+	}, nil
 }

@@ -18,14 +18,19 @@ func orders(t *testing.T) *aggregates.Type {
 	if !ok {
 		t.Fatal("there are no orders")
 	}
+
 	return typ
 }
 
 func TestFields(t *testing.T) {
-	c, err := New(orders(t), Options{List: []string{"customer", "status", "placed_at", "paidAt", "total", "total.currency"}, Search: []string{"lines.name", "notes.text"}})
+	c, err := New(orders(t), Options{
+		List:   []string{"customer", "status", "placed_at", "paidAt", "total", "total.currency"},
+		Search: []string{"lines.name", "notes.text"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var params, columns []string
 	for _, f := range c.Fields {
 		columns = append(columns, f.Column)
@@ -33,12 +38,19 @@ func TestFields(t *testing.T) {
 			params = append(params, p.Name+p.Compare)
 		}
 	}
-	want := []string{"customer=", "status=", "placedFrom>=", "placedTo<=", "paidFrom>=", "paidTo<=", "total=", "minTotal>=", "maxTotal<=", "total.currency="}
-	if diff := cmp.Diff(want, params); diff != "" || !c.Owned || c.Name() != "orders" || !c.Has("placedAt") || c.Has("createdAt") {
+
+	want := []string{
+		"customer=", "status=", "placedFrom>=", "placedTo<=", "paidFrom>=", "paidTo<=", "total=",
+		"minTotal>=", "maxTotal<=", "total.currency=",
+	}
+	if diff := cmp.Diff(want, params); diff != "" || !c.Owned || c.Name() != "orders" || !c.Has("placedAt") ||
+		c.Has("createdAt") {
 		t.Errorf("owned %v, %s: %s", c.Owned, c.Name(), diff)
 	}
+
 	// The amount of money has its currency beside it, so that the currency's own column needs another name.
-	if diff := cmp.Diff([]string{"customer", "status", "placed_at", "paid_at", "total", "state_total_currency"}, columns); diff != "" {
+	if diff := cmp.Diff([]string{"customer", "status", "placed_at", "paid_at", "total", "state_total_currency"},
+		columns); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -46,15 +58,19 @@ func TestFields(t *testing.T) {
 // The error for a field that a collection cannot have says why, and names what there is.
 func TestMistakes(t *testing.T) {
 	for want, o := range map[string]Options{
-		`has no field "colour"; it has cancelReason, cancelledAt, customer,`:     {List: []string{"colour"}},
-		`by the field "lines": that must be a string, number`:                    {List: []string{"lines"}},
-		`"lines.total": the values of a repeated field must be strings`:          {List: []string{"lines.total"}},
-		`has no field "nam"; it has name, quantity, sku, total`:                  {Search: []string{"lines.nam"}},
-		`customer in "customer.name" has no fields`:                              {Search: []string{"customer.name"}},
-		`"lines" cannot be searched: it is not a text; name its parts`:           {Search: []string{"lines"}},
-		`would add a parameter "customer", which the field customer already has`: {List: []string{"customer", "customer"}},
+		`has no field "colour"; it has cancelReason, cancelledAt, customer,`: {List: []string{"colour"}},
+		`by the field "lines": that must be a string, number`:                {List: []string{"lines"}},
+		`"lines.total": the values of a repeated field must be strings`:      {List: []string{"lines.total"}},
+		`has no field "nam"; it has name, quantity, sku, total`:              {Search: []string{"lines.nam"}},
+		`customer in "customer.name" has no fields`:                          {Search: []string{"customer.name"}},
+		`"lines" cannot be searched: it is not a text; name its parts`:       {Search: []string{"lines"}},
+		`would add a parameter "customer", which the field customer already has`: {List: []string{
+			"customer",
+			"customer",
+		}},
 	} {
-		if _, err := New(orders(t), o); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "the list of orders") {
+		if _, err := New(orders(t), o); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) ||
+			!strings.Contains(err.Error(), "the list of orders") {
 			t.Errorf("%+v: %v\nlacks %s", o, err, want)
 		}
 	}

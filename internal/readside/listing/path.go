@@ -22,6 +22,7 @@ func find(m protoreflect.MessageDescriptor, name string) (path, error) {
 		if m == nil {
 			return nil, fmt.Errorf("%s in %q has no fields", p.name(), name)
 		}
+
 		f := m.Fields().ByJSONName(part)
 		if f == nil {
 			f = m.Fields().ByName(protoreflect.Name(part))
@@ -32,8 +33,10 @@ func find(m protoreflect.MessageDescriptor, name string) (path, error) {
 		if f.IsMap() || !plain.MatchString(f.JSONName()) {
 			return nil, fmt.Errorf("the field %q cannot be used: it is a map, or its JSON name is not a word", name)
 		}
+
 		p, m = append(p, f), f.Message()
 	}
+
 	return p, nil
 }
 
@@ -42,6 +45,7 @@ func names(m protoreflect.MessageDescriptor) []string {
 	for i := range m.Fields().Len() {
 		out = append(out, m.Fields().Get(i).JSONName())
 	}
+
 	slices.Sort(out)
 	return out
 }
@@ -54,6 +58,7 @@ func (p path) name() string {
 	for i, f := range p {
 		parts[i] = f.JSONName()
 	}
+
 	return strings.Join(parts, ".")
 }
 

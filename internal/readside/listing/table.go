@@ -16,6 +16,7 @@ func (c *Collection) FieldIndex(f Field) string {
 	if f.Repeated { // jsonb_path_ops has hashes, so values of any length fit
 		return "states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)"
 	}
+
 	by, _ := f.SQL()
 	return c.SortIndex(by)
 }
@@ -25,6 +26,7 @@ func (c *Collection) SortIndex(by string) string {
 	if c.Type.Tenanted {
 		return "states (tenant, (" + by + "), id)"
 	}
+
 	return "states ((" + by + "), id)"
 }
 

@@ -29,6 +29,7 @@ func texts(m protoreflect.MessageDescriptor) (out []Searched) {
 				return
 			}
 		}
+
 		for i := range m.Fields().Len() {
 			f := m.Fields().Get(i)
 			p := append(at[:len(at):len(at)], f)
@@ -50,6 +51,7 @@ func (p path) in(m protoreflect.Message, f func(string)) {
 	if len(p) == 0 || !m.Has(p[0]) {
 		return
 	}
+
 	value := func(v protoreflect.Value) {
 		if len(p) == 1 {
 			f(v.String())
@@ -96,6 +98,7 @@ func (c *Collection) rank(i int) int {
 	if c.alike {
 		return Ranks - 1
 	}
+
 	return min(i, Ranks-1)
 }
 
@@ -113,14 +116,16 @@ func InJSON(row gjson.Result) Source {
 	return func(t Searched, f func(string)) { t.path.inJSON(row, f) }
 }
 
-// Words calls f with the terms of a stream's ID and of each text that is searched, and its rank, in the order of the ranks.
+// Words calls f with the terms of a stream's ID and of each text that is searched, and its rank, in the order of the
+// ranks.
 func (c *Collection) Words(id event.StreamID, from Source, f func(rank int, terms []fulltext.Token)) {
 	tokens := make([]fulltext.Token, 0, 8)
 	left := maxWords
 	add := func(rank int, text string) {
 		tokens = fulltext.Tokens(tokens[:0], text)
 		tokens = tokens[:min(len(tokens), left)]
-		if left -= len(tokens); len(tokens) > 0 {
+		left -= len(tokens)
+		if len(tokens) > 0 {
 			f(rank, tokens)
 		}
 	}
@@ -136,19 +141,23 @@ func (c *Collection) Vector(id event.StreamID, view proto.Message) string {
 	if len(c.Texts) == 0 {
 		return ""
 	}
+
 	var b strings.Builder
 	place := 0
 	c.Words(id, inMessage(view), func(rank int, terms []fulltext.Token) {
 		for _, t := range terms {
-			if place++; b.Len() > maxBytes {
+			place++
+			if b.Len() > maxBytes {
 				return
 			}
+
 			lexeme(&b, t.Term)
 			b.WriteByte(':')
 			b.WriteString(strconv.Itoa(place))
 			b.WriteByte("ABCD"[rank])
 			b.WriteByte(' ')
 		}
+
 		place++
 	})
 	return b.String()
@@ -160,11 +169,13 @@ func Query(asked []fulltext.Word) string {
 	if len(asked) > 0 && len(asked[0].Terms) == 0 { // then no word has terms
 		return ""
 	}
+
 	var q strings.Builder
 	for i, w := range asked {
 		if i > 0 {
 			q.WriteString(" & ")
 		}
+
 		q.WriteByte('(')
 		for j, term := range w.Terms {
 			switch {
@@ -173,13 +184,17 @@ func Query(asked []fulltext.Word) string {
 			case j > 0:
 				q.WriteString(" <-> ")
 			}
+
 			lexeme(&q, term)
 		}
+
 		if w.Prefix {
 			q.WriteString(":*")
 		}
+
 		q.WriteByte(')')
 	}
+
 	return q.String()
 }
 
@@ -210,5 +225,6 @@ func (c *Collection) Highlights(id event.StreamID, row []byte, asked []fulltext.
 	for _, t := range c.Texts {
 		t.path.inJSON(view, func(text string) { mark(t.Name, text) })
 	}
+
 	return out
 }

@@ -17,28 +17,39 @@ func searched(t *testing.T, fields ...string) *Collection {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
 func TestVector(t *testing.T) {
-	state := &orderv1.OrderState{Customer: "Ada", Lines: []*orderv1.LineItem{{Sku: "cd-1", Name: "Kind of Blue"}, {Name: "Ascension"}},
-		Notes: []*orderv2.Note{{Text: "a gift"}}}
+	state := &orderv1.OrderState{
+		Customer: "Ada",
+		Lines:    []*orderv1.LineItem{{Sku: "cd-1", Name: "Kind of Blue"}, {Name: "Ascension"}},
+		Notes:    []*orderv2.Note{{Text: "a gift"}},
+	}
 	// Texts have ranks in the order of the fields, and a gap between them.
 	got := searched(t, "lines.name", "notes.text").Vector("o-1", state)
 	if want := "'o':1A '1':2A 'kind':4A 'of':5A 'blue':6A 'ascension':8A 'a':10B 'gift':11B "; got != want {
 		t.Errorf("%s, not %s", got, want)
 	}
+
 	all := searched(t)
-	if got := all.Vector("o-1", state); !strings.Contains(got, "'ada':4D") || !strings.Contains(got, "'blue':") || !strings.Contains(got, "'gift':") || strings.Contains(got, "0001") {
+	if got := all.Vector("o-1", state); !strings.Contains(got, "'ada':4D") || !strings.Contains(got, "'blue':") ||
+		!strings.Contains(got, "'gift':") || strings.Contains(got, "0001") {
 		t.Errorf("all texts: %s", got)
 	}
+
 	long := all.Vector("o-1", &orderv1.OrderState{Customer: strings.Repeat("word ", 2*maxWords)})
 	if n := strings.Count(long, "'word'"); n != maxWords-2 {
 		t.Errorf("%d words of a long text", n)
 	}
-	if n := len(all.Vector("o-1", &orderv1.OrderState{Customer: strings.Repeat(strings.Repeat("𐐷", 64)+" ", maxWords)})); n > maxBytes+1000 {
+
+	if n := len(all.Vector("o-1", &orderv1.OrderState{
+		Customer: strings.Repeat(strings.Repeat("𐐷", 64)+" ", maxWords),
+	})); n > maxBytes+1000 {
 		t.Errorf("%d bytes of one with long words", n)
 	}
+
 	if got := all.Vector("o-1", (*orderv1.OrderState)(nil)); got != "'o':1A '1':2A " {
 		t.Errorf("of no state: %s", got)
 	}
@@ -58,6 +69,7 @@ func TestQuery(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if got := Query(asked); got != want {
 			t.Errorf("%s: %s, not %s", q, got, want)
 		}
@@ -69,9 +81,13 @@ func TestHighlights(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	row := `{"customer":"blue","lines":[{"name":"Kind of Blue"},{"name":"red"},{"name":"<Blues>"}],"notes":[{"text":"none"}]}`
 	got := searched(t, "lines.name", "notes.text").Highlights("blue-1", []byte(row), asked)
-	if diff := cmp.Diff(map[string][]string{"id": {"<em>blue</em>-1"}, "lines.name": {"Kind of <em>Blue</em>", "&lt;<em>Blues</em>&gt;"}}, got); diff != "" {
+	if diff := cmp.Diff(map[string][]string{
+		"id":         {"<em>blue</em>-1"},
+		"lines.name": {"Kind of <em>Blue</em>", "&lt;<em>Blues</em>&gt;"},
+	}, got); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -13,8 +13,8 @@ type Condition struct {
 	Field listing.Field
 	// Compare is =, >=, <= or <. A time that is not set meets no condition; other fields count as their zero value.
 	Compare string
-	// Values are strings for texts, enums, integers and money, or else of the type float64, bool or time.Time. There is one, or with "=" at
-	// least one, of which the field must have any.
+	// Values are strings for texts, enums, integers and money, or else of the type float64, bool or time.Time. There is
+	// one, or with "=" at least one, of which the field must have any.
 	Values []any
 }
 
@@ -33,23 +33,30 @@ func (c Condition) add(w *where) {
 			texts[i] = fmt.Sprint(v)
 		}
 	}
+
 	if f.IgnoreCase {
 		c.addCaseless(w)
 		return
 	}
+
 	if f.Repeated {
 		w.add(f.Elements()+" @> ANY (?::text[]::jsonb[])", texts)
 		return
 	}
-	// PostgreSQL reads IN with one value as =, for which the index also has the rows in order; an array would need a sort.
+
+	// PostgreSQL reads IN with one value as =, for which the index also has the rows in order; an array would need a
+	// sort.
 	compare := func(column, value string) {
-		args, operator := make([]any, len(texts)), c.Compare
+		args := make([]any, len(texts))
+		operator := c.Compare
 		for i := range args {
 			args[i] = texts[i]
 		}
+
 		if operator == "=" {
 			operator = "IN"
 		}
+
 		w.add(fmt.Sprintf("%s %s (%s)", column, operator, strings.Repeat(value+", ", len(args)-1)+value), args...)
 	}
 	column, cast := f.SQL()
@@ -62,6 +69,7 @@ func (c Condition) add(w *where) {
 	case listing.Time:
 		w.add(column+" > ?", "") // unset times sort before all others
 	}
+
 	compare(column, "?::text::"+cast)
 }
 
@@ -72,6 +80,7 @@ func (c Condition) addCaseless(w *where) {
 		// A value of only invisible characters must not find the rows in which the field is empty.
 		wanted[i] = "nullif(" + w.arg(listing.CaselessValue(fmt.Sprint(v))) + "::text, '')"
 	}
+
 	in := " IN (" + strings.Join(wanted, ", ") + ")"
 
 	if c.Field.Repeated {
@@ -79,5 +88,6 @@ func (c Condition) addCaseless(w *where) {
 		w.add("EXISTS (SELECT FROM " + elements + " WHERE " + listing.Caseless("element") + in + ")")
 		return
 	}
+
 	w.add(listing.Caseless(c.Field.Whole()) + in)
 }

@@ -44,6 +44,7 @@ func parseCursor(text string, query uint32, key sortKey) (cursor, error) {
 	if len(text) > maxCursor {
 		return c, ErrBadCursor
 	}
+
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || json.Unmarshal(b, &c) != nil || c.String() != text {
 		return c, ErrBadCursor
@@ -51,6 +52,7 @@ func parseCursor(text string, query uint32, key sortKey) (cursor, error) {
 	if c.Query != query || event.StreamKey(c.ID).In("").Check() != nil || !key.valid(c.Key) {
 		return c, ErrBadCursor
 	}
+
 	return c, nil
 }
 
@@ -61,8 +63,10 @@ func fingerprint(parts ...any) uint32 {
 		if t, ok := p.(time.Time); ok {
 			p = t.UTC().Format(time.RFC3339Nano)
 		}
+
 		fmt.Fprintf(h, "%v\x00", p)
 	}
+
 	return h.Sum32()
 }
 
@@ -95,6 +99,7 @@ func (k sortKey) valid(text string) bool {
 	case "text":
 		return utf8.ValidString(text) && !strings.Contains(text, "\x00")
 	}
+
 	return text == "" // sorted by ID alone
 }
 
@@ -113,7 +118,8 @@ type BadSortError struct {
 
 // Error returns a message that lists the valid names.
 func (e *BadSortError) Error() string {
-	return fmt.Sprintf("%q is not a sort order; it must be one of %s, with a leading - for descending order", e.Sort, strings.Join(e.Allowed, ", "))
+	return fmt.Sprintf("%q is not a sort order; it must be one of %s, with a leading - for descending order",
+		e.Sort, strings.Join(e.Allowed, ", "))
 }
 
 // Unwrap returns event.ErrInvalid.
@@ -132,6 +138,7 @@ func parseSort(text string, keys map[string]sortKey) (order, error) {
 		allowed := slices.Sorted(maps.Keys(keys))
 		return order{}, &BadSortError{Sort: text, Allowed: allowed}
 	}
+
 	return order{key: key, desc: desc}, nil
 }
 
@@ -143,6 +150,7 @@ func (o order) by(id string) string {
 	if o.key.cast == "" {
 		return id + dir
 	}
+
 	return o.key.column + dir + ", " + id + dir
 }
 
@@ -152,10 +160,12 @@ func (o order) after(c cursor, id string, w *where) {
 	if o.desc {
 		op = "<"
 	}
+
 	if o.key.cast == "" {
 		w.add(id+" "+op+" ?", c.ID)
 		return
 	}
+
 	w.add(fmt.Sprintf("(%s, %s) %s (?::text::%s, ?)", o.key.column, id, op, o.key.cast), c.Key, c.ID)
 }
 
@@ -169,6 +179,7 @@ func (w *where) add(condition string, args ...any) {
 	for _, a := range args {
 		condition = strings.Replace(condition, "?", w.arg(a), 1)
 	}
+
 	w.conditions = append(w.conditions, condition)
 }
 
@@ -182,6 +193,7 @@ func (w *where) String() string {
 	if len(w.conditions) == 0 {
 		return ""
 	}
+
 	return "WHERE " + strings.Join(w.conditions, " AND ")
 }
 
@@ -191,26 +203,38 @@ type Page[T any] struct {
 	Cursor string
 }
 
-// PageBytes is about how large the items of a page may be together, in bytes. A page ends before the item that would exceed that,
-// whatever its limit, but it has at least one. So only the absence of a cursor tells that a page is the last.
+// PageBytes is about how large the items of a page may be together, in bytes. A page ends before the item that would
+// exceed that, whatever its limit, but it has at least one. So only the absence of a cursor tells that a page is the
+// last.
 const PageBytes = 1 << 20
 
-// collect reads a page from the rows of a query with a limit of limit+1, and reports whether there are more. size returns the bytes of an item.
-func collect[T any](rows pgx.Rows, limit int, scan pgx.RowToFunc[T], size func(*T) int) (items []T, more bool, err error) {
+// collect reads a page from the rows of a query with a limit of limit+1, and reports whether there are more. size
+// returns the bytes of an item.
+func collect[T any](
+	rows pgx.Rows,
+	limit int,
+	scan pgx.RowToFunc[T],
+	size func(*T) int,
+) (items []T, more bool, err error) {
 	defer rows.Close()
 	for bytes := 0; rows.Next(); {
 		if len(items) == limit {
 			return items, true, nil
 		}
+
 		item, err := scan(rows)
 		if err != nil {
 			return nil, false, err
 		}
-		if bytes += size(&item); bytes > PageBytes && len(items) > 0 {
+
+		bytes += size(&item)
+		if bytes > PageBytes && len(items) > 0 {
 			return items, true, nil
 		}
+
 		items = append(items, item)
 	}
+
 	return items, false, rows.Err()
 }
 
@@ -219,6 +243,7 @@ func page[T any](rows []T, limit int, query uint32, last func(T) (key, id string
 	if len(rows) <= limit {
 		return Page[T]{Items: rows}
 	}
+
 	rows = rows[:limit]
 	key, id := last(rows[limit-1])
 	return Page[T]{Items: rows, Cursor: cursor{Query: query, Key: key, ID: id}.String()}
@@ -237,19 +262,24 @@ type Latest[T any] struct {
 
 // Page returns the page after a cursor, or the first. A cursor from another query is ErrBadCursor.
 func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, after string, limit int) (Page[T], error) {
-	by, hash := order{key: sortKey{column: l.Time, cast: "timestamptz"}, desc: true}, fingerprint(append([]any{l.Select}, l.Args...)...)
+	by := order{key: sortKey{column: l.Time, cast: "timestamptz"}, desc: true}
+	hash := fingerprint(append([]any{l.Select}, l.Args...)...)
 	var w where
 	if l.Where != "" {
 		w.add(l.Where, l.Args...)
 	}
+
 	if after != "" {
 		c, err := parseCursor(after, hash, by.key)
 		if err != nil {
 			return Page[T]{}, err
 		}
+
 		by.after(c, l.ID, &w)
 	}
-	rows, _ := pool.Query(ctx, fmt.Sprintf("%s %s ORDER BY %s LIMIT %s", l.Select, &w, by.by(l.ID), w.arg(limit+1)), w.args...)
+
+	rows, _ := pool.Query(ctx, fmt.Sprintf("%s %s ORDER BY %s LIMIT %s", l.Select, &w, by.by(l.ID), w.arg(limit+1)),
+		w.args...)
 	list, err := pgx.CollectRows(rows, l.Scan)
 	return page(list, limit, hash, func(row T) (string, string) {
 		at, id := l.Key(row)

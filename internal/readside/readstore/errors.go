@@ -24,12 +24,16 @@ func StoreError(ctx context.Context, doing string, err error) error {
 	if err == nil {
 		return nil
 	}
+
 	if cause := ctx.Err(); cause != nil {
 		return fmt.Errorf("%s: %w", doing, cause)
 	}
+
 	// Missing tables, or a missing database, may exist at the next attempt.
-	if code := pgerror.Code(err); pgerror.Unreachable(err) || pgerror.Passing(code) || pgerror.Collided(code) || pgerror.Missing(code) {
+	if code := pgerror.Code(err); pgerror.Unreachable(err) || pgerror.Passing(code) || pgerror.Collided(code) ||
+		pgerror.Missing(code) {
 		return fmt.Errorf("%s: %w: %w", doing, event.ErrUnavailable, err)
 	}
+
 	return fmt.Errorf("%s: %w", doing, err)
 }

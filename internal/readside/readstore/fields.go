@@ -30,6 +30,7 @@ func (s *States) CheckFields(ctx context.Context, f StateFilter) error {
 	if err != nil {
 		return s.failed(StoreError(ctx, "read the active version", err))
 	}
+
 	return s.checkVersion(ctx, f, versions)
 }
 
@@ -57,6 +58,7 @@ func (s *States) readChecked(
 	if err := s.pool.SendBatch(ctx, &q).Close(); err != nil {
 		return nil, s.explain(ctx, f, s.failed(StoreError(ctx, "read rows", err)))
 	}
+
 	return found, s.checkVersion(ctx, f, versions)
 }
 
@@ -65,6 +67,7 @@ func (s *States) explain(ctx context.Context, f StateFilter, err error) error {
 	if !strings.HasPrefix(pgerror.Code(err), dataException) {
 		return err
 	}
+
 	return cmp.Or(s.CheckFields(ctx, f), err)
 }
 
@@ -85,11 +88,13 @@ func (s *States) checkVersion(ctx context.Context, f StateFilter, versions []int
 	if err != nil {
 		return s.failed(StoreError(ctx, "read the indexes", err))
 	}
+
 	for _, field := range s.fieldsOf(f) {
 		if !slices.Contains(indexes, listing.IndexName(s.of.FieldIndex(field))) {
 			return s.failed(&RebuildingError{Field: field.Name})
 		}
 	}
+
 	return nil
 }
 
@@ -99,11 +104,13 @@ func (s *States) fieldsOf(f StateFilter) []listing.Field {
 	for _, c := range f.Where {
 		fields = append(fields, c.Field)
 	}
+
 	for _, field := range s.of.Fields {
 		if field.Name == strings.TrimPrefix(f.Sort, "-") {
 			fields = append(fields, field)
 		}
 	}
+
 	return fields
 }
 

@@ -15,8 +15,8 @@ const (
 	keptBytes = 16 << 20
 )
 
-// folds keeps states of long streams, so that the next one need not be folded from the first event. Events never change, so
-// neither do these. It is safe for concurrent use.
+// folds keeps states of long streams, so that the next one need not be folded from the first event. Events never
+// change, so neither do these. It is safe for concurrent use.
 type folds struct {
 	mu      sync.Mutex
 	streams map[event.Address][]folded // in the order of versions
@@ -34,6 +34,7 @@ func (f *folds) before(t *aggregates.Type, key event.Address, at At) aggregates.
 	if !at.EffectiveAt.IsZero() {
 		return t.Begin()
 	}
+
 	f.mu.Lock()
 	all := f.streams[key]
 	if i := slices.Index(f.used, key); i >= 0 {
@@ -44,11 +45,13 @@ func (f *folds) before(t *aggregates.Type, key event.Address, at At) aggregates.
 		if at.Version > 0 && s.Version > at.Version || !at.RecordedAt.IsZero() && s.RecordedTime.After(at.RecordedAt) {
 			continue
 		}
+
 		if state, err := t.Codec.DecodeState(s.state); err == nil {
 			s.State = state
 			return s.Snapshot
 		}
 	}
+
 	return t.Begin()
 }
 
@@ -57,10 +60,12 @@ func (f *folds) keep(t *aggregates.Type, key event.Address, s aggregates.Snapsho
 	if s.Version%stride != 0 {
 		return
 	}
+
 	state, err := t.Codec.EncodeState(nil, s.State)
 	if err != nil || len(state) > keptBytes/8 {
 		return
 	}
+
 	s.State = nil
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,11 +79,13 @@ func (f *folds) keep(t *aggregates.Type, key event.Address, s aggregates.Snapsho
 	if all == nil {
 		f.used = append(f.used, key)
 	}
+
 	f.streams[key] = append(slices.Clip(all), folded{s, state}) // a reader may have the old slice
 	for f.bytes += len(state); f.bytes > keptBytes; {
 		for _, old := range f.streams[f.used[0]] {
 			f.bytes -= len(old.state)
 		}
+
 		delete(f.streams, f.used[0])
 		f.used = f.used[1:]
 	}

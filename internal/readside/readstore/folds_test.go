@@ -22,17 +22,30 @@ func TestKeptStates(t *testing.T) {
 	var f folds
 	at := func(v event.Version) time.Time { return time.Unix(int64(v), 0).UTC() }
 	for v := event.Version(1); v <= 3*stride+1; v++ {
-		f.keep(typ, event.Address{Stream: "o1"}, aggregates.Snapshot{State: &orderv1.OrderState{Customer: at(v).String()}, Version: v, RecordedTime: at(v)})
+		f.keep(typ, event.Address{Stream: "o1"}, aggregates.Snapshot{
+			State:        &orderv1.OrderState{Customer: at(v).String()},
+			Version:      v,
+			RecordedTime: at(v),
+		})
 	}
+
 	for _, c := range []struct {
 		at   At
 		want event.Version
-	}{{At{}, 3 * stride}, {At{Version: 2*stride + 1}, 2 * stride}, {At{Version: stride}, stride}, {At{Version: stride - 1}, 0}, {At{RecordedAt: at(2*stride - 1)}, stride}, {At{EffectiveAt: at(5 * stride)}, 0}} {
+	}{
+		{At{}, 3 * stride},
+		{At{Version: 2*stride + 1}, 2 * stride},
+		{At{Version: stride}, stride},
+		{At{Version: stride - 1}, 0},
+		{At{RecordedAt: at(2*stride - 1)}, stride},
+		{At{EffectiveAt: at(5 * stride)}, 0},
+	} {
 		s := f.before(typ, event.Address{Stream: "o1"}, c.at)
 		if s.Version != c.want || c.want > 0 && s.State.(*orderv1.OrderState).Customer != at(c.want).String() {
 			t.Errorf("%+v: %+v", c.at, s)
 		}
 	}
+
 	if s := f.before(typ, event.Address{Stream: "o2"}, At{}); s.Version != 0 {
 		t.Errorf("another stream: %+v", s)
 	}
@@ -44,10 +57,14 @@ func TestKeptStatesAreFew(t *testing.T) {
 	var f folds
 	large := &orderv1.OrderState{Customer: string(make([]byte, keptBytes/10))}
 	for i := range 30 {
-		f.keep(typ, event.Address{Stream: event.StreamID(rune('a' + i))}, aggregates.Snapshot{State: large, Version: stride})
+		f.keep(typ, event.Address{
+			Stream: event.StreamID(rune('a' + i)),
+		}, aggregates.Snapshot{State: large, Version: stride})
 		f.before(typ, event.Address{Stream: "a"}, At{})
 	}
-	if f.bytes > keptBytes || len(f.streams) != len(f.used) || len(f.streams) < 5 || f.streams[event.Address{Stream: "a"}] == nil {
+
+	if f.bytes > keptBytes || len(f.streams) != len(f.used) || len(f.streams) < 5 ||
+		f.streams[event.Address{Stream: "a"}] == nil {
 		t.Errorf("%d bytes of %d streams: %v", f.bytes, len(f.streams), f.used)
 	}
 }

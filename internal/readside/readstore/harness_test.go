@@ -27,7 +27,10 @@ func day(n int) time.Time { return start.AddDate(0, 0, n) }
 func usd(amount string) *typev1.Money { return &typev1.Money{Amount: amount, Currency: "USD"} }
 
 func place(customer, total string) *orderv1.PlaceOrder {
-	return &orderv1.PlaceOrder{Customer: customer, Lines: []*orderv1.Line{{Sku: "cd", Name: "CD", Quantity: 2, Total: usd(total)}}}
+	return &orderv1.PlaceOrder{
+		Customer: customer,
+		Lines:    []*orderv1.Line{{Sku: "cd", Name: "CD", Quantity: 2, Total: usd(total)}},
+	}
 }
 
 func purchase(order string, units int32, money *typev1.Money, at time.Time) *customerv1.RecordPurchase {
@@ -57,8 +60,10 @@ func pages(t *testing.T, next func(cursor string) (ids []string, following strin
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		all = append(all, ids...)
-		if cursor = c; cursor == "" {
+		cursor = c
+		if cursor == "" {
 			return all
 		}
 		if n > 1000 {

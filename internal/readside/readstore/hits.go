@@ -21,12 +21,13 @@ func (s *States) searchHash(tenant string, f StateFilter) uint32 {
 	return fingerprint(append(parts, f.Sort, "index")...)
 }
 
-// After checks the order of a filter, and returns the Key of the last hit before its cursor. ours is false if the cursor is not one
-// of Rows for this filter.
+// After checks the order of a filter, and returns the Key of the last hit before its cursor. ours is false if the
+// cursor is not one of Rows for this filter.
 func (s *States) After(tenant string, f StateFilter) (key string, ours bool, err error) {
 	if f.Sort != "" {
 		_, err = parseSort(f.Sort, s.keys)
 	}
+
 	c, bad := parseCursor(f.Cursor, s.searchHash(tenant, f), sortKey{cast: "text"})
 	return c.Key, bad == nil, err
 }
@@ -37,20 +38,27 @@ func (s *States) Rows(ctx context.Context, tenant string, f StateFilter, hits []
 	for i := range ids {
 		ids[i] = hits[i].ID
 	}
+
 	// The row may have another owner since it was indexed.
-	rows, err := s.read(ctx, sortKey{}, `WHERE id = ANY($1) AND ($2 = '' OR owner = $2) AND tenant = $3 ORDER BY array_position($1, id)`, ids, f.Owner, tenant)
+	rows, err := s.read(ctx, sortKey{},
+		`WHERE id = ANY($1) AND ($2 = '' OR owner = $2) AND tenant = $3 ORDER BY array_position($1, id)`,
+		ids, f.Owner, tenant)
 	if err != nil {
 		return out, s.failed(err)
 	}
+
 	if n := fitting(rows, len(rows)); n < len(rows) {
 		rows, ids = rows[:n], ids[:slices.Index(ids, rows[n-1].ID)+1]
 	}
+
 	if len(ids) < len(hits) {
 		last := hits[len(ids)-1]
 		out.Cursor = cursor{Query: s.searchHash(tenant, f), Key: last.Key, ID: last.ID}.String()
 	}
+
 	for _, r := range rows {
 		out.Items = append(out.Items, r.State)
 	}
+
 	return out, s.highlight(ctx, out.Items, f.Words)
 }

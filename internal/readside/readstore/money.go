@@ -14,5 +14,6 @@ func (m Money) Amount() string {
 	if m.Cents < 0 {
 		sign, cents = "-", -cents
 	}
+
 	return fmt.Sprintf("%s%d.%02d", sign, cents/100, cents%100)
 }

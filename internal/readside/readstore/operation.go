@@ -27,10 +27,18 @@ type Operation struct {
 
 // OperationOf returns the Spec with its Go type erased.
 func OperationOf[T any](s query.Spec[T]) Operation {
-	o := Operation{Path: s.Path, Model: s.Model, Owned: s.Owned, Summary: s.Summary, Params: s.Params, Type: reflect.TypeFor[T]()}
+	o := Operation{
+		Path:    s.Path,
+		Model:   s.Model,
+		Owned:   s.Owned,
+		Summary: s.Summary,
+		Params:  s.Params,
+		Type:    reflect.TypeFor[T](),
+	}
 	if s.Handle != nil {
 		o.answer = func(ctx context.Context, r *query.Request) (any, error) { return s.Handle(ctx, r) }
 	}
+
 	return o
 }
 
@@ -44,8 +52,10 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 		if err := event.CheckTenant(r.Tenant); err != nil { // so it needs no escaping
 			return nil, err
 		}
+
 		begin += `, set_config('cqrsflow.tenant', '` + r.Tenant + `', true)`
 	}
+
 	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		r.Tx = tx
 		answer, err = o.answer(ctx, r)
@@ -54,5 +64,6 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 	if pgerror.Code(err) == undefinedColumn {
 		err = fmt.Errorf("%w: the read model %s may be being rebuilt: %w", event.ErrUnavailable, o.Model, err)
 	}
+
 	return answer, StoreError(ctx, "answer "+o.Path, err)
 }

@@ -23,6 +23,7 @@ func (h *History) ParkedStream(ctx context.Context, projection, aggregate string
 	if err != nil {
 		return false, err
 	}
+
 	var parked bool
 	err = h.pool.QueryRow(ctx, parkedStreamSQL, projection, string(at.Key()), at.Log()).Scan(&parked)
 	return parked, StoreError(ctx, "look for parked events", err)

@@ -39,26 +39,36 @@ func TestRelated(t *testing.T) {
 				if e.Err != nil || e.Body == nil {
 					t.Errorf("%+v", e)
 				}
+
 				ids = append(ids, fmt.Sprintf("%s/%s", e.Aggregate, e.Stream))
 			}
+
 			return ids, p.Cursor, err
 		})
 	}
 	for limit := 1; limit < 6; limit++ {
-		if got, want := related(limit, "order", "customer"), []string{"order/o2", "order/o3", "order/o4", "order/o1", "customer/c1"}; !slices.Equal(got, want) {
+		if got, want := related(limit, "order", "customer"), []string{
+			"order/o2", "order/o3", "order/o4", "order/o1",
+			"customer/c1",
+		}; !slices.Equal(got, want) {
 			t.Errorf("%d a page: %v, want %v", limit, got, want)
 		}
 	}
+
 	if got, want := related(9, "customer"), []string{"customer/c1"}; !slices.Equal(got, want) {
 		t.Errorf("of customers: %v, want %v", got, want)
 	}
+
 	first, err := h.Related(t.Context(), "first", []string{"order"}, "", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.Related(t.Context(), "other", []string{"order"}, first.Cursor, 1); !errors.Is(err, readstore.ErrBadCursor) || !errors.Is(err, event.ErrMalformed) {
+
+	if _, err := h.Related(t.Context(), "other", []string{"order"}, first.Cursor,
+		1); !errors.Is(err, readstore.ErrBadCursor) || !errors.Is(err, event.ErrMalformed) {
 		t.Errorf("another query's cursor: %v", err)
 	}
+
 	if p, err := h.Related(t.Context(), "nobody", []string{"order"}, "", 1); err != nil || len(p.Items) != 0 {
 		t.Errorf("an unknown correlation ID: %+v, %v", p, err)
 	}
@@ -69,7 +79,8 @@ func TestRelated(t *testing.T) {
 		SELECT 'order', 'more-' || n, 1, '', now(), now(), '', '', 'command-' || n, CASE WHEN n % 2 = 0 THEN 'request-' || n END, n, true, 0, n FROM generate_series(1000, 9999) AS n`)
 	s.Exec(`ANALYZE cqrsflow_history_v1.events`)
 	var plan string
-	err = pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RelatedSQL, "first", []string{"order"}, day(0), "", "", 0, 9, "").Scan(&plan)
+	err = pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RelatedSQL, "first", []string{"order"},
+		day(0), "", "", 0, 9, "").Scan(&plan)
 	if err != nil || !strings.Contains(plan, "events_correlation") || !strings.Contains(plan, "events_causation") {
 		t.Errorf("%v, %s", err, plan)
 	}
@@ -87,31 +98,54 @@ func TestFollowed(t *testing.T) {
 	s.Apply("history", bought...)
 	for correlation, recorded := range map[string]int{"first": 2, "other": 1} {
 		_, refused := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(recorded))
-		refused.CommandID, refused.CorrelationID = "no-"+correlation, correlation
-		refused.Origin, refused.Parked = "order/o1/1", correlation == "other"
+		refused.CommandID = "no-" + correlation
+		refused.CorrelationID = correlation
+		refused.Origin = "order/o1/1"
+		refused.Parked = correlation == "other"
 		s.ApplyOutcome(refused)
 	}
+
 	for id, want := range map[string]int{"first": 1, "no-first": 1, "no-other": 1, "nobody": 0} {
-		if got, err := h.RefusedCommands(t.Context(), id, []string{"order"}); err != nil || len(got) != want || want > 0 && got[0].Stream != "o1" {
+		if got, err := h.RefusedCommands(t.Context(), id, []string{"order"}); err != nil || len(got) != want ||
+			want > 0 && got[0].Stream != "o1" {
 			t.Errorf("refused commands with the ID %s: %+v, %v", id, got, err)
 		}
 	}
+
 	followed := func(events ...string) (out []string) {
 		t.Helper()
-		repeat := event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "first", CorrelationID: "another request", Events: []event.Ref{{Version: 1}}}
+		repeat := event.Outcome{
+			Aggregate:     "order",
+			Stream:        "o1",
+			CommandID:     "first",
+			CorrelationID: "another request",
+			Events:        []event.Ref{{Version: 1}},
+		}
 		all, err := h.Followed(t.Context(), repeat, events)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, o := range all {
 			out = append(out, fmt.Sprintf("%s/%s %s %s %v", o.Aggregate, o.Stream, o.Kind, o.Code, o.Events))
 		}
+
 		return out
 	}
-	if got, want := followed("customer.v1.PurchaseRecorded"), []string{"order/o1 rejected order_already_placed []", "customer/c1 accepted  [{customer.v1.PurchaseRecorded 1  }]"}; !slices.Equal(got, want) {
+	if got, want := followed("customer.v1.PurchaseRecorded"), []string{
+		"order/o1 rejected order_already_placed []",
+		"customer/c1 accepted  [{customer.v1.PurchaseRecorded 1  }]",
+	}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	same := event.Outcome{Aggregate: "order", Stream: "o2", CommandID: "first", CorrelationID: "first", Events: []event.Ref{{Version: 1}}}
+
+	same := event.Outcome{
+		Aggregate:     "order",
+		Stream:        "o2",
+		CommandID:     "first",
+		CorrelationID: "first",
+		Events:        []event.Ref{{Version: 1}},
+	}
 	if got, err := h.Followed(t.Context(), same, []string{"customer.v1.PurchaseRecorded"}); len(got) > 0 || err != nil {
 		t.Errorf("another caller's command with the same IDs: %+v, %v", got, err)
 	}
@@ -120,10 +154,14 @@ func TestFollowed(t *testing.T) {
 		SELECT 'order', 'more-' || n, 'c', 2, 1, false, 'request-' || n, now(), 0, n, n, 'order/o/' || n, false FROM generate_series(1000, 9999) AS n`)
 	s.Exec(`ANALYZE cqrsflow_history_v1.eventless`)
 	var plan string
-	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RefusedSQL, []string{"order/o1/1"}, 9).Scan(&plan); err != nil || !strings.Contains(plan, "eventless_origin") {
+	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RefusedSQL, []string{"order/o1/1"}, 9).
+		Scan(&plan); err != nil || !strings.Contains(plan, "eventless_origin") {
 		t.Errorf("%v, %s", err, plan)
 	}
-	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RefusedCommandsSQL, "first", []string{"order"}, 9, "").Scan(&plan); err != nil || !strings.Contains(plan, "eventless_refused") || !strings.Contains(plan, "eventless_id") {
+
+	if err := pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+readstore.RefusedCommandsSQL, "first",
+		[]string{"order"}, 9, "").Scan(&plan); err != nil || !strings.Contains(plan, "eventless_refused") ||
+		!strings.Contains(plan, "eventless_id") {
 		t.Errorf("%v, %s", err, plan)
 	}
 }

@@ -28,18 +28,25 @@ func (c leaving) Err() error {
 	if c.checks.Add(-1) < 0 {
 		return context.Canceled
 	}
+
 	return nil
 }
 
 // Highlighting large states takes long, and ends with the request.
 func TestSearchEndsWithItsRequest(t *testing.T) {
-	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{}, Search: []string{"lines.name"}})
+	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{
+		List:   []string{},
+		Search: []string{"lines.name"},
+	})
 	s.Put("a", searchtest.Sale("ada", "1.00", "USD", "Kind of Blue", ""))
 	s.Put("b", searchtest.Sale("bea", "1.00", "USD", "Blue Train", ""))
 	var checks atomic.Int64
 	search := func(n int64) (readstore.Found, error) {
 		checks.Store(n)
-		return s.States.List(leaving{context.WithoutCancel(t.Context()), &checks}, readstore.StateFilter{Limit: 10, Words: []fulltext.Word{{Terms: []string{"blue"}}}})
+		return s.States.List(leaving{context.WithoutCancel(t.Context()), &checks}, readstore.StateFilter{
+			Limit: 10,
+			Words: []fulltext.Word{{Terms: []string{"blue"}}},
+		})
 	}
 	const many = 1000
 	for range 2 { // the first one connects
@@ -47,8 +54,10 @@ func TestSearchEndsWithItsRequest(t *testing.T) {
 			t.Fatal(found, err)
 		}
 	}
+
 	found, err := search(many - checks.Load() - 1)
-	if err == nil || len(found.Items) != 2 || len(found.Items[0].Highlights) == 0 || len(found.Items[1].Highlights) != 0 {
+	if err == nil || len(found.Items) != 2 || len(found.Items[0].Highlights) == 0 ||
+		len(found.Items[1].Highlights) != 0 {
 		t.Errorf("left after the first row: %+v, %v", found.Items, err)
 	}
 }

@@ -14,9 +14,13 @@ import (
 // its callers are told to try again.
 func TestColumnThatIsYetToCome(t *testing.T) {
 	_, pool := side(t)
-	o := readstore.OperationOf(query.Spec[int]{Path: "/v1/x", Model: "orders", Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
-		return n, r.Tx.QueryRow(ctx, "SELECT tomorrow FROM orders").Scan(&n)
-	}})
+	o := readstore.OperationOf(query.Spec[int]{
+		Path:  "/v1/x",
+		Model: "orders",
+		Handle: func(ctx context.Context, r *query.Request) (n int, err error) {
+			return n, r.Tx.QueryRow(ctx, "SELECT tomorrow FROM orders").Scan(&n)
+		},
+	})
 	if _, err := o.Run(t.Context(), pool, &query.Request{}); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("%v", err)
 	}

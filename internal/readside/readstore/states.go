@@ -46,12 +46,13 @@ type StateFilter struct {
 	Owner string
 	// Words must all be found in the ID or in a text of the state.
 	Words []fulltext.Word
-	// After are the positions for which the caller has waited with Searched. Only an index that shows them is asked for Words.
+	// After are the positions for which the caller has waited with Searched. Only an index that shows them is asked for
+	// Words.
 	After []event.Position
 	// Where has conditions that must all hold.
 	Where []Condition
-	// Sort is id, createdAt, updatedAt or a field of the list, with a leading "-" for descending. If it is empty, the best
-	// matches of Words come first; without words, it is id.
+	// Sort is id, createdAt, updatedAt or a field of the list, with a leading "-" for descending. If it is empty, the
+	// best matches of Words come first; without words, it is id.
 	Sort string
 	// Count counts all streams that match, and Facets the values of fields, for the first page.
 	Count  bool
@@ -68,8 +69,8 @@ type Found struct {
 	// Total is the number of streams that match, up to MaxTotal. More reports that there are more.
 	Total int
 	More  bool
-	// Facets has the most frequent values of each field in StateFilter.Facets, by the field's name. If PostgreSQL counts
-	// them, it counts those of MaxCounted streams.
+	// Facets has the most frequent values of each field in StateFilter.Facets, by the field's name. If PostgreSQL
+	// counts them, it counts those of MaxCounted streams.
 	Facets map[string][]Facet
 }
 
@@ -79,7 +80,8 @@ type Facet = query.Facet
 const (
 	// MaxTotal is up to where matches are counted.
 	MaxTotal = 1000
-	// MaxCounted limits the streams whose facets PostgreSQL counts, so that a list of millions does not read all of them.
+	// MaxCounted limits the streams whose facets PostgreSQL counts, so that a list of millions does not read all of
+	// them.
 	MaxCounted = 100_000
 	// MaxFacet is the maximum number of values of a facet.
 	MaxFacet = 10
@@ -100,9 +102,18 @@ type States struct {
 
 // NewStates returns a States that reads through the pool.
 func NewStates(pool pgschema.DB, l *listing.Collection) *States {
-	s := &States{pool: pool, of: l, from: " FROM " + pgx.Identifier{pool.Views(), l.AllRows()}.Sanitize() + " AS listed ",
-		keys:   map[string]sortKey{"id": {column: "id"}, listing.CreatedAt: {"created_at", "timestamptz"}, listing.UpdatedAt: {"updated_at", "timestamptz"}},
-		parked: fmt.Sprintf(ParkedIn, "'"+l.Name()+"'", keyOf(l.Type), "'"+l.Type.Log()+"'")} // names are checked when they are registered
+	s := &States{
+		pool: pool,
+		of:   l,
+		from: " FROM " + pgx.Identifier{pool.Views(), l.AllRows()}.Sanitize() + " AS listed ",
+		keys: map[string]sortKey{
+			"id":              {column: "id"},
+			listing.CreatedAt: {"created_at", "timestamptz"},
+			listing.UpdatedAt: {"updated_at", "timestamptz"},
+		},
+		// names are checked when they are registered
+		parked: fmt.Sprintf(ParkedIn, "'"+l.Name()+"'", keyOf(l.Type), "'"+l.Type.Log()+"'"),
+	}
 	s.otherSchema = fmt.Sprintf(otherSchemaSQL, l.Name(), l.SchemaVersion())
 	for _, f := range l.Fields {
 		if !f.Repeated {
@@ -110,6 +121,7 @@ func NewStates(pool pgschema.DB, l *listing.Collection) *States {
 			s.keys[f.Name] = sortKey{column, cast}
 		}
 	}
+
 	return s
 }
 
@@ -119,13 +131,14 @@ func keyOf(t *aggregates.Type) string {
 	if t.Tenanted {
 		return "listed.tenant || '" + before[len(event.NoTenant):] + "' || listed.id"
 	}
+
 	return "'" + before + "' || listed.id"
 }
 
 // Progress reports how far a read model is.
 type Progress interface {
-	// Wait waits until the positions are applied, and returns the positions that the read model has reached. At the deadline it
-	// returns query.ErrBehind.
+	// Wait waits until the positions are applied, and returns the positions that the read model has reached. At the
+	// deadline it returns query.ErrBehind.
 	Wait(ctx context.Context, after []event.Position) ([]event.Position, error)
 }
 
@@ -146,68 +159,90 @@ func (s *States) Get(ctx context.Context, id event.StreamID, owner string) (Stat
 	if err != nil {
 		return State{}, err
 	}
-	rows, err := s.read(ctx, sortKey{}, `WHERE id = $1 AND ($2 = '' OR owner = $2) AND tenant = $3`, string(id), owner, tenant)
+
+	rows, err := s.read(ctx, sortKey{}, `WHERE id = $1 AND ($2 = '' OR owner = $2) AND tenant = $3`,
+		string(id), owner, tenant)
 	switch {
 	case err != nil:
 		return State{}, fmt.Errorf("%s/%s: %w", s.of.Type.Name, id, err)
 	case len(rows) == 0:
 		return State{}, fmt.Errorf("%s/%s: %w", s.of.Type.Name, id, event.ErrNotFound)
 	}
+
 	return rows[0].State, nil
 }
 
 // List returns a page of streams. An unknown sort order is a *BadSortError, a cursor from another query ErrBadCursor.
 func (s *States) List(ctx context.Context, f StateFilter) (Found, error) {
 	tenant, err := s.of.Type.Tenant(ctx)
-	id, across := "id", f.AllTenants && s.of.Type.Tenanted
+	id := "id"
+	across := f.AllTenants && s.of.Type.Tenanted
 	if across {
 		id = "tenant || '/' || id"
 	} else if err != nil {
 		return Found{}, err
 	}
+
 	w, parts := s.conditions(tenant, f)
-	by, hash := order{key: sortKey{column: "id"}}, fingerprint(append(parts, f.Sort)...)
+	by := order{key: sortKey{column: "id"}}
+	hash := fingerprint(append(parts, f.Sort)...)
 	if f.Sort != "" || len(f.Words) == 0 {
 		if by, err = parseSort(cmp.Or(f.Sort, "id"), s.keys); err != nil {
 			return Found{}, err
 		}
 	}
+
 	if s.rebuilding.Load() { // a changed field has no index yet, so it is rejected before the whole table is read
 		if err := s.CheckFields(ctx, f); err != nil {
 			return Found{}, err
 		}
 	}
+
 	var out Found
 	if f.Cursor == "" && (f.Count || len(f.Facets) > 0) {
 		if err := s.count(ctx, f, w, &out); err != nil {
 			return out, s.explain(ctx, f, err)
 		}
 	}
+
 	if text := listing.Query(f.Words); text != "" && f.Sort == "" {
-		by = order{key: sortKey{column: "ts_rank('{0.1, 0.2, 0.4, 1}', words, " + w.arg(text) + "::text::tsquery)", cast: "real"}, desc: true}
+		by = order{
+			key: sortKey{
+				column: "ts_rank('{0.1, 0.2, 0.4, 1}', words, " + w.arg(text) + "::text::tsquery)",
+				cast:   "real",
+			},
+			desc: true,
+		}
 	}
+
 	if f.Cursor != "" {
 		c, err := parseCursor(f.Cursor, hash, by.key)
 		if err != nil {
 			return Found{}, err
 		}
+
 		by.after(c, id, w)
 	}
+
 	rest := fmt.Sprintf("%s ORDER BY %s LIMIT %s", w, by.by(id), w.arg(f.Limit+1))
 	rows, err := s.readChecked(ctx, f, by.key, rest, w.args)
 	if err != nil {
 		return Found{}, err
 	}
+
 	keyed := page(rows, fitting(rows, f.Limit), hash, func(r stateRow) (string, string) {
 		if across {
 			return r.key, r.Tenant + "/" + r.ID
 		}
+
 		return r.key, r.ID
 	})
-	out.Items, out.Cursor = make([]State, len(keyed.Items)), keyed.Cursor
+	out.Items = make([]State, len(keyed.Items))
+	out.Cursor = keyed.Cursor
 	for i, r := range keyed.Items {
 		out.Items[i] = r.State
 	}
+
 	return out, s.highlight(ctx, out.Items, f.Words)
 }
 
@@ -215,12 +250,15 @@ func (s *States) highlight(ctx context.Context, rows []State, asked []fulltext.W
 	if len(asked) == 0 {
 		return nil
 	}
+
 	for i, r := range rows {
 		if err := ctx.Err(); err != nil {
 			return s.failed(err)
 		}
+
 		rows[i].Highlights = s.of.Highlights(event.StreamID(r.ID), r.JSON, asked)
 	}
+
 	return nil
 }
 
@@ -231,18 +269,22 @@ func (s *States) conditions(tenant string, f StateFilter) (*where, []any) {
 		parts = append(parts, tenant)
 		w.add("tenant = ?", tenant)
 	}
+
 	if f.Owner != "" {
 		w.add("owner = ?", f.Owner)
 	}
+
 	if len(f.Words) > 0 {
 		text := listing.Query(f.Words)
 		parts = append(parts, text)
 		w.add("words @@ ?::text::tsquery", text)
 	}
+
 	for _, c := range f.Where {
 		parts = append(append(parts, c.Field.Name, c.Compare, len(c.Values)), c.Values...)
 		c.add(w)
 	}
+
 	return w, parts
 }
 
@@ -254,39 +296,51 @@ func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found)
 		if field.Kind == listing.Integer {
 			ties = "value::numeric"
 		}
-		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER BY 2 DESC, %s LIMIT %d",
-			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), listing.Prefix, ties, MaxFacet), w.args...).Query(func(rows pgx.Rows) error {
+
+		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER "+
+			"BY 2 DESC, %s LIMIT %d",
+			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), listing.Prefix, ties, MaxFacet),
+			w.args...).Query(func(rows pgx.Rows) error {
 			counts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Facet])
 			if out.Facets == nil {
 				out.Facets = map[string][]Facet{}
 			}
+
 			out.Facets[field.Name] = counts
 			return err
 		})
 	}
+
 	// To start workers takes longer than to count.
 	q.Queue("SELECT set_config('max_parallel_workers_per_gather', '0', true)")
-	q.Queue(fmt.Sprintf("SELECT count(*) FROM (SELECT%s%s LIMIT %d) AS found", s.from, w, MaxTotal+1), w.args...).QueryRow(func(row pgx.Row) error {
-		err := row.Scan(&out.Total)
-		out.More, out.Total = out.Total > MaxTotal, min(out.Total, MaxTotal)
-		return err
-	})
+	q.Queue(fmt.Sprintf("SELECT count(*) FROM (SELECT%s%s LIMIT %d) AS found", s.from, w, MaxTotal+1), w.args...).
+		QueryRow(func(row pgx.Row) error {
+			err := row.Scan(&out.Total)
+			out.More = out.Total > MaxTotal
+			out.Total = min(out.Total, MaxTotal)
+			return err
+		})
 	return s.failed(StoreError(ctx, "count rows", s.pool.SendBatch(ctx, &q).Close()))
 }
 
-// values returns a table with the column value, which has each value of a field once for each row that has it. from selects the rows.
+// values returns a table with the column value, which has each value of a field once for each row that has it. from
+// selects the rows.
 func values(f listing.Field, from string) string {
 	if f.Repeated {
 		elements := f.Elements()
 		if f.Kind == listing.Enum {
 			elements += " - '" + listing.Unspecified + "'"
 		}
-		return "(SELECT " + elements + " AS elements" + from + ") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
+
+		return "(SELECT " + elements + " AS elements" + from +
+			") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
 	}
+
 	value, _ := f.SQL()
 	if f.Kind == listing.Text || f.Kind == listing.Enum {
 		value = f.Whole()
 	}
+
 	return "(SELECT (" + value + ")::text AS value" + from + ") AS found"
 }
 
@@ -298,6 +352,7 @@ func (s *States) failed(err error) error {
 	if err != nil {
 		err = fmt.Errorf("list %s: %w", s.of.Type.Plural, err)
 	}
+
 	return err
 }
 
@@ -312,6 +367,7 @@ func fitting(rows []stateRow, limit int) int {
 	if i := slices.IndexFunc(rows, func(r stateRow) bool { return r.JSON == nil }); i >= 0 {
 		return min(i, limit)
 	}
+
 	return limit
 }
 
@@ -328,9 +384,12 @@ func (s *States) rowsSQL(by sortKey, rest string) string {
 	if by.cast != "" && by.cast != "timestamptz" {
 		key = "(" + by.column + ")::text"
 	}
-	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) + ` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
+
+	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) +
+		` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
 			EXISTS (` + s.otherSchema + `)
-		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.parked + " AS parked" + s.from + rest + `) AS found
+		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.parked +
+		" AS parked" + s.from + rest + `) AS found
 		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`
 }
 
@@ -338,7 +397,8 @@ func (s *States) rowsSQL(by sortKey, rest string) string {
 func collectStates(rows pgx.Rows, by sortKey) ([]stateRow, error) {
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
 		var r stateRow
-		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.Parked, &r.OtherSchema)
+		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.Parked,
+			&r.OtherSchema)
 		r.Created, r.Updated = r.Created.UTC(), r.Updated.UTC()
 		switch by.column {
 		case "created_at":
@@ -346,6 +406,7 @@ func collectStates(rows pgx.Rows, by sortKey) ([]stateRow, error) {
 		case "updated_at":
 			r.key = r.Updated.Format(time.RFC3339Nano)
 		}
+
 		return r, err
 	})
 }

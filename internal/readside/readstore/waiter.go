@@ -43,11 +43,11 @@ func (m Model) reads(aggregate string) bool {
 type WaiterConfig struct {
 	// Pool reads the checkpoints. Required. The Waiter opens one more connection, with the pool's settings.
 	Pool pgschema.DB
-	// Direct, if it has a URL, replaces the settings of that connection, where the pool's lead to a pooler. Without it, there are no notifications
-	// then, and the checkpoints are read every 10 ms while callers wait.
+	// Direct, if it has a URL, replaces the settings of that connection, where the pool's lead to a pooler. Without it,
+	// there are no notifications then, and the checkpoints are read every 10 ms while callers wait.
 	Direct pgschema.Database
-	// Recheck is the interval at which the checkpoints are read while callers wait, because notifications can be lost. The
-	// default is 250 ms, the minimum 1 ms.
+	// Recheck is the interval at which the checkpoints are read while callers wait, because notifications can be lost.
+	// The default is 250 ms, the minimum 1 ms.
 	Recheck time.Duration
 	// IdleRecheck is the interval while nobody waits. The default is 1 s.
 	IdleRecheck time.Duration
@@ -61,14 +61,17 @@ func (c *WaiterConfig) validate() error {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+
 	switch {
 	case c.Pool.Pool == nil:
 		return fmt.Errorf("%w: waiter: Pool is missing", event.ErrConfig)
 	case c.Recheck < time.Millisecond:
 		return fmt.Errorf("%w: waiter: Recheck is %v; it must be at least 1ms", event.ErrConfig, c.Recheck)
 	case c.IdleRecheck < c.Recheck:
-		return fmt.Errorf("%w: waiter: IdleRecheck is %v; it must be at least Recheck, %v", event.ErrConfig, c.IdleRecheck, c.Recheck)
+		return fmt.Errorf("%w: waiter: IdleRecheck is %v; it must be at least Recheck, %v",
+			event.ErrConfig, c.IdleRecheck, c.Recheck)
 	}
+
 	return nil
 }
 
@@ -78,8 +81,8 @@ type Waiter struct {
 	cfg     WaiterConfig
 	kick    chan struct{}
 	waiting atomic.Int64
-	// news is set if the checkpoints may have moved since the last read began: after a notification, and always while there
-	// are none because listening is false.
+	// news is set if the checkpoints may have moved since the last read began: after a notification, and always while
+	// there are none because listening is false.
 	news, listening atomic.Bool
 	// polls is set while the pool works, but there are no notifications.
 	polls atomic.Bool
@@ -102,6 +105,7 @@ func NewWaiter(cfg WaiterConfig) (*Waiter, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+
 	w := &Waiter{cfg: cfg, kick: make(chan struct{}, 1)}
 	w.mu.changed = make(chan struct{})
 	return w, nil
@@ -116,8 +120,9 @@ func (w *Waiter) Run(ctx context.Context) error {
 }
 
 // Wait waits until the read model has applied the positions. It returns how far the read model is then, with one
-// position for each partition that has applied any. If the context's deadline passes first, the error is query.ErrBehind, or
-// event.ErrUnavailable if the checkpoints cannot be read. If the context is canceled, the error is the context's.
+// position for each partition that has applied any. If the context's deadline passes first, the error is
+// query.ErrBehind, or event.ErrUnavailable if the checkpoints cannot be read. If the context is canceled, the error is
+// the context's.
 func (w *Waiter) Wait(ctx context.Context, m Model, after []event.Position) ([]event.Position, error) {
 	w.waiting.Add(1)
 	defer w.waiting.Add(-1)
@@ -129,6 +134,7 @@ func (w *Waiter) Wait(ctx context.Context, m Model, after []event.Position) ([]e
 		if first {
 			w.wake()
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -138,6 +144,7 @@ func (w *Waiter) Wait(ctx context.Context, m Model, after []event.Position) ([]e
 			case known == nil || err != nil:
 				return nil, fmt.Errorf("wait for read model %s: %w", m.Name, cmp.Or(err, event.ErrUnavailable))
 			}
+
 			return through(known[m.Name], m), fmt.Errorf("wait for read model %s: %w", m.Name, query.ErrBehind)
 		}
 	}
@@ -163,8 +170,8 @@ const poll = 10 * time.Millisecond
 // errPooled means that LISTEN would stay in a session that others get.
 var errPooled = errors.New("the connection goes through a pooler")
 
-// follow reads the checkpoints when there is news for somebody who waits, and at intervals. While nobody waits, or only watches, it reads them at
-// most once per Recheck, so that a busy projection does not cost one query per notification.
+// follow reads the checkpoints when there is news for somebody who waits, and at intervals. While nobody waits, or only
+// watches, it reads them at most once per Recheck, so that a busy projection does not cost one query per notification.
 func (w *Waiter) follow(ctx context.Context) {
 	var last time.Time
 	for {
@@ -174,13 +181,16 @@ func (w *Waiter) follow(ctx context.Context) {
 		for {
 			every := w.cfg.IdleRecheck
 			if w.waiting.Load() > 0 {
-				if every = w.cfg.Recheck; w.polls.Load() {
+				every = w.cfg.Recheck
+				if w.polls.Load() {
 					every = min(every, poll)
 				}
 			}
+
 			if w.news.Load() && w.watched() {
 				every = min(every, w.cfg.Recheck)
 			}
+
 			kicked := false
 			select {
 			case <-ctx.Done():
@@ -189,6 +199,7 @@ func (w *Waiter) follow(ctx context.Context) {
 				kicked = true
 			case <-time.After(time.Until(last.Add(every))):
 			}
+
 			if !kicked || w.waiting.Load() > 0 && w.news.Load() || time.Since(last) >= w.cfg.Recheck {
 				break
 			}
@@ -218,18 +229,21 @@ func (w *Waiter) read(ctx context.Context) {
 		if ctx.Err() == nil {
 			w.cfg.Logger.Warn("checkpoints cannot be read", "error", err)
 		}
+
 		err = fmt.Errorf("read checkpoints: %w: %w", event.ErrUnavailable, err)
 	}
+
 	w.learn(known, err)
 }
 
-// learn records the checkpoints and wakes who waits. An error makes w forget them, because a server that has crashed may
-// have lost the last transactions.
+// learn records the checkpoints and wakes who waits. An error makes w forget them, because a server that has crashed
+// may have lost the last transactions.
 func (w *Waiter) learn(known marks, err error) {
 	if err != nil {
 		known = nil
 		w.news.Store(true)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.notify(known)
@@ -246,16 +260,21 @@ func (w *Waiter) listen(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		pooled := errors.Is(err, errPooled)
 		w.polls.Store(pooled || w.cfg.Direct.URL != "")
-		if w.wake(); pooled {
-			w.cfg.Logger.Info("PostgreSQL is behind a pooler, so waiting for read models polls; postgres.direct_url (CQRSFLOW_POSTGRES_DIRECT_URL) makes it quicker")
+		w.wake()
+		if pooled {
+			w.cfg.Logger.Info("PostgreSQL is behind a pooler, so waiting for read models polls; postgres.direct_url " +
+				"(CQRSFLOW_POSTGRES_DIRECT_URL) makes it quicker")
 			return
 		}
+
 		if connected {
 			attempt = 0
 			w.learn(nil, fmt.Errorf("follow the checkpoints: %w: %w", event.ErrUnavailable, err))
 		}
+
 		w.cfg.Logger.Warn("notifications of checkpoints are interrupted", "error", err)
 		if backoff.Wait(ctx, first, most, attempt) != nil {
 			return
@@ -272,6 +291,7 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	} else {
 		conn, err = pgschema.Connect(dial, w.cfg.Pool.Config())
 	}
+
 	if err != nil {
 		return false, err
 	}
@@ -283,9 +303,11 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	if pgschema.Pooled(conn) {
 		return false, errPooled
 	}
+
 	if _, err := conn.Exec(dial, "LISTEN "+Channel); err != nil {
 		return false, err
 	}
+
 	w.polls.Store(false)
 	w.listening.Store(true)
 	defer w.listening.Store(false)
@@ -304,12 +326,14 @@ func Covers(known []event.Position, m Model, after []event.Position) bool {
 		if want.IsZero() || !m.reads(want.Aggregate) {
 			continue
 		}
+
 		if !slices.ContainsFunc(known, func(p event.Position) bool {
 			return p.Aggregate == want.Aggregate && p.Partition == want.Partition && p.Offset >= want.Offset
 		}) {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -321,6 +345,7 @@ func through(known []event.Position, m Model) []event.Position {
 			out = append(out, p)
 		}
 	}
+
 	return out
 }
 

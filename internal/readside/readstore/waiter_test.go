@@ -27,6 +27,7 @@ func waiter(t *testing.T, cfg readstore.WaiterConfig) *readstore.Waiter {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()
@@ -55,6 +56,7 @@ func TestWait(t *testing.T) {
 	if through, err := w.Wait(within(t, soon), ordersModel, nil); err != nil || len(through) != 0 {
 		t.Errorf("before anything: %v, %v", through, err)
 	}
+
 	events, o := s.Decide("order", "o1", place("c1", "1.00"), day(0), day(0))
 	tracker := w.Of(ordersModel)
 	type result struct {
@@ -63,31 +65,45 @@ func TestWait(t *testing.T) {
 	}
 	got := make(chan result, 1)
 	go func() {
-		through, err := tracker.Wait(within(t, soon), []event.Position{o.Position, {Aggregate: "customer", Partition: 1, Offset: 99}, {}})
+		through, err := tracker.Wait(within(t, soon),
+			[]event.Position{o.Position, {Aggregate: "customer", Partition: 1, Offset: 99}, {}})
 		got <- result{through, err}
 	}()
-	if _, err := w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{o.Position}); !errors.Is(err, query.ErrBehind) {
+	if _, err := w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{o.Position}); !errors.Is(err,
+		query.ErrBehind) {
 		t.Errorf("before it is applied: %v", err)
 	}
+
 	s.Apply("history", events...) // another projection, which must not end the wait
 	s.Apply("orders", events...)
 	if r := <-got; r.err != nil || cmp.Diff([]event.Position{o.Position}, r.through) != "" {
 		t.Errorf("%v, %v", r.through, r.err)
 	}
+
 	if _, err := ordersOf(t, pool).Get(t.Context(), "o1", ""); err != nil {
 		t.Errorf("the order is missing after the wait: %v", err)
 	}
-	for name, after := range map[string]event.Position{"a later command": {Aggregate: "order", Partition: 3, Offset: 2}, "another partition": {Aggregate: "order", Partition: 4, Offset: 0}} {
-		if _, err := w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{after}); !errors.Is(err, query.ErrBehind) {
+
+	for name, after := range map[string]event.Position{
+		"a later command":   {Aggregate: "order", Partition: 3, Offset: 2},
+		"another partition": {Aggregate: "order", Partition: 4, Offset: 0},
+	} {
+		if _, err := w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{after}); !errors.Is(err,
+			query.ErrBehind) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if through, err := w.Wait(within(t, soon), readstore.HistoryModel, []event.Position{o.Position}); err != nil || len(through) != 1 {
+
+	if through, err := w.Wait(within(t, soon), readstore.HistoryModel, []event.Position{o.Position}); err != nil ||
+		len(through) != 1 {
 		t.Errorf("history: %v, %v", through, err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := w.Wait(ctx, ordersModel, []event.Position{{Aggregate: "order", Partition: 3, Offset: 2}}); !errors.Is(err, context.Canceled) {
+	if _, err := w.Wait(ctx, ordersModel, []event.Position{
+		{Aggregate: "order", Partition: 3, Offset: 2},
+	}); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: %v", err)
 	}
 }
@@ -119,6 +135,7 @@ func TestInactiveVersionDoesNotCount(t *testing.T) {
 	if _, err := w.Wait(within(t, 100*time.Millisecond), ordersModel, after); !errors.Is(err, query.ErrBehind) {
 		t.Errorf("version 2 is not active: %v", err)
 	}
+
 	s.Exec(`UPDATE cqrsflow_meta.projections SET active_version = 2 WHERE projection = 'orders'`)
 	if _, err := w.Wait(within(t, soon), ordersModel, after); err != nil {
 		t.Errorf("version 2 is active: %v", err)
@@ -142,6 +159,7 @@ func newProxy(t *testing.T, network, target string) *proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := &proxy{listener: l, target: [2]string{network, target}}
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -150,6 +168,7 @@ func newProxy(t *testing.T, network, target string) *proxy {
 			if err != nil {
 				return
 			}
+
 			wg.Go(func() { p.pass(c) })
 		}
 	})
@@ -169,6 +188,7 @@ func (p *proxy) pass(in net.Conn) {
 		p.mu.Unlock()
 		return
 	}
+
 	p.mu.conns = append(p.mu.conns, in, out)
 	p.mu.Unlock()
 	var wg sync.WaitGroup
@@ -186,6 +206,7 @@ func (p *proxy) set(cut bool) {
 	for _, c := range p.mu.conns {
 		_ = c.Close()
 	}
+
 	p.mu.conns = nil
 }
 
@@ -195,10 +216,12 @@ func TestPostgresGoesAway(t *testing.T) {
 	cfg := direct.Config().Copy()
 	network, address := "tcp", ""
 	if host := cfg.ConnConfig.Host; host != "" && host[0] == '/' {
-		network, address = "unix", host+"/.s.PGSQL."+strconv.Itoa(int(cfg.ConnConfig.Port))
+		network = "unix"
+		address = host + "/.s.PGSQL." + strconv.Itoa(int(cfg.ConnConfig.Port))
 	} else {
 		address = net.JoinHostPort(host, strconv.Itoa(int(cfg.ConnConfig.Port)))
 	}
+
 	p := newProxy(t, network, address)
 	cfg.ConnConfig.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", p.listener.Addr().String())
@@ -208,25 +231,35 @@ func TestPostgresGoesAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	w := waiter(t, readstore.WaiterConfig{Pool: pgschema.DB{Pool: pool}, Recheck: 10 * time.Millisecond, IdleRecheck: 20 * time.Millisecond})
+	w := waiter(t, readstore.WaiterConfig{
+		Pool:        pgschema.DB{Pool: pool},
+		Recheck:     10 * time.Millisecond,
+		IdleRecheck: 20 * time.Millisecond,
+	})
 	o := s.Command("order", "o1", place("c1", "1.00"), day(0))
 	if _, err := w.Wait(within(t, soon), ordersModel, []event.Position{o.Position}); err != nil {
 		t.Fatal(err)
 	}
+
 	p.set(true)
 	var got error
 	for deadline := time.Now().Add(soon); time.Now().Before(deadline); { // until the waiter has noticed
 		// A server that has crashed may have lost what was applied before.
-		if _, got = w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{o.Position}); errors.Is(got, event.ErrUnavailable) {
+		_, got = w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{o.Position})
+		if errors.Is(got, event.ErrUnavailable) {
 			break
 		}
 	}
+
 	if !errors.Is(got, event.ErrUnavailable) {
 		t.Errorf("while Postgres is away: %v", got)
 	}
-	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err, event.ErrUnavailable) {
+
+	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err,
+		event.ErrUnavailable) {
 		t.Errorf("a query while Postgres is away: %v", err)
 	}
+
 	p.set(false)
 	events, o := s.Decide("order", "o2", place("c1", "1.00"), day(0), day(0))
 	s.Apply("orders", events...)
@@ -245,14 +278,19 @@ func TestNoDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err, event.ErrUnavailable) {
+	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err,
+		event.ErrUnavailable) {
 		t.Errorf("a query without a database: %v", err)
 	}
 }
 
 func TestWaiterConfig(t *testing.T) {
 	_, pool := side(t)
-	for name, cfg := range map[string]readstore.WaiterConfig{"no pool": {}, "recheck": {Pool: pool, Recheck: 1}, "idle": {Pool: pool, Recheck: 10 * time.Second}} {
+	for name, cfg := range map[string]readstore.WaiterConfig{
+		"no pool": {},
+		"recheck": {Pool: pool, Recheck: 1},
+		"idle":    {Pool: pool, Recheck: 10 * time.Second},
+	} {
 		if _, err := readstore.NewWaiter(cfg); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%s: %v", name, err)
 		}

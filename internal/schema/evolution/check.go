@@ -31,6 +31,7 @@ func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings
 	if err != nil || len(result.changed) == 0 {
 		return result.warnings, err
 	}
+
 	return result.warnings, h.write(ctx, result.changed)
 }
 
@@ -65,14 +66,17 @@ func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResu
 			conflict.discard()
 			result.changed[conflict.recorded.key()] = conflict.recorded
 		}
+
 		if !reflect.DeepEqual(recorded[own.key()], own) {
 			result.changed[own.key()] = own
 		}
+
 		result.warnings = append(result.warnings, messagesOf(tolerated)...)
 		if highest := highestVersion(t.Name, recorded); highest > t.Version {
 			result.warnings = append(result.warnings, fmt.Sprintf(lowerVersionWarning, t.Name, t.Version, highest))
 		}
 	}
+
 	return result, nil
 }
 
@@ -89,6 +93,7 @@ func highestVersion(aggregate string, recorded map[string]*release) uint32 {
 			highest = max(highest, r.Version)
 		}
 	}
+
 	return highest
 }
 
@@ -100,6 +105,7 @@ func compareWithHistory(own *release, recorded map[string]*release) (conflicts, 
 		if recorded[key].Aggregate != own.Aggregate {
 			continue
 		}
+
 		for _, f := range own.compareWith(recorded[key]) {
 			if f.Missing && ranBefore {
 				tolerated = append(tolerated, f)
@@ -108,6 +114,7 @@ func compareWithHistory(own *release, recorded map[string]*release) (conflicts, 
 			}
 		}
 	}
+
 	return append(conflicts, reusedNumbers(own, recorded)...), tolerated
 }
 
@@ -117,12 +124,14 @@ func (h History) checkUnused(ctx context.Context, t *aggregates.Type, conflicts 
 	if len(conflicts) == 0 {
 		return nil
 	}
+
 	list := "\n  " + strings.Join(messagesOf(conflicts), "\n  ")
 
 	example, err := h.findAffected(ctx, t, conflicts)
 	if err != nil {
 		return fmt.Errorf("find the records of %s that these schema changes affect:%s\n%w", t.Name, list, err)
 	}
+
 	if example != "" {
 		return fmt.Errorf("%w: this program would misread the recorded data of the aggregate %s, such as %s:%s\n"+
 			"In development, `dev --reset` deletes all events instead", event.ErrConfig, t.Name, example, list)
@@ -132,11 +141,14 @@ func (h History) checkUnused(ctx context.Context, t *aggregates.Type, conflicts 
 	if !misreads || h.Writing == nil {
 		return nil
 	}
+
 	writing, err := h.Writing(ctx)
 	if err != nil || !writing {
 		return err
 	}
-	return fmt.Errorf("%w: this program would misread data of the aggregate %s that running processes can still write:%s\n"+
+
+	return fmt.Errorf("%w: this program would misread data of the aggregate %s that running processes can still "+
+		"write:%s\n"+
 		"No such record exists yet, so you can also stop the role command first", event.ErrConfig, t.Name, list)
 }
 
@@ -153,14 +165,18 @@ func (h History) findAffected(ctx context.Context, t *aggregates.Type, conflicts
 	}
 
 	if len(events) > 0 {
-		example, err := h.findEvent(ctx, t, func(eventType string) bool { return events[eventType] || events[anyEvent] })
+		example, err := h.findEvent(ctx, t, func(eventType string) bool {
+			return events[eventType] || events[anyEvent]
+		})
 		if err != nil || example != "" {
 			return example, err
 		}
 	}
+
 	if len(commands) == 0 {
 		return "", nil
 	}
+
 	return h.findCommand(ctx, t, commands)
 }
 
@@ -170,6 +186,7 @@ func messagesOf(findings []finding) []string {
 	for i, f := range findings {
 		messages[i] = f.Message
 	}
+
 	slices.Sort(messages)
 	return slices.Compact(messages)
 }

@@ -53,10 +53,12 @@ func (p program) types(t *testing.T) []*aggregates.Type {
 	for name, body := range p.events {
 		account.Messages[name] = dynamicpb.NewMessageType(compile(t, "message E {"+body+"}"))
 	}
+
 	if p.pay != "" {
 		account.Commands = append(account.Commands, aggregates.Command{Type: "Pay"})
 		account.Messages["Pay"] = dynamicpb.NewMessageType(compile(t, "message E {"+p.pay+"}"))
 	}
+
 	return []*aggregates.Type{account}
 }
 
@@ -93,10 +95,13 @@ func (s *system) appendEvent(eventType string) {
 	require.NoError(s.t, err)
 	defer client.Close()
 
-	envelope := event.Envelope{Aggregate: "account", Stream: "a", Version: 1, Type: eventType, CausationID: "c",
-		Time: time.Now(), RecordedTime: time.Now(), ContentType: record.Protobuf, LastOfCommand: true}
+	envelope := event.Envelope{
+		Aggregate: "account", Stream: "a", Version: 1, Type: eventType, CausationID: "c",
+		Time: time.Now(), RecordedTime: time.Now(), ContentType: record.Protobuf, LastOfCommand: true,
+	}
 	require.NoError(s.t, client.BeginTransaction())
-	require.NoError(s.t, client.ProduceSync(s.t.Context(), new(record.Encoder).Event(&envelope, eventsTopic)).FirstErr())
+	require.NoError(s.t,
+		client.ProduceSync(s.t.Context(), new(record.Encoder).Event(&envelope, eventsTopic)).FirstErr())
 	require.NoError(s.t, client.EndTransaction(s.t.Context(), kgo.TryCommit))
 }
 

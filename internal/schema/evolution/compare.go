@@ -26,7 +26,8 @@ func CompareEvent(recorded, current Schema) []Difference {
 }
 
 // compareState returns the changes that make stored states or rows differ from new ones. It is stricter than
-// CompareEvent, because rows are JSON, and because a new field is empty in old snapshots. A new enum value is permitted.
+// CompareEvent, because rows are JSON, and because a new field is empty in old snapshots. A new enum value is
+// permitted.
 func compareState(recorded, current Schema) []Difference {
 	c := comparison{recorded: recorded, current: current, visited: map[[2]string]bool{}, exact: true}
 	c.compareTypes(recorded.Name, current.Name)
@@ -47,6 +48,7 @@ func (c *comparison) compareTypes(recordedName, currentName string) {
 	if c.visited[pair] {
 		return
 	}
+
 	c.visited[pair] = true
 
 	before := c.recorded.Types[recordedName]
@@ -54,11 +56,13 @@ func (c *comparison) compareTypes(recordedName, currentName string) {
 	for _, old := range before.Members {
 		c.compareMember(currentName+"."+old.Name, old, before, after)
 	}
+
 	c.compareOneofs(currentName, before, after)
 
 	if !c.exact {
 		return
 	}
+
 	for _, member := range after.Members {
 		_, hadNumber := before.byNumber(member.Number)
 		_, hadName := before.byName(member.Name)
@@ -79,6 +83,7 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 	if !found {
 		now, found = after.byNumber(old.Number)
 	}
+
 	if !found {
 		c.removed(path, old, after)
 		return
@@ -89,7 +94,8 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 	declared := after.reservesName(old.Name) || before.reservesName(now.Name)
 	if now.Name != old.Name && (c.exact || !declared) {
 		c.conflict(fmt.Sprintf("%s was recorded with the number %d, which is now %s", path, old.Number, now.Name),
-			fmt.Sprintf("give %s an unused number or, if only the name has changed, add `reserved %q;`", now.Name, old.Name))
+			fmt.Sprintf("give %s an unused number or, if only the name has changed, add `reserved %q;`",
+				now.Name, old.Name))
 		return
 	}
 
@@ -98,6 +104,7 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 			"restore the type, and add a field with an unused number")
 		return
 	}
+
 	if c.exact && now.JSONName != old.JSONName {
 		c.conflict(fmt.Sprintf("%s has the JSON name %s, but had %s", path, now.JSONName, old.JSONName), "")
 	}
@@ -140,6 +147,7 @@ func (c *comparison) conflict(problem, remedy string) {
 	if !c.exact {
 		problem += ": " + remedy
 	}
+
 	c.differences = append(c.differences, Difference{Message: problem})
 }
 
@@ -150,5 +158,6 @@ func sameType(a, b Member) bool {
 	if strings.HasPrefix(a.TypeName, wellKnown) || strings.HasPrefix(b.TypeName, wellKnown) {
 		return a.Kind == b.Kind && a.TypeName == b.TypeName
 	}
+
 	return a.Kind == b.Kind
 }

@@ -42,12 +42,15 @@ func (h History) releases(ctx context.Context) (map[string]*release, error) {
 
 		var recorded release
 		if err := json.Unmarshal(r.Value, &recorded); err != nil {
-			return fmt.Errorf("%w: the record %s at offset %d is not a release: %w", event.ErrCorrupt, r.Key, r.Offset, err)
+			return fmt.Errorf("%w: the record %s at offset %d is not a release: %w",
+				event.ErrCorrupt, r.Key, r.Offset, err)
 		}
+
 		if recorded.Format > releaseFormat {
 			return fmt.Errorf("%w: the record %s has format %d, but this version of cqrsflow reads only up to %d",
 				event.ErrConfig, r.Key, recorded.Format, releaseFormat)
 		}
+
 		releases[string(r.Key)] = &recorded
 		return nil
 	})
@@ -63,6 +66,7 @@ func (h History) write(ctx context.Context, releases map[string]*release) error 
 		if err != nil {
 			return fmt.Errorf("encode the schemas of %s: %w", r.Aggregate, err)
 		}
+
 		records = append(records, &kgo.Record{Topic: topic, Key: []byte(key), Value: value})
 	}
 
@@ -84,7 +88,11 @@ var errFound = errors.New("found")
 
 // findEvent returns a description of a recorded event of the aggregate type t whose type is wanted, or "" if there is
 // none. In the second case it has read the whole events topic.
-func (h History) findEvent(ctx context.Context, t *aggregates.Type, wanted func(eventType string) bool) (string, error) {
+func (h History) findEvent(
+	ctx context.Context,
+	t *aggregates.Type,
+	wanted func(eventType string) bool,
+) (string, error) {
 	var (
 		names    record.Names
 		envelope event.Envelope
@@ -95,12 +103,14 @@ func (h History) findEvent(ctx context.Context, t *aggregates.Type, wanted func(
 		if !isEvent || envelope.Aggregate != t.Name || !wanted(envelope.Type) {
 			return nil
 		}
+
 		found = fmt.Sprintf("%s at %s/%d@%d", envelope.Type, r.Topic, r.Partition, r.Offset)
 		return errFound
 	})
 	if errors.Is(err, errFound) {
 		return found, nil
 	}
+
 	return "", err
 }
 
@@ -116,12 +126,14 @@ func (h History) findCommand(ctx context.Context, t *aggregates.Type, wanted map
 		if !wanted[command.Type] {
 			return nil
 		}
+
 		found = fmt.Sprintf("%s at %s/%d@%d", command.Type, r.Topic, r.Partition, r.Offset)
 		return errFound
 	})
 	if errors.Is(err, errFound) {
 		return found, nil
 	}
+
 	return "", err
 }
 
@@ -149,5 +161,6 @@ func (h History) readTopic(ctx context.Context, topic string, visit func(*kgo.Re
 			return fmt.Errorf("read %s: %w", topic, err)
 		}
 	}
+
 	return nil
 }

@@ -40,6 +40,7 @@ func releaseOf(t *aggregates.Type) (*release, error) {
 	for _, state := range []any{t.Initial(), t.Viewed()} {
 		r.States = append(r.States, Describe(state.(proto.Message).ProtoReflect().Descriptor()))
 	}
+
 	for _, name := range t.Events {
 		r.Events[name] = Describe(t.Messages[name].Descriptor())
 	}
@@ -48,15 +49,18 @@ func releaseOf(t *aggregates.Type) (*release, error) {
 	for _, command := range t.Commands {
 		commands[command.Type] = Describe(t.Messages[command.Type].Descriptor())
 	}
+
 	encoded, err := json.Marshal([]any{r, commands})
 	if err != nil {
 		return nil, fmt.Errorf("encode the schemas of %s: %w", t.Name, err)
 	}
+
 	sum := sha256.Sum256(encoded)
 	r.Fingerprint = fmt.Sprintf("%x", sum[:16])
 	if len(commands) > 0 {
 		r.Commands = commands
 	}
+
 	return r, nil
 }
 
@@ -84,14 +88,18 @@ func (r *release) compareWith(recorded *release) []finding {
 	for _, name := range slices.Sorted(maps.Keys(recorded.Events)) {
 		current, registered := r.Events[name]
 		if !registered {
-			message := fmt.Sprintf("the event type %s is missing: add decider.Apply, decider.Upcast or decider.Retire", name)
+			message := fmt.Sprintf(
+				"the event type %s is missing: add decider.Apply, decider.Upcast or decider.Retire", name)
 			add(Difference{Message: message, Missing: true}, name)
 			continue
 		}
+
 		for _, difference := range CompareEvent(recorded.Events[name], current) {
 			add(difference, name)
 		}
-		if recorded.Version == r.Version && slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name) {
+
+		if recorded.Version == r.Version &&
+			slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name) {
 			add(r.needsVersion("decider.Retire was added or removed for "+name), name)
 		}
 	}
@@ -99,11 +107,13 @@ func (r *release) compareWith(recorded *release) []finding {
 	if recorded.Version != r.Version {
 		return findings
 	}
+
 	for i := range min(len(recorded.States), len(r.States)) {
 		for _, difference := range compareState(recorded.States[i], r.States[i]) {
 			add(r.needsVersion(difference.Message), anyEvent)
 		}
 	}
+
 	return findings
 }
 
@@ -117,16 +127,19 @@ func (r *release) compareCommands(recorded *release) []finding {
 		if !registered {
 			continue
 		}
+
 		for _, d := range CompareEvent(recorded.Commands[name], current) {
 			findings = append(findings, finding{Difference: d, messageType: name, isCommand: true, recorded: recorded})
 		}
 	}
+
 	return findings
 }
 
 // needsVersion returns the difference for a change that makes stored states outdated.
 func (r *release) needsVersion(change string) Difference {
-	const format = "%s, but the aggregate still has version %d: raise decider.Version, so that snapshots and lists are rebuilt"
+	const format = "%s, but the aggregate still has version %d: raise decider.Version, so that snapshots and lists " +
+		"are rebuilt"
 	return Difference{Message: fmt.Sprintf(format, change, r.Version)}
 }
 

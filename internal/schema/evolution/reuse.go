@@ -24,6 +24,7 @@ func reusedNumbers(own *release, recorded map[string]*release) []finding {
 			}
 		}
 	}
+
 	return findings
 }
 
@@ -39,16 +40,20 @@ func reusesOf(member Member, eventType, typeName string, history []*release) []f
 		if before.reservesNumber(member.Number) {
 			removed = true
 		}
+
 		if same, found := before.byName(member.Name); found && same.Number == member.Number {
 			return nil
 		}
+
 		if old, found := before.byNumber(member.Number); found {
 			difference := Difference{Message: fmt.Sprintf(format, typeName, member.Name, member.Number, old.Name)}
 			findings = append(findings, finding{Difference: difference, messageType: eventType, recorded: r})
 		}
 	}
+
 	if !removed {
 		return nil
 	}
+
 	return findings
 }

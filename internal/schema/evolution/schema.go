@@ -50,16 +50,20 @@ func (s Schema) addMessage(message protoreflect.MessageDescriptor) {
 	if _, added := s.Types[name]; added {
 		return
 	}
+
 	s.Types[name] = Type{} // ends the recursion if the message contains itself
 
 	described := Type{ReservedNames: namesOf(message.ReservedNames())}
 	for i := range message.ReservedRanges().Len() {
 		halfOpen := message.ReservedRanges().Get(i)
-		described.ReservedNumbers = append(described.ReservedNumbers, [2]int32{int32(halfOpen[0]), int32(halfOpen[1]) - 1})
+		described.ReservedNumbers = append(described.ReservedNumbers,
+			[2]int32{int32(halfOpen[0]), int32(halfOpen[1]) - 1})
 	}
+
 	for i := range message.Fields().Len() {
 		described.Members = append(described.Members, s.addField(message.Fields().Get(i)))
 	}
+
 	s.add(name, described)
 }
 
@@ -73,6 +77,7 @@ func (s Schema) addField(field protoreflect.FieldDescriptor) Member {
 	if field.Cardinality() == protoreflect.Repeated {
 		member.Kind = "repeated " + member.Kind
 	}
+
 	if oneof := field.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
 		member.Oneof = string(oneof.Name())
 	}
@@ -85,6 +90,7 @@ func (s Schema) addField(field protoreflect.FieldDescriptor) Member {
 		member.TypeName = string(field.Enum().FullName())
 		s.addEnum(field.Enum())
 	}
+
 	return member
 }
 
@@ -92,12 +98,15 @@ func (s Schema) addEnum(enum protoreflect.EnumDescriptor) {
 	described := Type{ReservedNames: namesOf(enum.ReservedNames())}
 	for i := range enum.ReservedRanges().Len() {
 		inclusive := enum.ReservedRanges().Get(i)
-		described.ReservedNumbers = append(described.ReservedNumbers, [2]int32{int32(inclusive[0]), int32(inclusive[1])})
+		described.ReservedNumbers = append(described.ReservedNumbers,
+			[2]int32{int32(inclusive[0]), int32(inclusive[1])})
 	}
+
 	for i := range enum.Values().Len() {
 		value := enum.Values().Get(i)
 		described.Members = append(described.Members, Member{Number: int32(value.Number()), Name: string(value.Name())})
 	}
+
 	s.add(string(enum.FullName()), described)
 }
 
@@ -112,6 +121,7 @@ func namesOf(reserved protoreflect.Names) []string {
 	for i := range reserved.Len() {
 		names = append(names, string(reserved.Get(i)))
 	}
+
 	return names
 }
 
@@ -128,6 +138,7 @@ func (t Type) find(matches func(Member) bool) (Member, bool) {
 	if i < 0 {
 		return Member{}, false
 	}
+
 	return t.Members[i], true
 }
 

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// Files collects the .proto files of messages and of what they import, without options that need files of other projects,
-// but with the comments of the originals. It is not safe for concurrent use.
+// Files collects the .proto files of messages and of what they import, without options that need files of other
+// projects, but with the comments of the originals. It is not safe for concurrent use.
 type Files struct {
 	comments map[string]string
 	byPath   map[string]*descriptorpb.FileDescriptorProto
@@ -41,48 +41,66 @@ func (f *Files) file(fd protoreflect.FileDescriptor) {
 	if isCommon(fd.Path()) {
 		f.common[fd.Path()] = fd
 	}
+
 	if _, there := f.byPath[fd.Path()]; there || isCommon(fd.Path()) || isRules(fd.Path()) {
 		return
 	}
+
 	p := protodesc.ToFileDescriptorProto(fd)
 	f.byPath[fd.Path()] = p
 	for i := range fd.Imports().Len() {
 		f.file(fd.Imports().Get(i).FileDescriptor)
 	}
+
 	p.Options = nil
 	p.Dependency = slices.DeleteFunc(p.Dependency, isRules)
 	p.SourceCodeInfo = &descriptorpb.SourceCodeInfo{}
 	for i, m := range p.MessageType {
 		f.message(p, m, p.GetPackage(), []int32{4, int32(i)})
 	}
+
 	for i, e := range p.EnumType {
 		f.enum(p, e, p.GetPackage(), []int32{5, int32(i)})
 	}
 }
 
 // message removes the options and adds the comments. path is that of a Location in descriptor.proto.
-func (f *Files) message(in *descriptorpb.FileDescriptorProto, m *descriptorpb.DescriptorProto, scope string, path []int32) {
+func (f *Files) message(
+	in *descriptorpb.FileDescriptorProto,
+	m *descriptorpb.DescriptorProto,
+	scope string,
+	path []int32,
+) {
 	name := scope + "." + m.GetName()
 	f.comment(in, name, path)
 	if !m.GetOptions().GetMapEntry() {
 		m.Options = nil
 	}
+
 	for i, field := range m.Field {
 		field.Options = nil
 		f.comment(in, name+"."+field.GetName(), append(slices.Clone(path), 2, int32(i)))
 	}
+
 	for _, o := range m.OneofDecl {
 		o.Options = nil
 	}
+
 	for i, nested := range m.NestedType {
 		f.message(in, nested, name, append(slices.Clone(path), 3, int32(i)))
 	}
+
 	for i, e := range m.EnumType {
 		f.enum(in, e, name, append(slices.Clone(path), 4, int32(i)))
 	}
 }
 
-func (f *Files) enum(in *descriptorpb.FileDescriptorProto, e *descriptorpb.EnumDescriptorProto, scope string, path []int32) {
+func (f *Files) enum(
+	in *descriptorpb.FileDescriptorProto,
+	e *descriptorpb.EnumDescriptorProto,
+	scope string,
+	path []int32,
+) {
 	f.comment(in, scope+"."+e.GetName(), path)
 	e.Options = nil
 	for _, v := range e.Value {
@@ -93,7 +111,8 @@ func (f *Files) enum(in *descriptorpb.FileDescriptorProto, e *descriptorpb.EnumD
 func (f *Files) comment(in *descriptorpb.FileDescriptorProto, name string, path []int32) {
 	if text := f.comments[name]; text != "" {
 		in.SourceCodeInfo.Location = append(in.SourceCodeInfo.Location, &descriptorpb.SourceCodeInfo_Location{
-			Path: path, Span: []int32{0, 0, 0}, LeadingComments: proto.String(" " + text + "\n")})
+			Path: path, Span: []int32{0, 0, 0}, LeadingComments: proto.String(" " + text + "\n"),
+		})
 	}
 }
 
@@ -103,13 +122,16 @@ func (f *Files) Texts() (map[string]string, error) {
 	for _, p := range f.byPath {
 		set.File = append(set.File, p)
 	}
+
 	for _, fd := range f.common {
 		set.File = append(set.File, protodesc.ToFileDescriptorProto(fd))
 	}
+
 	files, err := protodesc.NewFiles(set)
 	if err != nil {
 		return nil, fmt.Errorf("proto files: %w", err)
 	}
+
 	out := map[string]string{}
 	printer := protoprint.Printer{Compact: true}
 	for path := range f.byPath {
@@ -121,5 +143,6 @@ func (f *Files) Texts() (map[string]string, error) {
 			return nil, fmt.Errorf("proto file %s: %w", path, err)
 		}
 	}
+
 	return out, nil
 }

@@ -12,17 +12,27 @@ import (
 )
 
 // Single returns a .proto file that has the message m first, and after it only what m uses. It imports nothing but
-// google/protobuf, so it can be read alone, and it changes only if m does: types of other packages are in it, under names
-// such as shop_type_v1_Money. It has no comments.
+// google/protobuf, so it can be read alone, and it changes only if m does: types of other packages are in it, under
+// names such as shop_type_v1_Money. It has no comments.
 func Single(m protoreflect.MessageDescriptor) (string, error) {
-	u := uses{in: m.ParentFile(), common: map[string]protoreflect.FileDescriptor{}, names: map[protoreflect.FullName]string{}}
+	u := uses{
+		in:     m.ParentFile(),
+		common: map[string]protoreflect.FileDescriptor{},
+		names:  map[protoreflect.FullName]string{},
+	}
 	u.add(m)
 	slices.SortFunc(u.types[1:], func(a, b protoreflect.Descriptor) int {
 		return strings.Compare(string(a.FullName()), string(b.FullName()))
 	})
 
 	of := protodesc.ToFileDescriptorProto(u.in)
-	p := &descriptorpb.FileDescriptorProto{Name: of.Name, Package: of.Package, Syntax: of.Syntax, Edition: of.Edition, Dependency: slices.Sorted(maps.Keys(u.common))}
+	p := &descriptorpb.FileDescriptorProto{
+		Name:       of.Name,
+		Package:    of.Package,
+		Syntax:     of.Syntax,
+		Edition:    of.Edition,
+		Dependency: slices.Sorted(maps.Keys(u.common)),
+	}
 	files := Files{byPath: map[string]*descriptorpb.FileDescriptorProto{p.GetName(): p}, common: u.common}
 	for _, d := range u.types {
 		switch d := d.(type) {
@@ -39,6 +49,7 @@ func Single(m protoreflect.MessageDescriptor) (string, error) {
 			p.EnumType = append(p.EnumType, text)
 		}
 	}
+
 	texts, err := files.Texts()
 	return texts[p.GetName()], err
 }
@@ -60,13 +71,16 @@ func (u *uses) add(d protoreflect.Descriptor) {
 		u.common[file.Path()] = file
 		return
 	}
+
 	if _, there := u.names[d.FullName()]; there {
 		return
 	}
+
 	u.names[d.FullName()] = string(d.Name())
 	if file.Package() != u.in.Package() {
 		u.names[d.FullName()] = strings.ReplaceAll(string(d.FullName()), ".", "_")
 	}
+
 	u.types = append(u.types, d)
 	if m, ok := d.(protoreflect.MessageDescriptor); ok {
 		u.fields(m)
@@ -77,6 +91,7 @@ func outermost(d protoreflect.Descriptor) protoreflect.Descriptor {
 	for d.Parent() != d.ParentFile() {
 		d = d.Parent()
 	}
+
 	return d
 }
 
@@ -90,6 +105,7 @@ func (u *uses) fields(m protoreflect.MessageDescriptor) {
 			u.add(f.Enum())
 		}
 	}
+
 	for i := range m.Messages().Len() {
 		u.fields(m.Messages().Get(i))
 	}
@@ -106,6 +122,7 @@ func (u *uses) rename(m *descriptorpb.DescriptorProto) {
 			}
 		}
 	}
+
 	for _, nested := range m.NestedType {
 		u.rename(nested)
 	}

@@ -50,6 +50,7 @@ message LineItem {
 			t.Errorf("%v:\n%s", err, got)
 		}
 	}
+
 	// Nested types, enums and imports of the same package.
 	for _, m := range []proto.Message{&cqrsflowv1.Outcome{}, &experimentv1.ExperimentDefined{}, &orderv1.PlaceOrder{}} {
 		if got, err := Single(m.ProtoReflect().Descriptor()); err != nil || got == "" {

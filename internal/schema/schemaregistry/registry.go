@@ -1,6 +1,6 @@
-// Package schemaregistry registers the schemas of records in a registry that has the API of Confluent's, such as Apicurio
-// and Karapace, and finds their IDs there. Each type of a topic is a subject, "<topic>-<type>", which Confluent's clients
-// call TopicRecordNameStrategy.
+// Package schemaregistry registers the schemas of records in a registry that has the API of Confluent's, such as
+// Apicurio and Karapace, and finds their IDs there. Each type of a topic is a subject, "<topic>-<type>", which
+// Confluent's clients call TopicRecordNameStrategy.
 package schemaregistry
 
 import (
@@ -44,16 +44,20 @@ type Registry struct {
 // New returns a registry without connecting to it. Errors wrap event.ErrConfig.
 func New(cfg Config) (*Registry, error) {
 	if u, err := url.Parse(cfg.URL); err != nil || u.User != nil || u.RawQuery != "" {
-		return nil, fmt.Errorf("%w: the URL of the schema registry must have no password or query, because records have it in ce_dataschema: use the settings for it", event.ErrConfig)
+		return nil, fmt.Errorf("%w: the URL of the schema registry must have no password or query, because records "+
+			"have it in ce_dataschema: use the settings for it", event.ErrConfig)
 	}
+
 	opts := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow")}
 	if cfg.Username != "" {
 		opts = append(opts, sr.BasicAuth(cfg.Username, cfg.Password))
 	}
+
 	client, err := sr.NewClient(opts...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: schema registry: %w", event.ErrConfig, err)
 	}
+
 	return &Registry{cfg, client}, nil
 }
 
@@ -71,9 +75,16 @@ func (r *Registry) topics() []topic {
 		for i, c := range t.Commands {
 			commands[i] = c.Type
 		}
-		all = append(all, topic{t.Name, names.Commands, messages(commands)}, topic{t.Name, names.Events, messages(t.Events)},
-			topic{t.Name, names.Outcomes, []protoreflect.MessageDescriptor{(*cqrsflowv1.Outcome)(nil).ProtoReflect().Descriptor()}})
+
+		all = append(all, topic{t.Name, names.Commands, messages(commands)},
+			topic{t.Name, names.Events, messages(t.Events)},
+			topic{
+				t.Name,
+				names.Outcomes,
+				[]protoreflect.MessageDescriptor{(*cqrsflowv1.Outcome)(nil).ProtoReflect().Descriptor()},
+			})
 	}
+
 	return all
 }
 
@@ -85,15 +96,17 @@ func messages(names []string) []protoreflect.MessageDescriptor {
 			all = append(all, m.Descriptor())
 		}
 	}
+
 	return all
 }
 
-// Plan adds to a plan which schemas are not registered yet, and which ones cannot be, because they are not compatible with
-// those before them. The registry's own settings say what is compatible.
+// Plan adds to a plan which schemas are not registered yet, and which ones cannot be, because they are not compatible
+// with those before them. The registry's own settings say what is compatible.
 func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 	if r == nil {
 		return nil
 	}
+
 	for _, t := range r.topics() {
 		change := topology.Change{Action: topology.RegisterSchemas, Aggregate: t.aggregate, Topic: t.name}
 		for _, m := range t.types {
@@ -101,26 +114,36 @@ func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 			if err != nil {
 				return err
 			}
+
 			if _, err = r.client.LookupSchema(ctx, subject, schema); err == nil {
 				continue
 			}
+
 			var compatible sr.CheckCompatibilityResult
 			if missing(err) {
 				compatible, err = r.client.CheckCompatibility(ctx, subject, -1, schema)
 			}
+
 			switch {
 			case err != nil && !missing(err):
 				return r.wrap(err)
 			case err == nil && !compatible.Is:
-				p.Problems = append(p.Problems, topology.Finding{Level: topology.Problem, Aggregate: t.aggregate, Topic: t.name, Message: incompatible(subject)})
+				p.Problems = append(p.Problems, topology.Finding{
+					Level:     topology.Problem,
+					Aggregate: t.aggregate,
+					Topic:     t.name,
+					Message:   incompatible(subject),
+				})
 			default:
 				change.Schemas = append(change.Schemas, string(m.FullName()))
 			}
 		}
+
 		if change.Schemas != nil {
 			p.Changes = append(p.Changes, change)
 		}
 	}
+
 	return nil
 }
 
@@ -129,15 +152,18 @@ func (r *Registry) Apply(ctx context.Context, p topology.Plan) error {
 	if r == nil {
 		return nil
 	}
+
 	for _, c := range p.Changes {
 		if c.Action != topology.RegisterSchemas {
 			continue
 		}
+
 		for _, m := range messages(c.Schemas) {
 			subject, schema, err := schema(c.Topic, m)
 			if err != nil {
 				return err
 			}
+
 			if _, err := r.client.RegisterSchema(ctx, subject, schema, -1, -1); status(err) == http.StatusConflict {
 				return fmt.Errorf("%w: %s", event.ErrConfig, incompatible(subject))
 			} else if err != nil {
@@ -145,6 +171,7 @@ func (r *Registry) Apply(ctx context.Context, p topology.Plan) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -154,26 +181,33 @@ func (r *Registry) Schemas(ctx context.Context) (map[string]record.Schema, error
 	if r == nil {
 		return nil, nil
 	}
+
 	out := map[string]record.Schema{}
 	for _, t := range r.topics() {
 		if t.name == topology.TopicsOf(r.cfg.Prefix, t.aggregate).Commands {
 			continue
 		}
+
 		for _, m := range t.types {
 			subject, schema, err := schema(t.name, m)
 			if err != nil {
 				return nil, err
 			}
+
 			found, err := r.client.LookupSchema(ctx, subject, schema)
 			if missing(err) {
-				return nil, fmt.Errorf("%w: the schema %s is not in the registry %s", topology.ErrNotApplied, subject, r.cfg.URL)
+				return nil, fmt.Errorf("%w: the schema %s is not in the registry %s",
+					topology.ErrNotApplied, subject, r.cfg.URL)
 			}
+
 			if err != nil {
 				return nil, r.wrap(err)
 			}
+
 			out[string(m.FullName())] = record.NewSchema(r.cfg.URL, found.ID)
 		}
 	}
+
 	return out, nil
 }
 
@@ -184,7 +218,8 @@ func schema(topic string, m protoreflect.MessageDescriptor) (subject string, s s
 }
 
 func incompatible(subject string) string {
-	return fmt.Sprintf("the schema %s is not compatible with the version in the registry; add fields instead of changing them, or make it a new type that old events are converted to", subject)
+	return fmt.Sprintf("the schema %s is not compatible with the version in the registry; add fields instead of "+
+		"changing them, or make it a new type that old events are converted to", subject)
 }
 
 // missing reports whether the registry has no such subject or schema.
@@ -194,14 +229,17 @@ func status(err error) int {
 	if r, ok := errors.AsType[*sr.ResponseError](err); ok {
 		return r.StatusCode
 	}
+
 	return 0
 }
 
 // wrap sorts the error into a category: another configuration can correct what the registry refuses.
 func (r *Registry) wrap(err error) error {
 	category := event.ErrUnavailable
-	if code := status(err); code >= 400 && code < 500 && !slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests}, code) {
+	if code := status(err); code >= 400 && code < 500 &&
+		!slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests}, code) {
 		category = event.ErrConfig
 	}
+
 	return fmt.Errorf("%w: schema registry: %w", category, err)
 }

@@ -21,6 +21,7 @@ func open(t *testing.T, url string) *Registry {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return r
 }
 
@@ -30,6 +31,7 @@ func plan(t *testing.T, r *Registry) topology.Plan {
 	if err := r.Plan(t.Context(), &p); err != nil {
 		t.Fatal(err)
 	}
+
 	return p
 }
 
@@ -41,39 +43,49 @@ func TestRegister(t *testing.T) {
 	if _, err := r.Schemas(t.Context()); !errors.Is(err, topology.ErrNotApplied) {
 		t.Errorf("before the schemas are registered: %v", err)
 	}
+
 	p := plan(t, r)
 	i := slices.IndexFunc(p.Changes, func(c topology.Change) bool { return c.Topic == "shop.order.events" })
 	if i < 0 || !slices.Contains(p.Changes[i].Schemas, "order.v1.OrderPaid") || len(p.Problems) > 0 {
 		t.Fatalf("%+v", p)
 	}
+
 	if err := r.Apply(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
+
 	if p := plan(t, r); len(p.Changes)+len(p.Problems) > 0 {
 		t.Errorf("after apply, the plan still has %+v", p)
 	}
+
 	schemas, err := r.Schemas(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, typ := range []string{"order.v1.OrderPaid", "customer.v1.PurchaseRecorded", record.OutcomeType} {
 		if _, ok := schemas[typ]; !ok {
 			t.Errorf("%s has no schema", typ)
 		}
 	}
+
 	paid, ok := fake.GetSchema("shop.order.events-order.v1.OrderPaid", 1)
 	if !ok || len(paid.References) != 0 || !strings.Contains(paid.Schema.Schema, "message OrderPaid") {
 		t.Errorf("%+v", paid)
 	}
-	for _, subject := range []string{"shop.order.commands-order.v1.PayOrder", "shop.customer.outcomes-cqrsflow.v1.Outcome"} {
+
+	for _, subject := range []string{
+		"shop.order.commands-order.v1.PayOrder",
+		"shop.customer.outcomes-cqrsflow.v1.Outcome",
+	} {
 		if !fake.SubjectExists(subject) {
 			t.Errorf("%s is not registered", subject)
 		}
 	}
 }
 
-// The registry decides what is compatible. A plan says so, and registering a refused schema is an error that only another
-// schema can correct.
+// The registry decides what is compatible. A plan says so, and registering a refused schema is an error that only
+// another schema can correct.
 func TestIncompatible(t *testing.T) {
 	fake := srfake.New()
 	t.Cleanup(fake.Close)
@@ -81,11 +93,13 @@ func TestIncompatible(t *testing.T) {
 	if err := r.Apply(t.Context(), plan(t, r)); err != nil {
 		t.Fatal(err)
 	}
+
 	subject := "shop.order.events-order.v1.OrderPaid"
 	fake.Intercept(func(w http.ResponseWriter, req *http.Request) bool {
 		if !strings.Contains(req.URL.Path, subject) {
 			return false
 		}
+
 		w.Header().Set("Content-Type", "application/json")
 		switch {
 		case strings.HasPrefix(req.URL.Path, "/compatibility/"):
@@ -97,27 +111,38 @@ func TestIncompatible(t *testing.T) {
 			w.WriteHeader(http.StatusNotFound)
 			_, _ = w.Write([]byte(`{"error_code":40403,"message":"Schema not found"}`))
 		}
+
 		return true
 	})
 	p := plan(t, r)
-	if len(p.Changes) != 0 || len(p.Problems) != 1 || p.Problems[0].Topic != "shop.order.events" || !strings.Contains(p.Problems[0].Message, subject) {
+	if len(p.Changes) != 0 || len(p.Problems) != 1 || p.Problems[0].Topic != "shop.order.events" ||
+		!strings.Contains(p.Problems[0].Message, subject) {
 		t.Errorf("%+v", p)
 	}
-	p = topology.Plan{Changes: []topology.Change{{Action: topology.RegisterSchemas, Topic: "shop.order.events", Schemas: []string{"order.v1.OrderPaid"}}}}
-	if err := r.Apply(t.Context(), p); !errors.Is(err, event.ErrConfig) || errors.Is(err, event.ErrUnavailable) || !strings.Contains(err.Error(), "not compatible") {
+
+	p = topology.Plan{
+		Changes: []topology.Change{
+			{Action: topology.RegisterSchemas, Topic: "shop.order.events", Schemas: []string{"order.v1.OrderPaid"}},
+		},
+	}
+	if err := r.Apply(t.Context(), p); !errors.Is(err, event.ErrConfig) || errors.Is(err, event.ErrUnavailable) ||
+		!strings.Contains(err.Error(), "not compatible") {
 		t.Error(err)
 	}
 }
 
 func TestUnusableRegistries(t *testing.T) {
-	if _, err := New(Config{URL: "http://ada:secret@registry"}); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
+	if _, err := New(Config{URL: "http://ada:secret@registry"}); !errors.Is(err, event.ErrConfig) ||
+		strings.Contains(err.Error(), "secret") {
 		t.Errorf("a password in the URL: %v", err)
 	}
+
 	fake := srfake.New(srfake.WithAuth("Basic YWRhOmFkYQ=="))
 	r := open(t, fake.URL())
 	if _, err := r.Schemas(t.Context()); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("without a login: %v", err)
 	}
+
 	fake.Close()
 	if _, err := r.Schemas(t.Context()); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("a registry that has ended: %v", err)

@@ -52,14 +52,17 @@ func New(cfg Config) (*Engine, error) {
 	if cfg.Vocabulary == nil || cfg.Every < 10*time.Millisecond {
 		return nil, fmt.Errorf("%w: policies: Vocabulary is required, and Every must be at least 10ms", event.ErrConfig)
 	}
+
 	e := &Engine{cfg: cfg}
 	var err error
 	if e.seen, err = e.read(); err != nil {
 		return nil, err
 	}
+
 	if err := e.use(e.seen); err != nil {
 		return nil, err
 	}
+
 	return e, nil
 }
 
@@ -70,6 +73,7 @@ func (e *Engine) read() ([]Source, error) {
 	case e.cfg.Dir == "":
 		return Defaults(), nil
 	}
+
 	return ReadDir(e.cfg.Dir)
 }
 
@@ -81,6 +85,7 @@ func (e *Engine) use(sources []Source) error {
 	if err != nil {
 		return err
 	}
+
 	e.set.Store(s)
 	return nil
 }
@@ -92,6 +97,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+
 	failing := false
 	for backoff.Sleep(ctx, e.cfg.Every) == nil {
 		sources, err := e.read()
@@ -99,25 +105,33 @@ func (e *Engine) Run(ctx context.Context) error {
 			if !failing {
 				e.changed(err)
 			}
+
 			failing = true
 			continue
 		}
-		if !failing && slices.EqualFunc(sources, e.seen, func(a, b Source) bool { return a.Name == b.Name && bytes.Equal(a.Text, b.Text) }) {
+
+		if !failing && slices.EqualFunc(sources, e.seen, func(a, b Source) bool {
+			return a.Name == b.Name && bytes.Equal(a.Text, b.Text)
+		}) {
 			continue
 		}
+
 		failing, e.seen = false, sources
 		e.changed(e.use(sources))
 	}
+
 	return nil
 }
 
 // changed reports whether a change is used.
 func (e *Engine) changed(err error) {
 	if err != nil {
-		e.cfg.Logger.Error("the policies have changed and cannot be used; the previous ones stay in use", "dir", e.cfg.Dir, "error", err)
+		e.cfg.Logger.Error("the policies have changed and cannot be used; the previous ones stay in use",
+			"dir", e.cfg.Dir, "error", err)
 	} else {
 		e.cfg.Logger.Info("the policies have changed", "dir", e.cfg.Dir, "policies", e.set.Load().Len())
 	}
+
 	if e.cfg.Reloaded != nil {
 		e.cfg.Reloaded(err == nil)
 	}
@@ -127,8 +141,10 @@ func (e *Engine) changed(err error) {
 func (e *Engine) Command(r *Request) Decision {
 	d := e.set.Load().Command(r)
 	if d.Err != nil {
-		e.cfg.Logger.Error("a command is denied because policies could not be evaluated", "command", r.Command, "stream", string(r.Stream), "error", d.Err)
+		e.cfg.Logger.Error("a command is denied because policies could not be evaluated",
+			"command", r.Command, "stream", string(r.Stream), "error", d.Err)
 	}
+
 	return d
 }
 

@@ -40,6 +40,7 @@ func TestPoliciesAreReloaded(t *testing.T) {
 		if err := os.WriteFile(tmp, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := os.Rename(tmp, filepath.Join(dir, "a.cedar")); err != nil {
 			t.Fatal(err)
 		}
@@ -48,11 +49,17 @@ func TestPoliciesAreReloaded(t *testing.T) {
 	write(all)
 	reloads := make(chan bool)
 	var log buffer
-	e, err := New(Config{Vocabulary: vocabulary(t), Dir: dir, Every: 10 * time.Millisecond, Reloaded: func(used bool) { reloads <- used },
-		Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	e, err := New(Config{
+		Vocabulary: vocabulary(t),
+		Dir:        dir,
+		Every:      10 * time.Millisecond,
+		Reloaded:   func(used bool) { reloads <- used },
+		Logger:     slog.New(slog.NewTextHandler(&log, nil)),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- e.Run(ctx) }()
@@ -72,6 +79,7 @@ func TestPoliciesAreReloaded(t *testing.T) {
 		if got := e.Command(about(nobody, "PayOrder", "ada")); got.Allowed != want {
 			t.Fatalf("%+v, want %v", got, want)
 		}
+
 		if got := e.Command(about(nobody, "ShipOrder", "ada")); !got.Allowed {
 			t.Fatalf("%+v", got)
 		}
@@ -86,12 +94,14 @@ func TestPoliciesAreReloaded(t *testing.T) {
 	if !strings.Contains(log.String(), "a.cedar:2: ") {
 		t.Error(log.String())
 	}
+
 	write(all)
 	reloaded(true)
 	may(true)
 	if err := os.Remove(filepath.Join(dir, "a.cedar")); err != nil {
 		t.Fatal(err)
 	}
+
 	reloaded(false) // a missing file must neither deny nor permit everything
 	may(true)
 	write(all)
@@ -119,10 +129,13 @@ func TestEngineRefusesToStart(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(dir, "a.cedar"), []byte("\n\npermit"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := New(Config{Vocabulary: vocabulary(t), Dir: dir}); err == nil || !strings.Contains(err.Error(), "a.cedar:3: ") {
+
+	if _, err := New(Config{Vocabulary: vocabulary(t), Dir: dir}); err == nil ||
+		!strings.Contains(err.Error(), "a.cedar:3: ") {
 		t.Error(err)
 	}
 }

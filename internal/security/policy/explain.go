@@ -35,6 +35,7 @@ func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
 	if err != nil {
 		return Explanation{}, err
 	}
+
 	return s.explain(w), nil
 }
 
@@ -45,6 +46,7 @@ func (s *Set) ExplainQuery(p principal.Principal, query string, own bool) (Expla
 	if err != nil {
 		return Explanation{}, err
 	}
+
 	return s.explain(w), nil
 }
 
@@ -55,10 +57,17 @@ func (s *Set) explain(w *world) Explanation {
 		if !holds(w, ast.Policy{Principal: ast.ScopeTypeAll{}, Action: p.Action, Resource: ast.ScopeTypeAll{}}) {
 			continue
 		}
-		c := Considered{ID: string(n.id), File: n.policy.Position().Filename, Line: n.policy.Position().Line, Effect: "permit"}
+
+		c := Considered{
+			ID:     string(n.id),
+			File:   n.policy.Position().Filename,
+			Line:   n.policy.Position().Line,
+			Effect: "permit",
+		}
 		if p.Effect == ast.EffectForbid {
 			c.Effect = "forbid"
 		}
+
 		switch {
 		case !holds(w, ast.Policy{Principal: p.Principal, Action: ast.ScopeTypeAll{}, Resource: ast.ScopeTypeAll{}}):
 			c.Why = "the principal is not " + scope(p.Principal)
@@ -69,8 +78,10 @@ func (s *Set) explain(w *world) Explanation {
 		default:
 			c.Applies = true
 		}
+
 		x.Policies = append(x.Policies, c)
 	}
+
 	return x
 }
 
@@ -94,5 +105,6 @@ func scope(s ast.IsScopeNode) string {
 	case ast.ScopeTypeIsIn:
 		return fmt.Sprintf("a %s in %s", x.Type, x.Entity)
 	}
+
 	return "anything"
 }

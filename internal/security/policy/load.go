@@ -37,27 +37,34 @@ func Defaults() []Source {
 		if text, err = defaults.ReadFile(name); err != nil {
 			break
 		}
+
 		out = append(out, Source{Name: name, Text: text})
 	}
+
 	if err != nil || len(out) == 0 {
 		panic(fmt.Sprintf("policy: the built-in policies: %v", err)) // cannot happen: they are compiled in
 	}
+
 	return out
 }
 
 // ReadDir reads the files *.cedar of a folder, in the order of their names. A folder without any is an error, not an
 // empty set of policies. Errors wrap event.ErrConfig.
 func ReadDir(dir string) ([]Source, error) {
-	names, err := filepath.Glob(filepath.Join(strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(dir), "*.cedar"))
+	names, err := filepath.Glob(
+		filepath.Join(strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(dir), "*.cedar"))
 	if err != nil {
 		return nil, fmt.Errorf("%w: policies: %s: %w", event.ErrConfig, dir, err)
 	}
+
 	if len(names) == 0 {
 		if _, err := os.Stat(dir); err != nil {
 			return nil, fmt.Errorf("%w: policies: %w", event.ErrConfig, err)
 		}
+
 		return nil, fmt.Errorf("%w: policies: the folder %s has no file *.cedar", event.ErrConfig, dir)
 	}
+
 	return ReadFiles(names...)
 }
 
@@ -70,15 +77,19 @@ func ReadFiles(names ...string) ([]Source, error) {
 			if err != nil {
 				return nil, err
 			}
+
 			out = append(out, inside...)
 			continue
 		}
+
 		text, err := os.ReadFile(name)
 		if err != nil {
 			return nil, fmt.Errorf("%w: policies: %w", event.ErrConfig, err)
 		}
+
 		out = append(out, Source{Name: name, Text: text})
 	}
+
 	return out, nil
 }
 
@@ -99,6 +110,7 @@ func (p *Problem) Error() string {
 	if p.Policy != "" {
 		who = "policy " + p.Policy + ": "
 	}
+
 	return fmt.Sprintf("%s:%d: %s%s", p.File, p.Line, who, p.Reason)
 }
 
@@ -115,6 +127,7 @@ func Problems(err error) []*Problem {
 	} else if p, ok := errors.AsType[*Problem](err); ok {
 		out = append(out, p)
 	}
+
 	return out
 }
 
@@ -133,10 +146,17 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 			problems = append(problems, unread(src, err))
 			continue
 		}
+
 		for _, p := range list {
 			id := string(p.Annotations()["id"])
 			bad := func(reason string) {
-				problems = append(problems, &Problem{File: src.Name, Line: p.Position().Line, Column: p.Position().Column, Policy: id, Reason: reason})
+				problems = append(problems, &Problem{
+					File:   src.Name,
+					Line:   p.Position().Line,
+					Column: p.Position().Column,
+					Policy: id,
+					Reason: reason,
+				})
 			}
 			first, twice := seen[id]
 			switch {
@@ -144,31 +164,40 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 				bad(`it has no ID: write @id("a-name") before it`)
 				continue
 			case !policyID.MatchString(id) || id == DefaultDeny:
-				bad("the ID must be a lower-case letter followed by lower-case letters, digits and dashes, at most 64 characters, and not " + DefaultDeny)
+				bad("the ID must be a lower-case letter followed by lower-case letters, digits and dashes, at most " +
+					"64 characters, and not " + DefaultDeny)
 				continue
 			case twice:
-				bad(fmt.Sprintf("the ID is not unique: %s:%d has it, too", first.Position().Filename, first.Position().Line))
+				bad(fmt.Sprintf("the ID is not unique: %s:%d has it, too",
+					first.Position().Filename, first.Position().Line))
 				continue
 			}
+
 			seen[id] = p
 			if err := v.validator.Policy("", (*ast.Policy)(p.AST())); err != nil {
 				bad(strings.ReplaceAll(err.Error(), "\n", "; "))
 				continue
 			}
+
 			s.policies = append(s.policies, named{cedar.PolicyID(id), p})
 			if may := permits(p); may != nil {
 				s.possible = append(s.possible, named{cedar.PolicyID(id), may})
 			}
 		}
 	}
+
 	if len(problems) > 0 {
-		slices.SortStableFunc(problems, func(a, b *Problem) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line)) })
+		slices.SortStableFunc(problems, func(a, b *Problem) int {
+			return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
+		})
 		errs := make([]error, len(problems))
 		for i, p := range problems {
 			errs[i] = p
 		}
+
 		return nil, errors.Join(errs...)
 	}
+
 	return s.WithAnonymous(nil)
 }
 
@@ -189,8 +218,10 @@ func unread(src Source, err error) *Problem {
 			if found[1] == "" {
 				found[1] = "the end"
 			}
+
 			p.Reason = fmt.Sprintf("it cannot be parsed: there should be %s before %s", found[2], found[1])
 		}
 	}
+
 	return p
 }

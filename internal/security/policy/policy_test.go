@@ -22,6 +22,7 @@ func vocabulary(t testing.TB) *Vocabulary {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return v
 }
 
@@ -31,17 +32,25 @@ func parse(t testing.TB, text string) *Set {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
 // builtIn returns the built-in policies with those of the shop.
 func builtIn(t testing.TB) *Set {
 	t.Helper()
-	s, err := Parse(vocabulary(t), append(Defaults(), Source{Name: "order", Text: []byte(order.Policies)}, Source{Name: "customer", Text: []byte(customers.Policies)},
-		Source{Name: "reactor", Text: []byte(`@id("reactor-purchases") permit (principal == Service::"react", action == Action::"customer.v1.RecordPurchase", resource);`)}))
+	s, err := Parse(vocabulary(t), append(Defaults(), Source{
+		Name: "order",
+		Text: []byte(order.Policies),
+	}, Source{Name: "customer", Text: []byte(customers.Policies)},
+		Source{
+			Name: "reactor",
+			Text: []byte(`@id("reactor-purchases") permit (principal == Service::"react", action == Action::"customer.v1.RecordPurchase", resource);`),
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
@@ -51,6 +60,7 @@ func TestDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := Parse(words, Defaults()); err != nil {
 		t.Error(err)
 	}
@@ -74,13 +84,20 @@ var (
 
 // about returns a request to send a command to an order of that owner. If owner is empty, the order does not exist.
 func about(p principal.Principal, command, owner string, change ...func(*Request)) *Request {
-	r := &Request{Principal: p, Command: "order.v1." + command, Stream: "o-1", Attributes: map[string]any{"owner": owner, "status": "", "totalCents": int64(0), "currency": ""}}
+	r := &Request{
+		Principal:  p,
+		Command:    "order.v1." + command,
+		Stream:     "o-1",
+		Attributes: map[string]any{"owner": owner, "status": "", "totalCents": int64(0), "currency": ""},
+	}
 	if owner != "" {
 		r.Exists, r.Attributes["status"] = true, "placed"
 	}
+
 	for _, f := range change {
 		f(r)
 	}
+
 	return r
 }
 
@@ -98,18 +115,50 @@ func TestWhoMayDoWhat(t *testing.T) {
 		allowed bool
 		policy  string
 	}{
-		"customer pays own order":                  {about(customer, "PayOrder", "ada"), true, "customer-own-orders"},
-		"customer ships own order":                 {about(customer, "ShipOrder", "ada"), false, DefaultDeny},
-		"customer pays another's order":            {about(customer, "PayOrder", "bea"), false, DefaultDeny},
-		"customer pays no order":                   {about(customer, "PayOrder", ""), false, DefaultDeny},
-		"customer places for themselves":           {about(customer, "PlaceOrder", "", makes("ada")), true, "customer-places-order"},
-		"customer places for another":              {about(customer, "PlaceOrder", "", makes("bea")), false, DefaultDeny},
-		"customer places over another's order":     {about(customer, "PlaceOrder", "bea", makes("ada")), false, DefaultDeny},
-		"customer places own order again":          {about(customer, "PlaceOrder", "ada", makes("ada")), true, "customer-places-order"},
-		"customer gives own order to another":      {about(customer, "PlaceOrder", "ada", makes("bea")), false, DefaultDeny},
-		"customer backdates":                       {about(customer, "PayOrder", "ada", backdated), false, "backdating"},
-		"customer records a purchase":              {purchase(customer), false, DefaultDeny},
-		"a customer by role only: a service":       {about(principal.Principal{Kind: principal.Service, ID: "ada", Roles: []string{"customer"}}, "PayOrder", "ada"), false, DefaultDeny},
+		"customer pays own order":       {about(customer, "PayOrder", "ada"), true, "customer-own-orders"},
+		"customer ships own order":      {about(customer, "ShipOrder", "ada"), false, DefaultDeny},
+		"customer pays another's order": {about(customer, "PayOrder", "bea"), false, DefaultDeny},
+		"customer pays no order":        {about(customer, "PayOrder", ""), false, DefaultDeny},
+		"customer places for themselves": {
+			about(customer, "PlaceOrder", "", makes("ada")),
+			true,
+			"customer-places-order",
+		},
+		"customer places for another": {
+			about(customer, "PlaceOrder", "", makes("bea")),
+			false,
+			DefaultDeny,
+		},
+		"customer places over another's order": {
+			about(customer, "PlaceOrder", "bea", makes("ada")),
+			false,
+			DefaultDeny,
+		},
+		"customer places own order again": {
+			about(customer, "PlaceOrder", "ada", makes("ada")),
+			true,
+			"customer-places-order",
+		},
+		"customer gives own order to another": {
+			about(customer, "PlaceOrder", "ada", makes("bea")),
+			false,
+			DefaultDeny,
+		},
+		"customer backdates": {
+			about(customer, "PayOrder", "ada", backdated),
+			false,
+			"backdating",
+		},
+		"customer records a purchase": {purchase(customer), false, DefaultDeny},
+		"a customer by role only: a service": {
+			about(principal.Principal{
+				Kind:  principal.Service,
+				ID:    "ada",
+				Roles: []string{"customer"},
+			}, "PayOrder", "ada"),
+			false,
+			DefaultDeny,
+		},
 		"clerk ships any order":                    {about(clerk, "ShipOrder", "ada"), true, "clerk-orders"},
 		"clerk ships an order that does not exist": {about(clerk, "ShipOrder", ""), true, "clerk-orders"},
 		"clerk backdates":                          {about(clerk, "ShipOrder", "ada", backdated), false, "backdating"},
@@ -121,14 +170,19 @@ func TestWhoMayDoWhat(t *testing.T) {
 		"a user without roles":                     {about(nobody, "PayOrder", "eve"), false, DefaultDeny},
 		"the reactor records a purchase":           {purchase(react), true, "reactor-purchases"},
 		"the reactor ships":                        {about(react, "ShipOrder", "ada"), false, DefaultDeny},
-		"the command line backdates":               {about(cli, "PlaceOrder", "", makes("ada"), backdated), true, "command-line"},
-		"another service":                          {purchase(stranger), false, DefaultDeny},
-		"anonymous":                                {about(anonymous, "PayOrder", "ada"), false, DefaultDeny},
+		"the command line backdates": {
+			about(cli, "PlaceOrder", "", makes("ada"), backdated),
+			true,
+			"command-line",
+		},
+		"another service": {purchase(stranger), false, DefaultDeny},
+		"anonymous":       {about(anonymous, "PayOrder", "ada"), false, DefaultDeny},
 	} {
 		if d := s.Command(c.r); d.Allowed != c.allowed || d.Policy != c.policy || d.Err != nil {
 			t.Errorf("%s: %+v; want %v by %s", name, d, c.allowed, c.policy)
 		}
 	}
+
 	// An admin may send every command, an anonymous caller none.
 	for _, typ := range shoptest.Types() {
 		for _, c := range typ.Commands {
@@ -136,14 +190,17 @@ func TestWhoMayDoWhat(t *testing.T) {
 			if d := s.Command(r); !d.Allowed || d.Err != nil {
 				t.Errorf("admin, %s: %+v", c.Type, d)
 			}
+
 			r.Principal = anonymous
 			if d := s.Command(r); d.Allowed || d.Err != nil {
 				t.Errorf("anonymous, %s: %+v", c.Type, d)
 			}
+
 			as, err := s.WithAnonymous([]string{"admin"})
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if d := as.Command(r); !d.Allowed {
 				t.Errorf("anonymous as admin, %s: %+v", c.Type, d)
 			}
@@ -166,26 +223,37 @@ func TestScopesOfQueries(t *testing.T) {
 		{nobody, "none none none none none"},
 		{cli, "all all all all all"},
 		{react, "none none none none none"},
-		{principal.Principal{Kind: principal.Service, ID: "ada", Roles: []string{"customer"}}, "none none none none none"},
+		{
+			principal.Principal{Kind: principal.Service, ID: "ada", Roles: []string{"customer"}},
+			"none none none none none",
+		},
 		{anonymous, "none none none none none"},
 	} {
 		var got []string
-		for _, q := range []string{"orders.read", "orders.history", "customers.read", "customers.history", "daily_sales.read"} {
+		for _, q := range []string{
+			"orders.read", "orders.history", "customers.read", "customers.history",
+			"daily_sales.read",
+		} {
 			scope := s.Scope(c.p, q)
 			if scope == None {
 				scope = "none"
 			}
+
 			got = append(got, string(scope))
 		}
+
 		if g := strings.Join(got, " "); g != c.want {
 			t.Errorf("%s %v: %s, want %s", c.p, c.p.Roles, g, c.want)
 		}
 	}
+
 	if got := s.Scope(admin, "houses.read"); got != None {
 		t.Errorf("an unknown query: %s", got)
 	}
+
 	// A user who may see the rows of others but not their own sees nothing, rather than all.
-	odd := parse(t, `@id("a") permit (principal, action, resource); @id("b") forbid (principal, action == Action::"orders.read", resource) when { context.own };`)
+	odd := parse(t,
+		`@id("a") permit (principal, action, resource); @id("b") forbid (principal, action == Action::"orders.read", resource) when { context.own };`)
 	if got := odd.Scope(customer, "orders.read"); got != None {
 		t.Errorf("all but their own: %s", got)
 	}
@@ -194,35 +262,68 @@ func TestScopesOfQueries(t *testing.T) {
 func TestWrongPoliciesSayWhereAndWhy(t *testing.T) {
 	const ok = "@id(\"ok\")\npermit (principal, action, resource);\n"
 	for name, c := range map[string]struct{ text, want string }{
-		"no Cedar":          {ok + "permit everything;", "test.cedar:3: it cannot be parsed: "},
-		"no semicolon":      {"@id(\"ok\")\npermit (principal, action, resource)\n", "test.cedar:3: it cannot be parsed: there should be ; before the end"},
-		"no comma":          {"@id(\"ok\")\npermit (principal action, resource);", "test.cedar:2: it cannot be parsed: there should be , before action"},
-		"an open comment":   {"@id(\"a\")\npermit (principal, action, resource) when { \"", "test.cedar:2: "},
-		"no ID":             {ok + "permit (principal, action, resource);", `test.cedar:3: it has no ID: write @id("a-name")`},
-		"a bad ID":          {`@id("A b") permit (principal, action, resource);`, "test.cedar:1: policy A b: the ID must be"},
-		"a reserved ID":     {`@id("default-deny") permit (principal, action, resource);`, "not default-deny"},
-		"an ID twice":       {ok + "\n" + ok, "test.cedar:4: policy ok: the ID is not unique: test.cedar:1 has it"},
-		"an unknown action": {ok + "@id(\"x\")\npermit (principal, action == Action::\"order.v1.BurnOrder\", resource);", "test.cedar:3: policy x: "},
-		"an unknown type":   {`@id("x") permit (principal is Robot, action, resource);`, "Robot"},
-		"an unknown attribute": {`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { resource.colour == "red" };`,
-			"colour"},
-		"another's attribute": {`@id("x") permit (principal, action in Action::"commands", resource) when { resource.status == "placed" };`, "status"},
-		"a wrong type":        {`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { resource.status > 3 };`, "Long"},
-		"an optional attribute that was not looked for": {`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { resource.owner == principal };`,
-			"owner"},
-		"no such pair of action and resource": {`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource is customer);`, "policy x: "},
+		"no Cedar": {ok + "permit everything;", "test.cedar:3: it cannot be parsed: "},
+		"no semicolon": {
+			"@id(\"ok\")\npermit (principal, action, resource)\n",
+			"test.cedar:3: it cannot be parsed: there should be ; before the end",
+		},
+		"no comma": {
+			"@id(\"ok\")\npermit (principal action, resource);",
+			"test.cedar:2: it cannot be parsed: there should be , before action",
+		},
+		"an open comment": {"@id(\"a\")\npermit (principal, action, resource) when { \"", "test.cedar:2: "},
+		"no ID": {
+			ok + "permit (principal, action, resource);",
+			`test.cedar:3: it has no ID: write @id("a-name")`,
+		},
+		"a bad ID": {
+			`@id("A b") permit (principal, action, resource);`,
+			"test.cedar:1: policy A b: the ID must be",
+		},
+		"a reserved ID": {`@id("default-deny") permit (principal, action, resource);`, "not default-deny"},
+		"an ID twice":   {ok + "\n" + ok, "test.cedar:4: policy ok: the ID is not unique: test.cedar:1 has it"},
+		"an unknown action": {
+			ok + "@id(\"x\")\npermit (principal, action == Action::\"order.v1.BurnOrder\", resource);",
+			"test.cedar:3: policy x: ",
+		},
+		"an unknown type": {`@id("x") permit (principal is Robot, action, resource);`, "Robot"},
+		"an unknown attribute": {
+			`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { resource.colour == "red" };`,
+			"colour",
+		},
+		"another's attribute": {
+			`@id("x") permit (principal, action in Action::"commands", resource) when { resource.status == "placed" };`,
+			"status",
+		},
+		"a wrong type": {
+			`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { resource.status > 3 };`,
+			"Long",
+		},
+		"an optional attribute that was not looked for": {
+			`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { resource.owner == principal };`,
+			"owner",
+		},
+		"no such pair of action and resource": {
+			`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource is customer);`,
+			"policy x: ",
+		},
 	} {
 		_, err := Parse(vocabulary(t), []Source{{Name: "test.cedar", Text: []byte(c.text)}})
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(fmt.Sprint(err), c.want) || len(Problems(err)) == 0 {
 			t.Errorf("%s: %v; want %s", name, err, c.want)
 		}
 	}
+
 	// All problems are reported, sorted by file and line.
-	_, err := Parse(vocabulary(t), []Source{{Name: "b.cedar", Text: []byte("permit")}, {Name: "a.cedar", Text: []byte("permit (principal, action, resource);\npermit (principal, action, resource);")}})
+	_, err := Parse(vocabulary(t), []Source{
+		{Name: "b.cedar", Text: []byte("permit")},
+		{Name: "a.cedar", Text: []byte("permit (principal, action, resource);\npermit (principal, action, resource);")},
+	})
 	var at []string
 	for _, p := range Problems(err) {
 		at = append(at, fmt.Sprintf("%s:%d", p.File, p.Line))
 	}
+
 	if got := strings.Join(at, " "); got != "a.cedar:1 a.cedar:2 b.cedar:1" {
 		t.Error(got)
 	}
@@ -232,16 +333,32 @@ func TestWrongPoliciesSayWhereAndWhy(t *testing.T) {
 func TestWhatIsNotAsDeclaredIsDenied(t *testing.T) {
 	s := builtIn(t)
 	for name, r := range map[string]*Request{
-		"an unknown command":   {Principal: admin, Command: "house.v1.Burn", Stream: "h-1"},
-		"a missing attribute":  {Principal: admin, Command: "order.v1.PayOrder", Stream: "o-1", Attributes: map[string]any{"owner": "ada"}},
-		"another type":         {Principal: admin, Command: "order.v1.PayOrder", Stream: "o-1", Attributes: map[string]any{"owner": "ada", "status": int64(1)}},
-		"a type that is none":  {Principal: admin, Command: "order.v1.PayOrder", Stream: "o-1", Attributes: map[string]any{"owner": "ada", "status": 1}},
+		"an unknown command": {Principal: admin, Command: "house.v1.Burn", Stream: "h-1"},
+		"a missing attribute": {
+			Principal:  admin,
+			Command:    "order.v1.PayOrder",
+			Stream:     "o-1",
+			Attributes: map[string]any{"owner": "ada"},
+		},
+		"another type": {
+			Principal:  admin,
+			Command:    "order.v1.PayOrder",
+			Stream:     "o-1",
+			Attributes: map[string]any{"owner": "ada", "status": int64(1)},
+		},
+		"a type that is none": {
+			Principal:  admin,
+			Command:    "order.v1.PayOrder",
+			Stream:     "o-1",
+			Attributes: map[string]any{"owner": "ada", "status": 1},
+		},
 		"no attributes at all": {Principal: admin, Command: "order.v1.PayOrder", Stream: "o-1"},
 	} {
 		if d := s.Command(r); d.Allowed || d.Err == nil {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}
+
 	// The schema cannot rule out this error. Cedar would ignore the forbidding policy, and permit.
 	overflow := parse(t, `@id("a") permit (principal, action, resource);
 		@id("b") forbid (principal, action == Action::"order.v1.PayOrder", resource) when { 9223372036854775807 + 1 > 0 };`)
@@ -256,8 +373,14 @@ func TestAmounts(t *testing.T) {
 		@id("small") forbid (principal in Role::"clerk", action == Action::"order.v1.ShipOrder", resource) when { resource.currency != "USD" || resource.totalCents > 10000 };`)
 	placed, _ := shoptest.Lookup("order")
 	for amount, may := range map[string]bool{"100.00": true, "100.01": false} {
-		state := &orderv1.OrderState{Customer: "ada", Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Total: &typev1.Money{Amount: amount, Currency: "USD"}}
-		if d := s.Command(about(clerk, "ShipOrder", "ada", func(r *Request) { r.Attributes = placed.Attributes(state) })); d.Allowed != may || d.Err != nil {
+		state := &orderv1.OrderState{
+			Customer: "ada",
+			Status:   orderv1.OrderStatus_ORDER_STATUS_PAID,
+			Total:    &typev1.Money{Amount: amount, Currency: "USD"},
+		}
+		if d := s.Command(about(clerk, "ShipOrder", "ada", func(r *Request) {
+			r.Attributes = placed.Attributes(state)
+		})); d.Allowed != may || d.Err != nil {
 			t.Errorf("%s: %+v", amount, d)
 		}
 	}
@@ -269,25 +392,36 @@ func TestExplanation(t *testing.T) {
 	if err != nil || x.Allowed || x.Policy != DefaultDeny {
 		t.Fatalf("%+v, %v", x, err)
 	}
+
 	why := map[string]string{}
 	for _, c := range x.Policies {
 		if c.Applies || c.Line == 0 || c.File == "" {
 			t.Errorf("%+v", c)
 		}
+
 		why[c.ID] = c.Why
 	}
-	for id, want := range map[string]string{"clerk-orders": `the principal is not in Role::"clerk"`, "customer-own-orders": "its conditions do not hold",
-		"command-line": `the principal is not Service::"cli"`, "backdating": "its conditions do not hold"} {
+
+	for id, want := range map[string]string{
+		"clerk-orders":        `the principal is not in Role::"clerk"`,
+		"customer-own-orders": "its conditions do not hold",
+		"command-line":        `the principal is not Service::"cli"`,
+		"backdating":          "its conditions do not hold",
+	} {
 		if why[id] != want {
 			t.Errorf("%s: %q, want %q", id, why[id], want)
 		}
 	}
+
 	if _, ok := why["auditor"]; ok {
 		t.Error("a policy about queries is considered for a command")
 	}
-	if x, err := s.ExplainQuery(customer, "orders.read", true); err != nil || !x.Allowed || x.Policy != "customer-reads-own-orders" {
+
+	if x, err := s.ExplainQuery(customer, "orders.read", true); err != nil || !x.Allowed ||
+		x.Policy != "customer-reads-own-orders" {
 		t.Errorf("%+v, %v", x, err)
 	}
+
 	if _, err := s.ExplainQuery(customer, "houses.read", true); !errors.Is(err, event.ErrUnknownType) {
 		t.Error(err)
 	}
@@ -304,10 +438,12 @@ func TestWhatIsPossible(t *testing.T) {
 			if may.Err != nil || may.Policy == "" {
 				t.Fatalf("%s %s: %+v", p, command, may)
 			}
+
 			name, ok := strings.CutPrefix(command, "order.v1.")
 			if !ok {
 				continue
 			}
+
 			for _, owner := range []string{"", "ada", "eve"} {
 				for _, change := range []func(*Request){func(*Request) {}, makes("ada"), makes("eve"), backdated} {
 					if d := s.Command(about(p, name, owner, change)); d.Allowed && !may.Allowed {
@@ -317,21 +453,27 @@ func TestWhatIsPossible(t *testing.T) {
 			}
 		}
 	}
+
 	for _, p := range []principal.Principal{auditor, nobody, stranger, anonymous} {
 		if d := s.Possible(p, "order.v1.PayOrder"); d.Allowed || d.Policy != DefaultDeny {
 			t.Errorf("%s: %+v", p, d)
 		}
 	}
+
 	if d := s.Possible(customer, "order.v1.PayOrder"); !d.Allowed || d.Policy != "customer-own-orders" {
 		t.Errorf("%+v", d)
 	}
-	forbids := parse(t, `@id("reads") permit (principal, action, resource); @id("not-eve") forbid (principal == User::"eve", action in Action::"queries", resource);`)
+
+	forbids := parse(t,
+		`@id("reads") permit (principal, action, resource); @id("not-eve") forbid (principal == User::"eve", action in Action::"queries", resource);`)
 	if got := forbids.Refusal(nobody, "orders.read", true); got != "not-eve" {
 		t.Errorf("refused by %s", got)
 	}
+
 	if got := s.Refusal(clerk, "orders.history", false); got != DefaultDeny {
 		t.Errorf("refused by %s", got)
 	}
+
 	if d := s.Possible(admin, "order.v1.Burn"); d.Allowed || !errors.Is(d.Err, event.ErrUnknownType) {
 		t.Errorf("%+v", d)
 	}

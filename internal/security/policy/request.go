@@ -42,6 +42,7 @@ func (w *world) Get(id cedar.EntityUID) (cedar.Entity, bool) {
 	case w.what.UID:
 		return w.what, true
 	}
+
 	e, ok := w.actions[id]
 	return e, ok
 }
@@ -53,15 +54,19 @@ func (v *Vocabulary) commandWorld(r *Request, anonymous []string) (*world, error
 	if !ok {
 		return nil, fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, r.Command)
 	}
+
 	res := v.resources[aggregate]
 	attributes := cedar.RecordMap{attrExists: cedar.Boolean(r.Exists)}
 	for name, typ := range res.attributes {
 		value, ok := valueOf(typ, r.Attributes[name])
 		if !ok {
-			return nil, fmt.Errorf("%w: the attribute %s of %s/%s is %T; the initial state has a %s", event.ErrInvalid, name, aggregate, r.Stream, r.Attributes[name], typ)
+			return nil, fmt.Errorf("%w: the attribute %s of %s/%s is %T; the initial state has a %s",
+				event.ErrInvalid, name, aggregate, r.Stream, r.Attributes[name], typ)
 		}
+
 		attributes[cedar.String(name)] = value
 	}
+
 	owner, _ := r.Attributes[attrOwner].(string)
 	if res.byID {
 		owner = string(r.Stream)
@@ -69,11 +74,16 @@ func (v *Vocabulary) commandWorld(r *Request, anonymous []string) (*world, error
 	if res.owned && owner != "" {
 		attributes[attrOwner] = uid(typeUser, owner)
 	}
+
 	context := cedar.RecordMap{attrBackdated: cedar.Boolean(r.Backdated)}
 	if r.Owner != "" {
 		context[attrOwner] = uid(typeUser, r.Owner)
 	}
-	return v.world(r.Principal, anonymous, r.Command, cedar.Entity{UID: uid(res.typ, string(r.Stream)), Attributes: cedar.NewRecord(attributes)}, context), nil
+
+	return v.world(r.Principal, anonymous, r.Command, cedar.Entity{
+		UID:        uid(res.typ, string(r.Stream)),
+		Attributes: cedar.NewRecord(attributes),
+	}, context), nil
 }
 
 // queryWorld returns the world of a query for the principal's own rows, or for those of others.
@@ -82,24 +92,40 @@ func (v *Vocabulary) queryWorld(p principal.Principal, anonymous []string, query
 	if !ok {
 		return nil, fmt.Errorf("%w: there is no query %q", event.ErrUnknownType, query)
 	}
-	return v.world(p, anonymous, query, cedar.Entity{UID: uid(typeReadModel, model)}, cedar.RecordMap{attrOwn: cedar.Boolean(own)}), nil
+
+	return v.world(p, anonymous, query, cedar.Entity{UID: uid(typeReadModel, model)},
+		cedar.RecordMap{attrOwn: cedar.Boolean(own)}), nil
 }
 
-func (v *Vocabulary) world(p principal.Principal, anonymous []string, action string, what cedar.Entity, context cedar.RecordMap) *world {
-	id, roles := uid(typeAnonymous, "anonymous"), anonymous
+func (v *Vocabulary) world(
+	p principal.Principal,
+	anonymous []string,
+	action string,
+	what cedar.Entity,
+	context cedar.RecordMap,
+) *world {
+	id := uid(typeAnonymous, "anonymous")
+	roles := anonymous
 	switch p.Kind {
 	case principal.User:
 		id, roles = uid(typeUser, p.ID), p.Roles
 	case principal.Service:
 		id, roles = uid(typeService, p.ID), p.Roles
 	}
+
 	parents := make([]cedar.EntityUID, len(roles))
 	for i, r := range roles {
 		parents[i] = uid(typeRole, r)
 	}
+
 	return &world{
-		request: cedar.Request{Principal: id, Action: uid(typeAction, action), Resource: what.UID, Context: cedar.NewRecord(context)},
-		who:     cedar.Entity{UID: id, Parents: cedar.NewEntityUIDSet(parents...)}, what: what, actions: v.actions,
+		request: cedar.Request{
+			Principal: id,
+			Action:    uid(typeAction, action),
+			Resource:  what.UID,
+			Context:   cedar.NewRecord(context),
+		},
+		who: cedar.Entity{UID: id, Parents: cedar.NewEntityUIDSet(parents...)}, what: what, actions: v.actions,
 	}
 }
 
@@ -112,5 +138,6 @@ func valueOf(typ string, value any) (cedar.Value, bool) {
 	case int64:
 		return cedar.Long(x), typ == "Long"
 	}
+
 	return nil, false
 }

@@ -39,9 +39,15 @@ type named struct {
 func (s *Set) Possible(p principal.Principal, command string) Decision {
 	aggregate, ok := s.vocabulary.commands[command]
 	if !ok {
-		return Decision{Policy: DefaultDeny, Err: fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, command)}
+		return Decision{
+			Policy: DefaultDeny,
+			Err:    fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, command),
+		}
 	}
-	w := s.vocabulary.world(p, s.anonymous, command, cedar.Entity{UID: uid(s.vocabulary.resources[aggregate].typ, "")}, nil)
+
+	w := s.vocabulary.world(p, s.anonymous, command, cedar.Entity{
+		UID: uid(s.vocabulary.resources[aggregate].typ, ""),
+	}, nil)
 	return (&Set{policies: s.possible}).decide(w)
 }
 
@@ -51,7 +57,13 @@ func permits(p *cedar.Policy) *cedar.Policy {
 	if of.Effect != ast.EffectPermit {
 		return nil
 	}
-	return cedar.NewPolicyFromAST((*publicast.Policy)(&ast.Policy{Effect: of.Effect, Principal: of.Principal, Action: of.Action, Resource: ast.ScopeTypeAll{}}))
+
+	return cedar.NewPolicyFromAST((*publicast.Policy)(&ast.Policy{
+		Effect:    of.Effect,
+		Principal: of.Principal,
+		Action:    of.Action,
+		Resource:  ast.ScopeTypeAll{},
+	}))
 }
 
 // All returns the policies in the order of their files, so that decisions always name the same one. Cedar calls it.
@@ -73,8 +85,8 @@ type Decision struct {
 	Allowed bool
 	// Policy is the first policy that permits or forbids it, or DefaultDeny if none permits it.
 	Policy string
-	// Err is set if one or all of the policies could not be evaluated. The request is then denied. It wraps a category of
-	// event.
+	// Err is set if one or all of the policies could not be evaluated. The request is then denied. It wraps a category
+	// of event.
 	Err error
 }
 
@@ -84,6 +96,7 @@ func (s *Set) Command(r *Request) Decision {
 	if err != nil {
 		return Decision{Policy: DefaultDeny, Err: err}
 	}
+
 	return s.decide(w)
 }
 
@@ -93,10 +106,14 @@ func (s *Set) decide(w *world) Decision {
 	case len(why.Errors) > 0:
 		// Cedar ignores such a policy. If it forbids, the request could then be permitted.
 		e := why.Errors[0]
-		return Decision{Policy: string(e.PolicyID), Err: fmt.Errorf("%w: policy %s: %s", event.ErrInvalid, e.PolicyID, e.Message)}
+		return Decision{
+			Policy: string(e.PolicyID),
+			Err:    fmt.Errorf("%w: policy %s: %s", event.ErrInvalid, e.PolicyID, e.Message),
+		}
 	case len(why.Reasons) == 0:
 		return Decision{Policy: DefaultDeny}
 	}
+
 	return Decision{Allowed: decision == cedar.Allow, Policy: string(why.Reasons[0].PolicyID)}
 }
 
@@ -127,18 +144,21 @@ func (s *Set) Scope(p principal.Principal, query string) Scope {
 		if may(false) {
 			return All
 		}
+
 		return Own
 	}
+
 	return None
 }
 
-// Refusal returns the ID of the policy that keeps p from rows of a query's read model, their own or those of others, for
-// the audit.
+// Refusal returns the ID of the policy that keeps p from rows of a query's read model, their own or those of others,
+// for the audit.
 func (s *Set) Refusal(p principal.Principal, query string, own bool) string {
 	w, err := s.vocabulary.queryWorld(p, s.anonymous, query, own)
 	if err != nil {
 		return DefaultDeny
 	}
+
 	return s.decide(w).Policy
 }
 
@@ -146,9 +166,11 @@ func (s *Set) Refusal(p principal.Principal, query string, own bool) string {
 func CheckRoles(roles []string) error {
 	for _, r := range roles {
 		if r == "" || len(r) > principal.MaxRole || strings.Trim(r, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
-			return fmt.Errorf("%w: the role %q needs 1 to %d characters of a-z 0-9 _ -", event.ErrConfig, r, principal.MaxRole)
+			return fmt.Errorf("%w: the role %q needs 1 to %d characters of a-z 0-9 _ -",
+				event.ErrConfig, r, principal.MaxRole)
 		}
 	}
+
 	return nil
 }
 
@@ -157,6 +179,7 @@ func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 	if err := CheckRoles(roles); err != nil {
 		return nil, fmt.Errorf("policies: anonymous roles: %w", err)
 	}
+
 	c := *s
 	c.anonymous = slices.Clone(roles)
 	c.permitsAnonymous = c.permitsAnything(principal.Principal{})
@@ -169,5 +192,6 @@ func (s *Set) PermitsAnonymous() bool { return s.permitsAnonymous }
 func (s *Set) permitsAnything(p principal.Principal) bool {
 	mayQuery := func(query string) bool { return s.Scope(p, query) != None }
 	mayCommand := func(command string) bool { return s.Possible(p, command).Allowed }
-	return slices.ContainsFunc(s.vocabulary.Queries(), mayQuery) || slices.ContainsFunc(s.vocabulary.Commands(), mayCommand)
+	return slices.ContainsFunc(s.vocabulary.Queries(), mayQuery) ||
+		slices.ContainsFunc(s.vocabulary.Commands(), mayCommand)
 }

@@ -64,9 +64,15 @@ type resource struct {
 // command. For queries, it has the action "<plural>.read" for the present and "<plural>.history" for the past.
 // readModels are further read models, such as "daily_sales". Errors wrap event.ErrConfig.
 func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary, error) {
-	v := &Vocabulary{actions: map[cedar.EntityUID]cedar.Entity{}, resources: map[string]resource{}, commands: map[string]string{}, queries: map[string]string{}}
+	v := &Vocabulary{
+		actions:   map[cedar.EntityUID]cedar.Entity{},
+		resources: map[string]resource{},
+		commands:  map[string]string{},
+		queries:   map[string]string{},
+	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n", typeRole, typeUser, typeService, typeAnonymous)
+	fmt.Fprintf(&b, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n",
+		typeRole, typeUser, typeService, typeAnonymous)
 	fmt.Fprintf(&b, "// What queries read.\nentity %s;\n\n", typeReadModel)
 	v.group(&b, groupCommands)
 	v.group(&b, groupQueries)
@@ -77,13 +83,16 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 		if err != nil {
 			return nil, err
 		}
+
 		v.resources[t.Name] = r
 		v.aggregate(&b, t, r)
 	}
+
 	for _, name := range readModels {
 		fmt.Fprintln(&b)
 		v.query(&b, name, groupRead)
 	}
+
 	fmt.Fprint(&b, "\n// What happens between commands and read models. Repairing is retrying and rebuilding.\n")
 	v.group(&b, groupRepair)
 	v.query(&b, pipeline, groupRead)
@@ -93,10 +102,12 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 	if err := s.UnmarshalCedar([]byte(v.text)); err != nil {
 		return nil, fmt.Errorf("%w: policies: the schema of the aggregates: %w", event.ErrConfig, err)
 	}
+
 	resolved, err := s.Resolve()
 	if err != nil {
 		return nil, fmt.Errorf("%w: policies: the schema of the aggregates: %w", event.ErrConfig, err)
 	}
+
 	v.validator = validate.New(resolved)
 	return v, nil
 }
@@ -115,9 +126,11 @@ func (v *Vocabulary) aggregate(b *strings.Builder, t *aggregates.Type, r resourc
 	if r.owned {
 		fmt.Fprintf(b, "  %s?: %s,\n", attrOwner, typeUser)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.attributes)) {
 		fmt.Fprintf(b, "  %q: %s,\n", name, r.attributes[name])
 	}
+
 	b.WriteString("};\n")
 	all := t.Name + "." + groupCommands
 	v.group(b, all, groupCommands)
@@ -127,6 +140,7 @@ func (v *Vocabulary) aggregate(b *strings.Builder, t *aggregates.Type, r resourc
 		fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s?: %s, %s: Bool}\n};\n",
 			typeUser, typeService, typeAnonymous, r.typ, attrOwner, typeUser, attrBackdated)
 	}
+
 	v.query(b, t.Plural, groupRead)
 	v.query(b, t.Plural, groupHistory)
 }
@@ -149,8 +163,10 @@ func (v *Vocabulary) action(b *strings.Builder, id string, in ...string) {
 	parents := make([]cedar.EntityUID, len(in))
 	quoted := make([]string, len(in))
 	for i, p := range in {
-		parents[i], quoted[i] = uid(typeAction, p), fmt.Sprintf("%q", p)
+		parents[i] = uid(typeAction, p)
+		quoted[i] = fmt.Sprintf("%q", p)
 	}
+
 	// Cedar looks up an action's ancestors one by one, so groups are entities, too.
 	v.actions[uid(typeAction, id)] = cedar.Entity{UID: uid(typeAction, id), Parents: cedar.NewEntityUIDSet(parents...)}
 	fmt.Fprintf(b, "action %q", id)
@@ -172,16 +188,20 @@ func resourceOf(t *aggregates.Type) (resource, error) {
 		case int64:
 			typ = "Long"
 		}
+
 		switch {
 		case name == attrOwner && typ == "String":
 			r.owned = true
 			continue
 		case name == attrOwner, name == attrExists, typ == "":
-			return r, fmt.Errorf("%w: policies: the attribute %q of the aggregate %s is a %T; attributes must be a string, bool or int64, the owner a string, and none may be called %s",
+			return r, fmt.Errorf("%w: policies: the attribute %q of the aggregate %s is a %T; attributes must be a "+
+				"string, bool or int64, the owner a string, and none may be called %s",
 				event.ErrConfig, name, t.Name, value, attrExists)
 		}
+
 		r.attributes[name] = typ
 	}
+
 	return r, nil
 }
 

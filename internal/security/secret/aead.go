@@ -12,9 +12,11 @@ func AEAD(key []byte) cipher.AEAD {
 	if err != nil {
 		panic(err)
 	}
+
 	aead, err := cipher.NewGCM(block)
 	if err != nil {
 		panic(err)
 	}
+
 	return aead
 }

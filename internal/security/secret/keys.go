@@ -32,20 +32,25 @@ func ParseKeys(s string) (Keys, error) {
 		id, text, ok := strings.Cut(strings.TrimSpace(part), ":")
 		switch {
 		case !ok:
-			return Keys{}, fmt.Errorf("key %d has no ID: write <id>:<base64>, …, such as 2026a:… (the current one first)", i+1)
+			return Keys{}, fmt.Errorf(
+				"key %d has no ID: write <id>:<base64>, …, such as 2026a:… (the current one first)", i+1)
 		case !isKeyID(id):
 			return Keys{}, fmt.Errorf("the ID of key %d needs 1 to %d characters of a-z 0-9 -", i+1, MaxKeyID)
 		}
+
 		key, err := decodeKey(text)
 		if err != nil {
 			return Keys{}, fmt.Errorf("key %s: %w", id, err)
 		}
+
 		if _, twice := k.keys[id]; twice {
 			return Keys{}, fmt.Errorf("the key %s is listed twice", id)
 		}
+
 		k.ids = append(k.ids, id)
 		k.keys[id] = Of(key)
 	}
+
 	return k, nil
 }
 
@@ -58,6 +63,7 @@ func decodeKey(text string) ([]byte, error) {
 	case len(key) < MinKey:
 		return nil, fmt.Errorf("it has %d bytes; it needs at least %d (openssl rand -base64 32)", len(key), MinKey)
 	}
+
 	return key, nil
 }
 
@@ -67,6 +73,7 @@ func isKeyID(id string) bool {
 			return false
 		}
 	}
+
 	return id != "" && len(id) <= MaxKeyID
 }
 
@@ -102,6 +109,7 @@ func (k Keys) Derive(purpose string) Keys {
 	for id, key := range k.keys {
 		out.keys[id] = Of(DeriveKey(key.Reveal(), purpose))
 	}
+
 	return out
 }
 
@@ -111,5 +119,6 @@ func DeriveKey(key []byte, purpose string) []byte {
 	if err != nil {
 		panic(err) // it fails only for longer keys
 	}
+
 	return out
 }

@@ -24,10 +24,12 @@ func (k Keys) Open(sealed string) (plain []byte, ok bool) {
 	if !known || err != nil {
 		return nil, false
 	}
+
 	aead := AEAD(key)
 	if len(b) < aead.NonceSize() {
 		return nil, false
 	}
+
 	plain, err = aead.Open(nil, b[:aead.NonceSize()], b[aead.NonceSize():], []byte(id))
 	return plain, err == nil
 }

@@ -13,17 +13,24 @@ func TestSeal(t *testing.T) {
 	if strings.Contains(sealed, open) || sealed == old.Seal([]byte(open)) {
 		t.Errorf("sealed is %s", sealed)
 	}
+
 	if plain, ok := both.Open(sealed); !ok || string(plain) != open {
 		t.Errorf("after a change of keys: %q, %v", plain, ok)
 	}
+
 	if s := both.Seal(nil); !strings.HasPrefix(s, "new.") {
 		t.Errorf("the first key does not seal: %s", s)
 	}
-	for _, wrong := range []string{"", "old", "old.", "new" + sealed[3:], sealed + "A", strings.Replace(sealed, "old.", "old.A", 1), "none" + sealed[3:], sealed[:8]} {
+
+	for _, wrong := range []string{
+		"", "old", "old.", "new" + sealed[3:], sealed + "A",
+		strings.Replace(sealed, "old.", "old.A", 1), "none" + sealed[3:], sealed[:8],
+	} {
 		if plain, ok := both.Open(wrong); ok {
 			t.Errorf("%s opens as %q", wrong, plain)
 		}
 	}
+
 	if _, ok := now.Open(sealed); ok {
 		t.Error("it opens without its key")
 	}

@@ -29,6 +29,7 @@ func (v Value[T]) Reveal() T {
 		var zero T
 		return zero
 	}
+
 	return v.reveal()
 }
 

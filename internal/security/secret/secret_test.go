@@ -24,28 +24,41 @@ func TestSecretsAreMaskedHoweverTheyAreShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h := holder{Of(open), Of(open), Of([]byte(open)), keys}
 	var log bytes.Buffer
 	for _, handler := range []slog.Handler{slog.NewTextHandler(&log, nil), slog.NewJSONHandler(&log, nil)} {
 		l := slog.New(handler)
 		l.Info("x", "value", h.Public, "struct", h, "pointer", &h, "bytes", h.bytes, "keys", keys)
 	}
+
 	shown := log.String()
-	for _, v := range []any{h, &h, h.Public, h.hidden, h.bytes, keys, []Text{h.Public}, map[string]Bytes{"a": h.bytes}} {
+	for _, v := range []any{
+		h, &h, h.Public, h.hidden, h.bytes, keys,
+		[]Text{h.Public},
+		map[string]Bytes{"a": h.bytes},
+	} {
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%X", "%d"} {
 			shown += fmt.Sprintf(verb, v)
 		}
+
 		j, err := json.Marshal(v)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		shown += string(j)
 	}
-	for _, form := range []string{open, fmt.Sprintf("%x", open), fmt.Sprintf("%X", open), fmt.Sprintf("%d", []byte(open))[1:20], base64.StdEncoding.EncodeToString([]byte(open))} {
+
+	for _, form := range []string{
+		open, fmt.Sprintf("%x", open), fmt.Sprintf("%X", open),
+		fmt.Sprintf("%d", []byte(open))[1:20], base64.StdEncoding.EncodeToString([]byte(open)),
+	} {
 		if strings.Contains(shown, form) {
 			t.Errorf("%q is shown", form)
 		}
 	}
+
 	j, err := json.Marshal(map[string]any{"t": h.Public, "b": h.bytes})
 	if err != nil || string(j) != `{"b":"[secret]","t":"[secret]"}` || !strings.Contains(shown, Masked) {
 		t.Errorf("nothing says that something is hidden: %s, %v", j, err)
@@ -64,19 +77,24 @@ func TestKeysOfAConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if id, k := keys.Current(); id != "2026b" || !bytes.Equal(k, bytes.Repeat([]byte{2}, 32)) {
 		t.Errorf("the current key is %s", id)
 	}
+
 	if k, ok := keys.Get("2026a"); !ok || len(k) != 33 {
 		t.Error("the older key is not there")
 	}
+
 	if _, ok := keys.Get("2025"); ok {
 		t.Error("a key that nobody gave")
 	}
+
 	url, err := ParseKeys("a:" + base64.URLEncoding.EncodeToString(bytes.Repeat([]byte{0xff}, 32)))
 	if _, k := url.Current(); err != nil || !bytes.Equal(k, bytes.Repeat([]byte{0xff}, 32)) {
 		t.Errorf("a key in the URL alphabet: %v", err)
 	}
+
 	for in, want := range map[string]string{
 		"":                "key 1 has no ID",
 		key(1, 32):        "key 1 has no ID",
@@ -102,6 +120,7 @@ func TestDerivedKeysAreApart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	seen := map[string]bool{}
 	for _, k := range []Keys{keys, keys.Derive("x"), keys.Derive("y")} {
 		for _, id := range []string{"a", "b"} {
@@ -109,11 +128,15 @@ func TestDerivedKeysAreApart(t *testing.T) {
 			seen[string(b)] = true
 		}
 	}
+
 	if len(seen) != 6 {
 		t.Errorf("%d different keys, want 6", len(seen))
 	}
+
 	// A golden value: what was sealed with a derived key must remain readable forever.
-	if got := fmt.Sprintf("%x", DeriveKey(bytes.Repeat([]byte{1}, 32), "x")); got != "814d070433700ec909ad50a0fbfbb9c9d9343bdbf6a55b679aa5f7b05ad745ac" {
+	if got := fmt.Sprintf("%x",
+		DeriveKey(bytes.Repeat([]byte{1}, 32),
+			"x")); got != "814d070433700ec909ad50a0fbfbb9c9d9343bdbf6a55b679aa5f7b05ad745ac" {
 		t.Errorf("derived %s", got)
 	}
 }

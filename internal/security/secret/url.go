@@ -26,11 +26,14 @@ func RedactURL(url string) string {
 		if strings.ContainsAny(rest[:at], "?#=") { // the @ may be part of a secret in the query
 			return scheme + hidden
 		}
+
 		rest = hidden + rest[at:]
 	}
+
 	if i := strings.IndexAny(rest, "?#"); i >= 0 && scheme != "" {
 		rest = rest[:i+1] + hidden
 	}
+
 	return scheme + keywordPassword.ReplaceAllString(rest, "${1}"+hidden)
 }
 
@@ -42,6 +45,7 @@ func RedactError(err error) error {
 	if err == nil {
 		return nil
 	}
+
 	return redactedError{err}
 }
 
@@ -58,5 +62,6 @@ func CheckUserinfo(url string) error {
 		return errors.New("must have an @ only before the host: elsewhere write %40 for @, " +
 			"and in a password also %2F for /, %3F for ?, %23 for # and %25 for %")
 	}
+
 	return nil
 }

@@ -22,21 +22,35 @@ import (
 
 func TestIssuedTokensAreVerified(t *testing.T) {
 	s := newSide(t)
-	token, issued, err := s.issuer.Issue("u-1", "s-1", []string{"clerk", "auditor", "clerk"}, []string{"password", "totp"}, now.Add(700*time.Millisecond))
+	token, issued, err := s.issuer.Issue("u-1", "s-1", []string{"clerk", "auditor", "clerk"},
+		[]string{"password", "totp"}, now.Add(700*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Claims{ID: issued.ID, Subject: "u-1", Issuer: issuer, Session: "s-1", Roles: []string{"auditor", "clerk"}, Methods: []string{"password", "totp"}, IssuedAt: now, Expires: now.Add(5 * time.Minute)}
+
+	want := Claims{
+		ID:       issued.ID,
+		Subject:  "u-1",
+		Issuer:   issuer,
+		Session:  "s-1",
+		Roles:    []string{"auditor", "clerk"},
+		Methods:  []string{"password", "totp"},
+		IssuedAt: now,
+		Expires:  now.Add(5 * time.Minute),
+	}
 	if diff := cmp.Diff(want, issued); diff != "" {
 		t.Error(diff)
 	}
+
 	got, err := s.verifier.Verify(t.Context(), token)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
+
 	parts := strings.Split(token.Reveal(), ".")
 	var header, claims map[string]any
 	for i, into := range []*map[string]any{&header, &claims} {
@@ -44,18 +58,32 @@ func TestIssuedTokensAreVerified(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if err := json.Unmarshal(plain, into); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if diff := cmp.Diff(map[string]any{"alg": "EdDSA", "typ": "at+jwt", "kid": "k1"}, header); diff != "" {
 		t.Error(diff)
 	}
+
 	at := float64(now.Unix())
-	if diff := cmp.Diff(map[string]any{"iss": issuer, "aud": []any{audience}, "sub": "u-1", "jti": issued.ID, "sid": "s-1", "roles": []any{"auditor", "clerk"}, "amr": []any{"password", "totp"},
-		"iat": at, "nbf": at, "exp": at + 300}, claims); diff != "" {
+	if diff := cmp.Diff(map[string]any{
+		"iss":   issuer,
+		"aud":   []any{audience},
+		"sub":   "u-1",
+		"jti":   issued.ID,
+		"sid":   "s-1",
+		"roles": []any{"auditor", "clerk"},
+		"amr":   []any{"password", "totp"},
+		"iat":   at,
+		"nbf":   at,
+		"exp":   at + 300,
+	}, claims); diff != "" {
 		t.Error(diff)
 	}
+
 	_, second, err := s.issuer.Issue("u-1", "s-1", nil, nil, now)
 	if err != nil || second.ID == issued.ID || len(issued.ID) != 22 {
 		t.Errorf("IDs %q and %q, %v", issued.ID, second.ID, err)
@@ -68,14 +96,17 @@ func TestNobodyWithoutRoles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if c, err := s.verifier.Verify(t.Context(), token); err != nil || len(c.Roles) != 0 {
 		t.Errorf("%v, %v", c, err)
 	}
+
 	for _, bad := range [][2]string{{"", "s-1"}, {"u-1", ""}, {"u 1", "s-1"}} {
 		if _, _, err := s.issuer.Issue(bad[0], bad[1], nil, nil, now); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
+
 	if _, _, err := s.issuer.Issue("u-1", "s-1", []string{""}, nil, now); !errors.Is(err, event.ErrInvalid) {
 		t.Error(err)
 	}
@@ -90,6 +121,7 @@ func TestForgedTokensAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	hs256 := func(key []byte) func([]byte) []byte {
 		return func(b []byte) []byte { m := hmac.New(sha256.New, key); m.Write(b); return m.Sum(nil) }
 	}
@@ -97,9 +129,14 @@ func TestForgedTokensAreRefused(t *testing.T) {
 	if _, err := s.verifier.Verify(t.Context(), forge(t, nil, nil, right)); err != nil {
 		t.Fatalf("a valid token: %v", err)
 	}
+
 	type set = map[string]any
 	attacker := newKey(t)
-	jwk := set{"kty": "OKP", "crv": "Ed25519", "x": base64.RawURLEncoding.EncodeToString(attacker.Public().(ed25519.PublicKey))}
+	jwk := set{
+		"kty": "OKP",
+		"crv": "Ed25519",
+		"x":   base64.RawURLEncoding.EncodeToString(attacker.Public().(ed25519.PublicKey)),
+	}
 	byAttacker := func(b []byte) []byte { return ed25519.Sign(attacker, b) }
 	for _, tc := range []struct {
 		name           string
@@ -113,7 +150,12 @@ func TestForgedTokensAreRefused(t *testing.T) {
 		{"alg of another kind", set{"alg": 1}, nil, right},
 		{"HS256 with the public key", set{"alg": "HS256"}, nil, hs256(public)},
 		{"HS256 with the public key's DER", set{"alg": "HS256"}, nil, hs256(der)},
-		{"HS256 with the public key's PEM", set{"alg": "HS256"}, nil, hs256(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))},
+		{
+			"HS256 with the public key's PEM",
+			set{"alg": "HS256"},
+			nil,
+			hs256(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})),
+		},
 		{"HMAC, but said to be EdDSA", nil, nil, hs256(public)},
 		{"another key", nil, nil, byAttacker},
 		{"jku", set{"jku": "https://attacker.example/jwks"}, nil, byAttacker},
@@ -162,9 +204,12 @@ func TestWhatIsNoToken(t *testing.T) {
 	good := s.issue(t).Reveal()
 	parts := strings.Split(good, ".")
 	for _, raw := range []string{
-		"", ".", "..", "...", good + ".", good + "." + parts[2], good[:len(good)-2], parts[0] + "." + parts[1], " " + good, good + " ", good + "\n", "\xff." + parts[1] + "." + parts[2],
-		parts[0] + "." + parts[0] + "." + parts[2], strings.ToUpper(good), NewRefresh().Text().Reveal(), strings.Repeat("a", maxToken) + good,
-		parts[0] + "=." + parts[1] + "." + parts[2], `{"payload":"` + parts[1] + `","signature":"` + parts[2] + `","protected":"` + parts[0] + `"}`,
+		"", ".", "..", "...", good + ".", good + "." + parts[2], good[:len(good)-2], parts[0] + "." + parts[1],
+		" " + good, good + " ", good + "\n", "\xff." + parts[1] + "." + parts[2],
+		parts[0] + "." + parts[0] + "." + parts[2], strings.ToUpper(good), NewRefresh().Text().Reveal(),
+		strings.Repeat("a", maxToken) + good,
+		parts[0] + "=." + parts[1] + "." + parts[2],
+		`{"payload":"` + parts[1] + `","signature":"` + parts[2] + `","protected":"` + parts[0] + `"}`,
 	} {
 		_, err := s.verifier.Verify(t.Context(), secret.Of(raw))
 		if !errors.Is(err, ErrRefused) {
@@ -174,16 +219,20 @@ func TestWhatIsNoToken(t *testing.T) {
 			t.Errorf("the message quotes the token: %v", err)
 		}
 	}
+
 	// Every character of the signed parts matters.
 	for i := 0; i < len(parts[0])+1+len(parts[1]); i += 7 {
 		if good[i] == '.' {
 			continue
 		}
+
 		c := byte('A')
 		if good[i] == c {
 			c = 'B'
 		}
-		if _, err := s.verifier.Verify(t.Context(), secret.Of(good[:i]+string(c)+good[i+1:])); !errors.Is(err, ErrRefused) {
+
+		if _, err := s.verifier.Verify(t.Context(), secret.Of(good[:i]+string(c)+good[i+1:])); !errors.Is(err,
+			ErrRefused) {
 			t.Errorf("character %d changed: %v", i, err)
 		}
 	}
@@ -196,13 +245,23 @@ func TestLifetimeAndLeeway(t *testing.T) {
 		at time.Duration
 		ok bool
 	}{
-		{0, true}, {5*time.Minute - time.Second, true}, {5*time.Minute + 4*time.Second, true}, {5*time.Minute + 6*time.Second, false},
-		{-4 * time.Second, true}, {-6 * time.Second, false},
+		{0, true},
+		{5*time.Minute - time.Second, true},
+		{5*time.Minute + 4*time.Second, true},
+		{5*time.Minute + 6*time.Second, false},
+		{-4 * time.Second, true},
+		{-6 * time.Second, false},
 	} {
-		v, err := NewVerifier(VerifierConfig{Issuer: issuer, Audience: audience, Keys: s.folder, Now: func() time.Time { return now.Add(tc.at) }})
+		v, err := NewVerifier(VerifierConfig{
+			Issuer:   issuer,
+			Audience: audience,
+			Keys:     s.folder,
+			Now:      func() time.Time { return now.Add(tc.at) },
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := v.Verify(t.Context(), token); (err == nil) != tc.ok {
 			t.Errorf("at %v: %v", tc.at, err)
 		}
@@ -213,12 +272,17 @@ func TestConfigurationOfTokens(t *testing.T) {
 	s := newSide(t)
 	keys := s.folder.Keys
 	for _, cfg := range []IssuerConfig{
-		{Audience: "a", Keys: keys}, {Issuer: "i", Keys: keys}, {Issuer: "i", Audience: "a"}, {Issuer: "i", Audience: "a", Keys: keys, Lifetime: MaxLifetime + 1}, {Issuer: "i", Audience: "a", Keys: keys, Lifetime: -1},
+		{Audience: "a", Keys: keys},
+		{Issuer: "i", Keys: keys},
+		{Issuer: "i", Audience: "a"},
+		{Issuer: "i", Audience: "a", Keys: keys, Lifetime: MaxLifetime + 1},
+		{Issuer: "i", Audience: "a", Keys: keys, Lifetime: -1},
 	} {
 		if _, err := NewIssuer(cfg); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%+v: %v", cfg, err)
 		}
 	}
+
 	for _, cfg := range []VerifierConfig{
 		{Audience: "a", Keys: s.folder}, {Issuer: "i", Keys: s.folder}, {Issuer: "i", Audience: "a"}, {},
 	} {
@@ -240,12 +304,18 @@ func TestTokensAndKeysAreMasked(t *testing.T) {
 			_, _ = fmt.Fprintf(&shown, verb, v)
 		}
 	}
+
 	j, err := json.Marshal([]any{token, refresh, set})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	shown.Write(j)
-	for _, form := range []string{token.Reveal(), refresh.Text().Reveal(), fmt.Sprintf("%x", raw), strings.Trim(fmt.Sprintf("%d", raw), "[]"), fmt.Sprintf("%x", seed), strings.Trim(fmt.Sprintf("%d", seed), "[]")} {
+	for _, form := range []string{
+		token.Reveal(), refresh.Text().Reveal(), fmt.Sprintf("%x", raw),
+		strings.Trim(fmt.Sprintf("%d", raw), "[]"), fmt.Sprintf("%x", seed),
+		strings.Trim(fmt.Sprintf("%d", seed), "[]"),
+	} {
 		if strings.Contains(shown.String(), form) {
 			t.Errorf("%s is shown", form)
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Caller verifies a token like Verify, for an auth.Verifier: its errors wrap auth.ErrUnauthenticated or event.ErrUnavailable.
+// Caller verifies a token like Verify, for an auth.Verifier: its errors wrap auth.ErrUnauthenticated or
+// event.ErrUnavailable.
 func (v *Verifier) Caller(ctx context.Context, token secret.Text) (auth.Caller, error) {
 	c, err := v.Verify(ctx, token)
 	switch {
@@ -20,5 +21,15 @@ func (v *Verifier) Caller(ctx context.Context, token secret.Text) (auth.Caller, 
 	case err != nil:
 		return auth.Caller{}, fmt.Errorf("%w: verify a token: %w", event.ErrUnavailable, err)
 	}
-	return auth.Caller{Principal: principal.Principal{Kind: principal.User, ID: c.Subject, Session: c.Session, Roles: c.Roles, Tenant: c.Tenant}, Factors: c.Methods}, nil
+
+	return auth.Caller{
+		Principal: principal.Principal{
+			Kind:    principal.User,
+			ID:      c.Subject,
+			Session: c.Session,
+			Roles:   c.Roles,
+			Tenant:  c.Tenant,
+		},
+		Factors: c.Methods,
+	}, nil
 }

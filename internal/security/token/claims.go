@@ -28,8 +28,8 @@ const (
 type Claims struct {
 	// ID identifies the token (jti). It is never reused. Tokens of other issuers may have none.
 	ID string
-	// Subject is the user's ID. For tokens of a Provider, it is derived from their issuer and subject; an e-mail address
-	// never identifies a user.
+	// Subject is the user's ID. For tokens of a Provider, it is derived from their issuer and subject; an e-mail
+	// address never identifies a user.
 	Subject string
 	Issuer  string
 	// Session is the ID of the session (sid). Revoking it revokes the token. Tokens of a Provider have none.
@@ -53,5 +53,6 @@ func (c *Claims) check() error {
 	case slices.Contains(c.Roles, ""):
 		return fmt.Errorf("%w: a role of %s is empty", event.ErrInvalid, c.Subject)
 	}
+
 	return nil
 }

@@ -49,10 +49,12 @@ func OpenFolder(dir string, log *slog.Logger) (*Folder, error) {
 	if log == nil {
 		log = slog.Default()
 	}
+
 	f := &Folder{dir: dir, log: log}
 	if err := f.Reload(); err != nil {
 		return nil, err
 	}
+
 	return f, nil
 }
 
@@ -65,9 +67,14 @@ func (f *Folder) Reload() error {
 	if err != nil {
 		return fmt.Errorf("signing keys: %w", err)
 	}
-	if old := f.current.Swap(set); old == nil || old.signer != set.signer || !maps.EqualFunc(old.public, set.public, func(a, b ed25519.PublicKey) bool { return a.Equal(b) }) {
+
+	if old := f.current.Swap(set); old == nil || old.signer != set.signer ||
+		!maps.EqualFunc(old.public, set.public, func(a, b ed25519.PublicKey) bool {
+			return a.Equal(b)
+		}) {
 		f.log.Info("signing keys", "folder", f.dir, "signs", set.signer, "verify", set.IDs())
 	}
+
 	return nil
 }
 
@@ -87,10 +94,12 @@ func (f *Folder) run(ctx context.Context, tick <-chan time.Time) {
 			return
 		case <-tick:
 		}
+
 		err := f.Reload()
 		if err != nil && err.Error() != said {
 			f.log.Error("cannot reload the signing keys; the previous ones remain in use", "error", err)
 		}
+
 		said = ""
 		if err != nil {
 			said = err.Error()
@@ -103,32 +112,42 @@ func readFolder(dir string) (*KeySet, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
+
 	set := &KeySet{public: map[string]ed25519.PublicKey{}}
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), suffix)
 		if !ok || strings.HasPrefix(name, ".") {
 			continue
 		}
+
 		id, waits := strings.CutSuffix(name, next)
 		private, public, err := readKey(filepath.Join(dir, e.Name()))
 		if err != nil {
 			return nil, err
 		}
+
 		if id == "" || event.CheckStreamID(id) != nil {
-			return nil, fmt.Errorf("%w: %s: the name before .pem is the key's ID; it must be 1 to %d of the characters A-Z a-z 0-9 . _ : -", event.ErrConfig, filepath.Join(dir, e.Name()), event.MaxStreamID)
+			return nil, fmt.Errorf("%w: %s: the name before .pem is the key's ID; it must be 1 to %d of the "+
+				"characters A-Z a-z 0-9 . _ : -", event.ErrConfig, filepath.Join(dir, e.Name()), event.MaxStreamID)
 		}
+
 		if _, twice := set.public[id]; twice {
-			return nil, fmt.Errorf("%w: %s: both %s.pem and %s.next.pem exist; remove one", event.ErrConfig, dir, id, id)
+			return nil, fmt.Errorf("%w: %s: both %s.pem and %s.next.pem exist; remove one",
+				event.ErrConfig, dir, id, id)
 		}
+
 		set.public[id] = public
 		if private != nil && !waits && id > set.signer {
 			set.signer, set.private = id, secret.Of(private)
 		}
 	}
+
 	if set.signer == "" {
-		return nil, fmt.Errorf("%w: %s has no private key that may sign; create one with: openssl genpkey -algorithm ed25519 -out %s",
+		return nil, fmt.Errorf(
+			"%w: %s has no private key that may sign; create one with: openssl genpkey -algorithm ed25519 -out %s",
 			event.ErrConfig, dir, filepath.Join(dir, time.Now().UTC().Format("2006-01")+suffix))
 	}
+
 	return set, nil
 }
 
@@ -141,10 +160,12 @@ func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey,
 	if err != nil {
 		return bad("%w", err)
 	}
+
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return bad("%w", err)
 	}
+
 	block, rest := pem.Decode(text)
 	switch {
 	case block == nil:
@@ -152,27 +173,33 @@ func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey,
 	case len(bytes.TrimSpace(rest)) > 0:
 		return bad("it contains more than one key; each needs a file of its own")
 	}
+
 	var key any
 	switch block.Type {
 	case "PRIVATE KEY":
 		if info.Mode().Perm()&0o007 != 0 {
-			return bad("everybody can read it (mode %04o); chmod it to 0600, or 0440 for a mounted secret", info.Mode().Perm())
+			return bad("everybody can read it (mode %04o); chmod it to 0600, or 0440 for a mounted secret",
+				info.Mode().Perm())
 		}
+
 		key, err = x509.ParsePKCS8PrivateKey(block.Bytes)
 	case "PUBLIC KEY":
 		key, err = x509.ParsePKIXPublicKey(block.Bytes)
 	default:
 		return bad("it is a %q; it must be a PRIVATE KEY (PKCS#8) or a PUBLIC KEY", block.Type)
 	}
+
 	if err != nil {
 		return bad("it cannot be read as a key") // an error of x509 could quote the key
 	}
+
 	switch k := key.(type) {
 	case ed25519.PrivateKey:
 		return k, k.Public().(ed25519.PublicKey), nil
 	case ed25519.PublicKey:
 		return nil, k, nil
 	}
+
 	return bad("it is not an Ed25519 key; create one with: openssl genpkey -algorithm ed25519")
 }
 
@@ -181,18 +208,22 @@ func EnsureKey(dir, id string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("folder of signing keys: %w", err)
 	}
+
 	have, err := filepath.Glob(filepath.Join(dir, "*"+suffix))
 	if err != nil || len(have) > 0 {
 		return err
 	}
+
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return fmt.Errorf("create a signing key: %w", err)
 	}
+
 	der, err := x509.MarshalPKCS8PrivateKey(private)
 	if err != nil {
 		return fmt.Errorf("create a signing key: %w", err)
 	}
+
 	tmp, err := os.CreateTemp(dir, ".key-*") // mode 0600
 	if err != nil {
 		return fmt.Errorf("create a signing key: %w", err)
@@ -202,9 +233,11 @@ func EnsureKey(dir, id string) error {
 	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
 		return fmt.Errorf("write a signing key: %w", err)
 	}
+
 	// Unlike a rename, a link does not replace a key that another process has just created.
 	if err := os.Link(tmp.Name(), filepath.Join(dir, id+suffix)); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("write a signing key: %w", err)
 	}
+
 	return nil
 }

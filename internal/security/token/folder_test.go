@@ -31,15 +31,23 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := NewVerifier(VerifierConfig{Issuer: issuer, Audience: audience, Keys: f, Now: func() time.Time { return now }})
+
+	v, err := NewVerifier(VerifierConfig{
+		Issuer:   issuer,
+		Audience: audience,
+		Keys:     f,
+		Now:      func() time.Time { return now },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	issue := func() secret.Text {
 		token, _, err := i.Issue("u-1", "s-1", nil, nil, now)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return token
 	}
 	reload := func(signer string, ids ...string) {
@@ -47,6 +55,7 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 		if err := f.Reload(); err != nil {
 			t.Fatal(err)
 		}
+
 		if s := f.Keys(); s.signer != signer || !slices.Equal(s.IDs(), ids) {
 			t.Errorf("%s signs, %v verify; want %s, %v", s.signer, s.IDs(), signer, ids)
 		}
@@ -63,6 +72,7 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 	if err := os.Rename(filepath.Join(dir, "2026-08.next.pem"), filepath.Join(dir, "2026-08.pem")); err != nil {
 		t.Fatal(err)
 	}
+
 	reload("2026-08", "2026-05", "2026-08")
 	fresh := issue()
 	verify(old, true)
@@ -70,6 +80,7 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "2026-05.pem")); err != nil {
 		t.Fatal(err)
 	}
+
 	reload("2026-08", "2026-08")
 	verify(old, false)
 	verify(fresh, true)
@@ -88,6 +99,7 @@ func TestPublicKeysVerifyOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if s := folder(t, dir).Keys(); s.signer != "a" || !slices.Equal(s.IDs(), []string{"a", "z"}) {
 		t.Errorf("%s signs, %v verify", s.signer, s.IDs())
 	}
@@ -98,41 +110,62 @@ func TestFoldersThatAreWrong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		name  string
 		files func(dir string)
 		want  string
 	}{
 		{"empty", func(string) {}, "openssl genpkey -algorithm ed25519"},
-		{"only a public key", func(dir string) { write(t, dir, "a.pem", newKey(t).Public()) }, "no private key that may sign"},
-		{"only the next key", func(dir string) { write(t, dir, "a.next.pem", newKey(t)) }, "no private key that may sign"},
+		{
+			"only a public key",
+			func(dir string) { write(t, dir, "a.pem", newKey(t).Public()) },
+			"no private key that may sign",
+		},
+		{
+			"only the next key",
+			func(dir string) { write(t, dir, "a.next.pem", newKey(t)) },
+			"no private key that may sign",
+		},
 		{"another kind of key", func(dir string) { write(t, dir, "a.pem", ec) }, "a.pem: it is not an Ed25519 key"},
-		{"no PEM", func(dir string) { _ = os.WriteFile(filepath.Join(dir, "a.pem"), []byte("hunter2"), 0o600) }, "a.pem: it is not PEM"},
+		{
+			"no PEM",
+			func(dir string) { _ = os.WriteFile(filepath.Join(dir, "a.pem"), []byte("hunter2"), 0o600) },
+			"a.pem: it is not PEM",
+		},
 		{"two keys in a file", func(dir string) {
 			write(t, dir, "a.pem", newKey(t))
 			b, _ := os.ReadFile(filepath.Join(dir, "a.pem"))
 			_ = os.WriteFile(filepath.Join(dir, "a.pem"), append(b, b...), 0o600)
 		}, "more than one key"},
 		{"damaged", func(dir string) {
-			_ = os.WriteFile(filepath.Join(dir, "a.pem"), []byte("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"), 0o600)
+			_ = os.WriteFile(filepath.Join(dir, "a.pem"),
+				[]byte("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"), 0o600)
 		}, "cannot be read as a key"},
 		{"of OpenSSH", func(dir string) {
-			_ = os.WriteFile(filepath.Join(dir, "a.pem"), []byte("-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n-----END OPENSSH PRIVATE KEY-----\n"), 0o600)
+			_ = os.WriteFile(filepath.Join(dir, "a.pem"),
+				[]byte("-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n-----END OPENSSH PRIVATE KEY-----\n"), 0o600)
 		}, "OPENSSH PRIVATE KEY"},
 		{"readable by everybody", func(dir string) {
 			write(t, dir, "a.pem", newKey(t))
 			_ = os.Chmod(filepath.Join(dir, "a.pem"), 0o644)
 		}, "mode 0644"},
 		{"a name that is no ID", func(dir string) { write(t, dir, "a b.pem", newKey(t)) }, "the name before .pem"},
-		{"twice", func(dir string) { write(t, dir, "a.pem", newKey(t)); write(t, dir, "a.next.pem", newKey(t)) }, "remove one"},
+		{
+			"twice",
+			func(dir string) { write(t, dir, "a.pem", newKey(t)); write(t, dir, "a.next.pem", newKey(t)) },
+			"remove one",
+		},
 	} {
 		dir := t.TempDir()
 		tc.files(dir)
 		_, err := OpenFolder(dir, slog.New(slog.DiscardHandler))
-		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), dir) || strings.Contains(err.Error(), "hunter2") {
+		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want) ||
+			!strings.Contains(err.Error(), dir) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v", tc.name, err)
 		}
 	}
+
 	if _, err := OpenFolder(filepath.Join(t.TempDir(), "none"), nil); !errors.Is(err, event.ErrConfig) {
 		t.Error(err)
 	}
@@ -147,6 +180,7 @@ func TestRunKeepsKeysThatWork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	tick := make(chan time.Time)
 	var wg sync.WaitGroup
@@ -156,16 +190,19 @@ func TestRunKeepsKeysThatWork(t *testing.T) {
 	if err := os.WriteFile(bad, []byte("nothing"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	look()
 	look()
 	if f.Keys().signer != "a" {
 		t.Error("the keys are gone")
 	}
+
 	write(t, dir, "b.pem", newKey(t))
 	look()
 	if f.Keys().signer != "b" {
 		t.Error("the new key is missing")
 	}
+
 	cancel()
 	wg.Wait()
 	if n := strings.Count(log.String(), "level=ERROR"); n != 1 {
@@ -183,23 +220,28 @@ func TestKeyForDevelopment(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	id := folder(t, dir).Keys()
 	if err := EnsureKey(dir, "dev"); err != nil {
 		t.Fatal(err)
 	}
+
 	again := folder(t, dir).Keys()
 	if id.signer != "dev" || !bytes.Equal(id.public["dev"], again.public["dev"]) {
 		t.Error("another key was created")
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 1 {
 		t.Fatalf("%v, %v", entries, err)
 	}
+
 	info, err := entries[0].Info()
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
+
 	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("the folder's mode is %v, %v", info.Mode(), err)
 	}
@@ -214,6 +256,7 @@ func TestJWKS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var parsed struct{ Keys []map[string]string }
 	if err := json.Unmarshal(doc, &parsed); err != nil {
 		t.Fatal(err)
@@ -221,14 +264,18 @@ func TestJWKS(t *testing.T) {
 	if len(parsed.Keys) != 2 {
 		t.Fatalf("%s", doc)
 	}
+
 	for i, id := range []string{"a", "b"} {
 		k := parsed.Keys[i]
-		if len(k) != 6 || k["kid"] != id || k["kty"] != "OKP" || k["crv"] != "Ed25519" || k["alg"] != "EdDSA" || k["use"] != "sig" || k["x"] == "" {
+		if len(k) != 6 || k["kid"] != id || k["kty"] != "OKP" || k["crv"] != "Ed25519" || k["alg"] != "EdDSA" ||
+			k["use"] != "sig" || k["x"] == "" {
 			t.Errorf("%v", k)
 		}
 	}
+
 	keys, err := parseJWKS(doc)
-	if err != nil || !a.Public().(ed25519.PublicKey).Equal(keys["a"]) || !b.Public().(ed25519.PublicKey).Equal(keys["b"]) || len(keys) != 2 {
+	if err != nil || !a.Public().(ed25519.PublicKey).Equal(keys["a"]) ||
+		!b.Public().(ed25519.PublicKey).Equal(keys["b"]) || len(keys) != 2 {
 		t.Errorf("%v, %v", keys, err)
 	}
 }
@@ -237,8 +284,10 @@ func TestJWKSOfOthers(t *testing.T) {
 	const ok = `{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`
 	for doc, want := range map[string]int{
 		`{"keys":[` + ok + `]}`: 1,
-		`{"keys":[` + ok + `,{"kty":"RSA","kid":"r","n":"u1SU1LfVLPHCozMxH2Mo4lgOEePzNm0tRgeLezV6ffAt0gunVTLw7onLRnrq0_IzW7yWR7QkrmBL7jTKEn5u-qKhbwKfBstIs-bMY2Zkp18gnTxKLxoS2tFczGkPLPgizskuemMghRniWaoLcyehkd3qqGElvW_VDL5AaWTg0nLVkjRo9z-40RQzuVaE8AkAFmxZzow3x-VJYKdjykkJ0iT9wCS0DRTXu269V264Vf_3jvredZiKRkgwlL9xNAwxXFg0x_XFw005UWVRIkdgcKWTjpBP2dPwVZ4WWC-9aGVd-Gyn1o0CLelf4rEjGoXbAAEgAqeGUxrcIlbjXfbcmw","e":"AQAB"}]}`: 2,
-		`{"keys":[{"kty":"oct","kid":"o","k":"c2VjcmV0"}]}`:                                                         0, // no public key
+		`{"keys":[` + ok +
+			`,{"kty":"RSA","kid":"r","n":"u1SU1LfVLPHCozMxH2Mo4lgOEePzNm0tRgeLezV6ffAt0gunVTLw7onLRnrq0_IzW7yWR7QkrmBL7jTKEn5u-qKhbwKfBstIs-bMY2Zkp18gnTxKLxoS2tFczGkPLPgizskuemMghRniWaoLcyehkd3qqGElvW_VDL5AaWTg0nLVkjRo9z-40RQzuVaE8AkAFmxZzow3x-VJYKdjykkJ0iT9wCS0DRTXu269V264Vf_3jvredZiKRkgwlL9xNAwxXFg0x_XFw005UWVRIkdgcKWTjpBP2dPwVZ4WWC-9aGVd-Gyn1o0CLelf4rEjGoXbAAEgAqeGUxrcIlbjXfbcmw","e":"AQAB"}]}`: 2,
+		// no public key
+		`{"keys":[{"kty":"oct","kid":"o","k":"c2VjcmV0"}]}`:                                                         0,
 		`{"keys":[` + strings.Replace(ok, `"kid":"a",`, "", 1) + `]}`:                                               0,
 		`{"keys":[` + strings.Replace(ok, `{`, `{"use":"enc",`, 1) + `]}`:                                           0,
 		`{"keys":[` + strings.Replace(ok, `{`, `{"alg":"ES256",`, 1) + `]}`:                                         0,
@@ -247,7 +296,8 @@ func TestJWKSOfOthers(t *testing.T) {
 		`{"keys":[]}`: 0, `[]`: -1, ``: -1, `<html>`: -1,
 	} {
 		keys, err := parseJWKS([]byte(doc))
-		if want < 0 != (err != nil) || err != nil && !errors.Is(err, event.ErrMalformed) || err == nil && len(keys) != want {
+		if want < 0 != (err != nil) || err != nil && !errors.Is(err, event.ErrMalformed) ||
+			err == nil && len(keys) != want {
 			t.Errorf("%.200s: %d keys, %v, want %d", doc, len(keys), err, want)
 		}
 	}

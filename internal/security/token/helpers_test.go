@@ -34,6 +34,7 @@ func newKey(t testing.TB) ed25519.PrivateKey {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return key
 }
 
@@ -50,9 +51,11 @@ func write(t testing.TB, dir, name string, key any) {
 		block.Type = "PRIVATE KEY"
 		block.Bytes, err = x509.MarshalPKCS8PrivateKey(k)
 	}
+
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(&block), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -64,6 +67,7 @@ func folder(t testing.TB, dir string) *Folder {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return f
 }
 
@@ -85,10 +89,17 @@ func newSide(t testing.TB) *side {
 	if s.issuer, err = NewIssuer(IssuerConfig{Issuer: issuer, Audience: audience, Keys: s.folder.Keys}); err != nil {
 		t.Fatal(err)
 	}
-	s.verifier, err = NewVerifier(VerifierConfig{Issuer: issuer, Audience: audience, Keys: s.folder, Now: func() time.Time { return now }})
+
+	s.verifier, err = NewVerifier(VerifierConfig{
+		Issuer:   issuer,
+		Audience: audience,
+		Keys:     s.folder,
+		Now:      func() time.Time { return now },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
@@ -98,6 +109,7 @@ func (s *side) issue(t testing.TB) secret.Text {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return token
 }
 
@@ -105,8 +117,17 @@ func (s *side) issue(t testing.TB) secret.Text {
 func forge(t testing.TB, header, claims map[string]any, sign func(signed []byte) []byte) secret.Text {
 	t.Helper()
 	h := map[string]any{"alg": "EdDSA", "typ": "at+jwt", "kid": "k1"}
-	c := map[string]any{"iss": issuer, "aud": audience, "sub": "u-1", "jti": "t-1", "sid": "s-1", "roles": []string{"clerk"},
-		"iat": now.Unix(), "nbf": now.Unix(), "exp": now.Add(Lifetime).Unix()}
+	c := map[string]any{
+		"iss":   issuer,
+		"aud":   audience,
+		"sub":   "u-1",
+		"jti":   "t-1",
+		"sid":   "s-1",
+		"roles": []string{"clerk"},
+		"iat":   now.Unix(),
+		"nbf":   now.Unix(),
+		"exp":   now.Add(Lifetime).Unix(),
+	}
 	part := func(base, changes map[string]any) string {
 		maps.Copy(base, changes)
 		maps.DeleteFunc(base, func(_ string, v any) bool { return v == nil })
@@ -114,6 +135,7 @@ func forge(t testing.TB, header, claims map[string]any, sign func(signed []byte)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return base64.RawURLEncoding.EncodeToString(b)
 	}
 	signed := part(h, header) + "." + part(c, claims)

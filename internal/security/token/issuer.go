@@ -33,14 +33,17 @@ func NewIssuer(cfg IssuerConfig) (*Issuer, error) {
 	if cfg.Lifetime == 0 {
 		cfg.Lifetime = Lifetime
 	}
+
 	switch {
 	case cfg.Issuer == "" || cfg.Audience == "":
 		return nil, fmt.Errorf("%w: access tokens need an issuer and an audience", event.ErrConfig)
 	case cfg.Lifetime < time.Second || cfg.Lifetime > MaxLifetime:
-		return nil, fmt.Errorf("%w: the lifetime of access tokens is %v; it must be 1s to %v", event.ErrConfig, cfg.Lifetime, MaxLifetime)
+		return nil, fmt.Errorf("%w: the lifetime of access tokens is %v; it must be 1s to %v",
+			event.ErrConfig, cfg.Lifetime, MaxLifetime)
 	case cfg.Keys == nil:
 		return nil, fmt.Errorf("%w: access tokens need keys", event.ErrConfig)
 	}
+
 	return &Issuer{cfg}, nil
 }
 
@@ -51,16 +54,24 @@ func (i *Issuer) Issue(subject, session string, roles, methods []string, now tim
 	_, _ = rand.Read(id[:]) // never fails
 	now = now.UTC().Truncate(time.Second)
 	c := Claims{
-		ID: base64.RawURLEncoding.EncodeToString(id[:]), Subject: subject, Issuer: i.cfg.Issuer, Session: session,
-		Roles: slices.Compact(slices.Sorted(slices.Values(roles))), Methods: methods, IssuedAt: now, Expires: now.Add(i.cfg.Lifetime).Truncate(time.Second),
+		ID:       base64.RawURLEncoding.EncodeToString(id[:]),
+		Subject:  subject,
+		Issuer:   i.cfg.Issuer,
+		Session:  session,
+		Roles:    slices.Compact(slices.Sorted(slices.Values(roles))),
+		Methods:  methods,
+		IssuedAt: now,
+		Expires:  now.Add(i.cfg.Lifetime).Truncate(time.Second),
 	}
 	if err := c.check(); err != nil {
 		return secret.Text{}, Claims{}, fmt.Errorf("issue an access token: %w", err)
 	}
+
 	signed, err := i.sign(&c)
 	if err != nil {
 		return secret.Text{}, Claims{}, fmt.Errorf("issue an access token: %w", err)
 	}
+
 	return secret.Of(string(signed)), c, nil
 }
 
@@ -69,23 +80,28 @@ func (i *Issuer) sign(c *Claims) ([]byte, error) {
 	if rolesClaim == nil {
 		rolesClaim = []string{}
 	}
+
 	b := jwt.NewBuilder().Issuer(c.Issuer).Audience([]string{i.cfg.Audience}).Subject(c.Subject).JwtID(c.ID).
 		IssuedAt(c.IssuedAt).NotBefore(c.IssuedAt).Expiration(c.Expires).
 		Claim(claimSession, c.Session).Claim(claimRoles, rolesClaim)
 	if len(c.Methods) > 0 {
 		b = b.Claim(claimMethods, c.Methods)
 	}
+
 	t, err := b.Build()
 	if err != nil {
 		return nil, err
 	}
+
 	keys := i.cfg.Keys()
 	h := jws.NewHeaders()
 	if err := h.Set(jws.TypeKey, mediaType); err != nil {
 		return nil, err
 	}
+
 	if err := h.Set(jws.KeyIDKey, keys.signer); err != nil {
 		return nil, err
 	}
+
 	return jwt.Sign(t, jwt.WithKey(jwa.EdDSA(), keys.private.Reveal(), jws.WithProtectedHeaders(h)))
 }

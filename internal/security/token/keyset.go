@@ -39,15 +39,22 @@ func (s *KeySet) JWKS() ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("key %s as a JWK: %w", id, err)
 		}
-		for name, value := range map[string]any{jwk.KeyIDKey: id, jwk.AlgorithmKey: jwa.EdDSA(), jwk.KeyUsageKey: jwk.ForSignature} {
+
+		for name, value := range map[string]any{
+			jwk.KeyIDKey:     id,
+			jwk.AlgorithmKey: jwa.EdDSA(),
+			jwk.KeyUsageKey:  jwk.ForSignature,
+		} {
 			if err := key.Set(name, value); err != nil {
 				return nil, fmt.Errorf("key %s as a JWK: %s: %w", id, name, err)
 			}
 		}
+
 		if err := set.AddKey(key); err != nil {
 			return nil, fmt.Errorf("key %s as a JWK: %w", id, err)
 		}
 	}
+
 	return json.Marshal(set)
 }
 
@@ -58,6 +65,7 @@ func parseJWKS(doc []byte) (map[string]crypto.PublicKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: the JWKS document: %w", event.ErrMalformed, err)
 	}
+
 	keys := map[string]crypto.PublicKey{}
 	for i := range set.Len() {
 		key, _ := set.Key(i)
@@ -65,26 +73,31 @@ func parseJWKS(doc []byte) (map[string]crypto.PublicKey, error) {
 		if use, ok := key.KeyUsage(); id == "" || ok && use != jwk.ForSignature.String() {
 			continue
 		}
+
 		if private, err := jwk.IsPrivateKey(key); err == nil && private {
 			return nil, fmt.Errorf("%w: the JWKS document contains the private key %s", event.ErrMalformed, id)
 		}
+
 		var public any
 		if err := jwk.Export(key, &public); err != nil || len(algorithms(public)) == 0 {
 			continue
 		}
+
 		if alg, ok := key.Algorithm(); ok && !slices.Contains(algorithms(public), alg.String()) {
 			continue
 		}
+
 		keys[id] = public
 	}
+
 	return keys, nil
 }
 
 // minRSA is the minimum length of an RSA key, in bits (RFC 7518, 3.3).
 const minRSA = 2048
 
-// algorithms returns the values of the header alg that a key may have signed. So a token cannot choose how its key is used
-// (RFC 8725, 3.1).
+// algorithms returns the values of the header alg that a key may have signed. So a token cannot choose how its key is
+// used (RFC 8725, 3.1).
 func algorithms(key crypto.PublicKey) []string {
 	switch k := key.(type) {
 	case ed25519.PublicKey:
@@ -98,5 +111,6 @@ func algorithms(key crypto.PublicKey) []string {
 			return []string{"RS256", "PS256"}
 		}
 	}
+
 	return nil
 }

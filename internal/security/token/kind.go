@@ -39,11 +39,13 @@ func (p *Provider) notAccess(h header, claims map[string]any) string {
 	case slices.ContainsFunc(clients, func(client string) bool { return client != p.Audience }):
 		return "it is an ID token, because its audience includes its client; an access token with that audience " +
 			"needs the header typ " + mediaType
-	case has("scope", "scp", "gty", "azpacr", "appidacr"): // the last three mark tokens of programs in Auth0 and Entra ID
+	// the last three mark tokens of programs in Auth0 and Entra ID
+	case has("scope", "scp", "gty", "azpacr", "appidacr"):
 		return ""
 	case len(clients) == 0 && has("appid", "cid", "client_id"):
 		return ""
 	}
+
 	return idToken
 }
 
@@ -63,5 +65,6 @@ func (p *Provider) clientsInAudience(claims map[string]any) []string {
 			clients = append(clients, audience)
 		}
 	}
+
 	return clients
 }

@@ -11,7 +11,8 @@ func TestOnlyAccessTokensAreAccepted(t *testing.T) {
 	op := newOpenID(t)
 	const provider = `idp: {issuer: %s, audience: api, roles_claim: roles, roles: {a: a}, console: {client_id: console}}`
 	v := verifierOf(t, fmt.Sprintf(provider, op.URL+"/"))
-	withConsole, withApp := []string{"console", "api"}, []string{"app", "api"}
+	withConsole := []string{"console", "api"}
+	withApp := []string{"app", "api"}
 
 	for name, tc := range map[string]struct {
 		header, claims object
@@ -30,7 +31,11 @@ func TestOnlyAccessTokensAreAccepted(t *testing.T) {
 		"user of the API's client": {claims: object{"azp": "api", "scp": "use"}, accepted: true},
 		"program in Entra ID":      {claims: object{"azp": "app", "azpacr": "1"}, accepted: true},
 		"declared by a claim":      {claims: object{"aud": withApp, "azp": "app", "typ": "Bearer"}, accepted: true},
-		"declared in the header":   {header: object{"typ": "at+jwt"}, claims: object{"aud": withConsole}, accepted: true},
+		"declared in the header": {
+			header:   object{"typ": "at+jwt"},
+			claims:   object{"aud": withConsole},
+			accepted: true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			claims := object{"iss": op.URL + "/", "aud": "api", "sub": "u", "iat": now.Unix(), "exp": now.Unix() + 60}

@@ -34,7 +34,8 @@ type Provider struct {
 	// those that count here, by those in the claim. All others are ignored.
 	RolesClaim string            `yaml:"roles_claim"`
 	Roles      map[string]string `yaml:"roles"`
-	// TenantClaim is the claim that has the user's tenant, like RolesClaim. With it, tokens without exactly one valid tenant are refused.
+	// TenantClaim is the claim that has the user's tenant, like RolesClaim. With it, tokens without exactly one valid
+	// tenant are refused.
 	TenantClaim string `yaml:"tenant_claim"`
 	// MaxLifetime is the longest time for which a token may be valid. Default 24 h.
 	MaxLifetime time.Duration `yaml:"max_lifetime"`
@@ -68,6 +69,7 @@ func ReadProviders(path string) ([]*Provider, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
+
 	var byName map[string]*Provider
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
@@ -77,6 +79,7 @@ func ReadProviders(path string) ([]*Provider, error) {
 	if len(byName) == 0 {
 		return nil, fmt.Errorf("%w: %s has no provider", event.ErrConfig, path)
 	}
+
 	var all []*Provider
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
@@ -84,12 +87,15 @@ func ReadProviders(path string) ([]*Provider, error) {
 		if p == nil {
 			p = &Provider{}
 		}
+
 		p.Name = name
 		if err := p.prepare(); err != nil {
 			errs = append(errs, fmt.Errorf("%w: %s: %s: %w", event.ErrConfig, path, name, err))
 		}
+
 		all = append(all, p)
 	}
+
 	return all, errors.Join(errs...)
 }
 
@@ -98,6 +104,7 @@ func (p *Provider) prepare() (err error) {
 	if p.MaxLifetime == 0 {
 		p.MaxLifetime = defaultMaxLifetime
 	}
+
 	switch {
 	case !providerName.MatchString(p.Name):
 		return errors.New("the name must begin with a letter and have at most 32 of the characters a-z 0-9 -")
@@ -108,17 +115,20 @@ func (p *Provider) prepare() (err error) {
 	case p.Console != nil && p.Console.ClientID == "":
 		return errors.New("console needs a client_id")
 	}
+
 	for from, to := range p.Roles {
 		if !roleName.MatchString(to) {
 			return fmt.Errorf("roles: %s is mapped to %q; a role has 1 to 32 of the characters a-z 0-9 _", from, to)
 		}
 	}
+
 	if got := unique(slices.Collect(maps.Values(p.Roles))); len(got) > principal.MaxRoles {
 		return fmt.Errorf("roles: they are mapped to %d roles; at most %d are possible", len(got), principal.MaxRoles)
 	}
 	if p.Console != nil && len(p.Console.Scopes) == 0 {
 		p.Console.Scopes = []string{"openid"}
 	}
+
 	p.remote, err = NewRemote(RemoteConfig{Issuer: p.Issuer})
 	return err
 }
@@ -133,18 +143,23 @@ func (p *Provider) complete(c *Claims, h header, said map[string]any) error {
 	if why := p.notAccess(h, said); why != "" {
 		return refuse("%s", why)
 	}
+
 	c.Subject = p.userID(c.Subject)
 	for _, name := range p.names(find(said, p.RolesClaim)) {
 		if role, ok := p.Roles[name]; ok {
 			c.Roles = append(c.Roles, role)
 		}
 	}
+
 	c.Roles = unique(c.Roles)
 	if p.TenantClaim != "" {
-		if c.Tenant = tenantIn(find(said, p.TenantClaim)); event.CheckTenant(c.Tenant) != nil {
-			return refuse("its claim %s must have one tenant: 1 to %d characters of A-Z a-z 0-9 . _ : -", p.TenantClaim, event.MaxTenant)
+		c.Tenant = tenantIn(find(said, p.TenantClaim))
+		if event.CheckTenant(c.Tenant) != nil {
+			return refuse("its claim %s must have one tenant: 1 to %d characters of A-Z a-z 0-9 . _ : -",
+				p.TenantClaim, event.MaxTenant)
 		}
 	}
+
 	return livesAtMost(c, p.MaxLifetime)
 }
 
@@ -153,6 +168,7 @@ func tenantIn(claim any) string {
 	if list, ok := claim.([]any); ok && len(list) == 1 {
 		claim = list[0]
 	}
+
 	tenant, _ := claim.(string)
 	return tenant
 }
@@ -171,6 +187,7 @@ func find(claims map[string]any, path string) any {
 	if v, ok := claims[path]; ok {
 		return v
 	}
+
 	for i, c := range path {
 		if inner, ok := claims[path[:i]].(map[string]any); ok && c == '.' {
 			if v := find(inner, path[i+1:]); v != nil {
@@ -178,17 +195,19 @@ func find(claims map[string]any, path string) any {
 			}
 		}
 	}
+
 	return nil
 }
 
-// names returns the names in the claim of the roles: a list of them, or a single one. Spaces only separate scopes (RFC 6749,
-// 3.3). A role "former clerk" is not the role "clerk".
+// names returns the names in the claim of the roles: a list of them, or a single one. Spaces only separate scopes (RFC
+// 6749, 3.3). A role "former clerk" is not the role "clerk".
 func (p *Provider) names(claim any) (out []string) {
 	switch v := claim.(type) {
 	case string:
 		if p.RolesClaim == "scope" || p.RolesClaim == "scp" {
 			return strings.Fields(v)
 		}
+
 		return []string{v}
 	case []any:
 		for _, item := range v {
@@ -197,5 +216,6 @@ func (p *Provider) names(claim any) (out []string) {
 			}
 		}
 	}
+
 	return out
 }

@@ -48,6 +48,7 @@ func ParseRefresh(s secret.Text) (Refresh, error) {
 	if !ok || err != nil || len(b) != refreshBytes || strings.ContainsAny(text, "\r\n") {
 		return Refresh{}, fmt.Errorf("%w: not a refresh token", event.ErrInvalid)
 	}
+
 	return Refresh{secret.Of([refreshBytes]byte(b))}, nil
 }
 
@@ -63,8 +64,8 @@ func (r Refresh) Hash() RefreshHash {
 	return sha256.Sum256(b[:])
 }
 
-// Mark returns the proof that a refresh token was issued for a session. With it, a token that has been replaced can be told
-// from an invented one, however old it is, and none of them has to be stored.
+// Mark returns the proof that a refresh token was issued for a session. With it, a token that has been replaced can be
+// told from an invented one, however old it is, and none of them has to be stored.
 func (r Refresh) Mark(keys secret.Keys, session string) string {
 	_, key := keys.Current()
 	return base64.RawURLEncoding.EncodeToString(r.mac(key, session))
@@ -108,6 +109,7 @@ func (r Refresh) Open(sealed []byte) (Refresh, error) {
 			return Refresh{secret.Of([refreshBytes]byte(plain))}, nil
 		}
 	}
+
 	return Refresh{}, fmt.Errorf("%w: the successor was not sealed for this refresh token", event.ErrInvalid)
 }
 
@@ -117,5 +119,6 @@ func (r Refresh) aead() cipher.AEAD {
 	if err != nil {
 		panic(err) // only fails for other lengths
 	}
+
 	return secret.AEAD(key)
 }

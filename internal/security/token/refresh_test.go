@@ -15,19 +15,26 @@ func TestRefreshTokens(t *testing.T) {
 	if a.Hash() == b.Hash() || a.Text().Reveal() == b.Text().Reveal() {
 		t.Error("two tokens are the same")
 	}
+
 	text := a.Text().Reveal()
 	if len(text) != 5+43 || !strings.HasPrefix(text, "cqrt_") || event.CheckStreamID(a.Hash().String()) != nil {
 		t.Errorf("%s, %s", text, a.Hash())
 	}
+
 	again, err := ParseRefresh(secret.Of(text))
 	if err != nil || again.Hash() != a.Hash() {
 		t.Errorf("%v", err)
 	}
+
 	s := newSide(t)
-	for _, bad := range []string{"", text[5:], text[:47], text + "A", "CQRT_" + text[5:], text + "=", text[:40] + "\n" + text[40:], " " + text, text[:47] + "B" + "", s.issue(t).Reveal()} {
+	for _, bad := range []string{
+		"", text[5:], text[:47], text + "A", "CQRT_" + text[5:], text + "=",
+		text[:40] + "\n" + text[40:], " " + text, text[:47] + "B" + "", s.issue(t).Reveal(),
+	} {
 		if bad == text {
 			continue
 		}
+
 		r, err := ParseRefresh(secret.Of(bad))
 		if !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%q is read as a token: %v", bad, r.Hash() == a.Hash())
@@ -44,27 +51,33 @@ func TestOneSpelling(t *testing.T) {
 	if _, err := ParseRefresh(secret.Of(text)); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := ParseRefresh(secret.Of(text[:47] + "B")); !errors.Is(err, event.ErrInvalid) {
 		t.Error(err)
 	}
 }
 
 func TestSuccessorIsSealed(t *testing.T) {
-	presented, successor, other := NewRefresh(), NewRefresh(), NewRefresh()
+	presented := NewRefresh()
+	successor := NewRefresh()
+	other := NewRefresh()
 	sealed := presented.Seal(successor)
 	got, err := presented.Open(sealed)
 	if err != nil || got.Hash() != successor.Hash() {
 		t.Fatalf("%v", err)
 	}
+
 	plain := successor.Reveal()
 	if bytes.Contains(sealed, plain[:8]) || bytes.Equal(sealed, presented.Seal(successor)) {
 		t.Error("it is not encrypted, or always in the same way")
 	}
+
 	for _, who := range []Refresh{other, successor, {}} {
 		if _, err := who.Open(sealed); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%v", err)
 		}
 	}
+
 	for i := range sealed {
 		damaged := bytes.Clone(sealed)
 		damaged[i] ^= 1
@@ -72,11 +85,13 @@ func TestSuccessorIsSealed(t *testing.T) {
 			t.Fatalf("byte %d: %v", i, err)
 		}
 	}
+
 	for n := range len(sealed) {
 		if _, err := presented.Open(sealed[:n]); !errors.Is(err, event.ErrInvalid) {
 			t.Fatalf("%d bytes: %v", n, err)
 		}
 	}
+
 	if _, err := presented.Open(append(sealed, 0)); !errors.Is(err, event.ErrInvalid) {
 		t.Error(err)
 	}
@@ -84,10 +99,12 @@ func TestSuccessorIsSealed(t *testing.T) {
 
 // A mark belongs to one token and one session, and can be checked until its key is removed.
 func TestMarks(t *testing.T) {
-	old, now := secret.Generate("old"), secret.Generate("new")
+	old := secret.Generate("old")
+	now := secret.Generate("new")
 	r := NewRefresh()
 	mark := r.Mark(old, "s-1")
-	if !r.Marked(old, "s-1", mark) || r.Marked(old, "s-2", mark) || NewRefresh().Marked(old, "s-1", mark) || r.Marked(now, "s-1", mark) || r.Marked(old, "s-1", "") {
+	if !r.Marked(old, "s-1", mark) || r.Marked(old, "s-2", mark) || NewRefresh().Marked(old, "s-1", mark) ||
+		r.Marked(now, "s-1", mark) || r.Marked(old, "s-1", "") {
 		t.Error("a mark fits another token, session or key, or not its own")
 	}
 }

@@ -20,8 +20,8 @@ import (
 
 // RemoteConfig configures where the public keys come from.
 type RemoteConfig struct {
-	// URL is that of the JWKS document. It must be https, unless it is on this host or PlainHTTP is set. Without it, the
-	// URL is found by OpenID Connect Discovery, below Issuer.
+	// URL is that of the JWKS document. It must be https, unless it is on this host or PlainHTTP is set. Without it,
+	// the URL is found by OpenID Connect Discovery, below Issuer.
 	URL, Issuer string
 	// PlainHTTP also permits an http URL on another host, which is fetched directly and never through a proxy. Anyone
 	// who can answer in its place can let anybody in. So use it only in networks that nobody else has access to, such
@@ -85,17 +85,22 @@ func NewRemote(cfg RemoteConfig) (*Remote, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if cfg.Client == nil {
-		cfg.Client = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+		cfg.Client = &http.Client{
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
 		if u.Scheme == "http" {
 			direct := http.DefaultTransport.(*http.Transport).Clone()
 			direct.Proxy = nil
 			cfg.Client.Transport = direct
 		}
 	}
+
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+
 	return &Remote{cfg: cfg, fetching: make(chan struct{}, 1)}, nil
 }
 
@@ -108,6 +113,7 @@ func (cfg *RemoteConfig) check(text string) (*url.URL, error) {
 	if u.Scheme == "http" && !cfg.PlainHTTP && !isThisHost(u.Hostname()) {
 		return nil, fmt.Errorf("%w: %w: %s", event.ErrConfig, ErrPlainHTTP, secret.RedactURL(text))
 	}
+
 	return u, nil
 }
 
@@ -120,6 +126,7 @@ func (r *Remote) Key(ctx context.Context, id string) (crypto.PublicKey, error) {
 	if err == nil && key == nil {
 		err = fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, clip(id), secret.RedactURL(r.cfg.URL+r.cfg.Issuer))
 	}
+
 	return key, err
 }
 
@@ -138,13 +145,17 @@ func (r *Remote) find(ctx context.Context, id string) (crypto.PublicKey, error) 
 		if err := r.fetch(ctx, id, must); err != nil {
 			return nil, err
 		}
+
 		key, must, _ = r.look(id)
 	}
+
 	if must { // still
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return nil, secret.RedactError(fmt.Errorf("%w: the keys of %s: %w", event.ErrUnavailable, r.cfg.URL+r.cfg.Issuer, r.failure))
+		return nil, secret.RedactError(fmt.Errorf("%w: the keys of %s: %w",
+			event.ErrUnavailable, r.cfg.URL+r.cfg.Issuer, r.failure))
 	}
+
 	return key, nil
 }
 
@@ -160,6 +171,7 @@ func (r *Remote) look(id string) (key crypto.PublicKey, must, may bool) {
 	if must {
 		return nil, true, false
 	}
+
 	return key, false, !throttled && (key == nil && id != "" || now.Sub(r.fetched) > freshFor)
 }
 
@@ -172,6 +184,7 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 		if key, _, _ := r.look(id); (key != nil || id == "") && !must {
 			return nil
 		}
+
 		select {
 		case r.fetching <- struct{}{}:
 		case <-ctx.Done():
@@ -190,6 +203,7 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 	if throttled {
 		return nil
 	}
+
 	// The fetch is not cancelled with the request that started it, because others wait for it, and it counts as the
 	// only try.
 	fetching, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
@@ -197,9 +211,13 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 	about, keys, err := r.get(fetching)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failure = err; err == nil {
-		r.about, r.keys, r.fetched = about, keys, now
+	r.failure = err
+	if err == nil {
+		r.about = about
+		r.keys = keys
+		r.fetched = now
 	}
+
 	return nil
 }
 
@@ -211,26 +229,34 @@ func (r *Remote) get(ctx context.Context) (about Metadata, keys map[string]crypt
 		if err != nil {
 			return about, nil, err
 		}
+
 		if err := json.Unmarshal(doc, &about); err != nil {
 			return about, nil, fmt.Errorf("its metadata are not JSON: %w", err)
 		}
 		if about.Issuer != r.cfg.Issuer { // somebody else's keys, or a wrong setting
 			return about, nil, fmt.Errorf("its metadata say that the issuer is %q", clip(about.Issuer))
 		}
-		for _, u := range []string{about.KeysURL, cmp.Or(about.TokenURL, about.KeysURL), cmp.Or(about.RevocationURL, about.KeysURL)} {
+
+		for _, u := range []string{
+			about.KeysURL, cmp.Or(about.TokenURL, about.KeysURL),
+			cmp.Or(about.RevocationURL, about.KeysURL),
+		} {
 			if _, err := r.cfg.check(u); err != nil {
 				return about, nil, err
 			}
 		}
 	}
+
 	doc, err := r.download(ctx, about.KeysURL)
 	if err != nil {
 		return about, nil, err
 	}
+
 	keys, err = parseJWKS(doc)
 	if err == nil && len(keys) == 0 {
 		err = errors.New("there is none that can have signed a token")
 	}
+
 	return about, keys, err
 }
 
@@ -239,6 +265,7 @@ func (r *Remote) download(ctx context.Context, from string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("Accept", "application/jwk-set+json, application/json")
 	res, err := r.cfg.Client.Do(req)
 	if err != nil {
@@ -248,9 +275,11 @@ func (r *Remote) download(ctx context.Context, from string) ([]byte, error) {
 	if res.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the answer of %s is %s", from, res.Status)
 	}
+
 	doc, err := io.ReadAll(io.LimitReader(res.Body, maxDocument+1))
 	if err == nil && len(doc) > maxDocument {
 		err = fmt.Errorf("%s is larger than %d bytes", from, maxDocument)
 	}
+
 	return doc, err
 }

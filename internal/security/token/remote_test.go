@@ -47,10 +47,12 @@ func jwksOf(t *testing.T, ids ...string) []byte {
 	for _, id := range ids {
 		write(t, dir, id+".pem", newKey(t))
 	}
+
 	doc, err := folder(t, dir).Keys().JWKS()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return doc
 }
 
@@ -63,12 +65,16 @@ func (c *clock) forward(d time.Duration) { c.at.Add(int64(d)) }
 func remote(t *testing.T, s *jwksServer) (*Remote, *clock) {
 	t.Helper()
 	c := &clock{}
-	client := &http.Client{Transport: &http.Transport{}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := &http.Client{
+		Transport:     &http.Transport{},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	t.Cleanup(client.CloseIdleConnections)
 	r, err := NewRemote(RemoteConfig{URL: s.URL + "/jwks", Now: c.now, Client: client})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return r, c
 }
 
@@ -79,6 +85,7 @@ func ask(t *testing.T, s *jwksServer, r *Remote, id string, want error, hits int
 	if !errors.Is(err, want) || (err == nil) != (key != nil) {
 		t.Errorf("%s: %v, want %v", id, err, want)
 	}
+
 	if n := s.hits.Load(); n != hits {
 		t.Errorf("%s: %d fetches, want %d", id, n, hits)
 	}
@@ -111,6 +118,7 @@ func TestUnknownKeyIsFetchedForOnceInAWhile(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	ask(t, s, r, "x", event.ErrNotFound, 2)
 	c.forward(9 * time.Second)
@@ -139,7 +147,9 @@ func TestIssuerThatIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := v.Verify(t.Context(), newSide(t).issue(t)); !errors.Is(err, event.ErrUnavailable) || errors.Is(err, ErrRefused) {
+
+	if _, err := v.Verify(t.Context(), newSide(t).issue(t)); !errors.Is(err, event.ErrUnavailable) ||
+		errors.Is(err, ErrRefused) {
 		t.Error(err)
 	}
 }
@@ -149,7 +159,9 @@ func TestDocumentsThatAreWrong(t *testing.T) {
 		"no JSON":  serve([]byte("<html>")),
 		"no key":   serve([]byte(`{"keys":[]}`)),
 		"too long": serve([]byte(`{"keys":[],"x":"` + strings.Repeat("x", maxDocument) + `"}`)),
-		"redirect": func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) },
+		"redirect": func(w http.ResponseWriter, r *http.Request) {
+			http.Redirect(w, r, "/elsewhere", http.StatusFound)
+		},
 	} {
 		s := newJWKSServer(t, serve(jwksOf(t, "a")))
 		r, c := remote(t, s)
@@ -170,7 +182,8 @@ func TestWaitingForAFetch(t *testing.T) {
 	s := newJWKSServer(t, serve(jwksOf(t, "a")))
 	r, c := remote(t, s)
 	ask(t, s, r, "a", nil, 1)
-	begun, end := make(chan struct{}), make(chan struct{})
+	begun := make(chan struct{})
+	end := make(chan struct{})
 	doc := jwksOf(t, "a")
 	s.then(func(w http.ResponseWriter, _ *http.Request) { close(begun); <-end; _, _ = w.Write(doc) })
 	c.forward(6 * time.Minute)
@@ -188,6 +201,7 @@ func TestWaitingForAFetch(t *testing.T) {
 	if _, err := r.Key(ctx, "x"); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
+
 	close(end)
 	wg.Wait()
 }
@@ -199,11 +213,18 @@ func TestVerifyOverHTTP(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r, _ := remote(t, newJWKSServer(t, serve(doc)))
-	v, err := NewVerifier(VerifierConfig{Issuer: issuer, Audience: audience, Keys: r, Now: func() time.Time { return now }})
+	v, err := NewVerifier(VerifierConfig{
+		Issuer:   issuer,
+		Audience: audience,
+		Keys:     r,
+		Now:      func() time.Time { return now },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if c, err := v.Verify(t.Context(), side.issue(t)); err != nil || c.Subject != "u-1" {
 		t.Errorf("%v, %v", c, err)
 	}
@@ -211,12 +232,18 @@ func TestVerifyOverHTTP(t *testing.T) {
 
 func TestRemoteConfiguration(t *testing.T) {
 	for _, cfg := range []RemoteConfig{
-		{}, {URL: "jwks"}, {URL: "http://shop.example/jwks"}, {URL: "https://user:secret@shop.example/jwks"}, {URL: "ftp://shop.example/jwks"}, {URL: "http://localhost.attacker.example/jwks"},
+		{},
+		{URL: "jwks"},
+		{URL: "http://shop.example/jwks"},
+		{URL: "https://user:secret@shop.example/jwks"},
+		{URL: "ftp://shop.example/jwks"},
+		{URL: "http://localhost.attacker.example/jwks"},
 	} {
 		if _, err := NewRemote(cfg); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%+v: %v", cfg, err)
 		}
 	}
+
 	for _, url := range []string{"https://shop.example/jwks", "http://localhost:1/jwks", "http://[::1]:1/jwks"} {
 		if _, err := NewRemote(RemoteConfig{URL: url}); err != nil {
 			t.Error(err)
@@ -231,14 +258,20 @@ func TestPlainHTTPIsPermitted(t *testing.T) {
 	if _, err := NewRemote(RemoteConfig{URL: inside}); !errors.Is(err, ErrPlainHTTP) {
 		t.Errorf("not permitted: %v", err)
 	}
+
 	r, err := NewRemote(RemoteConfig{URL: inside, PlainHTTP: true})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if transport, ok := r.cfg.Client.Transport.(*http.Transport); !ok || transport.Proxy != nil {
 		t.Errorf("it is fetched through a %T with a proxy", r.cfg.Client.Transport)
 	}
-	if _, err := NewRemote(RemoteConfig{URL: "ftp://identity/jwks", PlainHTTP: true}); !errors.Is(err, event.ErrConfig) {
+
+	if _, err := NewRemote(RemoteConfig{
+		URL:       "ftp://identity/jwks",
+		PlainHTTP: true,
+	}); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("ftp: %v", err)
 	}
 }

@@ -36,6 +36,7 @@ func (s *KeySet) Key(_ context.Context, id string) (crypto.PublicKey, error) {
 	if key, ok := s.public[id]; ok {
 		return key, nil
 	}
+
 	return nil, fmt.Errorf("%w: no key %q", event.ErrNotFound, clip(id))
 }
 
@@ -74,18 +75,22 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 	if v.now == nil {
 		v.now = time.Now
 	}
+
 	switch own := cfg.Issuer != "" || cfg.Audience != "" || cfg.Keys != nil; {
 	case own && (cfg.Issuer == "" || cfg.Audience == "" || cfg.Keys == nil), !own && len(cfg.Providers) == 0:
 		return nil, fmt.Errorf("%w: verifying access tokens requires an issuer, an audience and keys", event.ErrConfig)
 	case own:
 		v.issuers[cfg.Issuer] = trusted{audience: cfg.Audience, keys: cfg.Keys}
 	}
+
 	for _, p := range cfg.Providers {
 		if _, twice := v.issuers[p.Issuer]; twice {
 			return nil, fmt.Errorf("%w: there are two issuers %s", event.ErrConfig, p.Issuer)
 		}
+
 		v.issuers[p.Issuer] = trusted{audience: p.Audience, keys: p.remote, provider: p}
 	}
+
 	return v, nil
 }
 
@@ -97,11 +102,13 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	if err != nil {
 		return Claims{}, err
 	}
+
 	iss, _ := said["iss"].(string) // it only determines whose keys are used
 	by, ok := v.issuers[iss]
 	if !ok {
 		return Claims{}, refuse("its issuer is %q, which is not configured", clip(iss))
 	}
+
 	key, err := by.keys.Key(ctx, h.KeyID)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
@@ -111,16 +118,20 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	case !slices.Contains(algorithms(key), h.Algorithm):
 		return Claims{}, refuse("it is signed with %.20q, which does not fit its key", h.Algorithm)
 	}
+
 	alg, _ := jwa.LookupSignatureAlgorithm(h.Algorithm)
 	t, err := jwt.Parse([]byte(token.Reveal()), jwt.WithKey(alg, key), jwt.WithVerify(true), jwt.WithValidate(true),
-		jwt.WithIssuer(iss), jwt.WithAudience(by.audience), jwt.WithAcceptableSkew(leeway), jwt.WithClock(jwt.ClockFunc(v.now)),
-		jwt.WithRequiredClaim(jwt.ExpirationKey), jwt.WithRequiredClaim(jwt.IssuedAtKey), jwt.WithRequiredClaim(jwt.SubjectKey))
+		jwt.WithIssuer(iss), jwt.WithAudience(by.audience), jwt.WithAcceptableSkew(leeway),
+		jwt.WithClock(jwt.ClockFunc(v.now)),
+		jwt.WithRequiredClaim(jwt.ExpirationKey), jwt.WithRequiredClaim(jwt.IssuedAtKey),
+		jwt.WithRequiredClaim(jwt.SubjectKey))
 	switch {
 	case errors.Is(err, jwt.InvalidAudienceError()):
 		return Claims{}, refuse("its audience is %.200q, not %q", said["aud"], by.audience)
 	case err != nil:
 		return Claims{}, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+
 	var c Claims
 	c.ID, _ = t.JwtID()
 	c.Subject, _ = t.Subject()
@@ -130,14 +141,17 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	if strings.TrimSpace(c.Subject) == "" { // all such tokens of a provider would be the same user
 		return Claims{}, refuse("its subject is empty")
 	}
+
 	if by.provider != nil {
 		err = by.provider.complete(&c, h, said)
 	} else {
 		err = c.complete(h, said)
 	}
+
 	if err != nil {
 		return Claims{}, err
 	}
+
 	return c, nil
 }
 
@@ -146,18 +160,22 @@ func (c *Claims) complete(h header, said map[string]any) error {
 	if h.Type != mediaType {
 		return refuse("it is a %.20q", h.Type)
 	}
+
 	c.Session, _ = said[claimSession].(string)
 	roles, ok := said[claimRoles].([]any)
 	if !ok || said["nbf"] == nil || c.ID == "" {
 		return refuse("it lacks roles, nbf or jti")
 	}
+
 	for _, r := range roles {
 		role, ok := r.(string)
 		if !ok {
 			return refuse("a role is not a string")
 		}
+
 		c.Roles = append(c.Roles, role)
 	}
+
 	slices.Sort(c.Roles)
 	methods, _ := said[claimMethods].([]any)
 	for _, m := range methods {
@@ -165,9 +183,11 @@ func (c *Claims) complete(h header, said map[string]any) error {
 			c.Methods = append(c.Methods, method)
 		}
 	}
+
 	if err := c.check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+
 	return livesAtMost(c, MaxLifetime)
 }
 
@@ -175,6 +195,7 @@ func livesAtMost(c *Claims, most time.Duration) error {
 	if lives := c.Expires.Sub(c.IssuedAt); lives > most {
 		return refuse("it is valid for %v; at most %v is allowed", lives, most)
 	}
+
 	return nil
 }
 
@@ -188,8 +209,8 @@ type header struct {
 // dangerous are the members of a header that supply a key, or change what the signature covers.
 var dangerous = []string{"crit", "jwk", "jku", "x5u", "x5c", "b64", "zip"}
 
-// split returns the header and the claims of a token, which have not been verified yet. It checks the token's form before
-// any library reads it.
+// split returns the header and the claims of a token, which have not been verified yet. It checks the token's form
+// before any library reads it.
 func split(raw string) (h header, claims map[string]any, err error) {
 	parts := strings.Split(raw, ".")
 	if len(raw) > maxToken || len(parts) != 3 {
@@ -198,6 +219,7 @@ func split(raw string) (h header, claims map[string]any, err error) {
 	if strings.ContainsFunc(raw, isForeign) { // libraries trim spaces
 		return h, nil, refuse("it is not base64url")
 	}
+
 	var members map[string]any
 	for i, into := range []any{&members, &claims} {
 		plain, err := base64.RawURLEncoding.Strict().DecodeString(parts[i])
@@ -205,17 +227,20 @@ func split(raw string) (h header, claims map[string]any, err error) {
 			return h, nil, refuse("it is no JWT")
 		}
 	}
+
 	for _, name := range dangerous {
 		if _, has := members[name]; has {
 			return h, nil, refuse("its header contains %q", name)
 		}
 	}
+
 	h.Algorithm, _ = members["alg"].(string)
 	h.Type, _ = members["typ"].(string)
 	h.KeyID, _ = members["kid"].(string)
 	if h.KeyID == "" {
 		return h, nil, refuse("it names no key")
 	}
+
 	return h, claims, nil
 }
 
@@ -231,5 +256,6 @@ func clip(s string) string {
 	if len(s) > 64 {
 		return s[:64] + "…"
 	}
+
 	return s
 }

@@ -1,5 +1,5 @@
-// Package commandstats measures the last minute: how many commands were decided, which were refused, and how long something took.
-// It has constant memory and needs no other process.
+// Package commandstats measures the last minute: how many commands were decided, which were refused, and how long
+// something took. It has constant memory and needs no other process.
 package commandstats
 
 import (
@@ -49,8 +49,8 @@ type Numbers struct {
 	Commands, Events float64
 	// Minute has the events of each of the last 59 seconds, the oldest first, without the current one.
 	Minute []int
-	// Refused is how many commands were refused during the last minute. Refusals are the latest ones of any time, without their
-	// states.
+	// Refused is how many commands were refused during the last minute. Refusals are the latest ones of any time,
+	// without their states.
 	Refused  int
 	Refusals []event.Outcome
 	// P50 and P99 are percentiles of the last minute, or of its latest 512 durations; 0 if there were none.
@@ -61,6 +61,7 @@ func (m *Meter) now() time.Time {
 	if m.Now != nil {
 		return m.Now()
 	}
+
 	return time.Now()
 }
 
@@ -72,6 +73,7 @@ func (m *Meter) minute(name string) *minute {
 	if m.of[name] == nil {
 		m.of[name] = &minute{}
 	}
+
 	return m.of[name]
 }
 
@@ -85,10 +87,12 @@ func (m *Meter) Decided(o event.Outcome) {
 	if s.unix != unix {
 		*s = second{unix: unix}
 	}
+
 	s.commands++
 	if !o.Replayed {
 		s.events += len(o.Events)
 	}
+
 	if o.Kind != event.Accepted {
 		s.refused++
 		o.State, o.Digest = nil, nil
@@ -106,6 +110,7 @@ func (m *Meter) Took(name string, took time.Duration) {
 		w.took = append(w.took, s)
 		return
 	}
+
 	w.took[w.next] = s
 	w.next = (w.next + 1) % kept
 }
@@ -120,6 +125,7 @@ func (m *Meter) Of(name string) (n Numbers) {
 	if w == nil {
 		return n
 	}
+
 	for _, s := range w.seconds {
 		age := now.Unix() - s.unix
 		if age >= 0 && age < int64(len(w.seconds)) {
@@ -128,11 +134,13 @@ func (m *Meter) Of(name string) (n Numbers) {
 		if age >= 1 && age <= int64(len(n.Minute)) {
 			n.Minute[len(n.Minute)-int(age)] = s.events
 		}
+
 		if age >= 1 && age <= within { // without the current second, which is not over
 			n.Commands += float64(s.commands) / within
 			n.Events += float64(s.events) / within
 		}
 	}
+
 	n.Refusals = slices.Clone(w.refused)
 	var took []time.Duration
 	for _, s := range w.took {
@@ -140,9 +148,12 @@ func (m *Meter) Of(name string) (n Numbers) {
 			took = append(took, s.took)
 		}
 	}
+
 	if len(took) > 0 {
 		slices.Sort(took)
-		n.P50, n.P99 = took[len(took)/2], took[len(took)*99/100]
+		n.P50 = took[len(took)/2]
+		n.P99 = took[len(took)*99/100]
 	}
+
 	return n
 }

@@ -14,29 +14,42 @@ func TestTheLastMinute(t *testing.T) {
 	if n := m.Of("order"); n.Commands != 0 || n.P99 != 0 {
 		t.Errorf("before anything: %+v", n)
 	}
+
 	for i := range 100 { // for ten seconds, every tenth is refused
 		now = time.Unix(1_800_000_000+int64(i/10), 0)
-		o := event.Outcome{Aggregate: "order", CommandID: fmt.Sprint(i), Kind: event.Accepted, State: []byte("large"), Events: make([]event.Ref, 2)}
+		o := event.Outcome{
+			Aggregate: "order",
+			CommandID: fmt.Sprint(i),
+			Kind:      event.Accepted,
+			State:     []byte("large"),
+			Events:    make([]event.Ref, 2),
+		}
 		if i%10 == 0 {
 			o.Kind, o.Events = event.Rejected, nil
 		}
+
 		m.Decided(o)
 		m.Took("order", time.Duration(i+1)*time.Millisecond)
 	}
+
 	now = now.Add(time.Second)
 	n := m.Of("order")
-	if n.Commands != 10 || n.Events < 17.9 || n.Events > 18.1 || n.Refused != 10 || n.P50 != 51*time.Millisecond || n.P99 != 100*time.Millisecond {
+	if n.Commands != 10 || n.Events < 17.9 || n.Events > 18.1 || n.Refused != 10 || n.P50 != 51*time.Millisecond ||
+		n.P99 != 100*time.Millisecond {
 		t.Errorf("%+v", n)
 	}
+
 	if last := n.Minute[len(n.Minute)-10:]; n.Minute[0] != 0 || last[0] != 18 || last[9] != 18 {
 		t.Errorf("by second: %v", n.Minute)
 	}
 	if len(n.Refusals) != refusals || n.Refusals[0].CommandID != "90" || n.Refusals[0].State != nil {
 		t.Errorf("refusals: %+v", n.Refusals)
 	}
+
 	if n := m.Of("customer"); n.Commands != 0 {
 		t.Errorf("another name: %+v", n)
 	}
+
 	now = now.Add(2 * time.Minute)
 	if n := m.Of("order"); n.Commands != 0 || n.Refused != 0 || n.P99 != 0 || len(n.Refusals) != refusals {
 		t.Errorf("two minutes later: %+v", n)
@@ -49,9 +62,11 @@ func TestOnlyTheLatestAreKept(t *testing.T) {
 	for range 3 * kept {
 		m.Took("x", time.Hour)
 	}
+
 	for range kept {
 		m.Took("x", time.Second)
 	}
+
 	if n := m.Of("x"); n.P99 != time.Second || len(m.of["x"].took) != kept {
 		t.Errorf("%+v of %d", n, len(m.of["x"].took))
 	}

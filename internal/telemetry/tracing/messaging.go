@@ -19,13 +19,25 @@ func Send(topic string, partition int32, more ...attribute.KeyValue) Begin {
 }
 
 // Process describes the span for a record that a member of a consumer group processes, beginning at at.
-func Process(topic string, partition int32, offset int64, group string, at time.Time, more ...attribute.KeyValue) Begin {
-	return Begin{Name: "process " + topic, Kind: trace.SpanKindConsumer, At: at, Attributes: append([]attribute.KeyValue{
-		attribute.String("messaging.system", "kafka"),
-		attribute.String("messaging.operation.type", "process"),
-		attribute.String("messaging.destination.name", topic),
-		attribute.Int("messaging.destination.partition.id", int(partition)),
-		attribute.Int64("messaging.kafka.offset", offset),
-		attribute.String("messaging.consumer.group.name", group),
-	}, more...)}
+func Process(
+	topic string,
+	partition int32,
+	offset int64,
+	group string,
+	at time.Time,
+	more ...attribute.KeyValue,
+) Begin {
+	return Begin{
+		Name: "process " + topic,
+		Kind: trace.SpanKindConsumer,
+		At:   at,
+		Attributes: append([]attribute.KeyValue{
+			attribute.String("messaging.system", "kafka"),
+			attribute.String("messaging.operation.type", "process"),
+			attribute.String("messaging.destination.name", topic),
+			attribute.Int("messaging.destination.partition.id", int(partition)),
+			attribute.Int64("messaging.kafka.offset", offset),
+			attribute.String("messaging.consumer.group.name", group),
+		}, more...),
+	}
 }

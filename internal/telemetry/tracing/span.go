@@ -34,18 +34,22 @@ func Start(tracer trace.Tracer, parent string, begin Begin) Span {
 	if tracer == nil {
 		return Span{parent: parent}
 	}
+
 	above, ok := Parse(parent)
 	if ok && !above.IsSampled() {
 		return Span{parent: parent}
 	}
+
 	ctx := context.Background()
 	if ok {
 		ctx = trace.ContextWithRemoteSpanContext(ctx, above)
 	}
+
 	opts := []trace.SpanStartOption{trace.WithSpanKind(begin.Kind), trace.WithAttributes(begin.Attributes...)}
 	if !begin.At.IsZero() {
 		opts = append(opts, trace.WithTimestamp(begin.At))
 	}
+
 	_, span := tracer.Start(ctx, begin.Name, opts...)
 	return Span{span: span, parent: format(span.SpanContext())}
 }
@@ -56,6 +60,7 @@ func Wanted(tracer trace.Tracer, parent string) bool {
 	if tracer == nil {
 		return false
 	}
+
 	above, ok := Parse(parent)
 	return !ok || above.IsSampled()
 }
@@ -68,6 +73,7 @@ func (s Span) TraceID() string {
 	if s.span == nil {
 		return ""
 	}
+
 	return s.span.SpanContext().TraceID().String()
 }
 
@@ -112,6 +118,7 @@ func (h header) Get(key string) string {
 	if key != "traceparent" {
 		return ""
 	}
+
 	return string(h)
 }
 func (header) Set(string, string) {}
@@ -121,5 +128,6 @@ func format(c trace.SpanContext) string {
 	if !c.IsValid() {
 		return ""
 	}
+
 	return "00-" + c.TraceID().String() + "-" + c.SpanID().String() + "-" + c.TraceFlags().String()
 }

@@ -22,11 +22,14 @@ func TestSpanCarriesTheTraceOn(t *testing.T) {
 	second.End()
 	first.End()
 	spans := seen.Ended()
-	if len(spans) != 2 || spans[0].Parent().SpanID() != spans[1].SpanContext().SpanID() || spans[1].Parent().SpanID().String() != "00f067aa0ba902b7" ||
+	if len(spans) != 2 || spans[0].Parent().SpanID() != spans[1].SpanContext().SpanID() ||
+		spans[1].Parent().SpanID().String() != "00f067aa0ba902b7" ||
 		spans[0].SpanContext().TraceID().String() != sampled[3:35] {
 		t.Fatalf("%v", spans)
 	}
-	if spans[0].Name() != "send others" || spans[0].Status().Code != codes.Error || spans[1].Name() != "process orders" || !spans[1].StartTime().Equal(at) {
+
+	if spans[0].Name() != "send others" || spans[0].Status().Code != codes.Error ||
+		spans[1].Name() != "process orders" || !spans[1].StartTime().Equal(at) {
 		t.Errorf("%v", spans)
 	}
 }
@@ -45,6 +48,7 @@ func TestNoSpan(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	}
+
 	if Wanted(nil, sampled) || Wanted(tracer, unsampled) || !Wanted(tracer, "") || !Wanted(tracer, sampled) {
 		t.Error("Wanted does not say what Start does")
 	}
@@ -54,12 +58,16 @@ func TestNoSpan(t *testing.T) {
 }
 
 func TestParseTraceParent(t *testing.T) {
-	for _, s := range []string{"", "x", sampled[:54], sampled + "-x", "ff" + sampled[2:], sampled[:52] + "_01", "00-00000000000000000000000000000000-00f067aa0ba902b7-01",
-		"00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01", sampled[:53] + "zz"} {
+	for _, s := range []string{
+		"", "x", sampled[:54], sampled + "-x", "ff" + sampled[2:], sampled[:52] + "_01",
+		"00-00000000000000000000000000000000-00f067aa0ba902b7-01",
+		"00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01", sampled[:53] + "zz",
+	} {
 		if _, ok := Parse(s); ok {
 			t.Errorf("%q is taken for a traceparent", s)
 		}
 	}
+
 	for _, s := range []string{sampled, "01" + sampled[2:] + "-later"} {
 		if c, ok := Parse(s); !ok || format(c) != sampled {
 			t.Errorf("%q: %v %v", s, c, ok)

@@ -21,7 +21,8 @@ const StateSize = 100
 const CodeAmountTooLarge = "amount_too_large"
 
 // Aggregate is the aggregate. It has no public command.
-var Aggregate = decider.New[*benchv1.AccountState](Name, decider.Handle(Deposit, decider.Internal), decider.Apply(deposited))
+var Aggregate = decider.New[*benchv1.AccountState](Name, decider.Handle(Deposit, decider.Internal),
+	decider.Apply(deposited))
 
 // Deposit accepts every deposit that does not overflow the balance.
 func Deposit(c decider.Command, s *benchv1.AccountState, cmd *benchv1.Deposit) (decider.Events, error) {
@@ -29,11 +30,16 @@ func Deposit(c decider.Command, s *benchv1.AccountState, cmd *benchv1.Deposit) (
 	case cmd.Amount < 0:
 		return nil, fmt.Errorf("%w: the amount %d is negative", event.ErrInvalid, cmd.Amount)
 	case cmd.Amount > math.MaxInt64-s.Balance:
-		return nil, event.Reject(CodeAmountTooLarge, "the balance is %d; depositing %d more would overflow it", s.Balance, cmd.Amount)
+		return nil, event.Reject(CodeAmountTooLarge, "the balance is %d; depositing %d more would overflow it",
+			s.Balance, cmd.Amount)
 	}
-	return decider.Events{&benchv1.Deposited{Amount: cmd.Amount, Version: int64(c.Version) + 1, Padding: cmd.Padding}}, nil
+
+	return decider.Events{
+		&benchv1.Deposited{Amount: cmd.Amount, Version: int64(c.Version) + 1, Padding: cmd.Padding},
+	}, nil
 }
 
 func deposited(s *benchv1.AccountState, e *benchv1.Deposited) {
-	s.Balance, s.Padding = s.Balance+e.Amount, make([]byte, StateSize)
+	s.Balance = s.Balance + e.Amount
+	s.Padding = make([]byte, StateSize)
 }

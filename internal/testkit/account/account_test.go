@@ -40,6 +40,7 @@ func TestLaws(t *testing.T) {
 			commands = append(commands, command{Body: deposit(amount, "x")})
 			sum += amount
 		}
+
 		if s := account.Aggregate.Fold(decidertest.Laws(t, account.Aggregate, commands...)...); s.GetBalance() != sum {
 			t.Fatalf("the balance is %d, not %d", s.GetBalance(), sum)
 		}
@@ -48,12 +49,17 @@ func TestLaws(t *testing.T) {
 
 func TestGoldenFolds(t *testing.T) {
 	decidertest.GoldenFolds(t, "testdata/folds.json", *update, account.Aggregate, map[string][]proto.Message{
-		"deposits": {&benchv1.Deposited{Amount: 5, Version: 1, Padding: []byte("xyz")}, &benchv1.Deposited{Amount: 7, Version: 2}, &benchv1.Deposited{}},
+		"deposits": {
+			&benchv1.Deposited{Amount: 5, Version: 1, Padding: []byte("xyz")},
+			&benchv1.Deposited{Amount: 7, Version: 2},
+			&benchv1.Deposited{},
+		},
 	})
 }
 
 func BenchmarkDecideAndEvolve(b *testing.B) {
-	c, s := command{Body: deposit(1, "x")}, account.Aggregate.Fold()
+	c := command{Body: deposit(1, "x")}
+	s := account.Aggregate.Fold()
 	b.ReportAllocs()
 	for b.Loop() {
 		events, _ := decidertest.Decide(account.Aggregate, c, s)

@@ -60,6 +60,7 @@ func (s *Server) Client() *mirror.Client {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	s.t.Cleanup(c.Close)
 	return c
 }
@@ -92,6 +93,7 @@ func (s *Server) Documents(name string) map[string]string {
 	if x := s.indexes[name]; x != nil {
 		return maps.Clone(x.documents)
 	}
+
 	return nil
 }
 
@@ -129,6 +131,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return // the caller has gone
 	}
+
 	s.mu.Lock()
 	status, out := s.answer(r, strings.Trim(r.URL.Path, "/"), body)
 	s.mu.Unlock()
@@ -152,19 +155,26 @@ func (s *Server) answer(r *http.Request, path string, body []byte) (int, any) {
 				found[name] = object{"aliases": object{name + "-write": object{}}}
 			}
 		}
+
 		return http.StatusOK, found
 	}
+
 	if rest == "_bulk" {
 		s.bulks++
 		return s.bulk(s.indexes[strings.TrimSuffix(name, "-write")], body)
 	}
+
 	x := s.indexes[name]
 	switch {
 	case r.Method == http.MethodPut && rest == "" && x != nil:
 		return refused(http.StatusBadRequest, "resource_already_exists_exception")
 	case r.Method == http.MethodPut && rest == "":
 		s.made++
-		s.indexes[name] = &index{uuid: fmt.Sprint("uuid-", s.made), documents: map[string]string{}, versions: map[string]int64{}}
+		s.indexes[name] = &index{
+			uuid:      fmt.Sprint("uuid-", s.made),
+			documents: map[string]string{},
+			versions:  map[string]int64{},
+		}
 	case x == nil && r.Method == http.MethodDelete: // ignore_unavailable
 	case x == nil:
 		return refused(http.StatusNotFound, "index_not_found_exception")
@@ -172,7 +182,8 @@ func (s *Server) answer(r *http.Request, path string, body []byte) (int, any) {
 		s.deleted = append(s.deleted, x.documents)
 		delete(s.indexes, name)
 	case rest == "_refresh":
-		if s.fresh++; s.fresh == s.partial {
+		s.fresh++
+		if s.fresh == s.partial {
 			return http.StatusOK, object{"_shards": object{"failed": 1}}
 		}
 	case rest == "_search" && s.search != nil:
@@ -182,11 +193,12 @@ func (s *Server) answer(r *http.Request, path string, body []byte) (int, any) {
 	default:
 		s.t.Errorf("the fake of Elasticsearch does not know %s %s", r.Method, path)
 	}
+
 	return http.StatusOK, object{}
 }
 
-// bulk applies actions as Elasticsearch does for external versions, also of the same one. If the alias does not exist, x is
-// nil, and each action fails.
+// bulk applies actions as Elasticsearch does for external versions, also of the same one. If the alias does not exist,
+// x is nil, and each action fails.
 func (s *Server) bulk(x *index, body []byte) (int, any) {
 	items := []object{}
 	lines := bytes.Split(bytes.TrimSuffix(body, []byte("\n")), []byte("\n"))
@@ -199,6 +211,7 @@ func (s *Server) bulk(x *index, body []byte) (int, any) {
 		if err := json.Unmarshal(lines[i], &action); err != nil {
 			s.t.Errorf("%v in %s", err, lines[i])
 		}
+
 		for name, a := range action {
 			status := http.StatusOK
 			if x == nil {
@@ -208,9 +221,11 @@ func (s *Server) bulk(x *index, body []byte) (int, any) {
 			} else if a.Type != "external_gte" || a.Version < x.versions[a.ID] {
 				status = http.StatusConflict
 			}
+
 			if name == "index" {
 				i++
 			}
+
 			item := object{"status": status}
 			if status != http.StatusOK {
 				item["error"] = object{"type": "no", "reason": "refused by the fake"}
@@ -219,8 +234,10 @@ func (s *Server) bulk(x *index, body []byte) (int, any) {
 			} else {
 				delete(x.documents, a.ID)
 			}
+
 			items = append(items, object{name: item})
 		}
 	}
+
 	return http.StatusOK, object{"items": items}
 }

@@ -23,26 +23,34 @@ func Build(dir string, shop bool) (string, error) {
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root, "docs/examples/ticket"))); err != nil {
 		return "", err
 	}
+
 	if shop {
 		parts := filepath.Join(dir, "main.go")
 		text, err := os.ReadFile(parts)
 		if err != nil {
 			return "", err
 		}
-		with := strings.NewReplacer("Main(parts...)", "Main(append(append(parts, elasticsearch.Part()), shop.Parts()...)...)", "import (", "import (\n\t"+strconv.Quote(us+"/examples/shop")+"\n\t"+strconv.Quote(us+"/consumers/elasticsearch")).Replace(string(text))
+
+		with := strings.NewReplacer("Main(parts...)",
+			"Main(append(append(parts, elasticsearch.Part()), shop.Parts()...)...)", "import (",
+			"import (\n\t"+strconv.Quote(us+"/examples/shop")+"\n\t"+strconv.Quote(us+"/consumers/elasticsearch")).
+			Replace(string(text))
 		if err := os.WriteFile(parts, []byte(with), 0o644); err != nil {
 			return "", err
 		}
 	}
+
 	// This module's own versions replace `go mod tidy`, which would need a network.
 	mod, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if err != nil {
 		return "", err
 	}
+
 	sum, err := os.ReadFile(filepath.Join(root, "go.sum"))
 	if err != nil {
 		return "", err
 	}
+
 	mod = bytes.Replace(mod, []byte("module "+us), []byte("module example.com/shop"), 1)
 	mod = fmt.Appendf(mod, "\nrequire %s v0.0.0\n\nreplace %s => %q\n", us, us, root)
 	for name, data := range map[string][]byte{"go.mod": mod, "go.sum": sum} {
@@ -50,17 +58,24 @@ func Build(dir string, shop bool) (string, error) {
 			return "", err
 		}
 	}
+
 	// Without debug information, linking takes half the time.
-	commands := [][]string{{"test", "-mod=mod", "-ldflags=-w", "./..."}, {"build", "-mod=mod", "-ldflags=-w", "-o", "shop", "."}}
+	commands := [][]string{
+		{"test", "-mod=mod", "-ldflags=-w", "./..."},
+		{"build", "-mod=mod", "-ldflags=-w", "-o", "shop", "."},
+	}
 	if shop {
 		commands = commands[1:]
 	}
+
 	for _, args := range commands {
 		cmd := exec.Command("go", args...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off")
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), "GOWORK=off")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("go %s: %w\n%s", args[0], err, out)
 		}
 	}
+
 	return filepath.Join(dir, "shop"), nil
 }

@@ -28,14 +28,17 @@ func Dial(ctx context.Context, url string, headers ...string) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, h := range append(headers, "Accept: text/event-stream") {
 		name, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(name, value)
 	}
+
 	resp, err := http.DefaultClient.Do(r) //nolint:bodyclose // ctx does
 	if err != nil {
 		return nil, err
 	}
+
 	return &Stream{resp, bufio.NewReader(resp.Body)}, nil
 }
 
@@ -48,20 +51,24 @@ func Open(t testing.TB, status int, url string, headers ...string) *Stream {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if s.StatusCode != status {
 		text, _ := s.lines.ReadString('\n')
 		t.Fatalf("%s: %s, want %d: %s", url, s.Status, status, text)
 	}
+
 	return s
 }
 
-// Next returns the data of the next event; after its type and a space, unless it is a message. At the end, the error is io.EOF.
+// Next returns the data of the next event; after its type and a space, unless it is a message. At the end, the error is
+// io.EOF.
 func (s *Stream) Next() (text string, err error) {
 	for {
 		line, err := s.lines.ReadString('\n')
 		if err != nil {
 			return "", err
 		}
+
 		switch name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": "); {
 		case name == "event":
 			text = value + " "
@@ -81,7 +88,9 @@ func (s *Stream) Until(t testing.TB, want string) string {
 		if err != nil {
 			t.Fatalf("no event has %s: %v, after %s", want, err, last)
 		}
-		if last = text; strings.Contains(text, want) {
+
+		last = text
+		if strings.Contains(text, want) {
 			return text
 		}
 	}
@@ -96,6 +105,7 @@ func (s *Stream) Ends(t testing.TB, code string) {
 	} else if code != "" {
 		t.Fatalf("want the problem %s, got %q, %v", code, text, err)
 	}
+
 	if !errors.Is(err, io.EOF) {
 		t.Fatalf("want the end, got %q, %v", text, err)
 	}

@@ -64,16 +64,23 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 	for _, a := range aggregates {
 		topics = append(topics, topology.TopicsOf("", a).All()...)
 	}
+
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, topics...),
-		kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "100"}))
+		kfake.BrokerConfigs(map[string]string{
+			"group.initial.rebalance.delay.ms": "0",
+			"group.min.session.timeout.ms":     "100",
+		}))
 	if err != nil {
 		t.Fatalf("start kfake: %v", err)
 	}
+
 	embedded.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	l := &Log{Cluster: c, Partitions: partitions}
-	l.mu.versions, l.mu.commands = map[string]event.Version{}, map[string]int64{}
-	l.writer, err = kafkaclient.New(append(l.Client(), kgo.TransactionalID("logtest"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))...)
+	l.mu.versions = map[string]event.Version{}
+	l.mu.commands = map[string]int64{}
+	l.writer, err = kafkaclient.New(append(l.Client(), kgo.TransactionalID("logtest"),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +106,8 @@ func (l *Log) Abort(t testing.TB, aggregate string, commands ...Command) {
 // Begin writes the commands' events in a transaction of another producer, and leaves it open until commit is called.
 func (l *Log) Begin(t testing.TB, aggregate string, commands ...Command) (commit func()) {
 	t.Helper()
-	writer, err := kafkaclient.New(append(l.Client(), kgo.TransactionalID("open"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	writer, err := kafkaclient.New(
+		append(l.Client(), kgo.TransactionalID("open"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +128,12 @@ func Raw(stream, typ string, data []byte) Command {
 	return Command{Stream: stream, Type: typ, Data: data}
 }
 
-func (l *Log) transaction(t testing.TB, end kgo.TransactionEndTry, aggregate string, commands ...Command) []event.Envelope {
+func (l *Log) transaction(
+	t testing.TB,
+	end kgo.TransactionEndTry,
+	aggregate string,
+	commands ...Command,
+) []event.Envelope {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -139,13 +152,20 @@ func finish(t testing.TB, writer *kgo.Client, end kgo.TransactionEndTry) {
 }
 
 // write begins a transaction with the commands' events. keep says that it will be committed.
-func (l *Log) write(t testing.TB, writer *kgo.Client, keep bool, aggregate string, commands []Command) []event.Envelope {
+func (l *Log) write(
+	t testing.TB,
+	writer *kgo.Client,
+	keep bool,
+	aggregate string,
+	commands []Command,
+) []event.Envelope {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	if err := writer.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	var enc record.Encoder
 	var recs []*kgo.Record
 	var out []event.Envelope
@@ -154,15 +174,18 @@ func (l *Log) write(t testing.TB, writer *kgo.Client, keep bool, aggregate strin
 		for i := range events {
 			recs = append(recs, enc.Event(&events[i], topology.TopicsOf("", aggregate).Events))
 		}
+
 		out = append(out, events...)
 		if outcome != nil {
 			recs = append(recs, enc.Outcome(outcome, topology.TopicsOf("", aggregate).Outcomes))
 		}
 	}
+
 	results := writer.ProduceSync(ctx, recs...)
 	if err := results.FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	byKey := map[string]int64{}
 	for _, r := range results {
 		for _, h := range r.Record.Headers {
@@ -171,22 +194,26 @@ func (l *Log) write(t testing.TB, writer *kgo.Client, keep bool, aggregate strin
 			}
 		}
 	}
+
 	for i := range out {
 		out[i].Offset = byKey[out[i].ID()]
 	}
+
 	return out
 }
 
 func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([]event.Envelope, *event.Outcome) {
 	t.Helper()
 	partition := topology.PartitionOf(c.Stream, l.Partitions)
-	stream, place := aggregate+"/"+c.Stream, aggregate+"#"+string('0'+partition)
+	stream := aggregate + "/" + c.Stream
+	place := aggregate + "#" + string('0'+partition)
 	recorded := cmp.Or(c.Recorded, Epoch.Add(time.Duration(l.mu.n)*time.Second))
 	l.mu.n++
 	at := c.At
 	if at.IsZero() {
 		at = recorded
 	}
+
 	version := l.mu.versions[stream] + event.Version(c.Skip)
 	offset := l.mu.commands[place]
 	type body struct {
@@ -197,32 +224,61 @@ func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([
 	if c.Type != "" {
 		bodies = append(bodies, body{c.Type, c.Data})
 	}
+
 	for _, m := range c.Events {
 		data, err := proto.Marshal(m)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		bodies = append(bodies, body{string(m.ProtoReflect().Descriptor().FullName()), data})
 	}
+
 	var events []event.Envelope
 	var refs []event.Ref
 	for i, b := range bodies {
 		version++
-		events = append(events, event.Envelope{Aggregate: aggregate, Stream: event.StreamID(c.Stream), Version: version, Type: b.typ,
-			Time: at, RecordedTime: recorded, CausationID: c.Outcome, Variant: c.Variant, Reactions: c.Reactions, CommandOffset: offset, LastOfCommand: i == len(bodies)-1,
-			Partition: partition, ContentType: record.Protobuf, Data: b.data})
+		events = append(events, event.Envelope{
+			Aggregate:     aggregate,
+			Stream:        event.StreamID(c.Stream),
+			Version:       version,
+			Type:          b.typ,
+			Time:          at,
+			RecordedTime:  recorded,
+			CausationID:   c.Outcome,
+			Variant:       c.Variant,
+			Reactions:     c.Reactions,
+			CommandOffset: offset,
+			LastOfCommand: i == len(bodies)-1,
+			Partition:     partition,
+			ContentType:   record.Protobuf,
+			Data:          b.data,
+		})
 		refs = append(refs, event.Ref{Type: b.typ, Version: version})
 	}
+
 	var outcome *event.Outcome
 	if c.Outcome != "" {
-		outcome = &event.Outcome{Aggregate: aggregate, Stream: event.StreamID(c.Stream), CommandID: c.Outcome, Kind: event.Accepted,
-			Version: version, Events: refs, Position: event.Position{Aggregate: aggregate, Partition: partition, Offset: offset},
-			Digest: []byte{1, 2, 3}, RecordedTime: recorded, Partition: partition, CommandOffset: offset}
+		outcome = &event.Outcome{
+			Aggregate:     aggregate,
+			Stream:        event.StreamID(c.Stream),
+			CommandID:     c.Outcome,
+			Kind:          event.Accepted,
+			Version:       version,
+			Events:        refs,
+			Position:      event.Position{Aggregate: aggregate, Partition: partition, Offset: offset},
+			Digest:        []byte{1, 2, 3},
+			RecordedTime:  recorded,
+			Partition:     partition,
+			CommandOffset: offset,
+		}
 	}
+
 	if keep {
 		l.mu.versions[stream] = version
 		l.mu.commands[place] = offset + 1
 	}
+
 	return events, outcome
 }
 
@@ -234,7 +290,12 @@ func (l *Log) Foreign(t testing.TB, aggregate, stream string) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	rec := &kgo.Record{Topic: topology.TopicsOf("", aggregate).Events, Partition: topology.PartitionOf(stream, l.Partitions), Key: []byte(stream), Value: []byte("{}")}
+	rec := &kgo.Record{
+		Topic:     topology.TopicsOf("", aggregate).Events,
+		Partition: topology.PartitionOf(stream, l.Partitions),
+		Key:       []byte(stream),
+		Value:     []byte("{}"),
+	}
 	if err := cl.ProduceSync(t.Context(), rec).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -250,6 +311,7 @@ func Until(t testing.TB, what string, ok func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("still waiting for: %s", what)
 		}
+
 		<-tick.C
 	}
 }

@@ -19,8 +19,10 @@ func Types(t testing.TB, names ...string) map[string]*aggregates.Type {
 		if !ok {
 			t.Fatalf("no aggregate type %s", name)
 		}
+
 		out[name] = typ
 	}
+
 	return out
 }
 

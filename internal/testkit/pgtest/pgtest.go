@@ -32,11 +32,13 @@ func Main(m *testing.M) {
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue && !testing.Short() {
 		_ = f.Value.Set("8") // a number is always valid
 	}
+
 	code, err := run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "embedded PostgreSQL for tests:", err)
 		code = 1
 	}
+
 	os.Exit(code)
 }
 
@@ -52,11 +54,13 @@ func run(m *testing.M) (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
+
 	around := goleak.IgnoreCurrent()
 	code = m.Run()
 	if leaked := goleak.Find(around); leaked != nil && code == 0 {
 		err, code = leaked, 1
 	}
+
 	return code, errors.Join(err, server.Close())
 }
 
@@ -74,10 +78,12 @@ func URL(t testing.TB) string {
 	if _, err := conn.Exec(ctx, "CREATE DATABASE "+name); err != nil {
 		t.Fatal(err)
 	}
+
 	u, err := url.Parse(server.URL())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	u.Path = "/" + name
 	return u.String()
 }

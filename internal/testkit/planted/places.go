@@ -31,12 +31,14 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 	if err != nil {
 		return nil, err
 	}
+
 	left := map[string]map[int32]int64{}
 	at := map[string]map[int32]kgo.Offset{}
 	for _, topic := range topics.Names() {
 		if !wanted(topic) {
 			continue
 		}
+
 		starts, err := admin.ListStartOffsets(ctx, topic)
 		if err == nil {
 			err = starts.Error()
@@ -44,6 +46,7 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 		if err != nil {
 			return nil, err
 		}
+
 		ends, err := admin.ListEndOffsets(ctx, topic)
 		if err == nil {
 			err = ends.Error()
@@ -51,20 +54,28 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 		if err != nil {
 			return nil, err
 		}
+
 		ends.Each(func(o kadm.ListedOffset) {
 			if first, _ := starts.Lookup(topic, o.Partition); o.Offset <= first.Offset {
 				return
 			}
+
 			if left[topic] == nil {
-				left[topic], at[topic] = map[int32]int64{}, map[int32]kgo.Offset{}
+				left[topic] = map[int32]int64{}
+				at[topic] = map[int32]kgo.Offset{}
 			}
-			left[topic][o.Partition], at[topic][o.Partition] = o.Offset, kgo.NewOffset().AtStart()
+
+			left[topic][o.Partition] = o.Offset
+			at[topic][o.Partition] = kgo.NewOffset().AtStart()
 		})
 	}
+
 	if len(left) == 0 {
 		return nil, nil
 	}
-	reader, err := kafkaclient.NewReader(kafka, kgo.ConsumePartitions(at), kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.KeepControlRecords())
+
+	reader, err := kafkaclient.NewReader(kafka, kgo.ConsumePartitions(at),
+		kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.KeepControlRecords())
 	if err != nil {
 		return nil, err
 	}
@@ -75,6 +86,7 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 		if err := fetches.Err(); err != nil {
 			return nil, err
 		}
+
 		fetches.EachRecord(func(r *kgo.Record) {
 			out.Write(r.Key)
 			out.WriteByte('\n')
@@ -83,6 +95,7 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 				out.WriteString("\n" + h.Key + ": ")
 				out.Write(h.Value)
 			}
+
 			out.WriteByte('\n')
 			if r.Offset+1 >= left[r.Topic][r.Partition] {
 				delete(left[r.Topic], r.Partition)
@@ -92,6 +105,7 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 			}
 		})
 	}
+
 	return out.Bytes(), nil
 }
 
@@ -104,14 +118,17 @@ func Stores(dirs ...string) (files, entries []byte, err error) {
 			if err != nil {
 				return err
 			}
+
 			if !d.IsDir() {
 				data, err := os.ReadFile(path)
 				files = append(files, data...)
 				return err
 			}
+
 			if found, _ := filepath.Glob(filepath.Join(path, "MANIFEST-*")); len(found) == 0 {
 				return nil
 			}
+
 			opened++
 			inside, err := entriesOf(path)
 			entries = append(entries, inside...)
@@ -121,9 +138,11 @@ func Stores(dirs ...string) (files, entries []byte, err error) {
 			return nil, nil, err
 		}
 	}
+
 	if opened == 0 {
 		return nil, nil, fmt.Errorf("there are no local stores in %v", dirs)
 	}
+
 	return files, entries, nil
 }
 
@@ -133,13 +152,16 @@ func entriesOf(path string) (entries []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	it, err := db.NewIter(nil)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
+
 	for it.First(); it.Valid(); it.Next() {
 		entries = append(append(append(append(entries, it.Key()...), '\n'), it.Value()...), '\n')
 	}
+
 	return entries, errors.Join(it.Close(), db.Close())
 }
 
@@ -162,6 +184,7 @@ func Rows(ctx context.Context, sql Querier) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		return pgx.CollectRows(rows, pgx.RowTo[string])
 	}
 	tables, err := texts(`SELECT format('%I.%I', table_schema, table_name) FROM information_schema.tables
@@ -169,13 +192,16 @@ func Rows(ctx context.Context, sql Querier) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out bytes.Buffer
 	for _, table := range tables {
 		rows, err := texts("SELECT t::text FROM " + table + " t")
 		if err != nil {
 			return nil, err
 		}
+
 		out.WriteString(table + "\n" + strings.Join(rows, "\n") + "\n")
 	}
+
 	return out.Bytes(), nil
 }

@@ -23,6 +23,7 @@ func (v Values) Add(what string, value []byte) {
 			forms = append(forms, []byte(enc.EncodeToString(padded)[first:last]))
 		}
 	}
+
 	v[what] = append(v[what], forms...)
 }
 
@@ -33,6 +34,7 @@ func (v Values) AddToken(what, text string) error {
 	if what == "access token" {
 		secret = text[strings.LastIndexByte(text, '.')+1:]
 	}
+
 	raw, err := base64.RawURLEncoding.DecodeString(secret)
 	if err != nil {
 		return fmt.Errorf("the %s: %w", what, err)
@@ -40,6 +42,7 @@ func (v Values) AddToken(what, text string) error {
 	if len(raw) < 32 {
 		return fmt.Errorf("the %s has %d bytes", what, len(raw))
 	}
+
 	v.Add(what, []byte(secret))
 	v.Add(what, raw)
 	return nil
@@ -55,5 +58,6 @@ func (v Values) In(data []byte) (found []string) {
 			}
 		}
 	}
+
 	return found
 }

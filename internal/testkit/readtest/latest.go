@@ -11,14 +11,23 @@ import (
 
 // Latest returns an aggregate type whose state is its latest event, so that tests of lists can choose the content of a
 // row. owner returns the owner of a state.
-func Latest[S proto.Message](t testing.TB, name string, _ S, owner func(S) string, more ...decider.Option) *aggregates.Type {
+func Latest[S proto.Message](
+	t testing.TB,
+	name string,
+	_ S,
+	owner func(S) string,
+	more ...decider.Option,
+) *aggregates.Type {
 	t.Helper()
 	typ, err := decider.New[S](name, decider.Plural(name+"s"), decider.Version(3),
-		decider.Handle(func(decider.Command, S, S) (decider.Events, error) { return nil, nil }, decider.Named("record"), decider.Internal),
+		decider.Handle(func(decider.Command, S, S) (decider.Events, error) {
+			return nil, nil
+		}, decider.Named("record"), decider.Internal),
 		decider.Apply(func(s, e S) { proto.Reset(s); proto.Merge(s, e) }),
 		decider.Attributes(func(s S) map[string]any { return map[string]any{"owner": owner(s)} })).With(more...).Type()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return typ
 }

@@ -51,10 +51,15 @@ func Collection(t testing.TB, aggregate string) *listing.Collection {
 	if !ok {
 		t.Fatalf("there is no aggregate type %s", aggregate)
 	}
-	c, err := listing.New(typ, map[string]listing.Options{"order": shopparts.Orders, "customer": shopparts.Customers}[aggregate])
+
+	c, err := listing.New(typ, map[string]listing.Options{
+		"order":    shopparts.Orders,
+		"customer": shopparts.Customers,
+	}[aggregate])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
@@ -62,15 +67,28 @@ func Collection(t testing.TB, aggregate string) *listing.Collection {
 func New(t testing.TB) *Side {
 	t.Helper()
 	url := pgtest.URL(t)
-	s := &Side{t: t, sessions: map[string]runner.Session{}, next: map[string]int64{}, streams: map[string]aggregates.Snapshot{}, appended: map[string]int64{}}
-	projections := []sinks.Projection{states.Projection(Collection(t, "order")), states.Projection(Collection(t, "customer")), shopparts.Sales, history.Projection()}
+	s := &Side{
+		t:        t,
+		sessions: map[string]runner.Session{},
+		next:     map[string]int64{},
+		streams:  map[string]aggregates.Snapshot{},
+		appended: map[string]int64{},
+	}
+	projections := []sinks.Projection{
+		states.Projection(Collection(t, "order")),
+		states.Projection(Collection(t, "customer")),
+		shopparts.Sales,
+		history.Projection(),
+	}
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgstore.Models(projections...)...); err != nil {
 		t.Fatal(err)
 	}
+
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.store = store
 	ctx, cancel := context.WithCancel(context.Background())
 	told := make(chan error, 1)
@@ -80,6 +98,7 @@ func New(t testing.TB) *Side {
 		if err := <-told; err != nil {
 			t.Errorf("notifier: %v", err)
 		}
+
 		store.Close()
 	})
 	for _, p := range projections {
@@ -90,20 +109,30 @@ func New(t testing.TB) *Side {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		sink, err := store.Sink(p.Model, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, a := range shoptest.Names() {
 			for _, source := range []runner.Source{runner.Events, runner.Outcomes} {
-				session, err := sink.Open(t.Context(), runner.Partition{Aggregate: a, Source: source, Topic: "cqrsflow." + a + "." + string(source), TopicID: [16]byte{7}, Number: Partition})
+				session, err := sink.Open(t.Context(), runner.Partition{
+					Aggregate: a,
+					Source:    source,
+					Topic:     "cqrsflow." + a + "." + string(source),
+					TopicID:   [16]byte{7},
+					Number:    Partition,
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				s.sessions[key(p.Model.Name(), a, source)] = session
 			}
 		}
 	}
+
 	return s
 }
 
@@ -130,55 +159,102 @@ func (s *Side) Command(aggregate, stream string, body proto.Message, at time.Tim
 	for _, p := range Projections {
 		s.Apply(p, events...)
 	}
+
 	s.ApplyOutcome(o)
 	return o
 }
 
 // Decide decides a command without applying its events. The command can be recorded later than it happened.
-func (s *Side) Decide(aggregate, stream string, body proto.Message, happened, recorded time.Time) ([]event.Recorded, event.Outcome) {
+func (s *Side) Decide(
+	aggregate, stream string,
+	body proto.Message,
+	happened, recorded time.Time,
+) ([]event.Recorded, event.Outcome) {
 	s.t.Helper()
 	t, ok := shoptest.Lookup(aggregate)
 	if !ok {
 		s.t.Fatalf("no aggregate type %s", aggregate)
 	}
+
 	before, ok := s.streams[aggregate+"/"+stream]
 	if !ok {
 		before = t.Begin()
 	}
+
 	s.commands++
 	offset := s.commands
-	c := event.Command{ID: fmt.Sprintf("command-%d", offset), Type: string(proto.MessageName(body)), Stream: event.StreamID(stream), Time: happened, RecordedTime: recorded, Version: before.Version}
-	o := event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Accepted, RecordedTime: recorded, Partition: Partition, CommandOffset: offset, Offset: offset, Digest: []byte{1}}
+	c := event.Command{
+		ID:           fmt.Sprintf("command-%d", offset),
+		Type:         string(proto.MessageName(body)),
+		Stream:       event.StreamID(stream),
+		Time:         happened,
+		RecordedTime: recorded,
+		Version:      before.Version,
+	}
+	o := event.Outcome{
+		Aggregate:     aggregate,
+		Stream:        c.Stream,
+		CommandID:     c.ID,
+		Kind:          event.Accepted,
+		RecordedTime:  recorded,
+		Partition:     Partition,
+		CommandOffset: offset,
+		Offset:        offset,
+		Digest:        []byte{1},
+	}
 	bodies, err := t.Decide(c, body, before.State)
 	if no, ok := errors.AsType[*event.Rejection](err); ok {
-		o.Kind, o.Code, o.Message = event.Rejected, no.Code, no.Message
+		o.Kind = event.Rejected
+		o.Code = no.Code
+		o.Message = no.Message
 	} else if err != nil {
 		s.t.Fatal(err)
 	}
+
 	var events []event.Recorded
 	after := before
 	for i, b := range bodies {
-		e := event.Recorded{Body: b, Envelope: event.Envelope{Aggregate: aggregate, Stream: c.Stream, Version: after.Version + 1, Time: happened, RecordedTime: recorded,
-			CausationID: c.ID, CommandOffset: offset, LastOfCommand: i == len(bodies)-1, Partition: Partition, Offset: 10*offset + int64(i)}}
+		e := event.Recorded{
+			Body: b,
+			Envelope: event.Envelope{
+				Aggregate:     aggregate,
+				Stream:        c.Stream,
+				Version:       after.Version + 1,
+				Time:          happened,
+				RecordedTime:  recorded,
+				CausationID:   c.ID,
+				CommandOffset: offset,
+				LastOfCommand: i == len(bodies)-1,
+				Partition:     Partition,
+				Offset:        10*offset + int64(i),
+			},
+		}
 		if e.Type, e.ContentType, e.Data, err = t.Codec.EncodeEvent(nil, b); err != nil {
 			s.t.Fatal(err)
 		}
-		after.State, after.Version = t.Evolve(after.State, b), e.Version
+
+		after.State = t.Evolve(after.State, b)
+		after.Version = e.Version
 		o.Events = append(o.Events, event.Ref{Type: e.Type, Version: e.Version})
 		events = append(events, e)
 	}
+
 	s.streams[aggregate+"/"+stream] = after
-	if o.Version = after.Version; o.Version > 0 {
+	o.Version = after.Version
+	if o.Version > 0 {
 		if o.State, err = t.Codec.EncodeState(nil, after.State); err != nil {
 			s.t.Fatal(err)
 		}
 	}
+
 	if len(events) > 0 {
 		s.appended[aggregate] = offset
 	}
+
 	if at, ok := s.appended[aggregate]; ok {
 		o.Position = event.Position{Aggregate: aggregate, Partition: Partition, Offset: at}
 	}
+
 	return events, o
 }
 
@@ -189,6 +265,7 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 	if len(events) == 0 || !reads(projection, events[0].Aggregate) {
 		return
 	}
+
 	last := events[len(events)-1]
 	b := s.batch(projection, last.Aggregate, runner.Events, last.Offset+1)
 	b.To.CommandOffset = last.CommandOffset
@@ -197,6 +274,7 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 			b.Events = append(b.Events, e)
 		}
 	}
+
 	s.apply(projection, b)
 }
 
@@ -208,6 +286,7 @@ func (s *Side) ApplyOutcome(o event.Outcome) {
 	if len(o.Events) == 0 || o.Replayed {
 		b.Outcomes = []event.Outcome{o}
 	}
+
 	s.apply("history", b)
 }
 
@@ -215,7 +294,9 @@ func (s *Side) ApplyOutcome(o event.Outcome) {
 func (s *Side) Park(projection, aggregate, stream string) {
 	s.t.Helper()
 	b := s.batch(projection, aggregate, runner.Events, s.next[key(projection, aggregate, runner.Events)]+1)
-	b.Park = []runner.DeadLetter{{Stream: event.StreamKey(stream), Offset: b.From.Next, Reason: "poison", Attempts: 1, ParkedAt: time.Now()}}
+	b.Park = []runner.DeadLetter{
+		{Stream: event.StreamKey(stream), Offset: b.From.Next, Reason: "poison", Attempts: 1, ParkedAt: time.Now()},
+	}
 	s.apply(projection, b)
 }
 
@@ -226,6 +307,7 @@ func reads(projection, aggregate string) bool {
 	case "history":
 		return true
 	}
+
 	return aggregate == "order"
 }
 
@@ -235,14 +317,26 @@ func (s *Side) batch(projection, aggregate string, source runner.Source, next in
 	if !found {
 		from.CommandOffset = -1
 	}
+
 	to := runner.Checkpoint{TopicID: [16]byte{7}, Next: next, CommandOffset: from.CommandOffset}
 	s.next[k] = next
-	return &runner.Batch{Partition: runner.Partition{Aggregate: aggregate, Source: source, Topic: "cqrsflow." + aggregate + "." + string(source), TopicID: [16]byte{7}, Number: Partition}, From: from, To: to}
+	return &runner.Batch{
+		Partition: runner.Partition{
+			Aggregate: aggregate,
+			Source:    source,
+			Topic:     "cqrsflow." + aggregate + "." + string(source),
+			TopicID:   [16]byte{7},
+			Number:    Partition,
+		},
+		From: from,
+		To:   to,
+	}
 }
 
 func (s *Side) apply(projection string, b *runner.Batch) {
 	s.t.Helper()
-	if err := s.sessions[key(projection, b.Partition.Aggregate, b.Partition.Source)].Apply(s.t.Context(), b); err != nil {
+	if err := s.sessions[key(projection, b.Partition.Aggregate, b.Partition.Source)].Apply(s.t.Context(),
+		b); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -1,4 +1,5 @@
-// Package saga is a program for tests, whose transfers between purses are a saga: the payer's event causes the payee's credit.
+// Package saga is a program for tests, whose transfers between purses are a saga: the payer's event causes the payee's
+// credit.
 package saga
 
 import (
@@ -15,13 +16,15 @@ const (
 	ParksCommand = 17
 )
 
-// Parts returns the program. options are those of the aggregate "purse". A credit to one that is not open is rejected; opening it again does nothing.
+// Parts returns the program. options are those of the aggregate "purse". A credit to one that is not open is rejected;
+// opening it again does nothing.
 func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 	purses := decider.New[*schoolv1.Wallet]("purse", append(options,
 		decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
 			if c.Version > 0 {
 				return nil, nil
 			}
+
 			return decider.Events{&schoolv1.WalletOpened{Balance: cmd.Balance}}, nil
 		}),
 		decider.Handle(func(_ decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Transfer) (decider.Events, error) {
@@ -33,17 +36,23 @@ func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 			} else if c.Version == 0 {
 				return nil, event.Reject("purse_unknown", "it is not open")
 			}
+
 			return decider.Events{&schoolv1.Credited{Amount: cmd.Amount}}, nil
 		}),
 		decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.WalletOpened) { s.Balance = e.Balance }),
 		decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.Debited) { s.Balance -= e.Amount }),
 		decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.Credited) { s.Balance += e.Amount }),
 		decider.Ignore[*schoolv1.Transfer]())...)
-	return []cqrsflow.Part{cqrsflow.Aggregate(purses), cqrsflow.Reactor(reactor.Spec{Name: "credits", First: reactor.Start, On: []reactor.Handler{
-		reactor.On(func(_ *event.Recorded, t *schoolv1.Transfer) (event.StreamID, *schoolv1.Credit) {
-			if faulty && t.Amount == ParksEvent {
-				panic("a fault")
-			}
-			return event.StreamID(t.To), &schoolv1.Credit{Amount: t.Amount}
-		})}})}
+	return []cqrsflow.Part{
+		cqrsflow.Aggregate(purses),
+		cqrsflow.Reactor(reactor.Spec{Name: "credits", First: reactor.Start, On: []reactor.Handler{
+			reactor.On(func(_ *event.Recorded, t *schoolv1.Transfer) (event.StreamID, *schoolv1.Credit) {
+				if faulty && t.Amount == ParksEvent {
+					panic("a fault")
+				}
+
+				return event.StreamID(t.To), &schoolv1.Credit{Amount: t.Amount}
+			}),
+		}}),
+	}
 }

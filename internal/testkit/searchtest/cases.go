@@ -35,8 +35,8 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// Run searches. url returns an empty database, and client a client with a prefix of its own, or nil if PostgreSQL finds the
-// words.
+// Run searches. url returns an empty database, and client a client with a prefix of its own, or nil if PostgreSQL finds
+// the words.
 func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mirror.Client) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
@@ -49,32 +49,47 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mir
 	t.Run("several values", func(t *testing.T) { filterBySeveral(t, url(t), client(t)) })
 	t.Run("fields", func(t *testing.T) {
 		typ := readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
-		compareFields(t, New(t, url(t), client(t), typ, listing.Options{List: []string{"number", "owner", "value", "flag", "measuredAt"}, Search: []string{"note"}}))
+		compareFields(t, New(t, url(t), client(t), typ, listing.Options{
+			List:   []string{"number", "owner", "value", "flag", "measuredAt"},
+			Search: []string{"note"},
+		}))
 	})
 }
 
 // Sales returns an aggregate type with texts in lists. Orders that are cancelled are not shown, and reasons neither.
 func Sales(t testing.TB) *aggregates.Type {
 	t.Helper()
-	return readtest.Latest(t, "lab-test", &orderv1.OrderState{}, (*orderv1.OrderState).GetCustomer, decider.View(func(s *orderv1.OrderState) *orderv1.OrderState {
-		if s.GetStatus() == orderv1.OrderStatus_ORDER_STATUS_CANCELLED {
-			return nil
-		}
-		shown := proto.CloneOf(s)
-		shown.CancelReason = ""
-		return shown
-	}))
+	return readtest.Latest(t, "lab-test", &orderv1.OrderState{}, (*orderv1.OrderState).GetCustomer,
+		decider.View(func(s *orderv1.OrderState) *orderv1.OrderState {
+			if s.GetStatus() == orderv1.OrderStatus_ORDER_STATUS_CANCELLED {
+				return nil
+			}
+
+			shown := proto.CloneOf(s)
+			shown.CancelReason = ""
+			return shown
+		}))
 }
 
 // Sale returns a state of Sales.
 func Sale(customer, amount, currency, article, note string) *orderv1.OrderState {
-	return &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PAID, Customer: customer, Total: &typev1.Money{Amount: amount, Currency: currency}, CancelReason: "secret",
-		Lines: []*orderv1.LineItem{{Sku: "x", Name: article}}, Notes: []*orderv2.Note{{Text: note}}, PaidAt: timestamppb.New(began)}
+	return &orderv1.OrderState{
+		Status:       orderv1.OrderStatus_ORDER_STATUS_PAID,
+		Customer:     customer,
+		Total:        &typev1.Money{Amount: amount, Currency: currency},
+		CancelReason: "secret",
+		Lines:        []*orderv1.LineItem{{Sku: "x", Name: article}},
+		Notes:        []*orderv2.Note{{Text: note}},
+		PaidAt:       timestamppb.New(began),
+	}
 }
 
 func articles(t testing.TB, url string, client *mirror.Client) *Side {
 	t.Helper()
-	s := New(t, url, client, Sales(t), listing.Options{List: []string{"customer", "status", "total", "total.currency", "paid_at"}, Search: []string{"lines.name", "notes.text"}})
+	s := New(t, url, client, Sales(t), listing.Options{
+		List:   []string{"customer", "status", "total", "total.currency", "paid_at"},
+		Search: []string{"lines.name", "notes.text"},
+	})
 	s.Put("a", Sale("ada", "9.50", "USD", "Kind of Blue", "a gift"))
 	s.Put("b", Sale("bea", "10.00", "EUR", "Ascension", "blue paper, blue ribbon"))
 	s.Put("c", Sale("cleo", "not a number", "USD", "Smørrebrød", "Łódź, Đà Nẵng, straße"))
@@ -97,38 +112,74 @@ func (s *Side) find(f readstore.StateFilter, q string) (readstore.Found, string)
 	if s.Mirror != nil {
 		s.Refresh()
 	}
+
 	f.Words, f.Limit = asked, cmp.Or(f.Limit, 10)
 	page, err := s.States.List(principal.WithTenant(s.t.Context(), s.tenant), f)
 	if err != nil {
 		s.t.Fatalf("%s with %+v: %v", q, f, err)
 	}
+
 	var ids []string
 	for _, r := range page.Items {
 		ids = append(ids, r.ID)
 	}
+
 	return page, strings.Join(ids, " ")
 }
 
 func findWords(t *testing.T, s *Side) {
 	for q, want := range map[string]string{
-		"blue": "a b d", "blu": "a b d", "lue": "", "blu paper": "", "blu* paper": "b", "BLUE train": "d", "blue train gift": "",
-		`"of blue"`: "a", `"blue of"`: "", `"kind blue"`: "", `"blue ribbon"`: "b", `"paper blue"`: "b",
-		`"blue a"`: "", `"a kind"`: "", // phrases end with their text
-		"smorrebrod": "c", "Smørre": "c", "lodz": "c", "ŁÓDŹ": "c", `"da nang"`: "c", "strasse": "c",
-		"obrien": "e-12", "on fire": "e-12", `"is on fire"`: "e-12", "東京": "e-12", "京東": "", "東タ": "", "ＢＬＵＥ ｔｒａｉｎ": "d", "ﾀﾜｰ": "e-12", `"タワー"`: "e-12",
-		"e-12": "e-12", "e 1": "e-12", `"e 12"`: "e-12", `"e 1"`: "",
-		"secret": "", "ada": "", "x": "", // what is not shown, and what is not searched
-		"&": "", "water": "", `the \ ' "`: "",
+		"blue":            "a b d",
+		"blu":             "a b d",
+		"lue":             "",
+		"blu paper":       "",
+		"blu* paper":      "b",
+		"BLUE train":      "d",
+		"blue train gift": "",
+		`"of blue"`:       "a",
+		`"blue of"`:       "",
+		`"kind blue"`:     "",
+		`"blue ribbon"`:   "b",
+		`"paper blue"`:    "b",
+		`"blue a"`:        "",
+		`"a kind"`:        "", // phrases end with their text
+		"smorrebrod":      "c",
+		"Smørre":          "c",
+		"lodz":            "c",
+		"ŁÓDŹ":            "c",
+		`"da nang"`:       "c",
+		"strasse":         "c",
+		"obrien":          "e-12",
+		"on fire":         "e-12",
+		`"is on fire"`:    "e-12",
+		"東京":              "e-12",
+		"京東":              "",
+		"東タ":              "",
+		"ＢＬＵＥ ｔｒａｉｎ":      "d",
+		"ﾀﾜｰ":             "e-12",
+		`"タワー"`:           "e-12",
+		"e-12":            "e-12",
+		"e 1":             "e-12",
+		`"e 12"`:          "e-12",
+		`"e 1"`:           "",
+		"secret":          "",
+		"ada":             "",
+		"x":               "", // what is not shown, and what is not searched
+		"&":               "",
+		"water":           "",
+		`the \ ' "`:       "",
 	} {
 		_, got := s.find(readstore.StateFilter{Sort: "id"}, q)
 		if got != want {
 			t.Errorf("%s finds %q, not %q", q, got, want)
 		}
 	}
+
 	// The first text counts more than the second.
 	if _, got := s.find(readstore.StateFilter{}, "blue"); !strings.HasSuffix(got, " b") {
 		t.Errorf("the best matches are %s", got)
 	}
+
 	for owner, want := range map[string]string{"ada": "a d", "bea": "b", "cleo": ""} {
 		page, got := s.find(readstore.StateFilter{Owner: owner, Sort: "id", Count: true}, "blue")
 		if got != want || page.Total != len(strings.Fields(want)) {
@@ -142,19 +193,27 @@ func separateTenants(t *testing.T, url string, client *mirror.Client) {
 	typ := new(*Sales(t))
 	typ.Tenanted = true
 	s := New(t, url, client, typ, listing.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
-	for _, row := range [][3]string{{"one", "a", "Blue"}, {"two", "a", "Blue secret"}, {"two", "b", "Blue secret"}, {"one", "c", "Blue"}} {
+	for _, row := range [][3]string{
+		{"one", "a", "Blue"},
+		{"two", "a", "Blue secret"},
+		{"two", "b", "Blue secret"},
+		{"one", "c", "Blue"},
+	} {
 		e := s.Event(row[1], 1, Sale(row[0], "1.00", "USD", row[2], ""))
 		e.Tenant = row[0]
 		s.Apply(e)
 	}
+
 	if _, err := s.States.List(t.Context(), readstore.StateFilter{Limit: 1}); !errors.Is(err, event.ErrNoTenant) {
 		t.Errorf("without a tenant: %v", err)
 	}
+
 	s.tenant = "one"
 	page, _ := s.find(readstore.StateFilter{Count: true, Facets: []listing.Field{s.field("customer")}}, "blue")
 	if page.Total != 2 || !slices.Equal(page.Facets["customer"], []readstore.Facet{{Value: "one", Count: 2}}) {
 		t.Errorf("%+v", page)
 	}
+
 	for q, want := range map[string]string{"": "a c", "blue": "a c", "secret": ""} {
 		if got := strings.Join(s.pages(readstore.StateFilter{Sort: "id", Limit: 1}, q), " "); got != want {
 			t.Errorf("%q finds %q, not %q", q, got, want)
@@ -179,11 +238,13 @@ func limitBytes(t *testing.T, s *Side) {
 	for _, id := range []string{"x", "y", "z"} {
 		s.Put(id, large)
 	}
+
 	for _, q := range []string{"", "anvil"} {
 		f := readstore.StateFilter{Owner: "zoe", Sort: "id"}
 		if _, first := s.find(f, q); first != "x y" {
 			t.Errorf("the first page of %q has %s", q, first)
 		}
+
 		if all := s.pages(f, q); !slices.Equal(all, []string{"x", "y", "z"}) {
 			t.Errorf("the pages of %q have %v", q, all)
 		}
@@ -191,15 +252,25 @@ func limitBytes(t *testing.T, s *Side) {
 }
 
 func describeMatches(t *testing.T, s *Side) {
-	page, _ := s.find(readstore.StateFilter{Count: true, Facets: []listing.Field{s.field("total.currency"), s.field("status"), s.field("customer")}}, "blue")
-	want := map[string][]readstore.Facet{"total.currency": {{Value: "USD", Count: 2}, {Value: "EUR", Count: 1}}, "status": {{Value: "paid", Count: 3}},
-		"customer": {{Value: "ada", Count: 2}, {Value: "bea", Count: 1}}}
+	page, _ := s.find(readstore.StateFilter{
+		Count:  true,
+		Facets: []listing.Field{s.field("total.currency"), s.field("status"), s.field("customer")},
+	}, "blue")
+	want := map[string][]readstore.Facet{
+		"total.currency": {{Value: "USD", Count: 2}, {Value: "EUR", Count: 1}},
+		"status":         {{Value: "paid", Count: 3}},
+		"customer":       {{Value: "ada", Count: 2}, {Value: "bea", Count: 1}},
+	}
 	if diff := gocmp.Diff(want, page.Facets); diff != "" || page.Total != 3 || page.More {
 		t.Errorf("%d, %v: %s", page.Total, page.More, diff)
 	}
-	if page, _ := s.find(readstore.StateFilter{}, "ribbon"); len(page.Items) != 1 || gocmp.Diff(map[string][]string{"notes.text": {"blue paper, blue <em>ribbon</em>"}}, page.Items[0].Highlights) != "" {
+
+	if page, _ := s.find(readstore.StateFilter{}, "ribbon"); len(page.Items) != 1 || gocmp.Diff(map[string][]string{
+		"notes.text": {"blue paper, blue <em>ribbon</em>"},
+	}, page.Items[0].Highlights) != "" {
 		t.Errorf("the highlights are %+v", page.Items)
 	}
+
 	total, currency := s.field("total"), s.field("total.currency")
 	for _, tc := range []struct {
 		where []readstore.Condition
@@ -207,7 +278,13 @@ func describeMatches(t *testing.T, s *Side) {
 	}{
 		{[]readstore.Condition{{Field: total, Compare: ">=", Values: []any{"10"}}}, "b d"},
 		{[]readstore.Condition{{Field: total, Compare: "=", Values: []any{"9.5"}}}, "a"},
-		{[]readstore.Condition{{Field: total, Compare: "<=", Values: []any{"10"}}, {Field: currency, Compare: "=", Values: []any{"USD"}}}, "a"},
+		{
+			[]readstore.Condition{
+				{Field: total, Compare: "<=", Values: []any{"10"}},
+				{Field: currency, Compare: "=", Values: []any{"USD"}},
+			},
+			"a",
+		},
 		{[]readstore.Condition{{Field: s.field("customer"), Compare: "=", Values: []any{"ada"}}}, "a d"},
 		{[]readstore.Condition{{Field: s.field("status"), Compare: "=", Values: []any{"placed"}}}, ""},
 	} {
@@ -215,15 +292,32 @@ func describeMatches(t *testing.T, s *Side) {
 			t.Errorf("%+v finds %s, not %s", tc.where, got, tc.want)
 		}
 	}
+
 	_, best := s.find(readstore.StateFilter{}, "blue")
-	for sort, want := range map[string]string{"": best, "id": "a b d", "-id": "d b a", "total": "a b d", "-total": "d b a", "createdAt": "a b d", "-updatedAt": "d b a", "customer": "a d b", "paidAt": "a b d"} {
+	for sort, want := range map[string]string{
+		"":           best,
+		"id":         "a b d",
+		"-id":        "d b a",
+		"total":      "a b d",
+		"-total":     "d b a",
+		"createdAt":  "a b d",
+		"-updatedAt": "d b a",
+		"customer":   "a d b",
+		"paidAt":     "a b d",
+	} {
 		if got := strings.Join(s.pages(readstore.StateFilter{Sort: sort, Limit: 1}, "blue"), " "); got != want {
 			t.Errorf("sorted by %q, the pages have %s, not %s", sort, got, want)
 		}
 	}
+
 	page, _ = s.find(readstore.StateFilter{Sort: "id", Limit: 1}, "blue")
 	asked, _ := fulltext.Parse("train")
-	if _, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "id", Limit: 1, Words: asked, Cursor: page.Cursor}); !errors.Is(err, readstore.ErrBadCursor) {
+	if _, err := s.States.List(t.Context(), readstore.StateFilter{
+		Sort:   "id",
+		Limit:  1,
+		Words:  asked,
+		Cursor: page.Cursor,
+	}); !errors.Is(err, readstore.ErrBadCursor) {
 		t.Errorf("a cursor of another search: %v", err)
 	}
 }
@@ -234,7 +328,8 @@ func (s *Side) pages(f readstore.StateFilter, q string) (ids []string) {
 	for {
 		page, on := s.find(f, q)
 		ids = append(ids, strings.Fields(on)...)
-		if f.Cursor = page.Cursor; f.Cursor == "" {
+		f.Cursor = page.Cursor
+		if f.Cursor == "" {
 			return ids
 		}
 	}
@@ -246,21 +341,28 @@ func (s *Side) field(name string) listing.Field {
 	if i < 0 {
 		s.t.Fatalf("there is no field %s", name)
 	}
+
 	return s.Collection.Fields[i]
 }
 
 // at is a time after the first event.
 func at(seconds int64) time.Time { return began.Add(time.Duration(seconds) * time.Second) }
 
-// compareFields tries every kind of field, with and without words to find. The pages of a list contain each matching row
-// once, in order.
+// compareFields tries every kind of field, with and without words to find. The pages of a list contain each matching
+// row once, in order.
 func compareFields(t *testing.T, s *Side) {
 	long := strings.Repeat("ü", 101)
 	bodies := map[string]*samplev1.Sample{
 		"a": {},
 		"b": {Number: 10, Owner: "b", Value: 0.1, Flag: true, MeasuredAt: timestamppb.New(at(5))},
 		"c": {Number: 9, Owner: long + "b", Value: -1e21, MeasuredAt: timestamppb.New(at(5).Add(1))},
-		"d": {Number: -1, Owner: long + "a", Value: math.Inf(1), Flag: true, MeasuredAt: timestamppb.New(at(5).Add(500 * time.Millisecond))},
+		"d": {
+			Number:     -1,
+			Owner:      long + "a",
+			Value:      math.Inf(1),
+			Flag:       true,
+			MeasuredAt: timestamppb.New(at(5).Add(500 * time.Millisecond)),
+		},
 		"e": {Number: 9, Owner: "a\x01<&>", Value: 1.0 / 3, MeasuredAt: timestamppb.New(at(4))},
 		"f": {Number: 9, Owner: strings.Repeat("x", 9000), Value: 1.0 / 3, MeasuredAt: timestamppb.New(at(86400))},
 	}
@@ -269,49 +371,84 @@ func compareFields(t *testing.T, s *Side) {
 		bodies[id].Note = "found"
 		s.Put(id, bodies[id])
 	}
+
 	for _, q := range []string{"", "found"} {
 		for by, compare := range map[string]func(a, b *samplev1.Sample) int{
-			"id":         func(_, _ *samplev1.Sample) int { return 0 },
-			"number":     func(a, b *samplev1.Sample) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) },
-			"value":      func(a, b *samplev1.Sample) int { return cmp.Compare(a.GetValue(), b.GetValue()) },
-			"measuredAt": func(a, b *samplev1.Sample) int { return a.GetMeasuredAt().AsTime().Compare(b.GetMeasuredAt().AsTime()) },
+			"id":     func(_, _ *samplev1.Sample) int { return 0 },
+			"number": func(a, b *samplev1.Sample) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) },
+			"value":  func(a, b *samplev1.Sample) int { return cmp.Compare(a.GetValue(), b.GetValue()) },
+			"measuredAt": func(a, b *samplev1.Sample) int {
+				return a.GetMeasuredAt().AsTime().Compare(b.GetMeasuredAt().AsTime())
+			},
 			"flag": func(a, b *samplev1.Sample) int {
 				return strings.Compare(fmt.Sprint(a.GetFlag()), fmt.Sprint(b.GetFlag()))
 			},
 		} {
-			want := slices.SortedFunc(slices.Values(ids), func(a, b string) int { return cmp.Or(compare(bodies[a], bodies[b]), cmp.Compare(a, b)) })
+			want := slices.SortedFunc(slices.Values(ids), func(a, b string) int {
+				return cmp.Or(compare(bodies[a], bodies[b]), cmp.Compare(a, b))
+			})
 			if got := s.pages(readstore.StateFilter{Sort: by, Limit: 2}, q); !slices.Equal(got, want) {
 				t.Errorf("%q by %s: %v, want %v", q, by, got, want)
 			}
+
 			slices.Reverse(want)
 			if got := s.pages(readstore.StateFilter{Sort: "-" + by, Limit: 2}, q); !slices.Equal(got, want) {
 				t.Errorf("%q by -%s: %v, want %v", q, by, got, want)
 			}
 		}
+
 		for _, by := range []string{"owner", "-owner"} { // the order depends on the server's locale
-			if got := s.pages(readstore.StateFilter{Sort: by, Limit: 2}, q); !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
+			if got := s.pages(readstore.StateFilter{Sort: by, Limit: 2},
+				q); !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
 				t.Errorf("%q by %s: %v", q, by, got)
 			}
 		}
+
 		for _, tc := range []struct {
 			name, compare string
 			value         any
 			want          string
 		}{
-			{"owner", "=", long + "a", "d"}, {"owner", "=", long, ""}, {"owner", "=", "b", "b"}, {"owner", "=", "", "a"},
-			{"number", "=", "9", "c e f"}, {"number", ">=", "0", "a b c e f"}, {"number", "<=", "-1", "d"}, {"number", "<=", "99999999999999999999", "a b c d e f"},
-			{"value", "=", 1.0 / 3, "e f"}, {"value", "<=", 0.0, "a c"},
-			{"flag", "=", false, "a c e f"}, {"flag", "=", true, "b d"},
-			{"measuredAt", ">=", at(5), "b c d f"}, {"measuredAt", "<", at(5), "e"}, {"measuredAt", "<", at(5).Add(time.Microsecond), "b c e"},
+			{"owner", "=", long + "a", "d"},
+			{"owner", "=", long, ""},
+			{"owner", "=", "b", "b"},
+			{"owner", "=", "", "a"},
+			{"number", "=", "9", "c e f"},
+			{"number", ">=", "0", "a b c e f"},
+			{"number", "<=", "-1", "d"},
+			{"number", "<=", "99999999999999999999", "a b c d e f"},
+			{"value", "=", 1.0 / 3, "e f"},
+			{"value", "<=", 0.0, "a c"},
+			{"flag", "=", false, "a c e f"},
+			{"flag", "=", true, "b d"},
+			{"measuredAt", ">=", at(5), "b c d f"},
+			{"measuredAt", "<", at(5), "e"},
+			{"measuredAt", "<", at(5).Add(time.Microsecond), "b c e"},
 		} {
 			where := []readstore.Condition{{Field: s.field(tc.name), Compare: tc.compare, Values: []any{tc.value}}}
-			if got := strings.Join(s.pages(readstore.StateFilter{Sort: "id", Where: where, Limit: 2}, q), " "); got != tc.want {
+			if got := strings.Join(s.pages(readstore.StateFilter{
+				Sort:  "id",
+				Where: where,
+				Limit: 2,
+			}, q), " "); got != tc.want {
 				t.Errorf("%q with %s %s %.20v: %s, want %s", q, tc.name, tc.compare, tc.value, got, tc.want)
 			}
 		}
-		page, _ := s.find(readstore.StateFilter{Count: true, Facets: []listing.Field{s.field("number"), s.field("flag"), s.field("owner")}}, q)
-		want := map[string][]readstore.Facet{"number": {{Value: "9", Count: 3}, {Value: "-1", Count: 1}, {Value: "0", Count: 1}, {Value: "10", Count: 1}},
-			"flag": {{Value: "false", Count: 4}, {Value: "true", Count: 2}}, "owner": {{Value: "a\x01<&>", Count: 1}, {Value: "b", Count: 1}}}
+
+		page, _ := s.find(readstore.StateFilter{
+			Count:  true,
+			Facets: []listing.Field{s.field("number"), s.field("flag"), s.field("owner")},
+		}, q)
+		want := map[string][]readstore.Facet{
+			"number": {
+				{Value: "9", Count: 3},
+				{Value: "-1", Count: 1},
+				{Value: "0", Count: 1},
+				{Value: "10", Count: 1},
+			},
+			"flag":  {{Value: "false", Count: 4}, {Value: "true", Count: 2}},
+			"owner": {{Value: "a\x01<&>", Count: 1}, {Value: "b", Count: 1}},
+		}
 		if diff := gocmp.Diff(want, page.Facets); diff != "" || page.Total != len(ids) {
 			t.Errorf("%q has %d: %s", q, page.Total, diff)
 		}

@@ -15,15 +15,38 @@ import (
 
 // filterBySeveral tries filters with several values, and repeated fields, with and without words to find.
 func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
-	s := New(t, url, client, readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner), listing.Options{Search: []string{"note"},
-		List: []string{"owner", "status", "number", "value", "flag", "tags", "phases", "counts", "parts.number", "parts.tags"}})
+	s := New(t, url, client, readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner),
+		listing.Options{
+			Search: []string{"note"},
+			List: []string{
+				"owner", "status", "number", "value", "flag", "tags", "phases", "counts", "parts.number",
+				"parts.tags",
+			},
+		})
 	const running, odd = samplev1.SampleStatus_SAMPLE_STATUS_RUNNING, `"?', {x}\`
 	long := strings.Repeat("ü", 3000)
 	s.Put("a", &samplev1.Sample{Note: "found"})
-	s.Put("b", &samplev1.Sample{Note: "found", Owner: "bea", Number: 1, Value: 0.5, Tags: []string{"red", "blue", "red"}, Phases: []samplev1.SampleStatus{running, 0}, Counts: []int64{7, 1 << 60}})
-	s.Put("c", &samplev1.Sample{Note: "found", Owner: long + "c", Number: 2, Status: running, Tags: []string{"blue", "", odd, long + "c"}, Counts: []int64{7, 0}})
-	s.Put("d", &samplev1.Sample{Note: "found", Owner: long + "d", Number: 3, Flag: true, Tags: []string{"7"},
-		Parts: []*samplev1.Sample{{Number: 4, Tags: []string{"x", "y"}}, {}, {Number: 4, Tags: []string{"z"}}}})
+	s.Put("b", &samplev1.Sample{
+		Note:   "found",
+		Owner:  "bea",
+		Number: 1,
+		Value:  0.5,
+		Tags:   []string{"red", "blue", "red"},
+		Phases: []samplev1.SampleStatus{running, 0},
+		Counts: []int64{7, 1 << 60},
+	})
+	s.Put("c", &samplev1.Sample{
+		Note:   "found",
+		Owner:  long + "c",
+		Number: 2,
+		Status: running,
+		Tags:   []string{"blue", "", odd, long + "c"},
+		Counts: []int64{7, 0},
+	})
+	s.Put("d", &samplev1.Sample{
+		Note: "found", Owner: long + "d", Number: 3, Flag: true, Tags: []string{"7"},
+		Parts: []*samplev1.Sample{{Number: 4, Tags: []string{"x", "y"}}, {}, {Number: 4, Tags: []string{"z"}}},
+	})
 	is := func(name string, values ...any) readstore.Condition {
 		return readstore.Condition{Field: s.field(name), Compare: "=", Values: values}
 	}
@@ -32,37 +55,71 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 			where []readstore.Condition
 			want  string
 		}{
-			{[]readstore.Condition{is("owner", "bea", long+"d", "nobody")}, "b d"}, {[]readstore.Condition{is("number", "0", "3", "3")}, "a d"},
-			{[]readstore.Condition{is("status", "running", "running")}, "c"}, {[]readstore.Condition{is("value", 0.5, 7.0)}, "b"}, {[]readstore.Condition{is("flag", true, false)}, "a b c d"},
-			{[]readstore.Condition{is("tags", "blue")}, "b c"}, {[]readstore.Condition{is("tags", "red", "blue", "7")}, "b c d"}, {[]readstore.Condition{is("tags", "Red", "re", long)}, ""},
-			{[]readstore.Condition{is("tags", odd)}, "c"}, {[]readstore.Condition{is("tags", long+"c")}, "c"}, {[]readstore.Condition{is("phases", "running")}, "b"},
-			{[]readstore.Condition{is("counts", fmt.Sprint(1<<60))}, "b"}, {[]readstore.Condition{is("counts", fmt.Sprint(1<<60+1), "0")}, "c"},
-			{[]readstore.Condition{is("parts.number", "4")}, "d"}, {[]readstore.Condition{is("parts.number", "0")}, ""}, {[]readstore.Condition{is("parts.tags", "z")}, "d"},
+			{[]readstore.Condition{is("owner", "bea", long+"d", "nobody")}, "b d"},
+			{[]readstore.Condition{is("number", "0", "3", "3")}, "a d"},
+			{[]readstore.Condition{is("status", "running", "running")}, "c"},
+			{[]readstore.Condition{is("value", 0.5, 7.0)}, "b"},
+			{[]readstore.Condition{is("flag", true, false)}, "a b c d"},
+			{[]readstore.Condition{is("tags", "blue")}, "b c"},
+			{[]readstore.Condition{is("tags", "red", "blue", "7")}, "b c d"},
+			{[]readstore.Condition{is("tags", "Red", "re", long)}, ""},
+			{[]readstore.Condition{is("tags", odd)}, "c"},
+			{[]readstore.Condition{is("tags", long+"c")}, "c"},
+			{[]readstore.Condition{is("phases", "running")}, "b"},
+			{[]readstore.Condition{is("counts", fmt.Sprint(1<<60))}, "b"},
+			{[]readstore.Condition{is("counts", fmt.Sprint(1<<60+1), "0")}, "c"},
+			{[]readstore.Condition{is("parts.number", "4")}, "d"},
+			{[]readstore.Condition{is("parts.number", "0")}, ""},
+			{[]readstore.Condition{is("parts.tags", "z")}, "d"},
 			{[]readstore.Condition{is("tags", "blue", "7"), is("number", "2", "3", "9")}, "c d"},
 		} {
 			f := readstore.StateFilter{Sort: "id", Where: tc.where, Limit: 1, Count: true}
-			if page, _ := s.find(f, q); strings.Join(s.pages(f, q), " ") != tc.want || page.Total != len(strings.Fields(tc.want)) {
-				t.Errorf("%q with %s %.20v: %v of %d, want %s", q, tc.where[0].Field.Name, tc.where[0].Values, s.pages(f, q), page.Total, tc.want)
+			if page, _ := s.find(f, q); strings.Join(s.pages(f, q), " ") != tc.want ||
+				page.Total != len(strings.Fields(tc.want)) {
+				t.Errorf("%q with %s %.20v: %v of %d, want %s",
+					q, tc.where[0].Field.Name, tc.where[0].Values, s.pages(f, q), page.Total, tc.want)
 			}
 		}
-		page, _ := s.find(readstore.StateFilter{Where: []readstore.Condition{is("number", "1", "3")}, Facets: s.Collection.Fields[5:]}, q)
-		const want = "map[counts:[{7 1} {1152921504606846976 1}] parts.number:[{4 1}] parts.tags:[{x 1} {y 1} {z 1}] phases:[{running 1}] tags:[{7 1} {blue 1} {red 1}]]"
+
+		page, _ := s.find(readstore.StateFilter{
+			Where:  []readstore.Condition{is("number", "1", "3")},
+			Facets: s.Collection.Fields[5:],
+		}, q)
+		const want = "map[counts:[{7 1} {1152921504606846976 1}] parts.number:[{4 1}] parts.tags:[{x 1} {y 1} {z " +
+			"1}] phases:[{running 1}] tags:[{7 1} {blue 1} {red 1}]]"
 		if got := fmt.Sprint(page.Facets); got != want {
 			t.Errorf("%q has the facets\n%s, want\n%s", q, got, want)
 		}
-		page, _ = s.find(readstore.StateFilter{Sort: "id", Limit: 1, Where: []readstore.Condition{is("tags", "blue", "7")}, Facets: s.Collection.Fields[5:6]}, q)
+
+		page, _ = s.find(readstore.StateFilter{
+			Sort:   "id",
+			Limit:  1,
+			Where:  []readstore.Condition{is("tags", "blue", "7")},
+			Facets: s.Collection.Fields[5:6],
+		}, q)
 		if got := page.Facets["tags"]; len(got) != 4 || got[0] != (readstore.Facet{Value: "blue", Count: 2}) {
 			t.Errorf("%q has the tags %.20v", q, got)
 		}
-		if _, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "id", Limit: 1, Where: []readstore.Condition{is("tags", "blue")}, Cursor: page.Cursor}); !errors.Is(err, readstore.ErrBadCursor) {
+
+		if _, err := s.States.List(t.Context(), readstore.StateFilter{
+			Sort:   "id",
+			Limit:  1,
+			Where:  []readstore.Condition{is("tags", "blue")},
+			Cursor: page.Cursor,
+		}); !errors.Is(err, readstore.ErrBadCursor) {
 			t.Errorf("a cursor of other values: %v", err)
 		}
 	}
-	if _, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "tags", Limit: 1}); !errors.As(err, new(*readstore.BadSortError)) {
+
+	if _, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "tags", Limit: 1}); !errors.As(err,
+		new(*readstore.BadSortError)) {
 		t.Errorf("sorted by a repeated field: %v", err)
 	}
+
 	var tags string
-	if err := s.Store.Pool().QueryRow(t.Context(), `SELECT tags::text || counts[1] + 1 FROM {views}.lab_tests WHERE 'red' = ANY (tags)`).Scan(&tags); err != nil || tags != "{red,blue,red}8" {
+	if err := s.Store.Pool().QueryRow(t.Context(),
+		`SELECT tags::text || counts[1] + 1 FROM {views}.lab_tests WHERE 'red' = ANY (tags)`).Scan(&tags); err != nil ||
+		tags != "{red,blue,red}8" {
 		t.Errorf("the view has %s, %v", tags, err)
 	}
 }

@@ -1,5 +1,5 @@
-// Package searchtest has the searches that must find the same whether PostgreSQL or Elasticsearch finds the words, and the
-// collections that they search.
+// Package searchtest has the searches that must find the same whether PostgreSQL or Elasticsearch finds the words, and
+// the collections that they search.
 package searchtest
 
 import (
@@ -47,14 +47,17 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := &Side{t: t, Collection: c, Index: mirror.Index{Collection: c, Client: client}}
 	models := []postgres.ReadModel{states.Model{Collection: c}}
 	if client != nil {
 		models = append(models, s.Index)
 	}
+
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, models...); err != nil {
 		t.Fatal(err)
 	}
+
 	if s.Store, err = pgstore.Open(t.Context(), pgstore.Config{URL: url}); err != nil {
 		t.Fatal(err)
 	}
@@ -65,15 +68,19 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.Rows = s.Open(rows)
 	if client != nil {
 		recorded, err := s.Store.Versions(s.Index)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Versions, s.States = mirror.NewVersions(s.Store, recorded, s.Index, slog.New(slog.DiscardHandler)), mirror.NewStates(list, client)
+
+		s.Versions = mirror.NewVersions(s.Store, recorded, s.Index, slog.New(slog.DiscardHandler))
+		s.States = mirror.NewStates(list, client)
 		s.Mirror = s.Open(s.Versions)
 	}
+
 	return s
 }
 
@@ -87,10 +94,16 @@ func (s *Side) Open(v rebuild.Store) runner.Session {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	session, err := sink.Open(s.t.Context(), runner.Partition{Aggregate: s.Collection.Type.Name, Source: runner.Events, TopicID: [16]byte{7}})
+
+	session, err := sink.Open(s.t.Context(), runner.Partition{
+		Aggregate: s.Collection.Type.Name,
+		Source:    runner.Events,
+		TopicID:   [16]byte{7},
+	})
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	return session
 }
 
@@ -101,16 +114,25 @@ var began = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 func (s *Side) Event(stream string, version event.Version, state proto.Message) event.Recorded {
 	at := began.Add(time.Duration(s.offset) * time.Second)
 	s.offset++
-	return event.Recorded{Body: state, Envelope: event.Envelope{Aggregate: s.Collection.Type.Name, Stream: event.StreamID(stream), Version: version,
-		Offset: s.offset - 1, CommandOffset: s.offset - 1, RecordedTime: at, Time: at}}
+	return event.Recorded{
+		Body: state,
+		Envelope: event.Envelope{
+			Aggregate: s.Collection.Type.Name, Stream: event.StreamID(stream), Version: version,
+			Offset: s.offset - 1, CommandOffset: s.offset - 1, RecordedTime: at, Time: at,
+		},
+	}
 }
 
 // Batch returns events as the next batch of a session.
 func Batch(to runner.Session, events ...event.Recorded) *runner.Batch {
 	last := events[len(events)-1]
 	from, _ := to.Checkpoint()
-	return &runner.Batch{Partition: runner.Partition{Aggregate: last.Aggregate, Source: runner.Events, TopicID: [16]byte{7}}, From: from,
-		To: runner.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset}, Events: events}
+	return &runner.Batch{
+		Partition: runner.Partition{Aggregate: last.Aggregate, Source: runner.Events, TopicID: [16]byte{7}},
+		From:      from,
+		To:        runner.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset},
+		Events:    events,
+	}
 }
 
 // Apply applies events to the rows and to the index.
@@ -120,6 +142,7 @@ func (s *Side) Apply(events ...event.Recorded) {
 		if to == nil {
 			continue
 		}
+
 		if err := to.Apply(s.t.Context(), Batch(to, events...)); err != nil {
 			s.t.Fatal(err)
 		}
@@ -134,9 +157,11 @@ func (s *Side) Refresh() {
 		_, verr := s.Versions.Versions(s.t.Context())
 		err = errors.Join(err, verr)
 	}
+
 	for _, name := range names {
 		err = errors.Join(err, s.Index.Client.Refresh(s.t.Context(), name))
 	}
+
 	if err != nil {
 		s.t.Fatal(err)
 	}

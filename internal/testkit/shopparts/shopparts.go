@@ -1,5 +1,5 @@
-// Package shopparts has the parts of examples/shop for tests of packages that the module's root imports. They cannot import
-// examples/shop, which imports the root.
+// Package shopparts has the parts of examples/shop for tests of packages that the module's root imports. They cannot
+// import examples/shop, which imports the root.
 package shopparts
 
 import (
@@ -18,7 +18,11 @@ var (
 )
 
 // Sales is the read model of daily sales.
-var Sales = postgres.Projection{Model: sales.Daily.Model(), Aggregates: []string{"order"}, Wants: map[string][]string{"order": {"order.v1.OrderPaid"}}}
+var Sales = postgres.Projection{
+	Model:      sales.Daily.Model(),
+	Aggregates: []string{"order"},
+	Wants:      map[string][]string{"order": {"order.v1.OrderPaid"}},
+}
 
 // Comments returns the comments of the shop's schemas.
 func Comments() map[string]string {
@@ -26,5 +30,6 @@ func Comments() map[string]string {
 	if err != nil {
 		panic(err) // they are compiled in
 	}
+
 	return s.Comments
 }

@@ -2,11 +2,11 @@
 package shoptest
 
 import (
-	"google.golang.org/protobuf/types/known/emptypb"
-
 	"path"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
@@ -29,6 +29,7 @@ func Names() (names []string) {
 	for _, t := range Types() {
 		names = append(names, t.Name)
 	}
+
 	return names
 }
 
@@ -38,6 +39,7 @@ func Lookup(name string) (*aggregates.Type, bool) {
 	if i := slices.IndexFunc(all, func(t *aggregates.Type) bool { return t.Name == name }); i >= 0 {
 		return all[i], true
 	}
+
 	return nil, false
 }
 
@@ -46,9 +48,14 @@ func Codec(t *aggregates.Type) aggregates.Protobuf { return t.Codec.(aggregates.
 
 // Named returns an aggregate type that has nothing but names, for tests of policies and of names.
 func Named(name string, commands ...string) *aggregates.Type {
-	t := &aggregates.Type{Name: name, Plural: name + "s", Funcs: aggregates.Funcs{Initial: func() any { return nil }, Viewed: &emptypb.Empty{}}}
+	t := &aggregates.Type{
+		Name:   name,
+		Plural: name + "s",
+		Funcs:  aggregates.Funcs{Initial: func() any { return nil }, Viewed: &emptypb.Empty{}},
+	}
 	for _, c := range commands {
 		t.Commands = append(t.Commands, aggregates.Command{Type: c, Name: strings.ToLower(path.Ext(c)[1:])})
 	}
+
 	return t
 }

@@ -49,10 +49,16 @@ func (d decision) start(c *sessionv1.StartSession) (decider.Events, error) {
 	if d.s.GetStatus() != absent {
 		return nil, event.Reject(CodeAlreadyStarted, "session %s already exists", d.id)
 	}
+
 	return one(&sessionv1.SessionStarted{
-		User: c.GetUser(), Methods: slices.Clone(c.GetMethods()), AuthenticatedAt: d.notAfterNow(c.GetAuthenticatedAt()), Token: c.GetToken(),
-		ExpiresAt: timestamppb.New(d.now.Add(c.GetLifetime().AsDuration())), Idle: proto.CloneOf(c.GetIdle()),
-		Origin: proto.CloneOf(c.GetOrigin()), StartedAt: d.at,
+		User:            c.GetUser(),
+		Methods:         slices.Clone(c.GetMethods()),
+		AuthenticatedAt: d.notAfterNow(c.GetAuthenticatedAt()),
+		Token:           c.GetToken(),
+		ExpiresAt:       timestamppb.New(d.now.Add(c.GetLifetime().AsDuration())),
+		Idle:            proto.CloneOf(c.GetIdle()),
+		Origin:          proto.CloneOf(c.GetOrigin()),
+		StartedAt:       d.at,
 	})
 }
 
@@ -60,13 +66,19 @@ func (d decision) refresh(c *sessionv1.RefreshSession) (decider.Events, error) {
 	if err := d.alive(); err != nil {
 		return nil, err
 	}
+
 	token := c.GetRotation().GetPresented()
 	switch {
 	case bytes.Equal(token, d.s.GetToken()):
-		return one(&sessionv1.SessionRefreshed{Rotation: proto.CloneOf(c.GetRotation()), Origin: proto.CloneOf(c.GetOrigin()), RefreshedAt: d.at})
+		return one(&sessionv1.SessionRefreshed{
+			Rotation:    proto.CloneOf(c.GetRotation()),
+			Origin:      proto.CloneOf(c.GetOrigin()),
+			RefreshedAt: d.at,
+		})
 	case bytes.Equal(token, d.s.GetPresented()) && d.now.Sub(d.s.GetRotatedAt().AsTime()) <= RetryWindow:
 		return nil, nil // the client has missed the answer
 	}
+
 	return d.reuse(c.GetOrigin())
 }
 
@@ -78,13 +90,24 @@ func (d decision) revoke(c *sessionv1.RevokeSession) (decider.Events, error) {
 	case d.s.GetStatus() == revoked:
 		return nil, nil
 	}
-	return one(&sessionv1.SessionRevoked{Reason: c.GetReason(), User: d.s.GetUser(), Origin: proto.CloneOf(c.GetOrigin()), RevokedAt: d.at})
+
+	return one(&sessionv1.SessionRevoked{
+		Reason:    c.GetReason(),
+		User:      d.s.GetUser(),
+		Origin:    proto.CloneOf(c.GetOrigin()),
+		RevokedAt: d.at,
+	})
 }
 
 // reuse revokes the session and accepts the command, because it changes the session. The caller sees in the state that
 // there is no new token.
 func (d decision) reuse(origin *typev1.Origin) (decider.Events, error) {
-	return one(&sessionv1.SessionRevoked{Reason: ReasonReuse, User: d.s.GetUser(), Origin: proto.CloneOf(origin), RevokedAt: d.at})
+	return one(&sessionv1.SessionRevoked{
+		Reason:    ReasonReuse,
+		User:      d.s.GetUser(),
+		Origin:    proto.CloneOf(origin),
+		RevokedAt: d.at,
+	})
 }
 
 // alive rejects commands that need a session that has not ended.
@@ -97,6 +120,7 @@ func (d decision) alive() error {
 	case !d.now.Before(d.s.GetExpiresAt().AsTime()), !d.now.Before(d.s.GetIdleExpiresAt().AsTime()):
 		return event.Reject(CodeExpired, "session %s has expired", d.id)
 	}
+
 	return nil
 }
 
@@ -105,6 +129,7 @@ func (d decision) notAfterNow(t *timestamppb.Timestamp) *timestamppb.Timestamp {
 	if t.AsTime().After(d.now) {
 		return d.at
 	}
+
 	return proto.CloneOf(t)
 }
 

@@ -1,7 +1,8 @@
-// Package session decides about sessions. A login starts a session, refresh tokens that work once each keep it alive, and
-// time or a revocation ends it. Each session is a row in PostgreSQL.
+// Package session decides about sessions. A login starts a session, refresh tokens that work once each keep it alive,
+// and time or a revocation ends it. Each session is a row in PostgreSQL.
 //
-// The events of each command, by the token that it presents. "−" means that the command is accepted and changes nothing.
+// The events of each command, by the token that it presents. "−" means that the command is accepted and changes
+// nothing.
 //
 //	                       no session         active                   expired          revoked
 //	StartSession           SessionStarted     session_already_started  ← the same       ← the same

@@ -11,20 +11,34 @@ import (
 // changes apply the events.
 var changes = []decider.Option{
 	decider.Apply(func(s *sessionv1.SessionState, e *sessionv1.SessionStarted) {
-		s.Status, s.User, s.Origin, s.StartedAt = active, e.GetUser(), e.GetOrigin(), e.GetStartedAt()
-		s.Methods, s.AuthenticatedAt = e.GetMethods(), e.GetAuthenticatedAt()
-		s.Token, s.ExpiresAt, s.Idle = e.GetToken(), e.GetExpiresAt(), e.GetIdle()
+		s.Status = active
+		s.User = e.GetUser()
+		s.Origin = e.GetOrigin()
+		s.StartedAt = e.GetStartedAt()
+		s.Methods = e.GetMethods()
+		s.AuthenticatedAt = e.GetAuthenticatedAt()
+		s.Token = e.GetToken()
+		s.ExpiresAt = e.GetExpiresAt()
+		s.Idle = e.GetIdle()
 		alive(s, e.GetStartedAt())
 	}),
 	decider.Apply(func(s *sessionv1.SessionState, e *sessionv1.SessionRefreshed) {
 		r := e.GetRotation()
-		s.Presented, s.Token, s.TokenCiphertext, s.RotatedAt = r.GetPresented(), r.GetSuccessor(), r.GetSuccessorCiphertext(), e.GetRefreshedAt()
+		s.Presented = r.GetPresented()
+		s.Token = r.GetSuccessor()
+		s.TokenCiphertext = r.GetSuccessorCiphertext()
+		s.RotatedAt = e.GetRefreshedAt()
 		s.RefreshedAt = e.GetRefreshedAt()
 		alive(s, e.GetRefreshedAt())
 	}),
 	decider.Apply(func(s *sessionv1.SessionState, e *sessionv1.SessionRevoked) {
-		s.Status, s.Reason, s.RevokedAt = revoked, e.GetReason(), e.GetRevokedAt()
-		s.Token, s.Presented, s.TokenCiphertext, s.RotatedAt = nil, nil, nil, nil
+		s.Status = revoked
+		s.Reason = e.GetReason()
+		s.RevokedAt = e.GetRevokedAt()
+		s.Token = nil
+		s.Presented = nil
+		s.TokenCiphertext = nil
+		s.RotatedAt = nil
 	}),
 }
 

@@ -14,18 +14,23 @@ import (
 
 // lives present tokens in any order, but usually the current one.
 var lives = rapid.Custom(func(t *rapid.T) []command {
-	life, now, current := []command{cmd(10, start)}, 10, 0
+	life := []command{cmd(10, start)}
+	now := 10
+	current := 0
 	for range rapid.IntRange(0, 20).Draw(t, "commands") {
 		now += rapid.SampledFrom([]int{0, 1, 5, 11, 600, 3601}).Draw(t, "pass")
 		if rapid.IntRange(0, 19).Draw(t, "command") == 4 {
 			life = append(life, cmd(now, &sessionv1.RevokeSession{Reason: "logout"}))
 			continue
 		}
+
 		n := max(0, current-rapid.SampledFrom([]int{0, 0, 0, 0, 0, 1, 1, 2, 3}).Draw(t, "behind"))
-		if life = append(life, cmd(now, refresh(n))); n == current {
+		life = append(life, cmd(now, refresh(n)))
+		if n == current {
 			current++
 		}
 	}
+
 	return life
 })
 
@@ -41,23 +46,30 @@ func TestLaws(t *testing.T) {
 			if s.GetStatus() == sessionv1.SessionStatus_SESSION_STATUS_REVOKED {
 				t.Fatalf("%T after the session was revoked", e)
 			}
+
 			if e, ok := e.(*sessionv1.SessionRefreshed); ok {
-				r, now := e.GetRotation(), e.GetRefreshedAt().AsTime()
+				r := e.GetRotation()
+				now := e.GetRefreshedAt().AsTime()
 				if exchanged[string(r.GetPresented())] || !bytes.Equal(r.GetPresented(), s.GetToken()) {
 					t.Fatalf("%x was exchanged, the token is %x", r.GetPresented(), s.GetToken())
 				}
+
 				exchanged[string(r.GetPresented())] = true
 				if !now.Before(s.GetIdleExpiresAt().AsTime()) || !now.Before(s.GetExpiresAt().AsTime()) {
 					t.Fatal("refreshed after the session's end")
 				}
 			}
+
 			s = session.Aggregate.Evolve(s, e)
 			if s.GetIdleExpiresAt().AsTime().After(s.GetExpiresAt().AsTime()) {
 				t.Fatal("idle beyond the session's end")
 			}
 		}
 	})
-	for _, e := range []proto.Message{&sessionv1.SessionStarted{}, &sessionv1.SessionRefreshed{}, &sessionv1.SessionRevoked{}} {
+	for _, e := range []proto.Message{
+		&sessionv1.SessionStarted{}, &sessionv1.SessionRefreshed{},
+		&sessionv1.SessionRevoked{},
+	} {
 		if happened[string(e.ProtoReflect().Descriptor().Name())] == 0 {
 			t.Errorf("%T never happened: the generator does not cover this event", e)
 		}

@@ -28,7 +28,10 @@ func at(n int) *timestamppb.Timestamp {
 
 // cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
 func cmd(n int, body proto.Message) command {
-	return command{Command: event.Command{Stream: "session-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()}, Body: body}
+	return command{
+		Command: event.Command{Stream: "session-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
+		Body:    body,
+	}
 }
 
 func hours(n int) *durationpb.Duration { return durationpb.New(time.Duration(n) * time.Hour) }
@@ -40,7 +43,11 @@ func token(n int) []byte {
 
 // rotation exchanges the n-th token for the next one.
 func rotation(n int) *sessionv1.Rotation {
-	return &sessionv1.Rotation{Presented: token(n), Successor: token(n + 1), SuccessorCiphertext: append([]byte("sealed"), token(n+1)...)}
+	return &sessionv1.Rotation{
+		Presented:           token(n),
+		Successor:           token(n + 1),
+		SuccessorCiphertext: append([]byte("sealed"), token(n+1)...),
+	}
 }
 
 func refresh(n int) *sessionv1.RefreshSession {
@@ -52,10 +59,27 @@ func refreshed(n, second int) *sessionv1.SessionRefreshed {
 }
 
 var (
-	laptop  = &typev1.Origin{Source: token(1000), DeviceLabel: "laptop"}
-	start   = &sessionv1.StartSession{User: "user-1", Methods: []string{"password", "totp"}, AuthenticatedAt: at(8), Token: token(0), Lifetime: hours(24), Idle: hours(1), Origin: laptop}
-	started = &sessionv1.SessionStarted{User: "user-1", Methods: []string{"password", "totp"}, AuthenticatedAt: at(8), Token: token(0), ExpiresAt: at(10 + 86400), Idle: hours(1), Origin: laptop, StartedAt: at(10)}
-	reused  = &sessionv1.SessionRevoked{Reason: "reuse", User: "user-1", Origin: laptop}
+	laptop = &typev1.Origin{Source: token(1000), DeviceLabel: "laptop"}
+	start  = &sessionv1.StartSession{
+		User:            "user-1",
+		Methods:         []string{"password", "totp"},
+		AuthenticatedAt: at(8),
+		Token:           token(0),
+		Lifetime:        hours(24),
+		Idle:            hours(1),
+		Origin:          laptop,
+	}
+	started = &sessionv1.SessionStarted{
+		User:            "user-1",
+		Methods:         []string{"password", "totp"},
+		AuthenticatedAt: at(8),
+		Token:           token(0),
+		ExpiresAt:       at(10 + 86400),
+		Idle:            hours(1),
+		Origin:          laptop,
+		StartedAt:       at(10),
+	}
+	reused = &sessionv1.SessionRevoked{Reason: "reuse", User: "user-1", Origin: laptop}
 )
 
 func reuse(n int) *sessionv1.SessionRevoked {
@@ -75,15 +99,29 @@ func TestStartRefreshRevoke(t *testing.T) {
 		WhenCommand(cmd(200, refresh(1))).Then(refreshed(1, 200)).
 		WhenCommand(cmd(300, &sessionv1.RevokeSession{Reason: "logout", User: "user-1", Origin: laptop})).
 		Then(&sessionv1.SessionRevoked{Reason: "logout", User: "user-1", Origin: laptop, RevokedAt: at(300)}).
-		ThenState(&sessionv1.SessionState{Status: sessionv1.SessionStatus_SESSION_STATUS_REVOKED, User: "user-1", Methods: []string{"password", "totp"}, AuthenticatedAt: at(8),
-			Origin: laptop, StartedAt: at(10), RefreshedAt: at(200), ExpiresAt: at(10 + 86400), IdleExpiresAt: at(3800), Idle: hours(1), Reason: "logout", RevokedAt: at(300)})
+		ThenState(&sessionv1.SessionState{
+			Status:          sessionv1.SessionStatus_SESSION_STATUS_REVOKED,
+			User:            "user-1",
+			Methods:         []string{"password", "totp"},
+			AuthenticatedAt: at(8),
+			Origin:          laptop,
+			StartedAt:       at(10),
+			RefreshedAt:     at(200),
+			ExpiresAt:       at(10 + 86400),
+			IdleExpiresAt:   at(3800),
+			Idle:            hours(1),
+			Reason:          "logout",
+			RevokedAt:       at(300),
+		})
 	given(t, started).WhenCommand(cmd(11, start)).ThenRejected(session.CodeAlreadyStarted)
 	given(t).WhenCommand(cmd(11, refresh(0))).ThenRejected(session.CodeNotFound)
 	given(t).WhenCommand(cmd(11, &sessionv1.RevokeSession{Reason: "logout"})).ThenRejected(session.CodeNotFound)
 	given(t, started).WhenCommand(cmd(11, started)).ThenFails(event.ErrUnknownType)
 	// An authentication in the future counts as happening now.
 	early := proto.CloneOf(started)
-	early.StartedAt, early.AuthenticatedAt, early.ExpiresAt = at(5), at(5), at(5+86400)
+	early.StartedAt = at(5)
+	early.AuthenticatedAt = at(5)
+	early.ExpiresAt = at(5 + 86400)
 	given(t).WhenCommand(cmd(5, start)).Then(early)
 }
 
@@ -93,15 +131,19 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 	rotated := given(t, started, refreshed(0, 100))
 	rotated.WhenCommand(cmd(100, refresh(0))).ThenNothing()
 	rotated.WhenCommand(cmd(110, refresh(0))).ThenNothing()
-	if s := rotated.State(); !bytes.Equal(s.GetTokenCiphertext(), rotation(0).GetSuccessorCiphertext()) || !bytes.Equal(s.GetToken(), token(1)) {
+	if s := rotated.State(); !bytes.Equal(s.GetTokenCiphertext(), rotation(0).GetSuccessorCiphertext()) ||
+		!bytes.Equal(s.GetToken(), token(1)) {
 		t.Errorf("the state does not contain the answer: %v", s)
 	}
-	rotated.WhenCommand(cmd(111, refresh(0))).Then(reuse(111)).WhenCommand(cmd(112, refresh(1))).ThenRejected(session.CodeRevoked)
+
+	rotated.WhenCommand(cmd(111, refresh(0))).Then(reuse(111)).WhenCommand(cmd(112, refresh(1))).
+		ThenRejected(session.CodeRevoked)
 	twice := given(t, started, refreshed(0, 100), refreshed(1, 101))
 	twice.WhenCommand(cmd(102, refresh(1))).ThenNothing()
 	revoked := twice.WhenCommand(cmd(102, refresh(0))).Then(reuse(102))
 	for _, s := range []*sessionv1.SessionState{revoked.State()} {
-		if s.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_REVOKED || s.GetReason() != session.ReasonReuse || s.Token != nil || s.TokenCiphertext != nil {
+		if s.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_REVOKED || s.GetReason() != session.ReasonReuse ||
+			s.Token != nil || s.TokenCiphertext != nil {
 			t.Errorf("%v", s)
 		}
 	}
@@ -112,13 +154,16 @@ func TestHoweverOldATokenIsItsReuseRevokes(t *testing.T) {
 	s := session.Aggregate.Fold(started)
 	size := 0
 	for i := range 5000 {
-		if s = session.Aggregate.Evolve(s, refreshed(i, 11+i)); i == 10 {
+		s = session.Aggregate.Evolve(s, refreshed(i, 11+i))
+		if i == 10 {
 			size = proto.Size(s)
 		}
 	}
+
 	if proto.Size(s) > size+10 {
 		t.Errorf("the state grows: %d bytes after 10 tokens, %d after 5000", size, proto.Size(s))
 	}
+
 	for _, presented := range []int{0, 1, 2500, 4998} {
 		events, err := decidertest.Decide(session.Aggregate, cmd(5020, refresh(presented)), s)
 		if err != nil || len(events) != 1 || events[0].(*sessionv1.SessionRevoked).GetReason() != session.ReasonReuse {
@@ -142,14 +187,17 @@ func TestASVS_10_4_8_RefreshHasAbsoluteExpiry(t *testing.T) {
 		if err != nil {
 			t.Fatal(second, err)
 		}
+
 		state = session.Aggregate.Evolve(state, events...)
 		if state.GetIdleExpiresAt().AsTime().After(at(10 + 86400).AsTime()) {
 			t.Fatalf("idle until %v, after the end", state.GetIdleExpiresAt().AsTime())
 		}
 	}
+
 	if _, err := decidertest.Decide(session.Aggregate, cmd(10+86399, refresh(n)), state); err != nil {
 		t.Error(err)
 	}
+
 	_, err := decidertest.Decide(session.Aggregate, cmd(10+86400, refresh(n)), state)
 	if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != session.CodeExpired {
 		t.Errorf("after 24 hours: %v", err)
@@ -160,22 +208,38 @@ func TestASVS_10_4_8_RefreshHasAbsoluteExpiry(t *testing.T) {
 func TestASVS_7_4_1_RevokedIsDead(t *testing.T) {
 	for _, reason := range []string{"logout", "ended_by_user", "login_refused"} {
 		revoke := &sessionv1.RevokeSession{Reason: reason}
-		s := given(t, started, refreshed(0, 100)).WhenCommand(cmd(101, revoke)).Then(&sessionv1.SessionRevoked{Reason: reason, User: "user-1", RevokedAt: at(101)})
+		s := given(t, started, refreshed(0, 100)).WhenCommand(cmd(101, revoke)).Then(&sessionv1.SessionRevoked{
+			Reason:    reason,
+			User:      "user-1",
+			RevokedAt: at(101),
+		})
 		for n := range 3 {
 			s.WhenCommand(cmd(102, refresh(n))).ThenRejected(session.CodeRevoked)
 		}
+
 		s.WhenCommand(cmd(102, start)).ThenRejected(session.CodeAlreadyStarted)
 		s.WhenCommand(cmd(102, &sessionv1.RevokeSession{Reason: "logout"})).ThenNothing()
 	}
+
 	// An expired session can still be revoked.
-	given(t, started).WhenCommand(cmd(100_000, &sessionv1.RevokeSession{Reason: "logout"})).Then(&sessionv1.SessionRevoked{Reason: "logout", User: "user-1", RevokedAt: at(100_000)})
+	given(t, started).WhenCommand(cmd(100_000, &sessionv1.RevokeSession{Reason: "logout"})).
+		Then(&sessionv1.SessionRevoked{Reason: "logout", User: "user-1", RevokedAt: at(100_000)})
 }
 
 // Users can only end their own sessions, and do not learn whether another one exists.
 func TestASVS_7_5_2_OnlyOwnSessions(t *testing.T) {
 	s := given(t, started)
-	s.WhenCommand(cmd(11, &sessionv1.RevokeSession{Reason: "ended_by_user", User: "user-2"})).ThenRejected(session.CodeNotFound)
-	s.WhenCommand(cmd(11, &sessionv1.RevokeSession{Reason: "ended_by_user", User: "user-1"})).Then(&sessionv1.SessionRevoked{Reason: "ended_by_user", User: "user-1", RevokedAt: at(11)})
+	s.WhenCommand(cmd(11, &sessionv1.RevokeSession{
+		Reason: "ended_by_user",
+		User:   "user-2",
+	})).ThenRejected(session.CodeNotFound)
+	s.WhenCommand(cmd(11, &sessionv1.RevokeSession{
+		Reason: "ended_by_user",
+		User:   "user-1",
+	})).Then(&sessionv1.SessionRevoked{Reason: "ended_by_user", User: "user-1", RevokedAt: at(11)})
 	revoked := given(t, started, reuse(11))
-	revoked.WhenCommand(cmd(12, &sessionv1.RevokeSession{Reason: "ended_by_user", User: "user-2"})).ThenRejected(session.CodeNotFound)
+	revoked.WhenCommand(cmd(12, &sessionv1.RevokeSession{
+		Reason: "ended_by_user",
+		User:   "user-2",
+	})).ThenRejected(session.CodeNotFound)
 }

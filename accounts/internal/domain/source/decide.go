@@ -17,11 +17,13 @@ func begin(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttemp
 	if find(s, c.GetAttempt()) >= 0 {
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
 	}
+
 	at := timestamppb.New(now)
 	var last time.Time
 	if s.GetCountedAt() != nil {
 		last = s.GetCountedAt().AsTime()
 	}
+
 	// By then, all open attempts have expired, too.
 	forgotten := counted(s) > 0 && now.Sub(last) >= ForgottenAfter
 	if !forgotten {
@@ -29,16 +31,23 @@ func begin(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttemp
 			return nil, err
 		}
 	}
+
 	var events decider.Events
 	for _, o := range s.GetOpen() {
 		if !now.Before(o.GetExpiresAt().AsTime()) {
 			events = append(events, &sourcev1.AttemptExpired{Attempt: o.GetAttempt(), NoticedAt: at})
 		}
 	}
+
 	if forgotten {
 		events = append(events, &sourcev1.FailuresForgotten{Failures: int32(counted(s)), ForgottenAt: at})
 	}
-	return append(events, &sourcev1.AttemptBegun{Attempt: c.GetAttempt(), BegunAt: at, ExpiresAt: timestamppb.New(now.Add(throttle.Open))}), nil
+
+	return append(events, &sourcev1.AttemptBegun{
+		Attempt:   c.GetAttempt(),
+		BegunAt:   at,
+		ExpiresAt: timestamppb.New(now.Add(throttle.Open)),
+	}), nil
 }
 
 func complete(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.CompleteAttempt) (decider.Events, error) {
@@ -50,10 +59,15 @@ func complete(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.Complete
 	case !now.Before(s.GetOpen()[i].GetExpiresAt().AsTime()):
 		return nil, event.Reject(CodeAttemptExpired, "attempt %s took longer than %v", c.GetAttempt(), throttle.Open)
 	case c.GetResult() == "withdrawn":
-		return decider.Events{&sourcev1.AttemptWithdrawn{Attempt: c.GetAttempt(), WithdrawnAt: timestamppb.New(now)}}, nil
+		return decider.Events{
+			&sourcev1.AttemptWithdrawn{Attempt: c.GetAttempt(), WithdrawnAt: timestamppb.New(now)},
+		}, nil
 	case c.GetResult() == "succeeded":
-		return decider.Events{&sourcev1.AttemptSucceeded{Attempt: c.GetAttempt(), SucceededAt: timestamppb.New(now)}}, nil
+		return decider.Events{
+			&sourcev1.AttemptSucceeded{Attempt: c.GetAttempt(), SucceededAt: timestamppb.New(now)},
+		}, nil
 	}
+
 	return decider.Events{&sourcev1.AttemptFailed{Attempt: c.GetAttempt(), FailedAt: timestamppb.New(now)}}, nil
 }
 

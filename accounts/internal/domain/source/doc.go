@@ -1,6 +1,6 @@
-// Package source decides about network addresses from which users try to authenticate. An address is slowed down
-// from its 20th consecutive failure on, whichever accounts were tried. Each source is a row in PostgreSQL, whose ID is the HMAC of the address, so no
-// address is stored in clear text.
+// Package source decides about network addresses from which users try to authenticate. An address is slowed down from
+// its 20th consecutive failure on, whichever accounts were tried. Each source is a row in PostgreSQL, whose ID is the
+// HMAC of the address, so no address is stored in clear text.
 //
 // Events and rejections of each command:
 //

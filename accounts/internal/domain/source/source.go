@@ -29,4 +29,5 @@ const (
 
 // Aggregate decides about a source. Decisions use the recorded time as
 // the current time, because clients cannot choose it.
-var Aggregate = decider.New[*sourcev1.SourceState]("source", decider.Handle(begin), decider.Handle(complete)).With(changes...)
+var Aggregate = decider.New[*sourcev1.SourceState]("source", decider.Handle(begin), decider.Handle(complete)).
+	With(changes...)

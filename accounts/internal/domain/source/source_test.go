@@ -28,7 +28,10 @@ func at(n int) *timestamppb.Timestamp {
 
 // cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
 func cmd(n int, body proto.Message) command {
-	return command{Command: event.Command{Stream: "hmac-of-address", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()}, Body: body}
+	return command{
+		Command: event.Command{Stream: "hmac-of-address", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
+		Body:    body,
+	}
 }
 
 func begin(attempt string) *sourcev1.BeginAttempt { return &sourcev1.BeginAttempt{Attempt: attempt} }
@@ -48,6 +51,7 @@ func failures(times, n int) []proto.Message {
 		attempt := fmt.Sprint("f", i)
 		events = append(events, begun(n, attempt), &sourcev1.AttemptFailed{Attempt: attempt, FailedAt: at(n)})
 	}
+
 	return events
 }
 
@@ -61,12 +65,22 @@ func TestAttempts(t *testing.T) {
 	open.WhenCommand(cmd(2, begin("a"))).ThenRejected(source.CodeAttemptExists)
 	open.WhenCommand(cmd(2, complete("b", "failed"))).ThenRejected(source.CodeAttemptNotFound)
 	open.WhenCommand(cmd(61, complete("a", "failed"))).ThenRejected(source.CodeAttemptExpired)
-	open.WhenCommand(cmd(60, complete("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{Attempt: "a", SucceededAt: at(60)}).
+	open.WhenCommand(cmd(60, complete("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
+		Attempt:     "a",
+		SucceededAt: at(60),
+	}).
 		WhenCommand(cmd(60, complete("a", "failed"))).ThenRejected(source.CodeAttemptNotFound)
 	open.WhenCommand(cmd(2, complete("a", "failed"))).Then(&sourcev1.AttemptFailed{Attempt: "a", FailedAt: at(2)}).
 		ThenState(&sourcev1.SourceState{Failures: 1, CountedAt: at(2)})
-	open.WhenCommand(cmd(61, begin("b"))).Then(&sourcev1.AttemptExpired{Attempt: "a", NoticedAt: at(61)}, begun(61, "b")).
-		ThenState(&sourcev1.SourceState{Failures: 1, Open: []*sourcev1.OpenAttempt{{Attempt: "b", ExpiresAt: at(121)}}, CountedAt: at(61)})
+	open.WhenCommand(cmd(61, begin("b"))).Then(&sourcev1.AttemptExpired{
+		Attempt:   "a",
+		NoticedAt: at(61),
+	}, begun(61, "b")).
+		ThenState(&sourcev1.SourceState{
+			Failures:  1,
+			Open:      []*sourcev1.OpenAttempt{{Attempt: "b", ExpiresAt: at(121)}},
+			CountedAt: at(61),
+		})
 	open.WhenCommand(cmd(2, begun(2, "b"))).ThenFails(event.ErrUnknownType)
 }
 
@@ -78,13 +92,19 @@ func TestSourceDelaysGrow(t *testing.T) {
 		if got := s.State().GetRetryAt().AsTime(); got != at(1+wait).AsTime() {
 			t.Errorf("after %d failures, retry_at is %v", n, got)
 		}
+
 		s.WhenCommand(cmd(wait, begin("a"))).ThenRejected(source.CodeTooManyAttempts)
 		_, err := decidertest.Decide(source.Aggregate, cmd(1, begin("a")), s.State())
-		if r, _ := errors.AsType[*event.Rejection](err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
+		if r, _ := errors.AsType[*event.Rejection](err); r == nil ||
+			!strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
 			t.Errorf("after %d failures the message is %v", n, err)
 		}
+
 		s.WhenCommand(cmd(1+wait, begin("a"))).Then(begun(1+wait, "a")).
-			WhenCommand(cmd(2+wait, complete("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{Attempt: "a", SucceededAt: at(2 + wait)}).
+			WhenCommand(cmd(2+wait, complete("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
+			Attempt:     "a",
+			SucceededAt: at(2 + wait),
+		}).
 			WhenCommand(cmd(2+wait, begin("b"))).Then(begun(2+wait, "b"))
 	}
 }
@@ -99,8 +119,10 @@ func TestParallelGuessesFromOneSource(t *testing.T) {
 		} else if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != source.CodeTooManyAttempts {
 			t.Fatal(err)
 		}
+
 		s = source.Aggregate.Evolve(s, events...)
 	}
+
 	if let != source.Attempts.From {
 		t.Errorf("%d were let through, want %d", let, source.Attempts.From)
 	}
@@ -112,18 +134,27 @@ func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 	s.WhenCommand(cmd(2, begin("a"))).Then(begun(2, "a")).
 		WhenCommand(cmd(2, begin("b"))).ThenRejected(source.CodeTooManyAttempts)
 	s.WhenCommand(cmd(2, begin("a"))).Then(begun(2, "a")).
-		WhenCommand(cmd(3, complete("a", "withdrawn"))).Then(&sourcev1.AttemptWithdrawn{Attempt: "a", WithdrawnAt: at(3)}).
+		WhenCommand(cmd(3, complete("a", "withdrawn"))).Then(&sourcev1.AttemptWithdrawn{
+		Attempt:     "a",
+		WithdrawnAt: at(3),
+	}).
 		WhenCommand(cmd(3, begin("b"))).Then(begun(3, "b"))
 }
 
 // Addresses change hands, so a day without attempts clears all failures.
 func TestFailuresAreForgotten(t *testing.T) {
 	s := given(t, append(failures(40, 1), begun(1, "open"))...)
-	s.WhenCommand(cmd(86_400, begin("a"))).Then(&sourcev1.AttemptExpired{Attempt: "open", NoticedAt: at(86_400)}, begun(86_400, "a")).
+	s.WhenCommand(cmd(86_400, begin("a"))).Then(&sourcev1.AttemptExpired{
+		Attempt:   "open",
+		NoticedAt: at(86_400),
+	}, begun(86_400, "a")).
 		WhenCommand(cmd(86_401, begin("b"))).ThenRejected(source.CodeTooManyAttempts)
 	s.WhenCommand(cmd(86_401, begin("a"))).Then(&sourcev1.AttemptExpired{Attempt: "open", NoticedAt: at(86_401)},
 		&sourcev1.FailuresForgotten{Failures: 41, ForgottenAt: at(86_401)}, begun(86_401, "a")).
-		ThenState(&sourcev1.SourceState{Open: []*sourcev1.OpenAttempt{{Attempt: "a", ExpiresAt: at(86_461)}}, CountedAt: at(86_401)})
+		ThenState(&sourcev1.SourceState{
+			Open:      []*sourcev1.OpenAttempt{{Attempt: "a", ExpiresAt: at(86_461)}},
+			CountedAt: at(86_401),
+		})
 }
 
 // The laws of every decider, and one more: an attempt ends at most once.
@@ -136,12 +167,16 @@ func TestLaws(t *testing.T) {
 			now += rapid.SampledFrom([]int{0, 0, 1, 70, 90_000}).Draw(t, "pass")
 			attempt := fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "attempt"))
 			for _, body := range rapid.SampledFrom([][]proto.Message{
-				{begin(attempt), complete(attempt, "succeeded")}, {begin(attempt), complete(attempt, "failed")}, {begin(attempt)}, {complete(attempt, "failed")},
+				{begin(attempt), complete(attempt, "succeeded")},
+				{begin(attempt), complete(attempt, "failed")},
+				{begin(attempt)},
+				{complete(attempt, "failed")},
 				{begin(attempt), complete(attempt, "withdrawn")},
 			}).Draw(t, "commands") {
 				life = append(life, cmd(now, body))
 			}
 		}
+
 		open := map[string]bool{}
 		for _, e := range decidertest.Laws(t, source.Aggregate, life...) {
 			happened[string(e.ProtoReflect().Descriptor().Name())]++
@@ -152,13 +187,17 @@ func TestLaws(t *testing.T) {
 				if !open[e.GetAttempt()] {
 					t.Fatalf("%T of %s, which is not open", e, e.GetAttempt())
 				}
+
 				delete(open, e.GetAttempt())
 			}
 		}
 	})
 	t.Logf("events: %v", happened)
-	for _, e := range []proto.Message{&sourcev1.AttemptBegun{}, &sourcev1.AttemptFailed{}, &sourcev1.AttemptSucceeded{}, &sourcev1.AttemptExpired{},
-		&sourcev1.AttemptWithdrawn{}, &sourcev1.FailuresForgotten{}} {
+	for _, e := range []proto.Message{
+		&sourcev1.AttemptBegun{}, &sourcev1.AttemptFailed{},
+		&sourcev1.AttemptSucceeded{}, &sourcev1.AttemptExpired{},
+		&sourcev1.AttemptWithdrawn{}, &sourcev1.FailuresForgotten{},
+	} {
 		if happened[string(e.ProtoReflect().Descriptor().Name())] == 0 {
 			t.Errorf("%T never happened: the generator does not cover this event", e)
 		}

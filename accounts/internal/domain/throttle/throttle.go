@@ -33,12 +33,15 @@ func (p Policy) Delay(failures int) time.Duration {
 	if failures < p.From {
 		return 0
 	}
+
 	delay := p.First
 	for range failures - p.From {
-		if delay *= 2; delay >= p.Longest {
+		delay *= 2
+		if delay >= p.Longest {
 			return p.Longest
 		}
 	}
+
 	return min(delay, p.Longest)
 }
 
@@ -52,14 +55,17 @@ func (p Policy) Check(failures int, last, now time.Time, exempt bool) error {
 	if p.Ceiling > 0 && failures >= ceiling {
 		return Refuse(p.Longest)
 	}
+
 	if wait := last.Add(p.Delay(failures)).Sub(now); wait > 0 && !exempt {
 		return Refuse(wait)
 	}
+
 	return nil
 }
 
 // Refuse rejects an attempt, and states in whole seconds when to try again. It reveals nothing else: callers must not
 // be able to distinguish an account that is locked, slowed down or unknown.
 func Refuse(wait time.Duration) error {
-	return event.Reject(CodeTooManyAttempts, "too many attempts; try again in %d s", int64((wait+time.Second-1)/time.Second))
+	return event.Reject(CodeTooManyAttempts, "too many attempts; try again in %d s",
+		int64((wait+time.Second-1)/time.Second))
 }

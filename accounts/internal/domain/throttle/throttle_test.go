@@ -15,12 +15,21 @@ var policy = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Min
 
 func TestDelaysGrowFromTheFourthFailure(t *testing.T) {
 	for failures, want := range map[int]time.Duration{
-		0: 0, 3: 0, 4: time.Second, 5: 2 * time.Second, 6: 4 * time.Second, 13: 512 * time.Second, 14: 15 * time.Minute, 99: 15 * time.Minute, 1 << 30: 15 * time.Minute,
+		0:       0,
+		3:       0,
+		4:       time.Second,
+		5:       2 * time.Second,
+		6:       4 * time.Second,
+		13:      512 * time.Second,
+		14:      15 * time.Minute,
+		99:      15 * time.Minute,
+		1 << 30: 15 * time.Minute,
 	} {
 		if got := policy.Delay(failures); got != want {
 			t.Errorf("after %d failures: %v, want %v", failures, got, want)
 		}
 	}
+
 	if got := (throttle.Policy{From: 1, First: time.Hour, Longest: time.Minute}).Delay(1); got != time.Minute {
 		t.Errorf("a first delay that is longer than the longest: %v", got)
 	}
@@ -63,8 +72,11 @@ func TestCheck(t *testing.T) {
 // Further failures never shorten the delay, and it never exceeds the longest one.
 func TestDelaysNeverShrink(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := throttle.Policy{From: rapid.IntRange(0, 30).Draw(t, "from"), First: time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "first")),
-			Longest: time.Duration(rapid.Int64Range(1, int64(24*time.Hour)).Draw(t, "longest"))}
+		p := throttle.Policy{
+			From:    rapid.IntRange(0, 30).Draw(t, "from"),
+			First:   time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "first")),
+			Longest: time.Duration(rapid.Int64Range(1, int64(24*time.Hour)).Draw(t, "longest")),
+		}
 		n := rapid.IntRange(0, 200).Draw(t, "failures")
 		if a, b := p.Delay(n), p.Delay(n+1); a < 0 || a > b || b > p.Longest {
 			t.Fatalf("%+v: %v after %d failures, %v after one more", p, a, n, b)

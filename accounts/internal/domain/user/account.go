@@ -11,9 +11,11 @@ func (d decision) rememberDevice(c *userv1.RememberDevice) (decider.Events, erro
 	if err := d.open(); err != nil {
 		return nil, err
 	}
+
 	if i := deviceIndex(d.s, c.GetDevice()); i >= 0 && d.s.GetDevices()[i].GetLabel() == c.GetLabel() {
 		return nil, nil
 	}
+
 	return one(&userv1.DeviceRemembered{Device: c.GetDevice(), Label: c.GetLabel(), RememberedAt: d.at})
 }
 
@@ -22,10 +24,12 @@ func (d decision) setRoles(c *userv1.SetRoles) (decider.Events, error) {
 	if err := d.exists(); err != nil {
 		return nil, err
 	}
+
 	roles := sorted(c.GetRoles())
 	if slices.Equal(roles, d.s.GetRoles()) {
 		return nil, nil
 	}
+
 	return one(&userv1.RolesSet{Roles: roles, SetAt: d.at})
 }
 
@@ -34,9 +38,11 @@ func (d decision) lock(c *userv1.LockUser) (decider.Events, error) {
 	if d.s.GetStatus() == locked {
 		return nil, nil
 	}
+
 	if err := d.open(); err != nil {
 		return nil, err
 	}
+
 	return one(&userv1.UserLocked{Reason: c.GetReason(), LockedAt: d.at})
 }
 
@@ -50,6 +56,7 @@ func (d decision) unlock(*userv1.UnlockUser) (decider.Events, error) {
 			return nil, nil
 		}
 	}
+
 	return one(&userv1.UserUnlocked{UnlockedAt: d.at})
 }
 
@@ -58,10 +65,12 @@ func (d decision) forget(c *userv1.ForgetUser) (decider.Events, error) {
 	if err := d.exists(); err != nil {
 		return nil, err
 	}
+
 	if own := c.GetAuthentication(); own != nil {
 		if err := d.recent(own); err != nil {
 			return nil, err
 		}
 	}
+
 	return one(&userv1.UserErased{ErasedAt: d.at})
 }

@@ -13,6 +13,7 @@ func (d decision) rename(c *userv1.RenameUser) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}
+
 	return one(&userv1.UserRenamed{Name: c.GetName(), RenamedAt: d.at})
 }
 
@@ -21,11 +22,18 @@ func (d decision) requestEmailChange(c *userv1.RequestEmailChange) (decider.Even
 	if err := d.recent(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
+
 	if err := d.mayMail(d.s.GetEmailChange().GetPending()); err != nil {
 		return nil, err
 	}
-	return one(&userv1.EmailChangeRequested{Email: c.GetEmail(), Token: c.GetToken(), ExpiresAt: d.until(c.GetValidFor()),
-		Origin: proto.CloneOf(c.GetOrigin()), RequestedAt: d.at})
+
+	return one(&userv1.EmailChangeRequested{
+		Email:       c.GetEmail(),
+		Token:       c.GetToken(),
+		ExpiresAt:   d.until(c.GetValidFor()),
+		Origin:      proto.CloneOf(c.GetOrigin()),
+		RequestedAt: d.at,
+	})
 }
 
 // changeEmail also accepts the token that has already changed the address, and changes nothing. This serves clients
@@ -34,12 +42,15 @@ func (d decision) changeEmail(c *userv1.ChangeEmail) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
 	}
+
 	next := d.s.GetEmailChange()
 	if next != nil && next.GetEmail() == d.s.GetEmail() && bytes.Equal(next.GetPending().GetToken(), c.GetToken()) {
 		return nil, nil
 	}
+
 	if err := d.redeem(next.GetPending(), c.GetToken()); err != nil {
 		return nil, err
 	}
+
 	return one(&userv1.EmailChanged{Email: next.GetEmail(), Origin: proto.CloneOf(c.GetOrigin()), ChangedAt: d.at})
 }

@@ -12,7 +12,13 @@ import (
 const elsewhere = "else"
 
 func changeTo(token byte, authenticated int, methods ...string) *userv1.RequestEmailChange {
-	return &userv1.RequestEmailChange{Email: elsewhere, Token: hash(token), ValidFor: seconds(100), Authentication: by(authenticated, methods...), Origin: laptop}
+	return &userv1.RequestEmailChange{
+		Email:          elsewhere,
+		Token:          hash(token),
+		ValidFor:       seconds(100),
+		Authentication: by(authenticated, methods...),
+		Origin:         laptop,
+	}
 }
 
 // Changing the address requires a recent login and the mail sent to the new address. Afterwards, a mail that was sent
@@ -25,14 +31,20 @@ func TestChangeOfAddress(t *testing.T) {
 	if l.s.GetEmail() != "email" {
 		t.Error("the address changed before it was registered")
 	}
+
 	l.refused(user.CodeMailSentRecently, changeTo('f', 990, "password"))
 	l.refused(user.CodeTokenInvalid, &userv1.ChangeEmail{Token: hash('t')})
 	l.must(&userv1.ChangeEmail{Token: hash('e')})
 	if l.s.GetEmail() != elsewhere {
 		t.Errorf("the address is %s", l.s.GetEmail())
 	}
+
 	l.refused(user.CodeTokenInvalid, &userv1.ResetPassword{Token: hash('t'), Credential: "other"})
-	given(t, registered, &userv1.EmailChangeRequested{Email: elsewhere, Token: hash('e'), ExpiresAt: at(100)}, &userv1.EmailChanged{Email: elsewhere}).
+	given(t, registered, &userv1.EmailChangeRequested{
+		Email:     elsewhere,
+		Token:     hash('e'),
+		ExpiresAt: at(100),
+	}, &userv1.EmailChanged{Email: elsewhere}).
 		WhenCommand(cmd(200, &userv1.ChangeEmail{Token: hash('e')})).ThenNothing()
 }
 
@@ -40,10 +52,23 @@ func TestChangeOfAddress(t *testing.T) {
 // invalidates this request.
 func TestDefencesEndTheChangeOfAddress(t *testing.T) {
 	for name, defend := range map[string][]proto.Message{
-		"another password": {begin("b", "password"), &userv1.ChangePassword{Attempt: "b", CredentialVersion: 1, Credential: "other"}},
-		"a reset":          {&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(100)}, &userv1.ResetPassword{Token: hash('t'), Credential: "other"}},
-		"a second factor": {&userv1.BeginTotpEnrolment{Seed: "seed", Authentication: by(990, "password")},
-			&userv1.ActivateTotp{SecondFactorVersion: 1, TotpStep: step(1000), RecoveryCodes: codes, Authentication: by(990, "password")}},
+		"another password": {
+			begin("b", "password"),
+			&userv1.ChangePassword{Attempt: "b", CredentialVersion: 1, Credential: "other"},
+		},
+		"a reset": {
+			&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(100)},
+			&userv1.ResetPassword{Token: hash('t'), Credential: "other"},
+		},
+		"a second factor": {
+			&userv1.BeginTotpEnrolment{Seed: "seed", Authentication: by(990, "password")},
+			&userv1.ActivateTotp{
+				SecondFactorVersion: 1,
+				TotpStep:            step(1000),
+				RecoveryCodes:       codes,
+				Authentication:      by(990, "password"),
+			},
+		},
 		"a lock": {&userv1.LockUser{Reason: "x"}, &userv1.UnlockUser{}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -52,6 +77,7 @@ func TestDefencesEndTheChangeOfAddress(t *testing.T) {
 			for _, c := range defend {
 				l.must(c)
 			}
+
 			l.refused(user.CodeTokenInvalid, &userv1.ChangeEmail{Token: hash('e')})
 		})
 	}
@@ -59,14 +85,26 @@ func TestDefencesEndTheChangeOfAddress(t *testing.T) {
 
 func TestChangeOfAddressTakesTooLong(t *testing.T) {
 	given(t, registered).WhenCommand(cmd(10, changeTo('e', 9, "password"))).
-		Then(&userv1.EmailChangeRequested{Email: elsewhere, Token: hash('e'), ExpiresAt: at(110), Origin: laptop, RequestedAt: at(10)}).
+		Then(&userv1.EmailChangeRequested{
+			Email:       elsewhere,
+			Token:       hash('e'),
+			ExpiresAt:   at(110),
+			Origin:      laptop,
+			RequestedAt: at(10),
+		}).
 		WhenCommand(cmd(110, &userv1.ChangeEmail{Token: hash('e')})).ThenRejected(user.CodeTokenExpired)
 }
 
 // Users with a second factor need both factors to change the address or to be forgotten.
 func TestTheAccountItselfNeedsAllFactors(t *testing.T) {
-	for _, body := range []proto.Message{changeTo('e', 19, "password"), &userv1.ForgetUser{Authentication: by(19, "password")}} {
+	for _, body := range []proto.Message{
+		changeTo('e', 19, "password"),
+		&userv1.ForgetUser{Authentication: by(19, "password")},
+	} {
 		given(t, protected).WhenCommand(cmd(20, body)).ThenRejected(user.CodeReauthenticationRequired)
 	}
-	given(t, protected).WhenCommand(cmd(20, &userv1.ForgetUser{Authentication: by(19, "password", "totp")})).Then(&userv1.UserErased{ErasedAt: at(20)})
+
+	given(t, protected).WhenCommand(cmd(20, &userv1.ForgetUser{
+		Authentication: by(19, "password", "totp"),
+	})).Then(&userv1.UserErased{ErasedAt: at(20)})
 }

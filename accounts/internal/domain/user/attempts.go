@@ -30,58 +30,85 @@ func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
 	case !d.s.GetTotp().GetActive():
 		return nil, d.noTotp()
 	}
+
 	g := guardOf(d.s, c.GetFactor())
 	if slices.ContainsFunc(g.GetOpen(), func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == c.GetAttempt() }) {
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
 	}
+
 	device := c.GetFactor() == password && d.knows(c.GetOrigin().GetDevice())
 	var last time.Time
 	if g.GetCountedAt() != nil {
 		last = g.GetCountedAt().AsTime()
 	}
+
 	if err := Attempts.Check(counted(g), last, d.now, device); err != nil {
 		return nil, err
 	}
+
 	var events decider.Events
 	for _, o := range g.GetOpen() {
 		if d.over(o.GetExpiresAt()) {
-			events = append(events, &userv1.AttemptExpired{Attempt: o.GetAttempt(), Factor: o.GetFactor(), NoticedAt: d.at})
+			events = append(events, &userv1.AttemptExpired{
+				Attempt:   o.GetAttempt(),
+				Factor:    o.GetFactor(),
+				NoticedAt: d.at,
+			})
 		}
 	}
-	return append(events, &userv1.AttemptBegun{Attempt: c.GetAttempt(), Factor: c.GetFactor(), KnownDevice: device,
-		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.at, ExpiresAt: d.in(throttle.Open)}), nil
+
+	return append(events, &userv1.AttemptBegun{
+		Attempt: c.GetAttempt(), Factor: c.GetFactor(), KnownDevice: device,
+		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.at, ExpiresAt: d.in(throttle.Open),
+	}), nil
 }
 
 func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, error) {
 	if c.GetResult() == "withdrawn" {
 		return d.withdraw(c)
 	}
+
 	succeeded := c.GetResult() == "succeeded"
 	if d.s.GetStatus() != absent || c.GetFactor() != password {
 		if err := d.open(); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := d.verdict(c.GetAttempt(), c.GetFactor(), c.GetCredentialVersion()); err != nil {
 		return nil, err
 	}
+
 	if !succeeded {
-		return one(&userv1.AttemptFailed{Attempt: c.GetAttempt(), Factor: c.GetFactor(),
-			Origin: proto.CloneOf(c.GetOrigin()), FailedAt: d.at})
+		return one(&userv1.AttemptFailed{
+			Attempt: c.GetAttempt(), Factor: c.GetFactor(),
+			Origin: proto.CloneOf(c.GetOrigin()), FailedAt: d.at,
+		})
 	}
+
 	err := d.open()
 	switch {
 	case err != nil:
 	case c.GetFactor() == totp:
 		err = d.currentStep(c.GetTotpStep())
-	case c.GetFactor() == recoveryCode && !slices.ContainsFunc(d.s.GetRecoveryCodes(), func(code []byte) bool { return bytes.Equal(code, c.GetRecoveryCode()) }):
+	case c.GetFactor() == recoveryCode && !slices.ContainsFunc(d.s.GetRecoveryCodes(), func(code []byte) bool {
+		return bytes.Equal(code, c.GetRecoveryCode())
+	}):
 		err = event.Reject(CodeRecoveryCodeInvalid, "user %s has no such recovery code, or it was used", d.id)
 	}
+
 	if err != nil {
 		return nil, err
 	}
-	return one(&userv1.AttemptSucceeded{Attempt: c.GetAttempt(), Factor: c.GetFactor(), TotpStep: c.GetTotpStep(), RecoveryCode: c.GetRecoveryCode(),
-		Origin: proto.CloneOf(c.GetOrigin()), SucceededAt: d.at})
+
+	return one(&userv1.AttemptSucceeded{
+		Attempt:      c.GetAttempt(),
+		Factor:       c.GetFactor(),
+		TotpStep:     c.GetTotpStep(),
+		RecoveryCode: c.GetRecoveryCode(),
+		Origin:       proto.CloneOf(c.GetOrigin()),
+		SucceededAt:  d.at,
+	})
 }
 
 // verdict rejects a result that comes too late: it concerns an older version, or its attempt is not open.
@@ -90,9 +117,12 @@ func (d decision) verdict(attempt, factor string, version int64) error {
 	if factor != password {
 		current = d.s.GetSecondFactorVersion()
 	}
+
 	if version != current {
-		return event.Reject(CodeCredentialChanged, "attempt %s was verified against version %d; the current one is %d", attempt, version, current)
+		return event.Reject(CodeCredentialChanged,
+			"attempt %s was verified against version %d; the current one is %d", attempt, version, current)
 	}
+
 	return d.isOpen(attempt, factor)
 }
 
@@ -101,19 +131,23 @@ func (d decision) withdraw(c *userv1.CompleteAttempt) (decider.Events, error) {
 	if err := d.isOpen(c.GetAttempt(), c.GetFactor()); err != nil {
 		return nil, err
 	}
+
 	return one(&userv1.AttemptWithdrawn{Attempt: c.GetAttempt(), Factor: c.GetFactor(), WithdrawnAt: d.at})
 }
 
 // isOpen rejects an attempt that has not begun, has ended, or has taken too long.
 func (d decision) isOpen(attempt, factor string) error {
 	open := guardOf(d.s, factor).GetOpen()
-	i := slices.IndexFunc(open, func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == attempt && o.GetFactor() == factor })
+	i := slices.IndexFunc(open, func(o *userv1.OpenAttempt) bool {
+		return o.GetAttempt() == attempt && o.GetFactor() == factor
+	})
 	switch {
 	case i < 0:
 		return event.Reject(CodeAttemptNotFound, "no attempt %s with %s is open", attempt, factor)
 	case d.over(open[i].GetExpiresAt()):
 		return event.Reject(CodeAttemptExpired, "attempt %s took longer than %v", attempt, throttle.Open)
 	}
+
 	return nil
 }
 
@@ -126,6 +160,7 @@ func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
 	if factor == password {
 		return s.GetPassword()
 	}
+
 	return s.GetSecondFactor()
 }
 
@@ -133,5 +168,7 @@ func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
 func counted(g *userv1.Guard) int { return int(g.GetFailures()) + len(g.GetOpen()) }
 
 func deviceIndex(s *userv1.UserState, device []byte) int {
-	return slices.IndexFunc(s.GetDevices(), func(known *userv1.Device) bool { return bytes.Equal(known.GetDevice(), device) })
+	return slices.IndexFunc(s.GetDevices(), func(known *userv1.Device) bool {
+		return bytes.Equal(known.GetDevice(), device)
+	})
 }

@@ -26,9 +26,18 @@ func TestLogin(t *testing.T) {
 		WhenCommand(cmd(5, begin("b", "password"))).Then(begun(5, "b", "password")).
 		WhenCommand(cmd(6, complete("b", "password", "succeeded", 1))).
 		Then(&userv1.AttemptSucceeded{Attempt: "b", Factor: "password", Origin: laptop, SucceededAt: at(6)}).
-		ThenState(&userv1.UserState{Status: userv1.UserStatus_USER_STATUS_ACTIVE, Since: at(1), Email: "email", Name: "name",
-			Roles: []string{"clerk", "customer"}, RegisteredAt: at(1), Credential: "first", CredentialVersion: 1,
-			Password: &userv1.Guard{CountedAt: at(5)}, LastLoginAt: at(6)})
+		ThenState(&userv1.UserState{
+			Status:            userv1.UserStatus_USER_STATUS_ACTIVE,
+			Since:             at(1),
+			Email:             "email",
+			Name:              "name",
+			Roles:             []string{"clerk", "customer"},
+			RegisteredAt:      at(1),
+			Credential:        "first",
+			CredentialVersion: 1,
+			Password:          &userv1.Guard{CountedAt: at(5)},
+			LastLoginAt:       at(6),
+		})
 }
 
 // An attempt is completed once, in time, and with the factor that it began with.
@@ -36,10 +45,17 @@ func TestCompleteOnce(t *testing.T) {
 	open := given(t, registered, begun(3, "a", "password"))
 	open.WhenCommand(cmd(4, begin("a", "password"))).ThenRejected(user.CodeAttemptExists)
 	open.WhenCommand(cmd(4, complete("b", "password", "failed", 1))).ThenRejected(user.CodeAttemptNotFound)
-	open.WhenCommand(cmd(62, complete("a", "password", "failed", 1))).Then(&userv1.AttemptFailed{Attempt: "a", Factor: "password", Origin: laptop, FailedAt: at(62)}).
+	open.WhenCommand(cmd(62, complete("a", "password", "failed", 1))).Then(&userv1.AttemptFailed{
+		Attempt:  "a",
+		Factor:   "password",
+		Origin:   laptop,
+		FailedAt: at(62),
+	}).
 		WhenCommand(cmd(62, complete("a", "password", "succeeded", 1))).ThenRejected(user.CodeAttemptNotFound)
 	open.WhenCommand(cmd(63, complete("a", "password", "succeeded", 1))).ThenRejected(user.CodeAttemptExpired)
-	given(t, protected, begun(11, "a", "totp")).WhenCommand(cmd(12, withCode(complete("a", "recovery_code", "succeeded", 1), codes[0]))).ThenRejected(user.CodeAttemptNotFound)
+	given(t, protected, begun(11, "a", "totp")).
+		WhenCommand(cmd(12, withCode(complete("a", "recovery_code", "succeeded", 1), codes[0]))).
+		ThenRejected(user.CodeAttemptNotFound)
 }
 
 // An attempt that is not completed counts as failed, and the history records it.
@@ -60,9 +76,11 @@ func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 			l.must(begin(fmt.Sprint(i), "password"))
 			l.must(complete(fmt.Sprint(i), "password", "withdrawn", 0))
 		}
+
 		for i := range user.Attempts.From {
 			l.must(begin(fmt.Sprint("f", i), "password"))
 		}
+
 		l.refused(user.CodeTooManyAttempts, begin("more", "password"))
 		l.must(complete("f0", "password", "withdrawn", 0))
 		l.refused(user.CodeAttemptNotFound, complete("f0", "password", "withdrawn", 0))
@@ -86,9 +104,12 @@ func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 				t.Fatal(code)
 			}
 		}
+
 		if let != user.Attempts.From {
-			t.Errorf("%d of 500 simultaneous guesses with %s were let through, want %d", let, factor, user.Attempts.From)
+			t.Errorf("%d of 500 simultaneous guesses with %s were let through, want %d",
+				let, factor, user.Attempts.From)
 		}
+
 		for i := range let {
 			l.must(complete(fmt.Sprint(i), factor, "failed", 1))
 			l.refused(user.CodeTooManyAttempts, begin("more", factor))
@@ -108,8 +129,10 @@ func (l *life) fail(times int, origin *typev1.Origin) time.Duration {
 			l.now = l.s.GetPassword().GetRetryAt().AsTime()
 			l.must(b)
 		}
+
 		l.must(complete(attempt, "password", "failed", l.s.GetCredentialVersion()))
 	}
+
 	return l.now.Sub(from)
 }
 
@@ -121,21 +144,30 @@ func TestASVS_6_1_1_DelaysGrow(t *testing.T) {
 	if waited := l.now.Sub(at(100).AsTime()); waited != 0 {
 		t.Errorf("the first four attempts were delayed by %v", waited)
 	}
+
 	for _, wait := range []time.Duration{1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 900, 900} {
 		wait *= time.Second
 		if got := l.s.GetPassword().GetRetryAt().AsTime().Sub(l.now); got != wait {
-			t.Fatalf("after %d failures the state allows the next attempt in %v, want %v", l.s.GetPassword().GetFailures(), got, wait)
+			t.Fatalf("after %d failures the state allows the next attempt in %v, want %v",
+				l.s.GetPassword().GetFailures(), got, wait)
 		}
-		_, err := decidertest.Decide(user.Aggregate, command{Body: begin("now", "password"), Command: cmd(0, nil).Command}, &userv1.UserState{Status: userv1.UserStatus_USER_STATUS_LOCKED})
+
+		_, err := decidertest.Decide(user.Aggregate, command{
+			Body:    begin("now", "password"),
+			Command: cmd(0, nil).Command,
+		}, &userv1.UserState{Status: userv1.UserStatus_USER_STATUS_LOCKED})
 		if r, _ := errors.AsType[*event.Rejection](err); !strings.HasSuffix(r.Message, "try again in 900 s") {
 			t.Errorf("a locked user gets %q", r.Message)
 		}
+
 		c := cmd(0, begin("now", "password"))
 		c.RecordedTime = l.now
 		_, err = decidertest.Decide(user.Aggregate, c, l.s)
-		if r, _ := errors.AsType[*event.Rejection](err); r == nil || !strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait/time.Second)) {
+		if r, _ := errors.AsType[*event.Rejection](err); r == nil ||
+			!strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait/time.Second)) {
 			t.Errorf("the message is %v, want %v in it", r, wait)
 		}
+
 		l.pass(wait - 1)
 		l.refused(user.CodeTooManyAttempts, begin("early", "password"))
 		l.pass(1)
@@ -196,11 +228,13 @@ func TestNIST_3_1_4_CodesLimited(t *testing.T) {
 			l.refused(user.CodeTooManyAttempts, begin(fmt.Sprint(i), factor))
 			l.now = l.s.GetSecondFactor().GetRetryAt().AsTime()
 		}
+
 		l.must(begin(fmt.Sprint(i), factor))
 		l.must(complete(fmt.Sprint(i), factor, "failed", 1))
 		l.must(begin(fmt.Sprint("p", i), "password"))
 		l.must(complete(fmt.Sprint("p", i), "password", "succeeded", 1))
 	}
+
 	l.pass(10_000 * time.Hour)
 	l.refused(user.CodeTooManyAttempts, begin("more", "totp"))
 	l.must(begin("p", "password"))
@@ -216,31 +250,42 @@ func TestStaleVersion(t *testing.T) {
 		changed.WhenCommand(cmd(5, complete("a", "password", result, 1))).ThenRejected(user.CodeCredentialChanged)
 		changed.WhenCommand(cmd(5, complete("a", "password", result, 2))).ThenRejected(user.CodeAttemptNotFound)
 	}
-	changed.WhenCommand(cmd(5, &userv1.RehashPassword{Credential: "again", CredentialVersion: 1})).ThenRejected(user.CodeCredentialChanged)
+
+	changed.WhenCommand(cmd(5, &userv1.RehashPassword{
+		Credential:        "again",
+		CredentialVersion: 1,
+	})).ThenRejected(user.CodeCredentialChanged)
 	given(t, protected, begun(20, "a", "totp"), &userv1.TotpRemoved{SecondFactorVersion: 2, RemovedAt: at(21)}).
-		WhenCommand(cmd(22, withStep(complete("a", "totp", "succeeded", 1), step(22)))).ThenRejected(user.CodeCredentialChanged)
+		WhenCommand(cmd(22, withStep(complete("a", "totp", "succeeded", 1), step(22)))).
+		ThenRejected(user.CodeCredentialChanged)
 }
 
 // Unknown accounts answer like existing ones: the same results at the same times, whatever is tried.
 func TestASVS_6_3_8_UnknownAccountsAlike(t *testing.T) {
-	real, unknown := live(t, 100, registered), live(t, 100, nil)
+	real := live(t, 100, registered)
+	unknown := live(t, 100, nil)
 	for i := range 130 {
 		attempt := fmt.Sprint(i)
 		if a, b := real.do(begin(attempt, "password")), unknown.do(begin(attempt, "password")); a != b {
 			t.Fatalf("attempt %d: %q for a user, %q for nobody", i, a, b)
 		}
+
 		if i%7 != 0 { // some are never completed
-			if a, b := real.do(complete(attempt, "password", "failed", 1)), unknown.do(complete(attempt, "password", "failed", 0)); a != b {
+			if a, b := real.do(complete(attempt, "password", "failed", 1)), unknown.do(complete(attempt, "password",
+				"failed", 0)); a != b {
 				t.Fatalf("completing attempt %d: %q for a user, %q for nobody", i, a, b)
 			}
 		}
+
 		if g, u := real.s.GetPassword(), unknown.s.GetPassword(); !proto.Equal(g, u) {
 			t.Fatalf("after attempt %d: %v for a user, %v for nobody", i, g, u)
 		}
+
 		wait := time.Duration(i%5) * 300 * time.Second
 		real.pass(wait)
 		unknown.pass(wait)
 	}
+
 	if real.s.GetPassword().GetFailures() < 50 {
 		t.Errorf("only %d failures, too few to show much", real.s.GetPassword().GetFailures())
 	}

@@ -77,6 +77,7 @@ func (d decision) exists() error {
 	if d.s.GetStatus() == absent {
 		return event.Reject(CodeNotFound, "user %s does not exist", d.id)
 	}
+
 	return nil
 }
 
@@ -85,6 +86,7 @@ func (d decision) open() error {
 	if d.s.GetStatus() == locked {
 		return event.Reject(CodeLocked, "user %s is locked", d.id)
 	}
+
 	return d.exists()
 }
 
@@ -96,6 +98,7 @@ func (d decision) redeem(pending *userv1.PendingToken, token []byte) error {
 	case d.over(pending.GetExpiresAt()):
 		return event.Reject(CodeTokenExpired, "the token has expired; request a new one")
 	}
+
 	return nil
 }
 
@@ -104,5 +107,6 @@ func (d decision) mayMail(last *userv1.PendingToken) error {
 	if last != nil && !d.over(timestamppb.New(last.GetSentAt().AsTime().Add(MailInterval))) {
 		return event.Reject(CodeMailSentRecently, "a mail was sent less than %v ago", MailInterval)
 	}
+
 	return nil
 }

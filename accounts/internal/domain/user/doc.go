@@ -1,11 +1,11 @@
-// Package user decides about the accounts of users. It holds who they are, and everything about proving it that needs one
-// decision under concurrency: attempts, passwords, second factors, locks and erasure. Each user is a row in PostgreSQL,
-// which accounts/internal/accountdb locks for a decision. Passwords are verified, and secrets made, by a service; here are only
-// hashes, ciphertext and results.
+// Package user decides about the accounts of users. It holds who they are, and everything about proving it that needs
+// one decision under concurrency: attempts, passwords, second factors, locks and erasure. Each user is a row in
+// PostgreSQL, which accounts/internal/accountdb locks for a decision. Passwords are verified, and secrets made, by a
+// service; here are only hashes, ciphertext and results.
 //
 // Below are the events and rejections of each command, by status. "−" means that it is accepted and changes nothing.
-// Unless stated otherwise, every command is rejected with user_not_found if the user does not exist, and with user_locked
-// if the user is locked.
+// Unless stated otherwise, every command is rejected with user_not_found if the user does not exist, and with
+// user_locked if the user is locked.
 //
 //	RegisterUser          UserRegistered if the user does not exist; user_already_registered
 //	BeginAttempt          AttemptBegun, after an AttemptExpired for each attempt that was not completed
@@ -41,14 +41,14 @@
 //
 // # Attempts
 //
-// A service verifies the secret between BeginAttempt and CompleteAttempt, against the state after BeginAttempt. Open and
-// expired attempts count as failed, so guessing in parallel gains nothing. Failures are counted separately for the password
-// and for the second factor, which includes recovery codes. A success only clears the failures of its own factor. An
-// attempt is withdrawn if nothing could be verified, and then does not count.
+// A service verifies the secret between BeginAttempt and CompleteAttempt, against the state after BeginAttempt. Open
+// and expired attempts count as failed, so guessing in parallel gains nothing. Failures are counted separately for the
+// password and for the second factor, which includes recovery codes. A success only clears the failures of its own
+// factor. An attempt is withdrawn if nothing could be verified, and then does not count.
 //
-// The time of the next possible attempt is in the guard's retry_at and, as seconds from now, at the end of the rejection's
-// message. If the user is locked or out of attempts, the message says 900 even when retry_at has passed. UnlockUser makes
-// new attempts possible; a password reset does so for the password.
+// The time of the next possible attempt is in the guard's retry_at and, as seconds from now, at the end of the
+// rejection's message. If the user is locked or out of attempts, the message says 900 even when retry_at has passed.
+// UnlockUser makes new attempts possible; a password reset does so for the password.
 //
 // The version of a credential identifies a password, not its encoding. RehashPassword keeps it.
 //

@@ -16,8 +16,10 @@ var changes = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRegistered) {
 		become(s, active, "", e.GetRegisteredAt())
 		s.Email, s.Name = e.GetEmail(), e.GetName()
-		s.Credential, s.CredentialVersion = e.GetCredential(), 1
-		s.Roles, s.MfaRequired = e.GetRoles(), demandMFA(e.GetRoles())
+		s.Credential = e.GetCredential()
+		s.CredentialVersion = 1
+		s.Roles = e.GetRoles()
+		s.MfaRequired = demandMFA(e.GetRoles())
 		s.RegisteredAt = e.GetRegisteredAt()
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordRehashed) { s.Credential = e.GetCredential() }),
@@ -28,7 +30,11 @@ var changes = []decider.Option{
 		}
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordResetRequested) {
-		s.PasswordReset = &userv1.PendingToken{Token: e.GetToken(), ExpiresAt: e.GetExpiresAt(), SentAt: e.GetRequestedAt()}
+		s.PasswordReset = &userv1.PendingToken{
+			Token:     e.GetToken(),
+			ExpiresAt: e.GetExpiresAt(),
+			SentAt:    e.GetRequestedAt(),
+		}
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordReset) {
 		replacePassword(s, e.GetCredential(), e.GetCredentialVersion(), e.GetResetAt())
@@ -47,17 +53,26 @@ var changes = []decider.Option{
 		endSessions(s, e.GetActivatedAt(), e.GetOrigin().GetSession())
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.TotpRemoved) {
-		s.Totp, s.RecoveryCodes, s.SecondFactor = nil, nil, nil
+		s.Totp = nil
+		s.RecoveryCodes = nil
+		s.SecondFactor = nil
 		s.SecondFactorVersion = e.GetSecondFactorVersion()
 	}),
-	decider.Apply(func(s *userv1.UserState, e *userv1.RecoveryCodesReplaced) { s.RecoveryCodes = e.GetRecoveryCodes() }),
+	decider.Apply(func(s *userv1.UserState, e *userv1.RecoveryCodesReplaced) {
+		s.RecoveryCodes = e.GetRecoveryCodes()
+	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.DeviceRemembered) {
 		forgetDevice(s, e.GetDevice())
-		s.Devices = append(s.Devices, &userv1.Device{Device: e.GetDevice(), Label: e.GetLabel(), RememberedAt: e.GetRememberedAt()})
+		s.Devices = append(s.Devices, &userv1.Device{
+			Device:       e.GetDevice(),
+			Label:        e.GetLabel(),
+			RememberedAt: e.GetRememberedAt(),
+		})
 		s.Devices = s.Devices[max(0, len(s.Devices)-MaxDevices):]
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.RolesSet) {
-		s.Roles, s.MfaRequired = e.GetRoles(), demandMFA(e.GetRoles())
+		s.Roles = e.GetRoles()
+		s.MfaRequired = demandMFA(e.GetRoles())
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserLocked) {
 		become(s, locked, e.GetReason(), e.GetLockedAt())
@@ -68,12 +83,16 @@ var changes = []decider.Option{
 		if s.GetStatus() == locked {
 			become(s, active, "", e.GetUnlockedAt())
 		}
+
 		pardon(s.Password)
 		pardon(s.SecondFactor)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRenamed) { s.Name = e.GetName() }),
 	decider.Apply(func(s *userv1.UserState, e *userv1.EmailChangeRequested) {
-		s.EmailChange = &userv1.EmailChange{Pending: &userv1.PendingToken{Token: e.GetToken(), ExpiresAt: e.GetExpiresAt(), SentAt: e.GetRequestedAt()}, Email: e.GetEmail()}
+		s.EmailChange = &userv1.EmailChange{
+			Pending: &userv1.PendingToken{Token: e.GetToken(), ExpiresAt: e.GetExpiresAt(), SentAt: e.GetRequestedAt()},
+			Email:   e.GetEmail(),
+		}
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.EmailChanged) {
 		s.Email = e.GetEmail()
@@ -83,12 +102,16 @@ var changes = []decider.Option{
 }
 
 func become(s *userv1.UserState, status userv1.UserStatus, reason string, since *timestamppb.Timestamp) {
-	s.Status, s.Reason, s.Since = status, reason, since
+	s.Status = status
+	s.Reason = reason
+	s.Since = since
 }
 
 // replacePassword also invalidates everything tied to the old password: attempts with it, and tokens to replace it.
 func replacePassword(s *userv1.UserState, credential string, version int64, at *timestamppb.Timestamp) {
-	s.Credential, s.CredentialVersion, s.PasswordChangedAt = credential, version, at
+	s.Credential = credential
+	s.CredentialVersion = version
+	s.PasswordChangedAt = at
 	s.Password, s.PasswordReset = nil, nil
 	s.EmailChange = nil // perhaps requested by somebody who knew the old password
 }

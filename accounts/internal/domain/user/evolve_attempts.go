@@ -14,7 +14,11 @@ import (
 var attemptChanges = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptBegun) {
 		g := guard(s, e.GetFactor())
-		g.Open = append(g.Open, &userv1.OpenAttempt{Attempt: e.GetAttempt(), Factor: e.GetFactor(), ExpiresAt: e.GetExpiresAt()})
+		g.Open = append(g.Open, &userv1.OpenAttempt{
+			Attempt:   e.GetAttempt(),
+			Factor:    e.GetFactor(),
+			ExpiresAt: e.GetExpiresAt(),
+		})
 		g.CountedAt = e.GetBegunAt()
 		delay(g)
 	}),
@@ -46,8 +50,11 @@ var attemptChanges = []decider.Option{
 		if e.GetFactor() == totp && s.Totp != nil {
 			s.Totp.LastStep = e.GetTotpStep()
 		}
+
 		if e.GetFactor() == recoveryCode {
-			s.RecoveryCodes = slices.DeleteFunc(s.RecoveryCodes, func(code []byte) bool { return bytes.Equal(code, e.GetRecoveryCode()) })
+			s.RecoveryCodes = slices.DeleteFunc(s.RecoveryCodes, func(code []byte) bool {
+				return bytes.Equal(code, e.GetRecoveryCode())
+			})
 		}
 	}),
 }
@@ -58,6 +65,7 @@ func guard(s *userv1.UserState, factor string) *userv1.Guard {
 		s.Password = made(s.Password)
 		return s.Password
 	}
+
 	s.SecondFactor = made(s.SecondFactor)
 	return s.SecondFactor
 }
@@ -66,6 +74,7 @@ func made(g *userv1.Guard) *userv1.Guard {
 	if g == nil {
 		return &userv1.Guard{}
 	}
+
 	return g
 }
 
@@ -84,6 +93,8 @@ func delay(g *userv1.Guard) {
 // pardon clears failures. Open attempts stay open, and may still fail.
 func pardon(g *userv1.Guard) {
 	if g != nil {
-		g.Failures, g.CountedAt, g.RetryAt = 0, nil, nil
+		g.Failures = 0
+		g.CountedAt = nil
+		g.RetryAt = nil
 	}
 }

@@ -17,11 +17,14 @@ import (
 func TestExhaustive(t *testing.T) {
 	for _, m := range messages(t, "commands") {
 		for status := range userv1.UserStatus_name {
-			if _, err := Aggregate.Decide(decider.Command{Stream: "u"}, &userv1.UserState{Status: userv1.UserStatus(status)}, m); errors.Is(err, event.ErrUnknownType) {
+			if _, err := Aggregate.Decide(decider.Command{Stream: "u"}, &userv1.UserState{
+				Status: userv1.UserStatus(status),
+			}, m); errors.Is(err, event.ErrUnknownType) {
 				t.Error(err)
 			}
 		}
 	}
+
 	decidertest.Given(t, Aggregate, messages(t, "events")...)
 }
 
@@ -32,12 +35,15 @@ func messages(t *testing.T, file string) (out []proto.Message) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range f.Messages().Len() {
 		typ, err := protoregistry.GlobalTypes.FindMessageByName(f.Messages().Get(i).FullName())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		out = append(out, typ.New().Interface())
 	}
+
 	return out
 }

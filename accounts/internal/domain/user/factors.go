@@ -18,28 +18,44 @@ func (d decision) beginTotpEnrolment(c *userv1.BeginTotpEnrolment) (decider.Even
 	if d.s.GetTotp().GetActive() {
 		return nil, d.hasTotp()
 	}
-	return one(&userv1.TotpEnrolmentBegun{Seed: c.GetSeed(), SecondFactorVersion: d.s.GetSecondFactorVersion() + 1, ExpiresAt: d.in(EnrolmentOpen),
-		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.at})
+
+	return one(&userv1.TotpEnrolmentBegun{
+		Seed:                c.GetSeed(),
+		SecondFactorVersion: d.s.GetSecondFactorVersion() + 1,
+		ExpiresAt:           d.in(EnrolmentOpen),
+		Origin:              proto.CloneOf(c.GetOrigin()),
+		BegunAt:             d.at,
+	})
 }
 
 func (d decision) activateTotp(c *userv1.ActivateTotp) (decider.Events, error) {
 	if err := d.recent(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
+
 	switch t := d.s.GetTotp(); {
 	case t == nil:
 		return nil, event.Reject(CodeTotpNotEnrolled, "user %s has no second factor to activate", d.id)
 	case t.GetActive():
 		return nil, d.hasTotp()
 	case c.GetSecondFactorVersion() != d.s.GetSecondFactorVersion():
-		return nil, event.Reject(CodeCredentialChanged, "the current second factor is version %d, not %d", d.s.GetSecondFactorVersion(), c.GetSecondFactorVersion())
+		return nil, event.Reject(CodeCredentialChanged, "the current second factor is version %d, not %d",
+			d.s.GetSecondFactorVersion(), c.GetSecondFactorVersion())
 	case d.over(t.GetExpiresAt()):
-		return nil, event.Reject(CodeTotpEnrolmentExpired, "the enrolment took longer than %v; start a new one", EnrolmentOpen)
+		return nil, event.Reject(CodeTotpEnrolmentExpired, "the enrolment took longer than %v; start a new one",
+			EnrolmentOpen)
 	}
+
 	if err := d.currentStep(c.GetTotpStep()); err != nil {
 		return nil, err
 	}
-	return one(&userv1.TotpActivated{TotpStep: c.GetTotpStep(), RecoveryCodes: c.GetRecoveryCodes(), Origin: proto.CloneOf(c.GetOrigin()), ActivatedAt: d.at})
+
+	return one(&userv1.TotpActivated{
+		TotpStep:      c.GetTotpStep(),
+		RecoveryCodes: c.GetRecoveryCodes(),
+		Origin:        proto.CloneOf(c.GetOrigin()),
+		ActivatedAt:   d.at,
+	})
 }
 
 // removeTotp serves owners, and operators who help a user that has lost the second factor.
@@ -47,15 +63,18 @@ func (d decision) removeTotp(c *userv1.RemoveTotp) (decider.Events, error) {
 	if c.GetAuthentication() == nil {
 		return d.resetFactor(c)
 	}
+
 	if err := d.recent(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
+
 	switch {
 	case !d.s.GetTotp().GetActive():
 		return nil, d.noTotp()
 	case d.s.GetMfaRequired():
 		return nil, event.Reject(CodeMFARequired, "a role of user %s requires the second factor", d.id)
 	}
+
 	return one(d.totpRemoved(c))
 }
 
@@ -74,11 +93,20 @@ func (d decision) resetFactor(c *userv1.RemoveTotp) (decider.Events, error) {
 	if d.s.GetStatus() == locked {
 		return one(d.totpRemoved(c))
 	}
-	return decider.Events{&userv1.UserLocked{Reason: factorReset, LockedAt: d.at}, d.totpRemoved(c), &userv1.UserUnlocked{UnlockedAt: d.at}}, nil
+
+	return decider.Events{
+		&userv1.UserLocked{Reason: factorReset, LockedAt: d.at},
+		d.totpRemoved(c),
+		&userv1.UserUnlocked{UnlockedAt: d.at},
+	}, nil
 }
 
 func (d decision) totpRemoved(c *userv1.RemoveTotp) *userv1.TotpRemoved {
-	return &userv1.TotpRemoved{SecondFactorVersion: d.s.GetSecondFactorVersion() + 1, Origin: proto.CloneOf(c.GetOrigin()), RemovedAt: d.at}
+	return &userv1.TotpRemoved{
+		SecondFactorVersion: d.s.GetSecondFactorVersion() + 1,
+		Origin:              proto.CloneOf(c.GetOrigin()),
+		RemovedAt:           d.at,
+	}
 }
 
 func (d decision) replaceRecoveryCodes(c *userv1.ReplaceRecoveryCodes) (decider.Events, error) {
@@ -88,7 +116,12 @@ func (d decision) replaceRecoveryCodes(c *userv1.ReplaceRecoveryCodes) (decider.
 	if !d.s.GetTotp().GetActive() {
 		return nil, d.noTotp()
 	}
-	return one(&userv1.RecoveryCodesReplaced{RecoveryCodes: c.GetRecoveryCodes(), Origin: proto.CloneOf(c.GetOrigin()), ReplacedAt: d.at})
+
+	return one(&userv1.RecoveryCodesReplaced{
+		RecoveryCodes: c.GetRecoveryCodes(),
+		Origin:        proto.CloneOf(c.GetOrigin()),
+		ReplacedAt:    d.at,
+	})
 }
 
 // recent rejects changes of factors without a recent authentication that used all factors of the user. An
@@ -97,26 +130,31 @@ func (d decision) recent(a *typev1.Authentication) error {
 	if err := d.open(); err != nil {
 		return err
 	}
+
 	at := a.GetAuthenticatedAt().AsTime()
 	has := func(method string) bool { return slices.Contains(a.GetMethods(), method) }
 	changed := d.s.GetPasswordChangedAt()
 	switch {
 	case d.now.Sub(at) > MaxAuthenticationAge, at.Sub(d.now) > ClockSkew:
-		return event.Reject(CodeReauthenticationRequired, "this requires an authentication within the last %v", MaxAuthenticationAge)
+		return event.Reject(CodeReauthenticationRequired, "this requires an authentication within the last %v",
+			MaxAuthenticationAge)
 	case changed != nil && at.Before(changed.AsTime()):
 		return event.Reject(CodeReauthenticationRequired, "the password was replaced after this authentication")
 	case !has(password):
 		return event.Reject(CodeReauthenticationRequired, "this requires an authentication with the password")
 	}
+
 	return d.allFactors(a)
 }
 
-// allFactors rejects an authentication without the second factor if the user has one. So a session from before it was set
-// up cannot change how the user logs in.
+// allFactors rejects an authentication without the second factor if the user has one. So a session from before it was
+// set up cannot change how the user logs in.
 func (d decision) allFactors(a *typev1.Authentication) error {
-	if d.s.GetTotp().GetActive() && !slices.Contains(a.GetMethods(), totp) && !slices.Contains(a.GetMethods(), recoveryCode) {
+	if d.s.GetTotp().GetActive() && !slices.Contains(a.GetMethods(), totp) &&
+		!slices.Contains(a.GetMethods(), recoveryCode) {
 		return event.Reject(CodeReauthenticationRequired, "this also requires an authentication with the second factor")
 	}
+
 	return nil
 }
 
@@ -130,6 +168,7 @@ func (d decision) currentStep(step int64) error {
 	case step < current-TotpTolerance, step > current+TotpTolerance:
 		return event.Reject(CodeTotpCodeNotCurrent, "time step %d is too far from the current one, %d", step, current)
 	}
+
 	return nil
 }
 

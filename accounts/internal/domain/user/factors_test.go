@@ -12,28 +12,63 @@ import (
 
 func TestEnrolTotp(t *testing.T) {
 	activate := func(version, step int64) *userv1.ActivateTotp {
-		return &userv1.ActivateTotp{SecondFactorVersion: version, TotpStep: step, RecoveryCodes: codes, Authentication: by(4, "password"), Origin: laptop}
+		return &userv1.ActivateTotp{
+			SecondFactorVersion: version,
+			TotpStep:            step,
+			RecoveryCodes:       codes,
+			Authentication:      by(4, "password"),
+			Origin:              laptop,
+		}
 	}
 	enrolled := given(t, registered).
-		WhenCommand(cmd(5, &userv1.BeginTotpEnrolment{Seed: "seed", Authentication: by(4, "password"), Origin: laptop})).Then(protected[1])
+		WhenCommand(cmd(5, &userv1.BeginTotpEnrolment{
+			Seed:           "seed",
+			Authentication: by(4, "password"),
+			Origin:         laptop,
+		})).Then(protected[1])
 	// A seed only becomes the second factor when a code has registered it.
 	enrolled.WhenCommand(cmd(6, begin("a", "totp"))).ThenRejected(user.CodeTotpNotActive)
 	enrolled.WhenCommand(cmd(10, activate(2, step(10)))).ThenRejected(user.CodeCredentialChanged)
 	enrolled.WhenCommand(cmd(10, activate(1, step(10)))).Then(protected[2]).
-		ThenState(&userv1.UserState{Status: userv1.UserStatus_USER_STATUS_ACTIVE, Since: at(1), Email: "email", Name: "name",
-			Roles: []string{"clerk", "customer"}, RegisteredAt: at(1), Credential: "first", CredentialVersion: 1,
-			Totp: &userv1.Totp{Seed: "seed", Active: true, LastStep: step(10)}, SecondFactorVersion: 1, RecoveryCodes: codes, SessionsEndedAt: at(10), SessionKept: laptop.GetSession()})
+		ThenState(&userv1.UserState{
+			Status:              userv1.UserStatus_USER_STATUS_ACTIVE,
+			Since:               at(1),
+			Email:               "email",
+			Name:                "name",
+			Roles:               []string{"clerk", "customer"},
+			RegisteredAt:        at(1),
+			Credential:          "first",
+			CredentialVersion:   1,
+			Totp:                &userv1.Totp{Seed: "seed", Active: true, LastStep: step(10)},
+			SecondFactorVersion: 1,
+			RecoveryCodes:       codes,
+			SessionsEndedAt:     at(10),
+			SessionKept:         laptop.GetSession(),
+		})
 	late := activate(1, step(905))
 	late.Authentication = by(900, "password")
 	enrolled.WhenCommand(cmd(905, late)).ThenRejected(user.CodeTotpEnrolmentExpired)
-	enrolled.WhenCommand(cmd(904, late)).Then(&userv1.TotpActivated{TotpStep: step(905), RecoveryCodes: codes, Origin: laptop, ActivatedAt: at(904)})
+	enrolled.WhenCommand(cmd(904, late)).Then(&userv1.TotpActivated{
+		TotpStep:      step(905),
+		RecoveryCodes: codes,
+		Origin:        laptop,
+		ActivatedAt:   at(904),
+	})
 	// Another enrolment replaces the first, and a code verified against the first seed activates nothing.
 	enrolled.WhenCommand(cmd(7, &userv1.BeginTotpEnrolment{Seed: "other", Authentication: by(4, "password")})).
 		Then(&userv1.TotpEnrolmentBegun{Seed: "other", SecondFactorVersion: 2, ExpiresAt: at(907), BegunAt: at(7)}).
 		WhenCommand(cmd(10, activate(1, step(10)))).ThenRejected(user.CodeCredentialChanged)
 	again := by(11, "password", "totp")
-	given(t, protected).WhenCommand(cmd(12, &userv1.BeginTotpEnrolment{Seed: "other", Authentication: again})).ThenRejected(user.CodeTotpAlreadyActive)
-	given(t, protected).WhenCommand(cmd(12, &userv1.ActivateTotp{SecondFactorVersion: 1, TotpStep: step(42), RecoveryCodes: codes, Authentication: again})).ThenRejected(user.CodeTotpAlreadyActive)
+	given(t, protected).WhenCommand(cmd(12, &userv1.BeginTotpEnrolment{
+		Seed:           "other",
+		Authentication: again,
+	})).ThenRejected(user.CodeTotpAlreadyActive)
+	given(t, protected).WhenCommand(cmd(12, &userv1.ActivateTotp{
+		SecondFactorVersion: 1,
+		TotpStep:            step(42),
+		RecoveryCodes:       codes,
+		Authentication:      again,
+	})).ThenRejected(user.CodeTotpAlreadyActive)
 }
 
 // A code works once. It uses up its time step and all earlier ones, also for parallel attempts, and so does the code
@@ -46,18 +81,44 @@ func TestASVS_6_5_1_TOTPOnce(t *testing.T) {
 	} {
 		open.WhenCommand(cmd(101, withStep(complete("a", "totp", "succeeded", 1), n))).ThenRejected(code)
 	}
+
 	used := open.WhenCommand(cmd(101, withStep(complete("a", "totp", "succeeded", 1), step(101)))).
-		Then(&userv1.AttemptSucceeded{Attempt: "a", Factor: "totp", TotpStep: step(101), Origin: laptop, SucceededAt: at(101)})
-	used.WhenCommand(cmd(102, withStep(complete("b", "totp", "succeeded", 1), step(101)))).ThenRejected(user.CodeTotpCodeUsed)
-	used.WhenCommand(cmd(102, withStep(complete("b", "totp", "succeeded", 1), step(101)-1))).ThenRejected(user.CodeTotpCodeUsed)
+		Then(&userv1.AttemptSucceeded{
+			Attempt:     "a",
+			Factor:      "totp",
+			TotpStep:    step(101),
+			Origin:      laptop,
+			SucceededAt: at(101),
+		})
+	used.WhenCommand(cmd(102, withStep(complete("b", "totp", "succeeded", 1), step(101)))).
+		ThenRejected(user.CodeTotpCodeUsed)
+	used.WhenCommand(cmd(102, withStep(complete("b", "totp", "succeeded", 1), step(101)-1))).
+		ThenRejected(user.CodeTotpCodeUsed)
 	used.WhenCommand(cmd(102, withStep(complete("b", "totp", "succeeded", 1), step(101)+1))).
-		Then(&userv1.AttemptSucceeded{Attempt: "b", Factor: "totp", TotpStep: step(101) + 1, Origin: laptop, SucceededAt: at(102)})
-	given(t, protected, begun(1000, "a", "totp")).WhenCommand(cmd(1001, withStep(complete("a", "totp", "succeeded", 1), step(1001)-user.TotpTolerance-1))).ThenRejected(user.CodeTotpCodeNotCurrent)
+		Then(&userv1.AttemptSucceeded{
+			Attempt:     "b",
+			Factor:      "totp",
+			TotpStep:    step(101) + 1,
+			Origin:      laptop,
+			SucceededAt: at(102),
+		})
+	given(t, protected, begun(1000, "a", "totp")).
+		WhenCommand(cmd(1001, withStep(complete("a", "totp", "succeeded", 1), step(1001)-user.TotpTolerance-1))).
+		ThenRejected(user.CodeTotpCodeNotCurrent)
 	// After the factor has been removed and replaced, time steps count from the code that activates the new one.
-	given(t, protected).WhenCommand(cmd(12, &userv1.RemoveTotp{Authentication: by(11, "password", "recovery_code"), Origin: laptop})).
-		Then(&userv1.TotpRemoved{SecondFactorVersion: 2, Origin: laptop, RemovedAt: at(12)}).ThenState(func() *userv1.UserState {
+	given(t, protected).WhenCommand(cmd(12, &userv1.RemoveTotp{
+		Authentication: by(11, "password", "recovery_code"),
+		Origin:         laptop,
+	})).
+		Then(&userv1.TotpRemoved{
+			SecondFactorVersion: 2,
+			Origin:              laptop,
+			RemovedAt:           at(12),
+		}).ThenState(func() *userv1.UserState {
 		s := user.Aggregate.Fold(registered...)
-		s.SecondFactorVersion, s.SessionsEndedAt, s.SessionKept = 2, at(10), laptop.GetSession()
+		s.SecondFactorVersion = 2
+		s.SessionsEndedAt = at(10)
+		s.SessionKept = laptop.GetSession()
 		return s
 	}())
 }
@@ -66,14 +127,33 @@ func TestASVS_6_5_1_TOTPOnce(t *testing.T) {
 func TestASVS_6_5_1_RecoveryCodeOnce(t *testing.T) {
 	open := given(t, protected, begun(20, "a", "recovery_code"), begun(20, "b", "recovery_code"))
 	used := open.WhenCommand(cmd(21, withCode(complete("a", "recovery_code", "succeeded", 1), codes[1]))).
-		Then(&userv1.AttemptSucceeded{Attempt: "a", Factor: "recovery_code", RecoveryCode: codes[1], Origin: laptop, SucceededAt: at(21)})
-	used.WhenCommand(cmd(22, withCode(complete("b", "recovery_code", "succeeded", 1), codes[1]))).ThenRejected(user.CodeRecoveryCodeInvalid)
-	used.WhenCommand(cmd(22, withCode(complete("b", "recovery_code", "succeeded", 1), hash('x')))).ThenRejected(user.CodeRecoveryCodeInvalid)
-	replaced := used.WhenCommand(cmd(23, &userv1.ReplaceRecoveryCodes{RecoveryCodes: [][]byte{hash('9')}, Authentication: by(21, "password", "recovery_code"), Origin: laptop})).
+		Then(&userv1.AttemptSucceeded{
+			Attempt:      "a",
+			Factor:       "recovery_code",
+			RecoveryCode: codes[1],
+			Origin:       laptop,
+			SucceededAt:  at(21),
+		})
+	used.WhenCommand(cmd(22, withCode(complete("b", "recovery_code", "succeeded", 1), codes[1]))).
+		ThenRejected(user.CodeRecoveryCodeInvalid)
+	used.WhenCommand(cmd(22, withCode(complete("b", "recovery_code", "succeeded", 1), hash('x')))).
+		ThenRejected(user.CodeRecoveryCodeInvalid)
+	replaced := used.WhenCommand(cmd(23, &userv1.ReplaceRecoveryCodes{
+		RecoveryCodes:  [][]byte{hash('9')},
+		Authentication: by(21, "password", "recovery_code"),
+		Origin:         laptop,
+	})).
 		Then(&userv1.RecoveryCodesReplaced{RecoveryCodes: [][]byte{hash('9')}, Origin: laptop, ReplacedAt: at(23)})
-	replaced.WhenCommand(cmd(24, withCode(complete("b", "recovery_code", "succeeded", 1), codes[0]))).ThenRejected(user.CodeRecoveryCodeInvalid)
+	replaced.WhenCommand(cmd(24, withCode(complete("b", "recovery_code", "succeeded", 1), codes[0]))).
+		ThenRejected(user.CodeRecoveryCodeInvalid)
 	replaced.WhenCommand(cmd(24, withCode(complete("b", "recovery_code", "succeeded", 1), hash('9')))).
-		Then(&userv1.AttemptSucceeded{Attempt: "b", Factor: "recovery_code", RecoveryCode: hash('9'), Origin: laptop, SucceededAt: at(24)})
+		Then(&userv1.AttemptSucceeded{
+			Attempt:      "b",
+			Factor:       "recovery_code",
+			RecoveryCode: hash('9'),
+			Origin:       laptop,
+			SucceededAt:  at(24),
+		})
 }
 
 // Changing factors requires an authentication within the last five minutes, with every factor that the user has.
@@ -101,12 +181,22 @@ func TestASVS_7_5_1_FactorChangesNeedFullAuthentication(t *testing.T) {
 			{"too old", protected, by(699, "password", "totp"), false},
 			{"to come", protected, by(1061, "password", "totp"), false},
 			{"none", protected, &typev1.Authentication{}, false},
-			{"before the password was replaced", append(protected[:3:3], &userv1.PasswordReset{Credential: "n", CredentialVersion: 2, ResetAt: at(950)}), by(949, "password", "totp"), false},
+			{
+				"before the password was replaced",
+				append(protected[:3:3], &userv1.PasswordReset{Credential: "n", CredentialVersion: 2, ResetAt: at(950)}),
+				by(949, "password", "totp"),
+				false,
+			},
 			{"none of the factors", registered, by(999, "recovery_code"), false},
 			{"just recent enough", protected, by(700, "password", "totp"), true},
 			{"with a recovery code", protected, by(999, "password", "recovery_code"), true},
 			{"by a clock ahead of ours", protected, by(1060, "password", "totp"), true},
-			{"after the password was replaced", append(protected[:3:3], &userv1.PasswordReset{Credential: "n", CredentialVersion: 2, ResetAt: at(950)}), by(950, "password", "totp"), true},
+			{
+				"after the password was replaced",
+				append(protected[:3:3], &userv1.PasswordReset{Credential: "n", CredentialVersion: 2, ResetAt: at(950)}),
+				by(950, "password", "totp"),
+				true,
+			},
 			{"all that there are", registered, by(999, "password"), true},
 		} {
 			t.Run(name+"/"+tc.name, func(t *testing.T) {
@@ -121,16 +211,23 @@ func TestASVS_7_5_1_FactorChangesNeedFullAuthentication(t *testing.T) {
 
 // Users with a role that requires the second factor cannot remove it. The state tells the service to ask for it.
 func TestASVS_6_3_3_RoleDemandsMFA(t *testing.T) {
-	auditor := given(t, protected).WhenCommand(cmd(20, &userv1.SetRoles{Roles: []string{"customer", "auditor"}})).Then(&userv1.RolesSet{Roles: []string{"auditor", "customer"}, SetAt: at(20)})
+	auditor := given(t, protected).WhenCommand(cmd(20, &userv1.SetRoles{
+		Roles: []string{"customer", "auditor"},
+	})).Then(&userv1.RolesSet{Roles: []string{"auditor", "customer"}, SetAt: at(20)})
 	if !auditor.State().GetMfaRequired() {
 		t.Error("an auditor needs no second factor")
 	}
+
 	remove := cmd(22, &userv1.RemoveTotp{Authentication: by(21, "password", "totp"), Origin: laptop})
 	auditor.WhenCommand(remove).ThenRejected(user.CodeMFARequired)
-	customer := auditor.WhenCommand(cmd(21, &userv1.SetRoles{Roles: []string{"customer"}})).Then(&userv1.RolesSet{Roles: []string{"customer"}, SetAt: at(21)})
+	customer := auditor.WhenCommand(cmd(21, &userv1.SetRoles{Roles: []string{"customer"}})).Then(&userv1.RolesSet{
+		Roles: []string{"customer"},
+		SetAt: at(21),
+	})
 	if customer.State().GetMfaRequired() {
 		t.Error("a customer needs a second factor")
 	}
+
 	customer.WhenCommand(remove).Then(&userv1.TotpRemoved{SecondFactorVersion: 2, Origin: laptop, RemovedAt: at(22)})
 	first := proto.CloneOf(register)
 	first.Roles = []string{"admin"}
@@ -145,15 +242,26 @@ func TestASVS_6_3_3_RoleDemandsMFA(t *testing.T) {
 // all sessions, and changes nothing else.
 func TestOperatorsResetTheSecondFactor(t *testing.T) {
 	auditor := append(protected[:3:3], &userv1.RolesSet{Roles: []string{"auditor"}, SetAt: at(11)})
-	reset := given(t, auditor).WhenCommand(cmd(20, &userv1.RemoveTotp{})).Then(&userv1.UserLocked{Reason: "second_factor_reset", LockedAt: at(20)},
+	reset := given(t, auditor).WhenCommand(cmd(20, &userv1.RemoveTotp{})).Then(&userv1.UserLocked{
+		Reason:   "second_factor_reset",
+		LockedAt: at(20),
+	},
 		&userv1.TotpRemoved{SecondFactorVersion: 2, RemovedAt: at(20)}, &userv1.UserUnlocked{UnlockedAt: at(20)})
 	reset.ThenState(func() *userv1.UserState {
-		s := user.Aggregate.Fold(append(registered[:1:1], &userv1.RolesSet{Roles: []string{"auditor"}, SetAt: at(11)})...)
-		s.Since, s.SessionsEndedAt, s.SecondFactorVersion = at(20), at(20), 2
+		s := user.Aggregate.Fold(append(registered[:1:1], &userv1.RolesSet{
+			Roles: []string{"auditor"},
+			SetAt: at(11),
+		})...)
+		s.Since = at(20)
+		s.SessionsEndedAt = at(20)
+		s.SecondFactorVersion = 2
 		return s
 	}())
 	reset.WhenCommand(cmd(21, &userv1.RemoveTotp{})).ThenRejected(user.CodeTotpNotActive)
 	// A locked user remains locked.
-	given(t, protected, &userv1.UserLocked{Reason: "reported_stolen", LockedAt: at(15)}).WhenCommand(cmd(20, &userv1.RemoveTotp{})).
+	given(t, protected, &userv1.UserLocked{
+		Reason:   "reported_stolen",
+		LockedAt: at(15),
+	}).WhenCommand(cmd(20, &userv1.RemoveTotp{})).
 		Then(&userv1.TotpRemoved{SecondFactorVersion: 2, RemovedAt: at(20)})
 }

@@ -16,9 +16,12 @@ func (d decision) rehashPassword(c *userv1.RehashPassword) (decider.Events, erro
 	if err := d.open(); err != nil {
 		return nil, err
 	}
+
 	if c.GetCredentialVersion() != d.s.GetCredentialVersion() {
-		return nil, event.Reject(CodeCredentialChanged, "the current password is version %d, not %d", d.s.GetCredentialVersion(), c.GetCredentialVersion())
+		return nil, event.Reject(CodeCredentialChanged, "the current password is version %d, not %d",
+			d.s.GetCredentialVersion(), c.GetCredentialVersion())
 	}
+
 	return one(&userv1.PasswordRehashed{Credential: c.GetCredential(), RehashedAt: d.at})
 }
 
@@ -27,20 +30,34 @@ func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, erro
 	if err := d.open(); err != nil {
 		return nil, err
 	}
+
 	if err := d.allFactors(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
+
 	if err := d.verdict(c.GetAttempt(), password, c.GetCredentialVersion()); err != nil {
 		return nil, err
 	}
+
 	return decider.Events{
-		&userv1.AttemptSucceeded{Attempt: c.GetAttempt(), Factor: password, Origin: proto.CloneOf(c.GetOrigin()), SucceededAt: d.at},
-		&userv1.PasswordChanged{Credential: c.GetCredential(), CredentialVersion: d.s.GetCredentialVersion() + 1, EndOtherSessions: c.GetEndOtherSessions(),
-			Origin: proto.CloneOf(c.GetOrigin()), ChangedAt: d.at},
+		&userv1.AttemptSucceeded{
+			Attempt:     c.GetAttempt(),
+			Factor:      password,
+			Origin:      proto.CloneOf(c.GetOrigin()),
+			SucceededAt: d.at,
+		},
+		&userv1.PasswordChanged{
+			Credential:        c.GetCredential(),
+			CredentialVersion: d.s.GetCredentialVersion() + 1,
+			EndOtherSessions:  c.GetEndOtherSessions(),
+			Origin:            proto.CloneOf(c.GetOrigin()),
+			ChangedAt:         d.at,
+		},
 	}, nil
 }
 
-// requestPasswordReset accepts the pending token again, because whoever got no answer in time must know whether to mail it.
+// requestPasswordReset accepts the pending token again, because whoever got no answer in time must know whether to mail
+// it.
 func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) (decider.Events, error) {
 	if err := d.open(); err != nil {
 		return nil, err
@@ -48,10 +65,17 @@ func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) (decider.
 	if d.redeem(d.s.GetPasswordReset(), c.GetToken()) == nil {
 		return nil, nil
 	}
+
 	if err := d.mayReplaceReset(c.GetOrigin().GetDevice()); err != nil {
 		return nil, err
 	}
-	return one(&userv1.PasswordResetRequested{Token: c.GetToken(), ExpiresAt: d.until(c.GetValidFor()), Origin: proto.CloneOf(c.GetOrigin()), RequestedAt: d.at})
+
+	return one(&userv1.PasswordResetRequested{
+		Token:       c.GetToken(),
+		ExpiresAt:   d.until(c.GetValidFor()),
+		Origin:      proto.CloneOf(c.GetOrigin()),
+		RequestedAt: d.at,
+	})
 }
 
 // mayReplaceReset protects the pending token for half of its lifetime. Otherwise, anyone who knows an address could
@@ -62,10 +86,14 @@ func (d decision) mayReplaceReset(device []byte) error {
 	if err := d.mayMail(pending); err != nil || pending == nil || deviceIndex(d.s, device) >= 0 {
 		return err
 	}
-	sent, expires := pending.GetSentAt().AsTime(), pending.GetExpiresAt().AsTime()
+
+	sent := pending.GetSentAt().AsTime()
+	expires := pending.GetExpiresAt().AsTime()
 	if half := sent.Add(expires.Sub(sent) / 2); d.now.Before(half) {
-		return event.Reject(CodeMailSentRecently, "the last token that was mailed cannot be replaced before %s", half.UTC().Format(time.RFC3339))
+		return event.Reject(CodeMailSentRecently, "the last token that was mailed cannot be replaced before %s",
+			half.UTC().Format(time.RFC3339))
 	}
+
 	return nil
 }
 
@@ -74,8 +102,15 @@ func (d decision) resetPassword(c *userv1.ResetPassword) (decider.Events, error)
 	if err := d.open(); err != nil {
 		return nil, err
 	}
+
 	if err := d.redeem(d.s.GetPasswordReset(), c.GetToken()); err != nil {
 		return nil, err
 	}
-	return one(&userv1.PasswordReset{Credential: c.GetCredential(), CredentialVersion: d.s.GetCredentialVersion() + 1, Origin: proto.CloneOf(c.GetOrigin()), ResetAt: d.at})
+
+	return one(&userv1.PasswordReset{
+		Credential:        c.GetCredential(),
+		CredentialVersion: d.s.GetCredentialVersion() + 1,
+		Origin:            proto.CloneOf(c.GetOrigin()),
+		ResetAt:           d.at,
+	})
 }

@@ -12,6 +12,13 @@ func (d decision) register(c *userv1.RegisterUser) (decider.Events, error) {
 	if d.s.GetStatus() != absent {
 		return nil, event.Reject(CodeAlreadyRegistered, "user %s already exists", d.id)
 	}
-	return one(&userv1.UserRegistered{Email: c.GetEmail(), Name: c.GetName(), Credential: c.GetCredential(), Roles: sorted(c.GetRoles()),
-		Origin: proto.CloneOf(c.GetOrigin()), RegisteredAt: d.at})
+
+	return one(&userv1.UserRegistered{
+		Email:        c.GetEmail(),
+		Name:         c.GetName(),
+		Credential:   c.GetCredential(),
+		Roles:        sorted(c.GetRoles()),
+		Origin:       proto.CloneOf(c.GetOrigin()),
+		RegisteredAt: d.at,
+	})
 }

@@ -36,23 +36,53 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 		{complete("a", "password", "succeeded", 1), [3]string{user.CodeCredentialChanged, "", user.CodeLocked}},
 		{complete("a", "totp", "failed", 0), owner(user.CodeAttemptNotFound)},
 		{complete("a", "password", "withdrawn", 0), [3]string{}},
-		{complete("b", "password", "withdrawn", 0), [3]string{user.CodeAttemptNotFound, user.CodeAttemptNotFound, user.CodeAttemptNotFound}},
+		{
+			complete("b", "password", "withdrawn", 0),
+			[3]string{user.CodeAttemptNotFound, user.CodeAttemptNotFound, user.CodeAttemptNotFound},
+		},
 		{&userv1.RehashPassword{Credential: "again", CredentialVersion: 1}, owner("")},
-		{&userv1.ChangePassword{Attempt: "a", CredentialVersion: 1, Credential: "second", Authentication: by(90, "password")}, owner("")},
+		{
+			&userv1.ChangePassword{
+				Attempt:           "a",
+				CredentialVersion: 1,
+				Credential:        "second",
+				Authentication:    by(90, "password"),
+			},
+			owner(""),
+		},
 		{&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(60)}, owner("")},
 		{&userv1.ResetPassword{Token: hash('t'), Credential: "second"}, owner(user.CodeTokenInvalid)},
 		{&userv1.BeginTotpEnrolment{Seed: "seed", Authentication: by(90, "password")}, owner("")},
-		{&userv1.ActivateTotp{SecondFactorVersion: 1, TotpStep: step(100), RecoveryCodes: codes, Authentication: by(90, "password")}, owner(user.CodeTotpNotEnrolled)},
+		{
+			&userv1.ActivateTotp{
+				SecondFactorVersion: 1,
+				TotpStep:            step(100),
+				RecoveryCodes:       codes,
+				Authentication:      by(90, "password"),
+			},
+			owner(user.CodeTotpNotEnrolled),
+		},
 		{&userv1.RemoveTotp{Authentication: by(90, "password")}, owner(user.CodeTotpNotActive)},
 		{&userv1.RemoveTotp{}, [3]string{user.CodeNotFound, user.CodeTotpNotActive, user.CodeTotpNotActive}},
-		{&userv1.ReplaceRecoveryCodes{RecoveryCodes: codes, Authentication: by(90, "password")}, owner(user.CodeTotpNotActive)},
+		{
+			&userv1.ReplaceRecoveryCodes{RecoveryCodes: codes, Authentication: by(90, "password")},
+			owner(user.CodeTotpNotActive),
+		},
 		{&userv1.RememberDevice{Device: hash('l')}, owner("")},
 		{&userv1.SetRoles{Roles: []string{"clerk"}}, [3]string{user.CodeNotFound, "", ""}},
 		{&userv1.LockUser{Reason: "x"}, [3]string{user.CodeNotFound, "", "-"}},
 		{&userv1.UnlockUser{}, [3]string{user.CodeNotFound, "-", ""}},
 		{&userv1.CheckUser{}, owner("-")},
 		{&userv1.RenameUser{Name: "other"}, owner("")},
-		{&userv1.RequestEmailChange{Email: "else", Token: hash('e'), ValidFor: seconds(60), Authentication: by(90, "password")}, owner("")},
+		{
+			&userv1.RequestEmailChange{
+				Email:          "else",
+				Token:          hash('e'),
+				ValidFor:       seconds(60),
+				Authentication: by(90, "password"),
+			},
+			owner(""),
+		},
 		{&userv1.ChangeEmail{Token: hash('e')}, owner(user.CodeTokenInvalid)},
 		{&userv1.ForgetUser{Authentication: by(90, "password")}, owner("")},
 		{&userv1.ForgetUser{}, [3]string{user.CodeNotFound, "", ""}},
@@ -63,9 +93,11 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 			if _, ok := tc.body.(*userv1.CompleteAttempt); ok {
 				n = 20
 			}
+
 			if _, ok := tc.body.(*userv1.ChangePassword); ok {
 				n = 20
 			}
+
 			t.Run(string(tc.body.ProtoReflect().Descriptor().Name())+"/"+h.name, func(t *testing.T) {
 				switch when := given(t, h.events).WhenCommand(cmd(n, tc.body)); tc.want[i] {
 				case "":

@@ -28,8 +28,8 @@ const (
 	MaxDevices = 10
 )
 
-// Attempts defines how failures slow an account down. Each factor is counted separately. Strangers cannot use up the last
-// failures before the ceiling, which are left to devices that the user has logged in from.
+// Attempts defines how failures slow an account down. Each factor is counted separately. Strangers cannot use up the
+// last failures before the ceiling, which are left to devices that the user has logged in from.
 var Attempts = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
 
 // Aggregate decides about a user. The state of a user who does not

@@ -28,7 +28,15 @@ func at(n int) *timestamppb.Timestamp {
 
 // cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
 func cmd(n int, body proto.Message) command {
-	return command{Command: event.Command{Stream: "user-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime(), Principal: "service:identity"}, Body: body}
+	return command{
+		Command: event.Command{
+			Stream:       "user-1",
+			Time:         epoch.AddDate(5, 0, 0),
+			RecordedTime: at(n).AsTime(),
+			Principal:    "service:identity",
+		},
+		Body: body,
+	}
 }
 
 func hash(c byte) []byte { return bytes.Repeat([]byte{c}, 32) }
@@ -54,7 +62,13 @@ func begin(attempt, factor string) *userv1.BeginAttempt {
 }
 
 func complete(attempt, factor, result string, version int64) *userv1.CompleteAttempt {
-	return &userv1.CompleteAttempt{Attempt: attempt, Factor: factor, CredentialVersion: version, Result: result, Origin: laptop}
+	return &userv1.CompleteAttempt{
+		Attempt:           attempt,
+		Factor:            factor,
+		CredentialVersion: version,
+		Result:            result,
+		Origin:            laptop,
+	}
 }
 
 func withStep(c *userv1.CompleteAttempt, step int64) *userv1.CompleteAttempt {
@@ -73,13 +87,27 @@ func begun(n int, attempt, factor string) *userv1.AttemptBegun {
 
 // Commands and histories of each status.
 var (
-	register   = &userv1.RegisterUser{Email: "email", Name: "name", Credential: "first", Roles: []string{"customer", "clerk"}, Origin: laptop}
-	registered = []proto.Message{&userv1.UserRegistered{Email: "email", Name: "name", Credential: "first",
-		Roles: []string{"clerk", "customer"}, Origin: laptop, RegisteredAt: at(1)}}
+	register = &userv1.RegisterUser{
+		Email:      "email",
+		Name:       "name",
+		Credential: "first",
+		Roles:      []string{"customer", "clerk"},
+		Origin:     laptop,
+	}
+	registered = []proto.Message{&userv1.UserRegistered{
+		Email: "email", Name: "name", Credential: "first",
+		Roles: []string{"clerk", "customer"}, Origin: laptop, RegisteredAt: at(1),
+	}}
 	locked = append(registered[:1:1], &userv1.UserLocked{Reason: "reported_stolen", LockedAt: at(3)})
 	// protected has a second factor, which was activated in second 10.
 	protected = append(registered[:1:1],
-		&userv1.TotpEnrolmentBegun{Seed: "seed", SecondFactorVersion: 1, ExpiresAt: at(905), Origin: laptop, BegunAt: at(5)},
+		&userv1.TotpEnrolmentBegun{
+			Seed:                "seed",
+			SecondFactorVersion: 1,
+			ExpiresAt:           at(905),
+			Origin:              laptop,
+			BegunAt:             at(5),
+		},
 		&userv1.TotpActivated{TotpStep: step(10), RecoveryCodes: codes, Origin: laptop, ActivatedAt: at(10)})
 )
 
@@ -104,13 +132,17 @@ func live(t *testing.T, n int, events []proto.Message) *life {
 // do returns the code of the rejection, or "" if the command was accepted.
 func (l *life) do(body proto.Message) string {
 	l.t.Helper()
-	events, err := decidertest.Decide(user.Aggregate, command{Command: event.Command{Stream: "user-1", RecordedTime: l.now}, Body: body}, l.s)
+	events, err := decidertest.Decide(user.Aggregate, command{
+		Command: event.Command{Stream: "user-1", RecordedTime: l.now},
+		Body:    body,
+	}, l.s)
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code
 	}
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.s = user.Aggregate.Evolve(l.s, events...)
 	return ""
 }

@@ -52,6 +52,7 @@ func (l *bareLoop) open() (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
+
 	return nil
 }
 
@@ -64,10 +65,12 @@ func (l *bareLoop) step(ctx context.Context) (int, error) {
 	if fetches.NumRecords() == 0 {
 		return 0, nil
 	}
+
 	l.begun = time.Now()
 	if err := l.sess.Begin(); err != nil {
 		return 0, err
 	}
+
 	var failed atomic.Pointer[error]
 	promise := func(_ *kgo.Record, err error) {
 		if err != nil {
@@ -79,6 +82,7 @@ func (l *bareLoop) step(ctx context.Context) (int, error) {
 	if err := l.sess.Client().Flush(end); err != nil {
 		return 0, err
 	}
+
 	committed, err := l.sess.End(end, kgo.TransactionEndTry(failed.Load() == nil))
 	l.enc.Reset()
 	if f := failed.Load(); f != nil {
@@ -87,6 +91,7 @@ func (l *bareLoop) step(ctx context.Context) (int, error) {
 	if err != nil || !committed {
 		return 0, err
 	}
+
 	return n, nil
 }
 
@@ -98,19 +103,41 @@ func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise fun
 		l.state[key]++
 		v := event.Version(l.state[key])
 		id := commandID(r)
-		env := event.Envelope{Aggregate: l.typ.Name, Stream: event.StreamID(key), Version: v, Type: "order.v1.OrderPlaced", ContentType: record.Protobuf,
-			Time: now, RecordedTime: now, CausationID: id, CommandOffset: r.Offset, LastOfCommand: true, Partition: r.Partition,
-			Data: append(r.Value[:len(r.Value):len(r.Value)], more...)}
+		env := event.Envelope{
+			Aggregate:     l.typ.Name,
+			Stream:        event.StreamID(key),
+			Version:       v,
+			Type:          "order.v1.OrderPlaced",
+			ContentType:   record.Protobuf,
+			Time:          now,
+			RecordedTime:  now,
+			CausationID:   id,
+			CommandOffset: r.Offset,
+			LastOfCommand: true,
+			Partition:     r.Partition,
+			Data:          append(r.Value[:len(r.Value):len(r.Value)], more...),
+		}
 		l.sess.Produce(ctx, l.enc.Event(&env, l.to.Events), promise)
 		// A digest is 16 bytes that do not compress. Random bytes do here.
 		digest := binary.NativeEndian.AppendUint64(make([]byte, 0, 16), rand.Uint64())
-		o := event.Outcome{Aggregate: env.Aggregate, Stream: env.Stream, CommandID: id, Kind: event.Accepted, Version: v,
-			Events: []event.Ref{{Type: env.Type, Version: v}}, Position: env.Position(), RecordedTime: now, Partition: r.Partition,
-			CommandOffset: r.Offset, Digest: binary.NativeEndian.AppendUint64(digest, rand.Uint64())}
+		o := event.Outcome{
+			Aggregate:     env.Aggregate,
+			Stream:        env.Stream,
+			CommandID:     id,
+			Kind:          event.Accepted,
+			Version:       v,
+			Events:        []event.Ref{{Type: env.Type, Version: v}},
+			Position:      env.Position(),
+			RecordedTime:  now,
+			Partition:     r.Partition,
+			CommandOffset: r.Offset,
+			Digest:        binary.NativeEndian.AppendUint64(digest, rand.Uint64()),
+		}
 		rec := l.enc.Outcome(&o, l.to.Outcomes)
 		l.sess.Produce(ctx, rec, promise)
 		n++
 	}
+
 	return n
 }
 
@@ -120,6 +147,7 @@ func commandID(r *kgo.Record) string {
 			return string(r.Headers[i].Value)
 		}
 	}
+
 	return ""
 }
 
@@ -141,20 +169,24 @@ func (l *bareLoop) catchUp(ctx context.Context, total int) error {
 		} else if err != nil {
 			break
 		}
+
 		if n == 0 {
 			continue
 		}
 		if first.IsZero() {
 			first = l.begun
 		}
+
 		l.done += n
 		took = time.Since(first)
 		l.Progress("bare loop, "+strconv.Itoa(l.batch)+" per transaction", l.done, l.Count)
 	}
+
 	l.cpu += cpu() - used
 	if l.done > began {
 		l.rates = append(l.rates, rate(l.done-began, took))
 	}
+
 	return nil
 }
 

@@ -32,7 +32,13 @@ type bed struct {
 	dir          string
 }
 
-func (r Run) lay(ctx context.Context, kafka []kgo.Opt, typ *aggregates.Type, partitions int, replication int16) (*bed, error) {
+func (r Run) lay(
+	ctx context.Context,
+	kafka []kgo.Opt,
+	typ *aggregates.Type,
+	partitions int,
+	replication int16,
+) (*bed, error) {
 	b := &bed{run: r, kafka: kafka, prefix: Name("-"), typ: typ}
 	b.topics, b.bare = topology.TopicsOf(b.prefix, typ.Name), topology.TopicsOf(b.barePrefix(), typ.Name)
 	cl, err := kafkaclient.New(append(kafka[:len(kafka):len(kafka)], kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -40,6 +46,7 @@ func (r Run) lay(ctx context.Context, kafka []kgo.Opt, typ *aggregates.Type, par
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
+
 	b.cl, b.adm = cl, kadm.NewClient(cl)
 	resp, err := b.adm.CreateTopics(ctx, int32(partitions), replication, nil, b.all()...)
 	if err == nil {
@@ -51,10 +58,12 @@ func (r Run) lay(ctx context.Context, kafka []kgo.Opt, typ *aggregates.Type, par
 	if err == nil {
 		b.dir, err = os.MkdirTemp("", "cqrsflow-bench-")
 	}
+
 	if err != nil {
 		b.close()
 		return nil, fmt.Errorf("%w: topics for the benchmark: %w", event.ErrUnavailable, err)
 	}
+
 	return b, nil
 }
 
@@ -92,14 +101,17 @@ func (b *bed) close() {
 		resp, derr := b.adm.DeleteTopics(ctx, slices.Compact(ours)...)
 		err = errors.Join(err, derr, resp.Error())
 	}
+
 	groups, gerr := b.adm.ListGroups(ctx)
 	if ours := slices.DeleteFunc(groups.Groups(), others); len(ours) > 0 {
 		_, derr := b.adm.DeleteGroups(ctx, ours...)
 		gerr = errors.Join(gerr, derr)
 	}
+
 	if err = errors.Join(err, gerr); err != nil {
 		b.run.Logger.Warn("removing the benchmark's topics and groups", "prefix", b.prefix, "error", err)
 	}
+
 	b.cl.Close()
 	if b.dir != "" {
 		_ = os.RemoveAll(b.dir)

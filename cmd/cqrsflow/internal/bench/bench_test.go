@@ -19,10 +19,13 @@ import (
 // kafka starts a broker for the test, and checks at the end that nothing is left on it.
 func kafka(t *testing.T) []kgo.Opt {
 	t.Helper()
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.BrokerConfigs(map[string]string{
+		"group.initial.rebalance.delay.ms": "0",
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	embedded.LimitByPartition(c)
 	t.Cleanup(c.Close)
 	opts := []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...)}
@@ -36,6 +39,7 @@ func kafka(t *testing.T) []kgo.Opt {
 		if err != nil || len(topics.Names()) > 0 {
 			t.Errorf("leftover topics: %v, %v", topics.Names(), err)
 		}
+
 		groups, err := kadm.NewClient(cl).ListGroups(context.Background())
 		if err != nil || len(groups.Groups()) > 0 {
 			t.Errorf("leftover groups: %v, %v", groups.Groups(), err)
@@ -59,33 +63,40 @@ func checkReport(t *testing.T, r *Report, name string, inputs map[string]any) {
 	if r.Bench != name {
 		t.Errorf("the report is about %q, want %q", r.Bench, name)
 	}
+
 	for _, f := range []Figures{r.Ours, r.Bare} {
 		latency := f.P50Ms > 0 && f.P50Ms <= f.P99Ms && f.P99Ms <= f.P999
 		if (f.Rate > 0) == latency {
 			t.Errorf("figures %+v: either a rate or percentiles", f)
 		}
 	}
+
 	if r.Ratio <= 0 {
 		t.Errorf("ratio %v", r.Ratio)
 	}
+
 	text, err := json.Marshal(r)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var back map[string]any
 	if err := json.Unmarshal(text, &back); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, field := range []string{"bench", "inputs", "ours", "bare", "ratio"} {
 		if back[field] == nil {
 			t.Errorf("no %s in %s", field, text)
 		}
 	}
+
 	for k, want := range inputs {
 		if got := back["inputs"].(map[string]any)[k]; got != want {
 			t.Errorf("input %s is %v, want %v", k, got, want)
 		}
 	}
+
 	var table strings.Builder
 	if err := r.Table(&table); err != nil || strings.Count(table.String(), "\n") != 4 {
 		t.Errorf("table: %v\n%s", err, table.String())
@@ -98,6 +109,7 @@ func TestCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkReport(t, r, "commands", map[string]any{"commands": 600.0})
 	if r.Ours.Rate == 0 || steps.Load() == 0 {
 		t.Errorf("%+v after %d steps", r.Ours, steps.Load())
@@ -112,6 +124,7 @@ func TestOneCommandInFlight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkReport(t, r, "commands-latency", map[string]any{"samples": 20.0, "inFlight": 1.0})
 }
 
@@ -124,6 +137,7 @@ func TestGuardedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkReport(t, r, "commands-latency", map[string]any{"guarded": true})
 }
 
@@ -135,17 +149,21 @@ func TestCommandsAtARate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkReport(t, r, "commands-latency", map[string]any{"rate": 400.0, "commands": 200.0})
 }
 
 func TestCommandsAreCutShortByTheLimit(t *testing.T) {
 	var steps atomic.Int64
 	c := tiny(t, &steps)
-	c.Count, c.Rounds, c.Limit = 100_000_000, 1, 8*time.Second
+	c.Count = 100_000_000
+	c.Rounds = 1
+	c.Limit = 8 * time.Second
 	r, err := RunCommands(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkReport(t, r, "commands", nil)
 	if n := r.Inputs["commands"].(int); n <= 0 || n >= c.Count {
 		t.Errorf("%d commands were measured", n)
@@ -153,7 +171,10 @@ func TestCommandsAreCutShortByTheLimit(t *testing.T) {
 }
 
 func TestUnreachableKafka(t *testing.T) {
-	c := Commands{Run: Run{Logger: slog.New(slog.DiscardHandler)}, Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1"), kgo.RequestRetries(0), kgo.RetryTimeout(time.Second)}}
+	c := Commands{
+		Run:   Run{Logger: slog.New(slog.DiscardHandler)},
+		Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1"), kgo.RequestRetries(0), kgo.RetryTimeout(time.Second)},
+	}
 	if r, err := RunCommands(t.Context(), c); err == nil {
 		t.Errorf("%+v", r)
 	}
@@ -168,17 +189,21 @@ func TestTurnsAreTaken(t *testing.T) {
 			return took, nil
 		}}
 	}
-	a, b := turn("a", time.Second), turn("b", 2*time.Second)
+	a := turn("a", time.Second)
+	b := turn("b", 2*time.Second)
 	if err := quiet(&steps).alternate(t.Context(), 3, time.Hour, 100, a, b); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := strings.Join(order, ""); got != "abbaab" {
 		t.Errorf("turns %s", got)
 	}
 	if median(a.rates) != 100 || median(b.rates) != 50 {
 		t.Errorf("rates %v and %v", a.rates, b.rates)
 	}
-	if err := quiet(&steps).alternate(t.Context(), 3, 0, 100, a, b); err != nil || len(a.rates) != 4 || len(b.rates) != 4 {
+
+	if err := quiet(&steps).alternate(t.Context(), 3, 0, 100, a, b); err != nil || len(a.rates) != 4 ||
+		len(b.rates) != 4 {
 		t.Errorf("no round must begin after the limit: %v and %v, %v", a.rates, b.rates, err)
 	}
 }
@@ -199,6 +224,7 @@ func TestPercentiles(t *testing.T) {
 	for i := range 1000 {
 		took = append(took, time.Duration(1000-i)*time.Millisecond)
 	}
+
 	if got := percentiles(took); got != (Figures{P50Ms: 501, P99Ms: 991, P999: 1000}) {
 		t.Errorf("%+v", got)
 	}
@@ -212,9 +238,11 @@ func TestStopwatch(t *testing.T) {
 	if s.counted != 0 || s.steady.IsZero() {
 		t.Fatalf("%+v", s)
 	}
+
 	if got, want := s.rate(), 200/3600.0; got > want+1 {
 		t.Errorf("too few were counted, so all should be: %v commands/s", got)
 	}
+
 	s.transaction(300, time.Second, false)
 	s.steady = s.last.Add(-2 * time.Second)
 	if got := s.rate(); got != 150 {

@@ -25,16 +25,27 @@ type benchCmd struct {
 	kong.Plugins
 }
 
-// Part adds the subcommand bench. Each of more returns the grammar of the benchmarks of a feature, which this package does not import.
+// Part adds the subcommand bench. Each of more returns the grammar of the benchmarks of a feature, which this package
+// does not import.
 func Part(more ...func(*app.Program) any) cqrsflow.Part {
 	return app.Feature{Name: "bench", Commands: func(p *app.Program) []app.Command {
-		all := &benchCmd{Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
+		all := &benchCmd{
+			Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
 			Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},
-			SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")}, Shop: benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")}}
+			SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")},
+			Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
+		}
 		for _, grammar := range more {
 			all.Plugins = append(all.Plugins, grammar(p))
 		}
-		return []app.Command{{Name: "bench", Help: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.", Grammar: all}}
+
+		return []app.Command{
+			{
+				Name:    "bench",
+				Help:    "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.",
+				Grammar: all,
+			},
+		}
 	}}.Part()
 }
 
@@ -60,19 +71,25 @@ func (f *benchFlags) Measure(e *subcommand.Env, run func(Run) (Result, error)) e
 		}
 		defer pprof.StopCPUProfile()
 	}
+
 	bars := progress.New(e.Stderr).Steps()
 	defer bars.End()
 	show := func(step string, done, total int) { bars.Show(step, int64(min(done, total)), int64(total)) }
-	r, err := run(Run{Progress: show, Logger: slog.New(slog.NewTextHandler(bars.Display, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	r, err := run(Run{
+		Progress: show,
+		Logger:   slog.New(slog.NewTextHandler(bars.Display, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
 	if err != nil {
 		return err
 	}
+
 	bars.End()
 	var broken error
 	err = f.Print(e, r, func(w io.Writer) { broken = r.Table(w) })
 	if err == nil {
 		err = broken
 	}
+
 	return err
 }
 
@@ -83,6 +100,7 @@ func positive(flags map[string]int) error {
 			return subcommand.UsageError{Err: fmt.Errorf("%s is %d; it must be at least 1", name, v)}
 		}
 	}
+
 	return nil
 }
 
@@ -101,22 +119,34 @@ type benchCommandsCmd struct {
 }
 
 func (c *benchCommandsCmd) Run(e *subcommand.Env) error {
-	err := positive(map[string]int{"--commands": c.Commands, "--partitions": c.Partitions, "--workers": c.Workers, "--rounds": c.Rounds, "--latency": c.Latency, "--rate": c.Rate})
+	err := positive(map[string]int{
+		"--commands":   c.Commands,
+		"--partitions": c.Partitions,
+		"--workers":    c.Workers,
+		"--rounds":     c.Rounds,
+		"--latency":    c.Latency,
+		"--rate":       c.Rate,
+	})
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Find(e, "bench commands", "kafka.brokers")
 	if err != nil {
 		return err
 	}
+
 	opts, err := s.Kafka.Options()
 	if err != nil {
 		return err
 	}
+
 	return c.Measure(e, func(run Run) (Result, error) {
-		return RunCommands(e.Ctx, Commands{Run: run, Kafka: opts, Count: c.Commands, Partitions: c.Partitions,
+		return RunCommands(e.Ctx, Commands{
+			Run: run, Kafka: opts, Count: c.Commands, Partitions: c.Partitions,
 			Workers: c.Workers, Replication: int16(c.Replication), Rounds: c.Rounds,
-			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded})
+			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded,
+		})
 	})
 }
 
@@ -145,10 +175,12 @@ func (c *benchSQLCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Find(e, "bench sql", "postgres.url")
 	if err != nil {
 		return err
 	}
+
 	return c.Measure(e, func(run Run) (Result, error) {
 		return RunSQL(e.Ctx, SQL{Run: run, Orders: orders, URL: s.Postgres.URL})
 	})
@@ -165,26 +197,38 @@ type benchShopCmd struct {
 }
 
 func (c *benchShopCmd) Run(e *subcommand.Env) error {
-	err := positive(map[string]int{"--turns": c.Turns, "--turn": int(c.Turn), "--clients": slices.Min(append(c.Clients, 0)), "--rates": slices.Min(append(c.Rates, 0))})
+	err := positive(map[string]int{
+		"--turns":   c.Turns,
+		"--turn":    int(c.Turn),
+		"--clients": slices.Min(append(c.Clients, 0)),
+		"--rates":   slices.Min(append(c.Rates, 0)),
+	})
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Find(e, "bench shop", "kafka.brokers", "postgres.url")
 	if err != nil {
 		return err
 	}
+
 	shop := Shop{Turns: c.Turns, Turn: c.Turn, Replication: int16(c.Replication)}
 	if shop.Kafka, err = s.Kafka.Options(); err != nil {
 		return err
 	}
+
 	for _, n := range c.Rates {
 		shop.Loads = append(shop.Loads, Load{Rate: n})
 	}
+
 	for _, n := range c.Clients {
 		shop.Loads = append(shop.Loads, Load{Clients: n})
 	}
+
 	// Of the features, only experiments have a part in the shop's commands.
-	shop.Features = slices.DeleteFunc(slices.Clone(e.Program.Features), func(f *app.Feature) bool { return f.Name != "experiments" })
+	shop.Features = slices.DeleteFunc(slices.Clone(e.Program.Features), func(f *app.Feature) bool {
+		return f.Name != "experiments"
+	})
 	return c.Measure(e, func(run Run) (Result, error) {
 		shop.SQL = SQL{Run: run, URL: s.Postgres.URL}
 		return RunShop(e.Ctx, shop)

@@ -51,6 +51,7 @@ func (c Commands) withDefaults() Commands {
 	if c.Rate > 0 {
 		def(&c.Count, 20*c.Rate)
 	}
+
 	def(&c.Count, 1_000_000)
 	def(&c.Partitions, 8)
 	def(&c.Workers, 2)
@@ -65,6 +66,7 @@ func (c Commands) inputs() map[string]any {
 	if c.Guarded {
 		in["guarded"] = true
 	}
+
 	return in
 }
 
@@ -78,17 +80,20 @@ func RunCommands(ctx context.Context, c Commands) (*Report, error) {
 	}
 	defer b.close()
 	t := &traffic{bed: b, Commands: c, customers: customers{rand.New(rand.NewPCG(1, 2))}}
-	if t.source = t.order; c.Guarded {
+	t.source = t.order
+	if c.Guarded {
 		if err := t.guarded(); err != nil {
 			return nil, err
 		}
 	}
+
 	switch {
 	case c.Latency > 0:
 		return t.oneInFlight(ctx)
 	case c.Rate > 0:
 		return t.atRate(ctx)
 	}
+
 	return t.throughput(ctx)
 }
 
@@ -115,20 +120,25 @@ type traffic struct {
 // small and with large transactions, in changing order.
 func (t *traffic) throughput(ctx context.Context) (*Report, error) {
 	r := &Report{Bench: "commands", Inputs: t.inputs()}
-	small, large := t.newBare(2_000), t.newBare(10_000)
+	small := t.newBare(2_000)
+	large := t.newBare(10_000)
 	var ours []float64
 	const steps = 4
 	left := budget{time.Now().Add(t.Limit), t.Rounds * steps}
 	for round := range t.Rounds {
-		if err := t.within(ctx, &left, func(ctx context.Context) error { return t.publish(ctx, t.Count*(round+1)/t.Rounds) }); err != nil {
+		if err := t.within(ctx, &left, func(ctx context.Context) error {
+			return t.publish(ctx, t.Count*(round+1)/t.Rounds)
+		}); err != nil {
 			return nil, err
 		}
+
 		turns := []func(context.Context) error{
 			func(ctx context.Context) error {
 				rate, err := t.decide(ctx)
 				if err == nil {
 					ours = append(ours, rate)
 				}
+
 				return err
 			},
 			func(ctx context.Context) error { return small.catchUp(ctx, t.published) },
@@ -140,12 +150,16 @@ func (t *traffic) throughput(ctx context.Context) (*Report, error) {
 			}
 		}
 	}
+
 	if len(ours) == 0 || len(small.rates)+len(large.rates) == 0 {
 		return nil, fmt.Errorf("no measurements within the limit of %v", t.Limit)
 	}
+
 	r.Inputs["commands"] = t.decided
-	r.Ours.CPU, r.Bare.CPU = perRecord(t.cpu, t.decided), perRecord(small.cpu+large.cpu, small.done+large.done)
-	r.Ours.Rate, r.Bare.Rate = median(ours), max(median(small.rates), median(large.rates))
+	r.Ours.CPU = perRecord(t.cpu, t.decided)
+	r.Bare.CPU = perRecord(small.cpu+large.cpu, small.done+large.done)
+	r.Ours.Rate = median(ours)
+	r.Bare.Rate = max(median(small.rates), median(large.rates))
 	return r.finish(), nil
 }
 
@@ -158,6 +172,7 @@ func (t *traffic) within(ctx context.Context, left *budget, step func(context.Co
 		t.Logger.Warn("the time limit has ended a part of the benchmark early", "limit", t.Limit.String())
 		return nil
 	}
+
 	return err
 }
 
@@ -170,8 +185,10 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 		if err != nil {
 			return err
 		}
+
 		var enc record.Encoder
-		rec := enc.Command(&c, t.topics.Commands, topology.PartitionOf(c.Address().RecordKey(), int32(t.Partitions)), record.Protobuf, body)
+		rec := enc.Command(&c, t.topics.Commands, topology.PartitionOf(c.Address().RecordKey(), int32(t.Partitions)),
+			record.Protobuf, body)
 		t.cl.Produce(sent, rec, func(_ *kgo.Record, err error) {
 			if err != nil {
 				failed.CompareAndSwap(nil, &err)
@@ -181,17 +198,20 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 			t.Progress("publishing", t.published, t.Count)
 		}
 	}
+
 	if err := t.cl.Flush(sent); err != nil {
 		return err
 	}
+
 	if f := failed.Load(); f != nil {
 		return fmt.Errorf("publish the benchmark's commands: %w", *f)
 	}
+
 	return ctx.Err()
 }
 
-// waiting is how many orders are unpaid at any time. Each payment is for one of them at random, so about that many orders
-// are placed between an order and its payment.
+// waiting is how many orders are unpaid at any time. Each payment is for one of them at random, so about that many
+// orders are placed between an order and its payment.
 const waiting = 8_000
 
 // next returns a new command.
@@ -202,6 +222,7 @@ func (t *traffic) next() (c event.Command, body []byte, err error) {
 	if body, err = proto.Marshal(m); err == nil && t.guard != nil {
 		err = t.guard.signer.Sign(&c, record.Protobuf, body)
 	}
+
 	return c, body, err
 }
 
@@ -209,18 +230,29 @@ func (t *traffic) next() (c event.Command, body []byte, err error) {
 func (t *traffic) order() (c event.Command, body proto.Message) {
 	order := t.orders
 	if len(t.unpaid) <= min(waiting, t.published/10) {
-		body, t.unpaid = t.customers.place(), append(t.unpaid, order)
+		body = t.customers.place()
+		t.unpaid = append(t.unpaid, order)
 		t.orders++
 	} else {
-		i, last := t.customers.IntN(len(t.unpaid)), len(t.unpaid)-1
+		i := t.customers.IntN(len(t.unpaid))
+		last := len(t.unpaid) - 1
 		body, order, t.unpaid[i], t.unpaid = &orderv1.PayOrder{}, t.unpaid[i], t.unpaid[last], t.unpaid[:last]
 	}
+
 	return event.Command{Type: schemas.Name(body), Stream: event.StreamID("order-" + strconv.Itoa(order))}, body
 }
 
 func (t *traffic) processor(hooks processor.Hooks) (*processor.Processor, error) {
-	cfg := processor.Config{Kafka: t.kafka, Prefix: t.prefix, Types: []*aggregates.Type{t.typ}, Dir: t.dir, Instance: "bench",
-		Workers: t.Workers, Hooks: hooks, Logger: t.Logger}
+	cfg := processor.Config{
+		Kafka:    t.kafka,
+		Prefix:   t.prefix,
+		Types:    []*aggregates.Type{t.typ},
+		Dir:      t.dir,
+		Instance: "bench",
+		Workers:  t.Workers,
+		Hooks:    hooks,
+		Logger:   t.Logger,
+	}
 	t.guard.on(&cfg)
 	return processor.NewProcessor(cfg)
 }
@@ -237,13 +269,16 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 		if !committed || commands == 0 {
 			return
 		}
+
 		steady := serving(p, t.Partitions)
 		mu.Lock()
 		defer mu.Unlock()
 		clock.transaction(commands, took, steady)
-		if done += commands; done == todo {
+		done += commands
+		if done == todo {
 			close(finished)
 		}
+
 		t.Progress("deciding", t.decided+done, t.Count)
 	}, Outcome: func(_ string, kind event.Kind, _ bool) {
 		if kind != event.Accepted {
@@ -253,6 +288,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	began := cpu()
 	run, stop := context.WithCancel(ctx)
 	defer stop()
@@ -264,6 +300,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 		err = <-ended
 	case err = <-ended:
 	}
+
 	mu.Lock()
 	defer mu.Unlock()
 	t.decided += done
@@ -274,6 +311,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 	case done == 0:
 		return 0, fmt.Errorf("the processor decided no command in time: %w", context.Cause(ctx))
 	}
+
 	return clock.rate(), nil
 }
 
@@ -287,6 +325,7 @@ func serving(p *processor.Processor, partitions int) bool {
 			n++
 		}
 	}
+
 	return joined && n == partitions
 }
 
@@ -304,6 +343,7 @@ func (s *stopwatch) transaction(commands int, took time.Duration, steady bool) {
 	if began := s.last.Add(-took); s.first.IsZero() || began.Before(s.first) {
 		s.first = began
 	}
+
 	s.all += commands
 	switch {
 	case !s.steady.IsZero():
@@ -317,5 +357,6 @@ func (s *stopwatch) rate() float64 {
 	if 2*s.counted < s.all {
 		return rate(s.all, s.last.Sub(s.first))
 	}
+
 	return rate(s.counted, s.last.Sub(s.steady))
 }

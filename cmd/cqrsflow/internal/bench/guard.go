@@ -25,14 +25,20 @@ func (t *traffic) guarded() error {
 	if g.keys, err = principal.NewKeyring(secret.Generate("bench")); err != nil {
 		return err
 	}
-	g.signer = &principal.Signer{Keys: g.keys, As: principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}}}
+
+	g.signer = &principal.Signer{
+		Keys: g.keys,
+		As:   principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}},
+	}
 	words, err := app.Vocabulary(&program.Set{Types: []*aggregates.Type{t.typ}})
 	if err != nil {
 		return err
 	}
+
 	if g.policies, err = policy.New(policy.Config{Vocabulary: words, Logger: t.Logger}); err != nil {
 		return err
 	}
+
 	t.guard = g
 	return nil
 }
@@ -42,5 +48,7 @@ func (g *guard) on(c *processor.Config) {
 	if g == nil {
 		return
 	}
-	c.Principals, c.Authorize = g.keys, app.Authorizer{Policies: g.policies}
+
+	c.Principals = g.keys
+	c.Authorize = app.Authorizer{Policies: g.policies}
 }

@@ -24,27 +24,30 @@ func (t *traffic) oneInFlight(ctx context.Context) (*Report, error) {
 	r := &Report{Bench: "commands-latency", Inputs: t.inputs()}
 	maps.DeleteFunc(r.Inputs, func(k string, _ any) bool { return k == "commands" || k == "rounds" })
 	r.Inputs["inFlight"], r.Inputs["samples"] = 1, t.Latency
-	return r, t.bothSides(ctx, r, t.Latency, func(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
-		var took []time.Duration
-		for i := range n + 1 {
-			c, body, err := t.next()
-			if err != nil {
-				return nil, err
+	return r, t.bothSides(ctx, r, t.Latency,
+		func(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
+			var took []time.Duration
+			for i := range n + 1 {
+				c, body, err := t.next()
+				if err != nil {
+					return nil, err
+				}
+
+				began := time.Now()
+				o, err := pub.Do(ctx, c, t.typ.Name, record.Protobuf, body)
+				if err != nil {
+					return nil, err
+				}
+				if o.Kind != event.Accepted {
+					return nil, fmt.Errorf("a command was %s: %s", o.Kind, o.Message)
+				}
+				if i > 0 { // the first one waits for the processor to join its group
+					took = append(took, time.Since(began))
+				}
 			}
-			began := time.Now()
-			o, err := pub.Do(ctx, c, t.typ.Name, record.Protobuf, body)
-			if err != nil {
-				return nil, err
-			}
-			if o.Kind != event.Accepted {
-				return nil, fmt.Errorf("a command was %s: %s", o.Kind, o.Message)
-			}
-			if i > 0 { // the first one waits for the processor to join its group
-				took = append(took, time.Since(began))
-			}
-		}
-		return took, nil
-	})
+
+			return took, nil
+		})
 }
 
 // atRate measures latency at a constant rate, from the time when a command was due to reading its outcome. So the
@@ -53,45 +56,49 @@ func (t *traffic) atRate(ctx context.Context) (*Report, error) {
 	r := &Report{Bench: "commands-latency", Inputs: t.inputs()}
 	delete(r.Inputs, "rounds")
 	r.Inputs["rate"] = t.Rate
-	return r, t.bothSides(ctx, r, t.Count, func(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
-		c, body, err := t.next()
-		if err == nil {
-			_, err = pub.Do(ctx, c, t.typ.Name, record.Protobuf, body) // waits for the processor to join its group
-		}
-		if err != nil {
-			return nil, err
-		}
-		warm := min(n/4, t.Rate) // at most a second, not counted
-		var mu sync.Mutex
-		took := make([]time.Duration, 0, n)
-		var failure error
-		var answers sync.WaitGroup
-		defer answers.Wait()
-		err = pace(ctx, t.Rate, n+warm, func(i int, due time.Time) error {
+	return r, t.bothSides(ctx, r, t.Count,
+		func(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
 			c, body, err := t.next()
-			if err != nil {
-				return err
+			if err == nil {
+				_, err = pub.Do(ctx, c, t.typ.Name, record.Protobuf, body) // waits for the processor to join its group
 			}
-			answers.Add(1)
-			err = pub.Enqueue(ctx, c, t.typ.Name, record.Protobuf, body, func(_ event.Outcome, err error) {
-				defer answers.Done()
-				d := time.Since(due)
-				mu.Lock()
-				defer mu.Unlock()
+			if err != nil {
+				return nil, err
+			}
+
+			warm := min(n/4, t.Rate) // at most a second, not counted
+			var mu sync.Mutex
+			took := make([]time.Duration, 0, n)
+			var failure error
+			var answers sync.WaitGroup
+			defer answers.Wait()
+			err = pace(ctx, t.Rate, n+warm, func(i int, due time.Time) error {
+				c, body, err := t.next()
 				if err != nil {
-					failure = cmp.Or(failure, err)
-				} else if i >= warm {
-					took = append(took, d)
+					return err
 				}
+
+				answers.Add(1)
+				err = pub.Enqueue(ctx, c, t.typ.Name, record.Protobuf, body, func(_ event.Outcome, err error) {
+					defer answers.Done()
+					d := time.Since(due)
+					mu.Lock()
+					defer mu.Unlock()
+					if err != nil {
+						failure = cmp.Or(failure, err)
+					} else if i >= warm {
+						took = append(took, d)
+					}
+				})
+				if err != nil {
+					answers.Done()
+				}
+
+				return err
 			})
-			if err != nil {
-				answers.Done()
-			}
-			return err
+			answers.Wait()
+			return took, errors.Join(err, failure)
 		})
-		answers.Wait()
-		return took, errors.Join(err, failure)
-	})
 }
 
 // pace calls f n times, rate times per second, with the time at which each call was due. Late calls do not delay later
@@ -105,55 +112,80 @@ func pace(ctx context.Context, rate, n int, f func(i int, due time.Time) error) 
 				return err
 			}
 		}
+
 		if err := f(i, due); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
 // bothSides sends n commands each to the processor and to the bare loop, in alternating turns.
-func (t *traffic) bothSides(ctx context.Context, r *Report, n int, send func(context.Context, *producer.Publisher, int) ([]time.Duration, error)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, t.Limit, fmt.Errorf("not done within %v: %w", t.Limit, context.DeadlineExceeded))
+func (t *traffic) bothSides(
+	ctx context.Context,
+	r *Report,
+	n int,
+	send func(context.Context, *producer.Publisher, int) ([]time.Duration, error),
+) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, t.Limit,
+		fmt.Errorf("not done within %v: %w", t.Limit, context.DeadlineExceeded))
 	defer cancel()
 	bare := t.newBare(10_000)
 	bare.from = t.bare.Commands // its own topics, which have only its outcomes
 	var took [2][]time.Duration
 	for turn := range turns {
 		for i := range 2 {
-			side, prefix, run := (i+turn)%2, t.barePrefix(), bare.run
+			side := (i + turn) % 2
+			prefix := t.barePrefix()
+			run := bare.run
 			steady := func() bool { return true }
 			if side == 0 {
 				p, err := t.processor(processor.Hooks{})
 				if err != nil {
 					return err
 				}
-				prefix, run, steady = t.prefix, p.Run, func() bool { return serving(p, t.Partitions) }
+
+				prefix = t.prefix
+				run = p.Run
+				steady = func() bool { return serving(p, t.Partitions) }
 			}
-			d, err := t.turn(ctx, prefix, run, func(ctx context.Context, pub *producer.Publisher) ([]time.Duration, error) {
-				if err := until(ctx, steady); err != nil {
-					return nil, err
-				}
-				return send(ctx, pub, n*(turn+1)/turns-n*turn/turns)
-			})
+
+			d, err := t.turn(ctx, prefix, run,
+				func(ctx context.Context, pub *producer.Publisher) ([]time.Duration, error) {
+					if err := until(ctx, steady); err != nil {
+						return nil, err
+					}
+
+					return send(ctx, pub, n*(turn+1)/turns-n*turn/turns)
+				})
 			if err != nil {
 				return err
 			}
+
 			took[side] = append(took[side], d...)
 			t.Progress("measuring", 2*turn+i+1, 2*turns)
 		}
 	}
-	r.Ours, r.Bare = percentiles(took[0]), percentiles(took[1])
+
+	r.Ours = percentiles(took[0])
+	r.Bare = percentiles(took[1])
 	r.finish()
 	return nil
 }
 
 // turn runs one side, which decides commands, and a publisher for send.
 func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Context) error,
-	send func(context.Context, *producer.Publisher) ([]time.Duration, error)) (took []time.Duration, err error) {
+	send func(context.Context, *producer.Publisher) ([]time.Duration, error),
+) (took []time.Duration, err error) {
 	t.unpaid = nil // the other side does not know them
-	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{Kafka: t.kafka, Prefix: prefix, Aggregates: []string{t.typ.Name},
-		InFlight: 100_000, Logger: t.Logger})
+	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+		Kafka:      t.kafka,
+		Prefix:     prefix,
+		Aggregates: []string{t.typ.Name},
+		InFlight:   100_000,
+		Logger:     t.Logger,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +196,7 @@ func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Cont
 		if i == 0 {
 			return ended(all, "the decider", run(ctx))
 		}
+
 		took, err = send(ctx, pub)
 		stop()
 		return err
@@ -177,6 +210,7 @@ func until(ctx context.Context, holds func() bool) error {
 			return fmt.Errorf("not ready: %w", context.Cause(ctx))
 		}
 	}
+
 	return nil
 }
 
@@ -185,5 +219,6 @@ func ended(all context.Context, what string, err error) error {
 	if err == nil && all.Err() == nil {
 		return fmt.Errorf("%s ended early", what)
 	}
+
 	return err
 }

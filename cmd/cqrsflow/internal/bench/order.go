@@ -22,24 +22,34 @@ var listed = listing.Options{List: shop.Fields, Search: shop.Texts}
 
 func money(cents int64, currency string) *typev1.Money {
 	amount := strconv.AppendInt(make([]byte, 0, 24), cents/100, 10)
-	return &typev1.Money{Amount: string(append(amount, '.', '0'+byte(cents%100/10), '0'+byte(cents%10))), Currency: currency}
+	return &typev1.Money{
+		Amount:   string(append(amount, '.', '0'+byte(cents%100/10), '0'+byte(cents%10))),
+		Currency: currency,
+	}
 }
 
 // customers place orders.
 type customers struct{ *rand.Rand }
 
-var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north olive pine quartz river slate timber")
+var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north " +
+	"olive pine quartz river slate timber")
 
 // place returns an order of one to three lines, 110 bytes on average.
 func (c customers) place() *orderv1.PlaceOrder {
 	word := func() string { return words[c.IntN(len(words))] }
 	o := &orderv1.PlaceOrder{Customer: fmt.Sprintf("c-%05d", c.IntN(20_000))}
 	for i := range 1 + c.IntN(3) {
-		o.Lines = append(o.Lines, &orderv1.Line{Sku: fmt.Sprintf("sku-%d-%04d", i, c.IntN(10_000)), Name: word() + " " + word(),
-			Quantity: int32(1 + c.IntN(4)), Price: money(int64(100+c.IntN(10_000)), "USD")})
+		o.Lines = append(o.Lines, &orderv1.Line{
+			Sku:      fmt.Sprintf("sku-%d-%04d", i, c.IntN(10_000)),
+			Name:     word() + " " + word(),
+			Quantity: int32(1 + c.IntN(4)),
+			Price:    money(int64(100+c.IntN(10_000)), "USD"),
+		})
 	}
+
 	if c.IntN(5) == 0 {
 		o.Notes = "please leave it at the " + word() + " door"
 	}
+
 	return o
 }

@@ -24,8 +24,8 @@ type Orders struct {
 	Count, Partitions int
 	// Batch is the maximum number of events that are applied together; 5,000, like the runner's.
 	Batch int
-	// Apart is the maximum number of orders of a partition that are placed between an order and its payment; 1,000. About
-	// that many rows and documents are written twice, because their payment is in a later batch.
+	// Apart is the maximum number of orders of a partition that are placed between an order and its payment; 1,000.
+	// About that many rows and documents are written twice, because their payment is in a later batch.
 	Apart int
 	// Rounds is how often each side projects everything; 5. No round begins after Limit; 3 minutes.
 	Rounds int
@@ -46,10 +46,20 @@ func (o Orders) inputs(log [][]batch, written [][][]Row) map[string]any {
 	events, writes := 0, 0
 	for p, part := range log {
 		for i := range part {
-			events, writes = events+len(part[i].events), writes+len(written[p][i])
+			events = events + len(part[i].events)
+			writes = writes + len(written[p][i])
 		}
 	}
-	return map[string]any{"orders": o.Count, "events": events, "writes": writes, "partitions": o.Partitions, "batch": o.Batch, "apart": o.Apart, "rounds": o.Rounds}
+
+	return map[string]any{
+		"orders":     o.Count,
+		"events":     events,
+		"writes":     writes,
+		"partitions": o.Partitions,
+		"batch":      o.Batch,
+		"apart":      o.Apart,
+		"rounds":     o.Rounds,
+	}
 }
 
 // order is an order while its events are made.
@@ -86,20 +96,25 @@ func rows(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 				if !there {
 					r = Row{ID: e.Stream, Snapshot: typ.Begin(), Created: e.RecordedTime}
 				}
+
 				var err error
 				if r.Snapshot, err = typ.Extend(r.Snapshot, e); err != nil {
 					return nil, err
 				}
+
 				now[e.Stream], changed[e.Stream] = r, true
 			}
+
 			written := make([]Row, 0, len(changed))
 			for id := range changed {
 				written = append(written, now[id])
 			}
+
 			slices.SortFunc(written, func(a, b Row) int { return cmp.Compare(a.ID, b.ID) })
 			out[p] = append(out[p], written)
 		}
 	}
+
 	return out, nil
 }
 
@@ -113,8 +128,10 @@ func (o Orders) log() ([][]batch, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		parts[p] = part
 	}
+
 	return parts, nil
 }
 
@@ -126,20 +143,28 @@ func (o Orders) part(p int) ([]batch, error) {
 	for step := 0; step < n+o.Apart; step++ {
 		if step < n {
 			placed := start.Add(time.Duration(step) * time.Second)
-			w.orders = append(w.orders, order{id: event.StreamID(fmt.Sprintf("o-%d-%06d", p, step)), state: orderType.Initial(), placed: placed})
+			w.orders = append(w.orders, order{
+				id:     event.StreamID(fmt.Sprintf("o-%d-%06d", p, step)),
+				state:  orderType.Initial(),
+				placed: placed,
+			})
 			if err := w.decide(step, placed, w.place()); err != nil {
 				return nil, err
 			}
+
 			at := step + w.IntN(o.Apart)
 			due[at] = append(due[at], step)
 		}
+
 		for _, i := range due[step] {
 			if err := w.decide(i, w.orders[i].placed.Add(time.Minute), &orderv1.PayOrder{}); err != nil {
 				return nil, err
 			}
 		}
+
 		delete(due, step)
 	}
+
 	w.cut()
 	return w.done, nil
 }
@@ -160,6 +185,7 @@ func (w *partWriter) decide(n int, at time.Time, body proto.Message) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range events {
 		o.state = orderType.Evolve(o.state, e)
 		o.version++
@@ -167,14 +193,29 @@ func (w *partWriter) decide(n int, at time.Time, body proto.Message) error {
 		if err != nil {
 			return err
 		}
-		w.batch.events = append(w.batch.events, event.Envelope{Aggregate: "order", Stream: o.id, Version: o.version, Type: typ, Time: at,
-			RecordedTime: at.Add(time.Millisecond), CausationID: fmt.Sprintf("%s-%d", o.id, o.version), CommandOffset: w.offset, LastOfCommand: true,
-			Partition: int32(w.p), Offset: w.offset, ContentType: content, Data: data})
+
+		w.batch.events = append(w.batch.events, event.Envelope{
+			Aggregate:     "order",
+			Stream:        o.id,
+			Version:       o.version,
+			Type:          typ,
+			Time:          at,
+			RecordedTime:  at.Add(time.Millisecond),
+			CausationID:   fmt.Sprintf("%s-%d", o.id, o.version),
+			CommandOffset: w.offset,
+			LastOfCommand: true,
+			Partition:     int32(w.p),
+			Offset:        w.offset,
+			ContentType:   content,
+			Data:          data,
+		})
 		w.offset++
 	}
+
 	if len(w.batch.events) >= w.batchSize {
 		w.cut()
 	}
+
 	return nil
 }
 
@@ -183,6 +224,7 @@ func (w *partWriter) cut() {
 	if len(w.batch.events) == 0 {
 		return
 	}
+
 	w.batch.to = runner.Checkpoint{TopicID: topicID, Next: w.offset, CommandOffset: w.offset - 1}
 	w.done = append(w.done, w.batch)
 	w.batch = batch{}
@@ -191,7 +233,13 @@ func (w *partWriter) cut() {
 var topicID = [16]byte{'b', 'e', 'n', 'c', 'h'}
 
 func partition(p int) runner.Partition {
-	return runner.Partition{Aggregate: "order", Source: runner.Events, Topic: "cqrsflow.order.events", TopicID: topicID, Number: int32(p)}
+	return runner.Partition{
+		Aggregate: "order",
+		Source:    runner.Events,
+		Topic:     "cqrsflow.order.events",
+		TopicID:   topicID,
+		Number:    int32(p),
+	}
 }
 
 // Project applies the log to a sink like the runner, with one session per partition, all at the same time. It decodes
@@ -206,8 +254,11 @@ func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (tim
 		defer func() { _ = s.Close() }()
 		sessions[p] = s
 	}
+
 	began := time.Now()
-	err := Each(ctx, len(d.log), func(ctx context.Context, p int) error { return projectPart(ctx, sessions[p], p, d.log[p], raw) })
+	err := Each(ctx, len(d.log), func(ctx context.Context, p int) error {
+		return projectPart(ctx, sessions[p], p, d.log[p], raw)
+	})
 	return time.Since(began), err
 }
 
@@ -223,12 +274,15 @@ func projectPart(ctx context.Context, s runner.Session, p int, part []batch, raw
 					return err
 				}
 			}
+
 			b.Events = append(b.Events, e)
 		}
+
 		b.From, b.To = b.To, part[i].to
 		if err := s.Apply(ctx, &b); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

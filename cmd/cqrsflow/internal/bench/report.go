@@ -28,7 +28,8 @@ type Figures struct {
 	P50Ms float64 `json:"p50Ms,omitempty"`
 	P99Ms float64 `json:"p99Ms,omitempty"`
 	P999  float64 `json:"p999Ms,omitempty"`
-	// CPU is this process's CPU time per record in µs. Unlike the rate, it hardly depends on what else the machine does.
+	// CPU is this process's CPU time per record in µs. Unlike the rate, it hardly depends on what else the machine
+	// does.
 	CPU float64 `json:"cpuUs,omitempty"`
 }
 
@@ -39,6 +40,7 @@ func (r *Report) finish() *Report {
 	case r.Bare.P50Ms > 0:
 		r.Ratio = r.Ours.P50Ms / r.Bare.P50Ms
 	}
+
 	r.Ratio = math.Round(r.Ratio*1000) / 1000
 	return r
 }
@@ -51,8 +53,10 @@ func (r *Report) Table(w io.Writer) error {
 		name string
 		f    Figures
 	}{{"cqrsflow", r.Ours}, {"bare loop", r.Bare}} {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", side.name, cell(side.f.Rate, 0), cell(side.f.CPU, 1), cell(side.f.P50Ms, 2), cell(side.f.P99Ms, 2), cell(side.f.P999, 2))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", side.name, cell(side.f.Rate, 0), cell(side.f.CPU, 1),
+			cell(side.f.P50Ms, 2), cell(side.f.P99Ms, 2), cell(side.f.P999, 2))
 	}
+
 	fmt.Fprintf(tw, "ratio\t%.2f\n", r.Ratio)
 	return tw.Flush()
 }
@@ -61,6 +65,7 @@ func cell(v float64, digits int) string {
 	if v == 0 {
 		return "–"
 	}
+
 	return fmt.Sprintf("%.*f", digits, v)
 }
 
@@ -68,6 +73,7 @@ func percentiles(took []time.Duration) Figures {
 	if len(took) == 0 {
 		return Figures{}
 	}
+
 	slices.Sort(took)
 	at := func(p float64) float64 {
 		i := min(len(took)-1, int(p*float64(len(took))))

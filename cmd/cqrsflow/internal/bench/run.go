@@ -28,6 +28,7 @@ func (r Run) withDefaults() Run {
 	if r.Logger == nil {
 		r.Logger = slog.Default()
 	}
+
 	return r
 }
 
@@ -58,9 +59,11 @@ func (r Run) alternate(ctx context.Context, rounds int, limit time.Duration, n i
 	began := time.Now()
 	for round := range rounds {
 		if round > 0 && time.Since(began) > limit {
-			r.Logger.Warn("fewer rounds were measured, because of the time limit", "rounds", round, "limit", limit.String())
+			r.Logger.Warn("fewer rounds were measured, because of the time limit",
+				"rounds", round, "limit", limit.String())
 			break
 		}
+
 		for i := range sides {
 			s := sides[(i+round)%len(sides)]
 			r.Progress("measuring", round*len(sides)+i, rounds*len(sides))
@@ -69,9 +72,11 @@ func (r Run) alternate(ctx context.Context, rounds int, limit time.Duration, n i
 			if err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
 			}
+
 			s.rates = append(s.rates, rate(n, took))
 		}
 	}
+
 	r.Progress("measuring", rounds*len(sides), rounds*len(sides))
 	return nil
 }
@@ -82,6 +87,7 @@ func Each(ctx context.Context, n int, f func(ctx context.Context, i int) error) 
 	for i := range n {
 		all.Go(func() error { return f(ctx, i) })
 	}
+
 	return all.Wait()
 }
 
@@ -90,10 +96,12 @@ func median(rates []float64) float64 {
 	if len(rates) == 0 {
 		return 0
 	}
+
 	s := slices.Sorted(slices.Values(rates))
 	if len(s)%2 == 0 {
 		return (s[len(s)/2-1] + s[len(s)/2]) / 2
 	}
+
 	return s[len(s)/2]
 }
 

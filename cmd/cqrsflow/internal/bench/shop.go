@@ -43,8 +43,8 @@ type Shop struct {
 	Replication int16
 }
 
-// RunShop measures the sample shop with all its roles in this process, from the request over HTTP until the order's row can be read, in
-// turns with a table of events that has the same decider and the same rows.
+// RunShop measures the sample shop with all its roles in this process, from the request over HTTP until the order's row
+// can be read, in turns with a table of events that has the same decider and the same rows.
 func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 	def(&c.Turns, 3)
 	def(&c.Turn, 5*time.Second)
@@ -60,6 +60,7 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	server := httptest.NewServer(handler)
 	defer server.Close()
 	table := &target{url: server.URL}
@@ -68,12 +69,15 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m := meter{db: d.Store.Pool()}
-	for _, t := range []*target{ours, table} { // so that neither is measured while it prepares statements and compiles rules
+	// so that neither is measured while it prepares statements and compiles rules
+	for _, t := range []*target{ours, table} {
 		if _, err := m.turn(ctx, t, Load{Clients: 4}, min(c.Turn, 2*time.Second)); err != nil {
 			return nil, err
 		}
 	}
+
 	r := &ShopReport{Bench: "shop", Inputs: map[string]any{"turns": c.Turns, "turnSeconds": c.Turn.Seconds()}}
 	for i, load := range c.Loads {
 		var turns [2][]turn
@@ -83,14 +87,18 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 			if side == 1 && load == (Load{}) {
 				continue
 			}
+
 			done, err := m.turn(ctx, []*target{ours, table}[side], load, c.Turn)
 			if err != nil {
 				return nil, err
 			}
+
 			turns[side] = append(turns[side], done)
 		}
+
 		r.Loads = append(r.Loads, LoadReport{Load: load, Ours: costsOf(turns[0]), Table: costsOf(turns[1])})
 	}
+
 	return r, nil
 }
 
@@ -114,40 +122,61 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 	if err != nil {
 		return nil, stop, err
 	}
+
 	b := &bed{run: c.Run, prefix: Name("-"), cl: cl, adm: kadm.NewClient(cl)}
 	undo = append(undo, b.close)
 	if b.dir, err = os.MkdirTemp("", "cqrsflow-bench-"); err != nil {
 		return nil, stop, err
 	}
+
 	parts := shop.Parts()
 	for _, f := range c.Features {
 		parts = append(parts, f.Part())
 	}
+
 	program, err := app.NewProgram(parts...)
 	if err != nil {
 		return nil, stop, err
 	}
-	topics := topology.New(cl, topology.Config{Prefix: b.prefix, Partitions: 8, Replication: c.Replication}, program.Names())
+
+	topics := topology.New(cl, topology.Config{
+		Prefix:      b.prefix,
+		Partitions:  8,
+		Replication: c.Replication,
+	}, program.Names())
 	plan, err := topics.Plan(ctx)
 	if err != nil {
 		return nil, stop, err
 	}
+
 	if err := topics.PlanSchemasTopic(ctx, &plan); err != nil {
 		return nil, stop, err
 	}
+
 	if err := topics.Apply(ctx, &plan); err != nil {
 		return nil, stop, err
 	}
+
 	t := &target{kafka: new(requests)}
-	running, err := cqrsflow.New(cqrsflow.Config{Kafka: append(slices.Clip(c.Kafka), kgo.WithHooks(t.kafka)), Postgres: d.Store.Pool().Config(), Prefix: b.prefix,
-		Partitions: 8, Data: b.dir, OpsAddr: "127.0.0.1:0", Logger: c.Logger, Roles: []string{"command", "project", "react", "api"}, StartWait: time.Minute,
+	running, err := cqrsflow.New(cqrsflow.Config{
+		Kafka:         append(slices.Clip(c.Kafka), kgo.WithHooks(t.kafka)),
+		Postgres:      d.Store.Pool().Config(),
+		Prefix:        b.prefix,
+		Partitions:    8,
+		Data:          b.dir,
+		OpsAddr:       "127.0.0.1:0",
+		Logger:        c.Logger,
+		Roles:         []string{"command", "project", "react", "api"},
+		StartWait:     time.Minute,
 		PrincipalKeys: "bench:" + base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32]),
 		Authenticate: func(*http.Request) (principal.Principal, error) {
 			return principal.Principal{Kind: principal.User, ID: "bench", Roles: []string{"clerk"}}, nil
-		}}, parts...)
+		},
+	}, parts...)
 	if err != nil {
 		return nil, stop, err
 	}
+
 	alive, end := context.WithCancelCause(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -159,7 +188,9 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 	if err := running.Ready(alive); err != nil {
 		return nil, stop, errors.Join(err, context.Cause(alive))
 	}
-	t.url, t.settled = server.URL, settled(pgschema.DB{Pool: d.Store.Pool().Pool, Names: pgschema.Names{Prefix: b.prefix}})
+
+	t.url = server.URL
+	t.settled = settled(pgschema.DB{Pool: d.Store.Pool().Pool, Names: pgschema.Names{Prefix: b.prefix}})
 	return t, stop, nil
 }
 
@@ -168,11 +199,14 @@ func settled(db pgschema.DB) func(ctx context.Context, events int64) error {
 	return func(ctx context.Context, events int64) error {
 		for {
 			var there int64
-			err := db.QueryRow(ctx, `SELECT coalesce(sum(last + 1), 0) FROM (SELECT max(command_offset) AS last FROM {meta}.checkpoints
-				WHERE projection = 'history' AND source = 'events' AND aggregate = 'order' GROUP BY partition) p`).Scan(&there)
+			err := db.QueryRow(ctx,
+				`SELECT coalesce(sum(last + 1), 0) FROM (SELECT max(command_offset) AS last FROM {meta}.checkpoints
+				WHERE projection = 'history' AND source = 'events' AND aggregate = 'order' GROUP BY partition) p`).
+				Scan(&there)
 			if err != nil || there >= events {
 				return err
 			}
+
 			if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
 				return fmt.Errorf("the history has %d of %d events: %w", there, events, err)
 			}

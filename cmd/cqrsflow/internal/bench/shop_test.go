@@ -10,29 +10,42 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
-// What an everyday load costs is the number of small things. A slow machine makes batches larger, so these numbers do not grow,
-// except for the requests that the idle system makes while a turn takes longer.
+// What an everyday load costs is the number of small things. A slow machine makes batches larger, so these numbers do
+// not grow, except for the requests that the idle system makes while a turn takes longer.
 func TestCountsOfEverydayLoad(t *testing.T) {
 	program, err := app.NewProgram(experiments.Part())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var steps atomic.Int64
-	r, err := RunShop(t.Context(), Shop{SQL: SQL{Run: quiet(&steps), URL: server(t)}, Kafka: kafka(t), Features: program.Features,
-		Loads: []Load{{Rate: 20}, {}}, Turns: 1, Turn: 5 * time.Second}) // the period of the slow checks
+	r, err := RunShop(t.Context(), Shop{
+		SQL:      SQL{Run: quiet(&steps), URL: server(t)},
+		Kafka:    kafka(t),
+		Features: program.Features,
+		Loads:    []Load{{Rate: 20}, {}},
+		Turns:    1,
+		Turn:     5 * time.Second,
+	}) // the period of the slow checks
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var text strings.Builder
 	if err := r.Table(&text); err != nil || !strings.Contains(text.String(), "20 a second  cqrsflow") {
 		t.Errorf("%v:\n%s", err, &text)
 	}
+
 	t.Log("\n", &text)
-	busy, table, idle := r.Loads[0].Ours, r.Loads[0].Table, r.Loads[1].Ours
+	busy := r.Loads[0].Ours
+	table := r.Loads[0].Table
+	idle := r.Loads[1].Ours
 	busy.Requests -= idle.Requests * (1/busy.Rate - 1.0/20)
 	if busy.Requests < 2 || busy.Requests > 18 || busy.Transactions <= 0 || busy.Transactions > 5 {
-		t.Errorf("a command takes %v requests to Kafka and %v writing transactions; at most 18 and 5 are allowed", busy.Requests, busy.Transactions)
+		t.Errorf("a command takes %v requests to Kafka and %v writing transactions; at most 18 and 5 are allowed",
+			busy.Requests, busy.Transactions)
 	}
+
 	// The processor's two workers make 32 of them, for the sake of short takeovers.
 	if idle.Requests <= 0 || idle.Requests > 45 {
 		t.Errorf("%v requests a second without load; at most 45 are allowed", idle.Requests)

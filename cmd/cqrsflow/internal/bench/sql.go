@@ -45,21 +45,26 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 			if err != nil {
 				return nil, err
 			}
+
 			bareRows[p] = append(bareRows[p], columns)
 		}
 	}
+
 	model := states.Model{Collection: d.List}
 	sink, err := d.Store.Sink(model, 1)
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := d.Store.Pool().Exec(ctx, bareTable); err != nil {
 		return nil, fmt.Errorf("create the bare loop's table: %w", err)
 	}
+
 	ours := func(ctx context.Context) (time.Duration, error) {
 		if err := d.Store.Reset(ctx, model, 1); err != nil {
 			return 0, err
 		}
+
 		d.settle(ctx)
 		return d.Project(ctx, sink, false)
 	}
@@ -67,6 +72,7 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 		if _, err := d.Store.Pool().Exec(ctx, "TRUNCATE bare.states"); err != nil {
 			return 0, err
 		}
+
 		d.settle(ctx)
 		began := time.Now()
 		err := Each(ctx, len(bareRows), func(ctx context.Context, p int) error {
@@ -75,6 +81,7 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 					return err
 				}
 			}
+
 			return nil
 		})
 		return time.Since(began), err
@@ -83,12 +90,23 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 }
 
 // Compare measures a projection and a bare loop in turns. Each handles all orders once, and returns how long that took.
-func (d *Database) Compare(ctx context.Context, bench string, projection, loop func(context.Context) (time.Duration, error)) (*Report, error) {
-	ours, bare := &side{name: "projection", run: projection}, &side{name: "bare loop", run: loop}
+func (d *Database) Compare(
+	ctx context.Context,
+	bench string,
+	projection, loop func(context.Context) (time.Duration, error),
+) (*Report, error) {
+	ours := &side{name: "projection", run: projection}
+	bare := &side{name: "bare loop", run: loop}
 	if err := d.alternate(ctx, d.Rounds, d.Limit, d.Count, ours, bare); err != nil {
 		return nil, err
 	}
-	r := &Report{Bench: bench, Inputs: d.inputs(d.log, d.Written), Ours: Figures{Rate: median(ours.rates)}, Bare: Figures{Rate: median(bare.rates)}}
+
+	r := &Report{
+		Bench:  bench,
+		Inputs: d.inputs(d.log, d.Written),
+		Ours:   Figures{Rate: median(ours.rates)},
+		Bare:   Figures{Rate: median(bare.rates)},
+	}
 	r.Inputs["rounds"] = len(ours.rates)
 	return r.finish(), nil
 }
@@ -111,31 +129,39 @@ type Database struct {
 func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 	u, err := url.Parse(c.URL)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the PostgreSQL URL is not valid", event.ErrConfig) // it may contain a password, so it is not quoted
+		// it may contain a password, so it is not quoted
+		return nil, fmt.Errorf("%w: the PostgreSQL URL is not valid", event.ErrConfig)
 	}
+
 	d = &Database{SQL: SQL{Run: c.Run.withDefaults(), Orders: c.Orders.withDefaults()}}
 	d.Progress("generating events", 0, d.Count)
 	if d.log, err = d.Orders.log(); err != nil {
 		return nil, err
 	}
+
 	if d.Written, err = rows(orderType, d.log); err != nil {
 		return nil, err
 	}
+
 	if d.List, err = listing.New(orderType, listed); err != nil {
 		return nil, err
 	}
+
 	admin, err := pgschema.Database{URL: c.URL}.Config() // the URL may contain parameters of a pool
 	if err != nil {
 		return nil, err
 	}
+
 	if d.admin, err = pgx.ConnectConfig(ctx, admin.ConnConfig); err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", event.ErrUnavailable, err)
 	}
+
 	database := Name("_")
 	if _, err := d.admin.Exec(ctx, "CREATE DATABASE "+database); err != nil {
 		d.Close()
 		return nil, fmt.Errorf("a database for the benchmark: %w", err)
 	}
+
 	d.name = database
 	u.Path = "/" + database
 	d.URL = u.String()
@@ -143,10 +169,12 @@ func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 		d.Close()
 		return nil, err
 	}
+
 	if d.Store, err = pgstore.Open(ctx, pgstore.Config{URL: d.URL, Logger: d.Logger}); err != nil {
 		d.Close()
 		return nil, err
 	}
+
 	return d, nil
 }
 
@@ -157,10 +185,12 @@ func (d *Database) Close() {
 	if d.Store != nil {
 		d.Store.Close()
 	}
+
 	var err error
 	if d.name != "" {
 		_, err = d.admin.Exec(ctx, "DROP DATABASE "+d.name+" WITH (FORCE)")
 	}
+
 	if err = errors.Join(err, d.admin.Close(ctx)); err != nil {
 		d.Logger.Warn("removing the benchmark's database", "database", d.name, "error", err)
 	}
@@ -184,8 +214,14 @@ const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_
 // columnsOf returns what the read model stores of the rows, as one array per column.
 func columnsOf(of *listing.Collection, rows []Row) ([]any, error) {
 	n := len(rows)
-	ids, versions, owners, shown := make([]string, n), make([]int64, n), make([]string, n), make([]string, n)
-	created, updated, snapshots, words := make([]time.Time, n), make([]time.Time, n), make([][]byte, n), make([]string, n)
+	ids := make([]string, n)
+	versions := make([]int64, n)
+	owners := make([]string, n)
+	shown := make([]string, n)
+	created := make([]time.Time, n)
+	updated := make([]time.Time, n)
+	snapshots := make([][]byte, n)
+	words := make([]string, n)
 	for i, r := range rows {
 		state, err := of.Type.Codec.JSON(of.Type.View(r.State))
 		if err == nil {
@@ -194,8 +230,15 @@ func columnsOf(of *listing.Collection, rows []Row) ([]any, error) {
 		if err != nil {
 			return nil, err
 		}
-		ids[i], versions[i], owners[i], shown[i] = string(r.ID), int64(r.Version), of.Type.OwnerOf(r.ID, r.State), string(state)
-		created[i], updated[i], words[i] = r.Created, r.RecordedTime, of.Vector(r.ID, of.Type.View(r.State).(proto.Message))
+
+		ids[i] = string(r.ID)
+		versions[i] = int64(r.Version)
+		owners[i] = of.Type.OwnerOf(r.ID, r.State)
+		shown[i] = string(state)
+		created[i] = r.Created
+		updated[i] = r.RecordedTime
+		words[i] = of.Vector(r.ID, of.Type.View(r.State).(proto.Message))
 	}
+
 	return []any{ids, versions, owners, shown, created, updated, snapshots, words}, nil
 }

@@ -22,7 +22,8 @@ func server(t *testing.T) string {
 		}
 		defer conn.Close(ctx)
 		var n int
-		if err := conn.QueryRow(ctx, "SELECT count(*) FROM pg_database WHERE datname LIKE 'cqrsflow_bench%'").Scan(&n); err != nil || n > 0 {
+		if err := conn.QueryRow(ctx, "SELECT count(*) FROM pg_database WHERE datname LIKE 'cqrsflow_bench%'").
+			Scan(&n); err != nil || n > 0 {
 			t.Errorf("%d databases are left, %v", n, err)
 		}
 	})
@@ -37,6 +38,7 @@ func TestSQL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkReport(t, r, "sql", map[string]any{"orders": 300.0, "events": 600.0, "rounds": 2.0})
 	if writes := r.Inputs["writes"].(int); writes <= 300 || writes >= 600 {
 		t.Errorf("%d rows were written: some orders, but not all, should be paid in a later batch", writes)
@@ -58,6 +60,7 @@ func TestBothSidesLeaveTheSameRows(t *testing.T) {
 	if _, err := d.throughput(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	var n, different int
 	err = d.Store.Pool().QueryRow(t.Context(), `SELECT (SELECT count(*) FROM bare.states),
 		(SELECT count(*) FROM ((TABLE cqrsflow_orders_v1.states EXCEPT TABLE bare.states) UNION ALL (TABLE bare.states EXCEPT TABLE cqrsflow_orders_v1.states)) d)`).Scan(&n, &different)
@@ -68,7 +71,11 @@ func TestBothSidesLeaveTheSameRows(t *testing.T) {
 
 func TestUnreachablePostgres(t *testing.T) {
 	var steps atomic.Int64
-	if r, err := RunSQL(t.Context(), SQL{Run: quiet(&steps), Orders: few, URL: "postgres://127.0.0.1:1/none"}); err == nil {
+	if r, err := RunSQL(t.Context(), SQL{
+		Run:    quiet(&steps),
+		Orders: few,
+		URL:    "postgres://127.0.0.1:1/none",
+	}); err == nil {
 		t.Errorf("%+v", r)
 	}
 }

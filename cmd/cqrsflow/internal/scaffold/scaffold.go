@@ -1,5 +1,5 @@
-// Package scaffold is the subcommand init, which writes a new Go module with an aggregate, its tests and a program. The files are in
-// the folder template.
+// Package scaffold is the subcommand init, which writes a new Go module with an aggregate, its tests and a program. The
+// files are in the folder template.
 package scaffold
 
 import (
@@ -36,7 +36,14 @@ var templates embed.FS
 // Part adds the subcommand init.
 func Part() cqrsflow.Part {
 	return app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
-		return []app.Command{{Name: "init", Help: "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and values for the Helm chart.", Grammar: &initCmd{}}}
+		return []app.Command{
+			{
+				Name: "init",
+				Help: "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
+					"values for the Helm chart.",
+				Grammar: &initCmd{},
+			},
+		}
 	}}.Part()
 }
 
@@ -50,7 +57,8 @@ type initCmd struct {
 type project struct {
 	// Dir is the folder. Name is for images and topics: lower-case letters and digits.
 	Dir, Module, Name string
-	// Version is that of cqrsflow. Replace is the path of its clone, relative to Dir, as in a go.mod; empty for a release.
+	// Version is that of cqrsflow. Replace is the path of its clone, relative to Dir, as in a go.mod; empty for a
+	// release.
 	Version, Replace string
 }
 
@@ -59,24 +67,34 @@ func (c *initCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
+
 	taken, err := exec.Command("go", "list", "std").Output()
 	if err != nil {
 		return fmt.Errorf("init needs Go, to generate the code of the schema: %w", err)
 	}
-	if slices.Contains(append(strings.Fields(string(taken)), "main", "std", "cmd", "all", "tool", "work", library), p.Module) {
-		return subcommand.UsageError{Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s", p.Module, p.Name)}
+
+	if slices.Contains(append(strings.Fields(string(taken)), "main", "std", "cmd", "all", "tool", "work", library),
+		p.Module) {
+		return subcommand.UsageError{
+			Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s", p.Module, p.Name),
+		}
 	}
+
 	undo, err := claim(p.Dir)
 	if err != nil {
 		return err
 	}
+
 	if err = p.write(); err == nil {
 		err = p.complete(e)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("write the module %s: %w", p.Module, err), undo())
 	}
-	fmt.Fprintf(e.Stdout, "The module %s is in %s. Its README.md says what to change.\n\n  cd %s\n  go test ./...\n  go run . dev\n", p.Module, p.Dir, p.Dir)
+
+	fmt.Fprintf(e.Stdout,
+		"The module %s is in %s. Its README.md says what to change.\n\n  cd %s\n  go test ./...\n  go run . dev\n",
+		p.Module, p.Dir, p.Dir)
 	return nil
 }
 
@@ -87,15 +105,19 @@ func (c *initCmd) project() (project, error) {
 		if err != nil {
 			return p, err
 		}
+
 		p.Module = filepath.Base(dir)
 	} else {
 		p.Dir = lastPart(c.Name)
 	}
+
 	p.Module = cmp.Or(c.Module, p.Module)
 	if err := module.CheckImportPath(p.Module); err != nil {
 		return p, fmt.Errorf("%w; choose a name such as helpdesk or example.com/helpdesk", err)
 	}
-	p.Name = cmp.Or(regexp.MustCompile(`^[^a-z]+|[^a-z0-9]`).ReplaceAllString(strings.ToLower(lastPart(p.Module)), ""), "app")
+
+	p.Name = cmp.Or(regexp.MustCompile(`^[^a-z]+|[^a-z0-9]`).ReplaceAllString(strings.ToLower(lastPart(p.Module)),
+		""), "app")
 	p.Name = p.Name[:min(len(p.Name), 16)]
 
 	_, file, _, _ := runtime.Caller(0)
@@ -105,22 +127,30 @@ func (c *initCmd) project() (project, error) {
 			p.Version = built.Main.Version
 			return p, nil
 		}
-		return p, errors.New("this program was not installed from a release, so the module needs a clone of cqrsflow: name it with --source DIR")
+
+		return p, errors.New("this program was not installed from a release, so the module needs a clone of " +
+			"cqrsflow: name it with --source DIR")
 	}
-	if source = clone(source); source == "" {
+
+	source = clone(source)
+	if source == "" {
 		return p, fmt.Errorf("--source %s is not a clone of %s", c.Source, library)
 	}
+
 	dir, err := filepath.Abs(p.Dir)
 	if err != nil {
 		return p, err
 	}
+
 	// A relative path works for colleagues who have the same two folders, but not through a symbolic link.
 	if parent, _ := filepath.EvalSymlinks(filepath.Dir(dir)); parent == filepath.Dir(dir) {
 		if relative, err := filepath.Rel(dir, source); err == nil && strings.HasPrefix(relative, "..") {
 			source = relative
 		}
 	}
-	p.Version, p.Replace = "v0.0.0", modfile.AutoQuote(filepath.ToSlash(source))
+
+	p.Version = "v0.0.0"
+	p.Replace = modfile.AutoQuote(filepath.ToSlash(source))
 	return p, nil
 }
 
@@ -134,11 +164,13 @@ func lastPart(modulePath string) string {
 func clone(dir string) string {
 	if dir, err := filepath.Abs(dir); err == nil && !strings.Contains(dir, library+"@") {
 		for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-			if text, err := os.ReadFile(filepath.Join(dir, "go.mod")); err == nil && modfile.ModulePath(text) == library {
+			if text, err := os.ReadFile(filepath.Join(dir, "go.mod")); err == nil &&
+				modfile.ModulePath(text) == library {
 				return dir
 			}
 		}
 	}
+
 	return ""
 }
 
@@ -151,9 +183,12 @@ func claim(dir string) (undo func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: choose another name", err)
 	}
+
 	if len(entries) > 1 || len(entries) == 1 && entries[0].Name() != ".git" {
-		return nil, fmt.Errorf("the folder %s is not empty, and init overwrites nothing: choose another name, or delete it", dir)
+		return nil, fmt.Errorf(
+			"the folder %s is not empty, and init overwrites nothing: choose another name, or delete it", dir)
 	}
+
 	return func() error {
 		entries, err := os.ReadDir(dir)
 		for _, e := range entries {
@@ -161,6 +196,7 @@ func claim(dir string) (undo func() error, err error) {
 				err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 			}
 		}
+
 		return err
 	}, nil
 }
@@ -172,10 +208,12 @@ func (p project) write() error {
 		if err != nil || e.IsDir() {
 			return cmp.Or(err, os.MkdirAll(to, 0o755))
 		}
+
 		var text bytes.Buffer
 		if err := template.Must(template.ParseFS(templates, name)).Execute(&text, p); err != nil {
 			return err
 		}
+
 		return os.WriteFile(to, text.Bytes(), 0o644)
 	})
 }
@@ -185,10 +223,12 @@ func (p project) complete(e *subcommand.Env) error {
 	for _, args := range [][]string{{"run", "-mod=mod", library + "/cmd/protogo"}, {"mod", "tidy"}, {"fmt", "./..."}} {
 		fmt.Fprintln(e.Stderr, "go", strings.Join(args, " "))
 		cmd := exec.CommandContext(e.Ctx, "go", args...)
-		cmd.Dir, cmd.Env = p.Dir, append(os.Environ(), "GOWORK=off")
+		cmd.Dir = p.Dir
+		cmd.Env = append(os.Environ(), "GOWORK=off")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return cmp.Or(e.Ctx.Err(), fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out))
 		}
 	}
+
 	return nil
 }

@@ -26,7 +26,11 @@ func TestNames(t *testing.T) {
 			t.Errorf("%+v: %+v, %v", c, p, err)
 		}
 	}
-	for c, want := range map[initCmd]string{{Name: "help desk"}: "choose a name", {Name: "desk", Source: t.TempDir()}: "is not a clone"} {
+
+	for c, want := range map[initCmd]string{
+		{Name: "help desk"}:                 "choose a name",
+		{Name: "desk", Source: t.TempDir()}: "is not a clone",
+	} {
 		if _, err := c.project(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -42,18 +46,22 @@ func TestNothingIsOverwrittenOrLeftHalfDone(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(dir, entry), 0o755); err != nil {
 			t.Fatal(err)
 		}
+
 		err := (&initCmd{Name: dir}).Run(e)
 		if left, _ := os.ReadDir(dir); err == nil || !strings.Contains(err.Error(), want) || len(left) != 1 {
 			t.Errorf("with %s: %v; the folder has %v", entry, err, left)
 		}
 	}
+
 	dir := filepath.Join(t.TempDir(), "desk")
 	if err := (&initCmd{Name: dir, Module: "errors"}).Run(e); err == nil || !strings.Contains(err.Error(), "is taken") {
 		t.Error(err)
 	}
+
 	if err := (&initCmd{Name: dir}).Run(e); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
+
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("the folder was left behind")
 	}

@@ -48,6 +48,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Timeout == 0 {
 		c.Timeout = 30 * time.Second
 	}
+
 	bad := func(field, value, bound string) (Config, error) {
 		return c, fmt.Errorf("%w: Elasticsearch: %s is %s; it must be %s", event.ErrConfig, field, value, bound)
 	}
@@ -57,6 +58,7 @@ func (c Config) withDefaults() (Config, error) {
 	case !prefixPattern.MatchString(c.Prefix):
 		return bad("Prefix", c.Prefix, "lower case letters, digits, dots, dashes and underscores")
 	}
+
 	return c, nil
 }
 
@@ -66,13 +68,16 @@ func (c *Config) nodes() ([]*url.URL, error) {
 	for i, u := range c.URLs {
 		parsed, err := url.Parse(strings.TrimRight(u, "/"))
 		if err != nil || parsed.Host == "" || parsed.Scheme != "http" && parsed.Scheme != "https" {
-			return nil, fmt.Errorf("%w: Elasticsearch: URLs is %s; it must be http or https URLs (%s)", event.ErrConfig, secret.RedactURL(u), Setting)
+			return nil, fmt.Errorf("%w: Elasticsearch: URLs is %s; it must be http or https URLs (%s)",
+				event.ErrConfig, secret.RedactURL(u), Setting)
 		}
+
 		nodes[i] = parsed
 		if parsed.User == nil && c.APIKey == "" {
 			parsed.User = nodes[0].User
 		}
 	}
+
 	return nodes, nil
 }
 
@@ -91,10 +96,12 @@ func Connect(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	nodes, err := cfg.nodes()
 	if err != nil {
 		return nil, err
 	}
+
 	pool := &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second}).DialContext,
@@ -105,13 +112,18 @@ func Connect(cfg Config) (*Client, error) {
 	if len(cfg.CA) > 0 { // not by the library: it would copy the transport, and Close would not reach the copy
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(cfg.CA) {
-			return nil, fmt.Errorf("%w: Elasticsearch: CA contains no certificate in PEM form (elasticsearch.ca_file)", event.ErrConfig)
+			return nil, fmt.Errorf(
+				"%w: Elasticsearch: CA contains no certificate in PEM form (elasticsearch.ca_file)", event.ErrConfig)
 		}
+
 		pool.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
+
 	// Retry on other nodes, but leave error responses to this package.
 	options := []elastictransport.Option{
-		elastictransport.WithURLs(nodes...), elastictransport.WithTransport(pool), elastictransport.WithUserAgent("cqrsflow"),
+		elastictransport.WithURLs(nodes...),
+		elastictransport.WithTransport(pool),
+		elastictransport.WithUserAgent("cqrsflow"),
 		elastictransport.WithRetry(len(nodes)-1, http.StatusBadGateway),
 	}
 	if len(nodes) == 1 {
@@ -120,14 +132,17 @@ func Connect(cfg Config) (*Client, error) {
 	if cfg.APIKey != "" {
 		options = append(options, elastictransport.WithAPIKey(cfg.APIKey))
 	}
+
 	es, err := elastictransport.NewClient(options...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: Elasticsearch: %w", event.ErrConfig, err)
 	}
+
 	servers := make([]string, len(cfg.URLs))
 	for i, u := range cfg.URLs {
 		servers[i] = secret.RedactURL(u)
 	}
+
 	return &Client{cfg: cfg, es: es, server: strings.Join(servers, ", "), pool: pool}, nil
 }
 
@@ -155,9 +170,13 @@ func (c *Client) Do(ctx context.Context, request esapi.Request, out any) error {
 	if out == nil {
 		out = &struct{}{}
 	}
+
 	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("%w: the server at %s does not answer %T as Elasticsearch or OpenSearch would (set %s to use another): %w", event.ErrUnavailable, c.server, request, Setting, err)
+		return fmt.Errorf(
+			"%w: the server at %s does not answer %T as Elasticsearch or OpenSearch would (set %s to use "+
+				"another): %w", event.ErrUnavailable, c.server, request, Setting, err)
 	}
+
 	return nil
 }
 
@@ -172,10 +191,15 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	case cause != nil:
 		return fmt.Errorf("request to Elasticsearch: %w", cause)
 	}
+
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("%w: the certificate of Elasticsearch at %s is not trusted; check the setting elasticsearch.ca_file: %w", event.ErrUnavailable, c.server, err)
+		return fmt.Errorf(
+			"%w: the certificate of Elasticsearch at %s is not trusted; check the setting elasticsearch.ca_file: %w",
+			event.ErrUnavailable, c.server, err)
 	}
-	return fmt.Errorf("%w: Elasticsearch at %s cannot be reached (set %s to use another): %w", event.ErrUnavailable, c.server, Setting, err)
+
+	return fmt.Errorf("%w: Elasticsearch at %s cannot be reached (set %s to use another): %w",
+		event.ErrUnavailable, c.server, Setting, err)
 }
 
 // Refused is an error response of Elasticsearch.
@@ -201,15 +225,19 @@ func (c *Client) refused(status int, answer []byte) error {
 			r.Type, r.Reason = e.Type, e.reason()
 		}
 	}
+
 	if r.Type == "" {
 		r.Reason = strings.ToValidUTF8(string(answer[:min(len(answer), 200)]), "")
 	}
+
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return fmt.Errorf("%w: Elasticsearch at %s refuses the login; check the setting elasticsearch.api_key: %w", event.ErrUnavailable, c.server, r)
+		return fmt.Errorf("%w: Elasticsearch at %s refuses the login; check the setting elasticsearch.api_key: %w",
+			event.ErrUnavailable, c.server, r)
 	case status == http.StatusTooManyRequests, status >= 500:
 		return fmt.Errorf("%w: Elasticsearch at %s: %w", event.ErrUnavailable, c.server, r)
 	}
+
 	return r
 }
 
@@ -229,6 +257,7 @@ func (e *ItemError) reason() string {
 	if e.CausedBy != nil && e.CausedBy.Reason != "" {
 		return e.Reason + ": " + e.CausedBy.Reason
 	}
+
 	return e.Reason
 }
 
@@ -237,6 +266,7 @@ func (e *ItemError) Error() string {
 	if e == nil {
 		return e.reason()
 	}
+
 	return e.Type + ": " + e.reason()
 }
 

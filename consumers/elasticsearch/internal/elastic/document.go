@@ -29,8 +29,8 @@ type Row struct {
 	Created, Updated time.Time
 }
 
-// AppendDocument appends what is indexed of a row, as JSON. It reads only what it needs of the state: decoding all of it would
-// take a third as long as Elasticsearch needs to index it.
+// AppendDocument appends what is indexed of a row, as JSON. It reads only what it needs of the state: decoding all of
+// it would take a third as long as Elasticsearch needs to index it.
 func AppendDocument(b []byte, of *listing.Collection, r Row) []byte {
 	state := gjson.Parse(r.State)
 	b = append(b, '{')
@@ -39,6 +39,7 @@ func AppendDocument(b []byte, of *listing.Collection, r Row) []byte {
 	if r.Tenant != "" {
 		b = gjson.AppendJSONString(member(b, Tenant), r.Tenant)
 	}
+
 	b = strconv.AppendInt(member(b, Created), r.Created.UnixMicro(), 10)
 	b = strconv.AppendInt(member(b, Updated), r.Updated.UnixMicro(), 10)
 	b = append(member(b, "fields"), '{')
@@ -49,20 +50,25 @@ func AppendDocument(b []byte, of *listing.Collection, r Row) []byte {
 			b = append(bytes.TrimSuffix(b, []byte(",")), ']')
 			continue
 		}
+
 		value := state.Get(f.Name)
 		if f.Kind == listing.Money {
 			value = value.Get("amount")
 		}
+
 		b = appendValue(member(b, f.Column), f, value.String())
 	}
+
 	b = append(member(append(b, '}'), "texts"), '{')
 	last := -1
 	of.Words(r.ID, listing.InJSON(state), func(rank int, terms []fulltext.Token) {
 		if rank == last {
 			b[len(b)-1] = ',' // the list goes on
 		} else {
-			b, last = append(member(b, ranks[rank]), '['), rank
+			b = append(member(b, ranks[rank]), '[')
+			last = rank
 		}
+
 		b = append(appendTerms(b, terms), ']')
 	})
 	return append(b, "}}"...)
@@ -73,6 +79,7 @@ func member(b []byte, name string) []byte {
 	if b[len(b)-1] != '{' {
 		b = append(b, ',')
 	}
+
 	return append(gjson.AppendJSONString(b, name), ':')
 }
 
@@ -83,8 +90,10 @@ func appendTerms(b []byte, terms []fulltext.Token) []byte {
 		if i > 0 {
 			b = append(b, ' ')
 		}
+
 		b = append(b, t.Term...)
 	}
+
 	return append(b, '"')
 }
 
@@ -93,11 +102,12 @@ func Value(f listing.Field, value any) json.RawMessage {
 	if t, ok := value.(time.Time); ok {
 		value = listing.Instant(t)
 	}
+
 	return appendValue(nil, f, fmt.Sprint(value))
 }
 
-// appendValue appends a field's value as it is indexed. The text of an unset field is empty, and counts as the type's zero value,
-// as in SQL.
+// appendValue appends a field's value as it is indexed. The text of an unset field is empty, and counts as the type's
+// zero value, as in SQL.
 func appendValue(b []byte, f listing.Field, text string) []byte {
 	switch f.Kind {
 	case listing.Enum:
@@ -112,6 +122,7 @@ func appendValue(b []byte, f listing.Field, text string) []byte {
 	case listing.Time:
 		return gjson.AppendJSONString(b, strings.TrimRight(text, "Z"))
 	}
+
 	return gjson.AppendJSONString(b, Term(text))
 }
 
@@ -124,6 +135,7 @@ func Term(text string) string {
 	if utf8.RuneCountInString(text) <= maxTerm {
 		return text
 	}
+
 	sum := sha256.Sum256([]byte(text))
 	return short(text) + fmt.Sprintf("#%x", sum[:8])
 }
@@ -132,10 +144,12 @@ func Term(text string) string {
 func short(text string) string {
 	n := 0
 	for i := range text {
-		if n++; n > maxTerm {
+		n++
+		if n > maxTerm {
 			return text[:i]
 		}
 	}
+
 	return text
 }
 
@@ -148,5 +162,6 @@ func float(text string) float64 {
 	if math.IsNaN(f) {
 		return NaN
 	}
+
 	return min(max(f, -math.MaxFloat64), math.Nextafter(NaN, 0))
 }

@@ -16,8 +16,10 @@ func orders(t testing.TB) *listing.Collection {
 	t.Helper()
 	typ, ok := shoptest.Lookup("order")
 	require.True(t, ok)
-	c, err := listing.New(typ, listing.Options{List: []string{"customer", "total", "total.currency", "paidAt"},
-		Search: []string{"lines.name", "lines.sku", "customer", "notes.text", "total.currency"}})
+	c, err := listing.New(typ, listing.Options{
+		List:   []string{"customer", "total", "total.currency", "paidAt"},
+		Search: []string{"lines.name", "lines.sku", "customer", "notes.text", "total.currency"},
+	})
 	require.NoError(t, err)
 	return c
 }
@@ -30,7 +32,13 @@ func TestAppendDocument(t *testing.T) {
 			"fields":{"customer":"a\\b","total":9.5,"state_total_currency":"USD","paid_at":"2026-01-02T03:04:05.5"},
 			"texts":{"a":["o 1","kind of blue","ete"],"c":["a b"],"d":["a gift","usd"]}`,
 	} {
-		got := AppendDocument(nil, orders(t), Row{ID: "o-1", Owner: "ada", State: state, Created: time.UnixMicro(1), Updated: time.UnixMicro(2)})
+		got := AppendDocument(nil, orders(t), Row{
+			ID:      "o-1",
+			Owner:   "ada",
+			State:   state,
+			Created: time.UnixMicro(1),
+			Updated: time.UnixMicro(2),
+		})
 		require.JSONEq(t, `{"id":"o-1","owner":"ada","created":1,"updated":2,`+want+`}`, string(got))
 	}
 }
@@ -40,10 +48,15 @@ func FuzzAppendDocument(f *testing.F) {
 	for _, seed := range []string{"", `"}\`, "a\n{\"delete\":{}}\n", "＂＼ ″ ﷺ 🎉\x1e\u2028", "NaN", "-Inf", "1e999"} {
 		f.Add(seed)
 	}
+
 	of := orders(f)
 	f.Fuzz(func(t *testing.T, text string) {
 		text = string([]rune(text)) // rows are UTF-8
-		state, err := json.Marshal(object{"customer": text, "lines": []object{{"name": text}}, "total": object{"amount": text}})
+		state, err := json.Marshal(object{
+			"customer": text,
+			"lines":    []object{{"name": text}},
+			"total":    object{"amount": text},
+		})
 		require.NoError(t, err)
 		document := AppendDocument(nil, of, Row{ID: "o-1", Owner: text, State: string(state)})
 		require.True(t, utf8.Valid(document))

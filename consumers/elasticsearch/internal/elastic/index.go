@@ -52,31 +52,44 @@ func (c *Client) Create(ctx context.Context, name string, of *listing.Collection
 		case listing.Float, listing.Money:
 			kind = "double"
 		}
+
 		fields[f.Column] = object{"type": kind}
 	}
+
 	words := object{"type": "text", "analyzer": "whitespace", "index_prefixes": object{"min_chars": 1, "max_chars": 5}}
 	texts := object{}
 	for _, name := range ranks {
 		texts[name] = words
 	}
+
 	body, err := json.Marshal(object{
 		// Facets are exact only with one shard.
 		"settings": object{"number_of_shards": 1, "auto_expand_replicas": "0-1"},
 		"aliases":  object{writes(name): object{}},
 		"mappings": object{"dynamic": "strict", "_source": object{"enabled": false}, "properties": object{
-			ID: object{"type": "keyword"}, Owner: object{"type": "keyword"}, Tenant: object{"type": "keyword"}, Created: object{"type": "long"}, Updated: object{"type": "long"},
-			"fields": object{"properties": fields}, "texts": object{"properties": texts}}},
+			ID:       object{"type": "keyword"},
+			Owner:    object{"type": "keyword"},
+			Tenant:   object{"type": "keyword"},
+			Created:  object{"type": "long"},
+			Updated:  object{"type": "long"},
+			"fields": object{"properties": fields},
+			"texts":  object{"properties": texts},
+		}},
 	})
 	if err != nil {
 		return "", err
 	}
+
 	err = c.Do(ctx, esapi.IndicesCreateRequest{Index: name, Body: bytes.NewReader(body)}, nil)
 	if err != nil && !IsType(err, "resource_already_exists_exception") {
 		return "", fmt.Errorf("create search index %s: %w", name, err)
 	}
+
 	if uuid, err = c.UUID(ctx, name); err == nil && uuid == "" {
-		err = fmt.Errorf("%w: the server at %s does not have the search index %s that it has just created", event.ErrUnavailable, c.server, name)
+		err = fmt.Errorf("%w: the server at %s does not have the search index %s that it has just created",
+			event.ErrUnavailable, c.server, name)
 	}
+
 	return uuid, err
 }
 
@@ -93,44 +106,59 @@ func (c *Client) UUID(ctx context.Context, name string) (string, error) {
 			} `json:"index"`
 		} `json:"settings"`
 	}
-	err := c.Do(ctx, esapi.IndicesGetSettingsRequest{Index: []string{name}, FilterPath: []string{"*.settings.index.uuid"}}, &found)
+	err := c.Do(ctx, esapi.IndicesGetSettingsRequest{
+		Index:      []string{name},
+		FilterPath: []string{"*.settings.index.uuid"},
+	}, &found)
 	if IsStatus(err, http.StatusNotFound) {
 		return "", nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("inspect search index %s: %w", name, err)
 	}
+
 	return found[name].Settings.Index.UUID, nil
 }
 
-// List returns the names of the indexes whose suffix begins with that, and that Create has made. A copy that somebody has made
-// under a similar name lacks the alias.
+// List returns the names of the indexes whose suffix begins with that, and that Create has made. A copy that somebody
+// has made under a similar name lacks the alias.
 func (c *Client) List(ctx context.Context, suffix string) (names []string, err error) {
 	var found map[string]struct{ Aliases map[string]any }
 	err = c.Do(ctx, esapi.IndicesGetAliasRequest{Index: []string{c.Name(suffix) + "*"}}, &found)
 	if err != nil && !IsStatus(err, http.StatusNotFound) {
 		return nil, fmt.Errorf("list the search indexes: %w", err)
 	}
+
 	for name, index := range found {
 		if _, ours := index.Aliases[writes(name)]; ours {
 			names = append(names, name)
 		}
 	}
+
 	return names, nil
 }
 
 // Delete deletes an index, if it exists.
 func (c *Client) Delete(ctx context.Context, name string) error {
-	if err := c.Do(ctx, esapi.IndicesDeleteRequest{Index: []string{name}, IgnoreUnavailable: new(true)}, nil); err != nil {
+	if err := c.Do(ctx, esapi.IndicesDeleteRequest{
+		Index:             []string{name},
+		IgnoreUnavailable: new(true),
+	}, nil); err != nil {
 		return fmt.Errorf("delete search index %s: %w", name, err)
 	}
+
 	return nil
 }
 
-// Search sends a search and decodes its answer into out. Searches with the same preference ask the same copies of the shards,
-// so that scores stay the same from one page to the next.
+// Search sends a search and decodes its answer into out. Searches with the same preference ask the same copies of the
+// shards, so that scores stay the same from one page to the next.
 func (c *Client) Search(ctx context.Context, name, preference string, body []byte, out any) error {
-	return c.Do(ctx, esapi.SearchRequest{Index: []string{name}, Body: bytes.NewReader(body), SearchType: "dfs_query_then_fetch", Preference: preference}, out)
+	return c.Do(ctx, esapi.SearchRequest{
+		Index:      []string{name},
+		Body:       bytes.NewReader(body),
+		SearchType: "dfs_query_then_fetch",
+		Preference: preference,
+	}, out)
 }
 
 // Refresh makes everything that was written to an index visible to searches.
@@ -140,7 +168,9 @@ func (c *Client) Refresh(ctx context.Context, name string) error {
 	}
 	err := c.Do(ctx, esapi.IndicesRefreshRequest{Index: []string{name}}, &answer)
 	if err == nil && answer.Shards.Failed > 0 {
-		return fmt.Errorf("%w: %d shards of the search index %s were not refreshed", event.ErrUnavailable, answer.Shards.Failed, name)
+		return fmt.Errorf("%w: %d shards of the search index %s were not refreshed",
+			event.ErrUnavailable, answer.Shards.Failed, name)
 	}
+
 	return err
 }

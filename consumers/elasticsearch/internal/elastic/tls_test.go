@@ -15,14 +15,17 @@ import (
 
 // A refused login names the setting to check. It may be corrected at the server, so the request is worth repeating.
 func TestRefusedLogin(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
 	defer node.Close()
 	c, err := Connect(Config{URLs: []string{node.URL}, APIKey: "bm9ib2R5"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if err := c.Do(t.Context(), esapi.InfoRequest{}, nil); !errors.Is(err, event.ErrUnavailable) || !strings.Contains(err.Error(), "elasticsearch.api_key") {
+	if err := c.Do(t.Context(), esapi.InfoRequest{}, nil); !errors.Is(err, event.ErrUnavailable) ||
+		!strings.Contains(err.Error(), "elasticsearch.api_key") {
 		t.Errorf("%v", err)
 	}
 }
@@ -45,10 +48,14 @@ func TestCA(t *testing.T) {
 	if err := ask(ca); err != nil {
 		t.Error(err)
 	}
-	if err := ask(nil); !errors.Is(err, event.ErrUnavailable) || !strings.Contains(err.Error(), "elasticsearch.ca_file") {
+
+	if err := ask(nil); !errors.Is(err, event.ErrUnavailable) ||
+		!strings.Contains(err.Error(), "elasticsearch.ca_file") {
 		t.Errorf("without the authority: %v", err)
 	}
-	if err := ask([]byte("no PEM")); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "elasticsearch.ca_file") {
+
+	if err := ask([]byte("no PEM")); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "elasticsearch.ca_file") {
 		t.Errorf("no authority: %v", err)
 	}
 }

@@ -14,9 +14,14 @@ func TestUsable(t *testing.T) {
 		status              int // of the list of indexes
 		says                string
 	}{
-		"all privileges":   {`{"has_all_requested":true}`, `{}`, 200, ""},
-		"OpenSearch":       {`no such API`, `{}`, 200, ""},
-		"may only read":    {`{"has_all_requested":false}`, `{}`, 200, `{"indices":[{"names":["cqrsflow-*"],"privileges":["read","write","manage"]}]}`},
+		"all privileges": {`{"has_all_requested":true}`, `{}`, 200, ""},
+		"OpenSearch":     {`no such API`, `{}`, 200, ""},
+		"may only read": {
+			`{"has_all_requested":false}`,
+			`{}`,
+			200,
+			`{"indices":[{"names":["cqrsflow-*"],"privileges":["read","write","manage"]}]}`,
+		},
 		"may not even see": {`no such API`, `{}`, 403, "lacks privileges"},
 		"a web server":     {`<html>`, `<html>`, 200, "as Elasticsearch or OpenSearch would"},
 	} {
@@ -25,6 +30,7 @@ func TestUsable(t *testing.T) {
 				fmt.Fprint(w, c.privileges)
 				return
 			}
+
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.indexes)
 		}))
@@ -34,7 +40,8 @@ func TestUsable(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		if err := client.Usable(t.Context(), true); (err == nil) != (c.says == "") || !strings.Contains(fmt.Sprint(err), c.says) {
+		if err := client.Usable(t.Context(), true); (err == nil) != (c.says == "") ||
+			!strings.Contains(fmt.Sprint(err), c.says) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

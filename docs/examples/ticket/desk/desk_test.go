@@ -28,9 +28,11 @@ func TestReactors(t *testing.T) {
 	if len(claim) != 1 || claim[0].Stream != "XJ-900" || !proto.Equal(claim[0].Body, &devicev1.Claim{Device: "d-1"}) {
 		t.Errorf("a new device causes %v", claim)
 	}
+
 	if none := desk.Replacements.Causes("t-2", &ticketv1.Opened{}); len(none) > 0 {
 		t.Errorf("a ticket that replaces none causes %v", none)
 	}
+
 	got := desk.Replacements.Causes("t-2", &ticketv1.Opened{Replaces: "t-1"})
 	if len(got) != 1 || got[0].Stream != "t-1" || !proto.Equal(got[0].Body, &ticketv1.Close{}) {
 		t.Errorf("the replacement causes %v", got)

@@ -25,14 +25,17 @@ var Policies string
 
 // OpenTickets is a read model that counts each customer's open tickets.
 var OpenTickets = postgres.Spec{
-	Name: "open_tickets", SchemaVersion: 1, Migrations: tables, // raise SchemaVersion when the tables or the statements change
+	// raise SchemaVersion when the tables or the statements change
+	Name: "open_tickets", SchemaVersion: 1, Migrations: tables,
 	On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, opened *ticketv1.Opened) {
 			var until *time.Time // null
 			if opened.GetUntil() != nil {
 				until = new(opened.GetUntil().AsTime())
 			}
-			q.Queue(`INSERT INTO open_ticket (id, customer, until) VALUES ($1, $2, $3)`, string(e.Stream), opened.GetCustomer(), until)
+
+			q.Queue(`INSERT INTO open_ticket (id, customer, until) VALUES ($1, $2, $3)`,
+				string(e.Stream), opened.GetCustomer(), until)
 		}),
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *ticketv1.Closed) {
 			q.Queue(`DELETE FROM open_ticket WHERE id = $1`, string(e.Stream))
@@ -57,7 +60,8 @@ type Customers struct {
 var Busiest = query.Spec[Customers]{
 	Path: "/v1/open-tickets", Model: OpenTickets.Name, Summary: "List the customers with the most open tickets.",
 	Handle: func(ctx context.Context, r *query.Request) (c Customers, err error) {
-		rows, _ := r.Tx.Query(ctx, `SELECT customer, tickets, until FROM open_tickets ORDER BY tickets DESC, customer LIMIT 100`)
+		rows, _ := r.Tx.Query(ctx,
+			`SELECT customer, tickets, until FROM open_tickets ORDER BY tickets DESC, customer LIMIT 100`)
 		c.Items, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Customer])
 		return c, err
 	},

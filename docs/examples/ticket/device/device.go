@@ -20,7 +20,9 @@ var Aggregate = decider.New[*devicev1.Device]("device",
 	decider.Handle(register, decider.Example(`{"serialNumber":"XJ-900","modelName":"Laser printer"}`)),
 	decider.Handle(withdraw, decider.Internal),
 	decider.Apply(func(s *devicev1.Device, e *devicev1.Registered) {
-		s.SerialNumber, s.ModelName, s.WarrantyUntil = e.SerialNumber, e.ModelName, e.WarrantyUntil
+		s.SerialNumber = e.SerialNumber
+		s.ModelName = e.ModelName
+		s.WarrantyUntil = e.WarrantyUntil
 	}),
 	decider.Apply(func(s *devicev1.Device, e *devicev1.Withdrawn) { s.DuplicateOf = e.DuplicateOf }))
 
@@ -31,7 +33,14 @@ func register(c decider.Command, _ *devicev1.Device, cmd *devicev1.Register) (de
 	if event.CheckStreamID(cmd.SerialNumber) != nil { // it names a stream
 		return nil, event.Reject("serial_number_invalid", "%q is not a valid serial number", cmd.SerialNumber)
 	}
-	return decider.Events{&devicev1.Registered{SerialNumber: cmd.SerialNumber, ModelName: cmd.ModelName, WarrantyUntil: cmd.WarrantyUntil}}, nil
+
+	return decider.Events{
+		&devicev1.Registered{
+			SerialNumber:  cmd.SerialNumber,
+			ModelName:     cmd.ModelName,
+			WarrantyUntil: cmd.WarrantyUntil,
+		},
+	}, nil
 }
 
 func withdraw(c decider.Command, s *devicev1.Device, cmd *devicev1.Withdraw) (decider.Events, error) {
@@ -41,5 +50,6 @@ func withdraw(c decider.Command, s *devicev1.Device, cmd *devicev1.Withdraw) (de
 	if s.DuplicateOf != "" { // the command was sent again
 		return nil, nil
 	}
+
 	return decider.Events{&devicev1.Withdrawn{DuplicateOf: cmd.DuplicateOf}}, nil
 }

@@ -6,8 +6,8 @@ import (
 	devicev1 "example.com/shop/device/v1"
 )
 
-// Serial gives each serial number to the first device that claims it. The stream's ID is the number, so all claims are decided
-// one after the other.
+// Serial gives each serial number to the first device that claims it. The stream's ID is the number, so all claims are
+// decided one after the other.
 var Serial = decider.New[*devicev1.Serial]("serial",
 	decider.Handle(claim, decider.Internal),
 	decider.Apply(func(s *devicev1.Serial, e *devicev1.Claimed) { s.Device = e.Device }),
@@ -20,6 +20,7 @@ func claim(_ decider.Command, s *devicev1.Serial, cmd *devicev1.Claim) (decider.
 	case "":
 		return decider.Events{&devicev1.Claimed{Device: cmd.Device}}, nil
 	}
+
 	// This is an event and no rejection, because a reactor waits for it.
 	return decider.Events{&devicev1.Refused{Device: cmd.Device, TakenBy: s.Device}}, nil
 }

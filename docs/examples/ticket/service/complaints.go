@@ -19,18 +19,24 @@ func complaints(app *cqrsflow.App) http.HandlerFunc {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	return func(w http.ResponseWriter, r *http.Request) {
 		who, err := login(r)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
 		}
+
 		ctx := principal.NewContext(r.Context(), who)
-		opened, err := tickets.Do(ctx, event.StreamID(r.PathValue("id")), &ticketv1.Open{Subject: r.FormValue("about"), Customer: who.ID})
+		opened, err := tickets.Do(ctx, event.StreamID(r.PathValue("id")), &ticketv1.Open{
+			Subject:  r.FormValue("about"),
+			Customer: who.ID,
+		})
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusConflict)
 			return
 		}
+
 		fmt.Fprintf(w, "We look into it: %s\n", opened.State.GetSubject())
 	}
 }

@@ -27,6 +27,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	mux := http.NewServeMux()
 	mux.Handle("/", app) // /v1/tickets?q=printer&facets=customer, /docs, /console/
 	mux.Handle("POST /complaints/{id}", complaints(app))
@@ -42,5 +43,6 @@ func login(r *http.Request) (principal.Principal, error) {
 	if !ok {
 		return principal.Principal{}, errors.New("not logged in")
 	}
+
 	return principal.Principal{Kind: principal.User, ID: name}, nil
 }

@@ -23,6 +23,7 @@ func TestMainProgram(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.SetBasicAuth(user, "")
 		answer, err := http.DefaultClient.Do(r)
 		if err != nil {
@@ -33,6 +34,7 @@ func TestMainProgram(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return string(body)
 	}
 	until := time.Now().Add(time.Minute)
@@ -42,6 +44,7 @@ func TestMainProgram(t *testing.T) {
 			if time.Now().After(until) {
 				t.Fatal(got)
 			}
+
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
@@ -61,6 +64,7 @@ func TestMainProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	select {
 	case <-ended:
 	case <-time.After(time.Minute):

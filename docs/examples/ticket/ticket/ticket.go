@@ -22,7 +22,8 @@ var Policies string
 
 // Aggregate has a handler for each command and each event. They are pure: the clock and the IDs come with the command.
 var Aggregate = decider.New[*ticketv1.State]("ticket",
-	decider.Handle(open, decider.Example(`{"subject":"The printer is on fire","customer":"ada"}`)), decider.Handle(shut),
+	decider.Handle(open, decider.Example(`{"subject":"The printer is on fire","customer":"ada"}`)),
+	decider.Handle(shut),
 	decider.Apply(opened), decider.Apply(closed),
 	// For policies: a ticket belongs to its customer.
 	decider.Attributes(func(s *ticketv1.State) map[string]any { return map[string]any{"owner": s.Customer} }),
@@ -35,7 +36,10 @@ func open(c decider.Command, _ *ticketv1.State, cmd *ticketv1.Open) (decider.Eve
 	if cmd.Replaces != "" && event.CheckStreamID(cmd.Replaces) != nil { // a reactor sends a command to it
 		return nil, event.Reject("ticket_unknown", "%q is not a valid ticket ID", cmd.Replaces)
 	}
-	return decider.Events{&ticketv1.Opened{Subject: cmd.Subject, Customer: cmd.Customer, Replaces: cmd.Replaces, Until: cmd.Until}}, nil
+
+	return decider.Events{
+		&ticketv1.Opened{Subject: cmd.Subject, Customer: cmd.Customer, Replaces: cmd.Replaces, Until: cmd.Until},
+	}, nil
 }
 
 func shut(c decider.Command, s *ticketv1.State, _ *ticketv1.Close) (decider.Events, error) {
@@ -45,11 +49,14 @@ func shut(c decider.Command, s *ticketv1.State, _ *ticketv1.Close) (decider.Even
 	if s.Closed { // a reactor and a deadline may both have sent it
 		return nil, nil
 	}
+
 	return decider.Events{&ticketv1.Closed{}}, nil
 }
 
 func opened(s *ticketv1.State, e *ticketv1.Opened) {
-	s.Subject, s.Customer, s.Until = e.Subject, e.Customer, e.Until
+	s.Subject = e.Subject
+	s.Customer = e.Customer
+	s.Until = e.Until
 }
 
 func closed(s *ticketv1.State, _ *ticketv1.Closed) {

@@ -1,5 +1,5 @@
-// Command school is the sample school inside a service with a router and a login of its own, at http://localhost:8000. With arguments, it
-// is the school's command line instead: `school publish acme/student/ada enrol '{"course": "go"}'`.
+// Command school is the sample school inside a service with a router and a login of its own, at http://localhost:8000.
+// With arguments, it is the school's command line instead: `school publish acme/student/ada enrol '{"course": "go"}'`.
 package main
 
 import (
@@ -43,6 +43,7 @@ func serve(parts []cqrsflow.Part) error {
 	if err != nil {
 		return err
 	}
+
 	mux := http.NewServeMux()
 	mux.Handle("/", app)
 	mux.Handle("GET /login", askBrowser(http.RedirectHandler("/console/", http.StatusSeeOther)))
@@ -59,10 +60,12 @@ func login(r *http.Request) (principal.Principal, error) {
 	if !ok {
 		return principal.Principal{}, errors.New("not logged in")
 	}
+
 	who := principal.Principal{Kind: principal.User, ID: user, Tenant: organisation}
 	if user == "admin" {
 		who.Roles = []string{"admin"}
 	}
+
 	return who, nil
 }
 
@@ -74,6 +77,7 @@ func askBrowser(page http.Handler) http.Handler {
 			http.Error(w, "Log in as ada@acme or admin@acme, with any password.", http.StatusUnauthorized)
 			return
 		}
+
 		page.ServeHTTP(w, r)
 	})
 }

@@ -66,6 +66,7 @@ func (b *Batch) Unmark(from, to Cursor, except []Mark) {
 	if !bytes.Equal(from, to) {
 		b.err = cmp.Or(b.err, b.batch.DeleteRange(from, to, nil))
 	}
+
 	for _, mark := range except {
 		b.set(append(b.key[:0], mark...), nil)
 	}
@@ -87,9 +88,12 @@ func (b *Batch) Commit() error {
 	if b.Checkpoint.Epoch != b.epoch {
 		b.err = cmp.Or(b.err, expire(b.batch, b.Checkpoint.Epoch))
 	}
-	if b.set(append(b.key[:0], kCheckpoint), b.Checkpoint.append(b.value[:0])); b.err != nil {
+
+	b.set(append(b.key[:0], kCheckpoint), b.Checkpoint.append(b.value[:0]))
+	if b.err != nil {
 		return b.err
 	}
+
 	b.store.touch()
 	return b.batch.Commit(pebble.NoSync)
 }

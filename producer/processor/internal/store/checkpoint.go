@@ -25,8 +25,8 @@ type Checkpoint struct {
 	Generation int64
 	// Events is the number of events before NextEvent.
 	Events int64
-	// Round is the offset of the first event after the last snapshot round began. A stream is marked with it, for the next
-	// round, when it first changes after that.
+	// Round is the offset of the first event after the last snapshot round began. A stream is marked with it, for the
+	// next round, when it first changes after that.
 	Round int64
 }
 
@@ -37,7 +37,10 @@ const (
 )
 
 func (c *Checkpoint) numbers() [11]*int64 {
-	return [11]*int64{&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount, &c.EpochBegan, &c.Generation, &c.Events, &c.Round, &c.Recorded}
+	return [11]*int64{
+		&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount,
+		&c.EpochBegan, &c.Generation, &c.Events, &c.Round, &c.Recorded,
+	}
 }
 
 func (c *Checkpoint) append(b []byte) []byte {
@@ -46,6 +49,7 @@ func (c *Checkpoint) append(b []byte) []byte {
 	for _, n := range c.numbers() {
 		b = binary.BigEndian.AppendUint64(b, uint64(*n))
 	}
+
 	return b
 }
 
@@ -54,12 +58,14 @@ func parseCheckpoint(b []byte) (Checkpoint, error) {
 	if len(b) != checkpointLen || b[0] != storeFormat {
 		return c, fmt.Errorf("%w: a local checkpoint of %d bytes", event.ErrUndecodable, len(b))
 	}
+
 	b = b[1:]
 	c.StateVersion = binary.BigEndian.Uint32(b)
 	copy(c.EventsID[:], b[4:20])
 	for i, n := range c.numbers() {
 		*n = int64(binary.BigEndian.Uint64(b[20+8*i:]))
 	}
+
 	return c, nil
 }
 

@@ -7,14 +7,15 @@ import (
 )
 
 // filter reports, for nearly all new commands, that they were not accepted before, without reading the store. It has a
-// chain of Bloom filters (Bloom 1970), each for as many commands as the window must have. One is removed when all of its
-// commands have left the window. With 16 bits per command and 4 probes, about one new command in 400 is looked up
+// chain of Bloom filters (Bloom 1970), each for as many commands as the window must have. One is removed when all of
+// its commands have left the window. With 16 bits per command and 4 probes, about one new command in 400 is looked up
 // unnecessarily in each.
 type filter struct {
 	generations []generation // the youngest last
 	count       int          // commands in the youngest
 	capacity    int
-	// earlier passes on a filter with the commands that the store has. Until then, every command may be known; nil afterwards.
+	// earlier passes on a filter with the commands that the store has. Until then, every command may be known; nil
+	// afterwards.
 	earlier chan *filter
 }
 
@@ -24,8 +25,8 @@ type generation struct {
 	epoch int64
 }
 
-// newFilter returns a filter for a window of n commands. It takes 2 bytes of memory per command in the window, allocated
-// as needed.
+// newFilter returns a filter for a window of n commands. It takes 2 bytes of memory per command in the window,
+// allocated as needed.
 func newFilter(n int64) *filter {
 	return &filter{capacity: int(max(n, 1<<10))}
 }
@@ -37,6 +38,7 @@ func (f *filter) add(key CommandKey, epoch int64) {
 		f.generations = append(f.generations, generation{words: make([]uint64, (f.capacity*16+63)/64)})
 		f.count = 0
 	}
+
 	f.count++
 	g := &f.generations[len(f.generations)-1]
 	g.epoch = max(g.epoch, epoch)
@@ -55,11 +57,13 @@ func (f *filter) mayHave(key CommandKey) bool {
 			if len(f.generations) == 0 {
 				f.count = e.count
 			}
+
 			f.generations = append(e.generations, f.generations...)
 		default:
 			return true
 		}
 	}
+
 	has := func(word *uint64, bit uint64) bool { return *word&bit != 0 }
 	return slices.ContainsFunc(f.generations, func(g generation) bool { return f.probe(g.words, key, has) })
 }
@@ -70,6 +74,7 @@ func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint6
 	if len(words) == 0 {
 		return false
 	}
+
 	for i := range 4 {
 		h := binary.LittleEndian.Uint32(key[4*i:])
 		n := uint64(h) * uint64(len(words)*64) >> 32
@@ -77,17 +82,19 @@ func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint6
 			return false
 		}
 	}
+
 	return true
 }
 
-// Resume prepares a store whose contents are kept. It adds the commands in the window to a new filter, in the background,
-// because a million take a second. Meanwhile, and if that fails, all look-ups go to Pebble.
+// Resume prepares a store whose contents are kept. It adds the commands in the window to a new filter, in the
+// background, because a million take a second. Meanwhile, and if that fails, all look-ups go to Pebble.
 func (s *Store) Resume() {
 	f := newFilter(s.window.Count)
 	s.filter = f
 	if s.refill != nil {
 		s.refill()
 	}
+
 	var ctx context.Context
 	ctx, s.refill = context.WithCancel(context.Background())
 	earlier := make(chan *filter, 1)
@@ -98,6 +105,7 @@ func (s *Store) Resume() {
 			if len(key) == numbered+len(CommandKey{}) {
 				e.add(CommandKey(key[numbered:]), epochIn(key))
 			}
+
 			return ctx.Err() == nil
 		})
 		switch {

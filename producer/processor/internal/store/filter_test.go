@@ -23,33 +23,40 @@ func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
 			}
 		}
 	}
+
 	if n := len(f.generations); n > epochs/parts+1 {
 		t.Errorf("it has %d generations", n)
 	}
+
 	wrong := 0
 	for i := range window {
 		if f.mayHave(key(-1 - i)) {
 			wrong++
 		}
 	}
+
 	if wrong > window/50 {
 		t.Errorf("%d of %d new keys look known", wrong, window)
 	}
 }
 
-// While the commands in the store are being read, every command may be one of them. Then the filter has them, and those that
-// came meanwhile.
+// While the commands in the store are being read, every command may be one of them. Then the filter has them, and those
+// that came meanwhile.
 func TestFilterOfAStore(t *testing.T) {
 	s := open(t, Window{Count: 100})
-	old, recent, unknown := keyOf("old"), keyOf("recent"), keyOf("unknown")
+	old := keyOf("old")
+	recent := keyOf("recent")
+	unknown := keyOf("unknown")
 	if err := s.db.Set(appendKnownKey(nil, 3, old), nil, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
+
 	f := newFilter(100)
 	f.earlier = make(chan *filter)
 	if !f.mayHave(unknown) {
 		t.Error("a command is new although the store has not been read")
 	}
+
 	s.Resume()
 	f = s.filter
 	f.add(recent, 4)

@@ -38,7 +38,8 @@ const (
 	loadBatch = 2 << 20
 )
 
-// NewLoader returns a loader for the events after the checkpoint cp. It must be closed. fresh is for a store that is rebuilt.
+// NewLoader returns a loader for the events after the checkpoint cp. It must be closed. fresh is for a store that is
+// rebuilt.
 func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
 	dir, remove, err := s.workspace()
 	if err != nil {
@@ -47,7 +48,15 @@ func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
 	if fresh {
 		s.filter = newFilter(s.window.Count)
 	}
-	return &Loader{Checkpoint: cp, store: s, fresh: fresh, remove: remove, streams: newSorter(dir, sortedStreams), known: newSorter(dir, sortedKnown)}, nil
+
+	return &Loader{
+		Checkpoint: cp,
+		store:      s,
+		fresh:      fresh,
+		remove:     remove,
+		streams:    newSorter(dir, sortedStreams),
+		known:      newSorter(dir, sortedKnown),
+	}, nil
 }
 
 // Close removes the temporary files.
@@ -86,24 +95,28 @@ func (l *Loader) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	l.store.touch()
 	return expire(l.store.db, l.Checkpoint.Epoch)
 }
 
-// write adds the sorted entries that f sets. Large amounts go into sorted tables in dir, which may replace all that the store has. Small ones
-// go into batches, because that needs no files.
+// write adds the sorted entries that f sets. Large amounts go into sorted tables in dir, which may replace all that the
+// store has. Small ones go into batches, because that needs no files.
 func (s *Store) write(ctx context.Context, dir string, large, replace bool, f func(entries) error) error {
 	if !large {
 		b := &batches{db: s.db}
 		if err := f(b); err != nil {
 			return err
 		}
+
 		return b.commit()
 	}
+
 	t := &tables{store: s, dir: dir}
 	if err := f(t); err != nil {
 		return errors.Join(err, t.close())
 	}
+
 	return t.ingest(ctx, replace)
 }
 
@@ -111,9 +124,11 @@ func (l *Loader) write(ctx context.Context, to entries) error {
 	s := sortedStream{l: l, to: to}
 	n := 0
 	err := l.streams.each(func(key, value []byte) error {
-		if n++; n%4096 == 0 && ctx.Err() != nil {
+		n++
+		if n%4096 == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
+
 		return s.add(key, value)
 	})
 	if err == nil {
@@ -122,15 +137,18 @@ func (l *Loader) write(ctx context.Context, to entries) error {
 	if err != nil {
 		return err
 	}
+
 	err = l.known.last(func(key, value []byte) error { // a command can be read twice
 		if Expired(epochIn(key), l.Checkpoint.Epoch) {
 			return nil
 		}
+
 		return to.Set(key, value, nil)
 	})
 	if err == nil {
 		err = to.Set([]byte{kCheckpoint}, l.Checkpoint.append(nil), nil)
 	}
+
 	return err
 }
 
@@ -153,7 +171,10 @@ func (s *sortedStream) add(key, value []byte) error {
 		if err := s.end(); err != nil {
 			return err
 		}
-		s.id, s.head, s.changed = append(s.id[:0], id...), Head{}, false
+
+		s.id = append(s.id[:0], id...)
+		s.head = Head{}
+		s.changed = false
 		if !s.l.fresh {
 			var err error
 			if s.head, _, err = s.l.store.Head(event.StreamKey(id)); err != nil {
@@ -161,6 +182,7 @@ func (s *sortedStream) add(key, value []byte) error {
 			}
 		}
 	}
+
 	return s.event(event.Version(binary.BigEndian.Uint64(key[len(key)-8:])), value)
 }
 
@@ -171,22 +193,29 @@ func (s *sortedStream) event(v event.Version, value []byte) error {
 	if v <= h.Version && offset <= h.Offset {
 		return nil // the store includes it
 	}
+
 	if v != h.Version+1 {
 		return fmt.Errorf("%w: stream %s has version %d at offset %d after version %d at offset %d",
 			ErrGap, s.id, v, offset, h.Version, h.Offset)
 	}
+
 	if h.Inline != nil { // from now on, the stream has a snapshot and events
 		if err := s.snapshot(); err != nil {
 			return err
 		}
 	}
+
 	s.scratch = appendEventKey(s.scratch[:0], s.id, v)
 	if err := s.to.Set(s.scratch, stored, nil); err != nil {
 		return err
 	}
+
 	recorded, n := binary.Varint(stored)
 	effective, _ := binary.Varint(stored[n:])
-	h.Version, h.Offset, h.RecordedTime, h.EffectiveMax = v, offset, recorded, max(h.EffectiveMax, effective)
+	h.Version = v
+	h.Offset = offset
+	h.RecordedTime = recorded
+	h.EffectiveMax = max(h.EffectiveMax, effective)
 	s.changed = true
 	return nil
 }
@@ -194,26 +223,31 @@ func (s *sortedStream) event(v event.Version, value []byte) error {
 // snapshot moves the state out of the head.
 func (s *sortedStream) snapshot() error {
 	state := s.head.Inline
-	s.head.Snapshot, s.head.Inline = s.head.Version, nil
+	s.head.Snapshot = s.head.Version
+	s.head.Inline = nil
 	return s.to.Set(appendKey(s.scratch[:0], kSnapshot, s.id), state, nil)
 }
 
-// end marks the current stream as changed, and writes its head. The store can include its events already if it was built
-// from snapshots: then it has some that are newer than the marker.
+// end marks the current stream as changed, and writes its head. The store can include its events already if it was
+// built from snapshots: then it has some that are newer than the marker.
 func (s *sortedStream) end() error {
 	if len(s.id) == 0 {
 		return nil
 	}
+
 	s.scratch = appendMark(s.scratch[:0], s.l.Checkpoint.Round, s.id)
 	if err := s.to.Set(s.scratch, nil, nil); err != nil || !s.changed {
 		return err
 	}
-	if indexes := s.l.store.Indexes; indexes != nil && indexes(event.StreamKey(s.id)) { // before the head, which a repeated load would skip
+
+	// before the head, which a repeated load would skip
+	if indexes := s.l.store.Indexes; indexes != nil && indexes(event.StreamKey(s.id)) {
 		s.scratch = appendKey(s.scratch[:0], kUnindexed, s.id)
 		if err := s.to.Set(s.scratch, nil, nil); err != nil {
 			return err
 		}
 	}
+
 	s.scratch = appendKey(s.scratch[:0], kHead, s.id)
 	s.value = s.head.append(s.value[:0])
 	return s.to.Set(s.scratch, s.value, nil)
@@ -233,9 +267,11 @@ func (b *batches) Set(key, value []byte, o *pebble.WriteOptions) error {
 			return err
 		}
 	}
+
 	if b.batch == nil {
 		b.batch = b.db.NewBatch()
 	}
+
 	return b.batch.Set(key, value, o)
 }
 
@@ -245,5 +281,6 @@ func (b *batches) commit() error {
 	if batch == nil {
 		return nil
 	}
+
 	return errors.Join(batch.Commit(pebble.NoSync), batch.Close())
 }

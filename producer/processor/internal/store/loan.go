@@ -6,8 +6,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// loan gives the block cache back what Pebble takes out of it for what a store has not written to disk yet. A few busy stores
-// would leave nothing of the cache, and finding out that a stream is new would read a filter from disk each time.
+// loan gives the block cache back what Pebble takes out of it for what a store has not written to disk yet. A few busy
+// stores would leave nothing of the cache, and finding out that a stream is new would read a filter from disk each
+// time.
 type loan struct {
 	cache *pebble.Cache // nil if the store has one of its own
 
@@ -23,6 +24,7 @@ func (l *loan) set(bytes int) {
 	if l.cache == nil || bytes == l.bytes {
 		return
 	}
+
 	old := l.repay
 	l.bytes, l.repay = bytes, l.cache.Reserve(-bytes)
 	if old != nil {

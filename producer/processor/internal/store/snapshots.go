@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// SnapshotLoader builds a store from the records of the snapshots topic. The store then continues like any other that is
-// behind the log.
+// SnapshotLoader builds a store from the records of the snapshots topic. The store then continues like any other that
+// is behind the log.
 //
 // Entries are sorted in memory, and each run becomes tables of its own. Pebble looks for an entry in the latest tables
 // first, so nothing has to be merged here. The first round after a long log is in order anyway.
@@ -29,8 +29,15 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.filter = newFilter(s.window.Count)
-	return &SnapshotLoader{store: s, remove: remove, tables: &tables{store: s, dir: dir}, streams: newSorter(dir, math.MaxInt32), known: newSorter(dir, math.MaxInt32)}, nil
+	return &SnapshotLoader{
+		store:   s,
+		remove:  remove,
+		tables:  &tables{store: s, dir: dir},
+		streams: newSorter(dir, math.MaxInt32),
+		known:   newSorter(dir, math.MaxInt32),
+	}, nil
 }
 
 // Close removes the temporary files.
@@ -50,6 +57,7 @@ func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bo
 			return err
 		}
 	}
+
 	h.Snapshot = h.Version
 	if !inline {
 		l.key = appendKey(l.key[:0], kSnapshot, id)
@@ -59,6 +67,7 @@ func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bo
 	} else if h.Inline = state; state == nil {
 		h.Inline = []byte{}
 	}
+
 	l.key = appendKey(l.key[:0], kHead, id)
 	l.value = h.append(l.value[:0])
 	return l.add(l.streams, sortedStreams, l.value)
@@ -71,18 +80,22 @@ func (l *SnapshotLoader) AddPage(page Page) (intact bool, err error) {
 		if len(rest) < width {
 			return false, nil
 		}
+
 		size, n := binary.Uvarint(rest[width:])
 		if n <= 0 || size > uint64(len(rest)-width-n) {
 			return false, nil
 		}
+
 		l.key = appendKnownKey(l.key[:0], page.Epoch, CommandKey(rest))
 		l.store.filter.add(CommandKey(rest), page.Epoch)
 		value := rest[width+n:][:size]
 		if err := l.add(l.known, sortedKnown, value); err != nil {
 			return true, err
 		}
+
 		rest = rest[width+n+len(value):]
 	}
+
 	return true, nil
 }
 
@@ -93,6 +106,7 @@ func (l *SnapshotLoader) add(s *sorter, limit int, value []byte) error {
 			return err
 		}
 	}
+
 	return s.add(l.key, value)
 }
 
@@ -104,7 +118,8 @@ func (l *SnapshotLoader) flush(s *sorter) error {
 
 // Load replaces the contents of the store. It gets the notes Unverified and LastRound, which is marker.
 func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte) error {
-	err := errors.Join(l.flush(l.streams), l.flush(l.known), l.tables.Set([]byte{byte(LastRound)}, marker, nil), l.tables.Set([]byte{byte(Unverified)}, nil, nil))
+	err := errors.Join(l.flush(l.streams), l.flush(l.known), l.tables.Set([]byte{byte(LastRound)}, marker, nil),
+		l.tables.Set([]byte{byte(Unverified)}, nil, nil))
 	if err == nil { // last, because the store counts once it has a checkpoint
 		err = l.tables.Set([]byte{kCheckpoint}, cp.append(nil), nil)
 	}
@@ -114,5 +129,6 @@ func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte)
 	if err != nil {
 		return err
 	}
+
 	return expire(l.store.db, cp.Epoch)
 }

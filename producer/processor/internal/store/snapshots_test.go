@@ -9,17 +9,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A store that is built from snapshots has the last snapshot of each stream, whichever run it is in, and replaces the store. Streams with events
-// after the marker are in the next round, also if a snapshot included these events.
+// A store that is built from snapshots has the last snapshot of each stream, whichever run it is in, and replaces the
+// store. Streams with events after the marker are in the next round, also if a snapshot included these events.
 func TestSnapshotLoader(t *testing.T) {
-	st, cp := open(t, Window{Count: 1000, Age: time.Hour}), Checkpoint{NextEvent: 6, Round: 6}
+	st := open(t, Window{Count: 1000, Age: time.Hour})
+	cp := Checkpoint{NextEvent: 6, Round: 6}
 	if err := st.db.Set([]byte("hold"), []byte("x"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := st.NewSnapshotLoader()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	large := make([]byte, 2000)
 	for _, s := range []struct {
 		id      event.StreamKey
@@ -28,30 +31,40 @@ func TestSnapshotLoader(t *testing.T) {
 		state   []byte
 		cut     bool
 	}{
-		{"b", 1, 1, []byte("b1"), false}, {"a", 1, 2, large, true},
-		{"a", 2, 3, []byte("a2"), false}, {"c", 1, 4, []byte("c1"), false}, {"c", 2, 5, []byte("c2"), true},
+		{"b", 1, 1, []byte("b1"), false},
+		{"a", 1, 2, large, true},
+		{"a", 2, 3, []byte("a2"), false},
+		{"c", 1, 4, []byte("c1"), false},
+		{"c", 2, 5, []byte("c2"), true},
 		{"b", 2, 7, []byte("b2"), false},
 	} {
-		if err := b.Add(s.id, Head{Version: s.version, Offset: s.offset}, s.state, len(s.state) < len(large)); err != nil {
+		if err := b.Add(s.id, Head{Version: s.version, Offset: s.offset}, s.state,
+			len(s.state) < len(large)); err != nil {
 			t.Fatal(err)
 		}
+
 		if s.cut {
 			if err := b.flush(b.streams); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
+
 	if err := b.Load(t.Context(), cp, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	for id, state := range map[event.StreamKey]string{"a": "a2", "b": "b2", "c": "c2"} {
-		if h, ok, err := headOf(st, id); !ok || err != nil || h.Version != 2 || h.Snapshot != 2 || string(h.Inline) != state {
+		if h, ok, err := headOf(st, id); !ok || err != nil || h.Version != 2 || h.Snapshot != 2 ||
+			string(h.Inline) != state {
 			t.Errorf("%s: %+v %v %v", id, h, ok, err)
 		}
 	}
+
 	if _, ok, err := headOf(st, "old"); ok || err != nil {
 		t.Errorf("the old store is still there: %v", err)
 	}
@@ -61,12 +74,22 @@ func TestSnapshotLoader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if err := l.Add(&event.Envelope{Stream: "b", Version: 2, Offset: 7, Type: "T", Time: time.Now(), RecordedTime: time.Now(), LastOfCommand: true}); err != nil {
+	if err := l.Add(&event.Envelope{
+		Stream:        "b",
+		Version:       2,
+		Offset:        7,
+		Type:          "T",
+		Time:          time.Now(),
+		RecordedTime:  time.Now(),
+		LastOfCommand: true,
+	}); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := l.Load(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	marks, err := st.Changed(FirstMark(), 7, 10)
 	if len(marks) != 1 || marks[0].Stream() != "b" || err != nil {
 		t.Errorf("in the next round: %q %v", marks, err)

@@ -51,7 +51,8 @@ const entryHeader = 2 + 4
 
 // entryAt returns the entry at the beginning of b, and its size.
 func entryAt(b []byte) (key, value []byte, size int) {
-	k, v := int(binary.LittleEndian.Uint16(b)), int(binary.LittleEndian.Uint32(b[2:]))
+	k := int(binary.LittleEndian.Uint16(b))
+	v := int(binary.LittleEndian.Uint32(b[2:]))
 	size = entryHeader + k + v
 	return b[entryHeader : entryHeader+k], b[entryHeader+k : size], size
 }
@@ -63,6 +64,7 @@ func (s *sorter) add(key, value []byte) error {
 			return err
 		}
 	}
+
 	if len(s.at) == 0 {
 		s.common = len(key)
 	} else {
@@ -72,6 +74,7 @@ func (s *sorter) add(key, value []byte) error {
 			s.common--
 		}
 	}
+
 	s.at = append(s.at, sortedEntry{at: uint32(len(s.buf))})
 	s.buf = binary.LittleEndian.AppendUint16(s.buf, uint16(len(key)))
 	s.buf = binary.LittleEndian.AppendUint32(s.buf, uint32(len(value)))
@@ -87,18 +90,22 @@ func (s *sorter) sort() {
 		copy(first[:], key[s.common:])
 		e.prefix = binary.BigEndian.Uint64(first[:])
 	}
+
 	slices.SortFunc(s.at, func(a, b sortedEntry) int {
 		if a.prefix != b.prefix {
 			if a.prefix < b.prefix {
 				return -1
 			}
+
 			return 1
 		}
+
 		x, _, _ := entryAt(s.buf[a.at:])
 		y, _, _ := entryAt(s.buf[b.at:])
 		if c := bytes.Compare(x, y); c != 0 {
 			return c
 		}
+
 		return int(int64(a.at) - int64(b.at))
 	})
 }
@@ -120,12 +127,14 @@ func (s *sorter) spill() error {
 				return err
 			}
 		}
+
 		return nil
 	})
 	s.buf, s.at = s.buf[:0], s.at[:0]
 	if err != nil || len(s.runs) < maxRuns {
 		return err
 	}
+
 	runs := s.runs
 	s.runs = nil
 	defer closeAll(runs)
@@ -141,6 +150,7 @@ func (s *sorter) run(f func(write func(entry []byte) error) error) error {
 	if err != nil {
 		return fmt.Errorf("sort: %w", err)
 	}
+
 	s.runs = append(s.runs, file)
 	w := bufio.NewWriterSize(file, runBlock)
 	err = os.Remove(file.Name())
@@ -150,6 +160,7 @@ func (s *sorter) run(f func(write func(entry []byte) error) error) error {
 			return err
 		})
 	}
+
 	if err == nil {
 		err = w.Flush()
 	}
@@ -159,6 +170,7 @@ func (s *sorter) run(f func(write func(entry []byte) error) error) error {
 	if err != nil {
 		return fmt.Errorf("sort: %w", err)
 	}
+
 	return nil
 }
 
@@ -170,6 +182,7 @@ func (s *sorter) each(f func(key, value []byte) error) error {
 		if next == len(s.at) {
 			return nil, io.EOF
 		}
+
 		next++
 		return s.buf[s.at[next-1].at:], nil
 	}}
@@ -185,12 +198,15 @@ func (s *sorter) last(f func(key, value []byte) error) error {
 				return err
 			}
 		}
-		key, value = append(key[:0], k...), append(value[:0], v...)
+
+		key = append(key[:0], k...)
+		value = append(value[:0], v...)
 		return nil
 	})
 	if err == nil && len(key) > 0 {
 		err = f(key, value)
 	}
+
 	return err
 }
 
@@ -198,8 +214,12 @@ func sourcesOf(runs []*os.File) []*source {
 	var sources []*source
 	for i, run := range runs {
 		r := bufio.NewReaderSize(run, runBlock)
-		sources = append(sources, &source{order: i, next: func(src *source) ([]byte, error) { return readEntry(r, src.buf) }})
+		sources = append(sources, &source{
+			order: i,
+			next:  func(src *source) ([]byte, error) { return readEntry(r, src.buf) },
+		})
 	}
+
 	return sources
 }
 
@@ -213,22 +233,27 @@ func merge(sources []*source, f func(*source) error) error {
 			heap = append(heap, src)
 		}
 	}
+
 	slices.SortFunc(heap, (*source).compare) // a sorted slice is a heap
 	for len(heap) > 0 {
 		src := heap[0]
 		if err := f(src); err != nil {
 			return err
 		}
+
 		more, err := src.advance()
 		if err != nil {
 			return err
 		}
+
 		if !more {
 			heap[0] = heap[len(heap)-1]
 			heap = heap[:len(heap)-1]
 		}
+
 		sink(heap)
 	}
+
 	return nil
 }
 
@@ -238,12 +263,14 @@ func readEntry(r io.Reader, buf []byte) ([]byte, error) {
 	if _, err := io.ReadFull(r, buf); err != nil {
 		return nil, err
 	}
+
 	size := entryHeader + int(binary.LittleEndian.Uint16(buf)) + int(binary.LittleEndian.Uint32(buf[2:]))
 	buf = slices.Grow(buf, size)[:size]
 	_, err := io.ReadFull(r, buf[entryHeader:])
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
+
 	return buf, err
 }
 
@@ -265,6 +292,7 @@ func (s *source) advance() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("merge sorted runs: %w", err)
 	}
+
 	s.buf = b
 	s.key, s.value, _ = entryAt(b)
 	return true, nil
@@ -274,6 +302,7 @@ func (s *source) compare(other *source) int {
 	if c := bytes.Compare(s.key, other.key); c != 0 {
 		return c
 	}
+
 	return s.order - other.order
 }
 
@@ -286,9 +315,11 @@ func sink(heap []*source) {
 				least = child
 			}
 		}
+
 		if least == i {
 			return
 		}
+
 		heap[i], heap[least] = heap[least], heap[i]
 		i = least
 	}
@@ -297,7 +328,9 @@ func sink(heap []*source) {
 // reset drops all entries, and removes the temporary files.
 func (s *sorter) reset() {
 	closeAll(s.runs)
-	s.buf, s.at, s.runs = s.buf[:0], s.at[:0], nil
+	s.buf = s.buf[:0]
+	s.at = s.at[:0]
+	s.runs = nil
 }
 
 // close is reset for a sorter that is not used any more.

@@ -26,8 +26,10 @@ func TestSorter(t *testing.T) {
 			if err := s.add(key, value); err != nil {
 				t.Fatal(err)
 			}
+
 			want = append(want, entry{key, value})
 		}
+
 		slices.SortStableFunc(want, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
 		err := s.each(func(key, value []byte) error {
 			got = append(got, entry{bytes.Clone(key), bytes.Clone(value)})

@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Pool has what the stores of a process share: the block cache, and the throttle of their background work. It is safe for
-// concurrent use.
+// Pool has what the stores of a process share: the block cache, and the throttle of their background work. It is safe
+// for concurrent use.
 type Pool struct {
 	cache    *pebble.Cache
 	throttle throttle
@@ -60,8 +60,8 @@ type Store struct {
 	refill  context.CancelFunc
 }
 
-// FlushAfter is how long changes are in memory only, until Pebble begins to write them. If the process is killed, the next
-// owner on this host reads them from the log again.
+// FlushAfter is how long changes are in memory only, until Pebble begins to write them. If the process is killed, the
+// next owner on this host reads them from the log again.
 const FlushAfter = 10 * time.Second
 
 func (s *Store) touch() {
@@ -75,11 +75,12 @@ func (s *Store) FlushDue(now time.Time) time.Duration {
 	if s.changed.IsZero() {
 		return FlushAfter
 	}
+
 	return max(0, s.changed.Add(FlushAfter).Sub(now))
 }
 
-// Flush begins to write the changes to disk. While the last attempt has not ended, because the disk is full for example, it
-// does nothing, because Pebble would block once its memory is full.
+// Flush begins to write the changes to disk. While the last attempt has not ended, because the disk is full for
+// example, it does nothing, because Pebble would block once its memory is full.
 func (s *Store) Flush() error {
 	if s.flushed != nil {
 		select {
@@ -88,6 +89,7 @@ func (s *Store) Flush() error {
 			return nil
 		}
 	}
+
 	s.changed = time.Time{}
 	flushed, err := s.db.AsyncFlush()
 	s.flushed = flushed
@@ -97,8 +99,8 @@ func (s *Store) Flush() error {
 // compactAt is Pebble's L0CompactionThreshold. It rewrites a store once half as many flushes overlap.
 const compactAt = 4
 
-// memtable is Pebble's MemTableSize, the largest size of its buffers for what is not on disk yet. A busy store has two, and up to
-// four while it is behind.
+// memtable is Pebble's MemTableSize, the largest size of its buffers for what is not on disk yet. A busy store has two,
+// and up to four while it is behind.
 const memtable = 8 << 20
 
 // Open opens or creates the store in dir. Before it is used, call Resume, or replace its contents with a loader.
@@ -120,11 +122,13 @@ func (p *Pool) Open(dir string) (*Store, error) {
 	for i := range opts.Levels {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
+
 	opts.EnsureDefaults()
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return nil, fmt.Errorf("open the local store %s: %w", dir, err)
 	}
+
 	fs.db.Store(db)
 	return &Store{db: db, fs: fs, dir: dir, opts: opts, window: p.window, filter: newFilter(p.window.Count)}, nil
 }
@@ -134,6 +138,7 @@ func (s *Store) Close() error {
 	if s.refill != nil {
 		s.refill()
 	}
+
 	s.filling.Wait()
 	s.fs.close()
 	err := s.db.Flush()
@@ -177,6 +182,7 @@ func (s *Store) get(key []byte, f func([]byte) error) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	return true, errors.Join(f(v), closer.Close())
 }
 
@@ -196,5 +202,6 @@ func (s *Store) scan(lower, upper []byte, f func(key, value []byte) bool) (err e
 			break
 		}
 	}
+
 	return it.Error()
 }

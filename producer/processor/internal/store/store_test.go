@@ -47,19 +47,28 @@ func TestChangesReachTheDisk(t *testing.T) {
 	if err := errors.Join(b.Commit(), b.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	now := s.changed
-	for _, c := range []struct{ after, left time.Duration }{{0, FlushAfter}, {FlushAfter - 1, 1}, {FlushAfter, 0}, {2 * FlushAfter, 0}} {
+	for _, c := range []struct{ after, left time.Duration }{
+		{0, FlushAfter},
+		{FlushAfter - 1, 1},
+		{FlushAfter, 0},
+		{2 * FlushAfter, 0},
+	} {
 		if left := s.FlushDue(now.Add(c.after)); left != c.left {
 			t.Errorf("%v later, there are %v left", c.after, left)
 		}
 	}
+
 	if err := s.Flush(); err != nil {
 		t.Fatal(err)
 	}
+
 	<-s.flushed
 	if n := s.db.Metrics().Flush.Count; n != 1 || s.FlushDue(now.Add(2*FlushAfter)) != FlushAfter {
 		t.Errorf("it was written %d times, and is to be written again in %v", n, s.FlushDue(now))
 	}
+
 	stuck := make(chan struct{})
 	s.changed, s.flushed = now, stuck
 	if err := s.Flush(); err != nil || s.changed != now {
@@ -75,6 +84,7 @@ func TestWritingLeavesACache(t *testing.T) {
 		if err := errors.Join(s.db.Set([]byte{kCheckpoint}, []byte("1"), pebble.NoSync), s.db.Flush()); err != nil {
 			t.Fatal(err)
 		}
+
 		if m := s.db.Metrics().MemTable; s.fs.loan.bytes > int(m.Size+m.ZombieSize) {
 			t.Errorf("the cache has %d bytes more, and Pebble took %d", s.fs.loan.bytes, m.Size+m.ZombieSize)
 		}
@@ -83,24 +93,30 @@ func TestWritingLeavesACache(t *testing.T) {
 	if s.fs.loan.bytes > 1<<20 {
 		t.Errorf("for a store that is hardly written, the cache has %d bytes more", s.fs.loan.bytes)
 	}
+
 	value := make([]byte, 64<<10)
 	for i := range 3 * memtable / len(value) { // the first buffers are smaller
 		if err := s.db.Set(binary.BigEndian.AppendUint32([]byte{kHead}, uint32(i)), value, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	flush()
 	read := func() (misses int64) {
 		before := s.db.Metrics().BlockCache.Misses
-		if there, err := s.get(binary.BigEndian.AppendUint32([]byte{kHead}, 7), func([]byte) error { return nil }); !there || err != nil {
+		if there, err := s.get(binary.BigEndian.AppendUint32([]byte{kHead}, 7), func([]byte) error {
+			return nil
+		}); !there || err != nil {
 			t.Fatalf("the key is there: %v, %v", there, err)
 		}
+
 		return s.db.Metrics().BlockCache.Misses - before
 	}
 	cached := false
 	for range 10 { // Pebble may move the key to another file between two reads
 		cached = cached || read() == 0
 	}
+
 	if !cached {
 		t.Error("what was just read is read from disk again")
 	}
@@ -108,14 +124,28 @@ func TestWritingLeavesACache(t *testing.T) {
 
 // A checkpoint is read as it was written. A store with another format is not read, but rebuilt.
 func TestCheckpointFormat(t *testing.T) {
-	cp := Checkpoint{StateVersion: 2, EventsID: [16]byte{3}, NextEvent: 4, NextOutcome: 5, NextCommand: 6, LastAppend: 7, Epoch: 8, EpochCount: 9, EpochBegan: 10, Generation: 11, Events: 12}
+	cp := Checkpoint{
+		StateVersion: 2,
+		EventsID:     [16]byte{3},
+		NextEvent:    4,
+		NextOutcome:  5,
+		NextCommand:  6,
+		LastAppend:   7,
+		Epoch:        8,
+		EpochCount:   9,
+		EpochBegan:   10,
+		Generation:   11,
+		Events:       12,
+	}
 	b := cp.append(nil)
 	if got, err := parseCheckpoint(b); err != nil || got != cp {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	if _, err := parseCheckpoint(b[1:]); err == nil {
 		t.Error("a checkpoint of the first format was read")
 	}
+
 	b[0]++
 	if _, err := parseCheckpoint(b); err == nil {
 		t.Error("a checkpoint of a later format was read")

@@ -31,28 +31,36 @@ func (h *Head) append(b []byte) []byte {
 	for _, n := range [...]int64{int64(h.Version), int64(h.Snapshot), h.Offset, h.RecordedTime, h.EffectiveMax} {
 		b = binary.AppendVarint(b, n)
 	}
+
 	if h.Inline == nil {
 		return append(b, 0)
 	}
+
 	return append(append(b, 1), h.Inline...)
 }
 
 // parseHead returns a head whose state aliases b.
 func parseHead(b []byte) (Head, error) {
 	var h Head
-	for _, n := range [...]*int64{(*int64)(&h.Version), (*int64)(&h.Snapshot), &h.Offset, &h.RecordedTime, &h.EffectiveMax} {
+	for _, n := range [...]*int64{
+		(*int64)(&h.Version), (*int64)(&h.Snapshot), &h.Offset, &h.RecordedTime,
+		&h.EffectiveMax,
+	} {
 		v, size := binary.Varint(b)
 		if size <= 0 {
 			return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
 		}
+
 		*n, b = v, b[size:]
 	}
+
 	if len(b) < 1 || b[0] > 1 || b[0] == 0 && len(b) > 1 {
 		return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
 	}
 	if b[0] == 1 {
 		h.Inline = b[1:]
 	}
+
 	return h, nil
 }
 
@@ -65,6 +73,7 @@ func seek(it *pebble.Iterator, key []byte) bool {
 	if it.Valid() && (bytes.Equal(it.Key(), key) || it.Next() && bytes.Equal(it.Key(), key)) {
 		return true
 	}
+
 	return it.SeekGE(key) && bytes.Equal(it.Key(), key)
 }
 
@@ -79,24 +88,35 @@ func (s *Store) InOrder(f func() error) (err error) {
 			}
 		}
 	}()
-	if o.heads, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kHead}, UpperBound: []byte{kHead + 1}}); err != nil {
+	if o.heads, err = s.db.NewIter(&pebble.IterOptions{
+		LowerBound: []byte{kHead},
+		UpperBound: []byte{kHead + 1},
+	}); err != nil {
 		return err
 	}
-	if o.events, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kEvent}, UpperBound: []byte{kEvent + 1}}); err != nil {
+
+	if o.events, err = s.db.NewIter(&pebble.IterOptions{
+		LowerBound: []byte{kEvent},
+		UpperBound: []byte{kEvent + 1},
+	}); err != nil {
 		return err
 	}
+
 	s.ordered = &o
 	return f()
 }
 
-// AtRandom calls f, which reads streams in any order, and does not see what is written meanwhile. They share an iterator, because
-// most of a separate look-up is opening the tables. It does not use the Bloom filters of the last level: they have megabytes, and
-// would be read for each stream once the cache is too small for them.
+// AtRandom calls f, which reads streams in any order, and does not see what is written meanwhile. They share an
+// iterator, because most of a separate look-up is opening the tables. It does not use the Bloom filters of the last
+// level: they have megabytes, and would be read for each stream once the cache is too small for them.
 func (s *Store) AtRandom(f func() error) (err error) {
 	if s.heads, err = s.db.NewIter(nil); err != nil {
 		return err
 	}
-	defer func() { err, s.heads = errors.Join(err, s.heads.Close()), nil }()
+	defer func() {
+		err = errors.Join(err, s.heads.Close())
+		s.heads = nil
+	}()
 	return f()
 }
 
@@ -109,13 +129,16 @@ func (s *Store) Head(id event.StreamKey) (h Head, ok bool, err error) {
 	} else {
 		ok = it.SeekPrefixGE(key)
 	}
+
 	if !ok {
 		return h, false, it.Error()
 	}
+
 	value, err := it.ValueAndErr()
 	if err == nil {
 		h, err = parseHead(value)
 	}
+
 	h.Inline = bytes.Clone(h.Inline)
 	return h, err == nil, err
 }
@@ -136,15 +159,20 @@ func parseStored(b []byte, e *event.Envelope) error {
 		if size <= 0 {
 			return bad
 		}
+
 		*t, b = time.Unix(0, n).UTC(), b[size:]
 	}
+
 	for _, s := range [...]*string{&e.Type, &e.ContentType} {
 		n, size := binary.Uvarint(b)
 		if size <= 0 || n > uint64(len(b)-size) {
 			return bad
 		}
-		*s, b = string(b[size:size+int(n)]), b[size+int(n):]
+
+		*s = string(b[size : size+int(n)])
+		b = b[size+int(n):]
 	}
+
 	e.Data = b
 	return nil
 }
@@ -162,24 +190,29 @@ func (s *Store) Events(id event.StreamKey, after event.Version, f func(*event.En
 		}
 		defer func() { err = errors.Join(err, it.Close()) }()
 	}
+
 	env := event.Envelope{Stream: id.In("").Stream}
 	for valid := seek(it, lower); valid; valid = it.Next() {
 		key := it.Key()
 		if !bytes.Equal(key[:len(key)-8], lower[:len(lower)-8]) {
 			break // the next stream
 		}
+
 		env.Version = event.Version(binary.BigEndian.Uint64(key[len(key)-8:]))
 		v, err := it.ValueAndErr()
 		if err != nil {
 			return err
 		}
+
 		if err := parseStored(v, &env); err != nil {
 			return err
 		}
+
 		if err := f(&env); err != nil {
 			return err
 		}
 	}
+
 	return it.Error()
 }
 
@@ -194,6 +227,7 @@ func (s *Store) CountEvents(ctx context.Context) (sum int64, err error) {
 		if h, err := parseHead(value); err == nil {
 			sum += int64(h.Version)
 		}
+
 		return ctx.Err() == nil
 	})
 	return sum, errors.Join(err, ctx.Err())

@@ -42,6 +42,7 @@ func (t *tables) Set(key, value []byte, _ *pebble.WriteOptions) error {
 			return fmt.Errorf("write a table: %w", err)
 		}
 	}
+
 	if t.open[kind] == nil {
 		path := filepath.Join(t.dir, strconv.Itoa(t.count)+".sst")
 		t.count++
@@ -49,15 +50,19 @@ func (t *tables) Set(key, value []byte, _ *pebble.WriteOptions) error {
 		if err != nil {
 			return fmt.Errorf("write a table: %w", err)
 		}
+
 		t.paths = append(t.paths, path)
 		t.written[kind] = 0
 		lowest := len(t.store.opts.Levels) - 1
-		t.open[kind] = sstable.NewWriter(objstorageprovider.NewFileWritable(f), t.store.opts.MakeWriterOptions(lowest, t.store.db.TableFormat()))
+		t.open[kind] = sstable.NewWriter(objstorageprovider.NewFileWritable(f),
+			t.store.opts.MakeWriterOptions(lowest, t.store.db.TableFormat()))
 	}
+
 	t.written[kind] += len(key) + len(value)
 	if err := t.open[kind].Set(key, value); err != nil {
 		return fmt.Errorf("write a table: %w", err)
 	}
+
 	return nil
 }
 
@@ -69,6 +74,7 @@ func (t *tables) cut() error {
 	if len(t.paths) > 0 {
 		t.runs, t.paths = append(t.runs, t.paths), nil
 	}
+
 	return nil
 }
 
@@ -78,6 +84,7 @@ func (t *tables) ingest(ctx context.Context, replace bool) error {
 	if err := t.cut(); err != nil {
 		return err
 	}
+
 	for i, paths := range t.runs {
 		var err error
 		if i > 0 && i == len(t.runs)-1 { // it has the checkpoint, so everything else must be on disk
@@ -86,16 +93,23 @@ func (t *tables) ingest(ctx context.Context, replace bool) error {
 		if err != nil {
 			return fmt.Errorf("add tables to the store: %w", err)
 		}
+
 		if replace {
-			_, err = t.store.db.IngestAndExcise(ctx, paths, nil, nil, pebble.KeyRange{Start: []byte{0}, End: []byte{0xff}})
+			_, err = t.store.db.IngestAndExcise(ctx, paths, nil, nil, pebble.KeyRange{
+				Start: []byte{0},
+				End:   []byte{0xff},
+			})
 		} else {
 			err = t.store.db.Ingest(ctx, paths)
 		}
+
 		if err != nil {
 			return fmt.Errorf("add tables to the store: %w", err)
 		}
+
 		replace = false
 	}
+
 	return nil
 }
 
@@ -107,6 +121,7 @@ func (t *tables) close() (err error) {
 			t.open[kind] = nil
 		}
 	}
+
 	return err
 }
 
@@ -116,5 +131,6 @@ func (s *Store) workspace() (dir string, remove func(), err error) {
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
 		return "", nil, fmt.Errorf("create a folder for restoring: %w", err)
 	}
+
 	return dir, func() { _ = os.RemoveAll(dir) }, nil // the next restore tries again
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// throttle limits what the background work of all local stores takes together: about a fifth of a core. Pebble rewrites a
-// store whenever it has grown a little. Without a limit, that takes a core for a second or two, and commands wait.
+// throttle limits what the background work of all local stores takes together: about a fifth of a core. Pebble rewrites
+// a store whenever it has grown a little. Without a limit, that takes a core for a second or two, and commands wait.
 type throttle struct {
 	mu   sync.Mutex
 	free time.Time // when the next of the work may go on
@@ -35,16 +35,18 @@ func (p *throttle) after(took time.Duration, now time.Time) time.Duration {
 	if p.free.Before(now) {
 		p.free = now
 	}
+
 	p.free = p.free.Add(rest * min(took, stretch))
 	if wait := p.free.Sub(now); wait >= nap {
 		return wait
 	}
+
 	return 0
 }
 
-// throttledFS is the file system of a store. What Pebble writes in the background waits for the throttle, unless the store is
-// behind when the file is created, or is being closed. Closing also abandons a rewrite, after the table that is being
-// written, because all of it can take seconds, and the partition's next owner waits for the store.
+// throttledFS is the file system of a store. What Pebble writes in the background waits for the throttle, unless the
+// store is behind when the file is created, or is being closed. Closing also abandons a rewrite, after the table that
+// is being written, because all of it can take seconds, and the partition's next owner waits for the store.
 type throttledFS struct {
 	vfs.FS
 	throttle *throttle
@@ -69,6 +71,7 @@ func (fs *throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.
 	if err != nil || !rewrites && category != "pebble-memtable-flush" {
 		return f, err
 	}
+
 	return &throttledFile{File: f, fs: fs, rewrites: rewrites, hurries: fs.behind(), since: time.Now()}, nil
 }
 
@@ -78,8 +81,10 @@ func (fs *throttledFS) behind() bool {
 	if db == nil {
 		return true
 	}
+
 	m := db.Metrics()
-	fs.loan.set(min(2*memtable, int(m.MemTable.Size+m.MemTable.ZombieSize))) // what it still keeps when it has caught up
+	// what it still keeps when it has caught up
+	fs.loan.set(min(2*memtable, int(m.MemTable.Size+m.MemTable.ZombieSize)))
 	return m.MemTable.Count > 2 || m.Levels[0].Sublevels > 2*compactAt
 }
 
@@ -96,6 +101,7 @@ func (f *throttledFile) Write(b []byte) (int, error) {
 	if f.rewrites && f.fs.flushed.Load() {
 		return 0, pebble.ErrCancelledCompaction
 	}
+
 	f.wait()
 	defer func() { f.since = time.Now() }()
 	return f.File.Write(b)
@@ -105,6 +111,7 @@ func (f *throttledFile) wait() {
 	if f.hurries || f.fs.open.Err() != nil { // the other stores do not rest for this one's work
 		return
 	}
+
 	now := time.Now()
 	if wait := f.fs.throttle.after(now.Sub(f.since), now); wait > 0 {
 		_ = backoff.Sleep(f.fs.open, wait) // its error only says that the store is being closed

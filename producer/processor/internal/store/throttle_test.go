@@ -24,34 +24,43 @@ func TestBackgroundWorkRests(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			paced := &throttledFile{File: f, fs: fs, since: time.Now()}
 			time.Sleep(took)
 			began := time.Now()
 			if _, err := paced.Write([]byte("x")); err != nil {
 				t.Fatal(err)
 			}
+
 			return time.Since(began)
 		}
 		if waited := write(10 * time.Millisecond); waited != 40*time.Millisecond {
 			t.Errorf("after 10 ms of work, it rested for %v, want 40ms", waited)
 		}
+
 		if waited := write(time.Hour); waited != rest*stretch {
 			t.Errorf("after the process had been stopped for an hour, it rested for %v", waited)
 		}
+
 		both := make(chan time.Duration, 2)
 		for range 2 {
 			go func() { both <- write(10 * time.Millisecond) }()
 		}
+
 		if first, second := <-both, <-both; first != 40*time.Millisecond || second != 80*time.Millisecond {
 			t.Errorf("two stores rested for %v and %v; they must share a fifth of a core", first, second)
 		}
-		if first, second := write(time.Millisecond), write(time.Millisecond); first != 0 || second != 7*time.Millisecond {
+
+		if first, second := write(time.Millisecond), write(time.Millisecond); first != 0 ||
+			second != 7*time.Millisecond {
 			t.Errorf("it rested for %v and %v, want 0 and 7ms", first, second)
 		}
+
 		debt := fs.throttle.free
 		fs.close()
 		if waited := write(10 * time.Millisecond); waited != 0 || fs.throttle.free != debt {
-			t.Errorf("a store that is closed waited for %v, and let the others wait for %v", waited, fs.throttle.free.Sub(debt))
+			t.Errorf("a store that is closed waited for %v, and let the others wait for %v",
+				waited, fs.throttle.free.Sub(debt))
 		}
 	})
 }
@@ -73,15 +82,18 @@ func TestPebblesWorkIsThrottled(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := s.Flush(); err != nil {
 			t.Fatal(err)
 		}
+
 		<-s.flushed
 	}
 	flush(0)
 	if !paced() {
 		t.Error("writing the memory to disk was not paced")
 	}
+
 	rewritten := false
 	for i := 0; i < 100 && !rewritten; i++ { // Pebble may have begun by itself, before the throttle was reset
 		flush(i)
@@ -89,8 +101,10 @@ func TestPebblesWorkIsThrottled(t *testing.T) {
 		if err := s.db.Compact(t.Context(), []byte("a"), []byte("zz"), false); err != nil {
 			t.Fatal(err)
 		}
+
 		rewritten = paced()
 	}
+
 	if !rewritten {
 		t.Error("rewriting the store is not paced")
 	}
@@ -110,6 +124,7 @@ func (fs watchedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	if err != nil || category != "pebble-compaction" {
 		return f, err
 	}
+
 	return watchedFile{f, fs.write}, nil
 }
 
@@ -130,6 +145,7 @@ func TestClosingAbandonsARewrite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	began := make(chan struct{})
 	var first sync.Once
 	var late atomic.Int64
@@ -139,13 +155,15 @@ func TestClosingAbandonsARewrite(t *testing.T) {
 			for !s.fs.flushed.Load() { // the store is closed in the middle of this write
 				time.Sleep(time.Millisecond)
 			}
+
 			late.Add(-1)
 		})
 		if s.fs.flushed.Load() {
 			late.Add(1)
 		}
 	}}
-	value, key := make([]byte, 64<<10), func(i int) []byte { return fmt.Append(nil, "k", i) }
+	value := make([]byte, 64<<10)
+	key := func(i int) []byte { return fmt.Append(nil, "k", i) }
 	random := rand.NewChaCha8([32]byte{})
 	for rewriting := false; !rewriting; {
 		for i := range 64 {
@@ -154,21 +172,26 @@ func TestClosingAbandonsARewrite(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := s.db.Flush(); err != nil {
 			t.Fatal(err)
 		}
+
 		select {
 		case <-began:
 			rewriting = true
 		default:
 		}
 	}
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	if n := late.Load(); n != 0 {
 		t.Errorf("it went on with %d writes", n)
 	}
+
 	if s, err = newPool(t, Window{}).Open(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -177,6 +200,7 @@ func TestClosingAbandonsARewrite(t *testing.T) {
 		if !bytes.Equal(b, value) {
 			t.Error("the last value is another")
 		}
+
 		return nil
 	}); !there || err != nil {
 		t.Errorf("the last key is there: %v, %v", there, err)

@@ -10,8 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// The unique index tells which streams may have a value. An entry is only a hint, which the processor checks against the stream's
-// state. So a restore only has to add entries: it need not know which values a stream had before the events that it has read.
+// The unique index tells which streams may have a value. An entry is only a hint, which the processor checks against
+// the stream's state. So a restore only has to add entries: it need not know which values a stream had before the
+// events that it has read.
 
 // ValueKey identifies a value of a unique field within its tenant and aggregate type. It is 128 bits of SHA-256.
 type ValueKey [16]byte
@@ -39,14 +40,20 @@ func (s *Store) Claimants(v ValueKey) (ids []event.StreamKey, err error) {
 	for valid := it.SeekGE(s.buf); valid && bytes.HasPrefix(it.Key(), s.buf); valid = it.Next() {
 		ids = append(ids, event.StreamKey(it.Key()[len(s.buf):]))
 	}
+
 	return ids, it.Error()
 }
 
-// Reindex adds the entries of the streams that loaders have written since the last call. claims returns those of a stream, or false if it
-// cannot be read at present; it is then asked again next time. duplicate is called for a stream that has the same value as the one before.
+// Reindex adds the entries of the streams that loaders have written since the last call. claims returns those of a
+// stream, or false if it cannot be read at present; it is then asked again next time. duplicate is called for a stream
+// that has the same value as the one before.
 //
 // The entries are sorted first, because they come in the order of the streams, which for Pebble is at random.
-func (s *Store) Reindex(ctx context.Context, claims func(event.StreamKey) ([]Claim, bool, error), duplicate func(field string, a, b event.StreamKey)) error {
+func (s *Store) Reindex(
+	ctx context.Context,
+	claims func(event.StreamKey) ([]Claim, bool, error),
+	duplicate func(field string, a, b event.StreamKey),
+) error {
 	dir, remove, err := s.workspace()
 	if err != nil {
 		return err
@@ -62,13 +69,16 @@ func (s *Store) Reindex(ctx context.Context, claims func(event.StreamKey) ([]Cla
 		return s.scan([]byte{kUnindexed}, []byte{kUnindexed + 1}, func(mark, _ []byte) bool {
 			id := event.StreamKey(mark[1:])
 			all, ok, err := claims(id)
-			if found = true; !ok {
+			found = true
+			if !ok {
 				unread = append(unread, id)
 			}
+
 			for _, c := range all {
 				key = appendClaim(key[:0], c.Value, id)
 				err = errors.Join(err, sorted.add(key, []byte(c.Field)))
 			}
+
 			failed = errors.Join(err, ctx.Err())
 			return failed == nil
 		})
@@ -76,6 +86,7 @@ func (s *Store) Reindex(ctx context.Context, claims func(event.StreamKey) ([]Cla
 	if err = errors.Join(err, failed); err != nil || !found {
 		return err
 	}
+
 	const stream = 1 + len(ValueKey{})
 	key = key[:0]
 	err = s.write(ctx, dir, len(sorted.runs) > 0, false, func(to entries) error {
@@ -83,6 +94,7 @@ func (s *Store) Reindex(ctx context.Context, claims func(event.StreamKey) ([]Cla
 			if len(key) > 0 && bytes.Equal(key[:stream], next[:stream]) {
 				duplicate(string(field), event.StreamKey(key[stream:]), event.StreamKey(next[stream:]))
 			}
+
 			key = append(key[:0], next...)
 			return to.Set(next, nil, nil)
 		})
@@ -90,13 +102,17 @@ func (s *Store) Reindex(ctx context.Context, claims func(event.StreamKey) ([]Cla
 	if err != nil {
 		return err
 	}
+
 	b := s.db.NewBatch()
 	err = b.DeleteRange([]byte{kUnindexed}, []byte{kUnindexed + 1}, nil)
 	for _, id := range unread {
 		err = errors.Join(err, b.Set(appendKey(nil, kUnindexed, id), nil, nil))
 	}
-	if s.touch(); err == nil {
+
+	s.touch()
+	if err == nil {
 		err = b.Commit(pebble.NoSync)
 	}
+
 	return errors.Join(err, b.Close())
 }

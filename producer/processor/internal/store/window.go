@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Window is the size of the deduplication window. It has at least the last Count commands that are younger than Age, and
-// all that are younger than Least.
+// Window is the size of the deduplication window. It has at least the last Count commands that are younger than Age,
+// and all that are younger than Least.
 type Window struct {
 	Count      int64
 	Age, Least time.Duration
@@ -39,7 +39,8 @@ type Digest [16]byte
 
 // SetDigest sets the digest from an outcome, if it has one.
 func (k *Accepted) SetDigest(b []byte) {
-	if k.Digested = len(b) == len(k.Digest); k.Digested {
+	k.Digested = len(b) == len(k.Digest)
+	if k.Digested {
 		k.Digest = Digest(b)
 	}
 }
@@ -49,10 +50,12 @@ func (k *Accepted) Refs() []event.Ref {
 	if len(k.Steps) > 0 {
 		return k.Steps
 	}
+
 	refs := make([]event.Ref, len(k.Types))
 	for i, t := range k.Types {
 		refs[i] = event.Ref{Type: t, Version: k.Version - event.Version(len(k.Types)-1-i)}
 	}
+
 	return refs
 }
 
@@ -60,21 +63,26 @@ func (k *Accepted) append(b []byte) []byte {
 	for _, n := range [...]int64{k.Offset, k.Recorded, int64(k.Version)} {
 		b = binary.AppendVarint(b, n)
 	}
+
 	if k.Digested {
 		b = append(append(b, byte(len(k.Digest))), k.Digest[:]...)
 	} else {
 		b = append(b, 0)
 	}
+
 	for _, t := range k.Types {
 		b = appendText(b, t)
 	}
+
 	if len(k.Steps) > 0 {
 		b = appendText(b, "") // no type is empty
 	}
+
 	for _, r := range k.Steps {
 		b = appendText(appendText(appendText(b, r.Type), r.Aggregate), string(r.Stream))
 		b = appendText(b, strconv.FormatInt(int64(r.Version), 10))
 	}
+
 	return b
 }
 
@@ -86,11 +94,14 @@ func parseKnown(b []byte) (Accepted, error) {
 		if size <= 0 {
 			return k, bad
 		}
+
 		*n, b = v, b[size:]
 	}
+
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
 		return k, bad
 	}
+
 	k.SetDigest(b[1 : 1+int(b[0])])
 	b = b[1+int(b[0]):]
 	for len(b) > 0 {
@@ -98,20 +109,30 @@ func parseKnown(b []byte) (Accepted, error) {
 		if size <= 0 || n > uint64(len(b)-size) {
 			return k, bad
 		}
+
 		k.Types = append(k.Types, string(b[size:size+int(n)]))
 		b = b[size+int(n):]
 	}
+
 	if len(k.Types) == 0 || k.Types[0] != "" {
 		return k, nil
 	}
+
 	texts := k.Types[1:]
 	for k.Types = nil; len(texts) >= 4; texts = texts[4:] {
 		version, err := strconv.ParseInt(texts[3], 10, 64)
 		if err != nil {
 			return k, bad
 		}
-		k.Steps = append(k.Steps, event.Ref{Type: texts[0], Aggregate: texts[1], Stream: event.StreamID(texts[2]), Version: event.Version(version)})
+
+		k.Steps = append(k.Steps, event.Ref{
+			Type:      texts[0],
+			Aggregate: texts[1],
+			Stream:    event.StreamID(texts[2]),
+			Version:   event.Version(version),
+		})
 	}
+
 	return k, nil
 }
 
@@ -124,8 +145,9 @@ func appendText(b []byte, s string) []byte {
 type CommandKey [16]byte
 
 // The window consists of epochs. An epoch ends when it has a quarter of Window.Count commands (but not before a quarter
-// of Window.Least) or is a quarter of Window.Age old, and the oldest epoch is deleted as a whole. Of any seven epochs that have ended, at least four ended
-// for the same reason, so with these and the current one, nothing is deleted too early.
+// of Window.Least) or is a quarter of Window.Age old, and the oldest epoch is deleted as a whole. Of any seven epochs
+// that have ended, at least four ended for the same reason, so with these and the current one, nothing is deleted too
+// early.
 const (
 	epochs = 8
 	parts  = 4
@@ -139,6 +161,7 @@ func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err 
 	if !s.filter.mayHave(key) {
 		return k, false, nil
 	}
+
 	for e := epoch; e >= 0 && e > epoch-epochs; e-- {
 		s.buf = appendKnownKey(s.buf[:0], e, key)
 		ok, err = s.get(s.buf, func(b []byte) error {
@@ -149,6 +172,7 @@ func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err 
 			break
 		}
 	}
+
 	return k, ok, err
 }
 
@@ -158,11 +182,13 @@ func (c *Checkpoint) epochOf(l Window, recorded int64) int64 {
 	if c.EpochCount == 0 {
 		c.EpochBegan = recorded
 	}
+
 	age := recorded - c.EpochBegan
 	if c.EpochCount >= max(1, l.Count/parts) && age >= int64(l.Least)/parts || age >= int64(l.Age)/parts {
 		c.Epoch++
 		c.EpochCount, c.EpochBegan = 0, recorded
 	}
+
 	c.EpochCount++
 	return c.Epoch
 }
@@ -172,6 +198,7 @@ func expire(w pebble.Writer, epoch int64) error {
 	if epoch < epochs {
 		return nil
 	}
+
 	return w.DeleteRange(appendEpoch(nil, 0), appendEpoch(nil, epoch-epochs+1), pebble.NoSync)
 }
 
@@ -192,19 +219,25 @@ const (
 // EpochStart is the position in the window at which an epoch begins.
 func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
 
-// Page returns the next page of the commands from the offset since on, which may be empty, and where to continue; nil at the end.
+// Page returns the next page of the commands from the offset since on, which may be empty, and where to continue; nil
+// at the end.
 func (s *Store) Page(from Cursor, since int64) (page Page, next Cursor, err error) {
 	seen := 0
 	err = s.scan(from, []byte{kKnown + 1}, func(key, value []byte) bool {
 		epoch := epochIn(key)
-		if seen++; seen > pageScan || len(page.Commands) > 0 && (len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch) {
+		seen++
+		if seen > pageScan ||
+			len(page.Commands) > 0 && (len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch) {
 			next = bytes.Clone(key)
 			return false
 		}
+
 		if offset, _ := binary.Varint(value); offset >= since {
 			page.Epoch = epoch
-			page.Commands = append(binary.AppendUvarint(append(page.Commands, key[numbered:]...), uint64(len(value))), value...)
+			page.Commands = append(binary.AppendUvarint(append(page.Commands, key[numbered:]...), uint64(len(value))),
+				value...)
 		}
+
 		return true
 	})
 	return page, next, err

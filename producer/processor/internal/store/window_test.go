@@ -21,20 +21,32 @@ func TestWindowBounds(t *testing.T) {
 	}{
 		"by count": {Window{Count: 100, Age: 24 * time.Hour}, time.Millisecond},
 		"by age":   {Window{Count: 1_000_000, Age: 100 * time.Minute}, time.Minute},
-		"by the time for which signatures are valid": {Window{Least: 100 * time.Second, Count: 10, Age: 24 * time.Hour}, time.Second},
+		"by the time for which signatures are valid": {
+			Window{Least: 100 * time.Second, Count: 10, Age: 24 * time.Hour},
+			time.Second,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, c.window)
 			var cp Checkpoint
 			for i := range 1000 {
 				b := s.NewBatch(cp)
-				k := Accepted{Offset: int64(i), Recorded: int64(i+1) * int64(c.step), Types: []string{"a", "b"}, Version: 7, Digest: Digest{1}, Digested: true}
+				k := Accepted{
+					Offset:   int64(i),
+					Recorded: int64(i+1) * int64(c.step),
+					Types:    []string{"a", "b"},
+					Version:  7,
+					Digest:   Digest{1},
+					Digested: true,
+				}
 				b.Remember(key(i), &k)
 				if err := b.Commit(); err != nil {
 					t.Fatal(err)
 				}
+
 				cp = b.Checkpoint
 			}
+
 			found := 0
 			for i := range 1000 {
 				k, ok, err := s.Accepted(cp.Epoch, key(i))
@@ -49,11 +61,16 @@ func TestWindowBounds(t *testing.T) {
 					t.Fatalf("command %d has left the window", i)
 				}
 			}
+
 			if found > 200 {
 				t.Errorf("%d commands are in a window of 100", found)
 			}
+
 			stored := 0
-			if err := s.scan([]byte{kKnown}, []byte{kKnown + 1}, func(_, _ []byte) bool { stored++; return true }); err != nil || stored != found {
+			if err := s.scan([]byte{kKnown}, []byte{kKnown + 1}, func(_, _ []byte) bool {
+				stored++
+				return true
+			}); err != nil || stored != found {
 				t.Errorf("%d stored, %d found, %v", stored, found, err)
 			}
 		})
@@ -71,15 +88,18 @@ func TestWindowOfMixedEpochs(t *testing.T) {
 	for i := range 250 {
 		put("a"+strconv.Itoa(i), begin)
 	}
+
 	for i := range 500 {
 		put("b"+strconv.Itoa(i), begin.Add(time.Minute))
 	}
+
 	put("c", begin.Add(2*time.Minute))
 	put("d", begin.Add(6*time.Hour+10*time.Minute))
 	put("e", begin.Add(12*time.Hour+20*time.Minute))
 	if err := b.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, ok, err := s.Accepted(b.Checkpoint.Epoch, keyOf("a249")); !ok || err != nil {
 		t.Fatal("503 commands and 12 hours later it is forgotten", err)
 	}

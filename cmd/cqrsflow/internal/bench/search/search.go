@@ -1,5 +1,5 @@
-// Package search has the benchmark of the projection into Elasticsearch. It is a package of its own, so that the others do not need
-// that feature.
+// Package search has the benchmark of the projection into Elasticsearch. It is a package of its own, so that the others
+// do not need that feature.
 package search
 
 import (
@@ -37,10 +37,12 @@ func (c *searchCmd) Run(e *subcommand.Env) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := c.Settings.Find(e, "bench search", "elasticsearch.url", "postgres.url")
 	if err != nil {
 		return err
 	}
+
 	given := config.Of[elasticsearch.Config](s)
 	server := mirror.ClientConfig{URLs: given.URL, APIKey: given.APIKey}
 	if given.CA != "" {
@@ -48,13 +50,15 @@ func (c *searchCmd) Run(e *subcommand.Env) error {
 			return s.Wrong("elasticsearch.ca_file", err)
 		}
 	}
+
 	return c.Measure(e, func(run bench.Run) (bench.Result, error) {
 		return measure(e.Ctx, bench.SQL{Run: run, Orders: orders, URL: s.Postgres.URL}, server)
 	})
 }
 
-// measure measures how many orders per second are indexed in Elasticsearch from the log and the rows, against only sending the
-// resulting documents in bulk requests that were built before. It uses its own prefix, and removes its indexes afterwards.
+// measure measures how many orders per second are indexed in Elasticsearch from the log and the rows, against only
+// sending the resulting documents in bulk requests that were built before. It uses its own prefix, and removes its
+// indexes afterwards.
 func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*bench.Report, error) {
 	d, err := c.Open(ctx)
 	if err != nil {
@@ -65,10 +69,13 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := d.Project(ctx, filled, false); err != nil {
 		return nil, err
 	}
-	server.Prefix, server.Timeout = bench.Name("-"), 2*time.Minute // a slow server must be measured, too
+
+	server.Prefix = bench.Name("-")
+	server.Timeout = 2 * time.Minute // a slow server must be measured, too
 	client, err := mirror.Connect(server)
 	if err != nil {
 		return nil, err
@@ -78,14 +85,17 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 	if err != nil {
 		return nil, err
 	}
+
 	index := mirror.Index{Collection: d.List, Client: client}
 	if err := pgstore.Migrate(ctx, pgstore.Config{URL: d.URL}, index); err != nil {
 		return nil, err
 	}
+
 	recorded, err := d.Store.Versions(index)
 	if err != nil {
 		return nil, err
 	}
+
 	versions := mirror.NewVersions(d.Store, recorded, index, d.Logger)
 	ours := func(ctx context.Context) (time.Duration, error) {
 		if err := d.Store.Reset(ctx, index, 1); err != nil {
@@ -96,6 +106,7 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 		if err != nil {
 			return 0, err
 		}
+
 		return d.Project(ctx, sink, true)
 	}
 	bare := func(ctx context.Context) (time.Duration, error) {
@@ -117,6 +128,7 @@ func removeIndexes(ctx context.Context, run bench.Run, client *mirror.Client) {
 	for _, index := range names {
 		err = errors.Join(err, client.Delete(ctx, index))
 	}
+
 	if err != nil {
 		run.Logger.Warn("removing the benchmark's indexes", "error", err)
 	}
@@ -139,28 +151,44 @@ func requestsOf(d *bench.Database) ([][][]document, error) {
 				last[r.ID] = r.Version
 			}
 		}
+
 		for _, batch := range d.Written[p] {
 			var documents []document
 			for _, r := range batch {
 				if last[r.ID] != r.Version {
 					continue
 				}
+
 				state, err := d.List.Type.Codec.JSON(d.List.Type.View(r.State))
 				if err != nil {
 					return nil, err
 				}
-				body := mirror.AppendDocument(nil, d.List, mirror.Row{ID: r.ID, Version: r.Version, Owner: d.List.Type.OwnerOf(r.ID, r.State),
-					State: string(state), Created: r.Created, Updated: r.RecordedTime})
+
+				body := mirror.AppendDocument(nil, d.List, mirror.Row{
+					ID:      r.ID,
+					Version: r.Version,
+					Owner:   d.List.Type.OwnerOf(r.ID, r.State),
+					State:   string(state),
+					Created: r.Created,
+					Updated: r.RecordedTime,
+				})
 				documents = append(documents, document{r.ID, r.Version, body})
 			}
+
 			out[p] = append(out[p], documents)
 		}
 	}
+
 	return out, nil
 }
 
 // sendAll sends one request per batch. The time to build the requests does not count.
-func sendAll(ctx context.Context, client *mirror.Client, index string, documents [][][]document) (time.Duration, error) {
+func sendAll(
+	ctx context.Context,
+	client *mirror.Client,
+	index string,
+	documents [][][]document,
+) (time.Duration, error) {
 	requests := make([][]mirror.Bulk, len(documents))
 	for p := range documents {
 		requests[p] = make([]mirror.Bulk, len(documents[p]))
@@ -170,6 +198,7 @@ func sendAll(ctx context.Context, client *mirror.Client, index string, documents
 			}
 		}
 	}
+
 	began := time.Now()
 	err := bench.Each(ctx, len(requests), func(ctx context.Context, p int) error {
 		for i := range requests[p] {
@@ -181,6 +210,7 @@ func sendAll(ctx context.Context, client *mirror.Client, index string, documents
 				return fmt.Errorf("%d %w", failures[0].Status, failures[0].Error)
 			}
 		}
+
 		return nil
 	})
 	return time.Since(began), err

@@ -15,7 +15,11 @@ import (
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
 func few(t *testing.T) bench.SQL {
-	return bench.SQL{Run: bench.Run{Logger: slog.New(slog.DiscardHandler)}, Orders: bench.Orders{Count: 300, Partitions: 3, Batch: 40, Apart: 30, Rounds: 2}, URL: pgtest.URL(t)}
+	return bench.SQL{
+		Run:    bench.Run{Logger: slog.New(slog.DiscardHandler)},
+		Orders: bench.Orders{Count: 300, Partitions: 3, Batch: 40, Apart: 30, Rounds: 2},
+		URL:    pgtest.URL(t),
+	}
 }
 
 // Both sides must leave the same documents. Otherwise the ratio would compare different work.
@@ -28,17 +32,21 @@ func TestSearch(t *testing.T) {
 	if r.Bench != "search" || r.Ratio <= 0 || r.Inputs["orders"] != 300 || r.Inputs["events"] != 600 {
 		t.Errorf("%+v", r)
 	}
+
 	if left := fake.Names(); len(left) > 0 {
 		t.Errorf("leftover indexes: %v", left)
 	}
+
 	filled := fake.Deleted()
 	if len(filled) != 4 {
 		t.Fatalf("%d indexes were filled, want 4", len(filled))
 	}
+
 	for _, documents := range filled {
 		if len(documents) != 300 {
 			t.Errorf("%d documents", len(documents))
 		}
+
 		if d := cmp.Diff(filled[0], documents); d != "" {
 			t.Errorf("the sides leave different documents: %s", d)
 		}
