@@ -46,7 +46,7 @@ type Batch = runner.Batch
 
 // DeadLetter returns the error with which a [ReadModel] sends an event of its batch to the dead-letter queue, together
 // with the later events of its stream. The transaction is rolled back, and the batch is applied again without them.
-func DeadLetter(e *event.Recorded, reason error) error { return runner.Refuse(e, reason) }
+func DeadLetter(e *event.Recorded, reason error) error { return runner.Reject(e, reason) }
 
 // Parallel is a ReadModel whose partitions may be applied by several processes, concurrently and in any order: each of
 // its rows is changed by one stream or partition only, and it reads no others.

@@ -29,7 +29,7 @@ type Projection struct {
 func (p Projection) Config(base runner.Config) (runner.Config, error) {
 	base.Name = p.Model.Name()
 	base.Wants = p.Wants
-	base.Only = p.Only
+	base.Filter = p.Only
 	base.Sources = p.Sources
 	base.Raw = p.Raw
 	_, parallel := p.Model.(Parallel)
@@ -51,7 +51,7 @@ func (p Projection) Config(base runner.Config) (runner.Config, error) {
 		}
 
 		if some {
-			base.Only = func(e *event.Envelope) bool {
+			base.Filter = func(e *event.Envelope) bool {
 				return (slices.Contains(p.Aggregates, e.Aggregate) || slices.Contains(p.Aggregates, e.Boundary)) &&
 					(p.Only == nil || p.Only(e))
 			}

@@ -36,7 +36,7 @@ func (w *worker) begin() *Batch {
 	b := &w.batch
 	clear(b.Events)
 	clear(b.Outcomes)
-	clear(b.Park)
+	clear(b.AddDeadLetters)
 	clear(b.Gaps)
 	clear(w.fresh)
 	clear(w.unpark)
@@ -44,7 +44,7 @@ func (w *worker) begin() *Batch {
 	p.TopicID = w.id
 	*b = Batch{
 		Partition: p, From: w.checkpoint, To: w.checkpoint, Events: b.Events[:0], Outcomes: b.Outcomes[:0],
-		Park: b.Park[:0], Unpark: b.Unpark[:0], Gaps: b.Gaps,
+		AddDeadLetters: b.AddDeadLetters[:0], RemoveDeadLetters: b.RemoveDeadLetters[:0], Gaps: b.Gaps,
 	}
 	w.drafted = false
 	w.records = 0
@@ -66,12 +66,12 @@ func (w *worker) discard() {
 
 // listUnparked sets Batch.Unpark.
 func (w *worker) listUnparked() {
-	w.batch.Unpark = w.batch.Unpark[:0]
+	w.batch.RemoveDeadLetters = w.batch.RemoveDeadLetters[:0]
 	for _, offsets := range w.unpark {
-		w.batch.Unpark = append(w.batch.Unpark, offsets...)
+		w.batch.RemoveDeadLetters = append(w.batch.RemoveDeadLetters, offsets...)
 	}
 
-	slices.Sort(w.batch.Unpark)
+	slices.Sort(w.batch.RemoveDeadLetters)
 }
 
 // heldLeast and heldMost limit the pause before a batch is tried again after ErrHeld.
@@ -98,7 +98,7 @@ func (w *worker) conclude(err error, began time.Time) {
 
 // applied updates the worker's state after the store has applied the batch.
 func (w *worker) applied(b *Batch, took time.Duration) {
-	for _, ptr := range b.Park {
+	for _, ptr := range b.AddDeadLetters {
 		w.parked.add(ptr)
 	}
 
@@ -107,10 +107,16 @@ func (w *worker) applied(b *Batch, took time.Duration) {
 	}
 
 	w.checkpoint = b.To
-	w.unconfirmed = b.From != b.To || b.Witness
+	w.unconfirmed = b.From != b.To || b.CompareOnly
 	progress := Progress{
-		Projection: w.r.cfg.Name, Version: w.r.cfg.Version, Partition: b.Partition,
-		Events: len(b.Events), Outcomes: len(b.Outcomes), Parked: len(b.Park), Took: took, Checkpoint: b.To,
+		Projection:  w.r.cfg.Name,
+		Version:     w.r.cfg.Version,
+		Partition:   b.Partition,
+		Events:      len(b.Events),
+		Outcomes:    len(b.Outcomes),
+		DeadLetters: len(b.AddDeadLetters),
+		Took:        took,
+		Checkpoint:  b.To,
 	}
 	if n := len(b.Events); n > 0 {
 		progress.RecordedTime = b.Events[n-1].RecordedTime
@@ -125,7 +131,7 @@ func (w *worker) applied(b *Batch, took time.Duration) {
 	st := &w.mu.status
 	st.Checkpoint.TopicID = b.To.TopicID
 	st.Checkpoint.CommandOffset = b.To.CommandOffset
-	st.Parked = w.parked.streams()
+	st.DeadLetteredStreams = w.parked.streams()
 	st.AppliedThrough = w.lastRecorded
 	st.Applied += int64(len(b.Events) + len(b.Outcomes))
 	w.mu.Unlock()
@@ -175,11 +181,11 @@ func (w *worker) recovered() {
 // failed records that the sink fails. It logs the first failure, and then one about every thirty seconds.
 func (w *worker) failed(s State, err error, attempt int) {
 	w.mu.Lock()
-	if w.mu.status.Failing.IsZero() {
-		w.mu.status.Failing = time.Now()
+	if w.mu.status.FailingSince.IsZero() {
+		w.mu.status.FailingSince = time.Now()
 	}
 
-	since := time.Since(w.mu.status.Failing)
+	since := time.Since(w.mu.status.FailingSince)
 	w.mu.status.Unavailable = errors.Is(err, event.ErrUnavailable)
 	w.mu.Unlock()
 	w.state(s, err.Error())

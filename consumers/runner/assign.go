@@ -118,7 +118,7 @@ func (r *Runner) watchEnds(ctx context.Context) {
 		}
 	}
 
-	for n := 1; backoff.Sleep(ctx, r.cfg.EndsEvery) == nil; n++ {
+	for n := 1; backoff.Sleep(ctx, r.cfg.EndsInterval) == nil; n++ {
 		workers := r.owned()
 		if n%6 != 0 && !slices.ContainsFunc(workers, func(w *worker) bool { return !w.keepsUp() }) {
 			continue

@@ -19,9 +19,9 @@ const maxReason = 1000
 // lazyCheckpoint is the number of offsets after which the checkpoint is stored even if there is nothing else to store.
 const lazyCheckpoint = 10_000
 
-// Exact makes the runner store checkpoints whenever they move, and not only with the next change. While a version is
-// being built, this lets the store tell when it has reached the log's end. Exact may be called at any time.
-func (r *Runner) Exact(on bool) { r.exact.Store(on) }
+// SetExactCheckpoints makes the runner store checkpoints whenever they move, and not only with the next change. While a
+// version is being built, this lets the store tell when it has reached the log's end. Exact may be called at any time.
+func (r *Runner) SetExactCheckpoints(on bool) { r.exact.Store(on) }
 
 // draftRecords drafts a batch from the first records of the queue, and reports whether it must be stored. If not, it
 // passes them.
@@ -40,7 +40,7 @@ func (w *worker) draftRecords(recs []*kgo.Record) bool {
 	}
 
 	// Callers wait for the command offset of events, even if the read model does not want them.
-	w.drafted = len(b.Events)+len(b.Outcomes)+len(b.Park) > 0 ||
+	w.drafted = len(b.Events)+len(b.Outcomes)+len(b.AddDeadLetters) > 0 ||
 		w.p.Source == Events && b.To.CommandOffset != b.From.CommandOffset ||
 		b.To.Next-b.From.Next >= lazyCheckpoint || exact && b.To.Next > b.From.Next
 	if !w.drafted {
@@ -72,7 +72,7 @@ func (w *worker) build(b *Batch, recs []*kgo.Record) error {
 		switch v {
 		case halt:
 			b.Events = b.Events[:len(whole.Events)]
-			b.Park = b.Park[:len(whole.Park)]
+			b.AddDeadLetters = b.AddDeadLetters[:len(whole.AddDeadLetters)]
 			b.To = whole.To
 			return err
 		case foreign:
@@ -97,7 +97,7 @@ func (w *worker) build(b *Batch, recs []*kgo.Record) error {
 		b.To.Next = rec.Offset + 1
 		if !within {
 			whole.Events = b.Events
-			whole.Park = b.Park
+			whole.AddDeadLetters = b.AddDeadLetters
 			whole.To = b.To
 		}
 	}
@@ -109,18 +109,19 @@ func (w *worker) build(b *Batch, recs []*kgo.Record) error {
 func (w *worker) admit(b *Batch, e *event.Recorded) (verdict, error) {
 	stream := e.Key()
 	if from, fresh := w.fresh[stream]; fresh {
-		b.Park = append(b.Park, behind(stream, e.Offset, from))
+		b.AddDeadLetters = append(b.AddDeadLetters, behind(stream, e.Offset, from))
 		return poison, nil
 	}
 
 	if w.parked.holds(stream) {
-		b.Park = append(b.Park, behind(stream, e.Offset, w.parked.byStream[stream].pointers[0].Offset))
+		b.AddDeadLetters = append(b.AddDeadLetters,
+			behind(stream, e.Offset, w.parked.byStream[stream].pointers[0].Offset))
 		return poison, nil
 	}
 
 	if err := w.read.body(e); err != nil {
 		w.fresh[stream] = e.Offset
-		b.Park = append(b.Park, refused(stream, e.Offset, err, 1))
+		b.AddDeadLetters = append(b.AddDeadLetters, refused(stream, e.Offset, err, 1))
 		w.log.Error("event cannot be decoded; its stream is parked", "stream", stream, "offset", e.Offset, "error", err)
 		return poison, nil
 	}
@@ -157,7 +158,7 @@ func (w *worker) buildOutcomes(b *Batch, recs []*kgo.Record) {
 				b.Outcomes = append(b.Outcomes, o)
 			}
 		case poison:
-			b.Park = append(b.Park, refused(record.KeyOf(rec), rec.Offset, err, 1))
+			b.AddDeadLetters = append(b.AddDeadLetters, refused(record.KeyOf(rec), rec.Offset, err, 1))
 			w.log.Error("outcome cannot be decoded; it is parked",
 				"stream", string(rec.Key), "offset", rec.Offset, "error", err)
 		default:
@@ -167,7 +168,7 @@ func (w *worker) buildOutcomes(b *Batch, recs []*kgo.Record) {
 }
 
 // cut removes the refused events and the later events of their streams from the batch, and parks them.
-func (w *worker) cut(refusals []*Poison) {
+func (w *worker) cut(refusals []*RejectionError) {
 	b := &w.batch
 	w.hadRefusal = true
 	if w.p.Source == Outcomes { // they do not build on each other, so only the refused ones are parked
@@ -178,7 +179,7 @@ func (w *worker) cut(refusals []*Poison) {
 		return
 	}
 
-	first := map[event.StreamKey]*Poison{}
+	first := map[event.StreamKey]*RejectionError{}
 	for _, p := range refusals {
 		if known := first[p.Stream]; known == nil || p.Offset < known.Offset {
 			first[p.Stream] = p
@@ -198,12 +199,12 @@ func (w *worker) cut(refusals []*Poison) {
 			kept = append(kept, e)
 		case e.Offset == p.Offset:
 			old, _ := w.parked.find(stream, e.Offset)
-			b.Park = append(b.Park, refused(stream, e.Offset, p.Err, old.Attempts+1))
+			b.AddDeadLetters = append(b.AddDeadLetters, refused(stream, e.Offset, p.Err, old.Attempts+1))
 		default:
 			old, _ := w.parked.find(stream, e.Offset)
 			ptr := behind(stream, e.Offset, p.Offset)
 			ptr.Attempts = old.Attempts
-			b.Park = append(b.Park, ptr)
+			b.AddDeadLetters = append(b.AddDeadLetters, ptr)
 		}
 	}
 
@@ -229,7 +230,7 @@ func (w *worker) cut(refusals []*Poison) {
 	w.settle(b)
 }
 
-func (w *worker) cutOutcome(b *Batch, p *Poison) {
+func (w *worker) cutOutcome(b *Batch, p *RejectionError) {
 	stream, attempts := p.Stream, 1
 	b.Outcomes = slices.DeleteFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset == p.Offset })
 	if l := w.parked.byStream[stream]; l != nil {
@@ -241,18 +242,18 @@ func (w *worker) cutOutcome(b *Batch, p *Poison) {
 	}
 
 	w.unpark[stream] = slices.DeleteFunc(w.unpark[stream], func(o int64) bool { return o == p.Offset })
-	b.Park = append(b.Park, refused(stream, p.Offset, p.Err, attempts))
+	b.AddDeadLetters = append(b.AddDeadLetters, refused(stream, p.Offset, p.Err, attempts))
 	w.log.Error("outcome was refused; it is parked", "stream", stream, "offset", p.Offset, "error", p.Err)
 }
 
 // settle removes the operator's marks from the streams that the batch parks again, so that a stream is retried once
 // per mark, and not forever.
 func (w *worker) settle(b *Batch) {
-	inBatch := make(map[int64]bool, len(b.Park))
-	for i := range b.Park {
-		inBatch[b.Park[i].Offset] = true
-		if _, fresh := w.fresh[b.Park[i].Stream]; fresh {
-			b.Park[i].Retry = false
+	inBatch := make(map[int64]bool, len(b.AddDeadLetters))
+	for i := range b.AddDeadLetters {
+		inBatch[b.AddDeadLetters[i].Offset] = true
+		if _, fresh := w.fresh[b.AddDeadLetters[i].Stream]; fresh {
+			b.AddDeadLetters[i].Retry = false
 		}
 	}
 
@@ -265,33 +266,33 @@ func (w *worker) settle(b *Batch) {
 		for _, ptr := range l.pointers {
 			if ptr.Retry && ptr.Offset >= from && !inBatch[ptr.Offset] {
 				ptr.Retry = false
-				b.Park = append(b.Park, ptr)
+				b.AddDeadLetters = append(b.AddDeadLetters, ptr)
 			}
 		}
 	}
 
-	slices.SortFunc(b.Park, func(a, c DeadLetter) int { return cmp.Compare(a.Offset, c.Offset) })
+	slices.SortFunc(b.AddDeadLetters, func(a, c DeadLetter) int { return cmp.Compare(a.Offset, c.Offset) })
 }
 
 func behind(stream event.StreamKey, offset, first int64) DeadLetter {
 	return DeadLetter{
-		Stream: stream, Offset: offset, ParkedAt: time.Now(),
+		Stream: stream, Offset: offset, DeadLetteredAt: time.Now(),
 		Reason: fmt.Sprintf("behind the event at offset %d", first),
 	}
 }
 
 func refused(stream event.StreamKey, offset int64, err error, attempts int) DeadLetter {
-	var p *Poison
+	var p *RejectionError
 	if errors.As(err, &p) {
 		err = p.Err
 	}
 
 	return DeadLetter{
-		Stream:   stream,
-		Offset:   offset,
-		Reason:   clip(err.Error()),
-		Attempts: attempts,
-		ParkedAt: time.Now(),
+		Stream:         stream,
+		Offset:         offset,
+		Reason:         clip(err.Error()),
+		Attempts:       attempts,
+		DeadLetteredAt: time.Now(),
 	}
 }
 

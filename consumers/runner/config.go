@@ -28,16 +28,16 @@ type Config struct {
 	// Client are options of the Kafka client: seed brokers, TLS, SASL, hooks. The runner's own options, such as group,
 	// isolation level and offsets, override them.
 	Client []kgo.Opt
-	// Shared fetches for all partitions that keep up with the log, so that the runners of a process need one fetch for
-	// each record, not one each. If it is nil, the runner shares with nobody.
-	Shared *Feed
+	// SharedFeed fetches for all partitions that keep up with the log, so that the runners of a process need one fetch
+	// for each record, not one each. If it is nil, the runner shares with nobody.
+	SharedFeed *Feed
 	// Aggregates are the aggregate types and boundaries to read, by name (see aggregates.Logs).
 	Aggregates map[string]*aggregates.Type
 	// Wants are the event types to apply, by aggregate; none means all of them.
 	Wants map[string][]string
-	// Only, if set, selects among them by an event's metadata. Those that it refuses are not decoded, and only move the
-	// checkpoint.
-	Only func(*event.Envelope) bool
+	// Filter, if set, selects among them by an event's metadata. Those that it refuses are not decoded, and only move
+	// the checkpoint.
+	Filter func(*event.Envelope) bool
 	// Sources are the topics to read; none means Events.
 	Sources []Source
 	// Raw leaves bodies undecoded (event.Recorded.Body is nil), for a store that keeps the bytes. Event types that are
@@ -62,13 +62,13 @@ type Config struct {
 	RetryMin, RetryMax time.Duration
 	// UnreadyAfter (default 30 s) is how long a sink may fail before the runner reports that it is not ready.
 	UnreadyAfter time.Duration
-	// ParkedEvery (default 1 s) is how often a partition with parked streams looks for an operator's marks.
-	ParkedEvery time.Duration
-	// CommitEvery (default 1 s) is how often applied offsets are committed to the group, for lag tools.
-	CommitEvery time.Duration
-	// EndsEvery (default 5 s) is how often the log's ends are fetched, so that the lag of a paused partition is
+	// DeadLetterPollInterval (default 1 s) is how often a partition with parked streams looks for an operator's marks.
+	DeadLetterPollInterval time.Duration
+	// CommitInterval (default 1 s) is how often applied offsets are committed to the group, for lag tools.
+	CommitInterval time.Duration
+	// EndsInterval (default 5 s) is how often the log's ends are fetched, so that the lag of a paused partition is
 	// known, too.
-	EndsEvery time.Duration
+	EndsInterval time.Duration
 	// RevokeTimeout (default 20 s) is how long a batch may take after its partition was revoked, before it is
 	// abandoned. RebalanceTimeout (default 60 s) must be longer.
 	RevokeTimeout, RebalanceTimeout time.Duration
@@ -89,8 +89,8 @@ type Progress struct {
 	Version    int
 	Partition  Partition
 	// Events, Outcomes and Parked count what the batch applied and parked. Took is how long that took.
-	Events, Outcomes, Parked int
-	Took                     time.Duration
+	Events, Outcomes, DeadLetters int
+	Took                          time.Duration
 	// RecordedTime is the recorded time of the last event or outcome; zero if there is none.
 	RecordedTime time.Time
 	Checkpoint   Checkpoint
@@ -104,9 +104,9 @@ func (c Config) withDefaults() Config {
 	c.RetryMin = cmp.Or(c.RetryMin, 100*time.Millisecond)
 	c.RetryMax = cmp.Or(c.RetryMax, 10*time.Second)
 	c.UnreadyAfter = cmp.Or(c.UnreadyAfter, 30*time.Second)
-	c.ParkedEvery = cmp.Or(c.ParkedEvery, time.Second)
-	c.CommitEvery = cmp.Or(c.CommitEvery, time.Second)
-	c.EndsEvery = cmp.Or(c.EndsEvery, 5*time.Second)
+	c.DeadLetterPollInterval = cmp.Or(c.DeadLetterPollInterval, time.Second)
+	c.CommitInterval = cmp.Or(c.CommitInterval, time.Second)
+	c.EndsInterval = cmp.Or(c.EndsInterval, 5*time.Second)
 	c.RevokeTimeout = cmp.Or(c.RevokeTimeout, 20*time.Second)
 	c.RebalanceTimeout = cmp.Or(c.RebalanceTimeout, 60*time.Second)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
@@ -116,8 +116,8 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	if c.Shared == nil {
-		c.Shared = NewFeed(c.Client, c.Logger)
+	if c.SharedFeed == nil {
+		c.SharedFeed = NewFeed(c.Client, c.Logger)
 	}
 
 	return c
@@ -129,7 +129,7 @@ func (c Config) validate() error {
 	bad := func(field string, value any, bound string) error {
 		return fmt.Errorf("%w: projection %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, bound)
 	}
-	switch _, joint := c.Sink.(Joint); {
+	switch _, joint := c.Sink.(JointSink); {
 	case !projectionName.MatchString(c.Name):
 		return bad("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.Version < 1:

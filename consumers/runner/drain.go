@@ -32,7 +32,7 @@ func (w *worker) loadRetries() bool {
 	if len(w.retries) > 0 {
 		return true
 	}
-	if !w.draining && (!w.parked.any() || time.Since(w.lookedAt) < w.r.cfg.ParkedEvery) {
+	if !w.draining && (!w.parked.any() || time.Since(w.lookedAt) < w.r.cfg.DeadLetterPollInterval) {
 		return false
 	}
 
@@ -122,7 +122,7 @@ func (w *worker) retryTimes() []time.Time {
 
 // look reads the parked pointers again, and reports whether it could. If the store is down, the next batch shows it.
 func (w *worker) look(ctx context.Context) bool {
-	pointers, err := w.session.Parked(ctx)
+	pointers, err := w.session.DeadLetters(ctx)
 	w.lookedAt = time.Now()
 	if err != nil {
 		if w.serving.Err() == nil {
@@ -135,7 +135,7 @@ func (w *worker) look(ctx context.Context) bool {
 	w.parked.load(pointers)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.status.Parked = w.parked.streams()
+	w.mu.status.DeadLetteredStreams = w.parked.streams()
 	return true
 }
 
@@ -190,7 +190,7 @@ func (w *worker) draftRetries(n int) {
 			case pass:
 				w.unpark[ptr.Stream] = append(w.unpark[ptr.Stream], ptr.Offset)
 			default:
-				b.Park = append(b.Park, refused(ptr.Stream, ptr.Offset, err, ptr.Attempts+1))
+				b.AddDeadLetters = append(b.AddDeadLetters, refused(ptr.Stream, ptr.Offset, err, ptr.Attempts+1))
 			}
 
 			continue
@@ -199,7 +199,7 @@ func (w *worker) draftRetries(n int) {
 		if from, fresh := w.fresh[ptr.Stream]; fresh {
 			q := behind(ptr.Stream, ptr.Offset, from)
 			q.Attempts = ptr.Attempts
-			b.Park = append(b.Park, q)
+			b.AddDeadLetters = append(b.AddDeadLetters, q)
 			continue
 		}
 
@@ -219,7 +219,7 @@ func (w *worker) draftRetries(n int) {
 		if err != nil {
 			b.Events = b.Events[:len(b.Events)-1]
 			w.fresh[ptr.Stream] = ptr.Offset
-			b.Park = append(b.Park, refused(ptr.Stream, ptr.Offset, err, ptr.Attempts+1))
+			b.AddDeadLetters = append(b.AddDeadLetters, refused(ptr.Stream, ptr.Offset, err, ptr.Attempts+1))
 			continue
 		}
 
@@ -272,7 +272,7 @@ func (w *worker) carryMarks(b *Batch, due []DeadLetter) {
 		}); i >= 0 && !pointers[i].Retry {
 			next := pointers[i]
 			next.Retry = true
-			b.Park = append(b.Park, next)
+			b.AddDeadLetters = append(b.AddDeadLetters, next)
 		}
 	}
 }

@@ -13,11 +13,11 @@ import (
 // nothing is a sink that stores nothing.
 type nothing struct{ at Checkpoint }
 
-func (s *nothing) Open(context.Context, Partition) (Session, error) { return s, nil }
-func (s *nothing) Checkpoint() (Checkpoint, bool)                   { return s.at, false }
-func (s *nothing) Parked(context.Context) ([]DeadLetter, error)     { return nil, nil }
-func (s *nothing) Apply(_ context.Context, b *Batch) error          { s.at = b.To; return nil }
-func (s *nothing) Close() error                                     { return nil }
+func (s *nothing) Open(context.Context, Partition) (Session, error)  { return s, nil }
+func (s *nothing) Checkpoint() (Checkpoint, bool)                    { return s.at, false }
+func (s *nothing) DeadLetters(context.Context) ([]DeadLetter, error) { return nil, nil }
+func (s *nothing) Apply(_ context.Context, b *Batch) error           { s.at = b.To; return nil }
+func (s *nothing) Close() error                                      { return nil }
 
 // A worker releases records as soon as they are applied, so that an idle partition keeps no fetches in memory.
 func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {

@@ -116,7 +116,7 @@ func (l *lane) run() {
 // plan drafts the batches of the next round, and returns their partitions. If there are none, it returns how long to
 // wait.
 func (l *lane) plan(workers []*worker, now time.Time) (round []*worker, idle time.Duration) {
-	idle = min(l.r.cfg.ParkedEvery, quiet)
+	idle = min(l.r.cfg.DeadLetterPollInterval, quiet)
 	var free, retrying []*worker
 	for _, w := range workers {
 		switch wait := w.retryAt.Sub(now); {
@@ -202,7 +202,7 @@ func (l *lane) tidy(round, rest []*worker, now time.Time) []*worker {
 		case confirm && w.unconfirmed:
 			w.begin()
 		case w.witness && len(round) > 0:
-			w.begin().Witness = true
+			w.begin().CompareOnly = true
 		default:
 			continue
 		}
@@ -283,10 +283,10 @@ func (l *lane) submit(round []*worker) error {
 		if len(steps) == 1 {
 			err = steps[0].Session.Apply(l.ctx, steps[0].Batch)
 		} else {
-			err = l.r.cfg.Sink.(Joint).ApplyAll(l.ctx, steps)
+			err = l.r.cfg.Sink.(JointSink).ApplyAll(l.ctx, steps)
 		}
 
-		refusals := Refusals(err)
+		refusals := Rejections(err)
 		switch {
 		case err != nil && l.ctx.Err() != nil:
 			return errAbandoned

@@ -77,7 +77,7 @@ type memorySession struct {
 
 func (s *memorySession) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, s.found }
 
-func (s *memorySession) Parked(context.Context) ([]runner.DeadLetter, error) {
+func (s *memorySession) DeadLetters(context.Context) ([]runner.DeadLetter, error) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	var out []runner.DeadLetter
@@ -111,7 +111,7 @@ func (s *memorySession) store(b *runner.Batch) error {
 		return fmt.Errorf("%w: checkpoint is %d, not %d", event.ErrFenced, st.checkpoint.Next, b.From.Next)
 	}
 
-	for _, o := range b.Unpark {
+	for _, o := range b.RemoveDeadLetters {
 		if _, ok := st.pointers[o]; !ok {
 			return fmt.Errorf("%w: pointer %d is gone", event.ErrFenced, o)
 		}
@@ -137,11 +137,11 @@ func (s *memorySession) store(b *runner.Batch) error {
 
 	maps.Copy(s.m.mu.applied, next)
 	s.m.mu.outcomes += len(b.Outcomes)
-	for _, o := range b.Unpark {
+	for _, o := range b.RemoveDeadLetters {
 		delete(st.pointers, o)
 	}
 
-	for _, p := range b.Park {
+	for _, p := range b.AddDeadLetters {
 		st.pointers[p.Offset] = p
 	}
 

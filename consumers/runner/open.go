@@ -122,7 +122,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 		read = start
 	}
 
-	pointers, err := s.Parked(ctx)
+	pointers, err := s.DeadLetters(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("parked events of %s: %w", p, err)
 	}
@@ -143,7 +143,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	st := &w.mu.status
 	st.Partition = p
 	st.Checkpoint = w.checkpoint
-	st.Parked = w.parked.streams()
+	st.DeadLetteredStreams = w.parked.streams()
 	st.Checkpoint.Next = read
 	st.End = end
 	w.mu.Unlock()
@@ -174,7 +174,7 @@ func (w *worker) afterLoss(ctx context.Context, p Partition, c Checkpoint, at in
 	}
 
 	next := after[p.Topic]
-	pointers, err := w.session.Parked(ctx)
+	pointers, err := w.session.DeadLetters(ctx)
 	if err != nil {
 		return c, fmt.Errorf("parked events of %s: %w", p, err)
 	}
@@ -182,7 +182,7 @@ func (w *worker) afterLoss(ctx context.Context, p Partition, c Checkpoint, at in
 	b := Batch{Partition: p, From: c, To: Checkpoint{TopicID: p.TopicID, Next: min(c.Next, next), CommandOffset: -1}}
 	for _, ptr := range pointers {
 		if ptr.Offset >= b.To.Next { // it was lost
-			b.Unpark = append(b.Unpark, ptr.Offset)
+			b.RemoveDeadLetters = append(b.RemoveDeadLetters, ptr.Offset)
 		}
 	}
 

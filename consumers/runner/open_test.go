@@ -78,11 +78,11 @@ func TestParkedOutcomeExpired(t *testing.T) {
 	}
 
 	sink.mu.partitions[place].pointers[0] = runner.DeadLetter{
-		Stream:   "o-1",
-		Offset:   0,
-		Attempts: 1,
-		Retry:    true,
-		ParkedAt: time.Now(),
+		Stream:         "o-1",
+		Offset:         0,
+		Attempts:       1,
+		Retry:          true,
+		DeadLetteredAt: time.Now(),
 	}
 	sink.mu.Unlock()
 	r, _ = start(t, cfg)

@@ -259,7 +259,7 @@ func TestJointSinkIsolatesFailures(t *testing.T) {
 	refused := event.StreamID(in(log, 1, "refused"))
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Stream == refused }); i >= 0 {
-			return runner.Refuse(&b.Events[i], errors.New("no"))
+			return runner.Reject(&b.Events[i], errors.New("no"))
 		}
 		if broken.Load() && b.Partition.Number == 2 {
 			return errors.New("a bug")
@@ -322,7 +322,7 @@ func TestRunnersShareTheFetch(t *testing.T) {
 
 		cfg.Name = fmt.Sprint("test", i)
 		cfg.Client = client
-		cfg.Shared = shared
+		cfg.SharedFeed = shared
 		cfg.QueueBytes = 32 << 10
 		r, _ := start(t, cfg)
 		ready(t, r)

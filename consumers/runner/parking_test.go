@@ -46,7 +46,7 @@ func TestPoisonParksItsStreamOnly(t *testing.T) {
 		t.Errorf("reasons %q, %q", pointers[0].Reason, pointers[1].Reason)
 	}
 
-	if n := r.Status().Partitions[0].Parked; n != 1 {
+	if n := r.Status().Partitions[0].DeadLetteredStreams; n != 1 {
 		t.Errorf("%d streams parked, want 1", n)
 	}
 
@@ -73,7 +73,7 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		for _, e := range b.Events {
 			if e.Stream == "bad" && e.Version == 2 && broken.Load() {
-				return &runner.Poison{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
+				return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 			}
 		}
 
@@ -173,7 +173,9 @@ func TestDropOfTheLastEventLeavesTheGapToTheNext(t *testing.T) {
 			s.pointers[o] = p
 		}
 	})
-	logtest.Until(t, "the stream is no longer parked", func() bool { return r.Status().Partitions[0].Parked == 0 })
+	logtest.Until(t, "the stream is no longer parked", func() bool {
+		return r.Status().Partitions[0].DeadLetteredStreams == 0
+	})
 	stop() // the gap is remembered
 	r, _ = start(t, config(t, log, sink))
 	ready(t, r)
@@ -200,7 +202,7 @@ func TestManyParkedEventsDrainInSeveralBatches(t *testing.T) {
 
 		for _, e := range b.Events {
 			if e.Stream == "bad" && broken.Load() {
-				return &runner.Poison{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
+				return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 			}
 		}
 

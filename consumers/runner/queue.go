@@ -58,7 +58,7 @@ func (w *worker) routeLocked(fresh bool) {
 	case paused, crowded && w.mu.bytes > 0:
 		feed = w.r.own
 	case fresh && w.mu.bytes <= limit/2 && w.mu.status.End-w.mu.next.Offset <= near:
-		feed = w.r.cfg.Shared
+		feed = w.r.cfg.SharedFeed
 	}
 
 	if feed != w.mu.sub.feed {
@@ -115,7 +115,7 @@ func (w *worker) wholeLocked(recs []*kgo.Record) []*kgo.Record {
 func (w *worker) keepsUp() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mu.sub != nil && w.mu.sub.feed == w.r.cfg.Shared
+	return w.mu.sub != nil && w.mu.sub.feed == w.r.cfg.SharedFeed
 }
 
 // learnEnd records where the log ends, which a paused partition would not notice.

@@ -41,7 +41,7 @@ type reader struct {
 
 func newReader(c *Config, p Partition) *reader {
 	t := c.Aggregates[p.Aggregate]
-	r := &reader{p: p, typ: t, raw: c.Raw, only: c.Only, known: map[string]bool{}}
+	r := &reader{p: p, typ: t, raw: c.Raw, only: c.Filter, known: map[string]bool{}}
 	for _, typ := range t.Events {
 		r.known[typ] = true
 	}

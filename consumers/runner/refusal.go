@@ -7,17 +7,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Refusals returns every *Poison in an error's tree. A sink reports several with errors.Join.
-func Refusals(err error) []*Poison {
+// Rejections returns every *Poison in an error's tree. A sink reports several with errors.Join.
+func Rejections(err error) []*RejectionError {
 	switch err := err.(type) { //nolint:errorlint // this function does the unwrapping
-	case *Poison:
-		return []*Poison{err}
+	case *RejectionError:
+		return []*RejectionError{err}
 	case interface{ Unwrap() error }:
-		return Refusals(err.Unwrap())
+		return Rejections(err.Unwrap())
 	case interface{ Unwrap() []error }:
-		var all []*Poison
+		var all []*RejectionError
 		for _, inner := range err.Unwrap() {
-			all = append(all, Refusals(inner)...)
+			all = append(all, Rejections(inner)...)
 		}
 
 		return all
@@ -27,8 +27,8 @@ func Refusals(err error) []*Poison {
 }
 
 // parkRefused moves refused events from the batches of a round to their dead letters.
-func parkRefused(round []*worker, refusals []*Poison) error {
-	byWorker := map[*worker][]*Poison{}
+func parkRefused(round []*worker, refusals []*RejectionError) error {
+	byWorker := map[*worker][]*RejectionError{}
 	for _, p := range refusals {
 		at := slices.IndexFunc(round, func(w *worker) bool { return w.batch.holds(p) })
 		if at < 0 {

@@ -77,7 +77,7 @@ func New(cfg Config) (*Runner, error) {
 		}
 	}
 
-	if _, joint := cfg.Sink.(Joint); joint {
+	if _, joint := cfg.Sink.(JointSink); joint {
 		r.lane = newLane(r)
 	}
 
@@ -138,7 +138,7 @@ func (r *Runner) Run(ctx context.Context) error {
 
 	background, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { r.commits.run(background, r.cfg.CommitEvery) })
+	wg.Go(func() { r.commits.run(background, r.cfg.CommitInterval) })
 	wg.Go(func() { r.watchEnds(background) })
 	r.listen(ctx)
 	cancel()
@@ -186,5 +186,5 @@ func (r *Runner) leave(kill context.CancelFunc) {
 	r.end(r.owned(), false) // partitions without a callback, because the group was still being joined
 	r.lanes.Wait()
 	r.own.settle()
-	r.cfg.Shared.settle()
+	r.cfg.SharedFeed.settle()
 }

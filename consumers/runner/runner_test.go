@@ -28,9 +28,9 @@ func config(t *testing.T, log *logtest.Log, sink runner.Sink) runner.Config {
 	t.Helper()
 	return runner.Config{
 		Name: "test", Client: log.Client(), Sink: sink,
-		Aggregates:  logtest.Types(t, "order"),
-		ParkedEvery: 20 * time.Millisecond, RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond,
-		CommitEvery: 10 * time.Millisecond, EndsEvery: 50 * time.Millisecond,
+		Aggregates:             logtest.Types(t, "order"),
+		DeadLetterPollInterval: 20 * time.Millisecond, RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond,
+		CommitInterval: 10 * time.Millisecond, EndsInterval: 50 * time.Millisecond,
 		Logger: slog.New(slog.DiscardHandler),
 	}
 }
@@ -581,7 +581,7 @@ func TestExactCheckpointReachesTheLogsEnd(t *testing.T) {
 		log.Append(t, "order", placed("o-1"))
 		cfg := config(t, log, sink)
 		r, _ := start(t, cfg)
-		r.Exact(exact)
+		r.SetExactCheckpoints(exact)
 		ready(t, r)
 		logtest.Until(t, "the event is applied", func() bool { return sink.count() == 1 })
 		log.Abort(t, "order", placed("o-2"))

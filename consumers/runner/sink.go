@@ -57,17 +57,17 @@ type Batch struct {
 	// From is the checkpoint that the store must still have. To is the one after the batch. They are equal if the batch
 	// retries parked events, and if it is empty, so that the store only compares.
 	From, To Checkpoint
-	// Witness is set in an empty batch that need not make earlier ones durable.
-	Witness bool
+	// CompareOnly is set in an empty batch that need not make earlier ones durable.
+	CompareOnly bool
 	// Events are the decoded events of the types that the projection wants, in offset order. Outcomes are in offset
 	// order, too. Those of a transaction over several streams are in one batch, unless some of them are parked.
 	Events   []event.Recorded
 	Outcomes []event.Outcome
-	// Park are pointers to add; each replaces an existing one with the same offset. Unpark are the offsets of pointers
-	// to remove. If one of them does not exist any more, somebody else has applied or dropped the event, and the whole
-	// batch fails with event.ErrFenced.
-	Park   []DeadLetter
-	Unpark []int64
+	// AddDeadLetters are pointers to add; each replaces an existing one with the same offset. Unpark are the offsets of
+	// pointers to remove. If one of them does not exist any more, somebody else has applied or dropped the event, and
+	// the whole batch fails with event.ErrFenced.
+	AddDeadLetters    []DeadLetter
+	RemoveDeadLetters []int64
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
 	Gaps map[event.StreamKey]bool
@@ -77,7 +77,7 @@ type Batch struct {
 }
 
 // holds reports whether the batch has what was refused.
-func (b *Batch) holds(p *Poison) bool {
+func (b *Batch) holds(p *RejectionError) bool {
 	switch {
 	case p.Aggregate != "" && p.Aggregate != b.Partition.Aggregate:
 		return false
@@ -92,11 +92,11 @@ func (b *Batch) holds(p *Poison) bool {
 
 // DeadLetter is an entry of the dead-letter queue, a parked event: its place in the log, and why it was parked.
 type DeadLetter struct {
-	Stream   event.StreamKey
-	Offset   int64
-	Reason   string
-	Attempts int
-	ParkedAt time.Time
+	Stream         event.StreamKey
+	Offset         int64
+	Reason         string
+	Attempts       int
+	DeadLetteredAt time.Time
 	// Retry is set by an operator. The partition's worker then retries all parked events of the stream.
 	Retry bool
 	// Dropped is set by an operator to skip the event for good. The pointer no longer parks its stream, but remains
@@ -104,8 +104,8 @@ type DeadLetter struct {
 	Dropped bool
 }
 
-// Poison is a sink's error for an event that it refuses. The event's stream is parked from there on.
-type Poison struct {
+// RejectionError is a sink's error for an event that it refuses. The event's stream is parked from there on.
+type RejectionError struct {
 	// Aggregate, Stream and Offset identify the event or, if Outcome is true, the outcome.
 	Aggregate string
 	Stream    event.StreamKey
@@ -115,20 +115,20 @@ type Poison struct {
 }
 
 // Error implements error.
-func (p *Poison) Error() string {
+func (p *RejectionError) Error() string {
 	return fmt.Sprintf("event at offset %d of stream %s: %v", p.Offset, p.Stream, p.Err)
 }
 
 // Unwrap returns the reason.
-func (p *Poison) Unwrap() error { return p.Err }
+func (p *RejectionError) Unwrap() error { return p.Err }
 
 // ErrHeld is a sink's error for a batch that it can only apply a little later, although nothing is wrong: the version
 // is being compared for a switch, or what it is made of is not there yet.
 var ErrHeld = errors.New("the batch must wait")
 
-// Refuse returns the error that Apply must return for an event that the read model cannot apply.
-func Refuse(e *event.Recorded, err error) error {
-	return &Poison{Aggregate: e.Address().Log(), Stream: e.Key(), Offset: e.Offset, Err: err}
+// Reject returns the error that Apply must return for an event that the read model cannot apply.
+func Reject(e *event.Recorded, err error) error {
+	return &RejectionError{Aggregate: e.Address().Log(), Stream: e.Key(), Offset: e.Offset, Err: err}
 }
 
 // Follows reports whether an event is the next one after the stored version; false means that it has been applied
@@ -151,8 +151,8 @@ type Sink interface {
 	Open(ctx context.Context, p Partition) (Session, error)
 }
 
-// Joint is a Sink that can store the batches of several partitions in one step.
-type Joint interface {
+// JointSink is a Sink that can store the batches of several partitions in one step.
+type JointSink interface {
 	Sink
 	// ApplyAll is Session.Apply for all steps, or none. It applies their events in the order of Merge.
 	ApplyAll(ctx context.Context, steps []Step) error
@@ -168,8 +168,8 @@ type Step struct {
 type Session interface {
 	// Checkpoint returns where to continue, and false if the partition has never been processed.
 	Checkpoint() (Checkpoint, bool)
-	// Parked returns the pointers of the partition, in offset order.
-	Parked(ctx context.Context) ([]DeadLetter, error)
+	// DeadLetters returns the pointers of the partition, in offset order.
+	DeadLetters(ctx context.Context) ([]DeadLetter, error)
 	// Apply stores the batch. If the store crashes, it may undo that, with the checkpoint, until a batch whose From
 	// equals its To, and which is no Witness, has been applied.
 	//

@@ -44,18 +44,18 @@ type PartitionStatus struct {
 	// End is the last known end of the log. Lag is how many offsets the checkpoint is behind it. They are -1 if
 	// unknown.
 	End, Lag int64
-	// Parked counts parked streams. Foreign counts records that cqrsflow did not write.
-	Parked  int
-	Foreign int64
+	// DeadLetteredStreams counts parked streams. Foreign counts records that cqrsflow did not write.
+	DeadLetteredStreams int
+	Foreign             int64
 	// Applied counts the events and outcomes applied since the partition was assigned.
 	Applied int64
 	// AppliedThrough is the recorded time of the last event or outcome that was applied, or is not wanted; zero before
 	// the first.
 	AppliedThrough time.Time
-	// Failing is the time since which the sink has been failing; zero if it is not. Unavailable is set if the last
+	// FailingSince is the time since which the sink has been failing; zero if it is not. Unavailable is set if the last
 	// failure was its server's.
-	Failing     time.Time
-	Unavailable bool
+	FailingSince time.Time
+	Unavailable  bool
 }
 
 // Status returns the projection's status. It does no I/O and is safe for concurrent use.
@@ -104,8 +104,8 @@ func (r *Runner) Status() Status {
 
 	for _, st := range s.Partitions {
 		switch {
-		case !st.Failing.IsZero() && time.Since(st.Failing) > r.cfg.UnreadyAfter:
-			not("%s has been failing since %s: %s", st.Partition, st.Failing.UTC().Format(time.RFC3339), st.Reason)
+		case !st.FailingSince.IsZero() && time.Since(st.FailingSince) > r.cfg.UnreadyAfter:
+			not("%s has been failing since %s: %s", st.Partition, st.FailingSince.UTC().Format(time.RFC3339), st.Reason)
 		case st.State == Opening:
 			not("%s is being opened", st.Partition)
 		case targets != nil && !r.reached(st, targets):
@@ -138,7 +138,7 @@ func (r *Runner) Ready() (bool, string) {
 // Waiting reports whether all that can keep the runner from being ready is a server, or a backlog.
 func (r *Runner) Waiting() bool {
 	return !slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool {
-		return p.State == Stopped || !p.Failing.IsZero() && !p.Unavailable
+		return p.State == Stopped || !p.FailingSince.IsZero() && !p.Unavailable
 	})
 }
 
@@ -147,7 +147,7 @@ func (r *Runner) Waiting() bool {
 func (r *Runner) Degraded() bool {
 	return slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool {
 		if p.State == Retrying {
-			return !p.Unavailable || time.Since(p.Failing) > r.cfg.UnreadyAfter
+			return !p.Unavailable || time.Since(p.FailingSince) > r.cfg.UnreadyAfter
 		}
 
 		return p.State == Stopped

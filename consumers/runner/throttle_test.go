@@ -21,7 +21,7 @@ import (
 func refuseFirst(b *runner.Batch, prefix string) error {
 	for i := range b.Events {
 		if strings.HasPrefix(string(b.Events[i].Stream), prefix) {
-			return runner.Refuse(&b.Events[i], errors.New("refused"))
+			return runner.Reject(&b.Events[i], errors.New("refused"))
 		}
 	}
 
@@ -121,7 +121,7 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 		})
 	}
 
-	cfg.ParkedEvery = time.Microsecond // all partitions see their marks in the same round
+	cfg.DeadLetterPollInterval = time.Microsecond // all partitions see their marks in the same round
 	start(t, cfg)
 	sink.expect(t, slices.Concat(good, fixed))
 }

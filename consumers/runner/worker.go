@@ -156,7 +156,7 @@ func (w *worker) state(s State, reason string) {
 	defer w.mu.Unlock()
 	w.mu.status.State, w.mu.status.Reason = s, reason
 	if s == Live {
-		w.mu.status.Failing = time.Time{}
+		w.mu.status.FailingSince = time.Time{}
 	}
 
 	w.routeLocked(false)

@@ -183,7 +183,7 @@ func (m *metrics) reloaded(used bool) { m.reloads.WithLabelValues(strconv.Format
 func (m *metrics) onBatch(p runner.Progress) {
 	m.applied.WithLabelValues(p.Projection, string(p.Partition.Source)).Add(float64(p.Events + p.Outcomes))
 	m.apply.WithLabelValues(p.Projection).Observe(p.Took.Seconds())
-	m.onParked(p.Projection, p.Parked)
+	m.onParked(p.Projection, p.DeadLetters)
 }
 
 // onParked is called with the number of events that a projection or reactor has parked.
@@ -264,7 +264,7 @@ func (s progress) Collect(c chan<- prometheus.Metric) {
 
 // collectReactor reports a reactor as a projection without a version, so that the same alerts cover it.
 func collectReactor(st reactors.Status, gauge func(d *prometheus.Desc, v float64, labels ...string)) {
-	gauge(parkedDesc, float64(st.Parked), st.Name, "")
+	gauge(parkedDesc, float64(st.DeadLettered), st.Name, "")
 	for _, p := range st.Partitions {
 		labels := []string{st.Name, "", p.Aggregate, string(runner.Events), strconv.Itoa(int(p.Partition))}
 		gauge(lagDesc, float64(p.Lag), labels...)
@@ -290,7 +290,7 @@ func collectRunner(st runner.Status, gauge func(d *prometheus.Desc, v float64, l
 			gauge(ageDesc, float64(p.AppliedThrough.UnixMilli())/1e3, labels...)
 		}
 
-		parked += p.Parked
+		parked += p.DeadLetteredStreams
 		foreign += p.Foreign
 	}
 

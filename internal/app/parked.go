@@ -86,7 +86,7 @@ func reply(w http.ResponseWriter, body any, err error) {
 func (p *Process) parked(ctx context.Context) ([]Parked, error) {
 	out := []Parked{}
 	if p.Store != nil {
-		rows, err := p.Store.Parked(ctx, pgstore.Selection{})
+		rows, err := p.Store.DeadLetters(ctx, pgstore.Selection{})
 		if err != nil {
 			return nil, err
 		}
@@ -97,7 +97,7 @@ func (p *Process) parked(ctx context.Context) ([]Parked, error) {
 	}
 
 	for _, r := range p.reactors {
-		rows, err := r.Parked(ctx)
+		rows, err := r.DeadLetters(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -142,7 +142,7 @@ func parkedOf(
 		Reason:     p.Reason,
 		Attempts:   p.Attempts,
 		Retry:      p.Retry,
-		ParkedAt:   p.ParkedAt.UTC(),
+		ParkedAt:   p.DeadLetteredAt.UTC(),
 	}
 }
 

@@ -98,7 +98,7 @@ func (f *pipeline) Status(ctx context.Context) (*api.PipelineStatus, error) {
 
 func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 	var progress []pgstore.Progress
-	var parked []pgstore.ParkedStream
+	var parked []pgstore.DeadLetteredStream
 	var ends kadm.ListedOffsets
 	prefix := f.p.Settings.General.Prefix
 	var topics []string
@@ -109,7 +109,7 @@ func (f *pipeline) measure(ctx context.Context) (*api.PipelineStatus, error) {
 
 	reading, in := errgroup.WithContext(ctx)
 	reading.Go(func() (err error) { progress, err = f.p.Store.Progress(in); return err })
-	reading.Go(func() (err error) { parked, err = f.p.Store.ParkedStreams(in, listedStreams); return err })
+	reading.Go(func() (err error) { parked, err = f.p.Store.DeadLetteredStreams(in, listedStreams); return err })
 	reading.Go(func() (err error) {
 		if ends, err = f.p.admin.ListCommittedOffsets(in, topics...); err != nil {
 			err = fmt.Errorf("%w: list the ends of the log: %w", event.ErrUnavailable, err)
@@ -235,7 +235,7 @@ func (f *pipeline) projection(
 	ctx context.Context,
 	x *projection,
 	progress []pgstore.Progress,
-	parked []pgstore.ParkedStream,
+	parked []pgstore.DeadLetteredStream,
 	ends kadm.ListedOffsets,
 	owners map[string]group,
 ) api.Consumer {
@@ -326,7 +326,7 @@ func (f *pipeline) readParked(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	for _, r := range f.p.reactors {
-		events, err := r.Parked(ctx)
+		events, err := r.DeadLetters(ctx)
 		if err != nil {
 			f.p.Log.Warn("the parked events of a reactor cannot be read", "reactor", r.Name(), "error", err)
 			continue
@@ -340,7 +340,7 @@ func (f *pipeline) readParked(ctx context.Context) {
 					Aggregate: e.Aggregate,
 					Stream:    string(e.Stream),
 					Reason:    e.Reason,
-					Since:     e.ParkedAt.UTC(),
+					Since:     e.DeadLetteredAt.UTC(),
 					Retry:     e.Retry,
 				}
 			}

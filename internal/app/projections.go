@@ -112,7 +112,7 @@ func (p *Process) runnerConfig() runner.Config {
 	return runner.Config{
 		Prefix:         p.Settings.General.Prefix,
 		Client:         p.Kafka,
-		Shared:         runner.NewFeed(p.Kafka, p.Log),
+		SharedFeed:     runner.NewFeed(p.Kafka, p.Log),
 		Aggregates:     p.Program.ByName(),
 		Logger:         p.Log,
 		SessionTimeout: p.Settings.Processor.SessionTimeout,
@@ -141,7 +141,7 @@ func (p *Process) openReactors(context.Context) error {
 			c.First = reactor.Start
 		}
 
-		c.OnParked = func(n int) { p.metrics.onParked(c.Name, n) }
+		c.OnDeadLetters = func(n int) { p.metrics.onParked(c.Name, n) }
 		r, err := reactors.New(c)
 		if err != nil {
 			return err

@@ -105,15 +105,15 @@ func TestReactorsCommandsAreParked(t *testing.T) {
 	send(caused("mended", "deposit", 1), time.Now())
 	send(caused("bug", "panic", 1), time.Now())
 
-	parked := map[string]record.ParkedCommand{}
+	parked := map[string]record.DeadLetter{}
 	for _, rec := range l.logged(topology.TopicsOf("", "account").Parked) {
 		delete(parked, string(rec.Key))
 		if rec.Value == nil {
 			continue
 		}
 
-		c, err := record.ParseParkedCommand(rec, "account")
-		if err != nil || !record.IsParkedCommand(rec, "r") || c.Cause.Event.Offset != 7 ||
+		c, err := record.ParseDeadLetter(rec, "account")
+		if err != nil || !record.IsDeadLetter(rec, "r") || c.Cause.Event.Offset != 7 ||
 			c.CommandID != string(c.Stream) {
 			t.Fatalf("%+v, %v", c, err)
 		}

@@ -73,14 +73,14 @@ func (s *step) park(p *partition, c *event.Command, o *event.Outcome) {
 		return
 	}
 
-	parked := record.ParkedCommand{Cause: c.Cause, CommandID: c.ID, Aggregate: p.typ.Name, Partition: p.number}
+	parked := record.DeadLetter{Cause: c.Cause, CommandID: c.ID, Aggregate: p.typ.Name, Partition: p.number}
 	switch {
 	case failed(o):
 		parked.Cause.Failures++
 		parked.Stream = c.Address().Key()
 		parked.Command = o.Command
 		parked.Offset = o.CommandOffset
-		parked.ParkedAt = o.RecordedTime
+		parked.DeadLetteredAt = o.RecordedTime
 		parked.Reason = clipped(o.Code + ": " + o.Explanation())
 		parked.Automatic = from.reactor && o.Code != producer.CodeRejectedByOperator
 		if !from.reactor {

@@ -98,21 +98,21 @@ func TestRefusedDocuments(t *testing.T) {
 	batch := searchtest.Batch(s.Mirror, events...)
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusForbidden} {
 		server.Refuse(func(id string) int { return map[string]int{"b": status}[id] })
-		var poison *runner.Poison
+		var poison *runner.RejectionError
 		if err := s.Mirror.Apply(t.Context(), batch); !errors.Is(err, event.ErrUnavailable) || errors.As(err, &poison) {
 			t.Errorf("after %d: %v", status, err)
 		}
 	}
 
 	server.Refuse(func(id string) int { return map[string]int{"b": http.StatusBadRequest}[id] })
-	var poison *runner.Poison
+	var poison *runner.RejectionError
 	if err := s.Mirror.Apply(t.Context(), batch); !errors.As(err, &poison) || poison.Stream != "b" ||
 		poison.Offset != 1 {
 		t.Errorf("a refused document: %v", err)
 	}
 
 	server.Refuse(func(string) int { return http.StatusBadRequest })
-	if refused := runner.Refusals(s.Mirror.Apply(t.Context(), batch)); len(refused) != len(events) {
+	if refused := runner.Rejections(s.Mirror.Apply(t.Context(), batch)); len(refused) != len(events) {
 		t.Errorf("one attempt refused %v, want all %d events", refused, len(events))
 	}
 
@@ -209,15 +209,15 @@ func TestParkedRows(t *testing.T) {
 		t.Helper()
 		b := searchtest.Batch(to, second, third)
 		b.Events = b.Events[1:]
-		b.Park = []runner.DeadLetter{
-			{Stream: "a", Offset: second.Offset, Reason: reason, Attempts: 1, ParkedAt: time.Now()},
+		b.AddDeadLetters = []runner.DeadLetter{
+			{Stream: "a", Offset: second.Offset, Reason: reason, Attempts: 1, DeadLetteredAt: time.Now()},
 		}
 		if err := to.Apply(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}
 	}
 	park(s.Rows, "a test")
-	var poison *runner.Poison
+	var poison *runner.RejectionError
 	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, second, third)); !errors.As(err, &poison) ||
 		poison.Offset != second.Offset {
 		t.Fatalf("an event whose row is parked: %v", err)
@@ -226,7 +226,7 @@ func TestParkedRows(t *testing.T) {
 	park(s.Mirror, poison.Err.Error())
 	retried := func() bool {
 		t.Helper()
-		all, err := s.Mirror.Parked(t.Context())
+		all, err := s.Mirror.DeadLetters(t.Context())
 		if err != nil || len(all) != 1 {
 			t.Fatalf("%+v, %v", all, err)
 		}
@@ -240,7 +240,8 @@ func TestParkedRows(t *testing.T) {
 	drain := func(to runner.Session) {
 		t.Helper()
 		b := searchtest.Batch(to, second)
-		b.To, b.Unpark = b.From, []int64{second.Offset}
+		b.To = b.From
+		b.RemoveDeadLetters = []int64{second.Offset}
 		if err := to.Apply(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}

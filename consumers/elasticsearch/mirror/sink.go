@@ -55,10 +55,10 @@ type session struct {
 // rowIsParked is why a stream is parked here whose row does not include its latest events.
 const rowIsParked = "its row is parked, and has to be updated first"
 
-// Parked implements runner.Session. Streams that were parked because of their rows are retried once these are up to
-// date.
-func (s session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
-	all, err := s.Session.Parked(ctx)
+// DeadLetters implements runner.Session. Streams that were parked because of their rows are retried once these are up
+// to date.
+func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
+	all, err := s.Session.DeadLetters(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (s session) refuse(ctx context.Context, b *runner.Batch) error {
 	var refusals []error
 	for i := range b.Events {
 		if from, is := parked[b.Events[i].Key()]; is && b.Events[i].Offset >= from {
-			refusals = append(refusals, runner.Refuse(&b.Events[i], errors.New(rowIsParked)))
+			refusals = append(refusals, runner.Reject(&b.Events[i], errors.New(rowIsParked)))
 		}
 	}
 
@@ -203,7 +203,7 @@ func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) err
 		last[string(b.Events[i].Key())] = &b.Events[i]
 	}
 
-	all := searched || len(b.Unpark) > 0 // later events of these streams may have been read before
+	all := searched || len(b.RemoveDeadLetters) > 0 // later events of these streams may have been read before
 	var bulk elastic.Bulk
 	var document []byte
 	rejected := map[event.StreamKey]error{}
@@ -248,7 +248,7 @@ func refuseRejected(b *runner.Batch, rejected map[event.StreamKey]error) error {
 	var refusals []error
 	for i := range b.Events {
 		if why := rejected[b.Events[i].Key()]; why != nil {
-			refusals = append(refusals, runner.Refuse(&b.Events[i], why))
+			refusals = append(refusals, runner.Reject(&b.Events[i], why))
 		}
 	}
 

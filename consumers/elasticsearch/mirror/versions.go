@@ -98,7 +98,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 
 	gone := false
 	for _, one := range all {
-		if one.Made == "" || one.State == rebuild.Retired {
+		if one.StorageID == "" || one.State == rebuild.Retired {
 			continue
 		}
 

@@ -33,7 +33,7 @@ func TestLostIndex(t *testing.T) {
 		e := s.Event("a", 1, blue("ada"))
 		s.Apply(e)
 		before := active(t, v)
-		if before.Made == "" || active(t, v) != before {
+		if before.StorageID == "" || active(t, v) != before {
 			t.Fatalf("the version is %+v", before)
 		}
 
@@ -43,7 +43,7 @@ func TestLostIndex(t *testing.T) {
 		}
 
 		next := searchtest.Batch(s.Mirror, e)
-		var poison *runner.Poison
+		var poison *runner.RejectionError
 		if err := s.Mirror.Apply(t.Context(), next); !errors.Is(err, event.ErrUnavailable) || errors.As(err, &poison) {
 			t.Errorf("without its index: %v", err)
 		}
@@ -54,7 +54,7 @@ func TestLostIndex(t *testing.T) {
 			}
 		}
 
-		if now := active(t, v); now.Made != "" {
+		if now := active(t, v); now.StorageID != "" {
 			t.Errorf("replaced %v: the loss is not noticed: %+v", replaced, now)
 		}
 
@@ -62,7 +62,7 @@ func TestLostIndex(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if now := active(t, v); now.Made == "" || now.Made == before.Made {
+		if now := active(t, v); now.StorageID == "" || now.StorageID == before.StorageID {
 			t.Errorf("replaced %v: the restored version is %+v", replaced, now)
 		}
 

@@ -80,7 +80,7 @@ func (b *backlog) run(t *testing.T, log *logtest.Log) (stop func()) {
 	t.Helper()
 	r, err := b.store.Runner(postgres.Projection{Model: b.model}, 1, runner.Config{
 		Client: log.Client(), Aggregates: logtest.Types(t, "order"),
-		ParkedEvery: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
+		DeadLetterPollInterval: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -198,7 +198,7 @@ func TestSearchForTheBadEvent(t *testing.T) {
 	}
 	expectBlamed := func(t *testing.T, events []event.Recorded, want int64) {
 		t.Helper()
-		refused := runner.Refusals(session(t, sink).Apply(t.Context(), batch(0, 1, events...)))
+		refused := runner.Rejections(session(t, sink).Apply(t.Context(), batch(0, 1, events...)))
 		if len(refused) != 1 || refused[0].Offset != want {
 			t.Errorf("refused %v, want the event at offset %d", refused, want)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// blame finds the event that made a batch fail, and returns a *runner.Poison for it. That is the last event of the
-// shortest prefix of the batch that fails, too. Only prefixes are tried, because an event may depend on any earlier
+// blame finds the event that made a batch fail, and returns a *runner.RejectionError for it. That is the last event of
+// the shortest prefix of the batch that fails, too. Only prefixes are tried, because an event may depend on any earlier
 // one. cause is the batch's error, which is returned if it does not fail again.
 func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
 	r := &rehearsal{sink: s, batch: b}
@@ -34,11 +34,11 @@ func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
 	}
 
 	if r.good < len(b.Events) {
-		return runner.Refuse(&b.Events[r.good], explain(r.fault))
+		return runner.Reject(&b.Events[r.good], explain(r.fault))
 	}
 
 	o := &b.Outcomes[r.good-len(b.Events)]
-	return &runner.Poison{
+	return &runner.RejectionError{
 		Aggregate: o.Address().Log(),
 		Stream:    o.Address().Key(),
 		Offset:    o.Offset,
@@ -64,7 +64,7 @@ func sameCommand(a, b *event.Recorded) bool {
 }
 
 func isData(err error) bool {
-	return errors.As(err, new(*runner.Poison)) || classify(err) == data
+	return errors.As(err, new(*runner.RejectionError)) || classify(err) == data
 }
 
 // explain adds the value of a panic to the error.

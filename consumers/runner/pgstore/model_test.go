@@ -52,7 +52,7 @@ func (w words) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		case "panic":
 			panic("an event that the read model did not think of")
 		case "refuse":
-			return &runner.Poison{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
+			return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 		}
 
 		if _, err := tx.Exec(ctx, `INSERT INTO words VALUES ($1, $2, $3)`,

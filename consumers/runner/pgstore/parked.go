@@ -18,8 +18,8 @@ type Selection struct {
 	Stream     event.StreamKey
 }
 
-// ParkedEvent is an event that a projection has parked.
-type ParkedEvent struct {
+// DeadLetter is an event that a projection has parked.
+type DeadLetter struct {
 	Projection string
 	Version    int
 	Aggregate  string
@@ -34,16 +34,16 @@ func (s Selection) args() []any {
 	return []any{s.Projection, s.Version, s.Aggregate, string(s.Stream)}
 }
 
-// Parked returns parked events, including those that wait behind a refused one, ordered by stream and offset.
-func (s *Store) Parked(ctx context.Context, sel Selection) ([]ParkedEvent, error) {
+// DeadLetters returns parked events, including those that wait behind a refused one, ordered by stream and offset.
+func (s *Store) DeadLetters(ctx context.Context, sel Selection) ([]DeadLetter, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT projection, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, parked_at
 		FROM {meta}.parked`+selected+` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`,
 		sel.args()...)
-	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (ParkedEvent, error) {
-		var p ParkedEvent
+	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (DeadLetter, error) {
+		var p DeadLetter
 		err := row.Scan(&p.Projection, &p.Version, &p.Aggregate, &p.Source, &p.Partition, &p.Stream, &p.Offset,
-			&p.Reason, &p.Attempts, &p.Retry, &p.ParkedAt)
+			&p.Reason, &p.Attempts, &p.Retry, &p.DeadLetteredAt)
 		return p, err
 	})
 	if err != nil {

@@ -15,10 +15,10 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	s := session(t, sink)
 	now := time.Now()
 	b := batch(0, 50)
-	b.Park = []runner.DeadLetter{
-		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, ParkedAt: now},
-		{Stream: "a", Offset: 7, Reason: "behind", ParkedAt: now},
-		{Stream: "b", Offset: 9, Reason: "no", Attempts: 1, ParkedAt: now},
+	b.AddDeadLetters = []runner.DeadLetter{
+		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, DeadLetteredAt: now},
+		{Stream: "a", Offset: 7, Reason: "behind", DeadLetteredAt: now},
+		{Stream: "b", Offset: 9, Reason: "no", Attempts: 1, DeadLetteredAt: now},
 	}
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
@@ -26,7 +26,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 
 	list := func(sel pgstore.Selection) (out []int64) {
 		t.Helper()
-		parked, err := store.Parked(t.Context(), sel)
+		parked, err := store.DeadLetters(t.Context(), sel)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +49,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 		t.Error(diff)
 	}
 
-	streams, err := store.ParkedStreams(t.Context(), 1)
+	streams, err := store.DeadLetteredStreams(t.Context(), 1)
 	if err != nil || len(streams) != 1 || streams[0].Stream != "a" || streams[0].Events != 2 ||
 		streams[0].Reason != "no" || streams[0].All != 2 || streams[0].Retry {
 		t.Errorf("streams: %+v, %v", streams, err)
@@ -80,7 +80,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 		t.Errorf("drop: %d, %v", n, err)
 	}
 
-	pointers, err := s.Parked(t.Context())
+	pointers, err := s.DeadLetters(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	}
 
 	drained := batch(50, 50)
-	drained.Unpark = []int64{3, 7}
+	drained.RemoveDeadLetters = []int64{3, 7}
 	if err := s.Apply(t.Context(), drained); err != nil {
 		t.Fatal(err)
 	}

@@ -37,8 +37,8 @@ func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
 	return out, nil
 }
 
-// ParkedStream is a stream that a projection has parked.
-type ParkedStream struct {
+// DeadLetteredStream is a stream that a projection has parked.
+type DeadLetteredStream struct {
 	Projection, Aggregate string
 	Stream                event.StreamKey
 	// Events counts the refused event and those behind it. Reason is why it was refused, Since when. Retry is true if
@@ -51,8 +51,8 @@ type ParkedStream struct {
 	All int
 }
 
-// ParkedStreams returns the first streams that each active version has parked, at most limit for each projection.
-func (s *Store) ParkedStreams(ctx context.Context, limit int) ([]ParkedStream, error) {
+// DeadLetteredStreams returns the first streams that each active version has parked, at most limit for each projection.
+func (s *Store) DeadLetteredStreams(ctx context.Context, limit int) ([]DeadLetteredStream, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT projection, aggregate, stream, events, reason, since, retry, of FROM (
 			SELECT *, count(*) OVER (PARTITION BY projection) AS of, row_number() OVER (PARTITION BY projection ORDER BY since, stream) AS place FROM (
 				SELECT k.projection, k.aggregate, k.stream, count(*) AS events, (array_agg(k.reason ORDER BY k."offset"))[1] AS reason, min(k.parked_at) AS since, bool_or(k.retry) AS retry
@@ -60,7 +60,7 @@ func (s *Store) ParkedStreams(ctx context.Context, limit int) ([]ParkedStream, e
 				GROUP BY k.projection, k.aggregate, k.stream
 			) streams
 		) placed WHERE place <= $1 ORDER BY projection, place`, limit)
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[ParkedStream])
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[DeadLetteredStream])
 	if err != nil {
 		return nil, s.failed("list parked streams", err)
 	}

@@ -37,7 +37,7 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 			return fmt.Errorf("%w: version %d of %s has schema version %d, and this program fills schema version "+
 				"%d: deploy the release that built it, and run this again",
 				event.ErrInvalid, old.Number, name, old.SchemaVersion, v.model.SchemaVersion())
-		case old.Made == "":
+		case old.StorageID == "":
 			return fmt.Errorf("%w: tables of version %d of %s were deleted", event.ErrNotFound, old.Number, name)
 		}
 

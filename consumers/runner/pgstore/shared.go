@@ -60,7 +60,7 @@ type share struct {
 // share returns the sink's share of the next transaction; nil if the steps need their own.
 func (s *Sink) share(ctx context.Context, steps []runner.Step, all *runner.Batch) *share {
 	size := len(all.Events) + len(all.Outcomes)
-	special := func(st runner.Step) bool { return len(st.Batch.Park)+len(st.Batch.Unpark) > 0 }
+	special := func(st runner.Step) bool { return len(st.Batch.AddDeadLetters)+len(st.Batch.RemoveDeadLetters) > 0 }
 	if size > maxShared || s.bar.holds() || s.durable(steps) || slices.ContainsFunc(steps, special) {
 		return nil
 	}

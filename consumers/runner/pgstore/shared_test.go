@@ -52,7 +52,7 @@ func newSharers(t *testing.T, n int) *sharers {
 					s.Arguments[1] = explosive{}
 				}
 				if e.Stream == "callback" {
-					s.Exec(func(pgconn.CommandTag) error { return runner.Refuse(e, errors.New("no")) })
+					s.Exec(func(pgconn.CommandTag) error { return runner.Reject(e, errors.New("no")) })
 				}
 			})},
 		}.Model())
@@ -139,11 +139,14 @@ func TestOneSharerFails(t *testing.T) {
 		notes string
 		is    func(error) bool
 	}{
-		"data":     {"1/(random() < 0)::int", func(err error) bool { return errors.As(err, new(*runner.Poison)) }},
-		"callback": {"1", func(err error) bool { return errors.As(err, new(*runner.Poison)) }},
+		"data": {
+			"1/(random() < 0)::int",
+			func(err error) bool { return errors.As(err, new(*runner.RejectionError)) },
+		},
+		"callback": {"1", func(err error) bool { return errors.As(err, new(*runner.RejectionError)) }},
 		"bug": {
 			"no_such_column",
-			func(err error) bool { return err != nil && !errors.As(err, new(*runner.Poison)) },
+			func(err error) bool { return err != nil && !errors.As(err, new(*runner.RejectionError)) },
 		},
 		"fenced": {"1", func(err error) bool { return errors.Is(err, event.ErrFenced) }},
 	} {
@@ -222,7 +225,7 @@ func TestBlameKeepsTheOrder(t *testing.T) {
 	for bad := range events {
 		some := append([]event.Recorded{}, events...)
 		some[bad] = noted(string(events[bad].Key()), "1", "nobody")
-		if p, ok := errors.AsType[*runner.Poison](s.apply(t.Context(), 0, some...)); !ok ||
+		if p, ok := errors.AsType[*runner.RejectionError](s.apply(t.Context(), 0, some...)); !ok ||
 			p.Stream != events[bad].Key() {
 			t.Errorf("blamed %v, want %s", p, events[bad].Key())
 		}
@@ -236,7 +239,7 @@ func (explosive) Value() (driver.Value, error) { panic("a bug") }
 
 func TestArgumentPanics(t *testing.T) {
 	s := newSharers(t, 1)
-	if err := s.apply(t.Context(), 0, noted("explosive", "1", "")); !errors.As(err, new(*runner.Poison)) {
+	if err := s.apply(t.Context(), 0, noted("explosive", "1", "")); !errors.As(err, new(*runner.RejectionError)) {
 		t.Error(err)
 	}
 

@@ -32,7 +32,7 @@ type Sink struct {
 	bar    bar
 }
 
-var _ runner.Joint = (*Sink)(nil)
+var _ runner.JointSink = (*Sink)(nil)
 
 // Sink returns the sink for a version of a read model. Errors wrap event.ErrConfig.
 func (s *Store) Sink(m postgres.ReadModel, version int) (*Sink, error) {
@@ -103,8 +103,8 @@ func (s *session) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, 
 // Close implements runner.Session. It does nothing, because a session holds no connection.
 func (s *session) Close() error { return nil }
 
-// Parked returns the partition's pointers, including those of dropped events.
-func (s *session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
+// DeadLetters returns the partition's pointers, including those of dropped events.
+func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 	rows, _ := s.sink.store.pool.Query(ctx, `
 		SELECT stream, "offset", reason, attempts, parked_at, retry, false FROM {meta}.parked
 		WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
@@ -114,7 +114,7 @@ func (s *session) Parked(ctx context.Context) ([]runner.DeadLetter, error) {
 		ORDER BY 2`, s.key()...)
 	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.DeadLetter, error) {
 		var p runner.DeadLetter
-		err := row.Scan(&p.Stream, &p.Offset, &p.Reason, &p.Attempts, &p.ParkedAt, &p.Retry, &p.Dropped)
+		err := row.Scan(&p.Stream, &p.Offset, &p.Reason, &p.Attempts, &p.DeadLetteredAt, &p.Retry, &p.Dropped)
 		return p, err
 	})
 	if err != nil {
@@ -181,7 +181,8 @@ func (s *Sink) alone(ctx context.Context, steps []runner.Step, all *runner.Batch
 
 // isVerdict reports whether an error tells the runner what to do.
 func isVerdict(err error) bool {
-	return errors.As(err, new(*runner.Poison)) || errors.Is(err, event.ErrFenced) || errors.Is(err, event.ErrCorrupt) ||
+	return errors.As(err, new(*runner.RejectionError)) || errors.Is(err, event.ErrFenced) ||
+		errors.Is(err, event.ErrCorrupt) ||
 		errors.Is(err, runner.ErrHeld)
 }
 
@@ -214,7 +215,7 @@ const inside = `SELECT set_config('search_path', quote_ident($1), true)`
 func (s *Sink) durable(steps []runner.Step) bool {
 	_, once := s.model.(postgres.Durable)
 	return slices.ContainsFunc(steps, func(st runner.Step) bool {
-		return st.Batch.From == st.Batch.To && !st.Batch.Witness ||
+		return st.Batch.From == st.Batch.To && !st.Batch.CompareOnly ||
 			once && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)
 	})
 }
@@ -268,26 +269,26 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 	s.queueAdvance(&q, steps)
 	for _, st := range steps {
 		of, b := st.Session.(*session), st.Batch
-		if len(b.Unpark) > 0 {
+		if len(b.RemoveDeadLetters) > 0 {
 			q.Queue(s.store.SQL(`WITH p AS (DELETE FROM {meta}.parked
 					WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
 					RETURNING 1),
 				d AS (DELETE FROM {meta}.dropped
 					WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
 					RETURNING 1)
-				SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(of.key(), b.Unpark)...).
+				SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(of.key(), b.RemoveDeadLetters)...).
 				Exec(func(tag pgconn.CommandTag) error {
-					if tag.RowsAffected() != int64(len(b.Unpark)) {
+					if tag.RowsAffected() != int64(len(b.RemoveDeadLetters)) {
 						return fmt.Errorf("%w: of %d parked events of %s in %s, %d are left",
-							event.ErrFenced, len(b.Unpark), b.Partition, s.model.Name(), tag.RowsAffected())
+							event.ErrFenced, len(b.RemoveDeadLetters), b.Partition, s.model.Name(), tag.RowsAffected())
 					}
 
 					return nil
 				})
 		}
 
-		if len(b.Park) > 0 {
-			s.store.queuePark(&q, of.key(), b.Park)
+		if len(b.AddDeadLetters) > 0 {
+			s.store.queuePark(&q, of.key(), b.AddDeadLetters)
 		}
 	}
 
@@ -316,7 +317,7 @@ func (s catalog) queuePark(q *pgx.Batch, key []any, pointers []runner.DeadLetter
 		reasons[i] = postgres.Text(p.Reason)
 		attempts[i] = int32(p.Attempts)
 		retries[i] = p.Retry
-		times[i] = p.ParkedAt
+		times[i] = p.DeadLetteredAt
 	}
 
 	q.Queue(s.SQL(`INSERT INTO {meta}.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, parked_at)

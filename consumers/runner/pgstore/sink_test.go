@@ -124,20 +124,22 @@ func TestZombiesDrainFailsWhole(t *testing.T) {
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	b := batch(0, 5)
-	b.Park = []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "bad\x00", Attempts: 1, ParkedAt: time.Now()}}
+	b.AddDeadLetters = []runner.DeadLetter{
+		{Stream: "a", Offset: 3, Reason: "bad\x00", Attempts: 1, DeadLetteredAt: time.Now()},
+	}
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
 
 	zombie := session(t, sink)
 	drain := batch(5, 5, ev("a", 1, "one"))
-	drain.Unpark = []int64{3}
+	drain.RemoveDeadLetters = []int64{3}
 	if err := s.Apply(t.Context(), drain); err != nil {
 		t.Fatal(err)
 	}
 
 	again := batch(5, 5, ev("a", 2, "one"))
-	again.Unpark = []int64{3}
+	again.RemoveDeadLetters = []int64{3}
 	if err := zombie.Apply(t.Context(), again); !errors.Is(err, event.ErrFenced) {
 		t.Errorf("%v, want fenced", err)
 	}
@@ -152,27 +154,29 @@ func TestPointersAreStoredWithTheBatch(t *testing.T) {
 	s := session(t, sink)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	b := batch(0, 5)
-	b.Park = []runner.DeadLetter{
-		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, ParkedAt: at},
-		{Stream: "a", Offset: 4, Reason: "behind", ParkedAt: at, Retry: true},
+	b.AddDeadLetters = []runner.DeadLetter{
+		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, DeadLetteredAt: at},
+		{Stream: "a", Offset: 4, Reason: "behind", DeadLetteredAt: at, Retry: true},
 	}
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
 
 	again := batch(5, 5)
-	again.Park = []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
-	again.Unpark = []int64{4}
+	again.AddDeadLetters = []runner.DeadLetter{
+		{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, DeadLetteredAt: at},
+	}
+	again.RemoveDeadLetters = []int64{4}
 	if err := s.Apply(t.Context(), again); err != nil {
 		t.Fatal(err)
 	}
 
-	got, err := session(t, sink).Parked(t.Context())
+	got, err := session(t, sink).DeadLetters(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	want := []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, ParkedAt: at}}
+	want := []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, DeadLetteredAt: at}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(0)); diff != "" {
 		t.Error(diff)
 	}
@@ -196,9 +200,9 @@ func TestRefusedDataIsFoundAndBlamed(t *testing.T) {
 			}
 
 			err := s.Apply(t.Context(), b)
-			var p *runner.Poison
+			var p *runner.RejectionError
 			if !errors.As(err, &p) {
-				t.Fatalf("%v is no *Poison", err)
+				t.Fatalf("%v is no *RejectionError", err)
 			}
 			if p.Stream != "d" || p.Offset != 300+int64('d') {
 				t.Errorf("blamed %s at %d", p.Stream, p.Offset)
@@ -249,7 +253,7 @@ func TestServerTroubleIsUnavailableNotPoison(t *testing.T) {
 	m := words{before: func(context.Context, pgx.Tx, *runner.Batch) error { return &pgconn.PgError{Code: "42P01"} }}
 	_, sink := open(t, m)
 	err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one")))
-	var p *runner.Poison
+	var p *runner.RejectionError
 	if err == nil || errors.As(err, &p) {
 		t.Errorf("a missing table: %v; it must neither pass nor park", err)
 	}

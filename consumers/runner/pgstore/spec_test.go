@@ -90,7 +90,7 @@ func TestSpec(t *testing.T) {
 		bad := of("c", 1, placed)
 		err := s.Apply(t.Context(),
 			batch(5, 9, of("b", 1, &orderv1.OrderPlaced{Customer: "bea"}), bad, of("a", 4, &orderv1.OrderPaid{})))
-		if p := (*runner.Poison)(nil); !errors.As(err, &p) || p.Offset != bad.Offset ||
+		if p := (*runner.RejectionError)(nil); !errors.As(err, &p) || p.Offset != bad.Offset ||
 			!strings.Contains(p.Error(), why) {
 			t.Errorf("%s: %v", customer, err)
 		}

@@ -12,7 +12,7 @@ import (
 
 // until is a sink that takes each partition up to a given offset, and ignores what comes later.
 type until struct {
-	runner.Joint
+	runner.JointSink
 	progress func(done, total int64)
 	reached  func()
 
@@ -34,12 +34,12 @@ type place struct {
 // newUntil returns a sink that calls reached when all partitions are at their checkpoints. It returns nil if they have
 // been from the start.
 func newUntil(
-	s runner.Joint,
+	s runner.JointSink,
 	checkpoints []rebuild.Checkpoint,
 	progress func(done, total int64),
 	reached func(),
 ) *until {
-	u := &until{Joint: s, progress: progress, reached: reached}
+	u := &until{JointSink: s, progress: progress, reached: reached}
 	u.mu.ends = map[place]int64{}
 	u.mu.left = map[place]int64{}
 	for _, c := range checkpoints {
@@ -59,7 +59,7 @@ func newUntil(
 
 // Open implements runner.Sink.
 func (u *until) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
-	s, err := u.Joint.Open(ctx, p)
+	s, err := u.JointSink.Open(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (u *until) ApplyAll(ctx context.Context, steps []runner.Step) error {
 		return nil
 	}
 
-	if err := u.Joint.ApplyAll(ctx, parts); err != nil {
+	if err := u.JointSink.ApplyAll(ctx, parts); err != nil {
 		return err
 	}
 
@@ -126,7 +126,9 @@ func before(b runner.Batch, end int64) *runner.Batch {
 		b.Outcomes = b.Outcomes[:i]
 	}
 
-	b.Park = slices.DeleteFunc(slices.Clone(b.Park), func(p runner.DeadLetter) bool { return p.Offset >= end })
+	b.AddDeadLetters = slices.DeleteFunc(slices.Clone(b.AddDeadLetters), func(p runner.DeadLetter) bool {
+		return p.Offset >= end
+	})
 	return &b
 }
 

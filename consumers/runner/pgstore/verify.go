@@ -155,7 +155,7 @@ func (v *Versions) fill(
 
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	until := newUntil(sink.(runner.Joint), ends, progress, func() { stop(nil) })
+	until := newUntil(sink.(runner.JointSink), ends, progress, func() { stop(nil) })
 	if until == nil {
 		return nil
 	}
@@ -173,7 +173,7 @@ func (v *Versions) fill(
 		return err
 	}
 
-	r.Exact(true)
+	r.SetExactCheckpoints(true)
 	go v.watch(running, r, version, stop)
 	if err := r.Run(running); err != nil {
 		return err

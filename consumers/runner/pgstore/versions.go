@@ -165,7 +165,7 @@ func (v *Versions) Drop(ctx context.Context, version int) error {
 			return err
 		}
 
-		if err := rebuild.Droppable(all, v.model.Name(), version); err != nil {
+		if err := rebuild.CheckDroppable(all, v.model.Name(), version); err != nil {
 			return err
 		}
 

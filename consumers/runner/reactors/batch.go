@@ -419,11 +419,11 @@ func (r *Reactor) done(s *step) {
 	r.mu.Lock()
 	r.mu.status.Events += int64(s.events)
 	r.mu.status.Commands += int64(s.commands)
-	r.mu.status.SetAside += int64(s.parked)
+	r.mu.status.DeadLetteredEvents += int64(s.parked)
 	r.mu.status.Transactions++
 	r.mu.status.Reason, r.mu.failing = "", time.Time{}
 	r.mu.Unlock()
-	if s.parked > 0 && r.cfg.OnParked != nil {
-		r.cfg.OnParked(s.parked)
+	if s.parked > 0 && r.cfg.OnDeadLetters != nil {
+		r.cfg.OnDeadLetters(s.parked)
 	}
 }

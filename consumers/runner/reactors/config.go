@@ -73,10 +73,11 @@ type Config struct {
 	RetryMin, RetryMax time.Duration
 	// UnreadyAfter (default 30 s) is how long the reactor may fail before it reports that it is not ready.
 	UnreadyAfter time.Duration
-	// ParkedEvery (default 1 s) is how often the reactor looks for operators' marks while any event is parked.
-	ParkedEvery time.Duration
-	// LagEvery (default 15 s) is how often the lag of the consumer group is measured.
-	LagEvery time.Duration
+	// DeadLetterPollInterval (default 1 s) is how often the reactor looks for operators' marks while any event is
+	// parked.
+	DeadLetterPollInterval time.Duration
+	// LagInterval (default 15 s) is how often the lag of the consumer group is measured.
+	LagInterval time.Duration
 
 	// ResendAfter (default 5 s) is how long a parked command waits for its first retry, and how often the reactor looks
 	// for such commands. The pause doubles with each of the ten retries; after these, an operator must ask for more.
@@ -84,8 +85,8 @@ type Config struct {
 	// Sign, if set, signs each command by setting its Auth, as principal.Signer does for ServiceName. If it fails,
 	// the event is parked. Without it, commands are unsigned.
 	Sign func(c *event.Command, contentType string, body []byte) error
-	// OnParked, if set, is called after a transaction was committed, with the number of events that it parked.
-	OnParked func(events int)
+	// OnDeadLetters, if set, is called after a transaction was committed, with the number of events that it parked.
+	OnDeadLetters func(events int)
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
@@ -97,8 +98,8 @@ func (c Config) withDefaults() Config {
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
 	c.RetryMin = cmp.Or(c.RetryMin, 100*time.Millisecond)
 	c.RetryMax = cmp.Or(c.RetryMax, 10*time.Second)
-	c.ParkedEvery = cmp.Or(c.ParkedEvery, time.Second)
-	c.LagEvery = cmp.Or(c.LagEvery, 15*time.Second)
+	c.DeadLetterPollInterval = cmp.Or(c.DeadLetterPollInterval, time.Second)
+	c.LagInterval = cmp.Or(c.LagInterval, 15*time.Second)
 	c.ResendAfter = cmp.Or(c.ResendAfter, 5*time.Second)
 	c.UnreadyAfter = cmp.Or(c.UnreadyAfter, 30*time.Second)
 	if c.Logger == nil {
@@ -134,10 +135,10 @@ func (c Config) validate() error {
 		return bad("BatchRecords", c.BatchRecords, "1 or more")
 	case c.ResendAfter < 0:
 		return bad("ResendAfter", c.ResendAfter, "more than 0")
-	case c.LagEvery < 0:
-		return bad("LagEvery", c.LagEvery, "more than 0")
-	case c.ParkedEvery < 0:
-		return bad("ParkedEvery", c.ParkedEvery, "more than 0")
+	case c.LagInterval < 0:
+		return bad("LagInterval", c.LagInterval, "more than 0")
+	case c.DeadLetterPollInterval < 0:
+		return bad("DeadLetterPollInterval", c.DeadLetterPollInterval, "more than 0")
 	}
 
 	for name, types := range c.Wants {

@@ -91,7 +91,7 @@ func (t *transactor) revisit(
 		if first, fresh := c.fresh[ptr.Stream]; fresh {
 			again := behind(ptr.Stream, ptr.Offset, ptr.version, first)
 			again.Attempts = ptr.Attempts
-			again.ParkedAt = ptr.ParkedAt
+			again.DeadLetteredAt = ptr.DeadLetteredAt
 			again.only = ptr.only
 			c.put = append(c.put, again)
 			continue
@@ -108,7 +108,7 @@ func (t *transactor) revisit(
 		if err != nil {
 			c.fresh[ptr.Stream] = ptr.Offset
 			refusal := refused(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
-			refusal.ParkedAt = ptr.ParkedAt
+			refusal.DeadLetteredAt = ptr.DeadLetteredAt
 			refusal.only = ptr.only
 			c.put = append(c.put, refusal)
 			t.r.cfg.Logger.Error("reacting to a parked event failed again",

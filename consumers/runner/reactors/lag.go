@@ -23,7 +23,7 @@ type PartitionLag struct {
 // watchLag keeps Status.Partitions up to date until ctx ends. It is independent of the session, and covers all
 // partitions, because a reactor that keeps failing has none assigned.
 func (r *Reactor) watchLag(ctx context.Context) {
-	for backoff.Sleep(ctx, r.cfg.LagEvery) == nil {
+	for backoff.Sleep(ctx, r.cfg.LagInterval) == nil {
 		partitions, err := r.measureLag(ctx)
 		if err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("cannot measure the reactor's lag", "error", err)

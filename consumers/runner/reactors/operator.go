@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// ParkedEvent is an event that the reactor has parked, or one of its commands that the processor has.
-type ParkedEvent struct {
+// DeadLetter is an event that the reactor has parked, or one of its commands that the processor has.
+type DeadLetter struct {
 	Aggregate string
 	Partition int32
 	// Source is runner.Events, or Commands. The aggregate, stream and offset of a command are its own, not its event's.
@@ -32,26 +32,26 @@ type ParkedEvent struct {
 // Name returns the reactor's name.
 func (r *Reactor) Name() string { return r.cfg.Name }
 
-// Parked returns the reactor's parked events on all partitions, ordered by aggregate type, partition and offset. That
-// includes events that wait behind a failed one. The reactor need not be running. Errors wrap event.ErrUnavailable or
-// event.ErrCorrupt.
-func (r *Reactor) Parked(ctx context.Context) ([]ParkedEvent, error) {
-	var out []ParkedEvent
+// DeadLetters returns the reactor's parked events on all partitions, ordered by aggregate type, partition and offset.
+// That includes events that wait behind a failed one. The reactor need not be running. Errors wrap event.ErrUnavailable
+// or event.ErrCorrupt.
+func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
+	var out []DeadLetter
 	err := r.read(ctx, (*kadm.Client).ListCommittedOffsets, func(aggregate string, place topicPartition, p *parking) {
 		for _, ptr := range p.list() {
-			out = append(out, ParkedEvent{aggregate, place.partition, runner.Events, ptr.DeadLetter})
+			out = append(out, DeadLetter{aggregate, place.partition, runner.Events, ptr.DeadLetter})
 		}
 	})
 	if err == nil {
-		err = r.withCommands(ctx, "", "", func(_ *kgo.Client, all []record.ParkedCommand) error {
+		err = r.withCommands(ctx, "", "", func(_ *kgo.Client, all []record.DeadLetter) error {
 			for _, c := range all {
-				out = append(out, ParkedEvent{
+				out = append(out, DeadLetter{
 					c.Aggregate,
 					c.Partition,
 					Commands,
 					runner.DeadLetter{
 						Stream: c.Stream, Offset: c.Offset, Attempts: c.Cause.Failures,
-						Reason: c.Command + ": " + c.Reason, ParkedAt: c.ParkedAt,
+						Reason: c.Command + ": " + c.Reason, DeadLetteredAt: c.DeadLetteredAt,
 					},
 				})
 			}
@@ -60,7 +60,7 @@ func (r *Reactor) Parked(ctx context.Context) ([]ParkedEvent, error) {
 		})
 	}
 
-	slices.SortFunc(out, func(a, b ParkedEvent) int {
+	slices.SortFunc(out, func(a, b DeadLetter) int {
 		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
 			cmp.Compare(a.Offset, b.Offset))
 	})
@@ -76,7 +76,7 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 		return n, err
 	}
 
-	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.ParkedCommand) error {
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.DeadLetter) error {
 		n += len(all)
 		return r.resend(ctx, cl, all)
 	})
@@ -96,7 +96,7 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 		return n, err
 	}
 
-	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.ParkedCommand) error {
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.DeadLetter) error {
 		if len(all) == 0 {
 			return nil
 		}

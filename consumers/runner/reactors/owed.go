@@ -19,13 +19,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Owed returns what the reactor has not done for the events of a cut of the log, which must have been read before the
-// call. decided has, for each partition (with the offset 0), the first command that is not decided within the cut. The
-// reactor may be running.
+// Pending returns what the reactor has not done for the events of a cut of the log, which must have been read before
+// the call. decided has, for each partition (with the offset 0), the first command that is not decided within the cut.
+// The reactor may be running.
 //
 // Work moves from the events to the parked topics, and from both to the commands. Owed looks in that order, so it
 // misses nothing that moves meanwhile. It never looks at outcomes, which expire.
-func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d runner.Debt, err error) {
+func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (d runner.Pending, err error) {
 	cl, err := r.writer()
 	if err != nil {
 		return d, err
@@ -114,7 +114,7 @@ func (r *Reactor) Owed(ctx context.Context, decided map[event.Position]int64) (d
 	}
 
 	for _, at := range slices.SortedFunc(maps.Keys(owed), comparePositions) {
-		d.Events = append(d.Events, runner.OwedEvent{Event: at, Commands: owed[at]})
+		d.Events = append(d.Events, runner.PendingEvent{Event: at, Commands: owed[at]})
 	}
 
 	return d, nil
@@ -128,18 +128,18 @@ func comparePositions(a, b event.Position) int {
 // maxCaused is more commands than an event causes in practice.
 const maxCaused = 100_000
 
-// Owe returns the record that makes a reactor react to a restored event although its offset is beyond it. It must be
-// written in a transaction. was is the event in the backup, and commands those of its runner.OwedEvent.
-func Owe(prefix, reactor string, was, restored *event.Envelope, commands []string) *kgo.Record {
+// PendingRecord returns the record that makes a reactor react to a restored event although its offset is beyond it. It
+// must be written in a transaction. was is the event in the backup, and commands those of its runner.PendingEvent.
+func PendingRecord(prefix, reactor string, was, restored *event.Envelope, commands []string) *kgo.Record {
 	ptr := pointer{
 		version: restored.Version,
 		only:    commands,
 		DeadLetter: runner.DeadLetter{
-			Stream:   restored.Key(),
-			Offset:   restored.Offset,
-			Reason:   "its reactions had not happened at the time of the backup",
-			Retry:    true,
-			ParkedAt: time.Now(),
+			Stream:         restored.Key(),
+			Offset:         restored.Offset,
+			Reason:         "its reactions had not happened at the time of the backup",
+			Retry:          true,
+			DeadLetteredAt: time.Now(),
 		},
 	}
 	if commands != nil && was.Tenant != restored.Tenant { // IDs are derived from it

@@ -75,11 +75,11 @@ func sent(t *testing.T, log *logtest.Log, want ...string) {
 	}
 }
 
-func parked(t *testing.T, r *reactors.Reactor) []reactors.ParkedEvent {
+func parked(t *testing.T, r *reactors.Reactor) []reactors.DeadLetter {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	list, err := r.Parked(ctx)
+	list, err := r.DeadLetters(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func parked(t *testing.T, r *reactors.Reactor) []reactors.ParkedEvent {
 	return list
 }
 
-func pointers(list []reactors.ParkedEvent) (out []string) {
+func pointers(list []reactors.DeadLetter) (out []string) {
 	for _, p := range list {
 		if p.Dropped {
 			continue
@@ -156,16 +156,16 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 			var told atomic.Int32
 			cfg := refusing(config(t, log), c.refuse)
 			cfg.From = reactor.Start
-			cfg.OnParked = func(n int) { told.Add(int32(n)) }
+			cfg.OnDeadLetters = func(n int) { told.Add(int32(n)) }
 			r, stop := start(t, cfg)
-			logtest.Until(t, "the stream is parked", func() bool { return r.Status().Parked == 1 })
+			logtest.Until(t, "the stream is parked", func() bool { return r.Status().DeadLettered == 1 })
 			log.Append(t, "order", paid(bad, "c-7"), paid(good, "c-6"))
 			logtest.Until(t, "what follows is reacted to", func() bool { return r.Status().Commands == 4 })
 			if ok, why := r.Ready(); !ok {
 				t.Errorf("not ready: %s", why)
 			}
-			if told.Load() != 3 || r.Status().SetAside != 3 {
-				t.Errorf("told of %d parked events, counted %d; want 3", told.Load(), r.Status().SetAside)
+			if told.Load() != 3 || r.Status().DeadLetteredEvents != 3 {
+				t.Errorf("told of %d parked events, counted %d; want 3", told.Load(), r.Status().DeadLetteredEvents)
 			}
 
 			stop()
@@ -174,7 +174,7 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 			hasParked(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
 			list := parked(t, r)
 			if !strings.Contains(list[0].Reason, c.reason) || list[1].Reason != "behind the event at offset 2" ||
-				list[0].ParkedAt.IsZero() {
+				list[0].DeadLetteredAt.IsZero() {
 				t.Errorf("reasons: %+v", list)
 			}
 		})
@@ -200,7 +200,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	cfg.From = reactor.Start
 	events := log.Append(t, "order", paid(stream, "c-1"), paid(stream, "c-1"), paid(stream, "c-1"))
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 1 })
+	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 1 })
 
 	// With the old code, the events are parked again after a single retry.
 	mustMark(t, 3, r.Retry, stream)
@@ -219,15 +219,15 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	log.Append(t, "order", paid(other, "c-2"), paid(stream, "c-1"))
 	r, stop = start(t, cfg)
 	logtest.Until(t, "the other stream is reacted to", func() bool { return r.Status().Commands == 1 })
-	if r.Status().Parked != 1 {
-		t.Errorf("%d streams are parked after a restart", r.Status().Parked)
+	if r.Status().DeadLettered != 1 {
+		t.Errorf("%d streams are parked after a restart", r.Status().DeadLettered)
 	}
 
 	if n, err := r.Retry(t.Context(), "", ""); n != 4 || err != nil { // all there are
 		t.Fatal(n, err)
 	}
 
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
 	log.Append(t, "order", paid(stream, "c-1"))
 	logtest.Until(t, "the stream flows again", func() bool { return r.Status().Commands == 6 })
 	stop()
@@ -273,7 +273,7 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 	})
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 1 })
+	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 
 	// Two operators drop the same event while the reactor is not running. Only one event is dropped.
@@ -291,7 +291,7 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 	hasParked(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
 	sent(t, log, "c-2")
 	mustMark(t, 1, r.Drop, stream)
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
 	sent(t, log, "c-2", "c-4")
 	hasParked(t, r)
@@ -317,7 +317,7 @@ func TestWhatIsNoMarkDoesNothing(t *testing.T) {
 	cfg.From = reactor.Start
 	log.Append(t, "order", paid(stream, "c-bad"))
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 1 })
+	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 1 })
 	mustMark(t, 1, r.Retry, stream)
 	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
 	stop()
@@ -398,13 +398,13 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
-	if s := r.Status(); s.Parked != 0 || s.SetAside != 0 || s.Commands != 0 {
+	if s := r.Status(); s.DeadLettered != 0 || s.DeadLetteredEvents != 0 || s.Commands != 0 {
 		t.Errorf("after aborts: %+v", s)
 	}
 
 	hasParked(t, r)
 	failing.Store(false)
-	logtest.Until(t, "it is parked", func() bool { return r.Status().Parked == 1 })
+	logtest.Until(t, "it is parked", func() bool { return r.Status().DeadLettered == 1 })
 	hasParked(t, r, stream+"@0 attempts 1", stream+"@2 attempts 0")
 
 	// The same applies to a retry. Commands, pointers and the mark's removal are aborted together, so the mark
@@ -419,7 +419,7 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 	}
 
 	failing.Store(false)
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
 	sent(t, log, "c-1", "c-2")
 	hasParked(t, r)
@@ -452,7 +452,7 @@ func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
 	})
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return len(parked(t, r)) == 2 && r.Status().Parked == 1 })
+	logtest.Until(t, "parked", func() bool { return len(parked(t, r)) == 2 && r.Status().DeadLettered == 1 })
 	mustMark(t, 1, r.Drop, stream)
 	logtest.Until(t, "nothing is parked", func() bool { return len(parked(t, r)) == 0 && len(commands(t, log)) > 0 })
 	stop()
@@ -483,11 +483,11 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 	}
 
 	first, stopFirst := start(t, cfg)
-	logtest.Until(t, "all are parked", func() bool { return first.Status().Parked == partitions })
+	logtest.Until(t, "all are parked", func() bool { return first.Status().DeadLettered == partitions })
 	cfg.Instance = "b"
 	second, stopSecond := start(t, cfg)
 	logtest.Until(t, "each has half of them", func() bool {
-		return first.Status().Parked == partitions/2 && second.Status().Parked == partitions/2
+		return first.Status().DeadLettered == partitions/2 && second.Status().DeadLettered == partitions/2
 	})
 	for p := range int32(partitions) { // behind them, wherever they are now
 		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("next-%d", p)),
@@ -500,13 +500,13 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 	})
 	logtest.Until(t, "all wait", func() bool { return len(parked(t, first)) == 2*partitions })
 	stopFirst()
-	logtest.Until(t, "the second has all", func() bool { return second.Status().Parked == partitions })
+	logtest.Until(t, "the second has all", func() bool { return second.Status().DeadLettered == partitions })
 	broken.Store(false)
 	if n, err := first.Retry(t.Context(), "", ""); n != 2*partitions || err != nil { // whoever owns them
 		t.Fatal(n, err)
 	}
 
-	logtest.Until(t, "nothing is parked", func() bool { return second.Status().Parked == 0 })
+	logtest.Until(t, "nothing is parked", func() bool { return second.Status().DeadLettered == 0 })
 	stopSecond()
 	sent(t, log, want...)
 	hasParked(t, second)
@@ -533,10 +533,10 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	})
 	cfg.From = reactor.Start
 	r, _ := start(t, cfg)
-	logtest.Until(t, "all are parked", func() bool { return r.Status().SetAside == n })
+	logtest.Until(t, "all are parked", func() bool { return r.Status().DeadLetteredEvents == n })
 	broken.Store(false)
 	mustMark(t, n, r.Retry, "o-1")
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().Parked == 0 })
+	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
 	ends, err := kadm.NewClient(plain(t, log)).ListEndOffsets(t.Context(), "cqrsflow.customer.commands")
 	if err != nil {
 		t.Fatal(err)
@@ -601,19 +601,21 @@ func TestPointersOfALostLog(t *testing.T) {
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "it has gone through", func() bool { return r.Status().Commands == 1 && r.Status().SetAside == 1 })
+	logtest.Until(t, "it has gone through", func() bool {
+		return r.Status().Commands == 1 && r.Status().DeadLetteredEvents == 1
+	})
 	hasParked(t, r, "o-2@1 attempts 1", "gone-3@2 attempts 1", "gone-4@7777 attempts 1")
 	for _, s := range []string{"gone-3", "gone-4"} {
 		mustMark(t, 1, r.Retry, s)
 		logtest.Until(t, "it was tried", func() bool {
-			return slices.ContainsFunc(parked(t, r), func(p reactors.ParkedEvent) bool {
+			return slices.ContainsFunc(parked(t, r), func(p reactors.DeadLetter) bool {
 				return string(p.Stream) == s && (p.Attempts == 2)
 			})
 		})
 		mustMark(t, 1, r.Drop, s)
 	}
 
-	logtest.Until(t, "they are dropped", func() bool { return r.Status().Parked == 1 })
+	logtest.Until(t, "they are dropped", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 	sent(t, log, "c-1")
 	hasParked(t, r, "o-2@1 attempts 1")
@@ -628,7 +630,7 @@ func TestAPointerOfALaterVersionStopsIt(t *testing.T) {
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "it says why", func() bool { return strings.Contains(r.Status().Reason, "it has format 2") })
-	if _, err := r.Parked(t.Context()); !errors.Is(err, event.ErrCorrupt) {
+	if _, err := r.DeadLetters(t.Context()); !errors.Is(err, event.ErrCorrupt) {
 		t.Errorf("Parked: %v", err)
 	}
 
@@ -643,7 +645,7 @@ func TestThePointersAreOneRecordEach(t *testing.T) {
 	cfg := refusing(config(t, log), func(string) error { return errors.New("never") })
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().Parked == 2 })
+	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 2 })
 	for range 3 {
 		at := parked(t, r)[0].Attempts
 		mustMark(t, 1, r.Retry, "o-1")

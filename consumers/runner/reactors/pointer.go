@@ -95,7 +95,7 @@ func (p topicPartition) record(key, value []byte) *kgo.Record {
 func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 	v, err := json.Marshal(pointerValue{
 		format, ptr.Stream, ptr.version, ptr.Reason, ptr.Attempts, ptr.Retry,
-		ptr.ParkedAt.UTC(), ptr.only,
+		ptr.DeadLetteredAt.UTC(), ptr.only,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
@@ -126,7 +126,7 @@ func parsePointer(at int64, value []byte) (pointer, error) {
 		only:    v.Commands,
 		DeadLetter: runner.DeadLetter{
 			Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
-			Retry: v.Retry, ParkedAt: v.ParkedAt,
+			Retry: v.Retry, DeadLetteredAt: v.ParkedAt,
 		},
 	}, err
 }
@@ -164,18 +164,18 @@ func refused(stream event.StreamKey, offset int64, version event.Version, err er
 	return pointer{
 		version: version,
 		DeadLetter: runner.DeadLetter{
-			Stream:   stream,
-			Offset:   offset,
-			Reason:   reason,
-			Attempts: attempts,
-			ParkedAt: time.Now(),
+			Stream:         stream,
+			Offset:         offset,
+			Reason:         reason,
+			Attempts:       attempts,
+			DeadLetteredAt: time.Now(),
 		},
 	}
 }
 
 func behind(stream event.StreamKey, offset int64, version event.Version, first int64) pointer {
 	return pointer{version: version, DeadLetter: runner.DeadLetter{
-		Stream: stream, Offset: offset, ParkedAt: time.Now(),
+		Stream: stream, Offset: offset, DeadLetteredAt: time.Now(),
 		Reason: fmt.Sprintf("behind the event at offset %d", first),
 	}}
 }

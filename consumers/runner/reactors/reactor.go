@@ -59,10 +59,10 @@ type Status struct {
 	Events, Commands, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
-	// Parked counts the parked streams and commands of the assigned partitions. SetAside counts the events parked since
-	// the start.
-	Parked   int
-	SetAside int64
+	// DeadLettered counts the parked streams and commands of the assigned partitions. SetAside counts the events parked
+	// since the start.
+	DeadLettered       int
+	DeadLetteredEvents int64
 	// Reason is the last error, and Failing the time since which the reactor has been failing. They are empty and
 	// zero while it works.
 	Reason  string
@@ -300,7 +300,7 @@ func (r *Reactor) Status() Status {
 	defer r.mu.Unlock()
 	s := r.mu.status
 	s.Failing = r.mu.failing
-	s.Parked = r.stands.parked() + int(r.failed.Load())
+	s.DeadLettered = r.stands.parked() + int(r.failed.Load())
 	return s
 }
 

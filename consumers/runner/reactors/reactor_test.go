@@ -77,13 +77,13 @@ func config(t *testing.T, log *logtest.Log) reactors.Config {
 		React: reactors.ReactionOf(purchases.Reactor, map[string]*aggregates.Type{
 			"customer.v1.RecordPurchase": {Name: "customer"},
 		}),
-		Client:      log.Client(),
-		Aggregates:  logtest.Types(t, "order"),
-		Instance:    "a",
-		ParkedEvery: 5 * time.Millisecond,
-		RetryMin:    5 * time.Millisecond,
-		RetryMax:    20 * time.Millisecond,
-		Logger:      slog.New(slog.DiscardHandler),
+		Client:                 log.Client(),
+		Aggregates:             logtest.Types(t, "order"),
+		Instance:               "a",
+		DeadLetterPollInterval: 5 * time.Millisecond,
+		RetryMin:               5 * time.Millisecond,
+		RetryMax:               20 * time.Millisecond,
+		Logger:                 slog.New(slog.DiscardHandler),
 	}
 	return cfg // each test sets where to start
 }
@@ -445,7 +445,7 @@ func TestLoopsEnd(t *testing.T) {
 	r, _ := start(t, cfg)
 	logtest.Until(t, "one has reacted and one is parked", func() bool {
 		s := r.Status()
-		return s.Commands == 1 && s.SetAside == 1
+		return s.Commands == 1 && s.DeadLetteredEvents == 1
 	})
 	c, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
 	if err != nil || c.Stream != "c-1" || c.Reactions != 3 {

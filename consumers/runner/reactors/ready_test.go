@@ -60,7 +60,7 @@ func TestLag(t *testing.T) {
 	log.Append(t, "order", paid("o-1", "c-1"))
 	cfg := config(t, log)
 	cfg.From = reactor.Start
-	cfg.LagEvery = 20 * time.Millisecond
+	cfg.LagInterval = 20 * time.Millisecond
 	r, _ := start(t, cfg)
 	logtest.Until(t, "the reactor has no lag", func() bool {
 		partitions := r.Status().Partitions

@@ -30,7 +30,7 @@ const retries = 10
 // concurrent use.
 type deadLetters struct {
 	r        *Reactor
-	commands map[letterKey]record.ParkedCommand
+	commands map[letterKey]record.DeadLetter
 	// next is how far each partition has been read, exclusive.
 	next map[topicPartition]int64
 }
@@ -41,7 +41,7 @@ type letterKey struct {
 }
 
 func (r *Reactor) deadLetters() *deadLetters {
-	return &deadLetters{r: r, commands: map[letterKey]record.ParkedCommand{}, next: map[topicPartition]int64{}}
+	return &deadLetters{r: r, commands: map[letterKey]record.DeadLetter{}, next: map[topicPartition]int64{}}
 }
 
 // read reads what has been committed since the last call. Usually there is nothing, and it takes one request.
@@ -69,11 +69,11 @@ func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) err
 
 		err = partitionlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
 			switch key := (letterKey{at, string(rec.Key)}); {
-			case !record.IsParkedCommand(rec, d.r.cfg.Name):
+			case !record.IsDeadLetter(rec, d.r.cfg.Name):
 			case rec.Value == nil:
 				delete(d.commands, key)
 			default:
-				d.commands[key], err = record.ParseParkedCommand(rec, targets[end.Topic])
+				d.commands[key], err = record.ParseDeadLetter(rec, targets[end.Topic])
 			}
 
 			return err
@@ -86,14 +86,14 @@ func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) err
 }
 
 // list returns the commands for which keep is true, in the order in which they were sent.
-func (d *deadLetters) list(keep func(record.ParkedCommand) bool) (out []record.ParkedCommand) {
+func (d *deadLetters) list(keep func(record.DeadLetter) bool) (out []record.DeadLetter) {
 	for _, c := range d.commands {
 		if keep(c) {
 			out = append(out, c)
 		}
 	}
 
-	slices.SortFunc(out, func(a, b record.ParkedCommand) int {
+	slices.SortFunc(out, func(a, b record.DeadLetter) int {
 		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
 			cmp.Compare(a.Offset, b.Offset))
 	})
@@ -105,7 +105,7 @@ func (r *Reactor) withCommands(
 	ctx context.Context,
 	aggregate string,
 	stream event.StreamKey,
-	f func(*kgo.Client, []record.ParkedCommand) error,
+	f func(*kgo.Client, []record.DeadLetter) error,
 ) error {
 	cl, err := r.writer()
 	if err != nil {
@@ -117,7 +117,7 @@ func (r *Reactor) withCommands(
 		return err
 	}
 
-	return f(cl, d.list(func(c record.ParkedCommand) bool {
+	return f(cl, d.list(func(c record.DeadLetter) bool {
 		return (aggregate == "" || c.Aggregate == aggregate) && (stream == "" || c.Stream == stream)
 	}))
 }
@@ -131,14 +131,14 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 	}
 	defer cl.Close()
 	d := r.deadLetters()
-	sent := map[record.ParkedCommand]bool{} // a command stays parked until the processor has decided its retry
+	sent := map[record.DeadLetter]bool{} // a command stays parked until the processor has decided its retry
 	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
 		if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
 			r.cfg.Logger.Log(ctx, topology.LevelOf(err), "cannot look for parked commands", "error", err)
 			continue
 		}
 
-		own := d.list(func(c record.ParkedCommand) bool {
+		own := d.list(func(c record.DeadLetter) bool {
 			from := c.Cause.Event
 			return r.stands.get(topicPartition{
 				topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events,
@@ -146,8 +146,8 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 			}) != nil
 		})
 		r.failed.Store(int64(len(own)))
-		var due []record.ParkedCommand
-		still := map[record.ParkedCommand]bool{}
+		var due []record.DeadLetter
+		still := map[record.DeadLetter]bool{}
 		for _, c := range own {
 			still[c] = sent[c]
 			if !sent[c] && r.due(c) {
@@ -168,14 +168,14 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 }
 
 // due reports whether a parked command is to be sent again without an operator.
-func (r *Reactor) due(c record.ParkedCommand) bool {
+func (r *Reactor) due(c record.DeadLetter) bool {
 	n := c.Cause.Failures
-	return c.Automatic && n >= 1 && n <= retries && time.Since(c.ParkedAt) >= r.cfg.ResendAfter<<(n-1)
+	return c.Automatic && n >= 1 && n <= retries && time.Since(c.DeadLetteredAt) >= r.cfg.ResendAfter<<(n-1)
 }
 
 // resend derives commands from their events again, with this program's code, and sends them in order. It sends all that
 // it can, and returns an error about the first of the others.
-func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.ParkedCommand) (failed error) {
+func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.DeadLetter) (failed error) {
 	if len(parked) == 0 {
 		return nil
 	}
@@ -221,7 +221,7 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.Pa
 }
 
 // causes reads the events that caused parked commands. Those that the log does not have are left out.
-func (r *Reactor) causes(ctx context.Context, parked []record.ParkedCommand) (map[event.Position]*kgo.Record, error) {
+func (r *Reactor) causes(ctx context.Context, parked []record.DeadLetter) (map[event.Position]*kgo.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute) // a forged offset at the log's end would be waited for
 	defer cancel()
 	offsets := map[event.Position][]int64{} // by partition
@@ -251,7 +251,7 @@ func (r *Reactor) causes(ctx context.Context, parked []record.ParkedCommand) (ma
 }
 
 // derive returns a parked command as its event causes it now. rec is nil if the event was not found.
-func (r *Reactor) derive(c record.ParkedCommand, rec *kgo.Record) (*outgoing, error) {
+func (r *Reactor) derive(c record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("the log has no event at %s; drop the command", c.Cause.Event)
 	}

@@ -18,14 +18,14 @@ func park(t *testing.T, log *logtest.Log, rec *kgo.Record, automatic bool) {
 	t.Helper()
 	c, _, _ := record.ParseCommand(rec, "customer", false, nil)
 	c.Cause.Failures++
-	p := record.ParkedCommand{
-		Cause:     c.Cause,
-		CommandID: c.ID,
-		Partition: rec.Partition,
-		Stream:    c.Address().Key(),
-		Offset:    rec.Offset,
-		Automatic: automatic,
-		ParkedAt:  time.Now(),
+	p := record.DeadLetter{
+		Cause:          c.Cause,
+		CommandID:      c.ID,
+		Partition:      rec.Partition,
+		Stream:         c.Address().Key(),
+		Offset:         rec.Offset,
+		Automatic:      automatic,
+		DeadLetteredAt: time.Now(),
 	}
 	commit(t, log, p.Record(topology.TopicsOf("", "customer").Parked))
 }

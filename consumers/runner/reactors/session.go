@@ -225,7 +225,7 @@ type transactor struct {
 // once polls a batch and processes it in one transaction. Then it retries parked events that operators have marked.
 func (t *transactor) once(ctx context.Context) error {
 	// The timeout applies even if nothing is parked, because partitions with parked events may be assigned meanwhile.
-	waiting, cancel := context.WithTimeout(ctx, t.r.cfg.ParkedEvery)
+	waiting, cancel := context.WithTimeout(ctx, t.r.cfg.DeadLetterPollInterval)
 	fetches := t.s.PollRecords(waiting, t.r.cfg.BatchRecords)
 	cancel()
 	if ctx.Err() != nil || fetches.IsClientClosed() {
@@ -246,7 +246,7 @@ func (t *transactor) once(ctx context.Context) error {
 		t.gather(ctx, fetches.NumRecords())
 	}
 
-	if t.r.stands.parked() == 0 || time.Since(t.lookedAt) < t.r.cfg.ParkedEvery {
+	if t.r.stands.parked() == 0 || time.Since(t.lookedAt) < t.r.cfg.DeadLetterPollInterval {
 		return nil
 	}
 

@@ -26,8 +26,8 @@ type Config struct {
 	Store         Store
 	// Admin is used to find the log's ends.
 	Admin *kadm.Client
-	// Every (default 1 s) is how often the driver checks the store's versions.
-	Every time.Duration
+	// PollInterval (default 1 s) is how often the driver checks the store's versions.
+	PollInterval time.Duration
 }
 
 // Driver runs a projection in one process, with a runner for each version to be fed. Create it with New. Its methods
@@ -62,7 +62,7 @@ type running struct {
 
 // New returns a Driver for cfg. Errors wrap event.ErrConfig.
 func New(cfg Config) (*Driver, error) {
-	cfg.Every = cmp.Or(cfg.Every, time.Second)
+	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
 	log := cfg.Runner.Logger
 	if log == nil {
 		log = slog.Default()
@@ -93,7 +93,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	defer d.ended.Wait()
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	tick := time.NewTicker(d.cfg.Every)
+	tick := time.NewTicker(d.cfg.PollInterval)
 	defer tick.Stop()
 	for {
 		again := d.look(running)
@@ -147,7 +147,7 @@ func (d *Driver) look(ctx context.Context) (again bool) {
 			continue
 		}
 
-		r.Exact(v.State == Building)
+		r.SetExactCheckpoints(v.State == Building)
 		if ready, _ := r.Ready(); ready && !r.indexed {
 			if err := d.cfg.Store.Index(ctx, v.Number); err != nil {
 				fine = false
@@ -215,7 +215,7 @@ func (d *Driver) gone(versions []Version, err error) string {
 	switch {
 	case errors.Is(err, ErrGone), err == nil && !ok:
 		return "the record of versions was deleted"
-	case err == nil && active.Made == "" && d.feeds(active):
+	case err == nil && active.StorageID == "" && d.feeds(active):
 		return fmt.Sprintf("what readers see, version %d, was deleted", active.Number)
 	}
 
@@ -254,8 +254,8 @@ func (d *Driver) settle(versions []Version) {
 		switch {
 		case i < 0:
 			d.log.Info("a version is no longer fed", "version", number)
-		case r.made == "" || r.made == versions[i].Made:
-			r.made = versions[i].Made
+		case r.made == "" || r.made == versions[i].StorageID:
+			r.made = versions[i].StorageID
 			continue
 		default:
 			d.log.Warn("a version was recreated; it is filled from its checkpoints", "version", number)
@@ -302,7 +302,7 @@ func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
 	}
 
 	serving, stop := context.WithCancel(ctx)
-	r.Exact(v.State == Building) // before its first batch
+	r.SetExactCheckpoints(v.State == Building) // before its first batch
 	d.ended.Go(func() {
 		defer stop()
 		err := r.Run(serving)
@@ -315,7 +315,7 @@ func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	started := &running{Runner: r, stop: stop, made: v.Made}
+	started := &running{Runner: r, stop: stop, made: v.StorageID}
 	d.mu.running[v.Number] = started
 	return started, nil
 }

@@ -175,15 +175,15 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 		}
 
 		config, err := projection.Config(runner.Config{
-			Client:         b.log.Client(),
-			Aggregates:     logtest.Types(b.t, "order", "customer"),
-			BatchRecords:   b.batch,
-			Shared:         shared,
-			ParkedEvery:    20 * time.Millisecond,
-			EndsEvery:      50 * time.Millisecond,
-			RetryMin:       5 * time.Millisecond,
-			SessionTimeout: 6 * time.Second,
-			Logger:         slog.New(slog.NewTextHandler(&p.log, nil)),
+			Client:                 b.log.Client(),
+			Aggregates:             logtest.Types(b.t, "order", "customer"),
+			BatchRecords:           b.batch,
+			SharedFeed:             shared,
+			DeadLetterPollInterval: 20 * time.Millisecond,
+			EndsInterval:           50 * time.Millisecond,
+			RetryMin:               5 * time.Millisecond,
+			SessionTimeout:         6 * time.Second,
+			Logger:                 slog.New(slog.NewTextHandler(&p.log, nil)),
 		})
 		if err != nil {
 			b.t.Fatal(err)
@@ -194,7 +194,7 @@ func (b *bed) program(projections ...postgres.Projection) *process {
 			SchemaVersion: projection.Model.SchemaVersion(),
 			Store:         versions,
 			Admin:         kadm.NewClient(client),
-			Every:         b.every,
+			PollInterval:  b.every,
 		})
 		if err != nil {
 			b.t.Fatal(err)

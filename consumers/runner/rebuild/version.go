@@ -33,9 +33,9 @@ type Version struct {
 	State         State
 	// Began is when the version was requested. Switched is when it became active; zero before that.
 	Began, Switched time.Time
-	// Made identifies the version's tables or indexes. It changes when they are recreated, and is empty if any is
+	// StorageID identifies the version's tables or indexes. It changes when they are recreated, and is empty if any is
 	// missing.
-	Made string
+	StorageID string
 }
 
 // Of returns the first version in a state, and false if there is none. Only Retired can have more than one.
@@ -98,8 +98,8 @@ type Store interface {
 // Ends returns where the partitions of a projection's topics begin and end.
 type Ends func(context.Context) ([]runner.End, error)
 
-// Droppable returns the error of Store.Drop for a version that cannot be dropped; nil if it can be.
-func Droppable(versions []Version, projection string, version int) error {
+// CheckDroppable returns the error of Store.Drop for a version that cannot be dropped; nil if it can be.
+func CheckDroppable(versions []Version, projection string, version int) error {
 	for _, v := range versions {
 		switch {
 		case v.Number != version:

@@ -328,7 +328,7 @@ func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 		}
 
 		if err != nil { // such as a time after the year 9999
-			return runner.Refuse(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
+			return runner.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
 		}
 
 		ids[i] = string(r.id)

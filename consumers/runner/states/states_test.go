@@ -87,7 +87,7 @@ func TestStates(t *testing.T) {
 		}
 	}
 
-	var p *runner.Poison
+	var p *runner.RejectionError
 	if err := apply(b, ev("a", 4, 4, &samplev1.Sample{
 		MeasuredAt: &timestamppb.Timestamp{Seconds: math.MaxInt64},
 	})); !asPoison(err, &p) || p.Offset != 4 {
@@ -116,7 +116,7 @@ func TestManyStreamsInABatch(t *testing.T) {
 	}
 }
 
-func asPoison(err error, into **runner.Poison) bool {
+func asPoison(err error, into **runner.RejectionError) bool {
 	return errors.As(err, into)
 }
 

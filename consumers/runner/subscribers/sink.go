@@ -71,7 +71,7 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 	for _, events := range streams {
 		calls.Go(func() error {
 			err := s.handleAll(ctx, events)
-			if !errors.As(err, new(*runner.Poison)) {
+			if !errors.As(err, new(*runner.RejectionError)) {
 				return err
 			}
 
@@ -134,7 +134,7 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 		var no *subscribe.DeadLetterError
 		switch {
 		case errors.As(err, &no):
-			return runner.Refuse(e, no.Err)
+			return runner.Reject(e, no.Err)
 		case err != nil:
 			return fmt.Errorf("%w: the subscriber %s, for event %s of %s: %w",
 				event.ErrUnavailable, s.spec.Name, e.ID(), e.Aggregate, err)

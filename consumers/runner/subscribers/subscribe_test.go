@@ -125,20 +125,20 @@ func (b *bed) run(w *world, fromStart bool) (stop func()) {
 		Store: subscribers.NewVersions(versions, spec, func(ctx context.Context) context.Context {
 			return ctx
 		}),
-		Admin: kadm.NewClient(client),
-		Every: 20 * time.Millisecond,
+		Admin:        kadm.NewClient(client),
+		PollInterval: 20 * time.Millisecond,
 		Runner: runner.Config{
-			Name:           "mails",
-			Client:         b.log.Client(),
-			Aggregates:     logtest.Types(b.t, "order"),
-			Once:           true,
-			FromEnd:        !fromStart,
-			BatchRecords:   4,
-			ParkedEvery:    20 * time.Millisecond,
-			RetryMin:       time.Millisecond,
-			RetryMax:       5 * time.Millisecond,
-			SessionTimeout: 6 * time.Second,
-			Logger:         slog.New(slog.DiscardHandler),
+			Name:                   "mails",
+			Client:                 b.log.Client(),
+			Aggregates:             logtest.Types(b.t, "order"),
+			Once:                   true,
+			FromEnd:                !fromStart,
+			BatchRecords:           4,
+			DeadLetterPollInterval: 20 * time.Millisecond,
+			RetryMin:               time.Millisecond,
+			RetryMax:               5 * time.Millisecond,
+			SessionTimeout:         6 * time.Second,
+			Logger:                 slog.New(slog.DiscardHandler),
 		},
 	})
 	if err != nil {
@@ -257,10 +257,10 @@ func TestRefusedIsParked(t *testing.T) {
 	})
 	b.run(w, true)
 	logtest.Until(t, "others go on", w.has("c/1"))
-	var parked []pgstore.ParkedEvent
+	var parked []pgstore.DeadLetter
 	logtest.Until(t, "three events are parked", func() bool {
 		var err error
-		if parked, err = b.store.Parked(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
+		if parked, err = b.store.DeadLetters(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -122,7 +122,7 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 			continue
 		}
 
-		letter := runner.DeadLetter{Stream: key.stream.Key(), Offset: m.at.Offset, ParkedAt: time.Now()}
+		letter := runner.DeadLetter{Stream: key.stream.Key(), Offset: m.at.Offset, DeadLetteredAt: time.Now()}
 		switch m.kind {
 		case resumeHere:
 			batch.To.Next = m.at.Offset
@@ -134,7 +134,7 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 			letter.Attempts = 1
 		}
 
-		batch.Park = append(batch.Park, letter)
+		batch.AddDeadLetters = append(batch.AddDeadLetters, letter)
 	}
 }
 
@@ -193,10 +193,10 @@ func (r *Restorer) missingConsumers() []string {
 		return nil
 	}
 
-	recorded := map[string]runner.Debt{}
+	recorded := map[string]runner.Pending{}
 	maps.Copy(recorded, r.last.Reactors)
 	maps.Copy(recorded, r.last.Subscribers)
-	maps.DeleteFunc(recorded, func(_ string, d runner.Debt) bool { return len(d.Offsets)+len(d.Events) == 0 })
+	maps.DeleteFunc(recorded, func(_ string, d runner.Pending) bool { return len(d.Offsets)+len(d.Events) == 0 })
 	for _, x := range r.Program.Reactors {
 		delete(recorded, x.Name)
 	}

@@ -128,7 +128,10 @@ func TestWhatWasOwedHappensOnce(t *testing.T) {
 	transfer("b", "d", saga.ParksEvent)   // b/3
 	transfer("b", "d", 1)                 // b/5: parked behind it
 	transfer("c", "d", saga.ParksCommand) // c/3
-	logtest.Until(t, "they are parked", func() bool { parked, _ := r.Parked(t.Context()); return len(parked) == 3 })
+	logtest.Until(t, "they are parked", func() bool {
+		parked, _ := r.DeadLetters(t.Context())
+		return len(parked) == 3
+	})
 	live.await(1, &schoolv1.Credited{})
 	stopReactor()
 	live.do("", "purse/ghost", &schoolv1.OpenWallet{})

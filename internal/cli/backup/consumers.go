@@ -17,7 +17,7 @@ import (
 
 // recordConsumers records the progress of all reactors and subscribers: step 4 of the package's description.
 func (t *taker) recordConsumers(ctx context.Context) error {
-	t.Reactors = map[string]runner.Debt{}
+	t.Reactors = map[string]runner.Pending{}
 	for _, r := range t.Program.Reactors {
 		progress, err := t.reactorProgress(ctx, r.Name)
 		if err != nil {
@@ -27,7 +27,7 @@ func (t *taker) recordConsumers(ctx context.Context) error {
 		t.Reactors[r.Name] = progress
 	}
 
-	t.Subscribers = map[string]runner.Debt{}
+	t.Subscribers = map[string]runner.Pending{}
 	for _, s := range t.Program.Subscribers {
 		progress, err := t.subscriberProgress(ctx, s.Name)
 		if err != nil {
@@ -50,7 +50,7 @@ func (t *taker) recordUnknownConsumers(ctx context.Context) error {
 		return err
 	}
 
-	t.Others = map[string]runner.Debt{}
+	t.Others = map[string]runner.Pending{}
 	for _, name := range names {
 		// The offsets are read first and the dead letters after them, so no event is missed while it is being parked.
 		progress, err := t.subscriberProgress(ctx, name)
@@ -102,7 +102,7 @@ func (t *taker) unknownConsumers(ctx context.Context) ([]string, error) {
 }
 
 // reactorProgress looks in all logs, because the release that runs may read and command more of them than this one.
-func (t *taker) reactorProgress(ctx context.Context, name string) (runner.Debt, error) {
+func (t *taker) reactorProgress(ctx context.Context, name string) (runner.Pending, error) {
 	decided := map[event.Position]int64{}
 	wants := map[string][]string{}
 	for _, c := range t.copiers {
@@ -121,28 +121,28 @@ func (t *taker) reactorProgress(ctx context.Context, name string) (runner.Debt, 
 		Logger:     t.Logger,
 	})
 	if err != nil {
-		return runner.Debt{}, err
+		return runner.Pending{}, err
 	}
 
-	return r.Owed(ctx, decided)
+	return r.Pending(ctx, decided)
 }
 
 // subscriberProgress reads a subscriber's offsets, and then its dead letters. The checkpoints in PostgreSQL are exact.
 // The offsets in Kafka follow them with a delay and can expire, so alone they lead to repeats.
-func (t *taker) subscriberProgress(ctx context.Context, name string) (runner.Debt, error) {
+func (t *taker) subscriberProgress(ctx context.Context, name string) (runner.Pending, error) {
 	next, err := t.committedOffsets(ctx, name)
 	if err != nil {
-		return runner.Debt{}, err
+		return runner.Pending{}, err
 	}
 
-	var progress runner.Debt
+	var progress runner.Pending
 	if t.Settings.Has("postgres.url") {
 		err = t.withStore(ctx, func(store *pgstore.Store) (err error) {
 			progress.Events, err = t.readSubscriberStore(ctx, store, name, next)
 			return err
 		})
 		if err != nil {
-			return runner.Debt{}, err
+			return runner.Pending{}, err
 		}
 	} else if len(next) > 0 {
 		t.noteOmission(fmt.Sprintf("the checkpoints and dead letters that %s has in PostgreSQL, "+
@@ -181,7 +181,7 @@ func (t *taker) committedOffsets(ctx context.Context, name string) (map[event.Po
 // readSubscriberStore raises the offsets in next to the subscriber's checkpoints, and returns its dead letters.
 func (t *taker) readSubscriberStore(
 	ctx context.Context, store *pgstore.Store, name string, next map[event.Position]int64,
-) ([]runner.OwedEvent, error) {
+) ([]runner.PendingEvent, error) {
 	checkpoints, err := store.EventCheckpoints(ctx, name, 1)
 	if err != nil || len(checkpoints) == 0 {
 		return nil, err
@@ -194,15 +194,15 @@ func (t *taker) readSubscriberStore(
 		}
 	}
 
-	parked, err := store.Parked(ctx, pgstore.Selection{Projection: name})
+	parked, err := store.DeadLetters(ctx, pgstore.Selection{Projection: name})
 	if err != nil {
 		return nil, err
 	}
 
-	var letters []runner.OwedEvent
+	var letters []runner.PendingEvent
 	for _, e := range parked {
 		at := event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}
-		letters = append(letters, runner.OwedEvent{Event: at})
+		letters = append(letters, runner.PendingEvent{Event: at})
 	}
 
 	return letters, nil

@@ -40,10 +40,10 @@ type manifest struct {
 	Parts    []*part   `json:"partitions"`
 	Schemas  file      `json:"schemas"`
 	// Reactors and Subscribers are what these had not done yet, by name.
-	Reactors    map[string]runner.Debt `json:"reactors"`
-	Subscribers map[string]runner.Debt `json:"subscribers"`
+	Reactors    map[string]runner.Pending `json:"reactors"`
+	Subscribers map[string]runner.Pending `json:"subscribers"`
 	// Others is the same for consumers that the program did not have. They can be of any kind.
-	Others map[string]runner.Debt `json:"others,omitempty"`
+	Others map[string]runner.Pending `json:"others,omitempty"`
 	// Elsewhere is what the system had that is not in the log.
 	Elsewhere []string `json:"elsewhere,omitempty"`
 

@@ -216,7 +216,7 @@ func TestWithPostgres(t *testing.T) {
 		m.restore(Options{Path: dir, EmptyReadModels: true})
 		store, _ := m.subscribe()
 		m.expect(3)
-		if parked, err := store.Parked(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil ||
+		if parked, err := store.DeadLetters(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil ||
 			len(parked) != 1 || parked[0].Stream != "c" {
 			t.Errorf("%+v, %v", parked, err)
 		}

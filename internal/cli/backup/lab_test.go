@@ -132,11 +132,11 @@ func (l *lab) process(dir string) (stop func()) {
 func (l *lab) react() (r *reactors.Reactor, stop func()) {
 	l.t.Helper()
 	r, err := reactors.New(l.Program.Reactors[0].Configure(reactors.Config{
-		Client:      l.kafka,
-		Aggregates:  l.Program.ByName(),
-		Instance:    "test",
-		ParkedEvery: 10 * time.Millisecond,
-		Logger:      l.Logger,
+		Client:                 l.kafka,
+		Aggregates:             l.Program.ByName(),
+		Instance:               "test",
+		DeadLetterPollInterval: 10 * time.Millisecond,
+		Logger:                 l.Logger,
 	}))
 	return r, l.run(r, err)
 }

@@ -147,7 +147,7 @@ func (m *manifest) checkUnlistedPartitions(parts map[event.Position]*part) error
 // checkProgress checks the offsets of the consumers. With a misplaced one, a restore would repeat or skip their work.
 // An offset may be beyond the partition's last event in the backup, because consumers go on while it is taken.
 func (m *manifest) checkProgress(parts map[event.Position]*part) error {
-	for _, consumers := range []map[string]runner.Debt{m.Reactors, m.Subscribers, m.Others} {
+	for _, consumers := range []map[string]runner.Pending{m.Reactors, m.Subscribers, m.Others} {
 		for name, progress := range consumers {
 			seen := map[*part]bool{}
 			for _, at := range progress.Offsets {

@@ -35,7 +35,7 @@ type debt struct {
 	wants map[string][]string
 }
 
-func debtOf(name string, d runner.Debt, fromStart bool, wants map[string][]string) *debt {
+func debtOf(name string, d runner.Pending, fromStart bool, wants map[string][]string) *debt {
 	out := &debt{name: name, offsets: map[event.Position]int64{}, events: map[event.Position][]string{}, wants: wants}
 	if !fromStart {
 		out.otherwise = math.MaxInt64
@@ -82,7 +82,7 @@ func (d *debt) has(log string, was, placed *event.Envelope) (unread, aside bool,
 // and owe nothing.
 func (r *Restorer) debts() (ofReactors, ofSubscribers []*debt) {
 	recorded := cmp.Or(r.last, &manifest{})
-	add := func(to []*debt, name string, d runner.Debt, fromStart bool, wants map[string][]string) []*debt {
+	add := func(to []*debt, name string, d runner.Pending, fromStart bool, wants map[string][]string) []*debt {
 		if len(d.Offsets)+len(d.Events) == 0 { // the program that took the backup may not have had it
 			d = recorded.Others[name]
 		}
@@ -268,7 +268,7 @@ func (w *writer) owed() (records []*kgo.Record) {
 		p.placed.Offset = p.record.Offset
 		for _, d := range w.reactors {
 			if unread, aside, commands := d.has(p.log, p.was, p.placed); unread || aside {
-				records = append(records, reactors.Owe(w.prefix, d.name, p.was, p.placed, commands))
+				records = append(records, reactors.PendingRecord(w.prefix, d.name, p.was, p.placed, commands))
 				w.state.Owed[d.name]++
 			}
 		}

@@ -35,9 +35,9 @@ func parseCause(text []byte) (event.Cause, bool) {
 	return event.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures)}, true
 }
 
-// ParkedCommand is a reactor's command in the dead-letter queue, the parked topic of the command's aggregate type
+// DeadLetter is a reactor's command in the dead-letter queue, the parked topic of the command's aggregate type
 // (docs/format/parked.md).
-type ParkedCommand struct {
+type DeadLetter struct {
 	// Cause and CommandID are in the record's key, except for Cause.Failures. Aggregate and Partition follow from where
 	// it is.
 	Cause     event.Cause `json:"-"`
@@ -52,15 +52,15 @@ type ParkedCommand struct {
 	Reason  string `json:"reason"`
 	// Automatic permits retries that no operator has asked for.
 	Automatic bool `json:"automatic,omitempty"`
-	// ParkedAt is when the last attempt failed.
-	ParkedAt time.Time `json:"parkedAt"`
+	// DeadLetteredAt is when the last attempt failed.
+	DeadLetteredAt time.Time `json:"parkedAt"`
 }
 
 // parkedValue is the record's JSON.
 type parkedValue struct {
 	Format   int `json:"format"`
 	Attempts int `json:"attempts"`
-	*ParkedCommand
+	*DeadLetter
 }
 
 const (
@@ -71,7 +71,7 @@ const (
 )
 
 // Tombstone returns the record that removes the command from the topic.
-func (p *ParkedCommand) Tombstone(topic string) *kgo.Record {
+func (p *DeadLetter) Tombstone(topic string) *kgo.Record {
 	return &kgo.Record{
 		Topic:     topic,
 		Partition: p.Partition,
@@ -80,7 +80,7 @@ func (p *ParkedCommand) Tombstone(topic string) *kgo.Record {
 }
 
 // Record returns the record that parks the command.
-func (p *ParkedCommand) Record(topic string) *kgo.Record {
+func (p *DeadLetter) Record(topic string) *kgo.Record {
 	r := p.Tombstone(topic)
 	// cannot fail: the time is that of a clock
 	r.Value, _ = stdjson.Marshal(parkedValue{parkedFormat, p.Cause.Failures, p})
@@ -88,16 +88,16 @@ func (p *ParkedCommand) Record(topic string) *kgo.Record {
 	return r
 }
 
-// IsParkedCommand reports whether a record of a parked topic parks a command of the reactor, or removes one. Only the
+// IsDeadLetter reports whether a record of a parked topic parks a command of the reactor, or removes one. Only the
 // processor parks, and it does so in transactions.
-func IsParkedCommand(r *kgo.Record, reactor string) bool {
+func IsDeadLetter(r *kgo.Record, reactor string) bool {
 	return strings.HasPrefix(view(r.Key), reactor+commandSign) && (r.Value == nil || r.Attrs.IsTransactional())
 }
 
-// ParseParkedCommand reads a record that parks a command. Its error wraps event.ErrCorrupt.
-func ParseParkedCommand(r *kgo.Record, aggregate string) (ParkedCommand, error) {
-	p := ParkedCommand{Aggregate: aggregate, Partition: r.Partition}
-	v := parkedValue{ParkedCommand: &p}
+// ParseDeadLetter reads a record that parks a command. Its error wraps event.ErrCorrupt.
+func ParseDeadLetter(r *kgo.Record, aggregate string) (DeadLetter, error) {
+	p := DeadLetter{Aggregate: aggregate, Partition: r.Partition}
+	v := parkedValue{DeadLetter: &p}
 	err := stdjson.Unmarshal(r.Value, &v)
 	if err == nil && v.Format != parkedFormat {
 		err = fmt.Errorf("it has format %d; this program reads %d", v.Format, parkedFormat)

@@ -294,8 +294,14 @@ func (s *Side) ApplyOutcome(o event.Outcome) {
 func (s *Side) Park(projection, aggregate, stream string) {
 	s.t.Helper()
 	b := s.batch(projection, aggregate, runner.Events, s.next[key(projection, aggregate, runner.Events)]+1)
-	b.Park = []runner.DeadLetter{
-		{Stream: event.StreamKey(stream), Offset: b.From.Next, Reason: "poison", Attempts: 1, ParkedAt: time.Now()},
+	b.AddDeadLetters = []runner.DeadLetter{
+		{
+			Stream:         event.StreamKey(stream),
+			Offset:         b.From.Next,
+			Reason:         "poison",
+			Attempts:       1,
+			DeadLetteredAt: time.Now(),
+		},
 	}
 	s.apply(projection, b)
 }
