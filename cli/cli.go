@@ -23,43 +23,43 @@ const (
 
 // cli is the grammar of the command line.
 type cli struct {
-	Dev        devCmd             `cmd:"" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
-	Serve      serveCmd           `cmd:"" help:"Run roles that use real servers."`
-	Import     importCmd          `cmd:"" help:"Send the commands that a file contains."`
-	Parked     parkedCmd          `cmd:"" help:"Show, retry or drop events that a projection or reactor could not handle."`
-	Publish    subcommand.Publish `cmd:"" help:"Publish a command and show its outcome."`
-	Projection projectionCmd      `cmd:"" help:"Show read models and their progress, compare them with the log, and repair or rebuild them."`
-	Stream     streamCmd          `cmd:"" help:"Show the stream of an aggregate: its events, and its state now or earlier."`
-	Policy     policyCmd          `cmd:"" help:"Check policies, and explain who may do what."`
-	Config     configCmd          `cmd:"" help:"Check files of settings."`
-	Topology   topologyCmd        `cmd:"" help:"Create and check the topics on Kafka."`
-	Doctor     doctorCmd          `cmd:"" help:"Try what the roles need, with the settings of serve: logins, rights, topics, PostgreSQL, search. Changes nothing; exit code 1 if something is missing."`
-	Ready      readyCmd           `cmd:"" help:"Show whether a process is ready, and which of its parts are not; exit code 1 if it is not ready."`
-	Smoke      smokeCmd           `cmd:"" help:"Check that everything works together, over HTTP: commands are decided, and lists and searches answer. Nothing changes."`
-	Backup     backupCmd          `cmd:"" help:"Copy the events into a folder, consistently, while everything runs. Later calls add what is new."`
-	Restore    restoreCmd         `cmd:"" help:"Fill an empty system from a backup, or with the events of another store. It may have other partitions, boundaries and tenants."`
-	Recover    recoverCmd         `cmd:"" help:"Continue with the rest of the log after it has lost data, or with a copy that a mirror has made. All roles must be stopped."`
-	Keys       keysCmd            `cmd:"" help:"Create missing keys: for accounts, access tokens, principals and the console."`
-	Version    versionCmd         `cmd:"" help:"Print the version; --version does the same."`
+	Dev         devCmd             `cmd:"" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
+	Serve       serveCmd           `cmd:"" help:"Run roles that use real servers."`
+	Import      importCmd          `cmd:"" help:"Send the commands that a file contains."`
+	DeadLetters deadLettersCmd     `cmd:"" help:"Show, retry or drop events that a projection or reactor could not handle."`
+	Publish     subcommand.Publish `cmd:"" help:"Publish a command and show its outcome."`
+	Projection  projectionCmd      `cmd:"" help:"Show read models and their progress, compare them with the log, and repair or rebuild them."`
+	Stream      streamCmd          `cmd:"" help:"Show the stream of an aggregate: its events, and its state now or earlier."`
+	Policy      policyCmd          `cmd:"" help:"Check policies, and explain who may do what."`
+	Config      configCmd          `cmd:"" help:"Check files of settings."`
+	Topology    topologyCmd        `cmd:"" help:"Create and check the topics on Kafka."`
+	Doctor      doctorCmd          `cmd:"" help:"Try what the roles need, with the settings of serve: logins, rights, topics, PostgreSQL, search. Changes nothing; exit code 1 if something is missing."`
+	Ready       readyCmd           `cmd:"" help:"Show whether a process is ready, and which of its parts are not; exit code 1 if it is not ready."`
+	Smoke       smokeCmd           `cmd:"" help:"Check that everything works together, over HTTP: commands are decided, and lists and searches answer. Nothing changes."`
+	Backup      backupCmd          `cmd:"" help:"Copy the events into a folder, consistently, while everything runs. Later calls add what is new."`
+	Restore     restoreCmd         `cmd:"" help:"Fill an empty system from a backup, or with the events of another store. It may have other partitions, boundaries and tenants."`
+	Recover     recoverCmd         `cmd:"" help:"Continue with the rest of the log after it has lost data, or with a copy that a mirror has made. All roles must be stopped."`
+	Keys        keysCmd            `cmd:"" help:"Create missing keys: for accounts, access tokens, principals and the console."`
+	Version     versionCmd         `cmd:"" help:"Print the version; --version does the same."`
 }
 
 func newCLI(p *app.Program) *cli {
 	return &cli{
-		Dev:        newDevCmd(p),
-		Serve:      newServeCmd(p),
-		Import:     newImportCmd(),
-		Parked:     newParkedCmd(),
-		Publish:    subcommand.NewPublish(),
-		Projection: newProjectionCmd(),
-		Stream:     newStreamCmd(),
-		Policy:     newPolicyCmd(),
-		Topology:   newTopologyCmd(),
-		Backup:     newBackupCmd(p),
-		Restore:    newRestoreCmd(p),
-		Recover:    newRecoverCmd(p),
-		Doctor:     newDoctorCmd(p),
-		Ready:      newReadyCmd(),
-		Smoke:      newSmokeCmd(),
+		Dev:         newDevCmd(p),
+		Serve:       newServeCmd(p),
+		Import:      newImportCmd(),
+		DeadLetters: newDeadLettersCmd(),
+		Publish:     subcommand.NewPublish(),
+		Projection:  newProjectionCmd(),
+		Stream:      newStreamCmd(),
+		Policy:      newPolicyCmd(),
+		Topology:    newTopologyCmd(),
+		Backup:      newBackupCmd(p),
+		Restore:     newRestoreCmd(p),
+		Recover:     newRecoverCmd(p),
+		Doctor:      newDoctorCmd(p),
+		Ready:       newReadyCmd(),
+		Smoke:       newSmokeCmd(),
 	}
 }
 
@@ -94,7 +94,7 @@ func run(ctx context.Context, e *subcommand.Env) (code int) {
 	}
 
 	if i := slices.Index(args, ""); i >= 0 {
-		// `parked retry orders "$STREAM"` would retry all streams if the variable is not set.
+		// `dead-letters retry orders "$STREAM"` would retry all streams if the variable is not set.
 		fmt.Fprintf(e.Stderr,
 			"cqrsflow: the argument after %q is empty; is a variable of the shell not set? To give a flag an empty "+
 				"value, write --flag=\n", strings.Join(args[:i], " "))

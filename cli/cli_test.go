@@ -65,9 +65,9 @@ func TestUsage(t *testing.T) {
 		"near commands": {args: []string{"strem"}, code: 2, err: `unexpected argument strem, did you mean "stream"?`},
 		"a near one":    {args: []string{"stream", "stat"}, code: 2, err: `"state"`},
 		"unset variable": {
-			args: []string{"parked", "retry", "orders", ""},
+			args: []string{"dead-letters", "retry", "orders", ""},
 			code: 2,
-			err:  `the argument after "parked retry orders" is empty`,
+			err:  `the argument after "dead-letters retry orders" is empty`,
 		},
 		"verify a mirror": {args: []string{"projection", "verify", "orders_search"}, code: 2, err: "mirrors orders"},
 		"bad value": {

@@ -367,17 +367,17 @@ func TestDev(t *testing.T) {
 		t.Errorf("projection list: %s", out)
 	}
 
-	if out := d.client(0, "parked", "list"); !strings.Contains(out, "nothing is parked") {
-		t.Errorf("parked list: %s", out)
+	if out := d.client(0, "dead-letters", "list"); !strings.Contains(out, "nothing is parked") {
+		t.Errorf("dead-letters list: %s", out)
 	}
 
-	d.client(1, "parked", "retry", "orders", "order/o-1")
-	d.client(1, "parked", "drop", "history", "order/o-1")
+	d.client(1, "dead-letters", "retry", "orders", "order/o-1")
+	d.client(1, "dead-letters", "drop", "history", "order/o-1")
 	d.client(0, "topology", "verify")
 	rebuildAndHeal(t, d)
 	for _, path := range []string{
 		"/metrics", "/livez", "/readyz", "/startupz", "/debug/pprof/", "/debug/vars",
-		"/users", "/parked", "/versions",
+		"/users", "/dead-letters", "/versions",
 	} {
 		resp, err := http.Get(d.file().Server + path)
 		if err != nil {
@@ -406,9 +406,9 @@ func TestDev(t *testing.T) {
 	}
 
 	for path, want := range map[string]string{
-		"/metrics": `cqrsflow_command_outcomes_total{aggregate="order",kind="rejected",replayed="false"} 1`,
-		"/readyz":  `"ready":true`,
-		"/parked":  `"unauthenticated"`,
+		"/metrics":      `cqrsflow_command_outcomes_total{aggregate="order",kind="rejected",replayed="false"} 1`,
+		"/readyz":       `"ready":true`,
+		"/dead-letters": `"unauthenticated"`,
 	} {
 		resp, err := http.Get(d.file().Ops + path)
 		if err != nil {

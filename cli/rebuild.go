@@ -152,7 +152,8 @@ func report(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, ask
 					r.Projection, r.Version)
 			case r.Parked > 0:
 				fmt.Fprintf(
-					w, "%s: readers now see version %d; %d of its events are parked, see `cqrsflow parked list %s`\n",
+					w, "%s: readers now see version %d; %d of its events are parked, see `cqrsflow dead-letters "+
+						"list %s`\n",
 					r.Projection, r.Version, r.Parked, r.Projection)
 			default:
 				fmt.Fprintf(w, "%s: readers now see version %d\n", r.Projection, r.Version)

@@ -44,7 +44,7 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(app.VersionResult{Projection: in.Projection, Version: 2, Began: true})
 	case "/projections/count":
 		_ = json.NewEncoder(w).Encode(o.counts)
-	case "/parked":
+	case "/dead-letters":
 		_ = json.NewEncoder(w).Encode([]app.Parked{
 			{Projection: "orders", Version: 1},
 			{Projection: "orders", Version: 2},
@@ -92,7 +92,8 @@ func TestRebuildWaitsForTheSwitch(t *testing.T) {
 	}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
 	if code != 0 ||
-		out != "orders: readers now see version 2; 1 of its events are parked, see `cqrsflow parked list orders`\n" ||
+		out != "orders: readers now see version 2; 1 of its events are parked, see `cqrsflow dead-letters list "+
+			"orders`\n" ||
 		errs != "" || o.lists != 3 {
 		t.Errorf("%d after %d lists: %s%s", code, o.lists, out, errs)
 	}

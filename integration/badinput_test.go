@@ -130,8 +130,8 @@ func TestRefusals(t *testing.T) {
 		"projection list: no operations port": {func(t *testing.T) []string {
 			return []string{"projection", "list", "--data", dev.Dir, "--ops-url", "http://" + nobody}
 		}, 1, []string{nobody, "CQRSFLOW_OPS_URL", "using your ops.url, and the dev on " + dev.Dir}},
-		"parked list: another system's token": {func(t *testing.T) []string {
-			return []string{"parked", "list", "--data", dev.Dir, "--token", "other"}
+		"dead-letters list: another system's token": {func(t *testing.T) []string {
+			return []string{"dead-letters", "list", "--data", dev.Dir, "--token", "other"}
 		}, 1, []string{"CQRSFLOW_TOKEN"}},
 		"rebuild: no such projection": {func(t *testing.T) []string {
 			return []string{"projection", "rebuild", "invoices", "--data", dev.Dir}
@@ -152,7 +152,7 @@ func TestRefusals(t *testing.T) {
 			}
 		}, 1, []string{nobody, "CQRSFLOW_POSTGRES_URL"}},
 		"parked: no operations port": {func(t *testing.T) []string {
-			return []string{"parked", "list", "--data", dev.Dir, "--ops-url", "http://" + nobody}
+			return []string{"dead-letters", "list", "--data", dev.Dir, "--ops-url", "http://" + nobody}
 		}, 1, []string{nobody, "CQRSFLOW_OPS_URL"}},
 		"stream: no API": {func(t *testing.T) []string {
 			return []string{"stream", "show", "order/o-1", "--server", "http://" + nobody}

@@ -82,9 +82,9 @@ func TestUndecodableEvent(t *testing.T) {
 			t.Errorf("history: %+v", events)
 		}
 
-		f.Must(t, "parked", "show", "orders", "order/bad-1")
+		f.Must(t, "dead-letters", "show", "orders", "order/bad-1")
 
-		f.Must(t, "parked", "retry", "orders", "order/bad-1")
+		f.Must(t, "dead-letters", "retry", "orders", "order/bad-1")
 		harness.Eventually(t, harness.Patience, "it has been tried again", func() error {
 			for _, p := range f.parked() {
 				if p.Projection == "orders" && p.Attempts > 1 && !p.Retry {
@@ -94,7 +94,7 @@ func TestUndecodableEvent(t *testing.T) {
 
 			return errors.New("not yet")
 		})
-		f.Must(t, "parked", "drop", "orders", "order/bad-1") // the index only waited for the row
+		f.Must(t, "dead-letters", "drop", "orders", "order/bad-1") // the index only waited for the row
 		harness.Eventually(t, harness.Patience, "nothing is parked", func() error {
 			if left := f.parked(); len(left) > 0 {
 				return fmt.Errorf("%+v", left)
@@ -138,8 +138,8 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 
 			return nil
 		})
-		f.Must(t, "parked", "show", "purchases", "order/bad-2")
-		f.Must(t, "parked", "retry", "purchases", "order/bad-2")
+		f.Must(t, "dead-letters", "show", "purchases", "order/bad-2")
+		f.Must(t, "dead-letters", "retry", "purchases", "order/bad-2")
 		harness.Eventually(t, harness.Patience, "it has been tried again", func() error {
 			if p := mine(); len(p) != 1 || p[0].Attempts != 2 || p[0].Retry {
 				return fmt.Errorf("%+v", p)
@@ -147,9 +147,9 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 
 			return nil
 		})
-		f.Must(t, "parked", "drop", "purchases", "order/bad-2")
+		f.Must(t, "dead-letters", "drop", "purchases", "order/bad-2")
 		harness.Eventually(t, harness.Patience, "it is given up", func() error {
-			if r := f.CLI(t, "parked", "retry", "purchases", "order/bad-2"); r.Code != 1 {
+			if r := f.CLI(t, "dead-letters", "retry", "purchases", "order/bad-2"); r.Code != 1 {
 				return errors.New(r.String())
 			}
 
@@ -175,7 +175,7 @@ func TestReactorKilled(t *testing.T) {
 		for j := range 20 {
 			if j == 18 {
 				f.writeGarbage(bad, "order.v1.OrderPaid", 2)
-				f.CLI(t, "parked", "retry", "purchases") // retries those of earlier rounds
+				f.CLI(t, "dead-letters", "retry", "purchases") // retries those of earlier rounds
 			}
 
 			id := fmt.Sprintf("fine-%d-%d", i, j)
@@ -241,7 +241,7 @@ type parked struct {
 
 func (f *flow) parked() (list []parked) {
 	f.t.Helper()
-	out := f.Must(f.t, "parked", "list", "--json")
+	out := f.Must(f.t, "dead-letters", "list", "--json")
 	if err := json.Unmarshal([]byte(out.Stdout), &list); err != nil {
 		f.t.Fatal(err, out)
 	}

@@ -3,5 +3,5 @@
 //
 // The commands are produced in the Kafka transaction that commits the reactor's offset, with IDs that are derived from
 // the event, so each is carried out exactly once. An event on which the function panics goes to the dead-letter queue
-// (`cqrsflow parked`), and so does a command that fails for another reason than its aggregate's rejection.
+// (`cqrsflow dead-letters`), and so does a command that fails for another reason than its aggregate's rejection.
 package reactor

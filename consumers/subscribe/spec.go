@@ -58,7 +58,7 @@ func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) 
 
 // DeadLetter returns an error that parks the event and the later events of its stream in the dead-letter queue,
 // so that others need not wait for them.
-// `cqrsflow parked` lists them, and retries or drops them.
+// `cqrsflow dead-letters` lists them, and retries or drops them.
 func DeadLetter(err error) error { return &DeadLetterError{err} }
 
 // DeadLetterError is the error of DeadLetter.

@@ -73,7 +73,7 @@ func newLong(t *testing.T) *long {
 	round := min(100_000, l.events/partitions/4)
 	l.within = harness.Patience + time.Duration(l.events)*time.Millisecond
 	l.System = harness.OnContainers(t, fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", partitions),
-		fmt.Sprintf("CQRSFLOW_PROCESSOR_ROUND_EVENTS=%d", round))
+		fmt.Sprintf("CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=%d", round))
 	t.Cleanup(func() { t.Log(l) })
 	return l
 }

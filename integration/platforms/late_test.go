@@ -91,7 +91,7 @@ func lateRequests(t *testing.T, version containers.Option) {
 	// Snapshots that are written without commands need a transaction that has polled nothing.
 	all.Stop(t)
 	log := all.Stderr.String()
-	idle := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0]}, "CQRSFLOW_PROCESSOR_ROUND_EVENTS=20")
+	idle := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0]}, "CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=20")
 	idle.Fill(t, harness.Partitions, 400)
 	idle.Serve(t, "command")
 	snapshots, cancel := context.WithTimeout(t.Context(), harness.Patience)

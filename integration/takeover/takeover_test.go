@@ -303,7 +303,7 @@ func TestSlowestAnswer(t *testing.T) {
 	}
 
 	s := open(t, events)
-	if events >= 2*100_000*harness.Partitions { // then each has more than processor.round_events
+	if events >= 2*100_000*harness.Partitions { // then each has more than processor.snapshot_events
 		began := time.Now()
 		ctx, stop := context.WithTimeout(t.Context(), 4*harness.Patience)
 		defer stop()

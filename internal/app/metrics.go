@@ -101,7 +101,7 @@ func newMetrics() *metrics {
 			Help: "Events and outcomes applied to read models.",
 		}, []string{"projection", "source"}),
 		parked: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "cqrsflow_projection_parked_total",
+			Name: "cqrsflow_projection_dead_letters_total",
 			Help: "Events that projections and reactors have parked.",
 		}, []string{"projection"}),
 		apply: prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -221,7 +221,7 @@ var (
 		[]string{"projection", "version", "aggregate", "source", "partition"}, nil)
 	orderedDesc = prometheus.NewDesc("cqrsflow_projection_ordered",
 		"1 if the projection's partitions wait for each other, otherwise 0.", []string{"projection", "version"}, nil)
-	parkedDesc = prometheus.NewDesc("cqrsflow_projection_parked_streams",
+	parkedDesc = prometheus.NewDesc("cqrsflow_projection_dead_letter_streams",
 		"Streams that projections and reactors have parked.", []string{"projection", "version"}, nil)
 	foreignDesc = prometheus.NewDesc("cqrsflow_projection_foreign_records",
 		"Records skipped since assignment because cqrsflow did not write them.", []string{"projection", "version"}, nil)

@@ -48,7 +48,7 @@ type ParkedResult struct {
 // handleParked adds the endpoints for parked events to the operations port. The command line cannot do this itself,
 // because embedded stores are locked by this process.
 func (p *Process) handleParked() {
-	p.Ops.Handle("GET /parked", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	p.Ops.Handle("GET /dead-letters", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		list, err := p.parked(r.Context())
 		reply(w, list, err)
 	}))
@@ -62,8 +62,8 @@ func (p *Process) handleParked() {
 			return ParkedResult{n}, err
 		})
 	}
-	act("POST /parked/retry", p.retryParked)
-	act("POST /parked/drop", p.dropParked)
+	act("POST /dead-letters/retry", p.retryParked)
+	act("POST /dead-letters/drop", p.dropParked)
 }
 
 // reply answers a request on the operations port.

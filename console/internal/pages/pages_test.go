@@ -428,7 +428,7 @@ func TestPipeline(t *testing.T) {
 		},
 		"/console/pipeline/purchases": {
 			"&lt;it&gt; failed",
-			"runbook/parked.md",
+			"runbook/dead-letters.md",
 			`action="/console/pipeline/purchases/retry"`,
 			`name="stream" value="o-2"`,
 		},

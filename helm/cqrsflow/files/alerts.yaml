@@ -47,12 +47,12 @@ CqrsflowProjectionStuck:
   severity: critical
   summary: '{{ "{{ $labels.projection }} version {{ $labels.version }} is behind and does not move in {{ $labels.aggregate }}.{{ $labels.source }}/{{ $labels.partition }}" }}'
   runbook: projection-behind
-CqrsflowParkedStreams:
-  expr: sum by (namespace, projection) (cqrsflow_projection_parked_streams) > 0
+CqrsflowDeadLetters:
+  expr: sum by (namespace, projection) (cqrsflow_projection_dead_letter_streams) > 0
   for: 5m
   severity: warning
   summary: '{{ "{{ $labels.projection }} has parked {{ $value }} streams" }}'
-  runbook: parked
+  runbook: dead-letters
 CqrsflowForeignRecords:
   expr: sum by (namespace, projection) (cqrsflow_projection_foreign_records) > 0
   for: 5m

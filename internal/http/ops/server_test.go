@@ -213,11 +213,11 @@ func TestHandleAsksForTheToken(t *testing.T) {
 	} {
 		s := New(Config{Token: c.token})
 		called := false
-		s.Handle("POST /parked/retry", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		s.Handle("POST /dead-letters/retry", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			called = true
 			w.WriteHeader(204)
 		}))
-		r := httptest.NewRequest(http.MethodPost, "/parked/retry", nil)
+		r := httptest.NewRequest(http.MethodPost, "/dead-letters/retry", nil)
 		if c.header != "" {
 			r.Header.Set("Authorization", c.header)
 		}

@@ -20,15 +20,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-type parkedCmd struct {
+type deadLettersCmd struct {
 	List  parkedListCmd  `cmd:"" help:"List the events that projections and reactors have parked."`
 	Show  parkedShowCmd  `cmd:"" help:"Show the parked events of a stream, with their content in the log."`
 	Retry parkedRetryCmd `cmd:"" help:"Retry parked events, in order, with the programs that are running now."`
 	Drop  parkedDropCmd  `cmd:"" help:"Skip the event that has parked a stream, for one projection or reactor."`
 }
 
-func newParkedCmd() parkedCmd {
-	return parkedCmd{
+func newDeadLettersCmd() deadLettersCmd {
+	return deadLettersCmd{
 		List: parkedListCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
 		Show: parkedShowCmd{
 			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka")},
@@ -44,7 +44,7 @@ type parkedListCmd struct {
 }
 
 func (c *parkedListCmd) Run(e *subcommand.Env) error {
-	api, err := c.Ops(e, "parked list")
+	api, err := c.Ops(e, "dead-letters list")
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (c *parkedListCmd) Run(e *subcommand.Env) error {
 
 func parked(e *subcommand.Env, api subcommand.Client, keep func(app.Parked) bool) ([]app.Parked, error) {
 	var all []app.Parked
-	if err := api.Call(e.Ctx, http.MethodGet, "/parked", nil, nil, &all); err != nil {
+	if err := api.Call(e.Ctx, http.MethodGet, "/dead-letters", nil, nil, &all); err != nil {
 		return nil, err
 	}
 
@@ -114,7 +114,7 @@ func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "parked show", "ops.url", "token", "kafka.brokers")
+	s, err := c.Settings.Find(e, "dead-letters show", "ops.url", "token", "kafka.brokers")
 	if err != nil {
 		return err
 	}
@@ -227,12 +227,12 @@ func (c *parkedRetryCmd) Run(e *subcommand.Env) error {
 		r.Aggregate, r.Stream = t.Log(), id.Key()
 	}
 
-	api, err := c.Ops(e, "parked retry")
+	api, err := c.Ops(e, "dead-letters retry")
 	if err != nil {
 		return err
 	}
 
-	return act(c.OpsFlags, e, api, "/parked/retry", r, "%d events will be retried\n")
+	return act(c.OpsFlags, e, api, "/dead-letters/retry", r, "%d events will be retried\n")
 }
 
 type parkedDropCmd struct {
@@ -247,12 +247,12 @@ func (c *parkedDropCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	api, err := c.Ops(e, "parked drop")
+	api, err := c.Ops(e, "dead-letters drop")
 	if err != nil {
 		return err
 	}
 
-	return act(c.OpsFlags, e, api, "/parked/drop", app.ParkedRequest{
+	return act(c.OpsFlags, e, api, "/dead-letters/drop", app.ParkedRequest{
 		Projection: c.Projection,
 		Aggregate:  t.Log(),
 		Stream:     id.Key(),
