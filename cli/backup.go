@@ -128,7 +128,7 @@ func (f restoreFlags) options(path string) (backup.Options, error) {
 		Path:              path,
 		Increment:         f.Increment,
 		Tenant:            f.Tenant,
-		Without:           f.WithoutTenant,
+		WithoutTenants:    f.WithoutTenant,
 		WithoutAggregates: f.WithoutAggregate,
 	}, nil
 }
@@ -179,7 +179,7 @@ func (c *restoreCmd) Run(e *subcommand.Env) error {
 }
 
 func printRestored(w io.Writer, r *backup.Restored) {
-	if r.Before {
+	if r.AlreadyDone {
 		fmt.Fprintln(w, "This had been restored before; nothing has changed.")
 		return
 	}
@@ -195,8 +195,8 @@ func printRestored(w io.Writer, r *backup.Restored) {
 			r.FormerPartitions, r.Partitions)
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(r.Owed)) {
-		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n", name, progress.Count(r.Owed[name]))
+	for _, name := range slices.Sorted(maps.Keys(r.PendingReactions)) {
+		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n", name, progress.Count(r.PendingReactions[name]))
 	}
 
 	printConsumers(w, r)

@@ -102,5 +102,5 @@ func TestTopicsThatCannotBeCreatedAtAll(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	contains(t, top.Creatable(ctxOf(t), "shop", p), event.ErrConfig, "POLICY_VIOLATION", "not here")
+	contains(t, top.CheckCreatable(ctxOf(t), "shop", p), event.ErrConfig, "POLICY_VIOLATION", "not here")
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// CutOff returns those of the given offsets whose partition was truncated below them, for example by an unclean leader
-// election, even if it has grown beyond them since. At is the offset at which it was truncated. CutOff asks the brokers
-// where the leader epochs ended that the offsets were committed with (KIP-320). Offsets without an epoch, and epochs
-// that the brokers no longer know, prove nothing. Errors wrap event.ErrUnavailable.
-func CutOff(ctx context.Context, adm *kadm.Client, read kadm.Offsets) (kadm.Offsets, error) {
+// TruncatedOffsets returns those of the given offsets whose partition was truncated below them, for example by an
+// unclean leader election, even if it has grown beyond them since. At is the offset at which it was truncated. CutOff
+// asks the brokers where the leader epochs ended that the offsets were committed with (KIP-320). Offsets without an
+// epoch, and epochs that the brokers no longer know, prove nothing. Errors wrap event.ErrUnavailable.
+func TruncatedOffsets(ctx context.Context, adm *kadm.Client, read kadm.Offsets) (kadm.Offsets, error) {
 	ask := kadm.OffsetForLeaderEpochRequest{}
 	read.Each(func(o kadm.Offset) {
 		if o.At > 0 && o.LeaderEpoch >= 0 {

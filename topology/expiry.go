@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Expiring returns the settings by which Kafka would delete records that must be kept: events, by age, size or
+// FindExpiring returns the settings by which Kafka would delete records that must be kept: events, by age, size or
 // compaction; commands, by compaction; what is parked, by age. Without the permission to describe settings, it finds
 // none. Its errors are those of Check.
-func (t *Topology) Expiring(ctx context.Context) (found []Finding, err error) {
+func (t *Topology) FindExpiring(ctx context.Context) (found []Finding, err error) {
 	seen := &observed{}
 	if seen.topics, err = t.topics(ctx); err != nil {
 		return nil, t.wrap("list topics", err)
@@ -45,7 +45,7 @@ func (o *observed) expiring(aggregate string, topics Topics) (found []Finding) {
 		{topics.Events, retentionBytes, "-1", "the oldest events"},
 		{topics.Events, cleanupPolicy, "delete", "all but the last event of each stream"},
 		{topics.Commands, cleanupPolicy, "delete", "commands that have not been decided"},
-		{topics.Parked, cleanupPolicy, "compact", "what has been parked for long"},
+		{topics.DeadLetters, cleanupPolicy, "compact", "what has been parked for long"},
 	} {
 		if got, known := o.topics[need.topic].settings[need.setting]; known && got != need.want {
 			found = append(found, Finding{

@@ -15,7 +15,7 @@ func TestEventsThatWouldExpire(t *testing.T) {
 		cleanupPolicy:  "compact",
 	} {
 		client, top := applied(t, single, "order")
-		if found, err := top.Expiring(ctxOf(t)); len(found) > 0 || err != nil {
+		if found, err := top.FindExpiring(ctxOf(t)); len(found) > 0 || err != nil {
 			t.Fatalf("new topics: %v, %v", found, err)
 		}
 
@@ -25,7 +25,7 @@ func TestEventsThatWouldExpire(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if found, err := top.Expiring(ctxOf(t)); len(found) != 1 || found[0].Setting != setting || err != nil {
+		if found, err := top.FindExpiring(ctxOf(t)); len(found) != 1 || found[0].Setting != setting || err != nil {
 			t.Errorf("with %s=%s: %v, %v", setting, value, found, err)
 		}
 

@@ -63,7 +63,7 @@ func (o *observed) losses(aggregate string, topics Topics) []Loss {
 
 	var out []Loss
 	// Parked pointers are not a log, but there is no copy of them, so their loss has to be noticed as well.
-	for _, name := range append(topics.logs(), topics.Parked) {
+	for _, name := range append(topics.logs(), topics.DeadLetters) {
 		recorded, ok := r.Topics[name]
 		if !ok {
 			continue
@@ -156,7 +156,7 @@ func (t *Topology) lookForCuts(ctx context.Context, c *committed) (err error) {
 	c.cut = map[string]kadm.Offsets{}
 	for group, offsets := range c.groups {
 		offsets.DeleteFunc(func(o kadm.Offset) bool { _, there := c.ends.Lookup(o.Topic, o.Partition); return !there })
-		if c.cut[group], err = CutOff(ctx, kadm.NewClient(t.client), offsets); err != nil {
+		if c.cut[group], err = TruncatedOffsets(ctx, kadm.NewClient(t.client), offsets); err != nil {
 			return err
 		}
 	}

@@ -63,14 +63,15 @@ func TestCutOff(t *testing.T) {
 
 	a := recoveries(t, top)
 	got := a.Of("order", 3)
-	if len(a) != 1 || got.Number() == 0 || got.LostAt(orderEvents) != got.Number() || got.LostAt(orderCommands) != 0 ||
+	if len(a) != 1 || got.CurrentGeneration() == 0 || got.LostAt(orderEvents) != got.CurrentGeneration() ||
+		got.LostAt(orderCommands) != 0 ||
 		got.Commands != nil {
 		t.Errorf("recovered: %+v", got)
 	}
 
 	id := [16]byte{1}
-	if got.Identify(orderEvents, id) == id || got.Identify(orderCommands, id) != id ||
-		a.Of("order", 2).Identify(orderEvents, id) != id {
+	if got.LogID(orderEvents, id) == id || got.LogID(orderCommands, id) != id ||
+		a.Of("order", 2).LogID(orderEvents, id) != id {
 		t.Error("which topics count as others is wrong")
 	}
 
@@ -88,8 +89,8 @@ func TestCutOff(t *testing.T) {
 		t.Errorf("a second loss: %v, %v", lost, err)
 	}
 
-	if again := recoveries(t, top).Of("order", 3); again.Number() <= got.Number() {
-		t.Errorf("the generation went from %d to %d", got.Number(), again.Number())
+	if again := recoveries(t, top).Of("order", 3); again.CurrentGeneration() <= got.CurrentGeneration() {
+		t.Errorf("the generation went from %d to %d", got.CurrentGeneration(), again.CurrentGeneration())
 	}
 }
 

@@ -17,9 +17,9 @@ type Topics struct {
 	Outcomes string
 	// Snapshots holds the states of streams, and checkpoint markers. It is compacted.
 	Snapshots string
-	// Parked holds pointers to the events that reactors have parked, operators' marks, and reactors' commands that have
-	// failed. It is compacted.
-	Parked string
+	// DeadLetters holds pointers to the events that reactors have parked, operators' marks, and reactors' commands that
+	// have failed. It is compacted.
+	DeadLetters string
 }
 
 // TopicsOf returns the names of an aggregate type's topics. An empty prefix means DefaultPrefix.
@@ -30,17 +30,17 @@ func TopicsOf(prefix, aggregate string) Topics {
 
 	base := prefix + "." + aggregate + "."
 	return Topics{
-		Commands:  base + "commands",
-		Events:    base + "events",
-		Outcomes:  base + "outcomes",
-		Snapshots: base + "snapshots",
-		Parked:    base + "parked",
+		Commands:    base + "commands",
+		Events:      base + "events",
+		Outcomes:    base + "outcomes",
+		Snapshots:   base + "snapshots",
+		DeadLetters: base + "parked",
 	}
 }
 
 // All returns the names in the order of the struct's fields.
 func (t Topics) All() []string {
-	return []string{t.Commands, t.Events, t.Outcomes, t.Snapshots, t.Parked}
+	return []string{t.Commands, t.Events, t.Outcomes, t.Snapshots, t.DeadLetters}
 }
 
 // PartitionOf returns the partition of a stream: Kafka's murmur2 of the key, as computed by Java's default partitioner

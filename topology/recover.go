@@ -65,7 +65,7 @@ func (t *Topology) recover(
 	ctx context.Context,
 	find func(*observed, string, Topics, *committed) ([]Loss, error),
 ) ([]Loss, error) {
-	if err := t.Idle(ctx); err != nil {
+	if err := t.CheckIdle(ctx); err != nil {
 		return nil, err
 	}
 
@@ -109,7 +109,7 @@ func (t *Topology) recover(
 		}
 
 		// Nothing is built from the parked topic, so its loss needs only a new record of the topics.
-		logs := slices.DeleteFunc(slices.Clone(losses), func(l Loss) bool { return l.Topic == topics.Parked })
+		logs := slices.DeleteFunc(slices.Clone(losses), func(l Loss) bool { return l.Topic == topics.DeadLetters })
 		recoveries := seen.recoveries(a, topics, logs, c, before, time.Now())
 		if err := t.writeRecoveries(ctx, seen.topics[topics.Events].replicas, recoveries); err != nil {
 			return fail(err)
@@ -127,7 +127,7 @@ func (t *Topology) recover(
 		all = append(all, losses...)
 	}
 
-	return all, t.Idle(ctx) // a role that has started meanwhile knows nothing of this
+	return all, t.CheckIdle(ctx) // a role that has started meanwhile knows nothing of this
 }
 
 // recoveries returns the new recoveries of an aggregate type's partitions, by key.
@@ -273,8 +273,8 @@ func (t *Topology) writeRecoveries(ctx context.Context, replicas int, rs Recover
 	return nil
 }
 
-// Idle returns an event.ErrConfig that names a group under the prefix if one has members.
-func (t *Topology) Idle(ctx context.Context) error {
+// CheckIdle returns an event.ErrConfig that names a group under the prefix if one has members.
+func (t *Topology) CheckIdle(ctx context.Context) error {
 	if err := t.reach(ctx); err != nil {
 		return err
 	}

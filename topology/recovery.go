@@ -57,8 +57,8 @@ type CommandsLoss struct {
 	Outcomes int64 `json:"outcomes"`
 }
 
-// Number returns the generation, or 0 if there was no loss.
-func (r *Recovery) Number() int64 {
+// CurrentGeneration returns the generation, or 0 if there was no loss.
+func (r *Recovery) CurrentGeneration() int64 {
 	if r == nil {
 		return 0
 	}
@@ -85,9 +85,9 @@ func (r *Recovery) FirstEvent() int64 {
 	return r.First
 }
 
-// Identify returns an ID that changes with each loss in the topic, to recognise positions from before it. It is the
+// LogID returns an ID that changes with each loss in the topic, to recognise positions from before it. It is the
 // topic's ID, or after a loss the first 16 bytes of SHA-256 over the ID and the generation (int64, big endian).
-func (r *Recovery) Identify(topic string, id [16]byte) [16]byte {
+func (r *Recovery) LogID(topic string, id [16]byte) [16]byte {
 	at := r.LostAt(topic)
 	if at == 0 {
 		return id

@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// LevelOf returns the level at which to log an error that a member of a consumer group gets while reading. It is a
-// warning, unless the group merely continued without this member because it was silent for longer than its session
+// GroupErrorLevel returns the level at which to log an error that a member of a consumer group gets while reading. It
+// is a warning, unless the group merely continued without this member because it was silent for longer than its session
 // timeout, on a machine that is busy or was asleep. The client then rejoins automatically and continues at the
 // committed offsets, so nobody needs to act.
-func LevelOf(err error) slog.Level {
+func GroupErrorLevel(err error) slog.Level {
 	if _, ok := errors.AsType[*kgo.ErrGroupSession](err); ok &&
 		(errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) ||
 			errors.Is(err, kerr.RebalanceInProgress)) {

@@ -27,7 +27,7 @@ func TestLevelOf(t *testing.T) {
 		{kerr.UnknownMemberID, slog.LevelWarn},
 		{errors.New("connection refused"), slog.LevelWarn},
 	} {
-		if got := LevelOf(c.err); got != c.want {
+		if got := GroupErrorLevel(c.err); got != c.want {
 			t.Errorf("%v: %v, want %v", c.err, got, c.want)
 		}
 	}

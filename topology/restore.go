@@ -31,8 +31,8 @@ func jsonRecord(topic, key string, value []byte) *kgo.Record {
 	}
 }
 
-// Restore returns the last progress of a restore; nil if none has begun. Errors wrap event.ErrUnavailable.
-func (t *Topology) Restore(ctx context.Context) (progress []byte, err error) {
+// RestoreProgress returns the last progress of a restore; nil if none has begun. Errors wrap event.ErrUnavailable.
+func (t *Topology) RestoreProgress(ctx context.Context) (progress []byte, err error) {
 	if err := t.reach(ctx); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (t *Topology) Restore(ctx context.Context) (progress []byte, err error) {
 
 // restored returns an error if a restore has begun and not ended.
 func (t *Topology) restored(ctx context.Context) error {
-	text, err := t.Restore(ctx)
+	text, err := t.RestoreProgress(ctx)
 	var progress struct{ Done bool }
 	if text == nil || json.Unmarshal(text, &progress) == nil && progress.Done {
 		return err
@@ -73,9 +73,9 @@ func (t *Topology) restored(ctx context.Context) error {
 		event.ErrConfig, t.cfg.Prefix)
 }
 
-// Vacant returns an error that wraps event.ErrConfig unless a restore can begin: no role runs, and the topics are
+// CheckEmpty returns an error that wraps event.ErrConfig unless a restore can begin: no role runs, and the topics are
 // either missing or as configured and unused.
-func (t *Topology) Vacant(ctx context.Context) error {
+func (t *Topology) CheckEmpty(ctx context.Context) error {
 	seen, err := t.observe(ctx, false)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (t *Topology) Vacant(ctx context.Context) error {
 		return err
 	}
 
-	return t.Idle(ctx)
+	return t.CheckIdle(ctx)
 }
 
 // BeginRestore records the first progress. It also begins a new generation, so that processors set aside the stores

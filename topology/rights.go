@@ -15,14 +15,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Use is what a process does with Kafka, besides reading.
-type Use struct {
+// Usage is what a process does with Kafka, besides reading.
+type Usage struct {
 	// Decides commands, Reacts to events, Projects them, Publishes its callers' commands.
 	Decides, Reacts, Projects, Publishes bool
 }
 
 // writes reports whether the process writes to topics of a kind.
-func (u Use) writes(k kind) bool {
+func (u Usage) writes(k kind) bool {
 	switch k {
 	case commands:
 		return u.Reacts || u.Publishes
@@ -33,10 +33,10 @@ func (u Use) writes(k kind) bool {
 	}
 }
 
-// Rights returns a finding for each ACL that the client's user lacks, with the command that adds it. user is the
+// MissingACLs returns a finding for each ACL that the client's user lacks, with the command that adds it. user is the
 // principal's name in these commands. Rights changes nothing: it asks which operations are allowed (KIP-430), and sends
 // requests that fail in any case. Its errors are those of Check.
-func (t *Topology) Rights(ctx context.Context, user string, use Use) (found []Finding, err error) {
+func (t *Topology) MissingACLs(ctx context.Context, user string, use Usage) (found []Finding, err error) {
 	if t.err != nil {
 		return nil, t.err
 	}
@@ -98,8 +98,8 @@ func (t *Topology) Rights(ctx context.Context, user string, use Use) (found []Fi
 	if transactions {
 		lacks("this user may not use transactions", "--operation Write --transactional-id"+below)
 	}
-	if (use.Decides || use.Reacts) && !t.EndsHanging(ctx) {
-		found = append(found, Finding{Level: Note, Setting: "hanging transactions", Message: HangingStay})
+	if (use.Decides || use.Reacts) && !t.CanEndHangingTransactions(ctx) {
+		found = append(found, Finding{Level: Note, Setting: "hanging transactions", Message: HangingTransactionsNote})
 	}
 
 	return found, nil
@@ -114,16 +114,17 @@ func (t *Topology) grant(user, acl string) string {
 // below ends an ACL for all names with the prefix.
 func (t *Topology) below() string { return " " + t.cfg.Prefix + ". --resource-pattern-type prefixed" }
 
-// HangingStay says what it means if EndsHanging is false.
-const HangingStay = "ending hanging transactions is off, which an administrator then has to do in the rare case: it " +
+// HangingTransactionsNote says what it means if EndsHanging is false.
+const HangingTransactionsNote = "ending hanging transactions is off, which an administrator then has to do in the " +
+	"rare case: it " +
 	"needs Read on the topics " +
 	"__transaction_state and __consumer_offsets, and Alter on the cluster (docs/platforms.md)"
 
 // internal returns the topics of the coordinators.
 func internal() []string { return []string{"__transaction_state", "__consumer_offsets"} }
 
-// EndsHanging reports whether the user may end hanging transactions; true if that is unknown.
-func (t *Topology) EndsHanging(ctx context.Context) bool {
+// CanEndHangingTransactions reports whether the user may end hanging transactions; true if that is unknown.
+func (t *Topology) CanEndHangingTransactions(ctx context.Context) bool {
 	may, _, err := t.allowed(ctx, internal())
 	if err != nil || len(may.not(kmsg.ACLOperationRead, internal())) > 0 {
 		return err != nil
@@ -137,9 +138,9 @@ func (t *Topology) EndsHanging(ctx context.Context) bool {
 		cluster.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter|1<<kmsg.ACLOperationClusterAction) != 0
 }
 
-// Creatable returns an error, as Apply would, if the topics of a plan cannot be created. It changes nothing but the
-// plan.
-func (t *Topology) Creatable(ctx context.Context, user string, p Plan) error {
+// CheckCreatable returns an error, as Apply would, if the topics of a plan cannot be created. It changes nothing but
+// the plan.
+func (t *Topology) CheckCreatable(ctx context.Context, user string, p Plan) error {
 	switch _, _, err := t.create(ctx, p.Changes, true); {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf(
@@ -198,7 +199,7 @@ func (t *Topology) allowed(ctx context.Context, topics []string) (operations, *k
 func (t *Topology) denied(
 	ctx context.Context,
 	broker *kgo.Broker,
-	use Use,
+	use Usage,
 ) (group string, transactions bool, err error) {
 	name := t.cfg.Prefix + ".processor"
 	if use.Decides || use.Reacts || use.Projects {

@@ -67,8 +67,8 @@ type Actual struct {
 	Partitions int32
 	// TopicIDs distinguish a topic from a later one with the same name.
 	TopicIDs map[string][16]byte
-	// Unchecked is set if the user may not see the settings of the topics.
-	Unchecked bool
+	// SettingsUnchecked is set if the user may not see the settings of the topics.
+	SettingsUnchecked bool
 }
 
 // Check returns the existing topics by aggregate type. Every role calls it when it starts.
@@ -95,9 +95,9 @@ func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 	return seen.check(t.cfg.Prefix, t.aggregates)
 }
 
-// Recorded returns the recorded topic IDs by topic name. Its errors are those of Check, except that lost or missing
-// topics are not errors.
-func (t *Topology) Recorded(ctx context.Context) (map[string][16]byte, error) {
+// RecordedTopicIDs returns the recorded topic IDs by topic name. Its errors are those of Check, except that lost or
+// missing topics are not errors.
+func (t *Topology) RecordedTopicIDs(ctx context.Context) (map[string][16]byte, error) {
 	seen, err := t.observe(ctx, false)
 	if err != nil {
 		return nil, err
@@ -167,10 +167,10 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 		}
 
 		actual := Actual{
-			Topics:     topics,
-			Partitions: n,
-			TopicIDs:   map[string][16]byte{},
-			Unchecked:  o.topics[topics.Events].settings == nil,
+			Topics:            topics,
+			Partitions:        n,
+			TopicIDs:          map[string][16]byte{},
+			SettingsUnchecked: o.topics[topics.Events].settings == nil,
 		}
 		for _, name := range topics.All() {
 			actual.TopicIDs[name] = o.topics[name].id

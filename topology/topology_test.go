@@ -292,12 +292,12 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 	}
 
 	earlier := seen.record("order", topics)
-	delete(earlier.Topics, topics.Parked)
+	delete(earlier.Topics, topics.DeadLetters)
 	if err := top.write(ctxOf(t), topics.Snapshots, earlier); err != nil {
 		t.Fatal(err)
 	}
 
-	deleteTopic(t, client, topics.Parked)
+	deleteTopic(t, client, topics.DeadLetters)
 	refuses(t, top, event.ErrConfig, "missing topics: cqrsflow.order.parked", "topology apply")
 	if p := apply(t, top); len(p.Changes) != 2 {
 		t.Errorf("plan: %+v", p)
@@ -311,7 +311,7 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 		t.Errorf("second plan: %v, %v", again, err)
 	}
 
-	deleteTopic(t, client, topics.Parked)
+	deleteTopic(t, client, topics.DeadLetters)
 	refuses(t, top, event.ErrCorrupt, "topic cqrsflow.order.parked was deleted")
 }
 

@@ -29,7 +29,7 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 
 		// Another application may have a topic with such a name, but not the topics that accompany a log.
 		topics := TopicsOf(t.cfg.Prefix, name)
-		if !slices.ContainsFunc([]string{topics.Outcomes, topics.Snapshots, topics.Parked}, all.Has) {
+		if !slices.ContainsFunc([]string{topics.Outcomes, topics.Snapshots, topics.DeadLetters}, all.Has) {
 			continue
 		}
 

@@ -30,8 +30,8 @@ type Finding struct {
 	Message string `json:"message"`
 }
 
-// Existence is the Setting of a Finding about a missing topic.
-const Existence = "existence"
+// SettingExistence is the Setting of a Finding about a missing topic.
+const SettingExistence = "existence"
 
 // String returns the level and the message.
 func (f Finding) String() string { return string(f.Level) + ": " + f.Message }
@@ -120,7 +120,7 @@ func (c Config) verify(o *observed, aggregates []string) []Finding {
 				Level:     Problem,
 				Aggregate: a,
 				Topic:     name,
-				Setting:   Existence,
+				Setting:   SettingExistence,
 				Message:   fmt.Sprintf("topic %s does not exist; run `cqrsflow topology apply`", name),
 			})
 		}

@@ -263,7 +263,7 @@ func (x *fetcher) deliver(fetches kgo.Fetches) {
 		switch {
 		case errors.Is(p.Err, context.Canceled):
 		case c == nil && p.Err != nil:
-			x.log.Log(context.Background(), topology.LevelOf(p.Err), "reading failed",
+			x.log.Log(context.Background(), topology.GroupErrorLevel(p.Err), "reading failed",
 				"topic", p.Topic, "partition", p.Partition, "error", p.Err)
 		case c != nil && !c.deliver(p):
 			delete(x.cursors, k)

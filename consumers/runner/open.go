@@ -45,7 +45,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	}
 
 	recovery := recoveries.Of(w.p.Aggregate, w.p.Number)
-	id = recovery.Identify(w.p.Topic, id)
+	id = recovery.LogID(w.p.Topic, id)
 	p := w.p
 	p.TopicID = id
 	s, err := w.r.cfg.Sink.Open(ctx, p)

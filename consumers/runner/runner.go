@@ -158,7 +158,7 @@ func (r *Runner) listen(ctx context.Context) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.mu.trouble = err.Error()
-			r.cfg.Logger.Log(ctx, topology.LevelOf(err), "reading failed",
+			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "reading failed",
 				"projection", r.cfg.Name, "topic", topic, "error", err)
 		})
 	}

@@ -90,11 +90,11 @@ func TestGuest(t *testing.T) {
 	for _, aggregate := range []string{"user", "experiment", "order", "customer"} {
 		topics := topology.TopicsOf("shop", aggregate)
 		for topic, settings := range map[string]map[string]*string{
-			topics.Commands:  {"message.timestamp.type": new("LogAppendTime")},
-			topics.Events:    {"retention.ms": new("-1")},
-			topics.Outcomes:  nil,
-			topics.Snapshots: {"cleanup.policy": new("compact")},
-			topics.Parked:    {"cleanup.policy": new("compact")},
+			topics.Commands:    {"message.timestamp.type": new("LogAppendTime")},
+			topics.Events:      {"retention.ms": new("-1")},
+			topics.Outcomes:    nil,
+			topics.Snapshots:   {"cleanup.policy": new("compact")},
+			topics.DeadLetters: {"cleanup.policy": new("compact")},
 		} {
 			harness.Eventually(t, harness.Patience, "the topic is created", func() error {
 				_, err := admin.CreateTopic(t.Context(), harness.Partitions, 1, settings, topic)

@@ -111,13 +111,13 @@ func (p *Process) diagnoseKafka(ctx context.Context, d *Diagnosis) {
 
 	p.admin = kadm.NewClient(p.Client)
 	t := p.Program.Topology(p.Client, s)
-	use := topology.Use{
+	use := topology.Usage{
 		Decides:   p.Has(config.RoleCommand),
 		Reacts:    p.Has(config.RoleReact),
 		Projects:  p.Has(config.RoleProject),
 		Publishes: p.publishes(),
 	}
-	rights, err := t.Rights(ctx, principalOf(&s.Kafka), use)
+	rights, err := t.MissingACLs(ctx, principalOf(&s.Kafka), use)
 	d.Findings = append(d.Findings, rights...)
 	if !d.add(topology.Problem, err) || slices.ContainsFunc(rights, func(f topology.Finding) bool {
 		return f.Level == topology.Problem
@@ -127,7 +127,7 @@ func (p *Process) diagnoseKafka(ctx context.Context, d *Diagnosis) {
 
 	if d.add(topology.Problem, diagnoseTopics(ctx, t, principalOf(&s.Kafka), d)) &&
 		d.add(topology.Problem, p.ownPrefix(ctx)) {
-		p.topicIDs, _ = t.Recorded(ctx) // it has just been read
+		p.topicIDs, _ = t.RecordedTopicIDs(ctx) // it has just been read
 		p.diagnoseSchemas(ctx, t, d)
 	}
 }
@@ -150,7 +150,7 @@ func diagnoseTopics(ctx context.Context, t *topology.Topology, user string, d *D
 	found, err := t.Verify(ctx)
 	absent, incomplete := 0, map[string]bool{}
 	for _, f := range found {
-		if f.Setting == topology.Existence {
+		if f.Setting == topology.SettingExistence {
 			absent, incomplete[f.Aggregate] = absent+1, true
 		} else if f.Topic != "" || !incomplete[f.Aggregate] { // without topics, nothing can have been recorded
 			d.Findings = append(d.Findings, f)
@@ -169,7 +169,7 @@ func diagnoseTopics(ctx context.Context, t *topology.Topology, user string, d *D
 	}
 
 	if err == nil {
-		err = t.Creatable(ctx, user, plan)
+		err = t.CheckCreatable(ctx, user, plan)
 	}
 	if err != nil {
 		return fmt.Errorf("%d topics do not exist, and `cqrsflow topology apply` would fail: %w", absent, err)

@@ -45,7 +45,7 @@ func RecoverCopy(
 ) (*Recovered, error) {
 	out := &Recovered{Emptied: []string{}}
 	t := s.Topology(client, cfg)
-	err := t.Idle(ctx)
+	err := t.CheckIdle(ctx)
 	if err != nil {
 		return nil, err
 	}

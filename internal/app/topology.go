@@ -124,7 +124,7 @@ const retentionEvery = 30 * time.Second
 // because to stop would save nothing.
 func (p *Process) watchRetention(ctx context.Context, t *topology.Topology, every time.Duration) error {
 	for backoff.Sleep(ctx, every) == nil {
-		found, err := t.Expiring(ctx)
+		found, err := t.FindExpiring(ctx)
 		if err != nil { // others report that Kafka is away
 			continue
 		}
@@ -187,7 +187,7 @@ func (p *Process) checkTopics(ctx context.Context) error {
 		}
 	}
 
-	if slices.ContainsFunc(p.Program.Names(), func(name string) bool { return found[name].Unchecked }) {
+	if slices.ContainsFunc(p.Program.Names(), func(name string) bool { return found[name].SettingsUnchecked }) {
 		p.Log.Warn("this user may not see the settings of the topics, so nothing notices if Kafka lets events " +
 			"expire; `cqrsflow doctor` prints the ACL")
 	}
@@ -201,10 +201,10 @@ func (p *Process) checkTopics(ctx context.Context) error {
 		err = p.ownPrefix(ctx)
 	}
 	if err == nil {
-		p.topicIDs, err = t.Recorded(ctx)
+		p.topicIDs, err = t.RecordedTopicIDs(ctx)
 	}
-	if err == nil && !p.Local && p.Has(config.RoleCommand, config.RoleReact) && !t.EndsHanging(ctx) {
-		p.Log.Info(topology.HangingStay)
+	if err == nil && !p.Local && p.Has(config.RoleCommand, config.RoleReact) && !t.CanEndHangingTransactions(ctx) {
+		p.Log.Info(topology.HangingTransactionsNote)
 	}
 
 	if err == nil && p.Has(config.RoleCommand) {

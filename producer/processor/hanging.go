@@ -31,7 +31,7 @@ func (w *worker) wrote(offsets kadm.TopicsSet) kadm.TopicsSet {
 		in.Add(topics.Events, tp.number)
 		in.Add(topics.Outcomes, tp.number)
 		in.Add(topics.Snapshots, tp.number)
-		in.Add(topics.Parked, tp.number)
+		in.Add(topics.DeadLetters, tp.number)
 	}
 
 	return in

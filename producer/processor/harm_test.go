@@ -106,7 +106,7 @@ func TestReactorsCommandsAreParked(t *testing.T) {
 	send(caused("bug", "panic", 1), time.Now())
 
 	parked := map[string]record.DeadLetter{}
-	for _, rec := range l.logged(topology.TopicsOf("", "account").Parked) {
+	for _, rec := range l.logged(topology.TopicsOf("", "account").DeadLetters) {
 		delete(parked, string(rec.Key))
 		if rec.Value == nil {
 			continue

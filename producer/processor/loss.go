@@ -77,7 +77,7 @@ func (p *partition) contradiction(cp *store.Checkpoint, log bounds) error {
 func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Offset) error {
 	topic, read := p.topics.Commands, kadm.Offsets{}
 	read.Add(decided)
-	cut, err := topology.CutOff(ctx, adm, read)
+	cut, err := topology.TruncatedOffsets(ctx, adm, read)
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
 	}
@@ -211,7 +211,8 @@ func (p *Processor) setAside(part *partition) error {
 		}
 
 		p.cfg.Logger.Warn("the log was recovered after a loss: the local store is set aside and rebuilt from the log",
-			"partition", part.String(), "aside", aside, "recovered", time.UnixMilli(part.recovery.Number()).UTC())
+			"partition", part.String(), "aside", aside,
+			"recovered", time.UnixMilli(part.recovery.CurrentGeneration()).UTC())
 	}
 
 	var err error

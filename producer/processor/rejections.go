@@ -88,8 +88,8 @@ func (s *step) park(p *partition, c *event.Command, o *event.Outcome) {
 		}
 
 		o.Parked = true
-		s.emit(parked.Record(p.topics.Parked))
+		s.emit(parked.Record(p.topics.DeadLetters))
 	case c.Cause.Failures > 0 && from.reactor:
-		s.emit(parked.Tombstone(p.topics.Parked))
+		s.emit(parked.Tombstone(p.topics.DeadLetters))
 	}
 }

@@ -69,7 +69,7 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 	}
 
 	switch {
-	case p.store == nil, ok && err == nil && cp.Generation != p.recovery.Number():
+	case p.store == nil, ok && err == nil && cp.Generation != p.recovery.CurrentGeneration():
 		if err := rs.setAside(p); err != nil {
 			return 0, fmt.Errorf("restore %s: %w", p, err)
 		}
@@ -207,7 +207,7 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds, snaps
 
 	begin := store.Checkpoint{
 		StateVersion: p.typ.Version, EventsID: log.eventsID, LastAppend: -1,
-		Generation: p.recovery.Number(), NextCommand: p.commandsLoss().Next,
+		Generation: p.recovery.CurrentGeneration(), NextCommand: p.commandsLoss().Next,
 	}
 	if snapshots {
 		if ok, err := rs.fromSnapshots(ctx, p, begin, log); err != nil {

@@ -250,7 +250,8 @@ func (w *worker) refused(life context.Context, cl *kgo.Client, fetches kgo.Fetch
 			w.outside(session)
 		}
 
-		w.log.Log(life, topology.LevelOf(err), "fetching commands", "topic", topic, "partition", n, "error", err)
+		w.log.Log(life, topology.GroupErrorLevel(err), "fetching commands",
+			"topic", topic, "partition", n, "error", err)
 		// The topic was deleted, recreated or truncated. Restoring the partition detects that and stops it.
 		if cut := new(kgo.ErrDataLoss); errors.Is(err, kerr.UnknownTopicID) || errors.As(err, &cut) {
 			if o := w.serving(topicPartition{topic, n}); o != nil {

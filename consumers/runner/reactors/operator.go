@@ -102,7 +102,7 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 		}
 
 		n = 1
-		return r.write(ctx, cl, all[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).Parked))
+		return r.write(ctx, cl, all[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters))
 	})
 	return n, err
 }
@@ -198,7 +198,7 @@ func (r *Reactor) read(
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	for _, aggregate := range r.topics {
-		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).Parked
+		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters
 		ends, err := upTo(adm, ctx, topic)
 		if err == nil {
 			err = ends.Error()

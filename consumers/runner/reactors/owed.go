@@ -154,7 +154,7 @@ func PendingRecord(prefix, reactor string, was, restored *event.Envelope, comman
 
 	// the time is that of a clock, so it can be encoded
 	rec, _ := topicPartition{
-		topology.TopicsOf(prefix, restored.Address().Log()).Parked,
+		topology.TopicsOf(prefix, restored.Address().Log()).DeadLetters,
 		restored.Partition,
 	}.put(reactor, &ptr)
 	return rec

@@ -345,7 +345,7 @@ func write(t *testing.T, log *logtest.Log, key, value string) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	rec := &kgo.Record{Topic: topology.TopicsOf("", "order").Parked, Key: []byte(key), Value: []byte(value)}
+	rec := &kgo.Record{Topic: topology.TopicsOf("", "order").DeadLetters, Key: []byte(key), Value: []byte(value)}
 	if err := cl.ProduceSync(t.Context(), rec).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -564,7 +564,11 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 // writeCommitted writes a record to partition 0 of the parked topic in a transaction, as the owner of a partition does.
 func writeCommitted(t *testing.T, log *logtest.Log, key, value string) {
 	t.Helper()
-	commit(t, log, &kgo.Record{Topic: topology.TopicsOf("", "order").Parked, Key: []byte(key), Value: []byte(value)})
+	commit(t, log, &kgo.Record{
+		Topic: topology.TopicsOf("", "order").DeadLetters,
+		Key:   []byte(key),
+		Value: []byte(value),
+	})
 }
 
 func commit(t *testing.T, log *logtest.Log, rec *kgo.Record) {
@@ -654,7 +658,7 @@ func TestThePointersAreOneRecordEach(t *testing.T) {
 
 	stop()
 	last := map[string]string{} // what compaction leaves
-	topic := topology.TopicsOf("", "order").Parked
+	topic := topology.TopicsOf("", "order").DeadLetters
 	err := partitionlog.Read(t.Context(), log.Client(), partitionlog.Span{
 		Topic: topic,
 		To:    log.Cluster.PartitionInfo(topic, 0).HighWatermark,

@@ -157,7 +157,7 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 	}
 
 	r.fail(err)
-	r.cfg.Logger.Log(ctx, topology.LevelOf(err), "the reactor failed; restarting from the committed offsets",
+	r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "the reactor failed; restarting from the committed offsets",
 		"error", err, "attempt", attempt+1)
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
 }
@@ -205,7 +205,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 
 	r.begins = nil
-	if there.cut, err = topology.CutOff(ctx, adm, committed.Offsets()); err != nil {
+	if there.cut, err = topology.TruncatedOffsets(ctx, adm, committed.Offsets()); err != nil {
 		return fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 	}
 

@@ -48,7 +48,7 @@ func (r *Reactor) deadLetters() *deadLetters {
 func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) error {
 	targets := map[string]string{}
 	for _, aggregate := range d.r.cfg.Targets {
-		targets[topology.TopicsOf(d.r.cfg.Prefix, aggregate).Parked] = aggregate
+		targets[topology.TopicsOf(d.r.cfg.Prefix, aggregate).DeadLetters] = aggregate
 	}
 
 	ends, err := upTo(kadm.NewClient(cl), ctx, slices.Collect(maps.Keys(targets))...)
@@ -134,7 +134,7 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 	sent := map[record.DeadLetter]bool{} // a command stays parked until the processor has decided its retry
 	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
 		if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
-			r.cfg.Logger.Log(ctx, topology.LevelOf(err), "cannot look for parked commands", "error", err)
+			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for parked commands", "error", err)
 			continue
 		}
 
@@ -204,7 +204,7 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.De
 
 			commands = append(commands, again.record(&enc, r.cfg.Prefix, partitions))
 			if again.body.To != c.Stream.In(c.Aggregate) { // the processor would remove it from another partition
-				moved = append(moved, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).Parked))
+				moved = append(moved, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).DeadLetters))
 			}
 		}
 

@@ -27,7 +27,7 @@ func park(t *testing.T, log *logtest.Log, rec *kgo.Record, automatic bool) {
 		Automatic:      automatic,
 		DeadLetteredAt: time.Now(),
 	}
-	commit(t, log, p.Record(topology.TopicsOf("", "customer").Parked))
+	commit(t, log, p.Record(topology.TopicsOf("", "customer").DeadLetters))
 }
 
 func TestParkedCommandsAreSentAgain(t *testing.T) {

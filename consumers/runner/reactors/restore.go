@@ -107,7 +107,7 @@ func (t *transactor) take(ctx context.Context, offsets map[string]map[int32]kgo.
 			st := &stand{
 				topicPartition: topicPartition{topic, n},
 				aggregate:      aggregate,
-				parked:         topicPartition{topology.TopicsOf(t.r.cfg.Prefix, aggregate).Parked, n},
+				parked:         topicPartition{topology.TopicsOf(t.r.cfg.Prefix, aggregate).DeadLetters, n},
 				parking:        newParking(t.r.cfg.Name),
 			}
 			all = append(all, st)

@@ -76,7 +76,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 	earlier.fails(err, event.ErrConfig, "a backup of other topics")
 
 	l := newLab(t, 4, school.Parts())
-	if r := l.restore(Options{Path: dir, Without: []string{"gone"}}); r.Events != 26 || r.LeftOut != 26 {
+	if r := l.restore(Options{Path: dir, WithoutTenants: []string{"gone"}}); r.Events != 26 || r.LeftOut != 26 {
 		t.Errorf("%+v", r)
 	}
 
@@ -149,7 +149,11 @@ func TestWhatWasOwedHappensOnce(t *testing.T) {
 	for increment, want := range []string{"a/5 a/7 b/3 b/5 c/3", "a/5 a/7 a/9 b/3 b/5 c/3"} {
 		l := newLab(t, 2, append(saga.Parts(false, decider.Boundary("bank")), cqrsflow.Tenants()))
 		l.refuses(Options{Path: dir}, event.ErrConfig, "--tenant")
-		if r := l.restore(Options{Path: dir, Tenant: "acme", Increment: increment + 1}); r.Owed["credits"] != 4 {
+		if r := l.restore(Options{
+			Path:      dir,
+			Tenant:    "acme",
+			Increment: increment + 1,
+		}); r.PendingReactions["credits"] != 4 {
 			t.Errorf("%+v", r)
 		}
 
@@ -255,10 +259,11 @@ func TestInterruptionsAreContinued(t *testing.T) {
 		l.fails(err, event.ErrConfig, "was interrupted")
 	}
 
-	_, err = restore(t.Context(), l.System, Options{Path: dir, Without: []string{"gone"}})
+	_, err = restore(t.Context(), l.System, Options{Path: dir, WithoutTenants: []string{"gone"}})
 	l.fails(err, event.ErrConfig, "other files or flags")
 	l.restore(Options{Path: dir})
-	if diff := cmp.Diff(live.events(), l.events(), placeless); diff != "" || !l.restore(Options{Path: dir}).Before {
+	if diff := cmp.Diff(live.events(), l.events(), placeless); diff != "" ||
+		!l.restore(Options{Path: dir}).AlreadyDone {
 		t.Error(diff)
 	}
 }
@@ -335,8 +340,8 @@ func TestWhatCannotBeRestored(t *testing.T) {
 	l.refuses(Options{Path: good, Increment: 3}, event.ErrInvalid, "it has 2")
 	l.refuses(Options{Path: good + "/000001"}, event.ErrInvalid, "the folder above")
 	l.refuses(Options{Path: t.TempDir()}, event.ErrInvalid, "neither a complete backup")
-	l.refuses(Options{Path: good, Without: []string{"amce"}}, event.ErrInvalid, `no tenant "amce"`)
-	l.fails(NewRestorer(l.System, Options{Path: good, Without: []string{"amce"}}).Check(t.Context()),
+	l.refuses(Options{Path: good, WithoutTenants: []string{"amce"}}, event.ErrInvalid, `no tenant "amce"`)
+	l.fails(NewRestorer(l.System, Options{Path: good, WithoutTenants: []string{"amce"}}).Check(t.Context()),
 		event.ErrInvalid, `no tenant "amce"`)
 	_, err = Take(t.Context(), l.System, filepath.Dir(written(t)))
 	l.fails(err, event.ErrInvalid, "has other files")

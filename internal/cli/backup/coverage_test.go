@@ -85,7 +85,7 @@ func TestBackupByAnotherRelease(t *testing.T) {
 		require.Contains(t, taken.Elsewhere, "the events in cqrsflow.ticket.events (--without-aggregate)")
 
 		restored := newLab(t, 1, saga.Parts(false)).restore(Options{Path: dir})
-		require.Equal(t, map[string]int64{"credits": 1}, restored.Owed)
+		require.Equal(t, map[string]int64{"credits": 1}, restored.PendingReactions)
 		require.Empty(t, restored.FromStart)
 	})
 

@@ -35,7 +35,7 @@ type excluder struct {
 
 func newExcluder(o Options) *excluder {
 	return &excluder{
-		tenants:         o.Without,
+		tenants:         o.WithoutTenants,
 		aggregates:      o.WithoutAggregates,
 		foundTenants:    map[string]bool{},
 		foundAggregates: map[string]bool{},

@@ -32,7 +32,7 @@ func TestATenantIsRemovedFromSharedStreams(t *testing.T) {
 
 	l := newLab(t, 1, []cqrsflow.Part{cqrsflow.Tenants(), tickets(decider.Shared())})
 
-	restored := l.restore(Options{Path: written(t, lines...), Without: []string{"gone"}})
+	restored := l.restore(Options{Path: written(t, lines...), WithoutTenants: []string{"gone"}})
 	require.Equal(t, Exclusions{Anonymized: 3}, restored.Exclusions)
 
 	events := l.events()
@@ -57,7 +57,7 @@ func TestRemainsOfATenant(t *testing.T) {
 	}
 
 	t.Run("its commands without events are dropped", func(t *testing.T) {
-		x := newExcluder(Options{Without: []string{"gone"}})
+		x := newExcluder(Options{WithoutTenants: []string{"gone"}})
 		require.False(t, x.apply(shared(event.Envelope{Type: record.OutcomeType, Principal: "user:gone/ada"})))
 	})
 
@@ -65,11 +65,11 @@ func TestRemainsOfATenant(t *testing.T) {
 		outcome := event.Outcome{Aggregate: "ticket", Stream: "t", Origin: "gone/student/ada/3"}
 		l := eventless(&outcome).line(0, "cqrsflow")
 		read := &command{events: []event.Envelope{l.envelope()}}
-		require.False(t, newExcluder(Options{Without: []string{"gone"}}).apply(read))
+		require.False(t, newExcluder(Options{WithoutTenants: []string{"gone"}}).apply(read))
 	})
 
 	t.Run("reactions to its events in an excluded aggregate type are anonymized", func(t *testing.T) {
-		x := newExcluder(Options{Without: []string{"gone"}, WithoutAggregates: []string{"vote"}})
+		x := newExcluder(Options{WithoutTenants: []string{"gone"}, WithoutAggregates: []string{"vote"}})
 		vote := event.Envelope{Aggregate: "vote", Stream: "v", Version: 1, Principal: "user:gone/ada"}
 		require.False(t, x.apply(&command{events: []event.Envelope{vote}}))
 
@@ -81,12 +81,12 @@ func TestRemainsOfATenant(t *testing.T) {
 
 	t.Run("the digests of its commands are dropped", func(t *testing.T) {
 		c := shared(event.Envelope{Principal: "user:gone/ada"})
-		require.True(t, newExcluder(Options{Without: []string{"gone"}}).apply(c))
+		require.True(t, newExcluder(Options{WithoutTenants: []string{"gone"}}).apply(c))
 		require.Nil(t, c.digest)
 	})
 
 	t.Run("its name in the data is reported", func(t *testing.T) {
-		x := newExcluder(Options{Without: []string{"gone"}})
+		x := newExcluder(Options{WithoutTenants: []string{"gone"}})
 		x.apply(shared(event.Envelope{Data: []byte("\x0a\x08gone/ada")}))
 		require.Equal(t, Exclusions{Mentions: 1, MentionedIn: []string{"ticket/t"}}, x.Exclusions)
 	})
@@ -152,7 +152,7 @@ func TestAnImportLeavesOutWhatTheProgramCannotHave(t *testing.T) {
 	l := newLab(t, 1, []cqrsflow.Part{tickets()})
 	l.refuses(Options{Path: path}, event.ErrInvalid, "add --without-aggregate coupon")
 
-	restored := l.restore(Options{Path: path, WithoutAggregates: []string{"coupon"}, Without: []string{"gone"}})
+	restored := l.restore(Options{Path: path, WithoutAggregates: []string{"coupon"}, WithoutTenants: []string{"gone"}})
 	require.EqualValues(t, 3, restored.LeftOut)
 	require.Equal(t, map[string]int64{"school.v1.NumberDrawn": 1}, restored.Import.Events)
 	require.Len(t, l.events(), 1)

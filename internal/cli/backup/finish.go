@@ -186,7 +186,7 @@ func (w *writer) resume(ctx context.Context, s program.Subscriber, ends offsets)
 		return err
 	}
 
-	ids, err := w.topology.Recorded(ctx)
+	ids, err := w.topology.RecordedTopicIDs(ctx)
 	if err != nil {
 		return err
 	}

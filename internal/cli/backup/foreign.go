@@ -63,7 +63,7 @@ func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 		streams: map[uint64]lastEvent{},
 		seed:    maphash.MakeSeed(),
 
-		without:           r.Without,
+		without:           r.WithoutTenants,
 		withoutAggregates: r.WithoutAggregates,
 	}
 	defer func() { r.runs = s.runs }() // also after an error, because their files must be closed

@@ -22,8 +22,8 @@ type Options struct {
 	// Increment is the last one to restore; 0 for the latest.
 	Increment int
 	// Tenant is that of the streams that have none, but need one in this program. Without are tenants to leave out.
-	Tenant  string
-	Without []string
+	Tenant         string
+	WithoutTenants []string
 	// WithoutAggregates are aggregate types to leave out, such as those that the program has dropped.
 	WithoutAggregates []string
 	// EmptyReadModels permits emptying the read models that PostgreSQL has from another log.
@@ -38,8 +38,8 @@ type Restored struct {
 	Partitions int32      `json:"partitions"`
 	// FormerPartitions is the number that the system of the backup had; 0 for another store's events.
 	FormerPartitions int32 `json:"formerPartitions,omitempty"`
-	// Owed is the number of events that each reactor still has to react to.
-	Owed map[string]int64 `json:"owed"`
+	// PendingReactions is the number of events that each reactor still has to react to.
+	PendingReactions map[string]int64 `json:"owed"`
 	// Pending is the number of events that each subscriber had not read, and will be called for.
 	Pending map[string]int64 `json:"pending,omitempty"`
 	// FromStart is the number of events for each reactor or subscriber that has no progress in the backup, and begins
@@ -48,8 +48,8 @@ type Restored struct {
 	// MissingConsumers are the reactors and subscribers of the backup that the program does not have.
 	MissingConsumers []string `json:"missingConsumers,omitempty"`
 	Exclusions
-	// Before means that the restore had been completed earlier, and nothing was done now.
-	Before bool `json:"before,omitempty"`
+	// AlreadyDone means that the restore had been completed earlier, and nothing was done now.
+	AlreadyDone bool `json:"before,omitempty"`
 	// Import is nil for a backup.
 	Import *ImportReport `json:"import,omitempty"`
 }
@@ -143,7 +143,7 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 	}
 
 	r.Partitions = r.partitions
-	r.Before = r.state.Done
+	r.AlreadyDone = r.state.Done
 	switch {
 	case err != nil:
 	case begun && r.state.Plan != r.planned && r.state.Done:
@@ -162,7 +162,7 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 		err = r.fill(ctx)
 	}
 
-	r.Owed = r.state.Owed
+	r.PendingReactions = r.state.Owed
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 
 // load reads the state of a restore that has begun.
 func (r *Restorer) load(ctx context.Context) (begun bool, err error) {
-	text, err := r.topology.Restore(ctx)
+	text, err := r.topology.RestoreProgress(ctx)
 	if text == nil || err != nil {
 		return false, err
 	}
@@ -182,7 +182,7 @@ func (r *Restorer) load(ctx context.Context) (begun bool, err error) {
 
 // vacant returns an error if the restore would overwrite or contradict anything.
 func (r *Restorer) vacant(ctx context.Context) error {
-	if err := r.topology.Vacant(ctx); err != nil || !r.Settings.Has("postgres.url") || r.EmptyReadModels {
+	if err := r.topology.CheckEmpty(ctx); err != nil || !r.Settings.Has("postgres.url") || r.EmptyReadModels {
 		return err
 	}
 

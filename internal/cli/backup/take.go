@@ -183,7 +183,12 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 		id := actual[log].TopicIDs[t.topics(log).Events]
 		for n := range actual[log].Partitions {
 			recovery := recoveries.Of(log, n)
-			p := &part{Log: log, Partition: n, TopicID: hex.EncodeToString(id[:]), Generation: recovery.Number()}
+			p := &part{
+				Log:        log,
+				Partition:  n,
+				TopicID:    hex.EncodeToString(id[:]),
+				Generation: recovery.CurrentGeneration(),
+			}
 			if before := known[p.at(0)]; before != nil &&
 				(before.TopicID != p.TopicID || before.Generation != p.Generation) {
 				return fmt.Errorf("%w: %s has a backup of other topics than the present %s, as after a restore or a "+
@@ -194,7 +199,7 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 			}
 
 			delete(known, p.at(0))
-			t.logIDs[p.at(0)] = recovery.Identify(t.topics(log).Events, id)
+			t.logIDs[p.at(0)] = recovery.LogID(t.topics(log).Events, id)
 			c := &copier{taker: t, saved: p, part: *p, eventTypes: map[string]bool{}}
 			if recovery != nil && recovery.Commands != nil {
 				c.loss = *recovery.Commands

@@ -129,7 +129,7 @@ func (r *Restorer) fill(ctx context.Context) error {
 		return err
 	}
 
-	if err := r.topology.Idle(ctx); err != nil {
+	if err := r.topology.CheckIdle(ctx); err != nil {
 		return err
 	}
 
