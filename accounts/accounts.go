@@ -49,7 +49,7 @@ func (c Config) Part() cqrsflow.Part {
 				"creates the keys in its data directory and writes mails to its outbox.",
 		},
 		Role:   config.Role{Name: role, Needs: []string{"kafka.brokers", "postgres.url"}, Public: true, Signs: true},
-		Check:  check,
+		Check:  checkSettings,
 		Closed: []*aggregates.Type{aggregates.Must(user.Aggregate.Type())},
 		Consumers: func(_ []*aggregates.Type, _ []*listing.Collection, s *config.Settings) []app.Consumer {
 			return []app.Consumer{
@@ -71,13 +71,13 @@ func (c Config) Part() cqrsflow.Part {
 				},
 			}
 		},
-		Keys:   makeKeys,
+		Keys:   createKeys,
 		Start:  start,
 		Doctor: doctor,
 	}.Part()
 }
 
-func makeKeys(dir, id string) ([]string, error) {
+func createKeys(dir, id string) ([]string, error) {
 	tokens := filepath.Join(dir, tokenKeysDir)
 	if err := token.EnsureKey(tokens, id); err != nil {
 		return nil, err

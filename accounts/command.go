@@ -47,8 +47,8 @@ type oneUserFlags struct {
 	User string `arg:"" help:"The user's ID, as in 'user list', or e-mail address."`
 }
 
-// act sends a request about the user, whom it looks up first if an address is given.
-func (f *oneUserFlags) act(e *subcommand.Env, what string, in, out any) error {
+// postAction sends a request about the user, whom it looks up first if an address is given.
+func (f *oneUserFlags) postAction(e *subcommand.Env, what string, in, out any) error {
 	byAddress := strings.Contains(f.User, "@")
 	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
 		return subcommand.UsageError{
@@ -157,7 +157,7 @@ type userRolesCmd struct {
 }
 
 func (c *userRolesCmd) Run(e *subcommand.Env) error {
-	return c.act(e, "roles", map[string]any{"roles": append([]string{}, c.Roles...)}, nil)
+	return c.postAction(e, "roles", map[string]any{"roles": append([]string{}, c.Roles...)}, nil)
 }
 
 type userLockCmd struct {
@@ -166,17 +166,19 @@ type userLockCmd struct {
 }
 
 func (c *userLockCmd) Run(e *subcommand.Env) error {
-	return c.act(e, "lock", map[string]string{"reason": c.Reason}, nil)
+	return c.postAction(e, "lock", map[string]string{"reason": c.Reason}, nil)
 }
 
 type userUnlockCmd struct{ oneUserFlags }
 
-func (c *userUnlockCmd) Run(e *subcommand.Env) error { return c.act(e, "unlock", struct{}{}, nil) }
+func (c *userUnlockCmd) Run(e *subcommand.Env) error {
+	return c.postAction(e, "unlock", struct{}{}, nil)
+}
 
 type userResetFactorCmd struct{ oneUserFlags }
 
 func (c *userResetFactorCmd) Run(e *subcommand.Env) error {
-	return c.act(e, "reset-factor", struct{}{}, nil)
+	return c.postAction(e, "reset-factor", struct{}{}, nil)
 }
 
 type userForgetCmd struct {
@@ -192,7 +194,7 @@ func (c *userForgetCmd) Run(e *subcommand.Env) error {
 	}
 
 	var r identity.Receipt
-	if err := c.act(e, "forget", struct{}{}, &r); err != nil {
+	if err := c.postAction(e, "forget", struct{}{}, &r); err != nil {
 		return err
 	}
 

@@ -44,8 +44,9 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// check reports what the roles of a process need, but do not have. A local process makes its own keys and outbox.
-func check(s *config.Settings, local bool) error {
+// checkSettings reports what the roles of a process need, but do not have. A local process makes its own keys and
+// outbox.
+func checkSettings(s *config.Settings, local bool) error {
 	c := config.Of[Config](s)
 	has := func(role string) bool { return slices.Contains(s.Roles.Roles, role) }
 	var errs []error

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// sampleUsers are the roles of the users that dev creates, one for each role.
-var sampleUsers = []string{"admin", "clerk", "auditor", "customer"}
+// sampleUserRoles are the roles of the users that dev creates, one for each role.
+var sampleUserRoles = []string{"admin", "clerk", "auditor", "customer"}
 
 // addSampleUsers creates them once the process is ready. Until then, /readyz says so.
 func (p *process) addSampleUsers() {
@@ -28,19 +28,19 @@ func (p *process) addSampleUsers() {
 		return nil
 	})
 	p.At(app.Ready, func(ctx context.Context) error {
-		password, err := p.makeSampleUsers(ctx)
+		password, err := p.createSampleUsers(ctx)
 		done.Store(true)
 		if err != nil && ctx.Err() == nil {
 			p.Log.Error("could not create the sample users; the next start tries again", "error", err)
 		}
 
-		p.Notes = append(p.Notes, sampleText(password))
+		p.Notes = append(p.Notes, sampleUsersNote(password))
 		return ctx.Err()
 	})
 }
 
-// makeSampleUsers creates the sample users that do not exist. It returns their password if it has generated one.
-func (p *process) makeSampleUsers(ctx context.Context) (made string, err error) {
+// createSampleUsers creates the sample users that do not exist. It returns their password if it has generated one.
+func (p *process) createSampleUsers(ctx context.Context) (made string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	plain := p.cfg.SamplePassword
@@ -48,7 +48,7 @@ func (p *process) makeSampleUsers(ctx context.Context) (made string, err error) 
 		plain = rand.Text()
 	}
 
-	for _, role := range sampleUsers {
+	for _, role := range sampleUserRoles {
 		r := identity.Registration{
 			Email:    role + "@example.com",
 			Name:     "Sample " + role,
@@ -73,8 +73,8 @@ func (p *process) makeSampleUsers(ctx context.Context) (made string, err error) 
 	return made, nil
 }
 
-// sampleText explains how to log in. password is empty unless it has just been generated.
-func sampleText(password string) string {
+// sampleUsersNote explains how to log in. password is empty unless it has just been generated.
+func sampleUsersNote(password string) string {
 	if password == "" {
 		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first " +
 			"start\n(if it is lost, the subcommand `user create` creates another user)\n\n"

@@ -30,12 +30,12 @@ const audience = "cqrsflow"
 type process struct {
 	*app.Process
 	cfg *Config
-	// keys are those for access tokens; nil if there is no folder of them.
-	keys *token.Folder
-	db   *accountdb.Store
-	// prepared is the configuration of service, which exists in the role identity.
-	prepared identity.Config
-	service  *identity.Service
+	// tokenKeys are those for access tokens; nil if there is no folder of them.
+	tokenKeys *token.Folder
+	db        *accountdb.Store
+	// identityConfig is the configuration of service, which exists in the role identity.
+	identityConfig identity.Config
+	service        *identity.Service
 }
 
 func start(running *app.Process) error {
@@ -43,12 +43,12 @@ func start(running *app.Process) error {
 	p.API.Described = identity.Operations()
 	p.API.Problems = identity.Problems()
 	if p.Local {
-		p.At(app.Configure, p.makeSecrets)
+		p.At(app.Configure, p.createLocalSecrets)
 	}
 
 	if p.Public() {
 		p.At(app.Configure, p.openAccounts)
-		p.At(app.Configure, p.verifyTokens)
+		p.At(app.Configure, p.addTokenVerifier)
 	}
 
 	if p.Has(config.RoleProject, config.RoleAPI, role) {
@@ -58,8 +58,8 @@ func start(running *app.Process) error {
 	}
 
 	if p.Has(role) {
-		p.At(app.Configure, p.prepare)
-		p.At(app.Serve, p.serve)
+		p.At(app.Configure, p.prepareIdentity)
+		p.At(app.Serve, p.serveIdentity)
 		if p.Local && (p.Standalone || p.cfg.SamplePassword != "") {
 			p.addSampleUsers()
 		}
@@ -68,8 +68,8 @@ func start(running *app.Process) error {
 	return nil
 }
 
-// makeSecrets fills what a local process does not have: keys, and a folder for mails.
-func (p *process) makeSecrets(context.Context) error {
+// createLocalSecrets fills what a local process does not have: keys, and a folder for mails.
+func (p *process) createLocalSecrets(context.Context) error {
 	c, data := p.cfg, p.Settings.General.Data
 	if c.PublicURL == "" && p.URL == "" {
 		p.Log.Warn(
@@ -120,17 +120,17 @@ func (p *process) openAccounts(ctx context.Context) error {
 	return nil
 }
 
-// verifyTokens makes the process accept access tokens, if it has their keys or can fetch them.
-func (p *process) verifyTokens(context.Context) (err error) {
+// addTokenVerifier makes the process accept access tokens, if it has their keys or can fetch them.
+func (p *process) addTokenVerifier(context.Context) (err error) {
 	var keys token.Source
 	switch s := p.Settings; {
 	case p.cfg.TokenKeys != "":
-		if p.keys, err = token.OpenFolder(p.cfg.TokenKeys, p.Log); err != nil {
+		if p.tokenKeys, err = token.OpenFolder(p.cfg.TokenKeys, p.Log); err != nil {
 			return s.Wrong("identity.token_keys", err)
 		}
 
-		p.Group.Go(lifecycle.Last, "signing keys", p.keys.Run)
-		keys = p.keys
+		p.Group.Go(lifecycle.Last, "signing keys", p.tokenKeys.Run)
+		keys = p.tokenKeys
 	case p.cfg.JWKS != "":
 		keys, err = token.NewRemote(token.RemoteConfig{URL: p.cfg.JWKS, PlainHTTP: p.cfg.JWKSPlainHTTP})
 		if errors.Is(err, token.ErrPlainHTTP) {
@@ -145,7 +145,7 @@ func (p *process) verifyTokens(context.Context) (err error) {
 		return nil
 	}
 
-	if p.prepared.Verifier, err = token.NewVerifier(token.VerifierConfig{
+	if p.identityConfig.Verifier, err = token.NewVerifier(token.VerifierConfig{
 		Issuer:   p.cfg.Issuer,
 		Audience: audience,
 		Keys:     keys,
@@ -153,12 +153,12 @@ func (p *process) verifyTokens(context.Context) (err error) {
 		return p.Settings.Wrong("identity.issuer", err)
 	}
 
-	p.Verifiers = append(p.Verifiers, identity.Verifier{Tokens: p.prepared.Verifier, Sessions: p.db})
+	p.Verifiers = append(p.Verifiers, identity.Verifier{Tokens: p.identityConfig.Verifier, Sessions: p.db})
 	return nil
 }
 
-// prepare reads the settings of the role identity.
-func (p *process) prepare(context.Context) (err error) {
+// prepareIdentity reads the settings of the role identity.
+func (p *process) prepareIdentity(context.Context) (err error) {
 	c := p.cfg
 	attempts := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "cqrsflow_authentication_attempts_total",
@@ -166,8 +166,8 @@ func (p *process) prepare(context.Context) (err error) {
 			"could be verified.",
 	}, []string{"factor", "result"})
 	made := identity.Config{
-		Keys:                p.keys.Keys,
-		Verifier:            p.prepared.Verifier,
+		Keys:                p.tokenKeys.Keys,
+		Verifier:            p.identityConfig.Verifier,
 		Product:             c.Product,
 		PublicURL:           c.PublicURL,
 		Roles:               c.Roles,
@@ -189,20 +189,20 @@ func (p *process) prepare(context.Context) (err error) {
 	if made.Issuer, err = token.NewIssuer(token.IssuerConfig{
 		Issuer:   c.Issuer,
 		Audience: audience,
-		Keys:     p.keys.Keys,
+		Keys:     p.tokenKeys.Keys,
 	}); err != nil {
 		return p.Settings.Wrong("identity.issuer", err)
 	}
 
-	if made.Mailer, err = p.mailer(); err != nil {
+	if made.Mailer, err = p.newMailer(); err != nil {
 		return err
 	}
 
-	p.prepared = made
+	p.identityConfig = made
 	return p.Register(attempts)
 }
 
-func (p *process) mailer() (m mail.Mailer, err error) {
+func (p *process) newMailer() (m mail.Mailer, err error) {
 	c, key := p.cfg, "identity.outbox"
 	if c.Outbox != "" {
 		m, err = mail.NewOutbox(c.Outbox, c.MailFrom)
@@ -225,9 +225,9 @@ func (p *process) mailer() (m mail.Mailer, err error) {
 	return m, nil
 }
 
-// serve starts the role identity, where users register and log in.
-func (p *process) serve(context.Context) (err error) {
-	made := p.prepared
+// serveIdentity starts the role identity, where users register and log in.
+func (p *process) serveIdentity(context.Context) (err error) {
+	made := p.identityConfig
 	made.Accounts = p.db
 	made.Commands = p.As(identity.ServiceName)
 	if p.Policies != nil {

@@ -222,7 +222,7 @@ func TestWhatIsRecorded(t *testing.T) {
 		&userv1.CompleteAttempt{Attempt: "a", Factor: "password", CredentialVersion: 1, Result: "failed"},
 		&userv1.SetRoles{Roles: []string{"clerk"}},
 	} {
-		_, err := s.Users.Do(accountdb.By(t.Context(), "operator"), "u-1", command)
+		_, err := s.Users.Do(accountdb.WithActor(t.Context(), "operator"), "u-1", command)
 		must(t, err)
 	}
 
@@ -240,12 +240,12 @@ func TestWhatIsRecorded(t *testing.T) {
 
 	_, err = s.Users.Do(t.Context(), "u-1", &userv1.SetRoles{})
 	must(t, err)
-	must(t, s.Sent(t.Context(), pending[0]))
+	must(t, s.MarkSent(t.Context(), pending[0]))
 	if pending, err = s.Pending(t.Context(), "u-1"); err != nil || len(pending) != 1 || pending[0].Version != 5 {
 		t.Fatalf("%+v, %v", pending, err)
 	}
 
-	must(t, s.Sent(t.Context(), pending[0]))
+	must(t, s.MarkSent(t.Context(), pending[0]))
 	if pending, err = s.Pending(t.Context(), ""); err != nil || len(pending) != 0 {
 		t.Errorf("%+v, %v", pending, err)
 	}
@@ -268,13 +268,13 @@ func TestTidy(t *testing.T) {
 		return n
 	}
 	now = now.Add(23 * time.Hour)
-	must(t, s.Tidy(t.Context()))
+	must(t, s.Prune(t.Context()))
 	if n := count(); n != 3 {
 		t.Errorf("%d rows are left after 23 hours", n)
 	}
 
 	now = now.Add(2 * time.Hour)
-	must(t, s.Tidy(t.Context()))
+	must(t, s.Prune(t.Context()))
 	if n := count(); n != 1 {
 		t.Errorf("%d rows are left after 25 hours", n)
 	}
@@ -288,7 +288,7 @@ func TestTidy(t *testing.T) {
 		}
 
 		now = now.Add(90 * 24 * time.Hour)
-		must(t, s.Tidy(t.Context()))
+		must(t, s.Prune(t.Context()))
 	}
 }
 
@@ -308,7 +308,7 @@ func TestManySessions(t *testing.T) {
 		t.Errorf("%d sessions are listed, %v", len(rows), err)
 	}
 
-	must(t, s.EndOtherSessions(accountdb.By(t.Context(), "u-1"), "u-1", "s-1"))
+	must(t, s.EndOtherSessions(accountdb.WithActor(t.Context(), "u-1"), "u-1", "s-1"))
 	if rows, err := s.SessionsOf(t.Context(), "u-1", u.State); err != nil || len(rows) != 1 || rows[0].ID != "s-1" {
 		t.Errorf("%d sessions are left, %v", len(rows), err)
 	}

@@ -13,16 +13,16 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-type changedBy struct{}
+type actorKey struct{}
 
-// By returns a context whose changes the audit attributes to who: a user's ID, or "operator".
-func By(ctx context.Context, who string) context.Context {
-	return context.WithValue(ctx, changedBy{}, who)
+// WithActor returns a context whose changes the audit attributes to who: a user's ID, or "operator".
+func WithActor(ctx context.Context, who string) context.Context {
+	return context.WithValue(ctx, actorKey{}, who)
 }
 
-// record adds the statements that record a change for the audit, and for Kafka. Attempts and refreshes are no changes,
-// and only in the program's log: anybody on the internet can cause any number of them.
-func record(
+// queueAuditAndOutbox adds the statements that record a change for the audit, and for Kafka. Attempts and refreshes are
+// no changes, and only in the program's log: anybody on the internet can cause any number of them.
+func queueAuditAndOutbox(
 	ctx context.Context,
 	b *pgx.Batch,
 	id string,
@@ -31,7 +31,7 @@ func record(
 	state proto.Message,
 	events []proto.Message,
 ) {
-	by, _ := ctx.Value(changedBy{}).(string)
+	by, _ := ctx.Value(actorKey{}).(string)
 	for _, e := range events {
 		userID, session := id, ""
 		switch e := e.(type) {
@@ -72,13 +72,13 @@ func (s *Store) Pending(ctx context.Context, id string) ([]Change, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT user_id, version, roles, erased FROM {accounts}.outbox WHERE $1 IN ('', user_id) LIMIT 100`, id)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Change])
-	return out, fault(err)
+	return out, classifyError(err)
 }
 
-// Sent removes a change that Kafka knows, unless there has been another one since.
-func (s *Store) Sent(ctx context.Context, c Change) error {
+// MarkSent removes a change that Kafka knows, unless there has been another one since.
+func (s *Store) MarkSent(ctx context.Context, c Change) error {
 	_, err := s.exec(ctx, `DELETE FROM {accounts}.outbox WHERE user_id = $1 AND version = $2`, c.User, c.Version)
-	return fault(err)
+	return classifyError(err)
 }
 
 // ErasedAt returns when a user was erased, or event.ErrNotFound.
@@ -88,7 +88,7 @@ func (s *Store) ErasedAt(ctx context.Context, id string) (at time.Time, err erro
 	found, err := pgx.CollectRows(rows, pgx.RowTo[time.Time])
 	switch {
 	case err != nil:
-		return at, fault(err)
+		return at, classifyError(err)
 	case len(found) == 0:
 		return at, fmt.Errorf("%w: the erasure of user %s", event.ErrNotFound, id)
 	}

@@ -44,13 +44,14 @@ type Store struct {
 	clock func() time.Time
 }
 
-// settings begin every transaction that writes. It is on disk when it returns, also where the server's default is
-// another, because there is no log to repeat it from. It waits at most a second for a row that another one has locked.
-const settings = `SELECT set_config('synchronous_commit', 'on', true), set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`
+// transactionSettings begin every transaction that writes. It is on disk when it returns, also where the server's
+// default is another, because there is no log to repeat it from. It waits at most a second for a row that another one
+// has locked.
+const transactionSettings = `SELECT set_config('synchronous_commit', 'on', true), set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`
 
-// pinging is how long an idle connection may take to prove that it still works, and connecting how long a new one may
-// take to open, unless the URL sets connect_timeout.
-const pinging, connecting = time.Second, 5 * time.Second
+// pingTimeout is how long an idle connection may take to prove that it still works, and connecting how long a new one
+// may take to open, unless the URL sets connect_timeout.
+const pingTimeout, connectTimeout = time.Second, 5 * time.Second
 
 // PoolConfig returns the configuration of the pool that New takes. Errors wrap event.ErrConfig.
 func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
@@ -59,8 +60,8 @@ func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
 		return nil, err
 	}
 
-	cfg.PingTimeout = pinging
-	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, connecting)
+	cfg.PingTimeout = pingTimeout
+	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, connectTimeout)
 	cfg.ConnConfig.RuntimeParams["application_name"] = "cqrsflow-accounts"
 	return cfg, nil
 }
@@ -79,7 +80,7 @@ func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 // exec runs a statement that writes, in a transaction of its own, and returns the number of rows.
 func (s *Store) exec(ctx context.Context, statement string, args ...any) (rows int64, err error) {
 	var b pgx.Batch
-	b.Queue(settings)
+	b.Queue(transactionSettings)
 	b.Queue(s.pool.SQL(statement), args...).Exec(func(tag pgconn.CommandTag) error {
 		rows = tag.RowsAffected()
 		return nil
@@ -88,8 +89,8 @@ func (s *Store) exec(ctx context.Context, statement string, args ...any) (rows i
 	return rows, err
 }
 
-// at returns the time of a decision: now, but never before the last one on the same row.
-func (s *Store) at(now, last time.Time) time.Time {
+// decisionTime returns the time of a decision: now, but never before the last one on the same row.
+func (s *Store) decisionTime(now, last time.Time) time.Time {
 	if s.clock != nil {
 		now = s.clock()
 	}

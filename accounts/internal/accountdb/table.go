@@ -38,8 +38,8 @@ type Row[S proto.Message] struct {
 	State S
 }
 
-// errRaced means that another transaction has inserted the row that this one found missing.
-var errRaced = errors.New("another transaction was faster")
+// errConcurrentInsert means that another transaction has inserted the row that this one found missing.
+var errConcurrentInsert = errors.New("another transaction was faster")
 
 // Do decides a command. It returns the state after it, or after a rejection the current one; the error is then an
 // *event.Rejection. Other errors wrap event.ErrInvalid if the command breaks the schema's rules, event.ErrUnavailable
@@ -50,8 +50,8 @@ func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (ro
 		return row, fmt.Errorf("%w: %s: %v", event.ErrInvalid, schemas.Name(command), wrong)
 	}
 
-	for err = errRaced; errors.Is(err, errRaced); {
-		row, err = t.do(ctx, id, command)
+	for err = errConcurrentInsert; errors.Is(err, errConcurrentInsert); {
+		row, err = t.doOnce(ctx, id, command)
 	}
 
 	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
@@ -61,11 +61,11 @@ func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (ro
 	return row, err
 }
 
-func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (row Row[S], err error) {
+func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message) (row Row[S], err error) {
 	row = Row[S]{ID: id, State: t.decider.Fold()}
 	conn, err := t.store.pool.Acquire(ctx)
 	if err != nil {
-		return row, fault(err)
+		return row, classifyError(err)
 	}
 	defer func() {
 		if c := conn.Conn(); !c.IsClosed() && c.PgConn().TxStatus() != 'I' {
@@ -76,13 +76,13 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	}()
 	var read pgx.Batch
 	read.Queue("BEGIN")
-	read.Queue(settings)
+	read.Queue(transactionSettings)
 	read.Queue(t.store.pool.SQL(
 		"SELECT version, changed_at, state FROM {accounts}."+t.name+" WHERE id = $1 FOR NO KEY UPDATE"), id).
 		Query(func(rows pgx.Rows) error {
 			var state []byte
 			_, err := pgx.ForEachRow(rows, []any{&row.Version, &row.At, &state}, func() error {
-				return decode(state, row.State)
+				return decodeState(state, row.State)
 			})
 			return err
 		})
@@ -90,11 +90,11 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	read.Queue("SELECT clock_timestamp()").QueryRow(func(r pgx.Row) error {
 		var now time.Time
 		err := r.Scan(&now)
-		row.At = t.store.at(now, row.At)
+		row.At = t.store.decisionTime(now, row.At)
 		return err
 	})
 	if err := conn.SendBatch(ctx, &read).Close(); err != nil {
-		return row, fault(err)
+		return row, classifyError(err)
 	}
 
 	events, err := t.decider.Decide(decider.Command{
@@ -109,7 +109,7 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	next.State = t.decider.Evolve(row.State, events...)
 	next.Version = row.Version + 1
 	var write pgx.Batch
-	if err := t.queue(ctx, &write, next, events); err != nil {
+	if err := t.queueWrite(ctx, &write, next, events); err != nil {
 		return row, err
 	}
 
@@ -119,14 +119,14 @@ func (t *Table[S]) do(ctx context.Context, id string, command proto.Message) (ro
 	}
 
 	if err := conn.SendBatch(ctx, &write).Close(); err != nil {
-		return row, fault(err)
+		return row, classifyError(err)
 	}
 
 	return next, nil
 }
 
-// queue adds the statements that store a changed row. A state that is empty again needs no row.
-func (t *Table[S]) queue(ctx context.Context, b *pgx.Batch, row Row[S], events []proto.Message) error {
+// queueWrite adds the statements that store a changed row. A state that is empty again needs no row.
+func (t *Table[S]) queueWrite(ctx context.Context, b *pgx.Batch, row Row[S], events []proto.Message) error {
 	state, err := protojson.Marshal(row.State)
 	switch {
 	case err != nil:
@@ -141,17 +141,17 @@ func (t *Table[S]) queue(ctx context.Context, b *pgx.Batch, row Row[S], events [
 			row.ID, row.Version, row.At, state)
 	}
 
-	record(ctx, b, row.ID, row.Version, row.At, row.State, events)
+	queueAuditAndOutbox(ctx, b, row.ID, row.Version, row.At, row.State, events)
 	return nil
 }
 
 // Get returns the row with an ID. Its Version is 0 if there is none.
 func (t *Table[S]) Get(ctx context.Context, id string) (Row[S], error) {
-	return t.first(ctx, id, "WHERE id = $1", id)
+	return t.queryFirst(ctx, id, "WHERE id = $1", id)
 }
 
-func (t *Table[S]) first(ctx context.Context, id, where string, args ...any) (Row[S], error) {
-	rows, err := t.rows(ctx, where, args...)
+func (t *Table[S]) queryFirst(ctx context.Context, id, where string, args ...any) (Row[S], error) {
+	rows, err := t.queryRows(ctx, where, args...)
 	if err != nil || len(rows) == 0 {
 		return Row[S]{ID: id, State: t.decider.Fold()}, err
 	}
@@ -159,7 +159,7 @@ func (t *Table[S]) first(ctx context.Context, id, where string, args ...any) (Ro
 	return rows[0], nil
 }
 
-func (t *Table[S]) rows(ctx context.Context, where string, args ...any) ([]Row[S], error) {
+func (t *Table[S]) queryRows(ctx context.Context, where string, args ...any) ([]Row[S], error) {
 	// CollectRows returns its error
 	found, _ := t.store.pool.Query(ctx,
 		"SELECT id, version, state, clock_timestamp() FROM {accounts}."+t.name+" "+where, args...)
@@ -170,14 +170,14 @@ func (t *Table[S]) rows(ctx context.Context, where string, args ...any) ([]Row[S
 			return row, err
 		}
 
-		row.At = t.store.at(row.At, time.Time{})
-		return row, decode(state, row.State)
+		row.At = t.store.decisionTime(row.At, time.Time{})
+		return row, decodeState(state, row.State)
 	})
-	return rows, fault(err)
+	return rows, classifyError(err)
 }
 
-// decode reads a state. Fields that a later version of the program has added are ignored.
-func decode(state []byte, into proto.Message) error {
+// decodeState reads a state. Fields that a later version of the program has added are ignored.
+func decodeState(state []byte, into proto.Message) error {
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(state, into); err != nil {
 		return fmt.Errorf("%w: the row of an account: %w", event.ErrUndecodable, err)
 	}
@@ -185,9 +185,9 @@ func decode(state []byte, into proto.Message) error {
 	return nil
 }
 
-// fault returns the category of an error. Constraints decide what needs more than one row: who has an address, and
-// whether the user of a session still exists.
-func fault(err error) error {
+// classifyError returns the category of an error. Constraints decide what needs more than one row: who has an address,
+// and whether the user of a session still exists.
+func classifyError(err error) error {
 	var refused *pgconn.PgError
 	switch {
 	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
@@ -197,7 +197,7 @@ func fault(err error) error {
 	case refused.ConstraintName == "users_email_key":
 		return event.Reject(CodeEmailTaken, "the address belongs to another user")
 	case refused.Code == "23505":
-		return errRaced
+		return errConcurrentInsert
 	case refused.Code == "23503", refused.Code == "23502": // a session without its user, or a user without an address
 		return event.Reject(user.CodeNotFound, "the user does not exist")
 	case strings.HasPrefix(refused.Code, "42"):

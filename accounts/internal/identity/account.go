@@ -15,14 +15,14 @@ import (
 
 // account is the subject of an attempt: a user, or an address without one, whose attempts are counted in the same way.
 type account struct {
-	id    string
-	known bool
+	id     string
+	exists bool
 	// state is the user's when they were looked up.
 	state *userv1.UserState
 }
 
-// find returns the account with a normalised address.
-func (s *Service) find(ctx context.Context, email string) (account, error) {
+// findAccount returns the account with a normalised address.
+func (s *Service) findAccount(ctx context.Context, email string) (account, error) {
 	row, err := s.cfg.Accounts.ByEmail(ctx, email)
 	switch {
 	case err != nil:
@@ -31,34 +31,34 @@ func (s *Service) find(ctx context.Context, email string) (account, error) {
 		return account{row.ID, true, row.State}, nil
 	}
 
-	return s.nobody(email), nil
+	return s.unknownAccount(email), nil
 }
 
-// nobody returns the account that stands for an address without a user.
-func (s *Service) nobody(email string) account {
-	return account{id: base64.RawURLEncoding.EncodeToString(s.nameOf("email " + email))}
+// unknownAccount returns the account that stands for an address without a user.
+func (s *Service) unknownAccount(email string) account {
+	return account{id: base64.RawURLEncoding.EncodeToString(s.pseudonym("email " + email))}
 }
 
-// nameOf returns a name for an address from which it cannot be read, not even by trying. Names change with the key, and
-// what is counted under them begins again.
-func (s *Service) nameOf(address string) []byte {
+// pseudonym returns a name for an address from which it cannot be read, not even by trying. Names change with the key,
+// and what is counted under them begins again.
+func (s *Service) pseudonym(address string) []byte {
 	_, key := s.keys.addresses.Current()
 	mac := hmac.New(sha256.New, key)
 	mac.Write([]byte(address))
 	return mac.Sum(nil)
 }
 
-// attemptsOf returns the table in which the account's attempts are counted.
-func (s *Service) attemptsOf(a account) *accountdb.Table[*userv1.UserState] {
-	if a.known {
+// attemptTable returns the table in which the account's attempts are counted.
+func (s *Service) attemptTable(a account) *accountdb.Table[*userv1.UserState] {
+	if a.exists {
 		return &s.cfg.Accounts.Users
 	}
 
 	return &s.cfg.Accounts.Unknown
 }
 
-// knows reports whether the user has logged in from a device before.
-func knows(u *userv1.UserState, device []byte) bool {
+// isKnownDevice reports whether the user has logged in from a device before.
+func isKnownDevice(u *userv1.UserState, device []byte) bool {
 	return len(device) > 0 && slices.ContainsFunc(u.GetDevices(), func(d *userv1.Device) bool {
 		return bytes.Equal(d.GetDevice(), device)
 	})
@@ -74,14 +74,14 @@ func (s *Service) effectiveRoles(u *userv1.UserState, methods []string) []string
 	return u.GetRoles()
 }
 
-// addressOf returns the normalised address.
-func addressOf(email string) (string, error) {
+// parseEmailField returns the normalised address.
+func parseEmailField(email string) (string, error) {
 	normal, err := normaliseEmail(email)
 	if err != nil {
-		return "", invalid(noAddress)
+		return "", invalidRequest(invalidEmailField)
 	}
 
 	return normal, nil
 }
 
-var noAddress = event.FieldError{Field: "email", Message: "must be an e-mail address such as ada@example.org"}
+var invalidEmailField = event.FieldError{Field: "email", Message: "must be an e-mail address such as ada@example.org"}

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-const elsewhere = "ada@example.net"
+const accountRequired = "ada@example.net"
 
 // Users can change their name and their address. The new address only takes effect once its mail has been read, and
 // then replaces the old one.
@@ -27,10 +27,10 @@ func TestChangeOfAddress(t *testing.T) {
 
 	c.post("/v1/me/email", object{"email": strings.ToUpper(ada)}).is(422, "invalid_request")
 	c.post("/v1/me/email", object{"email": "nowhere"}).is(422, "invalid_request")
-	c.post("/v1/me/email", object{"email": elsewhere}).is(202, "")
-	c.post("/v1/me/email", object{"email": elsewhere}).is(429, "mail_sent_recently")
+	c.post("/v1/me/email", object{"email": accountRequired}).is(202, "")
+	c.post("/v1/me/email", object{"email": accountRequired}).is(429, "mail_sent_recently")
 	m := b.mail()
-	if m.To != elsewhere || !strings.Contains(m.Text.Reveal(), "/account/email#token=") {
+	if m.To != accountRequired || !strings.Contains(m.Text.Reveal(), "/account/email#token=") {
 		t.Fatalf("the mail goes to %s: %s", m.To, m.Text.Reveal())
 	}
 
@@ -44,7 +44,7 @@ func TestChangeOfAddress(t *testing.T) {
 		c.post("/v1/auth/email/confirm", object{"token": token}).is(204, "")
 	}
 
-	if email := c.get("/v1/me").is(200, "").str("email"); email != elsewhere {
+	if email := c.get("/v1/me").is(200, "").str("email"); email != accountRequired {
 		t.Errorf("the address is %s", email)
 	}
 
@@ -52,7 +52,7 @@ func TestChangeOfAddress(t *testing.T) {
 		t.Errorf("%s got %q", m.To, m.Subject)
 	}
 
-	b.client().login(elsewhere, good).is(200, "")
+	b.client().login(accountRequired, good).is(200, "")
 	b.client().login(ada, good).is(401, "invalid_credentials")
 	b.pass(15 * time.Minute)
 	b.join(ada) // the old address is free
@@ -71,9 +71,9 @@ func TestAddressesOfOthers(t *testing.T) {
 	}
 
 	b.pass(time.Minute)
-	c.post("/v1/me/email", object{"email": elsewhere}).is(202, "")
+	c.post("/v1/me/email", object{"email": accountRequired}).is(202, "")
 	token := b.token()
-	b.join(elsewhere)
+	b.join(accountRequired)
 	c.post("/v1/auth/email/confirm", object{"token": token}).is(409, "email_claimed")
 	if email := c.get("/v1/me").is(200, "").str("email"); email != ada {
 		t.Errorf("the address is %s", email)
@@ -85,18 +85,18 @@ func TestAddressesOfOthers(t *testing.T) {
 func TestLinksForAddressesNeedTheAccount(t *testing.T) {
 	b, eve, _ := joined(t, options{})
 	eve.enrol()
-	eve.post("/v1/me/email", object{"email": elsewhere}).is(403, "reauthentication_required")
+	eve.post("/v1/me/email", object{"email": accountRequired}).is(403, "reauthentication_required")
 	b.join("eve@example.org")
 	eve = b.client()
 	eve.login("eve@example.org", good).is(200, "")
-	eve.post("/v1/me/email", object{"email": elsewhere}).is(202, "")
+	eve.post("/v1/me/email", object{"email": accountRequired}).is(202, "")
 	link := b.token()
 	b.client().post("/v1/auth/email/confirm", object{"token": link}).is(401, "unauthenticated")
 	b.join("victim@example.org")
 	victim := b.client()
 	victim.login("victim@example.org", good).is(200, "")
 	victim.post("/v1/auth/email/confirm", object{"token": link}).is(422, "token_invalid")
-	b.join(elsewhere)
+	b.join(accountRequired)
 }
 
 // Creating the same user in parallel creates one user.
@@ -135,7 +135,7 @@ func TestOldSessionsKeepTheAccount(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	b.pass(6 * time.Minute)
 	c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, ""))
-	c.post("/v1/me/email", object{"email": elsewhere}).is(403, "reauthentication_required")
+	c.post("/v1/me/email", object{"email": accountRequired}).is(403, "reauthentication_required")
 	c.send("DELETE", "/v1/me", nil).is(403, "reauthentication_required")
 	c.login(ada, good).is(200, "")
 	if a := c.send("DELETE", "/v1/me", nil).is(200, ""); a.str("erasedAt") == "" {

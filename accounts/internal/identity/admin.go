@@ -35,8 +35,8 @@ func (s *Service) Operator() http.Handler {
 		{method: http.MethodPost, path: "/users/{id}/reset-factor", handle: s.resetFactor},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r = r.WithContext(accountdb.By(r.Context(), "operator"))
-		s.answer(w, r, match(routes, r))
+		r = r.WithContext(accountdb.WithActor(r.Context(), "operator"))
+		s.serveRoute(w, r, matchRoute(routes, r))
 	})
 }
 
@@ -64,13 +64,13 @@ type Users struct {
 }
 
 const (
-	pageDefault = 50
-	pageMost    = 200
+	defaultPageSize = 50
+	maxPageSize     = 200
 )
 
 // listUsers handles GET /v1/users. The latest users come first.
 func (s *Service) listUsers(c *call) error {
-	limit, q := pageDefault, c.r.URL.Query()
+	limit, q := defaultPageSize, c.r.URL.Query()
 	for name := range q {
 		if name != "limit" && name != "cursor" && name != "email" {
 			return httpproblem.Malformed("The request has an unknown parameter.", event.FieldError{
@@ -86,10 +86,10 @@ func (s *Service) listUsers(c *call) error {
 
 	if text := q.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > pageMost {
+		if err != nil || n < 1 || n > maxPageSize {
 			return httpproblem.Malformed("The limit is invalid.", event.FieldError{
 				Field:   "limit",
-				Message: "must be from 1 to " + strconv.Itoa(pageMost),
+				Message: "must be from 1 to " + strconv.Itoa(maxPageSize),
 			})
 		}
 
@@ -116,37 +116,37 @@ func (s *Service) listUsers(c *call) error {
 	}
 
 	for _, row := range rows {
-		out.Items = append(out.Items, shown(row.ID, row.State))
+		out.Items = append(out.Items, newUserResponse(row.ID, row.State))
 	}
 
-	return c.write(http.StatusOK, out)
+	return c.writeJSON(http.StatusOK, out)
 }
 
 // findUser answers with the user who has the address. People who call for help know their address, but not their ID.
 func (s *Service) findUser(c *call, text string) error {
 	email, err := normaliseEmail(text)
 	if err != nil {
-		return httpproblem.Malformed("The address is invalid.", noAddress)
+		return httpproblem.Malformed("The address is invalid.", invalidEmailField)
 	}
 
-	who, err := s.find(c.ctx, email)
+	who, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return err
 	}
 
 	out := Users{Items: []User{}, Roles: s.cfg.Roles}
-	if who.known {
-		out.Items = append(out.Items, shown(who.id, who.state))
+	if who.exists {
+		out.Items = append(out.Items, newUserResponse(who.id, who.state))
 	}
 
-	return c.write(http.StatusOK, out)
+	return c.writeJSON(http.StatusOK, out)
 }
 
 // getUser handles GET /v1/users/{id}.
 func (s *Service) getUser(c *call) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {
-		return noUser()
+		return userNotFound()
 	}
 
 	row, err := s.cfg.Accounts.Users.Get(c.ctx, id)
@@ -154,13 +154,13 @@ func (s *Service) getUser(c *call) error {
 	case err != nil:
 		return err
 	case row.Version == 0:
-		return noUser()
+		return userNotFound()
 	}
 
-	return c.write(http.StatusOK, shown(row.ID, row.State))
+	return c.writeJSON(http.StatusOK, newUserResponse(row.ID, row.State))
 }
 
-func shown(id string, u *userv1.UserState) User {
+func newUserResponse(id string, u *userv1.UserState) User {
 	out := User{
 		ID:           id,
 		Status:       schemas.Word(u.GetStatus()),
@@ -185,7 +185,7 @@ func (s *Service) createUser(c *call) error {
 		Email, Name, Password string
 		Roles                 []string
 	}
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
@@ -212,18 +212,22 @@ func (s *Service) createUser(c *call) error {
 			"The address belongs to user "+id+".")
 	}
 
-	s.administered(c, "created", id, "roles", r.Roles)
-	return c.write(http.StatusCreated, map[string]string{"id": id})
+	s.logAdminAction(c, "created", id, "roles", r.Roles)
+	return c.writeJSON(http.StatusCreated, map[string]string{"id": id})
 }
 
 // setRoles handles POST /v1/users/{id}/roles. The roles apply immediately, also in existing sessions.
 func (s *Service) setRoles(c *call) error {
 	var in RolesForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
+
 	if in.Roles == nil { // probably left out by mistake
-		return invalid(event.FieldError{Field: "roles", Message: "must be a list; an empty one removes all roles"})
+		return invalidRequest(event.FieldError{
+			Field:   "roles",
+			Message: "must be a list; an empty one removes all roles",
+		})
 	}
 
 	if err := s.checkRoles(in.Roles); err != nil {
@@ -234,19 +238,19 @@ func (s *Service) setRoles(c *call) error {
 		return err
 	}
 
-	s.announceLater(c.r.PathValue("id"))
+	s.publishChangesLater(c.r.PathValue("id"))
 	return nil
 }
 
 // lockUser handles POST /v1/users/{id}/lock. It ends all sessions.
 func (s *Service) lockUser(c *call) error {
 	var in ReasonForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
 	if !isWord(in.Reason) {
-		return invalid(event.FieldError{
+		return invalidRequest(event.FieldError{
 			Field:   "reason",
 			Message: "must be a word such as reported_stolen: 1 to 64 of the characters a-z 0-9 _",
 		})
@@ -268,19 +272,19 @@ func (s *Service) unlockUser(c *call) error {
 func (s *Service) administer(c *call, what string, body proto.Message, more ...any) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {
-		return noUser()
+		return userNotFound()
 	}
 
 	if _, err := s.cfg.Accounts.Users.Do(c.ctx, id, body); err != nil {
-		return administration(err)
+		return adminError(err)
 	}
 
-	s.administered(c, what, id, more...)
-	return c.done()
+	s.logAdminAction(c, what, id, more...)
+	return c.writeNoContent()
 }
 
-// administered logs who has done what to which user.
-func (s *Service) administered(c *call, what, user string, more ...any) {
+// logAdminAction logs who has done what to which user.
+func (s *Service) logAdminAction(c *call, what, user string, more ...any) {
 	by := []any{"by", "operator"}
 	if c.caller != nil {
 		by = []any{"by", c.caller.User, "session", c.caller.Session}
@@ -289,13 +293,13 @@ func (s *Service) administered(c *call, what, user string, more ...any) {
 	s.cfg.Logger.Info("user administered", slices.Concat([]any{"what", what, "user", user}, by, more)...)
 }
 
-// administration reveals errors to administrators that others do not see.
-func administration(err error) error {
-	if rejected(err) == codeUserNotFound {
-		return noUser()
+// adminError reveals errors to administrators that others do not see.
+func adminError(err error) error {
+	if rejectionCode(err) == codeUserNotFound {
+		return userNotFound()
 	}
 
 	return err
 }
 
-func noUser() *problem { return httpproblem.NotFound("There is no such user.") }
+func userNotFound() *problem { return httpproblem.NotFound("There is no such user.") }

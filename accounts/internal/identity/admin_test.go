@@ -197,7 +197,7 @@ func TestKafkaKnowsTheRoles(t *testing.T) {
 	admin.post("/v1/users/"+id+"/roles", object{"roles": []string{"clerk"}}).is(204, "")
 	b.services[0].Wait()
 	b.kafka.stop(false)
-	must(t, b.services[0].Announce(t.Context())) // as Run does
+	must(t, b.services[0].PublishChanges(t.Context())) // as Run does
 	if got := b.kafka.of(id); got != "UserRegistered UserChanged" {
 		t.Errorf("Kafka has %s", got)
 	}

@@ -31,54 +31,54 @@ func hasSecondFactor(methods []string) bool {
 
 // attempt is an attempt to authenticate that was begun at the account and at the source.
 type attempt struct {
-	s      *Service
-	id     string
-	factor string
-	who    account
-	source string
-	origin *typev1.Origin
-	// trace is the request's trace ID. Other log lines with it contain the network address.
-	trace string
+	service *Service
+	id      string
+	factor  string
+	account account
+	source  string
+	origin  *typev1.Origin
+	// traceID is the request's trace ID. Other log lines with it contain the network address.
+	traceID string
 	// state is the user's state after the attempt began, and at the time of that.
-	state *userv1.UserState
-	at    time.Time
+	state   *userv1.UserState
+	begunAt time.Time
 }
 
-// begin asks the account and the source, in parallel, whether an attempt is allowed. The error is a rejection with
-// too_many_attempts, or wraps event.ErrUnavailable. In both cases, no attempt stays open (see the package
+// beginAttempt asks the account and the source, in parallel, whether an attempt is allowed. The error is a rejection
+// with too_many_attempts, or wraps event.ErrUnavailable. In both cases, no attempt stays open (see the package
 // documentation).
-func (s *Service) begin(c *call, who account, factor string) (*attempt, error) {
+func (s *Service) beginAttempt(c *call, who account, factor string) (*attempt, error) {
 	origin := s.origin(c)
 	a := &attempt{
-		s:      s,
-		id:     uuid.NewString(),
-		factor: factor,
-		who:    who,
-		origin: origin,
-		trace:  c.trace,
-		state:  &userv1.UserState{},
-		source: sourceOf(origin),
+		service: s,
+		id:      uuid.NewString(),
+		factor:  factor,
+		account: who,
+		origin:  origin,
+		traceID: c.traceID,
+		state:   &userv1.UserState{},
+		source:  sourceID(origin),
 	}
 	var atUser, atSource error
-	both(func() {
+	runInParallel(func() {
 		var row accountdb.Row[*userv1.UserState]
-		row, atUser = s.attemptsOf(who).Do(c.ctx, who.id, &userv1.BeginAttempt{
+		row, atUser = s.attemptTable(who).Do(c.ctx, who.id, &userv1.BeginAttempt{
 			Attempt: a.id,
 			Factor:  factor,
 			Origin:  origin,
 		})
-		a.state, a.at = row.State, row.At
+		a.state, a.begunAt = row.State, row.At
 	}, func() {
 		_, atSource = s.cfg.Accounts.Sources.Do(c.ctx, a.source, &sourcev1.BeginAttempt{Attempt: a.id})
 	})
-	userSaidNo := rejected(atUser) != ""
-	sourceSaidNo := rejected(atSource) != ""
+	userSaidNo := rejectionCode(atUser) != ""
+	sourceSaidNo := rejectionCode(atSource) != ""
 	switch {
 	case atUser == nil && atSource == nil:
 		return a, nil
 	case userSaidNo && atSource == nil:
-		s.later("end an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, failed) })
-		if rejected(atUser) != codeTooManyAttempts { // the user has changed since the lookup
+		s.runLater("end an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, failed) })
+		if rejectionCode(atUser) != codeTooManyAttempts { // the user has changed since the lookup
 			s.cfg.OnAttempt(factor, "refused")
 			return nil, atUser
 		}
@@ -88,14 +88,14 @@ func (s *Service) begin(c *call, who account, factor string) (*attempt, error) {
 			a.withdrawAtUser()
 		}
 		if !sourceSaidNo {
-			s.later("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
+			s.runLater("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
 		}
 	}
 
 	s.cfg.OnAttempt(factor, "refused")
 	a.log("refused")
 	for _, err := range []error{atUser, atSource} { // a refusal outweighs a server that does not answer
-		if rejected(err) != "" {
+		if rejectionCode(err) != "" {
 			return nil, err
 		}
 	}
@@ -111,7 +111,7 @@ func (s *Service) begin(c *call, who account, factor string) (*attempt, error) {
 // source is notified after the answer. Until then, the attempt is open there, which only delays others who fail in the
 // meantime.
 func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1.CompleteAttempt)) (time.Time, error) {
-	a.s.later("end an attempt", func(ctx context.Context) error {
+	a.service.runLater("end an attempt", func(ctx context.Context) error {
 		if err := a.endAtSource(ctx, succeeded); err == nil {
 			return nil
 		}
@@ -121,21 +121,21 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 	row, atUser := a.complete(ctx, succeeded, version, proof)
 	at := row.At
 	if atUser != nil {
-		if rejected(atUser) == "" {
+		if rejectionCode(atUser) == "" {
 			// It is not known whether the attempt succeeded, so nobody is let in. If it is still open, it is withdrawn:
 			// the secret was right, so it must not count as a failure.
-			a.s.later("withdraw an attempt", untilAvailable(func(ctx context.Context) error {
+			a.service.runLater("withdraw an attempt", retryWhileUnavailable(func(ctx context.Context) error {
 				return a.endAtUser(ctx, withdrawn, 0, nil)
 			}))
 		}
 
-		a.log("refused", "code", rejected(atUser))
-		a.s.cfg.OnAttempt(a.factor, "refused")
+		a.log("refused", "code", rejectionCode(atUser))
+		a.service.cfg.OnAttempt(a.factor, "refused")
 		return at, atUser
 	}
 
 	a.log(succeeded)
-	a.s.cfg.OnAttempt(a.factor, succeeded)
+	a.service.cfg.OnAttempt(a.factor, succeeded)
 	return at, nil
 }
 
@@ -143,27 +143,31 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 // the next one at the account or the source records that it has expired.
 func (a *attempt) fail(ctx context.Context, version int64) {
 	var atUser, atSource error
-	both(func() { atUser = a.endAtUser(ctx, failed, version, nil) }, func() { atSource = a.endAtSource(ctx, failed) })
+	runInParallel(func() {
+		atUser = a.endAtUser(ctx, failed, version, nil)
+	}, func() { atSource = a.endAtSource(ctx, failed) })
 	for _, err := range []error{atUser, atSource} {
-		if err != nil && rejected(err) == "" {
-			a.s.cfg.Logger.Warn("a failed attempt stays open", "error", err)
+		if err != nil && rejectionCode(err) == "" {
+			a.service.cfg.Logger.Warn("a failed attempt stays open", "error", err)
 		}
 	}
 
 	a.log(failed)
-	a.s.cfg.OnAttempt(a.factor, failed)
+	a.service.cfg.OnAttempt(a.factor, failed)
 }
 
 // withdraw ends an attempt in which nothing was verified.
 func (a *attempt) withdraw() {
 	a.log(withdrawn)
-	a.s.cfg.OnAttempt(a.factor, withdrawn)
+	a.service.cfg.OnAttempt(a.factor, withdrawn)
 	a.withdrawAtUser()
-	a.s.later("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
+	a.service.runLater("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
 }
 
 func (a *attempt) withdrawAtUser() {
-	a.s.later("withdraw an attempt", func(ctx context.Context) error { return a.endAtUser(ctx, withdrawn, 0, nil) })
+	a.service.runLater("withdraw an attempt", func(ctx context.Context) error {
+		return a.endAtUser(ctx, withdrawn, 0, nil)
+	})
 }
 
 func (a *attempt) complete(
@@ -183,7 +187,7 @@ func (a *attempt) complete(
 		proof(c)
 	}
 
-	return a.s.attemptsOf(a.who).Do(ctx, a.who.id, c)
+	return a.service.attemptTable(a.account).Do(ctx, a.account.id, c)
 }
 
 // endAtUser is complete, but ignores rejections, because the attempt may not have begun.
@@ -194,7 +198,7 @@ func (a *attempt) endAtUser(
 	proof func(*userv1.CompleteAttempt),
 ) error {
 	_, err := a.complete(ctx, result, version, proof)
-	if rejected(err) != "" {
+	if rejectionCode(err) != "" {
 		return nil
 	}
 
@@ -202,8 +206,8 @@ func (a *attempt) endAtUser(
 }
 
 func (a *attempt) endAtSource(ctx context.Context, result string) error {
-	_, err := a.s.cfg.Accounts.Sources.Do(ctx, a.source, &sourcev1.CompleteAttempt{Attempt: a.id, Result: result})
-	if rejected(err) != "" {
+	_, err := a.service.cfg.Accounts.Sources.Do(ctx, a.source, &sourcev1.CompleteAttempt{Attempt: a.id, Result: result})
+	if rejectionCode(err) != "" {
 		return nil
 	}
 
@@ -213,15 +217,15 @@ func (a *attempt) endAtSource(ctx context.Context, result string) error {
 // log records how the attempt ended. It contains neither the secret nor an address. Unknown accounts have no ID of
 // their own.
 func (a *attempt) log(result string, more ...any) {
-	a.s.cfg.Logger.Info(
+	a.service.cfg.Logger.Info(
 		"authentication", append([]any{
-			"result", result, "factor", a.factor, "user", a.who.id, "source", a.source,
-			"attempt", a.id, "traceId", a.trace,
+			"result", result, "factor", a.factor, "user", a.account.id, "source", a.source,
+			"attempt", a.id, "traceId", a.traceID,
 		}, more...)...)
 }
 
-// both runs two functions in parallel.
-func both(a, b func()) {
+// runInParallel runs two functions in parallel.
+func runInParallel(a, b func()) {
 	done := make(chan struct{})
 	go func() { defer close(done); b() }()
 	a()

@@ -38,7 +38,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 	switch {
 	case errors.Is(err, token.ErrRefused):
 		if ctx, err := s.cfg.Authenticate(r); err == nil && principal.FromContext(ctx).Session == "" {
-			return nil, elsewhere()
+			return nil, accountRequired()
 		}
 
 		return nil, httpproblem.Unauthenticated()
@@ -64,9 +64,9 @@ func (c *caller) authentication() *typev1.Authentication {
 	}
 }
 
-// mayRead refuses callers who may not see the user in the path or, if there is none, all users. The policies decide,
-// and the caller can also be a service, such as one that writes mails.
-func (s *Service) mayRead(c *call) error {
+// authorizeRead refuses callers who may not see the user in the path or, if there is none, all users. The policies
+// decide, and the caller can also be a service, such as one that writes mails.
+func (s *Service) authorizeRead(c *call) error {
 	ctx, err := s.cfg.Authenticate(c.r)
 	switch {
 	case errors.Is(err, auth.ErrNoCredentials) && s.anonymousMayRead():
@@ -91,7 +91,7 @@ func (s *Service) mayRead(c *call) error {
 	}
 
 	s.cfg.Logger.Warn("denied", "principal", p.String(), "method", c.r.Method, "path", c.r.URL.Path)
-	return denied()
+	return permissionDenied()
 }
 
 // anonymousMayRead reports whether a policy permits the anonymous principal to see all users.

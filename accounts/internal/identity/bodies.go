@@ -28,8 +28,8 @@ type Challenge struct {
 	Methods     []string `json:"methods" nullable:"false"`
 }
 
-// LoginAnswer documents the answer to a login, which is either Tokens or a Challenge.
-type LoginAnswer struct {
+// LoginResponse documents the answer to a login, which is either Tokens or a Challenge.
+type LoginResponse struct {
 	AccessToken  string   `json:"accessToken,omitempty"`
 	TokenType    string   `json:"tokenType,omitempty"`
 	ExpiresIn    int      `json:"expiresIn,omitempty" doc:"Lifetime of the access token, in seconds."`

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// challengeTime is the maximum time between the first and the second factor.
-const challengeTime = 5 * time.Minute
+// challengeLifetime is the maximum time between the first and the second factor.
+const challengeLifetime = 5 * time.Minute
 
 // challenge proves that somebody gave the password of a user at a certain time, and that the second factor is missing.
 // Version is that of the password; changing the password invalidates the challenge. It is encrypted, and not stored.
@@ -18,7 +18,7 @@ type challenge struct {
 }
 
 func (s *Service) sealChallenge(c challenge) string {
-	c.Expires = s.cfg.Now().Add(challengeTime)
+	c.Expires = s.cfg.Now().Add(challengeLifetime)
 	plain, _ := json.Marshal(c) // cannot fail for strings and numbers
 	return s.keys.challenges.Seal(plain)
 }

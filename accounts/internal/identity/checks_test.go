@@ -708,12 +708,12 @@ func TestRegistrationsFloodNobody(t *testing.T) {
 // address could take the account otherwise.
 func TestResetsGoToTheCurrentAddress(t *testing.T) {
 	b, c, _ := joined(t, options{})
-	c.post("/v1/me/email", object{"email": elsewhere}).is(202, "")
+	c.post("/v1/me/email", object{"email": accountRequired}).is(202, "")
 	token := b.token()
 	m, err := b.services[0].Reset(t.Context(), ada, func() {
 		c.post("/v1/auth/email/confirm", object{"token": token}).is(204, "")
 	})
-	if err != nil || m.To != elsewhere {
+	if err != nil || m.To != accountRequired {
 		t.Errorf("the mail goes to %q, %v", m.To, err)
 	}
 

@@ -8,28 +8,28 @@ import (
 
 // Routes returns the methods and paths that are served.
 func Routes() (out []string) {
-	for _, r := range (&Service{}).table() {
+	for _, r := range (&Service{}).routeTable() {
 		out = append(out, r.method+" "+r.path)
 	}
 
 	return out
 }
 
-// Tidy calls tidy, as Run does at its start and every hour.
-func (s *Service) Tidy(ctx context.Context) error { return s.tidy(ctx) }
+// CleanUp calls tidy, as Run does at its start and every hour.
+func (s *Service) CleanUp(ctx context.Context) error { return s.cleanUp(ctx) }
 
-// Announce tells Kafka about all changes, as Run does every ten seconds.
-func (s *Service) Announce(ctx context.Context) error { return s.announce(ctx, "") }
+// PublishChanges tells Kafka about all changes, as Run does every ten seconds.
+func (s *Service) PublishChanges(ctx context.Context) error { return s.publishChanges(ctx, "") }
 
 // Reset returns the mail of a password reset that was requested for an address before then was called.
 func (s *Service) Reset(ctx context.Context, email string, then func()) (mail.Message, error) {
-	who, err := s.find(ctx, email)
+	who, err := s.findAccount(ctx, email)
 	if err != nil {
 		return mail.Message{}, err
 	}
 
 	then()
-	return s.reset(ctx, who, nil)
+	return s.prepareResetMail(ctx, who, nil)
 }
 
 // NormaliseEmail is normaliseEmail.

@@ -30,24 +30,24 @@ func (s *Service) enrolTotp(c *call) error {
 		return err
 	}
 
-	s.changed(c, "totp_enrolled")
-	return c.write(http.StatusOK, Enrolment{URI: uri.Reveal(), Secret: seed.Base32()})
+	s.logCredentialChange(c, "totp_enrolled")
+	return c.writeJSON(http.StatusOK, Enrolment{URI: uri.Reveal(), Secret: seed.Base32()})
 }
 
 // activateTotp handles POST /v1/auth/mfa/totp/activate. It ends the user's other sessions, which the password alone has
 // begun.
 func (s *Service) activateTotp(c *call) error {
 	var in CodeForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
 	u := c.caller.user
 	switch {
 	case u.GetTotp() == nil:
-		return rejections["totp_not_enrolled"]
+		return publicRejections["totp_not_enrolled"]
 	case u.GetTotp().GetActive():
-		return rejections["totp_already_active"]
+		return publicRejections["totp_already_active"]
 	}
 
 	step, ok, err := s.checkTotp(c.caller.User, u, secret.Of(in.Code))
@@ -74,9 +74,9 @@ func (s *Service) activateTotp(c *call) error {
 		return err
 	}
 
-	s.changed(c, "totp_activated")
-	s.notify(u, mail.SecondFactorSetUp)
-	return c.write(http.StatusOK, RecoveryCodes{codes})
+	s.logCredentialChange(c, "totp_activated")
+	s.notifyOwner(u, mail.SecondFactorSetUp)
+	return c.writeJSON(http.StatusOK, RecoveryCodes{codes})
 }
 
 // removeTotp handles DELETE /v1/auth/mfa/totp.
@@ -89,9 +89,9 @@ func (s *Service) removeTotp(c *call) error {
 		return err
 	}
 
-	s.changed(c, "totp_removed")
-	s.notify(c.caller.user, mail.SecondFactorRemoved)
-	return c.done()
+	s.logCredentialChange(c, "totp_removed")
+	s.notifyOwner(c.caller.user, mail.SecondFactorRemoved)
+	return c.writeNoContent()
 }
 
 // resetFactor lets operators help users who have lost the second factor and the recovery codes, and so cannot remove it
@@ -99,17 +99,17 @@ func (s *Service) removeTotp(c *call) error {
 func (s *Service) resetFactor(c *call) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {
-		return noUser()
+		return userNotFound()
 	}
 
 	row, err := s.cfg.Accounts.Users.Do(c.ctx, id, &userv1.RemoveTotp{})
 	if err != nil {
-		return administration(err)
+		return adminError(err)
 	}
 
-	s.administered(c, "second factor reset", id)
-	s.notify(row.State, mail.SecondFactorRemoved)
-	return c.done()
+	s.logAdminAction(c, "second factor reset", id)
+	s.notifyOwner(row.State, mail.SecondFactorRemoved)
+	return c.writeNoContent()
 }
 
 // replaceRecoveryCodes handles POST /v1/auth/mfa/recovery-codes. It invalidates the earlier codes.
@@ -128,19 +128,19 @@ func (s *Service) replaceRecoveryCodes(c *call) error {
 		return err
 	}
 
-	s.changed(c, "recovery_codes_replaced")
-	s.notify(c.caller.user, mail.RecoveryCodesReplaced)
-	return c.write(http.StatusOK, RecoveryCodes{codes})
+	s.logCredentialChange(c, "recovery_codes_replaced")
+	s.notifyOwner(c.caller.user, mail.RecoveryCodesReplaced)
+	return c.writeJSON(http.StatusOK, RecoveryCodes{codes})
 }
 
-// changed logs a change of how a user authenticates.
-func (s *Service) changed(c *call, what string) {
+// logCredentialChange logs a change of how a user authenticates.
+func (s *Service) logCredentialChange(c *call, what string) {
 	s.cfg.Logger.Info("credentials changed", "what", what, "user", c.caller.User, "session", c.caller.Session)
 }
 
-// notify notifies a user by mail that their credentials have changed.
-func (s *Service) notify(u *userv1.UserState, what mail.Change) {
-	s.sendLater("notify an owner of a change", func(context.Context) (mail.Message, error) {
+// notifyOwner notifies a user by mail that their credentials have changed.
+func (s *Service) notifyOwner(u *userv1.UserState, what mail.Change) {
+	s.sendMailLater("notify an owner of a change", func(context.Context) (mail.Message, error) {
 		return s.mails.Changed(u.GetEmail(), what)
 	})
 }

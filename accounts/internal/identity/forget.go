@@ -23,16 +23,16 @@ type Receipt struct {
 func (s *Service) forgetUser(c *call) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {
-		return noUser()
+		return userNotFound()
 	}
 
 	r, err := s.Forget(c.ctx, id)
 	if err != nil {
-		return administration(err)
+		return adminError(err)
 	}
 
-	s.administered(c, "forgotten", id)
-	return c.write(http.StatusOK, r)
+	s.logAdminAction(c, "forgotten", id)
+	return c.writeJSON(http.StatusOK, r)
 }
 
 // forgetMe handles DELETE /v1/me.
@@ -44,14 +44,14 @@ func (s *Service) forgetMe(c *call) error {
 	}
 
 	s.cfg.Logger.Info("user erased at their own request", "user", user, "session", c.caller.Session)
-	s.part(c.caller.user.GetEmail(), mail.AccountDeleted)
+	s.notifyFormerAddress(c.caller.user.GetEmail(), mail.AccountDeleted)
 	// nobody could repeat the request, because the account is gone; Run tells Kafka later
-	if err := s.announce(c.ctx, user); err != nil {
+	if err := s.publishChanges(c.ctx, user); err != nil {
 		s.cfg.Logger.Warn("an erasure has no receipt yet, because Kafka does not know it", "user", user, "error", err)
-		return c.accepted()
+		return c.writeAccepted()
 	}
 
-	return c.write(http.StatusOK, Receipt{User: user, ErasedAt: row.At})
+	return c.writeJSON(http.StatusOK, Receipt{User: user, ErasedAt: row.At})
 }
 
 // Forget erases a user, with all sessions. It returns when Kafka knows it, too, from where it is repeated if a backup
@@ -60,7 +60,7 @@ func (s *Service) forgetMe(c *call) error {
 func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
 	row, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.ForgetUser{})
 	r := Receipt{User: user, ErasedAt: row.At}
-	if rejected(err) == codeUserNotFound {
+	if rejectionCode(err) == codeUserNotFound {
 		at, unknown := s.cfg.Accounts.ErasedAt(ctx, user)
 		switch {
 		case unknown == nil:
@@ -76,5 +76,5 @@ func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
 		return Receipt{}, err
 	}
 
-	return r, s.announce(ctx, user)
+	return r, s.publishChanges(ctx, user)
 }

@@ -110,13 +110,13 @@ func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	guess := func(_ int, c *client) answer { return c.login(ada, other) }
 	first := b.atOnce(n, guess)
 	guard := b.user(id).GetPassword()
-	b.judge(first, n, user.Attempts.From, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
+	b.judge(first, n, user.Attempts.DelayAfter, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
 
 	// After the next delay, one more guess gets through, whichever is first. The owner's device is not locked out in
 	// the meantime.
-	b.pass(user.Attempts.First)
+	b.pass(user.Attempts.InitialDelay)
 	second := b.atOnce(guesses(100), guess)
-	if got := int(verified.Load()); got > user.Attempts.From+1 ||
+	if got := int(verified.Load()); got > user.Attempts.DelayAfter+1 ||
 		first[503]+second[503] == 0 && (second[401] != 1 || second[429] != guesses(100)-1) {
 		t.Errorf("after the delay, the answers are %v, and %d passwords have been verified so far; want one 401",
 			second, got)
@@ -163,7 +163,7 @@ func TestParallelGuessesFromOneSource(t *testing.T) {
 	name, _, _ := strings.Cut(log[strings.LastIndex(log, `"source":"`)+len(`"source":"`):], `"`)
 	row, err := b.accounts.Sources.Get(t.Context(), name)
 	must(t, err)
-	b.judge(answers, n, source.Attempts.From, verified.Load(), row.State.GetFailures(), len(row.State.GetOpen()))
+	b.judge(answers, n, source.Attempts.DelayAfter, verified.Load(), row.State.GetFailures(), len(row.State.GetOpen()))
 	c.login(ada, good).is(200, "")
 }
 

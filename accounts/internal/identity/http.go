@@ -33,8 +33,8 @@ type call struct {
 	// ctx continues when the client goes away, so that what has begun is completed.
 	ctx    context.Context
 	source netip.Addr
-	// trace is the ID of the request in log lines.
-	trace string
+	// traceID is the ID of the request in log lines.
+	traceID string
 	// caller is set on private routes.
 	caller *caller
 }
@@ -45,11 +45,11 @@ type route struct {
 	// private routes need an access token and, unless role is empty, that role.
 	private bool
 	role    string
-	// reads routes show users to whoever may see them.
-	reads bool
+	// readsUsers routes show users to whoever may see them.
+	readsUsers bool
 }
 
-func (s *Service) table() []route {
+func (s *Service) routeTable() []route {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	return []route{
 		{method: post, path: "/v1/auth/register", handle: s.register},
@@ -74,8 +74,8 @@ func (s *Service) table() []route {
 		{method: post, path: "/v1/auth/password/reset", handle: s.requestReset},
 		{method: post, path: "/v1/auth/password/reset/confirm", handle: s.confirmReset},
 		{method: get, path: "/.well-known/jwks.json", handle: s.jwks},
-		{method: get, path: "/v1/users", handle: s.listUsers, reads: true},
-		{method: get, path: "/v1/users/{id}", handle: s.getUser, reads: true},
+		{method: get, path: "/v1/users", handle: s.listUsers, readsUsers: true},
+		{method: get, path: "/v1/users/{id}", handle: s.getUser, readsUsers: true},
 		{method: post, path: "/v1/users/{id}/roles", handle: s.setRoles, private: true, role: roleAdmin},
 		{method: post, path: "/v1/users/{id}/lock", handle: s.lockUser, private: true, role: roleAdmin},
 		{method: post, path: "/v1/users/{id}/unlock", handle: s.unlockUser, private: true, role: roleAdmin},
@@ -86,29 +86,29 @@ func (s *Service) table() []route {
 // ServeHTTP answers a request.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
-// serve returns the handler. It refuses changes that a browser sends from another site.
-func (s *Service) serve() http.Handler {
+// newHandler returns the handler. It refuses changes that a browser sends from another site.
+func (s *Service) newHandler() http.Handler {
 	sites := http.NewCrossOriginProtection()
 	sites.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.answer(w, r, &route{handle: func(*call) error {
+		s.serveRoute(w, r, &route{handle: func(*call) error {
 			return httpproblem.CrossOrigin()
 		}})
 	}))
 	return sites.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.answer(w, r, match(s.routes, r))
+		s.serveRoute(w, r, matchRoute(s.routes, r))
 	}))
 }
 
-// match returns the route of a request, or one that answers that there is none. http.ServeMux is not used, because it
-// answers errors in plain text and redirects paths that are not in canonical form.
-func match(routes []route, r *http.Request) *route {
+// matchRoute returns the route of a request, or one that answers that there is none. http.ServeMux is not used, because
+// it answers errors in plain text and redirects paths that are not in canonical form.
+func matchRoute(routes []route, r *http.Request) *route {
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
 
 	for i := range routes {
-		if rt := &routes[i]; rt.method == method && samePath(rt.path, r) {
+		if rt := &routes[i]; rt.method == method && matchPath(rt.path, r) {
 			return rt
 		}
 	}
@@ -116,8 +116,8 @@ func match(routes []route, r *http.Request) *route {
 	return &route{handle: func(c *call) error { return noRoute(routes, c) }}
 }
 
-// answer runs a route's handler and turns errors and panics into problems.
-func (s *Service) answer(w http.ResponseWriter, r *http.Request, rt *route) {
+// serveRoute runs a route's handler and turns errors and panics into problems.
+func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, rt *route) {
 	id := trace.Of(r.Header).TraceID
 	h := w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -125,8 +125,8 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request, rt *route) {
 	h.Set("Cqrs-Trace-Id", id)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.cfg.Timeout)
 	defer cancel()
-	c := &call{w: w, r: r, ctx: ctx, source: s.cfg.Proxies.SourceOf(r), trace: id}
-	err := s.run(c, rt)
+	c := &call{w: w, r: r, ctx: ctx, source: s.cfg.Proxies.SourceOf(r), traceID: id}
+	err := s.authorizeAndHandle(c, rt)
 	if err == nil {
 		return
 	}
@@ -146,7 +146,7 @@ func (s *Service) answer(w http.ResponseWriter, r *http.Request, rt *route) {
 	p.Write(w, r, id)
 }
 
-func (s *Service) run(c *call, rt *route) (err error) {
+func (s *Service) authorizeAndHandle(c *call, rt *route) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
@@ -163,16 +163,16 @@ func (s *Service) run(c *call, rt *route) (err error) {
 			return err
 		}
 
-		c.ctx = accountdb.By(c.ctx, c.caller.User)
+		c.ctx = accountdb.WithActor(c.ctx, c.caller.User)
 		if rt.role != "" && !slices.Contains(s.effectiveRoles(c.caller.user, c.caller.session.GetMethods()), rt.role) {
 			s.cfg.Logger.Warn("denied", "user", c.caller.User, "session", c.caller.Session, "method", c.r.Method,
 				"path", c.r.URL.Path)
-			return denied()
+			return permissionDenied()
 		}
 	}
 
-	if rt.reads {
-		if err := s.mayRead(c); err != nil {
+	if rt.readsUsers {
+		if err := s.authorizeRead(c); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (s *Service) run(c *call, rt *route) (err error) {
 func noRoute(routes []route, c *call) error {
 	var allowed []string
 	for _, rt := range routes {
-		if samePath(rt.path, c.r) {
+		if matchPath(rt.path, c.r) {
 			allowed = append(allowed, rt.method)
 		}
 	}
@@ -203,8 +203,8 @@ func noRoute(routes []route, c *call) error {
 		"The path supports "+allow+".").With("Allow", allow)
 }
 
-// samePath reports whether the path matches the pattern, and sets the values of names in braces.
-func samePath(pattern string, r *http.Request) bool {
+// matchPath reports whether the path matches the pattern, and sets the values of names in braces.
+func matchPath(pattern string, r *http.Request) bool {
 	want := strings.Split(pattern, "/")
 	have := strings.Split(r.URL.Path, "/")
 	same := slices.EqualFunc(want, have, func(w, h string) bool {
@@ -219,8 +219,8 @@ func samePath(pattern string, r *http.Request) bool {
 	return same
 }
 
-// read decodes the body: one JSON object without unknown fields.
-func (c *call) read(into any) error {
+// readJSON decodes the body: one JSON object without unknown fields.
+func (c *call) readJSON(into any) error {
 	if t, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type")); err != nil || t != "application/json" {
 		return newProblem(http.StatusUnsupportedMediaType, "unsupported_media_type", "Unsupported media type",
 			"The body must be application/json.")
@@ -240,15 +240,15 @@ func (c *call) read(into any) error {
 	case errors.Is(err, strictjson.ErrMore):
 		return httpproblem.Malformed("The body contains more than one JSON value.")
 	case err != nil:
-		return unreadable(err, into)
+		return decodeProblem(err, into)
 	}
 
 	return nil
 }
 
-// unreadable describes why a body could not be decoded into a form. It quotes nothing from the body but the name of a
-// field.
-func unreadable(err error, into any) *problem {
+// decodeProblem describes why a body could not be decoded into a form. It quotes nothing from the body but the name of
+// a field.
+func decodeProblem(err error, into any) *problem {
 	if twice, ok := errors.AsType[*strictjson.DuplicateError](err); ok {
 		return httpproblem.Malformed("The body has a field twice.", event.FieldError{
 			Field:   twice.Key,
@@ -266,22 +266,22 @@ func unreadable(err error, into any) *problem {
 		field = strings.ToValidUTF8(field, "")
 		return httpproblem.Malformed("The body has an unknown field.", event.FieldError{
 			Field:   field,
-			Message: "there is no such field; there are " + strings.Join(fields(into), ", "),
+			Message: "there is no such field; there are " + strings.Join(jsonFieldNames(into), ", "),
 		})
 	}
 
 	if errors.As(err, &typ) && typ.Field != "" {
 		return httpproblem.Malformed("A field has a value of the wrong type.", event.FieldError{
 			Field:   typ.Field,
-			Message: "must be " + kind(typ.Type),
+			Message: "must be " + describeJSONType(typ.Type),
 		})
 	}
 
 	return httpproblem.Malformed("The body is not a JSON object.")
 }
 
-// fields returns the JSON names of a form's fields.
-func fields(form any) (names []string) {
+// jsonFieldNames returns the JSON names of a form's fields.
+func jsonFieldNames(form any) (names []string) {
 	t := reflect.TypeOf(form).Elem()
 	for i := range t.NumField() {
 		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
@@ -291,8 +291,8 @@ func fields(form any) (names []string) {
 	return names
 }
 
-// kind returns the name of a type in terms of JSON.
-func kind(t reflect.Type) string {
+// describeJSONType returns the name of a type in terms of JSON.
+func describeJSONType(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.String:
 		return "a string"
@@ -305,8 +305,8 @@ func kind(t reflect.Type) string {
 	return "an object"
 }
 
-// write answers with JSON.
-func (c *call) write(status int, body any) error {
+// writeJSON answers with JSON.
+func (c *call) writeJSON(status int, body any) error {
 	b, err := json.Marshal(body)
 	if err != nil {
 		return err
@@ -318,15 +318,15 @@ func (c *call) write(status int, body any) error {
 	return nil
 }
 
-// done answers without a body.
-func (c *call) done() error {
+// writeNoContent answers without a body.
+func (c *call) writeNoContent() error {
 	c.w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-// accepted answers that the request was accepted, and reveals nothing else.
-func (c *call) accepted() error {
-	return c.write(http.StatusAccepted, Nothing{})
+// writeAccepted answers that the request was accepted, and reveals nothing else.
+func (c *call) writeAccepted() error {
+	return c.writeJSON(http.StatusAccepted, Nothing{})
 }
 
 func (s *Service) jwks(c *call) error {

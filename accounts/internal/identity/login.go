@@ -15,57 +15,58 @@ import (
 // login handles POST /v1/auth/login.
 func (s *Service) login(c *call) error {
 	var in LoginForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
-	email, err := addressOf(in.Email)
+	email, err := parseEmailField(in.Email)
 	if err != nil {
 		return err
 	}
 	if in.Password == "" || len(in.Password) > password.MaxBytes {
-		return invalid(event.FieldError{Field: "password", Message: "must have 1 to 4096 bytes"})
+		return invalidRequest(event.FieldError{Field: "password", Message: "must have 1 to 4096 bytes"})
 	}
 
-	a, err := s.try(c, email, secret.Of(in.Password))
+	a, err := s.attemptPassword(c, email, secret.Of(in.Password))
 	if err != nil {
 		return err
 	}
 
-	return s.passed(c, a, secret.Of(in.Password))
+	return s.continueLogin(c, a, secret.Of(in.Password))
 }
 
-// try begins an attempt at the account with an address, and checks whether the password is the account's.
-func (s *Service) try(c *call, email string, plain secret.Text) (*attempt, error) {
-	who, err := s.find(c.ctx, email)
+// attemptPassword begins an attempt at the account with an address, and checks whether the password is the account's.
+func (s *Service) attemptPassword(c *call, email string, plain secret.Text) (*attempt, error) {
+	who, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return nil, err
 	}
 
-	lane, origin := password.Strangers, s.origin(c)
-	if knows(who.state, origin.GetDevice()) {
-		lane = password.Known
+	lane := password.UnknownDevice
+	origin := s.origin(c)
+	if isKnownDevice(who.state, origin.GetDevice()) {
+		lane = password.KnownDevice
 	}
 
-	leave, err := s.cfg.Passwords.Enter(c.ctx, lane, sourceOf(origin))
+	leave, err := s.cfg.Passwords.Enter(c.ctx, lane, sourceID(origin))
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	a, err := s.begin(c, who, factorPassword)
-	if rejected(err) == codeUserNotFound { // erased a moment ago
-		a, err = s.begin(c, s.nobody(email), factorPassword)
+	a, err := s.beginAttempt(c, who, factorPassword)
+	if rejectionCode(err) == codeUserNotFound { // erased a moment ago
+		a, err = s.beginAttempt(c, s.unknownAccount(email), factorPassword)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	return a, s.verify(c.ctx, a, plain)
+	return a, s.verifyPassword(c.ctx, a, plain)
 }
 
-// verify checks whether the password is the account's. If not, it completes the attempt as failed. For an unknown
-// account, it does the same work.
-func (s *Service) verify(ctx context.Context, a *attempt, plain secret.Text) error {
+// verifyPassword checks whether the password is the account's. If not, it completes the attempt as failed. For an
+// unknown account, it does the same work.
+func (s *Service) verifyPassword(ctx context.Context, a *attempt, plain secret.Text) error {
 	phc := a.state.GetCredential()
 	if phc == "" {
 		phc = s.cfg.Passwords.Dummy()
@@ -84,66 +85,66 @@ func (s *Service) verify(ctx context.Context, a *attempt, plain secret.Text) err
 	return nil
 }
 
-// passed continues a login after the correct password.
-func (s *Service) passed(c *call, a *attempt, plain secret.Text) error {
+// continueLogin continues a login after the correct password.
+func (s *Service) continueLogin(c *call, a *attempt, plain secret.Text) error {
 	version := a.state.GetCredentialVersion()
 	if a.state.GetTotp().GetActive() {
 		at, err := a.succeed(c.ctx, version, nil)
 		if err != nil {
-			return refusedOr(err)
+			return hideRejection(err)
 		}
 
-		s.rehash(a, plain)
-		return c.write(http.StatusOK, Challenge{
+		s.rehashLater(a, plain)
+		return c.writeJSON(http.StatusOK, Challenge{
 			MFARequired: true,
-			Challenge:   s.sealChallenge(challenge{User: a.who.id, Version: version, At: at}),
+			Challenge:   s.sealChallenge(challenge{User: a.account.id, Version: version, At: at}),
 			Methods:     []string{factorTotp, factorRecovery},
 		})
 	}
 
 	// The session starts while the attempt is being completed, which saves a round trip. If the attempt is refused,
 	// nobody gets the session's tokens.
-	var session opening
+	var session newSession
 	var completed, opened error
-	both(func() {
+	runInParallel(func() {
 		_, completed = a.succeed(c.ctx, version, nil)
-	}, func() { session, opened = s.open(c, a, []string{factorPassword}, a.at) })
+	}, func() { session, opened = s.startSession(c, a, []string{factorPassword}, a.begunAt) })
 	if completed != nil {
-		s.revokeLater(a.who.id, session.id)
-		return refusedOr(completed)
+		s.revokeLater(a.account.id, session.id)
+		return hideRejection(completed)
 	}
 
-	s.rehash(a, plain)
+	s.rehashLater(a, plain)
 	if opened != nil {
-		return refusedOr(opened)
+		return hideRejection(opened)
 	}
 
-	return s.admit(c, a, session)
+	return s.finishLogin(c, a, session)
 }
 
-// refusedOr returns the answer to a correct password whose attempt could not be completed: either the account has
+// hideRejection returns the answer to a correct password whose attempt could not be completed: either the account has
 // changed in the meantime, or a server did not answer.
-func refusedOr(err error) error {
-	if rejected(err) != "" {
+func hideRejection(err error) error {
+	if rejectionCode(err) != "" {
 		return invalidCredentials()
 	}
 
 	return err
 }
 
-// rehash replaces a hash with outdated parameters, now that the password is known.
-func (s *Service) rehash(a *attempt, plain secret.Text) {
+// rehashLater replaces a hash with outdated parameters, now that the password is known.
+func (s *Service) rehashLater(a *attempt, plain secret.Text) {
 	if !s.cfg.Passwords.NeedsRehash(a.state.GetCredential()) {
 		return
 	}
 
-	s.later("rehash a password", func(ctx context.Context) error {
-		phc, err := s.hash(ctx, a.origin, plain)
+	s.runLater("rehash a password", func(ctx context.Context) error {
+		phc, err := s.hashPassword(ctx, a.origin, plain)
 		if err != nil {
 			return err
 		}
 
-		_, err = s.cfg.Accounts.Users.Do(ctx, a.who.id, &userv1.RehashPassword{
+		_, err = s.cfg.Accounts.Users.Do(ctx, a.account.id, &userv1.RehashPassword{
 			Credential:        phc,
 			CredentialVersion: a.state.GetCredentialVersion(),
 		})
@@ -151,9 +152,9 @@ func (s *Service) rehash(a *attempt, plain secret.Text) {
 	})
 }
 
-// hash hashes the password of somebody who has proved who they are.
-func (s *Service) hash(ctx context.Context, origin *typev1.Origin, plain secret.Text) (phc string, err error) {
-	leave, err := s.cfg.Passwords.Enter(ctx, password.Choosing, sourceOf(origin))
+// hashPassword hashes the password of somebody who has proved who they are.
+func (s *Service) hashPassword(ctx context.Context, origin *typev1.Origin, plain secret.Text) (phc string, err error) {
+	leave, err := s.cfg.Passwords.Enter(ctx, password.NewPassword, sourceID(origin))
 	if err != nil {
 		return "", err
 	}
@@ -161,5 +162,5 @@ func (s *Service) hash(ctx context.Context, origin *typev1.Origin, plain secret.
 	return s.cfg.Passwords.Hash(ctx, plain)
 }
 
-// sourceOf returns the ID of the row of a source.
-func sourceOf(o *typev1.Origin) string { return base64.RawURLEncoding.EncodeToString(o.GetSource()) }
+// sourceID returns the ID of the row of a source.
+func sourceID(o *typev1.Origin) string { return base64.RawURLEncoding.EncodeToString(o.GetSource()) }

@@ -40,8 +40,8 @@ func (t mailToken) hash() []byte {
 	return sum[:]
 }
 
-// is reports whether hash is that of the token.
-func (t mailToken) is(hash []byte) bool { return subtle.ConstantTimeCompare(t.hash(), hash) == 1 }
+// matches reports whether hash is that of the token.
+func (t mailToken) matches(hash []byte) bool { return subtle.ConstantTimeCompare(t.hash(), hash) == 1 }
 
 // link returns a link to a page. The token follows the #, which browsers do not send to servers.
 func (t mailToken) link(page string) secret.Text {

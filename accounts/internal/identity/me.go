@@ -47,5 +47,5 @@ func (s *Service) me(c *call) error {
 	m.Session.Methods = session.GetMethods()
 	m.Session.AuthenticatedAt = session.GetAuthenticatedAt().AsTime()
 	m.Session.ExpiresAt = session.GetIdleExpiresAt().AsTime()
-	return c.write(http.StatusOK, m)
+	return c.writeJSON(http.StatusOK, m)
 }

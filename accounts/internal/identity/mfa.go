@@ -14,7 +14,7 @@ import (
 // mfa handles POST /v1/auth/mfa, the second factor of a login.
 func (s *Service) mfa(c *call) error {
 	var in MFAForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
@@ -25,16 +25,16 @@ func (s *Service) mfa(c *call) error {
 
 	code := strings.TrimSpace(in.Code)
 	if code == "" || len(code) > 64 {
-		return invalid(event.FieldError{
+		return invalidRequest(event.FieldError{
 			Field:   "code",
 			Message: "must be a code from the authenticator app, or a recovery code",
 		})
 	}
 
 	factor := factorOf(code)
-	a, err := s.begin(c, account{id: ch.User, known: true}, factor)
+	a, err := s.beginAttempt(c, account{id: ch.User, exists: true}, factor)
 	switch {
-	case rejected(err) != "" && rejected(err) != codeTooManyAttempts: // the factor or the user is gone
+	case rejectionCode(err) != "" && rejectionCode(err) != codeTooManyAttempts: // the factor or the user is gone
 		return invalidChallenge()
 	case err != nil:
 		return err
@@ -44,7 +44,7 @@ func (s *Service) mfa(c *call) error {
 		return invalidChallenge()
 	}
 
-	proof, err := s.proof(a, secret.Of(code))
+	proof, err := s.verifyCode(a, secret.Of(code))
 	if err != nil {
 		a.withdraw()
 		return err
@@ -58,7 +58,7 @@ func (s *Service) mfa(c *call) error {
 
 	at, err := a.succeed(c.ctx, version, proof)
 	switch {
-	case rejected(err) != "": // a parallel login has just used the code
+	case rejectionCode(err) != "": // a parallel login has just used the code
 		a.fail(c.ctx, version)
 		return invalidCode()
 	case err != nil:
@@ -66,16 +66,16 @@ func (s *Service) mfa(c *call) error {
 	}
 
 	if factor == factorRecovery {
-		s.notify(a.state, mail.RecoveryCodeUsed)
+		s.notifyOwner(a.state, mail.RecoveryCodeUsed)
 	}
 
 	// The session only starts now, so a code that is sent many times in parallel starts at most one.
-	session, err := s.open(c, a, []string{factorPassword, factor}, at)
+	session, err := s.startSession(c, a, []string{factorPassword, factor}, at)
 	if err != nil {
-		return refusedOr(err)
+		return hideRejection(err)
 	}
 
-	return s.admit(c, a, session)
+	return s.finishLogin(c, a, session)
 }
 
 // factorOf distinguishes a code from an app from a recovery code, which has letters or is longer.
@@ -88,10 +88,10 @@ func factorOf(code string) string {
 	return factorRecovery
 }
 
-// proof checks a code. It returns a function that adds the proof to the command, or nil if the code is wrong.
-func (s *Service) proof(a *attempt, code secret.Text) (func(*userv1.CompleteAttempt), error) {
+// verifyCode checks a code. It returns a function that adds the proof to the command, or nil if the code is wrong.
+func (s *Service) verifyCode(a *attempt, code secret.Text) (func(*userv1.CompleteAttempt), error) {
 	if a.factor == factorRecovery {
-		i := totp.MatchRecovery(a.who.id, code, a.state.GetRecoveryCodes())
+		i := totp.MatchRecovery(a.account.id, code, a.state.GetRecoveryCodes())
 		if i < 0 {
 			return nil, nil
 		}
@@ -100,7 +100,7 @@ func (s *Service) proof(a *attempt, code secret.Text) (func(*userv1.CompleteAtte
 		return func(c *userv1.CompleteAttempt) { c.RecoveryCode = hash }, nil
 	}
 
-	step, ok, err := s.checkTotp(a.who.id, a.state, code)
+	step, ok, err := s.checkTotp(a.account.id, a.state, code)
 	if err != nil || !ok {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ var (
 		Status:       "active",
 		Email:        "ada@example.org",
 		Name:         "Ada",
-		Roles:        []string{ownRole},
+		Roles:        []string{roleCustomer},
 		TOTP:         true,
 		RegisteredAt: exampleTime,
 		LastLoginAt:  &exampleTime,
@@ -52,10 +52,11 @@ const (
 	tagUsers = "users"
 )
 
-// described returns what table does not contain about each route, in the order and with the names of the API document.
-func described() []apidoc.Operation {
+// operationDocs returns what table does not contain about each route, in the order and with the names of the API
+// document.
+func operationDocs() []apidoc.Operation {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
-	me := Me{ID: "7b46d1e2", Email: exampleEmail, Name: "Ada", Roles: []string{ownRole}, RegisteredAt: exampleTime}
+	me := Me{ID: "7b46d1e2", Email: exampleEmail, Name: "Ada", Roles: []string{roleCustomer}, RegisteredAt: exampleTime}
 	me.Session.ID = "2f6c8a94"
 	me.Session.Methods = []string{factorPassword}
 	me.Session.AuthenticatedAt = exampleTime
@@ -91,7 +92,7 @@ func described() []apidoc.Operation {
 				"gets the same answer as a wrong password.",
 			Body:   LoginForm{exampleEmail, examplePassword},
 			Status: 200,
-			Response: LoginAnswer{
+			Response: LoginResponse{
 				AccessToken:  exampleTokens.AccessToken,
 				TokenType:    "Bearer",
 				ExpiresIn:    300,
@@ -367,8 +368,8 @@ func described() []apidoc.Operation {
 
 // Operations returns the operations of the Service, for the API document.
 func Operations() []apidoc.Operation {
-	routes := (&Service{}).table()
-	ops := described()
+	routes := (&Service{}).routeTable()
+	ops := operationDocs()
 	for i := range ops {
 		op := &ops[i]
 		if op.Tag == "" {
@@ -380,12 +381,12 @@ func Operations() []apidoc.Operation {
 			continue
 		}
 
-		op.Private = routes[at].private || routes[at].reads
+		op.Private = routes[at].private || routes[at].readsUsers
 		op.Role = routes[at].role
 		if op.Private {
 			op.Problems = append(op.Problems, "unauthenticated")
 		}
-		if op.Role != "" || routes[at].reads {
+		if op.Role != "" || routes[at].readsUsers {
 			op.Problems = append(op.Problems, "permission_denied")
 		}
 		if op.Method != http.MethodGet {
@@ -403,11 +404,11 @@ func Operations() []apidoc.Operation {
 func Problems() []apidoc.Problem {
 	kinds := []*problem{
 		invalidCredentials(), invalidChallenge(), invalidRefresh(), httpproblem.Unauthenticated(),
-		httpproblem.CrossOrigin(), invalid(), wrongTotpCode(),
+		httpproblem.CrossOrigin(), invalidRequest(), wrongTotpCode(),
 		addressTaken(), tooManyAttempts(0), unknownRole("clark", builtInRoles),
 	}
-	for _, code := range slices.Sorted(maps.Keys(rejections)) {
-		kinds = append(kinds, rejections[code])
+	for _, code := range slices.Sorted(maps.Keys(publicRejections)) {
+		kinds = append(kinds, publicRejections[code])
 	}
 
 	var out []apidoc.Problem

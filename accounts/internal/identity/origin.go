@@ -18,15 +18,15 @@ import (
 // down.
 const deviceCookie = "__Host-cqrsflow-device"
 
-// deviceAge is how long a browser keeps the cookie.
-const deviceAge = 365 * 24 * time.Hour
+// deviceCookieLifetime is how long a browser keeps the cookie.
+const deviceCookieLifetime = 365 * 24 * time.Hour
 
 // origin returns where a request came from. An IPv6 address stands for its /64 network, all of which belongs to one
 // subscriber.
 func (s *Service) origin(c *call) *typev1.Origin {
 	o := &typev1.Origin{
-		Source:      s.nameOf("source " + httpserver.Network(c.source).String()),
-		DeviceLabel: label(c.r.UserAgent()),
+		Source:      s.pseudonym("source " + httpserver.Network(c.source).String()),
+		DeviceLabel: deviceLabel(c.r.UserAgent()),
 	}
 	if cookie, err := c.r.Cookie(deviceCookie); err == nil {
 		if b, err := base64.RawURLEncoding.Strict().DecodeString(cookie.Value); err == nil && len(b) == 32 {
@@ -42,8 +42,8 @@ func (s *Service) origin(c *call) *typev1.Origin {
 	return o
 }
 
-// label returns the client's User-Agent, shortened and printable.
-func label(agent string) string {
+// deviceLabel returns the client's User-Agent, shortened and printable.
+func deviceLabel(agent string) string {
 	const most = 200
 	agent = strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
@@ -78,14 +78,14 @@ func (s *Service) rememberDevice(c *call, user string, u *userv1.UserState, o *t
 			Name:     deviceCookie,
 			Value:    base64.RawURLEncoding.EncodeToString(b[:]),
 			Path:     "/",
-			MaxAge:   int(deviceAge.Seconds()),
+			MaxAge:   int(deviceCookieLifetime.Seconds()),
 			Secure:   true,
 			HttpOnly: true,
 			SameSite: http.SameSiteStrictMode,
 		})
 	}
 
-	s.later("remember a device", func(ctx context.Context) error {
+	s.runLater("remember a device", func(ctx context.Context) error {
 		_, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RememberDevice{Device: device, Label: o.GetDeviceLabel()})
 		return err
 	})

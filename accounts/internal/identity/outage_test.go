@@ -85,7 +85,7 @@ func TestKafkaIsNotNeededToLogIn(t *testing.T) {
 	}
 
 	b.kafka.stop(false)
-	must(t, b.services[0].Announce(t.Context()))
+	must(t, b.services[0].PublishChanges(t.Context()))
 	if got := b.kafka.of(id); got != "UserRegistered" {
 		t.Errorf("Kafka has %q", got)
 	}
@@ -102,7 +102,7 @@ func TestKafkaIsNotNeededToLeave(t *testing.T) {
 
 	c.get("/v1/me").is(401, "unauthenticated")
 	b.kafka.stop(false)
-	must(t, b.services[0].Announce(t.Context()))
+	must(t, b.services[0].PublishChanges(t.Context()))
 	if got := b.kafka.of(id); got != "UserRegistered UserErased" {
 		t.Errorf("Kafka has %q", got)
 	}
@@ -114,7 +114,7 @@ func TestErasureAfterARestore(t *testing.T) {
 	b, _, id := joined(t, options{})
 	b.user(id) // waits for tasks
 	b.do(id, &userv1.SetRoles{Roles: []string{"clerk"}})
-	must(t, b.services[0].Announce(t.Context()))
+	must(t, b.services[0].PublishChanges(t.Context()))
 	_, err := b.pool.Exec(t.Context(), "UPDATE cqrsflow_accounts.users SET version = version - 1 WHERE id = $1", id)
 	must(t, err)
 	_, err = b.services[0].Forget(t.Context(), id)
@@ -146,7 +146,7 @@ func TestOldKeysRetire(t *testing.T) {
 		challenge := c.login(ada, good).is(200, "").str("challenge")
 		return c.post("/v1/auth/mfa", object{"challenge": challenge, "code": totp.Code(seed, b.now())})
 	}
-	must(t, b.services[1].Tidy(t.Context())) // the service may have done so by itself before
+	must(t, b.services[1].CleanUp(t.Context())) // the service may have done so by itself before
 	if sealed := b.user(id).GetTotp().GetSeed(); !strings.HasPrefix(sealed, "z.") {
 		t.Errorf("the seed is encrypted with another key than z: %.2s", sealed)
 	}

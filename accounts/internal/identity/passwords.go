@@ -15,35 +15,35 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// resetTime is how long the token of a password reset is valid.
-const resetTime = 30 * time.Minute
+// resetTokenLifetime is how long the token of a password reset is valid.
+const resetTokenLifetime = 30 * time.Minute
 
 // changePassword handles POST /v1/auth/password.
 func (s *Service) changePassword(c *call) error {
 	var in PasswordForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 	if in.Current == "" || len(in.Current) > password.MaxBytes {
-		return invalid(event.FieldError{Field: "current", Message: "must have 1 to 4096 bytes"})
+		return invalidRequest(event.FieldError{Field: "current", Message: "must have 1 to 4096 bytes"})
 	}
 
 	user := c.caller.User
-	if err := s.mayChoose(c.caller.user, secret.Of(in.New)); err != nil {
+	if err := s.checkNewPassword(c.caller.user, secret.Of(in.New)); err != nil {
 		return err
 	}
 
-	leave, err := s.cfg.Passwords.Enter(c.ctx, password.Choosing, sourceOf(s.origin(c)))
+	leave, err := s.cfg.Passwords.Enter(c.ctx, password.NewPassword, sourceID(s.origin(c)))
 	if err != nil {
 		return err
 	}
 	defer leave()
-	a, err := s.begin(c, account{id: user, known: true}, factorPassword)
+	a, err := s.beginAttempt(c, account{id: user, exists: true}, factorPassword)
 	if err != nil {
 		return err
 	}
 
-	if err := s.verify(c.ctx, a, secret.Of(in.Current)); err != nil {
+	if err := s.verifyPassword(c.ctx, a, secret.Of(in.Current)); err != nil {
 		return err
 	}
 
@@ -62,7 +62,7 @@ func (s *Service) changePassword(c *call) error {
 		Origin:            a.origin,
 	})
 	switch {
-	case rejected(err) == codeCredentialChanged: // since the attempt began
+	case rejectionCode(err) == codeCredentialChanged: // since the attempt began
 		a.fail(c.ctx, a.state.GetCredentialVersion())
 		return invalidCredentials()
 	case err != nil:
@@ -72,24 +72,24 @@ func (s *Service) changePassword(c *call) error {
 
 	a.log(succeeded)
 	s.cfg.OnAttempt(a.factor, succeeded)
-	s.later("complete an attempt at its source", func(ctx context.Context) error {
+	s.runLater("complete an attempt at its source", func(ctx context.Context) error {
 		return a.endAtSource(ctx, succeeded)
 	})
-	s.changed(c, "password_changed")
-	s.notify(c.caller.user, mail.PasswordChanged)
-	return c.done()
+	s.logCredentialChange(c, "password_changed")
+	s.notifyOwner(c.caller.user, mail.PasswordChanged)
+	return c.writeNoContent()
 }
 
-// mayChoose checks a new password of a user.
-func (s *Service) mayChoose(u *userv1.UserState, plain secret.Text) error {
+// checkNewPassword checks a new password of a user.
+func (s *Service) checkNewPassword(u *userv1.UserState, plain secret.Text) error {
 	// A role that requires a second factor is not enough. Until one is set up, the password is the only factor.
 	p := password.Policy{
 		SecondFactor: u.GetMfaRequired() && u.GetTotp().GetActive() && !s.cfg.WithoutSecondFactor,
 		Context:      []string{u.GetEmail(), u.GetName(), s.cfg.Product},
 	}
-	var refused *password.Refused
+	var refused *password.Rejection
 	if err := p.Check(plain); errors.As(err, &refused) {
-		return refusedPassword("new", refused)
+		return passwordRejected("new", refused)
 	}
 
 	return nil
@@ -99,65 +99,73 @@ func (s *Service) mayChoose(u *userv1.UserState, plain secret.Text) error {
 // existing account needs in addition happens after the answer.
 func (s *Service) requestReset(c *call) error {
 	var in EmailForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
-	email, err := addressOf(in.Email)
+	email, err := parseEmailField(in.Email)
 	if err != nil {
 		return err
 	}
 
-	who, err := s.find(c.ctx, email)
+	who, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return err
 	}
 
 	origin := s.origin(c)
-	s.sendLater("mail a password reset", func(ctx context.Context) (mail.Message, error) {
-		return s.reset(ctx, who, origin)
+	s.sendMailLater("mail a password reset", func(ctx context.Context) (mail.Message, error) {
+		return s.prepareResetMail(ctx, who, origin)
 	})
-	return c.accepted()
+	return c.writeAccepted()
 }
 
-// reset records a token for an account, and returns the mail that contains it. The mail is empty if there is no
-// account, or none that may get one now.
-func (s *Service) reset(ctx context.Context, who account, origin *typev1.Origin) (m mail.Message, err error) {
-	if !who.known {
+// prepareResetMail records a token for an account, and returns the mail that contains it. The mail is empty if there is
+// no account, or none that may get one now.
+func (s *Service) prepareResetMail(
+	ctx context.Context,
+	who account,
+	origin *typev1.Origin,
+) (m mail.Message, err error) {
+	if !who.exists {
 		return m, nil
 	}
 
 	// If there is no answer in time, the token may have been recorded, and no other can replace it for a while. So the
 	// same one is sent again.
 	t := newMailToken(who.id)
-	request := &userv1.RequestPasswordReset{Token: t.hash(), ValidFor: durationpb.New(resetTime), Origin: origin}
+	request := &userv1.RequestPasswordReset{
+		Token:    t.hash(),
+		ValidFor: durationpb.New(resetTokenLifetime),
+		Origin:   origin,
+	}
 	var email string // the one that the token belongs to; the user may have changed it since the request
-	err = untilAvailable(func(ctx context.Context) error {
+	err = retryWhileUnavailable(func(ctx context.Context) error {
 		row, err := s.cfg.Accounts.Users.Do(ctx, who.id, request)
 		email = row.State.GetEmail()
 		return err
 	})(ctx)
 	switch {
-	case rejected(err) != "": // locked, or requested a moment ago; the caller must not learn it
+	case rejectionCode(err) != "": // locked, or requested a moment ago; the caller must not learn it
 		return m, nil
 	case err != nil:
 		return m, err
 	}
 
-	return s.mails.Reset(email, t.link(s.cfg.PublicURL+"/account/reset"), resetTime)
+	return s.mails.Reset(email, t.link(s.cfg.PublicURL+"/account/reset"), resetTokenLifetime)
 }
 
 // confirmReset handles POST /v1/auth/password/reset/confirm. It ends all sessions and starts none, so a second factor
 // is still required.
 func (s *Service) confirmReset(c *call) error {
 	var in NewPasswordForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
 	t, ok := parseMailToken(in.Token)
 	if !ok {
-		return rejections["token_invalid"]
+		return publicRejections["token_invalid"]
 	}
 
 	row, err := s.cfg.Accounts.Users.Get(c.ctx, t.user)
@@ -167,18 +175,18 @@ func (s *Service) confirmReset(c *call) error {
 
 	// This comes first, because a refusal of the password reveals parts of the user's name and address.
 	switch pending := row.State.GetPasswordReset(); {
-	case !t.is(pending.GetToken()) || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
-		return rejections["token_invalid"]
+	case !t.matches(pending.GetToken()) || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
+		return publicRejections["token_invalid"]
 	case !s.cfg.Now().Before(pending.GetExpiresAt().AsTime()):
-		return rejections["token_expired"]
+		return publicRejections["token_expired"]
 	}
 
-	if err := s.mayChoose(row.State, secret.Of(in.New)); err != nil {
+	if err := s.checkNewPassword(row.State, secret.Of(in.New)); err != nil {
 		return err
 	}
 
 	origin := s.origin(c)
-	phc, err := s.hash(c.ctx, origin, secret.Of(in.New))
+	phc, err := s.hashPassword(c.ctx, origin, secret.Of(in.New))
 	if err != nil {
 		return err
 	}
@@ -188,14 +196,14 @@ func (s *Service) confirmReset(c *call) error {
 		Credential: phc,
 		Origin:     origin,
 	})
-	switch code := rejected(err); {
+	switch code := rejectionCode(err); {
 	case code != "" && code != "token_expired":
-		return rejections["token_invalid"]
+		return publicRejections["token_invalid"]
 	case err != nil:
 		return err
 	}
 
 	s.cfg.Logger.Info("credentials changed", "what", "password_reset", "user", t.user)
-	s.notify(row.State, mail.PasswordReset)
-	return c.done()
+	s.notifyOwner(row.State, mail.PasswordReset)
+	return c.writeNoContent()
 }

@@ -98,7 +98,7 @@ func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 	refused(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}), 401)
 	refused(c.get("/v1/me"), 401)
 	b.user(id) // waits for tasks
-	must(t, b.services[0].Announce(t.Context()))
+	must(t, b.services[0].PublishChanges(t.Context()))
 
 	look := func(where string, has bool, data []byte, all ...planted.Values) {
 		t.Helper()

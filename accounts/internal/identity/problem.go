@@ -17,13 +17,13 @@ type problem = httpproblem.Problem
 
 var newProblem = httpproblem.New
 
-// invalid reports fields that are readable, but invalid.
-func invalid(errs ...event.FieldError) *problem {
+// invalidRequest reports fields that are readable, but invalid.
+func invalidRequest(errs ...event.FieldError) *problem {
 	return newProblem(http.StatusUnprocessableEntity, "invalid_request", "Invalid request",
 		"Fields of the request are invalid; errors lists them.", errs...)
 }
 
-func refusedPassword(field string, r *password.Refused) *problem {
+func passwordRejected(field string, r *password.Rejection) *problem {
 	return newProblem(http.StatusUnprocessableEntity, r.Code, "Password refused",
 		"The password was refused: "+r.Message+".", event.FieldError{Field: field, Message: r.Message})
 }
@@ -49,12 +49,12 @@ func invalidRefresh() *problem {
 		"The refresh token is no longer valid; log in again.")
 }
 
-func denied() *problem {
+func permissionDenied() *problem {
 	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied", "You may not do this.")
 }
 
-// elsewhere is for callers who are authenticated, but not by an account here.
-func elsewhere() *problem {
+// accountRequired is for callers who are authenticated, but not by an account here.
+func accountRequired() *problem {
 	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied",
 		"This is only for users who have an account here and have logged in with it.")
 }
@@ -76,8 +76,8 @@ func tooManyAttempts(wait time.Duration) *problem {
 		"Too many attempts have failed; try again later.").With("Retry-After", seconds)
 }
 
-// rejections are the rejections that callers may learn about, because they concern their own account.
-var rejections = map[string]*problem{
+// publicRejections are the rejections that callers may learn about, because they concern their own account.
+var publicRejections = map[string]*problem{
 	"token_invalid": newProblem(http.StatusUnprocessableEntity, "token_invalid", "Token invalid",
 		"The token is not the last one that was sent, or has already been used."),
 	"token_expired": newProblem(http.StatusUnprocessableEntity, "token_expired", "Token expired",
@@ -104,17 +104,17 @@ var rejections = map[string]*problem{
 // problemOf returns what a caller may learn about an error: only texts that were written for callers.
 func problemOf(err error) *problem {
 	var p *problem
-	var r *password.Refused
-	switch code := rejected(err); {
+	var r *password.Rejection
+	switch code := rejectionCode(err); {
 	case errors.As(err, &p):
 		c := *p
 		return &c
 	case errors.As(err, &r):
-		return refusedPassword("password", r)
+		return passwordRejected("password", r)
 	case code == codeTooManyAttempts:
 		return tooManyAttempts(retryAfter(err))
-	case rejections[code] != nil:
-		c := *rejections[code]
+	case publicRejections[code] != nil:
+		c := *publicRejections[code]
 		return &c
 	case code == codeUserNotFound, code == codeUserLocked, code == codeSessionNotFound:
 		return httpproblem.Unauthenticated()

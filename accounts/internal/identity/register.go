@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// confirmationTime is how long the link of a registration or of a new address is valid.
-	confirmationTime = 24 * time.Hour
-	maxName          = 200
-	// ownRole is the role of users who register themselves.
-	ownRole = "customer"
+	// confirmationLifetime is how long the link of a registration or of a new address is valid.
+	confirmationLifetime = 24 * time.Hour
+	maxNameLength        = 200
+	// roleCustomer is the role of users who register themselves.
+	roleCustomer = "customer"
 )
 
 // Registration describes a new user.
@@ -44,44 +44,44 @@ type invitation struct {
 // an account.
 func (s *Service) register(c *call) error {
 	var in EmailForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
-	email, err := addressOf(in.Email)
+	email, err := parseEmailField(in.Email)
 	if err != nil {
 		return err
 	}
 
-	who, err := s.find(c.ctx, email)
+	who, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return err
 	}
 
 	now := s.cfg.Now()
-	s.sendLater("answer a registration", func(context.Context) (mail.Message, error) {
-		if !s.mailed.first(email, now) {
+	s.sendMailLater("answer a registration", func(context.Context) (mail.Message, error) {
+		if !s.mailLimiter.allow(email, now) {
 			return mail.Message{}, nil
 		}
-		if who.known {
-			return s.mails.Taken(email)
+		if who.exists {
+			return s.mails.AddressTaken(email)
 		}
 
-		plain, err := json.Marshal(invitation{email, now.Add(confirmationTime)})
+		plain, err := json.Marshal(invitation{email, now.Add(confirmationLifetime)})
 		if err != nil {
 			return mail.Message{}, err
 		}
 
 		return s.mails.Confirm(email,
-			secret.Of(s.cfg.PublicURL+"/account/confirm#token="+s.keys.registrations.Seal(plain)), confirmationTime)
+			secret.Of(s.cfg.PublicURL+"/account/confirm#token="+s.keys.registrations.Seal(plain)), confirmationLifetime)
 	})
-	return c.accepted()
+	return c.writeAccepted()
 }
 
 // confirm handles POST /v1/auth/confirm, which creates the account.
 func (s *Service) confirm(c *call) error {
 	var in NewUserForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
@@ -89,66 +89,66 @@ func (s *Service) confirm(c *call) error {
 	plain, ok := s.keys.registrations.Open(in.Token)
 	switch {
 	case !ok || json.Unmarshal(plain, &invited) != nil:
-		return rejections["token_invalid"]
+		return publicRejections["token_invalid"]
 	case !s.cfg.Now().Before(invited.Expires):
-		return rejections["token_expired"]
+		return publicRejections["token_expired"]
 	}
 
-	who, err := s.find(c.ctx, invited.Email)
+	who, err := s.findAccount(c.ctx, invited.Email)
 	switch {
 	case err != nil:
 		return err
-	case who.known: // the link has been used
-		return rejections["token_invalid"]
+	case who.exists: // the link has been used
+		return publicRejections["token_invalid"]
 	}
 
 	r := Registration{
 		Email:    invited.Email,
 		Name:     strings.TrimSpace(in.Name),
 		Password: secret.Of(in.Password),
-		Roles:    []string{ownRole},
+		Roles:    []string{roleCustomer},
 	}
 	if err := s.checkRegistration(&r); err != nil {
 		return err
 	}
 
-	user, err := s.enrol(c.ctx, r, s.origin(c))
+	user, err := s.registerUser(c.ctx, r, s.origin(c))
 	switch {
-	case rejected(err) == codeEmailClaimed: // a moment ago
-		return rejections["token_invalid"]
+	case rejectionCode(err) == codeEmailClaimed: // a moment ago
+		return publicRejections["token_invalid"]
 	case err != nil:
 		return err
 	}
 
 	s.cfg.Logger.Info("registered", "user", user)
-	return c.done()
+	return c.writeNoContent()
 }
 
 // CreateUser creates a user for an operator, who vouches for the address. It returns the user's ID. If the address
 // already belongs to a user, it returns that user's ID, and existed is true. After an error, it can be called again.
 func (s *Service) CreateUser(ctx context.Context, r Registration) (user string, existed bool, err error) {
-	if r.Email, err = addressOf(r.Email); err != nil {
+	if r.Email, err = parseEmailField(r.Email); err != nil {
 		return "", false, err
 	}
 
-	who, err := s.find(ctx, r.Email)
-	if err != nil || who.known {
-		return who.id, who.known, err
+	who, err := s.findAccount(ctx, r.Email)
+	if err != nil || who.exists {
+		return who.id, who.exists, err
 	}
 
-	user, err = s.enrol(ctx, r, nil)
-	if rejected(err) == codeEmailClaimed { // by a parallel call
-		who, err = s.find(ctx, r.Email)
+	user, err = s.registerUser(ctx, r, nil)
+	if rejectionCode(err) == codeEmailClaimed { // by a parallel call
+		who, err = s.findAccount(ctx, r.Email)
 		return who.id, err == nil, err
 	}
 
 	return user, false, err
 }
 
-// enrol hashes the password and creates the user. If the address belongs to another user, the error is a rejection with
-// email_claimed.
-func (s *Service) enrol(ctx context.Context, r Registration, origin *typev1.Origin) (user string, err error) {
-	phc, err := s.hash(ctx, origin, r.Password)
+// registerUser hashes the password and creates the user. If the address belongs to another user, the error is a
+// rejection with email_claimed.
+func (s *Service) registerUser(ctx context.Context, r Registration, origin *typev1.Origin) (user string, err error) {
+	phc, err := s.hashPassword(ctx, origin, r.Password)
 	if err != nil {
 		return "", err
 	}
@@ -164,7 +164,7 @@ func (s *Service) enrol(ctx context.Context, r Registration, origin *typev1.Orig
 		return "", err
 	}
 
-	s.announceLater(user)
+	s.publishChangesLater(user)
 	return user, nil
 }
 
@@ -173,13 +173,13 @@ func (s *Service) checkRegistration(r *Registration) error {
 	var wrong []event.FieldError
 	email, err := normaliseEmail(r.Email)
 	if err != nil {
-		wrong = append(wrong, noAddress)
+		wrong = append(wrong, invalidEmailField)
 	}
 	if !isName(r.Name) {
-		wrong = append(wrong, noName)
+		wrong = append(wrong, invalidNameField)
 	}
 	if len(wrong) > 0 {
-		return invalid(wrong...)
+		return invalidRequest(wrong...)
 	}
 
 	r.Email = email
@@ -189,29 +189,32 @@ func (s *Service) checkRegistration(r *Registration) error {
 // isName reports whether s is acceptable as a name.
 func isName(s string) bool {
 	n := utf8.RuneCountInString(s)
-	return n >= 1 && n <= maxName && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
+	return n >= 1 && n <= maxNameLength && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-var noName = event.FieldError{Field: "name", Message: "must have 1 to 200 characters, without control characters"}
+var invalidNameField = event.FieldError{
+	Field:   "name",
+	Message: "must have 1 to 200 characters, without control characters",
+}
 
-// sendLater sends a mail after the answer, so that the answer's timing reveals nothing. It retries if a server does not
-// answer. If too many mails are already waiting, the mail is dropped before anything is done for it, so it can be
+// sendMailLater sends a mail after the answer, so that the answer's timing reveals nothing. It retries if a server does
+// not answer. If too many mails are already waiting, the mail is dropped before anything is done for it, so it can be
 // requested again.
-func (s *Service) sendLater(what string, write func(context.Context) (mail.Message, error)) {
+func (s *Service) sendMailLater(what string, write func(context.Context) (mail.Message, error)) {
 	select {
-	case s.mailing <- struct{}{}:
-	case <-time.After(mailPatience):
+	case s.mailSlots <- struct{}{}:
+	case <-time.After(mailSlotTimeout):
 		s.cfg.Logger.Error("mail dropped: too many are waiting for the mail server",
-			"what", what, "waiting", cap(s.mailing))
+			"what", what, "waiting", cap(s.mailSlots))
 		return
 	}
 
-	s.background(s.mailing, what, func(ctx context.Context) error {
+	s.startTask(s.mailSlots, what, func(ctx context.Context) error {
 		m, err := write(ctx)
 		if err != nil || m.To == "" {
 			return err
 		}
 
-		return untilAvailable(func(ctx context.Context) error { return s.cfg.Mailer.Send(ctx, m) })(ctx)
+		return retryWhileUnavailable(func(ctx context.Context) error { return s.cfg.Mailer.Send(ctx, m) })(ctx)
 	})
 }

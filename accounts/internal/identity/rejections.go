@@ -20,8 +20,8 @@ const (
 	codeSessionNotFound   = "session_not_found"
 )
 
-// rejected returns the code of a rejection, or "" for any other error and for nil.
-func rejected(err error) string {
+// rejectionCode returns the code of a rejection, or "" for any other error and for nil.
+func rejectionCode(err error) string {
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code
 	}

@@ -13,14 +13,14 @@ import (
 const roleAdmin = "admin"
 
 // builtInRoles are the roles that the built-in policies use.
-var builtInRoles = []string{roleAdmin, "auditor", "clerk", ownRole}
+var builtInRoles = []string{roleAdmin, "auditor", "clerk", roleCustomer}
 
 // checkRoles refuses malformed and unknown roles. A misspelt role would otherwise silently permit nothing.
 func (s *Service) checkRoles(roles []string) error {
 	seen := map[string]bool{}
 	for _, role := range roles {
 		if !isRole(role) || seen[role] || len(roles) > 16 {
-			return invalid(event.FieldError{
+			return invalidRequest(event.FieldError{
 				Field:   "roles",
 				Message: "must be at most 16 words of 1 to 32 of the characters a-z 0-9 _, each once",
 			})

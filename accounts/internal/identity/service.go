@@ -24,24 +24,24 @@ type Service struct {
 	handler http.Handler
 	routes  []route
 
-	// after limits the tasks that continue after an answer. Mails have a limit of their own, because a mail server that
-	// does not answer occupies each of them for as long as it may take, and logins must not wait for that.
-	after, mailing tasks
-	// mailed are the addresses that recently got a mail because somebody entered them.
-	mailed recent
+	// backgroundSlots limits the tasks that continue after an answer. Mails have a limit of their own, because a mail
+	// server that does not answer occupies each of them for as long as it may take, and logins must not wait for that.
+	backgroundSlots, mailSlots taskSlots
+	// mailLimiter are the addresses that recently got a mail because somebody entered them.
+	mailLimiter mailLimiter
 }
 
 // keys are derived from the configured ones, each for one purpose.
 type keys struct{ seeds, challenges, registrations, refresh, addresses secret.Keys }
 
 const (
-	// backgroundTasks is the maximum number of tasks, and also of mails, that may continue after their answers.
+	// maxBackgroundTasks is the maximum number of tasks, and also of mails, that may continue after their answers.
 	// Requests beyond it wait for one to end.
-	backgroundTasks = 256
-	// mailPatience is how long a request waits for one of the mails to end.
-	mailPatience = time.Second
-	// backgroundTime is the maximum duration of such a task, and so of Wait for those that have begun.
-	backgroundTime = 40 * time.Second
+	maxBackgroundTasks = 256
+	// mailSlotTimeout is how long a request waits for one of the mails to end.
+	mailSlotTimeout = time.Second
+	// backgroundTimeout is the maximum duration of such a task, and so of Wait for those that have begun.
+	backgroundTimeout = 40 * time.Second
 )
 
 // New returns a Service. Its error wraps event.ErrConfig.
@@ -62,17 +62,17 @@ func New(cfg Config) (*Service, error) {
 			addresses:     k.Derive("address"),
 		},
 	}
-	s.after = make(tasks, backgroundTasks)
-	s.mailing = make(tasks, backgroundTasks)
-	s.routes = s.table()
-	s.handler = s.serve()
+	s.backgroundSlots = make(taskSlots, maxBackgroundTasks)
+	s.mailSlots = make(taskSlots, maxBackgroundTasks)
+	s.routes = s.routeTable()
+	s.handler = s.newHandler()
 	return s, nil
 }
 
 // Run tells Kafka about changes that it does not know yet, and deletes what is no longer needed, until the context
 // ends.
 func (s *Service) Run(ctx context.Context) error {
-	s.keepTidy(ctx)
+	s.runMaintenance(ctx)
 	return nil
 }
 
@@ -80,16 +80,16 @@ func (s *Service) Run(ctx context.Context) error {
 // call may run at a time.
 func (s *Service) Wait() {
 	// Tasks may send mails, whose tasks may start others, which send none.
-	s.after.rest()
-	s.mailing.rest()
-	s.after.rest()
+	s.backgroundSlots.waitIdle()
+	s.mailSlots.waitIdle()
+	s.backgroundSlots.waitIdle()
 }
 
-// tasks limits the number of parallel tasks. It contains one token for each.
-type tasks chan struct{}
+// taskSlots limits the number of parallel tasks. It contains one token for each.
+type taskSlots chan struct{}
 
-// rest waits until no task is running.
-func (t tasks) rest() {
+// waitIdle waits until no task is running.
+func (t taskSlots) waitIdle() {
 	for range cap(t) { // holding all tokens means that nobody else has one
 		t <- struct{}{}
 	}
@@ -99,36 +99,37 @@ func (t tasks) rest() {
 	}
 }
 
-// later runs a task after the answer, even if the client goes away. Failures are only logged.
-func (s *Service) later(what string, do func(context.Context) error) {
-	s.after <- struct{}{}
-	s.background(s.after, what, do)
+// runLater runs a task after the answer, even if the client goes away. Failures are only logged.
+func (s *Service) runLater(what string, do func(context.Context) error) {
+	s.backgroundSlots <- struct{}{}
+	s.startTask(s.backgroundSlots, what, do)
 }
 
-// answerFirst is the head start of an answer. What follows takes longer for existing accounts than for unknown ones.
-// Running in parallel, it would slow the answer down by a measurable 50 µs, and so reveal whether the account exists.
-const answerFirst = 5 * time.Millisecond
+// responseHeadStart is the head start of an answer. What follows takes longer for existing accounts than for unknown
+// ones. Running in parallel, it would slow the answer down by a measurable 50 µs, and so reveal whether the account
+// exists.
+const responseHeadStart = 5 * time.Millisecond
 
-// background runs a task. The caller has put its token into t.
-func (s *Service) background(t tasks, what string, do func(context.Context) error) {
+// startTask runs a task. The caller has put its token into t.
+func (s *Service) startTask(t taskSlots, what string, do func(context.Context) error) {
 	go func() {
 		defer func() { <-t }()
-		ctx, cancel := context.WithTimeout(context.Background(), backgroundTime)
+		ctx, cancel := context.WithTimeout(context.Background(), backgroundTimeout)
 		defer cancel()
-		_ = backoff.Sleep(ctx, answerFirst) // do notices if ctx has ended
+		_ = backoff.Sleep(ctx, responseHeadStart) // do notices if ctx has ended
 		if err := do(ctx); err != nil {
 			s.cfg.Logger.Error("a task after an answer failed ("+what+")", "error", err)
 		}
 	}()
 }
 
-// untilAvailable returns a task that is repeated, with growing pauses, while a server does not answer.
-func untilAvailable(do func(context.Context) error) func(context.Context) error {
+// retryWhileUnavailable returns a task that is repeated, with growing pauses, while a server does not answer.
+func retryWhileUnavailable(do func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for attempt := 0; ; attempt++ {
 			err := do(ctx)
 			if err == nil || !errors.Is(err, event.ErrUnavailable) ||
-				backoff.Wait(ctx, time.Second, backgroundTime, attempt) != nil {
+				backoff.Wait(ctx, time.Second, backgroundTimeout, attempt) != nil {
 				return err
 			}
 		}

@@ -21,20 +21,20 @@ import (
 func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
 	const most = 3
 	s := &Service{
-		cfg:     Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))},
-		after:   make(tasks, most),
-		mailing: make(tasks, most),
+		cfg:             Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))},
+		backgroundSlots: make(taskSlots, most),
+		mailSlots:       make(taskSlots, most),
 	}
 	answers := make(chan struct{})
 	for range most {
-		s.sendLater("mail", func(context.Context) (mail.Message, error) {
+		s.sendMailLater("mail", func(context.Context) (mail.Message, error) {
 			<-answers
 			return mail.Message{}, errors.New("no")
 		})
 	}
 
 	done := make(chan struct{})
-	go s.later("remember a device", func(context.Context) error {
+	go s.runLater("remember a device", func(context.Context) error {
 		close(done)
 		return nil
 	})
@@ -55,7 +55,7 @@ func TestTraceOfTheCaller(t *testing.T) {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequest(http.MethodGet, "/v1/me", nil)
 		r.Header.Set("Traceparent", "00-"+id+"-00f067aa0ba902b7-00")
-		s.answer(w, r, &route{handle: func(*call) error { return nil }})
+		s.serveRoute(w, r, &route{handle: func(*call) error { return nil }})
 		if got := w.Header().Get("Cqrs-Trace-Id"); (got == id) != taken || len(got) != 32 {
 			t.Errorf("%s became %s", id, got)
 		}
@@ -66,19 +66,19 @@ func TestTraceOfTheCaller(t *testing.T) {
 func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 	var log bytes.Buffer
 	s := &Service{
-		cfg:     Config{Logger: slog.New(slog.NewTextHandler(&log, nil))},
-		after:   make(tasks, 1),
-		mailing: make(tasks, 1),
+		cfg:             Config{Logger: slog.New(slog.NewTextHandler(&log, nil))},
+		backgroundSlots: make(taskSlots, 1),
+		mailSlots:       make(taskSlots, 1),
 	}
 	answers := make(chan struct{})
-	s.sendLater("mail", func(context.Context) (mail.Message, error) {
+	s.sendMailLater("mail", func(context.Context) (mail.Message, error) {
 		<-answers
 		return mail.Message{}, nil
 	})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.sendLater("mail too many", func(context.Context) (mail.Message, error) {
+		s.sendMailLater("mail too many", func(context.Context) (mail.Message, error) {
 			t.Error("the mail was written")
 			return mail.Message{}, nil
 		})
@@ -98,18 +98,18 @@ func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 
 // A recipient is forgotten after the interval, or earlier if there are too many.
 func TestRecentIsBounded(t *testing.T) {
-	var r recent
+	var r mailLimiter
 	now := time.Now()
-	for i := range recentMost + 10 {
-		if !r.first(strconv.Itoa(i), now) {
+	for i := range maxTrackedAddresses + 10 {
+		if !r.allow(strconv.Itoa(i), now) {
 			t.Fatalf("%d is not new", i)
 		}
 	}
 
-	if len(r.last) != recentMost || r.first(strconv.Itoa(recentMost+9), now.Add(mailInterval-1)) {
-		t.Errorf("%d are remembered, want %d, including the last", len(r.last), recentMost)
+	if len(r.lastSent) != maxTrackedAddresses || r.allow(strconv.Itoa(maxTrackedAddresses+9), now.Add(mailInterval-1)) {
+		t.Errorf("%d are remembered, want %d, including the last", len(r.lastSent), maxTrackedAddresses)
 	}
-	if !r.first("another", now.Add(mailInterval)) || len(r.last) != 1 {
-		t.Errorf("%d are remembered after the interval", len(r.last))
+	if !r.allow("another", now.Add(mailInterval)) || len(r.lastSent) != 1 {
+		t.Errorf("%d are remembered after the interval", len(r.lastSent))
 	}
 }

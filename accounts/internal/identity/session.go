@@ -29,20 +29,25 @@ type Tokens struct {
 	RefreshToken string `json:"refreshToken"`
 }
 
-// opening is a session that has started, but whose tokens have not been handed out yet.
-type opening struct {
+// newSession is a session that has started, but whose tokens have not been handed out yet.
+type newSession struct {
 	id      string
 	refresh token.Refresh
 	methods []string
 	origin  *typev1.Origin
 }
 
-// open starts a session for a user who has given all factors. at is when they did.
-func (s *Service) open(c *call, a *attempt, methods []string, at time.Time) (opening, error) {
-	o := opening{id: uuid.Must(uuid.NewV7()).String(), refresh: token.NewRefresh(), methods: methods, origin: a.origin}
+// startSession starts a session for a user who has given all factors. at is when they did.
+func (s *Service) startSession(c *call, a *attempt, methods []string, at time.Time) (newSession, error) {
+	o := newSession{
+		id:      uuid.Must(uuid.NewV7()).String(),
+		refresh: token.NewRefresh(),
+		methods: methods,
+		origin:  a.origin,
+	}
 	hash := o.refresh.Hash()
 	_, err := s.cfg.Accounts.Sessions.Do(c.ctx, o.id, &sessionv1.StartSession{
-		User:            a.who.id,
+		User:            a.account.id,
 		Methods:         methods,
 		AuthenticatedAt: timestamppb.New(at),
 		Token:           hash[:],
@@ -53,14 +58,14 @@ func (s *Service) open(c *call, a *attempt, methods []string, at time.Time) (ope
 	return o, err
 }
 
-// admit hands out the tokens of a session.
-func (s *Service) admit(c *call, a *attempt, o opening) error {
-	s.rememberDevice(c, a.who.id, a.state, o.origin)
-	return s.grant(c, a.state, a.who.id, o.id, o.methods, o.refresh)
+// finishLogin hands out the tokens of a session.
+func (s *Service) finishLogin(c *call, a *attempt, o newSession) error {
+	s.rememberDevice(c, a.account.id, a.state, o.origin)
+	return s.writeTokens(c, a.state, a.account.id, o.id, o.methods, o.refresh)
 }
 
-// grant answers with the tokens of a session that was authenticated with these methods.
-func (s *Service) grant(
+// writeTokens answers with the tokens of a session that was authenticated with these methods.
+func (s *Service) writeTokens(
 	c *call,
 	u *userv1.UserState,
 	user, session string,
@@ -73,7 +78,7 @@ func (s *Service) grant(
 		return err
 	}
 
-	return c.write(http.StatusOK, Tokens{
+	return c.writeJSON(http.StatusOK, Tokens{
 		AccessToken:  access.Reveal(),
 		TokenType:    "Bearer",
 		ExpiresIn:    int(claims.Expires.Sub(claims.IssuedAt) / time.Second),
@@ -96,7 +101,7 @@ func (s *Service) parseRefresh(text string) (refresh token.Refresh, session stri
 // refresh handles POST /v1/auth/refresh.
 func (s *Service) refresh(c *call) error {
 	var in RefreshForm
-	if err := c.read(&in); err != nil {
+	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
@@ -113,7 +118,7 @@ func (s *Service) refresh(c *call) error {
 	})
 	session := row.State
 	switch {
-	case rejected(err) != "":
+	case rejectionCode(err) != "":
 		return invalidRefresh()
 	case err != nil:
 		return err
@@ -138,14 +143,14 @@ func (s *Service) refresh(c *call) error {
 		return err
 	}
 
-	return s.grant(c, u, session.GetUser(), id, session.GetMethods(), next)
+	return s.writeTokens(c, u, session.GetUser(), id, session.GetMethods(), next)
 }
 
 // revokeLater ends a session after the answer, if it has started. Nobody has its tokens.
 func (s *Service) revokeLater(user, session string) {
-	s.later("revoke a session", func(ctx context.Context) error {
+	s.runLater("revoke a session", func(ctx context.Context) error {
 		err := s.revoke(ctx, user, session, "login_refused", nil)
-		if rejected(err) == codeSessionNotFound {
+		if rejectionCode(err) == codeSessionNotFound {
 			return nil
 		}
 
@@ -169,7 +174,7 @@ func (s *Service) logout(c *call) error {
 	}
 
 	s.cfg.Logger.Info("logout", "user", c.caller.User, "session", c.caller.Session)
-	return c.done()
+	return c.writeNoContent()
 }
 
 // Session is a session as shown to its user.
@@ -209,7 +214,7 @@ func (s *Service) listSessions(c *call) error {
 		})
 	}
 
-	return c.write(http.StatusOK, Sessions{Items: items})
+	return c.writeJSON(http.StatusOK, Sessions{Items: items})
 }
 
 // endOtherSessions handles DELETE /v1/auth/sessions. It ends all sessions except the caller's.
@@ -219,7 +224,7 @@ func (s *Service) endOtherSessions(c *call) error {
 	}
 
 	s.cfg.Logger.Info("other sessions ended", "user", c.caller.User, "session", c.caller.Session)
-	return c.done()
+	return c.writeNoContent()
 }
 
 // endSession handles DELETE /v1/auth/sessions/{id}.
@@ -231,12 +236,12 @@ func (s *Service) endSession(c *call) error {
 
 	err := s.revoke(c.ctx, c.caller.User, id, "ended_by_user", s.origin(c))
 	switch {
-	case rejected(err) == codeSessionNotFound:
+	case rejectionCode(err) == codeSessionNotFound:
 		return httpproblem.NotFound("There is no such session.")
 	case err != nil:
 		return err
 	}
 
 	s.cfg.Logger.Info("session ended", "user", c.caller.User, "session", id)
-	return c.done()
+	return c.writeNoContent()
 }

@@ -102,7 +102,7 @@ func TestSameWorkForUnknownAccounts(t *testing.T) {
 		}
 	}
 	login := func(email string) object { return object{"email": email, "password": other} }
-	for range user.Attempts.From {
+	for range user.Attempts.DelayAfter {
 		same("/v1/auth/login", "hash with $argon2id$", 401, login)
 	}
 

@@ -330,9 +330,9 @@ func TestTemplates(t *testing.T) {
 	for name, write := range map[string]func() (Message, error){
 		"confirm": func() (Message, error) { return w.Confirm("ada@example.org", link, 24*time.Hour) },
 		"reset":   func() (Message, error) { return w.Reset("ada@example.org", link, 30*time.Minute) },
-		"address": func() (Message, error) { return w.Address("ada@example.org", link, 24*time.Hour) },
-		"left":    func() (Message, error) { return w.Left("ada@example.org", AccountDeleted) },
-		"taken":   func() (Message, error) { return w.Taken("ada@example.org") },
+		"address": func() (Message, error) { return w.ConfirmAddress("ada@example.org", link, 24*time.Hour) },
+		"left":    func() (Message, error) { return w.AddressRemoved("ada@example.org", AccountDeleted) },
+		"taken":   func() (Message, error) { return w.AddressTaken("ada@example.org") },
 		"changed": func() (Message, error) { return w.Changed("ada@example.org", SecondFactorRemoved) },
 	} {
 		m, err := write()
@@ -384,7 +384,7 @@ func TestTemplates(t *testing.T) {
 	}
 
 	for _, product := range []string{"", "a\nb"} {
-		if _, err := (Templates{Product: product}).Taken("ada@example.org"); !errors.Is(err, event.ErrInvalid) {
+		if _, err := (Templates{Product: product}).AddressTaken("ada@example.org"); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%q: %v", product, err)
 		}
 	}
@@ -399,7 +399,7 @@ func TestTemplates(t *testing.T) {
 		48 * time.Hour:   "2 days",
 		36 * time.Hour:   "36 hours",
 	} {
-		if got := words(d); got != want {
+		if got := formatDuration(d); got != want {
 			t.Errorf("%v: %s, want %s", d, got, want)
 		}
 	}

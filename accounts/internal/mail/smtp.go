@@ -107,7 +107,7 @@ func (s *SMTP) Send(ctx context.Context, m Message) error {
 		return nil
 	case ctx.Err() != nil:
 		return fmt.Errorf("send a mail: %w", ctx.Err())
-	case forGood(err):
+	case isPermanentRejection(err):
 		return fmt.Errorf("send a mail by %s: %w: %w", s.cfg.Addr, event.ErrInvalid, err)
 	}
 
@@ -158,8 +158,8 @@ func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 	return err
 }
 
-// forGood reports whether the server has refused the recipient or the text permanently.
-func forGood(err error) bool {
+// isPermanentRejection reports whether the server has refused the recipient or the text permanently.
+func isPermanentRejection(err error) bool {
 	refusal, ok := errors.AsType[*gomail.SendError](err)
 	return ok && refusal.Reason != gomail.ErrSMTPMailFrom && refusal.ErrorCode() >= 500
 }

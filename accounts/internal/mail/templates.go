@@ -27,23 +27,23 @@ type Templates struct {
 
 // Confirm asks a new user to confirm the address.
 func (t Templates) Confirm(to string, link secret.Text, validFor time.Duration) (Message, error) {
-	return t.withLink("confirm.txt", to, link, validFor)
+	return t.renderWithLink("confirm.txt", to, link, validFor)
 }
 
 // Reset lets a user choose a new password.
 func (t Templates) Reset(to string, link secret.Text, validFor time.Duration) (Message, error) {
-	return t.withLink("reset.txt", to, link, validFor)
+	return t.renderWithLink("reset.txt", to, link, validFor)
 }
 
-// Address asks a user to confirm a new address.
-func (t Templates) Address(to string, link secret.Text, validFor time.Duration) (Message, error) {
-	return t.withLink("address.txt", to, link, validFor)
+// ConfirmAddress asks a user to confirm a new address.
+func (t Templates) ConfirmAddress(to string, link secret.Text, validFor time.Duration) (Message, error) {
+	return t.renderWithLink("address.txt", to, link, validFor)
 }
 
-// Taken notifies the owner of an account that somebody tried to register its address. It replaces Confirm, so whoever
-// tried cannot tell the difference. It contains no link that lets anybody in.
-func (t Templates) Taken(to string) (Message, error) {
-	return t.write("taken.txt", to, nil)
+// AddressTaken notifies the owner of an account that somebody tried to register its address. It replaces Confirm, so
+// whoever tried cannot tell the difference. It contains no link that lets anybody in.
+func (t Templates) AddressTaken(to string) (Message, error) {
+	return t.render("taken.txt", to, nil)
 }
 
 // Change is a change of how a user logs in, worded to follow "Your account at Shop: …".
@@ -62,26 +62,27 @@ const (
 // Changed notifies the owner of an account of a change to how they log in, because only they can know whether it was
 // somebody else. It contains no link that lets anybody in.
 func (t Templates) Changed(to string, what Change) (Message, error) {
-	return t.write("changed.txt", to, map[string]string{"What": string(what)})
+	return t.render("changed.txt", to, map[string]string{"What": string(what)})
 }
 
-// Parting is the reason why an address no longer belongs to an account, worded to follow "Your account at Shop: …".
-type Parting string
+// RemovalReason is the reason why an address no longer belongs to an account, worded to follow "Your account at Shop:
+// …".
+type RemovalReason string
 
 // The reasons for parting.
 const (
-	AddressChanged Parting = "it has another address now"
-	AccountDeleted Parting = "it was deleted"
+	AddressChanged RemovalReason = "it has another address now"
+	AccountDeleted RemovalReason = "it was deleted"
 )
 
-// Left notifies the owner of an address that it no longer belongs to an account, because only they can know whether
-// somebody else is responsible.
-func (t Templates) Left(to string, why Parting) (Message, error) {
-	return t.write("left.txt", to, map[string]string{"Why": string(why)})
+// AddressRemoved notifies the owner of an address that it no longer belongs to an account, because only they can know
+// whether somebody else is responsible.
+func (t Templates) AddressRemoved(to string, why RemovalReason) (Message, error) {
+	return t.render("left.txt", to, map[string]string{"Why": string(why)})
 }
 
-// withLink writes a mail with a link that lets somebody in for a limited time.
-func (t Templates) withLink(name, to string, link secret.Text, validFor time.Duration) (Message, error) {
+// renderWithLink writes a mail with a link that lets somebody in for a limited time.
+func (t Templates) renderWithLink(name, to string, link secret.Text, validFor time.Duration) (Message, error) {
 	u, err := url.Parse(link.Reveal())
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" ||
 		strings.ContainsAny(link.Reveal(), " \r\n\t<>") {
@@ -94,11 +95,11 @@ func (t Templates) withLink(name, to string, link secret.Text, validFor time.Dur
 			event.ErrInvalid, validFor)
 	}
 
-	return t.write(name, to, map[string]string{"Link": link.Reveal(), "ValidFor": words(validFor)})
+	return t.render(name, to, map[string]string{"Link": link.Reveal(), "ValidFor": formatDuration(validFor)})
 }
 
-// write executes a template, whose first line is the subject. Errors wrap event.ErrInvalid.
-func (t Templates) write(name, to string, data map[string]string) (Message, error) {
+// render executes a template, whose first line is the subject. Errors wrap event.ErrInvalid.
+func (t Templates) render(name, to string, data map[string]string) (Message, error) {
 	if t.Product == "" || strings.ContainsAny(t.Product, "\r\n") {
 		return Message{}, fmt.Errorf("%w: mails need the product's name, on one line", event.ErrInvalid)
 	}
@@ -115,9 +116,9 @@ func (t Templates) write(name, to string, data map[string]string) (Message, erro
 	return Message{To: to, Subject: subject, Text: secret.Of(strings.TrimLeft(text, "\n"))}, nil
 }
 
-// words formats a duration for people: "30 minutes", "1 hour", "2 days". It rounds down to minutes, so a link never
-// expires earlier than announced.
-func words(d time.Duration) string {
+// formatDuration formats a duration for people: "30 minutes", "1 hour", "2 days". It rounds down to minutes, so a link
+// never expires earlier than announced.
+func formatDuration(d time.Duration) string {
 	n, unit := int(d/time.Minute), "minute"
 	switch {
 	case d%(24*time.Hour) == 0:

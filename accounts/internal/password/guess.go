@@ -10,8 +10,9 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// tooFew is the number of pieces that are not enough for a password. Attackers try those of one or two pieces first.
-const tooFew = 2
+// maxGuessablePieces is the number of pieces that are not enough for a password. Attackers try those of one or two
+// pieces first.
+const maxGuessablePieces = 2
 
 // commonText contains the words that common passwords consist of, compiled by hand from lists of the most frequently
 // leaked passwords.
@@ -19,8 +20,8 @@ const tooFew = 2
 //go:embed common.txt
 var commonText string
 
-// common contains the words, folded like passwords. longest is the length of the longest one in bytes.
-var common, longest = func() (map[string]bool, int) {
+// commonWords contains the words, folded like passwords. longest is the length of the longest one in bytes.
+var commonWords, longestCommonWord = func() (map[string]bool, int) {
 	words, longest := map[string]bool{}, 0
 	for _, line := range strings.Split(commonText, "\n") {
 		if strings.HasPrefix(line, "#") {
@@ -82,11 +83,11 @@ const (
 	maxRepeat = 64
 )
 
-// pieces returns the minimum number of pieces that make up a password, as returned by fold, but at most limit. A piece
-// is a common word, a run of at least four characters on a keyboard or in the alphabet, a number of up to eight digits,
-// or any other character. Signs between words, a number of up to four digits at either end, and an immediate repetition
-// cost nothing.
-func pieces(plain, words string, limit int) int {
+// countPieces returns the minimum number of pieces that make up a password, as returned by fold, but at most limit. A
+// piece is a common word, a run of at least four characters on a keyboard or in the alphabet, a number of up to eight
+// digits, or any other character. Signs between words, a number of up to four digits at either end, and an immediate
+// repetition cost nothing.
+func countPieces(plain, words string, limit int) int {
 	// least[i] is the minimum for the first i bytes.
 	least := make([]int, len(plain)+1)
 	for i := 1; i < len(least); i++ {
@@ -97,14 +98,14 @@ func pieces(plain, words string, limit int) int {
 		reach := func(n, cost int) { least[i+n] = min(least[i+n], least[i]+cost) }
 		rest := len(plain) - i
 		_, size := utf8.DecodeRuneInString(plain[i:])
-		if isBetween(plain[i]) {
+		if isSeparator(plain[i]) {
 			reach(size, 0)
 		} else {
 			reach(size, 1)
 		}
 
-		for n := 1; n <= min(rest, longest); n++ {
-			if common[words[i:i+n]] {
+		for n := 1; n <= min(rest, longestCommonWord); n++ {
+			if commonWords[words[i:i+n]] {
 				reach(n, 1)
 			}
 		}
@@ -131,8 +132,8 @@ func pieces(plain, words string, limit int) int {
 	return min(least[len(plain)], limit)
 }
 
-// isBetween reports whether c is a sign that people put between or after words.
-func isBetween(c byte) bool { return strings.IndexByte(" -_.,;:+*#/?!&%=~^'\"", c) >= 0 }
+// isSeparator reports whether c is a sign that people put between or after words.
+func isSeparator(c byte) bool { return strings.IndexByte(" -_.,;:+*#/?!&%=~^'\"", c) >= 0 }
 
 func isRun(s string) bool {
 	return slices.ContainsFunc(runs, func(row string) bool { return strings.Contains(row, s) })

@@ -17,58 +17,58 @@ const (
 	keyLen  = 32
 )
 
-// hashed is a parsed password hash.
-type hashed struct {
+// parsedHash is a parsed password hash.
+type parsedHash struct {
 	params Params
 	salt   []byte
 	key    []byte
 }
 
-// derive is argon2id, or a replacement in tests.
-type derive func(password, salt []byte, p Params, keyLen uint32) []byte
+// deriveFunc is argon2id, or a replacement in tests.
+type deriveFunc func(password, salt []byte, p Params, keyLen uint32) []byte
 
 func argon2id(password, salt []byte, p Params, n uint32) []byte {
 	return argon2.IDKey(password, salt, p.Time, p.Memory, p.Threads, n)
 }
 
-func newHash(password string, p Params, d derive) hashed {
-	h := hashed{params: p, salt: make([]byte, saltLen)}
+func newHash(password string, p Params, d deriveFunc) parsedHash {
+	h := parsedHash{params: p, salt: make([]byte, saltLen)}
 	_, _ = rand.Read(h.salt) // never fails
 	h.key = d([]byte(normalise(password)), h.salt, p, keyLen)
 	return h
 }
 
-// fits reports whether the password matches. It compares in constant time.
-func (h hashed) fits(password string, d derive) bool {
+// matches reports whether the password matches. It compares in constant time.
+func (h parsedHash) matches(password string, d deriveFunc) bool {
 	key := d([]byte(normalise(password)), h.salt, h.params, uint32(len(h.key)))
 	return subtle.ConstantTimeCompare(key, h.key) == 1
 }
 
 // String returns the PHC string: $argon2id$v=19$m=19456,t=2,p=1$<salt>$<hash>, in base64 without padding.
-func (h hashed) String() string {
+func (h parsedHash) String() string {
 	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.params.Memory, h.params.Time,
 		h.params.Threads,
 		base64.RawStdEncoding.EncodeToString(h.salt), base64.RawStdEncoding.EncodeToString(h.key))
 }
 
 // parse parses the result of String. Its error wraps event.ErrUndecodable and does not quote the hash.
-func parse(phc string) (hashed, error) {
-	bad := func(what string) (hashed, error) {
-		return hashed{}, fmt.Errorf("%w: the stored password hash: %s", event.ErrUndecodable, what)
+func parse(phc string) (parsedHash, error) {
+	bad := func(what string) (parsedHash, error) {
+		return parsedHash{}, fmt.Errorf("%w: the stored password hash: %s", event.ErrUndecodable, what)
 	}
 	parts := strings.Split(phc, "$")
 	if len(parts) != 6 || parts[0] != "" || parts[1] != "argon2id" {
 		return bad("it is not $argon2id$v=…$m=…,t=…,p=…$salt$hash")
 	}
 
-	var h hashed
+	var h parsedHash
 	var version int
 	if n, err := fmt.Sscanf(parts[2], "v=%d", &version); n != 1 || err != nil || version != argon2.Version {
 		return bad(fmt.Sprintf("its version is not %d", argon2.Version))
 	}
 
 	if n, err := fmt.Sscanf(parts[3], "m=%d,t=%d,p=%d", &h.params.Memory, &h.params.Time, &h.params.Threads); n != 3 ||
-		err != nil || !h.params.sane() {
+		err != nil || !h.params.withinBounds() {
 		return bad("its parameters are out of bounds")
 	}
 

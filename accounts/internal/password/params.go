@@ -29,7 +29,7 @@ const (
 
 // Check reports parameters that are weaker than Default or unreasonably high. Its error wraps event.ErrConfig.
 func (p Params) Check() error {
-	if p.Time < Default.Time || p.Memory < Default.Memory || p.Threads < Default.Threads || !p.sane() {
+	if p.Time < Default.Time || p.Memory < Default.Memory || p.Threads < Default.Threads || !p.withinBounds() {
 		return fmt.Errorf("%w: argon2id with t=%d, m=%d KiB, p=%d: t must be %d to %d, m %d to %d KiB, p %d to %d",
 			event.ErrConfig,
 			p.Time, p.Memory, p.Threads, Default.Time, maxTime, Default.Memory, maxMemory, Default.Threads, maxThreads)
@@ -38,7 +38,7 @@ func (p Params) Check() error {
 	return nil
 }
 
-func (p Params) sane() bool {
+func (p Params) withinBounds() bool {
 	return p.Time >= 1 && p.Time <= maxTime && p.Threads >= 1 && p.Threads <= maxThreads &&
 		p.Memory >= 8*uint32(p.Threads) && p.Memory <= maxMemory
 }

@@ -18,7 +18,7 @@ func refusal(t *testing.T, p Policy, password string) string {
 		return ""
 	}
 
-	var r *Refused
+	var r *Rejection
 	if !errors.As(err, &r) || !errors.Is(err, event.ErrInvalid) {
 		t.Fatalf("%T: %v", err, err)
 	}
@@ -95,7 +95,7 @@ func TestCommonPasswordsAreRefused(t *testing.T) {
 		}
 	}
 
-	if n := len(common); n < 1200 {
+	if n := len(commonWords); n < 1200 {
 		t.Errorf("the list has %d words", n)
 	}
 }

@@ -30,7 +30,7 @@ type Config struct {
 // of its own, and is safe for concurrent use.
 type Pool struct {
 	params Params
-	derive derive
+	derive deriveFunc
 	dummy  string
 	// running limits the hashes that are computed, and queue the callers, of whom half may be waiting for a database.
 	running chan struct{}
@@ -59,12 +59,12 @@ func NewPool(cfg Config) (*Pool, error) {
 			event.ErrConfig, cfg.Concurrent, cfg.Queue)
 	}
 
-	dummy := hashed{params: cfg.Params, salt: make([]byte, saltLen), key: make([]byte, keyLen)}
+	dummy := parsedHash{params: cfg.Params, salt: make([]byte, saltLen), key: make([]byte, keyLen)}
 	_, _ = rand.Read(dummy.salt)
 	_, _ = rand.Read(dummy.key) // no known password has this hash
 	return &Pool{
 		params: cfg.Params, derive: argon2id, dummy: dummy.String(),
-		running: make(chan struct{}, cfg.Concurrent), queue: queue{free: 2 * cfg.Concurrent, most: cfg.Queue},
+		running: make(chan struct{}, cfg.Concurrent), queue: queue{free: 2 * cfg.Concurrent, maxWaiting: cfg.Queue},
 	}, nil
 }
 
@@ -83,8 +83,8 @@ func (p *Pool) Enter(ctx context.Context, lane Lane, source string) (leave func(
 // Hash returns the PHC string of a password with a new salt. It waits for its turn until ctx ends; once started, it is
 // not interrupted. Errors wrap the context's. It does not check the policy.
 func (p *Pool) Hash(ctx context.Context, password secret.Text) (string, error) {
-	var h hashed
-	err := p.do(ctx, func() { h = newHash(password.Reveal(), p.params, p.derive) })
+	var h parsedHash
+	err := p.runLimited(ctx, func() { h = newHash(password.Reveal(), p.params, p.derive) })
 	if err != nil {
 		return "", fmt.Errorf("hash a password: %w", err)
 	}
@@ -101,7 +101,7 @@ func (p *Pool) Verify(ctx context.Context, password secret.Text, phc string) (bo
 	}
 
 	ok := false
-	if err := p.do(ctx, func() { ok = h.fits(password.Reveal(), p.derive) }); err != nil {
+	if err := p.runLimited(ctx, func() { ok = h.matches(password.Reveal(), p.derive) }); err != nil {
 		return false, fmt.Errorf("verify a password: %w", err)
 	}
 
@@ -115,7 +115,7 @@ func (p *Pool) NeedsRehash(phc string) bool { return NeedsRehash(phc, p.params) 
 // of unknown users against it, so that the answer takes as long.
 func (p *Pool) Dummy() string { return p.dummy }
 
-func (p *Pool) do(ctx context.Context, compute func()) error {
+func (p *Pool) runLimited(ctx context.Context, compute func()) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func TestHashIsVerified(t *testing.T) {
 // The string is in the PHC format. The expected hash is computed with argon2 directly.
 func TestPHCString(t *testing.T) {
 	salt := []byte("0123456789abcdef")
-	h := hashed{params: cheap, salt: salt, key: argon2.IDKey([]byte("walrus"), salt, 1, 64, 1, 32)}
+	h := parsedHash{params: cheap, salt: salt, key: argon2.IDKey([]byte("walrus"), salt, 1, 64, 1, 32)}
 	const want = "$argon2id$v=19$m=64,t=1,p=1$MDEyMzQ1Njc4OWFiY2RlZg$9N8Ro7/JZ6q/C3HBQN/MVg7629Zk1bpG6T4q/CIhQGw"
 	if got := h.String(); got != want {
 		t.Errorf("%s, want %s", got, want)
@@ -90,7 +90,7 @@ func TestNothingIsTruncated(t *testing.T) {
 	for i, password := range passwords {
 		h := newHash(password, cheap, argon2id)
 		for j, try := range passwords {
-			if h.fits(try, argon2id) != (i == j) {
+			if h.matches(try, argon2id) != (i == j) {
 				t.Errorf("%d fits the hash of %d: %v", j, i, i != j)
 			}
 		}
@@ -105,7 +105,7 @@ func TestNormalisation(t *testing.T) {
 		"Caf\u00e9 \u1e69":            false, // the result of NFKC
 		"Caf\u00e9\u00a0\u1e9b\u0323": false, // another space
 	} {
-		if got := h.fits(try, argon2id); got != want {
+		if got := h.matches(try, argon2id); got != want {
 			t.Errorf("%+q: %v", try, got)
 		}
 	}
@@ -223,7 +223,7 @@ func TestPoolIsBounded(t *testing.T) {
 	p.derive = g.derive
 	results := make(chan error, 100)
 	hash := func() {
-		leave, err := p.Enter(context.Background(), Strangers, "a")
+		leave, err := p.Enter(context.Background(), UnknownDevice, "a")
 		if err == nil {
 			defer leave()
 			_, err = p.Hash(context.Background(), secret.Of("walrus"))

@@ -11,13 +11,13 @@ type Lane int
 
 // The lanes.
 const (
-	// Strangers log in from a device that the account does not know. Anybody can cause any number of them.
-	Strangers Lane = iota
-	// Known are logins from a device that has logged in to the account before.
-	Known
-	// Choosing are people who choose a new password, after they have proved who they are.
-	Choosing
-	lanes
+	// UnknownDevice log in from a device that the account does not know. Anybody can cause any number of them.
+	UnknownDevice Lane = iota
+	// KnownDevice are logins from a device that has logged in to the account before.
+	KnownDevice
+	// NewPassword are people who choose a new password, after they have proved who they are.
+	NewPassword
+	laneCount
 )
 
 // queue lets a limited number of callers in. The others wait, and the lanes take turns. If a lane is full, a caller
@@ -25,16 +25,16 @@ const (
 type queue struct {
 	mu sync.Mutex
 	// free is how many more callers may come in, most how many may wait in each lane.
-	free, most int
-	waiting    [lanes][]*waiter // in the order of arrival
-	last       Lane
+	free, maxWaiting int
+	waiting          [laneCount][]*waiter // in the order of arrival
+	lastLane         Lane
 }
 
 // waiter is a caller who waits.
 type waiter struct {
 	source string
-	// turn gets true when the caller may come in, or false if it has to make room for another.
-	turn chan bool
+	// admitted gets true when the caller may come in, or false if it has to make room for another.
+	admitted chan bool
 }
 
 // enter waits until the caller may come in, and must then leave. The error is ErrOverloaded or the context's.
@@ -46,7 +46,7 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 		return nil
 	}
 
-	if !q.hasRoom(lane, source) {
+	if !q.makeRoom(lane, source) {
 		q.mu.Unlock()
 		return ErrOverloaded
 	}
@@ -55,7 +55,7 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 	q.waiting[lane] = append(q.waiting[lane], w)
 	q.mu.Unlock()
 	select {
-	case in := <-w.turn:
+	case in := <-w.admitted:
 		if !in {
 			return ErrOverloaded
 		}
@@ -70,17 +70,17 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 		q.waiting[lane] = slices.Delete(q.waiting[lane], i, i+1)
 	}
 	q.mu.Unlock()
-	if i < 0 && <-w.turn { // let in at the same moment
+	if i < 0 && <-w.admitted { // let in at the same moment
 		q.leave()
 	}
 
 	return ctx.Err()
 }
 
-// hasRoom reports whether a caller may wait in a lane. It may send the last caller of the greediest source away.
-func (q *queue) hasRoom(lane Lane, source string) bool {
+// makeRoom reports whether a caller may wait in a lane. It may send the last caller of the greediest source away.
+func (q *queue) makeRoom(lane Lane, source string) bool {
 	all := q.waiting[lane]
-	if len(all) < q.most {
+	if len(all) < q.maxWaiting {
 		return true
 	}
 
@@ -99,7 +99,7 @@ func (q *queue) hasRoom(lane Lane, source string) bool {
 	for i, w := range slices.Backward(all) {
 		if w.source == greediest {
 			q.waiting[lane] = slices.Delete(all, i, i+1)
-			w.turn <- false
+			w.admitted <- false
 			break
 		}
 	}
@@ -111,11 +111,11 @@ func (q *queue) hasRoom(lane Lane, source string) bool {
 func (q *queue) leave() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for range lanes {
-		q.last = (q.last + 1) % lanes
-		if all := q.waiting[q.last]; len(all) > 0 {
-			q.waiting[q.last] = all[1:]
-			all[0].turn <- true
+	for range laneCount {
+		q.lastLane = (q.lastLane + 1) % laneCount
+		if all := q.waiting[q.lastLane]; len(all) > 0 {
+			q.waiting[q.lastLane] = all[1:]
+			all[0].admitted <- true
 			return
 		}
 	}

@@ -33,19 +33,19 @@ func collected(results chan string) (out []string) {
 // devices, nor people who choose a new password.
 func TestPlacesAreSharedFairly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &queue{free: 1, most: 16}
+		q := &queue{free: 1, maxWaiting: 16}
 		results := make(chan string, 1000)
 		for i := range 80 {
-			arrive(q, results, Strangers, fmt.Sprint("attacker", i%8), "attack")
+			arrive(q, results, UnknownDevice, fmt.Sprint("attacker", i%8), "attack")
 		}
 
 		collected(results)
 		for i := range 8 {
-			arrive(q, results, Strangers, fmt.Sprint("owner", i), "owner")
+			arrive(q, results, UnknownDevice, fmt.Sprint("owner", i), "owner")
 		}
 
-		arrive(q, results, Known, "home", "known")
-		arrive(q, results, Choosing, "elsewhere", "choosing")
+		arrive(q, results, KnownDevice, "home", "known")
+		arrive(q, results, NewPassword, "elsewhere", "choosing")
 		for _, r := range collected(results) {
 			if r != "-attack" {
 				t.Errorf("%s came in or was refused", r)
@@ -78,11 +78,11 @@ func TestPlacesAreSharedFairly(t *testing.T) {
 // Giving up frees the place in the queue, also if the caller was let in at the same moment.
 func TestGivingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &queue{free: 0, most: 1}
+		q := &queue{free: 0, maxWaiting: 1}
 		for range 3 {
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error)
-			go func() { done <- q.enter(ctx, Strangers, "a") }()
+			go func() { done <- q.enter(ctx, UnknownDevice, "a") }()
 			synctest.Wait()
 			cancel()
 			if err := <-done; !errors.Is(err, context.Canceled) {
@@ -91,8 +91,8 @@ func TestGivingUp(t *testing.T) {
 		}
 
 		q.leave()
-		if q.free != 1 || len(q.waiting[Strangers]) != 0 {
-			t.Errorf("%d places are free, and %d wait", q.free, len(q.waiting[Strangers]))
+		if q.free != 1 || len(q.waiting[UnknownDevice]) != 0 {
+			t.Errorf("%d places are free, and %d wait", q.free, len(q.waiting[UnknownDevice]))
 		}
 	})
 }

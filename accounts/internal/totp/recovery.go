@@ -20,7 +20,7 @@ const (
 	// recoveryLen is the number of characters, which hold 120 bits. With at least 112, a plain hash is enough (NIST SP
 	// 800-63B-4, 3.1.2.2).
 	recoveryLen = 24
-	group       = 4
+	groupLen    = 4
 )
 
 // NewRecoveryCodes returns n codes such as 7K3M-9QPT-X2VB-4HDN-C0R5-NEST, of 120 random bits each. Show them once.
@@ -31,7 +31,7 @@ func NewRecoveryCodes(n int) []secret.Text {
 		_, _ = rand.Read(random[:]) // never fails
 		var b strings.Builder
 		for j, r := range random {
-			if j > 0 && j%group == 0 {
+			if j > 0 && j%groupLen == 0 {
 				b.WriteByte('-')
 			}
 

@@ -92,7 +92,7 @@ func Verify(seed Seed, code string, now time.Time, lastStep int64) (step int64, 
 	// The latest step comes first, so if two steps have the same code, the earlier one counts, and the later one can
 	// still be used.
 	for s := Step(now) + Skew; s >= Step(now)-Skew; s-- {
-		same := subtle.ConstantTimeCompare([]byte(at(seed.bytes.Reveal(), s, Digits)), []byte(code)) == 1
+		same := subtle.ConstantTimeCompare([]byte(hotpCode(seed.bytes.Reveal(), s, Digits)), []byte(code)) == 1
 		if same && s > lastStep {
 			step, ok = s, true
 		}
@@ -102,10 +102,10 @@ func Verify(seed Seed, code string, now time.Time, lastStep int64) (step int64, 
 }
 
 // Code returns the seed's code at a time, as the user's device shows it.
-func Code(seed Seed, t time.Time) string { return at(seed.bytes.Reveal(), Step(t), Digits) }
+func Code(seed Seed, t time.Time) string { return hotpCode(seed.bytes.Reveal(), Step(t), Digits) }
 
-// at returns the HOTP value (RFC 4226, 5.3).
-func at(seed []byte, counter int64, digits int) string {
+// hotpCode returns the HOTP value (RFC 4226, 5.3).
+func hotpCode(seed []byte, counter int64, digits int) string {
 	// it fails only for invalid base32
 	code, _ := hotp.GenerateCodeCustom(base32.StdEncoding.EncodeToString(seed), uint64(counter),
 		hotp.ValidateOpts{Digits: otp.Digits(digits)})

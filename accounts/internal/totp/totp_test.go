@@ -38,7 +38,7 @@ func TestVectors(t *testing.T) {
 		20000000000: "65353130",
 	} {
 		when := time.Unix(unix, 0)
-		if got := at(rfcSeed, Step(when), 8); got != want {
+		if got := hotpCode(rfcSeed, Step(when), 8); got != want {
 			t.Errorf("at %d: %s, want %s", unix, got, want)
 		}
 
@@ -55,7 +55,7 @@ func TestVectors(t *testing.T) {
 		"755224", "287082", "359152", "969429", "338314", "254676", "287922",
 		"162583", "399871", "520489",
 	} {
-		if got := at(rfcSeed, int64(counter), 6); got != want {
+		if got := hotpCode(rfcSeed, int64(counter), 6); got != want {
 			t.Errorf("counter %d: %s, want %s", counter, got, want)
 		}
 	}

@@ -22,117 +22,122 @@ const (
 
 // decision is the input that all commands share.
 type decision struct {
-	id  event.StreamID
-	s   *sessionv1.SessionState
-	now time.Time
-	at  *timestamppb.Timestamp
+	id        event.StreamID
+	state     *sessionv1.SessionState
+	now       time.Time
+	timestamp *timestamppb.Timestamp
 }
 
-// handlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
-var handlers = []decider.Option{
+// commandHandlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
+var commandHandlers = []decider.Option{
 	handle(decision.start),
 	handle(decision.refresh),
 	handle(decision.revoke),
-	handle(func(d decision, _ *sessionv1.CheckSession) (decider.Events, error) { return nil, d.alive() }),
+	handle(func(d decision, _ *sessionv1.CheckSession) (decider.Events, error) { return nil, d.checkActive() }),
 }
 
 // handle adds a method of decision as the handler of its command.
 func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
 	return decider.Handle(func(c decider.Command, s *sessionv1.SessionState, command C) (decider.Events, error) {
-		return f(decision{id: c.Stream, s: s, now: c.RecordedTime, at: timestamppb.New(c.RecordedTime)}, command)
+		return f(decision{
+			id:        c.Stream,
+			state:     s,
+			now:       c.RecordedTime,
+			timestamp: timestamppb.New(c.RecordedTime),
+		}, command)
 	})
 }
 
-func one(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
+func emit(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
 func (d decision) start(c *sessionv1.StartSession) (decider.Events, error) {
-	if d.s.GetStatus() != absent {
+	if d.state.GetStatus() != absent {
 		return nil, event.Reject(CodeAlreadyStarted, "session %s already exists", d.id)
 	}
 
-	return one(&sessionv1.SessionStarted{
+	return emit(&sessionv1.SessionStarted{
 		User:            c.GetUser(),
 		Methods:         slices.Clone(c.GetMethods()),
-		AuthenticatedAt: d.notAfterNow(c.GetAuthenticatedAt()),
+		AuthenticatedAt: d.clampToNow(c.GetAuthenticatedAt()),
 		Token:           c.GetToken(),
 		ExpiresAt:       timestamppb.New(d.now.Add(c.GetLifetime().AsDuration())),
 		Idle:            proto.CloneOf(c.GetIdle()),
 		Origin:          proto.CloneOf(c.GetOrigin()),
-		StartedAt:       d.at,
+		StartedAt:       d.timestamp,
 	})
 }
 
 func (d decision) refresh(c *sessionv1.RefreshSession) (decider.Events, error) {
-	if err := d.alive(); err != nil {
+	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
 	token := c.GetRotation().GetPresented()
 	switch {
-	case bytes.Equal(token, d.s.GetToken()):
-		return one(&sessionv1.SessionRefreshed{
+	case bytes.Equal(token, d.state.GetToken()):
+		return emit(&sessionv1.SessionRefreshed{
 			Rotation:    proto.CloneOf(c.GetRotation()),
 			Origin:      proto.CloneOf(c.GetOrigin()),
-			RefreshedAt: d.at,
+			RefreshedAt: d.timestamp,
 		})
-	case bytes.Equal(token, d.s.GetPresented()) && d.now.Sub(d.s.GetRotatedAt().AsTime()) <= RetryWindow:
+	case bytes.Equal(token, d.state.GetPresented()) && d.now.Sub(d.state.GetRotatedAt().AsTime()) <= RetryWindow:
 		return nil, nil // the client has missed the answer
 	}
 
-	return d.reuse(c.GetOrigin())
+	return d.revokeForReuse(c.GetOrigin())
 }
 
 // revoke accepts a session that is already revoked, and changes nothing.
 func (d decision) revoke(c *sessionv1.RevokeSession) (decider.Events, error) {
 	switch {
-	case d.s.GetStatus() == absent, c.GetUser() != "" && c.GetUser() != d.s.GetUser():
-		return nil, d.notFound()
-	case d.s.GetStatus() == revoked:
+	case d.state.GetStatus() == absent, c.GetUser() != "" && c.GetUser() != d.state.GetUser():
+		return nil, d.rejectNotFound()
+	case d.state.GetStatus() == revoked:
 		return nil, nil
 	}
 
-	return one(&sessionv1.SessionRevoked{
+	return emit(&sessionv1.SessionRevoked{
 		Reason:    c.GetReason(),
-		User:      d.s.GetUser(),
+		User:      d.state.GetUser(),
 		Origin:    proto.CloneOf(c.GetOrigin()),
-		RevokedAt: d.at,
+		RevokedAt: d.timestamp,
 	})
 }
 
-// reuse revokes the session and accepts the command, because it changes the session. The caller sees in the state that
-// there is no new token.
-func (d decision) reuse(origin *typev1.Origin) (decider.Events, error) {
-	return one(&sessionv1.SessionRevoked{
+// revokeForReuse revokes the session and accepts the command, because it changes the session. The caller sees in the
+// state that there is no new token.
+func (d decision) revokeForReuse(origin *typev1.Origin) (decider.Events, error) {
+	return emit(&sessionv1.SessionRevoked{
 		Reason:    ReasonReuse,
-		User:      d.s.GetUser(),
+		User:      d.state.GetUser(),
 		Origin:    proto.CloneOf(origin),
-		RevokedAt: d.at,
+		RevokedAt: d.timestamp,
 	})
 }
 
-// alive rejects commands that need a session that has not ended.
-func (d decision) alive() error {
+// checkActive rejects commands that need a session that has not ended.
+func (d decision) checkActive() error {
 	switch {
-	case d.s.GetStatus() == absent:
-		return d.notFound()
-	case d.s.GetStatus() == revoked:
-		return event.Reject(CodeRevoked, "session %s is revoked: %s", d.id, d.s.GetReason())
-	case !d.now.Before(d.s.GetExpiresAt().AsTime()), !d.now.Before(d.s.GetIdleExpiresAt().AsTime()):
+	case d.state.GetStatus() == absent:
+		return d.rejectNotFound()
+	case d.state.GetStatus() == revoked:
+		return event.Reject(CodeRevoked, "session %s is revoked: %s", d.id, d.state.GetReason())
+	case !d.now.Before(d.state.GetExpiresAt().AsTime()), !d.now.Before(d.state.GetIdleExpiresAt().AsTime()):
 		return event.Reject(CodeExpired, "session %s has expired", d.id)
 	}
 
 	return nil
 }
 
-// notAfterNow limits a time from another row to the present.
-func (d decision) notAfterNow(t *timestamppb.Timestamp) *timestamppb.Timestamp {
+// clampToNow limits a time from another row to the present.
+func (d decision) clampToNow(t *timestamppb.Timestamp) *timestamppb.Timestamp {
 	if t.AsTime().After(d.now) {
-		return d.at
+		return d.timestamp
 	}
 
 	return proto.CloneOf(t)
 }
 
-func (d decision) notFound() error {
+func (d decision) rejectNotFound() error {
 	return event.Reject(CodeNotFound, "session %s does not exist", d.id)
 }

@@ -8,8 +8,8 @@ import (
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 )
 
-// changes apply the events.
-var changes = []decider.Option{
+// eventHandlers apply the events.
+var eventHandlers = []decider.Option{
 	decider.Apply(func(s *sessionv1.SessionState, e *sessionv1.SessionStarted) {
 		s.Status = active
 		s.User = e.GetUser()
@@ -20,7 +20,7 @@ var changes = []decider.Option{
 		s.Token = e.GetToken()
 		s.ExpiresAt = e.GetExpiresAt()
 		s.Idle = e.GetIdle()
-		alive(s, e.GetStartedAt())
+		extendIdleExpiry(s, e.GetStartedAt())
 	}),
 	decider.Apply(func(s *sessionv1.SessionState, e *sessionv1.SessionRefreshed) {
 		r := e.GetRotation()
@@ -29,7 +29,7 @@ var changes = []decider.Option{
 		s.TokenCiphertext = r.GetSuccessorCiphertext()
 		s.RotatedAt = e.GetRefreshedAt()
 		s.RefreshedAt = e.GetRefreshedAt()
-		alive(s, e.GetRefreshedAt())
+		extendIdleExpiry(s, e.GetRefreshedAt())
 	}),
 	decider.Apply(func(s *sessionv1.SessionState, e *sessionv1.SessionRevoked) {
 		s.Status = revoked
@@ -42,8 +42,8 @@ var changes = []decider.Option{
 	}),
 }
 
-// alive restarts the idle time, which never extends beyond the session's end.
-func alive(s *sessionv1.SessionState, at *timestamppb.Timestamp) {
+// extendIdleExpiry restarts the idle time, which never extends beyond the session's end.
+func extendIdleExpiry(s *sessionv1.SessionState, at *timestamppb.Timestamp) {
 	s.IdleExpiresAt = timestamppb.New(at.AsTime().Add(s.GetIdle().AsDuration()))
 	if s.IdleExpiresAt.AsTime().After(s.GetExpiresAt().AsTime()) {
 		s.IdleExpiresAt = proto.CloneOf(s.GetExpiresAt())

@@ -31,4 +31,4 @@ const (
 
 // Aggregate decides about a session. The state of a session that does
 // not exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
-var Aggregate = decider.New[*sessionv1.SessionState]("session", slices.Concat(handlers, changes)...)
+var Aggregate = decider.New[*sessionv1.SessionState]("session", slices.Concat(commandHandlers, eventHandlers)...)

@@ -12,9 +12,9 @@ import (
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
-func begin(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttempt) (decider.Events, error) {
+func beginAttempt(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttempt) (decider.Events, error) {
 	now := cmd.RecordedTime
-	if find(s, c.GetAttempt()) >= 0 {
+	if openAttemptIndex(s, c.GetAttempt()) >= 0 {
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
 	}
 
@@ -25,9 +25,9 @@ func begin(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttemp
 	}
 
 	// By then, all open attempts have expired, too.
-	forgotten := counted(s) > 0 && now.Sub(last) >= ForgottenAfter
+	forgotten := failureCount(s) > 0 && now.Sub(last) >= FailureRetention
 	if !forgotten {
-		if err := Attempts.Check(counted(s), last, now, false); err != nil {
+		if err := Attempts.Check(failureCount(s), last, now, false); err != nil {
 			return nil, err
 		}
 	}
@@ -40,24 +40,29 @@ func begin(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttemp
 	}
 
 	if forgotten {
-		events = append(events, &sourcev1.FailuresForgotten{Failures: int32(counted(s)), ForgottenAt: at})
+		events = append(events, &sourcev1.FailuresForgotten{Failures: int32(failureCount(s)), ForgottenAt: at})
 	}
 
 	return append(events, &sourcev1.AttemptBegun{
 		Attempt:   c.GetAttempt(),
 		BegunAt:   at,
-		ExpiresAt: timestamppb.New(now.Add(throttle.Open)),
+		ExpiresAt: timestamppb.New(now.Add(throttle.AttemptTimeout)),
 	}), nil
 }
 
-func complete(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.CompleteAttempt) (decider.Events, error) {
+func completeAttempt(
+	cmd decider.Command,
+	s *sourcev1.SourceState,
+	c *sourcev1.CompleteAttempt,
+) (decider.Events, error) {
 	now := cmd.RecordedTime
-	i := find(s, c.GetAttempt())
+	i := openAttemptIndex(s, c.GetAttempt())
 	switch {
 	case i < 0:
 		return nil, event.Reject(CodeAttemptNotFound, "no attempt %s is open", c.GetAttempt())
 	case !now.Before(s.GetOpen()[i].GetExpiresAt().AsTime()):
-		return nil, event.Reject(CodeAttemptExpired, "attempt %s took longer than %v", c.GetAttempt(), throttle.Open)
+		return nil, event.Reject(CodeAttemptExpired, "attempt %s took longer than %v",
+			c.GetAttempt(), throttle.AttemptTimeout)
 	case c.GetResult() == "withdrawn":
 		return decider.Events{
 			&sourcev1.AttemptWithdrawn{Attempt: c.GetAttempt(), WithdrawnAt: timestamppb.New(now)},
@@ -71,9 +76,9 @@ func complete(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.Complete
 	return decider.Events{&sourcev1.AttemptFailed{Attempt: c.GetAttempt(), FailedAt: timestamppb.New(now)}}, nil
 }
 
-func find(s *sourcev1.SourceState, attempt string) int {
+func openAttemptIndex(s *sourcev1.SourceState, attempt string) int {
 	return slices.IndexFunc(s.GetOpen(), func(o *sourcev1.OpenAttempt) bool { return o.GetAttempt() == attempt })
 }
 
-// counted returns how many attempts count as failed. Open ones do until they have succeeded.
-func counted(s *sourcev1.SourceState) int { return int(s.GetFailures()) + len(s.GetOpen()) }
+// failureCount returns how many attempts count as failed. Open ones do until they have succeeded.
+func failureCount(s *sourcev1.SourceState) int { return int(s.GetFailures()) + len(s.GetOpen()) }

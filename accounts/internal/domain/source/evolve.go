@@ -8,8 +8,8 @@ import (
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
-// changes apply the events.
-var changes = []decider.Option{
+// eventHandlers apply the events.
+var eventHandlers = []decider.Option{
 	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptBegun) {
 		s.Open = append(s.Open, &sourcev1.OpenAttempt{Attempt: e.GetAttempt(), ExpiresAt: e.GetExpiresAt()})
 		s.CountedAt = e.GetBegunAt()
@@ -37,14 +37,14 @@ func apply[E proto.Message](f func(*sourcev1.SourceState, E)) decider.Option {
 	return decider.Apply(func(s *sourcev1.SourceState, e E) {
 		f(s, e)
 		s.RetryAt = nil
-		if wait := Attempts.Delay(counted(s)); wait > 0 && s.CountedAt != nil {
+		if wait := Attempts.Delay(failureCount(s)); wait > 0 && s.CountedAt != nil {
 			s.RetryAt = timestamppb.New(s.CountedAt.AsTime().Add(wait))
 		}
 	})
 }
 
 func closeAttempt(s *sourcev1.SourceState, attempt string) {
-	if i := find(s, attempt); i >= 0 {
+	if i := openAttemptIndex(s, attempt); i >= 0 {
 		s.Open = append(s.Open[:i], s.Open[i+1:]...)
 	}
 }

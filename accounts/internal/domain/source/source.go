@@ -8,12 +8,12 @@ import (
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
-// ForgottenAfter is the time after the last attempt at which earlier failures stop counting, because network addresses
-// change hands.
-const ForgottenAfter = 24 * time.Hour
+// FailureRetention is the time after the last attempt at which earlier failures stop counting, because network
+// addresses change hands.
+const FailureRetention = 24 * time.Hour
 
 // Attempts defines how failures slow a source down. It has no ceiling, because many users may share an address.
-var Attempts = throttle.Policy{From: 20, First: time.Second, Longest: 15 * time.Minute}
+var Attempts = throttle.Policy{DelayAfter: 20, InitialDelay: time.Second, MaxDelay: 15 * time.Minute}
 
 // Codes of rejections, with the commands that they reject. They are part of the API, and their meaning never changes.
 const (
@@ -29,5 +29,6 @@ const (
 
 // Aggregate decides about a source. Decisions use the recorded time as
 // the current time, because clients cannot choose it.
-var Aggregate = decider.New[*sourcev1.SourceState]("source", decider.Handle(begin), decider.Handle(complete)).
-	With(changes...)
+var Aggregate = decider.New[*sourcev1.SourceState]("source", decider.Handle(beginAttempt),
+	decider.Handle(completeAttempt)).
+	With(eventHandlers...)

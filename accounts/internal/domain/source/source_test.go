@@ -34,9 +34,11 @@ func cmd(n int, body proto.Message) command {
 	}
 }
 
-func begin(attempt string) *sourcev1.BeginAttempt { return &sourcev1.BeginAttempt{Attempt: attempt} }
+func beginAttempt(attempt string) *sourcev1.BeginAttempt {
+	return &sourcev1.BeginAttempt{Attempt: attempt}
+}
 
-func complete(attempt, result string) *sourcev1.CompleteAttempt {
+func completeAttempt(attempt, result string) *sourcev1.CompleteAttempt {
 	return &sourcev1.CompleteAttempt{Attempt: attempt, Result: result}
 }
 
@@ -61,18 +63,21 @@ func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*sourcev
 }
 
 func TestAttempts(t *testing.T) {
-	open := given(t).WhenCommand(cmd(1, begin("a"))).Then(begun(1, "a"))
-	open.WhenCommand(cmd(2, begin("a"))).ThenRejected(source.CodeAttemptExists)
-	open.WhenCommand(cmd(2, complete("b", "failed"))).ThenRejected(source.CodeAttemptNotFound)
-	open.WhenCommand(cmd(61, complete("a", "failed"))).ThenRejected(source.CodeAttemptExpired)
-	open.WhenCommand(cmd(60, complete("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
+	open := given(t).WhenCommand(cmd(1, beginAttempt("a"))).Then(begun(1, "a"))
+	open.WhenCommand(cmd(2, beginAttempt("a"))).ThenRejected(source.CodeAttemptExists)
+	open.WhenCommand(cmd(2, completeAttempt("b", "failed"))).ThenRejected(source.CodeAttemptNotFound)
+	open.WhenCommand(cmd(61, completeAttempt("a", "failed"))).ThenRejected(source.CodeAttemptExpired)
+	open.WhenCommand(cmd(60, completeAttempt("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
 		Attempt:     "a",
 		SucceededAt: at(60),
 	}).
-		WhenCommand(cmd(60, complete("a", "failed"))).ThenRejected(source.CodeAttemptNotFound)
-	open.WhenCommand(cmd(2, complete("a", "failed"))).Then(&sourcev1.AttemptFailed{Attempt: "a", FailedAt: at(2)}).
+		WhenCommand(cmd(60, completeAttempt("a", "failed"))).ThenRejected(source.CodeAttemptNotFound)
+	open.WhenCommand(cmd(2, completeAttempt("a", "failed"))).Then(&sourcev1.AttemptFailed{
+		Attempt:  "a",
+		FailedAt: at(2),
+	}).
 		ThenState(&sourcev1.SourceState{Failures: 1, CountedAt: at(2)})
-	open.WhenCommand(cmd(61, begin("b"))).Then(&sourcev1.AttemptExpired{
+	open.WhenCommand(cmd(61, beginAttempt("b"))).Then(&sourcev1.AttemptExpired{
 		Attempt:   "a",
 		NoticedAt: at(61),
 	}, begun(61, "b")).
@@ -86,26 +91,26 @@ func TestAttempts(t *testing.T) {
 
 // Delays begin with the 20th consecutive failure and double up to 15 minutes. There is no ceiling. A success ends them.
 func TestSourceDelaysGrow(t *testing.T) {
-	given(t, failures(19, 1)...).WhenCommand(cmd(1, begin("a"))).Then(begun(1, "a"))
+	given(t, failures(19, 1)...).WhenCommand(cmd(1, beginAttempt("a"))).Then(begun(1, "a"))
 	for n, wait := range map[int]int{20: 1, 21: 2, 25: 32, 29: 512, 30: 900, 500: 900} {
 		s := given(t, failures(n, 1)...)
 		if got := s.State().GetRetryAt().AsTime(); got != at(1+wait).AsTime() {
 			t.Errorf("after %d failures, retry_at is %v", n, got)
 		}
 
-		s.WhenCommand(cmd(wait, begin("a"))).ThenRejected(source.CodeTooManyAttempts)
-		_, err := decidertest.Decide(source.Aggregate, cmd(1, begin("a")), s.State())
+		s.WhenCommand(cmd(wait, beginAttempt("a"))).ThenRejected(source.CodeTooManyAttempts)
+		_, err := decidertest.Decide(source.Aggregate, cmd(1, beginAttempt("a")), s.State())
 		if r, _ := errors.AsType[*event.Rejection](err); r == nil ||
 			!strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait)) {
 			t.Errorf("after %d failures the message is %v", n, err)
 		}
 
-		s.WhenCommand(cmd(1+wait, begin("a"))).Then(begun(1+wait, "a")).
-			WhenCommand(cmd(2+wait, complete("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
+		s.WhenCommand(cmd(1+wait, beginAttempt("a"))).Then(begun(1+wait, "a")).
+			WhenCommand(cmd(2+wait, completeAttempt("a", "succeeded"))).Then(&sourcev1.AttemptSucceeded{
 			Attempt:     "a",
 			SucceededAt: at(2 + wait),
 		}).
-			WhenCommand(cmd(2+wait, begin("b"))).Then(begun(2+wait, "b"))
+			WhenCommand(cmd(2+wait, beginAttempt("b"))).Then(begun(2+wait, "b"))
 	}
 }
 
@@ -113,7 +118,7 @@ func TestSourceDelaysGrow(t *testing.T) {
 func TestParallelGuessesFromOneSource(t *testing.T) {
 	s, let := source.Aggregate.Fold(), 0
 	for i := range 500 {
-		events, err := decidertest.Decide(source.Aggregate, cmd(1, begin(fmt.Sprint(i))), s)
+		events, err := decidertest.Decide(source.Aggregate, cmd(1, beginAttempt(fmt.Sprint(i))), s)
 		if err == nil {
 			let++
 		} else if r, ok := errors.AsType[*event.Rejection](err); !ok || r.Code != source.CodeTooManyAttempts {
@@ -123,33 +128,33 @@ func TestParallelGuessesFromOneSource(t *testing.T) {
 		s = source.Aggregate.Evolve(s, events...)
 	}
 
-	if let != source.Attempts.From {
-		t.Errorf("%d were let through, want %d", let, source.Attempts.From)
+	if let != source.Attempts.DelayAfter {
+		t.Errorf("%d were let through, want %d", let, source.Attempts.DelayAfter)
 	}
 }
 
 // A withdrawn attempt, in which nothing could be verified, does not count. So an outage locks nobody out.
 func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 	s := given(t, failures(19, 1)...)
-	s.WhenCommand(cmd(2, begin("a"))).Then(begun(2, "a")).
-		WhenCommand(cmd(2, begin("b"))).ThenRejected(source.CodeTooManyAttempts)
-	s.WhenCommand(cmd(2, begin("a"))).Then(begun(2, "a")).
-		WhenCommand(cmd(3, complete("a", "withdrawn"))).Then(&sourcev1.AttemptWithdrawn{
+	s.WhenCommand(cmd(2, beginAttempt("a"))).Then(begun(2, "a")).
+		WhenCommand(cmd(2, beginAttempt("b"))).ThenRejected(source.CodeTooManyAttempts)
+	s.WhenCommand(cmd(2, beginAttempt("a"))).Then(begun(2, "a")).
+		WhenCommand(cmd(3, completeAttempt("a", "withdrawn"))).Then(&sourcev1.AttemptWithdrawn{
 		Attempt:     "a",
 		WithdrawnAt: at(3),
 	}).
-		WhenCommand(cmd(3, begin("b"))).Then(begun(3, "b"))
+		WhenCommand(cmd(3, beginAttempt("b"))).Then(begun(3, "b"))
 }
 
 // Addresses change hands, so a day without attempts clears all failures.
 func TestFailuresAreForgotten(t *testing.T) {
 	s := given(t, append(failures(40, 1), begun(1, "open"))...)
-	s.WhenCommand(cmd(86_400, begin("a"))).Then(&sourcev1.AttemptExpired{
+	s.WhenCommand(cmd(86_400, beginAttempt("a"))).Then(&sourcev1.AttemptExpired{
 		Attempt:   "open",
 		NoticedAt: at(86_400),
 	}, begun(86_400, "a")).
-		WhenCommand(cmd(86_401, begin("b"))).ThenRejected(source.CodeTooManyAttempts)
-	s.WhenCommand(cmd(86_401, begin("a"))).Then(&sourcev1.AttemptExpired{Attempt: "open", NoticedAt: at(86_401)},
+		WhenCommand(cmd(86_401, beginAttempt("b"))).ThenRejected(source.CodeTooManyAttempts)
+	s.WhenCommand(cmd(86_401, beginAttempt("a"))).Then(&sourcev1.AttemptExpired{Attempt: "open", NoticedAt: at(86_401)},
 		&sourcev1.FailuresForgotten{Failures: 41, ForgottenAt: at(86_401)}, begun(86_401, "a")).
 		ThenState(&sourcev1.SourceState{
 			Open:      []*sourcev1.OpenAttempt{{Attempt: "a", ExpiresAt: at(86_461)}},
@@ -167,11 +172,11 @@ func TestLaws(t *testing.T) {
 			now += rapid.SampledFrom([]int{0, 0, 1, 70, 90_000}).Draw(t, "pass")
 			attempt := fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "attempt"))
 			for _, body := range rapid.SampledFrom([][]proto.Message{
-				{begin(attempt), complete(attempt, "succeeded")},
-				{begin(attempt), complete(attempt, "failed")},
-				{begin(attempt)},
-				{complete(attempt, "failed")},
-				{begin(attempt), complete(attempt, "withdrawn")},
+				{beginAttempt(attempt), completeAttempt(attempt, "succeeded")},
+				{beginAttempt(attempt), completeAttempt(attempt, "failed")},
+				{beginAttempt(attempt)},
+				{completeAttempt(attempt, "failed")},
+				{beginAttempt(attempt), completeAttempt(attempt, "withdrawn")},
 			}).Draw(t, "commands") {
 				life = append(life, cmd(now, body))
 			}

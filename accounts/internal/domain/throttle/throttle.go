@@ -12,16 +12,16 @@ import (
 // changes.
 const CodeTooManyAttempts = "too_many_attempts"
 
-// Open is how long an attempt may take. One that is not completed by then counts as failed.
-const Open = 60 * time.Second
+// AttemptTimeout is how long an attempt may take. One that is not completed by then counts as failed.
+const AttemptTimeout = 60 * time.Second
 
 // Policy defines how failures slow attempts down. Open attempts must be counted as failures. Otherwise, any number of
 // guesses could be made in parallel.
 type Policy struct {
-	// From is the number of consecutive failures after which the first delay applies.
-	From int
-	// First is the first delay. Each further failure doubles it, up to Longest.
-	First, Longest time.Duration
+	// DelayAfter is the number of consecutive failures after which the first delay applies.
+	DelayAfter int
+	// InitialDelay is the first delay. Each further failure doubles it, up to Longest.
+	InitialDelay, MaxDelay time.Duration
 	// Ceiling is the number of consecutive failures after which no more attempts are possible; 0 means no ceiling.
 	Ceiling int
 	// Reserved is the part of Ceiling that only exempt attempts can use up.
@@ -30,19 +30,19 @@ type Policy struct {
 
 // Delay returns the time that must pass between the last of these consecutive failures and the next attempt.
 func (p Policy) Delay(failures int) time.Duration {
-	if failures < p.From {
+	if failures < p.DelayAfter {
 		return 0
 	}
 
-	delay := p.First
-	for range failures - p.From {
+	delay := p.InitialDelay
+	for range failures - p.DelayAfter {
 		delay *= 2
-		if delay >= p.Longest {
-			return p.Longest
+		if delay >= p.MaxDelay {
+			return p.MaxDelay
 		}
 	}
 
-	return min(delay, p.Longest)
+	return min(delay, p.MaxDelay)
 }
 
 // Check rejects an attempt at now with CodeTooManyAttempts if there have been too many failures, the last of them at
@@ -53,19 +53,19 @@ func (p Policy) Check(failures int, last, now time.Time, exempt bool) error {
 		ceiling -= p.Reserved
 	}
 	if p.Ceiling > 0 && failures >= ceiling {
-		return Refuse(p.Longest)
+		return Reject(p.MaxDelay)
 	}
 
 	if wait := last.Add(p.Delay(failures)).Sub(now); wait > 0 && !exempt {
-		return Refuse(wait)
+		return Reject(wait)
 	}
 
 	return nil
 }
 
-// Refuse rejects an attempt, and states in whole seconds when to try again. It reveals nothing else: callers must not
+// Reject rejects an attempt, and states in whole seconds when to try again. It reveals nothing else: callers must not
 // be able to distinguish an account that is locked, slowed down or unknown.
-func Refuse(wait time.Duration) error {
+func Reject(wait time.Duration) error {
 	return event.Reject(CodeTooManyAttempts, "too many attempts; try again in %d s",
 		int64((wait+time.Second-1)/time.Second))
 }

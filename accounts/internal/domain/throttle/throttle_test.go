@@ -11,7 +11,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-var policy = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
+var policy = throttle.Policy{
+	DelayAfter:   4,
+	InitialDelay: time.Second,
+	MaxDelay:     15 * time.Minute,
+	Ceiling:      100,
+	Reserved:     20,
+}
 
 func TestDelaysGrowFromTheFourthFailure(t *testing.T) {
 	for failures, want := range map[int]time.Duration{
@@ -30,7 +36,11 @@ func TestDelaysGrowFromTheFourthFailure(t *testing.T) {
 		}
 	}
 
-	if got := (throttle.Policy{From: 1, First: time.Hour, Longest: time.Minute}).Delay(1); got != time.Minute {
+	if got := (throttle.Policy{
+		DelayAfter:   1,
+		InitialDelay: time.Hour,
+		MaxDelay:     time.Minute,
+	}).Delay(1); got != time.Minute {
 		t.Errorf("a first delay that is longer than the longest: %v", got)
 	}
 }
@@ -73,12 +83,12 @@ func TestCheck(t *testing.T) {
 func TestDelaysNeverShrink(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := throttle.Policy{
-			From:    rapid.IntRange(0, 30).Draw(t, "from"),
-			First:   time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "first")),
-			Longest: time.Duration(rapid.Int64Range(1, int64(24*time.Hour)).Draw(t, "longest")),
+			DelayAfter:   rapid.IntRange(0, 30).Draw(t, "from"),
+			InitialDelay: time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "first")),
+			MaxDelay:     time.Duration(rapid.Int64Range(1, int64(24*time.Hour)).Draw(t, "longest")),
 		}
 		n := rapid.IntRange(0, 200).Draw(t, "failures")
-		if a, b := p.Delay(n), p.Delay(n+1); a < 0 || a > b || b > p.Longest {
+		if a, b := p.Delay(n), p.Delay(n+1); a < 0 || a > b || b > p.MaxDelay {
 			t.Fatalf("%+v: %v after %d failures, %v after one more", p, a, n, b)
 		}
 	})

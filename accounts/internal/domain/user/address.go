@@ -10,47 +10,51 @@ import (
 )
 
 func (d decision) rename(c *userv1.RenameUser) (decider.Events, error) {
-	if err := d.open(); err != nil {
+	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	return one(&userv1.UserRenamed{Name: c.GetName(), RenamedAt: d.at})
+	return emit(&userv1.UserRenamed{Name: c.GetName(), RenamedAt: d.timestamp})
 }
 
 // requestEmailChange needs a recent authentication, because whoever has the address can replace the password.
 func (d decision) requestEmailChange(c *userv1.RequestEmailChange) (decider.Events, error) {
-	if err := d.recent(c.GetAuthentication()); err != nil {
+	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
-	if err := d.mayMail(d.s.GetEmailChange().GetPending()); err != nil {
+	if err := d.checkMailInterval(d.state.GetEmailChange().GetPending()); err != nil {
 		return nil, err
 	}
 
-	return one(&userv1.EmailChangeRequested{
+	return emit(&userv1.EmailChangeRequested{
 		Email:       c.GetEmail(),
 		Token:       c.GetToken(),
-		ExpiresAt:   d.until(c.GetValidFor()),
+		ExpiresAt:   d.expiryAfter(c.GetValidFor()),
 		Origin:      proto.CloneOf(c.GetOrigin()),
-		RequestedAt: d.at,
+		RequestedAt: d.timestamp,
 	})
 }
 
 // changeEmail also accepts the token that has already changed the address, and changes nothing. This serves clients
 // that missed the answer.
 func (d decision) changeEmail(c *userv1.ChangeEmail) (decider.Events, error) {
-	if err := d.open(); err != nil {
+	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	next := d.s.GetEmailChange()
-	if next != nil && next.GetEmail() == d.s.GetEmail() && bytes.Equal(next.GetPending().GetToken(), c.GetToken()) {
+	next := d.state.GetEmailChange()
+	if next != nil && next.GetEmail() == d.state.GetEmail() && bytes.Equal(next.GetPending().GetToken(), c.GetToken()) {
 		return nil, nil
 	}
 
-	if err := d.redeem(next.GetPending(), c.GetToken()); err != nil {
+	if err := d.checkToken(next.GetPending(), c.GetToken()); err != nil {
 		return nil, err
 	}
 
-	return one(&userv1.EmailChanged{Email: next.GetEmail(), Origin: proto.CloneOf(c.GetOrigin()), ChangedAt: d.at})
+	return emit(&userv1.EmailChanged{
+		Email:     next.GetEmail(),
+		Origin:    proto.CloneOf(c.GetOrigin()),
+		ChangedAt: d.timestamp,
+	})
 }

@@ -21,45 +21,45 @@ const (
 )
 
 func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
-	switch s := d.s.GetStatus(); {
+	switch s := d.state.GetStatus(); {
 	case s == locked:
-		return nil, throttle.Refuse(Attempts.Longest)
+		return nil, throttle.Reject(Attempts.MaxDelay)
 	case c.GetFactor() == password:
 	case s == absent:
-		return nil, d.exists()
-	case !d.s.GetTotp().GetActive():
-		return nil, d.noTotp()
+		return nil, d.checkExists()
+	case !d.state.GetTotp().GetActive():
+		return nil, d.rejectTotpNotActive()
 	}
 
-	g := guardOf(d.s, c.GetFactor())
+	g := guardOf(d.state, c.GetFactor())
 	if slices.ContainsFunc(g.GetOpen(), func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == c.GetAttempt() }) {
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
 	}
 
-	device := c.GetFactor() == password && d.knows(c.GetOrigin().GetDevice())
+	device := c.GetFactor() == password && d.isKnownDevice(c.GetOrigin().GetDevice())
 	var last time.Time
 	if g.GetCountedAt() != nil {
 		last = g.GetCountedAt().AsTime()
 	}
 
-	if err := Attempts.Check(counted(g), last, d.now, device); err != nil {
+	if err := Attempts.Check(failureCount(g), last, d.now, device); err != nil {
 		return nil, err
 	}
 
 	var events decider.Events
 	for _, o := range g.GetOpen() {
-		if d.over(o.GetExpiresAt()) {
+		if d.hasPassed(o.GetExpiresAt()) {
 			events = append(events, &userv1.AttemptExpired{
 				Attempt:   o.GetAttempt(),
 				Factor:    o.GetFactor(),
-				NoticedAt: d.at,
+				NoticedAt: d.timestamp,
 			})
 		}
 	}
 
 	return append(events, &userv1.AttemptBegun{
 		Attempt: c.GetAttempt(), Factor: c.GetFactor(), KnownDevice: device,
-		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.at, ExpiresAt: d.in(throttle.Open),
+		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.timestamp, ExpiresAt: d.fromNow(throttle.AttemptTimeout),
 	}), nil
 }
 
@@ -69,29 +69,29 @@ func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, er
 	}
 
 	succeeded := c.GetResult() == "succeeded"
-	if d.s.GetStatus() != absent || c.GetFactor() != password {
-		if err := d.open(); err != nil {
+	if d.state.GetStatus() != absent || c.GetFactor() != password {
+		if err := d.checkActive(); err != nil {
 			return nil, err
 		}
 	}
 
-	if err := d.verdict(c.GetAttempt(), c.GetFactor(), c.GetCredentialVersion()); err != nil {
+	if err := d.checkResultCurrent(c.GetAttempt(), c.GetFactor(), c.GetCredentialVersion()); err != nil {
 		return nil, err
 	}
 
 	if !succeeded {
-		return one(&userv1.AttemptFailed{
+		return emit(&userv1.AttemptFailed{
 			Attempt: c.GetAttempt(), Factor: c.GetFactor(),
-			Origin: proto.CloneOf(c.GetOrigin()), FailedAt: d.at,
+			Origin: proto.CloneOf(c.GetOrigin()), FailedAt: d.timestamp,
 		})
 	}
 
-	err := d.open()
+	err := d.checkActive()
 	switch {
 	case err != nil:
 	case c.GetFactor() == totp:
-		err = d.currentStep(c.GetTotpStep())
-	case c.GetFactor() == recoveryCode && !slices.ContainsFunc(d.s.GetRecoveryCodes(), func(code []byte) bool {
+		err = d.checkTotpStep(c.GetTotpStep())
+	case c.GetFactor() == recoveryCode && !slices.ContainsFunc(d.state.GetRecoveryCodes(), func(code []byte) bool {
 		return bytes.Equal(code, c.GetRecoveryCode())
 	}):
 		err = event.Reject(CodeRecoveryCodeInvalid, "user %s has no such recovery code, or it was used", d.id)
@@ -101,21 +101,21 @@ func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, er
 		return nil, err
 	}
 
-	return one(&userv1.AttemptSucceeded{
+	return emit(&userv1.AttemptSucceeded{
 		Attempt:      c.GetAttempt(),
 		Factor:       c.GetFactor(),
 		TotpStep:     c.GetTotpStep(),
 		RecoveryCode: c.GetRecoveryCode(),
 		Origin:       proto.CloneOf(c.GetOrigin()),
-		SucceededAt:  d.at,
+		SucceededAt:  d.timestamp,
 	})
 }
 
-// verdict rejects a result that comes too late: it concerns an older version, or its attempt is not open.
-func (d decision) verdict(attempt, factor string, version int64) error {
-	current := d.s.GetCredentialVersion()
+// checkResultCurrent rejects a result that comes too late: it concerns an older version, or its attempt is not open.
+func (d decision) checkResultCurrent(attempt, factor string, version int64) error {
+	current := d.state.GetCredentialVersion()
 	if factor != password {
-		current = d.s.GetSecondFactorVersion()
+		current = d.state.GetSecondFactorVersion()
 	}
 
 	if version != current {
@@ -123,36 +123,36 @@ func (d decision) verdict(attempt, factor string, version int64) error {
 			"attempt %s was verified against version %d; the current one is %d", attempt, version, current)
 	}
 
-	return d.isOpen(attempt, factor)
+	return d.checkAttemptOpen(attempt, factor)
 }
 
 // withdraw ends an attempt in which nothing could be verified, so it is no failure. This works in every status.
 func (d decision) withdraw(c *userv1.CompleteAttempt) (decider.Events, error) {
-	if err := d.isOpen(c.GetAttempt(), c.GetFactor()); err != nil {
+	if err := d.checkAttemptOpen(c.GetAttempt(), c.GetFactor()); err != nil {
 		return nil, err
 	}
 
-	return one(&userv1.AttemptWithdrawn{Attempt: c.GetAttempt(), Factor: c.GetFactor(), WithdrawnAt: d.at})
+	return emit(&userv1.AttemptWithdrawn{Attempt: c.GetAttempt(), Factor: c.GetFactor(), WithdrawnAt: d.timestamp})
 }
 
-// isOpen rejects an attempt that has not begun, has ended, or has taken too long.
-func (d decision) isOpen(attempt, factor string) error {
-	open := guardOf(d.s, factor).GetOpen()
+// checkAttemptOpen rejects an attempt that has not begun, has ended, or has taken too long.
+func (d decision) checkAttemptOpen(attempt, factor string) error {
+	open := guardOf(d.state, factor).GetOpen()
 	i := slices.IndexFunc(open, func(o *userv1.OpenAttempt) bool {
 		return o.GetAttempt() == attempt && o.GetFactor() == factor
 	})
 	switch {
 	case i < 0:
 		return event.Reject(CodeAttemptNotFound, "no attempt %s with %s is open", attempt, factor)
-	case d.over(open[i].GetExpiresAt()):
-		return event.Reject(CodeAttemptExpired, "attempt %s took longer than %v", attempt, throttle.Open)
+	case d.hasPassed(open[i].GetExpiresAt()):
+		return event.Reject(CodeAttemptExpired, "attempt %s took longer than %v", attempt, throttle.AttemptTimeout)
 	}
 
 	return nil
 }
 
-func (d decision) knows(device []byte) bool {
-	return len(device) > 0 && deviceIndex(d.s, device) >= 0
+func (d decision) isKnownDevice(device []byte) bool {
+	return len(device) > 0 && deviceIndex(d.state, device) >= 0
 }
 
 // guardOf returns the counter for attempts with a factor, or nil if there were none.
@@ -164,8 +164,8 @@ func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
 	return s.GetSecondFactor()
 }
 
-// counted returns how many attempts count as failed. Open ones do until they have succeeded.
-func counted(g *userv1.Guard) int { return int(g.GetFailures()) + len(g.GetOpen()) }
+// failureCount returns how many attempts count as failed. Open ones do until they have succeeded.
+func failureCount(g *userv1.Guard) int { return int(g.GetFailures()) + len(g.GetOpen()) }
 
 func deviceIndex(s *userv1.UserState, device []byte) int {
 	return slices.IndexFunc(s.GetDevices(), func(known *userv1.Device) bool {

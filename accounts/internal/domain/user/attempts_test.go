@@ -77,7 +77,7 @@ func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 			l.must(complete(fmt.Sprint(i), "password", "withdrawn", 0))
 		}
 
-		for i := range user.Attempts.From {
+		for i := range user.Attempts.DelayAfter {
 			l.must(begin(fmt.Sprint("f", i), "password"))
 		}
 
@@ -105,9 +105,9 @@ func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 			}
 		}
 
-		if let != user.Attempts.From {
+		if let != user.Attempts.DelayAfter {
 			t.Errorf("%d of 500 simultaneous guesses with %s were let through, want %d",
-				let, factor, user.Attempts.From)
+				let, factor, user.Attempts.DelayAfter)
 		}
 
 		for i := range let {
@@ -224,7 +224,7 @@ func TestNIST_3_1_4_CodesLimited(t *testing.T) {
 	l := live(t, 100, append(protected[:3:3], &userv1.DeviceRemembered{Device: hash('l'), RememberedAt: at(20)}))
 	for i := range user.Attempts.Ceiling - user.Attempts.Reserved {
 		factor := []string{"totp", "recovery_code"}[i%2]
-		if i >= user.Attempts.From {
+		if i >= user.Attempts.DelayAfter {
 			l.refused(user.CodeTooManyAttempts, begin(fmt.Sprint(i), factor))
 			l.now = l.s.GetSecondFactor().GetRetryAt().AsTime()
 		}

@@ -21,14 +21,14 @@ const (
 
 // decision is the input that all commands share.
 type decision struct {
-	id  event.StreamID
-	s   *userv1.UserState
-	now time.Time
-	at  *timestamppb.Timestamp
+	id        event.StreamID
+	state     *userv1.UserState
+	now       time.Time
+	timestamp *timestamppb.Timestamp
 }
 
-// handlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
-var handlers = []decider.Option{
+// commandHandlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
+var commandHandlers = []decider.Option{
 	handle(decision.register),
 	handle(decision.beginAttempt),
 	handle(decision.completeAttempt),
@@ -48,63 +48,68 @@ var handlers = []decider.Option{
 	handle(decision.requestEmailChange),
 	handle(decision.changeEmail),
 	handle(decision.forget),
-	handle(func(d decision, _ *userv1.CheckUser) (decider.Events, error) { return nil, d.open() }),
+	handle(func(d decision, _ *userv1.CheckUser) (decider.Events, error) { return nil, d.checkActive() }),
 }
 
 // handle adds a method of decision as the handler of its command.
 func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
 	return decider.Handle(func(c decider.Command, s *userv1.UserState, command C) (decider.Events, error) {
-		return f(decision{id: c.Stream, s: s, now: c.RecordedTime, at: timestamppb.New(c.RecordedTime)}, command)
+		return f(decision{
+			id:        c.Stream,
+			state:     s,
+			now:       c.RecordedTime,
+			timestamp: timestamppb.New(c.RecordedTime),
+		}, command)
 	})
 }
 
-func one(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
+func emit(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
-// in returns the time that much later.
-func (d decision) in(after time.Duration) *timestamppb.Timestamp {
+// fromNow returns the time that much later.
+func (d decision) fromNow(after time.Duration) *timestamppb.Timestamp {
 	return timestamppb.New(d.now.Add(after))
 }
 
-func (d decision) until(valid *durationpb.Duration) *timestamppb.Timestamp {
-	return d.in(valid.AsDuration())
+func (d decision) expiryAfter(valid *durationpb.Duration) *timestamppb.Timestamp {
+	return d.fromNow(valid.AsDuration())
 }
 
-// over reports whether end has been reached. A missing end has.
-func (d decision) over(end *timestamppb.Timestamp) bool { return !d.now.Before(end.AsTime()) }
+// hasPassed reports whether end has been reached. A missing end has.
+func (d decision) hasPassed(end *timestamppb.Timestamp) bool { return !d.now.Before(end.AsTime()) }
 
-// exists rejects commands that need a user.
-func (d decision) exists() error {
-	if d.s.GetStatus() == absent {
+// checkExists rejects commands that need a user.
+func (d decision) checkExists() error {
+	if d.state.GetStatus() == absent {
 		return event.Reject(CodeNotFound, "user %s does not exist", d.id)
 	}
 
 	return nil
 }
 
-// open rejects commands that need a user who is not locked.
-func (d decision) open() error {
-	if d.s.GetStatus() == locked {
+// checkActive rejects commands that need a user who is not locked.
+func (d decision) checkActive() error {
+	if d.state.GetStatus() == locked {
 		return event.Reject(CodeLocked, "user %s is locked", d.id)
 	}
 
-	return d.exists()
+	return d.checkExists()
 }
 
-// redeem rejects a token that is not the pending one, or has expired.
-func (d decision) redeem(pending *userv1.PendingToken, token []byte) error {
+// checkToken rejects a token that is not the pending one, or has expired.
+func (d decision) checkToken(pending *userv1.PendingToken, token []byte) error {
 	switch {
 	case pending == nil || !bytes.Equal(pending.GetToken(), token):
 		return event.Reject(CodeTokenInvalid, "the token is not the last one sent to user %s, or has been used", d.id)
-	case d.over(pending.GetExpiresAt()):
+	case d.hasPassed(pending.GetExpiresAt()):
 		return event.Reject(CodeTokenExpired, "the token has expired; request a new one")
 	}
 
 	return nil
 }
 
-// mayMail rejects a mail that would follow the last one too soon.
-func (d decision) mayMail(last *userv1.PendingToken) error {
-	if last != nil && !d.over(timestamppb.New(last.GetSentAt().AsTime().Add(MailInterval))) {
+// checkMailInterval rejects a mail that would follow the last one too soon.
+func (d decision) checkMailInterval(last *userv1.PendingToken) error {
+	if last != nil && !d.hasPassed(timestamppb.New(last.GetSentAt().AsTime().Add(MailInterval))) {
 		return event.Reject(CodeMailSentRecently, "a mail was sent less than %v ago", MailInterval)
 	}
 

@@ -11,15 +11,15 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// changes apply the events.
-var changes = []decider.Option{
+// eventHandlers apply the events.
+var eventHandlers = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRegistered) {
-		become(s, active, "", e.GetRegisteredAt())
+		setStatus(s, active, "", e.GetRegisteredAt())
 		s.Email, s.Name = e.GetEmail(), e.GetName()
 		s.Credential = e.GetCredential()
 		s.CredentialVersion = 1
 		s.Roles = e.GetRoles()
-		s.MfaRequired = demandMFA(e.GetRoles())
+		s.MfaRequired = requiresMFA(e.GetRoles())
 		s.RegisteredAt = e.GetRegisteredAt()
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.PasswordRehashed) { s.Credential = e.GetCredential() }),
@@ -72,20 +72,20 @@ var changes = []decider.Option{
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.RolesSet) {
 		s.Roles = e.GetRoles()
-		s.MfaRequired = demandMFA(e.GetRoles())
+		s.MfaRequired = requiresMFA(e.GetRoles())
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserLocked) {
-		become(s, locked, e.GetReason(), e.GetLockedAt())
+		setStatus(s, locked, e.GetReason(), e.GetLockedAt())
 		s.EmailChange = nil
 		endSessions(s, e.GetLockedAt(), "")
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserUnlocked) {
 		if s.GetStatus() == locked {
-			become(s, active, "", e.GetUnlockedAt())
+			setStatus(s, active, "", e.GetUnlockedAt())
 		}
 
-		pardon(s.Password)
-		pardon(s.SecondFactor)
+		clearFailures(s.Password)
+		clearFailures(s.SecondFactor)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRenamed) { s.Name = e.GetName() }),
 	decider.Apply(func(s *userv1.UserState, e *userv1.EmailChangeRequested) {
@@ -101,7 +101,7 @@ var changes = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, _ *userv1.UserErased) { proto.Reset(s) }),
 }
 
-func become(s *userv1.UserState, status userv1.UserStatus, reason string, since *timestamppb.Timestamp) {
+func setStatus(s *userv1.UserState, status userv1.UserStatus, reason string, since *timestamppb.Timestamp) {
 	s.Status = status
 	s.Reason = reason
 	s.Since = since

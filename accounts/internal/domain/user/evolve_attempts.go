@@ -10,42 +10,42 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// attemptChanges apply the events of attempts.
-var attemptChanges = []decider.Option{
+// attemptEventHandlers apply the events of attempts.
+var attemptEventHandlers = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptBegun) {
-		g := guard(s, e.GetFactor())
+		g := ensureGuard(s, e.GetFactor())
 		g.Open = append(g.Open, &userv1.OpenAttempt{
 			Attempt:   e.GetAttempt(),
 			Factor:    e.GetFactor(),
 			ExpiresAt: e.GetExpiresAt(),
 		})
 		g.CountedAt = e.GetBegunAt()
-		delay(g)
+		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptFailed) {
-		g := guard(s, e.GetFactor())
+		g := ensureGuard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures++
 		g.CountedAt = e.GetFailedAt()
-		delay(g)
+		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptWithdrawn) {
-		g := guard(s, e.GetFactor())
+		g := ensureGuard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
-		delay(g)
+		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptExpired) {
 		// It has counted since it began; noticing that it expired does not start another delay.
-		g := guard(s, e.GetFactor())
+		g := ensureGuard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures++
-		delay(g)
+		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptSucceeded) {
-		g := guard(s, e.GetFactor())
+		g := ensureGuard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures = 0
-		delay(g)
+		updateRetryAt(g)
 		s.LastLoginAt = e.GetSucceededAt()
 		if e.GetFactor() == totp && s.Totp != nil {
 			s.Totp.LastStep = e.GetTotpStep()
@@ -59,18 +59,18 @@ var attemptChanges = []decider.Option{
 	}),
 }
 
-// guard returns the counter for attempts with a factor, which the caller may modify.
-func guard(s *userv1.UserState, factor string) *userv1.Guard {
+// ensureGuard returns the counter for attempts with a factor, which the caller may modify.
+func ensureGuard(s *userv1.UserState, factor string) *userv1.Guard {
 	if factor == password {
-		s.Password = made(s.Password)
+		s.Password = guardOrNew(s.Password)
 		return s.Password
 	}
 
-	s.SecondFactor = made(s.SecondFactor)
+	s.SecondFactor = guardOrNew(s.SecondFactor)
 	return s.SecondFactor
 }
 
-func made(g *userv1.Guard) *userv1.Guard {
+func guardOrNew(g *userv1.Guard) *userv1.Guard {
 	if g == nil {
 		return &userv1.Guard{}
 	}
@@ -82,16 +82,16 @@ func closeAttempt(g *userv1.Guard, attempt string) {
 	g.Open = slices.DeleteFunc(g.Open, func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == attempt })
 }
 
-// delay sets the time at which the next attempt may begin.
-func delay(g *userv1.Guard) {
+// updateRetryAt sets the time at which the next attempt may begin.
+func updateRetryAt(g *userv1.Guard) {
 	g.RetryAt = nil
-	if wait := Attempts.Delay(counted(g)); wait > 0 && g.CountedAt != nil {
+	if wait := Attempts.Delay(failureCount(g)); wait > 0 && g.CountedAt != nil {
 		g.RetryAt = timestamppb.New(g.CountedAt.AsTime().Add(wait))
 	}
 }
 
-// pardon clears failures. Open attempts stay open, and may still fail.
-func pardon(g *userv1.Guard) {
+// clearFailures clears failures. Open attempts stay open, and may still fail.
+func clearFailures(g *userv1.Guard) {
 	if g != nil {
 		g.Failures = 0
 		g.CountedAt = nil

@@ -12,49 +12,49 @@ import (
 )
 
 func (d decision) beginTotpEnrolment(c *userv1.BeginTotpEnrolment) (decider.Events, error) {
-	if err := d.recent(c.GetAuthentication()); err != nil {
+	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
-	if d.s.GetTotp().GetActive() {
-		return nil, d.hasTotp()
+	if d.state.GetTotp().GetActive() {
+		return nil, d.rejectTotpActive()
 	}
 
-	return one(&userv1.TotpEnrolmentBegun{
+	return emit(&userv1.TotpEnrolmentBegun{
 		Seed:                c.GetSeed(),
-		SecondFactorVersion: d.s.GetSecondFactorVersion() + 1,
-		ExpiresAt:           d.in(EnrolmentOpen),
+		SecondFactorVersion: d.state.GetSecondFactorVersion() + 1,
+		ExpiresAt:           d.fromNow(EnrolmentTimeout),
 		Origin:              proto.CloneOf(c.GetOrigin()),
-		BegunAt:             d.at,
+		BegunAt:             d.timestamp,
 	})
 }
 
 func (d decision) activateTotp(c *userv1.ActivateTotp) (decider.Events, error) {
-	if err := d.recent(c.GetAuthentication()); err != nil {
+	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
-	switch t := d.s.GetTotp(); {
+	switch t := d.state.GetTotp(); {
 	case t == nil:
 		return nil, event.Reject(CodeTotpNotEnrolled, "user %s has no second factor to activate", d.id)
 	case t.GetActive():
-		return nil, d.hasTotp()
-	case c.GetSecondFactorVersion() != d.s.GetSecondFactorVersion():
+		return nil, d.rejectTotpActive()
+	case c.GetSecondFactorVersion() != d.state.GetSecondFactorVersion():
 		return nil, event.Reject(CodeCredentialChanged, "the current second factor is version %d, not %d",
-			d.s.GetSecondFactorVersion(), c.GetSecondFactorVersion())
-	case d.over(t.GetExpiresAt()):
+			d.state.GetSecondFactorVersion(), c.GetSecondFactorVersion())
+	case d.hasPassed(t.GetExpiresAt()):
 		return nil, event.Reject(CodeTotpEnrolmentExpired, "the enrolment took longer than %v; start a new one",
-			EnrolmentOpen)
+			EnrolmentTimeout)
 	}
 
-	if err := d.currentStep(c.GetTotpStep()); err != nil {
+	if err := d.checkTotpStep(c.GetTotpStep()); err != nil {
 		return nil, err
 	}
 
-	return one(&userv1.TotpActivated{
+	return emit(&userv1.TotpActivated{
 		TotpStep:      c.GetTotpStep(),
 		RecoveryCodes: c.GetRecoveryCodes(),
 		Origin:        proto.CloneOf(c.GetOrigin()),
-		ActivatedAt:   d.at,
+		ActivatedAt:   d.timestamp,
 	})
 }
 
@@ -64,76 +64,76 @@ func (d decision) removeTotp(c *userv1.RemoveTotp) (decider.Events, error) {
 		return d.resetFactor(c)
 	}
 
-	if err := d.recent(c.GetAuthentication()); err != nil {
+	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
 	switch {
-	case !d.s.GetTotp().GetActive():
-		return nil, d.noTotp()
-	case d.s.GetMfaRequired():
+	case !d.state.GetTotp().GetActive():
+		return nil, d.rejectTotpNotActive()
+	case d.state.GetMfaRequired():
 		return nil, event.Reject(CodeMFARequired, "a role of user %s requires the second factor", d.id)
 	}
 
-	return one(d.totpRemoved(c))
+	return emit(d.totpRemoved(c))
 }
 
-// factorReset is the reason of the lock that resetFactor sets and lifts.
-const factorReset = "second_factor_reset"
+// reasonFactorReset is the reason of the lock that resetFactor sets and lifts.
+const reasonFactorReset = "second_factor_reset"
 
 // resetFactor also ends the user's sessions, because whoever has the lost factor may have one. It locks and unlocks the
 // user in one step.
 func (d decision) resetFactor(c *userv1.RemoveTotp) (decider.Events, error) {
-	if err := d.exists(); err != nil {
+	if err := d.checkExists(); err != nil {
 		return nil, err
 	}
-	if !d.s.GetTotp().GetActive() {
-		return nil, d.noTotp()
+	if !d.state.GetTotp().GetActive() {
+		return nil, d.rejectTotpNotActive()
 	}
-	if d.s.GetStatus() == locked {
-		return one(d.totpRemoved(c))
+	if d.state.GetStatus() == locked {
+		return emit(d.totpRemoved(c))
 	}
 
 	return decider.Events{
-		&userv1.UserLocked{Reason: factorReset, LockedAt: d.at},
+		&userv1.UserLocked{Reason: reasonFactorReset, LockedAt: d.timestamp},
 		d.totpRemoved(c),
-		&userv1.UserUnlocked{UnlockedAt: d.at},
+		&userv1.UserUnlocked{UnlockedAt: d.timestamp},
 	}, nil
 }
 
 func (d decision) totpRemoved(c *userv1.RemoveTotp) *userv1.TotpRemoved {
 	return &userv1.TotpRemoved{
-		SecondFactorVersion: d.s.GetSecondFactorVersion() + 1,
+		SecondFactorVersion: d.state.GetSecondFactorVersion() + 1,
 		Origin:              proto.CloneOf(c.GetOrigin()),
-		RemovedAt:           d.at,
+		RemovedAt:           d.timestamp,
 	}
 }
 
 func (d decision) replaceRecoveryCodes(c *userv1.ReplaceRecoveryCodes) (decider.Events, error) {
-	if err := d.recent(c.GetAuthentication()); err != nil {
+	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
-	if !d.s.GetTotp().GetActive() {
-		return nil, d.noTotp()
+	if !d.state.GetTotp().GetActive() {
+		return nil, d.rejectTotpNotActive()
 	}
 
-	return one(&userv1.RecoveryCodesReplaced{
+	return emit(&userv1.RecoveryCodesReplaced{
 		RecoveryCodes: c.GetRecoveryCodes(),
 		Origin:        proto.CloneOf(c.GetOrigin()),
-		ReplacedAt:    d.at,
+		ReplacedAt:    d.timestamp,
 	})
 }
 
-// recent rejects changes of factors without a recent authentication that used all factors of the user. An
-// authentication from before the last change of the password does not count.
-func (d decision) recent(a *typev1.Authentication) error {
-	if err := d.open(); err != nil {
+// checkRecentAuthentication rejects changes of factors without a recent authentication that used all factors of the
+// user. An authentication from before the last change of the password does not count.
+func (d decision) checkRecentAuthentication(a *typev1.Authentication) error {
+	if err := d.checkActive(); err != nil {
 		return err
 	}
 
 	at := a.GetAuthenticatedAt().AsTime()
 	has := func(method string) bool { return slices.Contains(a.GetMethods(), method) }
-	changed := d.s.GetPasswordChangedAt()
+	changed := d.state.GetPasswordChangedAt()
 	switch {
 	case d.now.Sub(at) > MaxAuthenticationAge, at.Sub(d.now) > ClockSkew:
 		return event.Reject(CodeReauthenticationRequired, "this requires an authentication within the last %v",
@@ -144,13 +144,13 @@ func (d decision) recent(a *typev1.Authentication) error {
 		return event.Reject(CodeReauthenticationRequired, "this requires an authentication with the password")
 	}
 
-	return d.allFactors(a)
+	return d.checkAllFactors(a)
 }
 
-// allFactors rejects an authentication without the second factor if the user has one. So a session from before it was
-// set up cannot change how the user logs in.
-func (d decision) allFactors(a *typev1.Authentication) error {
-	if d.s.GetTotp().GetActive() && !slices.Contains(a.GetMethods(), totp) &&
+// checkAllFactors rejects an authentication without the second factor if the user has one. So a session from before it
+// was set up cannot change how the user logs in.
+func (d decision) checkAllFactors(a *typev1.Authentication) error {
+	if d.state.GetTotp().GetActive() && !slices.Contains(a.GetMethods(), totp) &&
 		!slices.Contains(a.GetMethods(), recoveryCode) {
 		return event.Reject(CodeReauthenticationRequired, "this also requires an authentication with the second factor")
 	}
@@ -158,12 +158,12 @@ func (d decision) allFactors(a *typev1.Authentication) error {
 	return nil
 }
 
-// currentStep rejects a time step of which a code was already accepted, or one too far from the current time. Accepting
-// a future one by mistake would lock the owner out.
-func (d decision) currentStep(step int64) error {
+// checkTotpStep rejects a time step of which a code was already accepted, or one too far from the current time.
+// Accepting a future one by mistake would lock the owner out.
+func (d decision) checkTotpStep(step int64) error {
 	current := d.now.Unix() / int64(TotpPeriod.Seconds())
 	switch {
-	case step <= d.s.GetTotp().GetLastStep():
+	case step <= d.state.GetTotp().GetLastStep():
 		return event.Reject(CodeTotpCodeUsed, "a code of time step %d or a later one has already been used", step)
 	case step < current-TotpTolerance, step > current+TotpTolerance:
 		return event.Reject(CodeTotpCodeNotCurrent, "time step %d is too far from the current one, %d", step, current)
@@ -172,10 +172,10 @@ func (d decision) currentStep(step int64) error {
 	return nil
 }
 
-func (d decision) hasTotp() error {
+func (d decision) rejectTotpActive() error {
 	return event.Reject(CodeTotpAlreadyActive, "user %s already has a second factor", d.id)
 }
 
-func (d decision) noTotp() error {
+func (d decision) rejectTotpNotActive() error {
 	return event.Reject(CodeTotpNotActive, "user %s has no second factor", d.id)
 }

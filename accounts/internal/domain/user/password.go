@@ -13,29 +13,29 @@ import (
 // rehashPassword keeps the version, because the password stays the same: attempts that were verified against its old
 // encoding remain valid.
 func (d decision) rehashPassword(c *userv1.RehashPassword) (decider.Events, error) {
-	if err := d.open(); err != nil {
+	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	if c.GetCredentialVersion() != d.s.GetCredentialVersion() {
+	if c.GetCredentialVersion() != d.state.GetCredentialVersion() {
 		return nil, event.Reject(CodeCredentialChanged, "the current password is version %d, not %d",
-			d.s.GetCredentialVersion(), c.GetCredentialVersion())
+			d.state.GetCredentialVersion(), c.GetCredentialVersion())
 	}
 
-	return one(&userv1.PasswordRehashed{Credential: c.GetCredential(), RehashedAt: d.at})
+	return emit(&userv1.PasswordRehashed{Credential: c.GetCredential(), RehashedAt: d.timestamp})
 }
 
 // changePassword also completes the attempt, so it permits only one change.
 func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, error) {
-	if err := d.open(); err != nil {
+	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	if err := d.allFactors(c.GetAuthentication()); err != nil {
+	if err := d.checkAllFactors(c.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
-	if err := d.verdict(c.GetAttempt(), password, c.GetCredentialVersion()); err != nil {
+	if err := d.checkResultCurrent(c.GetAttempt(), password, c.GetCredentialVersion()); err != nil {
 		return nil, err
 	}
 
@@ -44,14 +44,14 @@ func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, erro
 			Attempt:     c.GetAttempt(),
 			Factor:      password,
 			Origin:      proto.CloneOf(c.GetOrigin()),
-			SucceededAt: d.at,
+			SucceededAt: d.timestamp,
 		},
 		&userv1.PasswordChanged{
 			Credential:        c.GetCredential(),
-			CredentialVersion: d.s.GetCredentialVersion() + 1,
+			CredentialVersion: d.state.GetCredentialVersion() + 1,
 			EndOtherSessions:  c.GetEndOtherSessions(),
 			Origin:            proto.CloneOf(c.GetOrigin()),
-			ChangedAt:         d.at,
+			ChangedAt:         d.timestamp,
 		},
 	}, nil
 }
@@ -59,31 +59,31 @@ func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, erro
 // requestPasswordReset accepts the pending token again, because whoever got no answer in time must know whether to mail
 // it.
 func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) (decider.Events, error) {
-	if err := d.open(); err != nil {
+	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
-	if d.redeem(d.s.GetPasswordReset(), c.GetToken()) == nil {
+	if d.checkToken(d.state.GetPasswordReset(), c.GetToken()) == nil {
 		return nil, nil
 	}
 
-	if err := d.mayReplaceReset(c.GetOrigin().GetDevice()); err != nil {
+	if err := d.checkResetReplaceable(c.GetOrigin().GetDevice()); err != nil {
 		return nil, err
 	}
 
-	return one(&userv1.PasswordResetRequested{
+	return emit(&userv1.PasswordResetRequested{
 		Token:       c.GetToken(),
-		ExpiresAt:   d.until(c.GetValidFor()),
+		ExpiresAt:   d.expiryAfter(c.GetValidFor()),
 		Origin:      proto.CloneOf(c.GetOrigin()),
-		RequestedAt: d.at,
+		RequestedAt: d.timestamp,
 	})
 }
 
-// mayReplaceReset protects the pending token for half of its lifetime. Otherwise, anyone who knows an address could
-// invalidate each link a minute after it was mailed. From a device that the user has logged in from, a minute is
+// checkResetReplaceable protects the pending token for half of its lifetime. Otherwise, anyone who knows an address
+// could invalidate each link a minute after it was mailed. From a device that the user has logged in from, a minute is
 // enough: the mail may have been lost.
-func (d decision) mayReplaceReset(device []byte) error {
-	pending := d.s.GetPasswordReset()
-	if err := d.mayMail(pending); err != nil || pending == nil || deviceIndex(d.s, device) >= 0 {
+func (d decision) checkResetReplaceable(device []byte) error {
+	pending := d.state.GetPasswordReset()
+	if err := d.checkMailInterval(pending); err != nil || pending == nil || deviceIndex(d.state, device) >= 0 {
 		return err
 	}
 
@@ -99,18 +99,18 @@ func (d decision) mayReplaceReset(device []byte) error {
 
 // resetPassword replaces the password of a user who has read the mail. The second factor stays, and is still required.
 func (d decision) resetPassword(c *userv1.ResetPassword) (decider.Events, error) {
-	if err := d.open(); err != nil {
+	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	if err := d.redeem(d.s.GetPasswordReset(), c.GetToken()); err != nil {
+	if err := d.checkToken(d.state.GetPasswordReset(), c.GetToken()); err != nil {
 		return nil, err
 	}
 
-	return one(&userv1.PasswordReset{
+	return emit(&userv1.PasswordReset{
 		Credential:        c.GetCredential(),
-		CredentialVersion: d.s.GetCredentialVersion() + 1,
+		CredentialVersion: d.state.GetCredentialVersion() + 1,
 		Origin:            proto.CloneOf(c.GetOrigin()),
-		ResetAt:           d.at,
+		ResetAt:           d.timestamp,
 	})
 }

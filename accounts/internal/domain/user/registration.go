@@ -9,16 +9,16 @@ import (
 )
 
 func (d decision) register(c *userv1.RegisterUser) (decider.Events, error) {
-	if d.s.GetStatus() != absent {
+	if d.state.GetStatus() != absent {
 		return nil, event.Reject(CodeAlreadyRegistered, "user %s already exists", d.id)
 	}
 
-	return one(&userv1.UserRegistered{
+	return emit(&userv1.UserRegistered{
 		Email:        c.GetEmail(),
 		Name:         c.GetName(),
 		Credential:   c.GetCredential(),
-		Roles:        sorted(c.GetRoles()),
+		Roles:        sortedRoles(c.GetRoles()),
 		Origin:       proto.CloneOf(c.GetOrigin()),
-		RegisteredAt: d.at,
+		RegisteredAt: d.timestamp,
 	})
 }

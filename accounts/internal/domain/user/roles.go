@@ -4,10 +4,10 @@ import "slices"
 
 // The service that assigns roles defines which ones exist, and policies define what they permit. A stream accepts any.
 
-// sorted returns the roles in the order in which events list them.
-func sorted(roles []string) []string { return slices.Sorted(slices.Values(roles)) }
+// sortedRoles returns the roles in the order in which events list them.
+func sortedRoles(roles []string) []string { return slices.Sorted(slices.Values(roles)) }
 
-// demandMFA reports whether one of the roles requires a second factor.
-func demandMFA(roles []string) bool {
+// requiresMFA reports whether one of the roles requires a second factor.
+func requiresMFA(roles []string) bool {
 	return slices.Contains(roles, "admin") || slices.Contains(roles, "auditor")
 }

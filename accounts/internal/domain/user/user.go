@@ -14,8 +14,8 @@ const (
 	// MailInterval is the minimum time between two mails of the same kind. The token of a password reset is protected
 	// for longer: see mayReplaceReset.
 	MailInterval = time.Minute
-	// EnrolmentOpen is how long a new seed can be activated.
-	EnrolmentOpen = 15 * time.Minute
+	// EnrolmentTimeout is how long a new seed can be activated.
+	EnrolmentTimeout = 15 * time.Minute
 	// MaxAuthenticationAge is the maximum age of an authentication that permits changing a factor.
 	MaxAuthenticationAge = 5 * time.Minute
 	// ClockSkew is how far the clock of the server that authenticated may be ahead.
@@ -30,8 +30,15 @@ const (
 
 // Attempts defines how failures slow an account down. Each factor is counted separately. Strangers cannot use up the
 // last failures before the ceiling, which are left to devices that the user has logged in from.
-var Attempts = throttle.Policy{From: 4, First: time.Second, Longest: 15 * time.Minute, Ceiling: 100, Reserved: 20}
+var Attempts = throttle.Policy{
+	DelayAfter:   4,
+	InitialDelay: time.Second,
+	MaxDelay:     15 * time.Minute,
+	Ceiling:      100,
+	Reserved:     20,
+}
 
 // Aggregate decides about a user. The state of a user who does not
 // exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
-var Aggregate = decider.New[*userv1.UserState]("user", slices.Concat(handlers, changes, attemptChanges)...)
+var Aggregate = decider.New[*userv1.UserState]("user",
+	slices.Concat(commandHandlers, eventHandlers, attemptEventHandlers)...)

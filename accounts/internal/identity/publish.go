@@ -17,16 +17,16 @@ import (
 const ServiceName = "identity"
 
 const (
-	// announceEvery is how often changes are sent that could not be sent at once, tidyEvery how often rows are deleted
-	// that are no longer needed.
-	announceEvery, tidyEvery = 10 * time.Second, time.Hour
-	// misses is how many changes may fail to be sent before the others wait, too.
-	misses = 10
+	// publishInterval is how often changes are sent that could not be sent at once, tidyEvery how often rows are
+	// deleted that are no longer needed.
+	publishInterval, cleanupInterval = 10 * time.Second, time.Hour
+	// maxPublishFailures is how many changes may fail to be sent before the others wait, too.
+	maxPublishFailures = 10
 )
 
-// announce tells Kafka about a user's changes, or about those of all users if the ID is empty. The error wraps
+// publishChanges tells Kafka about a user's changes, or about those of all users if the ID is empty. The error wraps
 // event.ErrUnavailable if Kafka may not know all of them.
-func (s *Service) announce(ctx context.Context, user string) error {
+func (s *Service) publishChanges(ctx context.Context, user string) error {
 	pending, err := s.cfg.Accounts.Pending(ctx, user)
 	if err != nil {
 		return err
@@ -34,9 +34,9 @@ func (s *Service) announce(ctx context.Context, user string) error {
 
 	var missed []error
 	for _, c := range pending {
-		if err := s.send(ctx, c); err != nil {
+		if err := s.publishChange(ctx, c); err != nil {
 			missed = append(missed, err)
-			if len(missed) == misses {
+			if len(missed) == maxPublishFailures {
 				break
 			}
 		}
@@ -45,13 +45,13 @@ func (s *Service) announce(ctx context.Context, user string) error {
 	return errors.Join(missed...)
 }
 
-// announceLater is announce after the answer. If it fails, Run tries again.
-func (s *Service) announceLater(user string) {
-	s.later("tell Kafka about user "+user, func(ctx context.Context) error { return s.announce(ctx, user) })
+// publishChangesLater is announce after the answer. If it fails, Run tries again.
+func (s *Service) publishChangesLater(user string) {
+	s.runLater("tell Kafka about user "+user, func(ctx context.Context) error { return s.publishChanges(ctx, user) })
 }
 
-// send sends a change as a command whose ID is always the same. So it counts once, however often it is sent.
-func (s *Service) send(ctx context.Context, c accountdb.Change) error {
+// publishChange sends a change as a command whose ID is always the same. So it counts once, however often it is sent.
+func (s *Service) publishChange(ctx context.Context, c accountdb.Change) error {
 	body := &userv1.RecordUser{AccountVersion: c.Version, Roles: c.Roles, Erased: c.Erased}
 	data, err := schemas.Marshal(body)
 	if err != nil {
@@ -75,37 +75,37 @@ func (s *Service) send(ctx context.Context, c accountdb.Change) error {
 			event.ErrConfig, c.User, o.Kind, o.Code, o.Message, command.Type, ServiceName)
 	}
 
-	return s.cfg.Accounts.Sent(ctx, c)
+	return s.cfg.Accounts.MarkSent(ctx, c)
 }
 
-// keepTidy announces changes and tidies up until the context ends.
-func (s *Service) keepTidy(ctx context.Context) {
+// runMaintenance announces changes and tidies up until the context ends.
+func (s *Service) runMaintenance(ctx context.Context) {
 	var tidied time.Time
 	for ctx.Err() == nil {
-		if err := s.announce(ctx, ""); err != nil && ctx.Err() == nil {
+		if err := s.publishChanges(ctx, ""); err != nil && ctx.Err() == nil {
 			s.cfg.Logger.Warn("Kafka does not know all changes of users; they will be sent again", "error", err)
 		}
 
-		if time.Since(tidied) >= tidyEvery {
-			if err := s.tidy(ctx); err != nil && ctx.Err() == nil {
+		if time.Since(tidied) >= cleanupInterval {
+			if err := s.cleanUp(ctx); err != nil && ctx.Err() == nil {
 				s.cfg.Logger.Warn("cannot tidy up the accounts; this will be retried", "error", err)
 			} else {
 				tidied = time.Now()
 			}
 		}
 
-		_ = backoff.Sleep(ctx, announceEvery) // the loop sees the end of ctx
+		_ = backoff.Sleep(ctx, publishInterval) // the loop sees the end of ctx
 	}
 }
 
-// tidy deletes rows that are no longer needed, and encrypts the seeds of second factors with the current key.
-func (s *Service) tidy(ctx context.Context) error {
-	if err := s.cfg.Accounts.Tidy(ctx); err != nil {
+// cleanUp deletes rows that are no longer needed, and encrypts the seeds of second factors with the current key.
+func (s *Service) cleanUp(ctx context.Context) error {
+	if err := s.cfg.Accounts.Prune(ctx); err != nil {
 		return err
 	}
 
 	ids := s.keys.seeds.IDs()
-	n, err := s.cfg.Accounts.Reseal(ctx, ids[0], func(user, sealed string) string {
+	n, err := s.cfg.Accounts.ReencryptSeeds(ctx, ids[0], func(user, sealed string) string {
 		seed, ok := s.openSeed(user, sealed)
 		if !ok {
 			s.cfg.Logger.Error("the key of a second factor is not configured, so its user cannot log in; cqrsflow "+
