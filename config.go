@@ -105,8 +105,8 @@ type ProcessorConfig struct {
 	BatchRecords int `key:"processor.batch_records"`
 	// WindowCount and WindowAge limit the deduplication window of each partition, in which a repeated command is not
 	// carried out again: 1,000,000 commands and 24 h by default.
-	WindowCount int           `key:"processor.window_count"`
-	WindowAge   time.Duration `key:"processor.window_age"`
+	WindowCount int           `key:"processor.dedup_count"`
+	WindowAge   time.Duration `key:"processor.dedup_age"`
 	// EventBytes is the size limit of an event; 900 KiB by default. CacheBytes is the memory for caches; 128 MiB by
 	// default.
 	EventBytes int64 `key:"processor.event_bytes"`

@@ -66,6 +66,7 @@ func (c Config) Part() cqrsflow.Part {
 			return []app.Command{
 				{
 					Name:    "user",
+					Group:   "Security",
 					Help:    "Manage users: create, show, lock and erase them, and change their roles.",
 					Grammar: new(newUserCmd()),
 				},

@@ -17,19 +17,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// shop is the program with the parts of the sample shop.
-
 // runCLI runs a command.
 func runCLI(t *testing.T, stdin string, environ []string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = run(t.Context(), &subcommand.Env{
+	code = commandLine.Run(t.Context(), &subcommand.Env{
 		Program: shop(),
 		Args:    args,
 		Environ: environ,
@@ -188,7 +187,7 @@ func TestConfigCheck(t *testing.T) {
 	}
 
 	code, _, errs := runCLI(t, "", nil, "config", "check", files["right"], files["key"], files["value"])
-	if code != exitUsage || !strings.Contains(errs, "did you mean processor.workers?") ||
+	if code != tool.ExitUsage || !strings.Contains(errs, "did you mean processor.workers?") ||
 		!strings.Contains(errs, "it must be from 1 to 64") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
@@ -198,7 +197,7 @@ func TestConfigCheck(t *testing.T) {
 func TestApplyWhatKafkaRefuses(t *testing.T) {
 	code, _, errs := runCLI(t, "", nil, "topology", "apply", "--kafka-brokers", brokers(t), "--replication", "3",
 		"--data", t.TempDir())
-	if code != exitUsage || !strings.Contains(errs, "INVALID_REPLICATION_FACTOR") ||
+	if code != tool.ExitUsage || !strings.Contains(errs, "INVALID_REPLICATION_FACTOR") ||
 		!strings.Contains(errs, "CQRSFLOW_REPLICATION") {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}

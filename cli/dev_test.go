@@ -104,7 +104,7 @@ func startDev(t *testing.T, dir string, more ...string) *running {
 		kill:   cancel,
 	}
 	go func() {
-		r.ended <- run(ctx, &subcommand.Env{
+		r.ended <- commandLine.Run(ctx, &subcommand.Env{
 			Program: shop(),
 			Args:    devArgs(dir, more...),
 			Stdin:   strings.NewReader(""),

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/shoppers"
 	"github.com/cqrsflow/cqrsflow/experiments"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -187,7 +188,8 @@ func TestExperimentUsage(t *testing.T) {
 		{"it needs 1 to 64", []string{"start", "shipping", "--id", strings.Repeat("x", 65)}},
 		{"such as 0.25 or 25%", []string{"widen", "shipping", "25"}},
 	} {
-		if code, out, errs := runCLI(t, "", nil, append([]string{"experiment"}, tc.args...)...); code != exitUsage ||
+		if code, out, errs := runCLI(t, "", nil,
+			append([]string{"experiment"}, tc.args...)...); code != tool.ExitUsage ||
 			!strings.Contains(errs, tc.want) {
 			t.Errorf("%v: %d, %s%s; want %q", tc.args, code, out, errs, tc.want)
 		}

@@ -59,7 +59,7 @@ func (o *operations) run(ctx context.Context, t *testing.T, args ...string) (cod
 	server := httptest.NewServer(o)
 	defer server.Close()
 	var out, errs strings.Builder
-	code = run(ctx, &subcommand.Env{
+	code = commandLine.Run(ctx, &subcommand.Env{
 		Program: shop(),
 		Args:    append(args, "--ops-url", server.URL, "--token", "t"),
 		Stdin:   strings.NewReader(""),

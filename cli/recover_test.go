@@ -33,7 +33,7 @@ func startServe(t *testing.T, environ []string) (stop func()) {
 	errs, ended := newOutput(), make(chan int, 1)
 	dir := t.TempDir()
 	go func() {
-		ended <- run(ctx, &subcommand.Env{
+		ended <- commandLine.Run(ctx, &subcommand.Env{
 			Program: shop(),
 			Environ: environ,
 			Stdin:   strings.NewReader(""),

@@ -40,7 +40,7 @@ func TestRunbookCommands(t *testing.T) {
 // command gets its own.
 func parses(t *testing.T, page, args string) {
 	t.Helper()
-	parser, err := newParser(&subcommand.Env{Program: shop()})
+	parser, err := commandLine.Parser(&subcommand.Env{Program: shop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestDocumentedFlags(t *testing.T) {
 				for _, c := range command.FindAllStringSubmatch(
 					quoted.ReplaceAllString(strings.ReplaceAll(m[1], "\\\n", " "), "x"), -1) {
 					commands++
-					if !strings.HasPrefix(c[1], "bench") && !strings.HasPrefix(c[1], "init") { // cmd/cqrsflow has these
+					if !strings.HasPrefix(c[1], "init") { // only cmd/cqrsflow has init
 						parses(t, page, c[1])
 					}
 				}

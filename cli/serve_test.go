@@ -36,7 +36,7 @@ func TestServeWaits(t *testing.T) {
 	errs := newOutput()
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, &subcommand.Env{
+		ended <- commandLine.Run(ctx, &subcommand.Env{
 			Program: shop(),
 			Stdin:   strings.NewReader(""),
 			Stdout:  newOutput(),

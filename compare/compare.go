@@ -32,7 +32,9 @@ func Part(metrics ...Metric) cqrsflow.Part {
 	return app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
 		return []app.Command{
 			{
-				Name: "compare", Help: "Compare two variants of an aggregate's decisions on recorded commands.",
+				Name:    "compare",
+				Group:   "Variants",
+				Help:    "Compare two variants of an aggregate's decisions on recorded commands.",
 				Grammar: &compareCmd{Settings: subcommand.NewSettings("General", "Kafka"), metrics: metrics},
 			},
 		}

@@ -51,6 +51,7 @@ func Part() cqrsflow.Part {
 			return []app.Command{
 				{
 					Name:    "experiment",
+					Group:   "Variants",
 					Help:    "Try variants on live traffic: define, start, look at results, stop.",
 					Grammar: new(newExperimentCmd()),
 				},

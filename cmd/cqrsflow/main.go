@@ -5,8 +5,6 @@ package main
 import (
 	"github.com/cqrsflow/cqrsflow/accounts"
 	"github.com/cqrsflow/cqrsflow/cli"
-	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench"
-	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench/search"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/console"
@@ -32,7 +30,6 @@ func main() {
 		elasticsearch.Part(),
 		otlp.Part(),
 		embedded.Servers(),
-		bench.Part(search.Command),
 		scaffold.Part(),
 	)...)
 }

@@ -78,7 +78,9 @@ type Searcher interface {
 // Command is a subcommand. Grammar points to a struct for kong.
 type Command struct {
 	Name, Help string
-	Grammar    any
+	// Group is the heading under which --help lists the command, such as "Security".
+	Group   string
+	Grammar any
 }
 
 // Phase is a point in the start sequence at which features run their steps.

@@ -133,8 +133,8 @@ type Processor struct {
 	SessionTimeout time.Duration `key:"processor.session_timeout" default:"10s" min:"1s" max:"30m" help:"How long a process can be silent before others take over its partitions."`
 	Workers        int           `key:"processor.workers" flag:"workers" default:"2" min:"1" max:"64" help:"Number of concurrent transactions, each with its own partitions."`
 	BatchRecords   int           `key:"processor.batch_records" default:"5000" min:"1" max:"100000" help:"Maximum number of commands per transaction."`
-	WindowCount    int           `key:"processor.window_count" default:"1000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated one is not carried out again; 4 bytes of memory for each."`
-	WindowAge      time.Duration `key:"processor.window_age" default:"24h" min:"1m" max:"720h" help:"How long it remembers them at most."`
+	WindowCount    int           `key:"processor.dedup_count" default:"1000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated one is not carried out again; 4 bytes of memory for each."`
+	WindowAge      time.Duration `key:"processor.dedup_age" default:"24h" min:"1m" max:"720h" help:"How long it remembers them at most."`
 	RoundEvents    int           `key:"processor.snapshot_events" default:"100000" min:"1" help:"Number of events of a partition after which the changed streams are written to the snapshots topic; after ten minutes they are in any case."`
 	Reject         []string      `key:"processor.reject" help:"Commands to reject without deciding them, because the aggregate loops or crashes on them: positions as the log names them (order/3@17), streams (order/o-1) or types (order.v1.PayOrder)."`
 	EventBytes     Size          `key:"processor.event_bytes" default:"900KiB" min:"1KiB" max:"100MiB" help:"Maximum size of an event; the brokers' message.max.bytes must be larger."`

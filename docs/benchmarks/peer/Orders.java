@@ -36,7 +36,7 @@ import org.apache.kafka.streams.state.KeyValueStore;
 import org.apache.kafka.streams.state.Stores;
 
 /**
- * Decides the commands of `cqrsflow bench commands` with Kafka Streams: each command is read, checked, looked up among the
+ * Decides the commands of `cqrsflow-bench commands` with Kafka Streams: each command is read, checked, looked up among the
  * accepted ones and decided; its event, its outcome and the order's new state are written in one transaction.
  *
  * <pre>

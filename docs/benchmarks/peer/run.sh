@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures `cqrsflow bench commands` beside Kafka Streams (Orders.java), in turns, on one broker. It needs Go, a JDK 17 and
+# Measures `cqrsflow-bench commands` beside Kafka Streams (Orders.java), in turns, on one broker. It needs Go, a JDK 17 and
 # Maven.
 #
 #   CQRSFLOW_KAFKA_BROKERS=HOST:PORT docs/benchmarks/peer/run.sh
@@ -12,7 +12,7 @@ cd "$(dirname "$0")"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-go build -o "$work/cqrsflow" ../../../cmd/cqrsflow
+go build -o "$work/cqrsflow-bench" ../../../cmd/cqrsflow-bench
 mvn -q -B -Dtarget="$work" compile org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
   -DincludeScope=runtime -DoutputDirectory="$work/libs" >&2
 peer() { java -XX:+UseParallelGC -cp "$work/classes:$work/libs/*" peer.Orders "$@"; }
@@ -25,7 +25,7 @@ peer load "$topic" "$commands"
 for round in $(seq "$rounds"); do
   echo "round $round of $rounds" >&2
   peer run "$topic" "$commands" >>"$work/peer"
-  "$work/cqrsflow" bench commands --commands "$commands" --rounds 1 --limit 10m --json >"$work/report"
+  "$work/cqrsflow-bench" commands --commands "$commands" --rounds 1 --limit 10m --json >"$work/report"
   echo "$(numbers rate) $(numbers cpuUs)" | awk -v w="$work" '{ print $1, $3 >>(w "/ours"); print $2, $4 >>(w "/bare") }'
 done
 

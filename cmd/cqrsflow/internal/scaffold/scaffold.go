@@ -38,7 +38,8 @@ func Part() cqrsflow.Part {
 	return app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
 		return []app.Command{
 			{
-				Name: "init",
+				Name:  "init",
+				Group: "Run",
 				Help: "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
 					"values for the Helm chart.",
 				Grammar: &initCmd{},

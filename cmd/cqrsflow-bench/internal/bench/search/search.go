@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench"
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Command returns the grammar of `bench search`, for bench.Part.
+// Command returns the grammar of `cqrsflow-bench search`, for bench.Grammar.
 func Command(p *app.Program) any {
 	return &struct {
 		Search searchCmd `cmd:"" help:"Measure how fast orders are projected into Elasticsearch, against bulk requests with the same documents."`
@@ -38,7 +38,7 @@ func (c *searchCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "bench search", "elasticsearch.url", "postgres.url")
+	s, err := c.Settings.Find(e, "cqrsflow-bench search", "elasticsearch.url", "postgres.url")
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -25,28 +24,16 @@ type benchCmd struct {
 	kong.Plugins
 }
 
-// Part adds the subcommand bench. Each of more returns the grammar of the benchmarks of a feature, which this package
-// does not import.
-func Part(more ...func(*app.Program) any) cqrsflow.Part {
-	return app.Feature{Name: "bench", Commands: func(p *app.Program) []app.Command {
-		all := &benchCmd{
-			Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
-			Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},
-			SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")},
-			Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		}
-		for _, grammar := range more {
-			all.Plugins = append(all.Plugins, grammar(p))
-		}
-
-		return []app.Command{
-			{
-				Name:    "bench",
-				Help:    "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.",
-				Grammar: all,
-			},
-		}
-	}}.Part()
+// Grammar returns the commands of cqrsflow-bench, for kong. Each plugin is the grammar of the benchmarks of a feature
+// that this package does not import.
+func Grammar(plugins ...any) any {
+	return &benchCmd{
+		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
+		Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},
+		SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")},
+		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
+		Plugins:  plugins,
+	}
 }
 
 // benchFlags are the flags of all benchmarks.
@@ -131,7 +118,7 @@ func (c *benchCommandsCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "bench commands", "kafka.brokers")
+	s, err := c.Settings.Find(e, "cqrsflow-bench commands", "kafka.brokers")
 	if err != nil {
 		return err
 	}
@@ -176,7 +163,7 @@ func (c *benchSQLCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "bench sql", "postgres.url")
+	s, err := c.Settings.Find(e, "cqrsflow-bench sql", "postgres.url")
 	if err != nil {
 		return err
 	}
@@ -207,7 +194,7 @@ func (c *benchShopCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "bench shop", "kafka.brokers", "postgres.url")
+	s, err := c.Settings.Find(e, "cqrsflow-bench shop", "kafka.brokers", "postgres.url")
 	if err != nil {
 		return err
 	}

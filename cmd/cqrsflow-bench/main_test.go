@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/bench"
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 )
 
@@ -55,10 +55,10 @@ func TestBench(t *testing.T) {
 		args []string
 		what string
 	}{
-		"commands": {args: []string{"bench", "commands"}, what: "commands"},
-		"latency":  {args: []string{"bench", "commands", "--latency", "8"}, what: "commands-latency"},
-		"guarded":  {args: []string{"bench", "commands", "--guarded"}, what: "commands"},
-		"rate":     {args: []string{"bench", "commands", "--rate", "500"}, what: "commands-latency"},
+		"commands": {args: []string{"commands"}, what: "commands"},
+		"latency":  {args: []string{"commands", "--latency", "8"}, what: "commands-latency"},
+		"guarded":  {args: []string{"commands", "--guarded"}, what: "commands"},
+		"rate":     {args: []string{"commands", "--rate", "500"}, what: "commands-latency"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			profile := filepath.Join(t.TempDir(), "cpu")
@@ -85,7 +85,7 @@ func TestBench(t *testing.T) {
 		})
 	}
 
-	code, out, errs := run(t, kafka, append([]string{"bench", "commands"}, few...)...)
+	code, out, errs := run(t, kafka, append([]string{"commands"}, few...)...)
 	if code != 0 || !strings.Contains(out, "bare loop") || !strings.Contains(out, "ratio") ||
 		strings.Contains(out, "{") {
 		t.Errorf("table: %d\n%s%s", code, out, errs)
@@ -124,7 +124,7 @@ func TestBenchUsage(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, out, errs := run(t, nil, append([]string{"bench"}, c.args...)...)
+			code, out, errs := run(t, nil, c.args...)
 			if code != c.code || out != "" || !strings.Contains(errs, c.err) {
 				t.Errorf("exit code %d, want %d\n%s%s", code, c.code, out, errs)
 			}
@@ -135,7 +135,7 @@ func TestBenchUsage(t *testing.T) {
 // People copy the commands of the benchmarks from their page. Their flags exist.
 func TestDocumentedBenchmarks(t *testing.T) {
 	text, err := os.ReadFile("../../docs/benchmarks/README.md")
-	commands := regexp.MustCompile(`(?m)^\$ cqrsflow (bench [^#\n]*)`).FindAllStringSubmatch(string(text), -1)
+	commands := regexp.MustCompile(`(?m)^\$ cqrsflow-bench ([^#\n]*)`).FindAllStringSubmatch(string(text), -1)
 	if err != nil || len(commands) == 0 {
 		t.Fatalf("no commands: %v", err)
 	}

@@ -164,7 +164,7 @@ func (c *benchBoundaryCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "bench boundary", "kafka.brokers")
+	s, err := c.Settings.Find(e, "cqrsflow-bench boundary", "kafka.brokers")
 	if err != nil {
 		return err
 	}

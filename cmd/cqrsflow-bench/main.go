@@ -1,0 +1,44 @@
+// Command cqrsflow-bench measures cqrsflow on real servers, against bare loops that do the same I/O.
+// `cqrsflow-bench --help` lists the benchmarks, and docs/benchmarks/README.md describes the method and the results.
+package main
+
+import (
+	"github.com/alecthomas/kong"
+
+	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench/search"
+	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	"github.com/cqrsflow/cqrsflow/embedded"
+	"github.com/cqrsflow/cqrsflow/examples/shop"
+	"github.com/cqrsflow/cqrsflow/experiments"
+	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
+	"github.com/cqrsflow/cqrsflow/oidc"
+	"github.com/cqrsflow/cqrsflow/otlp"
+)
+
+func main() {
+	benchmarks := tool.Tool{
+		Name:        "cqrsflow-bench",
+		Description: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.",
+		Grammar: func(program *app.Program) (any, []kong.Option) {
+			return bench.Grammar(search.Command(program)), nil
+		},
+	}
+
+	// The benchmarks use only experiments and elasticsearch. The other features are here for their settings, so that a
+	// settings file or an environment of cqrsflow is also valid for this program.
+	benchmarks.Main(append(shop.Parts(),
+		experiments.Part(),
+		elasticsearch.Part(),
+		accounts.Part(),
+		oidc.Part(),
+		gateway.Part(),
+		console.Part(),
+		otlp.Part(),
+		embedded.Servers(),
+	)...)
+}

@@ -1,0 +1,158 @@
+// Package tool runs a command-line program: it parses the arguments, runs the selected command, prints its error and
+// chooses the exit code. Package cli and cqrsflow-bench share it.
+package tool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+// Exit codes.
+const (
+	ExitFailure = 1
+	ExitUsage   = 2
+)
+
+// Tool describes a command-line program.
+type Tool struct {
+	// Name is the name of the executable. It prefixes error messages.
+	Name        string
+	Description string
+	// Grammar returns a pointer to the struct with the commands, and additional options for the parser.
+	Grammar func(*app.Program) (any, []kong.Option)
+}
+
+// Main runs the command in os.Args for the program that consists of parts, and exits with the command's exit code.
+func (t Tool) Main(parts ...app.Part) {
+	program, err := app.NewProgram(parts...)
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %s\n", t.Name, indent(err))
+		os.Exit(ExitFailure)
+	}
+
+	limitMemory()
+	ctx, stop := lifecycle.Signals(context.Background(), func() {
+		fmt.Fprintf(os.Stderr, "%s: stopped immediately by a second signal\n", t.Name)
+		os.Exit(ExitFailure)
+	})
+	code := t.Run(ctx, &subcommand.Env{
+		Program: program,
+		Args:    os.Args[1:],
+		Environ: os.Environ(),
+		Stdin:   os.Stdin,
+		Stdout:  os.Stdout,
+		Stderr:  os.Stderr,
+	})
+	stop()
+	os.Exit(code)
+}
+
+// exitCode is the panic value that carries an exit of kong, such as the exit after --help, to Run.
+type exitCode int
+
+// Parser returns the parser of the tool's commands.
+func (t Tool) Parser(env *subcommand.Env) (*kong.Kong, error) {
+	grammar, options := t.Grammar(env.Program)
+	common := []kong.Option{
+		kong.Name(t.Name),
+		kong.Description(t.Description),
+		kong.Writers(env.Stdout, env.Stderr),
+		kong.Exit(func(code int) { panic(exitCode(code)) }),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
+		subcommand.Times(),
+		kong.Bind(env),
+	}
+	return kong.New(grammar, append(common, options...)...)
+}
+
+// Run runs the command in env.Args and returns its exit code.
+func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
+	env.Ctx = ctx
+	defer func() {
+		switch value := recover().(type) {
+		case nil:
+		case exitCode:
+			code = int(value)
+		default:
+			panic(value)
+		}
+	}()
+
+	parser, err := t.Parser(env)
+	if err != nil {
+		fmt.Fprintf(env.Stderr, "%s: %v\n", t.Name, err)
+		return ExitFailure
+	}
+
+	args := env.Args
+	if len(args) > 0 && args[0] == "--version" && hasCommand(parser, "version") {
+		// As a flag of the root, --version would conflict with commands that have their own flag --version.
+		args = slices.Concat([]string{"version"}, args[1:])
+	}
+
+	if i := slices.Index(args, ""); i >= 0 {
+		// `dead-letters retry orders "$STREAM"` would retry all streams if the variable is not set.
+		fmt.Fprintf(env.Stderr, "%s: the argument after %q is empty; is a variable of the shell not set? "+
+			"To give a flag an empty value, write --flag=\n", t.Name, strings.Join(args[:i], " "))
+		return ExitUsage
+	}
+
+	parsed, err := parser.Parse(args)
+	if err != nil {
+		command := t.Name
+		parseErr, ok := errors.AsType[*kong.ParseError](err)
+		if ok && parseErr.Context != nil && parseErr.Context.Selected() != nil {
+			command = parseErr.Context.Selected().FullPath()
+		}
+
+		fmt.Fprintf(env.Stderr, "%s: %v\nSee %s --help\n", t.Name, secret.RedactError(err), command)
+		return ExitUsage
+	}
+
+	if err := parsed.Run(); err != nil {
+		return t.report(ctx, env, parsed, err)
+	}
+
+	return 0
+}
+
+// report prints the error of a command and returns the exit code for it.
+func (t Tool) report(ctx context.Context, env *subcommand.Env, parsed *kong.Context, err error) int {
+	if errors.Is(err, subcommand.Failed{}) { // The command has already printed the reason.
+		return ExitFailure
+	}
+
+	if _, ok := errors.AsType[subcommand.UsageError](err); ok {
+		fmt.Fprintf(env.Stderr, "%s: %v\nSee %s --help\n", t.Name, indent(err), parsed.Selected().FullPath())
+		return ExitUsage
+	}
+
+	// ErrOutcomeUnknown is printed in full, because its message explains how to continue.
+	interrupted := ctx.Err() != nil && errors.Is(err, context.Canceled)
+	if interrupted && !errors.Is(err, event.ErrOutcomeUnknown) {
+		fmt.Fprintf(env.Stderr, "%s: stopped: %v\n", t.Name, context.Cause(ctx))
+		return ExitFailure
+	}
+
+	fmt.Fprintf(env.Stderr, "%s: %s\n", t.Name, indent(err))
+	return ExitFailure
+}
+
+func hasCommand(parser *kong.Kong, name string) bool {
+	return slices.ContainsFunc(parser.Model.Children, func(node *kong.Node) bool { return node.Name == name })
+}
+
+// indent indents all lines of a joined error after the first line, so that they read as one message.
+func indent(err error) string { return strings.ReplaceAll(err.Error(), "\n", "\n  ") }
