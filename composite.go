@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
@@ -44,5 +43,5 @@ func Compose(c Composite) Part {
 		r.Parts = append(r.Parts, compose.Part(p))
 	}
 
-	return app.PartOf(program.Part{Composite: &r})
+	return newPart(program.Part{Composite: &r})
 }

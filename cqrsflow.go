@@ -14,7 +14,7 @@
 // Package cli gives the same parts a whole command line instead. `cqrsflow init` writes such a program.
 //
 // An aggregate is a state with typed handlers (package decider). Other parts use its events: a list of its streams with
-// filters, pagination and full-text search ([List], [Search]), projections into SQL tables ([ReadModel]) with queries
+// filters, pagination and full-text search ([List], [Search]), projections into SQL tables ([Projection]) with queries
 // ([Query]), reactors, also known as process managers or sagas ([Reactor]), and subscribers, which call other systems
 // ([Subscriber]). From Go, [Client] sends commands, and [Read] and [Ask] query.
 //
@@ -39,8 +39,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// Part is something that a program adds to cqrsflow. The order of the parts does not matter.
-type Part = app.Part
+// Part is something that an application adds to cqrsflow, such as an aggregate type, a projection or a feature. The
+// order of the parts does not matter.
+//
+// Create parts with the functions of this package, such as [Aggregate], or with the Part function of a feature. The
+// zero Part is invalid, and [New] returns an error for it.
+type Part struct{ part }
+
+// part is embedded under an unexported name, so that only package app can read and write it. See app.AnyPart.
+type part = app.Part
+
+func newPart(p program.Part) Part { return Part{app.PartOf(p)} }
 
 // Aggregate adds an aggregate type. If it is invalid, [New] reports it.
 func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOption) Part {
@@ -50,7 +59,7 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 		o.apply(&p)
 	}
 
-	return app.PartOf(p)
+	return newPart(p)
 }
 
 // AggregateOption is an option of [Aggregate], such as [List].
@@ -103,31 +112,28 @@ func Deadline(field string, command proto.Message) AggregateOption {
 	}}
 }
 
-// ReadModel adds a read model in PostgreSQL that is written in SQL. It has everything that the built-in ones have:
-// migrations, rebuilding, parking, Cqrs-After and metrics.
-func ReadModel(s postgres.Spec) Part { return app.PartOf(program.Part{ReadModel: &s}) }
-
-// Projection adds a read model that implements postgres.ReadModel itself.
-func Projection(p postgres.Projection) Part { return app.PartOf(program.Part{Projection: &p}) }
+// Projection adds a custom projection, which fills a read model in PostgreSQL. Like the built-in projections, it has
+// migrations, rebuilds, a dead-letter queue and metrics, and it supports the header Cqrs-After.
+func Projection(spec postgres.Spec) Part { return newPart(program.Part{Projection: &spec}) }
 
 // Reactor adds a reactor, which runs in the role react.
-func Reactor(s reactor.Spec) Part { return app.PartOf(program.Part{Reactor: &s}) }
+func Reactor(s reactor.Spec) Part { return newPart(program.Part{Reactor: &s}) }
 
 // Subscriber adds functions that are called for events, at least once, to send mails or to call other systems. It runs
 // in the role project.
-func Subscriber(s subscribe.Spec) Part { return app.PartOf(program.Part{Subscriber: &s}) }
+func Subscriber(s subscribe.Spec) Part { return newPart(program.Part{Subscriber: &s}) }
 
 // Query adds an HTTP query of a read model that the program adds. It has the same authentication, policies and limits
 // as the built-in queries.
 func Query[T any](s query.Spec[T]) Part {
 	o := readstore.OperationOf(s)
-	return app.PartOf(program.Part{Query: &o})
+	return newPart(program.Part{Query: &o})
 }
 
 // Policies adds Cedar policies to the built-in ones, for the parts that the program adds. A folder of policies (the
 // setting policy.dir) replaces them all. No process starts if they contain a mistake; `policy check` finds it
 // beforehand.
-func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}) }
+func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 
 // Tenants adds multi-tenancy: every stream belongs to a tenant, unless its aggregate is decider.Shared, and the same ID
 // in two tenants is two streams. A caller's tenant is principal.Principal.Tenant, from [Config].Authenticate or a
@@ -137,12 +143,12 @@ func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}
 // Commands, lists, search, history, reactors, deadlines, subscribers, and the program's own SQL (see postgres.Spec)
 // stay within the tenant. Tenants need not be created. The part cannot be added to, or removed from, a system that has
 // topics. docs/tenants.md has the rest.
-func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
+func Tenants() Part { return newPart(program.Part{Tenants: true}) }
 
 // Schema adds the comments of all .proto files below schemas to the API's documents. Generated Go code has them only as
 // Go comments. The program does not start if a file has changed since its code was generated.
-func Schema(schemas fs.FS) Part { return app.PartOf(program.Part{Schema: schemas}) }
+func Schema(schemas fs.FS) Part { return newPart(program.Part{Schema: schemas}) }
 
 // Import adds the command `import NAME FILE`, which sends the commands that a file contains and waits until the read
 // models have applied them. `dev --import FILE` does the same with the first Import of the program.
-func Import(i producer.Import) Part { return app.PartOf(program.Part{Import: &i}) }
+func Import(i producer.Import) Part { return newPart(program.Part{Import: &i}) }

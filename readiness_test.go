@@ -40,7 +40,7 @@ func TestReadyAfterARestartWithFailingConsumers(t *testing.T) {
 			q.Queue(`INSERT INTO report (no_such_column) VALUES (1)`)
 		})},
 	}
-	app := runWith(t, cfg, append(shop, cqrsflow.Subscriber(unreachable), cqrsflow.ReadModel(broken))...)
+	app := runWith(t, cfg, append(shop, cqrsflow.Subscriber(unreachable), cqrsflow.Projection(broken))...)
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

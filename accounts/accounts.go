@@ -40,7 +40,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name: "accounts",
 		Settings: config.Section{
 			Title:  "Accounts",
@@ -75,7 +75,7 @@ func (c Config) Part() cqrsflow.Part {
 		Keys:   createKeys,
 		Start:  start,
 		Doctor: doctor,
-	}.Part()
+	})
 }
 
 func createKeys(dir, id string) ([]string, error) {

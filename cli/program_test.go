@@ -3,6 +3,7 @@ package cli
 import (
 	"sync"
 
+	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/accounts"
 	"github.com/cqrsflow/cqrsflow/compare"
 	"github.com/cqrsflow/cqrsflow/console"
@@ -18,7 +19,7 @@ import (
 )
 
 // allParts returns the parts of cmd/cqrsflow, without its own subcommands.
-func allParts() []app.Part {
+func allParts() []cqrsflow.Part {
 	return append(sample.Parts(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(), experiments.Part(),
 		elasticsearch.Part(), otlp.Part(), embedded.Servers(),
 		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},

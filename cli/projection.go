@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
@@ -17,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 type projectionCmd struct {
@@ -159,7 +159,7 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 		}
 
 		for _, name := range c.Projections {
-			if rows, mirror := strings.CutSuffix(name, postgres.Mirror); mirror && slices.Contains(names, rows) {
+			if rows, mirror := strings.CutSuffix(name, pgmodel.Mirror); mirror && slices.Contains(names, rows) {
 				return subcommand.UsageError{
 					Err: fmt.Errorf(
 						"%s has no data of its own, but mirrors %s: verify that, or `cqrsflow projection rebuild %s`",
@@ -174,7 +174,7 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 			}
 		}
 
-		chosen = slices.DeleteFunc(chosen, func(p postgres.Projection) bool {
+		chosen = slices.DeleteFunc(chosen, func(p pgmodel.Projection) bool {
 			return !slices.Contains(c.Projections, p.Model.Name())
 		})
 	}
@@ -236,7 +236,7 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 }
 
 // verifyAll compares projections with the log, one after the other.
-func verifyAll(e *subcommand.Env, s *config.Settings, chosen []postgres.Projection) ([]pgstore.Comparison, error) {
+func verifyAll(e *subcommand.Env, s *config.Settings, chosen []pgmodel.Projection) ([]pgstore.Comparison, error) {
 	quiet := slog.New(slog.DiscardHandler)
 	store, err := pgstore.Open(e.Ctx, app.StoreConfig(s, quiet))
 	if err != nil {

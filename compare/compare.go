@@ -29,7 +29,7 @@ type Metric struct {
 
 // Part adds the subcommand, for programs with package cli.
 func Part(metrics ...Metric) cqrsflow.Part {
-	return app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
 		return []app.Command{
 			{
 				Name:    "compare",
@@ -38,7 +38,7 @@ func Part(metrics ...Metric) cqrsflow.Part {
 				Grammar: &compareCmd{Settings: subcommand.NewSettings("General", "Kafka"), metrics: metrics},
 			},
 		}
-	}}.Part()
+	}})
 }
 
 // metricsOf returns the program's metrics of an aggregate type.

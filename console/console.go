@@ -39,7 +39,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:   "console",
 		Routes: routes,
 		Keys:   func(dir, id string) ([]string, error) { return app.MakeKey(dir, keysFile, id) },
@@ -58,7 +58,7 @@ func (c Config) Part() cqrsflow.Part {
 			About: "The web console at /console (console.Part), in the role 'gateway' or, in a program without " +
 				"one, 'api': docs/console.md.",
 		},
-	}.Part()
+	})
 }
 
 func mount(p *app.Process) error {

@@ -42,7 +42,7 @@ func Servers() cqrsflow.Part { return Config{}.Part() }
 
 // Part is [Servers] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:    "embedded",
 		Start:   start,
 		Offline: offline,
@@ -51,7 +51,7 @@ func (c Config) Part() cqrsflow.Part {
 			About:  "Kafka and PostgreSQL inside the process (embedded.Servers), as in 'cqrsflow dev'.",
 			Struct: c,
 		},
-	}.Part()
+	})
 }
 
 // servers are the embedded servers of a process.

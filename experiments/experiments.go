@@ -7,7 +7,6 @@ package experiments
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/domain"
@@ -17,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
@@ -40,7 +40,7 @@ type Report = experiment.Report
 
 // Part adds experiments.
 func Part() cqrsflow.Part {
-	return app.Feature{
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
 		Consumers: func(open []*aggregates.Type, _ []*listing.Collection, _ *config.Settings) []app.Consumer {
@@ -64,13 +64,13 @@ func Part() cqrsflow.Part {
 
 			return nil
 		},
-	}.Part()
+	})
 }
 
 var aggregate = aggregates.Must(domain.Aggregate.Type())
 
 // projection returns the projection of experiments and of all aggregate types whose variants can be tried.
-func projection(open []*aggregates.Type) postgres.Projection {
+func projection(open []*aggregates.Type) pgmodel.Projection {
 	var others []string
 	for _, t := range open {
 		if t != aggregate {

@@ -34,7 +34,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name: role,
 		Role: config.Role{Name: role, Public: true},
 		Start: func(p *app.Process) error {
@@ -50,7 +50,7 @@ func (c Config) Part() cqrsflow.Part {
 			About: "The role 'gateway' (gateway.Part), the only public entry point: docs/gateway.md. 'cqrsflow " +
 				"dev' runs it in front of the roles in its own process.",
 		},
-	}.Part()
+	})
 }
 
 const role = "gateway"

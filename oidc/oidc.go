@@ -23,7 +23,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:  "oidc",
 		Start: start,
 		Settings: config.Section{
@@ -32,7 +32,7 @@ func (c Config) Part() cqrsflow.Part {
 			About: "Keycloak, Entra ID and other providers (oidc.Part), beside or instead of the accounts: " +
 				"docs/oidc.md.",
 		},
-	}.Part()
+	})
 }
 
 func start(p *app.Process) error {

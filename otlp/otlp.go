@@ -17,10 +17,10 @@ import (
 
 // Part adds the exporter.
 func Part() cqrsflow.Part {
-	return app.Feature{Name: "otlp", Start: func(p *app.Process) error {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "otlp", Start: func(p *app.Process) error {
 		p.At(app.Configure, func(ctx context.Context) error { export(ctx, p); return nil })
 		return nil
-	}}.Part()
+	}})
 }
 
 // lastSent is how long the process waits at its end until the last spans and metrics have been sent.

@@ -36,7 +36,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is the function [Part] with this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.Feature{
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:      "elasticsearch",
 		Consumers: indexes,
 		Start:     start,
@@ -46,7 +46,7 @@ func (c Config) Part() cqrsflow.Part {
 			About:  "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for full-text search.",
 			Struct: c,
 		},
-	}.Part()
+	})
 }
 
 // connect returns a client. It does not need the server yet.

@@ -12,7 +12,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// A read model has migrations, usually in an embed.FS, and statements for events. cqrsflow.ReadModel adds it to a
+// A read model has migrations, usually in an embed.FS, and statements for events. cqrsflow.Projection adds it to a
 // program. Package postgrestest runs it on a PostgreSQL of its own.
 func ExampleOn() {
 	open := postgres.Spec{
@@ -33,7 +33,7 @@ func ExampleOn() {
 	}
 
 	_ = func(t *testing.T) { // func TestOpenOrders(t *testing.T)
-		postgrestest.Given(t, open.Model()).
+		postgrestest.Given(t, open).
 			When("o-1", &orderv1.OrderPlaced{Customer: "ada"}).
 			When("o-2", &orderv1.OrderPlaced{Customer: "bea"}).
 			When("o-2", &orderv1.OrderShipped{}).

@@ -7,119 +7,134 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Spec specifies a read model by a function for each event type, which queues SQL statements. If a read model must
-// process events in Go, implement ReadModel instead.
+// Spec specifies a projection: the tables of its read model, and how events change them. Name, SchemaVersion,
+// Migrations, and either On or Apply are required.
 //
-// If it gets events of tenants (cqrsflow.Tenants), each table needs the column "tenant text NOT NULL", which must be
-// part of its unique keys. Statements, views and queries then see only the rows of one tenant, and new rows get it,
-// without mentioning it. The rows of all tenants are in all_<table>; the program's own views keep seeing them if their
-// names begin with all_.
+// Each version of the read model has its own schema, which is the search path of all statements, so name tables without
+// a schema. The functions must be safe for concurrent use, because two versions can be filled at the same time.
+//
+// If the projection receives events of tenants (cqrsflow.Tenants), each table needs the column "tenant text NOT NULL",
+// which must be part of its unique keys. Statements, views and queries need not mention the column: they see only the
+// rows of one tenant, and new rows get that tenant. The rows of all tenants are in all_<table>. A custom view also
+// shows all tenants if its name begins with all_.
 type Spec struct {
-	// Name, SchemaVersion and Migrations are those of ReadModel.
-	Name          string
+	// Name is the name of the projection, such as "open_tickets": lower case letters, digits and underscores.
+	Name string
+	// SchemaVersion numbers the layout of the tables and the way in which events change them, starting at 1. Raise it
+	// when either changes. A new version of the read model is then built before readers see it.
 	SchemaVersion int
-	Migrations    fs.FS
-	// Views are those of ReadModel. If it is nil, there is one view, for the table or view with the model's name.
+	// Migrations contains the numbered SQL files that create the tables, in the format of goose.
+	Migrations fs.FS
+	// Views maps the name of each view in the schema <prefix>_views to the table or view of the read model that it
+	// shows. If Views is nil, there is one view, which shows the table or view with the name of the projection.
 	Views map[string]string
-	// On are the handlers for event types. Events of other types are ignored.
+
+	// On contains the handlers for event types. Events of other types are ignored.
 	On []Handler
+	// Apply applies a batch of events in Go. Use it instead of On if the projection must read its tables. Apply must
+	// use tx, and must neither commit it nor roll it back.
+	//
+	// For an event that it can never apply, Apply returns the error of [DeadLetter]. It may return PostgreSQL's errors
+	// unchanged. If the data of an event causes such an error, or if Apply panics, cqrsflow finds the event and
+	// dead-letters it. To do so, it calls Apply again with parts of the batch, possibly several times in one
+	// transaction.
+	//
+	// After any other error, the batch is retried until it succeeds, and later events wait. The error is logged, and
+	// after 30 s the process reports that it is not ready.
+	Apply func(ctx context.Context, tx pgx.Tx, b *Batch) error
+
+	// Aggregates names the aggregate types or boundaries whose events Apply receives. The default is all of them.
+	Aggregates []string
+	// Outcomes makes Apply also receive the outcomes of commands that produced no event, such as rejections.
+	Outcomes bool
+	// Raw makes Apply receive events that are not decoded (event.Recorded.Body is nil), including events of types that
+	// are not registered.
+	Raw bool
+	// Filter, if set, selects events by their metadata. Events for which it returns false are skipped without being
+	// decoded.
+	Filter func(*event.Envelope) bool
+
 	// Parallel declares that the order of different streams does not matter, and that no two partitions change the same
-	// row. Several processes can then share the work, and no partition waits for one that cannot be read. By default,
-	// one process applies all events, in the order of their recorded times.
+	// row. Several processes can then share the work, and an unreadable partition does not block the others. By
+	// default, one process applies all events, in the order of their recorded times.
 	Parallel bool
+	// Durable makes each transaction wait until it is on disk, which can take a tenth of a second. By default, a crash
+	// of PostgreSQL can undo a batch together with its checkpoint, and the batch is then applied again.
+	Durable bool
+
+	// Indexes maps the names of indexes to their definitions, such as "orders (customer, id)". They are created when a
+	// version has caught up with the log, because filling a table is several times faster without them. Adding an index
+	// requires no new SchemaVersion. The definition of a name must never change. An index that is removed here remains
+	// until its version is dropped.
+	Indexes map[string]string
+	// ViewColumns are computed columns that the views have in addition to the columns of the tables, written as in a
+	// SELECT: "(state->>'dueAt')::timestamptz AS due_at". Changing them requires no new SchemaVersion.
+	ViewColumns []string
+
+	// RetainedTables names the tables that are filled from outcomes, which Kafka keeps only for a limited time. These
+	// tables are skipped when the read model is compared with the log.
+	RetainedTables []string
+	// CopyRetained, if set, copies the rows that can no longer be rebuilt from the log out of the previous version,
+	// whose schema is fromSchema. It is called when readers switch to a rebuilt version with the same SchemaVersion.
+	CopyRetained func(ctx context.Context, tx pgx.Tx, fromSchema string) error
 }
 
-// Handler determines what events of one type change. Create it with On.
+// Handler queues the statements for events of one type. Create it with [On].
 type Handler struct {
-	// Event is the event's type, such as "ticket.v1.Opened".
+	// Event is the type of the events, such as "ticket.v1.Opened".
 	Event string
 	queue func(*pgx.Batch, *event.Recorded)
 }
 
-// On returns a Handler that queues SQL statements for every event with the body E. E must be the current type of the
-// event, because old ones are upcast. The statements for a batch of events are sent together, in order, and are
-// committed with the checkpoint, so each event counts exactly once. If a statement fails because of an event's data, or
-// the function panics, the event and the later events of its stream are parked. Unless the Spec is Parallel, any number
-// of streams can change the same row, such as a counter, and an event finds the rows of all earlier ones. The function
-// may be called more than once for an event.
+// On returns a Handler that queues SQL statements for every event with a body of type E. E must be the current type of
+// the event, because old types are upcast. The function may be called more than once for an event.
+//
+// The statements for a batch of events are sent together, in order, and are committed with the checkpoint, so each
+// event counts exactly once. Unless the Spec is Parallel, any number of streams can change the same row, such as a
+// counter, and the statements of an event see the changes of all earlier events.
+//
+// If a statement fails because of an event's data, or if the function panics, the event and the later events of its
+// stream are dead-lettered.
 func On[E proto.Message](queue func(q *pgx.Batch, e *event.Recorded, body E)) Handler {
-	if queue == nil {
-		return Handler{Event: schemas.NameOf[E]()} // reported when the program starts
+	h := Handler{Event: schemas.NameOf[E]()}
+	if queue != nil { // a nil function is reported when the application starts
+		h.queue = func(q *pgx.Batch, e *event.Recorded) { queue(q, e, e.Body.(E)) }
 	}
 
-	return Handler{Event: schemas.NameOf[E](), queue: func(q *pgx.Batch, e *event.Recorded) { queue(q, e, e.Body.(E)) }}
+	return h
 }
 
-// HasFunc reports whether the handler was made by [On] with a function. A program with any other does not start.
+// HasFunc reports whether the handler was created by [On] with a function. Otherwise, the application fails to start.
 func (h Handler) HasFunc() bool { return h.queue != nil }
 
-// Model returns the read model for the spec.
-func (s Spec) Model() ReadModel {
-	if s.Views == nil {
-		s.Views = map[string]string{s.Name: s.Name}
-	}
-	if s.Parallel {
-		return parallel{specified{s}}
-	}
-
-	return specified{s}
-}
-
-type parallel struct{ specified }
-
-func (parallel) Parallel() {}
-
-// specified implements ReadModel for a Spec.
-type specified struct{ spec Spec }
-
-func (m specified) Name() string { return m.spec.Name }
-
-func (m specified) SchemaVersion() int { return m.spec.SchemaVersion }
-
-func (m specified) Migrations() fs.FS { return m.spec.Migrations }
-
-func (m specified) Views() map[string]string { return m.spec.Views }
-
-func (m specified) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	var q pgx.Batch
-	if err := m.Queue(ctx, &q, b, Tables{}); err != nil || q.Len() == 0 {
-		return err
-	}
-
-	return tx.SendBatch(ctx, &q).Close()
-}
-
-func (m specified) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ Tables) error {
-	for i := range b.Events {
-		e := &b.Events[i]
+// Queue calls the handlers in s.On for the events, which adds their statements to q. It then passes all string
+// arguments in q through [Text]. Applications need Queue only to inspect the statements in tests.
+func (s Spec) Queue(q *pgx.Batch, events []event.Recorded) {
+	for i := range events {
+		e := &events[i]
 		body, ok := e.Body.(proto.Message)
 		if !ok {
 			continue
 		}
 
 		name := schemas.Name(body)
-		for _, h := range m.spec.On {
+		for _, h := range s.On {
 			if h.Event == name {
 				h.queue(q, e)
 			}
 		}
 	}
 
-	for _, s := range q.QueuedQueries {
-		for i, a := range s.Arguments {
-			if text, ok := a.(string); ok { // otherwise, anybody could park a stream by sending U+0000
-				s.Arguments[i] = Text(text)
+	// Without this, any caller could get a stream dead-lettered by sending U+0000.
+	for _, statement := range q.QueuedQueries {
+		for i, argument := range statement.Arguments {
+			if text, ok := argument.(string); ok {
+				statement.Arguments[i] = Text(text)
 			}
 		}
 	}
-
-	return nil
 }
-
-// Declares returns nothing, which stands for the migrations.
-func (specified) Declares() string { return "" }

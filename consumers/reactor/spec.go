@@ -112,9 +112,9 @@ type From string
 
 // The values of From.
 const (
-	Refuse From = ""      // the default: the reactor does not start
-	Start  From = "start" // it reacts to everything that has ever happened
-	End    From = "end"   // it reacts only to what happens from now on
+	Unspecified From = ""      // the default: the reactor does not start
+	Start       From = "start" // it reacts to everything that has ever happened
+	End         From = "end"   // it reacts only to what happens from now on
 )
 
 // HasFunc reports whether the handler was made by [On] or [OnEach] with a function. A program with any other does not

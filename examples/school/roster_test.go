@@ -10,7 +10,7 @@ import (
 
 // No statement of the roster mentions the tenant, and both have the same IDs.
 func TestRoster(t *testing.T) {
-	m := postgrestest.GivenTenants(t, school.Roster.Model())
+	m := postgrestest.GivenTenants(t, school.Roster)
 	for _, tenant := range []string{"one", "two"} {
 		m.In(tenant).When("go", &schoolv1.CourseOpened{Title: "Go at " + tenant}).
 			When("ada", &schoolv1.StudentRegistered{Name: "Ada of " + tenant}, &schoolv1.CourseJoined{Course: "go"})

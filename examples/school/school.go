@@ -31,7 +31,7 @@ func Parts() []cqrsflow.Part {
 		cqrsflow.Aggregate(Invoices, cqrsflow.List("student", "course")),
 		cqrsflow.Aggregate(Counters),
 		cqrsflow.Aggregate(Wallets, cqrsflow.List("balance")),
-		cqrsflow.ReadModel(Roster), cqrsflow.Query(RosterOfCourse),
+		cqrsflow.Projection(Roster), cqrsflow.Query(RosterOfCourse),
 		cqrsflow.Policies(Policies), cqrsflow.Schema(protos),
 	}
 }

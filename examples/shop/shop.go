@@ -20,7 +20,7 @@ func Parts() []cqrsflow.Part {
 		cqrsflow.Schema(customer.Schema),
 		cqrsflow.Policies(customer.Policies),
 		cqrsflow.Reactor(purchases.Reactor),
-		cqrsflow.ReadModel(sales.Daily),
+		cqrsflow.Projection(sales.Daily),
 		cqrsflow.Query(sales.ByDay),
 		cqrsflow.Compose(overview),
 		cqrsflow.Import(cdnow.Import),

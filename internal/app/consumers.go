@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/subscribers"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // Kind is what a consumer does with events. The API shows it.
@@ -30,7 +30,7 @@ const (
 // Consumer is a consumer group of the role project. Its versions, offsets and parked events are in PostgreSQL, under
 // the name of its Model.
 type Consumer struct {
-	postgres.Projection
+	pgmodel.Projection
 	Kind Kind
 	// Unverifiable rows do not depend on the events alone, so they cannot be compared with the log.
 	Unverifiable bool
@@ -49,7 +49,7 @@ func (p *Program) Consumers(s *config.Settings) (all []Consumer) {
 		}
 	}
 
-	for _, x := range append([]postgres.Projection{history.Projection()}, p.ReadModels()...) {
+	for _, x := range append([]pgmodel.Projection{history.Projection()}, p.ReadModels()...) {
 		all = append(all, Consumer{Projection: x, Kind: Rows})
 	}
 
@@ -79,7 +79,7 @@ var order = []Kind{Rows, Subscriber, Index}
 
 // Verifiable returns the projections whose rows depend on nothing but the events, so that they can be compared with the
 // log.
-func (p *Program) Verifiable(s *config.Settings) (out []postgres.Projection) {
+func (p *Program) Verifiable(s *config.Settings) (out []pgmodel.Projection) {
 	for _, c := range p.Consumers(s) {
 		if c.Kind == Rows && !c.Unverifiable {
 			out = append(out, c.Projection)
@@ -98,7 +98,7 @@ func (p *Program) consumerNames(s *config.Settings) (names []string) {
 	return names
 }
 
-func models(consumers []Consumer) (out []postgres.ReadModel) {
+func models(consumers []Consumer) (out []pgmodel.ReadModel) {
 	for _, c := range consumers {
 		out = append(out, c.Model)
 	}

@@ -5,31 +5,12 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
-
-// Part is something that a program adds to cqrsflow: an aggregate, a read model, or a feature such as the console.
-type Part struct {
-	own     program.Part
-	feature *Feature
-}
-
-// PartOf returns a part of the program's own domain as a Part.
-func PartOf(p program.Part) Part { return Part{own: p} }
-
-// FeatureOf returns the name of the feature that a part is; empty for a part of the program's own domain.
-func FeatureOf(p Part) string {
-	if p.feature == nil {
-		return ""
-	}
-
-	return p.feature.Name
-}
 
 // Feature is the one interface through which a package adds to cqrsflow. All fields but Name are optional. It has no
 // state, because several Apps may share it.
@@ -61,12 +42,6 @@ type Feature struct {
 	Start func(*Process) error
 	// Offline starts the Kafka of a process that is not running, for `cqrsflow recover`, and sets its address.
 	Offline func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
-}
-
-// Part returns the feature as a Part.
-func (f Feature) Part() Part {
-	f.Settings.Name = f.Name
-	return Part{feature: &f}
 }
 
 // Searcher is a search index.

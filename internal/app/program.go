@@ -27,16 +27,22 @@ var (
 )
 
 // NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
-func NewProgram(parts ...Part) (*Program, error) {
+func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 	p := &Program{}
 	b := program.Built{Others: []string{"processor"}, Paths: slices.Clone(apiPaths)}
 	var own []program.Part
 	var sections []config.Section
 	var roles []config.Role
-	for _, part := range parts {
+	for i, wrapped := range parts {
+		part := wrapped.get()
+		if part == (Part{}) {
+			return nil, fmt.Errorf("%w: part %d is the zero cqrsflow.Part; create parts with functions such as "+
+				"cqrsflow.Aggregate", event.ErrConfig, i+1)
+		}
+
 		f := part.feature
 		if f == nil {
-			own = append(own, part.own)
+			own = append(own, *part.domain)
 			continue
 		}
 

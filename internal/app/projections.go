@@ -137,7 +137,7 @@ func (p *Process) openReactors(context.Context) error {
 	}
 	for _, x := range p.Program.Reactors {
 		c := x.Configure(base)
-		if p.Local && c.First == reactor.Refuse {
+		if p.Local && c.First == reactor.Unspecified {
 			c.First = reactor.Start
 		}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
@@ -23,23 +24,27 @@ var migrations embed.FS
 // Name is the name of the projection.
 const Name = "erasures"
 
-// Projection returns the projection for the read model "erasures". The schema of the accounts must exist.
-func Projection(names pgschema.Names) postgres.Projection {
+// Spec specifies the projection "erasures". The schema of the accounts must exist.
+func Spec(names pgschema.Names) postgres.Spec {
 	files, err := fs.Sub(migrations, "migrations")
 	if err != nil {
 		panic(err) // the name is a constant
 	}
 
-	model := postgres.Spec{Name: Name, SchemaVersion: 1, Migrations: files, On: []postgres.Handler{
+	return postgres.Spec{Name: Name, SchemaVersion: 1, Migrations: files, On: []postgres.Handler{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
 			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`,
 				string(e.Stream), body.GetRecordedAt().AsTime())
 			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id) DELETE FROM {accounts}.sessions WHERE EXISTS (SELECT FROM back)`), string(e.Stream))
 		}),
 	}}
+}
+
+// Projection returns [Spec] together with the events that it reads.
+func Projection(names pgschema.Names) pgmodel.Projection {
 	// Systems that had users before accounts were rows have events of types that are gone.
-	return postgres.Projection{
-		Model:      model.Model(),
+	return pgmodel.Projection{
+		Model:      pgmodel.FromSpec(Spec(names)),
 		Aggregates: []string{"user"},
 		Wants:      map[string][]string{"user": {schemas.NameOf[*userv1.UserErased]()}},
 	}

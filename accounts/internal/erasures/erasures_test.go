@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // A user whom a backup has brought back is erased again, and all sessions end. Usually there is nothing to do.
 func TestErasuresAreRepeated(t *testing.T) {
-	m := postgrestest.Given(t, erasures.Projection(pgschema.Names{}).Model)
+	m := postgrestest.Given(t, erasures.Spec(pgschema.Names{}))
 	if err := accountdb.Migrate(t.Context(), pgschema.Database{URL: m.Pool().Config().ConnString()}, ""); err != nil {
 		t.Fatal(err)
 	}

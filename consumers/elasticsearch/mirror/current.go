@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -38,7 +38,7 @@ type indexAt struct {
 func (s *States) current(ctx context.Context) (indexAt, error) {
 	var suffix string
 	var through []event.Position
-	name := s.of.Name() + postgres.Mirror
+	name := s.of.Name() + pgmodel.Mirror
 	err := s.pool.QueryRow(ctx, fmt.Sprintf(usable, pgx.Identifier{s.pool.Views(), name}.Sanitize()), s.of.Name(),
 		name, elastic.Definition, tolerated).Scan(&suffix, &through)
 	if errors.Is(err, pgx.ErrNoRows) {

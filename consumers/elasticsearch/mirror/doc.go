@@ -7,5 +7,5 @@
 // query show the same. Documents carry the stream's version, so sending one twice, or late, does no harm.
 //
 // A stream that the rows have parked keeps its document, as it keeps its row. When its events have been applied after
-// all, it is marked to be healed here (see postgres.Mirror).
+// all, it is marked to be healed here (see pgmodel.Mirror).
 package mirror

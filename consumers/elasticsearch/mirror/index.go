@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
@@ -25,17 +25,17 @@ type Index struct {
 }
 
 var (
-	_ postgres.ReadModel = Index{}
-	_ postgres.Declared  = Index{}
+	_ pgmodel.ReadModel = Index{}
+	_ pgmodel.Declared  = Index{}
 )
 
 // Projection returns the projection for the Index. It is raw, because documents are made of rows and not of events.
-func (x Index) Projection() postgres.Projection {
-	return postgres.Projection{Model: x, Aggregates: []string{x.Collection.Type.Name}, Raw: true}
+func (x Index) Projection() pgmodel.Projection {
+	return pgmodel.Projection{Model: x, Aggregates: []string{x.Collection.Type.Name}, Raw: true}
 }
 
 // Name returns the name of the collection, with "_search" at its end.
-func (x Index) Name() string { return x.Collection.Name() + postgres.Mirror }
+func (x Index) Name() string { return x.Collection.Name() + pgmodel.Mirror }
 
 // SchemaVersion returns that of the rows, raised when the documents change.
 func (x Index) SchemaVersion() int {
@@ -65,14 +65,14 @@ func (x Index) Migrations() fs.FS {
 // Views returns the view with the record of the index that readers use.
 func (x Index) Views() map[string]string { return map[string]string{x.Name(): "documents"} }
 
-// Apply implements postgres.ReadModel. It does nothing: the sink of Versions.Prepare has sent the documents, outside
+// Apply implements pgmodel.ReadModel. It does nothing: the sink of Versions.Prepare has sent the documents, outside
 // the transaction that stores the progress.
 func (x Index) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
-// Queue implements postgres.Queued, and does nothing either.
-func (Index) Queue(context.Context, *pgx.Batch, *runner.Batch, postgres.Tables) error { return nil }
+// Queue implements pgmodel.Queued, and does nothing either.
+func (Index) Queue(context.Context, *pgx.Batch, *runner.Batch, pgmodel.Tables) error { return nil }
 
 func (x Index) named(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
 
-// Parallel implements postgres.Parallel: it changes no rows.
+// Parallel implements pgmodel.Parallel: it changes no rows.
 func (Index) Parallel() {}

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -43,7 +43,7 @@ func NewStates(rows *readstore.States, index *elastic.Client) *States {
 func (s *States) Model(search bool) readstore.Model {
 	m := s.States.Model(false)
 	if search {
-		m.Name, m.Mirrors = m.Name+postgres.Mirror, m.Name
+		m.Name, m.Mirrors = m.Name+pgmodel.Mirror, m.Name
 	}
 
 	return m

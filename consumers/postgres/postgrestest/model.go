@@ -1,6 +1,6 @@
 // Package postgrestest tests read models. Each test has its own PostgreSQL server, and needs no Kafka.
 //
-//	postgrestest.Given(t, desk.OpenTickets.Model()).
+//	postgrestest.Given(t, desk.OpenTickets).
 //		When("t-1", &ticketv1.Opened{Customer: "ada"}).
 //		Then("SELECT customer, tickets FROM open_tickets", "ada, 1")
 package postgrestest
@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -45,7 +46,12 @@ var partition = runner.Partition{Aggregate: "test", Source: runner.Events, Topic
 
 // Given starts a PostgreSQL server, as `cqrsflow dev` does, and creates the read model's tables. The server stops at
 // the end of the test.
-func Given(t testing.TB, m postgres.ReadModel) *Model {
+func Given(t testing.TB, spec postgres.Spec) *Model {
+	t.Helper()
+	return start(t, pgmodel.FromSpec(spec))
+}
+
+func start(t testing.TB, m pgmodel.ReadModel) *Model {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // binaries may have to be fetched
 	defer cancel()
@@ -85,9 +91,9 @@ func Given(t testing.TB, m postgres.ReadModel) *Model {
 }
 
 // GivenTenants is Given for a program with cqrsflow.Tenants. It starts in the tenant "test"; [Model.In] changes that.
-func GivenTenants(t testing.TB, m postgres.ReadModel) *Model {
+func GivenTenants(t testing.TB, spec postgres.Spec) *Model {
 	t.Helper()
-	return Given(t, tenancy.Model(m)).In("test")
+	return start(t, tenancy.Model(pgmodel.FromSpec(spec))).In("test")
 }
 
 // In sets the tenant of the events of later calls of When, and the one whose rows Then sees. It needs GivenTenants.

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 //go:embed migrations/*.sql
@@ -24,14 +25,14 @@ var migrations embed.FS
 type Model struct{}
 
 var (
-	_ postgres.Indexed = Model{}
-	_ postgres.Lasting = Model{}
-	_ postgres.Queued  = Model{}
+	_ pgmodel.Indexed = Model{}
+	_ pgmodel.Lasting = Model{}
+	_ pgmodel.Queued  = Model{}
 )
 
 // Projection returns the projection for Model. It reads all events and outcomes.
-func Projection() postgres.Projection {
-	return postgres.Projection{Model: Model{}, Sources: []runner.Source{runner.Events, runner.Outcomes}, Raw: true}
+func Projection() pgmodel.Projection {
+	return pgmodel.Projection{Model: Model{}, Sources: []runner.Source{runner.Events, runner.Outcomes}, Raw: true}
 }
 
 // Name returns "history".
@@ -77,10 +78,10 @@ func (Model) Indexes() map[string]string {
 	}
 }
 
-// Lasts implements postgres.Lasting.
+// Lasts implements pgmodel.Lasting.
 func (Model) Lasts() []string { return []string{"eventless"} }
 
-// Inherit implements postgres.Lasting. It copies the outcomes before the first one that the log still has.
+// Inherit implements pgmodel.Lasting. It copies the outcomes before the first one that the log still has.
 func (Model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 	old := pgx.Identifier{from, "eventless"}.Sanitize()
 	_, err := tx.Exec(ctx, `INSERT INTO eventless SELECT o.* FROM `+old+` o WHERE NOT EXISTS (
@@ -116,8 +117,8 @@ func (Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return nil
 }
 
-// Queue implements postgres.Queued.
-func (Model) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ postgres.Tables) error {
+// Queue implements pgmodel.Queued.
+func (Model) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ pgmodel.Tables) error {
 	for i := range b.Events {
 		row := make([]any, len(eventColumns))
 		eventRow(&b.Events[i].Envelope, row)
@@ -283,5 +284,5 @@ func text(s string) any {
 	return postgres.Text(s)
 }
 
-// Parallel implements postgres.Parallel: it only appends.
+// Parallel implements pgmodel.Parallel: it only appends.
 func (Model) Parallel() {}

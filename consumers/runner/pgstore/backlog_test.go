@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
@@ -32,18 +33,18 @@ CREATE TABLE backlog (
 // OrderPlaced select how it fails, and its customer is the parent row.
 type backlog struct {
 	store *pgstore.Store
-	model postgres.ReadModel
+	model pgmodel.ReadModel
 	calls atomic.Int64
 }
 
 func newBacklog(t *testing.T, parallel bool) *backlog {
 	t.Helper()
 	b := &backlog{}
-	b.model = postgres.Spec{
+	b.model = pgmodel.FromSpec(postgres.Spec{
 		Name: "backlog", SchemaVersion: 1, Parallel: parallel,
 		Migrations: fstest.MapFS{"00001_backlog.sql": {Data: []byte(backlogTables)}},
 		On:         []postgres.Handler{postgres.On(b.handle)},
-	}.Model()
+	})
 
 	cfg := pgstore.Config{URL: pgtest.URL(t), Logger: slog.New(slog.DiscardHandler)}
 	if err := pgstore.Migrate(t.Context(), cfg, b.model); err != nil {
@@ -78,7 +79,7 @@ func (b *backlog) handle(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderP
 // run runs the projection until stop is called.
 func (b *backlog) run(t *testing.T, log *logtest.Log) (stop func()) {
 	t.Helper()
-	r, err := b.store.Runner(postgres.Projection{Model: b.model}, 1, runner.Config{
+	r, err := b.store.Runner(pgmodel.Projection{Model: b.model}, 1, runner.Config{
 		Client: log.Client(), Aggregates: logtest.Types(t, "order"),
 		DeadLetterPollInterval: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 	})

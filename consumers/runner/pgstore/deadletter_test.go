@@ -8,14 +8,16 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
 // rejectingModel dead-letters the events whose notes are "reject".
-type rejectingModel struct{ postgres.ReadModel }
+type rejectingModel struct{ pgmodel.ReadModel }
 
-func (m rejectingModel) Apply(ctx context.Context, tx pgx.Tx, b *postgres.Batch) error {
+func (m rejectingModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	for i, e := range b.Events {
 		if e.Body.(*orderv1.OrderPlaced).GetNotes() == "reject" {
 			return postgres.DeadLetter(&b.Events[i], errors.New("unsupported notes"))

@@ -13,10 +13,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
@@ -28,14 +28,14 @@ var migrations embed.FS
 // version's schema version is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
 // until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be reached,
 // and event.ErrConfig if a schema or view that is needed belongs to somebody else.
-func Migrate(ctx context.Context, cfg Config, models ...postgres.ReadModel) error {
+func Migrate(ctx context.Context, cfg Config, models ...pgmodel.ReadModel) error {
 	pool, err := pgschema.Database{URL: cfg.URL, Own: cfg.Own}.Config()
 	if err != nil {
 		return err
 	}
 
 	for _, m := range models {
-		if err := postgres.CheckModel(m); err != nil {
+		if err := pgmodel.CheckModel(m); err != nil {
 			return err
 		}
 	}
@@ -43,7 +43,7 @@ func Migrate(ctx context.Context, cfg Config, models ...postgres.ReadModel) erro
 	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, pool, models...)
 }
 
-func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...postgres.ReadModel) error {
+func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pgmodel.ReadModel) error {
 	return pgmigrate.Alone(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {
 		sub, err := fs.Sub(migrations, "migrations")
 		if err != nil {
@@ -70,7 +70,7 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pos
 
 // migrateModel updates the tables and views of the active version, if it has this program's schema version. For a
 // version that is being built, Versions.Prepare does so.
-func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel) error {
+func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m pgmodel.ReadModel) error {
 	versions, err := s.register(ctx, conn, m)
 	if err != nil {
 		return fmt.Errorf("versions of %s: %w", m.Name(), err)
@@ -98,7 +98,7 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 }
 
 // prepare creates the tables of a requested version.
-func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m postgres.ReadModel, version int) error {
+func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m pgmodel.ReadModel, version int) error {
 	return pgmigrate.Alone(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
 		var there bool
@@ -121,7 +121,7 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m postgres.Re
 }
 
 // index creates the missing indexes of a version. Meanwhile, the version's writers wait, but its readers do not.
-func (s catalog) index(ctx context.Context, conn *pgx.Conn, m postgres.Indexed, version int) error {
+func (s catalog) index(ctx context.Context, conn *pgx.Conn, m pgmodel.Indexed, version int) error {
 	schema := s.Version(m.Name(), version)
 	rows, _ := conn.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
 	there, err := pgx.CollectRows(rows, pgx.RowTo[string])
@@ -156,7 +156,7 @@ func (s catalog) index(ctx context.Context, conn *pgx.Conn, m postgres.Indexed, 
 func (s catalog) register(
 	ctx context.Context,
 	conn *pgx.Conn,
-	m postgres.ReadModel,
+	m pgmodel.ReadModel,
 ) (versions []rebuild.Version, err error) {
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx,
@@ -205,7 +205,7 @@ func (s catalog) register(
 }
 
 // publish creates the views of the active version if one is missing or withdrawn, or the tables have changed.
-func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel, version int, changed bool) error {
+func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int, changed bool) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		back, err := tx.Exec(ctx,
 			s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), m.Name())
@@ -226,7 +226,7 @@ func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m postgres.ReadMod
 
 // missingViews reports whether a view does not exist, is not the read model's, or has other computed columns than this
 // program's.
-func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m postgres.ReadModel) (bool, error) {
+func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel) (bool, error) {
 	names := viewNames(m)
 	columns := []string{}
 	for _, c := range computed(m) {
@@ -246,7 +246,7 @@ func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m postgres.ReadMod
 // markOf returns the comment on the views of a read model.
 func (s catalog) markOf(projection string) string { return s.Mark() + " " + projection }
 
-func viewNames(m postgres.ReadModel) []string {
+func viewNames(m pgmodel.ReadModel) []string {
 	names := []string{} // nil would be NULL in a query
 	for view := range m.Views() {
 		names = append(names, view)

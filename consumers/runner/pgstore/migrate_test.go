@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
@@ -106,15 +107,16 @@ func TestMigrationWithoutTransaction(t *testing.T) {
 	}
 
 	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // as programs behind one have it
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{Own: pooled}, m.Model()); !errors.Is(err, event.ErrConfig) ||
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{Own: pooled},
+		pgmodel.FromSpec(m)); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "through a pooler") {
 		t.Errorf("through a pooler: %v", err)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, m.Model()),
-		pgstore.Migrate(ctx, pgstore.Config{Own: pooled}, m.Model())); err != nil {
+	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, pgmodel.FromSpec(m)),
+		pgstore.Migrate(ctx, pgstore.Config{Own: pooled}, pgmodel.FromSpec(m))); err != nil {
 		t.Error(err)
 	}
 }

@@ -7,12 +7,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // Reset empties a version of a projection: its tables, checkpoints and pointers. A runner of that version then starts
 // again from the log's start.
-func (s *Store) Reset(ctx context.Context, m postgres.ReadModel, version int) error {
+func (s *Store) Reset(ctx context.Context, m pgmodel.ReadModel, version int) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
 		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
 			return err

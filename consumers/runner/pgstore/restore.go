@@ -8,10 +8,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // Restore implements rebuild.Store.
@@ -23,7 +23,7 @@ func (v *Versions) Restore(ctx context.Context) error {
 
 // tables returns the tables without which a version must be recreated: those that readers see, and the record of its
 // migrations.
-func tables(m postgres.ReadModel) []string {
+func tables(m pgmodel.ReadModel) []string {
 	names := []string{"migrations"}
 	for _, table := range m.Views() {
 		names = append(names, table)
@@ -40,7 +40,7 @@ func (s catalog) makeTables(
 	ctx context.Context,
 	conn *pgx.Conn,
 	cfg *pgxpool.Config,
-	m postgres.ReadModel,
+	m pgmodel.ReadModel,
 	version int,
 ) (bool, error) {
 	schema := s.Version(m.Name(), version)
@@ -76,7 +76,7 @@ func (s catalog) makeTables(
 // applyMigrations reports whether it has applied any. An exception that a migration raises, as the check of tenants
 // does, wraps event.ErrConfig.
 func (s catalog) applyMigrations(
-	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m postgres.ReadModel, schema string,
+	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m pgmodel.ReadModel, schema string,
 ) (bool, error) {
 	changed, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
 	if pgerror.Code(err) == "P0001" { // raise_exception
@@ -98,7 +98,7 @@ func has(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (w
 
 // clearVersion deletes a version's remaining tables and its checkpoints. This must happen before the tables are
 // created again, or a runner would continue in the new ones at the old checkpoints.
-func (s catalog) clearVersion(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel, version int) error {
+func (s catalog) clearVersion(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
 	schema := s.Version(m.Name(), version)
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if err := s.forget(ctx, tx, m.Name(), version); err != nil {

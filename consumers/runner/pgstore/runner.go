@@ -1,13 +1,13 @@
 package pgstore
 
 import (
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // Models returns the read models of projections, for Migrate.
-func Models(projections ...postgres.Projection) []postgres.ReadModel {
-	var out []postgres.ReadModel
+func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
+	var out []pgmodel.ReadModel
 	for _, p := range projections {
 		out = append(out, p.Model)
 	}
@@ -17,7 +17,7 @@ func Models(projections ...postgres.Projection) []postgres.ReadModel {
 
 // Runner returns a runner for a version of a projection. The version's tables must exist: Migrate creates those of
 // the active version, Versions.Prepare those of later ones. base is that of Projection.Config.
-func (s *Store) Runner(p postgres.Projection, version int, base runner.Config) (*runner.Runner, error) {
+func (s *Store) Runner(p pgmodel.Projection, version int, base runner.Config) (*runner.Runner, error) {
 	sink, err := s.Sink(p.Model, version)
 	if err != nil {
 		return nil, err

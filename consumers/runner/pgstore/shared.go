@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 const (
@@ -70,13 +70,13 @@ func (s *Sink) share(ctx context.Context, steps []runner.Step, all *runner.Batch
 		return out
 	}
 
-	m, ok := s.model.(postgres.Queued)
+	m, ok := s.model.(pgmodel.Queued)
 	if !ok || s.store.pooled { // its statements would have to be prepared
 		return nil
 	}
 	defer func() { _ = recover() }() // the result is then nil, and its own transaction reports the panic
 	var q pgx.Batch
-	if m.Queue(ctx, &q, all, postgres.Tables{DB: s.store.pool, Schema: s.schema}) != nil {
+	if m.Queue(ctx, &q, all, pgmodel.Tables{DB: s.store.pool, Schema: s.schema}) != nil {
 		return nil
 	}
 

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -33,10 +34,10 @@ type sharers struct {
 
 func newSharers(t *testing.T, n int) *sharers {
 	t.Helper()
-	var models []postgres.ReadModel
+	var models []pgmodel.ReadModel
 	for i := range n {
 		name := fmt.Sprint("m", i)
-		models = append(models, postgres.Spec{
+		models = append(models, pgmodel.FromSpec(postgres.Spec{
 			Name: name, SchemaVersion: 1, Views: map[string]string{name: "seen"},
 			Migrations: fstest.MapFS{
 				"00001_seen.sql": {
@@ -55,7 +56,7 @@ func newSharers(t *testing.T, n int) *sharers {
 					s.Exec(func(pgconn.CommandTag) error { return runner.Reject(e, errors.New("no")) })
 				}
 			})},
-		}.Model())
+		}))
 	}
 
 	url := pgtest.URL(t)

@@ -20,12 +20,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // Sink keeps one version of a read model up to date. It is safe for concurrent use.
 type Sink struct {
 	store   *Store
-	model   postgres.ReadModel
+	model   pgmodel.ReadModel
 	version int
 	// schema has the version's tables.
 	schema string
@@ -35,8 +36,8 @@ type Sink struct {
 var _ runner.JointSink = (*Sink)(nil)
 
 // Sink returns the sink for a version of a read model. Errors wrap event.ErrConfig.
-func (s *Store) Sink(m postgres.ReadModel, version int) (*Sink, error) {
-	if err := postgres.CheckModel(m); err != nil {
+func (s *Store) Sink(m pgmodel.ReadModel, version int) (*Sink, error) {
+	if err := pgmodel.CheckModel(m); err != nil {
 		return nil, err
 	}
 
@@ -213,7 +214,7 @@ const inside = `SELECT set_config('search_path', quote_ident($1), true)`
 // durable reports whether the steps must be on disk when they have been applied. If a checkpoint stays where it was, it
 // would not show that a crash has undone its batch.
 func (s *Sink) durable(steps []runner.Step) bool {
-	_, once := s.model.(postgres.Durable)
+	_, once := s.model.(pgmodel.Durable)
 	return slices.ContainsFunc(steps, func(st runner.Step) bool {
 		return st.Batch.From == st.Batch.To && !st.Batch.CompareOnly ||
 			once && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)

@@ -13,10 +13,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
@@ -70,7 +70,7 @@ func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 
 		store, _ := connect(t, url+parameter, m)
 		var got [3]string
-		for i, model := range []postgres.ReadModel{m, durable{m}, m} {
+		for i, model := range []pgmodel.ReadModel{m, durable{m}, m} {
 			sink, err := store.Sink(model, 1)
 			if err != nil {
 				t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -46,7 +47,7 @@ var waiting = postgres.Spec{
 
 func TestSpec(t *testing.T) {
 	url := pgtest.URL(t)
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, waiting.Model()); err != nil {
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgmodel.FromSpec(waiting)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -55,7 +56,7 @@ func TestSpec(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
-	sink, err := store.Sink(waiting.Model(), 1)
+	sink, err := store.Sink(pgmodel.FromSpec(waiting), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +114,7 @@ func TestSpecsTablesHaveChanged(t *testing.T) {
 		}
 
 		m.SchemaVersion, m.Migrations = schemaVersion, of
-		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, m.Model())
+		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgmodel.FromSpec(m))
 	}
 	const table, index = "CREATE TABLE waiting (id text);", "CREATE INDEX ON waiting (id);"
 	for _, tc := range []struct {
@@ -155,7 +156,7 @@ func TestJSON(t *testing.T) {
 // BenchmarkSpec queues a statement per event. Compare it with BenchmarkOrdersSink of package shop in the same run.
 func BenchmarkSpec(b *testing.B) {
 	url := pgtest.URL(b)
-	if err := pgstore.Migrate(b.Context(), pgstore.Config{URL: url}, waiting.Model()); err != nil {
+	if err := pgstore.Migrate(b.Context(), pgstore.Config{URL: url}, pgmodel.FromSpec(waiting)); err != nil {
 		b.Fatal(err)
 	}
 
@@ -164,7 +165,7 @@ func BenchmarkSpec(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer store.Close()
-	sink, err := store.Sink(waiting.Model(), 1)
+	sink, err := store.Sink(pgmodel.FromSpec(waiting), 1)
 	if err != nil {
 		b.Fatal(err)
 	}

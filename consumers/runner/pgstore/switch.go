@@ -10,10 +10,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // errBehind ends a transaction that cannot switch yet.
@@ -65,7 +65,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			return errBehind
 		}
 
-		if m, ok := v.model.(postgres.Lasting); ok && old.SchemaVersion == building.SchemaVersion {
+		if m, ok := v.model.(pgmodel.Lasting); ok && old.SchemaVersion == building.SchemaVersion {
 			if err := v.inherit(ctx, tx, m, old.Number, version); err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func (v *Versions) near(ctx context.Context, version int, ends rebuild.Ends) (ne
 	return err == nil && rebuild.CaughtUp(log, before, now, rebuild.Near), false, err
 }
 
-func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m postgres.Lasting, old, version int) error {
+func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Lasting, old, version int) error {
 	if _, err := tx.Exec(ctx, inside, v.store.Version(m.Name(), version)); err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 // renewMirror requests a new version of the read model that mirrors this one, if there is one. One that is being built
 // will do if it was requested after this version, because it has waited for it.
 func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int) error {
-	mirror := v.model.Name() + postgres.Mirror
+	mirror := v.model.Name() + pgmodel.Mirror
 	var schemaVersion int // changes with that of the rows
 	err := tx.QueryRow(ctx,
 		v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.projections p
@@ -194,7 +194,7 @@ const (
 	viewTimeout  = 100 * time.Millisecond
 )
 
-func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, version int) error {
+func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
 	if err := lockTimeout(ctx, tx, viewTimeout); err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m postgres.ReadMo
 // show creates the model's views, or replaces those of another version. It all happens in one transaction, so readers
 // see one version or the other. If the columns are the same, views are replaced in place, which keeps the privileges
 // granted on them, and views based on them. If the columns change, the views are dropped and created again.
-func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, version int) error {
+func (s catalog) show(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
 	schema := quote(s.Version(m.Name(), version))
 	columns := append([]string{"*"}, computed(m)...)
 	for _, view := range viewNames(m) {
@@ -256,8 +256,8 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m postgres.ReadModel, vers
 }
 
 // computed returns the columns that the views have besides those of the tables.
-func computed(m postgres.ReadModel) []string {
-	if t, ok := m.(postgres.Typed); ok {
+func computed(m pgmodel.ReadModel) []string {
+	if t, ok := m.(pgmodel.Typed); ok {
 		return t.Columns()
 	}
 

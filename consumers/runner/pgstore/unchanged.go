@@ -11,16 +11,16 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // unchanged returns an error if a migration file of a Spec, or what a model declares, has changed since the version was
 // created with it. The
 // file is not run again, so the change would silently have no effect. The files' checksums are stored in the comment
 // on the version's schema.
-func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m postgres.ReadModel, version int) error {
-	declared, declares := m.(postgres.Declared)
+func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
+	declared, declares := m.(pgmodel.Declared)
 	if !declares {
 		return nil
 	}

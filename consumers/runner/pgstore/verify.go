@@ -12,12 +12,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
@@ -55,7 +55,7 @@ func (d Difference) String() string { return fmt.Sprintf("%s %s: %s", d.Table, d
 // are left out. If a verification of the same read model begins while one is in progress, the earlier one fails.
 func (s *Store) Verify(
 	ctx context.Context,
-	p postgres.Projection,
+	p pgmodel.Projection,
 	base runner.Config,
 	progress func(done, total int64),
 ) (Comparison, error) {
@@ -142,7 +142,7 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 // fill fills a version up to some checkpoints.
 func (v *Versions) fill(
 	ctx context.Context,
-	p postgres.Projection,
+	p pgmodel.Projection,
 	base runner.Config,
 	version int,
 	ends []rebuild.Checkpoint,
@@ -204,9 +204,9 @@ func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, sto
 }
 
 // compare compares the tables of two versions. The active one is read as now sees it.
-func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m postgres.ReadModel, active, built int) error {
+func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m pgmodel.ReadModel, active, built int) error {
 	without := []string{"migrations"}
-	if l, ok := m.(postgres.Lasting); ok {
+	if l, ok := m.(pgmodel.Lasting); ok {
 		without = append(without, l.Lasts()...)
 	}
 

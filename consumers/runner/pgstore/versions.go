@@ -8,25 +8,25 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 // Versions manages the versions of a read model. It is safe for concurrent use, also by several processes.
 type Versions struct {
 	store *Store
-	model postgres.ReadModel
+	model pgmodel.ReadModel
 }
 
 var _ rebuild.Store = (*Versions)(nil)
 
 // Versions returns the Versions of a read model, which must also be passed to Migrate. Errors wrap event.ErrConfig.
-func (s *Store) Versions(m postgres.ReadModel) (*Versions, error) {
-	if err := postgres.CheckModel(m); err != nil {
+func (s *Store) Versions(m pgmodel.ReadModel) (*Versions, error) {
+	if err := pgmodel.CheckModel(m); err != nil {
 		return nil, err
 	}
 
@@ -52,7 +52,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 
 // Index implements rebuild.Store. It creates the indexes of an Indexed read model.
 func (v *Versions) Index(ctx context.Context, version int) error {
-	m, ok := v.model.(postgres.Indexed)
+	m, ok := v.model.(pgmodel.Indexed)
 	if !ok {
 		return nil
 	}
@@ -68,7 +68,7 @@ type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
-func (s catalog) versionsOf(ctx context.Context, q querier, m postgres.ReadModel) ([]rebuild.Version, error) {
+func (s catalog) versionsOf(ctx context.Context, q querier, m pgmodel.ReadModel) ([]rebuild.Version, error) {
 	rows, _ := q.Query(ctx,
 		s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.projection = $1 ORDER BY v.version`),
 		m.Name(), tables(m), s.Of(m.Name()))
@@ -186,7 +186,7 @@ const dropTimeout = 10 * time.Second
 func (s catalog) lock(
 	ctx context.Context,
 	tx pgx.Tx,
-	m postgres.ReadModel,
+	m pgmodel.ReadModel,
 	wait time.Duration,
 ) ([]rebuild.Version, error) {
 	if err := lockTimeout(ctx, tx, wait); err != nil {

@@ -125,9 +125,9 @@ func (c Config) validate() error {
 		return bad("Wants", "empty", "the event types to react to")
 	case len(c.Targets) == 0:
 		return bad("Targets", "empty", "the aggregate types that commands are sent to")
-	case c.From != reactor.Refuse && c.From != reactor.Start && c.From != reactor.End:
+	case c.From != reactor.Unspecified && c.From != reactor.Start && c.From != reactor.End:
 		return bad("From", strconv.Quote(string(c.From)), "start or end")
-	case c.First != reactor.Refuse && c.First != reactor.Start && c.First != reactor.End:
+	case c.First != reactor.Unspecified && c.First != reactor.Start && c.First != reactor.End:
 		return bad("First", strconv.Quote(string(c.First)), "start or end")
 	case c.MaxReactions < 1:
 		return bad("MaxReactions", c.MaxReactions, "1 or more")

@@ -54,7 +54,7 @@ func TestTopicMadeAgain(t *testing.T) {
 	_, stop := start(t, cfg)
 	logtest.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
 	stop()
-	cfg.From = reactor.Refuse
+	cfg.From = reactor.Unspecified
 	r, stop := start(t, cfg)
 	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
 	adm := kadm.NewClient(plain(t, log))
@@ -122,7 +122,7 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 
 	// Offsets committed since then are valid, so nothing is sent again.
 	n := len(commands(t, log))
-	cfg.From = reactor.Refuse
+	cfg.From = reactor.Unspecified
 	r, _ = start(t, cfg)
 	log.Append(t, "order", paid("o-new", "c-1"))
 	logtest.Until(t, "the next command is sent", func() bool { return r.Status().Commands == 1 })

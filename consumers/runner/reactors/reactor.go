@@ -211,7 +211,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 
 	from := func(topic string) reactor.From {
 		// After a recovery, missing offsets do not mean that the reactor is new.
-		if r.cfg.From == reactor.Refuse && !there.recovered &&
+		if r.cfg.From == reactor.Unspecified && !there.recovered &&
 			!slices.ContainsFunc(committed.Sorted(), func(o kadm.OffsetResponse) bool {
 				return o.Topic == topic && o.At >= 0
 			}) {
@@ -243,7 +243,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 				o, _ = ends.Lookup(o.Topic, o.Partition)
 			}
 
-			untold = untold || where == reactor.Refuse
+			untold = untold || where == reactor.Unspecified
 			absent.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1})
 		}
 	})

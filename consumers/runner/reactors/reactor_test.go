@@ -228,7 +228,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	}
 
 	// After a restart, nothing is repeated, and From is no longer needed.
-	cfg.From = reactor.Refuse
+	cfg.From = reactor.Unspecified
 	r, stop = start(t, cfg)
 	second := paid("o-2", "c-9")
 	second.Outcome = "pay-o-2"

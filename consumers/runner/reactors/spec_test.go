@@ -176,7 +176,7 @@ func TestUnknownTypeIsNotPassedOver(t *testing.T) {
 	order := *cfg.Aggregates["order"]
 	order.Events = append(slices.Clone(order.Events), "order.v9.Unheard")
 	cfg.Aggregates = map[string]*aggregates.Type{"order": &order}
-	cfg.From = reactor.Refuse
+	cfg.From = reactor.Unspecified
 	start(t, cfg)
 	logtest.Until(t, "the next version continues there", func() bool { return len(commands(t, log)) == 1 })
 }

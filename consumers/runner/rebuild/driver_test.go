@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -57,9 +58,9 @@ type bed struct {
 }
 
 // projections returns those of orders first.
-func projections(t testing.TB) []postgres.Projection {
+func projections(t testing.TB) []pgmodel.Projection {
 	t.Helper()
-	return []postgres.Projection{
+	return []pgmodel.Projection{
 		states.Projection(readtest.Collection(t, "order")),
 		states.Projection(readtest.Collection(t, "customer")),
 		shopparts.Sales,
@@ -154,7 +155,7 @@ func (o *output) String() string {
 func (b *bed) process() *process { return b.program(projections(b.t)...) }
 
 // program starts a process with the given read models.
-func (b *bed) program(projections ...postgres.Projection) *process {
+func (b *bed) program(projections ...pgmodel.Projection) *process {
 	b.t.Helper()
 	store := b.connect()
 	client, err := kgo.NewClient(b.log.Client()...)
@@ -489,7 +490,7 @@ func TestVerify(t *testing.T) {
 	b.sell(40)
 	p := b.process()
 	p.await(t)
-	verify := func(p postgres.Projection) pgstore.Comparison {
+	verify := func(p pgmodel.Projection) pgstore.Comparison {
 		t.Helper()
 		got, err := b.store.Verify(t.Context(), p, runner.Config{
 			Client:         b.log.Client(),
@@ -563,9 +564,9 @@ func TestVerify(t *testing.T) {
 func TestVerifyComparesNumbersExactly(t *testing.T) {
 	b := newBed(t)
 	b.sell(3)
-	numbers := postgres.Projection{
+	numbers := pgmodel.Projection{
 		Aggregates: []string{"order"},
-		Model: postgres.Spec{
+		Model: pgmodel.FromSpec(postgres.Spec{
 			Name: "numbers", SchemaVersion: 1,
 			Migrations: fstest.MapFS{
 				"00001_numbers.sql": {
@@ -577,7 +578,7 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 				q.Queue(`INSERT INTO numbers VALUES ($1, 9223372036854775807, '-0', '[9223372036854775807, -0.0]')`,
 					string(e.Stream))
 			})},
-		}.Model(),
+		}),
 	}
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, numbers.Model); err != nil {
 		t.Fatal(err)
@@ -647,7 +648,7 @@ func (l later) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return err
 }
 
-func (l later) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current postgres.Tables) error {
+func (l later) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
 	defer q.Queue(markLater)
 	return l.Model.Queue(ctx, q, b, current)
 }

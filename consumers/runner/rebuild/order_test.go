@@ -14,23 +14,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
 // own returns a program's own read model with one view, whose tables have been created.
-func (b *bed) own(name, tables string, on ...postgres.Handler) postgres.Projection {
+func (b *bed) own(name, tables string, on ...postgres.Handler) pgmodel.Projection {
 	b.t.Helper()
-	m := postgres.Spec{
+	m := pgmodel.FromSpec(postgres.Spec{
 		Name:          name,
 		SchemaVersion: 1,
 		On:            on,
 		Migrations:    fstest.MapFS{"00001_tables.sql": {Data: []byte("-- +goose Up\n" + tables)}},
-	}.Model()
+	})
 	if err := pgstore.Migrate(b.t.Context(), pgstore.Config{URL: b.url}, m); err != nil {
 		b.t.Fatal(err)
 	}
 
-	return postgres.Projection{Model: m}
+	return pgmodel.Projection{Model: m}
 }
 
 func (b *bed) number(sql string) (n int) {

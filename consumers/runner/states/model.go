@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
@@ -31,15 +32,15 @@ var migrations embed.FS
 type Model struct{ Collection *listing.Collection }
 
 var (
-	_ postgres.Indexed  = Model{}
-	_ postgres.Typed    = Model{}
-	_ postgres.Queued   = Model{}
-	_ postgres.Declared = Model{}
+	_ pgmodel.Indexed  = Model{}
+	_ pgmodel.Typed    = Model{}
+	_ pgmodel.Queued   = Model{}
+	_ pgmodel.Declared = Model{}
 )
 
 // Projection returns the projection for the collection's Model.
-func Projection(c *listing.Collection) postgres.Projection {
-	return postgres.Projection{Model: Model{c}, Aggregates: []string{c.Type.Name}}
+func Projection(c *listing.Collection) pgmodel.Projection {
+	return pgmodel.Projection{Model: Model{c}, Aggregates: []string{c.Type.Name}}
 }
 
 // Name returns the type's plural.
@@ -68,10 +69,10 @@ func (m Model) Views() map[string]string {
 	return views
 }
 
-// Columns implements postgres.Typed: the view has a column for each field of the collection.
+// Columns implements pgmodel.Typed: the view has a column for each field of the collection.
 func (m Model) Columns() []string { return m.Collection.Columns() }
 
-// Declares implements postgres.Declared: the texts whose words are in the rows.
+// Declares implements pgmodel.Declared: the texts whose words are in the rows.
 func (m Model) Declares() string {
 	names := []string{"search"}
 	for _, t := range m.Collection.Texts {
@@ -141,11 +142,11 @@ type row struct {
 // atOnce is how many streams are in memory at a time. Their states may be large, and each is in memory three times.
 const atOnce = 500
 
-// Apply implements postgres.ReadModel.
+// Apply implements pgmodel.ReadModel.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	for _, events := range byStreams(b.Events, atOnce) {
 		var q pgx.Batch
-		if err := m.fold(ctx, &q, b, events, postgres.Tables{DB: tx}); err != nil {
+		if err := m.fold(ctx, &q, b, events, pgmodel.Tables{DB: tx}); err != nil {
 			return err
 		}
 
@@ -157,8 +158,8 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return nil
 }
 
-// Queue implements postgres.Queued.
-func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current postgres.Tables) error {
+// Queue implements pgmodel.Queued.
+func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
 	return m.fold(ctx, q, b, byStreams(b.Events, len(b.Events))[0], current)
 }
 
@@ -189,7 +190,7 @@ func (m Model) fold(
 	q *pgx.Batch,
 	b *runner.Batch,
 	events []*event.Recorded,
-	current postgres.Tables,
+	current pgmodel.Tables,
 ) error {
 	rows, err := m.load(ctx, current, events)
 	if err != nil {
@@ -221,7 +222,7 @@ func (m Model) fold(
 }
 
 // load returns the rows before the events. A stream that begins among them needs no query.
-func (m Model) load(ctx context.Context, from postgres.Tables, events []*event.Recorded) (map[streamID]*row, error) {
+func (m Model) load(ctx context.Context, from pgmodel.Tables, events []*event.Recorded) (map[streamID]*row, error) {
 	rows := make(map[streamID]*row, min(len(events), atOnce))
 	var stored []streamID
 	for _, e := range events {
@@ -350,5 +351,5 @@ func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 	return nil
 }
 
-// Parallel implements postgres.Parallel: each row is that of one stream.
+// Parallel implements pgmodel.Parallel: each row is that of one stream.
 func (Model) Parallel() {}

@@ -9,23 +9,23 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 //go:embed migrations
 var migrations embed.FS
 
 // Model returns the read model, without tables, under whose name the subscriber's progress is stored.
-func Model(s subscribe.Spec) postgres.ReadModel { return progress{s.Name} }
+func Model(s subscribe.Spec) pgmodel.ReadModel { return progress{s.Name} }
 
 type progress struct{ name string }
 
-var _ postgres.Durable = progress{}
+var _ pgmodel.Durable = progress{}
 
 func (m progress) Name() string { return m.name }
 
@@ -44,7 +44,7 @@ func (progress) Views() map[string]string { return nil }
 
 func (progress) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
-// Durable implements postgres.Durable: after a crash of the server, the functions would be called again.
+// Durable implements pgmodel.Durable: after a crash of the server, the functions would be called again.
 func (progress) Durable() {}
 
 // Versions makes a driver of package rebuild run a subscriber.
@@ -78,5 +78,5 @@ func (v Versions) Begin(context.Context) (rebuild.Version, bool, error) {
 		event.ErrInvalid, v.spec.Name)
 }
 
-// Parallel implements postgres.Parallel: it has no rows.
+// Parallel implements pgmodel.Parallel: it has no rows.
 func (progress) Parallel() {}

@@ -22,7 +22,7 @@ var parts = []cqrsflow.Part{
 	cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer", "closed", "until"), cqrsflow.Search("subject"),
 		cqrsflow.Deadline("until", &ticketv1.Close{})),
 	cqrsflow.Schema(ticket.Schema),
-	cqrsflow.ReadModel(desk.OpenTickets),
+	cqrsflow.Projection(desk.OpenTickets),
 	cqrsflow.Query(desk.Busiest),
 	cqrsflow.Reactor(desk.Replacements),
 	cqrsflow.Aggregate(device.Aggregate, cqrsflow.List("serialNumber", "warrantyUntil", "duplicateOf"),

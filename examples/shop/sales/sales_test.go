@@ -21,7 +21,7 @@ func paid(amount, currency string, units int32) *orderv1.OrderPaid {
 }
 
 func TestDailySales(t *testing.T) {
-	model := postgrestest.Given(t, sales.Daily.Model()).
+	model := postgrestest.Given(t, sales.Daily).
 		When("o-1", &orderv1.OrderPlaced{}, paid("7", "USD", 7), &orderv1.OrderShipped{}).
 		When("o-2", paid("0.5", "EUR", 1)).
 		When("o-3", paid("11.77", "USD", 2)).

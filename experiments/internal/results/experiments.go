@@ -13,10 +13,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
@@ -37,11 +37,11 @@ type Model struct {
 	Type *aggregates.Type
 }
 
-var _ postgres.ReadModel = Model{}
+var _ pgmodel.ReadModel = Model{}
 
 // Projection returns the projection for the aggregate type of experiments and the others, whose variants can be tried.
-func Projection(experiment *aggregates.Type, others ...string) postgres.Projection {
-	return postgres.Projection{
+func Projection(experiment *aggregates.Type, others ...string) pgmodel.Projection {
+	return pgmodel.Projection{
 		Model: Model{Type: experiment}, Aggregates: append([]string{Aggregate}, others...),
 		Only: func(e *event.Envelope) bool { return e.Aggregate == Aggregate || e.Variant != "" },
 	}
@@ -116,5 +116,5 @@ func (m Model) apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return sums.store(ctx, tx, b.Partition)
 }
 
-// Parallel implements postgres.Parallel: each partition has its own rows of sums.
+// Parallel implements pgmodel.Parallel: each partition has its own rows of sums.
 func (Model) Parallel() {}

@@ -12,12 +12,12 @@ import (
 	"gonum.org/v1/gonum/stat"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/domain"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -41,7 +41,7 @@ type side struct {
 	query results.Reader
 }
 
-func projection(t *testing.T) postgres.Projection {
+func projection(t *testing.T) pgmodel.Projection {
 	return results.Projection(aggregates.Must(domain.Aggregate.Type()), "order")
 }
 

@@ -33,9 +33,7 @@ type Part struct {
 	// Deadlines are the commands that are sent to the list's streams at certain times.
 	Deadlines []Deadline
 
-	// ReadModel is a read model written in SQL; Projection is one that implements postgres.ReadModel itself.
-	ReadModel  *postgres.Spec
-	Projection *postgres.Projection
+	Projection *postgres.Spec
 	Reactor    *reactor.Spec
 	Subscriber *subscribe.Spec
 	Query      *readstore.Operation

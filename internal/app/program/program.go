@@ -6,12 +6,12 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -30,7 +30,7 @@ type Set struct {
 	Logs  []*aggregates.Type
 	Lists []*listing.Collection
 	// Projections are those of the read models, except those of Lists.
-	Projections []postgres.Projection
+	Projections []pgmodel.Projection
 	Reactors    []Reactor
 	Subscribers []Subscriber
 	Deadlines   []deadline.Deadline
@@ -55,7 +55,7 @@ type Reactor struct {
 // Subscriber is a subscriber with what it reads.
 type Subscriber struct {
 	subscribe.Spec
-	Projection postgres.Projection
+	Projection pgmodel.Projection
 }
 
 // Query is a query with its read model.
@@ -101,8 +101,8 @@ func (s *Set) Layouts() map[string]topology.Layout {
 }
 
 // ReadModels returns the projections of all read models, including those of lists.
-func (s *Set) ReadModels() []postgres.Projection {
-	var out []postgres.Projection
+func (s *Set) ReadModels() []pgmodel.Projection {
+	var out []pgmodel.Projection
 	for _, l := range s.Lists {
 		out = append(out, states.Projection(l))
 	}
@@ -187,7 +187,7 @@ func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
 // Built describes what cqrsflow has without additions.
 type Built struct {
 	Types, Closed []*aggregates.Type
-	Projections   []postgres.Projection
+	Projections   []pgmodel.Projection
 	// Others are further names of consumer groups. Paths are the paths of the HTTP API. Both are taken.
 	Others, Paths []string
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 
@@ -72,11 +73,11 @@ func TestResolve(t *testing.T) {
 	s, err := resolve(Built{}, shoptest.Types(), []Part{
 		{Query: &q},
 		{Query: &listed},
-		{ReadModel: &model},
+		{Projection: &model},
 		{Reactor: &react},
 		withList(order, "status"),
 		{Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}},
-		{Projection: &postgres.Projection{Model: claims{sales.Daily.Model()}, Aggregates: []string{"order"}}},
+		{Projection: inGo("claims", "order")},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +144,7 @@ func TestMistakes(t *testing.T) {
 	model := func(change func(*postgres.Spec)) Part {
 		m := notes()
 		change(&m)
-		return Part{ReadModel: &m}
+		return Part{Projection: &m}
 	}
 	react := func(change func(*reactor.Spec)) Part {
 		r := shipping()
@@ -155,7 +156,7 @@ func TestMistakes(t *testing.T) {
 		return Part{Query: &q}
 	}
 	fine := model(func(*postgres.Spec) {})
-	nobody := postgres.Projection{Model: sales.Daily.Model(), Aggregates: []string{"tikcet"}}
+	nobody := *inGo("daily_sales", "tikcet")
 	empty := readstore.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
 		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
@@ -267,9 +268,12 @@ func TestMistakes(t *testing.T) {
 		},
 	} {
 		_, err := resolve(Built{
-			Projections: []postgres.Projection{{Model: sales.Daily.Model()}, {Model: claims{sales.Daily.Model()}}},
-			Others:      []string{"purchases"},
-			Paths:       []string{"/v1/users/{id}"},
+			Projections: []pgmodel.Projection{
+				{Model: pgmodel.FromSpec(sales.Daily)},
+				{Model: claims{pgmodel.FromSpec(sales.Daily)}},
+			},
+			Others: []string{"purchases"},
+			Paths:  []string{"/v1/users/{id}"},
 		}, shoptest.Types(), parts)
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nlacks %s", err, want)
@@ -300,7 +304,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 
 	for want, parts := range map[string][]Part{
 		"reactor shipping has no function": {{Type: order}, {Reactor: &nilReactor}},
-		"read model notes has no function": {{Type: order}, {ReadModel: &nilModel}},
+		"read model notes has no function": {{Type: order}, {Projection: &nilModel}},
 		"subscriber mails has no function": {{Type: order}, {Subscriber: &nilSubscriber}},
 		"has no command":                   {withDeadlines(nil)},
 		"violates the rules":               {withDeadlines(&orderv1.PlaceOrder{})},
@@ -317,7 +321,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 }
 
 // claims is a read model with that name.
-type claims struct{ postgres.ReadModel }
+type claims struct{ pgmodel.ReadModel }
 
 func (claims) Name() string { return "claims" }
 
@@ -369,5 +373,16 @@ func TestTypesAreAdded(t *testing.T) {
 
 	if open := s.Open(); len(open) != 4 {
 		t.Errorf("%d types are open", len(open))
+	}
+}
+
+// inGo returns a projection that applies the events of an aggregate type with a Go function.
+func inGo(name, aggregate string) *postgres.Spec {
+	return &postgres.Spec{
+		Name:          name,
+		SchemaVersion: 1,
+		Migrations:    tables,
+		Aggregates:    []string{aggregate},
+		Apply:         func(context.Context, pgx.Tx, *postgres.Batch) error { return nil },
 	}
 }

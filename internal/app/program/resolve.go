@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/subscribers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/tenancy"
 	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -82,7 +82,7 @@ func bad(format string, args ...any) error {
 }
 
 // take reserves a read model's name and views.
-func (r *resolver) take(who string, m postgres.ReadModel) error {
+func (r *resolver) take(who string, m pgmodel.ReadModel) error {
 	if err := r.name(who, "read model", m.Name()); err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (r *resolver) list(p Part) error {
 
 	r.set.Lists = append(r.set.Lists, l)
 	if len(l.Texts) > 0 {
-		if err := r.name("this program", "read model", l.Name()+postgres.Mirror); err != nil {
+		if err := r.name("this program", "read model", l.Name()+pgmodel.Mirror); err != nil {
 			return err
 		}
 	}
@@ -182,24 +182,24 @@ func resolveDeadline(l *listing.Collection, d Deadline) (deadline.Deadline, erro
 }
 
 func (r *resolver) readModel(p Part) error {
-	var made postgres.Projection
-	switch {
-	case p.Projection != nil:
-		made = *p.Projection
-	case p.ReadModel != nil:
-		made.Model = p.ReadModel.Model()
-	default:
+	spec := p.Projection
+	if spec == nil {
 		return nil
 	}
 
-	if err := postgres.CheckModel(made.Model); err != nil {
+	if err := pgmodel.CheckSpec(*spec); err != nil {
+		return err
+	}
+
+	made := pgmodel.ProjectionOf(*spec)
+	if err := pgmodel.CheckModel(made.Model); err != nil {
 		return err
 	}
 
 	name := made.Model.Name()
-	if p.ReadModel != nil {
+	if spec.Apply == nil {
 		var events []string
-		for _, h := range p.ReadModel.On {
+		for _, h := range spec.On {
 			if !h.HasFunc() {
 				return bad("the read model %s has no function for %s: pass one to postgres.On", name, h.Event)
 			}
@@ -248,8 +248,8 @@ func (r *resolver) subscriber(p Part) error {
 		return nil
 	}
 
-	made := Subscriber{Spec: *p.Subscriber, Projection: postgres.Projection{Model: subscribers.Model(*p.Subscriber)}}
-	if err := postgres.CheckModel(made.Projection.Model); err != nil {
+	made := Subscriber{Spec: *p.Subscriber, Projection: pgmodel.Projection{Model: subscribers.Model(*p.Subscriber)}}
+	if err := pgmodel.CheckModel(made.Projection.Model); err != nil {
 		return err
 	}
 

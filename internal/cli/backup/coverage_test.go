@@ -20,7 +20,7 @@ import (
 )
 
 // release returns the lab's system with another program.
-func (l *lab) release(parts ...app.Part) System {
+func (l *lab) release(parts ...cqrsflow.Part) System {
 	s := l.System
 	var err error
 	s.Program, err = app.NewProgram(parts...)

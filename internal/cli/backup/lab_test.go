@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -45,7 +46,7 @@ type lab struct {
 	pub     *producer.Publisher
 }
 
-func newLab(t *testing.T, partitions int, parts []app.Part, settings ...string) *lab {
+func newLab(t *testing.T, partitions int, parts []cqrsflow.Part, settings ...string) *lab {
 	t.Helper()
 	l := &lab{t: t}
 	var err error

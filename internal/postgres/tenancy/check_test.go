@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/tenancy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
@@ -27,7 +28,7 @@ func migrationFile(statements string) *fstest.MapFile {
 
 func migrate(t *testing.T, url string, schemaVersion int, files fstest.MapFS) error {
 	spec := postgres.Spec{Name: "note", SchemaVersion: schemaVersion, Migrations: files}
-	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, tenancy.Model(spec.Model()))
+	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, tenancy.Model(pgmodel.FromSpec(spec)))
 }
 
 func TestObjectsThatCanCrossTenantsAreRefused(t *testing.T) {

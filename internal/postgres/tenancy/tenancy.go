@@ -17,8 +17,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
 //go:embed tenants.sql
@@ -38,10 +38,10 @@ const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
 
 // Model returns a read model that applies each event within its tenant. Events without one have the tenant "", like
 // their rows.
-func Model(m postgres.ReadModel) postgres.ReadModel {
-	_, isParallel := m.(postgres.Parallel)
-	_, isQueued := m.(postgres.Queued)
-	_, isDurable := m.(postgres.Durable)
+func Model(m pgmodel.ReadModel) pgmodel.ReadModel {
+	_, isParallel := m.(pgmodel.Parallel)
+	_, isQueued := m.(pgmodel.Queued)
+	_, isDurable := m.(pgmodel.Durable)
 	switch base := (model{m}); {
 	case isDurable:
 		return durable{base}
@@ -58,7 +58,7 @@ func Model(m postgres.ReadModel) postgres.ReadModel {
 
 // model has those optional methods of a read model whose zero results mean nothing. The other types add the rest.
 type (
-	model          struct{ postgres.ReadModel }
+	model          struct{ pgmodel.ReadModel }
 	queued         struct{ model }
 	durable        struct{ model }
 	parallel       struct{ model }
@@ -72,7 +72,7 @@ func (parallelQueued) Parallel() {}
 // Migrations returns those of the program, followed by one that restricts their tables and one that checks the result.
 func (m model) Migrations() fs.FS {
 	own := m.ReadModel.Migrations()
-	names, _ := fs.Glob(own, "*.sql") // postgres.CheckModel has found them
+	names, _ := fs.Glob(own, "*.sql") // pgmodel.CheckModel has found them
 	all := fstest.MapFS{last: {Data: migration}, checkName: {Data: check}}
 	for _, name := range names {
 		text, err := fs.ReadFile(own, name)
@@ -107,19 +107,19 @@ func (m model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 // Apply takes one round trip, however often the tenant changes.
 func (m queued) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	var q pgx.Batch
-	if err := m.Queue(ctx, &q, b, postgres.Tables{DB: tx}); err != nil {
+	if err := m.Queue(ctx, &q, b, pgmodel.Tables{DB: tx}); err != nil {
 		return err
 	}
 
 	return tx.SendBatch(ctx, &q).Close()
 }
 
-func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current postgres.Tables) error {
+func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
 	db := current.DB
 	for tenant, part := range byTenant(b) {
 		q.Queue(Enter, tenant)
 		current.DB = within{db, tenant}
-		if err := m.ReadModel.(postgres.Queued).Queue(ctx, q, part, current); err != nil {
+		if err := m.ReadModel.(pgmodel.Queued).Queue(ctx, q, part, current); err != nil {
 			return err
 		}
 	}
@@ -175,7 +175,7 @@ func byTenant(b *runner.Batch) iter.Seq2[string, *runner.Batch] {
 
 // Declares adds nothing, but makes a changed migration an error.
 func (m model) Declares() string {
-	if d, ok := m.ReadModel.(postgres.Declared); ok {
+	if d, ok := m.ReadModel.(pgmodel.Declared); ok {
 		return d.Declares()
 	}
 
@@ -184,7 +184,7 @@ func (m model) Declares() string {
 
 func (m model) Indexes() map[string]string {
 	out := map[string]string{}
-	if x, ok := m.ReadModel.(postgres.Indexed); ok {
+	if x, ok := m.ReadModel.(pgmodel.Indexed); ok {
 		for name, definition := range x.Indexes() {
 			out[name] = "all_" + definition
 		}
@@ -194,7 +194,7 @@ func (m model) Indexes() map[string]string {
 }
 
 func (m model) Columns() []string {
-	if t, ok := m.ReadModel.(postgres.Typed); ok {
+	if t, ok := m.ReadModel.(pgmodel.Typed); ok {
 		return t.Columns()
 	}
 
@@ -202,7 +202,7 @@ func (m model) Columns() []string {
 }
 
 func (m model) Lasts() (tables []string) {
-	if l, ok := m.ReadModel.(postgres.Lasting); ok {
+	if l, ok := m.ReadModel.(pgmodel.Lasting); ok {
 		for _, name := range l.Lasts() {
 			tables = append(tables, "all_"+name)
 		}
@@ -213,7 +213,7 @@ func (m model) Lasts() (tables []string) {
 
 // Inherit runs without a tenant, so it must use the tables all_<name>.
 func (m model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
-	if l, ok := m.ReadModel.(postgres.Lasting); ok {
+	if l, ok := m.ReadModel.(pgmodel.Lasting); ok {
 		return l.Inherit(ctx, tx, from)
 	}
 

@@ -14,12 +14,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 
-	sinks "github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -74,7 +74,7 @@ func New(t testing.TB) *Side {
 		streams:  map[string]aggregates.Snapshot{},
 		appended: map[string]int64{},
 	}
-	projections := []sinks.Projection{
+	projections := []pgmodel.Projection{
 		states.Projection(Collection(t, "order")),
 		states.Projection(Collection(t, "customer")),
 		shopparts.Sales,

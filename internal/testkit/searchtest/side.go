@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
@@ -19,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
@@ -49,7 +49,7 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 	}
 
 	s := &Side{t: t, Collection: c, Index: mirror.Index{Collection: c, Client: client}}
-	models := []postgres.ReadModel{states.Model{Collection: c}}
+	models := []pgmodel.ReadModel{states.Model{Collection: c}}
 	if client != nil {
 		models = append(models, s.Index)
 	}

@@ -3,11 +3,11 @@
 package shopparts
 
 import (
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
@@ -18,8 +18,8 @@ var (
 )
 
 // Sales is the read model of daily sales.
-var Sales = postgres.Projection{
-	Model:      sales.Daily.Model(),
+var Sales = pgmodel.Projection{
+	Model:      pgmodel.FromSpec(sales.Daily),
 	Aggregates: []string{"order"},
 	Wants:      map[string][]string{"order": {"order.v1.OrderPaid"}},
 }

@@ -131,7 +131,7 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 
 	parts := shop.Parts()
 	for _, f := range c.Features {
-		parts = append(parts, f.Part())
+		parts = append(parts, app.FeaturePart[cqrsflow.Part](*f))
 	}
 
 	program, err := app.NewProgram(parts...)

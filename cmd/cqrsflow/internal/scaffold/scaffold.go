@@ -35,7 +35,7 @@ var templates embed.FS
 
 // Part adds the subcommand init.
 func Part() cqrsflow.Part {
-	return app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
 		return []app.Command{
 			{
 				Name:  "init",
@@ -45,7 +45,7 @@ func Part() cqrsflow.Part {
 				Grammar: &initCmd{},
 			},
 		}
-	}}.Part()
+	}})
 }
 
 type initCmd struct {

@@ -14,7 +14,7 @@ import (
 
 func TestOpenTickets(t *testing.T) {
 	const count = "SELECT customer, tickets FROM open_tickets"
-	postgrestest.Given(t, desk.OpenTickets.Model()).
+	postgrestest.Given(t, desk.OpenTickets).
 		When("t-1", &ticketv1.Opened{Customer: "ada"}).
 		When("t-2", &ticketv1.Opened{Customer: "ada"}).
 		When("t-3", &ticketv1.Opened{Customer: "bea"}).

@@ -1,4 +1,6 @@
-package postgres
+// Package pgmodel defines the interfaces between the engine and the read models in PostgreSQL. Built-in projections
+// implement them directly. [FromSpec] implements them for the custom projections of package postgres.
+package pgmodel
 
 import (
 	"context"
@@ -32,21 +34,14 @@ type ReadModel interface {
 	// partitions and aggregate types, so only Events, Outcomes and Gaps are of use. It must use tx, and neither commit
 	// it nor roll it back. Events up to the stored version have been applied before, and must change nothing.
 	//
-	// For an event that it can never apply, Apply returns the error of [DeadLetter]. It may return the server's errors
-	// as they are. If such an error is caused by an event's data, or Apply panics, the caller finds the event by
+	// For an event that it can never apply, Apply returns the error of postgres.DeadLetter. It may return the server's
+	// errors as they are. If such an error is caused by an event's data, or Apply panics, the caller finds the event by
 	// calling Apply again with parts of the batch, possibly several times in one transaction, and dead-letters it.
 	//
 	// After any other error, the batch is retried until it succeeds, and later events wait. The error is logged, and
 	// after 30 s the process reports that it is not ready.
-	Apply(ctx context.Context, tx pgx.Tx, b *Batch) error
+	Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 }
-
-// Batch has the events that a [ReadModel] applies in one transaction.
-type Batch = runner.Batch
-
-// DeadLetter returns the error with which a [ReadModel] sends an event of its batch to the dead-letter queue, together
-// with the later events of its stream. The transaction is rolled back, and the batch is applied again without them.
-func DeadLetter(e *event.Recorded, reason error) error { return runner.Reject(e, reason) }
 
 // Parallel is a ReadModel whose partitions may be applied by several processes, concurrently and in any order: each of
 // its rows is changed by one stream or partition only, and it reads no others.

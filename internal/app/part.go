@@ -1,0 +1,49 @@
+package app
+
+import "github.com/cqrsflow/cqrsflow/internal/app/program"
+
+// Part is the content of a cqrsflow.Part: a piece of the application's domain, or a feature. At most one field is set.
+//
+// Part must have no exported fields or methods, because cqrsflow.Part embeds it and would expose them.
+type Part struct {
+	domain  *program.Part
+	feature *Feature
+}
+
+// AnyPart is a Part or a cqrsflow.Part.
+//
+// It is the bridge to the root package, which this package cannot import. cqrsflow.Part embeds Part, and so has the
+// methods get and set. Only this package can call them, so cqrsflow.Part stays opaque for applications.
+type AnyPart interface{ get() Part }
+
+func (p Part) get() Part { return p }
+
+func (p *Part) set(content Part) { *p = content }
+
+// partPointer is a pointer to a Part or to a cqrsflow.Part.
+type partPointer[P any] interface {
+	*P
+	set(Part)
+}
+
+// PartOf returns a piece of the application's domain as a Part.
+func PartOf(p program.Part) Part { return Part{domain: &p} }
+
+// FeaturePart returns a feature as a part. Call it as FeaturePart[cqrsflow.Part](feature).
+func FeaturePart[P any, Pointer partPointer[P]](f Feature) P {
+	f.Settings.Name = f.Name
+
+	var part P
+	Pointer(&part).set(Part{feature: &f})
+	return part
+}
+
+// FeatureOf returns the name of the part's feature, or "" if the part is not a feature.
+func FeatureOf(p AnyPart) string {
+	feature := p.get().feature
+	if feature == nil {
+		return ""
+	}
+
+	return feature.Name
+}
