@@ -12,6 +12,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
@@ -35,7 +36,7 @@ type Tool struct {
 }
 
 // Main runs the command in os.Args for the program that consists of parts, and exits with the command's exit code.
-func (t Tool) Main(parts ...app.Part) {
+func (t Tool) Main(parts ...cqrsflow.Part) {
 	program, err := app.NewProgram(parts...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", t.Name, indent(err))
