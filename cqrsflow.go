@@ -32,6 +32,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -54,7 +55,7 @@ func newPart(p program.Part) Part { return Part{app.PartOf(p)} }
 // Aggregate adds an aggregate type. If it is invalid, [New] reports it.
 func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOption) Part {
 	var p program.Part
-	p.Type, p.Err = a.Type()
+	p.Type, p.Err = aggregates.TypeOf(a)
 	for _, o := range options {
 		o.apply(&p)
 	}

@@ -179,7 +179,7 @@ func (a *App) begin(ctx context.Context, options []query.Option) (q asked, err e
 }
 
 func (r Reader[S]) begin(ctx context.Context, id event.StreamID, options []query.Option) (asked, error) {
-	typ, err := r.aggregate.Type()
+	typ, err := aggregates.TypeOf(r.aggregate)
 	if err != nil {
 		return asked{}, event.OneCategory(err)
 	}

@@ -50,7 +50,7 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Role:   config.Role{Name: role, Needs: []string{"kafka.brokers", "postgres.url"}, Public: true, Signs: true},
 		Check:  checkSettings,
-		Closed: []*aggregates.Type{aggregates.Must(user.Aggregate.Type())},
+		Closed: []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
 		Consumers: func(_ []*aggregates.Type, _ []*listing.Collection, s *config.Settings) []app.Consumer {
 			return []app.Consumer{
 				{

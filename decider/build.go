@@ -80,7 +80,7 @@ func (d *definition) add(options []Option) {
 			continue
 		}
 
-		o(d)
+		o.applyToAggregate(d)
 	}
 }
 
@@ -144,7 +144,7 @@ func (d *definition) handle(h handler, options []CommandOption) {
 	h.Name = commandName(d.typ.Name, h.message)
 	h.Public = true
 	for _, o := range options {
-		o(&h.Command)
+		o.applyToCommand(&h)
 	}
 
 	if i := d.index(h.Type); i >= 0 {
@@ -384,7 +384,7 @@ func dispatch(name string, handlers []handler) aggregates.Variant {
 					"decidertest.NewStreams", event.ErrUnknownType, h.Type)
 		}
 
-		events, err := h.decide(c, state, body)
+		events, err := h.decide(Command(aggregates.MetadataOf(&c)), state, body)
 		out := make([]any, len(events))
 		for i, e := range events {
 			out[i] = e

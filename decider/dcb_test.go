@@ -29,7 +29,7 @@ var (
 // after returns a command that is decided a while after morning.
 func after(d time.Duration, id event.StreamID, body proto.Message) decidertest.Command {
 	return decidertest.Command{
-		Command: event.Command{ID: "c", Stream: id, Time: morning.Add(d), RecordedTime: morning.Add(d)},
+		Command: decider.Command{ID: "c", Stream: id, Time: morning.Add(d), RecordedTime: morning.Add(d)},
 		Body:    body,
 	}
 }

@@ -23,6 +23,7 @@ package decider
 
 import (
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -31,8 +32,28 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Command is the metadata of a command: its stream and the stream's version, its time, and its sender.
-type Command = event.Command
+// Command is the metadata of a command. A handler receives it together with the state and the command's message. It
+// provides the values that a pure function cannot obtain by itself, such as the current time.
+type Command struct {
+	// ID is the command's idempotency key. It stays the same when a client repeats the command.
+	ID string
+	// Tenant is the tenant that the stream belongs to. It is empty in an application without tenants, and for a
+	// [Shared] aggregate.
+	Tenant string
+	// Aggregate is the name of the aggregate type, such as "ticket".
+	Aggregate string
+	// Stream is the ID of the stream that the command was sent to.
+	Stream event.StreamID
+	// Version is the number of events in the stream before this command. It is 0 if the stream does not exist yet.
+	Version event.Version
+	// Time is when the action happened in the real world. It equals RecordedTime unless the sender has set a time. A
+	// reactor's command has the time of the event that caused it, which may be long ago.
+	Time time.Time
+	// RecordedTime is when the command is decided. Use it instead of time.Now. It never decreases within a stream.
+	RecordedTime time.Time
+	// Principal is the verified sender, such as "user:u-1" or "service:react". It is empty for an anonymous sender.
+	Principal string
+}
 
 // Events are the events that a command causes, in order. None means that there is nothing to do, which is a success.
 type Events = []proto.Message
@@ -42,9 +63,11 @@ type Aggregate[S proto.Message] struct {
 	name string
 	// layers are the options of New and of each With.
 	layers [][]Option
-	typ    *aggregates.Type
-	err    error
+	typeHolder
 }
+
+// typeHolder gives the engines access to the aggregate's type. The alias keeps the embedded field unexported.
+type typeHolder = aggregates.Holder
 
 // New returns an aggregate type. name is in the singular, such as "ticket": up to 41 lower-case letters, digits and
 // dashes. Its topics are named after it, so it never changes. A stream without events has the empty message as its
@@ -60,27 +83,34 @@ func New[S proto.Message](name string, options ...Option) *Aggregate[S] {
 func (a *Aggregate[S]) With(options ...Option) *Aggregate[S] {
 	b := &Aggregate[S]{name: a.name, layers: append(slices.Clip(a.layers), options)}
 	var state S
-	b.typ, b.err = build(a.name, state, b.layers)
+	b.typeHolder = aggregates.NewHolder(build(a.name, state, b.layers))
 	return b
 }
 
-// Type returns the aggregate as cqrsflow's engines use it; programs do not need that. If the options have a mistake,
-// the error wraps event.ErrConfig and explains it.
-func (a *Aggregate[S]) Type() (*aggregates.Type, error) { return a.typ, a.err }
+// Name returns the name that was passed to [New].
+func (a *Aggregate[S]) Name() string { return a.name }
+
+// Err returns nil if the aggregate's options are valid. Otherwise the error wraps [event.ErrConfig] and describes each
+// mistake. Applications rarely call Err, because every function that accepts an aggregate reports the same error.
+func (a *Aggregate[S]) Err() error {
+	_, err := aggregates.TypeOf(a)
+	return err
+}
 
 // Decide calls the handler of a command, that of the default variant. It does not check the rules of the command's
 // schema. The error is the handler's, or wraps event.ErrUnknownType if the command or one of the resulting events has
 // no handler.
 func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events, error) {
-	if a.err != nil {
-		return nil, a.err
+	typ, err := aggregates.TypeOf(a)
+	if err != nil {
+		return nil, err
 	}
 
-	decided, err := a.typ.Decide(c, command, state)
+	decided, err := typ.Decide(aggregates.Metadata(c).Command(), command, state)
 	var events Events
 	for _, e := range decided {
 		m, _ := e.(proto.Message)
-		if m == nil || !slices.Contains(a.typ.Appended, schemas.Name(m)) {
+		if m == nil || !slices.Contains(typ.Appended, schemas.Name(m)) {
 			return nil, aggregates.Unhandled(e)
 		}
 
@@ -92,13 +122,13 @@ func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events
 
 // Fold returns the state after events, oldest first; without any, the empty state. It panics like [Aggregate.Evolve].
 func (a *Aggregate[S]) Fold(events ...proto.Message) S {
-	return a.Evolve(aggregates.Must(a.Type()).Initial().(S), events...)
+	return a.Evolve(aggregates.MustTypeOf(a).Initial().(S), events...)
 }
 
 // Evolve returns the state after further events, and does not modify its arguments. It panics if the aggregate is
 // invalid or an event has no handler.
 func (a *Aggregate[S]) Evolve(state S, events ...proto.Message) S {
-	t := aggregates.Must(a.Type())
+	t := aggregates.MustTypeOf(a)
 	next := t.Funcs.Copy(state)
 	for _, e := range events {
 		next = t.Update(next, e)

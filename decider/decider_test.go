@@ -70,7 +70,7 @@ func TestHandlersGetCopies(t *testing.T) {
 		decider.Apply(func(s *orderv1.OrderState, e *orderv1.OrderPaid) { s.Total = e.Total; s.Total.Amount = "0" }))
 	before := &orderv1.OrderState{Total: &typev1.Money{Amount: "7"}}
 	events, _ := a.Decide(decider.Command{}, before, &orderv1.PayOrder{})
-	after := aggregates.Must(a.Type()).Evolve(before, events[0]).(*orderv1.OrderState)
+	after := aggregates.MustTypeOf(a).Evolve(before, events[0]).(*orderv1.OrderState)
 	if after.Total.Amount != "0" || before.Total.Amount != "7" {
 		t.Errorf("from %v to %v", before, after)
 	}
@@ -80,7 +80,7 @@ func TestHandlersGetCopies(t *testing.T) {
 func TestEventWithoutAHandler(t *testing.T) {
 	a := decider.New[state]("account", times(1))
 	_, decided := a.Decide(decider.Command{}, a.Fold(), &benchv1.Deposit{})
-	_, _, _, encoded := aggregates.Must(a.Type()).Codec.EncodeEvent(nil, &benchv1.Deposited{})
+	_, _, _, encoded := aggregates.MustTypeOf(a).Codec.EncodeEvent(nil, &benchv1.Deposited{})
 	for _, err := range []error{decided, encoded} {
 		if !errors.Is(err, event.ErrUnknownType) ||
 			!strings.Contains(err.Error(), "cqrsflow.bench.v1.Deposited has no handler") {
@@ -90,7 +90,7 @@ func TestEventWithoutAHandler(t *testing.T) {
 }
 
 func TestExtendIsContiguous(t *testing.T) {
-	typ := aggregates.Must(account.Type())
+	typ := aggregates.MustTypeOf(account)
 	at := func(v event.Version) *event.Envelope {
 		return &event.Envelope{
 			Version: v,
@@ -120,10 +120,10 @@ func TestExtendIsContiguous(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	typ := aggregates.Must(decider.New[state]("order", nothing[*orderv1.PlaceOrder](),
+	typ := aggregates.MustTypeOf(decider.New[state]("order", nothing[*orderv1.PlaceOrder](),
 		nothing[*orderv1.AddLine](decider.Internal),
 		nothing[*orderv1.PayOrder](decider.Named("settle"), decider.Example("{}")),
-		nothing[*wrapperspb.UInt32Value]()).Type())
+		nothing[*wrapperspb.UInt32Value]()))
 	const want = "[{order.v1.PlaceOrder place true false false } {order.v1.AddLine add-line false false false } " +
 		"{order.v1.PayOrder settle true false false {}} " +
 		"{google.protobuf.UInt32Value u-int32-value true false false }]"
@@ -138,18 +138,18 @@ func TestNames(t *testing.T) {
 		"company": "companies",
 		"day":     "days",
 	} {
-		if got := aggregates.Must(decider.New[state](name, times(1)).Type()).Plural; got != want {
+		if got := aggregates.MustTypeOf(decider.New[state](name, times(1))).Plural; got != want {
 			t.Error(got)
 		}
 	}
 }
 
 func TestSchemaEvolution(t *testing.T) {
-	typ := aggregates.Must(account.With(
+	typ := aggregates.MustTypeOf(account.With(
 		decider.Retire[*orderv1.OrderShipped](), decider.Ignore[*orderv1.OrderDelivered](),
 		decider.Upcast(func(old *orderv1.OrderPaid, _ time.Time) (deposited, error) {
 			return &benchv1.Deposited{Amount: int64(old.Units)}, nil
-		})).Type())
+		})))
 	s, err := typ.Begin(), error(nil)
 	for _, e := range [][2]string{{"OrderShipped"}, {"OrderPaid", `{"units":5}`}, {"OrderDelivered"}} {
 		if s, err = typ.Extend(s, &event.Envelope{
@@ -176,7 +176,7 @@ func TestVariants(t *testing.T) {
 		"v2:8 v1:4 v3:12":   varied.With(decider.DefaultVariant("v2")),
 		"old:20 v2:8 v3:12": varied.With(decider.BaseVariant("old"), times(5)),
 	} {
-		typ := aggregates.Must(a.Type())
+		typ := aggregates.MustTypeOf(a)
 		var got []string
 		for _, name := range typ.Variants() {
 			v, _ := typ.Variant(name)
@@ -232,7 +232,7 @@ func TestMistakesAreReported(t *testing.T) {
 		"Attributes is nil":                    with(decider.Attributes[state](nil)),
 		"Example of order.v1.PayOrder":         with(nothing[*orderv1.PayOrder](decider.Example(`{"typo": 1}`))),
 	} {
-		if _, err := a.Type(); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+		if err := a.Err(); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}

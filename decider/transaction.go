@@ -13,12 +13,16 @@ import (
 // The types of a boundary share one set of topics, and all their streams of one tenant are on one partition. So that
 // tenant has one writer, and a program without tenants has one for the whole boundary; docs/limits.md has the rates. An
 // aggregate type that has topics cannot enter or leave a boundary without a migration, but new types can be added.
-func Boundary(name string) Option { return func(d *definition) { d.typ.Boundary = name } }
+func Boundary(name string) Option {
+	return optionFunc(func(d *definition) { d.typ.Boundary = name })
+}
 
 // Shared declares that the aggregate's streams belong to no tenant, in a program with cqrsflow.Tenants: a price list,
 // for example. For them, a tenant's user counts as principal.Principal.Outside says. All types of a boundary must be
 // shared, or none.
-func Shared() Option { return func(d *definition) { d.typ.Shared = true } }
+func Shared() Option {
+	return optionFunc(func(d *definition) { d.typ.Shared = true })
+}
 
 // Transaction adds the command C, whose handler reads and commands any streams of the aggregate's [Boundary], with
 // [Aggregate.Read] and [Aggregate.Do]. If f returns nil, the events of all steps are appended together; otherwise none.
@@ -42,22 +46,28 @@ func Shared() Option { return func(d *definition) { d.typ.Shared = true } }
 //		return err
 //	}
 func Transaction[C proto.Message](f func(tx *Tx, command C) error, options ...CommandOption) Option {
-	return func(d *definition) {
+	return optionFunc(func(d *definition) {
 		var command C
 		if d.claim("Transaction", "command", command) && d.given("Transaction for "+string(nameOf(command)), f == nil) {
 			d.handle(handler{
-				message:  command,
-				Command:  aggregates.Command{Transaction: true},
-				transact: func(tx *aggregates.Tx, command any) error { return f(&Tx{tx.Command, tx}, command.(C)) },
+				message: command,
+				Command: aggregates.Command{Transaction: true},
+				transact: func(tx *aggregates.Tx, command any) error {
+					metadata := Command(aggregates.MetadataOf(&tx.Command))
+					return f(&Tx{Command: metadata, engine: tx}, command.(C))
+				},
 			}, options)
 		}
-	}
+	})
 }
 
-// Step is the option of a command that only transactions may use. If anybody sends it alone, even an admin or a
-// reactor, the processor refuses it with the code "step_only". So nobody can take a seat without being enrolled, or
-// credit a wallet without debiting another.
-func Step(c *aggregates.Command) { c.Public, c.Step = false, true }
+// Step marks a command that only transactions may use. If the command is sent by itself, even by an admin or a reactor,
+// the processor rejects it with the code "step_only". Use Step to guarantee, for example, that a wallet is never
+// credited unless another wallet is debited.
+var Step CommandOption = commandOptionFunc(func(h *handler) {
+	h.Public = false
+	h.Step = true
+})
 
 // Tx is a transaction while its handler runs. It is valid only during that call, and not safe for concurrent use.
 type Tx struct {
@@ -110,24 +120,33 @@ func (a *Aggregate[S]) stateOf(s *aggregates.TxStream) (state S, v event.Version
 // before stay usable, and are logged then. Each restore of the store has to fold the streams that it reads;
 // docs/limits.md has the price.
 func Unique(field string, options ...UniqueOption) Option {
-	return func(d *definition) {
+	return optionFunc(func(d *definition) {
 		u, err := aggregates.NewUnique(d.state.ProtoReflect().Descriptor(), field)
 		if err != nil {
 			d.mistake("Unique: %v", err)
 			return
 		}
 
-		for _, o := range options {
-			o(&u)
+		constraint := uniqueConstraint{u}
+		for _, option := range options {
+			option.applyToUnique(&constraint)
 		}
 
-		d.unique[u.Field] = u
-	}
+		d.unique[constraint.Field] = constraint.Unique
+	})
 }
 
-// UniqueOption is an option of [Unique].
-type UniqueOption func(*aggregates.Unique)
+// UniqueOption configures a [Unique] constraint. The only option is [IgnoreCase].
+type UniqueOption interface {
+	applyToUnique(*uniqueConstraint)
+}
 
-// IgnoreCase makes [Unique] compare strings without regard to case, invisible and control characters, and Unicode
-// normalization (NFKC). The state keeps what was written.
-func IgnoreCase(u *aggregates.Unique) { u.IgnoreCase = true }
+type uniqueConstraint struct{ aggregates.Unique }
+
+type uniqueOptionFunc func(*uniqueConstraint)
+
+func (f uniqueOptionFunc) applyToUnique(u *uniqueConstraint) { f(u) }
+
+// IgnoreCase makes [Unique] ignore differences in case, in invisible and control characters, and in Unicode
+// normalization (NFKC). It affects only the comparison: the state keeps the original text.
+var IgnoreCase UniqueOption = uniqueOptionFunc(func(u *uniqueConstraint) { u.IgnoreCase = true })

@@ -67,7 +67,7 @@ func Part() cqrsflow.Part {
 	})
 }
 
-var aggregate = aggregates.Must(domain.Aggregate.Type())
+var aggregate = aggregates.MustTypeOf(domain.Aggregate)
 
 // projection returns the projection of experiments and of all aggregate types whose variants can be tried.
 func projection(open []*aggregates.Type) pgmodel.Projection {

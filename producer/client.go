@@ -43,7 +43,7 @@ type Client[S proto.Message] struct {
 // NewClient returns a client for an aggregate type, which, or whose boundary, must be among the publisher's Aggregates.
 // Errors wrap event.ErrConfig.
 func NewClient[S proto.Message](p Commands, a *decider.Aggregate[S]) (*Client[S], error) {
-	typ, err := a.Type()
+	typ, err := aggregates.TypeOf(a)
 	if err != nil {
 		return nil, event.OneCategory(err)
 	}

@@ -90,7 +90,7 @@ func commands(numbers ...int) (out []Command) {
 
 // The metadata of a command is that of a possible one: its version is the number of events, whatever the test says.
 func TestMetadata(t *testing.T) {
-	var got event.Command
+	var got decider.Command
 	d := sound(decider.Handle(func(c decider.Command, s list, n number) (decider.Events, error) {
 		got = c
 		return add(c, s, n)
@@ -101,8 +101,8 @@ func TestMetadata(t *testing.T) {
 		t.Errorf("When: %+v", got)
 	}
 
-	s.WhenCommand(Command{Command: event.Command{Stream: "mine", Version: 7}, Body: p(0)}).ThenNothing()
-	if want := (event.Command{Aggregate: "list", Stream: "mine", Version: 2}); got != want {
+	s.WhenCommand(Command{Command: decider.Command{Stream: "mine", Version: 7}, Body: p(0)}).ThenNothing()
+	if want := (decider.Command{Aggregate: "list", Stream: "mine", Version: 2}); got != want {
 		t.Errorf("WhenCommand: %+v", got)
 	}
 

@@ -44,7 +44,7 @@ func GoldenFolds[S proto.Message](
 ) {
 	t.Helper()
 	Given(t, a) // it checks the aggregate
-	version := aggregates.Must(a.Type()).Version
+	version := aggregates.MustTypeOf(a).Version
 	now := golden{Version: version, Folds: map[string]string{}}
 	for name, events := range histories {
 		now.Folds[name] = foldHash(t, a, events)

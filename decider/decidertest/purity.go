@@ -20,7 +20,7 @@ func decide[S proto.Message](t TB, a *decider.Aggregate[S], c Command, state S) 
 	commandBefore := proto.Clone(c.Body)
 	stateBefore := proto.Clone(state)
 	events, err := Decide(a, c, state)
-	handled := slices.ContainsFunc(aggregates.Must(a.Type()).Commands, func(k aggregates.Command) bool {
+	handled := slices.ContainsFunc(aggregates.MustTypeOf(a).Commands, func(k aggregates.Command) bool {
 		return k.Type == schemas.Name(c.Body)
 	})
 	if handled && errors.Is(err, event.ErrUnknownType) { // whatever the test expects
@@ -44,7 +44,7 @@ func decide[S proto.Message](t TB, a *decider.Aggregate[S], c Command, state S) 
 // evolve calls the handler of an event twice and checks that it is pure.
 func evolve[S proto.Message](t TB, a *decider.Aggregate[S], state S, e proto.Message) S {
 	t.Helper()
-	if !slices.Contains(aggregates.Must(a.Type()).Appended, schemas.Name(e)) {
+	if !slices.Contains(aggregates.MustTypeOf(a).Appended, schemas.Name(e)) {
 		t.Fatalf("%v", aggregates.Unhandled(e))
 	}
 

@@ -50,7 +50,7 @@ type Scenario[S proto.Message] struct {
 func Given[S proto.Message](t TB, d *decider.Aggregate[S], events ...proto.Message) *Scenario[S] {
 	t.Helper()
 	s := &Scenario[S]{t: t, decider: d}
-	if _, err := d.Type(); err != nil {
+	if err := d.Err(); err != nil {
 		t.Fatalf("%v", err)
 	}
 
@@ -84,14 +84,13 @@ func (s *Scenario[S]) WhenCommand(command Command) *Decision[S] {
 }
 
 // metadata is that of commands for which the test gives none.
-var metadata = event.Command{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
+var metadata = decider.Command{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
 
 var noon = time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)
 
 func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	s.t.Helper()
-	t := aggregates.Must(s.decider.Type())
-	command.Boundary = t.Boundary
+	t := aggregates.MustTypeOf(s.decider)
 	command.Aggregate = t.Name
 	command.Version = event.Version(len(s.events))
 	if broken := schemas.Validate(command.Body); len(broken) > 0 {

@@ -13,9 +13,26 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Aggregate is any *decider.Aggregate.
+// Aggregate is a *decider.Aggregate with any type of state. Other implementations are not supported.
 type Aggregate interface {
-	Type() (*aggregates.Type, error)
+	Name() string
+	Err() error
+}
+
+// erasedType returns the engines' form of an aggregate. It fails the test if the aggregate is invalid.
+func erasedType(t TB, aggregate Aggregate) *aggregates.Type {
+	t.Helper()
+	definition, ok := aggregate.(aggregates.Definition)
+	if !ok {
+		t.Fatalf("%T is not a *decider.Aggregate", aggregate)
+	}
+
+	typ, err := aggregates.TypeOf(definition)
+	if err != nil {
+		t.Fatalf("%v", err)
+	}
+
+	return typ
 }
 
 // Streams is a scenario with the streams of a consistency boundary, in one tenant, for transactions and unique fields.
@@ -38,12 +55,7 @@ func NewStreams(t TB, all ...Aggregate) *Streams {
 	t.Helper()
 	s := &Streams{t: t}
 	for _, a := range all {
-		typ, err := a.Type()
-		if err != nil {
-			t.Fatalf("%v", err)
-		}
-
-		s.types = append(s.types, typ)
+		s.types = append(s.types, erasedType(t, a))
 	}
 
 	return s
@@ -60,10 +72,7 @@ func (s *Streams) named(name string) *aggregates.Type {
 // typeOf returns the scenario's own version of an aggregate.
 func (s *Streams) typeOf(a Aggregate) *aggregates.Type {
 	s.t.Helper()
-	t, err := a.Type()
-	if err != nil {
-		s.t.Fatalf("%v", err)
-	}
+	t := erasedType(s.t, a)
 	if s.named(t.Name) == nil {
 		s.t.Fatalf("the aggregate %s was not passed to NewStreams", t.Name)
 	}
@@ -137,11 +146,9 @@ func (s *Streams) When(a Aggregate, id event.StreamID, body proto.Message) *Outc
 func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	s.t.Helper()
 	t := s.typeOf(a)
-	c.Type = schemas.Name(c.Body)
-	c.Boundary = t.Boundary
 	c.Aggregate = t.Name
 	c.Version = s.load(t, c.Stream).Version
-	handler := "the handler of " + c.Type
+	handler := "the handler of " + schemas.Name(c.Body)
 	before := proto.Clone(c.Body)
 	states := s.clone()
 	first, again := s.decide(t, c), s.decide(t, c)
@@ -174,8 +181,11 @@ func (s *Streams) clone() map[string]proto.Message {
 func (s *Streams) decide(t *aggregates.Type, c Command) *Outcome {
 	s.t.Helper()
 	o := &Outcome{streams: s}
+	command := aggregates.Metadata(c.Command).Command()
+	command.Type = schemas.Name(c.Body)
+	command.Boundary = t.Boundary
 	tx := &aggregates.Tx{
-		Command: c.Command,
+		Command: command,
 		Member: func(name string) *aggregates.Type {
 			if m := s.named(name); m != nil && m.Log() == t.Log() {
 				return m
@@ -185,13 +195,13 @@ func (s *Streams) decide(t *aggregates.Type, c Command) *Outcome {
 		},
 		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) { return s.load(t, id), nil },
 	}
-	switch kind, known := t.CommandOf(c.Type); {
+	switch kind, known := t.CommandOf(command.Type); {
 	case !known:
 		s.t.Fatalf(
 			"%s has no command %s; a transaction is a command of the result of With, which NewStreams must get",
-			t.Name, c.Type)
+			t.Name, command.Type)
 	case kind.Step:
-		o.err = event.Reject("step_only", "%s is only a step of transactions", c.Type)
+		o.err = event.Reject("step_only", "%s is only a step of transactions", command.Type)
 	case len(schemas.Validate(c.Body)) > 0:
 		o.err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v",
 			schemas.Validate(c.Body))
@@ -206,7 +216,7 @@ func (s *Streams) decide(t *aggregates.Type, c Command) *Outcome {
 	}
 
 	for _, e := range tx.Events {
-		o.events = append(o.events, In(typed{e.Stream.Type}, e.Stream.ID, e.Body.(proto.Message)))
+		o.events = append(o.events, In(newBuiltAggregate(e.Stream.Type), e.Stream.ID, e.Body.(proto.Message)))
 	}
 
 	o.err = s.after(o.events).duplicate(tx.Streams)
@@ -217,9 +227,18 @@ func (s *Streams) decide(t *aggregates.Type, c Command) *Outcome {
 	return o
 }
 
-type typed struct{ t *aggregates.Type }
+// builtAggregate is an Aggregate for a type whose Go types have already been erased.
+type builtAggregate struct {
+	aggregates.Holder
+	name string
+}
 
-func (t typed) Type() (*aggregates.Type, error) { return t.t, nil }
+func newBuiltAggregate(typ *aggregates.Type) builtAggregate {
+	return builtAggregate{Holder: aggregates.NewHolder(typ, nil), name: typ.Name}
+}
+
+func (b builtAggregate) Name() string { return b.name }
+func (b builtAggregate) Err() error   { return nil }
 
 // duplicate returns a rejection if one of the streams has a new value that another stream has, too.
 func (s *Streams) duplicate(changed []*aggregates.TxStream) error {

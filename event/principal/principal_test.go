@@ -220,7 +220,7 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	wrong, err := NewKeyring(keys)
+	wrong, err := newKeyring(keys)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +229,7 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 		t.Error(err)
 	}
 
-	if _, err := NewKeyring(secret.Keys{}); !errors.Is(err, event.ErrConfig) {
+	if _, err := newKeyring(secret.Keys{}); !errors.Is(err, event.ErrConfig) {
 		t.Error(err)
 	}
 }

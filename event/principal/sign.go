@@ -29,9 +29,9 @@ type Keyring struct {
 	keys secret.Keys
 }
 
-// NewKeyring returns a Keyring that signs with the current key and verifies with all of them. It derives its own keys
+// newKeyring returns a Keyring that signs with the current key and verifies with all of them. It derives its own keys
 // from them, so the same configured keys can serve other purposes. Without any key it returns event.ErrConfig.
-func NewKeyring(keys secret.Keys) (*Keyring, error) {
+func newKeyring(keys secret.Keys) (*Keyring, error) {
 	if keys.Empty() {
 		return nil, fmt.Errorf("%w: no key to sign principals with", event.ErrConfig)
 	}
@@ -58,7 +58,7 @@ func ParseKeyring(text string) (*Keyring, error) {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
 
-	return NewKeyring(keys)
+	return newKeyring(keys)
 }
 
 // Sign returns the value of cqrs-auth for a command m by p. The signature is valid until expires, to the microsecond.

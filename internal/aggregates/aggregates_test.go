@@ -23,7 +23,7 @@ import (
 )
 
 func everything() []*aggregates.Type {
-	return append(shipped(), aggregates.Must(account.Aggregate.Type()))
+	return append(shipped(), aggregates.MustTypeOf(account.Aggregate))
 }
 
 // Every message in an aggregate's protobuf packages, of any version, is the state, its view, a registered command or

@@ -193,12 +193,3 @@ func Appends(types []*Type, name string) (*Type, error) {
 	return nil, fmt.Errorf("%w: there is no event %.200q; there are %s",
 		event.ErrUnknownType, name, strings.Join(all, ", "))
 }
-
-// Must returns t, and panics if there is an error. It is for aggregates that are compiled into cqrsflow.
-func Must(t *Type, err error) *Type {
-	if err != nil {
-		panic(err)
-	}
-
-	return t
-}

@@ -26,7 +26,7 @@ import (
 // and moving batches into the local store. A tenth of the commands' orders are not paid yet.
 func BenchmarkTransaction(b *testing.B) {
 	const batch = 1000
-	typ, err := order.Aggregate.Type()
+	typ, err := aggregates.TypeOf(order.Aggregate)
 	if err != nil {
 		b.Fatal(err)
 	}

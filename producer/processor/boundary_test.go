@@ -104,8 +104,8 @@ func newClass(t *testing.T, change ...func(*producer.PublisherConfig)) *class {
 // with sets the options of the pupils for the next processor.
 func (c *class) with(options ...decider.Option) {
 	types := []*aggregates.Type{
-		new(*aggregates.Must(pupils.With(append(options, decider.Transaction(script))...).Type())),
-		new(*aggregates.Must(tallies.Type())),
+		new(*aggregates.MustTypeOf(pupils.With(append(options, decider.Transaction(script))...))),
+		new(*aggregates.MustTypeOf(tallies)),
 	}
 	types[0].Tenanted, types[1].Tenanted = true, true
 	logs, err := aggregates.Logs(types)
@@ -305,7 +305,7 @@ func TestUniqueIsAddedToDuplicates(t *testing.T) {
 
 // Whoever can write to the topic can change a record's key and subject, but not its signature.
 func TestASignatureIsOnlyForItsAddress(t *testing.T) {
-	keys, err := principal.NewKeyring(secret.Generate("test"))
+	keys, err := principal.ParseKeyring(secret.GenerateText("test"))
 	if err != nil {
 		t.Fatal(err)
 	}

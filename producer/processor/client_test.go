@@ -20,7 +20,7 @@ import (
 func TestClient(t *testing.T) {
 	l := newLab(t, 2)
 	spec := account.Aggregate
-	typ, err := spec.Type()
+	typ, err := aggregates.TypeOf(spec)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,9 +47,9 @@ func (r *rules) all() []AuthorizationRequest {
 func everything(*AuthorizationRequest) Decision { return Decision{Allowed: true, Policy: "all"} }
 func nothing(*AuthorizationRequest) Decision    { return Decision{Policy: "none-at-all"} }
 
-func keyring(t testing.TB, keys secret.Keys) *principal.Keyring {
+func keyring(t testing.TB, keys string) *principal.Keyring {
 	t.Helper()
-	k, err := principal.NewKeyring(keys)
+	k, err := principal.ParseKeyring(keys)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +275,7 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 // A command that waits in its topic is checked against the rules at the time of the decision, not of the signature.
 func TestAQueuedCommandIsJudgedWhenItIsDecided(t *testing.T) {
 	l := newLab(t, 1)
-	k := keyring(t, secret.Generate("a"))
+	k := keyring(t, secret.GenerateText("a"))
 	r := &rules{may: everything}
 	cfg := func(c *Config) { c.Authorize, c.Principals = r, k }
 	_, stop := l.process(cfg)
@@ -315,8 +315,8 @@ func TestAQueuedCommandIsJudgedWhenItIsDecided(t *testing.T) {
 
 func TestPrincipalsAreVerified(t *testing.T) {
 	l := newLab(t, 1)
-	k := keyring(t, secret.Generate("a"))
-	old := keyring(t, secret.Generate("b"))
+	k := keyring(t, secret.GenerateText("a"))
+	old := keyring(t, secret.GenerateText("b"))
 	r := &rules{may: everything}
 	_, stop := l.process(func(c *Config) { c.Authorize, c.Principals = r, k })
 	p := l.publisher()
@@ -406,7 +406,7 @@ func TestPrincipalsAreVerified(t *testing.T) {
 // A repeated command is recognised by its principal, even if only the log is left and the command has no event with it.
 func TestARepeatIsKnownByWhoAskedAfterLosingTheStore(t *testing.T) {
 	l := newLab(t, 1)
-	k := keyring(t, secret.Generate("a"))
+	k := keyring(t, secret.GenerateText("a"))
 	cfg := func(c *Config) { c.Principals = k }
 	_, stop := l.process(cfg)
 	p := l.publisher()
@@ -439,7 +439,7 @@ func TestWithoutKeysEverybodyIsAnonymous(t *testing.T) {
 	r := &rules{may: everything}
 	l.process(func(c *Config) { c.Authorize = r })
 	p := l.publisher()
-	c := signed(t, keyring(t, secret.Generate("a")), ada, time.Now(), command("alice", "deposit"), amount(5))
+	c := signed(t, keyring(t, secret.GenerateText("a")), ada, time.Now(), command("alice", "deposit"), amount(5))
 	if o := l.do(p, c, amount(5)); o.Kind != event.Accepted || o.Principal != "" {
 		t.Errorf("%+v", o)
 	}
@@ -474,7 +474,7 @@ func TestAnAuthorizerThatPanicsDenies(t *testing.T) {
 // A signature covers the command's variant. Without keys or a signature, nothing does.
 func TestWhoSignsVouchesForTheVariant(t *testing.T) {
 	l := newLab(t, 1)
-	k := keyring(t, secret.Generate("a"))
+	k := keyring(t, secret.GenerateText("a"))
 	became := make(chan string, 1)
 	l.process(func(c *Config) {
 		c.Principals = k
@@ -497,7 +497,7 @@ func TestWhoSignsVouchesForTheVariant(t *testing.T) {
 // Commands do not expire in a backlog, because what counts is when the broker received them. Timestamps from the
 // producer are ignored.
 func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
-	k := keyring(t, secret.Generate("a"))
+	k := keyring(t, secret.GenerateText("a"))
 	then := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	body := amount(5)
 	c := signed(t, k, ada, then, command("alice", "deposit"), body)
@@ -537,7 +537,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 
 func TestPublisherSigns(t *testing.T) {
 	l := newLab(t, 1)
-	k := keyring(t, secret.Generate("a"))
+	k := keyring(t, secret.GenerateText("a"))
 	l.process(func(c *Config) { c.Principals = k })
 	cli := principal.Signer{Keys: k, As: principal.Principal{Kind: principal.Service, ID: "cli"}}
 	p := l.publisher(func(c *producer.PublisherConfig) { c.Sign = cli.Sign })

@@ -108,7 +108,7 @@ func TestAVariantCountsWhereItsCommandDoes(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newLab(t, 1)
 			l.typ = withVariants()
-			keys := keyring(t, secret.Generate("a"))
+			keys := keyring(t, secret.GenerateText("a"))
 			l.process(func(c *Config) {
 				if tc.keys {
 					c.Principals = keys

@@ -61,7 +61,7 @@ func TestOldTypesArePassedOver(t *testing.T) {
 		logtest.One("ada", &userv1.UserErased{AccountVersion: 2}))
 	r, err := store.Runner(p, 1, runner.Config{
 		Client:     log.Client(),
-		Aggregates: map[string]*aggregates.Type{"user": aggregates.Must(user.Aggregate.Type())},
+		Aggregates: map[string]*aggregates.Type{"user": aggregates.MustTypeOf(user.Aggregate)},
 		Logger:     quiet,
 	})
 	if err != nil {

@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/user"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -129,13 +130,13 @@ func (l *log) Do(
 
 	l.known[c.ID] = string(body)
 	l.bodies = append(append(l.bodies, body...), c.ID+" "+string(c.Stream)+"\n"...)
-	m, err := aggregates.Must(user.Aggregate.Type()).Codec.DecodeCommand(c.Type, contentType, body)
+	m, err := aggregates.MustTypeOf(user.Aggregate).Codec.DecodeCommand(c.Type, contentType, body)
 	if err != nil || aggregate != user.Name {
 		return event.Outcome{}, fmt.Errorf("%s of %s: %w", c.Type, aggregate, err)
 	}
 
 	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{
-		Command: c,
+		Command: decider.Command(aggregates.MetadataOf(&c)),
 		Body:    m.(proto.Message),
 	}, user.Aggregate.Fold(l.users[c.Stream]...))
 	l.users[c.Stream] = append(l.users[c.Stream], events...)

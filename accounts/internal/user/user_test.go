@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/user"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	"github.com/cqrsflow/cqrsflow/event"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
@@ -20,7 +20,7 @@ var now = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func record(version int64, erased bool, roles ...string) decidertest.Command {
 	return decidertest.Command{
-		Command: event.Command{Stream: "u-1", RecordedTime: now},
+		Command: decider.Command{Stream: "u-1", RecordedTime: now},
 		Body:    &userv1.RecordUser{AccountVersion: version, Roles: roles, Erased: erased},
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
@@ -99,7 +100,7 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 func TestAfterAPromotion(t *testing.T) {
 	l := newLab(t, 1)
 	l.history(orders(t, nil), 20)
-	typ, err := order.Aggregate.With(decider.DefaultVariant(order.V2)).Type()
+	typ, err := aggregates.TypeOf(order.Aggregate.With(decider.DefaultVariant(order.V2)))
 	if err != nil {
 		t.Fatal(err)
 	}

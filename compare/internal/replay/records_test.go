@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/compare/internal/replay"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -128,7 +129,7 @@ func (w *byHand) in(commit kgo.TransactionEndTry, f func()) {
 // placedFor returns the event that d decides for a command.
 func placedFor(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) proto.Message {
 	t.Helper()
-	events, err := d(decidertest.Command{Command: event.Command{Stream: "o", Time: then}, Body: c}, s)
+	events, err := d(decidertest.Command{Command: decider.Command{Stream: "o", Time: then}, Body: c}, s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +206,7 @@ func TestATransactionThatIsBeingCommitted(t *testing.T) {
 // In a replay, Decide gets the same command as live, including the signed principal and times to the microsecond.
 func TestDecideGetsWhatItGotLive(t *testing.T) {
 	l := newLab(t, 2)
-	keys, err := principal.NewKeyring(secret.Generate("a"))
+	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -214,17 +215,19 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 	var mu sync.Mutex
 	got := map[string]event.Command{}
 	replayed := false
-	typ := ordersDecided(t, func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+	typ := ordersDecided(t, usual)
+	decideUsually := typ.Funcs.Variants[0].Decide
+	typ.Funcs.Variants[0].Decide = func(c event.Command, body, state any) ([]any, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if !replayed {
-			got[c.ID] = c.Command
-		} else if diff := cmp.Diff(got[c.ID], c.Command); diff != "" {
+			got[c.ID] = c
+		} else if diff := cmp.Diff(got[c.ID], c); diff != "" {
 			t.Errorf("%s (-live +replay):\n%s", c.ID, diff)
 		}
 
-		return usual(c, s)
-	})
+		return decideUsually(c, body, state)
+	}
 	l.serve(typ, func(l live) {
 		for i := range 5 {
 			id := event.StreamID(fmt.Sprint("o-", i))

@@ -15,7 +15,7 @@ import (
 // Memory stays within its limit, however many streams there are. Streams that were moved out of memory come back
 // unchanged.
 func TestStatesAreBounded(t *testing.T) {
-	typ, err := account.Aggregate.Type()
+	typ, err := aggregates.TypeOf(account.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,12 +26,12 @@ func TestTransactionsAreCompared(t *testing.T) {
 
 			return decider.Events{&schoolv1.SeatTaken{}}, nil
 		})))
-	courses := aggregates.Must(overbooked.Type())
+	courses := aggregates.MustTypeOf(overbooked)
 	logs, err := aggregates.Logs([]*aggregates.Type{
 		courses,
-		aggregates.Must(school.Students.Type()),
-		aggregates.Must(school.Counters.Type()),
-		aggregates.Must(school.Invoices.Type()),
+		aggregates.MustTypeOf(school.Students),
+		aggregates.MustTypeOf(school.Counters),
+		aggregates.MustTypeOf(school.Invoices),
 	})
 	if err != nil {
 		t.Fatal(err)

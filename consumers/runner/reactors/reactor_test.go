@@ -251,7 +251,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 func TestReactionsAreSigned(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-9"}), paid("o-1", "c-9"))
-	keys, err := principal.NewKeyring(secret.Generate("a"))
+	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/money"
@@ -31,7 +31,7 @@ func amount(s, currency string) *typev1.Money { return &typev1.Money{Amount: s, 
 
 func record(id, order, total, currency string, units int32, on int) command {
 	return command{
-		Command: event.Command{ID: id, Stream: "ann", Time: day(on).AsTime()},
+		Command: decider.Command{ID: id, Stream: "ann", Time: day(on).AsTime()},
 		Body: &customerv1.RecordPurchase{
 			Order:       order,
 			Total:       amount(total, currency),

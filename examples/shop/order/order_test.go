@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
@@ -26,7 +27,7 @@ func day(n int) *timestamppb.Timestamp { return timestamppb.New(epoch.AddDate(0,
 // cmd returns a command to order-1 on the n-th day.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: event.Command{Stream: "order-1", Time: epoch.AddDate(0, 0, n), Principal: "user:ann"},
+		Command: decider.Command{Stream: "order-1", Time: epoch.AddDate(0, 0, n), Principal: "user:ann"},
 		Body:    body,
 	}
 }

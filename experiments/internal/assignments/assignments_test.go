@@ -44,7 +44,7 @@ func follow(t *testing.T, l *logtest.Log, log *slog.Logger) (f *assignments.Foll
 	t.Helper()
 	f, err := assignments.New(assignments.Config{
 		Kafka:      l.Client(),
-		Experiment: aggregates.Must(domain.Aggregate.Type()),
+		Experiment: aggregates.MustTypeOf(domain.Aggregate),
 		Tried:      logtest.Types(t, "order"),
 		Logger:     log,
 	})

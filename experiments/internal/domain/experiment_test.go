@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/domain"
@@ -33,7 +34,7 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command that is recorded n hours after epoch. Its own time is an hour earlier.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: event.Command{Stream: "shipping", Time: at(n - 1).AsTime(), RecordedTime: at(n).AsTime()},
+		Command: decider.Command{Stream: "shipping", Time: at(n - 1).AsTime(), RecordedTime: at(n).AsTime()},
 		Body:    body,
 	}
 }
@@ -200,7 +201,7 @@ func TestLaws(t *testing.T) {
 			}
 		}
 	})
-	for _, typ := range aggregates.Must(domain.Aggregate.Type()).Events {
+	for _, typ := range aggregates.MustTypeOf(domain.Aggregate).Events {
 		if happened[typ] == 0 {
 			t.Errorf("%s never happened, so the generator does not cover it; %v", typ, happened)
 		}
@@ -228,7 +229,7 @@ func TestGoldenFolds(t *testing.T) {
 
 // Every registered command and event is tested here, and the attributes have the status.
 func TestExhaustive(t *testing.T) {
-	spec := aggregates.Must(domain.Aggregate.Type())
+	spec := aggregates.MustTypeOf(domain.Aggregate)
 	if len(spec.Commands) != 5 || len(spec.Events) != 5 {
 		t.Errorf("there are new commands or events; test them here: %v %v", spec.Commands, spec.Events)
 	}

@@ -42,7 +42,7 @@ type side struct {
 }
 
 func projection(t *testing.T) pgmodel.Projection {
-	return results.Projection(aggregates.Must(domain.Aggregate.Type()), "order")
+	return results.Projection(aggregates.MustTypeOf(domain.Aggregate), "order")
 }
 
 func newSide(t *testing.T) *side {
@@ -66,7 +66,7 @@ func (s *side) follow() {
 	r, err := s.store.Runner(projection(s.t), 1, runner.Config{
 		Client: s.log.Client(),
 		Aggregates: map[string]*aggregates.Type{
-			"experiment": aggregates.Must(domain.Aggregate.Type()),
+			"experiment": aggregates.MustTypeOf(domain.Aggregate),
 			"order":      shoptest.Order,
 		},
 		Logger: slog.New(slog.DiscardHandler),

@@ -379,7 +379,7 @@ func TestCallerInside(t *testing.T) {
 
 func keyring(t *testing.T) *principal.Keyring {
 	t.Helper()
-	k, err := principal.NewKeyring(secret.Generate("k"))
+	k, err := principal.ParseKeyring(secret.GenerateText("k"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,18 +34,18 @@ var start = time.Date(2026, 1, 31, 12, 0, 0, 123456000, time.UTC)
 
 func types(t testing.TB) []*aggregates.Type {
 	t.Helper()
-	o, err := order.Aggregate.Type()
+	o, err := aggregates.TypeOf(order.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	c, err := customer.Aggregate.Type()
+	c, err := aggregates.TypeOf(customer.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	// An aggregate for which this package has no code of its own.
-	a, err := account.Aggregate.With(decider.Handle(account.Deposit)).Type()
+	a, err := aggregates.TypeOf(account.Aggregate.With(decider.Handle(account.Deposit)))
 	if err != nil {
 		t.Fatal(err)
 	}

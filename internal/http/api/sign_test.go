@@ -14,7 +14,7 @@ import (
 
 // Commands are signed for their sender, exactly as they are published. Those of anonymous callers are not signed.
 func TestCommandsAreSigned(t *testing.T) {
-	keys, err := principal.NewKeyring(secret.Generate("k"))
+	keys, err := principal.ParseKeyring(secret.GenerateText("k"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,12 +19,13 @@ func Latest[S proto.Message](
 	more ...decider.Option,
 ) *aggregates.Type {
 	t.Helper()
-	typ, err := decider.New[S](name, decider.Plural(name+"s"), decider.Version(3),
+	aggregate := decider.New[S](name, decider.Plural(name+"s"), decider.Version(3),
 		decider.Handle(func(decider.Command, S, S) (decider.Events, error) {
 			return nil, nil
 		}, decider.Named("record"), decider.Internal),
 		decider.Apply(func(s, e S) { proto.Reset(s); proto.Merge(s, e) }),
-		decider.Attributes(func(s S) map[string]any { return map[string]any{"owner": owner(s)} })).With(more...).Type()
+		decider.Attributes(func(s S) map[string]any { return map[string]any{"owner": owner(s)} }))
+	typ, err := aggregates.TypeOf(aggregate.With(more...))
 	if err != nil {
 		t.Fatal(err)
 	}

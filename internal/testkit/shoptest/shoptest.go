@@ -16,9 +16,9 @@ import (
 
 // Order and Customer are the types of the shop. Account is the smallest aggregate type, and not among Types.
 var (
-	Order    = aggregates.Must(order.Aggregate.Type())
-	Customer = aggregates.Must(customer.Aggregate.Type())
-	Account  = aggregates.Must(account.Aggregate.Type())
+	Order    = aggregates.MustTypeOf(order.Aggregate)
+	Customer = aggregates.MustTypeOf(customer.Aggregate)
+	Account  = aggregates.MustTypeOf(account.Aggregate)
 )
 
 // Types returns the types of the shop.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/session"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
@@ -29,7 +30,7 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: event.Command{Stream: "session-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
+		Command: decider.Command{Stream: "session-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
 		Body:    body,
 	}
 }

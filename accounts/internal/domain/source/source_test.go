@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/source"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
@@ -29,7 +30,7 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: event.Command{Stream: "hmac-of-address", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
+		Command: decider.Command{Stream: "hmac-of-address", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
 		Body:    body,
 	}
 }

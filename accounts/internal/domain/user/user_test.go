@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/domain/user"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
@@ -29,7 +30,7 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: event.Command{
+		Command: decider.Command{
 			Stream:       "user-1",
 			Time:         epoch.AddDate(5, 0, 0),
 			RecordedTime: at(n).AsTime(),
@@ -133,7 +134,7 @@ func live(t *testing.T, n int, events []proto.Message) *life {
 func (l *life) do(body proto.Message) string {
 	l.t.Helper()
 	events, err := decidertest.Decide(user.Aggregate, command{
-		Command: event.Command{Stream: "user-1", RecordedTime: l.now},
+		Command: decider.Command{Stream: "user-1", RecordedTime: l.now},
 		Body:    body,
 	}, l.s)
 	if r, ok := errors.AsType[*event.Rejection](err); ok {

@@ -65,7 +65,7 @@ func RunBoundary(ctx context.Context, c Commands, values int) (*BoundaryReport, 
 	) (decider.Events, error) {
 		return decider.Events{cmd}, nil
 	}))
-	types := []*aggregates.Type{new(*aggregates.Must(deposits.Type())), new(*aggregates.Must(school.Students.Type()))}
+	types := []*aggregates.Type{new(*aggregates.MustTypeOf(deposits)), new(*aggregates.MustTypeOf(school.Students))}
 	types[0].Tenanted, types[1].Tenanted = true, true
 	logs, err := aggregates.Logs(types)
 	if err != nil {

@@ -22,7 +22,7 @@ type guard struct {
 func (t *traffic) guarded() error {
 	g := &guard{}
 	var err error
-	if g.keys, err = principal.NewKeyring(secret.Generate("bench")); err != nil {
+	if g.keys, err = principal.ParseKeyring(secret.GenerateText("bench")); err != nil {
 		return err
 	}
 

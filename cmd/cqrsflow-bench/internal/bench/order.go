@@ -15,7 +15,7 @@ import (
 )
 
 // orderType is the aggregate type of all benchmarks: that of the sample shop.
-var orderType = aggregates.Must(shop.Aggregate.Type())
+var orderType = aggregates.MustTypeOf(shop.Aggregate)
 
 // listed is how the orders are listed and searched.
 var listed = listing.Options{List: shop.Fields, Search: shop.Texts}
