@@ -155,10 +155,10 @@ func (m *metrics) hooks(aggregates []string) processor.Hooks {
 			m.restores.WithLabelValues(aggregate).Observe(took.Seconds())
 			m.restored.WithLabelValues(aggregate).Add(float64(events))
 		},
-		ReactionRefused: func(aggregate, code string) { m.unheard.WithLabelValues(aggregate, code).Inc() },
-		Variant:         func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
-		Denied:          func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
-		Panicked:        func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
+		ReactionRejected: func(aggregate, code string) { m.unheard.WithLabelValues(aggregate, code).Inc() },
+		Variant:          func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
+		Denied:           func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
+		Panicked:         func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
 	}
 }
 

@@ -95,13 +95,13 @@ func BenchmarkTransaction(b *testing.B) {
 
 		p.begin()
 		now := time.Now()
-		if err := p.advance(now, 500, w.emit); err != nil {
+		if err := p.advanceRound(now, 500, w.emit); err != nil {
 			b.Fatal(err)
 		}
 
-		err := p.store.AtRandom(func() error {
+		err := p.store.WithRandomReads(func() error {
 			for _, rec := range records {
-				if o, err := w.command(p, rec, now); err != nil || o.Kind != event.Accepted {
+				if o, err := w.processCommand(p, rec, now); err != nil || o.Kind != event.Accepted {
 					b.Fatal(o, err)
 				}
 			}

@@ -46,7 +46,7 @@ type txLoader struct {
 	mu sync.Mutex
 	p  *partition
 	// streams are in the order of aggregates.Tx.Streams. err is a failure of the store.
-	streams []*loaded
+	streams []*loadedStream
 	err     error
 	tenant  string
 }
@@ -59,7 +59,7 @@ func (x *txLoader) load(t *aggregates.Type, id event.StreamID) (aggregates.Snaps
 	}
 
 	l, err := x.p.load(t.At(x.tenant, id).Key())
-	if unreadable(err) {
+	if isUnreadable(err) {
 		return aggregates.Snapshot{}, event.Reject(producer.CodeStreamUndecodable,
 			"the stream %s/%s contains an event that cannot be read", t.Name, id)
 	}
@@ -79,8 +79,8 @@ func (x *txLoader) close() {
 	x.p = nil
 }
 
-// transact decides a transaction.
-func (s *step) transact(p *partition, a *attempt) (err error) {
+// decideTransaction decides a transaction.
+func (s *step) decideTransaction(p *partition, a *attempt) (err error) {
 	x := &txLoader{p: p, tenant: a.c.Tenant}
 	defer func() {
 		x.close()
@@ -111,7 +111,7 @@ func (s *step) transact(p *partition, a *attempt) (err error) {
 	}
 
 	if err != nil {
-		return s.rejection(p, a, err)
+		return s.toRejection(p, a, err)
 	}
 
 	var changed []*aggregates.TxStream
@@ -125,7 +125,7 @@ func (s *step) transact(p *partition, a *attempt) (err error) {
 	}
 
 	for _, e := range tx.Events {
-		if err := s.add(p, a, slices.Index(changed, e.Stream), e.Stream.ID, e.Body); err != nil {
+		if err := s.addEvent(p, a, slices.Index(changed, e.Stream), e.Stream.ID, e.Body); err != nil {
 			return err
 		}
 	}
@@ -133,8 +133,9 @@ func (s *step) transact(p *partition, a *attempt) (err error) {
 	return nil
 }
 
-// withStreams adds the current states of a transaction's other streams to its outcome, if the command asks for states.
-func (s *step) withStreams(p *partition, c *event.Command, keys []event.StreamKey, o *event.Outcome) error {
+// attachStreams adds the current states of a transaction's other streams to its outcome, if the command asks for
+// states.
+func (s *step) attachStreams(p *partition, c *event.Command, keys []event.StreamKey, o *event.Outcome) error {
 	if !c.ReturnState {
 		return nil
 	}
@@ -142,7 +143,7 @@ func (s *step) withStreams(p *partition, c *event.Command, keys []event.StreamKe
 	room := p.limits.eventBytes
 	for _, key := range keys {
 		l, err := p.load(key)
-		if err != nil && !unreadable(err) {
+		if err != nil && !isUnreadable(err) {
 			return err
 		}
 		if err != nil || l.Version == 0 {
@@ -162,8 +163,8 @@ func (s *step) withStreams(p *partition, c *event.Command, keys []event.StreamKe
 	return nil
 }
 
-// othersOf returns the streams of a repeated transaction's events, without its subject.
-func othersOf(o *event.Outcome) (keys []event.StreamKey) {
+// otherStreams returns the streams of a repeated transaction's events, without its subject.
+func otherStreams(o *event.Outcome) (keys []event.StreamKey) {
 	for _, r := range o.Events {
 		if a := o.AddressOf(r); a != o.Address() {
 			if key := a.Key(); !slices.Contains(keys, key) {

@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
-// loaded is a stream with its state decoded and folded.
-type loaded struct {
+// loadedStream is a stream with its state decoded and folded.
+type loadedStream struct {
 	id   event.StreamKey
 	typ  *aggregates.Type
 	head store.Head
@@ -30,8 +30,8 @@ type budget struct {
 	open  atomic.Int64
 }
 
-// part returns the share of one cache.
-func (b *budget) part() int { return int(b.bytes / max(1, b.open.Load())) }
+// share returns the share of one cache.
+func (b *budget) share() int { return int(b.bytes / max(1, b.open.Load())) }
 
 // cache keeps the decoded states of a partition's most recently used streams, up to its share of the budget. States are
 // immutable, so entries can be returned without copying. It must be used by one goroutine at a time.
@@ -56,19 +56,19 @@ func (c *cache) close() {
 	c.budget.open.Add(-1)
 }
 
-func (c *cache) get(id event.StreamKey) (*loaded, bool) {
+func (c *cache) get(id event.StreamKey) (*loadedStream, bool) {
 	el, ok := c.entries[id]
 	if !ok {
 		return nil, false
 	}
 
 	c.order.MoveToFront(el)
-	return el.Value.(*loaded), true
+	return el.Value.(*loadedStream), true
 }
 
-func (c *cache) put(l *loaded) {
+func (c *cache) put(l *loadedStream) {
 	if el, ok := c.entries[l.id]; ok {
-		c.used += l.bytes - el.Value.(*loaded).bytes
+		c.used += l.bytes - el.Value.(*loadedStream).bytes
 		el.Value = l
 		c.order.MoveToFront(el)
 	} else {
@@ -76,13 +76,13 @@ func (c *cache) put(l *loaded) {
 		c.used += l.bytes + entryOverhead
 	}
 
-	for limit := c.budget.part(); c.used > limit && c.order.Len() > 0; {
+	for limit := c.budget.share(); c.used > limit && c.order.Len() > 0; {
 		c.remove(c.order.Back())
 	}
 }
 
 func (c *cache) remove(el *list.Element) {
-	l := c.order.Remove(el).(*loaded)
+	l := c.order.Remove(el).(*loadedStream)
 	delete(c.entries, l.id)
 	c.used -= l.bytes + entryOverhead
 }

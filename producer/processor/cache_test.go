@@ -14,7 +14,7 @@ func TestCachesShareABudget(t *testing.T) {
 	b := &budget{bytes: entries * (size + entryOverhead)}
 	fill := func(c *cache) int {
 		for i := range 2 * entries {
-			c.put(&loaded{id: event.StreamKey(fmt.Sprint(i)), bytes: size})
+			c.put(&loadedStream{id: event.StreamKey(fmt.Sprint(i)), bytes: size})
 		}
 
 		if c.used != c.order.Len()*(size+entryOverhead) || len(c.entries) != c.order.Len() {

@@ -46,8 +46,8 @@ type Config struct {
 	// not on disk yet takes 16 MiB for each one that has been busy, and up to 32 MiB while it is behind. Default 64
 	// MiB.
 	StoreCacheBytes int64
-	// SnapshotEvery is the number of events after which a stream gets a local snapshot, at least 1. Default 100.
-	SnapshotEvery int
+	// SnapshotEvents is the number of events after which a stream gets a local snapshot, at least 1. Default 100.
+	SnapshotEvents int
 	// InlineBytes is the largest encoded state that is stored in its stream's head and written with every change,
 	// instead of its events and occasional snapshots. Default 1 KiB; negative disables this.
 	InlineBytes int
@@ -67,8 +67,8 @@ type Config struct {
 	// TopicIDs are the recorded topic IDs by name (see topology.Recorded). A topic with another ID has lost its log.
 	// For topics without an entry, the first ID that the Processor sees is taken as the recorded one.
 	TopicIDs map[string][16]byte
-	// LookEvery is how often a worker checks whether the topics are still the same, 10 ms to 1 min. Default 5 s.
-	LookEvery time.Duration
+	// CheckInterval is how often a worker checks whether the topics are still the same, 10 ms to 1 min. Default 5 s.
+	CheckInterval time.Duration
 	// SessionTimeout is how long the group waits for a member that has disappeared, 1 s to 30 min. Default 10 s.
 	SessionTimeout time.Duration
 	// TransactionTimeout is how long the broker lets a transaction stay open, 1 s to 15 min. Default 10 s.
@@ -108,9 +108,9 @@ type Hooks struct {
 	Loaded func(aggregate string, cached, read int)
 	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
 	Restored func(aggregate string, partition int32, events int64, took time.Duration)
-	// ReactionRefused is called when a command with a causation ID was not accepted. Usually a reactor sent it because
+	// ReactionRejected is called when a command with a causation ID was not accepted. Usually a reactor sent it because
 	// of an event, so nobody waits for its outcome. It is also logged.
-	ReactionRefused func(aggregate, code string)
+	ReactionRejected func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)
 	// Variant is called when a command that names a variant is decided. The result is "used", or "unsigned", "unknown"
@@ -131,7 +131,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)
 	c.CacheBytes = cmp.Or(c.CacheBytes, 64<<20)
 	c.StoreCacheBytes = cmp.Or(c.StoreCacheBytes, 64<<20)
-	c.SnapshotEvery = cmp.Or(c.SnapshotEvery, 100)
+	c.SnapshotEvents = cmp.Or(c.SnapshotEvents, 100)
 	c.InlineBytes = cmp.Or(c.InlineBytes, 1<<10)
 	c.EventBytes = cmp.Or(c.EventBytes, 900<<10)
 	c.WindowCount = cmp.Or(c.WindowCount, 1_000_000)
@@ -139,7 +139,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.RoundEvents = cmp.Or(c.RoundEvents, 100_000)
 	c.RoundAge = cmp.Or(c.RoundAge, 10*time.Minute)
 	c.RoundStep = cmp.Or(c.RoundStep, 500)
-	c.LookEvery = cmp.Or(c.LookEvery, 5*time.Second)
+	c.CheckInterval = cmp.Or(c.CheckInterval, 5*time.Second)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
 	c.TransactionTimeout = cmp.Or(c.TransactionTimeout, 10*time.Second)
 	if c.Logger == nil {
@@ -171,8 +171,8 @@ func (c Config) withDefaults() (Config, error) {
 		return bad("CacheBytes", c.CacheBytes, "at least 1 MiB")
 	case c.StoreCacheBytes < 1<<20:
 		return bad("StoreCacheBytes", c.StoreCacheBytes, "at least 1 MiB")
-	case c.SnapshotEvery < 1:
-		return bad("SnapshotEvery", c.SnapshotEvery, "at least 1")
+	case c.SnapshotEvents < 1:
+		return bad("SnapshotEvents", c.SnapshotEvents, "at least 1")
 	case c.EventBytes < 1<<10 || c.EventBytes > 100<<20:
 		return bad("EventBytes", c.EventBytes, "1 KiB to 100 MiB")
 	case c.WindowCount < 1:
@@ -185,8 +185,8 @@ func (c Config) withDefaults() (Config, error) {
 		return bad("RoundAge", c.RoundAge, "at least 1s")
 	case c.RoundStep < 1 || c.RoundStep > 10_000:
 		return bad("RoundStep", c.RoundStep, "1 to 10000")
-	case c.LookEvery < 10*time.Millisecond || c.LookEvery > time.Minute:
-		return bad("LookEvery", c.LookEvery, "10ms to 1m")
+	case c.CheckInterval < 10*time.Millisecond || c.CheckInterval > time.Minute:
+		return bad("CheckInterval", c.CheckInterval, "10ms to 1m")
 	case c.SessionTimeout < time.Second || c.SessionTimeout > 30*time.Minute:
 		return bad("SessionTimeout", c.SessionTimeout, "1s to 30m")
 	case c.TransactionTimeout < time.Second || c.TransactionTimeout > 15*time.Minute:
@@ -194,7 +194,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 
 	for _, name := range c.Reject {
-		if !rejectable(c.Types, name) {
+		if !isValidRejectEntry(c.Types, name) {
 			return bad("Reject (processor.reject)", strconv.Quote(name),
 				"a position (order/3@17), a stream (order/o-1) or the type of a command (order.v1.PayOrder) of this "+
 					"program's aggregates")
@@ -211,8 +211,8 @@ func (c *Config) limits() limits {
 	}
 
 	return limits{
-		snapshotEvery: event.Version(c.SnapshotEvery), inline: c.InlineBytes, eventBytes: c.EventBytes,
-		window:      store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, least), Least: least},
+		snapshotEvents: event.Version(c.SnapshotEvents), inline: c.InlineBytes, eventBytes: c.EventBytes,
+		window:      store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, least), MinAge: least},
 		roundEvents: int64(c.RoundEvents), roundAge: c.RoundAge, roundStep: c.RoundStep,
 	}
 }

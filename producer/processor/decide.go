@@ -28,10 +28,10 @@ type step struct {
 	// failed reports a decision that failed because of a bug in the aggregate, not because of the caller. variant is as
 	// for panicked.
 	failed func(p *partition, c *event.Command, variant string, err error)
-	// who verifies principals and their permissions.
-	who gate
+	// auth verifies principals and their permissions.
+	auth authChecker
 	// reject are the commands that an operator has rejected.
-	reject rejected
+	reject rejectList
 	// signed reports whether a signature covers the command's variant. If nil, none does.
 	signed func(c *event.Command) bool
 	// assigned reports the result for each command that names a variant: one of the variant constants.
@@ -49,29 +49,29 @@ type scratch struct {
 	refs     []event.Ref
 	attempt  attempt
 	decision decision
-	// meaning is what the digest is made of.
-	meaning []byte
+	// digestInput is what the digest is made of.
+	digestInput []byte
 	// sender is what is known about who sent the command.
 	sender sender
 	// denial is why the command was denied, if it was.
 	denial Denial
-	// single has the type lists of commands that append one event, by type.
-	single map[string][]string
+	// singleTypeLists has the type lists of commands that append one event, by type.
+	singleTypeLists map[string][]string
 }
 
 // types returns the events' types. The list is shared and must not be modified.
 func (s *scratch) types(events []event.Envelope) []string {
 	if len(events) == 1 {
 		t := events[0].Type
-		if s.single == nil {
-			s.single = map[string][]string{}
+		if s.singleTypeLists == nil {
+			s.singleTypeLists = map[string][]string{}
 		}
 
-		if _, ok := s.single[t]; !ok {
-			s.single[t] = []string{t}
+		if _, ok := s.singleTypeLists[t]; !ok {
+			s.singleTypeLists[t] = []string{t}
 		}
 
-		return s.single[t]
+		return s.singleTypeLists[t]
 	}
 
 	var out []string
@@ -82,10 +82,10 @@ func (s *scratch) types(events []event.Envelope) []string {
 	return out
 }
 
-// command decides one record of the partition's commands topic. It emits the events and the outcome, and adds them to
-// the overlay. The returned outcome refers to memory that is reused for the next command. An error means that the store
-// has failed, not the command.
-func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcome, error) {
+// processCommand decides one record of the partition's commands topic. It emits the events and the outcome, and adds
+// them to the overlay. The returned outcome refers to memory that is reused for the next command. An error means that
+// the store has failed, not the command.
+func (s *step) processCommand(p *partition, r *kgo.Record, now time.Time) (event.Outcome, error) {
 	c, o := &s.scratch.command, &s.scratch.outcome
 	var content string
 	var perr error
@@ -102,41 +102,41 @@ func (s *step) command(p *partition, r *kgo.Record, now time.Time) (event.Outcom
 		CorrelationID: c.CorrelationID,
 		TraceParent:   c.TraceParent,
 	}
-	if err := s.identify(p, r, c, content, now); err != nil {
+	if err := s.verifySender(p, r, c, content, now); err != nil {
 		return *o, err
 	}
 
 	o.Principal = c.Principal
 	o.Origin = c.Origin
-	o.RecordedTime = p.recorded(now, r.Timestamp, c.After)
+	o.RecordedTime = p.recordedTime(now, r.Timestamp, c.After)
 	if err := s.decide(p, r, c, content, perr, now, o); err != nil {
 		return *o, err
 	}
 
-	s.spend(p, r, o)
-	if p.over.lastAppend >= 0 {
-		o.Position = event.Position{Aggregate: p.typ.Name, Partition: p.number, Offset: p.over.lastAppend}
+	s.rememberSignature(p, r, o)
+	if p.overlay.lastAppend >= 0 {
+		o.Position = event.Position{Aggregate: p.typ.Name, Partition: p.number, Offset: p.overlay.lastAppend}
 	}
 
-	fit(o, p.limits.eventBytes)
-	o.Message = clipped(o.Message)
+	trimOutcome(o, p.limits.eventBytes)
+	o.Message = truncateText(o.Message)
 	if len(o.Events) == 0 {
-		o.Command = clipped(c.Type)
+		o.Command = truncateText(c.Type)
 	}
 
 	for i := range o.Fields {
-		o.Fields[i].Field, o.Fields[i].Message = clipped(o.Fields[i].Field), clipped(o.Fields[i].Message)
+		o.Fields[i].Field, o.Fields[i].Message = truncateText(o.Fields[i].Field), truncateText(o.Fields[i].Message)
 	}
 
 	if s.traces.tracer != nil {
 		span.Set(attribute.String("cqrsflow.outcome", o.Kind.String()), attribute.String("cqrsflow.code", o.Code))
 	}
 
-	s.park(p, c, o)
+	s.deadLetter(p, c, o)
 	rec := s.enc.Outcome(o, p.topics.Outcomes)
 	s.emit(rec)
-	p.over.outcomes = append(p.over.outcomes, rec)
-	p.over.nextCommand = r.Offset + 1
+	p.overlay.outcomes = append(p.overlay.outcomes, rec)
+	p.overlay.nextCommand = r.Offset + 1
 	return *o, nil
 }
 
@@ -166,14 +166,14 @@ func (s *step) decide(
 		return invalid(code, why, nil)
 	}
 
-	if s.reject.has(p, c, r.Offset) { // before any function of the aggregate is called
+	if s.reject.matches(p, c, r.Offset) { // before any function of the aggregate is called
 		o.Kind = event.Rejected
 		o.Code = producer.CodeRejectedByOperator
 		o.Message = "an operator has rejected the command"
 		return nil
 	}
 
-	body, fields, err := s.read(p, t, c, content, r.Value)
+	body, fields, err := s.decodeBody(p, t, c, content, r.Value)
 	kind, _ := t.CommandOf(c.Type)
 	switch {
 	case errors.Is(err, event.ErrUnknownType):
@@ -189,7 +189,7 @@ func (s *step) decide(
 	// 2. Load and replay.
 	stream := c.Address().Key()
 	l, err := p.load(stream)
-	if err != nil && unreadable(err) {
+	if err != nil && isUnreadable(err) {
 		o.Kind = event.Rejected
 		o.Code = producer.CodeStreamUndecodable
 		o.Message = "the stream contains an event that cannot be read"
@@ -223,7 +223,7 @@ func (s *step) decide(
 	}
 
 	if k != nil {
-		if k.Digested && k.Digest != s.scratch.digest {
+		if k.HasDigest && k.Digest != s.scratch.digest {
 			return invalid(producer.CodeCommandIDReused,
 				fmt.Sprintf("the command ID %s was used for another command of %s", c.ID, c.Stream), nil)
 		}
@@ -231,8 +231,8 @@ func (s *step) decide(
 		o.Kind = event.Accepted
 		o.Replayed = k.Offset != r.Offset
 		o.Events = k.Refs()
-		s.withState(p, c, l, o)
-		return s.withStreams(p, c, othersOf(o), o)
+		s.attachState(p, c, l, o)
+		return s.attachStreams(p, c, otherStreams(o), o)
 	}
 
 	// 5. Check the preconditions: the expected version, and the time of a deadline.
@@ -240,7 +240,7 @@ func (s *step) decide(
 		o.Kind = event.Conflict
 		o.Code = producer.CodeVersionConflict
 		o.Message = fmt.Sprintf("expected version %d of %s, but it is %d", *c.ExpectedVersion, c.Stream, l.Version)
-		s.withState(p, c, l, o)
+		s.attachState(p, c, l, o)
 		return nil
 	}
 
@@ -276,7 +276,7 @@ func (s *step) decide(
 	a, d := &s.scratch.attempt, &s.scratch.decision
 	*a = attempt{c: c, body: body, subject: l, transaction: kind.Transaction}
 	var claims []claim
-	if err = s.choose(p, a); err == nil && c.Boundary != "" {
+	if err = s.decideWithVariant(p, a); err == nil && c.Boundary != "" {
 		claims, err = p.checkUnique(d.changes)
 	}
 
@@ -298,8 +298,8 @@ func (s *step) decide(
 		l = s.append(p, r, key, claims, now, o)
 	}
 
-	s.withState(p, c, l, o)
-	return s.withStreams(p, c, d.others, o)
+	s.attachState(p, c, l, o)
+	return s.attachStreams(p, c, d.others, o)
 }
 
 // append emits the events of the decision, and adds it to the overlay. It returns the command's own stream afterwards.
@@ -310,7 +310,7 @@ func (s *step) append(
 	claims []claim,
 	now time.Time,
 	o *event.Outcome,
-) (subject *loaded) {
+) (subject *loadedStream) {
 	c := s.scratch.attempt.c
 	d := &s.scratch.decision
 	subject = s.scratch.attempt.subject
@@ -324,7 +324,7 @@ func (s *step) append(
 		env.LastOfCommand = i == len(d.events)-1
 		rec := s.enc.Event(env, p.topics.Events)
 		s.emit(rec)
-		p.over.events = append(p.over.events, appended{
+		p.overlay.events = append(p.overlay.events, appended{
 			stream: d.changes[d.streams[i]].after.id,
 			env:    *env,
 			record: rec,
@@ -337,32 +337,32 @@ func (s *step) append(
 
 	s.scratch.refs = o.Events
 	for _, ch := range d.changes {
-		p.over.streams[ch.after.id] = ch.after
+		p.overlay.streams[ch.after.id] = ch.after
 		if ch.after.id == subject.id {
 			subject = ch.after
 		}
 	}
 
 	for _, cl := range claims {
-		p.over.claims = append(p.over.claims, cl)
+		p.overlay.claims = append(p.overlay.claims, cl)
 		if !cl.released {
-			p.over.claimants[cl.value] = cl.stream
+			p.overlay.claimants[cl.value] = cl.stream
 		}
 	}
 
 	if len(d.events) > 0 {
-		p.over.lastAppend = r.Offset
-		if plausible(o.RecordedTime, now, r.Timestamp) { // a stream may have it from a wrong clock
-			p.over.recorded = o.RecordedTime
+		p.overlay.lastAppend = r.Offset
+		if isPlausible(o.RecordedTime, now, r.Timestamp) { // a stream may have it from a wrong clock
+			p.overlay.recorded = o.RecordedTime
 		}
 	}
 
 	k := store.Accepted{
-		Offset:   r.Offset,
-		Recorded: o.RecordedTime.UnixNano(),
-		Version:  subject.Version,
-		Digest:   s.scratch.digest,
-		Digested: true,
+		Offset:    r.Offset,
+		Recorded:  o.RecordedTime.UnixNano(),
+		Version:   subject.Version,
+		Digest:    s.scratch.digest,
+		HasDigest: true,
 	}
 	if s.scratch.attempt.transaction {
 		k.Steps = slices.Clone(o.Events)
@@ -380,9 +380,9 @@ func fieldsOf(r *event.Rejection) []event.FieldError {
 	return slices.Clone(r.Fields[:min(len(r.Fields), most)])
 }
 
-// fit drops what makes an outcome larger than limit: first the bodies of events, then the states of other streams, then
-// its own state.
-func fit(o *event.Outcome, limit int) {
+// trimOutcome drops what makes an outcome larger than limit: first the bodies of events, then the states of other
+// streams, then its own state.
+func trimOutcome(o *event.Outcome, limit int) {
 	size := 0
 	for _, r := range o.Events {
 		size += len(r.Type) + len(r.Aggregate) + len(r.Stream) + refSize
@@ -424,8 +424,8 @@ func fit(o *event.Outcome, limit int) {
 	}
 }
 
-// read decodes and validates a body. If the codec panics, the body counts as malformed.
-func (s *step) read(
+// decodeBody decodes and validates a body. If the codec panics, the body counts as malformed.
+func (s *step) decodeBody(
 	p *partition,
 	t *aggregates.Type,
 	c *event.Command,
@@ -448,16 +448,16 @@ func (s *step) read(
 	return body, t.Codec.ValidateCommand(body), nil
 }
 
-func (s *step) withState(p *partition, c *event.Command, l *loaded, o *event.Outcome) {
+func (s *step) attachState(p *partition, c *event.Command, l *loadedStream, o *event.Outcome) {
 	o.Version = l.Version
 	if c.ReturnState && l.Version > 0 {
 		o.State, _ = p.encoded(l) // the outcome stands without it
 	}
 }
 
-// clipped limits the length of a text in an outcome. If the broker refused the outcome, the command would be decided
-// again and again.
-func clipped(s string) string {
+// truncateText limits the length of a text in an outcome. If the broker refused the outcome, the command would be
+// decided again and again.
+func truncateText(s string) string {
 	const limit = 2 << 10
 	if len(s) <= limit {
 		return s

@@ -14,7 +14,7 @@ import (
 type attempt struct {
 	c       *event.Command
 	body    any
-	subject *loaded
+	subject *loadedStream
 	// transaction reports whether the command is one over several streams. It has nothing to do with Kafka's.
 	transaction bool
 	variant     aggregates.Variant
@@ -36,7 +36,7 @@ type decision struct {
 }
 
 // change is a stream before and after a decision.
-type change struct{ before, after *loaded }
+type change struct{ before, after *loadedStream }
 
 func (d *decision) reset() {
 	clear(d.changes)
@@ -44,7 +44,7 @@ func (d *decision) reset() {
 }
 
 // change adds a stream that gets events, and returns its index.
-func (d *decision) change(l *loaded) int {
+func (d *decision) change(l *loadedStream) int {
 	d.changes = append(d.changes, change{l, new(*l)})
 	return len(d.changes) - 1
 }
@@ -78,9 +78,9 @@ func (s *step) run(p *partition, a *attempt) (err error) {
 	d := &s.scratch.decision
 	d.reset()
 	if a.transaction {
-		err = s.transact(p, a)
+		err = s.decideTransaction(p, a)
 	} else {
-		err = s.handle(p, a)
+		err = s.decideSingleStream(p, a)
 	}
 
 	if err != nil {
@@ -89,7 +89,7 @@ func (s *step) run(p *partition, a *attempt) (err error) {
 
 	for _, ch := range d.changes {
 		if err := p.checkState(ch.after, a.c.ReturnState); err != nil {
-			return s.bug(p, a, fmt.Errorf("the state after its events: %w", err),
+			return s.reportBug(p, a, fmt.Errorf("the state after its events: %w", err),
 				"the resulting state could not be encoded")
 		}
 
@@ -103,8 +103,8 @@ func (s *step) run(p *partition, a *attempt) (err error) {
 	return nil
 }
 
-// handle decides a command of one stream.
-func (s *step) handle(p *partition, a *attempt) (err error) {
+// decideSingleStream decides a command of one stream.
+func (s *step) decideSingleStream(p *partition, a *attempt) (err error) {
 	var bodies []any
 	if state := a.subject.State; a.trial == "" {
 		bodies, err = a.variant.Decide(*a.c, a.body, state)
@@ -117,7 +117,7 @@ func (s *step) handle(p *partition, a *attempt) (err error) {
 
 	switch {
 	case err != nil:
-		return s.rejection(p, a, err)
+		return s.toRejection(p, a, err)
 	case len(bodies) == 0:
 		return nil
 	case len(bodies) > maxEvents:
@@ -128,7 +128,7 @@ func (s *step) handle(p *partition, a *attempt) (err error) {
 	d := &s.scratch.decision
 	stream := d.change(a.subject)
 	for _, body := range bodies {
-		if err := s.add(p, a, stream, a.c.Stream, body); err != nil {
+		if err := s.addEvent(p, a, stream, a.c.Stream, body); err != nil {
 			return err
 		}
 	}
@@ -137,8 +137,8 @@ func (s *step) handle(p *partition, a *attempt) (err error) {
 	return nil
 }
 
-// add encodes the next event of one of the decision's streams.
-func (s *step) add(p *partition, a *attempt, stream int, id event.StreamID, body any) (err error) {
+// addEvent encodes the next event of one of the decision's streams.
+func (s *step) addEvent(p *partition, a *attempt, stream int, id event.StreamID, body any) (err error) {
 	c, d := a.c, &s.scratch.decision
 	l := d.changes[stream].after
 	env := event.Envelope{
@@ -163,7 +163,7 @@ func (s *step) add(p *partition, a *attempt, stream int, id event.StreamID, body
 		return data, err
 	})
 	if err != nil {
-		return s.bug(p, a, fmt.Errorf("encode an event: %w", err),
+		return s.reportBug(p, a, fmt.Errorf("encode an event: %w", err),
 			"an event could not be recorded; the server's log has the reason")
 	}
 
@@ -193,15 +193,15 @@ func (s *step) add(p *partition, a *attempt, stream int, id event.StreamID, body
 	return nil
 }
 
-// rejection returns an error of the program's functions as a rejection. If it is none, that is a bug.
-func (s *step) rejection(p *partition, a *attempt, err error) error {
+// toRejection returns an error of the program's functions as a rejection. If it is none, that is a bug.
+func (s *step) toRejection(p *partition, a *attempt, err error) error {
 	const failed = "the command could not be decided"
 	r, rejected := errors.AsType[*event.Rejection](err)
 	switch {
 	case errors.Is(err, errStuck): // trials has already reported it
 		return event.Reject(producer.CodeInternal, failed)
 	case !rejected:
-		return s.bug(p, a, fmt.Errorf("the error of Decide is not a rejection: %w", err), failed)
+		return s.reportBug(p, a, fmt.Errorf("the error of Decide is not a rejection: %w", err), failed)
 	case r.Code == producer.CodeOutsideBoundary && s.failed != nil:
 		s.failed(p, a.c, a.trial, err)
 	}
@@ -209,8 +209,8 @@ func (s *step) rejection(p *partition, a *attempt, err error) error {
 	return err
 }
 
-// bug reports a fault of the program, and returns the rejection for the caller, who learns no more than message.
-func (s *step) bug(p *partition, a *attempt, err error, message string) error {
+// reportBug reports a fault of the program, and returns the rejection for the caller, who learns no more than message.
+func (s *step) reportBug(p *partition, a *attempt, err error, message string) error {
 	if s.failed != nil {
 		s.failed(p, a.c, a.trial, err)
 	}

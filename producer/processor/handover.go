@@ -21,10 +21,10 @@ import (
 // restores a spare store meanwhile, and serves with whichever it gets first.
 
 const (
-	// closesWithin is how long the next owner waits for the first store before it begins with a spare one.
-	closesWithin = 250 * time.Millisecond
-	// lookAtLock is how often it then looks whether the first one is free.
-	lookAtLock = 20 * time.Millisecond
+	// firstStoreTimeout is how long the next owner waits for the first store before it begins with a spare one.
+	firstStoreTimeout = 250 * time.Millisecond
+	// lockPollInterval is how often it then looks whether the first one is free.
+	lockPollInterval = 20 * time.Millisecond
 )
 
 // firstStore returns the folder of a partition's first store. Spare ones have a number after it.
@@ -43,7 +43,7 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 		return "", nil, err
 	}
 
-	until := time.Now().Add(closesWithin)
+	until := time.Now().Add(firstStoreTimeout)
 	for dir, spare := first, 1; ; {
 		lock, err := dirlock.Acquire(lockOf(dir)) // it waits a moment
 		if !errors.Is(err, dirlock.ErrLocked) {
@@ -60,10 +60,10 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 	}
 }
 
-// untilFirstIsFree calls restore. For a spare store that has not served yet, it ends the context when the first one is
-// free, and reports whether to go on with that one. A contradiction is not passed over: it may be the only trace of
-// lost data.
-func (p *Processor) untilFirstIsFree(
+// restoreUntilFirstIsFree calls restore. For a spare store that has not served yet, it ends the context when the first
+// one is free, and reports whether to go on with that one. A contradiction is not passed over: it may be the only trace
+// of lost data.
+func (p *Processor) restoreUntilFirstIsFree(
 	ctx context.Context,
 	part *partition,
 	restore func(context.Context) error,
@@ -78,7 +78,7 @@ func (p *Processor) untilFirstIsFree(
 	var looking sync.WaitGroup
 	looking.Go(func() {
 		defer stop()
-		for freed = dirlock.Free(lockOf(first)); !freed && backoff.Sleep(ctx, lookAtLock) == nil; {
+		for freed = dirlock.Free(lockOf(first)); !freed && backoff.Sleep(ctx, lockPollInterval) == nil; {
 			freed = dirlock.Free(lockOf(first))
 		}
 	})

@@ -39,7 +39,7 @@ func TestAStoreMovesWithItsPartition(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			if freed, err := p.untilFirstIsFree(t.Context(), part, func(context.Context) error {
+			if freed, err := p.restoreUntilFirstIsFree(t.Context(), part, func(context.Context) error {
 				return result
 			}); freed || !errors.Is(err, result) {
 				t.Fatal(freed, err)

@@ -10,18 +10,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// hanging returns what finds and ends the hanging transactions of processors.
-func hanging(admin *kgo.Client, kafka []kgo.Opt, group string, log *slog.Logger) txn.Hanging {
+// newHangingResolver returns what finds and ends the hanging transactions of processors.
+func newHangingResolver(admin *kgo.Client, kafka []kgo.Opt, group string, log *slog.Logger) txn.Hanging {
 	return txn.Hanging{Admin: admin, Kafka: kafka, Prefix: group + "-", Log: log}
 }
 
-func (w *worker) hanging() txn.Hanging {
-	return hanging(w.p.admin, w.p.cfg.Kafka, w.p.cfg.group, w.log)
+func (w *worker) hangingResolver() txn.Hanging {
+	return newHangingResolver(w.p.admin, w.p.cfg.Kafka, w.p.cfg.group, w.log)
 }
 
-// wrote returns the partitions that the worker's last transaction may include: that of the group's offsets, and its
-// own.
-func (w *worker) wrote(offsets kadm.TopicsSet) kadm.TopicsSet {
+// writtenPartitions returns the partitions that the worker's last transaction may include: that of the group's offsets,
+// and its own.
+func (w *worker) writtenPartitions(offsets kadm.TopicsSet) kadm.TopicsSet {
 	in := kadm.TopicsSet{}
 	in.Merge(offsets)
 	w.mu.Lock()

@@ -185,7 +185,7 @@ func TestALoopIsNamed(t *testing.T) {
 	proc, _ := l.process(func(c *Config) {
 		c.Authorize = hangs
 		c.TransactionTimeout = time.Second
-		c.LookEvery = 20 * time.Millisecond
+		c.CheckInterval = 20 * time.Millisecond
 	})
 	defer close(release)
 	if _, err := l.publisher().Publish(t.Context(), command("ada", "deposit"), "account", record.JSON,
@@ -220,12 +220,12 @@ func TestACrashIsNamed(t *testing.T) {
 	dir := os.Getenv(inChild)
 	open := func() (*worker, func()) {
 		w := &worker{id: "w-0", p: &Processor{cfg: Config{Dir: dir}}, log: slog.New(slog.NewTextHandler(&log, nil))}
-		return w, w.openTrail()
+		return w, w.openCrashMarker()
 	}
 	if dir != "" {
 		w, _ := open()
 		debug.SetMaxStack(1 << 20)
-		w.trail.enter(&kgo.Record{
+		w.crashMarker.set(&kgo.Record{
 			Topic:     "account",
 			Partition: 3,
 			Offset:    17,

@@ -62,7 +62,7 @@ func (l *loader) event(e *event.Envelope, o *event.Outcome) error {
 
 	l.command, l.steps = l.command[:0], l.steps[:0]
 	l.Checkpoint.NextEvent = max(l.Checkpoint.NextEvent, e.Offset+1)
-	if ofLost && l.p.ofLost(e.CausationID, e.CommandOffset) {
+	if ofLost && l.p.isOffsetDerivedID(e.CausationID, e.CommandOffset) {
 		return nil
 	}
 
@@ -86,7 +86,7 @@ func (l *loader) outcome(o *event.Outcome) error {
 		})
 	}
 
-	if ofLost && l.p.ofLost(o.CommandID, o.CommandOffset) || o.Kind != event.Accepted || o.Replayed ||
+	if ofLost && l.p.isOffsetDerivedID(o.CommandID, o.CommandOffset) || o.Kind != event.Accepted || o.Replayed ||
 		len(o.Events) > 0 {
 		return nil
 	}

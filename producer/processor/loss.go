@@ -30,14 +30,14 @@ import (
 // errLost reports that the log has lost data that the store, the group or a snapshot has seen.
 var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
 
-func lost(p *partition, topic, format string, args ...any) error {
+func newLossError(p *partition, topic, format string, args ...any) error {
 	return fmt.Errorf("%w: partition %s: %s; check the brokers first: if the data comes back, restart the processor; "+
 		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`",
 		errLost, p, fmt.Sprintf(format, args...), topic, p.number)
 }
 
 // replaced returns a topic whose ID is not the recorded one.
-func (d described) replaced(topics topology.Topics) (topic string, ok bool) {
+func (d topicInfo) replaced(topics topology.Topics) (topic string, ok bool) {
 	for _, topic := range []string{topics.Events, topics.Commands, topics.Outcomes} {
 		if id, ok := d.recorded[topic]; ok && id != d.ids[topic] {
 			return topic, true
@@ -47,8 +47,8 @@ func (d described) replaced(topics topology.Topics) (topic string, ok bool) {
 	return "", false
 }
 
-// contradiction returns an error if the store has seen data that the log does not have.
-func (p *partition) contradiction(cp *store.Checkpoint, log bounds) error {
+// checkAgainstLog returns an error if the store has seen data that the log does not have.
+func (p *partition) checkAgainstLog(cp *store.Checkpoint, log bounds) error {
 	why, noted, err := p.notedLoss()
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
@@ -58,14 +58,14 @@ func (p *partition) contradiction(cp *store.Checkpoint, log bounds) error {
 	outcomes := p.topics.Outcomes
 	switch {
 	case noted:
-		return lost(p, why.topic, "%s", why.what)
+		return newLossError(p, why.topic, "%s", why.description)
 	case cp.EventsID != log.eventsID:
-		return lost(p, events, "topic %s was deleted and recreated", events)
+		return newLossError(p, events, "topic %s was deleted and recreated", events)
 	case cp.NextEvent > log.end[events]:
-		return lost(p, events, "%s ends at offset %d, but events up to %d were processed",
+		return newLossError(p, events, "%s ends at offset %d, but events up to %d were processed",
 			events, log.end[events], cp.NextEvent)
 	case cp.NextOutcome > log.end[outcomes]:
-		return lost(p, outcomes, "%s ends at offset %d, but outcomes up to %d were written",
+		return newLossError(p, outcomes, "%s ends at offset %d, but outcomes up to %d were written",
 			outcomes, log.end[outcomes], cp.NextOutcome)
 	}
 
@@ -83,18 +83,18 @@ func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decide
 	}
 
 	if at, ok := cut.Lookup(topic, p.number); ok {
-		return lost(p, topic, "%s was cut off at offset %d, but commands up to %d were decided",
+		return newLossError(p, topic, "%s was cut off at offset %d, but commands up to %d were decided",
 			topic, at.At, decided.At)
 	}
 
 	return nil
 }
 
-// regressed is called between writing a transaction and committing it. It reports records that were written at offsets
-// which the store has seen before, which means that the log was truncated in the meantime.
-func (p *partition) regressed() (dataLoss, bool) {
-	for i := range p.over.events {
-		if at := p.over.events[i].record.Offset; at < p.cp.NextEvent {
+// findOffsetRegression is called between writing a transaction and committing it. It reports records that were written
+// at offsets which the store has seen before, which means that the log was truncated in the meantime.
+func (p *partition) findOffsetRegression() (dataLoss, bool) {
+	for i := range p.overlay.events {
+		if at := p.overlay.events[i].record.Offset; at < p.cp.NextEvent {
 			return dataLoss{
 				p.topics.Events,
 				fmt.Sprintf("an event was given offset %d, but events up to %d were processed", at, p.cp.NextEvent),
@@ -104,7 +104,7 @@ func (p *partition) regressed() (dataLoss, bool) {
 		}
 	}
 
-	for _, o := range p.over.outcomes {
+	for _, o := range p.overlay.outcomes {
 		if o.Offset < p.cp.NextOutcome {
 			return dataLoss{
 				p.topics.Outcomes,
@@ -141,14 +141,14 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int6
 		return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(b))
 	}
 
-	last := wrote{
+	last := committedEvent{
 		int64(binary.BigEndian.Uint64(b)),
 		event.StreamKey(b[16:]),
 		event.Version(binary.BigEndian.Uint64(b[8:])),
 	}
 	there := last.offset < start // it was there, and was deleted by retention
 	if !there {
-		if there, err = rs.has(ctx, p, &last); err != nil {
+		if there, err = rs.logContains(ctx, p, &last); err != nil {
 			return err
 		}
 	}
@@ -157,13 +157,13 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int6
 		return p.store.DeleteNote(store.InDoubt)
 	}
 
-	return lost(p, p.topics.Events, "version %d of stream %s was written at offset %d, but is no longer there",
+	return newLossError(p, p.topics.Events, "version %d of stream %s was written at offset %d, but is no longer there",
 		last.version, last.stream, last.offset)
 }
 
-// has reports whether the log still has the event at its offset.
-func (rs *restorer) has(ctx context.Context, p *partition, w *wrote) (bool, error) {
-	once, cancel := context.WithTimeout(ctx, readAgain)
+// logContains reports whether the log still has the event at its offset.
+func (rs *restorer) logContains(ctx context.Context, p *partition, w *committedEvent) (bool, error) {
+	once, cancel := context.WithTimeout(ctx, rereadTimeout)
 	defer cancel()
 	found, err := partitionlog.At(once, rs.opts, p.topics.Events, p.number, []int64{w.offset})
 	if errors.Is(err, event.ErrCorrupt) {
@@ -172,33 +172,33 @@ func (rs *restorer) has(ctx context.Context, p *partition, w *wrote) (bool, erro
 
 	if err != nil { // an abandoned transaction may be in the way
 		return false, errors.Join(fmt.Errorf("%w: restore %s: read its last event again: %w",
-			event.ErrUnavailable, p, err), rs.stuck(p, p.topics.Events)(ctx))
+			event.ErrUnavailable, p, err), rs.unblocker(p, p.topics.Events)(ctx))
 	}
 
 	var e event.Envelope
 	return record.ParseEvent(found[0], p.typ.Name, nil, &e) == nil && e.Key() == w.stream && e.Version == w.version, nil
 }
 
-// readAgain is the time limit for reading the last event again.
-const readAgain = 10 * time.Second
+// rereadTimeout is the time limit for reading the last event again.
+const rereadTimeout = 10 * time.Second
 
 // dataLoss describes a loss that was found while the partition was serving. The store keeps it, because the log may
 // have grown beyond the lost offsets by the time that the store is opened again.
-type dataLoss struct{ topic, what string }
+type dataLoss struct{ topic, description string }
 
 func (p *partition) noteLoss(l dataLoss) error {
-	return errors.Join(p.store.SetNote(store.DataLoss, []byte(l.topic+"\x00"+l.what)), p.store.Sync())
+	return errors.Join(p.store.SetNote(store.DataLoss, []byte(l.topic+"\x00"+l.description)), p.store.Sync())
 }
 
 func (p *partition) notedLoss() (l dataLoss, ok bool, err error) {
 	b, ok, err := p.store.Note(store.DataLoss)
-	l.topic, l.what, _ = strings.Cut(string(b), "\x00")
+	l.topic, l.description, _ = strings.Cut(string(b), "\x00")
 	return l, ok, err
 }
 
-// setAside renames the store's folder and opens an empty store. The old one is kept, because it may be the only
+// replaceStore renames the store's folder and opens an empty store. The old one is kept, because it may be the only
 // remaining trace of the lost data.
-func (p *Processor) setAside(part *partition) error {
+func (p *Processor) replaceStore(part *partition) error {
 	if part.store != nil {
 		if err := part.store.Close(); err != nil {
 			p.cfg.Logger.Warn("cannot close a local store", "partition", part.String(), "error", err)
@@ -229,8 +229,8 @@ func (p *partition) commandsLoss() topology.CommandsLoss {
 	return *p.recovery.Commands
 }
 
-// ofLost reports whether a command ID was derived from the offset of a lost command. Another command has that offset
-// and ID, or will have it.
-func (p *partition) ofLost(id string, offset int64) bool {
+// isOffsetDerivedID reports whether a command ID was derived from the offset of a lost command. Another command has
+// that offset and ID, or will have it.
+func (p *partition) isOffsetDerivedID(id string, offset int64) bool {
 	return id == strconv.Itoa(int(p.number))+"-"+strconv.FormatInt(offset, 10)
 }

@@ -513,14 +513,14 @@ func TestRegressedAfterFailedRecords(t *testing.T) {
 	} {
 		p.begin()
 		for _, offset := range c.events {
-			p.over.events = append(p.over.events, appended{record: at(offset)})
+			p.overlay.events = append(p.overlay.events, appended{record: at(offset)})
 		}
 
 		for _, offset := range c.outcomes {
-			p.over.outcomes = append(p.over.outcomes, at(offset))
+			p.overlay.outcomes = append(p.overlay.outcomes, at(offset))
 		}
 
-		if what, ok := p.regressed(); ok != (c.lost != "") || what.topic != c.lost {
+		if what, ok := p.findOffsetRegression(); ok != (c.lost != "") || what.topic != c.lost {
 			t.Errorf("%v, %v: %v", c.events, c.outcomes, what)
 		}
 	}

@@ -127,7 +127,7 @@ func (l *lossLab) delete(topics ...string) {
 
 func (l *lossLab) looking(c *Config) {
 	rounds(c)
-	c.LookEvery = 20 * time.Millisecond
+	c.CheckInterval = 20 * time.Millisecond
 	c.TopicIDs = l.recorded
 }
 

@@ -108,7 +108,7 @@ func TestMissingMember(t *testing.T) {
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
 	assigned := make(chan struct{})
-	dead := l.member(ctx, first, kgo.RebalanceTimeout(time.Second+rejoinWithin),
+	dead := l.member(ctx, first, kgo.RebalanceTimeout(time.Second+rejoinTimeout),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
 			if len(got) > 0 {
 				close(assigned)

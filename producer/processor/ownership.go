@@ -19,8 +19,8 @@ type topicPartition struct {
 	number int32
 }
 
-// owned is a partition that the group has assigned to the worker.
-type owned struct {
+// ownedPartition is a partition that the group has assigned to the worker.
+type ownedPartition struct {
 	tp     topicPartition
 	cancel context.CancelFunc
 	// restored is closed when the goroutine that restores the partition has ended.
@@ -50,10 +50,10 @@ func (w *worker) assigned(life context.Context, cl *kgo.Client, m map[string][]i
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.joined, w.mu.out = true, nil
-	known := w.p.ask(life, slices.Collect(maps.Keys(m))...)
+	known := w.p.startLookup(life, slices.Collect(maps.Keys(m))...)
 	for topic, numbers := range m {
 		for _, n := range numbers {
-			o := &owned{tp: topicPartition{topic, n}}
+			o := &ownedPartition{tp: topicPartition{topic, n}}
 			w.mu.owned[o.tp] = o
 			o.state = restoring
 			w.restoreLocked(life, cl, o, known)
@@ -79,7 +79,7 @@ func (w *worker) revoked(m map[string][]int32, disarmed bool) {
 		}
 	}
 
-	var leaving []*owned
+	var leaving []*ownedPartition
 	if !w.mu.busy {
 		leaving, w.mu.leaving = w.mu.leaving, nil
 	}
@@ -87,11 +87,11 @@ func (w *worker) revoked(m map[string][]int32, disarmed bool) {
 		w.mu.wake()
 	}
 	w.mu.Unlock()
-	w.giveUp(leaving)
+	w.releasePartitions(leaving)
 }
 
-// share records what the group has assigned to the worker.
-func (w *worker) share(m map[string][]int32) {
+// setAssignment records what the group has assigned to the worker.
+func (w *worker) setAssignment(m map[string][]int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.share = m
@@ -123,11 +123,11 @@ func (w *worker) revokeAll() {
 		delete(w.mu.owned, tp)
 	}
 	w.mu.Unlock()
-	w.giveUp(leaving)
+	w.releasePartitions(leaving)
 }
 
-// giveUp closes the partitions' stores at the same time, because their next owner waits for that.
-func (w *worker) giveUp(leaving []*owned) {
+// releasePartitions closes the partitions' stores at the same time, because their next owner waits for that.
+func (w *worker) releasePartitions(leaving []*ownedPartition) {
 	var closing sync.WaitGroup
 	defer closing.Wait()
 	for _, o := range leaving {
@@ -139,7 +139,7 @@ func (w *worker) giveUp(leaving []*owned) {
 }
 
 // close closes the partition's store, if it has one.
-func (w *worker) close(o *owned) {
+func (w *worker) close(o *ownedPartition) {
 	if o.release == nil {
 		return
 	}
@@ -149,23 +149,23 @@ func (w *worker) close(o *owned) {
 	}
 }
 
-// enter and leave surround a transaction.
-func (w *worker) enter() {
+// beginBusy and leave surround a transaction.
+func (w *worker) beginBusy() {
 	w.mu.Lock()
 	w.mu.busy = true
 	w.mu.Unlock()
 }
 
-func (w *worker) leave() {
+func (w *worker) endBusy() {
 	w.mu.Lock()
 	leaving := w.mu.leaving
 	w.mu.busy, w.mu.leaving = false, nil
 	w.mu.Unlock()
-	w.giveUp(leaving)
+	w.releasePartitions(leaving)
 }
 
 // serving returns the partition if it is owned and restored.
-func (w *worker) serving(tp topicPartition) *owned {
+func (w *worker) serving(tp topicPartition) *ownedPartition {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if o := w.mu.owned[tp]; o != nil && o.state == serving {
@@ -185,18 +185,18 @@ func (w *worker) stop(tp topicPartition, why error) {
 }
 
 // restoreAgain restores a partition from its store and the log, after an abort or when the store has failed.
-func (w *worker) restoreAgain(life context.Context, cl *kgo.Client, o *owned) {
+func (w *worker) restoreAgain(life context.Context, cl *kgo.Client, o *ownedPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.owned[o.tp] == o { // it may have been lost, and be back by now: nothing would resume it then
 		cl.PauseFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
 		o.state, o.err = restoring, nil
-		w.restoreLocked(life, cl, o, w.p.ask(life, o.tp.topic))
+		w.restoreLocked(life, cl, o, w.p.startLookup(life, o.tp.topic))
 	}
 }
 
 // restoreLocked begins to restore a partition. A stopped partition remains stopped until that succeeds.
-func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *owned, known *answers) {
+func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *ownedPartition, known *clusterLookup) {
 	ctx, cancel := context.WithCancel(life)
 	before, done := o.restored, make(chan struct{})
 	o.cancel, o.restored = cancel, done
@@ -213,11 +213,11 @@ func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *owned, k
 
 // restore brings the partition up to date with the log, retrying until it succeeds, and resumes fetching it. If the log
 // contradicts itself or the store, the partition stops, and the others continue.
-func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *owned, known *answers) {
+func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *ownedPartition, known *clusterLookup) {
 	began := time.Now()
 	for attempt := 0; ; attempt++ {
 		if attempt > 0 {
-			known = w.p.ask(ctx, o.tp.topic)
+			known = w.p.startLookup(ctx, o.tp.topic)
 		}
 
 		err := w.tryRestore(ctx, o, known)
@@ -267,21 +267,21 @@ func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *owned, known *a
 	}
 }
 
-func (w *worker) tryRestore(ctx context.Context, o *owned, known *answers) error {
+func (w *worker) tryRestore(ctx context.Context, o *ownedPartition, known *clusterLookup) error {
 	t := w.p.types[o.tp.topic]
-	recoveries, d, err := known.about(ctx, o.tp.topic)
+	recoveries, d, err := known.wait(ctx, o.tp.topic)
 	if err != nil {
 		return err
 	}
 
 	rs := restorer{
-		opts:       w.p.cfg.Kafka,
-		admin:      w.p.admin,
-		group:      w.p.cfg.group,
-		log:        w.log,
-		described:  d,
-		setAside:   w.p.setAside,
-		rebuilding: w.p.rebuilding,
+		opts:         w.p.cfg.Kafka,
+		admin:        w.p.admin,
+		group:        w.p.cfg.group,
+		log:          w.log,
+		topicInfo:    d,
+		replaceStore: w.p.replaceStore,
+		rebuilding:   w.p.rebuilding,
 	}
 	for {
 		if o.part == nil {
@@ -293,7 +293,7 @@ func (w *worker) tryRestore(ctx context.Context, o *owned, known *answers) error
 		o.part.count = d.count
 		o.part.recovery = recoveries.Of(t.Name, o.tp.number)
 		o.reached = 0
-		freed, err := w.p.untilFirstIsFree(ctx, o.part, func(ctx context.Context) (err error) {
+		freed, err := w.p.restoreUntilFirstIsFree(ctx, o.part, func(ctx context.Context) (err error) {
 			o.next, err = rs.restore(ctx, o.part)
 			return err
 		})

@@ -15,8 +15,8 @@ func TestAbortLeavesAReassignedPartitionAlone(t *testing.T) {
 	}
 	defer cl.Close()
 	tp, w := topicPartition{"commands", 1}, &worker{}
-	w.mu.owned = map[topicPartition]*owned{tp: {tp: tp, state: serving}}
-	w.restoreAgain(t.Context(), cl, &owned{tp: tp, state: serving})
+	w.mu.owned = map[topicPartition]*ownedPartition{tp: {tp: tp, state: serving}}
+	w.restoreAgain(t.Context(), cl, &ownedPartition{tp: tp, state: serving})
 	if paused := cl.PauseFetchPartitions(nil); len(paused) > 0 {
 		t.Errorf("%v is paused, and no restore will resume it", paused)
 	}

@@ -23,7 +23,7 @@ const pageKey = "!known/"
 // writePage writes the next page of commands that were accepted since the last round, including those since this one
 // began.
 func (p *partition) writePage(emit emit) error {
-	r, step := &p.round, &p.over.round
+	r, step := &p.round, &p.overlay.round
 	page, next, err := p.store.Page(r.window, r.done.GetCommandOffset())
 	step.window = next
 	if err != nil || len(page.Commands) == 0 {
@@ -61,7 +61,12 @@ func (p *partition) writePage(emit emit) error {
 
 // loadPage adds the commands of a page, and its checksum to those that were read. Those of a round that was not
 // completed are read again from the log, which does no harm.
-func loadPage(to *store.SnapshotLoader, r *kgo.Record, generation int64, read map[uint32]bool) (is fitness, err error) {
+func loadPage(
+	to *store.SnapshotLoader,
+	r *kgo.Record,
+	generation int64,
+	read map[uint32]bool,
+) (is recordStatus, err error) {
 	var page cqrsflowv1.KnownCommands
 	if err := proto.Unmarshal(r.Value, &page); err != nil {
 		return damaged, nil //nolint:nilerr // the log has the commands

@@ -22,13 +22,13 @@ import (
 
 // limits are the limits from the Config.
 type limits struct {
-	snapshotEvery event.Version
-	inline        int
-	eventBytes    int
-	window        store.Window
-	roundEvents   int64
-	roundAge      time.Duration
-	roundStep     int
+	snapshotEvents event.Version
+	inline         int
+	eventBytes     int
+	window         store.Window
+	roundEvents    int64
+	roundAge       time.Duration
+	roundStep      int
 }
 
 // partition is an owned partition of an aggregate type or a boundary, with its local store, its cache, and the overlay
@@ -51,27 +51,27 @@ type partition struct {
 	cp    store.Checkpoint
 	round round
 	// last is the last event that this process committed.
-	last wrote
+	last committedEvent
 	// damaged means that the store contradicts itself and must be rebuilt by the next restore.
 	damaged bool
 	// recovery tells how the log counts if it has lost data; nil if it has not.
 	recovery *topology.Recovery
 
-	over overlay
+	overlay overlay
 	// cached and read are how many streams a transaction found in the cache, or had to read from the store.
 	cached, read int
 }
 
 // overlay has the changes of the current transaction.
 type overlay struct {
-	streams map[event.StreamKey]*loaded
+	streams map[event.StreamKey]*loadedStream
 	events  []appended
 	// claims are the changes of the unique index in order, claimants the last stream that has claimed each value.
 	claims    []claim
 	claimants map[store.ValueKey]event.StreamKey
-	// known are the accepted commands in order, index their positions by key.
-	known []acceptedEntry
-	index map[store.CommandKey]int
+	// accepted are the accepted commands in order, index their positions by key.
+	accepted []acceptedEntry
+	index    map[store.CommandKey]int
 	// outcomes are the commands' records. The offset of the last one determines where the next one goes.
 	outcomes []*kgo.Record
 	// nextCommand is the offset after the last decided command.
@@ -83,8 +83,8 @@ type overlay struct {
 	round roundStep
 }
 
-// wrote is a committed event and its offset.
-type wrote struct {
+// committedEvent is a committed event and its offset.
+type committedEvent struct {
 	offset  int64
 	stream  event.StreamKey
 	version event.Version
@@ -101,31 +101,31 @@ func (p *partition) String() string { return fmt.Sprintf("%s/%d", p.typ.Name, p.
 
 // begin resets the overlay for a new transaction.
 func (p *partition) begin() {
-	if p.over.streams == nil {
-		p.over.streams = map[event.StreamKey]*loaded{}
-		p.over.index = map[store.CommandKey]int{}
-		p.over.claimants = map[store.ValueKey]event.StreamKey{}
+	if p.overlay.streams == nil {
+		p.overlay.streams = map[event.StreamKey]*loadedStream{}
+		p.overlay.index = map[store.CommandKey]int{}
+		p.overlay.claimants = map[store.ValueKey]event.StreamKey{}
 	}
 
-	p.over.events = p.over.events[:0]
-	p.over.round = roundStep{}
-	p.over.outcomes = p.over.outcomes[:0]
-	p.over.nextCommand = p.cp.NextCommand
-	p.over.lastAppend = p.cp.LastAppend
-	p.over.recorded = time.Unix(0, p.cp.Recorded)
+	p.overlay.events = p.overlay.events[:0]
+	p.overlay.round = roundStep{}
+	p.overlay.outcomes = p.overlay.outcomes[:0]
+	p.overlay.nextCommand = p.cp.NextCommand
+	p.overlay.lastAppend = p.cp.LastAppend
+	p.overlay.recorded = time.Unix(0, p.cp.Recorded)
 }
 
 // abort drops the overlay, but keeps its memory for the next transaction.
 func (p *partition) abort() {
-	clear(p.over.streams)
-	clear(p.over.index)
-	clear(p.over.known)
-	clear(p.over.events)
-	clear(p.over.outcomes)
-	clear(p.over.claimants)
-	p.over.events = p.over.events[:0]
-	p.over.known = p.over.known[:0]
-	p.over.claims = nil
+	clear(p.overlay.streams)
+	clear(p.overlay.index)
+	clear(p.overlay.accepted)
+	clear(p.overlay.events)
+	clear(p.overlay.outcomes)
+	clear(p.overlay.claimants)
+	p.overlay.events = p.overlay.events[:0]
+	p.overlay.accepted = p.overlay.accepted[:0]
+	p.overlay.claims = nil
 }
 
 // load returns the stream's current state from the overlay, the cache or the store, which replays it from the latest
@@ -133,18 +133,18 @@ func (p *partition) abort() {
 //
 // If an event or a state cannot be decoded, or the aggregate panics on it, the error is event.ErrUndecodable or
 // event.ErrUnknownType. Any other error means that the store is damaged.
-func (p *partition) load(id event.StreamKey) (l *loaded, err error) {
+func (p *partition) load(id event.StreamKey) (l *loadedStream, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			l = nil
 			err = fmt.Errorf("%w: load %s/%s: panic: %v", event.ErrUndecodable, p.typ.Name, id, reason)
 		}
 
-		if err != nil && !unreadable(err) {
+		if err != nil && !isUnreadable(err) {
 			p.damaged = true
 		}
 	}()
-	if l, ok := p.over.streams[id]; ok {
+	if l, ok := p.overlay.streams[id]; ok {
 		return l, nil
 	}
 
@@ -160,7 +160,7 @@ func (p *partition) load(id event.StreamKey) (l *loaded, err error) {
 		}
 	}
 
-	l = &loaded{id: id, typ: t, Snapshot: t.Begin()}
+	l = &loadedStream{id: id, typ: t, Snapshot: t.Begin()}
 	h, ok, err := p.store.Head(id)
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
@@ -218,13 +218,13 @@ func (p *partition) load(id event.StreamKey) (l *loaded, err error) {
 	return l, nil
 }
 
-// unreadable reports whether err is caused by the stream's data and not by the store.
-func unreadable(err error) bool {
+// isUnreadable reports whether err is caused by the stream's data and not by the store.
+func isUnreadable(err error) bool {
 	return errors.Is(err, event.ErrUndecodable) || errors.Is(err, event.ErrUnknownType)
 }
 
 // encodeState calls the codec and turns a panic into an error.
-func (p *partition) encodeState(l *loaded) (data []byte, err error) {
+func (p *partition) encodeState(l *loadedStream) (data []byte, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			data = nil
@@ -235,7 +235,7 @@ func (p *partition) encodeState(l *loaded) (data []byte, err error) {
 }
 
 // encoded returns the encoded state of a stream. Without an error it is not nil, even if it has zero bytes.
-func (p *partition) encoded(l *loaded) ([]byte, error) {
+func (p *partition) encoded(l *loadedStream) ([]byte, error) {
 	if l.encoded != nil {
 		return l.encoded, nil
 	}
@@ -251,15 +251,15 @@ func (p *partition) encoded(l *loaded) ([]byte, error) {
 	return data, nil
 }
 
-// small reports whether a state may be small enough to be stored in its head.
-func (p *partition) small(l *loaded) bool { return l.bytes <= 8*p.limits.inline }
+// mayFitInline reports whether a state may be small enough to be stored in its head.
+func (p *partition) mayFitInline(l *loadedStream) bool { return l.bytes <= 8*p.limits.inline }
 
 // checkState returns an error if a new state could not be stored or shown, such as one with a text that is not UTF-8.
 // It looks only if the state must be encoded anyway, for its head or because it is wanted in the outcome. To encode a
 // large state for every command would take longer than to decide it.
-func (p *partition) checkState(l *loaded, wanted bool) (err error) {
+func (p *partition) checkState(l *loadedStream, wanted bool) (err error) {
 	l.encoded = nil
-	if !wanted && !p.small(l) {
+	if !wanted && !p.mayFitInline(l) {
 		return nil
 	}
 
@@ -275,8 +275,8 @@ func (p *partition) checkState(l *loaded, wanted bool) (err error) {
 
 // lookup finds an accepted command in the overlay or the window.
 func (p *partition) lookup(key store.CommandKey) (*store.Accepted, error) {
-	if i, ok := p.over.index[key]; ok {
-		return &p.over.known[i].Accepted, nil
+	if i, ok := p.overlay.index[key]; ok {
+		return &p.overlay.accepted[i].Accepted, nil
 	}
 
 	k, ok, err := p.store.Accepted(p.cp.Epoch, key)
@@ -290,8 +290,8 @@ func (p *partition) lookup(key store.CommandKey) (*store.Accepted, error) {
 
 // remember adds an accepted command to the overlay.
 func (p *partition) remember(key store.CommandKey, k store.Accepted) {
-	p.over.index[key] = len(p.over.known)
-	p.over.known = append(p.over.known, acceptedEntry{key, k})
+	p.overlay.index[key] = len(p.overlay.accepted)
+	p.overlay.accepted = append(p.overlay.accepted, acceptedEntry{key, k})
 }
 
 // commit moves the overlay into the store, in one batch with the checkpoint, and into the cache. Call it after the
@@ -304,14 +304,14 @@ func (p *partition) commit() (err error) {
 		p.damaged = p.damaged || err != nil
 	}()
 	cp := &b.Checkpoint
-	cp.Events += int64(len(p.over.events))
+	cp.Events += int64(len(p.overlay.events))
 	if err := p.recordRound(b); err != nil {
 		return err
 	}
 
-	ids := slices.Sorted(maps.Keys(p.over.streams)) // sorted keys are less work for Pebble
+	ids := slices.Sorted(maps.Keys(p.overlay.streams)) // sorted keys are less work for Pebble
 	for _, id := range ids {
-		l := p.over.streams[id]
+		l := p.overlay.streams[id]
 		if l.stored == 0 || l.head.Offset < cp.Round {
 			b.Mark(id)
 		}
@@ -319,9 +319,9 @@ func (p *partition) commit() (err error) {
 		p.inline(b, id, l)
 	}
 
-	for i := range p.over.events {
-		e := &p.over.events[i]
-		h := &p.over.streams[e.stream].head
+	for i := range p.overlay.events {
+		e := &p.overlay.events[i]
+		h := &p.overlay.streams[e.stream].head
 		if h.Inline == nil {
 			b.PutEvent(e.stream, &e.env)
 		}
@@ -330,7 +330,7 @@ func (p *partition) commit() (err error) {
 		h.Offset = e.record.Offset
 	}
 
-	for _, c := range p.over.claims {
+	for _, c := range p.overlay.claims {
 		if c.released {
 			b.Release(c.value, c.stream)
 		} else {
@@ -339,14 +339,14 @@ func (p *partition) commit() (err error) {
 	}
 
 	// Within a transaction, the order in the window does not matter.
-	slices.SortFunc(p.over.known, func(a, b acceptedEntry) int { return bytes.Compare(a.key[:], b.key[:]) })
-	for i := range p.over.known {
-		b.Remember(p.over.known[i].key, &p.over.known[i].Accepted)
+	slices.SortFunc(p.overlay.accepted, func(a, b acceptedEntry) int { return bytes.Compare(a.key[:], b.key[:]) })
+	for i := range p.overlay.accepted {
+		b.Remember(p.overlay.accepted[i].key, &p.overlay.accepted[i].Accepted)
 	}
 
 	for _, id := range ids {
-		l := p.over.streams[id]
-		if l.head.Inline == nil && (l.inlined || l.head.Version-l.head.Snapshot >= p.limits.snapshotEvery) {
+		l := p.overlay.streams[id]
+		if l.head.Inline == nil && (l.inlined || l.head.Version-l.head.Snapshot >= p.limits.snapshotEvents) {
 			if err := p.putSnapshot(b, l); err != nil {
 				return err
 			}
@@ -358,11 +358,11 @@ func (p *partition) commit() (err error) {
 		l.head.Inline, l.encoded = nil, nil // the cache has the decoded state
 	}
 
-	cp.NextCommand = p.over.nextCommand
-	cp.LastAppend = p.over.lastAppend
-	cp.Recorded = p.over.recorded.UnixNano()
-	if n := len(p.over.outcomes); n > 0 {
-		cp.NextOutcome = p.over.outcomes[n-1].Offset + 1
+	cp.NextCommand = p.overlay.nextCommand
+	cp.LastAppend = p.overlay.lastAppend
+	cp.Recorded = p.overlay.recorded.UnixNano()
+	if n := len(p.overlay.outcomes); n > 0 {
+		cp.NextOutcome = p.overlay.outcomes[n-1].Offset + 1
 	}
 
 	if err := b.Commit(); err != nil {
@@ -370,12 +370,12 @@ func (p *partition) commit() (err error) {
 	}
 
 	p.cp = *cp
-	if n := len(p.over.events); n > 0 {
-		e := &p.over.events[n-1]
-		p.last = wrote{e.record.Offset, event.StreamKey(strings.Clone(string(e.stream))), e.env.Version}
+	if n := len(p.overlay.events); n > 0 {
+		e := &p.overlay.events[n-1]
+		p.last = committedEvent{e.record.Offset, event.StreamKey(strings.Clone(string(e.stream))), e.env.Version}
 	}
 
-	for _, l := range p.over.streams {
+	for _, l := range p.overlay.streams {
 		p.cache.put(l)
 	}
 
@@ -383,8 +383,8 @@ func (p *partition) commit() (err error) {
 }
 
 // inline moves a small state into its head, and deletes the snapshot and the events that it replaces.
-func (p *partition) inline(b *store.Batch, id event.StreamKey, l *loaded) {
-	if !p.small(l) {
+func (p *partition) inline(b *store.Batch, id event.StreamKey, l *loadedStream) {
+	if !p.mayFitInline(l) {
 		return
 	}
 
@@ -404,7 +404,7 @@ func (p *partition) inline(b *store.Batch, id event.StreamKey, l *loaded) {
 }
 
 // putSnapshot replaces the stream's stored events with its state.
-func (p *partition) putSnapshot(b *store.Batch, l *loaded) error {
+func (p *partition) putSnapshot(b *store.Batch, l *loadedStream) error {
 	data, err := p.encodeState(l)
 	if err != nil && (!l.inlined || l.stored == 0) {
 		return nil //nolint:nilerr // the store has its events

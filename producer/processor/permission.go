@@ -78,17 +78,17 @@ func (d *Denial) message() string {
 	return fmt.Sprintf("%s may not do %s on %s/%s", d.Principal, d.Command, d.Aggregate, d.Stream)
 }
 
-// gate verifies who sent a command, and whether it is allowed. The zero value allows everything, as anonymous.
-type gate struct {
+// authChecker verifies who sent a command, and whether it is allowed. The zero value allows everything, as anonymous.
+type authChecker struct {
 	keys      *principal.Keyring
 	authorize Authorizer
 }
 
 // sender is the result of verifying a command's signature.
 type sender struct {
-	who principal.Principal
-	// unproven is why the signature proves nothing; who is anonymous then.
-	unproven error
+	principal principal.Principal
+	// verifyErr is why the signature proves nothing; who is anonymous then.
+	verifyErr error
 	// signature identifies a valid signature in the window, if signed is true.
 	signature store.CommandKey
 	signed    bool
@@ -96,23 +96,24 @@ type sender struct {
 	reactor bool
 }
 
-// errCopy is why a record proves nothing that is a copy of a refused command. The state may have changed since, but
-// whoever signed it was told that it has no effect. If they repeat the command, it has a new signature.
-var errCopy = errors.New("the record is a copy of a command that was not accepted; sign the command again to repeat it")
+// errCopiedRecord is why a record proves nothing that is a copy of a refused command. The state may have changed since,
+// but whoever signed it was told that it has no effect. If they repeat the command, it has a new signature.
+var errCopiedRecord = errors.New(
+	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
 
 // errOtherTenant is why a signature proves nothing for a stream outside its principal's tenant.
 var errOtherTenant = errors.New("the principal does not belong to the tenant that the command names")
 
-// identify verifies who sent a command, and sets its principal. An error means that the store has failed.
-func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content string, now time.Time) error {
+// verifySender verifies who sent a command, and sets its principal. An error means that the store has failed.
+func (s *step) verifySender(p *partition, r *kgo.Record, c *event.Command, content string, now time.Time) error {
 	from := &s.scratch.sender
-	*from = sender{reactor: s.who.keys == nil}
-	if s.who.keys != nil && c.Auth != "" {
+	*from = sender{reactor: s.auth.keys == nil}
+	if s.auth.keys != nil && c.Auth != "" {
 		m := principal.MessageOf(c, content, r.Value)
-		from.who, from.unproven = s.who.keys.Verify([]byte(c.Auth), &m, taken(r, now))
+		from.principal, from.verifyErr = s.auth.keys.Verify([]byte(c.Auth), &m, receivedAt(r, now))
 	}
 
-	if from.who.Kind != principal.Anonymous {
+	if from.principal.Kind != principal.Anonymous {
 		from.signature = signatureKey(c.Auth)
 		from.signed = true
 		spent, err := p.lookup(from.signature)
@@ -120,20 +121,20 @@ func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content s
 			return err
 		}
 		if spent != nil && spent.Offset != r.Offset {
-			*from = sender{unproven: errCopy}
+			*from = sender{verifyErr: errCopiedRecord}
 		}
 	}
 
-	if who := &from.who; from.signed && c.Tenant == "" {
+	if who := &from.principal; from.signed && c.Tenant == "" {
 		*who = who.Outside()
 	} else if from.signed && who.Tenant != c.Tenant && !who.NamesTenant() {
-		*from = sender{unproven: errOtherTenant}
+		*from = sender{verifyErr: errOtherTenant}
 	}
 
 	c.Auth, c.Principal = "", ""
 	if from.signed {
-		c.Principal = from.who.String()
-		from.reactor = from.who.Kind == principal.Service && from.who.ID == event.Reactors
+		c.Principal = from.principal.String()
+		from.reactor = from.principal.Kind == principal.Service && from.principal.ID == event.Reactors
 	}
 
 	if !from.reactor {
@@ -143,8 +144,9 @@ func (s *step) identify(p *partition, r *kgo.Record, c *event.Command, content s
 	return nil
 }
 
-// spend remembers the signature of a command that was not accepted. An accepted one is remembered by its ID.
-func (s *step) spend(p *partition, r *kgo.Record, o *event.Outcome) {
+// rememberSignature remembers the signature of a command that was not accepted. An accepted one is remembered by its
+// ID.
+func (s *step) rememberSignature(p *partition, r *kgo.Record, o *event.Outcome) {
 	if from := &s.scratch.sender; from.signed && o.Kind != event.Accepted {
 		o.Signature = from.signature[:]
 		p.remember(from.signature, store.Accepted{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano()})
@@ -152,9 +154,9 @@ func (s *step) spend(p *partition, r *kgo.Record, o *event.Outcome) {
 }
 
 // permitted reports whether the command's sender is proven and allowed to send it. If not, scratch has the denial.
-func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any, l *loaded) bool {
-	who := s.scratch.sender.who
-	unproven := s.scratch.sender.unproven
+func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any, l *loadedStream) bool {
+	who := s.scratch.sender.principal
+	unproven := s.scratch.sender.verifyErr
 	denied := func(code, policy, reason string) bool {
 		s.scratch.denial = Denial{
 			Principal: who.String(),
@@ -179,19 +181,25 @@ func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any
 		return denied(producer.CodePrincipalInvalid, "", unproven.Error())
 	}
 
-	if s.who.authorize == nil {
+	if s.auth.authorize == nil {
 		return true
 	}
 
-	if a := s.ask(p, c, who, body, l); !a.Allowed {
+	if a := s.callAuthorizer(p, c, who, body, l); !a.Allowed {
 		return denied(producer.CodePermissionDenied, a.Policy, "")
 	}
 
 	return true
 }
 
-// ask calls the Authorizer. If it panics, or the aggregate does, the command is denied.
-func (s *step) ask(p *partition, c *event.Command, who principal.Principal, body any, l *loaded) (a Decision) {
+// callAuthorizer calls the Authorizer. If it panics, or the aggregate does, the command is denied.
+func (s *step) callAuthorizer(
+	p *partition,
+	c *event.Command,
+	who principal.Principal,
+	body any,
+	l *loadedStream,
+) (a Decision) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if s.panicked != nil {
@@ -201,7 +209,7 @@ func (s *step) ask(p *partition, c *event.Command, who principal.Principal, body
 			a = Decision{}
 		}
 	}()
-	return s.who.authorize.Authorize(&AuthorizationRequest{
+	return s.auth.authorize.Authorize(&AuthorizationRequest{
 		Principal:  who,
 		Command:    c.Type,
 		Aggregate:  c.Aggregate,
@@ -213,9 +221,9 @@ func (s *step) ask(p *partition, c *event.Command, who principal.Principal, body
 	})
 }
 
-// taken returns when the broker received a record. A timestamp from the producer proves nothing, so if the topic has
-// such timestamps, it returns now.
-func taken(r *kgo.Record, now time.Time) time.Time {
+// receivedAt returns when the broker received a record. A timestamp from the producer proves nothing, so if the topic
+// has such timestamps, it returns now.
+func receivedAt(r *kgo.Record, now time.Time) time.Time {
 	const logAppendTime = 1
 	if r.Attrs.TimestampType() == logAppendTime {
 		return r.Timestamp
@@ -224,8 +232,8 @@ func taken(r *kgo.Record, now time.Time) time.Time {
 	return now
 }
 
-// audit reports denials that have been committed.
-func (w *worker) audit(denials []Denial) {
+// reportDenials reports denials that have been committed.
+func (w *worker) reportDenials(denials []Denial) {
 	for i := range denials {
 		d := &denials[i]
 		attrs := []any{

@@ -502,7 +502,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 	body := amount(5)
 	c := signed(t, k, ada, then, command("alice", "deposit"), body)
 	typ := accountType()
-	s := step{who: gate{keys: k}}
+	s := step{auth: authChecker{keys: k}}
 	for name, tc := range map[string]struct {
 		stamped  int8
 		at, now  time.Time
@@ -520,9 +520,9 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 			Attrs:     kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: tc.stamped}),
 		}
 		cmd := c
-		l := &loaded{Snapshot: typ.Begin()}
+		l := &loadedStream{Snapshot: typ.Begin()}
 		p := &partition{typ: typ, store: scratchPartition(t, 1000).store}
-		if err := s.identify(p, r, &cmd, record.JSON, tc.now); err != nil {
+		if err := s.verifySender(p, r, &cmd, record.JSON, tc.now); err != nil {
 			t.Fatal(err)
 		}
 

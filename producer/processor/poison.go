@@ -19,11 +19,11 @@ import (
 // stack overflow. It is decided again after every restart. So the processor names it (watch for a loop, trail for a
 // crash), and an operator rejects it with Config.Reject.
 
-// rejected are the entries of Config.Reject.
-type rejected []string
+// rejectList are the entries of Config.Reject.
+type rejectList []string
 
-// has reports whether an operator has rejected the command at an offset.
-func (r rejected) has(p *partition, c *event.Command, offset int64) bool {
+// matches reports whether an operator has rejected the command at an offset.
+func (r rejectList) matches(p *partition, c *event.Command, offset int64) bool {
 	if len(r) == 0 {
 		return false
 	}
@@ -32,8 +32,8 @@ func (r rejected) has(p *partition, c *event.Command, offset int64) bool {
 	return slices.Contains(r, c.Type) || slices.Contains(r, c.Address().String()) || slices.Contains(r, at.String())
 }
 
-// rejectable reports whether an entry of Config.Reject can match a command.
-func rejectable(logs []*aggregates.Type, name string) bool {
+// isValidRejectEntry reports whether an entry of Config.Reject can match a command.
+func isValidRejectEntry(logs []*aggregates.Type, name string) bool {
 	at, notPosition := event.ParsePosition(name)
 	parts := strings.Split(name, "/")
 	return slices.ContainsFunc(logs, func(log *aggregates.Type) bool {
@@ -44,8 +44,8 @@ func rejectable(logs []*aggregates.Type, name string) bool {
 	})
 }
 
-// remedy tells an operator how to reject a command.
-func (w *worker) remedy(r *kgo.Record) string {
+// rejectHint tells an operator how to reject a command.
+func (w *worker) rejectHint(r *kgo.Record) string {
 	at := event.Position{Aggregate: r.Topic, Partition: r.Partition, Offset: r.Offset}
 	if t := w.p.types[r.Topic]; t != nil {
 		at.Aggregate = t.Name
@@ -59,18 +59,18 @@ func (w *worker) remedy(r *kgo.Record) string {
 // typeOf returns the type of a command.
 func typeOf(r *kgo.Record) string { return string(record.CommandType(r)) }
 
-// trail is a file in shared memory that has the command while it is decided. Writing it takes no system call, and the
-// kernel keeps it however the process ends. A nil trail records nothing. The layout is: 1 while a command is decided,
-// the partition, the offset, and then topic, key and type, each with a zero byte after it.
-type trail []byte
+// crashMarker is a file in shared memory that has the command while it is decided. Writing it takes no system call, and
+// the kernel keeps it however the process ends. A nil trail records nothing. The layout is: 1 while a command is
+// decided, the partition, the offset, and then topic, key and type, each with a zero byte after it.
+type crashMarker []byte
 
 const (
-	trailBytes = 1 << 10
-	trailTexts = 1 + 4 + 8
-	trailText  = 300 // the longest topic has 249 bytes, a valid key or type at most 256
+	crashMarkerBytes       = 1 << 10
+	crashMarkerHeaderBytes = 1 + 4 + 8
+	crashMarkerTextBytes   = 300 // the longest topic has 249 bytes, a valid key or type at most 256
 )
 
-func (t trail) enter(r *kgo.Record) {
+func (t crashMarker) set(r *kgo.Record) {
 	if t == nil {
 		return
 	}
@@ -78,21 +78,21 @@ func (t trail) enter(r *kgo.Record) {
 	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(t[:1], uint32(r.Partition)), uint64(r.Offset))
 	b = append(append(b, r.Topic...), 0)
 	for _, text := range [...][]byte{r.Key, record.CommandType(r)} {
-		b = append(append(b, text[:min(len(text), trailText)]...), 0)
+		b = append(append(b, text[:min(len(text), crashMarkerTextBytes)]...), 0)
 	}
 
 	t[0] = 1
 }
 
-func (t trail) leave() {
+func (t crashMarker) clear() {
 	if t != nil {
 		t[0] = 0
 	}
 }
 
-// left returns the command that was entered and not left, and its type.
-func (t trail) left() (r *kgo.Record, typ string) {
-	texts := bytes.SplitN(t[trailTexts:], []byte{0}, 4)
+// read returns the command that was entered and not left, and its type.
+func (t crashMarker) read() (r *kgo.Record, typ string) {
+	texts := bytes.SplitN(t[crashMarkerHeaderBytes:], []byte{0}, 4)
 	if t[0] != 1 || len(texts) < 4 {
 		return nil, ""
 	}
@@ -105,21 +105,21 @@ func (t trail) left() (r *kgo.Record, typ string) {
 	}, string(texts[2])
 }
 
-// openTrail opens the worker's trail, and reports the command at which the last process ended. It returns what closes
-// it.
-func (w *worker) openTrail() (closeTrail func()) {
-	mapped, unmap, err := mapFile(filepath.Join(w.p.cfg.Dir, w.id+".deciding"), trailBytes)
+// openCrashMarker opens the worker's trail, and reports the command at which the last process ended. It returns what
+// closes it.
+func (w *worker) openCrashMarker() (closeTrail func()) {
+	mapped, unmap, err := mapFile(filepath.Join(w.p.cfg.Dir, w.id+".deciding"), crashMarkerBytes)
 	if err != nil {
 		w.log.Warn("if a command crashes this process, the next start cannot name it", "error", err)
 		return func() {}
 	}
 
-	w.trail = mapped
-	if r, typ := w.trail.left(); r != nil {
+	w.crashMarker = mapped
+	if r, typ := w.crashMarker.read(); r != nil {
 		w.log.Error("the last process ended while it was deciding this command; if that happens at every start, the "+
-			"aggregate crashes on it: "+w.remedy(r),
+			"aggregate crashes on it: "+w.rejectHint(r),
 			"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key), "command", typ)
-		w.trail.leave()
+		w.crashMarker.clear()
 	}
 
 	return unmap

@@ -122,7 +122,7 @@ func (p *Processor) Status() (parts []Partition, joined bool, why error) {
 		if r := w.stuck.Load(); r != nil && r == w.deciding.Load() {
 			parts = append(parts, Partition{
 				Aggregate: p.types[r.Topic].Name, Number: r.Partition, State: "stuck",
-				Err: fmt.Errorf("deciding %s for the stream %s does not end; %s", typeOf(r), r.Key, w.remedy(r)),
+				Err: fmt.Errorf("deciding %s for the stream %s does not end; %s", typeOf(r), r.Key, w.rejectHint(r)),
 			})
 		}
 	}
@@ -139,7 +139,7 @@ func (p *Processor) acquire(ctx context.Context, t *aggregates.Type, number int3
 	}
 
 	s, err := p.stores.Open(dir)
-	if err != nil && !slices.ContainsFunc(unopenable, func(why error) bool { return errors.Is(err, why) }) {
+	if err != nil && !slices.ContainsFunc(resourceErrors, func(why error) bool { return errors.Is(err, why) }) {
 		// Whatever is wrong with the store, the log has everything. Keep the store for an investigation.
 		aside := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
 		p.cfg.Logger.Error("the local store cannot be opened: setting it aside and rebuilding it from the log",
@@ -173,61 +173,61 @@ func (p *Processor) acquire(ctx context.Context, t *aggregates.Type, number int3
 	}, nil
 }
 
-// unopenable are errors that do not mean that a store is damaged: permissions are missing, the disk is full, or too
+// resourceErrors are errors that do not mean that a store is damaged: permissions are missing, the disk is full, or too
 // many files are open.
-var unopenable = []error{fs.ErrPermission, syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
+var resourceErrors = []error{fs.ErrPermission, syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
 
-// described has the properties of an aggregate type's topics that a partition must agree with.
-type described struct {
+// topicInfo has the properties of an aggregate type's topics that a partition must agree with.
+type topicInfo struct {
 	// count is the number of partitions of each topic.
 	count int32
 	// ids are the current topic IDs, recorded those that they should be.
 	ids, recorded map[string][16]byte
 }
 
-// answers are what the restores of an assignment ask the brokers once, and not for each partition.
-type answers struct {
-	known      chan struct{} // closed when the rest is set
+// clusterLookup are what the restores of an assignment ask the brokers once, and not for each partition.
+type clusterLookup struct {
+	done       chan struct{} // closed when the rest is set
 	recoveries topology.Recoveries
 	err        error
-	topics     map[string]topicsAnswer // by commands topic
+	topics     map[string]topicLookup // by commands topic
 }
 
-type topicsAnswer struct {
-	described
+type topicLookup struct {
+	topicInfo
 	err error
 }
 
-// ask begins to ask about the aggregate types with these commands topics.
-func (p *Processor) ask(ctx context.Context, topics ...string) *answers {
-	a := &answers{known: make(chan struct{}), topics: map[string]topicsAnswer{}}
+// startLookup begins to ask about the aggregate types with these commands topics.
+func (p *Processor) startLookup(ctx context.Context, topics ...string) *clusterLookup {
+	a := &clusterLookup{done: make(chan struct{}), topics: map[string]topicLookup{}}
 	go func() {
-		defer close(a.known)
+		defer close(a.done)
 		a.recoveries, a.err = topology.ReadRecoveries(ctx, p.admin, p.cfg.Kafka, p.cfg.Prefix)
 		for _, topic := range topics {
 			d, err := p.describe(ctx, p.types[topic])
-			a.topics[topic] = topicsAnswer{d, err}
+			a.topics[topic] = topicLookup{d, err}
 		}
 	}()
 	return a
 }
 
-// about returns what a partition's restore needs to know. It waits until ctx ends.
-func (a *answers) about(ctx context.Context, topic string) (topology.Recoveries, described, error) {
+// wait returns what a partition's restore needs to know. It waits until ctx ends.
+func (a *clusterLookup) wait(ctx context.Context, topic string) (topology.Recoveries, topicInfo, error) {
 	select {
-	case <-a.known:
+	case <-a.done:
 	case <-ctx.Done():
-		return nil, described{}, ctx.Err()
+		return nil, topicInfo{}, ctx.Err()
 	}
 
 	t := a.topics[topic]
-	return a.recoveries, t.described, cmp.Or(a.err, t.err)
+	return a.recoveries, t.topicInfo, cmp.Or(a.err, t.err)
 }
 
 // describe queries the brokers, not the client's metadata cache.
-func (p *Processor) describe(ctx context.Context, t *aggregates.Type) (described, error) {
+func (p *Processor) describe(ctx context.Context, t *aggregates.Type) (topicInfo, error) {
 	topics := topology.TopicsOf(p.cfg.Prefix, t.Name)
-	d := described{ids: map[string][16]byte{}}
+	d := topicInfo{ids: map[string][16]byte{}}
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	for _, name := range topics.All() {

@@ -53,7 +53,7 @@ func TestARefusedCommandThatNobodyWaitsForIsTold(t *testing.T) {
 	l := newLab(t, 1)
 	told := make(chan string, 10)
 	l.process(func(c *Config) {
-		c.Hooks.ReactionRefused = func(aggregate, code string) { told <- aggregate + " " + code }
+		c.Hooks.ReactionRejected = func(aggregate, code string) { told <- aggregate + " " + code }
 	})
 	p := l.publisher()
 	l.do(p, command("alice", "withdraw"), amount(7))
@@ -263,7 +263,7 @@ func TestSnapshotsAndRestore(t *testing.T) {
 func testSnapshotsAndRestore(t *testing.T, inline int) {
 	l := newLab(t, 2)
 	small := func(c *Config) {
-		c.SnapshotEvery = 7
+		c.SnapshotEvents = 7
 		c.RoundEvents = 20
 		c.RoundStep = 3
 		c.InlineBytes = inline
@@ -397,7 +397,7 @@ func TestACommandThatIsNeverDecidedIsTold(t *testing.T) {
 	})
 	told := make(chan string, 100)
 	l.process(func(c *Config) {
-		c.LookEvery = 10 * time.Millisecond
+		c.CheckInterval = 10 * time.Millisecond
 		c.TransactionTimeout = time.Second
 		c.Logger = slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
 	})

@@ -22,7 +22,7 @@ func TestBatchesFitWhatTheyWrite(t *testing.T) {
 		w := &worker{p: &Processor{cfg: Config{BatchRecords: most, BatchBytes: bytes}}, batch: tc.batch}
 		w.output.commands = tc.commands
 		w.output.bytes = tc.written
-		w.resize(tc.committed)
+		w.resizeBatch(tc.committed)
 		if w.batch != tc.want {
 			t.Errorf("%+v: the next has %d", tc, w.batch)
 		}

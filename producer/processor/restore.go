@@ -26,8 +26,8 @@ type restorer struct {
 	group string
 	log   *slog.Logger
 	// described are the topics. setAside replaces a store of an earlier generation.
-	described
-	setAside func(*partition) error
+	topicInfo
+	replaceStore func(*partition) error
 	// rebuilding limits how many stores are rebuilt at the same time, because that takes memory.
 	rebuilding chan struct{}
 }
@@ -40,12 +40,12 @@ type restorer struct {
 // event.ErrCorrupt, which means that the log and the store contradict each other and an operator has to investigate.
 func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err error) {
 	if topic, ok := rs.replaced(p.topics); ok {
-		return 0, lost(p, topic, "topic %s was deleted and recreated", topic)
+		return 0, newLossError(p, topic, "topic %s was deleted and recreated", topic)
 	}
 
 	adm := kadm.NewClient(rs.admin)
 	decided, err := partitionlog.StableOffset(ctx, adm, rs.group, p.topics.Commands, p.number,
-		rs.stuck(p, p.topics.Events, p.topics.Outcomes, p.topics.Snapshots))
+		rs.unblocker(p, p.topics.Events, p.topics.Outcomes, p.topics.Snapshots))
 	if err != nil {
 		return 0, err
 	}
@@ -70,13 +70,13 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 
 	switch {
 	case p.store == nil, ok && err == nil && cp.Generation != p.recovery.CurrentGeneration():
-		if err := rs.setAside(p); err != nil {
+		if err := rs.replaceStore(p); err != nil {
 			return 0, fmt.Errorf("restore %s: %w", p, err)
 		}
 
-		ok, p.last = false, wrote{}
+		ok, p.last = false, committedEvent{}
 	case ok && err == nil:
-		if err := p.contradiction(&cp, log); err != nil {
+		if err := p.checkAgainstLog(&cp, log); err != nil {
 			return 0, err
 		}
 
@@ -87,7 +87,7 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 
 	unique := slices.ContainsFunc(p.typ.Members, func(t *aggregates.Type) bool { return len(t.Unique) > 0 })
 	if unique {
-		p.store.Indexes = func(key event.StreamKey) bool { return indexes(p.typ, key) }
+		p.store.Indexes = func(key event.StreamKey) bool { return hasUniqueFields(p.typ, key) }
 	}
 
 	if err != nil || ok && cp.StateVersion != p.typ.Version {
@@ -159,15 +159,15 @@ func (rs *restorer) restore(ctx context.Context, p *partition) (next int64, err 
 	}
 
 	if last := end[p.topics.Commands]; next > last {
-		return 0, lost(p, p.topics.Commands, "%s ends at offset %d, but commands up to %d were decided",
+		return 0, newLossError(p, p.topics.Commands, "%s ends at offset %d, but commands up to %d were decided",
 			p.topics.Commands, last, next)
 	}
 
 	return next, nil
 }
 
-// headless returns the error for a log without its beginning and without snapshots to replace it.
-func headless(p *partition, first int64) error {
+// newMissingStartError returns the error for a log without its beginning and without snapshots to replace it.
+func newMissingStartError(p *partition, first int64) error {
 	return fmt.Errorf("%w: partition %s: %s begins at offset %d, and there are no snapshots of the events before "+
 		"it. Streams without their beginning cannot be read, so nothing can recover the partition without them; "+
 		"restore the missing records, correct the topic's retention with `cqrsflow topology apply`, and restart the "+
@@ -189,7 +189,7 @@ func (rs *restorer) catchUp(ctx context.Context, p *partition, log bounds) error
 		return err
 	}
 	defer l.Close()
-	if err := rs.tail(ctx, l, log, p.cp.NextEvent); err != nil {
+	if err := rs.readTail(ctx, l, log, p.cp.NextEvent); err != nil {
 		return err
 	}
 
@@ -218,7 +218,7 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds, snaps
 	}
 
 	if first := log.start[p.topics.Events]; first > p.recovery.FirstEvent() {
-		return headless(p, first)
+		return newMissingStartError(p, first)
 	}
 
 	l, err := newLoader(p, begin, true)
@@ -238,13 +238,13 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds, snaps
 		l.Checkpoint.NextOutcome = max(0, recent[p.topics.Outcomes])
 	}
 
-	return rs.tail(ctx, l, log, 0)
+	return rs.readTail(ctx, l, log, 0)
 }
 
-// tail reads events from the given offset, and outcomes from the checkpoint's, up to the ends, and loads them into the
-// store. It merges them in the order of their commands, so the window is filled in the order in which they were
+// readTail reads events from the given offset, and outcomes from the checkpoint's, up to the ends, and loads them into
+// the store. It merges them in the order of their commands, so the window is filled in the order in which they were
 // decided.
-func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64) error {
+func (rs *restorer) readTail(ctx context.Context, l *loader, log bounds, from int64) error {
 	p := l.p
 	reading, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -270,7 +270,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 				return reading.Err()
 			}
 		}
-		err := partitionlog.Read(reading, rs.opts, so, rs.stuck(p, so.Topic), func(r *kgo.Record) error {
+		err := partitionlog.Read(reading, rs.opts, so, rs.unblocker(p, so.Topic), func(r *kgo.Record) error {
 			o, err := record.ParseOutcome(r, p.typ.Name, &names)
 			if err != nil {
 				rs.log.Warn("skipping a record", "error", err)
@@ -338,7 +338,7 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 		From:      max(from, log.start[p.topics.Events]),
 		To:        log.end[p.topics.Events],
 	}
-	err := partitionlog.Read(reading, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) error {
+	err := partitionlog.Read(reading, rs.opts, s, rs.unblocker(p, s.Topic), func(r *kgo.Record) error {
 		if err := record.ParseEvent(r, p.typ.Name, &names, &env); err != nil {
 			rs.log.Warn("skipping a record", "error", err)
 			return nil
@@ -374,12 +374,13 @@ func (rs *restorer) tail(ctx context.Context, l *loader, log bounds, from int64)
 	return l.load(ctx)
 }
 
-// stuck returns a function that ends the transactions that departed owners have left open in the partition of the
+// unblocker returns a function that ends the transactions that departed owners have left open in the partition of the
 // topics.
-func (rs *restorer) stuck(p *partition, topics ...string) func(context.Context) error {
+func (rs *restorer) unblocker(p *partition, topics ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for _, topic := range topics {
-			if err := hanging(rs.admin, rs.opts, rs.group, rs.log).Unblock(ctx, topic, p.number); err != nil &&
+			if err := newHangingResolver(rs.admin, rs.opts, rs.group, rs.log).Unblock(ctx, topic,
+				p.number); err != nil &&
 				ctx.Err() == nil {
 				rs.log.Warn("cannot end a departed owner's transaction: waiting until it times out",
 					"partition", p.String(), "error", err)

@@ -308,7 +308,7 @@ func TestLossesAreNotMissed(t *testing.T) {
 }
 
 func headOf(s *store.Store, id event.StreamID) (h store.Head, ok bool, err error) {
-	err = s.AtRandom(func() error {
+	err = s.WithRandomReads(func() error {
 		h, ok, err = s.Head(event.StreamKey(id))
 		return err
 	})
@@ -318,10 +318,10 @@ func headOf(s *store.Store, id event.StreamID) (h store.Head, ok bool, err error
 func scratchPartition(t *testing.T, window int64) *partition {
 	t.Helper()
 	lim := limits{
-		snapshotEvery: 100,
-		inline:        1 << 10,
-		eventBytes:    1 << 20,
-		window:        store.Window{Count: window, Age: 24 * time.Hour},
+		snapshotEvents: 100,
+		inline:         1 << 10,
+		eventBytes:     1 << 20,
+		window:         store.Window{Count: window, Age: 24 * time.Hour},
 	}
 	pool := store.NewPool(8<<20, lim.window, quiet)
 	t.Cleanup(pool.Close)
@@ -389,7 +389,7 @@ func TestWindowAfterRestore(t *testing.T) {
 
 	for i := total - window; i < total; i++ {
 		k, ok, err := p.store.Accepted(p.cp.Epoch, commandKeyOf(event.StreamKey(stream(i)), "", "x"))
-		if !ok || err != nil || !k.Digested {
+		if !ok || err != nil || !k.HasDigest {
 			t.Fatalf("command %d of %d: %+v %v %v", i, total, k, ok, err)
 		}
 	}
@@ -500,7 +500,7 @@ func TestParseSnapshot(t *testing.T) {
 		EffectiveTimeMaxUnixNano: -7,
 		Generation:               9,
 	}
-	parse := func(change func(*cqrsflowv1.Snapshot)) (store.Head, string, fitness) {
+	parse := func(change func(*cqrsflowv1.Snapshot)) (store.Head, string, recordStatus) {
 		t.Helper()
 		c := proto.Clone(s).(*cqrsflowv1.Snapshot)
 		change(c)
@@ -525,7 +525,7 @@ func TestParseSnapshot(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		want   fitness
+		want   recordStatus
 		change func(*cqrsflowv1.Snapshot)
 	}{
 		{older, func(s *cqrsflowv1.Snapshot) { s.Generation-- }},
@@ -639,7 +639,7 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	}
 
 	old.begin()
-	if err := old.advance(time.Now(), 100, func(r *kgo.Record) { cl.Produce(t.Context(), r, nil) }); err != nil {
+	if err := old.advanceRound(time.Now(), 100, func(r *kgo.Record) { cl.Produce(t.Context(), r, nil) }); err != nil {
 		t.Fatal(err)
 	}
 

@@ -31,8 +31,8 @@ const (
 	// idleStep is how many snapshots a transaction without commands writes. A command that arrives meanwhile waits for
 	// a few milliseconds.
 	idleStep = 2000
-	// roundPatience is how long a round waits for commands of its partition while others have some.
-	roundPatience = time.Second
+	// roundWaitTimeout is how long a round waits for commands of its partition while others have some.
+	roundWaitTimeout = time.Second
 )
 
 // markerKey is the key of a partition's marker. A stream's key cannot begin with '!'.
@@ -69,18 +69,18 @@ type roundStep struct {
 	done bool
 }
 
-// due reports whether there is something to do for a round.
-func (p *partition) due(now time.Time) bool {
-	return p.round.marker != nil || p.unsaved() >= p.limits.roundEvents ||
-		p.unsaved() > 0 && now.Sub(p.round.last) >= p.limits.roundAge
+// isRoundDue reports whether there is something to do for a round.
+func (p *partition) isRoundDue(now time.Time) bool {
+	return p.round.marker != nil || p.eventsSinceRound() >= p.limits.roundEvents ||
+		p.eventsSinceRound() > 0 && now.Sub(p.round.last) >= p.limits.roundAge
 }
 
 // nextRound returns the partition whose snapshot round has waited longest, if there is one, and how long the worker may
 // wait for commands until a round is due. While the process rebuilds stores, rounds wait.
-func (w *worker) nextRound(now time.Time) (next *owned, within time.Duration) {
+func (w *worker) nextRound(now time.Time) (next *ownedPartition, within time.Duration) {
 	within = time.Minute
 	if len(w.p.rebuilding) > 0 {
-		return nil, roundPatience
+		return nil, roundWaitTimeout
 	}
 
 	w.mu.Lock()
@@ -88,13 +88,13 @@ func (w *worker) nextRound(now time.Time) (next *owned, within time.Duration) {
 	for _, o := range w.mu.owned {
 		switch {
 		case o.state != serving:
-		case o.part.due(now) && now.Before(o.part.round.retry):
+		case o.part.isRoundDue(now) && now.Before(o.part.round.retry):
 			within = min(within, o.part.round.retry.Sub(now))
-		case o.part.due(now):
+		case o.part.isRoundDue(now):
 			if next == nil || o.part.round.stepped.Before(next.part.round.stepped) {
 				next = o
 			}
-		case o.part.unsaved() > 0:
+		case o.part.eventsSinceRound() > 0:
 			within = min(within, o.part.round.last.Add(o.part.limits.roundAge).Sub(now))
 		}
 	}
@@ -106,13 +106,13 @@ func (w *worker) nextRound(now time.Time) (next *owned, within time.Duration) {
 	return next, within
 }
 
-// unsaved is the approximate number of events since the last round began.
-func (p *partition) unsaved() int64 { return p.cp.NextEvent - p.round.from }
+// eventsSinceRound is the approximate number of events since the last round began.
+func (p *partition) eventsSinceRound() int64 { return p.cp.NextEvent - p.round.from }
 
-// advance adds the next step of a round to the transaction, with up to most snapshots, and begins a round if one is
-// due. The transaction must still be empty, so that the states are those in the log.
-func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
-	if !p.due(now) {
+// advanceRound adds the next step of a round to the transaction, with up to most snapshots, and begins a round if one
+// is due. The transaction must still be empty, so that the states are those in the log.
+func (p *partition) advanceRound(now time.Time, most int, emit emit) (err error) {
+	if !p.isRoundDue(now) {
 		return nil
 	}
 	defer func() {
@@ -120,7 +120,7 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 			err = fmt.Errorf("snapshot round of %s: %w", p, err)
 		}
 	}()
-	r, step := &p.round, &p.over.round
+	r, step := &p.round, &p.overlay.round
 	r.stepped = now
 	if r.marker == nil {
 		r.last = now
@@ -165,7 +165,7 @@ func (p *partition) advance(now time.Time, most int, emit emit) (err error) {
 	}
 
 	step.done = len(marks) < most
-	err = p.store.InOrder(func() error {
+	err = p.store.WithOrderedReads(func() error {
 		size := 0
 		for _, mark := range marks {
 			if size > roundBytes {
@@ -219,7 +219,7 @@ func (p *partition) writeMarker(m *cqrsflowv1.CheckpointMarker, emit emit) error
 // the events then have to suffice.
 func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
 	l, err := p.load(id)
-	if err != nil && !unreadable(err) {
+	if err != nil && !isUnreadable(err) {
 		return nil, err
 	}
 	if err != nil {
@@ -245,7 +245,7 @@ func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
 
 // recordRound adds the round's progress in a committed transaction to the batch and its checkpoint.
 func (p *partition) recordRound(b *store.Batch) error {
-	r, step := &p.round, &p.over.round
+	r, step := &p.round, &p.overlay.round
 	if r.marker == nil {
 		return nil
 	}

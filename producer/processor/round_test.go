@@ -60,14 +60,14 @@ func (l *roundLab) restore() {
 func (l *roundLab) transaction(streams ...string) {
 	l.t.Helper()
 	l.p.begin()
-	err := l.p.advance(time.Now(), 2, l.step.emit)
+	err := l.p.advanceRound(time.Now(), 2, l.step.emit)
 	for _, id := range streams {
 		c := command(id, "deposit")
 		c.ID = fmt.Sprint("c", l.commands)
 		r := l.step.enc.Command(&c, accountTopics.Commands, 0, record.JSON, amount(1))
 		r.Offset, l.commands = l.commands, l.commands+1
-		err = errors.Join(err, l.p.store.AtRandom(func() error {
-			_, err := l.step.command(l.p, r, time.Now())
+		err = errors.Join(err, l.p.store.WithRandomReads(func() error {
+			_, err := l.step.processCommand(l.p, r, time.Now())
 			return err
 		}))
 	}
@@ -89,7 +89,7 @@ func TestInterruptedRound(t *testing.T) {
 	l.p.limits.roundEvents = 100
 	l.transaction("c")
 	l.p.limits.roundEvents = 4
-	for l.p.due(time.Now()) {
+	for l.p.isRoundDue(time.Now()) {
 		l.transaction()
 	}
 
@@ -104,7 +104,7 @@ func TestRoundAfterAnIncompleteOne(t *testing.T) {
 	l := newRoundLab(t)
 	l.transaction("a", "b", "c", "d")
 	l.p.limits.eventBytes = 1
-	for l.p.due(time.Now()) {
+	for l.p.isRoundDue(time.Now()) {
 		l.transaction()
 	}
 
@@ -114,7 +114,7 @@ func TestRoundAfterAnIncompleteOne(t *testing.T) {
 
 	l.p.limits.eventBytes = 1 << 10
 	l.restore()
-	for l.p.due(time.Now()) {
+	for l.p.isRoundDue(time.Now()) {
 		l.transaction()
 	}
 

@@ -22,23 +22,24 @@ import (
 )
 
 const (
-	// rejoinWithin is how long the group waits for members to rejoin during a rebalance, in addition to the longest
+	// rejoinTimeout is how long the group waits for members to rejoin during a rebalance, in addition to the longest
 	// transaction. It is short because nobody can commit in that time, and the group waits for all of it if a member
 	// has disappeared. A member that is late simply rejoins.
-	rejoinWithin = 5 * time.Second
-	// heartbeat is how soon a member notices a rebalance. Partitions that move have no owner until all members have.
-	heartbeat = 125 * time.Millisecond
+	rejoinTimeout = 5 * time.Second
+	// heartbeatInterval is how soon a member notices a rebalance. Partitions that move have no owner until all members
+	// have.
+	heartbeatInterval = 125 * time.Millisecond
 	// fetchWait is how long the broker waits for commands. A partition that has been restored is not fetched until the
 	// current fetch returns. With the heartbeat, it also makes the requests of an idle worker: 16 a second.
 	fetchWait = 125 * time.Millisecond
-	// leaveWithin is how long a session may take to leave the group.
-	leaveWithin = 2 * time.Second
-	// buffered is the longest time in which a poll returns what had been fetched before.
-	buffered = 500 * time.Microsecond
-	// gather is the pause between two transactions of a busy worker. The brokers write the markers of the last one in
-	// it. If the next one began earlier, its first records would wait for 20 ms
+	// leaveTimeout is how long a session may take to leave the group.
+	leaveTimeout = 2 * time.Second
+	// bufferedPollThreshold is the longest time in which a poll returns what had been fetched before.
+	bufferedPollThreshold = 500 * time.Microsecond
+	// transactionPause is the pause between two transactions of a busy worker. The brokers write the markers of the
+	// last one in it. If the next one began earlier, its first records would wait for 20 ms
 	// (add.partitions.to.txn.retry.backoff.ms).
-	gather = 15 * time.Millisecond
+	transactionPause = 15 * time.Millisecond
 	// recordOverhead is space for key, headers and batch around the largest body.
 	recordOverhead = 64 << 10
 )
@@ -51,8 +52,8 @@ func (w *worker) session(ctx context.Context) error {
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx)) // for the Kafka client
 	defer kill()
 	w.mu.Lock()
-	w.unexplained = 0
-	w.mu.owned = map[topicPartition]*owned{}
+	w.unexplainedAborts = 0
+	w.mu.owned = map[topicPartition]*ownedPartition{}
 	w.mu.busy = false
 	w.mu.leaving = nil
 	w.mu.joined = false
@@ -63,7 +64,10 @@ func (w *worker) session(ctx context.Context) error {
 		return fmt.Errorf("%w: processor: %w", event.ErrUnavailable, err)
 	}
 
-	w.gate = &txn.Gate{Hanging: w.hanging(), Committed: func() kadm.TopicsSet { return w.wrote(offsets) }}
+	w.gate = &txn.Gate{
+		Hanging:   w.hangingResolver(),
+		Committed: func() kadm.TopicsSet { return w.writtenPartitions(offsets) },
+	}
 	sess, err := kafkaclient.NewSession(w.options(alive, life)...)
 	if err != nil {
 		return fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
@@ -71,14 +75,20 @@ func (w *worker) session(ctx context.Context) error {
 
 	var watching sync.WaitGroup
 	watching.Go(func() { w.watch(life, sess.Client(), offsets) })
-	if former := w.former; former != "" {
-		watching.Go(func() { w.bury(life, former) })
+	if former := w.formerMemberID; former != "" {
+		watching.Go(func() { w.removeFormerMember(life, former) })
 	}
 	defer func() {
 		stop()
 		watching.Wait()
-		w.former, _ = sess.Client().GroupMetadata()
-		member := txn.Member{Client: sess.Client(), Kill: kill, Kafka: cfg.Kafka, Group: cfg.group, Within: leaveWithin}
+		w.formerMemberID, _ = sess.Client().GroupMetadata()
+		member := txn.Member{
+			Client: sess.Client(),
+			Kill:   kill,
+			Kafka:  cfg.Kafka,
+			Group:  cfg.group,
+			Within: leaveTimeout,
+		}
 		if err := member.Leave(); err != nil {
 			w.log.Warn("the other members wait for this worker until its session times out",
 				"timeout", cfg.SessionTimeout, "error", err)
@@ -94,9 +104,9 @@ func (w *worker) session(ctx context.Context) error {
 	return w.serve(ctx, life, sess)
 }
 
-// bury removes the member of an earlier session from the group. If its coordinator was away when that ended, it could
-// not leave, and the next coordinator would wait for it for a whole session timeout.
-func (w *worker) bury(life context.Context, member string) {
+// removeFormerMember removes the member of an earlier session from the group. If its coordinator was away when that
+// ended, it could not leave, and the next coordinator would wait for it for a whole session timeout.
+func (w *worker) removeFormerMember(life context.Context, member string) {
 	ctx, cancel := context.WithTimeout(life, 3*w.p.cfg.SessionTimeout)
 	defer cancel()
 	for txn.Remove(ctx, w.p.admin, w.p.cfg.group, "it has a new session", member) != nil &&
@@ -119,10 +129,10 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.FetchMaxWait(fetchWait),
 		kgo.FetchMaxBytes(int32(cfg.BatchBytes)),
-		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: w.share}),
+		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: w.setAssignment}),
 		kgo.SessionTimeout(cfg.SessionTimeout),
-		kgo.HeartbeatInterval(min(heartbeat, cfg.SessionTimeout/3)),
-		kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinWithin),
+		kgo.HeartbeatInterval(min(heartbeatInterval, cfg.SessionTimeout/3)),
+		kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinTimeout),
 		// Flushing ends it, so a small transaction takes one request, and a large one is written while it is decided.
 		kgo.ProducerLinger(5*time.Millisecond),
 		kgo.ProducerBatchMaxBytes(int32(max(1<<20, cfg.EventBytes+recordOverhead))),
@@ -153,8 +163,8 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 
 		flush := w.flushStores(time.Now())
 		o, within := w.nextRound(time.Now())
-		if o != nil && time.Since(o.part.round.stepped) > roundPatience {
-			if err := w.snapshots(ctx, life, sess, o); err != nil {
+		if o != nil && time.Since(o.part.round.stepped) > roundWaitTimeout {
+			if err := w.runSnapshotTransaction(ctx, life, sess, o); err != nil {
 				return err
 			}
 		}
@@ -163,14 +173,14 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if w.renewed() {
+		if w.needsNewSession() {
 			return errRecreated
 		}
 		if fetches.IsClientClosed() {
 			return errors.New("the client was closed")
 		}
 
-		w.refused(life, sess.Client(), fetches)
+		w.handleFetchErrors(life, sess.Client(), fetches)
 		if again, err := w.rearm(ctx, sess); err != nil {
 			return err
 		} else if again {
@@ -178,9 +188,9 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		}
 
 		if fetches.NumRecords() == 0 {
-			w.tooLarge(fetches)
+			w.stopAtOversizedBatches(fetches)
 			if o != nil {
-				if err := w.snapshots(ctx, life, sess, o); err != nil {
+				if err := w.runSnapshotTransaction(ctx, life, sess, o); err != nil {
 					return err
 				}
 			}
@@ -189,13 +199,13 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		}
 
 		committed, err := w.transaction(ctx, life, sess, fetches)
-		w.resize(committed && err == nil)
+		w.resizeBatch(committed && err == nil)
 		if err != nil {
 			return err
 		}
 
 		if committed {
-			w.tooLarge(fetches)
+			w.stopAtOversizedBatches(fetches)
 			aborts = 0
 			continue
 		}
@@ -210,7 +220,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 // again.
 func (w *worker) flushStores(now time.Time) (within time.Duration) {
 	within = store.FlushAfter
-	var due []*owned
+	var due []*ownedPartition
 	w.mu.Lock()
 	for _, o := range w.mu.owned {
 		if o.state != serving {
@@ -229,7 +239,7 @@ func (w *worker) flushStores(now time.Time) (within time.Duration) {
 	if len(due) == 0 {
 		return within
 	}
-	defer w.leave()
+	defer w.endBusy()
 	for _, o := range due {
 		if err := o.part.store.Flush(); err != nil {
 			w.log.Warn("cannot write a local store to disk", "partition", o.part.String(), "error", err)
@@ -239,15 +249,15 @@ func (w *worker) flushStores(now time.Time) (within time.Duration) {
 	return within
 }
 
-// refused handles the errors of a poll.
-func (w *worker) refused(life context.Context, cl *kgo.Client, fetches kgo.Fetches) {
+// handleFetchErrors handles the errors of a poll.
+func (w *worker) handleFetchErrors(life context.Context, cl *kgo.Client, fetches kgo.Fetches) {
 	fetches.EachError(func(topic string, n int32, err error) {
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 			return
 		}
 
 		if session := new(kgo.ErrGroupSession); errors.As(err, &session) {
-			w.outside(session)
+			w.setJoinError(session)
 		}
 
 		w.log.Log(life, topology.GroupErrorLevel(err), "fetching commands",
@@ -261,9 +271,10 @@ func (w *worker) refused(life context.Context, cl *kgo.Client, fetches kgo.Fetch
 	})
 }
 
-// tooLarge stops partitions at a batch that would take too much memory, because the client reads no further. The
-// records before it must have been decided. If their transaction was aborted, the client reports the batch again.
-func (w *worker) tooLarge(fetches kgo.Fetches) {
+// stopAtOversizedBatches stops partitions at a batch that would take too much memory, because the client reads no
+// further. The records before it must have been decided. If their transaction was aborted, the client reports the batch
+// again.
+func (w *worker) stopAtOversizedBatches(fetches kgo.Fetches) {
 	fetches.EachError(func(topic string, n int32, err error) {
 		if large := new(kgo.ErrDecompressTooLarge); errors.As(err, &large) {
 			w.stop(topicPartition{topic, n},
@@ -288,12 +299,12 @@ func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, withi
 
 	began := time.Now()
 	fetches := sess.PollRecords(ctx, w.batch)
-	if time.Since(began) > buffered {
+	if time.Since(began) > bufferedPollThreshold {
 		return fetches
 	}
 
 	// These were waiting, so there are more to come. Each transaction costs the brokers the same, however small it is.
-	ctx, cancel = context.WithDeadline(ctx, w.ended.Add(gather))
+	ctx, cancel = context.WithDeadline(ctx, w.ended.Add(transactionPause))
 	defer cancel()
 	for n := fetches.NumRecords(); n > 0 && n < w.batch && ctx.Err() == nil; n = fetches.NumRecords() {
 		fetches = append(fetches, sess.PollRecords(ctx, w.batch-n)...)
@@ -324,7 +335,7 @@ func (w *worker) rearm(ctx context.Context, sess *kgo.GroupTransactSession) (boo
 	return true, nil
 }
 
-func (w *worker) renewed() bool {
+func (w *worker) needsNewSession() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.renew

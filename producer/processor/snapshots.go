@@ -34,7 +34,7 @@ func (rs *restorer) fromSnapshots(
 	pages := map[uint32]bool{}              // the checksums of those that were read
 	broken, last := false, log.end[p.topics.Events]
 	s := partitionlog.Span{Topic: p.topics.Snapshots, Partition: p.number, To: log.end[p.topics.Snapshots]}
-	err = partitionlog.Read(ctx, rs.opts, s, rs.stuck(p, s.Topic), func(r *kgo.Record) (err error) {
+	err = partitionlog.Read(ctx, rs.opts, s, rs.unblocker(p, s.Topic), func(r *kgo.Record) (err error) {
 		if broken || !r.Attrs.IsTransactional() {
 			return nil
 		}
@@ -57,7 +57,8 @@ func (rs *restorer) fromSnapshots(
 			}
 
 			if m.GetEventOffset() > last {
-				return lost(p, p.topics.Events, "%s ends at offset %d, but there are snapshots of events up to %d",
+				return newLossError(p, p.topics.Events,
+					"%s ends at offset %d, but there are snapshots of events up to %d",
 					p.topics.Events, last, m.EventOffset)
 			}
 		case strings.HasPrefix(key, pageKey):
@@ -72,7 +73,7 @@ func (rs *restorer) fromSnapshots(
 			}
 
 			if h.Offset >= last && is == usable {
-				return lost(p, p.topics.Events,
+				return newLossError(p, p.topics.Events,
 					"%s ends at offset %d, but there is a snapshot of %s as of the event at %d",
 					p.topics.Events, last, key, h.Offset)
 			}
@@ -100,7 +101,7 @@ func (rs *restorer) fromSnapshots(
 
 	m, cp := marker, begin
 	if first := log.start[p.topics.Events]; first > max(m.EventOffset, p.recovery.FirstEvent()) {
-		return false, headless(p, first)
+		return false, newMissingStartError(p, first)
 	}
 
 	cp.NextEvent = m.EventOffset
@@ -149,12 +150,12 @@ func (p *partition) verifySnapshots(ctx context.Context) error {
 	return p.store.DeleteNote(store.Unverified)
 }
 
-// fitness tells what a record of the snapshots topic is good for.
-type fitness int
+// recordStatus tells what a record of the snapshots topic is good for.
+type recordStatus int
 
 const (
 	// usable records can be loaded.
-	usable fitness = iota
+	usable recordStatus = iota
 	// older records were written in an earlier generation of the log, so they may include lost events.
 	older
 	// foreign records have another version of the aggregate type, or belong to another topic. Only a later marker can
@@ -168,7 +169,7 @@ const (
 //
 // It reads cqrsflow.v1.Snapshot by hand, because a restore reads millions of them. A test compares it with the
 // generated code.
-func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (h store.Head, state []byte, is fitness) {
+func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (h store.Head, state []byte, is recordStatus) {
 	var numbers [10]int64 // by field
 	for b := r.Value; len(b) > 0; {
 		field, kind, size := protowire.ConsumeTag(b)
@@ -216,7 +217,7 @@ func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (h store.Head, state []b
 }
 
 // parseMarker parses a marker. cp has what it is compared with.
-func parseMarker(b []byte, cp *store.Checkpoint) (*cqrsflowv1.CheckpointMarker, fitness) {
+func parseMarker(b []byte, cp *store.Checkpoint) (*cqrsflowv1.CheckpointMarker, recordStatus) {
 	m := &cqrsflowv1.CheckpointMarker{}
 	switch err := proto.Unmarshal(b, m); {
 	case err != nil:

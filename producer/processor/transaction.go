@@ -24,8 +24,8 @@ const (
 	maxOutput = 4
 )
 
-// errOutput aborts a transaction that would take too long to write.
-var errOutput = errors.New("the commands write too much for one transaction; the next one takes fewer")
+// errOutputTooLarge aborts a transaction that would take too long to write.
+var errOutputTooLarge = errors.New("the commands write too much for one transaction; the next one takes fewer")
 
 // transaction decides one batch of commands, and keeps what to report once it is committed.
 type transaction struct {
@@ -34,7 +34,7 @@ type transaction struct {
 	now  time.Time
 	// failure is the first reason not to commit. The client's goroutines set it as well.
 	failure           atomic.Pointer[error]
-	touched           []*owned
+	touched           []*ownedPartition
 	outcomes          []decided
 	rejectedReactions []rejectedReaction
 	denials           []Denial
@@ -54,8 +54,8 @@ func (w *worker) transaction(
 	fetches kgo.Fetches,
 ) (committed bool, err error) {
 	began := time.Now()
-	w.enter()
-	defer w.leave()
+	w.beginBusy()
+	defer w.endBusy()
 	defer func() { w.step.traces.end(committed && err == nil) }()
 	if err := w.gate.Begin(ctx, sess); err != nil {
 		return false, fmt.Errorf("begin a transaction: %w", err)
@@ -93,10 +93,10 @@ func (w *worker) transaction(
 		t.abort()
 		return false, fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, err)
 	case !committed:
-		return false, t.aborted(life)
+		return false, t.afterAbort(life)
 	}
 
-	t.committed(life)
+	t.afterCommit(life)
 	return true, nil
 }
 
@@ -140,8 +140,8 @@ func (t *transaction) write(ctx context.Context, produce func()) (written bool) 
 		// Check this even if something else has failed, because the records that were written can hide the loss from
 		// the restore.
 		if err == nil { // otherwise the client may still be setting the records' offsets
-			if what, ok := o.part.regressed(); ok {
-				t.fail(o.loses(what))
+			if what, ok := o.part.findOffsetRegression(); ok {
+				t.fail(o.recordLoss(what))
 			}
 		}
 
@@ -172,18 +172,18 @@ func (t *transaction) decide(f kgo.FetchTopicPartition) error {
 		t.touched = append(t.touched, o)
 		o.part.begin()
 		wrote := w.output.bytes
-		if err := o.part.advance(t.now, w.p.cfg.RoundStep, w.step.emit); err != nil {
+		if err := o.part.advanceRound(t.now, w.p.cfg.RoundStep, w.step.emit); err != nil {
 			return err
 		}
 
 		w.output.bytes = wrote // do not count snapshots, which do not grow with the batch
 	}
 
-	return o.part.store.AtRandom(func() error { return t.commands(o, f) })
+	return o.part.store.WithRandomReads(func() error { return t.decideRecords(o, f) })
 }
 
-// commands decides those of the records that have not been decided before.
-func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
+// decideRecords decides those of the records that have not been decided before.
+func (t *transaction) decideRecords(o *ownedPartition, f kgo.FetchTopicPartition) error {
 	w := t.w
 	for _, r := range f.Records {
 		if r.Offset < o.next {
@@ -196,9 +196,9 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 		}
 
 		w.deciding.Store(r)
-		w.trail.enter(r)
-		out, err := w.step.command(o.part, r, t.now)
-		w.trail.leave()
+		w.crashMarker.set(r)
+		out, err := w.step.processCommand(o.part, r, t.now)
+		w.crashMarker.clear()
 		if err != nil {
 			return fmt.Errorf("decide %s/%d@%d: %w", f.Topic, f.Partition, r.Offset, err)
 		}
@@ -213,17 +213,17 @@ func (t *transaction) commands(o *owned, f kgo.FetchTopicPartition) error {
 
 		w.output.commands++
 		if w.output.commands > 1 && w.output.bytes > maxOutput*w.p.cfg.BatchBytes {
-			return errOutput
+			return errOutputTooLarge
 		}
 	}
 
 	return nil
 }
 
-// committed updates the local stores and reports what was decided.
-func (t *transaction) committed(life context.Context) {
+// afterCommit updates the local stores and reports what was decided.
+func (t *transaction) afterCommit(life context.Context) {
 	w := t.w
-	w.unexplained = 0
+	w.unexplainedAborts = 0
 	for _, o := range t.touched {
 		if err := o.part.commit(); err != nil {
 			w.log.Error("the local store failed and is restored from the log",
@@ -241,13 +241,13 @@ func (t *transaction) committed(life context.Context) {
 		}
 	}
 
-	w.reportRefusals(t.rejectedReactions)
-	w.audit(t.denials)
+	w.reportRejectedReactions(t.rejectedReactions)
+	w.reportDenials(t.denials)
 }
 
-// aborted logs the reason and restores the partitions. It returns an error if the transaction may have been committed
-// after all and a new session is needed to find out.
-func (t *transaction) aborted(life context.Context) error {
+// afterAbort logs the reason and restores the partitions. It returns an error if the transaction may have been
+// committed after all and a new session is needed to find out.
+func (t *transaction) afterAbort(life context.Context) error {
 	w, why := t.w, "the group rebalanced"
 	if f := t.failure.Load(); f != nil {
 		why = (*f).Error()
@@ -255,8 +255,8 @@ func (t *transaction) aborted(life context.Context) error {
 		// The session turned the commit into an abort without reporting why, usually because of a rebalance that
 		// revoked nothing. Restoring finds out whether the broker committed. If it happens again, a new session does.
 		why = "the session could not commit"
-		w.unexplained++
-		if w.unexplained > 1 {
+		w.unexplainedAborts++
+		if w.unexplainedAborts > 1 {
 			t.abort()
 			return fmt.Errorf("%w: %s, again", event.ErrOutcomeUnknown, why)
 		}
@@ -293,11 +293,15 @@ func (t *transaction) measure(took time.Duration, committed bool) {
 	}
 }
 
-// snapshots advances the partition's snapshot round in a transaction of its own. An error means that the session can
-// no longer be used.
-func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSession, o *owned) error {
-	w.enter()
-	defer w.leave()
+// runSnapshotTransaction advances the partition's snapshot round in a transaction of its own. An error means that the
+// session can no longer be used.
+func (w *worker) runSnapshotTransaction(
+	ctx, life context.Context,
+	sess *kgo.GroupTransactSession,
+	o *ownedPartition,
+) error {
+	w.beginBusy()
+	defer w.endBusy()
 	if w.serving(o.tp) != o {
 		return nil
 	}
@@ -312,7 +316,7 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	o.part.begin()
 	written := false
 	t.write(end, func() {
-		t.fail(o.part.advance(t.now, idleStep, func(r *kgo.Record) {
+		t.fail(o.part.advanceRound(t.now, idleStep, func(r *kgo.Record) {
 			written = true
 			w.step.emit(r)
 		}))
@@ -334,7 +338,7 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	w.ended = time.Now()
 	if err != nil || !committed {
 		o.part.abort() // whether or not the snapshots were written, they are written again
-		o.part.round.retry = time.Now().Add(roundPatience)
+		o.part.round.retry = time.Now().Add(roundWaitTimeout)
 		if o.part.damaged {
 			w.restoreAgain(life, sess.Client(), o)
 		}
@@ -355,10 +359,10 @@ func (w *worker) snapshots(ctx, life context.Context, sess *kgo.GroupTransactSes
 	return nil
 }
 
-// resize halves the batch size after a transaction that was not committed, and doubles it after one that was. Outcomes
-// can include large states. If the commands wrote more than BatchBytes, resize therefore limits the next batch to as
-// many commands as would have fit.
-func (w *worker) resize(committed bool) {
+// resizeBatch halves the batch size after a transaction that was not committed, and doubles it after one that was.
+// Outcomes can include large states. If the commands wrote more than BatchBytes, resize therefore limits the next batch
+// to as many commands as would have fit.
+func (w *worker) resizeBatch(committed bool) {
 	fit := w.p.cfg.BatchRecords
 	if out := w.output; out.bytes > w.p.cfg.BatchBytes {
 		fit = int(int64(out.commands) * int64(w.p.cfg.BatchBytes) / int64(out.bytes))
@@ -371,9 +375,9 @@ func (w *worker) resize(committed bool) {
 	}
 }
 
-// loses records in the partition's store that the log has lost data, so that the partition stops.
-func (o *owned) loses(what dataLoss) error {
-	return errors.Join(lost(o.part, what.topic, "%s", what.what), o.part.noteLoss(what))
+// recordLoss records in the partition's store that the log has lost data, so that the partition stops.
+func (o *ownedPartition) recordLoss(what dataLoss) error {
+	return errors.Join(newLossError(o.part, what.topic, "%s", what.description), o.part.noteLoss(what))
 }
 
 // sawRevocation reports whether partitions were revoked since the session was last armed.

@@ -57,7 +57,7 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 			}
 
 			value := valueKey(a, c)
-			held, err := p.held(value, c, key, changes)
+			held, err := p.isValueTaken(value, c, key, changes)
 			if err != nil {
 				return nil, err
 			}
@@ -92,9 +92,9 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 	return claims, nil
 }
 
-// held reports whether another stream than own had a value before a decision, and still has it afterwards. One that
-// cannot be read counts.
-func (p *partition) held(
+// isValueTaken reports whether another stream than own had a value before a decision, and still has it afterwards. One
+// that cannot be read counts.
+func (p *partition) isValueTaken(
 	value store.ValueKey,
 	c aggregates.Claim,
 	own event.StreamKey,
@@ -107,7 +107,7 @@ func (p *partition) held(
 	}
 
 	// earlier ones of this transaction have released it, or it could not have claimed it
-	if last, ok := p.over.claimants[value]; ok {
+	if last, ok := p.overlay.claimants[value]; ok {
 		candidates = append(candidates, last)
 	}
 
@@ -116,10 +116,10 @@ func (p *partition) held(
 			continue
 		}
 
-		var l *loaded
+		var l *loadedStream
 		if i := slices.IndexFunc(changes, func(ch change) bool { return ch.after.id == key }); i >= 0 {
 			l = changes[i].after
-		} else if l, err = p.load(key); unreadable(err) {
+		} else if l, err = p.load(key); isUnreadable(err) {
 			return true, nil
 		} else if err != nil {
 			return false, err
@@ -133,14 +133,14 @@ func (p *partition) held(
 	return false, nil
 }
 
-// indexes reports whether a stream is of a type with unique fields.
-func indexes(log *aggregates.Type, key event.StreamKey) bool {
+// hasUniqueFields reports whether a stream is of a type with unique fields.
+func hasUniqueFields(log *aggregates.Type, key event.StreamKey) bool {
 	t := log.Member(key.In(log.Name).Aggregate)
 	return t != nil && len(t.Unique) > 0
 }
 
-// reported is how many duplicates a restore names.
-const reported = 10
+// maxReportedDuplicates is how many duplicates a restore names.
+const maxReportedDuplicates = 10
 
 // reindex brings the unique index up to date after a restore, which has stored events without folding them.
 func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
@@ -148,7 +148,7 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 	duplicates := 0
 	err := p.store.Reindex(ctx, func(key event.StreamKey) (claims []store.Claim, ok bool, err error) {
 		l, err := p.load(key)
-		if unreadable(err) {
+		if isUnreadable(err) {
 			log.Error("a stream cannot be read, so other streams can take its unique values",
 				"stream", key.In(p.typ.Name).String(), "error", err)
 			return nil, false, nil
@@ -165,7 +165,7 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 		return claims, true, nil
 	}, func(field string, a, b event.StreamKey) {
 		duplicates++
-		if duplicates <= reported {
+		if duplicates <= maxReportedDuplicates {
 			examples = append(examples, fmt.Sprintf("%s of %s and %s", field, a.In(p.typ.Name), b.In(p.typ.Name)))
 		}
 	})

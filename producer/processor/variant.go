@@ -19,17 +19,17 @@ const (
 	variantFailed   = "failed"   // it panicked, returned an error that is not a rejection, or did not return
 )
 
-// choose decides the command with the variant in its header, like run. The header counts if the command is signed, or
-// if there are no keys. Otherwise, and if the variant fails, the default decides, so an experiment never makes a
-// command fail. It sets a.used, the assignment to record in the events and the outcome; empty for the default.
-func (s *step) choose(p *partition, a *attempt) (err error) {
+// decideWithVariant decides the command with the variant in its header, like run. The header counts if the command is
+// signed, or if there are no keys. Otherwise, and if the variant fails, the default decides, so an experiment never
+// makes a command fail. It sets a.used, the assignment to record in the events and the outcome; empty for the default.
+func (s *step) decideWithVariant(p *partition, a *attempt) (err error) {
 	def, _ := a.subject.typ.Variant("")
 	a.variant = def
 	if a.c.Variant == "" {
 		return s.run(p, a)
 	}
 
-	v, result := s.variant(a.subject.typ, a.c)
+	v, result := s.selectVariant(a.subject.typ, a.c)
 	if result == variantUsed {
 		a.used = a.c.Variant
 	}
@@ -56,9 +56,9 @@ func (s *step) choose(p *partition, a *attempt) (err error) {
 	return err
 }
 
-// variant returns the variant that a command names. If its header is not signed, or the variant is unknown, it returns
-// the default.
-func (s *step) variant(t *aggregates.Type, c *event.Command) (v aggregates.Variant, result string) {
+// selectVariant returns the variant that a command names. If its header is not signed, or the variant is unknown, it
+// returns the default.
+func (s *step) selectVariant(t *aggregates.Type, c *event.Command) (v aggregates.Variant, result string) {
 	def, _ := t.Variant("")
 	if s.signed == nil || !s.signed(c) {
 		return def, variantUnsigned
@@ -76,16 +76,16 @@ func (s *step) variant(t *aggregates.Type, c *event.Command) (v aggregates.Varia
 // trials runs variants other than the default, which may have unknown bugs. A variant that never returned would keep
 // the worker from serving all of its partitions, even after a restart, because the command would be decided again.
 type trials struct {
-	// patience is the time limit for one decision.
-	patience time.Duration
+	// timeout is the time limit for one decision.
+	timeout time.Duration
 	// stuck is called when a decision exceeds it.
 	stuck func(aggregate, variant string, c *event.Command)
-	// left are the variants that have not returned, by aggregate type and name. They are not used until they do.
-	left map[[2]string]<-chan answer
+	// running are the variants that have not returned, by aggregate type and name. They are not used until they do.
+	running map[[2]string]<-chan trialResult
 }
 
-// answer is the result of a decision.
-type answer struct {
+// trialResult is the result of a decision.
+type trialResult struct {
 	events []any
 	err    error
 	panic  *trialPanic
@@ -104,18 +104,18 @@ var errStuck = errors.New("the variant does not return")
 // long.
 func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error)) ([]any, error) {
 	key := [2]string{c.Aggregate, variant}
-	if left, ok := t.left[key]; ok {
+	if left, ok := t.running[key]; ok {
 		select {
 		case <-left: // it was only slow
-			delete(t.left, key)
+			delete(t.running, key)
 		default:
 			return nil, errStuck
 		}
 	}
 
-	done := make(chan answer, 1)
+	done := make(chan trialResult, 1)
 	go func() {
-		a := answer{err: fmt.Errorf("the variant %s ended its goroutine", variant)}
+		a := trialResult{err: fmt.Errorf("the variant %s ended its goroutine", variant)}
 		defer func() {
 			if reason := recover(); reason != nil {
 				a.panic = &trialPanic{reason, debug.Stack()}
@@ -125,7 +125,7 @@ func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error
 		}()
 		a.events, a.err = f()
 	}()
-	timer := time.NewTimer(t.patience)
+	timer := time.NewTimer(t.timeout)
 	defer timer.Stop()
 	select {
 	case a := <-done:
@@ -135,11 +135,11 @@ func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error
 
 		return a.events, a.err
 	case <-timer.C:
-		if t.left == nil {
-			t.left = map[[2]string]<-chan answer{}
+		if t.running == nil {
+			t.running = map[[2]string]<-chan trialResult{}
 		}
 
-		t.left[key] = done
+		t.running[key] = done
 		if t.stuck != nil {
 			t.stuck(c.Aggregate, variant, c)
 		}

@@ -167,7 +167,7 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.workers[0].step.trials.patience = 50 * time.Millisecond
+	p.workers[0].step.trials.timeout = 50 * time.Millisecond
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	done := make(chan struct{})
 	go func() {

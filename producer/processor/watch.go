@@ -23,18 +23,18 @@ var errRecreated = errors.New("topics were recreated since the session began")
 // It also ends transactions of departed owners that hang in the group's offsets. Until that is done, the client neither
 // fetches nor restores their partitions.
 func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.TopicsSet) {
-	var slow slowest
+	var slow slowCommandDetector
 	var told string
-	for backoff.Sleep(life, w.p.cfg.LookEvery) == nil {
-		if r := w.deciding.Load(); slow.look(r, time.Now(), w.p.cfg.TransactionTimeout) {
+	for backoff.Sleep(life, w.p.cfg.CheckInterval) == nil {
+		if r := w.deciding.Load(); slow.observe(r, time.Now(), w.p.cfg.TransactionTimeout) {
 			w.stuck.Store(r)
 			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the "+
-				"partitions of this worker wait; "+w.remedy(r),
+				"partitions of this worker wait; "+w.rejectHint(r),
 				"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key),
 				"command", typeOf(r))
 		}
 
-		if err := w.hanging().End(life, offsets); err != nil && life.Err() == nil {
+		if err := w.hangingResolver().End(life, offsets); err != nil && life.Err() == nil {
 			level := slog.LevelDebug
 			if text := err.Error(); txn.NeedsAdministrator(err) && text != told { // once, not at every look
 				level, told = slog.LevelWarn, text
@@ -43,7 +43,7 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 			w.log.Log(life, level, "cannot look for hanging transactions, or end one", "error", err)
 		}
 
-		there := map[string]described{}
+		there := map[string]topicInfo{}
 		for topic, t := range w.p.types {
 			if d, err := w.p.describe(life, t); err == nil { // a missing topic is reported elsewhere
 				there[topic] = d
@@ -61,25 +61,25 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 	}
 }
 
-// slowest is the command that was being decided at the last check.
-type slowest struct {
-	record *kgo.Record
-	since  time.Time
-	told   bool
+// slowCommandDetector is the command that was being decided at the last check.
+type slowCommandDetector struct {
+	record   *kgo.Record
+	since    time.Time
+	reported bool
 }
 
-// look reports, once per command, that it has been decided for at least most.
-func (s *slowest) look(r *kgo.Record, now time.Time, most time.Duration) bool {
+// observe reports, once per command, that it has been decided for at least most.
+func (s *slowCommandDetector) observe(r *kgo.Record, now time.Time, most time.Duration) bool {
 	if r == nil || r != s.record {
-		*s = slowest{record: r, since: now}
+		*s = slowCommandDetector{record: r, since: now}
 		return false
 	}
 
-	if s.told || now.Sub(s.since) < most {
+	if s.reported || now.Sub(s.since) < most {
 		return false
 	}
 
-	s.told = true
+	s.reported = true
 	return true
 }
 

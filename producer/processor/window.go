@@ -44,7 +44,7 @@ type acceptedEntry struct {
 // counts, not how it was written: as JSON or protobuf, with or without defaults, in whatever order. Other bodies are
 // compared byte by byte.
 func (s *scratch) digestOf(typ string, body any, data []byte) store.Digest {
-	b := append(append(s.meaning[:0], typ...), 0)
+	b := append(append(s.digestInput[:0], typ...), 0)
 	said := false
 	if m, ok := body.(proto.Message); ok {
 		var err error
@@ -56,7 +56,7 @@ func (s *scratch) digestOf(typ string, body any, data []byte) store.Digest {
 		b = append(b, data...)
 	}
 
-	s.meaning = b
+	s.digestInput = b
 	sum := sha256.Sum256(b)
 	return store.Digest(sum[:16])
 }

@@ -34,22 +34,22 @@ type worker struct {
 	output struct{ commands, bytes int }
 	// gate is a hook of the current session's client.
 	gate *txn.Gate
-	// former is the worker's member ID in its last session.
-	former string
-	// unexplained is the number of consecutive transactions that were aborted for an unknown reason.
-	unexplained int
+	// formerMemberID is the worker's member ID in its last session.
+	formerMemberID string
+	// unexplainedAborts is the number of consecutive transactions that were aborted for an unknown reason.
+	unexplainedAborts int
 	// deciding is the command that is being decided, for watch.
 	deciding atomic.Pointer[kgo.Record]
 	// stuck is the last command that watch has found to take too long. trail has the command for the next start.
-	stuck atomic.Pointer[kgo.Record]
-	trail trail
+	stuck       atomic.Pointer[kgo.Record]
+	crashMarker crashMarker
 
 	mu struct {
 		sync.Mutex
-		owned map[topicPartition]*owned
+		owned map[topicPartition]*ownedPartition
 		// busy is set during a transaction. Partitions that are revoked then wait in leaving until it ends.
 		busy    bool
-		leaving []*owned
+		leaving []*ownedPartition
 		joined  bool
 		// out is why the worker is not in the group, if its last session ended with an error.
 		out error
@@ -86,7 +86,7 @@ func newWorker(p *Processor, n int) *worker {
 		}
 	}
 	w.step.trials = trials{
-		patience: p.cfg.TransactionTimeout / 5,
+		timeout: p.cfg.TransactionTimeout / 5,
 		stuck: func(aggregate, variant string, c *event.Command) {
 			w.log.Error("a variant does not return: the default decides in its place until it does, or until this "+
 				"process is restarted",
@@ -98,7 +98,7 @@ func newWorker(p *Processor, n int) *worker {
 	}
 	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
 	w.step.reject = p.cfg.Reject
-	w.step.who = gate{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
+	w.step.auth = authChecker{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
 	w.step.signed = func(c *event.Command) bool { return p.cfg.Principals == nil || c.Principal != "" }
@@ -111,7 +111,7 @@ func newWorker(p *Processor, n int) *worker {
 }
 
 func (w *worker) run(ctx context.Context) {
-	defer w.openTrail()()
+	defer w.openCrashMarker()()
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		began := time.Now()
 		err := w.session(ctx)
@@ -125,7 +125,7 @@ func (w *worker) run(ctx context.Context) {
 		}
 
 		w.log.Warn("starting a new session", "error", err)
-		w.outside(err)
+		w.setJoinError(err)
 		if time.Since(began) > 30*time.Second {
 			wait = 50 * time.Millisecond
 		}
@@ -135,8 +135,8 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// outside records why the worker is not in the group.
-func (w *worker) outside(why error) {
+// setJoinError records why the worker is not in the group.
+func (w *worker) setJoinError(why error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.joined, w.mu.out = false, why

@@ -74,9 +74,9 @@ func (b *Batch) Unmark(from, to Cursor, except []Mark) {
 
 // Remember adds a command to the deduplication window.
 func (b *Batch) Remember(key CommandKey, k *Accepted) {
-	epoch := b.Checkpoint.epochOf(b.store.window, k.Recorded)
+	epoch := b.Checkpoint.assignEpoch(b.store.window, k.Recorded)
 	b.value = k.append(b.value[:0])
-	b.set(appendKnownKey(b.key[:0], epoch, key), b.value)
+	b.set(appendAcceptedKey(b.key[:0], epoch, key), b.value)
 	b.store.filter.add(key, epoch)
 }
 
@@ -94,7 +94,7 @@ func (b *Batch) Commit() error {
 		return b.err
 	}
 
-	b.store.touch()
+	b.store.markDirty()
 	return b.batch.Commit(pebble.NoSync)
 }
 

@@ -14,9 +14,9 @@ type filter struct {
 	generations []generation // the youngest last
 	count       int          // commands in the youngest
 	capacity    int
-	// earlier passes on a filter with the commands that the store has. Until then, every command may be known; nil
+	// pending passes on a filter with the commands that the store has. Until then, every command may be known; nil
 	// afterwards.
-	earlier chan *filter
+	pending chan *filter
 }
 
 // generation is one of the Bloom filters. epoch is that of its newest command in the window.
@@ -34,7 +34,9 @@ func newFilter(n int64) *filter {
 // add adds a command that is in an epoch of the window.
 func (f *filter) add(key CommandKey, epoch int64) {
 	if len(f.generations) == 0 || f.count >= f.capacity {
-		f.generations = slices.DeleteFunc(f.generations, func(g generation) bool { return g.epoch <= epoch-epochs })
+		f.generations = slices.DeleteFunc(f.generations, func(g generation) bool {
+			return g.epoch <= epoch-windowEpochs
+		})
 		f.generations = append(f.generations, generation{words: make([]uint64, (f.capacity*16+63)/64)})
 		f.count = 0
 	}
@@ -48,12 +50,12 @@ func (f *filter) add(key CommandKey, epoch int64) {
 	})
 }
 
-// mayHave returns false if the key was not added, or so long ago that it has left the window.
-func (f *filter) mayHave(key CommandKey) bool {
-	if f.earlier != nil {
+// mayContain returns false if the key was not added, or so long ago that it has left the window.
+func (f *filter) mayContain(key CommandKey) bool {
+	if f.pending != nil {
 		select {
-		case e := <-f.earlier:
-			f.earlier = nil
+		case e := <-f.pending:
+			f.pending = nil
 			if len(f.generations) == 0 {
 				f.count = e.count
 			}
@@ -91,19 +93,19 @@ func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint6
 func (s *Store) Resume() {
 	f := newFilter(s.window.Count)
 	s.filter = f
-	if s.refill != nil {
-		s.refill()
+	if s.cancelFill != nil {
+		s.cancelFill()
 	}
 
 	var ctx context.Context
-	ctx, s.refill = context.WithCancel(context.Background())
+	ctx, s.cancelFill = context.WithCancel(context.Background())
 	earlier := make(chan *filter, 1)
-	f.earlier = earlier
+	f.pending = earlier
 	s.filling.Go(func() {
 		e := newFilter(int64(f.capacity))
-		err := s.scan([]byte{kKnown}, []byte{kKnown + 1}, func(key, _ []byte) bool {
-			if len(key) == numbered+len(CommandKey{}) {
-				e.add(CommandKey(key[numbered:]), epochIn(key))
+		err := s.scan([]byte{kAccepted}, []byte{kAccepted + 1}, func(key, _ []byte) bool {
+			if len(key) == numberedPrefixLen+len(CommandKey{}) {
+				e.add(CommandKey(key[numberedPrefixLen:]), epochIn(key))
 			}
 
 			return ctx.Err() == nil

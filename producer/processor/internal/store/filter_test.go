@@ -12,25 +12,26 @@ func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
 	f := newFilter(window)
 	key := func(i int) CommandKey { return keyOf(strconv.Itoa(i)) }
 	// As many commands as the window must have fill four epochs.
-	epoch := func(i int) int64 { return int64(i / (window / parts)) }
+	epoch := func(i int) int64 { return int64(i / (window / epochsPerLimit)) }
 	for i := range 5 * window {
 		f.add(key(i), epoch(i))
 		if i%997 == 0 {
-			for j := max(0, i-epochs*window/parts+window/parts); j <= i; j += 101 { // all epochs that are still there
-				if !f.mayHave(key(j)) {
+			// all epochs that are still there
+			for j := max(0, i-windowEpochs*window/epochsPerLimit+window/epochsPerLimit); j <= i; j += 101 {
+				if !f.mayContain(key(j)) {
 					t.Fatalf("after %d: %d is not in it", i, j)
 				}
 			}
 		}
 	}
 
-	if n := len(f.generations); n > epochs/parts+1 {
+	if n := len(f.generations); n > windowEpochs/epochsPerLimit+1 {
 		t.Errorf("it has %d generations", n)
 	}
 
 	wrong := 0
 	for i := range window {
-		if f.mayHave(key(-1 - i)) {
+		if f.mayContain(key(-1 - i)) {
 			wrong++
 		}
 	}
@@ -47,13 +48,13 @@ func TestFilterOfAStore(t *testing.T) {
 	old := keyOf("old")
 	recent := keyOf("recent")
 	unknown := keyOf("unknown")
-	if err := s.db.Set(appendKnownKey(nil, 3, old), nil, pebble.NoSync); err != nil {
+	if err := s.db.Set(appendAcceptedKey(nil, 3, old), nil, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 
 	f := newFilter(100)
-	f.earlier = make(chan *filter)
-	if !f.mayHave(unknown) {
+	f.pending = make(chan *filter)
+	if !f.mayContain(unknown) {
 		t.Error("a command is new although the store has not been read")
 	}
 
@@ -61,7 +62,7 @@ func TestFilterOfAStore(t *testing.T) {
 	f = s.filter
 	f.add(recent, 4)
 	s.filling.Wait()
-	if f.mayHave(unknown) || !f.mayHave(old) || !f.mayHave(recent) {
+	if f.mayContain(unknown) || !f.mayContain(old) || !f.mayContain(recent) {
 		t.Error("it does not have what the store had and what came later")
 	}
 }

@@ -23,7 +23,7 @@ const (
 	kSnapshot   = 's'
 	kEvent      = 'e'
 	kChanged    = 'd'
-	kKnown      = 'w'
+	kAccepted   = 'w'
 	kClaim      = 'x'
 	kUnindexed  = 'i'
 )
@@ -53,18 +53,18 @@ func appendEventKey[ID ~string | ~[]byte](b []byte, id ID, v event.Version) []by
 	return binary.BigEndian.AppendUint64(append(appendKey(b, kEvent, id), 0), uint64(v))
 }
 
-// numbered is the length of a key up to its round or epoch.
-const numbered = 1 + 8
+// numberedPrefixLen is the length of a key up to its round or epoch.
+const numberedPrefixLen = 1 + 8
 
 func appendMark[ID ~string | ~[]byte](b []byte, round int64, id ID) []byte {
 	return append(binary.BigEndian.AppendUint64(append(b, kChanged), uint64(round)), id...)
 }
 
 func appendEpoch(b []byte, epoch int64) []byte {
-	return binary.BigEndian.AppendUint64(append(b, kKnown), uint64(epoch))
+	return binary.BigEndian.AppendUint64(append(b, kAccepted), uint64(epoch))
 }
 
-func appendKnownKey(b []byte, epoch int64, key CommandKey) []byte {
+func appendAcceptedKey(b []byte, epoch int64, key CommandKey) []byte {
 	return append(appendEpoch(b, epoch), key[:]...)
 }
 

@@ -25,15 +25,15 @@ type Loader struct {
 	// fresh means that the store is rebuilt: nothing that it has counts, and it is replaced as a whole.
 	fresh bool
 	// streams has the events by stream and version, known the accepted commands by epoch and key.
-	streams, known *sorter
-	key, value     []byte
-	remove         func()
+	streams, accepted *sorter
+	key, value        []byte
+	remove            func()
 }
 
 const (
-	// sortedStreams and sortedKnown are how many bytes a loader sorts in memory.
-	sortedStreams = 16 << 20
-	sortedKnown   = 8 << 20
+	// streamSortBytes and sortedKnown are how many bytes a loader sorts in memory.
+	streamSortBytes   = 16 << 20
+	acceptedSortBytes = 8 << 20
 	// loadBatch is the approximate size of the batches in which a small load is written.
 	loadBatch = 2 << 20
 )
@@ -54,15 +54,15 @@ func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
 		store:      s,
 		fresh:      fresh,
 		remove:     remove,
-		streams:    newSorter(dir, sortedStreams),
-		known:      newSorter(dir, sortedKnown),
+		streams:    newSorter(dir, streamSortBytes),
+		accepted:   newSorter(dir, acceptedSortBytes),
 	}, nil
 }
 
 // Close removes the temporary files.
 func (l *Loader) Close() {
 	l.streams.close()
-	l.known.close()
+	l.accepted.close()
 	l.remove()
 }
 
@@ -75,36 +75,36 @@ func (l *Loader) Add(e *event.Envelope) error {
 
 // Remember adds a command to the deduplication window.
 func (l *Loader) Remember(key CommandKey, k *Accepted) error {
-	epoch := l.Checkpoint.epochOf(l.store.window, k.Recorded)
+	epoch := l.Checkpoint.assignEpoch(l.store.window, k.Recorded)
 	l.store.filter.add(key, epoch)
-	l.key = appendKnownKey(l.key[:0], epoch, key)
+	l.key = appendAcceptedKey(l.key[:0], epoch, key)
 	l.value = k.append(l.value[:0])
-	return l.known.add(l.key, l.value)
+	return l.accepted.add(l.key, l.value)
 }
 
-// entries is where a loader writes.
-type entries interface {
+// entryWriter is where a loader writes.
+type entryWriter interface {
 	Set(key, value []byte, _ *pebble.WriteOptions) error
 }
 
 // Load writes everything into the store. If it fails, the store must be rebuilt.
 func (l *Loader) Load(ctx context.Context) error {
-	err := l.store.write(ctx, l.streams.dir, l.fresh || len(l.streams.runs) > 0, l.fresh, func(to entries) error {
-		return l.store.InOrder(func() error { return l.write(ctx, to) })
+	err := l.store.write(ctx, l.streams.dir, l.fresh || len(l.streams.runs) > 0, l.fresh, func(to entryWriter) error {
+		return l.store.WithOrderedReads(func() error { return l.write(ctx, to) })
 	})
 	if err != nil {
 		return err
 	}
 
-	l.store.touch()
+	l.store.markDirty()
 	return expire(l.store.db, l.Checkpoint.Epoch)
 }
 
 // write adds the sorted entries that f sets. Large amounts go into sorted tables in dir, which may replace all that the
 // store has. Small ones go into batches, because that needs no files.
-func (s *Store) write(ctx context.Context, dir string, large, replace bool, f func(entries) error) error {
+func (s *Store) write(ctx context.Context, dir string, large, replace bool, f func(entryWriter) error) error {
 	if !large {
-		b := &batches{db: s.db}
+		b := &batchWriter{db: s.db}
 		if err := f(b); err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (s *Store) write(ctx context.Context, dir string, large, replace bool, f fu
 		return b.commit()
 	}
 
-	t := &tables{store: s, dir: dir}
+	t := &tableWriter{store: s, dir: dir}
 	if err := f(t); err != nil {
 		return errors.Join(err, t.close())
 	}
@@ -120,8 +120,8 @@ func (s *Store) write(ctx context.Context, dir string, large, replace bool, f fu
 	return t.ingest(ctx, replace)
 }
 
-func (l *Loader) write(ctx context.Context, to entries) error {
-	s := sortedStream{l: l, to: to}
+func (l *Loader) write(ctx context.Context, to entryWriter) error {
+	s := streamWriter{l: l, to: to}
 	n := 0
 	err := l.streams.each(func(key, value []byte) error {
 		n++
@@ -138,7 +138,7 @@ func (l *Loader) write(ctx context.Context, to entries) error {
 		return err
 	}
 
-	err = l.known.last(func(key, value []byte) error { // a command can be read twice
+	err = l.accepted.eachLatest(func(key, value []byte) error { // a command can be read twice
 		if Expired(epochIn(key), l.Checkpoint.Epoch) {
 			return nil
 		}
@@ -152,10 +152,10 @@ func (l *Loader) write(ctx context.Context, to entries) error {
 	return err
 }
 
-// sortedStream writes one stream after the other.
-type sortedStream struct {
+// streamWriter writes one stream after the other.
+type streamWriter struct {
 	l  *Loader
-	to entries
+	to entryWriter
 	// id is the current stream, head what is known of it. changed means that the head has to be written.
 	id      []byte
 	head    Head
@@ -165,7 +165,7 @@ type sortedStream struct {
 }
 
 // add adds the next event of a stream, with the key that it was sorted by.
-func (s *sortedStream) add(key, value []byte) error {
+func (s *streamWriter) add(key, value []byte) error {
 	id := key[:len(key)-1-8]
 	if !bytes.Equal(id, s.id) {
 		if err := s.end(); err != nil {
@@ -186,7 +186,7 @@ func (s *sortedStream) add(key, value []byte) error {
 	return s.event(event.Version(binary.BigEndian.Uint64(key[len(key)-8:])), value)
 }
 
-func (s *sortedStream) event(v event.Version, value []byte) error {
+func (s *streamWriter) event(v event.Version, value []byte) error {
 	offset, n := binary.Varint(value)
 	stored := value[n:]
 	h := &s.head
@@ -221,7 +221,7 @@ func (s *sortedStream) event(v event.Version, value []byte) error {
 }
 
 // snapshot moves the state out of the head.
-func (s *sortedStream) snapshot() error {
+func (s *streamWriter) snapshot() error {
 	state := s.head.Inline
 	s.head.Snapshot = s.head.Version
 	s.head.Inline = nil
@@ -230,7 +230,7 @@ func (s *sortedStream) snapshot() error {
 
 // end marks the current stream as changed, and writes its head. The store can include its events already if it was
 // built from snapshots: then it has some that are newer than the marker.
-func (s *sortedStream) end() error {
+func (s *streamWriter) end() error {
 	if len(s.id) == 0 {
 		return nil
 	}
@@ -253,15 +253,15 @@ func (s *sortedStream) end() error {
 	return s.to.Set(s.scratch, s.value, nil)
 }
 
-// batches writes entries in batches of about loadBatch. A restore that is interrupted between two of them finds what it
-// has written, and skips it.
-type batches struct {
+// batchWriter writes entries in batches of about loadBatch. A restore that is interrupted between two of them finds
+// what it has written, and skips it.
+type batchWriter struct {
 	db    *pebble.DB
 	batch *pebble.Batch
 }
 
 // Set adds an entry.
-func (b *batches) Set(key, value []byte, o *pebble.WriteOptions) error {
+func (b *batchWriter) Set(key, value []byte, o *pebble.WriteOptions) error {
 	if b.batch != nil && b.batch.Len() > loadBatch {
 		if err := b.commit(); err != nil {
 			return err
@@ -275,7 +275,7 @@ func (b *batches) Set(key, value []byte, o *pebble.WriteOptions) error {
 	return b.batch.Set(key, value, o)
 }
 
-func (b *batches) commit() error {
+func (b *batchWriter) commit() error {
 	batch := b.batch
 	b.batch = nil
 	if batch == nil {

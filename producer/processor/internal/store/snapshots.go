@@ -17,10 +17,10 @@ import (
 type SnapshotLoader struct {
 	store *Store
 	// streams has heads and snapshots, known the accepted commands.
-	streams, known *sorter
-	tables         *tables
-	key, value     []byte
-	remove         func()
+	streams, accepted *sorter
+	tables            *tableWriter
+	key, value        []byte
+	remove            func()
 }
 
 // NewSnapshotLoader returns a loader that must be closed.
@@ -32,11 +32,11 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 
 	s.filter = newFilter(s.window.Count)
 	return &SnapshotLoader{
-		store:   s,
-		remove:  remove,
-		tables:  &tables{store: s, dir: dir},
-		streams: newSorter(dir, math.MaxInt32),
-		known:   newSorter(dir, math.MaxInt32),
+		store:    s,
+		remove:   remove,
+		tables:   &tableWriter{store: s, dir: dir},
+		streams:  newSorter(dir, math.MaxInt32),
+		accepted: newSorter(dir, math.MaxInt32),
 	}, nil
 }
 
@@ -44,7 +44,7 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 func (l *SnapshotLoader) Close() error {
 	err := l.tables.close()
 	l.streams.close()
-	l.known.close()
+	l.accepted.close()
 	l.remove()
 	return err
 }
@@ -53,7 +53,7 @@ func (l *SnapshotLoader) Close() error {
 func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bool) error {
 	if l.store.Indexes != nil && l.store.Indexes(id) {
 		l.key = appendKey(l.key[:0], kUnindexed, id)
-		if err := l.add(l.streams, sortedStreams, nil); err != nil {
+		if err := l.add(l.streams, streamSortBytes, nil); err != nil {
 			return err
 		}
 	}
@@ -61,7 +61,7 @@ func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bo
 	h.Snapshot = h.Version
 	if !inline {
 		l.key = appendKey(l.key[:0], kSnapshot, id)
-		if err := l.add(l.streams, sortedStreams, state); err != nil {
+		if err := l.add(l.streams, streamSortBytes, state); err != nil {
 			return err
 		}
 	} else if h.Inline = state; state == nil {
@@ -70,7 +70,7 @@ func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bo
 
 	l.key = appendKey(l.key[:0], kHead, id)
 	l.value = h.append(l.value[:0])
-	return l.add(l.streams, sortedStreams, l.value)
+	return l.add(l.streams, streamSortBytes, l.value)
 }
 
 // AddPage adds a page to the deduplication window. It reports false if the page is damaged.
@@ -86,10 +86,10 @@ func (l *SnapshotLoader) AddPage(page Page) (intact bool, err error) {
 			return false, nil
 		}
 
-		l.key = appendKnownKey(l.key[:0], page.Epoch, CommandKey(rest))
+		l.key = appendAcceptedKey(l.key[:0], page.Epoch, CommandKey(rest))
 		l.store.filter.add(CommandKey(rest), page.Epoch)
 		value := rest[width+n:][:size]
-		if err := l.add(l.known, sortedKnown, value); err != nil {
+		if err := l.add(l.accepted, acceptedSortBytes, value); err != nil {
 			return true, err
 		}
 
@@ -111,14 +111,14 @@ func (l *SnapshotLoader) add(s *sorter, limit int, value []byte) error {
 }
 
 func (l *SnapshotLoader) flush(s *sorter) error {
-	err := s.last(func(key, value []byte) error { return l.tables.Set(key, value, nil) })
+	err := s.eachLatest(func(key, value []byte) error { return l.tables.Set(key, value, nil) })
 	s.reset()
 	return errors.Join(err, l.tables.cut())
 }
 
 // Load replaces the contents of the store. It gets the notes Unverified and LastRound, which is marker.
 func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte) error {
-	err := errors.Join(l.flush(l.streams), l.flush(l.known), l.tables.Set([]byte{byte(LastRound)}, marker, nil),
+	err := errors.Join(l.flush(l.streams), l.flush(l.accepted), l.tables.Set([]byte{byte(LastRound)}, marker, nil),
 		l.tables.Set([]byte{byte(Unverified)}, nil, nil))
 	if err == nil { // last, because the store counts once it has a checkpoint
 		err = l.tables.Set([]byte{kCheckpoint}, cp.append(nil), nil)

@@ -120,7 +120,7 @@ const (
 // spill writes the entries in memory to a run.
 func (s *sorter) spill() error {
 	s.sort()
-	err := s.run(func(write func(entry []byte) error) error {
+	err := s.writeRun(func(write func(entry []byte) error) error {
 		for _, e := range s.at {
 			_, _, size := entryAt(s.buf[e.at:])
 			if err := write(s.buf[e.at : int(e.at)+size]); err != nil {
@@ -138,14 +138,14 @@ func (s *sorter) spill() error {
 	runs := s.runs
 	s.runs = nil
 	defer closeAll(runs)
-	return s.run(func(write func([]byte) error) error {
+	return s.writeRun(func(write func([]byte) error) error {
 		return merge(sourcesOf(runs), func(src *source) error { return write(src.buf) })
 	})
 }
 
-// run adds a run with the entries that are written by f. Its file has no name any more, so that nothing is left after a
-// crash.
-func (s *sorter) run(f func(write func(entry []byte) error) error) error {
+// writeRun adds a run with the entries that are written by f. Its file has no name any more, so that nothing is left
+// after a crash.
+func (s *sorter) writeRun(f func(write func(entry []byte) error) error) error {
 	file, err := os.CreateTemp(s.dir, "run-")
 	if err != nil {
 		return fmt.Errorf("sort: %w", err)
@@ -189,8 +189,8 @@ func (s *sorter) each(f func(key, value []byte) error) error {
 	return merge(append(sourcesOf(s.runs), rest), func(src *source) error { return f(src.key, src.value) })
 }
 
-// last calls f with the last entry of each key, in the order of the keys. f must not retain it.
-func (s *sorter) last(f func(key, value []byte) error) error {
+// eachLatest calls f with the last entry of each key, in the order of the keys. f must not retain it.
+func (s *sorter) eachLatest(f func(key, value []byte) error) error {
 	var key, value []byte
 	err := s.each(func(k, v []byte) error {
 		if len(key) > 0 && !bytes.Equal(k, key) {
@@ -251,7 +251,7 @@ func merge(sources []*source, f func(*source) error) error {
 			heap = heap[:len(heap)-1]
 		}
 
-		sink(heap)
+		siftDown(heap)
 	}
 
 	return nil
@@ -306,8 +306,8 @@ func (s *source) compare(other *source) int {
 	return s.order - other.order
 }
 
-// sink moves the first element of a heap to its place.
-func sink(heap []*source) {
+// siftDown moves the first element of a heap to its place.
+func siftDown(heap []*source) {
 	for i := 0; ; {
 		least := i
 		for child := 2*i + 1; child <= 2*i+2 && child < len(heap); child++ {

@@ -48,35 +48,35 @@ type Store struct {
 	// buf is a buffer for keys.
 	buf []byte
 	// ordered is set while streams are read in order.
-	ordered *ordered
+	ordered *orderedIterators
 	// heads is set while streams are read at random.
 	heads *pebble.Iterator
-	// changed is the time of the first change that may be in memory only; zero for none.
-	changed time.Time
+	// dirtySince is the time of the first change that may be in memory only; zero for none.
+	dirtySince time.Time
 	// flushed is closed when the last flush has ended.
 	flushed <-chan struct{}
 	// filling are the goroutines of Resume, and refill ends the last one.
-	filling sync.WaitGroup
-	refill  context.CancelFunc
+	filling    sync.WaitGroup
+	cancelFill context.CancelFunc
 }
 
 // FlushAfter is how long changes are in memory only, until Pebble begins to write them. If the process is killed, the
 // next owner on this host reads them from the log again.
 const FlushAfter = 10 * time.Second
 
-func (s *Store) touch() {
-	if s.changed.IsZero() {
-		s.changed = time.Now()
+func (s *Store) markDirty() {
+	if s.dirtySince.IsZero() {
+		s.dirtySince = time.Now()
 	}
 }
 
 // FlushDue returns how long the changes may remain in memory; 0 if they should be written to disk now.
 func (s *Store) FlushDue(now time.Time) time.Duration {
-	if s.changed.IsZero() {
+	if s.dirtySince.IsZero() {
 		return FlushAfter
 	}
 
-	return max(0, s.changed.Add(FlushAfter).Sub(now))
+	return max(0, s.dirtySince.Add(FlushAfter).Sub(now))
 }
 
 // Flush begins to write the changes to disk. While the last attempt has not ended, because the disk is full for
@@ -90,31 +90,31 @@ func (s *Store) Flush() error {
 		}
 	}
 
-	s.changed = time.Time{}
+	s.dirtySince = time.Time{}
 	flushed, err := s.db.AsyncFlush()
 	s.flushed = flushed
 	return err
 }
 
-// compactAt is Pebble's L0CompactionThreshold. It rewrites a store once half as many flushes overlap.
-const compactAt = 4
+// compactionThreshold is Pebble's L0CompactionThreshold. It rewrites a store once half as many flushes overlap.
+const compactionThreshold = 4
 
-// memtable is Pebble's MemTableSize, the largest size of its buffers for what is not on disk yet. A busy store has two,
-// and up to four while it is behind.
-const memtable = 8 << 20
+// memtableBytes is Pebble's MemTableSize, the largest size of its buffers for what is not on disk yet. A busy store has
+// two, and up to four while it is behind.
+const memtableBytes = 8 << 20
 
 // Open opens or creates the store in dir. Before it is used, call Resume, or replace its contents with a loader.
 func (p *Pool) Open(dir string) (*Store, error) {
 	fs := newThrottledFS(vfs.Default, &p.throttle)
-	fs.loan.cache = p.cache
+	fs.compensation.cache = p.cache
 	opts := &pebble.Options{
 		FS:                          fs,
 		Cache:                       p.cache,
 		FormatMajorVersion:          pebble.FormatNewest, // an older program rebuilds the store
 		DisableWAL:                  true,
-		MemTableSize:                memtable,
+		MemTableSize:                memtableBytes,
 		MemTableStopWritesThreshold: 4,
-		L0CompactionThreshold:       compactAt,
+		L0CompactionThreshold:       compactionThreshold,
 		L0StopWritesThreshold:       24,
 		MaxOpenFiles:                256,
 		Logger:                      p.log,
@@ -135,8 +135,8 @@ func (p *Pool) Open(dir string) (*Store, error) {
 
 // Close writes all changes to disk, and closes the store.
 func (s *Store) Close() error {
-	if s.refill != nil {
-		s.refill()
+	if s.cancelFill != nil {
+		s.cancelFill()
 	}
 
 	s.filling.Wait()
@@ -144,7 +144,7 @@ func (s *Store) Close() error {
 	err := s.db.Flush()
 	s.fs.flushed.Store(true)
 	err = errors.Join(err, s.db.Close())
-	s.fs.loan.set(0)
+	s.fs.compensation.set(0)
 	return err
 }
 

@@ -33,7 +33,7 @@ func open(t *testing.T, window Window) *Store {
 }
 
 func headOf(s *Store, id event.StreamKey) (h Head, ok bool, err error) {
-	err = s.AtRandom(func() error {
+	err = s.WithRandomReads(func() error {
 		h, ok, err = s.Head(id)
 		return err
 	})
@@ -48,7 +48,7 @@ func TestChangesReachTheDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	now := s.changed
+	now := s.dirtySince
 	for _, c := range []struct{ after, left time.Duration }{
 		{0, FlushAfter},
 		{FlushAfter - 1, 1},
@@ -70,8 +70,8 @@ func TestChangesReachTheDisk(t *testing.T) {
 	}
 
 	stuck := make(chan struct{})
-	s.changed, s.flushed = now, stuck
-	if err := s.Flush(); err != nil || s.changed != now {
+	s.dirtySince, s.flushed = now, stuck
+	if err := s.Flush(); err != nil || s.dirtySince != now {
 		t.Errorf("it is written again although the last attempt has not ended: %v", err)
 	}
 }
@@ -85,17 +85,17 @@ func TestWritingLeavesACache(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if m := s.db.Metrics().MemTable; s.fs.loan.bytes > int(m.Size+m.ZombieSize) {
-			t.Errorf("the cache has %d bytes more, and Pebble took %d", s.fs.loan.bytes, m.Size+m.ZombieSize)
+		if m := s.db.Metrics().MemTable; s.fs.compensation.bytes > int(m.Size+m.ZombieSize) {
+			t.Errorf("the cache has %d bytes more, and Pebble took %d", s.fs.compensation.bytes, m.Size+m.ZombieSize)
 		}
 	}
 	flush()
-	if s.fs.loan.bytes > 1<<20 {
-		t.Errorf("for a store that is hardly written, the cache has %d bytes more", s.fs.loan.bytes)
+	if s.fs.compensation.bytes > 1<<20 {
+		t.Errorf("for a store that is hardly written, the cache has %d bytes more", s.fs.compensation.bytes)
 	}
 
 	value := make([]byte, 64<<10)
-	for i := range 3 * memtable / len(value) { // the first buffers are smaller
+	for i := range 3 * memtableBytes / len(value) { // the first buffers are smaller
 		if err := s.db.Set(binary.BigEndian.AppendUint32([]byte{kHead}, uint32(i)), value, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}

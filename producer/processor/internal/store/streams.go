@@ -64,9 +64,9 @@ func parseHead(b []byte) (Head, error) {
 	return h, nil
 }
 
-// ordered reads streams in the order of their IDs with iterators that stay open. Separate look-ups would find their way
-// through the index again for each stream. It does not see what is written meanwhile.
-type ordered struct{ heads, events *pebble.Iterator }
+// orderedIterators reads streams in the order of their IDs with iterators that stay open. Separate look-ups would find
+// their way through the index again for each stream. It does not see what is written meanwhile.
+type orderedIterators struct{ heads, events *pebble.Iterator }
 
 // seek moves to a key and reports whether it exists. Mostly it is the next one.
 func seek(it *pebble.Iterator, key []byte) bool {
@@ -77,9 +77,9 @@ func seek(it *pebble.Iterator, key []byte) bool {
 	return it.SeekGE(key) && bytes.Equal(it.Key(), key)
 }
 
-// InOrder calls f, which should read streams in the order of their IDs.
-func (s *Store) InOrder(f func() error) (err error) {
-	var o ordered
+// WithOrderedReads calls f, which should read streams in the order of their IDs.
+func (s *Store) WithOrderedReads(f func() error) (err error) {
+	var o orderedIterators
 	defer func() {
 		s.ordered = nil
 		for _, it := range []*pebble.Iterator{o.heads, o.events} {
@@ -106,10 +106,10 @@ func (s *Store) InOrder(f func() error) (err error) {
 	return f()
 }
 
-// AtRandom calls f, which reads streams in any order, and does not see what is written meanwhile. They share an
+// WithRandomReads calls f, which reads streams in any order, and does not see what is written meanwhile. They share an
 // iterator, because most of a separate look-up is opening the tables. It does not use the Bloom filters of the last
 // level: they have megabytes, and would be read for each stream once the cache is too small for them.
-func (s *Store) AtRandom(f func() error) (err error) {
+func (s *Store) WithRandomReads(f func() error) (err error) {
 	if s.heads, err = s.db.NewIter(nil); err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ type Mark []byte
 func FirstMark() Cursor { return appendMark(nil, 0, "") }
 
 // Stream returns the stream that has changed.
-func (m Mark) Stream() event.StreamKey { return event.StreamKey(m[numbered:]) }
+func (m Mark) Stream() event.StreamKey { return event.StreamKey(m[numberedPrefixLen:]) }
 
 // Next returns the position after the mark.
 func (m Mark) Next() Cursor { return append(Cursor(slices.Clip(m)), 0) }

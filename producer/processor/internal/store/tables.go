@@ -14,10 +14,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// tables writes sorted tables (SSTs), which Pebble takes over as they are. That costs a fraction of writing the same
-// entries through its memtables and compactions. Between two cuts, entries of the same kind, the first byte of the key,
-// must come in the order of their keys; kinds may alternate.
-type tables struct {
+// tableWriter writes sorted tables (SSTs), which Pebble takes over as they are. That costs a fraction of writing the
+// same entries through its memtables and compactions. Between two cuts, entries of the same kind, the first byte of the
+// key, must come in the order of their keys; kinds may alternate.
+type tableWriter struct {
 	store *Store
 	dir   string
 	open  [256]*sstable.Writer
@@ -34,7 +34,7 @@ type tables struct {
 const tableBytes = 128 << 20
 
 // Set adds an entry. The options are ignored.
-func (t *tables) Set(key, value []byte, _ *pebble.WriteOptions) error {
+func (t *tableWriter) Set(key, value []byte, _ *pebble.WriteOptions) error {
 	kind := key[0]
 	if w := t.open[kind]; w != nil && t.written[kind] > tableBytes {
 		t.open[kind] = nil
@@ -67,7 +67,7 @@ func (t *tables) Set(key, value []byte, _ *pebble.WriteOptions) error {
 }
 
 // cut ends a run. The next entries can have any keys.
-func (t *tables) cut() error {
+func (t *tableWriter) cut() error {
 	if err := t.close(); err != nil {
 		return fmt.Errorf("write a table: %w", err)
 	}
@@ -80,7 +80,7 @@ func (t *tables) cut() error {
 
 // ingest moves all entries into the store, one run after the other. If replace is true, they replace everything that it
 // had.
-func (t *tables) ingest(ctx context.Context, replace bool) error {
+func (t *tableWriter) ingest(ctx context.Context, replace bool) error {
 	if err := t.cut(); err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (t *tables) ingest(ctx context.Context, replace bool) error {
 }
 
 // close ends the tables. Those that were not ingested remain in the folder.
-func (t *tables) close() (err error) {
+func (t *tableWriter) close() (err error) {
 	for kind, w := range t.open {
 		if w != nil {
 			err = errors.Join(err, w.Close())

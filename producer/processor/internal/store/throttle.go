@@ -15,29 +15,29 @@ import (
 // throttle limits what the background work of all local stores takes together: about a fifth of a core. Pebble rewrites
 // a store whenever it has grown a little. Without a limit, that takes a core for a second or two, and commands wait.
 type throttle struct {
-	mu   sync.Mutex
-	free time.Time // when the next of the work may go on
+	mu       sync.Mutex
+	resumeAt time.Time // when the next of the work may go on
 }
 
 const (
-	// rest is how long the work rests, as a multiple of how long it took.
-	rest = 4
-	// stretch is the longest time that one write counts. The process may have been stopped meanwhile.
-	stretch = 20 * time.Millisecond
-	// nap is the shortest rest. Less is added to the next one, because timers are not exact.
-	nap = 5 * time.Millisecond
+	// pauseFactor is how long the work rests, as a multiple of how long it took.
+	pauseFactor = 4
+	// maxWorkDuration is the longest time that one write counts. The process may have been stopped meanwhile.
+	maxWorkDuration = 20 * time.Millisecond
+	// minPause is the shortest rest. Less is added to the next one, because timers are not exact.
+	minPause = 5 * time.Millisecond
 )
 
-// after returns how long to wait after some work.
-func (p *throttle) after(took time.Duration, now time.Time) time.Duration {
+// pauseAfter returns how long to wait after some work.
+func (p *throttle) pauseAfter(took time.Duration, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.free.Before(now) {
-		p.free = now
+	if p.resumeAt.Before(now) {
+		p.resumeAt = now
 	}
 
-	p.free = p.free.Add(rest * min(took, stretch))
-	if wait := p.free.Sub(now); wait >= nap {
+	p.resumeAt = p.resumeAt.Add(pauseFactor * min(took, maxWorkDuration))
+	if wait := p.resumeAt.Sub(now); wait >= minPause {
 		return wait
 	}
 
@@ -49,11 +49,11 @@ func (p *throttle) after(took time.Duration, now time.Time) time.Duration {
 // is being written, because all of it can take seconds, and the partition's next owner waits for the store.
 type throttledFS struct {
 	vfs.FS
-	throttle *throttle
-	loan     loan
-	db       atomic.Pointer[pebble.DB] // nil while it is opened
-	open     context.Context           // ends when the store is being closed
-	close    context.CancelFunc
+	throttle     *throttle
+	compensation cacheCompensation
+	db           atomic.Pointer[pebble.DB] // nil while it is opened
+	open         context.Context           // ends when the store is being closed
+	close        context.CancelFunc
 	// flushed means that a store that is being closed has everything on disk.
 	flushed atomic.Bool
 }
@@ -72,11 +72,11 @@ func (fs *throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.
 		return f, err
 	}
 
-	return &throttledFile{File: f, fs: fs, rewrites: rewrites, hurries: fs.behind(), since: time.Now()}, nil
+	return &throttledFile{File: f, fs: fs, isCompaction: rewrites, unthrottled: fs.isBehind(), since: time.Now()}, nil
 }
 
-// behind reports whether writers may soon have to wait for the background work. It also corrects the loan.
-func (fs *throttledFS) behind() bool {
+// isBehind reports whether writers may soon have to wait for the background work. It also corrects the loan.
+func (fs *throttledFS) isBehind() bool {
 	db := fs.db.Load()
 	if db == nil {
 		return true
@@ -84,21 +84,21 @@ func (fs *throttledFS) behind() bool {
 
 	m := db.Metrics()
 	// what it still keeps when it has caught up
-	fs.loan.set(min(2*memtable, int(m.MemTable.Size+m.MemTable.ZombieSize)))
-	return m.MemTable.Count > 2 || m.Levels[0].Sublevels > 2*compactAt
+	fs.compensation.set(min(2*memtableBytes, int(m.MemTable.Size+m.MemTable.ZombieSize)))
+	return m.MemTable.Count > 2 || m.Levels[0].Sublevels > 2*compactionThreshold
 }
 
 // throttledFile is a file that is written in the background. Between two writes, Pebble works on the next one.
 type throttledFile struct {
 	vfs.File
-	fs                *throttledFS
-	rewrites, hurries bool
-	since             time.Time
+	fs                        *throttledFS
+	isCompaction, unthrottled bool
+	since                     time.Time
 }
 
 // Write implements vfs.File.
 func (f *throttledFile) Write(b []byte) (int, error) {
-	if f.rewrites && f.fs.flushed.Load() {
+	if f.isCompaction && f.fs.flushed.Load() {
 		return 0, pebble.ErrCancelledCompaction
 	}
 
@@ -108,12 +108,12 @@ func (f *throttledFile) Write(b []byte) (int, error) {
 }
 
 func (f *throttledFile) wait() {
-	if f.hurries || f.fs.open.Err() != nil { // the other stores do not rest for this one's work
+	if f.unthrottled || f.fs.open.Err() != nil { // the other stores do not rest for this one's work
 		return
 	}
 
 	now := time.Now()
-	if wait := f.fs.throttle.after(now.Sub(f.since), now); wait > 0 {
+	if wait := f.fs.throttle.pauseAfter(now.Sub(f.since), now); wait > 0 {
 		_ = backoff.Sleep(f.fs.open, wait) // its error only says that the store is being closed
 	}
 }

@@ -38,7 +38,7 @@ func TestBackgroundWorkRests(t *testing.T) {
 			t.Errorf("after 10 ms of work, it rested for %v, want 40ms", waited)
 		}
 
-		if waited := write(time.Hour); waited != rest*stretch {
+		if waited := write(time.Hour); waited != pauseFactor*maxWorkDuration {
 			t.Errorf("after the process had been stopped for an hour, it rested for %v", waited)
 		}
 
@@ -56,11 +56,11 @@ func TestBackgroundWorkRests(t *testing.T) {
 			t.Errorf("it rested for %v and %v, want 0 and 7ms", first, second)
 		}
 
-		debt := fs.throttle.free
+		debt := fs.throttle.resumeAt
 		fs.close()
-		if waited := write(10 * time.Millisecond); waited != 0 || fs.throttle.free != debt {
+		if waited := write(10 * time.Millisecond); waited != 0 || fs.throttle.resumeAt != debt {
 			t.Errorf("a store that is closed waited for %v, and let the others wait for %v",
-				waited, fs.throttle.free.Sub(debt))
+				waited, fs.throttle.resumeAt.Sub(debt))
 		}
 	})
 }
@@ -71,8 +71,8 @@ func TestPebblesWorkIsThrottled(t *testing.T) {
 	paced := func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		was := !p.free.IsZero()
-		p.free = time.Time{}
+		was := !p.resumeAt.IsZero()
+		p.resumeAt = time.Time{}
 		return was
 	}
 	flush := func(i int) {
@@ -108,7 +108,7 @@ func TestPebblesWorkIsThrottled(t *testing.T) {
 	if !rewritten {
 		t.Error("rewriting the store is not paced")
 	}
-	if s.fs.behind() {
+	if s.fs.isBehind() {
 		t.Error("a store at rest is said to be behind")
 	}
 }

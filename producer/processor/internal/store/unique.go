@@ -59,13 +59,13 @@ func (s *Store) Reindex(
 		return err
 	}
 	defer remove()
-	sorted := newSorter(dir, sortedStreams)
+	sorted := newSorter(dir, streamSortBytes)
 	defer sorted.close()
 	var unread []event.StreamKey
 	var failed error
 	var key []byte
 	found := false
-	err = s.InOrder(func() error {
+	err = s.WithOrderedReads(func() error {
 		return s.scan([]byte{kUnindexed}, []byte{kUnindexed + 1}, func(mark, _ []byte) bool {
 			id := event.StreamKey(mark[1:])
 			all, ok, err := claims(id)
@@ -89,7 +89,7 @@ func (s *Store) Reindex(
 
 	const stream = 1 + len(ValueKey{})
 	key = key[:0]
-	err = s.write(ctx, dir, len(sorted.runs) > 0, false, func(to entries) error {
+	err = s.write(ctx, dir, len(sorted.runs) > 0, false, func(to entryWriter) error {
 		return sorted.each(func(next, field []byte) error {
 			if len(key) > 0 && bytes.Equal(key[:stream], next[:stream]) {
 				duplicate(string(field), event.StreamKey(key[stream:]), event.StreamKey(next[stream:]))
@@ -109,7 +109,7 @@ func (s *Store) Reindex(
 		err = errors.Join(err, b.Set(appendKey(nil, kUnindexed, id), nil, nil))
 	}
 
-	s.touch()
+	s.markDirty()
 	if err == nil {
 		err = b.Commit(pebble.NoSync)
 	}

@@ -15,8 +15,8 @@ import (
 // Window is the size of the deduplication window. It has at least the last Count commands that are younger than Age,
 // and all that are younger than Least.
 type Window struct {
-	Count      int64
-	Age, Least time.Duration
+	Count       int64
+	Age, MinAge time.Duration
 }
 
 // Accepted is an accepted command.
@@ -30,8 +30,8 @@ type Accepted struct {
 	// Steps are the events of a transaction, instead of Types.
 	Steps []event.Ref
 	// Digest is that of the type and body. It is not set (see Digested) if only the events of the command are left.
-	Digest   Digest
-	Digested bool
+	Digest    Digest
+	HasDigest bool
 }
 
 // Digest distinguishes a repeated command from another one with the same ID.
@@ -39,8 +39,8 @@ type Digest [16]byte
 
 // SetDigest sets the digest from an outcome, if it has one.
 func (k *Accepted) SetDigest(b []byte) {
-	k.Digested = len(b) == len(k.Digest)
-	if k.Digested {
+	k.HasDigest = len(b) == len(k.Digest)
+	if k.HasDigest {
 		k.Digest = Digest(b)
 	}
 }
@@ -64,7 +64,7 @@ func (k *Accepted) append(b []byte) []byte {
 		b = binary.AppendVarint(b, n)
 	}
 
-	if k.Digested {
+	if k.HasDigest {
 		b = append(append(b, byte(len(k.Digest))), k.Digest[:]...)
 	} else {
 		b = append(b, 0)
@@ -86,7 +86,7 @@ func (k *Accepted) append(b []byte) []byte {
 	return b
 }
 
-func parseKnown(b []byte) (Accepted, error) {
+func parseAccepted(b []byte) (Accepted, error) {
 	var k Accepted
 	bad := fmt.Errorf("%w: a local window entry", event.ErrUndecodable)
 	for _, n := range [...]*int64{&k.Offset, &k.Recorded, (*int64)(&k.Version)} {
@@ -149,23 +149,23 @@ type CommandKey [16]byte
 // that have ended, at least four ended for the same reason, so with these and the current one, nothing is deleted too
 // early.
 const (
-	epochs = 8
-	parts  = 4
+	windowEpochs   = 8
+	epochsPerLimit = 4
 )
 
 // Expired reports whether an epoch has left the window whose latest epoch is current.
-func Expired(epoch, current int64) bool { return epoch <= current-epochs }
+func Expired(epoch, current int64) bool { return epoch <= current-windowEpochs }
 
 // Accepted looks up a command in the epochs of the window, the latest first.
 func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err error) {
-	if !s.filter.mayHave(key) {
+	if !s.filter.mayContain(key) {
 		return k, false, nil
 	}
 
-	for e := epoch; e >= 0 && e > epoch-epochs; e-- {
-		s.buf = appendKnownKey(s.buf[:0], e, key)
+	for e := epoch; e >= 0 && e > epoch-windowEpochs; e-- {
+		s.buf = appendAcceptedKey(s.buf[:0], e, key)
 		ok, err = s.get(s.buf, func(b []byte) error {
-			k, err = parseKnown(b)
+			k, err = parseAccepted(b)
 			return err
 		})
 		if ok || err != nil {
@@ -176,15 +176,16 @@ func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err 
 	return k, ok, err
 }
 
-// epochOf returns the epoch for the next command of the window, which was decided at recorded, and counts the command.
-// If the current epoch is full, it begins a new one; expire deletes those that are too old then.
-func (c *Checkpoint) epochOf(l Window, recorded int64) int64 {
+// assignEpoch returns the epoch for the next command of the window, which was decided at recorded, and counts the
+// command. If the current epoch is full, it begins a new one; expire deletes those that are too old then.
+func (c *Checkpoint) assignEpoch(l Window, recorded int64) int64 {
 	if c.EpochCount == 0 {
 		c.EpochBegan = recorded
 	}
 
 	age := recorded - c.EpochBegan
-	if c.EpochCount >= max(1, l.Count/parts) && age >= int64(l.Least)/parts || age >= int64(l.Age)/parts {
+	if c.EpochCount >= max(1, l.Count/epochsPerLimit) && age >= int64(l.MinAge)/epochsPerLimit ||
+		age >= int64(l.Age)/epochsPerLimit {
 		c.Epoch++
 		c.EpochCount, c.EpochBegan = 0, recorded
 	}
@@ -195,11 +196,11 @@ func (c *Checkpoint) epochOf(l Window, recorded int64) int64 {
 
 // expire deletes the epochs that have left the window.
 func expire(w pebble.Writer, epoch int64) error {
-	if epoch < epochs {
+	if epoch < windowEpochs {
 		return nil
 	}
 
-	return w.DeleteRange(appendEpoch(nil, 0), appendEpoch(nil, epoch-epochs+1), pebble.NoSync)
+	return w.DeleteRange(appendEpoch(nil, 0), appendEpoch(nil, epoch-windowEpochs+1), pebble.NoSync)
 }
 
 // Page is a part of the window, of one epoch, as it is written to the snapshots topic: for each command its key, the
@@ -223,7 +224,7 @@ func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
 // at the end.
 func (s *Store) Page(from Cursor, since int64) (page Page, next Cursor, err error) {
 	seen := 0
-	err = s.scan(from, []byte{kKnown + 1}, func(key, value []byte) bool {
+	err = s.scan(from, []byte{kAccepted + 1}, func(key, value []byte) bool {
 		epoch := epochIn(key)
 		seen++
 		if seen > pageScan ||
@@ -234,7 +235,8 @@ func (s *Store) Page(from Cursor, since int64) (page Page, next Cursor, err erro
 
 		if offset, _ := binary.Varint(value); offset >= since {
 			page.Epoch = epoch
-			page.Commands = append(binary.AppendUvarint(append(page.Commands, key[numbered:]...), uint64(len(value))),
+			page.Commands = append(binary.AppendUvarint(append(page.Commands, key[numberedPrefixLen:]...),
+				uint64(len(value))),
 				value...)
 		}
 

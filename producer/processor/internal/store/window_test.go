@@ -22,7 +22,7 @@ func TestWindowBounds(t *testing.T) {
 		"by count": {Window{Count: 100, Age: 24 * time.Hour}, time.Millisecond},
 		"by age":   {Window{Count: 1_000_000, Age: 100 * time.Minute}, time.Minute},
 		"by the time for which signatures are valid": {
-			Window{Least: 100 * time.Second, Count: 10, Age: 24 * time.Hour},
+			Window{MinAge: 100 * time.Second, Count: 10, Age: 24 * time.Hour},
 			time.Second,
 		},
 	} {
@@ -32,12 +32,12 @@ func TestWindowBounds(t *testing.T) {
 			for i := range 1000 {
 				b := s.NewBatch(cp)
 				k := Accepted{
-					Offset:   int64(i),
-					Recorded: int64(i+1) * int64(c.step),
-					Types:    []string{"a", "b"},
-					Version:  7,
-					Digest:   Digest{1},
-					Digested: true,
+					Offset:    int64(i),
+					Recorded:  int64(i+1) * int64(c.step),
+					Types:     []string{"a", "b"},
+					Version:   7,
+					Digest:    Digest{1},
+					HasDigest: true,
 				}
 				b.Remember(key(i), &k)
 				if err := b.Commit(); err != nil {
@@ -67,7 +67,7 @@ func TestWindowBounds(t *testing.T) {
 			}
 
 			stored := 0
-			if err := s.scan([]byte{kKnown}, []byte{kKnown + 1}, func(_, _ []byte) bool {
+			if err := s.scan([]byte{kAccepted}, []byte{kAccepted + 1}, func(_, _ []byte) bool {
 				stored++
 				return true
 			}); err != nil || stored != found {

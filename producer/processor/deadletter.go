@@ -38,18 +38,18 @@ func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, b
 	}, true
 }
 
-func (w *worker) reportRefusals(all []rejectedReaction) {
+func (w *worker) reportRejectedReactions(all []rejectedReaction) {
 	for i := range all {
 		w.log.Warn("a command that an event or another command caused was not accepted", all[i].attrs...)
-		if h := w.p.cfg.Hooks.ReactionRefused; h != nil {
+		if h := w.p.cfg.Hooks.ReactionRejected; h != nil {
 			h(all[i].aggregate, all[i].code)
 		}
 	}
 }
 
-// failed reports whether a command has failed for another reason than the aggregate's own rejection: this program does
-// not know it, does not permit it, or cannot decide it.
-func failed(o *event.Outcome) bool {
+// shouldDeadLetter reports whether a command has failed for another reason than the aggregate's own rejection: this
+// program does not know it, does not permit it, or cannot decide it.
+func shouldDeadLetter(o *event.Outcome) bool {
 	if o.Kind == event.Rejected {
 		return slices.Contains([]string{
 			producer.CodeInternal, producer.CodeStreamUndecodable,
@@ -61,27 +61,27 @@ func failed(o *event.Outcome) bool {
 	return o.Kind != event.Accepted
 }
 
-// park writes a reactor's command that has failed to the dead-letter queue, the parked topic, in the same transaction
-// as its outcome. Nobody else would ever send it again. When a retry is decided, park removes it.
+// deadLetter writes a reactor's command that has failed to the dead-letter queue, the parked topic, in the same
+// transaction as its outcome. Nobody else would ever send it again. When a retry is decided, park removes it.
 //
 // The record only points to the event, from which the reactor derives the command again. So whoever forges one cannot
 // have a command of their own signed. They could have a real one repeated after the window has forgotten it, so without
 // a valid signature, only an operator can retry it.
-func (s *step) park(p *partition, c *event.Command, o *event.Outcome) {
+func (s *step) deadLetter(p *partition, c *event.Command, o *event.Outcome) {
 	from := &s.scratch.sender
-	if c.Cause.Reactor == "" || errors.Is(from.unproven, errCopy) {
+	if c.Cause.Reactor == "" || errors.Is(from.verifyErr, errCopiedRecord) {
 		return
 	}
 
 	parked := record.DeadLetter{Cause: c.Cause, CommandID: c.ID, Aggregate: p.typ.Name, Partition: p.number}
 	switch {
-	case failed(o):
+	case shouldDeadLetter(o):
 		parked.Cause.Failures++
 		parked.Stream = c.Address().Key()
 		parked.Command = o.Command
 		parked.Offset = o.CommandOffset
 		parked.DeadLetteredAt = o.RecordedTime
-		parked.Reason = clipped(o.Code + ": " + o.Explanation())
+		parked.Reason = truncateText(o.Code + ": " + o.Explanation())
 		parked.Automatic = from.reactor && o.Code != producer.CodeRejectedByOperator
 		if !from.reactor {
 			parked.Reason = "no valid signature of a reactor, so it may be forged; " + parked.Reason
