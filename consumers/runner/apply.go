@@ -10,107 +10,138 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// draft is a partition's next batch, while it is being applied or waits for another attempt.
+// draft is a partition's next batch, and the information that is needed to advance past it.
 type draft struct {
-	batch   Batch
-	drafted bool
-	// records is how many records of the queue the batch stands for, foreign how many of them cqrsflow did not write.
-	records, foreign int
-	// streams that the batch parks, with the offset from which they are parked
-	fresh  map[event.StreamKey]int64
-	unpark map[event.StreamKey][]int64 // becomes Batch.Unpark
-	// retried is how many of the worker's retries the batch stands for.
-	retried int
-	// hadRefusal reports whether the sink has refused an event of the batch.
-	hadRefusal bool
-	// halt is why the partition cannot continue after the batch, fatal why it cannot continue now.
-	halt, fatal error
-	// attempts counts the failures in a row, held how often the sink has returned ErrHeld. retryAt is when to try
-	// again.
-	attempts, held int
-	retryAt        time.Time
+	batch Batch
+	// recordCount is how many records of the queue the batch covers.
+	recordCount int
+	// foreignCount is how many of these records cqrsflow did not write.
+	foreignCount int
+	// retryCount is how many of the worker's retries the batch covers.
+	retryCount int
+	// newlyBlocked contains the streams that the batch dead-letters, with the offset of their first dead letter.
+	newlyBlocked map[event.StreamKey]int64
+	// removals becomes Batch.RemoveDeadLetters.
+	removals map[event.StreamKey][]int64
+	// hadRejection reports whether the sink has rejected an event of the batch.
+	hadRejection bool
+	// haltErr is the reason why the partition cannot continue after the batch, or nil.
+	haltErr error
 }
 
-// begin drops the last batch, and returns an empty one at the checkpoint.
-func (w *worker) begin() *Batch {
+// attempts records a worker's unsuccessful attempts since its last success.
+type attempts struct {
+	// failures counts the errors, and holds counts how often the sink has returned ErrHeld.
+	failures, holds int
+	// notBefore is the earliest time for the next attempt.
+	notBefore time.Time
+}
+
+// resetDraft drops the last batch, and returns an empty batch at the checkpoint.
+func (w *worker) resetDraft() *Batch {
 	b := &w.batch
 	clear(b.Events)
 	clear(b.Outcomes)
 	clear(b.AddDeadLetters)
 	clear(b.Gaps)
-	clear(w.fresh)
-	clear(w.unpark)
-	p := w.p
-	p.TopicID = w.id
+	clear(w.newlyBlocked)
+	clear(w.removals)
+
+	partition := w.partition
+	partition.TopicID = w.topicID
 	*b = Batch{
-		Partition: p, From: w.checkpoint, To: w.checkpoint, Events: b.Events[:0], Outcomes: b.Outcomes[:0],
-		AddDeadLetters: b.AddDeadLetters[:0], RemoveDeadLetters: b.RemoveDeadLetters[:0], Gaps: b.Gaps,
+		Partition:         partition,
+		From:              w.checkpoint,
+		To:                w.checkpoint,
+		Events:            b.Events[:0],
+		Outcomes:          b.Outcomes[:0],
+		AddDeadLetters:    b.AddDeadLetters[:0],
+		RemoveDeadLetters: b.RemoveDeadLetters[:0],
+		Gaps:              b.Gaps,
 	}
-	w.drafted = false
-	w.records = 0
-	w.foreign = 0
-	w.halt = nil
-	w.retried, w.hadRefusal = 0, false
+
+	w.recordCount = 0
+	w.foreignCount = 0
+	w.retryCount = 0
+	w.hadRejection = false
+	w.haltErr = nil
 	return b
 }
 
-// discard drops the batch and what is known about its attempts, when a session ends.
-func (w *worker) discard() {
-	w.begin()
-	w.retries = nil
-	w.fatal = nil
-	w.attempts = 0
-	w.held = 0
-	w.retryAt = time.Time{}
+// draftCheckpoint drafts a batch that only moves the checkpoint to the position.
+func (w *worker) draftCheckpoint() {
+	b := w.resetDraft()
+	b.To = w.position
+	w.becomeDrafted()
 }
 
-// listUnparked sets Batch.Unpark.
-func (w *worker) listUnparked() {
-	w.batch.RemoveDeadLetters = w.batch.RemoveDeadLetters[:0]
-	for _, offsets := range w.unpark {
-		w.batch.RemoveDeadLetters = append(w.batch.RemoveDeadLetters, offsets...)
+// draftConfirmation drafts a batch that compares the checkpoint and makes it durable.
+func (w *worker) draftConfirmation() {
+	w.resetDraft()
+	w.becomeDrafted()
+}
+
+// draftComparison drafts a batch that only compares the checkpoint.
+func (w *worker) draftComparison() {
+	b := w.resetDraft()
+	b.CompareOnly = true
+	w.becomeDrafted()
+}
+
+// copyRemovalsToBatch sets Batch.RemoveDeadLetters.
+func (w *worker) copyRemovalsToBatch() {
+	all := w.batch.RemoveDeadLetters[:0]
+	for _, offsets := range w.removals {
+		all = append(all, offsets...)
 	}
 
-	slices.Sort(w.batch.RemoveDeadLetters)
+	slices.Sort(all)
+	w.batch.RemoveDeadLetters = all
 }
 
-// heldLeast and heldMost limit the pause before a batch is tried again after ErrHeld.
-const heldLeast, heldMost = 10 * time.Millisecond, time.Second
+// minHeldPause and maxHeldPause limit the pause before a batch is tried again after ErrHeld.
+const (
+	minHeldPause = 10 * time.Millisecond
+	maxHeldPause = time.Second
+)
 
-// conclude handles the result of an attempt to apply the batch. Batches are never skipped: they are tried again, or the
-// partition is opened again, or stops.
-func (w *worker) conclude(err error, began time.Time) {
+// handleResult handles the result of an attempt to apply the batch. A batch is never skipped. After an error, the batch
+// is tried again, or the partition is opened again or stops.
+func (w *worker) handleResult(err error, began time.Time) {
 	switch {
 	case err == nil:
-		w.traced(&w.batch, began)
-		w.applied(&w.batch, time.Since(began))
+		w.addSpans(&w.batch, began)
+		w.finishBatch(&w.batch, time.Since(began))
 	case errors.Is(err, event.ErrFenced), errors.Is(err, event.ErrCorrupt):
-		w.fatal = err
+		w.becomeFailed(err)
 	case errors.Is(err, errThrottled):
 		w.throttle()
 	case errors.Is(err, ErrHeld):
-		w.retryAt = time.Now().Add(backoff.Pause(heldLeast, heldMost, w.held))
-		w.held = w.held + 1
+		pause := backoff.Pause(minHeldPause, maxHeldPause, w.attempts.holds)
+		w.attempts.notBefore = time.Now().Add(pause)
+		w.attempts.holds++
 	case !errors.Is(err, errAbandoned):
 		w.retryLater(err)
 	}
 }
 
-// applied updates the worker's state after the store has applied the batch.
-func (w *worker) applied(b *Batch, took time.Duration) {
-	for _, ptr := range b.AddDeadLetters {
-		w.parked.add(ptr)
+// finishBatch updates the worker after the sink has stored the batch.
+func (w *worker) finishBatch(b *Batch, took time.Duration) {
+	for _, letter := range b.AddDeadLetters {
+		w.deadLetters.add(letter)
 	}
 
-	for stream, offsets := range w.unpark {
-		w.parked.remove(stream, offsets)
+	for stream, offsets := range w.removals {
+		w.deadLetters.remove(stream, offsets)
 	}
 
 	w.checkpoint = b.To
-	w.unconfirmed = b.From != b.To || b.CompareOnly
+	w.onBatchStored(b)
+
+	cfg := &w.runner.cfg
 	progress := Progress{
-		Projection:  w.r.cfg.Name,
-		Version:     w.r.cfg.Version,
+		Projection:  cfg.Name,
+		Version:     cfg.Version,
 		Partition:   b.Partition,
 		Events:      len(b.Events),
 		Outcomes:    len(b.Outcomes),
@@ -126,76 +157,95 @@ func (w *worker) applied(b *Batch, took time.Duration) {
 		progress.RecordedTime = b.Outcomes[n-1].RecordedTime
 	}
 
-	w.recovered()
+	w.recordSuccess()
+
 	w.mu.Lock()
-	st := &w.mu.status
-	st.Checkpoint.TopicID = b.To.TopicID
-	st.Checkpoint.CommandOffset = b.To.CommandOffset
-	st.DeadLetteredStreams = w.parked.streams()
-	st.AppliedThrough = w.lastRecorded
-	st.Applied += int64(len(b.Events) + len(b.Outcomes))
+	status := &w.mu.status
+	status.Checkpoint.TopicID = b.To.TopicID
+	status.Checkpoint.CommandOffset = b.To.CommandOffset
+	status.DeadLetteredStreams = w.deadLetters.blockedStreams
+	status.AppliedThrough = w.lastRecorded
+	status.Applied += int64(len(b.Events) + len(b.Outcomes))
 	w.mu.Unlock()
+
 	w.advance()
-	if w.r.cfg.OnBatch != nil {
-		w.r.cfg.OnBatch(progress)
+	if cfg.OnBatch != nil {
+		cfg.OnBatch(progress)
 	}
 }
 
-// advance moves past the records of the batch, which has been applied, or has left nothing to store.
+// advance moves past the records of a batch that has been applied or has nothing to store.
 func (w *worker) advance() {
-	if w.batch.To.Next >= w.position.Next { // retried events leave the checkpoint where it was, before what was passed
+	// A batch of retries ends at the checkpoint, which may be before records that were skipped.
+	if w.batch.To.Next >= w.position.Next {
 		w.position = w.batch.To
 	}
 
 	w.mu.Lock()
-	st := &w.mu.status
-	st.Checkpoint.Next = max(st.Checkpoint.Next, w.position.Next)
-	st.Foreign = st.Foreign + int64(w.foreign)
-	next := st.Checkpoint.Next
+	status := &w.mu.status
+	status.Checkpoint.Next = max(status.Checkpoint.Next, w.position.Next)
+	status.Foreign += int64(w.foreignCount)
+	next := status.Checkpoint.Next
 	w.mu.Unlock()
-	w.r.commits.mark(w.p, next)
-	w.consume(w.records)
-	w.consumeRetries(w.retried)
+
+	w.runner.commits.mark(w.partition, next)
+	w.consume(w.recordCount)
+	w.consumeRetries(w.retryCount)
 	w.growBatchLimit()
-	w.fatal = w.halt
-	w.begin()
+
+	haltErr := w.haltErr
+	w.becomeIdle()
+	if haltErr != nil {
+		w.becomeFailed(haltErr)
+	}
 }
 
 // retryLater records a failure, and sets the time of the next attempt.
 func (w *worker) retryLater(err error) {
-	w.failed(Retrying, err, w.attempts)
-	w.retryAt = time.Now().Add(backoff.Pause(w.r.cfg.RetryMin, w.r.cfg.RetryMax, w.attempts))
-	w.attempts = w.attempts + 1
+	failingFor := w.recordFailure(err)
+	w.becomeRetrying(err)
+	w.logFailure(err, w.attempts.failures, failingFor)
+
+	pause := backoff.Pause(w.runner.cfg.RetryMin, w.runner.cfg.RetryMax, w.attempts.failures)
+	w.attempts.notBefore = time.Now().Add(pause)
+	w.attempts.failures++
 }
 
-// recovered records a success.
-func (w *worker) recovered() {
-	if w.attempts > 0 {
-		w.log.Info("the store is back")
-		w.state(Live, "")
+// recordSuccess resets the counts of attempts, and leaves the state Retrying.
+func (w *worker) recordSuccess() {
+	if w.attempts.failures > 0 {
+		w.log.Info("the store is available again")
+		w.becomeLive()
 	}
 
-	w.attempts, w.held = 0, 0
+	w.attempts.failures = 0
+	w.attempts.holds = 0
 }
 
-// failed records that the sink fails. It logs the first failure, and then one about every thirty seconds.
-func (w *worker) failed(s State, err error, attempt int) {
+// recordFailure records a failure of the sink in the status, and returns how long the sink has been failing.
+func (w *worker) recordFailure(err error) time.Duration {
 	w.mu.Lock()
+	defer w.mu.Unlock()
+
 	if w.mu.status.FailingSince.IsZero() {
 		w.mu.status.FailingSince = time.Now()
 	}
 
-	since := time.Since(w.mu.status.FailingSince)
 	w.mu.status.Unavailable = errors.Is(err, event.ErrUnavailable)
-	w.mu.Unlock()
-	w.state(s, err.Error())
-	if attempt == 0 || attempt%3 == 0 && since > w.r.cfg.RetryMax {
+	return time.Since(w.mu.status.FailingSince)
+}
+
+// logFailure logs the first failure, and then about one failure every thirty seconds.
+func (w *worker) logFailure(err error, attempt int, failingFor time.Duration) {
+	const attemptsPerLogLine = 3
+	reminderDue := attempt%attemptsPerLogLine == 0 && failingFor > w.runner.cfg.RetryMax
+	if attempt == 0 || reminderDue {
 		w.log.Warn("the sink failed; trying again", "error", err, "attempt", attempt+1,
-			"failing_for", since.Round(time.Millisecond).String())
+			"failing_for", failingFor.Round(time.Millisecond).String())
 	}
 }
 
-// backoff waits before another attempt, with exponentially growing pauses and jitter.
-func (r *Runner) backoff(ctx context.Context, attempt int) error {
+// waitBeforeRetry waits before another attempt, with exponentially growing pauses and jitter.
+func (r *Runner) waitBeforeRetry(ctx context.Context, attempt int) error {
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// take starts workers for new partitions, and records that the group has been joined.
-func (r *Runner) take(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-	<-r.set
+// onAssigned starts workers for new partitions, and records that the group has been joined.
+func (r *Runner) onAssigned(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	<-r.initialized
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
-			if p, ok := r.origin[topic]; ok && r.mu.workers[key{topic, n}] == nil {
+			if p, ok := r.partitionByTopic[topic]; ok && r.mu.workers[partitionKey{topic, n}] == nil {
 				p.Number = n
 				w := newWorker(r, p)
 				r.mu.workers[p.key()] = w
@@ -32,32 +32,32 @@ func (r *Runner) take(_ context.Context, _ *kgo.Client, partitions map[string][]
 	r.mu.joined, r.mu.trouble = true, ""
 }
 
-// giveUp returns the callback for partitions that are revoked, in order, or else lost. Revoked ones may finish their
+// onRemoved returns the callback for partitions that are revoked, in order, or else lost. Revoked ones may finish their
 // current batches, and their offsets are committed before other members take over. Lost ones may have another owner
 // already.
-func (r *Runner) giveUp(inOrder bool) func(context.Context, *kgo.Client, map[string][]int32) {
+func (r *Runner) onRemoved(inOrder bool) func(context.Context, *kgo.Client, map[string][]int32) {
 	return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-		<-r.set
-		r.end(slices.DeleteFunc(r.owned(), func(w *worker) bool {
-			return !slices.Contains(partitions[w.p.Topic], w.p.Number)
+		<-r.initialized
+		r.stopWorkers(slices.DeleteFunc(r.ownedWorkers(), func(w *worker) bool {
+			return !slices.Contains(partitions[w.partition.Topic], w.partition.Number)
 		}), inOrder)
 	}
 }
 
-// owned returns the workers of all partitions that are assigned.
-func (r *Runner) owned() []*worker {
+// ownedWorkers returns the workers of all partitions that are assigned.
+func (r *Runner) ownedWorkers() []*worker {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.mu.workers))
 }
 
-// end stops workers and waits for them. After it has returned, nothing is committed for their partitions.
-func (r *Runner) end(workers []*worker, inOrder bool) {
+// stopWorkers stops workers and waits for them. After it has returned, nothing is committed for their partitions.
+func (r *Runner) stopWorkers(workers []*worker, inOrder bool) {
 	for _, w := range workers {
 		w.release()
 		if !inOrder {
 			w.cancel()
-			r.commits.forget(w.p)
+			r.commits.forget(w.partition)
 		}
 	}
 
@@ -84,8 +84,8 @@ func (r *Runner) end(workers []*worker, inOrder bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range workers {
-		r.commits.forget(w.p)
-		delete(r.mu.workers, w.p.key())
+		r.commits.forget(w.partition)
+		delete(r.mu.workers, w.partition.key())
 	}
 
 	r.assigned.Store(int64(len(r.mu.workers)))
@@ -97,10 +97,10 @@ func (r *Runner) watchEnds(ctx context.Context) {
 	for attempt := 0; ; attempt++ {
 		ends, err := r.kafka.ends(ctx, true, r.topics...)
 		if err == nil {
-			targets := map[key]int64{}
+			targets := map[partitionKey]int64{}
 			for topic, partitions := range ends {
 				for n, o := range partitions {
-					targets[key{topic, n}] = o.Offset
+					targets[partitionKey{topic, n}] = o.Offset
 				}
 			}
 
@@ -113,14 +113,14 @@ func (r *Runner) watchEnds(ctx context.Context) {
 		if attempt == 0 && !errors.Is(err, context.Canceled) {
 			r.cfg.Logger.Warn("the log's end is not known yet", "projection", r.cfg.Name, "error", err)
 		}
-		if r.backoff(ctx, attempt) != nil {
+		if r.waitBeforeRetry(ctx, attempt) != nil {
 			return
 		}
 	}
 
 	for n := 1; backoff.Sleep(ctx, r.cfg.EndsInterval) == nil; n++ {
-		workers := r.owned()
-		if n%6 != 0 && !slices.ContainsFunc(workers, func(w *worker) bool { return !w.keepsUp() }) {
+		workers := r.ownedWorkers()
+		if n%6 != 0 && !slices.ContainsFunc(workers, func(w *worker) bool { return !w.usesSharedFeed() }) {
 			continue
 		}
 
@@ -130,8 +130,8 @@ func (r *Runner) watchEnds(ctx context.Context) {
 		}
 
 		for _, w := range workers {
-			if o, ok := ends.Lookup(w.p.Topic, w.p.Number); ok {
-				w.learnEnd(o.Offset)
+			if o, ok := ends.Lookup(w.partition.Topic, w.partition.Number); ok {
+				w.observeEnd(o.Offset)
 			}
 		}
 	}

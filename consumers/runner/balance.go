@@ -10,18 +10,18 @@ import (
 // balancer returns how the group divides the partitions.
 func (c Config) balancer() kgo.GroupBalancer {
 	if c.Ordered {
-		return solo{kgo.CooperativeStickyBalancer()}
+		return singleMemberBalancer{kgo.CooperativeStickyBalancer()}
 	}
 
 	return kgo.CooperativeStickyBalancer()
 }
 
-// solo gives all partitions to one member, and the others stand by. It speaks the protocol of the balancer that it
+// singleMemberBalancer gives all partitions to one member, and the others stand by. It speaks the protocol of the balancer that it
 // embeds, so that a rolling update can change between them.
-type solo struct{ kgo.GroupBalancer }
+type singleMemberBalancer struct{ kgo.GroupBalancer }
 
 // MemberBalancer implements kgo.GroupBalancer.
-func (s solo) MemberBalancer(
+func (s singleMemberBalancer) MemberBalancer(
 	members []kmsg.JoinGroupResponseMember,
 ) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
 	b, err := kgo.NewConsumerBalancer(s, members)
@@ -34,7 +34,7 @@ func (s solo) MemberBalancer(
 
 // Balance implements kgo.ConsumerBalancerBalance. The member that has the most partitions keeps them. Among equals a
 // hash decides, so that different read models go to different processes.
-func (solo) Balance(b *kgo.ConsumerBalancer, partitions map[string]int32) kgo.IntoSyncAssignment {
+func (singleMemberBalancer) Balance(b *kgo.ConsumerBalancer, partitions map[string]int32) kgo.IntoSyncAssignment {
 	var chosen *kmsg.JoinGroupResponseMember
 	var topics []string
 	var best uint64

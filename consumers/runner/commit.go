@@ -27,7 +27,7 @@ type commits struct {
 		sync.Mutex
 		dirty map[string]map[int32]kgo.EpochOffset
 		// gone are partitions that were forgotten since the last commit began, which may include them.
-		gone map[key]bool
+		gone map[partitionKey]bool
 	}
 }
 
@@ -51,7 +51,7 @@ func (c *commits) forget(p Partition) {
 	defer c.mu.Unlock()
 	delete(c.mu.dirty[p.Topic], p.Number)
 	if c.mu.gone != nil {
-		c.mu.gone[key{p.Topic, p.Number}] = true
+		c.mu.gone[partitionKey{p.Topic, p.Number}] = true
 	}
 }
 
@@ -61,7 +61,7 @@ func (c *commits) flush(ctx context.Context) {
 	defer c.sending.Unlock()
 	c.mu.Lock()
 	dirty := c.mu.dirty
-	c.mu.dirty, c.mu.gone = nil, map[key]bool{}
+	c.mu.dirty, c.mu.gone = nil, map[partitionKey]bool{}
 	c.mu.Unlock()
 	for topic, partitions := range dirty {
 		if len(partitions) == 0 {

@@ -10,6 +10,7 @@ import (
 // The next commit includes the offsets of a failed one, unless newer ones are marked, and also those of topics marked
 // meanwhile.
 func TestFailedCommitIsCarried(t *testing.T) {
+	t.Parallel()
 	var c commits
 	c.mark(Partition{Topic: "order.events", Number: 0}, 5)
 	c.mark(Partition{Topic: "order.events", Number: 1}, 6)

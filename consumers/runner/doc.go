@@ -1,44 +1,76 @@
 // Package runner runs projections. It reads the events (or outcomes) of aggregate types as a member of a consumer
 // group, and passes them to a Sink, which stores a read model and its checkpoints.
 //
-// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+// The package is part of the engine of cqrsflow. Applications do not import it, and its API is not supported.
 //
 // # Data flow
 //
-//	Kafka → feed (feed.go) → a queue per partition (queue.go) → a lane plans a round (lane.go, merge.go)
-//	      → decode, wanted? parked? (batch.go) → Sink: changes, dead letters and checkpoints in one step → group offset (commit.go)
+//	Kafka → feed (feed.go) → a queue per partition (queue.go) → a lane plans an iteration (lane.go, merge.go)
+//	      → decode, filter, dead-letter (batch.go) → the Sink stores changes, dead letters and checkpoints at once
+//	      → group offset (commit.go)
 //
-// The consumer group only divides the partitions (assign.go) and gets the offsets. A worker opens each (worker.go,
-// open.go) and subscribes to a feed. All partitions of a process that keep up with the log share one feed, so a record
-// is fetched once, however many read models there are. A partition that is behind uses its runner's own feed, which
-// pauses it while its queue is full.
+// The consumer group only divides the partitions (assign.go) and receives the offsets. A worker opens each partition
+// (worker.go, open.go) and subscribes to a feed. All partitions of a process that keep up with the log share one feed,
+// so a record is fetched once, regardless of the number of projections. A partition that is behind uses its runner's
+// private feed, which pauses the partition while its queue is full.
 //
-// A lane takes what its partitions have queued, and applies it in one step. Meanwhile the queues fill, so batches grow
-// with the load. While the sink refuses many events, batches are kept small, so that progress is committed
-// (throttle.go).
+// In each iteration, a lane takes the records that its partitions have queued, and applies them in one step. Meanwhile
+// the queues fill, so batches grow with the load. While the sink rejects many events, batches are kept small, so that
+// progress is committed (throttle.go).
 //
 // # States
 //
-// A partition's State is what operators see:
+// Workers and lanes are state machines. A worker's state has four parts, which only the transition methods in state.go
+// change. A lane reads the state of its workers and calls their methods, but never writes their fields.
 //
-//	Opening ──checkpoint read──▶ Live ◀──store fails / is back──▶ Retrying
-//	   ▲                          │ │
-//	   └─fenced, offset unknown───┘ └──the log lost data, a bug──▶ Stopped, until it is assigned again
+// State is the life cycle of the partition, which operators see:
 //
-// A record is read (worker.position), then stored with a checkpoint (worker.checkpoint), then confirmed: a quiet
-// lane makes one durable transaction, because the others do not wait for the disk.
+//	Opening         → Live      the checkpoint has been read
+//	Live            → Retrying  the sink fails
+//	Retrying        → Live      an attempt succeeds
+//	Live, Retrying  → Opening   the session is fenced, or the brokers do not have the topic or the offset
+//	any             → Stopped   the log lost data, or the error is permanent; final until the next assignment
+//
+// batchPhase is the progress of the partition's next batch:
+//
+//	idle     → drafted  there are records, retried dead letters or housekeeping to store
+//	drafted  → drafted  the attempt failed or was held; the batch is repeated after a pause
+//	drafted  → idle     the batch was stored, or was dropped to be drafted again (throttled, or in an ordered lane)
+//	any      → failed   the session is fenced, the data is corrupt, or the next event's type is not registered
+//	failed   → idle     the lane has returned the partition, and the session has ended
+//
+// durability is whether a crash of the store can undo the checkpoint. A record is first read (worker.position), then
+// stored (worker.checkpoint), and then confirmed, because only a confirmation waits for the disk:
+//
+//	any                   → unconfirmed  a batch moved the checkpoint, or a session began with a stored checkpoint
+//	unconfirmed, witness  → durable      a batch that waits for the disk has been stored
+//	unconfirmed           → witness      an ordered lane will compare this checkpoint in its next iteration
+//	witness               → unconfirmed  that iteration has been stored
+//
+// deadLetterMode is how the worker finds dead letters to retry (retry.go):
+//
+//	polling   → draining  dead letters are due, and their records have been read
+//	draining  → polling   no more are due, their records cannot be read, or a session begins
+//
+// A lane has the following states (laneState):
+//
+//	stopped            → planning  the first partition is added
+//	planning           → applying  at least one partition has a drafted batch
+//	planning           → waiting   there is nothing to store
+//	applying, waiting  → planning  the attempt has ended; a signal or a timeout
+//	planning           → stopped   the last partition has been returned
 //
 // # Subtleties
 //
-// Reading starts at the sink's checkpoint. The group's offset is only written, never used, and an offset that is out of
-// range is an error, not a reset.
+// Reading starts at the sink's checkpoint. The group's offset is only written, and is not read except for Config.Once.
+// An offset that is out of range causes an error, not a reset.
 //
-// Transaction markers occupy offsets. The feed returns them with the records, so that a checkpoint can pass them
-// and lag becomes 0. Offsets that leave nothing to store move the stored checkpoint only with the next batch that
+// Transaction markers occupy offsets. The feed returns the markers with the records, so that a checkpoint can pass them
+// and the lag becomes 0. Offsets that leave nothing to store move the stored checkpoint only with the next batch that
 // stores something.
 //
-// A batch with an unknown result is retried. If it had been applied after all, the sink's compare-and-set fails with
-// event.ErrFenced, and the partition is reopened at the stored checkpoint.
+// A batch with an unknown result is retried. If the batch had been applied after all, the sink's compare-and-set fails
+// with event.ErrFenced, and the partition is reopened at the stored checkpoint.
 //
 // Records are shared by all runners of a feed, and must not be modified.
 //

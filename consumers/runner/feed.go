@@ -23,8 +23,8 @@ type Feed struct {
 	connection, options []kgo.Opt
 	log                 *slog.Logger
 	shared              bool
-	// room waits until there is memory for more records, and returns how many to poll at most; 0 for all.
-	room func(context.Context) int
+	// awaitMemory waits until there is memory for more records, and returns how many to poll at most; 0 for all.
+	awaitMemory func(context.Context) int
 
 	mu struct {
 		sync.Mutex
@@ -47,7 +47,7 @@ func NewFeed(connection []kgo.Opt, log *slog.Logger) *Feed {
 }
 
 func newFeed(connection []kgo.Opt, log *slog.Logger, room func(context.Context) int, options ...kgo.Opt) *Feed {
-	f := &Feed{connection: connection, log: log, room: room, options: append(options,
+	f := &Feed{connection: connection, log: log, awaitMemory: room, options: append(options,
 		// reading starts at the sinks' checkpoints; anything else is an error
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		// so that a checkpoint passes a transaction's marker and lag becomes 0
@@ -61,7 +61,7 @@ func newFeed(connection []kgo.Opt, log *slog.Logger, room func(context.Context) 
 // and ignores what an earlier one still delivers.
 type subscription struct {
 	feed *Feed
-	w    *worker
+	worker    *worker
 	// next is after the last record that was delivered. It belongs to the feed's goroutine.
 	next kgo.EpochOffset
 }
@@ -97,8 +97,8 @@ func (f *Feed) changeLocked() {
 	}
 }
 
-// settle waits until the feed has closed its client, unless somebody still reads.
-func (f *Feed) settle() {
+// awaitClose waits until the feed has closed its client, unless somebody still reads.
+func (f *Feed) awaitClose() {
 	for {
 		f.mu.Lock()
 		ended, used := f.mu.ended, len(f.mu.paused) > 0
@@ -109,7 +109,7 @@ func (f *Feed) settle() {
 
 		select {
 		case <-ended:
-		case <-time.After(restartEvery): // another runner may have subscribed since
+		case <-time.After(minRestartInterval): // another runner may have subscribed since
 		}
 	}
 }
@@ -126,12 +126,12 @@ type fetcher struct {
 	*Feed
 	client  *kafkaclient.Reader
 	started time.Time
-	cursors map[key]*cursor
+	cursors map[partitionKey]*cursor
 }
 
-// restartEvery is the least time between two clients, so that partitions that are assigned together need only one or
+// minRestartInterval is the least time between two clients, so that partitions that are assigned together need only one or
 // two.
-const restartEvery = 25 * time.Millisecond
+const minRestartInterval = 25 * time.Millisecond
 
 func (f *Feed) run(ended chan struct{}) {
 	defer close(ended)
@@ -146,7 +146,7 @@ func (f *Feed) run(ended chan struct{}) {
 			return
 		}
 
-		var wanted map[key]*cursor
+		var wanted map[partitionKey]*cursor
 		if f.mu.changed || x.client == nil {
 			wanted = cursorsOf(f.mu.paused)
 		}
@@ -154,7 +154,7 @@ func (f *Feed) run(ended chan struct{}) {
 		f.mu.changed, f.mu.wake = false, cancel
 		f.mu.Unlock()
 		if wanted == nil || x.adjust(wanted) {
-			x.deliver(x.client.PollRecords(waiting, f.room(waiting)))
+			x.deliver(x.client.PollRecords(waiting, f.awaitMemory(waiting)))
 		}
 
 		cancel()
@@ -162,13 +162,13 @@ func (f *Feed) run(ended chan struct{}) {
 }
 
 // cursorsOf returns where each partition must be read to serve all subscriptions.
-func cursorsOf(paused map[*subscription]bool) map[key]*cursor {
-	out := map[key]*cursor{}
+func cursorsOf(paused map[*subscription]bool) map[partitionKey]*cursor {
+	out := map[partitionKey]*cursor{}
 	for s, paused := range paused {
-		c := out[s.w.p.key()]
+		c := out[s.worker.partition.key()]
 		if c == nil {
 			c = &cursor{next: s.next.Offset, paused: true}
-			out[s.w.p.key()] = c
+			out[s.worker.partition.key()] = c
 		}
 
 		c.next = min(c.next, s.next.Offset)
@@ -182,7 +182,7 @@ func cursorsOf(paused map[*subscription]bool) map[key]*cursor {
 // adjust makes the client read what is wanted, and reports whether there is a client. To add a partition, or to go back
 // in one, it replaces the client. That is rare, and unlike a seek it leaves nothing behind: no fetch in flight, and no
 // ID of a former topic.
-func (x *fetcher) adjust(wanted map[key]*cursor) bool {
+func (x *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 	fits := len(wanted) > 0
 	for k, c := range wanted {
 		fits = fits && x.cursors[k] != nil && x.cursors[k].next <= c.next
@@ -192,7 +192,7 @@ func (x *fetcher) adjust(wanted map[key]*cursor) bool {
 		x.client.Close()
 		x.client, x.cursors = nil, nil
 		if len(wanted) > 0 {
-			_ = backoff.Sleep(context.Background(), time.Until(x.started.Add(restartEvery)))
+			_ = backoff.Sleep(context.Background(), time.Until(x.started.Add(minRestartInterval)))
 		}
 
 		return false
@@ -224,7 +224,7 @@ func (x *fetcher) adjust(wanted map[key]*cursor) bool {
 }
 
 // connect creates the client.
-func (x *fetcher) connect(wanted map[key]*cursor) bool {
+func (x *fetcher) connect(wanted map[partitionKey]*cursor) bool {
 	from := map[string]map[int32]kgo.Offset{}
 	for k, c := range wanted {
 		if from[k.topic] == nil {
@@ -258,7 +258,7 @@ func (x *fetcher) connect(wanted map[key]*cursor) bool {
 // deliver passes on the results of a poll.
 func (x *fetcher) deliver(fetches kgo.Fetches) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		k := key{p.Topic, p.Partition}
+		k := partitionKey{p.Topic, p.Partition}
 		c := x.cursors[k]
 		switch {
 		case errors.Is(p.Err, context.Canceled):
@@ -276,7 +276,7 @@ func (x *fetcher) deliver(fetches kgo.Fetches) {
 func (c *cursor) deliver(p kgo.FetchTopicPartition) bool {
 	if n := len(p.Records); n > 0 && p.Records[0].Offset < c.next {
 		// The client never goes back on its own, so the topic was recreated or truncated.
-		p.Err = rewound{p.Records[0].Offset, c.next - 1}
+		p.Err = rewindError{p.Records[0].Offset, c.next - 1}
 	} else if n > 0 {
 		c.next = p.Records[n-1].Offset + 1
 		for _, r := range p.Records {
@@ -288,7 +288,7 @@ func (c *cursor) deliver(p kgo.FetchTopicPartition) bool {
 				return r.Offset >= s.next.Offset
 			}); first >= 0 {
 				s.next = kgo.EpochOffset{Epoch: p.Records[n-1].LeaderEpoch, Offset: c.next}
-				s.w.offer(s, p.Records[first:], p.HighWatermark)
+				s.worker.enqueue(s, p.Records[first:], p.HighWatermark)
 			}
 		}
 	}
@@ -298,15 +298,15 @@ func (c *cursor) deliver(p kgo.FetchTopicPartition) bool {
 	}
 
 	for _, s := range c.readers {
-		s.w.fetchFailed(s, p.Err, c.next)
+		s.worker.fetchFailed(s, p.Err, c.next)
 	}
 
-	return !isLoss(p.Err) && !isUnknown(p.Err) && !errors.Is(p.Err, kgo.ErrMaxDecompress)
+	return !isDataLoss(p.Err) && !isUnknownTopicOrOffset(p.Err) && !errors.Is(p.Err, kgo.ErrMaxDecompress)
 }
 
-// isUnknown reports whether the brokers do not know the topic or the offset. That may pass, or mean that the log lost
+// isUnknownTopicOrOffset reports whether the brokers do not know the topic or the offset. That may pass, or mean that the log lost
 // data.
-func isUnknown(err error) bool {
+func isUnknownTopicOrOffset(err error) bool {
 	return errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.UnknownTopicID) ||
 		errors.Is(err, kerr.UnknownTopicOrPartition)
 }

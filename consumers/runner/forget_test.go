@@ -21,6 +21,7 @@ func (s *nothing) Close() error                                      { return ni
 
 // A worker releases records as soon as they are applied, so that an idle partition keeps no fetches in memory.
 func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"}),
 		logtest.One("o-2", &orderv1.OrderPlaced{Customer: "c"}))

@@ -10,38 +10,65 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// lane applies the batches of some partitions, in rounds: each round takes what all of them have queued. A Joint sink
-// has one lane for all its partitions, any other sink one for each. It has a goroutine while it has partitions.
+// lane applies the batches of a set of partitions. Each iteration takes the records that all of them have queued. A
+// JointSink has one lane for all its partitions, and any other sink has one lane for each partition. A lane has a
+// goroutine while it has partitions.
 type lane struct {
-	r    *Runner
-	wake chan struct{} // cap 1: a partition has records, or must be given back
+	runner *Runner
+	// wake signals that a partition has records or must be returned. Its capacity is 1.
+	wake chan struct{}
 
-	// The following fields belong to the goroutine. stored is when the last round ended, flushed when the checkpoints
-	// of outcomes were last added to one, and confirmed when the last confirmation began.
-	stored, flushed, confirmed time.Time
-	merge                      merge
-	// ctx ends when a partition must be given back immediately, which abandons the round.
+	// The following fields belong to the goroutine.
+	lastApplied   time.Time // when the last attempt to apply batches ended
+	lastFlushed   time.Time // when the checkpoints of outcomes were last added to an iteration
+	lastConfirmed time.Time // when the last confirmation began
+	watermark     watermark
+	// ctx ends when a partition must be returned immediately, which abandons the iteration.
 	ctx context.Context
 
 	mu struct {
 		sync.Mutex
-		workers []*worker
-		running bool
-		cancel  context.CancelFunc // of ctx
+		workers      []*worker
+		hasGoroutine bool
+		cancel       context.CancelFunc // ends ctx
 	}
 }
 
+// laneState is the state of a lane's goroutine. doc.go lists the transitions.
+type laneState int
+
 const (
-	// quiet is how long a lane must have had nothing to do before it confirms its transactions, and confirmWithin how
-	// long a busy one may put that off.
-	quiet         = time.Second
-	confirmWithin = 10 * time.Second
-	// backlog is the number of events from which partitions are worth a transaction each, in parallel.
-	backlog = 2000
+	// laneStopped means that the lane has no partitions, so its goroutine ends.
+	laneStopped laneState = iota
+	// lanePlanning means that the lane returns the partitions that must leave, and drafts batches for the others.
+	lanePlanning
+	// laneApplying means that the lane passes the drafted batches to the sink.
+	laneApplying
+	// laneWaiting means that the lane waits for a signal or a timeout.
+	laneWaiting
 )
 
-func newLane(r *Runner) *lane { return &lane{r: r, wake: make(chan struct{}, 1)} }
+// iteration is the result of planning.
+type iteration struct {
+	// workers are all workers of the lane, and drafted are the workers with a batch to apply.
+	workers, drafted []*worker
+	// wait is how long the lane may wait if there is no batch.
+	wait time.Duration
+}
 
+const (
+	// quietPeriod is how long a lane must have been idle before it confirms its transactions.
+	quietPeriod = time.Second
+	// maxConfirmDelay is how long a busy lane may postpone the confirmation.
+	maxConfirmDelay = 10 * time.Second
+	// minParallelEvents is the number of events from which each partition is applied in a separate, parallel
+	// transaction.
+	minParallelEvents = 2000
+)
+
+func newLane(r *Runner) *lane { return &lane{runner: r, wake: make(chan struct{}, 1)} }
+
+// signal ends the lane's current or next wait.
 func (l *lane) signal() {
 	select {
 	case l.wake <- struct{}{}:
@@ -49,254 +76,330 @@ func (l *lane) signal() {
 	}
 }
 
-// add lends an open partition to the lane, until it is sent on w.back.
+// add lends an open partition to the lane. The lane returns the partition by sending on w.returned.
 func (l *lane) add(w *worker) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.mu.workers = append(l.mu.workers, w)
-	slices.SortFunc(l.mu.workers, func(a, b *worker) int { return a.p.compare(b.p) })
+	slices.SortFunc(l.mu.workers, func(a, b *worker) int { return a.partition.compare(b.partition) })
 	l.signal()
-	if !l.mu.running {
-		l.mu.running = true
-		l.r.lanes.Go(l.run)
+
+	if !l.mu.hasGoroutine {
+		l.mu.hasGoroutine = true
+		l.runner.lanes.Go(l.run)
 	}
 }
 
-// abandon ends the current round.
+// abandon ends the current iteration.
 func (l *lane) abandon() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.mu.cancel != nil {
 		l.mu.cancel()
 	}
 }
 
-// current gives back the partitions that are leaving, and appends the others to into. If there are none, the goroutine
-// must end.
-func (l *lane) current(into []*worker) []*worker {
+// run is the lane's goroutine. Each step returns the next state.
+func (l *lane) run() {
+	l.lastApplied = time.Now()
+	l.lastConfirmed = time.Now()
+
+	var current iteration
+	state := lanePlanning
+	for {
+		switch state {
+		case lanePlanning:
+			state = l.stepPlanning(&current)
+		case laneApplying:
+			state = l.stepApplying(&current)
+		case laneWaiting:
+			state = l.stepWaiting(&current)
+		case laneStopped:
+			return
+		}
+	}
+}
+
+func (l *lane) stepPlanning(it *iteration) laneState {
+	it.workers = l.returnLeavingWorkers(it.workers[:0])
+	if len(it.workers) == 0 {
+		return laneStopped
+	}
+
+	it.drafted, it.wait = l.plan(it.workers, time.Now())
+	switch {
+	case len(it.drafted) > 0:
+		return laneApplying
+	case it.wait > 0:
+		return laneWaiting
+	default:
+		return lanePlanning
+	}
+}
+
+func (l *lane) stepApplying(it *iteration) laneState {
+	if l.runner.cfg.Ordered {
+		l.applyInOrder(it.drafted, it.workers)
+	} else {
+		l.apply(it.drafted)
+	}
+
+	l.lastApplied = time.Now()
+	return lanePlanning
+}
+
+func (l *lane) stepWaiting(it *iteration) laneState {
+	select {
+	case <-l.wake:
+	case <-time.After(it.wait):
+	}
+
+	return lanePlanning
+}
+
+// returnLeavingWorkers returns the partitions that must leave to their goroutines, and appends the remaining workers to
+// buffer. If none remains, the goroutine must end without touching the lane again, because add may start another.
+func (l *lane) returnLeavingWorkers(buffer []*worker) []*worker {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.ctx == nil || l.ctx.Err() != nil {
 		l.ctx, l.mu.cancel = context.WithCancel(context.Background())
 	}
 
 	l.mu.workers = slices.DeleteFunc(l.mu.workers, func(w *worker) bool {
-		why := w.leaving()
-		if why != nil {
-			w.back <- why
+		reason := w.reasonToLeave()
+		if reason == nil {
+			return false
 		}
 
-		return why != nil
+		w.returned <- reason
+		return true
 	})
-	l.mu.running = len(l.mu.workers) > 0
-	return append(into, l.mu.workers...)
+	l.mu.hasGoroutine = len(l.mu.workers) > 0
+	return append(buffer, l.mu.workers...)
 }
 
-func (l *lane) run() {
-	l.stored, l.confirmed = time.Now(), time.Now()
-	for workers := l.current(nil); len(workers) > 0; workers = l.current(workers[:0]) {
-		round, idle := l.plan(workers, time.Now())
-		if len(round) > 0 {
-			if l.r.cfg.Ordered {
-				l.applyInOrder(round, workers)
-			} else {
-				l.apply(round)
-			}
+// plan drafts the batches of the next iteration, and returns their workers. If there are none, wait is how long the
+// lane may wait.
+func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait time.Duration) {
+	ordered := l.runner.cfg.Ordered
+	wait = min(l.runner.cfg.DeadLetterPollInterval, quietPeriod)
 
-			l.stored = time.Now()
-		} else if idle > 0 {
-			select {
-			case <-l.wake:
-			case <-time.After(idle):
-			}
-		}
-	}
-}
-
-// plan drafts the batches of the next round, and returns their partitions. If there are none, it returns how long to
-// wait.
-func (l *lane) plan(workers []*worker, now time.Time) (round []*worker, idle time.Duration) {
-	idle = min(l.r.cfg.DeadLetterPollInterval, quiet)
-	var free, retrying []*worker
+	var available, withRetries []*worker
 	for _, w := range workers {
-		switch wait := w.retryAt.Sub(now); {
-		case wait > 0 && l.r.cfg.Ordered:
-			return nil, wait
-		case wait > 0:
-			idle = min(idle, wait)
-		case w.drafted:
-			round = append(round, w)
+		pause := w.attempts.notBefore.Sub(now)
+		switch {
+		case pause > 0 && ordered:
+			return nil, pause
+		case pause > 0:
+			wait = min(wait, pause)
+		case w.state.phase == phaseDrafted:
+			drafted = append(drafted, w)
 		case w.loadRetries():
-			retrying = append(retrying, w)
+			withRetries = append(withRetries, w)
 		default:
-			free = append(free, w)
+			available = append(available, w)
 		}
 	}
 
-	for i, n := range l.retryCounts(retrying) {
-		w := retrying[i]
-		if n == 0 { // an ordered lane retries earlier events of other partitions first
-			free = append(free, w)
+	for i, count := range l.retryCounts(withRetries) {
+		w := withRetries[i]
+		if count == 0 { // an ordered lane retries earlier events of other partitions first
+			available = append(available, w)
 			continue
 		}
 
-		w.draftRetries(n)
-		round = append(round, w)
+		w.draftRetries(count)
+		drafted = append(drafted, w)
 	}
 
-	if l.r.cfg.Ordered && len(round) > 0 { // parked events are older than all others
-		return l.tidy(round, free, now), 0
+	if ordered && len(drafted) > 0 { // dead letters are older than all other events
+		return l.addHousekeeping(drafted, available, now), 0
 	}
 
-	var rest []*worker
-	for i, next := range l.windows(free) {
-		if w := free[i]; w.draftRecords(next.records) {
-			round = append(round, w)
-		} else if rest = append(rest, w); len(next.records) > 0 || w.fatal != nil {
-			idle = 0 // they were passed, and more may be queued
+	var withoutBatch []*worker
+	for i, next := range l.windows(available) {
+		w := available[i]
+		w.draftRecords(next.records)
+		if w.state.phase == phaseDrafted {
+			drafted = append(drafted, w)
+			continue
+		}
+
+		withoutBatch = append(withoutBatch, w)
+		if len(next.records) > 0 || w.state.phase == phaseFailed {
+			wait = 0 // more records may follow the skipped ones, or the partition must be returned
 		}
 	}
 
-	return l.tidy(round, rest, now), idle
+	return l.addHousekeeping(drafted, withoutBatch, now), wait
 }
 
 // windows returns the records that each partition may apply now.
 func (l *lane) windows(workers []*worker) []window {
-	all := make([]window, len(workers))
+	windows := make([]window, len(workers))
 	for i, w := range workers {
-		all[i] = w.peek()
+		windows[i] = w.peek()
 	}
 
-	if l.r.cfg.Ordered {
-		l.limit(workers, all)
+	if l.runner.cfg.Ordered {
+		l.limitToWatermark(workers, windows)
 	}
 
-	return all
+	return windows
 }
 
-// tidy adds to a round what nobody waits for, if it is due: the checkpoints after outcomes that left nothing to store,
-// and confirmations. A confirmation is a batch that only compares the checkpoint, and waits for the disk. If the store
-// has crashed and undone transactions, it fails with event.ErrFenced, and the partition is opened again. Otherwise only
-// the next event would show that, and there may be none.
+// addHousekeeping drafts overdue checkpoint writes and durability checks for the workers without a batch, and appends
+// these workers to drafted.
 //
-// An ordered lane cannot wait for that, because the next event may build on one that was undone in another partition.
-// So each of its rounds also compares the checkpoint of a witness, a partition of the round before. A crash undoes the
-// last transactions, so that one is enough.
-func (l *lane) tidy(round, rest []*worker, now time.Time) []*worker {
-	idle := len(round) == 0 && now.Sub(l.stored) >= quiet
-	flush := idle || len(round) > 0 && now.Sub(l.flushed) >= quiet
-	confirm := idle || len(round) > 0 && now.Sub(l.confirmed) >= confirmWithin
-	if flush {
-		l.flushed = now
-	}
-	if confirm {
-		l.confirmed = now
+// A checkpoint write is needed after outcomes that left nothing to store. A confirmation is a batch that only compares
+// the checkpoint and waits for the disk. If the store has crashed and undone transactions, the confirmation fails with
+// event.ErrFenced, and the partition is opened again. Without confirmations, only the next event would reveal the
+// crash, and there may be no next event.
+//
+// An ordered lane cannot wait for a confirmation, because the next event may depend on an event that was undone in
+// another partition. Each of its iterations therefore also compares the checkpoint of a witness, which is a partition
+// of the previous iteration. A crash undoes the latest transactions, so one witness is enough.
+func (l *lane) addHousekeeping(drafted, withoutBatch []*worker, now time.Time) []*worker {
+	isBusy := len(drafted) > 0
+	isQuiet := !isBusy && now.Sub(l.lastApplied) >= quietPeriod
+
+	flushDue := isQuiet || (isBusy && now.Sub(l.lastFlushed) >= quietPeriod)
+	if flushDue {
+		l.lastFlushed = now
 	}
 
-	for _, w := range rest {
+	confirmDue := isQuiet || (isBusy && now.Sub(l.lastConfirmed) >= maxConfirmDelay)
+	if confirmDue {
+		l.lastConfirmed = now
+	}
+
+	for _, w := range withoutBatch {
 		switch {
-		case w.fatal != nil:
+		case w.state.phase == phaseFailed:
 			continue
-		case flush && w.position.CommandOffset != w.checkpoint.CommandOffset:
-			w.begin().To = w.position
-		case confirm && w.unconfirmed:
-			w.begin()
-		case w.witness && len(round) > 0:
-			w.begin().CompareOnly = true
+		case flushDue && w.position.CommandOffset != w.checkpoint.CommandOffset:
+			w.draftCheckpoint()
+		case confirmDue && w.state.durability != checkpointDurable:
+			w.draftConfirmation()
+		case w.state.durability == checkpointWitness && len(drafted) > 0:
+			w.draftComparison()
 		default:
 			continue
 		}
 
-		w.drafted, round = true, append(round, w)
+		drafted = append(drafted, w)
 	}
 
-	return round
+	return drafted
 }
 
-// apply stores the batches of a round: together, unless one of them fails, or they are large enough to be applied in
-// parallel.
-func (l *lane) apply(round []*worker) {
-	size, failing := 0, false
-	for _, w := range round {
-		size = size + len(w.batch.Events)
-		failing = failing || w.attempts > 0
+// apply stores the batches of an iteration. It stores them together, unless one of them fails or they are large enough
+// to be applied in parallel.
+func (l *lane) apply(drafted []*worker) {
+	events := 0
+	anyFailing := false
+	for _, w := range drafted {
+		events += len(w.batch.Events)
+		anyFailing = anyFailing || w.attempts.failures > 0
 	}
 
-	if divisible := len(round) > 1; !divisible || size < backlog && !failing {
-		began := time.Now()
-		err := l.submit(round)
-		if err == nil || !divisible || errors.Is(err, ErrHeld) {
-			for _, w := range round {
-				w.conclude(err, began)
-			}
-
-			return
-		}
+	canSplit := len(drafted) > 1
+	if canSplit && (events >= minParallelEvents || anyFailing) {
+		l.applySeparately(drafted)
+		return
 	}
 
-	var each sync.WaitGroup
-	for _, w := range round {
-		each.Go(func() {
+	began := time.Now()
+	err := l.submit(drafted)
+	if err != nil && canSplit && !errors.Is(err, ErrHeld) {
+		l.applySeparately(drafted) // so that the error affects only the partition that caused it
+		return
+	}
+
+	for _, w := range drafted {
+		w.handleResult(err, began)
+	}
+}
+
+// applySeparately stores each batch in a separate step, in parallel.
+func (l *lane) applySeparately(drafted []*worker) {
+	var wg sync.WaitGroup
+	for _, w := range drafted {
+		wg.Go(func() {
 			began := time.Now()
-			w.conclude(l.submit([]*worker{w}), began)
+			err := l.submit([]*worker{w})
+			w.handleResult(err, began)
 		})
 	}
 
-	each.Wait()
+	wg.Wait()
 }
 
-// applyInOrder stores the batches of a round together, or none of them.
-func (l *lane) applyInOrder(round, all []*worker) {
+// applyInOrder stores either all batches of an iteration or none of them.
+func (l *lane) applyInOrder(drafted, all []*worker) {
 	began := time.Now()
-	err := l.submit(round)
-	moved := slices.IndexFunc(round, func(w *worker) bool { return w.batch.From != w.batch.To })
-	for _, w := range round {
-		w.conclude(err, began)
-		w.begin() // other partitions may have left the lane by the next attempt, so that is planned anew
+	err := l.submit(drafted)
+	firstMoved := slices.IndexFunc(drafted, func(w *worker) bool { return w.batch.From != w.batch.To })
+	for _, w := range drafted {
+		w.handleResult(err, began)
+		w.becomeIdle() // other partitions may leave the lane before the next attempt, so it is planned again
 	}
 
-	for _, w := range all {
-		if err == nil {
-			w.witness = moved >= 0 && w == round[moved]
-		} else if errors.Is(err, event.ErrFenced) { // any checkpoint may have gone back
-			w.fatal = err
-		} else if errors.Is(err, errThrottled) { // any partition may be part of the next round
+	switch {
+	case err == nil:
+		for _, w := range all {
+			w.stopBeingWitness()
+		}
+
+		if firstMoved >= 0 {
+			drafted[firstMoved].becomeWitness()
+		}
+	case errors.Is(err, event.ErrFenced): // any checkpoint may have been undone
+		for _, w := range all {
+			w.becomeFailed(err)
+		}
+	case errors.Is(err, errThrottled): // any partition may be part of the next iteration
+		for _, w := range all {
 			w.throttle()
 		}
 	}
 }
 
-// submit passes batches to the sink, as one step. It parks the events that the sink refuses, or returns
+// submit passes batches to the sink in one step. It dead-letters the events that the sink rejects, or returns
 // errThrottled if there are too many.
-func (l *lane) submit(round []*worker) error {
-	steps := make([]Step, len(round))
-	for i, w := range round {
-		steps[i] = Step{w.session, &w.batch}
+func (l *lane) submit(drafted []*worker) error {
+	steps := make([]Step, len(drafted))
+	for i, w := range drafted {
+		steps[i] = Step{Session: w.session, Batch: &w.batch}
 	}
 
 	for attempt := 0; ; attempt++ {
-		for _, w := range round {
-			w.listUnparked()
+		for _, w := range drafted {
+			w.copyRemovalsToBatch()
 		}
 
 		var err error
 		if len(steps) == 1 {
 			err = steps[0].Session.Apply(l.ctx, steps[0].Batch)
 		} else {
-			err = l.r.cfg.Sink.(JointSink).ApplyAll(l.ctx, steps)
+			err = l.runner.cfg.Sink.(JointSink).ApplyAll(l.ctx, steps)
 		}
 
-		refusals := Rejections(err)
+		rejections := Rejections(err)
 		switch {
 		case err != nil && l.ctx.Err() != nil:
 			return errAbandoned
-		case len(refusals) == 0:
+		case len(rejections) == 0:
 			return err
-		case attempt > 0 && canThrottle(round):
+		case attempt > 0 && canThrottle(drafted):
 			return errThrottled
 		}
 
-		if err := parkRefused(round, refusals); err != nil {
+		if err := deadLetterRejected(drafted, rejections); err != nil {
 			return err
 		}
 	}

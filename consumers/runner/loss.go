@@ -14,31 +14,31 @@ import (
 // log, and only an operator can decide what to do about them.
 var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
 
-// lost returns the error for a partition whose log lost records that the projection has processed.
-func (r *Runner) lost(p Partition, why string) error {
+// dataLossError returns the error for a partition whose log lost records that the projection has processed.
+func (r *Runner) dataLossError(p Partition, why string) error {
 	return fmt.Errorf("%w of %s: %s; check the brokers first: if the data comes back, restart this role; to "+
 		"continue without it, "+
 		"stop every role and run `cqrsflow recover --lost %s/%d`; until then, queries return the old rows",
 		errLost, p, why, p.Topic, p.Number)
 }
 
-// recovered returns the error for a partition whose rows are from an earlier generation of the log.
-func (r *Runner) recovered(p Partition, generation int64) error {
+// outdatedRowsError returns the error for a partition whose rows are from an earlier generation of the log.
+func (r *Runner) outdatedRowsError(p Partition, generation int64) error {
 	return fmt.Errorf("%w of %s: it was recovered at %s, but the rows are older; to rebuild them, run `cqrsflow "+
 		"projection rebuild %s`; until then, queries return the old rows",
 		errLost, p, time.UnixMilli(generation).UTC().Format(time.RFC3339), r.cfg.Name)
 }
 
-// rewound is the error for a record with a lower offset than the one before it.
-type rewound struct{ offset, after int64 }
+// rewindError is the error for a record with a lower offset than the one before it.
+type rewindError struct{ offset, after int64 }
 
-func (e rewound) Error() string {
+func (e rewindError) Error() string {
 	return fmt.Sprintf("offset %d was read after offset %d", e.offset, e.after)
 }
 
-// isLoss reports whether an error of a feed shows that the log has lost records.
-func isLoss(err error) bool {
-	return errors.As(err, new(*kgo.ErrDataLoss)) || errors.As(err, new(rewound))
+// isDataLoss reports whether an error of a feed shows that the log has lost records.
+func isDataLoss(err error) bool {
+	return errors.As(err, new(*kgo.ErrDataLoss)) || errors.As(err, new(rewindError))
 }
 
 // errReopen makes the worker compare its checkpoint with the log again, because the brokers do not know the topic or

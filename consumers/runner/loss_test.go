@@ -46,6 +46,7 @@ func plain(t *testing.T, log *logtest.Log) *kgo.Client {
 // After a recovery from the loss of records of a topic, the partition's old checkpoint is void, however far the log has
 // grown since. Other partitions are not affected.
 func TestRecoveryNeedsARebuild(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order")
 	sink := newMemory()
 	log.Append(t, "order", orders(0, 20)...)
@@ -88,6 +89,7 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 
 // If the brokers do not know a topic for a while, its partitions are not lost.
 func TestUnknownTopicForAWhile(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	r, _ := start(t, config(t, log, sink))

@@ -13,6 +13,7 @@ import (
 // If a partition is lost while a commit is in flight (Runner.end(…, false) forgets it), and the commit fails, its
 // offset must not be committed later. By then another member owns the partition and may have committed more.
 func TestLostWhileACommitIsInFlight(t *testing.T) {
+	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "order.events"))
 	if err != nil {
 		t.Fatal(err)

@@ -8,44 +8,44 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// weight estimates the memory that a queued record takes, in bytes.
-func weight(rec *kgo.Record) int { return len(rec.Value) + len(rec.Key) + 1<<10 }
+// recordSize estimates the memory that a queued record takes, in bytes.
+func recordSize(rec *kgo.Record) int { return len(rec.Value) + len(rec.Key) + 1<<10 }
 
-// maxQueued is how many bytes the runners of this process may hold together. Each has the same share. One that holds
+// maxQueuedBytes is how many bytes the runners of this process may hold together. Each has the same share. One that holds
 // more does not poll, so a store that fails does not take the others' memory.
-const maxQueued = 64 << 20
+const maxQueuedBytes = 64 << 20
 
-// runners counts those of this process.
-var runners atomic.Int64
+// runnerCount counts those of this process.
+var runnerCount atomic.Int64
 
-// share returns how many bytes a runner may hold.
-func share() int { return maxQueued / int(max(runners.Load(), 1)) }
+// memoryShare returns how many bytes a runner may hold.
+func memoryShare() int { return maxQueuedBytes / int(max(runnerCount.Load(), 1)) }
 
 // queueLimit returns how many bytes a partition may queue. It leaves some of the runner's share to others. Partitions
 // that are merged all need their queues at the same time.
 func (r *Runner) queueLimit() int {
 	if r.cfg.Ordered {
-		return min(r.cfg.QueueBytes, max(share()/int(max(r.assigned.Load(), 2)), 256<<10))
+		return min(r.cfg.QueueBytes, max(memoryShare()/int(max(r.assigned.Load(), 2)), 256<<10))
 	}
 
-	return min(r.cfg.QueueBytes, share()/2)
+	return min(r.cfg.QueueBytes, memoryShare()/2)
 }
 
-// queuedLocked sets the size of the queue, with the batch that is being applied.
-func (w *worker) queuedLocked(size int) {
-	w.r.queued.Add(int64(size - w.mu.bytes))
+// setQueuedBytesLocked sets the size of the queue, with the batch that is being applied.
+func (w *worker) setQueuedBytesLocked(size int) {
+	w.runner.queued.Add(int64(size - w.mu.bytes))
 	w.mu.bytes = size
 	select {
-	case w.r.freed <- struct{}{}:
+	case w.runner.freed <- struct{}{}:
 	default:
 	}
 }
 
-// trickle is how many records are polled at a time although the workers hold the runner's share of the memory, because
+// stuckPollRecords is how many records are polled at a time although the workers hold the runner's share of the memory, because
 // they have released nothing for stuckAfter. What holds it may be stuck partitions, which are paused, and the others go
 // on.
 const (
-	trickle    = 1000
+	stuckPollRecords    = 1000
 	stuckAfter = time.Second
 )
 
@@ -55,11 +55,11 @@ const (
 func (r *Runner) awaitMemory(ctx context.Context) (most int) {
 	stuck := time.NewTimer(stuckAfter)
 	defer stuck.Stop()
-	for !r.cfg.Ordered && r.queued.Load() > int64(share()) {
+	for !r.cfg.Ordered && r.queued.Load() > int64(memoryShare()) {
 		select {
 		case <-r.freed:
 		case <-stuck.C:
-			return trickle
+			return stuckPollRecords
 		case <-ctx.Done():
 			return 0
 		}

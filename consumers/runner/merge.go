@@ -14,117 +14,131 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// merge is what an ordered lane knows about the records that it has not got yet.
+// watermark lets an ordered lane decide whether a record that has not arrived yet may precede a queued event.
 //
-// An event may be applied once every other partition has shown that it has no earlier one. Times do not go back within
-// a partition, so a later event in its queue shows that. A partition that is quiet cannot, so the lane asks the brokers
-// where the partitions end. Whatever was acknowledged before one of the queued events was recorded lies before these
-// ends. So a partition that has been read up to its end has nothing more that must precede them. This is the watermark
-// of stream processing, taken from offsets instead of a timeout.
-type merge struct {
-	// ends are the high watermarks, which include open transactions, because a caller may get its response before the
-	// last of the transaction's markers is written. They were asked for when the queues had events up to the time
-	// asked.
-	ends  kadm.ListedOffsets
-	asked time.Time
+// An event may be applied once it is certain that no other partition contains an earlier event. Times do not decrease
+// within a partition, so a later event in a partition's queue proves this. A quiet partition has no such event, so the
+// lane requests the end offsets of the partitions from the brokers. Every record that was acknowledged before one of
+// the queued events was recorded lies before these ends. A partition that has been read up to its end therefore
+// contains nothing more that must precede the queued events. This is the watermark of stream processing, derived from
+// offsets instead of a timeout.
+type watermark struct {
+	// ends are Kafka's high watermarks. They include open transactions, because a caller may get its response before
+	// the last of the transaction's markers is written.
+	ends kadm.ListedOffsets
+	// newestQueued is the time of the newest event that was queued when the ends were requested.
+	newestQueued time.Time
 }
 
-// askWithin is the timeout for the ends. Revocations wait for it.
-const askWithin = 2 * time.Second
+// endsTimeout limits the request for the end offsets. Revocations wait for that request.
+const endsTimeout = 2 * time.Second
 
-// never is later than all events.
-var never = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)
+// endOfTime is later than all events.
+var endOfTime = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// limit cuts the windows of the partitions before the first event that must wait for another partition.
-func (l *lane) limit(workers []*worker, windows []window) {
-	// newest is the latest time in each window, and shown the least of them. Nothing may pass stop, where a partition
-	// will halt.
-	newest := make([]time.Time, len(workers))
-	shown := never
-	stop := never
+// limitToWatermark cuts each partition's window before the first event that must wait for another partition.
+func (l *lane) limitToWatermark(workers []*worker, windows []window) {
+	newest := make([]time.Time, len(workers)) // the latest time in each window
+	queuedThrough := endOfTime                // every partition of events has queued an event at or after this time
+	haltTime := endOfTime                     // a partition will halt here, so no later event may be applied
 	for i, w := range workers {
 		for _, rec := range windows[i].records {
-			at, v := w.read.place(rec)
+			at, verdict := w.reader.peek(rec)
 			newest[i] = later(newest[i], at)
-			if v == halt {
-				stop = earlier(stop, newest[i])
+			if verdict == verdictHalt {
+				haltTime = earlier(haltTime, newest[i])
 			}
 		}
 
-		if w.p.Source == Events {
-			shown = earlier(shown, newest[i])
+		if w.partition.Source == Events {
+			queuedThrough = earlier(queuedThrough, newest[i])
 		}
 	}
 
-	whole := len(workers) == int(l.r.assigned.Load()) // otherwise some are being opened, or have stopped
-	if whole && l.merge.spent(workers, windows, shown) {
-		l.ask(workers[0], slices.MaxFunc(newest, time.Time.Compare))
+	// Partitions are missing while they are being opened, and after they have stopped.
+	hasAllPartitions := len(workers) == int(l.runner.assigned.Load())
+	if hasAllPartitions && l.watermark.needsRefresh(workers, windows, queuedThrough) {
+		l.refreshWatermark(workers[0], slices.MaxFunc(newest, time.Time.Compare))
 	}
 
-	// Up to read, every partition has either a later event or nothing more before its end.
-	read := never
+	// Up to readThrough, every partition has either queued a later event or been read to its end.
+	readThrough := endOfTime
 	for i, w := range workers {
-		if end, ok := l.merge.ends.Lookup(w.p.Topic, w.p.Number); w.p.Source == Events &&
-			(!ok || windows[i].through < end.Offset) {
-			read = earlier(read, newest[i])
+		end, ok := l.watermark.ends.Lookup(w.partition.Topic, w.partition.Number)
+		isAtEnd := ok && windows[i].through >= end.Offset
+		if w.partition.Source == Events && !isAtEnd {
+			readThrough = earlier(readThrough, newest[i])
+		}
+	}
+
+	mustWait := func(rec *kgo.Record, at time.Time) bool {
+		switch {
+		case !hasAllPartitions, at.After(haltTime):
+			return true
+		case !at.After(queuedThrough):
+			return false
+		default:
+			return at.After(readThrough) || !l.watermark.covers(rec, at)
 		}
 	}
 
 	for i, w := range workers {
-		begun := false // an event of the current transaction may be applied, so the others follow it
+		inTransaction := false // once an event of a transaction may be applied, its other events follow
 		for n, rec := range windows[i].records {
-			at, v := w.read.place(rec)
-			if v != pass && !begun &&
-				(!whole || at.After(stop) || at.After(shown) && (at.After(read) || !l.merge.covers(rec, at))) {
+			at, verdict := w.reader.peek(rec)
+			isWanted := verdict != verdictSkip
+			if isWanted && !inTransaction && mustWait(rec, at) {
 				windows[i].records = windows[i].records[:n]
 				break
 			}
 
-			begun = w.boundary && (begun || v != pass) && record.Continues(rec)
+			inTransaction = w.isBoundary && (inTransaction || isWanted) && record.Continues(rec)
 		}
 	}
 }
 
-// covers reports whether everything that must precede an event lies before the ends. The time alone would not show that
-// after an event from a clock that is ahead, and the offset alone not if one broker has responded later than another.
-func (m *merge) covers(rec *kgo.Record, at time.Time) bool {
+// covers reports whether all records that must precede an event lie before the ends. The time alone is not enough after
+// an event from a clock that is ahead. The offset alone is not enough if one broker responded later than another.
+func (m *watermark) covers(rec *kgo.Record, at time.Time) bool {
 	end, ok := m.ends.Lookup(rec.Topic, rec.Partition)
-	return ok && rec.Offset < end.Offset && !at.After(m.asked)
+	return ok && rec.Offset < end.Offset && !at.After(m.newestQueued)
 }
 
-// spent reports whether events wait, and all of them for new ends. Ends that are still of use are kept, because new
-// ones would move away as fast as they are approached.
-func (m *merge) spent(workers []*worker, windows []window, shown time.Time) (waiting bool) {
+// needsRefresh reports whether there are queued events, and all of them wait for new ends. Ends that are still useful
+// are kept, because new ends would move away as fast as the lane approaches them.
+func (m *watermark) needsRefresh(workers []*worker, windows []window, queuedThrough time.Time) bool {
+	anyWaiting := false
 	for i, w := range workers {
 		for _, rec := range windows[i].records {
-			at, v := w.read.place(rec)
-			if v == pass {
+			at, verdict := w.reader.peek(rec)
+			if verdict == verdictSkip {
 				continue
 			}
-			if !at.After(shown) || m.covers(rec, at) {
+			if !at.After(queuedThrough) || m.covers(rec, at) {
 				return false
 			}
 
-			waiting = true
+			anyWaiting = true
 			break
 		}
 	}
 
-	return waiting
+	return anyWaiting
 }
 
-// ask gets the ends of all partitions. A failure shows in the status of w, and delays the lane.
-func (l *lane) ask(w *worker, latest time.Time) {
-	ctx, cancel := context.WithTimeout(w.serving, askWithin)
+// refreshWatermark requests the ends of all partitions. A failure appears in the status of w, and delays the lane.
+func (l *lane) refreshWatermark(w *worker, newestQueued time.Time) {
+	ctx, cancel := context.WithTimeout(w.serving, endsTimeout)
 	defer cancel()
-	ends, err := l.r.kafka.ends(ctx, false, l.r.topics...)
+
+	ends, err := l.runner.kafka.ends(ctx, false, l.runner.topics...)
 	if err != nil {
 		w.retryLater(err)
 		return
 	}
 
-	w.recovered()
-	l.merge = merge{ends, latest}
+	w.recordSuccess()
+	l.watermark = watermark{ends: ends, newestQueued: newestQueued}
 }
 
 func earlier(a, b time.Time) time.Time {
@@ -143,10 +157,10 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// orderOf returns the time by which an event is merged. That is its recorded time, unless the broker's clock shows that
-// to be wrong. An event from the future would hold back its partition until all others have been applied, in every
-// rebuild.
-func orderOf(recorded time.Time, rec *kgo.Record) time.Time {
+// mergeTime returns the time by which an event is merged. That is its recorded time, unless the broker's clock shows
+// that the recorded time is wrong. In every rebuild, an event from the future would otherwise hold back its partition
+// until all other partitions have been applied.
+func mergeTime(recorded time.Time, rec *kgo.Record) time.Time {
 	if recorded.Sub(rec.Timestamp) > event.MaxClockSkew {
 		return rec.Timestamp
 	}
@@ -155,36 +169,37 @@ func orderOf(recorded time.Time, rec *kgo.Record) time.Time {
 }
 
 // Merge returns the events, outcomes and gaps of several batches as one batch. Events are ordered by recorded time, and
-// those of one partition stay in their order. The other fields are not set, unless there is only one batch, which is
-// returned itself.
+// the events of one partition keep their order. The other fields of the result are not set. If there is only one batch,
+// Merge returns that batch unchanged.
 func Merge(steps []Step) *Batch {
 	if len(steps) == 1 {
 		return steps[0].Batch
 	}
 
-	all := &Batch{Gaps: map[event.StreamKey]bool{}}
-	type place struct {
-		e  *event.Recorded
-		at time.Time
+	type timedEvent struct {
+		event *event.Recorded
+		at    time.Time
 	}
-	var places []place
-	for _, s := range steps {
+
+	merged := &Batch{Gaps: map[event.StreamKey]bool{}}
+	var events []timedEvent
+	for _, step := range steps {
 		var at time.Time
-		for i := range s.Batch.Events {
-			e := &s.Batch.Events[i]
-			at = later(at, cmp.Or(s.Batch.corrected[e.Offset], e.RecordedTime))
-			places = append(places, place{e, at})
+		for i := range step.Batch.Events {
+			e := &step.Batch.Events[i]
+			at = later(at, cmp.Or(step.Batch.correctedTimes[e.Offset], e.RecordedTime))
+			events = append(events, timedEvent{event: e, at: at})
 		}
 
-		all.Outcomes = append(all.Outcomes, s.Batch.Outcomes...)
-		maps.Copy(all.Gaps, s.Batch.Gaps)
+		merged.Outcomes = append(merged.Outcomes, step.Batch.Outcomes...)
+		maps.Copy(merged.Gaps, step.Batch.Gaps)
 	}
 
-	slices.SortStableFunc(places, func(a, b place) int { return a.at.Compare(b.at) })
-	all.Events = make([]event.Recorded, len(places))
-	for i, p := range places {
-		all.Events[i] = *p.e
+	slices.SortStableFunc(events, func(a, b timedEvent) int { return a.at.Compare(b.at) })
+	merged.Events = make([]event.Recorded, len(events))
+	for i, timed := range events {
+		merged.Events[i] = *timed.event
 	}
 
-	return all
+	return merged
 }

@@ -26,132 +26,159 @@ func (w *worker) open(ctx context.Context) (int64, error) {
 		}
 
 		w.closeSession()
-		w.failed(Opening, err, attempt)
-		if err := w.r.backoff(ctx, attempt); err != nil {
+		failingFor := w.recordFailure(err)
+		w.becomeOpening(err.Error())
+		w.logFailure(err, attempt, failingFor)
+		if err := w.runner.waitBeforeRetry(ctx, attempt); err != nil {
 			return 0, err
 		}
 	}
+}
+
+// logRange describes a partition of the log at the time when it is opened.
+type logRange struct {
+	start, end int64
+	// recoveredAt is the generation of the recovery after the partition's last loss of records, or 0.
+	recoveredAt int64
 }
 
 func (w *worker) openOnce(ctx context.Context) (int64, error) {
-	id, err := w.r.kafka.topicID(ctx, w.p)
+	r := w.runner
+	topicID, err := r.kafka.topicID(ctx, w.partition)
 	if err != nil {
 		return 0, err
 	}
 
-	recoveries, err := topology.ReadRecoveries(ctx, w.r.client, w.r.cfg.Client, w.r.cfg.Prefix)
+	recoveries, err := topology.ReadRecoveries(ctx, r.client, r.cfg.Client, r.cfg.Prefix)
 	if err != nil {
 		return 0, err
 	}
 
-	recovery := recoveries.Of(w.p.Aggregate, w.p.Number)
-	id = recovery.LogID(w.p.Topic, id)
-	p := w.p
-	p.TopicID = id
-	s, err := w.r.cfg.Sink.Open(ctx, p)
+	partition := w.partition
+	recovery := recoveries.Of(partition.Aggregate, partition.Number)
+	partition.TopicID = recovery.LogID(partition.Topic, topicID)
+	session, err := r.cfg.Sink.Open(ctx, partition)
 	if err != nil {
-		return 0, fmt.Errorf("open %s: %w", p, err)
+		return 0, fmt.Errorf("open %s: %w", partition, err)
 	}
 
-	w.session = s
-	c, found := s.Checkpoint()
-	// This must follow the reading of the checkpoint, which the previous owner may have moved up to the log's end.
-	starts, err := partitionlog.Starts(ctx, w.r.kafka.adm, p.Number, p.Topic)
-	if err != nil {
-		return 0, err
-	}
+	w.session = session
+	checkpoint, found := session.Checkpoint()
 
-	ends, err := partitionlog.Ends(ctx, w.r.kafka.adm, p.Number, p.Topic)
+	// The range must be read after the checkpoint, which the previous owner may have moved up to the log's end.
+	starts, err := partitionlog.Starts(ctx, r.kafka.adm, partition.Number, partition.Topic)
 	if err != nil {
 		return 0, err
 	}
 
-	start, end := starts[p.Topic], ends[p.Topic]
-	if !found {
-		c = Checkpoint{TopicID: id, Next: start, CommandOffset: -1}
-		if w.r.cfg.Once {
-			if c.Next, err = w.r.first(ctx, p, start, end); err != nil {
-				return 0, err
-			}
-
-			// It is stored now, so that nothing is missed if the process ends before the first event.
-			if err := s.Apply(ctx, &Batch{Partition: p, To: c}); err != nil {
-				return 0, fmt.Errorf("start %s at %d: %w", p, c.Next, err)
-			}
-
-			found = true
-		}
+	ends, err := partitionlog.Ends(ctx, r.kafka.adm, partition.Number, partition.Topic)
+	if err != nil {
+		return 0, err
 	}
 
-	if at := recovery.LostAt(p.Topic); found && c.TopicID != id && at > 0 && w.r.cfg.Once {
-		if c, err = w.afterLoss(ctx, p, c, at); err != nil {
-			return 0, err
-		}
+	log := logRange{
+		start:       starts[partition.Topic],
+		end:         ends[partition.Topic],
+		recoveredAt: recovery.LostAt(partition.Topic),
 	}
-
-	w.mu.Lock()
-	refused := w.mu.outOfRange
-	w.mu.outOfRange = 0
-	w.mu.Unlock()
-	if refused > start { // so it was beyond the end, even if the log has grown past it since
-		return 0, w.r.lost(p, fmt.Sprintf("it ended before offset %d, up to which it had been read", refused))
-	}
-
 	switch {
-	case found && c.TopicID != id:
-		if at := recovery.LostAt(p.Topic); at > 0 {
-			return 0, w.r.recovered(p, at)
-		}
-
-		return 0, w.r.lost(p,
-			"the topic is not the one that the checkpoint is for: it was deleted and recreated, or another "+
-				"installation writes to the same "+
-				"tables (each installation needs its own database, whatever its prefix)")
-	case c.Next > end:
-		return 0, w.r.lost(p, fmt.Sprintf("the checkpoint, %d, is beyond the log's end, %d", c.Next, end))
-	case c.Next < start && p.Source == Events:
-		return 0, fmt.Errorf("%w of %s: the log starts at %d, after the checkpoint, %d; correct its retention with "+
-			"`cqrsflow topology apply`, and restore the missing records",
-			errLost, p, start, c.Next)
+	case !found && r.cfg.Once:
+		checkpoint, err = w.storeInitialCheckpoint(ctx, partition, log)
+		found = true
+	case !found:
+		checkpoint = Checkpoint{TopicID: partition.TopicID, Next: log.start, CommandOffset: -1}
+	case r.cfg.Once && checkpoint.TopicID != partition.TopicID && log.recoveredAt > 0:
+		checkpoint, err = w.skipLostRecords(ctx, partition, checkpoint, log.recoveredAt)
 	}
-
-	read := c.Next
-	if read < start {
-		// Outcomes expire, so the missed ones are gone.
-		w.log.Warn("outcomes expired before they were read", "from", read, "to", start)
-		read = start
-	}
-
-	pointers, err := s.DeadLetters(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("parked events of %s: %w", p, err)
+		return 0, err
 	}
 
-	w.id = id
-	w.checkpoint = c
-	w.position = c
-	w.parked.load(pointers)
-	w.lookedAt, w.draining = time.Now(), false
-	w.unconfirmed = found
-	w.witness = found && w.r.cfg.Ordered
+	if err := w.checkForDataLoss(partition, checkpoint, log); err != nil {
+		return 0, err
+	}
+
+	readFrom := checkpoint.Next
+	if readFrom < log.start {
+		w.log.Warn("outcomes expired before they were read", "from", readFrom, "to", log.start)
+		readFrom = log.start
+	}
+
+	letters, err := session.DeadLetters(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("read the dead letters of %s: %w", partition, err)
+	}
+
+	w.topicID = partition.TopicID
+	w.checkpoint = checkpoint
+	w.position = checkpoint
+	w.deadLetters.load(letters)
+	w.deadLettersRead = time.Now()
+	w.onSessionOpened(found)
 	if found {
 		// A killed process may have applied batches without committing their offsets, and no further event may come.
-		w.r.commits.mark(w.p, read)
+		r.commits.mark(w.partition, readFrom)
 	}
 
 	w.mu.Lock()
-	st := &w.mu.status
-	st.Partition = p
-	st.Checkpoint = w.checkpoint
-	st.DeadLetteredStreams = w.parked.streams()
-	st.Checkpoint.Next = read
-	st.End = end
-	w.mu.Unlock()
-	return read, nil
+	defer w.mu.Unlock()
+	status := &w.mu.status
+	status.Partition = partition
+	status.Checkpoint = checkpoint
+	status.Checkpoint.Next = readFrom
+	status.DeadLetteredStreams = w.deadLetters.blockedStreams
+	status.End = log.end
+	return readFrom, nil
 }
 
-// first returns where a partition without a checkpoint begins: see Config.Once.
-func (r *Runner) first(ctx context.Context, p Partition, start, end int64) (int64, error) {
+// checkForDataLoss returns an error that wraps errLost if the log cannot be continued from the checkpoint.
+func (w *worker) checkForDataLoss(p Partition, checkpoint Checkpoint, log logRange) error {
+	w.mu.Lock()
+	outOfRange := w.mu.outOfRange
+	w.mu.outOfRange = 0
+	w.mu.Unlock()
+
+	isOtherTopic := checkpoint.TopicID != p.TopicID
+	switch {
+	case outOfRange > log.start: // the offset was beyond the end, even if the log has grown past it since
+		reason := fmt.Sprintf("it ended before offset %d, up to which it had been read", outOfRange)
+		return w.runner.dataLossError(p, reason)
+	case isOtherTopic && log.recoveredAt > 0:
+		return w.runner.outdatedRowsError(p, log.recoveredAt)
+	case isOtherTopic:
+		return w.runner.dataLossError(p, "the topic is not the one that the checkpoint is for: "+
+			"it was deleted and recreated, or another installation writes to the same tables "+
+			"(each installation needs its own database, whatever its prefix)")
+	case checkpoint.Next > log.end:
+		reason := fmt.Sprintf("the checkpoint, %d, is beyond the log's end, %d", checkpoint.Next, log.end)
+		return w.runner.dataLossError(p, reason)
+	case checkpoint.Next < log.start && p.Source == Events:
+		return fmt.Errorf("%w of %s: the log starts at %d, after the checkpoint, %d; correct its retention with "+
+			"`cqrsflow topology apply`, and restore the missing records",
+			errLost, p, log.start, checkpoint.Next)
+	}
+
+	return nil
+}
+
+// storeInitialCheckpoint stores the first checkpoint of a sink with Config.Once. It is stored immediately, so that no
+// event is missed if the process ends before the first event arrives.
+func (w *worker) storeInitialCheckpoint(ctx context.Context, p Partition, log logRange) (Checkpoint, error) {
+	next, err := w.runner.initialOffset(ctx, p, log.start, log.end)
+	if err != nil {
+		return Checkpoint{}, err
+	}
+
+	checkpoint := Checkpoint{TopicID: p.TopicID, Next: next, CommandOffset: -1}
+	if err := w.session.Apply(ctx, &Batch{Partition: p, To: checkpoint}); err != nil {
+		return Checkpoint{}, fmt.Errorf("start %s at %d: %w", p, next, err)
+	}
+
+	return checkpoint, nil
+}
+
+// initialOffset returns where a partition without a checkpoint begins: see Config.Once.
+func (r *Runner) initialOffset(ctx context.Context, p Partition, start, end int64) (int64, error) {
 	committed, err := r.kafka.committed(ctx, r.cfg.group(), p)
 	switch {
 	case err != nil:
@@ -165,31 +192,36 @@ func (r *Runner) first(ctx context.Context, p Partition, start, end int64) (int6
 	return start, nil
 }
 
-// afterLoss moves the checkpoint of a sink that cannot be filled again past a loss of the log's last records: to the
-// first one after the recovery, unless some before it were still to be read. at is the recovery's generation.
-func (w *worker) afterLoss(ctx context.Context, p Partition, c Checkpoint, at int64) (Checkpoint, error) {
-	after, err := partitionlog.Since(ctx, w.r.kafka.adm, p.Number, at, p.Topic)
+// skipLostRecords handles a loss of the log's last records for a sink that cannot be rebuilt. It moves the checkpoint to
+// the first record after the recovery with the given generation, unless earlier records have not been read yet.
+func (w *worker) skipLostRecords(
+	ctx context.Context,
+	p Partition,
+	from Checkpoint,
+	generation int64,
+) (Checkpoint, error) {
+	afterRecovery, err := partitionlog.Since(ctx, w.runner.kafka.adm, p.Number, generation, p.Topic)
 	if err != nil {
-		return c, err
+		return from, err
 	}
 
-	next := after[p.Topic]
-	pointers, err := w.session.DeadLetters(ctx)
+	letters, err := w.session.DeadLetters(ctx)
 	if err != nil {
-		return c, fmt.Errorf("parked events of %s: %w", p, err)
+		return from, fmt.Errorf("read the dead letters of %s: %w", p, err)
 	}
 
-	b := Batch{Partition: p, From: c, To: Checkpoint{TopicID: p.TopicID, Next: min(c.Next, next), CommandOffset: -1}}
-	for _, ptr := range pointers {
-		if ptr.Offset >= b.To.Next { // it was lost
-			b.RemoveDeadLetters = append(b.RemoveDeadLetters, ptr.Offset)
+	to := Checkpoint{TopicID: p.TopicID, Next: min(from.Next, afterRecovery[p.Topic]), CommandOffset: -1}
+	b := Batch{Partition: p, From: from, To: to}
+	for _, letter := range letters {
+		if letter.Offset >= to.Next { // its record was lost
+			b.RemoveDeadLetters = append(b.RemoveDeadLetters, letter.Offset)
 		}
 	}
 
 	if err := w.session.Apply(ctx, &b); err != nil {
-		return c, fmt.Errorf("continue %s after its loss: %w", p, err)
+		return from, fmt.Errorf("continue %s after its loss: %w", p, err)
 	}
 
-	w.log.Warn("the log was recovered after a loss; going on with what came later", "from", c.Next, "to", b.To.Next)
-	return b.To, nil
+	w.log.Warn("the log was recovered after a loss; continuing with the later records", "from", from.Next, "to", to.Next)
+	return to, nil
 }

@@ -17,6 +17,7 @@ import (
 
 // A partition that cannot be opened, for example because it has no leader, does not keep the others from being read.
 func TestOneThatCannotBeOpenedHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 4, "order")
 	log.Append(t, "order", orders(0, 50)...)
 	var there int
@@ -47,7 +48,8 @@ func TestOneThatCannotBeOpenedHoldsUpNoOther(t *testing.T) {
 }
 
 // A parked outcome that has expired is dropped when it is to be retried.
-func TestParkedOutcomeExpired(t *testing.T) {
+func TestDeadLetteredOutcomeExpired(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	cfg := config(t, log, sink)

@@ -125,6 +125,7 @@ func in(log *logtest.Log, partition int32, name string) string {
 }
 
 func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 4, "order", "customer")
 	want := turns(t, log, 0, 30)
 	sink := newJoint()
@@ -156,6 +157,7 @@ func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 
 // An event waits for a partition that cannot be opened, and for one whose records are late.
 func TestOrderedWaitsForEveryPartition(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	first := in(log, 0, "first")
 	second := in(log, 1, "second")
@@ -199,6 +201,7 @@ func TestOrderedWaitsForEveryPartition(t *testing.T) {
 
 // An event that a wrong clock has put into the future keeps neither itself nor its partition waiting for all others.
 func TestOrderedDistrustsTheFuture(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	var want []event.StreamID
 	for i, name := range []string{
@@ -222,6 +225,7 @@ func TestOrderedDistrustsTheFuture(t *testing.T) {
 }
 
 func TestOrderedHasOneMemberAtATime(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 4, "order", "customer")
 	sink := newJoint()
 	cfg := ordered(t, log, sink)
@@ -253,6 +257,7 @@ func TestOrderedHasOneMemberAtATime(t *testing.T) {
 
 // Partitions share a step, but one that fails goes on by itself, and a refused event is parked in its own.
 func TestJointSinkIsolatesFailures(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 4, "order")
 	sink := newJoint()
 	var broken atomic.Bool
@@ -303,6 +308,7 @@ func (f *fetched) OnFetchRecordBuffered(r *kgo.Record) {
 
 // Runners that keep up fetch each record once between them. One that is stuck leaves them, and comes back.
 func TestRunnersShareTheFetch(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order")
 	var records fetched
 	client := append(log.Client(), kgo.WithHooks(&records))
@@ -355,6 +361,7 @@ func TestRunnersShareTheFetch(t *testing.T) {
 // A crash of the store has undone the last transaction. An event of another partition must not be applied before that
 // is repeated.
 func TestOrderedNoticesWhatWasUndone(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	first := in(log, 0, "first")
 	second := in(log, 0, "second")
@@ -379,6 +386,7 @@ func TestOrderedNoticesWhatWasUndone(t *testing.T) {
 
 // No event passes one of a type that the program does not know yet.
 func TestOrderedStopsAsAWhole(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", placed(in(log, 1, "before")),
 		logtest.Raw(in(log, 0, "new"), "order.v9.Unheard", []byte("x")), placed(in(log, 1, "after")),
@@ -394,6 +402,7 @@ func TestOrderedStopsAsAWhole(t *testing.T) {
 
 // An event from a clock that is a little ahead does not let later ones pass without a look at the other partitions.
 func TestOrderedAsksAgainAfterAFastClock(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 3, "order", "customer")
 	var want []event.StreamID
 	next := func(partition int32, ahead time.Duration) logtest.Command {

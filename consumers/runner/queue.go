@@ -12,23 +12,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// near is how many offsets a partition may be behind the log's end and still use the shared feed, which goes back for
+// maxSharedFeedLag is how many offsets a partition may be behind the log's end and still use the shared feed, which goes back for
 // it.
-const near = 200
+const maxSharedFeedLag = 200
 
-// follow starts to fill the queue from an offset.
-func (w *worker) follow(offset int64) {
+// subscribe starts to fill the queue from an offset.
+func (w *worker) subscribe(offset int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.next = kgo.EpochOffset{Epoch: -1, Offset: offset}
 	w.mu.interrupt = nil
 	w.mu.partial = nil
-	w.mu.sub = &subscription{feed: w.r.own, w: w, next: w.mu.next}
-	w.routeLocked(true)
+	w.mu.sub = &subscription{feed: w.runner.ownFeed, worker: w, next: w.mu.next}
+	w.chooseFeedLocked(true)
 }
 
-// unfollow stops filling the queue, and empties it.
-func (w *worker) unfollow() {
+// unsubscribe stops filling the queue, and empties it.
+func (w *worker) unsubscribe() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.sub.cancel()
@@ -36,68 +36,68 @@ func (w *worker) unfollow() {
 	w.mu.queue = nil
 	w.mu.partial = nil
 	w.mu.full = false
-	w.queuedLocked(0)
+	w.setQueuedBytesLocked(0)
 }
 
-// routeLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose
+// chooseFeedLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose
 // queue is full, or whose sink fails, uses its runner's own, where it can be paused without holding anybody up. fresh
 // says that the log's end has just been learned.
-func (w *worker) routeLocked(fresh bool) {
+func (w *worker) chooseFeedLocked(fresh bool) {
 	if w.mu.sub == nil {
 		return
 	}
 
-	limit, feed := w.r.queueLimit(), w.mu.sub.feed
+	limit, feed := w.runner.queueLimit(), w.mu.sub.feed
 	if w.mu.bytes <= limit/2 {
 		w.mu.full = false
 	}
 
 	w.mu.full = w.mu.full || w.mu.bytes > limit
 	paused := w.mu.full || w.mu.bytes > 0 && w.mu.status.State == Retrying
-	switch crowded := w.r.queued.Load() > int64(share()); {
+	switch crowded := w.runner.queued.Load() > int64(memoryShare()); {
 	case paused, crowded && w.mu.bytes > 0:
-		feed = w.r.own
-	case fresh && w.mu.bytes <= limit/2 && w.mu.status.End-w.mu.next.Offset <= near:
-		feed = w.r.cfg.SharedFeed
+		feed = w.runner.ownFeed
+	case fresh && w.mu.bytes <= limit/2 && w.mu.status.End-w.mu.next.Offset <= maxSharedFeedLag:
+		feed = w.runner.cfg.SharedFeed
 	}
 
 	if feed != w.mu.sub.feed {
 		w.mu.sub.cancel()
-		w.mu.sub = &subscription{feed: feed, w: w, next: w.mu.next}
+		w.mu.sub = &subscription{feed: feed, worker: w, next: w.mu.next}
 	}
 
 	// A fetch at the log's end would wait, and with it the partitions that are resumed meanwhile.
-	w.mu.sub.start(paused || feed == w.r.own && w.mu.bytes > 0 && w.mu.next.Offset >= w.mu.status.End)
+	w.mu.sub.start(paused || feed == w.runner.ownFeed && w.mu.bytes > 0 && w.mu.next.Offset >= w.mu.status.End)
 }
 
-// offer adds records to the queue. end is the partition's high watermark. It never blocks.
-func (w *worker) offer(from *subscription, recs []*kgo.Record, end int64) {
+// enqueue adds records to the queue. end is the partition's high watermark. It never blocks.
+func (w *worker) enqueue(from *subscription, recs []*kgo.Record, end int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if from != w.mu.sub {
 		return
 	}
-	if w.boundary {
-		recs = w.wholeLocked(recs)
+	if w.isBoundary {
+		recs = w.completeTransactionsLocked(recs)
 	}
 
 	size := w.mu.bytes
 	for _, rec := range recs {
-		size += weight(rec)
+		size += recordSize(rec)
 	}
 
 	w.mu.queue = append(w.mu.queue, recs...)
 	w.mu.next = from.next
 	w.mu.status.End = max(w.mu.status.End, end)
-	w.queuedLocked(size)
-	w.routeLocked(true)
+	w.setQueuedBytesLocked(size)
+	w.chooseFeedLocked(true)
 	w.lane.signal()
 }
 
-// wholeLocked returns the records that can be queued, and keeps the beginning of a transaction back until its end
+// completeTransactionsLocked returns the records that can be queued, and keeps the beginning of a transaction back until its end
 // arrives. So the queue has only whole ones. What is kept back does not count towards any limit, because a paused
 // partition would never get the rest.
-func (w *worker) wholeLocked(recs []*kgo.Record) []*kgo.Record {
+func (w *worker) completeTransactionsLocked(recs []*kgo.Record) []*kgo.Record {
 	if len(w.mu.partial) > 0 {
 		recs = append(w.mu.partial, recs...)
 	}
@@ -111,19 +111,19 @@ func (w *worker) wholeLocked(recs []*kgo.Record) []*kgo.Record {
 	return recs[:n]
 }
 
-// keepsUp reports whether the partition uses the shared feed.
-func (w *worker) keepsUp() bool {
+// usesSharedFeed reports whether the partition uses the shared feed.
+func (w *worker) usesSharedFeed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mu.sub != nil && w.mu.sub.feed == w.r.cfg.SharedFeed
+	return w.mu.sub != nil && w.mu.sub.feed == w.runner.cfg.SharedFeed
 }
 
-// learnEnd records where the log ends, which a paused partition would not notice.
-func (w *worker) learnEnd(end int64) {
+// observeEnd records where the log ends, which a paused partition would not notice.
+func (w *worker) observeEnd(end int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.status.End = max(w.mu.status.End, end)
-	w.routeLocked(true)
+	w.chooseFeedLocked(true)
 }
 
 // fetchFailed handles an error of the feed, which was reading at an offset.
@@ -136,9 +136,9 @@ func (w *worker) fetchFailed(from *subscription, err error, at int64) {
 
 	w.mu.status.Reason = err.Error()
 	switch {
-	case isLoss(err):
-		w.mu.interrupt = w.r.lost(w.p, err.Error())
-	case isUnknown(err):
+	case isDataLoss(err):
+		w.mu.interrupt = w.runner.dataLossError(w.partition, err.Error())
+	case isUnknownTopicOrOffset(err):
 		w.mu.interrupt = errReopen
 		if errors.Is(err, kerr.OffsetOutOfRange) {
 			w.mu.outOfRange = at
@@ -152,8 +152,8 @@ func (w *worker) fetchFailed(from *subscription, err error, at int64) {
 	w.lane.signal()
 }
 
-// batchBytes limits the memory of a partition's batch.
-const batchBytes = 8 << 20
+// maxBatchBytes limits the memory of a partition's batch.
+const maxBatchBytes = 8 << 20
 
 // window is the beginning of a queue, as much as a batch may have.
 type window struct {
@@ -168,11 +168,11 @@ func (w *worker) peek() window {
 	defer w.mu.Unlock()
 	size := 0
 	for n, rec := range w.mu.queue {
-		size += weight(rec)
-		if n > 0 && (n >= w.r.cfg.BatchRecords || size > batchBytes) && !record.Continues(w.mu.queue[n-1]) {
+		size += recordSize(rec)
+		if n > 0 && (n >= w.runner.cfg.BatchRecords || size > maxBatchBytes) && !record.Continues(w.mu.queue[n-1]) {
 			return window{w.mu.queue[:n], rec.Offset}
 		}
-		if n > 0 && w.throttledAt(n, w.mu.queue[n-1]) {
+		if n > 0 && w.isThrottledAt(n, w.mu.queue[n-1]) {
 			return window{w.mu.queue[:n], rec.Offset}
 		}
 	}
@@ -195,10 +195,10 @@ func (w *worker) consume(n int) {
 	defer w.mu.Unlock()
 	size := w.mu.bytes
 	for _, rec := range w.mu.queue[:n] {
-		size -= weight(rec)
+		size -= recordSize(rec)
 	}
 
 	w.mu.queue = slices.Delete(w.mu.queue, 0, n)
-	w.queuedLocked(size)
-	w.routeLocked(false)
+	w.setQueuedBytesLocked(size)
+	w.chooseFeedLocked(false)
 }

@@ -15,6 +15,7 @@ import (
 // A runner that was removed from its group because it did not respond joins again and continues, without a warning in
 // the log.
 func TestWhoWasSilentJoinsAgain(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	said := &logtest.Lines{}

@@ -14,6 +14,7 @@ import (
 )
 
 func TestRevokedPartitionIsNeverAcknowledged(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	entered := make(chan struct{}, 1)
@@ -79,6 +80,7 @@ func (g *gate) release() { g.unlock.Do(func() { close(g.open) }) }
 // Records polled under one assignment must not reach the worker of a later one. That worker starts at the checkpoint,
 // and the records between would be lost.
 func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order")
 	sink := newMemory()
 	var stuck atomic.Bool

@@ -66,15 +66,17 @@ type counting struct{ atomic.Int64 }
 func (c *counting) OnFetchRecordBuffered(*kgo.Record) { c.Add(1) }
 
 // If there are many runners in the process, one reads nothing more while it applies a batch, and still gets everything.
+//
+// The test is not parallel, because it changes the memory share of all runners in the process.
 func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
-	const others = 2 * maxQueued // so the share is nothing
-	runners.Add(others)
+	const others = 2 * maxQueuedBytes // so the share is nothing
+	runnerCount.Add(others)
 	log := logtest.New(t, 1, "order")
 	sink := &slow{began: make(chan struct{}), free: make(chan struct{})}
 	var r *Runner
 	t.Cleanup(func() { // after the runner has ended
-		runners.Add(-others)
-		if n, b := runners.Load(), r.queued.Load(); n != 0 || b != 0 {
+		runnerCount.Add(-others)
+		if n, b := runnerCount.Load(), r.queued.Load(); n != 0 || b != 0 {
 			t.Errorf("%d runners and %d bytes are counted after the runner has ended", n, b)
 		}
 	})
@@ -113,6 +115,7 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 
 // The client stops reading at a batch that would take too much memory. The partition says so, instead of being silent.
 func TestBatchThatIsTooLargeStopsThePartition(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v1.OrderPlaced", bytes.Repeat([]byte("bomb"), 4<<10)))
 	r, _ := running(t, log, &nothing{}, kgo.MaxDecompressBatchBytes(8<<10))
@@ -138,10 +141,12 @@ func (s *holding) Open(ctx context.Context, p Partition) (Session, error) {
 }
 
 // A partition that is stuck with all the memory that its runner may hold does not stop the others.
+//
+// The test is not parallel, because it changes the memory share of all runners in the process.
 func TestStuckPartitionStopsNoOther(t *testing.T) {
-	const others = 2 * maxQueued // so the share is nothing
-	runners.Add(others)
-	t.Cleanup(func() { runners.Add(-others) })
+	const others = 2 * maxQueuedBytes // so the share is nothing
+	runnerCount.Add(others)
+	t.Cleanup(func() { runnerCount.Add(-others) })
 	log := logtest.New(t, 2, "order")
 	sink := &holding{slow: &slow{began: make(chan struct{}), free: make(chan struct{})}}
 	r, _ := running(t, log, sink)

@@ -20,14 +20,14 @@ import (
 // that it is assigned. Create it with New.
 type Runner struct {
 	cfg     Config
-	exact   atomic.Bool
+	exactCheckpoints   atomic.Bool
 	topics  []string
-	origin  map[string]Partition // by topic; Number is not set
+	partitionByTopic  map[string]Partition // by topic; Number is not set
 	client  *kgo.Client
 	kafka   kafka
 	commits commits
-	// own is the feed of partitions that are behind. lane is that of all partitions; nil if each has its own.
-	own   *Feed
+	// ownFeed is the feed of partitions that are behind. lane is that of all partitions; nil if each has its own.
+	ownFeed   *Feed
 	lane  *lane
 	lanes sync.WaitGroup
 	// assigned counts the workers.
@@ -36,25 +36,25 @@ type Runner struct {
 	queued atomic.Int64
 	freed  chan struct{}
 	// closed once Run has set client, kafka and commits: the client joins the group before NewClient returns
-	set chan struct{}
+	initialized chan struct{}
 
 	mu struct {
 		sync.Mutex
-		workers map[key]*worker
+		workers map[partitionKey]*worker
 		running bool
 		joined  bool
-		targets map[key]int64 // the log's ends at the start; nil until they are known
-		passed  map[key]bool  // partitions that have reached their target
+		targets map[partitionKey]int64 // the log's ends at the start; nil until they are known
+		passed  map[partitionKey]bool  // partitions that have reached their target
 		trouble string        // the last error of the group's client
 	}
 }
 
-type key struct {
+type partitionKey struct {
 	topic  string
 	number int32
 }
 
-func (p Partition) key() key { return key{p.Topic, p.Number} }
+func (p Partition) key() partitionKey { return partitionKey{p.Topic, p.Number} }
 
 // New returns a Runner for cfg. Errors wrap event.ErrConfig.
 func New(cfg Config) (*Runner, error) {
@@ -63,7 +63,7 @@ func New(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 
-	r := &Runner{cfg: cfg, origin: map[string]Partition{}, set: make(chan struct{}), freed: make(chan struct{}, 1)}
+	r := &Runner{cfg: cfg, partitionByTopic: map[string]Partition{}, initialized: make(chan struct{}), freed: make(chan struct{}, 1)}
 	for name := range cfg.Aggregates {
 		topics := topology.TopicsOf(cfg.Prefix, name)
 		for _, s := range cfg.Sources {
@@ -73,7 +73,7 @@ func New(cfg Config) (*Runner, error) {
 			}
 
 			r.topics = append(r.topics, topic)
-			r.origin[topic] = Partition{Aggregate: name, Source: s, Topic: topic}
+			r.partitionByTopic[topic] = Partition{Aggregate: name, Source: s, Topic: topic}
 		}
 	}
 
@@ -86,9 +86,9 @@ func New(cfg Config) (*Runner, error) {
 		fetch = append(fetch, kgo.FetchMaxPartitionBytes(32<<10)) // a little of every partition, not much of one
 	}
 
-	r.own = newFeed(cfg.Client, cfg.Logger.With("projection", cfg.Name), r.awaitMemory, fetch...)
-	r.mu.workers = map[key]*worker{}
-	r.mu.passed = map[key]bool{}
+	r.ownFeed = newFeed(cfg.Client, cfg.Logger.With("projection", cfg.Name), r.awaitMemory, fetch...)
+	r.mu.workers = map[partitionKey]*worker{}
+	r.mu.passed = map[partitionKey]bool{}
 	return r, nil
 }
 
@@ -103,8 +103,8 @@ func (r *Runner) Run(ctx context.Context) error {
 		return fmt.Errorf("projection %s: Run was called twice", r.cfg.Name)
 	}
 
-	runners.Add(1)
-	defer runners.Add(-1)
+	runnerCount.Add(1)
+	defer runnerCount.Add(-1)
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	client, err := kafkaclient.New(append(append([]kgo.Opt{}, r.cfg.Client...),
@@ -123,9 +123,9 @@ func (r *Runner) Run(ctx context.Context) error {
 		) (map[string]map[int32]kgo.Offset, error) {
 			return nil, nil
 		}),
-		kgo.OnPartitionsAssigned(r.take),
-		kgo.OnPartitionsRevoked(r.giveUp(true)),
-		kgo.OnPartitionsLost(r.giveUp(false)),
+		kgo.OnPartitionsAssigned(r.onAssigned),
+		kgo.OnPartitionsRevoked(r.onRemoved(true)),
+		kgo.OnPartitionsLost(r.onRemoved(false)),
 	)...)
 	if err != nil {
 		return fmt.Errorf("%w: projection %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
@@ -134,21 +134,21 @@ func (r *Runner) Run(ctx context.Context) error {
 	r.client = client
 	r.kafka = kafka{adm: kadm.NewClient(client)}
 	r.commits.client, r.commits.log = client, r.cfg.Logger.With("projection", r.cfg.Name)
-	close(r.set)
+	close(r.initialized)
 
 	background, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { r.commits.run(background, r.cfg.CommitInterval) })
 	wg.Go(func() { r.watchEnds(background) })
-	r.listen(ctx)
+	r.recordGroupErrors(ctx)
 	cancel()
 	wg.Wait()
-	r.leave(kill)
+	r.leaveGroup(kill)
 	return nil
 }
 
-// listen records the errors of the group's client until ctx ends. It gets no records.
-func (r *Runner) listen(ctx context.Context) {
+// recordGroupErrors records the errors of the group's client until ctx ends. It gets no records.
+func (r *Runner) recordGroupErrors(ctx context.Context) {
 	for ctx.Err() == nil {
 		r.client.PollFetches(ctx).EachError(func(topic string, _ int32, err error) {
 			if ctx.Err() != nil {
@@ -164,9 +164,9 @@ func (r *Runner) listen(ctx context.Context) {
 	}
 }
 
-// leave leaves the group. This revokes all partitions, so the current batches are finished and committed.
-func (r *Runner) leave(kill context.CancelFunc) {
-	for _, w := range r.owned() { // during a rebalance, the callback would release them late
+// leaveGroup leaves the group. This revokes all partitions, so the current batches are finished and committed.
+func (r *Runner) leaveGroup(kill context.CancelFunc) {
+	for _, w := range r.ownedWorkers() { // during a rebalance, the callback would release them late
 		w.release()
 	}
 
@@ -183,8 +183,8 @@ func (r *Runner) leave(kill context.CancelFunc) {
 			"projection", r.cfg.Name, "error", err)
 	}
 
-	r.end(r.owned(), false) // partitions without a callback, because the group was still being joined
+	r.stopWorkers(r.ownedWorkers(), false) // partitions without a callback, because the group was still being joined
 	r.lanes.Wait()
-	r.own.settle()
-	r.cfg.SharedFeed.settle()
+	r.ownFeed.awaitClose()
+	r.cfg.SharedFeed.awaitClose()
 }

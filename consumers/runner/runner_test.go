@@ -85,6 +85,7 @@ func ready(t *testing.T, r *runner.Runner) {
 }
 
 func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 4, "order")
 	sink := newMemory()
 	log.Append(t, "order", orders(0, 50)...)
@@ -170,6 +171,7 @@ func committed(t *testing.T, log *logtest.Log) (int64, bool) {
 // If a process is killed between applying and committing, the group's offset is behind, and no further event may come
 // to correct it.
 func TestGroupLearnsOfTheCheckpointAtStart(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", orders(0, 10)...)
@@ -203,6 +205,7 @@ func TestGroupLearnsOfTheCheckpointAtStart(t *testing.T) {
 }
 
 func TestRedeliveryStartsAtTheSinksCheckpoint(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", orders(0, 10)...)
@@ -221,6 +224,7 @@ func TestRedeliveryStartsAtTheSinksCheckpoint(t *testing.T) {
 }
 
 func TestRebalanceAppliesEachEventOnce(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 8, "order")
 	sink := newMemory()
 	var slow atomic.Bool
@@ -261,6 +265,7 @@ func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 }
 
 func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order")
 	sink := newMemory()
 	var down atomic.Bool
@@ -301,6 +306,7 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 }
 
 func TestStoreThatIsDownAtStartIsWaitedFor(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order")
 	sink := newMemory()
 	var attempts atomic.Int32
@@ -318,6 +324,7 @@ func TestStoreThatIsDownAtStartIsWaitedFor(t *testing.T) {
 }
 
 func TestFencedWorkerGoesOnFromTheOthersCheckpoint(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", orders(0, 3)...)
@@ -340,6 +347,7 @@ func TestFencedWorkerGoesOnFromTheOthersCheckpoint(t *testing.T) {
 
 // A store that crashes may undo its last transactions. They are applied again, even if no further event comes.
 func TestUndoneTransactionsAreRepeated(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	var crashed atomic.Bool
@@ -361,6 +369,7 @@ func TestUndoneTransactionsAreRepeated(t *testing.T) {
 }
 
 func TestABatchOfUnknownOutcomeIsNotAppliedTwice(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	n := 0
@@ -385,6 +394,7 @@ func TestABatchOfUnknownOutcomeIsNotAppliedTwice(t *testing.T) {
 }
 
 func TestLostLogStopsOnlyItsPartition(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		edit func(*stored)
@@ -417,6 +427,7 @@ func TestLostLogStopsOnlyItsPartition(t *testing.T) {
 }
 
 func TestTopicMadeAnewUnderTheRunnerStopsIt(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", orders(0, 20)...)
@@ -443,6 +454,7 @@ func TestTopicMadeAnewUnderTheRunnerStopsIt(t *testing.T) {
 }
 
 func TestWantedTypesOnlyAndCommandOffsetAtTheLastEvent(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	var events atomic.Int32
@@ -467,6 +479,7 @@ func TestWantedTypesOnlyAndCommandOffsetAtTheLastEvent(t *testing.T) {
 }
 
 func TestCommandOffsetWaitsForTheCommandsLastEvent(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	seen := map[event.Version]int64{}
@@ -489,6 +502,7 @@ func TestCommandOffsetWaitsForTheCommandsLastEvent(t *testing.T) {
 }
 
 func TestUnknownTypeStopsWhoWantsEverything(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", orders(0, 2)...)
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", []byte("x")))
@@ -517,6 +531,7 @@ func TestUnknownTypeStopsWhoWantsEverything(t *testing.T) {
 }
 
 func TestOutcomesHaveACheckpointOfTheirOwn(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order")
 	sink := newMemory()
 	cfg := config(t, log, sink)
@@ -543,6 +558,7 @@ func TestOutcomesHaveACheckpointOfTheirOwn(t *testing.T) {
 }
 
 func TestConfigIsChecked(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	good := config(t, log, newMemory())
 	for _, c := range []struct {
@@ -570,6 +586,7 @@ func TestConfigIsChecked(t *testing.T) {
 
 // Records that leave nothing to store move the stored checkpoint only if Exact is set.
 func TestExactCheckpointReachesTheLogsEnd(t *testing.T) {
+	t.Parallel()
 	for _, exact := range []bool{true, false} {
 		log := logtest.New(t, 1, "order")
 		sink := newMemory()

@@ -27,7 +27,7 @@ type Partition struct {
 	Source    Source
 	Topic     string
 	// TopicID distinguishes a topic from a later one with the same name, and from itself before it lost records
-	// (topology.Recovery.Identify).
+	// (topology.Recovery.LogID).
 	TopicID [16]byte
 	Number  int32
 }
@@ -72,12 +72,12 @@ type Batch struct {
 	// other stream, a jump is event.ErrCorrupt.
 	Gaps map[event.StreamKey]bool
 
-	// corrected has, by offset, the times by which to merge events whose recorded time is wrong.
-	corrected map[int64]time.Time
+	// correctedTimes has, by offset, the times by which to merge events whose recorded time is wrong.
+	correctedTimes map[int64]time.Time
 }
 
-// holds reports whether the batch has what was refused.
-func (b *Batch) holds(p *RejectionError) bool {
+// contains reports whether the batch has what was refused.
+func (b *Batch) contains(p *RejectionError) bool {
 	switch {
 	case p.Aggregate != "" && p.Aggregate != b.Partition.Aggregate:
 		return false

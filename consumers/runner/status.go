@@ -61,7 +61,7 @@ type PartitionStatus struct {
 // Status returns the projection's status. It does no I/O and is safe for concurrent use.
 func (r *Runner) Status() Status {
 	s := Status{Projection: r.cfg.Name, Version: r.cfg.Version, Ordered: r.cfg.Ordered}
-	workers := r.owned()
+	workers := r.ownedWorkers()
 	r.mu.Lock()
 	joined := r.mu.joined
 	targets := r.mu.targets
@@ -108,7 +108,7 @@ func (r *Runner) Status() Status {
 			not("%s has been failing since %s: %s", st.Partition, st.FailingSince.UTC().Format(time.RFC3339), st.Reason)
 		case st.State == Opening:
 			not("%s is being opened", st.Partition)
-		case targets != nil && !r.reached(st, targets):
+		case targets != nil && !r.hasReachedTarget(st, targets):
 			not("%s has %d records left to process", st.Partition, targets[st.Partition.key()]-st.Checkpoint.Next)
 		}
 	}
@@ -116,8 +116,8 @@ func (r *Runner) Status() Status {
 	return s
 }
 
-// reached reports whether a partition has ever reached the end that the log had at the start.
-func (r *Runner) reached(st PartitionStatus, targets map[key]int64) bool {
+// hasReachedTarget reports whether a partition has ever reached the end that the log had at the start.
+func (r *Runner) hasReachedTarget(st PartitionStatus, targets map[partitionKey]int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k := st.Partition.key()

@@ -9,38 +9,39 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// A sink that refuses an event stores nothing, so its batch must be submitted again without that event. For a large
-// batch with many bad events, that would take quadratic time and commit nothing until the end. A round is therefore
-// repeated only once. If it is refused again, it is dropped, and its partitions continue with batches of one command.
-// The batch size doubles with each batch that has no refusal, as in TCP's slow start. A batch is at most twice as large
-// as a committed one before it, so the wasted work is proportional to the progress.
+// A sink that rejects an event stores nothing, so its batch must be submitted again without that event. For a large
+// batch with many bad events, that would take quadratic time and commit nothing until the end. The batches of an
+// iteration are therefore repeated only once. If the sink rejects events again, the batches are dropped, and their
+// partitions continue with batches of one command. The batch size doubles with each batch that has no rejection, as in
+// TCP's slow start. A batch is at most twice as large as an earlier committed batch, so the wasted work is proportional
+// to the progress.
 
-// errThrottled means that a round was refused repeatedly, and must be drafted again with smaller batches.
-var errThrottled = errors.New("the round has too many refused events")
+// errThrottled means that the sink rejected events repeatedly, so smaller batches must be drafted.
+var errThrottled = errors.New("the batches contain too many rejected events")
 
-// canThrottle reports whether a round can be drafted with smaller batches.
-func canThrottle(round []*worker) bool {
-	return slices.ContainsFunc(round, func(w *worker) bool { return w.batchLimit > 1 })
+// canThrottle reports whether any of the workers can draft a smaller batch.
+func canThrottle(drafted []*worker) bool {
+	return slices.ContainsFunc(drafted, func(w *worker) bool { return w.batchLimit > 1 })
 }
 
-// throttle drops the batch, and limits the next one to one command.
+// throttle drops the batch, and limits the next batch to one command.
 func (w *worker) throttle() {
-	w.begin()
+	w.becomeIdle()
 	w.batchLimit = 1
 }
 
-// growBatchLimit raises the limit after the current batch has been applied or passed.
+// growBatchLimit raises the limit after the current batch has been applied or skipped.
 func (w *worker) growBatchLimit() {
-	if w.hadRefusal {
+	if w.hadRejection {
 		return
 	}
 
-	doubled := 2 * (w.records + w.retried)
-	w.batchLimit = min(max(w.batchLimit, doubled), w.r.cfg.BatchRecords)
+	doubled := 2 * (w.recordCount + w.retryCount)
+	w.batchLimit = min(max(w.batchLimit, doubled), w.runner.cfg.BatchRecords)
 }
 
-// throttledAt reports whether a batch of n records must end after its last record because the partition is throttled.
-// It does not end within a command, because a deferred constraint may hold only after all of the command's events.
-func (w *worker) throttledAt(n int, last *kgo.Record) bool {
-	return n >= w.batchLimit && (w.p.Source == Outcomes || !record.MidCommand(last))
+// isThrottledAt reports whether a batch of n records must end after its last record because the partition is throttled.
+// A batch does not end within a command, because a deferred constraint may hold only after all of the command's events.
+func (w *worker) isThrottledAt(n int, last *kgo.Record) bool {
+	return n >= w.batchLimit && (w.partition.Source == Outcomes || !record.MidCommand(last))
 }

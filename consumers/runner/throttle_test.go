@@ -29,6 +29,7 @@ func refuseFirst(b *runner.Batch, prefix string) error {
 }
 
 func TestDeadLettersAreCommittedAsTheyOccur(t *testing.T) {
+	t.Parallel()
 	for _, ordered := range []bool{false, true} {
 		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {
 			const bad = 40
@@ -78,6 +79,7 @@ func TestDeadLettersAreCommittedAsTheyOccur(t *testing.T) {
 }
 
 func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 3, "order")
 	var commands []logtest.Command
 	var good, fixed []event.StreamID

@@ -8,10 +8,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
-// traced adds a span to the trace of each event and outcome that was just stored, retried ones included. The span
+// addSpans adds a span to the trace of each event and outcome that was just stored, retried ones included. The span
 // covers the time that the sink took for the batch.
-func (w *worker) traced(b *Batch, since time.Time) {
-	cfg := &w.r.cfg
+func (w *worker) addSpans(b *Batch, since time.Time) {
+	cfg := &w.runner.cfg
 	if cfg.Tracer == nil {
 		return
 	}

@@ -19,6 +19,7 @@ import (
 
 // Each event is a record batch of its own, fetches have one or two, and a batch of the runner has room for two events.
 func TestTransactionsReachTheSinkWhole(t *testing.T) {
+	t.Parallel()
 	const transactions, size = 20, 5
 	log := logtest.New(t, 1, "shop")
 	sink := newMemory()

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -15,73 +14,82 @@ import (
 )
 
 // worker owns one partition, from its assignment to its revocation. Its goroutine opens the partition, and then lends
-// it to a lane, which applies its batches.
+// the worker to a lane, which applies its batches. state.go contains the worker's states and transitions.
 type worker struct {
-	// boundary reports whether the partition can have transactions over several streams.
-	boundary bool
-	r        *Runner
-	p        Partition
-	lane     *lane
-	read     *reader
-	log      *slog.Logger
+	runner    *Runner
+	partition Partition
+	// isBoundary reports whether the partition can contain transactions over several streams.
+	isBoundary bool
+	lane       *lane
+	reader     *reader
+	log        *slog.Logger
 
-	// serving ends when the partition is to be given up after the current batch, ctx when it is to be given up
-	// immediately.
-	serving, ctx    context.Context
-	release, cancel context.CancelFunc
-	// back receives why the lane has given the partition back. done is closed when the goroutine has ended.
-	back chan error
+	// serving ends when the partition must be given up after the current batch. release ends it.
+	serving context.Context
+	release context.CancelFunc
+	// ctx ends when the partition must be given up immediately. cancel ends it.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// returned receives the reason why the lane has returned the partition.
+	returned chan error
+	// done is closed when the goroutine has ended.
 	done chan struct{}
 
-	// The following fields belong to the lane while it has the partition, and otherwise to the worker's goroutine.
-	id      [16]byte // topic ID
-	session Session
-	// position is after what has been read, checkpoint after what has been stored. unconfirmed means that a crash of
-	// the store may undo that.
-	position, checkpoint Checkpoint
-	unconfirmed          bool
-	witness              bool      // see lane.tidy
-	lastRecorded         time.Time // the recorded time of the last event or outcome that was read
-	parked               parking
-	lookedAt             time.Time // when the parked pointers were last read
-	draining             bool      // some of them may be due
-	retries              []retry   // the parked events that are being retried, in offset order
-	batchLimit           int       // how many records the next batch may have; see throttle.go
-	warned               time.Time
+	// The following fields belong to the lane's goroutine while the lane has the partition, and otherwise to the
+	// worker's goroutine.
+	state            workerState
+	topicID          [16]byte
+	session          Session
+	position         Checkpoint // after the last record that was read
+	checkpoint       Checkpoint // after the last record that was stored
+	lastRecorded     time.Time  // the recorded time of the last event or outcome that was read
+	deadLetters      deadLetterIndex
+	deadLettersRead  time.Time // when deadLetters was last read from the store
+	retries          []retry   // the dead letters that are being retried, in offset order
+	batchLimit       int       // how many records the next batch may contain; see throttle.go
+	lastForeignLogAt time.Time
+	attempts         attempts
 	draft
 
 	mu struct {
 		sync.Mutex
-		// sub fills the queue, whose next record will have the offset next, or a higher one. full means that it has no
-		// room.
+		// sub fills the queue.
 		sub   *subscription
 		queue []*kgo.Record
 		// partial is the beginning of a transaction whose end has not arrived. It follows the queue.
 		partial []*kgo.Record
-		bytes   int
-		next    kgo.EpochOffset
-		full    bool
-		// interrupt is why the feed cannot go on.
+		// bytes is the estimated size of the queue.
+		bytes int
+		// next is the lowest offset that the next record can have.
+		next kgo.EpochOffset
+		// full reports whether the queue has exceeded its limit, and has not shrunk to half of the limit since.
+		full bool
+		// interrupt is the reason why the feed cannot continue.
 		interrupt error
 		status    PartitionStatus
-		// outOfRange is the offset that the brokers refused to read; 0 for none.
+		// outOfRange is the offset that the brokers reported as out of range, or 0.
 		outOfRange int64
 	}
 }
 
 func newWorker(r *Runner, p Partition) *worker {
 	w := &worker{
-		r: r, p: p, lane: r.lane, read: newReader(&r.cfg, p), boundary: r.cfg.Aggregates[p.Aggregate].Members != nil,
-		log:  r.cfg.Logger.With("projection", r.cfg.Name, "version", r.cfg.Version, "partition", p.String()),
-		back: make(chan error, 1), done: make(chan struct{}),
+		runner:     r,
+		partition:  p,
+		isBoundary: r.cfg.Aggregates[p.Aggregate].Members != nil,
+		lane:       r.lane,
+		reader:     newReader(&r.cfg, p),
+		log:        r.cfg.Logger.With("projection", r.cfg.Name, "version", r.cfg.Version, "partition", p.String()),
+		returned:   make(chan error, 1),
+		done:       make(chan struct{}),
+		batchLimit: r.cfg.BatchRecords,
 	}
 	if w.lane == nil {
 		w.lane = newLane(r)
 	}
 
-	w.fresh = map[event.StreamKey]int64{}
-	w.unpark = map[event.StreamKey][]int64{}
-	w.batchLimit = r.cfg.BatchRecords
+	w.newlyBlocked = map[event.StreamKey]int64{}
+	w.removals = map[event.StreamKey][]int64{}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.serving, w.release = context.WithCancel(w.ctx)
 	w.mu.status = PartitionStatus{Partition: p, State: Opening, Checkpoint: Checkpoint{CommandOffset: -1}, End: -1}
@@ -92,51 +100,67 @@ func newWorker(r *Runner, p Partition) *worker {
 func (w *worker) run() {
 	defer close(w.done)
 	defer w.cancel()
+
 	for {
-		err := w.serve()
-		switch {
-		case w.serving.Err() != nil:
+		err := w.runSession()
+		if w.serving.Err() != nil {
 			return
-		case !errors.Is(err, event.ErrFenced) && !errors.Is(err, errReopen):
+		}
+
+		canReopen := errors.Is(err, event.ErrFenced) || errors.Is(err, errReopen)
+		if !canReopen {
 			w.log.Error("partition stopped", "error", err)
-			w.state(Stopped, err.Error())
+			w.becomeStopped(err)
 			<-w.serving.Done() // so that the lag and the reason remain visible
 			return
 		}
 
 		w.log.Warn("opening the partition again, at its current checkpoint", "error", err)
-		w.state(Opening, "")
-		// Without a pause, two workers that both consider themselves the owner would fight over the partition in a
-		// tight loop.
-		if backoff.Sleep(w.serving, w.r.cfg.RetryMin) != nil {
+		w.becomeOpening("")
+
+		// Without a pause, two workers that both act as the owner would fence each other in a tight loop.
+		if backoff.Sleep(w.serving, w.runner.cfg.RetryMin) != nil {
 			return
 		}
 	}
 }
 
-// serve opens a session of the sink, and returns why it has ended.
-func (w *worker) serve() error {
+// runSession opens a session of the sink, lends the worker to its lane, and returns the reason why the session ended.
+func (w *worker) runSession() error {
 	defer w.closeSession()
+
 	offset, err := w.open(w.serving)
 	if err != nil {
 		return err
 	}
 
-	w.state(Live, "")
-	w.follow(offset)
-	defer w.unfollow()
-	defer w.discard()
-	defer context.AfterFunc(w.serving, w.lane.signal)()
-	defer context.AfterFunc(w.ctx, w.lane.abandon)()
+	w.becomeLive()
+	w.subscribe(offset)
+	defer w.unsubscribe()
+	defer w.onSessionEnded()
+
+	stopSignal := context.AfterFunc(w.serving, w.lane.signal)
+	defer stopSignal()
+	stopAbandon := context.AfterFunc(w.ctx, w.lane.abandon)
+	defer stopAbandon()
+
 	w.lane.add(w)
-	return <-w.back
+	return <-w.returned
 }
 
-// leaving returns why the lane must give the partition back; nil if it need not.
-func (w *worker) leaving() error {
+// reasonToLeave returns the reason why the lane must return the partition, or nil.
+func (w *worker) reasonToLeave() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return cmp.Or(w.serving.Err(), w.fatal, w.mu.interrupt)
+
+	if err := w.serving.Err(); err != nil {
+		return err
+	}
+	if w.state.phase == phaseFailed {
+		return w.state.failure
+	}
+
+	return w.mu.interrupt
 }
 
 func (w *worker) closeSession() {
@@ -149,15 +173,4 @@ func (w *worker) closeSession() {
 	}
 
 	w.session = nil
-}
-
-func (w *worker) state(s State, reason string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.mu.status.State, w.mu.status.Reason = s, reason
-	if s == Live {
-		w.mu.status.FailingSince = time.Time{}
-	}
-
-	w.routeLocked(false)
 }

@@ -26,7 +26,8 @@ func streamsAndAttempts(pointers []runner.DeadLetter) (out []string) {
 	return out
 }
 
-func TestPoisonParksItsStreamOnly(t *testing.T) {
+func TestRejectionDeadLettersOnlyItsStream(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", placed("bad"), placed("good"), garbage("bad"), paid("good"), shipped("bad"))
@@ -66,6 +67,7 @@ func TestPoisonParksItsStreamOnly(t *testing.T) {
 }
 
 func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	var broken atomic.Bool
@@ -119,6 +121,7 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 }
 
 func TestDroppedEventLeavesOneGap(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", placed("bad"), garbage("bad"), shipped("bad"))
@@ -143,7 +146,8 @@ func TestDroppedEventLeavesOneGap(t *testing.T) {
 
 // An event that is parked behind another one while an operator drops that one has no mark. It must not stay parked
 // forever.
-func TestParkedWhileItsHeadWasDropped(t *testing.T) {
+func TestDeadLetteredWhileItsHeadWasDropped(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", placed("bad"), garbage("bad"), shipped("bad"))
@@ -162,6 +166,7 @@ func TestParkedWhileItsHeadWasDropped(t *testing.T) {
 }
 
 func TestDropOfTheLastEventLeavesTheGapToTheNext(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	log.Append(t, "order", placed("bad"), garbage("bad"))
@@ -190,7 +195,8 @@ func TestDropOfTheLastEventLeavesTheGapToTheNext(t *testing.T) {
 	}
 }
 
-func TestManyParkedEventsDrainInSeveralBatches(t *testing.T) {
+func TestManyDeadLettersDrainInSeveralBatches(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	sink := newMemory()
 	var broken atomic.Bool
