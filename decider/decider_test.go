@@ -98,7 +98,7 @@ func TestExtendIsContiguous(t *testing.T) {
 			Data:    fmt.Appendf(nil, `{"amount":%d}`, v),
 		}
 	}
-	s, err := typ.Begin(), error(nil)
+	s, err := typ.EmptySnapshot(), error(nil)
 	for v := event.Version(1); v <= 3; v++ {
 		if s, err = typ.Extend(s, at(v)); err != nil {
 			t.Fatal(err)
@@ -150,7 +150,7 @@ func TestSchemaEvolution(t *testing.T) {
 		decider.Upcast(func(old *orderv1.OrderPaid, _ time.Time) (deposited, error) {
 			return &benchv1.Deposited{Amount: int64(old.Units)}, nil
 		})))
-	s, err := typ.Begin(), error(nil)
+	s, err := typ.EmptySnapshot(), error(nil)
 	for _, e := range [][2]string{{"OrderShipped"}, {"OrderPaid", `{"units":5}`}, {"OrderDelivered"}} {
 		if s, err = typ.Extend(s, &event.Envelope{
 			Version: s.Version + 1,

@@ -78,9 +78,9 @@ func (e *Envelope) Position() Position {
 	return Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.CommandOffset}
 }
 
-// Began returns the event with which the chain of reactions that led to this one began: Origin, or else the event
+// ChainOrigin returns the event with which the chain of reactions that led to this one began: Origin, or else the event
 // itself.
-func (e *Envelope) Began() string {
+func (e *Envelope) ChainOrigin() string {
 	if e.Origin != "" {
 		return e.Origin
 	}

@@ -92,9 +92,9 @@ type Outcome struct {
 	// Signature is a hash of the signature of a command that was not accepted, by which the processor recognises copies
 	// of its record.
 	Signature []byte
-	// Parked marks a reactor's command that has failed for another reason than the aggregate's own rejection. It will
-	// be sent again, so this is not its last outcome.
-	Parked bool
+	// DeadLettered marks a reactor's command that has failed for another reason than the aggregate's own rejection. It
+	// will be sent again, so this is not its last outcome.
+	DeadLettered bool
 	// Origin is that of the command.
 	Origin string
 
@@ -124,9 +124,9 @@ func (o *Outcome) AddressOf(r Ref) Address {
 	return Address{o.Tenant, o.Boundary, r.Aggregate, r.Stream}
 }
 
-// About returns the outcome as one of the streams of a transaction has it: with that stream's address, version and
+// ForStream returns the outcome as one of the streams of a transaction has it: with that stream's address, version and
 // state. If it does not have that stream's state, the version is that of the stream's last event in it.
-func (o *Outcome) About(a Address) Outcome {
+func (o *Outcome) ForStream(a Address) Outcome {
 	out := *o
 	if a == o.Address() {
 		return out

@@ -17,13 +17,13 @@ type Until struct {
 	// stream, ends the wait. So does a command that follows from it and that its aggregate rejects. One that is parked
 	// does not, because it is sent again. Required.
 	Events []string
-	// Sees reports whether the caller may know of an outcome; the wait goes on after others. If nil, all count. It may
-	// block.
-	Sees func(context.Context, event.Outcome) bool
-	// Past returns what has followed from a command before, possibly without states. It is asked repeatedly if the
+	// Visible reports whether the caller may know of an outcome; the wait goes on after others. If nil, all count. It
+	// may block.
+	Visible func(context.Context, event.Outcome) bool
+	// History returns what has followed from a command before, possibly without states. It is asked repeatedly if the
 	// command turns out to be a repeat, with the repeat's outcome. Without it, only what follows during the wait is
 	// noticed.
-	Past func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error)
+	History func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error)
 }
 
 // sees reports whether an outcome has one of the events in a stream that the caller may know of, and returns it as that
@@ -31,7 +31,7 @@ type Until struct {
 func (u *Until) sees(ctx context.Context, o event.Outcome) (event.Outcome, bool) {
 	for _, r := range o.Events {
 		if slices.Contains(u.Events, r.Type) {
-			if about := o.About(o.AddressOf(r)); u.Sees == nil || u.Sees(ctx, about) {
+			if about := o.ForStream(o.AddressOf(r)); u.Visible == nil || u.Visible(ctx, about) {
 				return about, true
 			}
 		}
@@ -47,7 +47,7 @@ func (u *Until) ends(ctx context.Context, first event.Outcome, outcomes []event.
 		if !slices.Contains(origins, o.Origin) {
 			continue
 		}
-		if o.Kind != event.Accepted && !o.Parked && (u.Sees == nil || u.Sees(ctx, o)) {
+		if o.Kind != event.Accepted && !o.DeadLettered && (u.Visible == nil || u.Visible(ctx, o)) {
 			return o, true
 		}
 
@@ -100,7 +100,7 @@ func (p *Publisher) Await(
 
 	p.wait.follow(f, slices.Compact(slices.Sorted(slices.Values(streams)))...)
 	look := &time.Timer{}
-	if first.Replayed && u.Past != nil {
+	if first.Replayed && u.History != nil {
 		look = time.NewTimer(0)
 		defer look.Stop()
 	}
@@ -112,7 +112,7 @@ func (p *Publisher) Await(
 		case <-f.more:
 			outcomes = p.wait.take(f)
 		case <-look.C:
-			outcomes, unread = u.Past(ctx, first, u.Events)
+			outcomes, unread = u.History(ctx, first, u.Events)
 			look.Reset(lookEvery)
 		case <-ctx.Done():
 			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w",

@@ -29,7 +29,7 @@ type Imported struct {
 	Time time.Time
 	// Body is a message that one of the program's aggregate types accepts as a command.
 	Body proto.Message
-	// Done is the code with which the command is rejected if it has been carried out so long ago that its ID is
-	// forgotten. Such a rejection is no mistake. Optional.
-	Done string
+	// DuplicateCode is the code with which the command is rejected if it has been carried out so long ago that its ID
+	// is forgotten. Such a rejection is no mistake. Optional.
+	DuplicateCode string
 }

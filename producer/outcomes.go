@@ -61,8 +61,8 @@ func (p *Publisher) run() {
 			}
 
 			p.wait.arrived(o)
-			if p.cfg.Seen != nil {
-				p.cfg.Seen(o)
+			if p.cfg.OnOutcome != nil {
+				p.cfg.OnOutcome(o)
 			}
 		}
 	}

@@ -37,12 +37,12 @@ type PublisherConfig struct {
 	// Sign sets a command's Auth just before it is published, as principal.Signer does. It is not called if Auth is
 	// already set. If nil, commands are not signed. It is called concurrently.
 	Sign func(c *event.Command, contentType string, body []byte) error
-	// Answered, if set, is called for every command of Do and Enqueue, with the time that its caller has waited, and an
-	// error if there was no outcome. It is called concurrently and must return soon.
-	Answered func(aggregate string, took time.Duration, err error)
-	// Seen, if set, is called for every outcome in the log, whoever sent the command, in the order in which they are
-	// read. It must return soon.
-	Seen func(event.Outcome)
+	// OnWaitEnd, if set, is called for every command of Do and Enqueue, with the time that its caller has waited, and
+	// an error if there was no outcome. It is called concurrently and must return soon.
+	OnWaitEnd func(aggregate string, took time.Duration, err error)
+	// OnOutcome, if set, is called for every outcome in the log, whoever sent the command, in the order in which they
+	// are read. It must return soon.
+	OnOutcome func(event.Outcome)
 	// Tracer creates a span for every command whose trace is sampled. The span ends when the broker has the command.
 	// Optional.
 	Tracer trace.Tracer
@@ -112,7 +112,7 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 		ready:  make(chan struct{}),
 		closed: make(chan struct{}),
 	}
-	p.wait.ended = cfg.Answered
+	p.wait.ended = cfg.OnWaitEnd
 	p.wait.mu.byID = map[waitKey][]*waiter{}
 	p.wait.mu.followers = map[string][]*follower{}
 	names := make([]string, 0, len(cfg.Aggregates))

@@ -85,7 +85,7 @@ func (s *Streams) load(t *aggregates.Type, id event.StreamID) aggregates.Snapsho
 		return state
 	}
 
-	return t.Begin()
+	return t.EmptySnapshot()
 }
 
 // Given adds events that have happened in a stream, oldest first.

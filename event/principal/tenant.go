@@ -14,7 +14,7 @@ func WithTenant(ctx context.Context, tenant string) context.Context {
 // Tenant returns the tenant in which the work of ctx is done: that of its principal, or the one that [WithTenant] has
 // named. It is empty if there is none.
 func Tenant(ctx context.Context) string {
-	if p, known := Lookup(ctx); known && !p.NamesTenant() {
+	if p, known := Lookup(ctx); known && !p.MayChooseTenant() {
 		return p.Tenant
 	}
 
@@ -22,14 +22,15 @@ func Tenant(ctx context.Context) string {
 	return named
 }
 
-// NamesTenant reports whether the principal may choose the tenant in which it acts. Only services without a tenant may.
-func (p Principal) NamesTenant() bool { return p.Kind == Service && p.Tenant == "" }
+// MayChooseTenant reports whether the principal may choose the tenant in which it acts. Only services without a tenant
+// may.
+func (p Principal) MayChooseTenant() bool { return p.Kind == Service && p.Tenant == "" }
 
-// Outside returns the principal as it counts outside its tenant, for whatever all tenants share. IDs are unique only
-// within a tenant, and a tenant's admin is not that of the system. So the user "ada" of "acme" with the role "admin"
-// becomes the user "acme/ada" with the role "tenant:admin". A principal without a tenant stays as it is. The result
-// cannot be signed.
-func (p Principal) Outside() Principal {
+// OutsideTenant returns the principal as it counts outside its tenant, for whatever all tenants share. IDs are unique
+// only within a tenant, and a tenant's admin is not that of the system. So the user "ada" of "acme" with the role
+// "admin" becomes the user "acme/ada" with the role "tenant:admin". A principal without a tenant stays as it is. The
+// result cannot be signed.
+func (p Principal) OutsideTenant() Principal {
 	if p.Tenant == "" {
 		return p
 	}

@@ -150,7 +150,7 @@ func TestOldEventIsFolded(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	next, err := typ.Extend(typ.Begin(), &event.Envelope{
+	next, err := typ.Extend(typ.EmptySnapshot(), &event.Envelope{
 		Aggregate:   "order",
 		Stream:      "s",
 		Version:     1,

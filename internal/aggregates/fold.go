@@ -50,8 +50,8 @@ type Snapshot struct {
 	RecordedTime time.Time
 }
 
-// Begin returns the snapshot of a stream without events.
-func (t *Type) Begin() Snapshot { return Snapshot{State: t.Initial()} }
+// EmptySnapshot returns the snapshot of a stream without events.
+func (t *Type) EmptySnapshot() Snapshot { return Snapshot{State: t.Initial()} }
 
 // Extend replays the next event of a stream, which modifies the state of s. It returns event.ErrCorrupt if e has
 // another version than the next.

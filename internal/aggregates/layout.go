@@ -111,8 +111,8 @@ func (t *Type) Member(name string) *Type {
 	return nil
 }
 
-// Of returns the aggregate type of a stream in this log. Its error wraps event.ErrUnknownType.
-func (t *Type) Of(aggregate string) (*Type, error) {
+// RequireMember returns the aggregate type of a stream in this log. Its error wraps event.ErrUnknownType.
+func (t *Type) RequireMember(aggregate string) (*Type, error) {
 	if m := t.Member(aggregate); m != nil {
 		return m, nil
 	}
@@ -122,7 +122,7 @@ func (t *Type) Of(aggregate string) (*Type, error) {
 
 // DecodeEvent is Codec.DecodeEvent for any event in this log.
 func (t *Type) DecodeEvent(e *event.Envelope) (any, error) {
-	m, err := t.Of(e.Aggregate)
+	m, err := t.RequireMember(e.Aggregate)
 	if err != nil {
 		return nil, err
 	}
@@ -167,5 +167,5 @@ func (t *Type) Caller(p principal.Principal) principal.Principal {
 		return p
 	}
 
-	return p.Outside()
+	return p.OutsideTenant()
 }

@@ -178,9 +178,9 @@ func (t *Type) CommandOf(typ string) (Command, bool) {
 	return Command{}, false
 }
 
-// Appends returns the aggregate type whose commands can append an event of this type. If there is none, the error wraps
-// event.ErrUnknownType and lists the events that there are.
-func Appends(types []*Type, name string) (*Type, error) {
+// FindAppender returns the aggregate type whose commands can append an event of this type. If there is none, the error
+// wraps event.ErrUnknownType and lists the events that there are.
+func FindAppender(types []*Type, name string) (*Type, error) {
 	var all []string
 	for _, t := range types {
 		if slices.Contains(t.Appended, name) {

@@ -50,7 +50,7 @@ func (a *App) Await(
 	u producer.Until,
 ) (first, last event.Outcome, err error) {
 	for _, name := range u.Events {
-		if _, err := aggregates.Appends(a.process.Program.Types, name); err != nil {
+		if _, err := aggregates.FindAppender(a.process.Program.Types, name); err != nil {
 			return first, last, err
 		}
 	}
@@ -60,10 +60,10 @@ func (a *App) Await(
 		return first, last, err
 	}
 	if a.process.Store != nil {
-		u.Past = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
+		u.History = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
 	}
 
-	u.Sees = func(ctx context.Context, o event.Outcome) bool {
+	u.Visible = func(ctx context.Context, o event.Outcome) bool {
 		return o.Kind != event.Accepted || a.sees(ctx, o, "read")
 	}
 	first, last, err = as.Await(ctx, c, aggregate, contentType, body, u)
@@ -77,18 +77,21 @@ func (a *App) Await(
 // shown returns an outcome without what the principal in ctx may not see, as the HTTP API does.
 func (a *App) shown(ctx context.Context, o event.Outcome) event.Outcome {
 	if o.Bodies != nil && slices.ContainsFunc(o.Events, func(r event.Ref) bool {
-		return !a.sees(ctx, o.About(o.AddressOf(r)), "history")
+		return !a.sees(ctx, o.ForStream(o.AddressOf(r)), "history")
 	}) {
 		o.Bodies = nil
 	}
 
 	whole := o
 	o.Streams = slices.DeleteFunc(slices.Clone(o.Streams), func(s event.StreamState) bool {
-		return !a.sees(ctx, whole.About(whole.AddressOf(event.Ref{Aggregate: s.Aggregate, Stream: s.Stream})), "read")
+		return !a.sees(ctx, whole.ForStream(whole.AddressOf(event.Ref{
+			Aggregate: s.Aggregate,
+			Stream:    s.Stream,
+		})), "read")
 	})
 	o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(r event.Ref) bool {
 		address := whole.AddressOf(r)
-		return address != whole.Address() && !a.sees(ctx, whole.About(address), "read")
+		return address != whole.Address() && !a.sees(ctx, whole.ForStream(address), "read")
 	})
 	if len(o.Events) < len(whole.Events) { // Bodies are matched with Events by their index
 		o.Bodies = nil

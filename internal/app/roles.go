@@ -107,8 +107,8 @@ func (p *Process) startPublisher(ctx context.Context) error {
 		Kafka:      p.Kafka,
 		Prefix:     p.Settings.General.Prefix,
 		Aggregates: p.Program.Names(),
-		Answered:   p.answered,
-		Seen:       p.flow.seen,
+		OnWaitEnd:  p.answered,
+		OnOutcome:  p.flow.seen,
 		Tracer:     p.Tracer,
 		Logger:     p.Log,
 	})

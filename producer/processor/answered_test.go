@@ -20,7 +20,7 @@ func TestAnswered(t *testing.T) {
 	}
 	waits := make(chan wait, 2)
 	p := l.publisher(func(c *producer.PublisherConfig) {
-		c.Answered = func(_ string, took time.Duration, err error) { waits <- wait{took, err} }
+		c.OnWaitEnd = func(_ string, took time.Duration, err error) { waits <- wait{took, err} }
 	})
 	<-p.Ready()
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

@@ -24,7 +24,7 @@ func TestAwait(t *testing.T) {
 		ctx, cancel := context.WithCancel(l.context(30 * time.Second))
 		defer cancel()
 		u := until
-		u.Sees = func(_ context.Context, o event.Outcome) bool {
+		u.Visible = func(_ context.Context, o event.Outcome) bool {
 			if o.Stream == "from" && follow == nil {
 				cancel()
 			} else if o.Stream == "from" {
@@ -68,7 +68,7 @@ func TestAwait(t *testing.T) {
 
 	// A repeat also finds what followed the first time, as soon as the read model has it.
 	asked := 0
-	until.Past = func(_ context.Context, repeat event.Outcome, _ []string) ([]event.Outcome, error) {
+	until.History = func(_ context.Context, repeat event.Outcome, _ []string) ([]event.Outcome, error) {
 		asked++
 		if asked == 1 {
 			return nil, event.ErrUnavailable

@@ -33,7 +33,7 @@ func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, b
 			"aggregate", o.Aggregate, "stream", string(o.Address().Key()), "command", c.Type, "commandId",
 			o.CommandID,
 			"causationId", c.CausationID, "outcome", o.Kind.String(), "code", o.Code, "message", o.Message, "parked",
-			o.Parked,
+			o.DeadLettered,
 		},
 	}, true
 }
@@ -87,7 +87,7 @@ func (s *step) deadLetter(p *partition, c *event.Command, o *event.Outcome) {
 			parked.Reason = "no valid signature of a reactor, so it may be forged; " + parked.Reason
 		}
 
-		o.Parked = true
+		o.DeadLettered = true
 		s.emit(parked.Record(p.topics.DeadLetters))
 	case c.Cause.Failures > 0 && from.reactor:
 		s.emit(parked.Tombstone(p.topics.DeadLetters))

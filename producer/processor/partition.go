@@ -155,12 +155,12 @@ func (p *partition) load(id event.StreamKey) (l *loadedStream, err error) {
 
 	t := p.typ
 	if t.Members != nil {
-		if t, err = t.Of(id.In(t.Name).Aggregate); err != nil {
+		if t, err = t.RequireMember(id.In(t.Name).Aggregate); err != nil {
 			return nil, err
 		}
 	}
 
-	l = &loadedStream{id: id, typ: t, Snapshot: t.Begin()}
+	l = &loadedStream{id: id, typ: t, Snapshot: t.EmptySnapshot()}
 	h, ok, err := p.store.Head(id)
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)

@@ -126,8 +126,8 @@ func (s *step) verifySender(p *partition, r *kgo.Record, c *event.Command, conte
 	}
 
 	if who := &from.principal; from.signed && c.Tenant == "" {
-		*who = who.Outside()
-	} else if from.signed && who.Tenant != c.Tenant && !who.NamesTenant() {
+		*who = who.OutsideTenant()
+	} else if from.signed && who.Tenant != c.Tenant && !who.MayChooseTenant() {
 		*from = sender{verifyErr: errOtherTenant}
 	}
 

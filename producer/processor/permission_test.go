@@ -520,7 +520,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 			Attrs:     kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: tc.stamped}),
 		}
 		cmd := c
-		l := &loadedStream{Snapshot: typ.Begin()}
+		l := &loadedStream{Snapshot: typ.EmptySnapshot()}
 		p := &partition{typ: typ, store: scratchPartition(t, 1000).store}
 		if err := s.verifySender(p, r, &cmd, record.JSON, tc.now); err != nil {
 			t.Fatal(err)

@@ -15,7 +15,7 @@ func TestSent(t *testing.T) {
 	l := newLab(t, 2)
 	l.process()
 	seen := make(chan event.Outcome, 9)
-	watcher := l.publisher(func(c *producer.PublisherConfig) { c.Seen = func(o event.Outcome) { seen <- o } })
+	watcher := l.publisher(func(c *producer.PublisherConfig) { c.OnOutcome = func(o event.Outcome) { seen <- o } })
 	<-watcher.Ready()
 	ctx := l.context(30 * time.Second)
 	o := l.do(l.publisher(), command("a-1", "deposit"), amount(7))

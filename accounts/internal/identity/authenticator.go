@@ -77,12 +77,12 @@ func (s *Service) authorizeRead(c *call) error {
 		return httpproblem.Unauthenticated()
 	}
 
-	p := principal.FromContext(ctx).Outside()
+	p := principal.FromContext(ctx).OutsideTenant()
 	scope := policy.None // a tenant's admin is not that of all users
 	switch {
 	case s.cfg.Access != nil:
 		scope = s.cfg.Access.Scope(p, "users.read")
-	case p.Has(roleAdmin) || principal.FromContext(ctx).NamesTenant():
+	case p.Has(roleAdmin) || principal.FromContext(ctx).MayChooseTenant():
 		scope = policy.All
 	}
 

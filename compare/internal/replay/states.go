@@ -89,7 +89,7 @@ func (s *states) get(id event.StreamKey) (*entry, error) {
 	if e.typ == nil {
 		e.broken = "this program does not have its aggregate type"
 	} else if !found {
-		e.snaps[0] = e.typ.Begin()
+		e.snaps[0] = e.typ.EmptySnapshot()
 	}
 
 	s.entries[e.stream] = s.order.PushFront(e)

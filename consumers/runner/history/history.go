@@ -270,7 +270,7 @@ func outcomeRow(o *event.Outcome, row []any) error {
 	row[4], row[5], row[6], row[7], row[8] = text(o.Code), text(o.Message), fields, int64(o.Version), events
 	row[9], row[10], row[11], row[12] = text(o.Position.String()), o.Replayed, text(o.CorrelationID), text(o.Principal)
 	row[13], row[14], row[15], row[16] = o.RecordedTime, o.Partition, o.CommandOffset, o.Offset
-	row[17], row[18], row[19], row[20] = text(o.Variant), text(o.Command), text(o.Origin), o.Parked
+	row[17], row[18], row[19], row[20] = text(o.Variant), text(o.Command), text(o.Origin), o.DeadLettered
 	row[21], row[22] = o.Tenant, o.Boundary
 	return nil
 }

@@ -231,7 +231,7 @@ func (r *Reactor) caused(e *event.Recorded) ([]outgoing, error) {
 			Awaited:       e.Awaited,
 			ReturnState:   e.Awaited,
 			TraceParent:   e.TraceParent,
-			Origin:        e.Began(),
+			Origin:        e.ChainOrigin(),
 			Cause: event.Cause{
 				Reactor: r.cfg.Name,
 				Event:   event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.Offset},

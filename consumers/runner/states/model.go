@@ -228,7 +228,7 @@ func (m Model) load(ctx context.Context, from pgmodel.Tables, events []*event.Re
 	for _, e := range events {
 		id := idOf(e)
 		if rows[id] == nil {
-			rows[id] = &row{streamID: id, Snapshot: m.Collection.Type.Begin()}
+			rows[id] = &row{streamID: id, Snapshot: m.Collection.Type.EmptySnapshot()}
 			if e.Version > 1 {
 				stored = append(stored, id)
 			}

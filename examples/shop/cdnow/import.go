@@ -28,7 +28,13 @@ var Import = producer.Import{Name: "cdnow", Read: func(r io.Reader) ([]producer.
 func (p *Purchase) commands() []producer.Imported {
 	id := "cdnow-" + strconv.Itoa(p.N)
 	command := func(name string, body proto.Message, done string) producer.Imported {
-		return producer.Imported{ID: id + "-" + name, Stream: event.StreamID(id), Time: p.Date, Body: body, Done: done}
+		return producer.Imported{
+			ID:            id + "-" + name,
+			Stream:        event.StreamID(id),
+			Time:          p.Date,
+			Body:          body,
+			DuplicateCode: done,
+		}
 	}
 	return []producer.Imported{
 		command("place", &orderv1.PlaceOrder{

@@ -190,7 +190,7 @@ func (f *Follower) apply(r *kgo.Record) bool {
 
 	s := f.streams[e.Stream]
 	if s == nil {
-		s = &followed{Snapshot: f.cfg.Experiment.Begin()}
+		s = &followed{Snapshot: f.cfg.Experiment.EmptySnapshot()}
 		f.streams[e.Stream] = s
 	}
 

@@ -129,7 +129,7 @@ func (c *call) whose() string {
 		return c.from()
 	}
 
-	return c.caller.Outside().String()
+	return c.caller.OutsideTenant().String()
 }
 
 func (c *call) from() string { return "address " + httpserver.Network(c.source).String() }

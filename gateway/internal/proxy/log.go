@@ -58,7 +58,7 @@ func (g *Gateway) done(c *call) {
 		slog.Int64("bytes", c.w.bytes),
 		slog.Duration("took", took),
 		slog.String("address", c.source.String()),
-		slog.String("principal", c.caller.Outside().String()),
+		slog.String("principal", c.caller.OutsideTenant().String()),
 		slog.String("requestId", c.requestID()),
 		slog.String("traceId", c.trace.TraceID),
 	}

@@ -205,7 +205,7 @@ func (g *Gateway) authenticate(c *call) error {
 	}
 
 	c.caller = caller
-	if len(c.route.Roles) > 0 && !slices.ContainsFunc(c.route.Roles, caller.Outside().Has) {
+	if len(c.route.Roles) > 0 && !slices.ContainsFunc(c.route.Roles, caller.OutsideTenant().Has) {
 		return denied(c.route.Roles)
 	}
 
@@ -216,7 +216,7 @@ func (g *Gateway) authenticate(c *call) error {
 func (g *Gateway) prepare(c *call) {
 	h := c.r.Header
 	tenant := []string{c.caller.Tenant}
-	if c.caller.NamesTenant() {
+	if c.caller.MayChooseTenant() {
 		tenant = h.Values("Cqrs-Tenant")
 	}
 

@@ -319,7 +319,8 @@ func (r *resolver) reactor(p Part) error {
 			return bad("the reactor %s sends %s, a command that no aggregate registers", made.Name, h.Command)
 		}
 
-		if source, err := aggregates.Appends(r.set.Types, h.Event); err == nil && !source.Tenanted && target.Tenanted {
+		if source, err := aggregates.FindAppender(r.set.Types, h.Event); err == nil && !source.Tenanted &&
+			target.Tenanted {
 			return bad("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a subscriber "+
 				"with principal.WithTenant",
 				made.Name, h.Command, h.Event, target.Plural, source.Plural)

@@ -173,7 +173,7 @@ func (x *excluder) noteOrigins(c *command) {
 	}
 
 	for i := range c.events {
-		x.origins[c.events[i].Began()] = true
+		x.origins[c.events[i].ChainOrigin()] = true
 	}
 }
 

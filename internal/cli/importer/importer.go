@@ -223,7 +223,7 @@ func (im *importer) done(i int, o event.Outcome, err error) {
 	}
 
 	first := r.kind == 0
-	*r = result{kind: o.Kind, before: o.Replayed || o.Kind == event.Rejected && o.Code == c.Done, code: o.Code}
+	*r = result{kind: o.Kind, before: o.Replayed || o.Kind == event.Rejected && o.Code == c.DuplicateCode, code: o.Code}
 	if o.Kind != event.Accepted && !r.before {
 		im.once.Do(func() { im.first = fmt.Errorf("%s: %s: %s", c.ID, o.Code, o.Message) })
 	}

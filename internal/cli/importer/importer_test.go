@@ -109,18 +109,18 @@ func orders(n int) (all []producer.Imported) {
 		id := event.StreamID(fmt.Sprint("o-", i+1))
 		at := time.Date(1997, 1, 1+i, 0, 0, 0, 0, time.UTC)
 		all = append(all, producer.Imported{
-			ID:     string(id) + "-place",
-			Stream: id,
-			Time:   at,
-			Body:   &orderv1.PlaceOrder{Customer: "ada"},
-			Done:   "order_already_placed",
+			ID:            string(id) + "-place",
+			Stream:        id,
+			Time:          at,
+			Body:          &orderv1.PlaceOrder{Customer: "ada"},
+			DuplicateCode: "order_already_placed",
 		},
 			producer.Imported{
-				ID:     string(id) + "-pay",
-				Stream: id,
-				Time:   at,
-				Body:   &orderv1.PayOrder{},
-				Done:   "order_already_paid",
+				ID:            string(id) + "-pay",
+				Stream:        id,
+				Time:          at,
+				Body:          &orderv1.PayOrder{},
+				DuplicateCode: "order_already_paid",
 			})
 	}
 

@@ -66,7 +66,7 @@ func Stream(ctx context.Context, l Log, pool pgschema.DB, t *aggregates.Type, at
 
 func compare(t *aggregates.Type, log, recorded []event.Envelope) *Report {
 	r := &Report{Events: len(log), Newer: max(0, len(recorded)-len(log)), Differences: []string{}}
-	s := t.Begin()
+	s := t.EmptySnapshot()
 	for i := range log {
 		e := &log[i]
 		if i >= len(recorded) {

@@ -108,7 +108,7 @@ func (c *Publish) Run(e *Env) error {
 
 	for i, name := range c.Await {
 		c.Await[i] = strings.TrimSpace(name)
-		if _, err := aggregates.Appends(e.Program.Types, c.Await[i]); err != nil {
+		if _, err := aggregates.FindAppender(e.Program.Types, c.Await[i]); err != nil {
 			return UsageError{Err: fmt.Errorf("--await: %w", err)}
 		}
 	}
@@ -140,7 +140,7 @@ func (c *Publish) Run(e *Env) error {
 			o, err = p.Do(wait, cmd, t.Name, "application/json", body)
 		} else {
 			o, last, err = p.Await(wait, cmd, t.Name, "application/json", body,
-				producer.Until{Events: c.Await, Past: e.past(s)})
+				producer.Until{Events: c.Await, History: e.past(s)})
 		}
 
 		if err != nil && o.Kind == event.Accepted {
@@ -166,7 +166,7 @@ func (c *Publish) Run(e *Env) error {
 	})
 }
 
-// past returns the producer.Until.Past of the settings. It connects each time, because only repeats need it.
+// past returns the producer.Until.History of the settings. It connects each time, because only repeats need it.
 func (e *Env) past(s *config.Settings) func(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
 	return func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error) {
 		if err := s.RequireKeys("finding what followed before this repeat", "postgres.url"); err != nil {

@@ -156,7 +156,7 @@ func (a *API) sees(p principal.Principal, t *aggregates.Type, what string, id ev
 // denied logs a refusal for the audit. Callers are not told which policy refused them.
 func (a *API) denied(c *call, action, code, why string) {
 	a.cfg.Logger.LogAttrs(c.r.Context(), slog.LevelWarn, "denied",
-		slog.String("principal", principal.FromContext(c.r.Context()).Outside().String()),
+		slog.String("principal", principal.FromContext(c.r.Context()).OutsideTenant().String()),
 		slog.String("action", action), slog.String("code", code), slog.String("policy", why),
 		slog.String("method", c.r.Method),
 		slog.String("path", c.r.URL.Path), slog.String("traceId", c.trace.TraceID))

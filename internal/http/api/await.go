@@ -33,17 +33,17 @@ func (a *API) until(c *call) (*producer.Until, error) {
 	}
 
 	for _, name := range events {
-		if _, err := aggregates.Appends(readable, name); err != nil {
+		if _, err := aggregates.FindAppender(readable, name); err != nil {
 			return nil, malformed("Cqrs-Await", strings.TrimPrefix(err.Error(), event.ErrUnknownType.Error()+": "))
 		}
 	}
 
 	u := &producer.Until{Events: events}
-	u.Sees = func(ctx context.Context, o event.Outcome) bool {
+	u.Visible = func(ctx context.Context, o event.Outcome) bool {
 		return o.Kind != event.Accepted || a.mayKnow(ctx, o, "read")
 	}
 	if a.cfg.History != nil {
-		u.Past = a.cfg.History.Followed
+		u.History = a.cfg.History.Followed
 	}
 
 	return u, nil

@@ -114,7 +114,7 @@ func (a *API) disclosedRefs(ctx context.Context, o event.Outcome) []EventRef {
 	for _, r := range o.Events {
 		address := o.AddressOf(r)
 		if _, checked := readable[address]; !checked {
-			readable[address] = a.mayKnow(ctx, o.About(address), "read")
+			readable[address] = a.mayKnow(ctx, o.ForStream(address), "read")
 		}
 	}
 

@@ -143,7 +143,8 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 	}
 
 	ctx := c.r.Context()
-	if p := principal.FromContext(ctx).Outside(); e.Self == "" || p.Kind != principal.User || p.ID != r.Params[e.Self] {
+	if p := principal.FromContext(ctx).OutsideTenant(); e.Self == "" || p.Kind != principal.User ||
+		p.ID != r.Params[e.Self] {
 		if err := a.all(c, e.Action); err != nil {
 			return err
 		}

@@ -141,7 +141,7 @@ func (p *processor) Do(
 	key := aggregate + "/" + string(c.Stream)
 	s, ok := p.mu.streams[key]
 	if !ok {
-		s = t.Begin()
+		s = t.EmptySnapshot()
 	}
 
 	decoded, err := t.Codec.DecodeCommand(c.Type, contentType, body)
@@ -193,7 +193,7 @@ func (p *processor) Await(
 	}
 
 	for _, o := range p.follow {
-		if u.Sees(ctx, o) {
+		if u.Visible(ctx, o) {
 			return first, o, nil
 		}
 	}

@@ -162,7 +162,7 @@ func (a *API) visible(c *call, s *PipelineStatus) *PipelineStatus {
 	}
 
 	for _, t := range a.cfg.Aggregates { // only services may name any tenant
-		seen[t.Log()] = seen[t.Log()] && may(t.Plural+".history") && (!t.Tenanted || p.NamesTenant())
+		seen[t.Log()] = seen[t.Log()] && may(t.Plural+".history") && (!t.Tenanted || p.MayChooseTenant())
 	}
 
 	out := *s // others get the same status

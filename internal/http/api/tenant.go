@@ -39,7 +39,7 @@ func (a *API) caller(ctx context.Context, action string) principal.Principal {
 		return p
 	}
 
-	return p.Outside()
+	return p.OutsideTenant()
 }
 
 // enterTenant puts the tenant that a service names into the request's context. It refuses everybody else who names
@@ -55,7 +55,7 @@ func (a *API) enterTenant(c *call) error {
 		return problem(codeDenied, "This system has no tenants.")
 	case !has || named == p.Tenant:
 		return nil
-	case !p.NamesTenant():
+	case !p.MayChooseTenant():
 		a.denied(c, "", codeDenied, "only a service without a tenant may name one")
 		return problem(codeDenied, "Your tenant is that of your login; leave the header "+TenantHeader+" out.")
 	}

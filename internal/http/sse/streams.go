@@ -93,7 +93,7 @@ func (s *Streams) Serve(
 			fmt.Errorf("a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", w))
 	}
 
-	one := &stream{ResponseWriter: w, of: s, request: r, caller: r.Caller.Outside().String()}
+	one := &stream{ResponseWriter: w, of: s, request: r, caller: r.Caller.OutsideTenant().String()}
 	one.tenant = r.Caller.Tenant
 	one.ctx, one.end = context.WithTimeout(context.WithValue(r.Context(), served{}, one), lifetime)
 	defer one.end()

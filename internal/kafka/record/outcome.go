@@ -106,7 +106,7 @@ func appendOutcome(b []byte, o *event.Outcome) []byte {
 	}
 
 	b = raw(b, 13, o.Signature)
-	if o.Parked {
+	if o.DeadLettered {
 		b = num(b, 14, 1)
 	}
 
@@ -257,7 +257,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 		case 13:
 			o.Signature = append([]byte(nil), v...)
 		case 14:
-			o.Parked = n != 0
+			o.DeadLettered = n != 0
 		case 15:
 			var s event.StreamState
 			s, err = parseStreamState(v, names)

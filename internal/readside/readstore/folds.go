@@ -32,7 +32,7 @@ type folded struct {
 // before returns the last kept state that at includes, or the initial one.
 func (f *folds) before(t *aggregates.Type, key event.Address, at At) aggregates.Snapshot {
 	if !at.EffectiveAt.IsZero() {
-		return t.Begin()
+		return t.EmptySnapshot()
 	}
 
 	f.mu.Lock()
@@ -52,7 +52,7 @@ func (f *folds) before(t *aggregates.Type, key event.Address, at At) aggregates.
 		}
 	}
 
-	return t.Begin()
+	return t.EmptySnapshot()
 }
 
 // keep keeps a state if it is the next one to keep.

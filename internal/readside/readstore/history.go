@@ -217,7 +217,7 @@ func scanOutcome(row pgx.CollectableRow) (o event.Outcome, err error) {
 	err = row.Scan(&o.Aggregate, &o.Stream, &o.CommandID, &kind, &o.Code, &o.Message, &fields, &o.Version, &events,
 		&position, &o.Replayed,
 		&o.CorrelationID, &o.Principal, &o.RecordedTime, &o.Partition, &o.CommandOffset, &o.Variant, &o.Command,
-		&o.Origin, &o.Parked, &o.Tenant, &o.Boundary)
+		&o.Origin, &o.DeadLettered, &o.Tenant, &o.Boundary)
 	if err != nil {
 		return o, err
 	}

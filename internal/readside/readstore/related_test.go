@@ -101,7 +101,7 @@ func TestFollowed(t *testing.T) {
 		refused.CommandID = "no-" + correlation
 		refused.CorrelationID = correlation
 		refused.Origin = "order/o1/1"
-		refused.Parked = correlation == "other"
+		refused.DeadLettered = correlation == "other"
 		s.ApplyOutcome(refused)
 	}
 

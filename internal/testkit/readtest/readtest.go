@@ -178,7 +178,7 @@ func (s *Side) Decide(
 
 	before, ok := s.streams[aggregate+"/"+stream]
 	if !ok {
-		before = t.Begin()
+		before = t.EmptySnapshot()
 	}
 
 	s.commands++

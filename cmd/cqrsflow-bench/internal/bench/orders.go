@@ -94,7 +94,7 @@ func rows(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 				e := &log[p][i].events[j]
 				r, there := now[e.Stream]
 				if !there {
-					r = Row{ID: e.Stream, Snapshot: typ.Begin(), Created: e.RecordedTime}
+					r = Row{ID: e.Stream, Snapshot: typ.EmptySnapshot(), Created: e.RecordedTime}
 				}
 
 				var err error

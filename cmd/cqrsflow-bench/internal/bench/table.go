@@ -99,7 +99,7 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 
 // load returns an order's row, with the current time as the recorded one.
 func (t table) load(ctx context.Context, id event.StreamID) (row Row, err error) {
-	row = Row{ID: id, Snapshot: orderType.Begin(), Created: time.Now()}
+	row = Row{ID: id, Snapshot: orderType.EmptySnapshot(), Created: time.Now()}
 	row.RecordedTime = row.Created
 	var snapshot []byte
 	err = t.Store.Pool().QueryRow(ctx, `SELECT version, snapshot, created_at FROM bare.states WHERE id = $1`,
