@@ -17,15 +17,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// App is cqrsflow inside a program that has a main function, a router and a login of its own. It is an [http.Handler]
-// for the HTTP API, whose paths begin with /v1/, for its documents /docs and /openapi.json, and for the paths of its
-// features, such as /console/. From Go, [Client] sends commands, and [Read] and [Ask] query. Create it with [New].
+// App runs cqrsflow inside an application that has its own main function, router and login. Create it with [New].
 //
-// Several processes can run the same App on the same servers. Then they share the work.
+// App is an [http.Handler]. It serves the HTTP API below /v1/, the API documentation at /docs and /openapi.json, and
+// the paths of its features, such as /console/. In Go, [Client] sends commands, and [Read] and [Ask] run queries.
+//
+// Several processes can run the same App on the same servers, and then share the work.
 type App struct{ app *app.App }
 
-// New returns an App with these parts. It starts nothing yet. Errors wrap event.ErrConfig, and name the part, the field
-// or the variable that is wrong.
+// New returns an App that consists of the given parts. It starts nothing; call [App.Run] for that. Errors wrap
+// event.ErrConfig, and name the invalid part, field or environment variable.
 func New(c Config, parts ...Part) (*App, error) {
 	a, err := newApp(c, parts)
 	return a, event.OneCategory(err)
@@ -37,38 +38,54 @@ func newApp(c Config, parts []Part) (*App, error) {
 		return nil, err
 	}
 
-	o := app.Options{
+	options := app.Options{
 		Embed:   program.Feature("embedded") != nil,
 		Login:   c.Authenticate,
 		Logger:  cmp.Or(c.Logger, slog.Default()),
 		Metrics: c.Metrics,
 	}
 	if c.TracerProvider != nil {
-		o.Tracer = c.TracerProvider.Tracer("github.com/cqrsflow/cqrsflow")
+		options.Tracer = c.TracerProvider.Tracer("github.com/cqrsflow/cqrsflow")
 	}
 
-	in := config.Input{Schema: program.Schema, Program: c, Kafka: c.Kafka, Postgres: c.Postgres, Environ: os.Environ()}
-	s, err := config.Load(in)
-	in.Dev = err == nil && o.Embed && !s.Has("kafka.brokers")
-	if in.Dev { // some defaults differ for an embedded Kafka
-		s, err = config.Load(in)
-	}
+	settings, err := loadSettings(c, program.Schema, options.Embed)
 	if err != nil {
 		return nil, err
 	}
-	if len(s.Roles.Roles) == 0 {
-		s.Roles.Roles = program.Schema.RoleNames()
-	}
 
-	a, err := app.New(program, s, o)
-	if err != nil && !o.Embed && !s.Has("kafka.brokers") {
-		err = fmt.Errorf("%w\nfor development, add the part embedded.Servers() instead", err)
+	a, err := app.New(program, settings, options)
+	if err != nil && !options.Embed && !settings.Has("kafka.brokers") {
+		return nil, fmt.Errorf("%w\nfor development, add the part embedded.Servers() instead", err)
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	return &App{a}, nil
+}
+
+// loadSettings combines c with the environment, the configuration file and the defaults.
+func loadSettings(c Config, schema *config.Schema, hasEmbeddedServers bool) (*config.Settings, error) {
+	input := config.Input{Schema: schema, Program: c, Kafka: c.Kafka, Postgres: c.Postgres, Environ: os.Environ()}
+	settings, err := config.Load(input)
+	if err != nil {
+		return nil, err
+	}
+
+	// Some defaults differ for an embedded Kafka, and only the loaded settings show whether Kafka is embedded.
+	if hasEmbeddedServers && !settings.Has("kafka.brokers") {
+		input.Dev = true
+		settings, err = config.Load(input)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	if len(settings.Roles.Roles) == 0 {
+		settings.Roles.Roles = schema.RoleNames()
+	}
+
+	return settings, nil
 }
 
 // FromContext returns the App that has called a subscriber with ctx, so that the subscriber can use [Read], [Ask] and
@@ -81,21 +98,21 @@ func FromContext(ctx context.Context) *App {
 	return nil
 }
 
-// Run runs everything until ctx ends: it decides commands, fills read models, and runs reactors, subscribers and
-// deadlines. It returns nil after an orderly stop. Stop your HTTP server first. Run can be called once.
+// Run decides commands, and runs projections, reactors, subscribers and deadlines, until ctx ends. It returns nil after
+// an orderly shutdown. Stop your HTTP server before you cancel ctx. Run must be called only once.
 func (a *App) Run(ctx context.Context) error { return event.OneCategory(a.app.Run(ctx)) }
 
-// Ready returns when commands are decided and read models are up to date. It does not wait for the backlog of a
-// subscriber, nor for a read model or reactor that keeps failing; /readyz reports these. Its errors are that of ctx, or
-// event.ErrUnavailable if Run has returned.
+// Ready blocks until the App decides commands and its read models are up to date. It does not wait for the backlog of a
+// subscriber, or for a projection or reactor that keeps failing; /readyz reports these cases. It returns the error of
+// ctx if ctx ends first, or event.ErrUnavailable if Run has returned.
 func (a *App) Ready(ctx context.Context) error { return event.OneCategory(a.app.Ready(ctx)) }
 
-// ServeHTTP implements http.Handler. It answers 503 until Run has started everything.
+// ServeHTTP implements http.Handler. It responds with 503 until Run has started everything.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.app.ServeHTTP(w, r) }
 
-// Client returns a client that sends commands to an aggregate type of the App. They are sent as the principal in their
-// context (principal.NewContext), or, without one, as the service "app". If the App has not started yet, they wait.
-// Policies apply as over HTTP: a result has no state that the principal may not read.
+// Client returns a client that sends commands to an aggregate type of the App. A command is sent as the principal in
+// its context (principal.NewContext), or as the service "app" if there is none. Calls wait until the App has started.
+// Policies apply as they do over HTTP, so a result contains no state that the principal may not read.
 func Client[S proto.Message](a *App, s *decider.Aggregate[S]) (*producer.Client[S], error) {
 	return producer.NewClient(a.app, s)
 }

@@ -8,37 +8,43 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
 
-// Composite is a route for response aggregation (API composition): its response is a JSON object with the responses of
-// several GET requests. They are sent in parallel and as the caller, so each is subject to its own policies and limits.
+// Composite is a route for response aggregation (API composition). Its response is a JSON object that contains the
+// responses to several GET requests. The requests are sent in parallel and on behalf of the caller, so the usual
+// policies and limits apply to each of them.
 type Composite struct {
-	// Path is that of the route, such as "/v1/orders/{id}/overview". {id} is a stream ID; other variables are any text.
+	// Path is the path of the route, such as "/v1/orders/{id}/overview". The variable {id} matches a stream ID. Other
+	// variables match any text.
 	Path string
-	// Summary is one sentence for the API's documentation.
+	// Summary is one sentence for the API documentation.
 	Summary string
-	// Timeout limits all parts together; default 10 s.
+	// Timeout limits the time for all parts together. The default is 10 s.
 	Timeout time.Duration
-	// Parts are the requests: 1 to 32.
+	// Parts are the requests. There must be between 1 and 32.
 	Parts []CompositePart
 }
 
 // CompositePart is one request of a [Composite].
 type CompositePart struct {
-	// Name is the member of the response that has the part's response.
+	// Name is the key under which the JSON object contains this part's response.
 	Name string
-	// Get is the path and query to request: of the API, or behind the role gateway also of any backend in its routes.
-	// It can have the variables of the route's path ("/v1/orders/{id}"), and fields from the response of an earlier
-	// part ("/v1/customers/{order.customer}", "/v1/products/{order.lines.0.sku}"), for which it then waits.
+	// Get is the path and query to request from the API. Behind the role gateway, it can also be a path of any backend
+	// in the gateway's routes. It can contain the variables of the route's path ("/v1/orders/{id}"). It can also
+	// contain fields from the response of an earlier part ("/v1/customers/{order.customer}",
+	// "/v1/products/{order.lines.0.sku}"), and then waits for that part.
 	Get string
-	// Optional parts that fail or are late are null, and the member "errors" has their problems by name. If another
-	// part fails, its problem is the whole response.
+	// Optional lets the route succeed if this part fails or times out. The part is then null, and the key "errors"
+	// contains its problem under its name. If a required part fails, its problem is the whole response.
 	Optional bool
-	// Timeout limits this part, counted from the start of the request. With 0, only that of the route does.
+	// Timeout limits the time for this part, counted from the start of the request. If it is 0, only the timeout of the
+	// route applies.
 	Timeout time.Duration
 }
 
+const defaultCompositeTimeout = 10 * time.Second
+
 // Compose adds a [Composite] route.
 func Compose(c Composite) Part {
-	r := compose.Route{Path: c.Path, Summary: c.Summary, Timeout: cmp.Or(c.Timeout, 10*time.Second)}
+	r := compose.Route{Path: c.Path, Summary: c.Summary, Timeout: cmp.Or(c.Timeout, defaultCompositeTimeout)}
 	for _, p := range c.Parts {
 		r.Parts = append(r.Parts, compose.Part(p))
 	}

@@ -14,101 +14,151 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// Config configures an App. A field that is zero is read from its environment variable, then from the YAML file that
-// CQRSFLOW_CONFIG names, and otherwise has its default; docs/configuration.md lists them all. Features have a Config of
-// their own.
+// Config configures an [App]. A field with the zero value is read from its environment variable, then from the YAML
+// file that CQRSFLOW_CONFIG names, and otherwise has its default. docs/configuration.md lists all settings. Each
+// feature has a separate Config in its package.
 //
-// Kafka and PostgreSQL are required, unless the program has embedded.Servers.
+// Kafka and PostgreSQL are required, unless the application has the part embedded.Servers.
 type Config struct {
-	// Kafka has the options for connecting to Kafka, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and
-	// kgo.WithHooks. All of cqrsflow's clients get them, after those from the variables CQRSFLOW_KAFKA_…. Options for
-	// producing, consuming and groups are an error, and the client ID is cqrsflow's own.
+	// Kafka contains the options for connecting to Kafka, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and
+	// kgo.WithHooks. All of cqrsflow's clients use them, after the options from the variables CQRSFLOW_KAFKA_….
+	// Options for producing, consuming and groups are an error, and cqrsflow sets the client ID.
 	Kafka []kgo.Opt `key:"kafka.brokers" own:"true"`
-	// Postgres is how to connect to PostgreSQL, such as pool.Config() of the program's own pool. cqrsflow opens
-	// separate connections with it, up to MaxConns and a few more, so that a rebuild never keeps the program's handlers
-	// waiting. The hooks BeforeConnect and AfterConnect and the tracer apply to all of them. It creates only schemas
-	// that begin with Prefix.
+	// Postgres configures the connections to PostgreSQL. It can be pool.Config() of the application's pool. cqrsflow
+	// opens separate connections, up to MaxConns and a few more, so that a rebuild never blocks the application's
+	// handlers. The hooks BeforeConnect and AfterConnect and the tracer apply to all these connections. cqrsflow
+	// creates only schemas whose names begin with Prefix.
 	Postgres *pgxpool.Config `key:"postgres.url" own:"true"`
+	// PostgresDirectURL is the URL of the same database without a pooler such as PgBouncer. The role api opens one
+	// connection to it, to be notified of new rows. Behind a pooler and without this URL, the role polls instead.
+	PostgresDirectURL string `key:"postgres.direct_url"`
 
-	// Authenticate returns who sends a request to the App's handler, or an error, which refuses the request with 401;
-	// with 503 if it wraps event.ErrUnavailable. It is called concurrently, and again with the same request before each
-	// message of a live query, which ends if the result differs. The principal's ID must be valid as a stream ID, so it
-	// cannot be an e-mail address. With [Tenants], it needs a Tenant, too. Access tokens of the parts accounts and oidc
-	// are accepted before it is asked. Being authenticated permits nothing yet: what no policy permits is denied (see
+	// Authenticate returns the sender of a request to the App's handler. An error rejects the request with 401, or with
+	// 503 if it wraps event.ErrUnavailable. Access tokens of the features accounts and oidc are accepted without a call
+	// of Authenticate.
+	//
+	// Authenticate is called concurrently. It is called again with the same request before each message of a live
+	// query, and the live query ends if the result differs.
+	//
+	// The principal's ID must be valid as a stream ID, so it cannot be an e-mail address. With [Tenants], the principal
+	// also needs a Tenant. Authentication grants no permissions: an action is denied unless a policy permits it (see
 	// [Policies]).
 	Authenticate func(*http.Request) (principal.Principal, error)
-	// PrincipalKeys sign who has sent a command, as proof for the command processor: "<id>:<base64 of 32 bytes>",
-	// several with commas, the current one first. All processes need the same. Required, unless Kafka is embedded or
-	// PolicyMode is "off".
+	// PrincipalKeys sign the sender of each command, as proof for the command processor. The format is
+	// "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first. All processes need
+	// the same keys. They are required, unless Kafka is embedded or PolicyMode is "off".
 	PrincipalKeys string `key:"principal.keys"`
-	// PolicyMode is "enforce", the default, or "off", which lets every authenticated caller do everything.
+	// PolicyMode is "enforce" (the default) or "off", which permits every authenticated caller to do everything.
 	PolicyMode string `key:"policy.mode"`
-	// PolicyDir is a folder of Cedar policies that replace all others, and are reloaded when they change.
+	// PolicyDir is a folder of Cedar policies that replace all other policies. They are reloaded when they change.
 	PolicyDir string `key:"policy.dir"`
-	// AnonymousRoles are the roles of callers for whom Authenticate returns the zero principal. Without Authenticate,
-	// they are those of requests without a token. Unsigned commands in Kafka have them, too.
+	// AnonymousRoles are the roles of callers for whom Authenticate returns the zero principal or, if Authenticate is
+	// nil, of requests without a token. Unsigned commands in Kafka also have these roles.
 	AnonymousRoles []string `key:"policy.anonymous_roles"`
 
-	// Logger defaults to slog.Default().
+	// Logger receives the log messages. The default is slog.Default().
 	Logger *slog.Logger
-	// TracerProvider creates OpenTelemetry spans for requests, commands and projections. By default, there are none.
+	// TracerProvider creates OpenTelemetry spans for requests, commands and projections. By default, there are no
+	// spans.
 	TracerProvider trace.TracerProvider
-	// Metrics also gets cqrsflow's Prometheus metrics while the App runs. They are always on the operations port.
+	// Metrics, if set, has cqrsflow's Prometheus metrics registered while the App runs. The operations port always
+	// serves them.
 	Metrics prometheus.Registerer
 
-	// Prefix begins the names of all topics, consumer groups, PostgreSQL schemas and search indexes; "cqrsflow" by
-	// default. Systems with different prefixes can share servers.
+	// Prefix is the prefix of the names of all topics, consumer groups, PostgreSQL schemas and search indexes. The
+	// default is "cqrsflow". Systems with different prefixes can share servers.
 	Prefix string `key:"prefix"`
-	// Roles are what this process does: "command", "project", "react", "api", and those of its features. By default,
-	// all.
+	// System is the name of the system that this process belongs to, such as "shop.prod". The App fails to start if a
+	// system with another name already decides the commands of the same Prefix.
+	System string `key:"system"`
+	// Source is the URL at the start of the header ce_source of events, such as "https://shop.example". Set it if
+	// several Kafka clusters have a system with the same Prefix. The default is the Prefix.
+	Source string `key:"source"`
+	// Roles are the roles of this process: "command", "project", "react", "api", and the roles of its features. The
+	// default is all roles.
 	Roles []string `key:"roles"`
-	// Data is the directory for the command processor's local stores and for embedded servers; "./.cqrsflow" by
-	// default.
+	// Data is the directory for the command processor's local stores and for embedded servers. The default is
+	// "./.cqrsflow".
 	Data string `key:"data"`
-	// Partitions is the number of partitions of each topic; 8 by default. It cannot change once the topics exist.
+
+	// Partitions is the number of partitions of each topic. The default is 8. It cannot change once the topics exist.
 	Partitions int `key:"partitions"`
-	// OpsAddr is the address of the operations port, with health, metrics and profiles; "127.0.0.1:9080" or the next
-	// free port by default. Never make it public. Token is the bearer token that operators' commands send to it, of at
-	// least 16 characters.
+	// Replication is the number of replicas of each partition of a new topic, or -1 for the brokers' default. The
+	// default is 3, or 1 with the embedded Kafka.
+	Replication int `key:"replication"`
+	// CommandRetention is how long new topics keep commands and outcomes: at least 24 h, or negative for no limit. The
+	// default is 30 days, or no limit with the embedded Kafka. Events are always kept.
+	CommandRetention time.Duration `key:"command_retention"`
+	// SchemaRegistry configures an optional schema registry.
+	SchemaRegistry SchemaRegistryConfig
+
+	// OpsAddr is the address of the operations port, which serves health checks, metrics and profiles. Never make it
+	// public. The default is "127.0.0.1:9080", or the next free port.
 	OpsAddr string `key:"ops.addr"`
-	Token   string `key:"token"`
+	// Token is the bearer token that operators' commands send to the operations port. It needs at least 16 characters.
+	Token string `key:"token"`
+
 	// Origins are the sites whose pages may use the HTTP API (CORS), such as "https://shop.example".
 	Origins []string `key:"http.origins"`
 	// TrustedProxies are the addresses or networks of proxies that report the client's address in X-Forwarded-For.
 	TrustedProxies []string `key:"http.trusted_proxies"`
-	// MaxBody is the size limit of a request's body, in bytes; 1 MiB by default.
+	// MaxBody is the maximum size of a request body, in bytes. The default is 1 MiB.
 	MaxBody int64 `key:"http.max_body"`
-	// LiveQueries limits the live queries that are open in this process, LiveQueriesPerCaller those of one principal;
-	// 5,000 and 32 by default.
-	LiveQueries          int `key:"http.live_queries"`
+	// LiveQueries is the maximum number of open live queries in this process. The default is 5,000.
+	LiveQueries int `key:"http.live_queries"`
+	// LiveQueriesPerCaller is the maximum number of open live queries of one principal in this process. The default is
+	// 32.
 	LiveQueriesPerCaller int `key:"http.live_queries_per_caller"`
-	// StartWait is how long Run waits for servers that do not answer and topics that do not exist. By default, it fails
-	// at once.
+
+	// StartWait is how long [App.Run] waits for servers that are unavailable and for topics that do not exist. By
+	// default, Run fails immediately.
 	StartWait time.Duration `key:"start_wait"`
-	// ReactFrom is where reactors begin that have lost their position: reactor.Start or reactor.End. By default, they
-	// refuse to start.
+	// ReactFrom is where reactors begin if they have lost their position: reactor.Start or reactor.End. By default,
+	// such reactors fail to start.
 	ReactFrom reactor.From `key:"react.from"`
 	// Processor tunes the role command.
 	Processor ProcessorConfig
 }
 
-// ProcessorConfig tunes the command processor. Its fields are filled like those of [Config].
+// SchemaRegistryConfig configures a schema registry with Confluent's API, for consumers that look up schemas there (see
+// docs/readers.md). Fields with the zero value are filled in the same way as in [Config].
+type SchemaRegistryConfig struct {
+	// URL is the base URL of the registry's API, such as "http://registry:8081". Without a URL, no registry is used.
+	URL string `key:"schema_registry.url"`
+	// Username is the user name for the registry.
+	Username string `key:"schema_registry.username"`
+	// Password is the password for the registry.
+	Password string `key:"schema_registry.password"`
+	// IDLocation is where events and outcomes carry the ID of their schema: "header" (the default) for the header
+	// __value_schema_id, or "body" for the first bytes of the body, where older deserializers expect it.
+	IDLocation string `key:"schema_registry.id"`
+}
+
+// ProcessorConfig tunes the command processor. Fields with the zero value are filled in the same way as in [Config].
 type ProcessorConfig struct {
 	// Instance is the unique name of this process in its consumer groups. By default, each process on a host takes a
 	// free number.
 	Instance string `key:"processor.instance"`
-	// SessionTimeout is how long a process can be silent before a failover; 10 s by default.
+	// SessionTimeout is how long a process can be unresponsive before other processes take over its partitions. The
+	// default is 10 s.
 	SessionTimeout time.Duration `key:"processor.session_timeout"`
-	// Workers is the number of concurrent transactions; 2 by default. BatchRecords limits the commands in each; 5,000
-	// by default.
-	Workers      int `key:"processor.workers"`
+	// Workers is the number of concurrent transactions. The default is 2.
+	Workers int `key:"processor.workers"`
+	// BatchRecords is the maximum number of commands in one transaction. The default is 5,000.
 	BatchRecords int `key:"processor.batch_records"`
-	// WindowCount and WindowAge limit the deduplication window of each partition, in which a repeated command is not
-	// carried out again: 1,000,000 commands and 24 h by default.
-	WindowCount int           `key:"processor.dedup_count"`
-	WindowAge   time.Duration `key:"processor.dedup_age"`
-	// EventBytes is the size limit of an event; 900 KiB by default. CacheBytes is the memory for caches; 128 MiB by
-	// default.
+	// DedupCount is the number of accepted commands in the deduplication window of each partition. A repetition of a
+	// command in the window is not executed again. The default is 1,000,000.
+	DedupCount int `key:"processor.dedup_count"`
+	// DedupAge is the longest time for which a command stays in the deduplication window. The default is 24 h.
+	DedupAge time.Duration `key:"processor.dedup_age"`
+	// SnapshotEvents is the number of events of a partition after which its changed streams are written to the
+	// snapshots topic. They are also written after ten minutes. The default is 100,000.
+	SnapshotEvents int `key:"processor.snapshot_events"`
+	// Reject lists commands to reject without deciding them, because the aggregate loops or crashes on them. Each entry
+	// is a position ("order/3@17"), a stream ("order/o-1") or a command type ("order.v1.PayOrder").
+	Reject []string `key:"processor.reject"`
+	// EventBytes is the maximum size of an event, in bytes. The default is 900 KiB.
 	EventBytes int64 `key:"processor.event_bytes"`
+	// CacheBytes is the memory for caches, in bytes. The default is 128 MiB.
 	CacheBytes int64 `key:"processor.cache_bytes"`
 }

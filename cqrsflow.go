@@ -1,8 +1,8 @@
-// Package cqrsflow is CQRS and event sourcing on Kafka. Commands are records on partitioned topics. The partition's
-// owner decides them, and appends the events exactly once to the topics that are the event store. Consumer groups
-// project the events into read models in PostgreSQL.
+// Package cqrsflow implements CQRS and event sourcing on Kafka. Commands are records on partitioned topics. The process
+// that owns a partition decides its commands, and appends the resulting events exactly once to the topics that form the
+// event store. Consumer groups project the events into read models in PostgreSQL.
 //
-// [New] adds it to a program that has a router and a login of its own:
+// [New] adds cqrsflow to an application that already has a router and a login:
 //
 //	app, err := cqrsflow.New(cqrsflow.Config{Kafka: options, Postgres: pool.Config(), Authenticate: login},
 //		cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer"), cqrsflow.Search("subject")),
@@ -11,16 +11,21 @@
 //	mux.Handle("/v1/", app)
 //	err = app.Run(ctx)
 //
-// Package cli gives the same parts a whole command line instead. `cqrsflow init` writes such a program.
+// Alternatively, package cli builds a complete command line from the same parts. `cqrsflow init` generates such an
+// application.
 //
-// An aggregate is a state with typed handlers (package decider). Other parts use its events: a list of its streams with
-// filters, pagination and full-text search ([List], [Search]), projections into SQL tables ([Projection]) with queries
-// ([Query]), reactors, also known as process managers or sagas ([Reactor]), and subscribers, which call other systems
-// ([Subscriber]). From Go, [Client] sends commands, and [Read] and [Ask] query.
+// An aggregate is a state with typed handlers (package decider). Other parts use its events:
 //
-// Each feature is a package with a function Part, and is linked only into programs that import it: accounts, oidc,
-// gateway, console, experiments, compare, consumers/elasticsearch, otlp and embedded. docs/compatibility.md lists the
-// packages that are promised.
+//   - [List] and [Search] list its streams, with filters, pagination and full-text search.
+//   - [Projection] fills SQL tables, and [Query] serves them over HTTP.
+//   - [Reactor] turns events into commands. Reactors are also known as process managers or sagas.
+//   - [Subscriber] calls other systems.
+//
+// In Go, [Client] sends commands, and [Read] and [Ask] run queries.
+//
+// Each feature is a package that provides a [Part], and is linked only into applications that import it: accounts,
+// oidc, gateway, console, experiments, compare, consumers/elasticsearch, otlp and embedded. docs/compatibility.md lists
+// the supported packages.
 package cqrsflow
 
 import (
@@ -52,7 +57,7 @@ type part = app.Part
 
 func newPart(p program.Part) Part { return Part{app.PartOf(p)} }
 
-// Aggregate adds an aggregate type. If it is invalid, [New] reports it.
+// Aggregate adds an aggregate type. If the aggregate is invalid, [New] returns an error.
 func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOption) Part {
 	var p program.Part
 	p.Type, p.Err = aggregates.TypeOf(a)
@@ -66,30 +71,34 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 // AggregateOption is an option of [Aggregate], such as [List].
 type AggregateOption struct{ apply func(*program.Part) }
 
-// List adds a list of the aggregate's streams as the outside sees them (see decider.View): GET /v1/tickets and
-// /v1/tickets/{id}, and the view tickets in PostgreSQL (id, version, owner, state, created_at, updated_at, and a typed
-// column for each field). It needs no code, because the decider folds the states. When the aggregate's decider.Version
-// is raised, new rows are built next to the old ones.
+// List adds a list of the aggregate's streams, with their states as clients see them (see decider.View). For tickets,
+// it adds GET /v1/tickets, GET /v1/tickets/{id}, and the view tickets in PostgreSQL. The view has the columns id,
+// version, owner, state, created_at and updated_at, and a typed column for each of the given fields. A list needs no
+// code, because the aggregate's event handlers compute the states. When the aggregate's decider.Version is raised, new
+// rows are built next to the old rows.
 //
-// The list can be sorted by the times at which streams were created and updated, and filtered and sorted by the given
-// fields, named as in the schema: texts, numbers, bools, enums, times and money, also those of messages in messages
-// ("address.city"). The values of a field can be counted (?facets=). Each field gets an index, so adding one needs no
-// new rows. A time that is not set matches no filter; numbers and bools count as their zero value.
+// The list can be sorted by the times at which streams were created and updated. It can be filtered and sorted by the
+// given fields, and their values can be counted (?facets=). Name the fields as in the schema. They can be strings,
+// numbers, bools, enums, times and money, also inside nested messages ("address.city"). Each field gets an index, so
+// adding a field needs no rebuild. A time that is not set matches no filter. A number or bool that is not set counts as
+// its zero value.
 //
-// A filter can have several values, of which a stream needs any: ?status=open&status=waiting. Repeated texts, enums and
-// integers ("tags", "lines.sku") can be filtered and counted, but not sorted by. Each stream counts once for each of
-// its distinct values.
+// A filter can have several values, and a stream matches if it has any of them: ?status=open&status=waiting. Repeated
+// strings, enums and integers ("tags", "lines.sku") can be used to filter and count, but not to sort. Each stream
+// counts once for each of its distinct values.
 //
-// Policies about the action "tickets.read" decide who may see which rows. Users own the rows whose attribute "owner" is
-// their ID (see decider.Attributes).
+// Policies for the action "tickets.read" decide which rows a caller may see. Users own the rows whose attribute "owner"
+// is their ID (see decider.Attributes).
 func List(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) { p.Options.List = append([]string{}, fields...) }}
 }
 
-// Search adds full-text search to the [List]: ?q= finds words, phrases and prefixes in the IDs and in the given texts
-// (the first 10,000 words of each stream), the best matches first, with highlights. The first text counts most; texts
-// can be in lists, such as "notes.text". Without fields, all texts are searched. Raise the aggregate's decider.Version
-// when they change.
+// Search adds full-text search to the [List]. The parameter ?q= finds words, phrases and prefixes in the stream IDs and
+// in the given string fields, up to the first 10,000 words of each stream. The best matches come first, with
+// highlights. The first field has the highest weight. A field can be inside a repeated field, such as "notes.text".
+//
+// Without fields, all string fields are searched. Raise the aggregate's decider.Version when the searched fields
+// change.
 func Search(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Options.Search = append([]string{}, fields...)
@@ -99,14 +108,14 @@ func Search(fields ...string) AggregateOption {
 	}}
 }
 
-// Deadline sends a command to a stream when the time in a field of its state has come, so that an unpaid booking
-// expires, for example. The field is a google.protobuf.Timestamp, and one of the fields of the [List]. If it is not
-// set, nothing is due, so an event handler clears it when the deadline no longer applies. Streams that decider.View
-// hides have no deadlines.
+// Deadline sends a command to a stream when the time in a field of its state is reached, for example to let an unpaid
+// booking expire. The field must be a google.protobuf.Timestamp, and one of the fields of the [List]. If the field is
+// not set, no command is due, so an event handler should clear the field when the deadline no longer applies. Streams
+// that decider.View hides have no deadlines.
 //
-// The command usually arrives within a second or two after the time. Its handler is called only if the
-// stream's current state is due, however far the list lags behind. If the command leaves the time as it is, it is sent
-// again within a minute. The role api sends it as service:react.
+// The command usually arrives within a second or two after the time. Its handler is called only if the deadline is due
+// in the stream's current state, even if the list lags behind. If the command does not change the time, the command is
+// sent again within a minute. The role api sends it as service:react.
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})
@@ -120,36 +129,39 @@ func Projection(spec postgres.Spec) Part { return newPart(program.Part{Projectio
 // Reactor adds a reactor, which runs in the role react.
 func Reactor(s reactor.Spec) Part { return newPart(program.Part{Reactor: &s}) }
 
-// Subscriber adds functions that are called for events, at least once, to send mails or to call other systems. It runs
-// in the role project.
+// Subscriber adds functions that are called at least once for each event, for example to send mail or to call other
+// systems. A subscriber runs in the role project.
 func Subscriber(s subscribe.Spec) Part { return newPart(program.Part{Subscriber: &s}) }
 
-// Query adds an HTTP query of a read model that the program adds. It has the same authentication, policies and limits
-// as the built-in queries.
+// Query adds an HTTP query on the read model of a custom projection. It has the same authentication, policies and
+// limits as the built-in queries.
 func Query[T any](s query.Spec[T]) Part {
 	o := readstore.OperationOf(s)
 	return newPart(program.Part{Query: &o})
 }
 
-// Policies adds Cedar policies to the built-in ones, for the parts that the program adds. A folder of policies (the
-// setting policy.dir) replaces them all. No process starts if they contain a mistake; `policy check` finds it
-// beforehand.
+// Policies adds Cedar policies for the application's parts to the built-in policies. A folder of policies (the setting
+// policy.dir) replaces both. If a policy contains a mistake, the application fails to start. Run `policy check` to find
+// mistakes beforehand.
 func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 
-// Tenants adds multi-tenancy: every stream belongs to a tenant, unless its aggregate is decider.Shared, and the same ID
-// in two tenants is two streams. A caller's tenant is principal.Principal.Tenant, from [Config].Authenticate or a
-// provider's claim. A service names one with principal.WithTenant, or the header Cqrs-Tenant. A caller without a tenant
-// gets event.ErrNoTenant, over HTTP 403.
+// Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is decider.Shared. The same ID in
+// two tenants names two different streams.
 //
-// Commands, lists, search, history, reactors, deadlines, subscribers, and the program's own SQL (see postgres.Spec)
-// stay within the tenant. Tenants need not be created. The part cannot be added to, or removed from, a system that has
-// topics. docs/tenants.md has the rest.
+// A caller's tenant is principal.Principal.Tenant, which comes from [Config].Authenticate or from a provider's claim. A
+// service selects a tenant with principal.WithTenant or with the header Cqrs-Tenant. A caller without a tenant gets
+// event.ErrNoTenant, which is 403 over HTTP.
+//
+// Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see postgres.Spec) stay within the
+// tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics already
+// exist. See docs/tenants.md for details.
 func Tenants() Part { return newPart(program.Part{Tenants: true}) }
 
-// Schema adds the comments of all .proto files below schemas to the API's documents. Generated Go code has them only as
-// Go comments. The program does not start if a file has changed since its code was generated.
+// Schema adds the comments of all .proto files in schemas to the API documentation. The files are needed because
+// generated Go code does not provide the comments at run time. The application fails to start if a file has changed
+// since its code was generated.
 func Schema(schemas fs.FS) Part { return newPart(program.Part{Schema: schemas}) }
 
-// Import adds the command `import NAME FILE`, which sends the commands that a file contains and waits until the read
-// models have applied them. `dev --import FILE` does the same with the first Import of the program.
+// Import adds the subcommand `import NAME FILE`, which sends the commands in a file and waits until the projections
+// have applied their events. `dev --import FILE` does the same with the application's first Import.
 func Import(i producer.Import) Part { return newPart(program.Part{Import: &i}) }

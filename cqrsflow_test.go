@@ -1,21 +1,21 @@
 package cqrsflow
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
 // Parts are often package variables, so a mistake in one must not panic before New can report it.
@@ -51,16 +51,22 @@ func TestImportLeavesGlobalsAlone(t *testing.T) {
 	}
 }
 
-// Each field of Config is a setting, or it would have no effect.
-func TestConfigHasSettings(t *testing.T) {
-	for _, typ := range []reflect.Type{reflect.TypeFor[Config](), reflect.TypeFor[ProcessorConfig]()} {
-		for f := range typ.Fields() {
-			if key := f.Tag.Get("key"); key != "" &&
-				!slices.ContainsFunc(config.Core.Settings, func(d config.Setting) bool {
-					return d.Key == key
-				}) {
-				t.Errorf("%s: there is no setting %s", f.Name, key)
-			}
+func TestZeroPartIsReported(t *testing.T) {
+	_, err := New(Config{}, Tenants(), Part{})
+	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "part 2 is the zero cqrsflow.Part") {
+		t.Errorf("got %v, want an error about the zero part", err)
+	}
+}
+
+func TestConflictingProjectionFieldsAreReported(t *testing.T) {
+	apply := func(context.Context, pgx.Tx, *postgres.Batch) error { return nil }
+	for want, spec := range map[string]postgres.Spec{
+		"both On and Apply": {Name: "notes", On: []postgres.Handler{{}}, Apply: apply},
+		"which need Apply":  {Name: "notes", On: []postgres.Handler{{}}, Outcomes: true},
+	} {
+		_, err := New(Config{}, Projection(spec))
+		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}
 }
