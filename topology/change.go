@@ -12,64 +12,73 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// dispensable are the settings that a new topic does without if it is refused, one more at each attempt, those first
-// that providers forbid most. Their errors name the setting only in prose. The cleanup policy is not among them,
-// because some let nobody change it later.
-var dispensable = []string{uncleanElect, minISR, timestampType, retentionBytes, retentionMS}
+// optionalSettings are the settings that are left out if the brokers reject a new topic. The brokers' errors name the
+// rejected setting only in free text, so each attempt leaves out one more. The settings that providers forbid most
+// often come first. The cleanup policy is not optional, because some providers do not allow changing it later.
+var optionalSettings = []string{uncleanElection, minISR, timestampType, retentionBytes, retentionMS}
 
-// forbidden reports whether the brokers refuse a setting or its value.
-func forbidden(err error) bool {
+// isSettingRejected reports whether err means that the brokers reject a setting or its value.
+func isSettingRejected(err error) bool {
 	return errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidConfig)
 }
 
-// create creates the topics among the changes, or with dry only asks whether it could, and returns their names. If it
-// has to leave settings out, it deletes them from the changes, and reports that.
-func (t *Topology) create(ctx context.Context, changes []Change, dry bool) (names []string, reduced bool, err error) {
-	left := slices.DeleteFunc(slices.Clone(changes), func(c Change) bool { return c.Action != CreateTopic })
-	for _, c := range left {
-		names = append(names, c.Topic)
+// createTopics creates the topics of all CreateTopic changes and returns their names. With dryRun, it only checks that
+// they can be created. If it has to leave settings out, it deletes them from the changes and sets omittedSettings.
+func (t *Topology) createTopics(
+	ctx context.Context,
+	changes []Change,
+	dryRun bool,
+) (names []string, omittedSettings bool, err error) {
+	var remaining []Change
+	for _, change := range changes {
+		if change.Action == CreateTopic {
+			remaining = append(remaining, change)
+			names = append(names, change.Topic)
+		}
 	}
 
-	var first error
-	for attempt := 0; len(left) > 0; attempt++ {
-		errs, err := t.createOnce(ctx, left, dry)
+	var firstRejection error
+	for attempt := 0; len(remaining) > 0; attempt++ {
+		topicErrs, err := t.sendCreateTopics(ctx, remaining, dryRun)
 		if err != nil {
 			return nil, false, err
 		}
 
-		left = slices.DeleteFunc(left, func(c Change) bool { return errs[c.Topic] == nil })
-		for _, c := range left {
-			switch err := errs[c.Topic]; {
-			case !forbidden(err):
-				return nil, false, err
-			case attempt == len(dispensable):
-				return nil, false, first
-			case first == nil:
-				first = err
+		remaining = slices.DeleteFunc(remaining, func(c Change) bool { return topicErrs[c.Topic] == nil })
+		for _, change := range remaining {
+			topicErr := topicErrs[change.Topic]
+			if !isSettingRejected(topicErr) {
+				return nil, false, topicErr
+			}
+			if attempt == len(optionalSettings) {
+				return nil, false, firstRejection
+			}
+			if firstRejection == nil {
+				firstRejection = topicErr
 			}
 
-			delete(c.Settings, dispensable[attempt])
+			delete(change.Settings, optionalSettings[attempt])
 		}
 	}
 
-	return names, first != nil, nil
+	return names, firstRejection != nil, nil
 }
 
-// createOnce sends one request, and returns the errors by topic. That a topic exists is none.
-func (t *Topology) createOnce(ctx context.Context, topics []Change, dry bool) (map[string]error, error) {
+// sendCreateTopics sends one request and returns the errors by topic. A topic that already exists is not an error.
+func (t *Topology) sendCreateTopics(ctx context.Context, topics []Change, dryRun bool) (map[string]error, error) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = int32(stallTimeout.Milliseconds())
-	req.ValidateOnly = dry
-	for _, c := range topics {
+	req.ValidateOnly = dryRun
+	for _, change := range topics {
 		topic := kmsg.NewCreateTopicsRequestTopic()
-		topic.Topic = c.Topic
-		topic.NumPartitions = c.Partitions
-		topic.ReplicationFactor = c.Replication
-		for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
-			s := kmsg.NewCreateTopicsRequestTopicConfig()
-			s.Name = name
-			s.Value = kmsg.StringPtr(c.Settings[name])
-			topic.Configs = append(topic.Configs, s)
+		topic.Topic = change.Topic
+		topic.NumPartitions = change.Partitions
+		topic.ReplicationFactor = change.Replication
+		for _, name := range slices.Sorted(maps.Keys(change.Settings)) {
+			config := kmsg.NewCreateTopicsRequestTopicConfig()
+			config.Name = name
+			config.Value = kmsg.StringPtr(change.Settings[name])
+			topic.Configs = append(topic.Configs, config)
 		}
 
 		req.Topics = append(req.Topics, topic)
@@ -81,61 +90,69 @@ func (t *Topology) createOnce(ctx context.Context, topics []Change, dry bool) (m
 	}
 
 	errs := map[string]error{}
-	for _, r := range resp.Topics {
-		if err := kerr.ErrorForCode(r.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+	for _, result := range resp.Topics {
+		if err := kerr.ErrorForCode(result.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			message := ""
-			if r.ErrorMessage != nil {
-				message = ": " + *r.ErrorMessage
+			if result.ErrorMessage != nil {
+				message = ": " + *result.ErrorMessage
 			}
 
-			errs[r.Topic] = fmt.Errorf("topic %s: %w%s", r.Topic, err, message)
+			errs[result.Topic] = fmt.Errorf("topic %s: %w%s", result.Topic, err, message)
 		}
 	}
 
 	return errs, nil
 }
 
-// set changes the settings of a topic, one by one. It deletes those from the change that are refused, and returns a
-// finding for each.
-func (t *Topology) set(ctx context.Context, c Change) (refused []Finding, err error) {
-	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
-		want, got := c.Settings[name], c.Was[name]
-		responses, err := kadm.NewClient(t.client).AlterTopicConfigs(ctx, []kadm.AlterConfig{
-			{Op: kadm.SetConfig, Name: name, Value: &want},
-		}, c.Topic)
-		for _, r := range responses {
-			if r.Err != nil {
-				err = fmt.Errorf("%w %s", r.Err, r.ErrMessage)
-			}
-		}
-
+// alterSettings changes the settings of a topic, one at a time. It deletes each rejected setting from the change and
+// returns a finding for it.
+func (t *Topology) alterSettings(ctx context.Context, change Change) (rejected []Finding, err error) {
+	for _, name := range slices.Sorted(maps.Keys(change.Settings)) {
+		err := t.alterSetting(ctx, change.Topic, name, change.Settings[name])
 		if err == nil {
 			continue
 		}
-		if !forbidden(err) && !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		if !isSettingRejected(err) && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			return nil, err
 		}
 
-		delete(c.Settings, name)
-		f := Finding{
-			Level:     Note,
-			Aggregate: c.Aggregate,
-			Topic:     c.Topic,
-			Setting:   name,
-			Want:      want,
-			Got:       got,
-			Message: fmt.Sprintf("%s of topic %s stays %s, because Kafka refuses %s; nothing is at risk",
-				name, c.Topic, got, want),
-		}
-		if !harmless(kind(slices.Index(TopicsOf(t.cfg.Prefix, c.Aggregate).All(), c.Topic)), name, got) {
-			f.Level = Problem
-			f.Message = fmt.Sprintf(
-				"%s of topic %s is %s; it must be %s (%s), but Kafka refuses that (%v); ask who manages the topic",
-				name, c.Topic, got, want, why[name], err)
-		}
-
-		refused = append(refused, f)
+		rejected = append(rejected, t.rejectedSettingFinding(change, name, err))
+		delete(change.Settings, name)
 	}
 
-	return refused, nil
+	return rejected, nil
+}
+
+func (t *Topology) alterSetting(ctx context.Context, topic, name, value string) error {
+	configs := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: name, Value: &value}}
+	responses, err := kadm.NewClient(t.client).AlterTopicConfigs(ctx, configs, topic)
+	for _, response := range responses {
+		if response.Err != nil {
+			return fmt.Errorf("%w %s", response.Err, response.ErrMessage)
+		}
+	}
+
+	return err
+}
+
+// rejectedSettingFinding describes a setting that Kafka did not change.
+func (t *Topology) rejectedSettingFinding(change Change, name string, rejection error) Finding {
+	want := change.Settings[name]
+	got := change.Was[name]
+	finding := Finding{Aggregate: change.Aggregate, Topic: change.Topic, Setting: name, Want: want, Got: got}
+
+	topics := TopicsOf(t.cfg.Prefix, change.Aggregate)
+	kind := topicKind(slices.Index(topics.All(), change.Topic))
+	if isHarmless(kind, name, got) {
+		finding.Level = Note
+		finding.Message = fmt.Sprintf("%s of topic %s stays %s, because Kafka rejects %s; nothing is at risk",
+			name, change.Topic, got, want)
+		return finding
+	}
+
+	finding.Level = Problem
+	finding.Message = fmt.Sprintf(
+		"%s of topic %s is %s; it must be %s (%s), but Kafka rejects that (%v); contact the topic's administrator",
+		name, change.Topic, got, want, settingReasons[name], rejection)
+	return finding
 }

@@ -62,11 +62,11 @@ func TestForbiddenSettings(t *testing.T) {
 		problems []string // the topics
 		notes    int
 	}{
-		uncleanElect:   {},
-		minISR:         {},
-		retentionBytes: {}, // the default is right
-		timestampType:  {problems: []string{"cqrsflow.order.commands"}, notes: 4},
-		retentionMS:    {problems: []string{"cqrsflow.order.events"}, notes: 2},
+		uncleanElection: {},
+		minISR:          {},
+		retentionBytes:  {}, // the default is right
+		timestampType:   {problems: []string{"cqrsflow.order.commands"}, notes: 4},
+		retentionMS:     {problems: []string{"cqrsflow.order.events"}, notes: 2},
 	} {
 		t.Run(setting, func(t *testing.T) {
 			top := provider(t, setting)

@@ -16,10 +16,10 @@ const (
 	DefaultCommandRetention       = 30 * 24 * time.Hour
 )
 
-// BrokerDefault as Config.Replication leaves the number of replicas to the brokers.
+// BrokerDefault is the value of Config.Replication that uses the brokers' default number of replicas.
 const BrokerDefault int16 = -1
 
-// Forever as Config.CommandRetention keeps commands and outcomes forever.
+// Forever is the value of Config.CommandRetention that keeps commands and outcomes forever.
 const Forever time.Duration = -1
 
 // Limits of Config.
@@ -31,12 +31,12 @@ const (
 	maxTopicName = 249
 )
 
-// Config describes the topics. Zero fields have the defaults.
+// Config describes the topics. A field with the zero value gets its default.
 type Config struct {
 	// Prefix starts the name of every topic: letters, digits, dots, underscores and dashes. Default DefaultPrefix.
 	Prefix string
-	// Partitions is the number of partitions of every new topic, 1 to 10,000. Default DefaultPartitions. The number of
-	// an existing topic never changes.
+	// Partitions is the number of partitions of every new topic, 1 to 10,000. Default DefaultPartitions. The partition
+	// count of an existing topic never changes.
 	Partitions int32
 	// Replication is the number of replicas of every new topic. Default DefaultReplication. Use 1 for a single broker,
 	// or BrokerDefault to leave it to the brokers.
@@ -44,7 +44,7 @@ type Config struct {
 	// CommandRetention is how long commands and outcomes are kept, at least 24 h. Default DefaultCommandRetention;
 	// negative means forever. Apply can extend the retention of an existing topic, but never shortens it.
 	CommandRetention time.Duration
-	// Layouts are those of the aggregate types and boundaries, by name. The default is the zero Layout.
+	// Layouts contains the layout of each aggregate type and boundary, by name. The default is the zero Layout.
 	Layouts map[string]Layout
 }
 
@@ -65,9 +65,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// inSync returns min.insync.replicas of every topic: how many replicas must have a record before it counts as written.
-// 0 leaves it to the brokers, like Replication.
-func (c Config) inSync() int {
+// minInSync returns min.insync.replicas for every topic: the number of replicas that must have a record before it
+// counts as written. It returns 0 if the brokers' default applies, which is the case with BrokerDefault.
+func (c Config) minInSync() int {
 	switch {
 	case c.Replication == BrokerDefault:
 		return 0
@@ -82,21 +82,21 @@ var prefixPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 // Validate returns an event.ErrConfig for the first field that is out of bounds. Zero fields are valid.
 func (c Config) Validate() error {
-	bad := func(field string, value any, bound string) error {
+	invalid := func(field string, value any, bound string) error {
 		return fmt.Errorf("%w: topology %s is %v; it must be %s", event.ErrConfig, field, value, bound)
 	}
 	c = c.withDefaults()
 	switch {
 	case !prefixPattern.MatchString(c.Prefix):
-		return bad("Prefix", strconv.Quote(c.Prefix), "letters, digits, dots, underscores and dashes")
+		return invalid("Prefix", strconv.Quote(c.Prefix), "letters, digits, dots, underscores and dashes")
 	case len(c.Prefix) > maxTopicName/2:
-		return bad("Prefix", strconv.Quote(c.Prefix), fmt.Sprintf("at most %d characters", maxTopicName/2))
+		return invalid("Prefix", strconv.Quote(c.Prefix), fmt.Sprintf("at most %d characters", maxTopicName/2))
 	case c.Partitions < 1 || c.Partitions > maxPartitions:
-		return bad("Partitions", c.Partitions, fmt.Sprintf("1 to %d", maxPartitions))
+		return invalid("Partitions", c.Partitions, fmt.Sprintf("1 to %d", maxPartitions))
 	case c.Replication < 1 && c.Replication != BrokerDefault:
-		return bad("Replication", c.Replication, "at least 1, or -1 for the brokers' default")
+		return invalid("Replication", c.Replication, "at least 1, or -1 for the brokers' default")
 	case c.CommandRetention >= 0 && c.CommandRetention < minCommandRetention:
-		return bad("CommandRetention", c.CommandRetention,
+		return invalid("CommandRetention", c.CommandRetention,
 			fmt.Sprintf("at least %v, or negative for no limit", minCommandRetention))
 	}
 
@@ -105,53 +105,57 @@ func (c Config) Validate() error {
 
 // Names of topic settings (https://kafka.apache.org/documentation/#topicconfigs).
 const (
-	cleanupPolicy  = "cleanup.policy"
-	retentionMS    = "retention.ms"
-	retentionBytes = "retention.bytes"
-	timestampType  = "message.timestamp.type"
-	minISR         = "min.insync.replicas"
-	uncleanElect   = "unclean.leader.election.enable"
+	cleanupPolicy   = "cleanup.policy"
+	retentionMS     = "retention.ms"
+	retentionBytes  = "retention.bytes"
+	timestampType   = "message.timestamp.type"
+	minISR          = "min.insync.replicas"
+	uncleanElection = "unclean.leader.election.enable"
 )
 
 // appendTime is the value of timestampType with which records get the broker's time.
 const appendTime = "LogAppendTime"
 
-// kind is one of an aggregate type's topics.
-type kind int
+// topicKind identifies one of an aggregate type's topics. The values are the indexes in Topics.All.
+type topicKind int
 
 const (
-	commands kind = iota
-	events
-	outcomes
-	snapshots
-	parked
+	commandsKind topicKind = iota
+	eventsKind
+	outcomesKind
+	snapshotsKind
+	deadLettersKind
 )
 
 // setting is a topic setting and its intended value.
 type setting struct{ name, value string }
 
 // settings returns the settings for a topic of that kind, in the order in which they are shown.
-func (c Config) settings(k kind) []setting {
-	var out []setting
-	switch k {
-	case events: // the event store: nothing is ever deleted
-		out = []setting{{cleanupPolicy, "delete"}, {retentionMS, "-1"}, {retentionBytes, "-1"}}
-	case commands, outcomes:
-		keep := int64(-1)
+func (c Config) settings(kind topicKind) []setting {
+	var settings []setting
+	switch kind {
+	case eventsKind: // the event store: nothing is ever deleted
+		settings = []setting{{cleanupPolicy, "delete"}, {retentionMS, "-1"}, {retentionBytes, "-1"}}
+	case commandsKind, outcomesKind:
+		retention := int64(-1)
 		if c.CommandRetention >= 0 {
-			keep = c.CommandRetention.Milliseconds()
+			retention = c.CommandRetention.Milliseconds()
 		}
 
-		out = []setting{{cleanupPolicy, "delete"}, {retentionMS, strconv.FormatInt(keep, 10)}, {retentionBytes, "-1"}}
-	case snapshots, parked:
-		out = []setting{{cleanupPolicy, "compact"}}
+		settings = []setting{
+			{cleanupPolicy, "delete"},
+			{retentionMS, strconv.FormatInt(retention, 10)},
+			{retentionBytes, "-1"},
+		}
+	case snapshotsKind, deadLettersKind:
+		settings = []setting{{cleanupPolicy, "compact"}}
 	}
 
-	// With its own timestamp, a command about 1997 would expire immediately.
-	out = append(out, setting{timestampType, appendTime}, setting{uncleanElect, "false"})
-	if n := c.inSync(); n > 0 {
-		out = append(out, setting{minISR, strconv.Itoa(n)})
+	// With the producer's timestamp, a command that is backdated to 1997 would expire immediately.
+	settings = append(settings, setting{timestampType, appendTime}, setting{uncleanElection, "false"})
+	if n := c.minInSync(); n > 0 {
+		settings = append(settings, setting{minISR, strconv.Itoa(n)})
 	}
 
-	return out
+	return settings
 }

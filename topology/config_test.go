@@ -36,7 +36,7 @@ func TestConfigDefaults(t *testing.T) {
 			t.Errorf("%s: %s", name, diff)
 		}
 
-		if n := tc.in.withDefaults().inSync(); n != tc.inSync {
+		if n := tc.in.withDefaults().minInSync(); n != tc.inSync {
 			t.Errorf("%s: min.insync.replicas is %d, want %d", name, n, tc.inSync)
 		}
 

@@ -10,28 +10,31 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// TruncatedOffsets returns those of the given offsets whose partition was truncated below them, for example by an
-// unclean leader election, even if it has grown beyond them since. At is the offset at which it was truncated. CutOff
-// asks the brokers where the leader epochs ended that the offsets were committed with (KIP-320). Offsets without an
-// epoch, and epochs that the brokers no longer know, prove nothing. Errors wrap event.ErrUnavailable.
-func TruncatedOffsets(ctx context.Context, adm *kadm.Client, read kadm.Offsets) (kadm.Offsets, error) {
-	ask := kadm.OffsetForLeaderEpochRequest{}
-	read.Each(func(o kadm.Offset) {
+// TruncatedOffsets finds the committed offsets whose partition was truncated below them, for example by an unclean
+// leader election. It finds them even if the partition has grown beyond the offset since. In the result, At is the
+// offset at which the partition was truncated.
+//
+// TruncatedOffsets queries the brokers for the end of the leader epoch that each offset was committed with (KIP-320).
+// It ignores offsets without an epoch, and epochs that the brokers no longer store. Errors wrap event.ErrUnavailable.
+func TruncatedOffsets(ctx context.Context, admin *kadm.Client, committed kadm.Offsets) (kadm.Offsets, error) {
+	request := kadm.OffsetForLeaderEpochRequest{}
+	committed.Each(func(o kadm.Offset) {
 		if o.At > 0 && o.LeaderEpoch >= 0 {
-			ask.Add(o.Topic, o.Partition, o.LeaderEpoch)
+			request.Add(o.Topic, o.Partition, o.LeaderEpoch)
 		}
 	})
-	if len(ask) == 0 {
+	if len(request) == 0 {
 		return nil, nil
 	}
 
-	ends, err := adm.OffsetForLeaderEpoch(ctx, ask)
-	cut := kadm.Offsets{}
-	for topic, partitions := range ends {
-		for n, end := range partitions {
+	epochEnds, err := admin.OffsetForLeaderEpoch(ctx, request)
+	truncated := kadm.Offsets{}
+	for topic, partitions := range epochEnds {
+		for partition, end := range partitions {
 			err = errors.Join(err, end.Err)
-			if o, _ := read.Lookup(topic, n); end.EndOffset >= 0 && end.EndOffset < o.At {
-				cut.AddOffset(topic, n, end.EndOffset, end.LeaderEpoch)
+			offset, _ := committed.Lookup(topic, partition)
+			if end.EndOffset >= 0 && end.EndOffset < offset.At {
+				truncated.AddOffset(topic, partition, end.EndOffset, end.LeaderEpoch)
 			}
 		}
 	}
@@ -40,5 +43,5 @@ func TruncatedOffsets(ctx context.Context, adm *kadm.Client, read kadm.Offsets) 
 		return nil, fmt.Errorf("%w: list the end offsets of leader epochs: %w", event.ErrUnavailable, err)
 	}
 
-	return cut, nil
+	return truncated, nil
 }

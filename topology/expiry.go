@@ -8,45 +8,47 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// FindExpiring returns the settings by which Kafka would delete records that must be kept: events, by age, size or
-// compaction; commands, by compaction; what is parked, by age. Without the permission to describe settings, it finds
-// none. Its errors are those of Check.
+// FindExpiring returns a finding for each setting that makes Kafka delete records that must be kept: events (by age,
+// size or compaction), commands (by compaction) and dead letters (by age). Without the permission to describe settings,
+// it finds nothing. It returns the same errors as Check.
 func (t *Topology) FindExpiring(ctx context.Context) (found []Finding, err error) {
 	seen := &observed{}
-	if seen.topics, err = t.topics(ctx); err != nil {
-		return nil, t.wrap("list topics", err)
+	if seen.topics, err = t.describeAggregateTopics(ctx); err != nil {
+		return nil, t.wrapError("list topics", err)
 	}
 
-	if err := t.knownSettings(ctx, seen.topics); err != nil {
+	if err := t.loadSettingsIfAllowed(ctx, seen.topics); err != nil {
 		return nil, err
 	}
 
-	for _, a := range t.aggregates {
-		found = append(found, seen.expiring(a, TopicsOf(t.cfg.Prefix, a))...)
+	for _, aggregate := range t.aggregates {
+		found = append(found, seen.findExpiring(aggregate, TopicsOf(t.cfg.Prefix, aggregate))...)
 	}
 
 	return found, nil
 }
 
-// knownSettings adds the settings to topics. Without the permission for that, nothing is known, and `topology verify`
-// has to check them.
-func (t *Topology) knownSettings(ctx context.Context, topics map[string]observedTopic) error {
-	if err := t.settings(ctx, topics); err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) &&
-		!errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return t.wrap("describe topics", err)
+// loadSettingsIfAllowed adds the settings to topics. If the Kafka user lacks the permission, the settings stay unknown,
+// and `topology verify` has to check them.
+func (t *Topology) loadSettingsIfAllowed(ctx context.Context, topics map[string]observedTopic) error {
+	err := t.loadSettings(ctx, topics)
+	denied := errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
+	if err != nil && !denied {
+		return t.wrapError("describe topics", err)
 	}
 
 	return nil
 }
 
-func (o *observed) expiring(aggregate string, topics Topics) (found []Finding) {
-	for _, need := range []struct{ topic, setting, want, loses string }{
+func (o *observed) findExpiring(aggregate string, topics Topics) (found []Finding) {
+	requirements := []struct{ topic, setting, want, loses string }{
 		{topics.Events, retentionMS, "-1", "older events"},
 		{topics.Events, retentionBytes, "-1", "the oldest events"},
 		{topics.Events, cleanupPolicy, "delete", "all but the last event of each stream"},
 		{topics.Commands, cleanupPolicy, "delete", "commands that have not been decided"},
-		{topics.DeadLetters, cleanupPolicy, "compact", "what has been parked for long"},
-	} {
+		{topics.DeadLetters, cleanupPolicy, "compact", "old dead letters"},
+	}
+	for _, need := range requirements {
 		if got, known := o.topics[need.topic].settings[need.setting]; known && got != need.want {
 			found = append(found, Finding{
 				Level:     Problem,
@@ -55,7 +57,7 @@ func (o *observed) expiring(aggregate string, topics Topics) (found []Finding) {
 				Setting:   need.setting,
 				Want:      need.want,
 				Got:       got,
-				Message: fmt.Sprintf("%s of topic %s is %s, so Kafka would delete %s for good; it must be %s: run "+
+				Message: fmt.Sprintf("%s of topic %s is %s, so Kafka would delete %s permanently; it must be %s: run "+
 					"`cqrsflow topology apply`",
 					need.setting, need.topic, got, need.loses, need.want),
 			})

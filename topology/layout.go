@@ -12,40 +12,52 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Layout tells which streams a set of topics has, and so how their keys are made. The zero value is one aggregate type
-// without tenants. It is recorded, because a program with another layout would find none of the existing streams, and
-// begin them again.
+// Layout describes which streams a set of topics contains, and therefore how their keys are built. The zero value is
+// one aggregate type without tenants. The layout is recorded, because an application with another layout would find
+// none of the existing streams and would start them again.
 type Layout struct {
-	// Members are the aggregate types of a consistency boundary. Those that were ever recorded stay.
+	// Members are the aggregate types of a consistency boundary. A recorded member is never removed.
 	Members []string `json:"members,omitempty"`
-	Tenants bool     `json:"tenants,omitempty"`
+	// Tenants is true if the streams belong to tenants.
+	Tenants bool `json:"tenants,omitempty"`
 }
 
-// includes reports whether a program with the layout l needs nothing more to be recorded.
-func (recorded Layout) includes(l Layout) bool {
-	return recorded.Tenants == l.Tenants && (recorded.Members == nil) == (l.Members == nil) &&
-		!slices.ContainsFunc(l.Members, func(m string) bool { return !slices.Contains(recorded.Members, m) })
+// includes reports whether the recorded layout l covers want, so that nothing more has to be recorded.
+func (l Layout) includes(want Layout) bool {
+	if l.Tenants != want.Tenants || l.isBoundary() != want.isBoundary() {
+		return false
+	}
+
+	for _, member := range want.Members {
+		if !slices.Contains(l.Members, member) {
+			return false
+		}
+	}
+
+	return true
 }
 
-// types returns the aggregate types of the log with a name.
-func (recorded Layout) types(name string) []string {
-	if recorded.Members == nil {
+func (l Layout) isBoundary() bool { return l.Members != nil }
+
+// types returns the aggregate types of the log with the given name.
+func (l Layout) types(name string) []string {
+	if !l.isBoundary() {
 		return []string{name}
 	}
 
-	return recorded.Members
+	return l.Members
 }
 
-// migrate ends the description of a layout that differs from the recorded one.
-const migrate = "; to change that, migrate the events to another prefix: `cqrsflow backup` with the old program, " +
+// migrationHint ends the description of a layout that differs from the recorded one.
+const migrationHint = "; to change that, migrate the events to another prefix: `cqrsflow backup` with the old " +
+	"program, " +
 	"`cqrsflow restore` with this one (docs/backup.md). " +
 	"In development, `dev --reset` deletes them"
 
-// checkLayouts returns an error that wraps event.ErrConfig if the program has streams elsewhere than they were
-// recorded.
+// checkLayouts returns an error that wraps event.ErrConfig if the layout of a log conflicts with the recorded layouts.
 func (o *observed) checkLayouts(names []string) error {
 	for _, name := range names {
-		if problem := o.relaid(name); problem != "" {
+		if problem := o.layoutConflict(name); problem != "" {
 			return fmt.Errorf("%w: the layout differs from the recorded one: %s", event.ErrConfig, problem)
 		}
 	}
@@ -53,29 +65,33 @@ func (o *observed) checkLayouts(names []string) error {
 	return nil
 }
 
-// relaid describes how the program's layout of a log contradicts what was recorded; empty if it does not.
-func (o *observed) relaid(name string) string {
+// layoutConflict describes how the application's layout of a log conflicts with the recorded layouts. It returns "" if
+// there is no conflict.
+func (o *observed) layoutConflict(name string) string {
 	want := o.layouts[name]
 	switch r := o.recorded[name]; {
-	case r == nil:
+	case r == nil: // a new log can conflict only with other logs
 	case r.Tenants && !want.Tenants:
 		return fmt.Sprintf("the streams in the topics of %s belong to tenants, but in this program they do not "+
-			"(cqrsflow.Tenants, decider.Shared)%s", name, migrate)
+			"(cqrsflow.Tenants, decider.Shared)%s", name, migrationHint)
 	case !r.Tenants && want.Tenants:
 		return fmt.Sprintf("the streams in the topics of %s have no tenants, but in this program they do "+
-			"(cqrsflow.Tenants, decider.Shared)%s", name, migrate)
-	case (r.Members == nil) != (want.Members == nil):
+			"(cqrsflow.Tenants, decider.Shared)%s", name, migrationHint)
+	case r.isBoundary() != want.isBoundary():
 		return fmt.Sprintf("the topics of %s are those of %s, but this program has %s there%s",
-			name, strings.Join(r.types(name), ", "), strings.Join(want.types(name), ", "), migrate)
+			name, strings.Join(r.types(name), ", "), strings.Join(want.types(name), ", "), migrationHint)
 	}
 
 	for _, other := range slices.Sorted(maps.Keys(o.recorded)) {
-		if r := o.recorded[other]; r != nil && other != name {
-			for _, t := range want.types(name) {
-				if slices.Contains(r.types(other), t) {
-					return fmt.Sprintf("the streams of %s are in the topics of %s, but this program has them in "+
-						"those of %s (decider.Boundary)%s", t, other, name, migrate)
-				}
+		record := o.recorded[other]
+		if record == nil || other == name {
+			continue
+		}
+
+		for _, aggregate := range want.types(name) {
+			if slices.Contains(record.types(other), aggregate) {
+				return fmt.Sprintf("the streams of %s are in the topics of %s, but this program has them in "+
+					"those of %s (decider.Boundary)%s", aggregate, other, name, migrationHint)
 			}
 		}
 	}
@@ -83,54 +99,64 @@ func (o *observed) relaid(name string) string {
 	return ""
 }
 
-// readOthers adds the last records of all logs with the prefix, if the program has an aggregate type that is not
-// recorded where it has it. That type may be new, or may have been moved. All topics have to be listed for it, so it is
-// done only then.
-func (t *Topology) readOthers(ctx context.Context, o *observed) error {
-	if !slices.ContainsFunc(t.aggregates, func(a string) bool {
-		return o.recorded[a] == nil || !o.recorded[a].includes(o.layouts[a])
-	}) {
+// readOtherLogs adds the last topology records of all logs under the prefix. It does so only if one of the
+// application's aggregate types is not recorded in its log, because all topics have to be listed. Such a type may be
+// new, or it may have been moved from another log.
+func (t *Topology) readOtherLogs(ctx context.Context, seen *observed) error {
+	isUnrecorded := func(aggregate string) bool {
+		record := seen.recorded[aggregate]
+		return record == nil || !record.includes(seen.layouts[aggregate])
+	}
+	if !slices.ContainsFunc(t.aggregates, isUnrecorded) {
 		return nil
 	}
 
-	all, err := kadm.NewClient(t.client).ListTopics(ctx)
+	allTopics, err := kadm.NewClient(t.client).ListTopics(ctx)
 	if err != nil {
 		return err
 	}
 
-	scans := map[string]*scan{}
-	for topic, d := range all {
+	scans := map[string]*recordScan{}
+	for topic, detail := range allTopics {
 		name := strings.TrimSuffix(strings.TrimPrefix(topic, t.cfg.Prefix+"."), ".snapshots")
-		// later records add nothing
-		known := slices.Contains(t.aggregates, name) && (o.recorded[name] == nil || o.recorded[name].Members == nil)
-		if d.Err == nil && topic == TopicsOf(t.cfg.Prefix, name).Snapshots && !strings.Contains(name, ".") && !known {
-			scans[topic] = &scan{aggregate: name, other: true}
+		isSnapshotsTopic := topic == TopicsOf(t.cfg.Prefix, name).Snapshots && !strings.Contains(name, ".")
+		// The application's logs have been read already. Only for a boundary can later records add anything.
+		record := seen.recorded[name]
+		alreadyRead := slices.Contains(t.aggregates, name) && (record == nil || !record.isBoundary())
+		if detail.Err == nil && isSnapshotsTopic && !alreadyRead {
+			scans[topic] = &recordScan{aggregate: name, membersOnly: true}
 		}
 	}
 
-	if err := t.readScans(ctx, o, scans); err != nil {
+	if err := t.readScans(ctx, seen, scans); err != nil {
 		return err
 	}
 
-	// a log that the program has given up before it had events, perhaps because of a typo, holds nothing back
-	for _, s := range scans {
-		if slices.Contains(t.aggregates, s.aggregate) || o.recorded[s.aggregate] == nil {
+	// A log that the application dropped before it had events, perhaps because of a typo, must not cause a conflict.
+	for _, scan := range scans {
+		if slices.Contains(t.aggregates, scan.aggregate) || seen.recorded[scan.aggregate] == nil {
 			continue
 		}
 
-		if used, err := t.used(ctx, TopicsOf(t.cfg.Prefix, s.aggregate).Events); err != nil {
+		written, err := t.wasWritten(ctx, TopicsOf(t.cfg.Prefix, scan.aggregate).Events)
+		if err != nil {
 			return err
-		} else if !used {
-			delete(o.recorded, s.aggregate)
+		}
+		if !written {
+			delete(seen.recorded, scan.aggregate)
 		}
 	}
 
 	return nil
 }
 
-// used reports whether anything was ever written to a topic. If a partition's end is unknown, it counts as used.
-func (t *Topology) used(ctx context.Context, topic string) (used bool, err error) {
+// wasWritten reports whether anything was ever written to a topic. A partition whose end is unknown counts as written.
+func (t *Topology) wasWritten(ctx context.Context, topic string) (written bool, err error) {
 	ends, err := kadm.NewClient(t.client).ListEndOffsets(ctx, topic)
-	ends.Each(func(end kadm.ListedOffset) { used = used || end.Offset != 0 || end.Err != nil })
-	return used, err
+	ends.Each(func(end kadm.ListedOffset) {
+		if end.Offset != 0 || end.Err != nil {
+			written = true
+		}
+	})
+	return written, err
 }

@@ -18,12 +18,12 @@ type Loss struct {
 	Topic     string `json:"topic"`
 	// Partition is the partition that lost data; nil for all.
 	Partition *int32 `json:"partition,omitempty"`
-	// Recorded is the topic's recorded ID, Actual the current one; Actual is empty if the topic does not exist. Both
-	// are empty if the topic is the same but ends earlier than it did.
+	// Recorded is the topic's recorded ID, and Actual is its current ID. Actual is empty if the topic does not exist.
+	// Both are empty if the topic kept its ID but was truncated.
 	Recorded string `json:"recorded,omitempty"`
 	Actual   string `json:"actual,omitempty"`
-	// Group had committed the offset Committed, although the partition ends at End. These are set if this is what
-	// proves the loss.
+	// Group had committed the offset Committed, although the partition ends at End. The three fields are set only if a
+	// committed offset revealed the loss.
 	Group     string `json:"group,omitempty"`
 	Committed int64  `json:"committed,omitempty"`
 	End       int64  `json:"end,omitempty"`
@@ -47,38 +47,38 @@ func (l Loss) String() string {
 	return fmt.Sprintf("all partitions of %s have lost records, as declared", l.Topic)
 }
 
-// of reports whether the loss affects partition n.
-func (l Loss) of(n int32) bool { return l.Partition == nil || *l.Partition == n }
+// affects reports whether the loss affects partition n.
+func (l Loss) affects(n int32) bool { return l.Partition == nil || *l.Partition == n }
 
 // logs returns the topics that decisions depend on and that cannot be rebuilt from others. Snapshots are not among
 // them, because they are a cache.
 func (t Topics) logs() []string { return []string{t.Commands, t.Events, t.Outcomes} }
 
-// losses returns the topics whose ID is not the recorded one.
+// losses returns a Loss for each topic whose ID differs from the recorded ID.
 func (o *observed) losses(aggregate string, topics Topics) []Loss {
-	r := o.recorded[aggregate]
-	if r == nil {
+	record := o.recorded[aggregate]
+	if record == nil {
 		return nil
 	}
 
-	var out []Loss
-	// Parked pointers are not a log, but there is no copy of them, so their loss has to be noticed as well.
+	var losses []Loss
+	// Dead letters are not a log, but there is no copy of them, so their loss has to be detected too.
 	for _, name := range append(topics.logs(), topics.DeadLetters) {
-		recorded, ok := r.Topics[name]
+		recorded, ok := record.Topics[name]
 		if !ok {
 			continue
 		}
 
-		l := Loss{Aggregate: aggregate, Topic: name, Recorded: recorded}
+		loss := Loss{Aggregate: aggregate, Topic: name, Recorded: recorded}
 		if found, ok := o.topics[name]; ok {
-			l.Actual = idText(found.id)
+			loss.Actual = formatTopicID(found.id)
 		}
-		if l.Actual != recorded {
-			out = append(out, l)
+		if loss.Actual != recorded {
+			losses = append(losses, loss)
 		}
 	}
 
-	return out
+	return losses
 }
 
 func lossError(aggregate string, losses []Loss) error {
@@ -87,76 +87,99 @@ func lossError(aggregate string, losses []Loss) error {
 	}
 
 	fix := "to continue without it, stop every role and run `cqrsflow recover`"
-	what := make([]string, len(losses))
-	for i, l := range losses {
-		what[i] = l.String()
-		if l.Recorded != "" && l.Actual == "" {
+	descriptions := make([]string, len(losses))
+	for i, loss := range losses {
+		descriptions[i] = loss.String()
+		if loss.Recorded != "" && loss.Actual == "" {
 			fix = "to continue without it, stop every role, and run `cqrsflow topology apply`, then `cqrsflow recover`"
 		}
 	}
 
 	return fmt.Errorf(
 		"%w: the log of %s has lost data: %s; check the brokers first, because data that comes back is not lost; %s",
-		event.ErrCorrupt, aggregate, strings.Join(what, "; "), fix)
+		event.ErrCorrupt, aggregate, strings.Join(descriptions, "; "), fix)
 }
 
-// committed has the end offsets of partitions and the offsets that groups have committed in them. Together they show
-// that a topic ends earlier than it did, even if its ID is the same.
-type committed struct {
+// groupOffsets contains the offsets that consumer groups have committed, and the bounds of the partitions. Together
+// they show that a topic was truncated, even though its ID is unchanged.
+type groupOffsets struct {
 	starts, ends kadm.ListedOffsets
-	// groups are the committed offsets of each group. cut are those whose partition was truncated below them (see
-	// CutOff).
-	groups, cut map[string]kadm.Offsets
+	// groups contains the committed offsets by group.
+	groups map[string]kadm.Offsets
+	// truncated contains the result of TruncatedOffsets by group.
+	truncated map[string]kadm.Offsets
 }
 
-// committed returns the committed offsets of all groups under the prefix, and the end offsets of the topics. It reads
-// the end offsets last, so a committed offset beyond the end cannot just be newer.
-func (t *Topology) committed(ctx context.Context, topics []string) (*committed, error) {
-	c := &committed{groups: map[string]kadm.Offsets{}}
-	adm := kadm.NewClient(t.client)
-	groups, err := adm.ListGroups(ctx)
+// readGroupOffsets returns the committed offsets of all groups under the prefix, and the bounds of the topics. It reads
+// the end offsets after the committed offsets. A committed offset beyond the end therefore proves a truncation.
+func (t *Topology) readGroupOffsets(ctx context.Context, topics []string) (*groupOffsets, error) {
+	groups, err := t.listGroups(ctx)
 	if err != nil {
-		return nil, t.wrap("list consumer groups", err)
+		return nil, err
 	}
 
-	ours := slices.DeleteFunc(groups.Groups(), func(g string) bool { return !strings.HasPrefix(g, t.cfg.Prefix+".") })
-	for _, f := range adm.FetchManyOffsets(ctx, ours...) {
-		if f.Err != nil {
-			return nil, t.wrap("committed offsets of group "+f.Group, f.Err)
+	result := &groupOffsets{groups: map[string]kadm.Offsets{}}
+	admin := kadm.NewClient(t.client)
+	for _, response := range admin.FetchManyOffsets(ctx, groups...) {
+		if response.Err != nil {
+			return nil, t.wrapError("committed offsets of group "+response.Group, response.Err)
 		}
 
 		offsets := kadm.Offsets{}
-		f.Fetched.Each(func(o kadm.OffsetResponse) {
+		response.Fetched.Each(func(o kadm.OffsetResponse) {
 			if o.Err == nil && o.At >= 0 && slices.Contains(topics, o.Topic) {
 				offsets.Add(o.Offset)
 			}
 		})
-		c.groups[f.Group] = offsets
+		result.groups[response.Group] = offsets
 	}
 
-	if c.ends, err = adm.ListEndOffsets(ctx, topics...); err == nil {
-		err = c.ends.Error()
+	if result.ends, err = requireAllOffsets(admin.ListEndOffsets(ctx, topics...)); err != nil {
+		return nil, t.wrapError("list the offsets of topics", err)
 	}
 
-	if err == nil {
-		if c.starts, err = adm.ListStartOffsets(ctx, topics...); err == nil {
-			err = c.starts.Error()
+	if result.starts, err = requireAllOffsets(admin.ListStartOffsets(ctx, topics...)); err != nil {
+		return nil, t.wrapError("list the offsets of topics", err)
+	}
+
+	return result, nil
+}
+
+// requireAllOffsets wraps a call that lists offsets, and turns the error of any partition into an error of the call.
+func requireAllOffsets(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+	if err != nil {
+		return nil, err
+	}
+
+	return offsets, offsets.Error()
+}
+
+// listGroups returns the names of the consumer groups under the prefix.
+func (t *Topology) listGroups(ctx context.Context) ([]string, error) {
+	groups, err := kadm.NewClient(t.client).ListGroups(ctx)
+	if err != nil {
+		return nil, t.wrapError("list consumer groups", err)
+	}
+
+	var names []string
+	for _, name := range groups.Groups() {
+		if strings.HasPrefix(name, t.cfg.Prefix+".") {
+			names = append(names, name)
 		}
 	}
 
-	if err != nil {
-		return nil, t.wrap("list the offsets of topics", err)
-	}
-
-	return c, nil
+	return names, nil
 }
 
-// lookForCuts finds the partitions that were truncated and have grown beyond the committed offsets again.
-func (t *Topology) lookForCuts(ctx context.Context, c *committed) (err error) {
-	c.cut = map[string]kadm.Offsets{}
-	for group, offsets := range c.groups {
-		offsets.DeleteFunc(func(o kadm.Offset) bool { _, there := c.ends.Lookup(o.Topic, o.Partition); return !there })
-		if c.cut[group], err = TruncatedOffsets(ctx, kadm.NewClient(t.client), offsets); err != nil {
+// findTruncated finds the partitions that were truncated and have grown beyond the committed offsets again.
+func (t *Topology) findTruncated(ctx context.Context, committed *groupOffsets) (err error) {
+	committed.truncated = map[string]kadm.Offsets{}
+	for group, offsets := range committed.groups {
+		offsets.DeleteFunc(func(o kadm.Offset) bool {
+			_, exists := committed.ends.Lookup(o.Topic, o.Partition)
+			return !exists
+		})
+		if committed.truncated[group], err = TruncatedOffsets(ctx, kadm.NewClient(t.client), offsets); err != nil {
 			return err
 		}
 	}
@@ -164,11 +187,12 @@ func (t *Topology) lookForCuts(ctx context.Context, c *committed) (err error) {
 	return nil
 }
 
-// end returns the offset at which a partition ends, or at which it was truncated. Whatever follows is new.
-func (c *committed) end(topic string, n int32) int64 {
-	end := c.last(topic, n)
-	for _, cut := range c.cut {
-		if o, ok := cut.Lookup(topic, n); ok {
+// intactEnd returns the offset at which a partition ends, or at which it was truncated. Later records were written
+// after the truncation.
+func (c *groupOffsets) intactEnd(topic string, partition int32) int64 {
+	end := c.currentEnd(topic, partition)
+	for _, truncated := range c.truncated {
+		if o, ok := truncated.Lookup(topic, partition); ok {
 			end = min(end, o.At)
 		}
 	}
@@ -176,65 +200,69 @@ func (c *committed) end(topic string, n int32) int64 {
 	return end
 }
 
-// last returns the offset at which a partition ends.
-func (c *committed) last(topic string, n int32) int64 {
-	listed, _ := c.ends.Lookup(topic, n)
+// currentEnd returns the offset at which a partition ends.
+func (c *groupOffsets) currentEnd(topic string, partition int32) int64 {
+	listed, _ := c.ends.Lookup(topic, partition)
 	return listed.Offset
 }
 
-// beyond returns the offsets that groups have committed beyond the end of a partition, or beyond where it was
-// truncated.
-func (c *committed) beyond(topic string, n int32) map[string]int64 {
-	end, ok := c.ends.Lookup(topic, n)
-	var out map[string]int64
+// committedBeyondEnd returns, by group, the committed offsets that are beyond the end of a partition or beyond the
+// offset at which it was truncated.
+func (c *groupOffsets) committedBeyondEnd(topic string, partition int32) map[string]int64 {
+	end, hasEnd := c.ends.Lookup(topic, partition)
+	var beyond map[string]int64
 	for group, offsets := range c.groups {
-		at, read := offsets.Lookup(topic, n)
-		if _, cut := c.cut[group].Lookup(topic, n); cut || ok && read && at.At > end.Offset {
-			if out == nil {
-				out = map[string]int64{}
-			}
-
-			out[group] = at.At
-		}
-	}
-
-	return out
-}
-
-// truncations returns the partitions of an aggregate type's topics that end before what a group has read. It skips
-// topics that are not the recorded ones.
-func (o *observed) truncations(aggregate string, topics Topics, c *committed) []Loss {
-	made := o.losses(aggregate, topics)
-	var out []Loss
-	for _, name := range topics.logs() {
-		if slices.ContainsFunc(made, func(l Loss) bool { return l.Topic == name }) {
+		committed, hasCommitted := offsets.Lookup(topic, partition)
+		_, wasTruncated := c.truncated[group].Lookup(topic, partition)
+		isPastEnd := hasEnd && hasCommitted && committed.At > end.Offset
+		if !wasTruncated && !isPastEnd {
 			continue
 		}
 
-		for n := range o.topics[name].partitions {
-			l := Loss{Aggregate: aggregate, Topic: name, Partition: &n}
-			for group, at := range c.beyond(name, n) {
-				if at > l.Committed || at == l.Committed && group < l.Group {
-					l.Group, l.Committed = group, at
+		if beyond == nil {
+			beyond = map[string]int64{}
+		}
+
+		beyond[group] = committed.At
+	}
+
+	return beyond
+}
+
+// truncations returns the partitions of an aggregate type's topics that end before a group's committed offset. It skips
+// topics that were deleted or recreated.
+func (o *observed) truncations(aggregate string, topics Topics, committed *groupOffsets) []Loss {
+	replaced := o.losses(aggregate, topics)
+	var losses []Loss
+	for _, name := range topics.logs() {
+		if slices.ContainsFunc(replaced, func(loss Loss) bool { return loss.Topic == name }) {
+			continue
+		}
+
+		for partition := range o.topics[name].partitions {
+			loss := Loss{Aggregate: aggregate, Topic: name, Partition: &partition}
+			for group, offset := range committed.committedBeyondEnd(name, partition) {
+				if offset > loss.Committed || offset == loss.Committed && group < loss.Group {
+					loss.Group, loss.Committed = group, offset
 				}
 			}
 
-			if l.Group != "" {
-				l.End = c.end(name, n)
-				out = append(out, l)
+			if loss.Group != "" {
+				loss.End = committed.intactEnd(name, partition)
+				losses = append(losses, loss)
 			}
 		}
 	}
 
-	return out
+	return losses
 }
 
-// declared parses TOPIC or TOPIC/PARTITION.
-func (t *Topology) declared(o *observed, what string) (Loss, error) {
-	topic, number, one := strings.Cut(what, "/")
+// parseLoss parses a loss that an operator has declared as TOPIC or TOPIC/PARTITION.
+func (t *Topology) parseLoss(seen *observed, text string) (Loss, error) {
+	topic, number, hasPartition := strings.Cut(text, "/")
 	var names []string
-	for _, a := range t.aggregates {
-		topics := TopicsOf(t.cfg.Prefix, a)
+	for _, aggregate := range t.aggregates {
+		topics := TopicsOf(t.cfg.Prefix, aggregate)
 		names = append(names, topics.logs()...)
 		switch {
 		case topic == topics.Snapshots:
@@ -243,22 +271,22 @@ func (t *Topology) declared(o *observed, what string) (Loss, error) {
 			continue
 		}
 
-		l := Loss{Aggregate: a, Topic: topic}
-		if !one {
-			return l, nil
+		loss := Loss{Aggregate: aggregate, Topic: topic}
+		if !hasPartition {
+			return loss, nil
 		}
 
 		n, err := strconv.ParseInt(number, 10, 32)
-		if count := o.topics[topic].partitions; err != nil || n < 0 || int32(n) >= count {
+		if count := seen.topics[topic].partitions; err != nil || n < 0 || int32(n) >= count {
 			return Loss{}, fmt.Errorf("%w: the loss %q: topic %s has the partitions 0 to %d",
-				event.ErrConfig, what, topic, count-1)
+				event.ErrConfig, text, topic, count-1)
 		}
 
-		p := int32(n)
-		l.Partition = &p
-		return l, nil
+		partition := int32(n)
+		loss.Partition = &partition
+		return loss, nil
 	}
 
 	return Loss{}, fmt.Errorf("%w: the loss %q: write TOPIC or TOPIC/PARTITION with one of the topics %s",
-		event.ErrConfig, what, strings.Join(names, ", "))
+		event.ErrConfig, text, strings.Join(names, ", "))
 }

@@ -129,8 +129,8 @@ func TestRecoveries(t *testing.T) {
 		o.topics[name] = observedTopic{id: [16]byte{byte(i + 1)}, partitions: 1}
 	}
 
-	ends := func(commands, events, outcomes int64) *committed {
-		c := &committed{ends: kadm.ListedOffsets{}}
+	ends := func(commands, events, outcomes int64) *groupOffsets {
+		c := &groupOffsets{ends: kadm.ListedOffsets{}}
 		for name, at := range map[string]int64{
 			topics.Commands: commands,
 			topics.Events:   events,

@@ -1,7 +1,7 @@
 // Package topology manages the topics of every aggregate type on Kafka, with their partitions and settings. It also
 // maps streams to partitions.
 //
-// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+// The package is part of cqrsflow's implementation. Applications should not import it, and its API is not supported.
 package topology
 
 // DefaultPrefix is the default prefix of the names of topics, groups and transactional IDs.
@@ -17,8 +17,8 @@ type Topics struct {
 	Outcomes string
 	// Snapshots holds the states of streams, and checkpoint markers. It is compacted.
 	Snapshots string
-	// DeadLetters holds pointers to the events that reactors have parked, operators' marks, and reactors' commands that
-	// have failed. It is compacted.
+	// DeadLetters holds pointers to the events that reactors have dead-lettered, operators' marks, and reactors' failed
+	// commands. It is compacted, and its name ends in ".parked".
 	DeadLetters string
 }
 

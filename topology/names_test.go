@@ -57,8 +57,9 @@ func TestTopicsOf(t *testing.T) {
 	}
 
 	// kind numbers the topics in the order of All.
-	if all := want.All(); all[commands] != want.Commands || all[events] != want.Events ||
-		all[outcomes] != want.Outcomes || all[snapshots] != want.Snapshots || all[parked] != want.DeadLetters {
+	if all := want.All(); all[commandsKind] != want.Commands || all[eventsKind] != want.Events ||
+		all[outcomesKind] != want.Outcomes || all[snapshotsKind] != want.Snapshots ||
+		all[deadLettersKind] != want.DeadLetters {
 		t.Errorf("All() = %v", all)
 	}
 }

@@ -18,121 +18,122 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// observed describes what exists on Kafka. The pure functions (check, plan, verify) work on it.
+// observed describes the state of Kafka. The pure functions (check, plan, verify) work on it.
 type observed struct {
-	// produce is the latest version of the Produce request that the brokers know.
-	produce int16
-	topics  map[string]observedTopic
-	// recorded has what was recorded for each aggregate type; nil if nothing was.
+	// produceVersion is the latest version of the Produce request that the brokers support.
+	produceVersion int16
+	topics         map[string]observedTopic
+	// recorded contains the topology record of each aggregate type, or nil if the type has no record.
 	recorded map[string]*recorded
-	// layouts are those of the program.
+	// layouts are the application's layouts.
 	layouts map[string]Layout
 }
 
 type observedTopic struct {
 	id         [16]byte
 	partitions int32
-	// replicas and insync are the lowest numbers of any partition.
-	replicas, insync int
+	// replicas and inSync are the lowest numbers of replicas, and of replicas in sync, among the partitions.
+	replicas, inSync int
 	// leaderless is the number of partitions without a leader.
 	leaderless int
-	// settings are nil unless observe was asked for them.
+	// settings is nil until the settings are loaded.
 	settings map[string]string
 }
 
-// reachTimeout limits the wait for the first answer. Later requests are limited by the client's own retry timeout.
-const reachTimeout = 10 * time.Second
+// pingTimeout limits the wait for the first response. Later requests are limited by the client's own retry timeout.
+const pingTimeout = 10 * time.Second
 
-func (t *Topology) observe(ctx context.Context, settings bool) (*observed, error) {
+func (t *Topology) observe(ctx context.Context, withSettings bool) (*observed, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
 
-	if err := t.reach(ctx); err != nil {
+	if err := t.ping(ctx); err != nil {
 		return nil, err
 	}
 
-	o := &observed{recorded: map[string]*recorded{}, layouts: t.cfg.Layouts}
+	seen := &observed{recorded: map[string]*recorded{}, layouts: t.cfg.Layouts}
 	var err error
-	if o.produce, err = t.produceVersion(ctx); err != nil {
-		return nil, t.wrap("get the brokers' features", err)
+	if seen.produceVersion, err = t.produceVersion(ctx); err != nil {
+		return nil, t.wrapError("get the brokers' features", err)
 	}
 
-	if o.topics, err = t.topics(ctx); err != nil {
-		return nil, t.wrap("list topics", err)
+	if seen.topics, err = t.describeAggregateTopics(ctx); err != nil {
+		return nil, t.wrapError("list topics", err)
 	}
 
-	if settings {
-		if err := t.settings(ctx, o.topics); err != nil {
-			return nil, t.wrap("describe topics", err)
+	if withSettings {
+		if err := t.loadSettings(ctx, seen.topics); err != nil {
+			return nil, t.wrapError("describe topics", err)
 		}
 	}
 
-	if err := t.read(ctx, o); err != nil {
-		return nil, t.wrap("read the recorded topology", err)
+	if err := t.readRecords(ctx, seen); err != nil {
+		return nil, t.wrapError("read the recorded topology", err)
 	}
 
-	return o, nil
+	return seen, nil
 }
 
-// reach checks quickly whether any broker answers.
-func (t *Topology) reach(ctx context.Context) error {
-	short, cancel := context.WithTimeout(ctx, reachTimeout)
+// ping checks quickly whether any broker responds.
+func (t *Topology) ping(ctx context.Context) error {
+	pingCtx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	if err := t.client.Ping(short); err != nil {
+	if err := t.client.Ping(pingCtx); err != nil {
 		if errors.Is(ctx.Err(), context.Canceled) {
 			err = ctx.Err()
 		}
 
-		return t.wrap("reach Kafka", err)
+		return t.wrapError("reach Kafka", err)
 	}
 
 	return nil
 }
 
-// wrap adds the category of a client's error.
-func (t *Topology) wrap(what string, err error) error {
-	for _, is := range []error{context.Canceled, event.ErrConfig, event.ErrCorrupt, event.ErrUnavailable} {
-		if errors.Is(err, is) {
-			return fmt.Errorf("%s: %w", what, err)
+// wrapError adds the failed operation and an error category, such as event.ErrUnavailable, to a Kafka client's error.
+func (t *Topology) wrapError(operation string, err error) error {
+	for _, category := range []error{context.Canceled, event.ErrConfig, event.ErrCorrupt, event.ErrUnavailable} {
+		if errors.Is(err, category) {
+			return fmt.Errorf("%s: %w", operation, err)
 		}
 	}
 
-	var auth *kadm.AuthError
-	var code *kerr.Error
-	hint, final := advice(err)
-	if final {
-		return fmt.Errorf("%w: %s: %w; %s", event.ErrConfig, what, err, hint)
+	hint, permanent := connectionHint(err)
+	if permanent {
+		return fmt.Errorf("%w: %s: %w; %s", event.ErrConfig, operation, err, hint)
 	}
 	if hint != "" {
 		hint = "; " + hint
 	}
 
-	if errors.As(err, &auth) || errors.As(err, &code) && !code.Retriable {
+	_, isAuthErr := errors.AsType[*kadm.AuthError](err)
+	kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
+	if isAuthErr || (isKafkaErr && !kafkaErr.Retriable) {
 		category := event.ErrConfig
-		if hint != "" { // what the hint is about can change while we wait
+		if hint != "" { // the cause that the hint names is not permanent, so a retry can succeed
 			category = event.ErrUnavailable
 		}
 
-		return fmt.Errorf("%w: %s: Kafka refuses: %w%s", category, what, err, hint)
+		return fmt.Errorf("%w: %s: Kafka rejects the request: %w%s", category, operation, err, hint)
 	}
 
 	brokers, _ := t.client.OptValue(kgo.SeedBrokers).([]string)
 	//nolint:errorlint // the cause is text only: a timeout of ours must not look like the end of the caller's context
-	return fmt.Errorf("%w: %s: no answer from the brokers %s (setting CQRSFLOW_KAFKA_BROKERS): %v%s",
-		event.ErrUnavailable, what, strings.Join(brokers, ","), err, hint)
+	return fmt.Errorf("%w: %s: no response from the brokers %s (setting CQRSFLOW_KAFKA_BROKERS): %v%s",
+		event.ErrUnavailable, operation, strings.Join(brokers, ","), err, hint)
 }
 
-// produceVersion returns the latest version of Produce that a broker knows.
+// produceVersion returns the latest version of Produce that a broker supports.
 func (t *Topology) produceVersion(ctx context.Context) (int16, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName = "cqrsflow"
 	req.ClientSoftwareVersion = "1"
 	resp, err := req.RequestWith(ctx, t.client)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
 	if err != nil {
+		return 0, err
+	}
+
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return 0, err
 	}
 
@@ -145,9 +146,9 @@ func (t *Topology) produceVersion(ctx context.Context) (int16, error) {
 	return 0, nil
 }
 
-// topics describes the topics that exist. It queries the brokers, because the client's cache takes seconds to notice
-// that a topic was recreated.
-func (t *Topology) topics(ctx context.Context) (map[string]observedTopic, error) {
+// describeAggregateTopics describes the existing topics of all aggregate types. It queries the brokers, because the
+// client's cache takes seconds to notice that a topic was recreated.
+func (t *Topology) describeAggregateTopics(ctx context.Context) (map[string]observedTopic, error) {
 	var names []string
 	for _, a := range t.aggregates {
 		names = append(names, TopicsOf(t.cfg.Prefix, a).All()...)
@@ -156,7 +157,7 @@ func (t *Topology) topics(ctx context.Context) (map[string]observedTopic, error)
 	return t.describe(ctx, names)
 }
 
-// describe describes those of the named topics that exist.
+// describe describes the named topics. Topics that do not exist are missing from the result.
 func (t *Topology) describe(ctx context.Context, names []string) (map[string]observedTopic, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
@@ -171,37 +172,37 @@ func (t *Topology) describe(ctx context.Context, names []string) (map[string]obs
 		return nil, err
 	}
 
-	out := make(map[string]observedTopic, len(resp.Topics))
+	topics := make(map[string]observedTopic, len(resp.Topics))
 	for i := range resp.Topics {
-		rt := &resp.Topics[i]
-		switch err := kerr.ErrorForCode(rt.ErrorCode); {
+		topic := &resp.Topics[i]
+		switch err := kerr.ErrorForCode(topic.ErrorCode); {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
 			continue
 		case err != nil:
-			return nil, fmt.Errorf("topic %s: %w", *rt.Topic, err)
+			return nil, fmt.Errorf("topic %s: %w", *topic.Topic, err)
 		}
 
-		found := observedTopic{id: rt.TopicID, partitions: int32(len(rt.Partitions))}
-		for j, p := range rt.Partitions {
-			if j == 0 || len(p.Replicas) < found.replicas {
-				found.replicas = len(p.Replicas)
+		found := observedTopic{id: topic.TopicID, partitions: int32(len(topic.Partitions))}
+		for j, partition := range topic.Partitions {
+			if j == 0 || len(partition.Replicas) < found.replicas {
+				found.replicas = len(partition.Replicas)
 			}
-			if j == 0 || len(p.ISR) < found.insync {
-				found.insync = len(p.ISR)
+			if j == 0 || len(partition.ISR) < found.inSync {
+				found.inSync = len(partition.ISR)
 			}
-			if p.Leader < 0 {
+			if partition.Leader < 0 {
 				found.leaderless++
 			}
 		}
 
-		out[*rt.Topic] = found
+		topics[*topic.Topic] = found
 	}
 
-	return out, nil
+	return topics, nil
 }
 
-// settings adds the settings of each topic.
-func (t *Topology) settings(ctx context.Context, topics map[string]observedTopic) error {
+// loadSettings adds the settings of each topic.
+func (t *Topology) loadSettings(ctx context.Context, topics map[string]observedTopic) error {
 	names := slices.Collect(maps.Keys(topics))
 	described, err := kadm.NewClient(t.client).DescribeTopicConfigs(ctx, names...)
 	if err != nil {
@@ -225,5 +226,5 @@ func (t *Topology) settings(ctx context.Context, topics map[string]observedTopic
 	return nil
 }
 
-// idText formats a topic ID as Kafka's own tools do.
-func idText(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+// formatTopicID formats a topic ID as Kafka's own tools do.
+func formatTopicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }

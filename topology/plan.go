@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// Action is what a Change does.
+// Action is the kind of a Change.
 type Action string
 
 // The actions.
@@ -47,12 +47,12 @@ type Change struct {
 func (c Change) String() string {
 	var details []string
 	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
-		d := name + "=" + c.Settings[name]
+		detail := name + "=" + c.Settings[name]
 		if c.Action == SetConfig {
-			d += " (now " + c.Was[name] + ")"
+			detail += " (now " + c.Was[name] + ")"
 		}
 
-		details = append(details, d)
+		details = append(details, detail)
 	}
 
 	switch c.Action {
@@ -88,7 +88,7 @@ func (t *Topology) Plan(ctx context.Context) (Plan, error) {
 		return Plan{}, err
 	}
 
-	// not a finding, because none of the other changes may be made either
+	// A layout conflict is an error instead of a finding, because no other change may be applied either.
 	if err := seen.checkLayouts(t.aggregates); err != nil {
 		return Plan{}, err
 	}
@@ -96,59 +96,69 @@ func (t *Topology) Plan(ctx context.Context) (Plan, error) {
 	return t.cfg.plan(seen, t.aggregates), nil
 }
 
-func (c Config) plan(o *observed, aggregates []string) Plan {
-	p := Plan{Changes: []Change{}, Problems: []Finding{}}
-	if problem := o.transactions(); problem != "" {
-		p.Problems = append(p.Problems, Finding{Level: Problem, Message: problem})
+func (c Config) plan(seen *observed, aggregates []string) Plan {
+	plan := Plan{Changes: []Change{}, Problems: []Finding{}}
+	if problem := seen.transactionsProblem(); problem != "" {
+		plan.Problems = append(plan.Problems, Finding{Level: Problem, Message: problem})
 	}
 
-	for _, a := range aggregates {
-		topics := TopicsOf(c.Prefix, a)
-		p.Problems = append(p.Problems, o.lossFindings(a, topics)...)
-		for k, name := range topics.All() {
-			if found, ok := o.topics[name]; ok {
-				c.planSettings(&p, a, name, kind(k), found)
+	for _, aggregate := range aggregates {
+		topics := TopicsOf(c.Prefix, aggregate)
+		plan.Problems = append(plan.Problems, seen.lossFindings(aggregate, topics)...)
+		for kind, name := range topics.All() {
+			if found, ok := seen.topics[name]; ok {
+				c.planSettings(&plan, aggregate, name, topicKind(kind), found)
 				continue
 			}
 
-			p.Changes = append(p.Changes, c.creation(a, name, kind(k), c.countFor(o, a, topics)))
+			partitions := c.partitionsForNewTopic(seen, aggregate, topics)
+			plan.Changes = append(plan.Changes, c.createChange(aggregate, name, topicKind(kind), partitions))
 		}
 
-		problem := ""
-		if len(o.missing(topics)) == 0 {
-			var n int32
-			n, problem = o.partitions(a, topics)
-			if problem == "" && n != c.Partitions {
-				p.Problems = append(p.Problems, Finding{
-					Level:     Note,
-					Aggregate: a,
-					Setting:   "partitions",
-					Want:      strconv.Itoa(int(c.Partitions)),
-					Got:       strconv.Itoa(int(n)),
-					Message: fmt.Sprintf("the topics of %s have %d partitions and keep them, though %d are "+
-						"configured: changing the number requires a migration to new topics", a, n, c.Partitions),
-				})
-			}
-		}
+		c.planRecord(&plan, seen, aggregate, topics)
+	}
 
+	return plan
+}
+
+// planRecord checks the partition counts of an aggregate type, and plans its topology record if that is missing.
+func (c Config) planRecord(plan *Plan, seen *observed, aggregate string, topics Topics) {
+	if len(seen.missing(topics)) == 0 {
+		count, problem := seen.partitions(aggregate, topics)
 		if problem != "" {
-			p.Problems = append(p.Problems, Finding{
-				Level:     Problem,
-				Aggregate: a,
+			finding := Finding{Level: Problem, Aggregate: aggregate, Setting: "partitions", Message: problem}
+			plan.Problems = append(plan.Problems, finding)
+			return
+		}
+
+		if count != c.Partitions {
+			plan.Problems = append(plan.Problems, Finding{
+				Level:     Note,
+				Aggregate: aggregate,
 				Setting:   "partitions",
-				Message:   problem,
+				Want:      strconv.Itoa(int(c.Partitions)),
+				Got:       strconv.Itoa(int(count)),
+				Message: fmt.Sprintf("the topics of %s have %d partitions and keep them, though %d are "+
+					"configured: changing the number requires a migration to new topics",
+					aggregate, count, c.Partitions),
 			})
-		} else if o.unrecorded(a, topics) != "" &&
-			len(o.losses(a, topics)) == 0 { // keep the record of lost topics until they are recovered
-			p.Changes = append(p.Changes, Change{Action: RecordTopology, Aggregate: a, Topic: topics.Snapshots})
 		}
 	}
 
-	return p
+	if seen.needsRecord(aggregate, topics) {
+		change := Change{Action: RecordTopology, Aggregate: aggregate, Topic: topics.Snapshots}
+		plan.Changes = append(plan.Changes, change)
+	}
 }
 
-// creation returns the change that creates a topic.
-func (c Config) creation(aggregate, topic string, k kind, partitions int32) Change {
+// needsRecord reports whether a new topology record should be written. The record of lost topics is kept until they are
+// recovered.
+func (o *observed) needsRecord(aggregate string, topics Topics) bool {
+	return o.unrecordedProblem(aggregate, topics) != "" && len(o.losses(aggregate, topics)) == 0
+}
+
+// createChange returns the change that creates a topic.
+func (c Config) createChange(aggregate, topic string, kind topicKind, partitions int32) Change {
 	change := Change{
 		Action:      CreateTopic,
 		Aggregate:   aggregate,
@@ -157,15 +167,16 @@ func (c Config) creation(aggregate, topic string, k kind, partitions int32) Chan
 		Replication: c.Replication,
 		Settings:    map[string]string{},
 	}
-	for _, s := range c.settings(k) {
+	for _, s := range c.settings(kind) {
 		change.Settings[s.name] = s.value
 	}
 
 	return change
 }
 
-// countFor returns the partition count for a new topic: that of the aggregate type's other topics, if there are any.
-func (c Config) countFor(o *observed, aggregate string, topics Topics) int32 {
+// partitionsForNewTopic returns the partition count for a new topic. If the aggregate type has other topics, the new
+// topic gets the same count.
+func (c Config) partitionsForNewTopic(o *observed, aggregate string, topics Topics) int32 {
 	if r := o.recorded[aggregate]; r != nil {
 		return r.Partitions
 	}
@@ -179,7 +190,7 @@ func (c Config) countFor(o *observed, aggregate string, topics Topics) int32 {
 	return c.Partitions
 }
 
-func (c Config) planSettings(p *Plan, aggregate, name string, k kind, found observedTopic) {
+func (c Config) planSettings(plan *Plan, aggregate, name string, kind topicKind, found observedTopic) {
 	change := Change{
 		Action:    SetConfig,
 		Aggregate: aggregate,
@@ -187,107 +198,124 @@ func (c Config) planSettings(p *Plan, aggregate, name string, k kind, found obse
 		Settings:  map[string]string{},
 		Was:       map[string]string{},
 	}
-	for _, s := range c.settings(k) {
-		got, known := found.settings[s.name]
-		if !known || got == s.value {
+	for _, setting := range c.settings(kind) {
+		got, known := found.settings[setting.name]
+		if !known || got == setting.value {
 			continue
 		}
 
-		f := Finding{Level: Problem, Aggregate: aggregate, Topic: name, Setting: s.name, Want: s.value, Got: got}
-		switch s.name {
+		finding := Finding{
+			Level:     Problem,
+			Aggregate: aggregate,
+			Topic:     name,
+			Setting:   setting.name,
+			Want:      setting.value,
+			Got:       got,
+		}
+		switch setting.name {
 		case retentionMS, retentionBytes:
-			if longer(got, s.value) {
-				f.Level = Note
-				f.Message = fmt.Sprintf("topic %s keeps more than configured (%s is %s, not %s); reducing it "+
-					"deletes records, so that is left to you", name, s.name, got, s.value)
-				p.Problems = append(p.Problems, f)
+			if isLonger(got, setting.value) {
+				finding.Level = Note
+				finding.Message = fmt.Sprintf("topic %s keeps more than configured (%s is %s, not %s); reducing it "+
+					"deletes records, so that is left to you", name, setting.name, got, setting.value)
+				plan.Problems = append(plan.Problems, finding)
 				continue
 			}
 		case minISR:
-			if number(got) > number(s.value) {
+			if parseNumber(got) > parseNumber(setting.value) {
 				continue // stricter than configured
 			}
 
-			if found.replicas < c.inSync() {
-				f.Message = fmt.Sprintf("topic %s has %d replicas: with %s=%s every write would fail; add replicas "+
-					"first (kafka-reassign-partitions.sh)", name, found.replicas, s.name, s.value)
-				p.Problems = append(p.Problems, f)
+			if found.replicas < c.minInSync() {
+				finding.Message = fmt.Sprintf("topic %s has %d replicas: with %s=%s every write would fail; add "+
+					"replicas "+
+					"first (kafka-reassign-partitions.sh)", name, found.replicas, setting.name, setting.value)
+				plan.Problems = append(plan.Problems, finding)
 				continue
 			}
 		}
 
-		change.Settings[s.name] = s.value
-		change.Was[s.name] = got
+		change.Settings[setting.name] = setting.value
+		change.Was[setting.name] = got
 	}
 
 	if len(change.Settings) > 0 {
-		p.Changes = append(p.Changes, change)
+		plan.Changes = append(plan.Changes, change)
 	}
 }
 
-// longer reports whether the retention got is longer than want. Negative values mean forever.
-func longer(got, want string) bool {
-	g, w := number(got), number(want)
-	return w >= 0 && (g < 0 || g > w)
+// isLonger reports whether the retention got is longer than want. Negative values mean forever.
+func isLonger(got, want string) bool {
+	actual := parseNumber(got)
+	configured := parseNumber(want)
+	return configured >= 0 && (actual < 0 || actual > configured)
 }
 
-func number(s string) int64 {
+func parseNumber(s string) int64 {
 	n, _ := strconv.ParseInt(s, 10, 64) // Kafka has validated its settings
 	return n
 }
 
-// Apply makes the changes of a plan, in order. It can be repeated and may run several times concurrently: it leaves
-// topics alone that exist by now, and does not record again what has been recorded by now.
+// Apply makes the changes of a plan, in order. It can be repeated, and several calls may run concurrently: it skips
+// topics that already exist and records that have already been written.
 //
-// A provider may forbid a setting, or this user may not change it. Apply then moves it from the plan's changes to its
-// problems, as a note if no promise depends on it, and goes on.
-func (t *Topology) Apply(ctx context.Context, p *Plan) error {
+// A provider may forbid a setting, or the Kafka user may lack the permission to change it. Apply then moves the setting
+// from the plan's changes to its problems and continues. The finding is a Note if no guarantee depends on the setting.
+func (t *Topology) Apply(ctx context.Context, plan *Plan) error {
 	if t.err != nil {
 		return t.err
 	}
-	if len(p.Changes) == 0 {
+	if len(plan.Changes) == 0 {
 		return nil
 	}
 
-	if err := t.reach(ctx); err != nil {
+	if err := t.ping(ctx); err != nil {
 		return err
 	}
 
-	created, reduced, err := t.create(ctx, p.Changes, false)
+	created, omittedSettings, err := t.createTopics(ctx, plan.Changes, false)
 	if err != nil {
-		return t.wrap("create topics", err)
+		return t.wrapError("create topics", err)
 	}
 
 	if err := t.awaitLeaders(ctx, created); err != nil {
 		return err
 	}
 
-	if reduced { // the brokers' defaults may do, and not all that was left out is forbidden
-		rest, err := t.Plan(ctx)
+	// The brokers' defaults may be correct, and some of the omitted settings may be allowed, so plan them again.
+	if omittedSettings {
+		replanned, err := t.Plan(ctx)
 		if err != nil {
 			return err
 		}
 
-		p.Changes = append(p.Changes, slices.DeleteFunc(rest.Changes, func(c Change) bool {
-			return c.Action != SetConfig || !slices.Contains(created, c.Topic)
-		})...)
-	}
-
-	for _, c := range p.Changes {
-		if c.Action == SetConfig {
-			refused, err := t.set(ctx, c)
-			if err != nil {
-				return t.wrap("change topic "+c.Topic, err)
+		for _, change := range replanned.Changes {
+			if change.Action == SetConfig && slices.Contains(created, change.Topic) {
+				plan.Changes = append(plan.Changes, change)
 			}
-
-			p.Problems = append(p.Problems, refused...)
 		}
 	}
 
-	p.Changes = slices.DeleteFunc(p.Changes, func(c Change) bool {
-		return c.Action == SetConfig && len(c.Settings) == 0
+	for _, change := range plan.Changes {
+		if change.Action == SetConfig {
+			rejected, err := t.alterSettings(ctx, change)
+			if err != nil {
+				return t.wrapError("change topic "+change.Topic, err)
+			}
+
+			plan.Problems = append(plan.Problems, rejected...)
+		}
+	}
+
+	plan.Changes = slices.DeleteFunc(plan.Changes, func(change Change) bool {
+		return change.Action == SetConfig && len(change.Settings) == 0
 	})
-	if !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action == RecordTopology }) {
+	return t.applyRecords(ctx, plan.Changes)
+}
+
+// applyRecords writes the topology records of the RecordTopology changes, unless they are no longer needed.
+func (t *Topology) applyRecords(ctx context.Context, changes []Change) error {
+	if !slices.ContainsFunc(changes, func(change Change) bool { return change.Action == RecordTopology }) {
 		return nil
 	}
 
@@ -296,24 +324,26 @@ func (t *Topology) Apply(ctx context.Context, p *Plan) error {
 		return err
 	}
 
-	for _, c := range p.Changes {
-		topics := TopicsOf(t.cfg.Prefix, c.Aggregate)
-		if c.Action != RecordTopology || seen.unrecorded(c.Aggregate, topics) == "" ||
-			len(seen.losses(c.Aggregate, topics)) > 0 {
+	for _, change := range changes {
+		topics := TopicsOf(t.cfg.Prefix, change.Aggregate)
+		if change.Action != RecordTopology || !seen.needsRecord(change.Aggregate, topics) {
 			continue
 		}
 
-		if _, problem := seen.partitions(c.Aggregate, topics); problem != "" {
+		if _, problem := seen.partitions(change.Aggregate, topics); problem != "" {
 			return fmt.Errorf("%w: %s", event.ErrConfig, problem)
 		}
 
-		if err := t.write(ctx, topics.Snapshots, seen.record(c.Aggregate, topics)); err != nil {
+		if err := t.writeRecord(ctx, topics.Snapshots, seen.newRecord(change.Aggregate, topics)); err != nil {
 			return err
 		}
 	}
 
 	return nil
 }
+
+// leaderPollInterval is the time between two checks of awaitLeaders.
+const leaderPollInterval = 50 * time.Millisecond
 
 // awaitLeaders waits until the new topics have leaders, because brokers create topics asynchronously.
 func (t *Topology) awaitLeaders(ctx context.Context, created []string) error {
@@ -335,12 +365,12 @@ func (t *Topology) awaitLeaders(ctx context.Context, created []string) error {
 		}
 
 		if time.Now().After(deadline) {
-			late := fmt.Errorf("%w: the brokers have created the topics %s but do not serve them after %v",
+			timeoutErr := fmt.Errorf("%w: the brokers have created the topics %s but do not serve them after %v",
 				event.ErrUnavailable, strings.Join(created, ", "), stallTimeout)
-			return errors.Join(late, err)
+			return errors.Join(timeoutErr, err)
 		}
 
-		if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, leaderPollInterval); err != nil {
 			return fmt.Errorf("wait for new topics: %w", err)
 		}
 	}

@@ -12,24 +12,28 @@ import (
 // fine returns a cluster that matches the Config.
 func fine(c Config, aggregate string) *observed {
 	c = c.withDefaults()
-	o := &observed{produce: produceNeeded, topics: map[string]observedTopic{}, recorded: map[string]*recorded{}}
+	o := &observed{
+		produceVersion: minProduceVersion,
+		topics:         map[string]observedTopic{},
+		recorded:       map[string]*recorded{},
+	}
 	topics := TopicsOf(c.Prefix, aggregate)
 	for k, name := range topics.All() {
 		found := observedTopic{
 			id:         [16]byte{1, byte(k)},
 			partitions: c.Partitions,
 			replicas:   3,
-			insync:     3,
+			inSync:     3,
 			settings:   map[string]string{},
 		}
-		for _, s := range c.settings(kind(k)) {
+		for _, s := range c.settings(topicKind(k)) {
 			found.settings[s.name] = s.value
 		}
 
 		o.topics[name] = found
 	}
 
-	o.recorded[aggregate] = o.record(aggregate, topics)
+	o.recorded[aggregate] = o.newRecord(aggregate, topics)
 	return o
 }
 
@@ -54,7 +58,7 @@ func TestPlanAndVerifyOfWhatIsFine(t *testing.T) {
 }
 
 func TestPlanOfNothing(t *testing.T) {
-	o := &observed{produce: produceNeeded}
+	o := &observed{produceVersion: minProduceVersion}
 	p := Config{}.withDefaults().plan(o, []string{"order", "customer"})
 	if len(p.Problems) > 0 {
 		t.Errorf("problems: %v", p.Problems)
@@ -176,7 +180,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			break_: func(o *observed) {
 				o.change(topic+"events", func(f *observedTopic) {
 					f.replicas = 1
-					f.insync = 1
+					f.inSync = 1
 					f.settings["min.insync.replicas"] = "1"
 				})
 			},
@@ -190,7 +194,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"too few in sync": {
-			break_: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.insync = 1 }) },
+			break_: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.inSync = 1 }) },
 			findings: []string{
 				"problem: a partition of topic cqrsflow.order.events has 1 replicas in sync, fewer than its " +
 					"min.insync.replicas=2",
@@ -282,7 +286,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"old brokers": {
-			break_:   func(o *observed) { o.produce = 10 },
+			break_:   func(o *observed) { o.produceVersion = 10 },
 			problems: []string{"problem: the brokers are too old"},
 			findings: []string{"problem: the brokers are too old"},
 		},
@@ -323,7 +327,7 @@ func startWith(t *testing.T, what string, want, got []string) {
 func TestRetentionOfCommands(t *testing.T) {
 	for keep, want := range map[time.Duration]string{0: "2592000000", Forever: "-1", 48 * time.Hour: "172800000"} {
 		c := Config{CommandRetention: keep}.withDefaults()
-		for _, k := range []kind{commands, outcomes} {
+		for _, k := range []topicKind{commandsKind, outcomesKind} {
 			got := map[string]string{}
 			for _, s := range c.settings(k) {
 				got[s.name] = s.value

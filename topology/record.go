@@ -16,14 +16,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
-// RecordKey is the key of the record with an aggregate type's partition count and topic IDs, as JSON, in partition 0 of
-// its snapshots topic. It cannot be the key of a stream, because stream IDs have no "!". Readers of snapshots skip it.
+// RecordKey is the key of the topology record, which contains an aggregate type's partition count and topic IDs as
+// JSON. The record is in partition 0 of the type's snapshots topic, and readers of snapshots skip it. No stream has
+// this key, because stream IDs cannot contain "!".
 const RecordKey = "!topology"
 
-// recordFormat is the version of the JSON. Readers refuse later ones.
+// recordFormat is the version of the JSON. Readers reject later versions.
 const recordFormat = 1
 
-// recorded is the value under RecordKey.
+// recorded is the value of the topology record (see RecordKey).
 type recorded struct {
 	Format     int    `json:"format"`
 	Aggregate  string `json:"aggregate"`
@@ -33,9 +34,9 @@ type recorded struct {
 	Layout
 }
 
-// record returns the record for the current topics.
-func (o *observed) record(aggregate string, topics Topics) *recorded {
-	r := &recorded{
+// newRecord returns the record for the current topics.
+func (o *observed) newRecord(aggregate string, topics Topics) *recorded {
+	record := &recorded{
 		Format:     recordFormat,
 		Aggregate:  aggregate,
 		Partitions: o.topics[topics.Events].partitions,
@@ -43,14 +44,15 @@ func (o *observed) record(aggregate string, topics Topics) *recorded {
 		Layout:     o.layouts[aggregate],
 	}
 	if old := o.recorded[aggregate]; old != nil {
-		r.Members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Members, r.Members))))
+		members := slices.Concat(old.Members, record.Members)
+		record.Members = slices.Compact(slices.Sorted(slices.Values(members)))
 	}
 
 	for _, name := range topics.All() {
-		r.Topics[name] = idText(o.topics[name].id)
+		record.Topics[name] = formatTopicID(o.topics[name].id)
 	}
 
-	return r
+	return record
 }
 
 // covers reports whether all of the topics were recorded. Earlier versions of cqrsflow had fewer.
@@ -64,8 +66,8 @@ func (r *recorded) covers(topics Topics) bool {
 	return true
 }
 
-// unrecorded describes which of the topics were never recorded; empty if all were.
-func (o *observed) unrecorded(aggregate string, topics Topics) string {
+// unrecordedProblem describes which of the topics were never recorded. It returns "" if all topics were recorded.
+func (o *observed) unrecordedProblem(aggregate string, topics Topics) string {
 	switch r := o.recorded[aggregate]; {
 	case r == nil:
 		return fmt.Sprintf("the partition count of %s has never been recorded; run `cqrsflow topology apply`",
@@ -83,10 +85,10 @@ func (o *observed) unrecorded(aggregate string, topics Topics) string {
 	return ""
 }
 
-// agrees reports whether the current topics are the recorded ones.
-func (o *observed) agrees(r *recorded) bool {
+// matchesRecord reports whether the current topics are the recorded ones.
+func (o *observed) matchesRecord(r *recorded) bool {
 	for name, id := range r.Topics {
-		if found, ok := o.topics[name]; !ok || found.partitions != r.Partitions || idText(found.id) != id {
+		if found, ok := o.topics[name]; !ok || found.partitions != r.Partitions || formatTopicID(found.id) != id {
 			return false
 		}
 	}
@@ -118,80 +120,85 @@ func parseRecorded(value []byte) (*recorded, error) {
 // stallTimeout ends a scan that receives nothing more.
 const stallTimeout = 30 * time.Second
 
-// read finds the record of each aggregate type. It is usually the first one of its partition, which can be long. So
-// read stops at the first record that names all of the current topics with their current IDs. Because topic IDs are
-// never reused, no later record can contradict it. Only if there is no such record is the partition read to its end;
-// then the last one counts.
-func (t *Topology) read(ctx context.Context, o *observed) error {
-	scans := map[string]*scan{}
-	for _, a := range t.aggregates {
-		name := TopicsOf(t.cfg.Prefix, a).Snapshots
-		if _, ok := o.topics[name]; ok {
-			scans[name] = &scan{aggregate: a}
+// readRecords finds the topology record of each aggregate type. The record is usually at the start of its partition,
+// and the partition can be long. The scan therefore stops at the first record that contains all current topics with
+// their current IDs. Topic IDs are never reused, so no later record can contradict that record. If there is no such
+// record, the partition is read to its end, and the last record counts.
+func (t *Topology) readRecords(ctx context.Context, seen *observed) error {
+	scans := map[string]*recordScan{}
+	for _, aggregate := range t.aggregates {
+		name := TopicsOf(t.cfg.Prefix, aggregate).Snapshots
+		if _, ok := seen.topics[name]; ok {
+			scans[name] = &recordScan{aggregate: aggregate}
 		}
 	}
 
-	if err := t.readScans(ctx, o, scans); err != nil {
+	if err := t.readScans(ctx, seen, scans); err != nil {
 		return err
 	}
 
-	return t.readOthers(ctx, o)
+	return t.readOtherLogs(ctx, seen)
 }
 
-func (t *Topology) readScans(ctx context.Context, o *observed, scans map[string]*scan) error {
-	if err := t.bounds(ctx, scans); err != nil {
+func (t *Topology) readScans(ctx context.Context, seen *observed, scans map[string]*recordScan) error {
+	if err := t.loadBounds(ctx, scans); err != nil {
 		return err
 	}
 
 	from := map[string]map[int32]kgo.Offset{}
-	for name, s := range scans {
-		if s.next < s.end {
-			from[name] = map[int32]kgo.Offset{0: kgo.NewOffset().At(s.next)}
+	for name, scan := range scans {
+		if scan.next < scan.end {
+			from[name] = map[int32]kgo.Offset{0: kgo.NewOffset().At(scan.next)}
 		}
 	}
 
 	if len(from) > 0 {
-		if err := t.scan(ctx, o, from, scans); err != nil {
+		if err := t.scanPartitions(ctx, seen, from, scans); err != nil {
 			return err
 		}
 	}
 
-	for name, s := range scans {
-		r, err := parseRecorded(s.value)
-		if err != nil && !s.other {
+	for name, scan := range scans {
+		record, err := parseRecorded(scan.value)
+		if err != nil && !scan.membersOnly {
 			return fmt.Errorf("the record %s in %s: %w", RecordKey, name, err)
 		}
 
-		o.recorded[s.aggregate] = r
+		seen.recorded[scan.aggregate] = record
 	}
 
 	return nil
 }
 
-type scan struct {
+// recordScan is the state of the search for a topology record in partition 0 of a snapshots topic.
+type recordScan struct {
 	aggregate string
+	// next is the next offset to read, and end is the offset at which the scan stops.
 	next, end int64
-	value     []byte
-	// other marks a scan for the aggregate types of a log, which the program may not have.
-	other bool
+	// value is the last topology record that was found.
+	value []byte
+	// membersOnly is set if the scan only has to find the aggregate types of a log. The application may not have that
+	// log.
+	membersOnly bool
 }
 
-// final reports whether no later record can change what follows from one. Only a boundary can gain members.
-func (o *observed) final(s *scan, r *recorded, topics Topics) bool {
-	if s.other {
-		return r.Members == nil
+// isFinalRecord reports whether a scan can stop at a record, because no later record can change the result. Only a
+// boundary can gain members.
+func (o *observed) isFinalRecord(s *recordScan, r *recorded, topics Topics) bool {
+	if s.membersOnly {
+		return !r.isBoundary()
 	}
 
-	return r.covers(topics) && o.agrees(r) && r.includes(o.layouts[s.aggregate])
+	return r.covers(topics) && o.matchesRecord(r) && r.includes(o.layouts[s.aggregate])
 }
 
-// scan reads partition 0 of the topics. It reads uncommitted records, because an open transaction must not delay a
-// start, and ignores all transactional ones, because they may be aborted.
-func (t *Topology) scan(
+// scanPartitions reads partition 0 of the topics. It reads uncommitted records, because an open transaction must not
+// delay the start of a role. It ignores transactional records, because they may be aborted.
+func (t *Topology) scanPartitions(
 	ctx context.Context,
-	o *observed,
+	seen *observed,
 	from map[string]map[int32]kgo.Offset,
-	scans map[string]*scan,
+	scans map[string]*recordScan,
 ) error {
 	client, err := kafkaclient.NewReader(t.client.Opts(),
 		kgo.ConsumePartitions(from),
@@ -203,40 +210,41 @@ func (t *Topology) scan(
 		return err
 	}
 	defer client.Close()
-	open := len(from)
-	for open > 0 {
-		short, cancel := context.WithTimeout(ctx, stallTimeout)
-		fetches := client.PollFetches(short)
+	unfinished := len(from)
+	for unfinished > 0 {
+		pollCtx, cancel := context.WithTimeout(ctx, stallTimeout)
+		fetches := client.PollFetches(pollCtx)
 		cancel()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 
-		var failed error
+		var fetchErr error
 		fetches.EachError(func(topic string, _ int32, err error) {
-			failed = fmt.Errorf("topic %s: %w", topic, err)
+			fetchErr = fmt.Errorf("topic %s: %w", topic, err)
 		})
-		if failed != nil {
-			return failed
+		if fetchErr != nil {
+			return fetchErr
 		}
 
 		fetches.EachRecord(func(r *kgo.Record) {
-			s := scans[r.Topic]
-			if s.next >= s.end {
+			scan := scans[r.Topic]
+			if scan.next >= scan.end {
 				return // done with this partition, or past the end that it had at the start
 			}
 
-			s.next = r.Offset + 1
+			scan.next = r.Offset + 1
 			if string(r.Key) == RecordKey && !r.Attrs.IsTransactional() && !r.Attrs.IsControl() {
-				s.value = r.Value
-				if found, err := parseRecorded(r.Value); err == nil && found != nil &&
-					o.final(s, found, TopicsOf(t.cfg.Prefix, s.aggregate)) {
-					s.next = s.end
+				scan.value = r.Value
+				topics := TopicsOf(t.cfg.Prefix, scan.aggregate)
+				found, err := parseRecorded(r.Value)
+				if err == nil && found != nil && seen.isFinalRecord(scan, found, topics) {
+					scan.next = scan.end
 				}
 			}
 
-			if s.next >= s.end {
-				open--
+			if scan.next >= scan.end {
+				unfinished--
 				client.PauseFetchPartitions(map[string][]int32{r.Topic: {0}})
 			}
 		})
@@ -245,17 +253,17 @@ func (t *Topology) scan(
 	return nil
 }
 
-// bounds sets where partition 0 of each topic starts and ends.
-func (t *Topology) bounds(ctx context.Context, scans map[string]*scan) error {
+// loadBounds sets where partition 0 of each topic starts and ends.
+func (t *Topology) loadBounds(ctx context.Context, scans map[string]*recordScan) error {
 	const latest, earliest = -1, -2
-	for _, at := range []int64{earliest, latest} {
+	for _, timestamp := range []int64{earliest, latest} {
 		req := kmsg.NewPtrListOffsetsRequest()
 		for name := range scans {
-			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Timestamp = at
+			partition := kmsg.NewListOffsetsRequestTopicPartition()
+			partition.Timestamp = timestamp
 			topic := kmsg.NewListOffsetsRequestTopic()
 			topic.Topic = name
-			topic.Partitions = append(topic.Partitions, p)
+			topic.Partitions = append(topic.Partitions, partition)
 			req.Topics = append(req.Topics, topic)
 		}
 
@@ -269,15 +277,15 @@ func (t *Topology) bounds(ctx context.Context, scans map[string]*scan) error {
 		}
 
 		for _, topic := range resp.Topics {
-			for _, p := range topic.Partitions {
-				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+			for _, partition := range topic.Partitions {
+				if err := kerr.ErrorForCode(partition.ErrorCode); err != nil {
 					return fmt.Errorf("topic %s: %w", topic.Topic, err)
 				}
 
-				if at == latest {
-					scans[topic.Topic].end = p.Offset
+				if timestamp == latest {
+					scans[topic.Topic].end = partition.Offset
 				} else {
-					scans[topic.Topic].next = p.Offset
+					scans[topic.Topic].next = partition.Offset
 				}
 			}
 		}
@@ -286,32 +294,30 @@ func (t *Topology) bounds(ctx context.Context, scans map[string]*scan) error {
 	return nil
 }
 
-// write durably writes r to partition 0 of the snapshots topic.
-func (t *Topology) write(ctx context.Context, topic string, r *recorded) error {
+// writeRecord durably writes r to partition 0 of the snapshots topic.
+func (t *Topology) writeRecord(ctx context.Context, topic string, r *recorded) error {
 	value, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}
 
-	client, err := t.second(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(stallTimeout))
+	client, err := t.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(stallTimeout))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	rec := &kgo.Record{
-		Topic: topic, Partition: 0, Key: []byte(RecordKey), Value: value,
-		Headers: []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}},
-	}
+	rec := jsonRecord(topic, RecordKey, value)
+	rec.Partition = 0
 	if err := client.ProduceSync(ctx, rec).FirstErr(); err != nil {
-		return t.wrap("write the record "+RecordKey, err)
+		return t.wrapError("write the record "+RecordKey, err)
 	}
 
 	return nil
 }
 
-// second returns another client with the options of the caller's.
-func (t *Topology) second(opts ...kgo.Opt) (*kgo.Client, error) {
-	client, err := kafkaclient.New(append(append([]kgo.Opt{}, t.client.Opts()...), opts...)...)
+// newClient returns a new client with the options of the caller's client, followed by opts.
+func (t *Topology) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	client, err := kafkaclient.New(slices.Concat(t.client.Opts(), opts)...)
 	if err != nil {
 		return nil, errors.Join(event.ErrConfig, err)
 	}

@@ -15,43 +15,53 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Recover lets roles continue with what the log has after it has lost data. It finds the topics that were deleted and
-// recreated, and the partitions that end before the offset that a consumer group has read up to. named are others,
-// "TOPIC" or "TOPIC/PARTITION", for losses that only a role's own store can show. Naming something that is not lost
-// costs no data: what was built from it is rebuilt.
+// Recover lets roles continue with the remaining data after the log has lost data. It finds the topics that were
+// deleted and recreated, and the partitions that end before a consumer group's committed offset. declared lists further
+// losses as "TOPIC" or "TOPIC/PARTITION", for losses that only a role's local store reveals. Declaring an intact
+// partition loses no data: everything that was built from the partition is rebuilt.
 //
-// It begins a new generation for each partition that lost data, and removes the consumer groups' offsets there. It
-// returns the losses. If nothing was lost, it changes nothing.
+// Recover begins a new generation for each partition that lost data, and removes the consumer groups' offsets in that
+// partition. It returns the losses. If nothing was lost, it changes nothing.
 //
-// No role may be running: if a group under the prefix has members, or a topic is missing, Recover returns
-// event.ErrConfig. Do not start any role until it has returned nil. Repeating it is safe.
-func (t *Topology) Recover(ctx context.Context, named ...string) ([]Loss, error) {
-	return t.recover(ctx, func(o *observed, aggregate string, topics Topics, c *committed) ([]Loss, error) {
-		losses := append(o.losses(aggregate, topics), o.truncations(aggregate, topics, c)...)
-		for _, what := range named {
-			l, err := t.declared(o, what)
+// No role may be running. Recover returns event.ErrConfig if a group under the prefix has members or if a topic is
+// missing. Do not start any role until Recover has succeeded. It is safe to call Recover again.
+func (t *Topology) Recover(ctx context.Context, declared ...string) ([]Loss, error) {
+	find := func(seen *observed, aggregate string, topics Topics, committed *groupOffsets) ([]Loss, error) {
+		losses := append(seen.losses(aggregate, topics), seen.truncations(aggregate, topics, committed)...)
+		for _, text := range declared {
+			loss, err := t.parseLoss(seen, text)
 			if err != nil {
 				return nil, err
 			}
 
-			if l.Aggregate == aggregate && !slices.ContainsFunc(losses, func(found Loss) bool {
-				return found.Topic == l.Topic &&
-					(found.Partition == nil || l.Partition != nil && found.of(*l.Partition))
-			}) {
-				losses = append(losses, l)
+			if loss.Aggregate == aggregate && !slices.ContainsFunc(losses, loss.isPartOf) {
+				losses = append(losses, loss)
 			}
 		}
 
 		return losses, nil
-	})
+	}
+	return t.recover(ctx, find)
 }
 
-// RecoverCopy is Recover for topics that a mirror has copied. The copied records have other offsets than those in local
-// stores, snapshots and checkpoints, and in the command offsets of events and outcomes. So all topics count as lost.
-// The commands that are in the log now count as decided, because their events have been copied: deciding a command
-// twice would be worse than not deciding it.
+// isPartOf reports whether other affects every partition that l affects.
+func (l Loss) isPartOf(other Loss) bool {
+	if l.Topic != other.Topic {
+		return false
+	}
+	if l.Partition == nil {
+		return other.Partition == nil
+	}
+
+	return other.affects(*l.Partition)
+}
+
+// RecoverCopy is Recover for topics that a mirror has copied. Copied records get new offsets, which do not match the
+// offsets in local stores, snapshots, checkpoints, events and outcomes. All topics therefore count as lost. The
+// commands that are in the log now count as decided, because their events have been copied: deciding a command twice
+// would be worse than not deciding it.
 func (t *Topology) RecoverCopy(ctx context.Context) ([]Loss, error) {
-	return t.recover(ctx, func(_ *observed, aggregate string, topics Topics, _ *committed) (losses []Loss, _ error) {
+	return t.recover(ctx, func(_ *observed, aggregate string, topics Topics, _ *groupOffsets) (losses []Loss, _ error) {
 		for _, name := range topics.logs() {
 			losses = append(losses, Loss{Aggregate: aggregate, Topic: name})
 		}
@@ -63,7 +73,7 @@ func (t *Topology) RecoverCopy(ctx context.Context) ([]Loss, error) {
 // recover begins a new generation for the partitions with the losses that find returns.
 func (t *Topology) recover(
 	ctx context.Context,
-	find func(*observed, string, Topics, *committed) ([]Loss, error),
+	find func(*observed, string, Topics, *groupOffsets) ([]Loss, error),
 ) ([]Loss, error) {
 	if err := t.CheckIdle(ctx); err != nil {
 		return nil, err
@@ -74,29 +84,30 @@ func (t *Topology) recover(
 		return nil, err
 	}
 
-	before, err := ReadRecoveries(ctx, t.client, t.client.Opts(), t.cfg.Prefix)
+	previous, err := ReadRecoveries(ctx, t.client, t.client.Opts(), t.cfg.Prefix)
 	if err != nil {
 		return nil, err
 	}
 
 	var all []Loss
-	for _, a := range t.aggregates {
-		topics := TopicsOf(t.cfg.Prefix, a)
-		fail := func(err error) ([]Loss, error) { return all, fmt.Errorf("recover %s: %w", a, err) }
+	for _, aggregate := range t.aggregates {
+		topics := TopicsOf(t.cfg.Prefix, aggregate)
+		fail := func(err error) ([]Loss, error) { return all, fmt.Errorf("recover %s: %w", aggregate, err) }
 		if absent := seen.missing(topics); len(absent) > 0 {
 			return fail(fmt.Errorf("%w: missing topics: %s; run `cqrsflow topology apply` first",
 				event.ErrConfig, strings.Join(absent, ", ")))
 		}
 
-		c, err := t.committed(ctx, topics.logs())
-		if err == nil {
-			err = t.lookForCuts(ctx, c)
-		}
+		committed, err := t.readGroupOffsets(ctx, topics.logs())
 		if err != nil {
 			return fail(err)
 		}
 
-		losses, err := find(seen, a, topics, c)
+		if err := t.findTruncated(ctx, committed); err != nil {
+			return fail(err)
+		}
+
+		losses, err := find(seen, aggregate, topics, committed)
 		if err != nil {
 			return fail(err)
 		}
@@ -104,30 +115,31 @@ func (t *Topology) recover(
 			continue
 		}
 
-		if _, problem := seen.partitions(a, topics); problem != "" {
+		if _, problem := seen.partitions(aggregate, topics); problem != "" {
 			return fail(fmt.Errorf("%w: %s", event.ErrConfig, problem))
 		}
 
-		// Nothing is built from the parked topic, so its loss needs only a new record of the topics.
+		// Nothing is built from the dead-letter topic, so its loss needs only a new record of the topics.
 		logs := slices.DeleteFunc(slices.Clone(losses), func(l Loss) bool { return l.Topic == topics.DeadLetters })
-		recoveries := seen.recoveries(a, topics, logs, c, before, time.Now())
+		recoveries := seen.recoveries(aggregate, topics, logs, committed, previous, time.Now())
 		if err := t.writeRecoveries(ctx, seen.topics[topics.Events].replicas, recoveries); err != nil {
 			return fail(err)
 		}
 
-		if err := t.correct(ctx, topics, losses, recoveries, c); err != nil {
+		if err := t.correctGroupOffsets(ctx, topics, losses, recoveries, committed); err != nil {
 			return fail(err)
 		}
 
-		// This comes last: it would hide a recreated topic from a repetition.
-		if err := t.write(ctx, topics.Snapshots, seen.record(a, topics)); err != nil {
+		// The record is written last, because afterwards another call of Recover cannot detect a recreated topic.
+		if err := t.writeRecord(ctx, topics.Snapshots, seen.newRecord(aggregate, topics)); err != nil {
 			return fail(err)
 		}
 
 		all = append(all, losses...)
 	}
 
-	return all, t.CheckIdle(ctx) // a role that has started meanwhile knows nothing of this
+	// Check again, because a role that started in the meantime has not seen the recoveries.
+	return all, t.CheckIdle(ctx)
 }
 
 // recoveries returns the new recoveries of an aggregate type's partitions, by key.
@@ -135,7 +147,7 @@ func (o *observed) recoveries(
 	aggregate string,
 	topics Topics,
 	losses []Loss,
-	c *committed,
+	committed *groupOffsets,
 	before Recoveries,
 	now time.Time,
 ) Recoveries {
@@ -144,93 +156,109 @@ func (o *observed) recoveries(
 		generation = max(generation, r.Generation+1) // never lower, even if the clock was set back
 	}
 
-	out := Recoveries{}
-	for n := range o.topics[topics.Events].partitions {
-		r := &Recovery{Format: recoveryFormat, Generation: generation, Lost: map[string]int64{}}
-		prev := before.Of(aggregate, n)
-		for _, name := range topics.logs() {
-			if at := prev.LostAt(name); at > 0 {
-				r.Lost[name] = at
-			}
-		}
-
-		replaced := false
-		for _, l := range losses {
-			if l.of(n) {
-				r.Lost[l.Topic] = generation
-				replaced = replaced || l.Topic == topics.Commands && l.Recorded != ""
-			}
-		}
-
-		r.First = prev.FirstEvent()
-		if r.Lost[topics.Events] == generation {
-			start, _ := c.starts.Lookup(topics.Events, n)
-			r.First = start.Offset
-		}
-
-		switch events, outcomes := c.last(topics.Events, n), c.last(topics.Outcomes, n); {
-		case !slices.ContainsFunc(losses, func(l Loss) bool { return l.of(n) }):
+	recoveries := Recoveries{}
+	for partition := range o.topics[topics.Events].partitions {
+		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.affects(partition) }) {
 			continue
-		case r.Lost[topics.Commands] == generation:
-			// All commands of a recreated topic are decided. In a truncated one, those that were published since are.
-			// If leader epochs do not show which ones these are, deciding continues at the end.
-			r.Commands = &CommandsLoss{Next: c.end(topics.Commands, n), Events: events, Outcomes: outcomes}
-			if replaced {
-				r.Commands.Next = 0
-			}
-		case prev != nil && prev.Commands != nil:
-			r.Commands = &CommandsLoss{
-				Next:     prev.Commands.Next,
-				Events:   min(prev.Commands.Events, events),
-				Outcomes: min(prev.Commands.Outcomes, outcomes),
+		}
+
+		recovery := &Recovery{Format: recoveryFormat, Generation: generation, Lost: map[string]int64{}}
+		previous := before.Of(aggregate, partition)
+		for _, name := range topics.logs() {
+			if lostAt := previous.LostAt(name); lostAt > 0 {
+				recovery.Lost[name] = lostAt
 			}
 		}
 
-		out[recoveryKey(aggregate, n)] = r
+		commandsRecreated := false
+		for _, loss := range losses {
+			if !loss.affects(partition) {
+				continue
+			}
+
+			recovery.Lost[loss.Topic] = generation
+			if loss.Topic == topics.Commands && loss.Recorded != "" {
+				commandsRecreated = true
+			}
+		}
+
+		recovery.First = previous.FirstEvent()
+		if recovery.Lost[topics.Events] == generation {
+			start, _ := committed.starts.Lookup(topics.Events, partition)
+			recovery.First = start.Offset
+		}
+
+		eventsEnd := committed.currentEnd(topics.Events, partition)
+		outcomesEnd := committed.currentEnd(topics.Outcomes, partition)
+		switch {
+		case recovery.Lost[topics.Commands] == generation:
+			// In a truncated topic, the commands that were published after the truncation still have to be decided. If
+			// the leader epochs do not identify these commands, deciding continues at the end. In a recreated topic,
+			// all commands have to be decided.
+			next := committed.intactEnd(topics.Commands, partition)
+			if commandsRecreated {
+				next = 0
+			}
+
+			recovery.Commands = &CommandsLoss{Next: next, Events: eventsEnd, Outcomes: outcomesEnd}
+		case previous != nil && previous.Commands != nil:
+			recovery.Commands = &CommandsLoss{
+				Next:     previous.Commands.Next,
+				Events:   min(previous.Commands.Events, eventsEnd),
+				Outcomes: min(previous.Commands.Outcomes, outcomesEnd),
+			}
+		}
+
+		recoveries[recoveryKey(aggregate, partition)] = recovery
 	}
 
-	return out
+	return recoveries
 }
 
-// correct makes the groups' offsets in the lost partitions agree with the log. Processors continue where deciding does.
-// Other groups lose their offsets, because nobody knows which of the remaining records they have read.
-func (t *Topology) correct(
+// correctGroupOffsets makes the groups' offsets in the lost partitions consistent with the log. The processors' offset
+// is set to the next command to decide. The offsets of other groups are deleted, because it is unknown which of the
+// remaining records these groups have read.
+func (t *Topology) correctGroupOffsets(
 	ctx context.Context,
 	topics Topics,
 	losses []Loss,
 	recoveries Recoveries,
-	c *committed,
+	committed *groupOffsets,
 ) error {
-	adm := kadm.NewClient(t.client)
-	for group, offsets := range c.groups {
-		next, void := kadm.Offsets{}, kadm.TopicsSet{}
+	admin := kadm.NewClient(t.client)
+	for group, offsets := range committed.groups {
+		toCommit := kadm.Offsets{}
+		toDelete := kadm.TopicsSet{}
 		offsets.Each(func(o kadm.Offset) {
-			if !slices.ContainsFunc(losses, func(l Loss) bool { return l.Topic == o.Topic && l.of(o.Partition) }) {
+			affectsOffset := func(l Loss) bool { return l.Topic == o.Topic && l.affects(o.Partition) }
+			if !slices.ContainsFunc(losses, affectsOffset) {
 				return
 			}
 
 			if o.Topic == topics.Commands {
-				next.AddOffset(o.Topic, o.Partition, recoveries.Of(losses[0].Aggregate, o.Partition).Commands.Next, -1)
+				recovery := recoveries.Of(losses[0].Aggregate, o.Partition)
+				toCommit.AddOffset(o.Topic, o.Partition, recovery.Commands.Next, -1)
 			} else {
-				void.Add(o.Topic, o.Partition)
+				toDelete.Add(o.Topic, o.Partition)
 			}
 		})
-		if len(next) > 0 {
-			if err := adm.CommitAllOffsets(ctx, group, next); err != nil {
-				return t.wrap("correct the offsets of group "+group, err)
+		if len(toCommit) > 0 {
+			if err := admin.CommitAllOffsets(ctx, group, toCommit); err != nil {
+				return t.wrapError("correct the offsets of group "+group, err)
 			}
 		}
 
-		if len(void) == 0 {
+		if len(toDelete) == 0 {
 			continue
 		}
 
-		deleted, err := adm.DeleteOffsets(ctx, group, void)
-		if err == nil {
-			err = deleted.Error()
-		}
+		deleted, err := admin.DeleteOffsets(ctx, group, toDelete)
 		if err != nil {
-			return t.wrap("delete offsets of group "+group, err)
+			return t.wrapError("delete offsets of group "+group, err)
+		}
+
+		if err := deleted.Error(); err != nil {
+			return t.wrapError("delete offsets of group "+group, err)
 		}
 	}
 
@@ -239,66 +267,63 @@ func (t *Topology) correct(
 
 // writeRecoveries writes durably to the recoveries topic. If the topic does not exist, it is created with as many
 // replicas as the events topic has.
-func (t *Topology) writeRecoveries(ctx context.Context, replicas int, rs Recoveries, more ...*kgo.Record) error {
-	if len(rs) == 0 {
+func (t *Topology) writeRecoveries(
+	ctx context.Context,
+	replicas int,
+	recoveries Recoveries,
+	extra ...*kgo.Record,
+) error {
+	if len(recoveries) == 0 {
 		return nil
 	}
 
 	cfg := Config{Prefix: t.cfg.Prefix, Replication: int16(replicas)}.withDefaults()
 	topic := RecoveriesTopic(t.cfg.Prefix)
-	create := cfg.creation("", topic, snapshots, 1)
-	if _, _, err := t.create(ctx, []Change{create}, false); err != nil {
-		return t.wrap("create topic "+topic, err)
+	create := cfg.createChange("", topic, snapshotsKind, 1)
+	if _, _, err := t.createTopics(ctx, []Change{create}, false); err != nil {
+		return t.wrapError("create topic "+topic, err)
 	}
 
-	client, err := t.second(kgo.RecordDeliveryTimeout(stallTimeout))
+	client, err := t.newClient(kgo.RecordDeliveryTimeout(stallTimeout))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	var recs []*kgo.Record
-	for _, key := range slices.Sorted(maps.Keys(rs)) {
-		value, err := json.Marshal(rs[key])
+	var records []*kgo.Record
+	for _, key := range slices.Sorted(maps.Keys(recoveries)) {
+		value, err := json.Marshal(recoveries[key])
 		if err != nil {
 			return fmt.Errorf("encode: %w", err)
 		}
 
-		recs = append(recs, jsonRecord(topic, key, value))
+		records = append(records, jsonRecord(topic, key, value))
 	}
 
-	if err := client.ProduceSync(ctx, append(recs, more...)...).FirstErr(); err != nil {
-		return t.wrap("write to "+topic, err)
+	if err := client.ProduceSync(ctx, append(records, extra...)...).FirstErr(); err != nil {
+		return t.wrapError("write to "+topic, err)
 	}
 
 	return nil
 }
 
-// CheckIdle returns an event.ErrConfig that names a group under the prefix if one has members.
+// CheckIdle verifies that no role is running. If a consumer group under the prefix has members, it returns an error
+// that wraps event.ErrConfig and names the group.
 func (t *Topology) CheckIdle(ctx context.Context) error {
-	if err := t.reach(ctx); err != nil {
+	if err := t.ping(ctx); err != nil {
 		return err
 	}
 
-	adm := kadm.NewClient(t.client)
-	groups, err := adm.ListGroups(ctx)
+	groups, err := t.listGroups(ctx)
 	if err != nil {
-		return t.wrap("list consumer groups", err)
+		return err
 	}
-
-	var ours []string
-	for _, g := range groups.Groups() {
-		if strings.HasPrefix(g, t.cfg.Prefix+".") {
-			ours = append(ours, g)
-		}
-	}
-
-	if len(ours) == 0 {
+	if len(groups) == 0 {
 		return nil
 	}
 
-	described, err := adm.DescribeGroups(ctx, ours...)
+	described, err := kadm.NewClient(t.client).DescribeGroups(ctx, groups...)
 	if err != nil {
-		return t.wrap("describe consumer groups", err)
+		return t.wrapError("describe consumer groups", err)
 	}
 
 	for _, g := range described.Sorted() {

@@ -19,8 +19,8 @@ import (
 )
 
 // RecoveriesTopic returns the name of the topic with the recoveries of logs that lost data. It has one compacted
-// partition, with a record for each partition of an aggregate type that was ever recovered. Recover creates it. Until
-// then, looking for it is one small request.
+// partition, with a record for each partition of an aggregate type that was ever recovered. Recover creates it. While
+// the topic does not exist, ReadRecoveries costs only one small request.
 func RecoveriesTopic(prefix string) string {
 	if prefix == "" {
 		prefix = DefaultPrefix
@@ -29,19 +29,19 @@ func RecoveriesTopic(prefix string) string {
 	return prefix + ".recoveries"
 }
 
-// recoveryFormat is the version of a Recovery's JSON. Readers refuse later ones.
+// recoveryFormat is the version of a Recovery's JSON. Readers reject later versions.
 const recoveryFormat = 1
 
-// Recovery describes how the log of one partition of an aggregate type counts after it has lost data. Its methods can
-// be called on nil, which means that nothing was ever lost.
+// Recovery describes the data losses of one partition of an aggregate type, and where its log continues. Its methods
+// can be called on nil, which means that nothing was ever lost.
 type Recovery struct {
 	Format int `json:"format"`
-	// Generation is when the partition was last recovered, in milliseconds since 1970, and higher than in any earlier
-	// recovery. What was built from the log in an earlier generation may contradict it.
+	// Generation is the time of the partition's last recovery, in milliseconds since 1970. It is higher than the
+	// generation of any earlier recovery. Data that was built in an earlier generation may contradict the log.
 	Generation int64 `json:"generation"`
-	// Lost is the generation that began with the last loss in each topic that ever lost data, by topic name.
+	// Lost maps each topic that ever lost data to the generation that began with its last loss.
 	Lost map[string]int64 `json:"lost"`
-	// First is the offset at which the events began when their last loss was accepted.
+	// First is the start offset of the events topic at the time when its last loss was recovered.
 	First int64 `json:"first,omitempty"`
 	// Commands determines where deciding continues; nil if no commands were ever lost.
 	Commands *CommandsLoss `json:"commands,omitempty"`
@@ -51,8 +51,8 @@ type Recovery struct {
 type CommandsLoss struct {
 	// Next is the first offset of the commands topic to decide.
 	Next int64 `json:"next"`
-	// Events and Outcomes are offsets in these topics. The command offsets in records before them are those of lost
-	// commands.
+	// Events and Outcomes are offsets in the events topic and the outcomes topic. In earlier records, the command
+	// offset refers to a lost command.
 	Events   int64 `json:"events"`
 	Outcomes int64 `json:"outcomes"`
 }
@@ -75,8 +75,7 @@ func (r *Recovery) LostAt(topic string) int64 {
 	return r.Lost[topic]
 }
 
-// FirstEvent returns the offset up to which events may be missing at the beginning of the log, because that was
-// accepted.
+// FirstEvent returns the offset below which events may be missing, because an operator has accepted their loss.
 func (r *Recovery) FirstEvent() int64 {
 	if r == nil {
 		return 0
@@ -85,15 +84,16 @@ func (r *Recovery) FirstEvent() int64 {
 	return r.First
 }
 
-// LogID returns an ID that changes with each loss in the topic, to recognise positions from before it. It is the
-// topic's ID, or after a loss the first 16 bytes of SHA-256 over the ID and the generation (int64, big endian).
+// LogID returns an ID that changes with each loss in the topic, so that positions from before a loss can be recognized.
+// Without a loss, it is the topic's ID. After a loss, it is the first 16 bytes of the SHA-256 hash of the topic's ID
+// and the generation (int64, big endian).
 func (r *Recovery) LogID(topic string, id [16]byte) [16]byte {
-	at := r.LostAt(topic)
-	if at == 0 {
+	generation := r.LostAt(topic)
+	if generation == 0 {
 		return id
 	}
 
-	sum := sha256.Sum256(binary.BigEndian.AppendUint64(id[:], uint64(at)))
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(id[:], uint64(generation)))
 	return [16]byte(sum[:16])
 }
 
@@ -115,56 +115,47 @@ func recoveryKey(aggregate string, partition int32) string {
 func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, prefix string) (Recoveries, error) {
 	topic := RecoveriesTopic(prefix)
 	fail := func(err error) (Recoveries, error) {
-		for _, is := range []error{context.Canceled, event.ErrConfig, event.ErrCorrupt} {
-			if errors.Is(err, is) {
+		for _, category := range []error{context.Canceled, event.ErrConfig, event.ErrCorrupt} {
+			if errors.Is(err, category) {
 				return nil, fmt.Errorf("recoveries in %s: %w", topic, err)
 			}
 		}
 
 		return nil, fmt.Errorf("%w: recoveries in %s: %w", event.ErrUnavailable, topic, err)
 	}
-	there, err := Exists(ctx, client, topic)
+	exists, err := Exists(ctx, client, topic)
 	if err != nil {
 		return fail(err)
 	}
-	if !there {
+	if !exists {
 		return nil, nil
 	}
 
-	adm := kadm.NewClient(client)
-	starts, err := adm.ListStartOffsets(ctx, topic)
-	if err == nil {
-		err = starts.Error()
-	}
+	admin := kadm.NewClient(client)
+	starts, err := requireAllOffsets(admin.ListStartOffsets(ctx, topic))
 	if err != nil {
 		return fail(err)
 	}
 
-	ends, err := adm.ListEndOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := requireAllOffsets(admin.ListEndOffsets(ctx, topic))
 	if err != nil {
 		return fail(err)
 	}
 
 	from, _ := starts.Lookup(topic, 0)
 	to, _ := ends.Lookup(topic, 0)
-	out, err := readRecoveries(ctx, opts, topic, from.Offset, to.Offset)
+	recoveries, err := readRecoveries(ctx, opts, topic, from.Offset, to.Offset)
 	if err != nil {
 		return fail(err)
 	}
 
-	return out, nil
+	return recoveries, nil
 }
 
 func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to int64) (Recoveries, error) {
-	out := Recoveries{}
-	err := partitionlog.Read(ctx, opts, partitionlog.Span{
-		Topic: topic,
-		From:  from,
-		To:    to,
-	}, nil, func(r *kgo.Record) error {
+	recoveries := Recoveries{}
+	span := partitionlog.Span{Topic: topic, From: from, To: to}
+	err := partitionlog.Read(ctx, opts, span, nil, func(r *kgo.Record) error {
 		if r.Value == nil || string(r.Key) == restoreKey {
 			return nil
 		}
@@ -180,10 +171,10 @@ func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to 
 				event.ErrConfig, r.Key, recovery.Format, recoveryFormat)
 		}
 
-		out[string(r.Key)] = recovery
+		recoveries[string(r.Key)] = recovery
 		return nil
 	})
-	return out, err
+	return recoveries, err
 }
 
 // Exists reports whether the topic exists. It queries the brokers instead of the client's cache, and does not create

@@ -8,14 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// GroupErrorLevel returns the level at which to log an error that a member of a consumer group gets while reading. It
-// is a warning, unless the group merely continued without this member because it was silent for longer than its session
-// timeout, on a machine that is busy or was asleep. The client then rejoins automatically and continues at the
-// committed offsets, so nobody needs to act.
+// GroupErrorLevel returns the log level for an error that a member of a consumer group gets while reading.
+//
+// The level is Info if the group removed the member after its session timeout, which happens on a machine that is busy
+// or was suspended. The client then rejoins automatically and continues at the committed offsets, so an operator does
+// not have to act. For all other errors, the level is Warn.
 func GroupErrorLevel(err error) slog.Level {
-	if _, ok := errors.AsType[*kgo.ErrGroupSession](err); ok &&
-		(errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) ||
-			errors.Is(err, kerr.RebalanceInProgress)) {
+	_, isSessionErr := errors.AsType[*kgo.ErrGroupSession](err)
+	willRejoin := errors.Is(err, kerr.UnknownMemberID) ||
+		errors.Is(err, kerr.IllegalGeneration) ||
+		errors.Is(err, kerr.RebalanceInProgress)
+	if isSessionErr && willRejoin {
 		return slog.LevelInfo
 	}
 

@@ -17,7 +17,8 @@ import (
 // restoreKey is the key of the record in the recoveries topic that has the progress of `cqrsflow restore`.
 const restoreKey = "!restore"
 
-// RestoreRecord returns the record with the progress of a restore: a JSON object, whose member "done" lets roles start.
+// RestoreRecord returns the record that stores the progress of a restore. progress is a JSON object. Roles do not start
+// until its member "done" is true.
 func RestoreRecord(prefix string, progress []byte) *kgo.Record {
 	return jsonRecord(RecoveriesTopic(prefix), restoreKey, progress)
 }
@@ -33,39 +34,52 @@ func jsonRecord(topic, key string, value []byte) *kgo.Record {
 
 // RestoreProgress returns the last progress of a restore; nil if none has begun. Errors wrap event.ErrUnavailable.
 func (t *Topology) RestoreProgress(ctx context.Context) (progress []byte, err error) {
-	if err := t.reach(ctx); err != nil {
+	if err := t.ping(ctx); err != nil {
 		return nil, err
 	}
 
 	topic := RecoveriesTopic(t.cfg.Prefix)
-	there, err := Exists(ctx, t.client, topic)
-	if there {
-		var ends map[string]int64
-		if ends, err = partitionlog.Ends(ctx, kadm.NewClient(t.client), 0, topic); err == nil {
-			err = partitionlog.Read(ctx, t.client.Opts(), partitionlog.Span{Topic: topic, To: ends[topic]}, nil,
-				func(r *kgo.Record) error {
-					if string(r.Key) == restoreKey {
-						progress = bytes.Clone(r.Value)
-					}
-
-					return nil
-				})
-		}
+	exists, err := Exists(ctx, t.client, topic)
+	if err != nil {
+		return nil, t.wrapError("read "+topic, err)
+	}
+	if !exists {
+		return nil, nil
 	}
 
+	ends, err := partitionlog.Ends(ctx, kadm.NewClient(t.client), 0, topic)
 	if err != nil {
-		return nil, t.wrap("read "+topic, err)
+		return nil, t.wrapError("read "+topic, err)
+	}
+
+	span := partitionlog.Span{Topic: topic, To: ends[topic]}
+	err = partitionlog.Read(ctx, t.client.Opts(), span, nil, func(r *kgo.Record) error {
+		if string(r.Key) == restoreKey {
+			progress = bytes.Clone(r.Value)
+		}
+
+		return nil
+	})
+	if err != nil {
+		return nil, t.wrapError("read "+topic, err)
 	}
 
 	return progress, nil
 }
 
-// restored returns an error if a restore has begun and not ended.
-func (t *Topology) restored(ctx context.Context) error {
+// checkRestoreComplete returns an error if a restore has begun and not ended.
+func (t *Topology) checkRestoreComplete(ctx context.Context) error {
 	text, err := t.RestoreProgress(ctx)
-	var progress struct{ Done bool }
-	if text == nil || json.Unmarshal(text, &progress) == nil && progress.Done {
+	if err != nil {
 		return err
+	}
+	if text == nil {
+		return nil
+	}
+
+	var progress struct{ Done bool }
+	if err := json.Unmarshal(text, &progress); err == nil && progress.Done {
+		return nil
 	}
 
 	return fmt.Errorf(
@@ -73,25 +87,28 @@ func (t *Topology) restored(ctx context.Context) error {
 		event.ErrConfig, t.cfg.Prefix)
 }
 
-// CheckEmpty returns an error that wraps event.ErrConfig unless a restore can begin: no role runs, and the topics are
-// either missing or as configured and unused.
+// CheckEmpty verifies that a restore can begin: no role is running, and the topics either do not exist or are unused
+// and match the configuration. Otherwise it returns an error that wraps event.ErrConfig.
 func (t *Topology) CheckEmpty(ctx context.Context) error {
 	seen, err := t.observe(ctx, false)
 	if err != nil {
 		return err
 	}
 
-	for _, a := range t.aggregates {
-		topics := TopicsOf(t.cfg.Prefix, a)
+	for _, aggregate := range t.aggregates {
+		topics := TopicsOf(t.cfg.Prefix, aggregate)
 		for _, name := range []string{topics.Events, topics.Commands} {
-			found, there := seen.topics[name]
-			if !there {
+			found, exists := seen.topics[name]
+			if !exists {
 				continue
 			}
 
-			if used, err := t.used(ctx, name); err != nil {
-				return t.wrap("list the offsets of "+name, err)
-			} else if used {
+			written, err := t.wasWritten(ctx, name)
+			if err != nil {
+				return t.wrapError("list the offsets of "+name, err)
+			}
+
+			if written {
 				return fmt.Errorf("%w: %s has records, and a restore needs a system without any: choose another "+
 					"prefix, or an empty Kafka; for dev, add --reset", event.ErrConfig, name)
 			}
@@ -111,8 +128,8 @@ func (t *Topology) CheckEmpty(ctx context.Context) error {
 	return t.CheckIdle(ctx)
 }
 
-// BeginRestore records the first progress. It also begins a new generation, so that processors set aside the stores
-// that they have from the former log.
+// BeginRestore records the initial progress of a restore. It also begins a new generation, so that processors stop
+// using the local stores that they built from the former log.
 func (t *Topology) BeginRestore(ctx context.Context, progress []byte) error {
 	all := Recoveries{}
 	generation := time.Now().UnixMilli()

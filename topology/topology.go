@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// ErrNotApplied reports that topics are missing or not recorded yet. Running 'topology apply' fixes that, and may be
-// doing so right now. It wraps event.ErrConfig.
+// ErrNotApplied reports that topics are missing or not recorded yet. The command 'topology apply' fixes that, and it
+// may already be running. It wraps event.ErrConfig.
 var ErrNotApplied = fmt.Errorf("%w: the topology has not been applied", event.ErrConfig)
 
 // Topology inspects and changes the topics of some aggregate types. It is safe for concurrent use.
@@ -24,9 +24,9 @@ type Topology struct {
 	err        error
 }
 
-// New returns a Topology without contacting Kafka. The client remains the caller's. It must have no group, no topics to
-// consume and no transactional ID, because its options are also used for short-lived clients. If the Config is invalid,
-// the client is unsuitable or there is no aggregate type, every method returns an error.
+// New returns a Topology without contacting Kafka. The caller keeps ownership of the client. The client must have no
+// group, no topics to consume and no transactional ID, because its options are also used for short-lived clients. If
+// the Config is invalid, the client is unsuitable or there is no aggregate type, every method returns an error.
 func New(client *kgo.Client, cfg Config, aggregates []string) *Topology {
 	t := &Topology{client: client, cfg: cfg.withDefaults(), aggregates: slices.Clone(aggregates)}
 	t.err = t.validate()
@@ -67,64 +67,70 @@ type Actual struct {
 	Partitions int32
 	// TopicIDs distinguish a topic from a later one with the same name.
 	TopicIDs map[string][16]byte
-	// SettingsUnchecked is set if the user may not see the settings of the topics.
+	// SettingsUnchecked is true if the Kafka user may not describe the settings of the topics.
 	SettingsUnchecked bool
 }
 
 // Check returns the existing topics by aggregate type. Every role calls it when it starts.
 //
-// It returns event.ErrConfig if an operator has to change something first: topics are missing (ErrNotApplied), the
-// Layout differs from the recorded one, partition counts differ between topics or from the recorded one, commands do
-// not get the broker's time, Kafka would delete what must be kept (see Expiring), the brokers are too old, or a restore
-// is incomplete. It returns event.ErrCorrupt if a topic was deleted, or deleted and recreated, because its log is then
-// lost. It returns event.ErrUnavailable if Kafka does not answer. Check does not look at other settings; Verify does.
+// It returns event.ErrConfig if an operator has to fix one of these problems first:
+//   - Topics are missing (ErrNotApplied).
+//   - The Layout differs from the recorded layout.
+//   - Partition counts differ between topics, or from the recorded count.
+//   - Commands do not get the broker's timestamp.
+//   - Kafka would delete records that must be kept (see FindExpiring).
+//   - The brokers are too old.
+//   - A restore is incomplete.
+//
+// It returns event.ErrCorrupt if a topic was deleted, or deleted and recreated, because its log is then lost. It
+// returns event.ErrUnavailable if Kafka does not respond. Use Verify to check the other settings.
 func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 	seen, err := t.observe(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := t.knownSettings(ctx, seen.topics); err != nil {
+	if err := t.loadSettingsIfAllowed(ctx, seen.topics); err != nil {
 		return nil, err
 	}
 
-	if err := t.restored(ctx); err != nil {
+	if err := t.checkRestoreComplete(ctx); err != nil {
 		return nil, err
 	}
 
 	return seen.check(t.cfg.Prefix, t.aggregates)
 }
 
-// RecordedTopicIDs returns the recorded topic IDs by topic name. Its errors are those of Check, except that lost or
-// missing topics are not errors.
+// RecordedTopicIDs returns the recorded topic IDs by topic name. It returns the same errors as Check, except that lost
+// or missing topics are not errors.
 func (t *Topology) RecordedTopicIDs(ctx context.Context) (map[string][16]byte, error) {
 	seen, err := t.observe(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 
-	out := map[string][16]byte{}
-	for a, r := range seen.recorded {
-		if r == nil || !slices.Contains(t.aggregates, a) {
+	ids := map[string][16]byte{}
+	for aggregate, record := range seen.recorded {
+		if record == nil || !slices.Contains(t.aggregates, aggregate) {
 			continue
 		}
 
-		for name, text := range r.Topics {
+		for name, text := range record.Topics {
 			id, err := base64.RawURLEncoding.DecodeString(text)
 			if err != nil || len(id) != 16 {
 				return nil, fmt.Errorf("%w: the record %s of %s: %q is not a topic ID",
-					event.ErrCorrupt, RecordKey, a, text)
+					event.ErrCorrupt, RecordKey, aggregate, text)
 			}
 
-			out[name] = [16]byte(id)
+			ids[name] = [16]byte(id)
 		}
 	}
 
-	return out, nil
+	return ids, nil
 }
 
 func (o *observed) check(prefix string, aggregates []string) (map[string]Actual, error) {
-	if problem := o.transactions(); problem != "" {
+	if problem := o.transactionsProblem(); problem != "" {
 		return nil, fmt.Errorf("%w: %s", event.ErrConfig, problem)
 	}
 
@@ -134,10 +140,10 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 
 	// Report the missing topics of all aggregate types together, because one run of apply creates them all.
 	var missing []string
-	out := make(map[string]Actual, len(aggregates))
-	for _, a := range aggregates {
-		topics := TopicsOf(prefix, a)
-		if err := lossError(a, o.losses(a, topics)); err != nil {
+	result := make(map[string]Actual, len(aggregates))
+	for _, aggregate := range aggregates {
+		topics := TopicsOf(prefix, aggregate)
+		if err := lossError(aggregate, o.losses(aggregate, topics)); err != nil {
 			return nil, err
 		}
 
@@ -147,12 +153,12 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 			continue
 		}
 
-		n, problem := o.partitions(a, topics)
+		partitions, problem := o.partitions(aggregate, topics)
 		if problem != "" {
 			return nil, fmt.Errorf("%w: %s", event.ErrConfig, problem)
 		}
 
-		if problem := o.unrecorded(a, topics); problem != "" {
+		if problem := o.unrecordedProblem(aggregate, topics); problem != "" {
 			return nil, fmt.Errorf("%w: %s", ErrNotApplied, problem)
 		}
 
@@ -162,13 +168,13 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 				event.ErrConfig, timestampType, topics.Commands, got)
 		}
 
-		if found := o.expiring(a, topics); len(found) > 0 {
+		if found := o.findExpiring(aggregate, topics); len(found) > 0 {
 			return nil, fmt.Errorf("%w: %s", event.ErrConfig, found[0].Message)
 		}
 
 		actual := Actual{
 			Topics:            topics,
-			Partitions:        n,
+			Partitions:        partitions,
 			TopicIDs:          map[string][16]byte{},
 			SettingsUnchecked: o.topics[topics.Events].settings == nil,
 		}
@@ -176,22 +182,23 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 			actual.TopicIDs[name] = o.topics[name].id
 		}
 
-		out[a] = actual
+		result[aggregate] = actual
 	}
 
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("%w: missing topics: %s; run `cqrsflow topology apply`", ErrNotApplied, some(missing))
+		return nil, fmt.Errorf("%w: missing topics: %s; run `cqrsflow topology apply`",
+			ErrNotApplied, joinTopicNames(missing))
 	}
 
-	return out, nil
+	return result, nil
 }
 
-// partitions returns the number of partitions that all topics of an aggregate type have, or describes what is wrong
-// with it.
-func (o *observed) partitions(aggregate string, topics Topics) (n int32, problem string) {
-	n = o.topics[topics.Events].partitions
+// partitions returns the number of partitions that all topics of an aggregate type have, or a description of the
+// problem if the counts differ.
+func (o *observed) partitions(aggregate string, topics Topics) (count int32, problem string) {
+	count = o.topics[topics.Events].partitions
 	for _, name := range topics.All() {
-		if o.topics[name].partitions != n {
+		if o.topics[name].partitions != count {
 			counts := make([]string, 0, len(topics.All()))
 			for _, name := range topics.All() {
 				counts = append(counts, fmt.Sprintf("%s has %d", name, o.topics[name].partitions))
@@ -202,34 +209,34 @@ func (o *observed) partitions(aggregate string, topics Topics) (n int32, problem
 		}
 	}
 
-	if r := o.recorded[aggregate]; r != nil && r.Partitions != n {
+	if r := o.recorded[aggregate]; r != nil && r.Partitions != count {
 		return 0, fmt.Sprintf("the topics of %s have %d partitions, but %d were recorded when they were created, so "+
 			"streams would be looked up in the wrong partition; "+
-			"changing the number requires a migration to new topics (docs/backup.md)", aggregate, n, r.Partitions)
+			"changing the number requires a migration to new topics (docs/backup.md)", aggregate, count, r.Partitions)
 	}
 
-	return n, ""
+	return count, ""
 }
 
 // missing returns the topics that do not exist.
 func (o *observed) missing(topics Topics) []string {
-	var out []string
+	var missing []string
 	for _, name := range topics.All() {
 		if _, ok := o.topics[name]; !ok {
-			out = append(out, name)
+			missing = append(missing, name)
 		}
 	}
 
-	return out
+	return missing
 }
 
-// maxNamed is the maximum number of topics that a message names.
-const maxNamed = 12
+// maxTopicsInMessage is the maximum number of topics that a message names.
+const maxTopicsInMessage = 12
 
-// some joins the names of topics, up to maxNamed, and adds how many more there are.
-func some(topics []string) string {
-	if more := len(topics) - maxNamed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(topics[:maxNamed], ", "), more)
+// joinTopicNames joins the names of topics, up to maxTopicsInMessage, and adds how many more there are.
+func joinTopicNames(topics []string) string {
+	if more := len(topics) - maxTopicsInMessage; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(topics[:maxTopicsInMessage], ", "), more)
 	}
 
 	return strings.Join(topics, ", ")

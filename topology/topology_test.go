@@ -243,8 +243,8 @@ func TestTopicMadeAgain(t *testing.T) {
 				{
 					Aggregate: "order",
 					Topic:     topic,
-					Recorded:  idText(before["order"].TopicIDs[topic]),
-					Actual:    idText(after["order"].TopicIDs[topic]),
+					Recorded:  formatTopicID(before["order"].TopicIDs[topic]),
+					Actual:    formatTopicID(after["order"].TopicIDs[topic]),
 				},
 			}
 			if diff := cmp.Diff(want, losses); diff != "" {
@@ -291,9 +291,9 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	earlier := seen.record("order", topics)
+	earlier := seen.newRecord("order", topics)
 	delete(earlier.Topics, topics.DeadLetters)
-	if err := top.write(ctxOf(t), topics.Snapshots, earlier); err != nil {
+	if err := top.writeRecord(ctxOf(t), topics.Snapshots, earlier); err != nil {
 		t.Fatal(err)
 	}
 
@@ -420,7 +420,7 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 	client, top := applied(t, single, "order")
 	put := func(value []byte) {
 		t.Helper()
-		c, err := top.second(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		c, err := top.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -485,7 +485,7 @@ func TestUnreachable(t *testing.T) {
 	top := New(client, single, []string{"order"})
 	began := time.Now()
 	refuses(t, top, event.ErrUnavailable, addr, "CQRSFLOW_KAFKA_BROKERS")
-	if took := time.Since(began); took > reachTimeout+time.Second {
+	if took := time.Since(began); took > pingTimeout+time.Second {
 		t.Errorf("it took %v", took)
 	}
 

@@ -9,7 +9,7 @@ import (
 )
 
 // UnknownLogs returns the sorted names of the aggregate types and boundaries that have events under the prefix, but
-// that the program does not have. Another release has added them, or this one has dropped them.
+// that the application does not have. Another release has added them, or this release has dropped them.
 func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 	if t.err != nil {
 		return nil, t.err
@@ -17,7 +17,7 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 
 	all, err := kadm.NewClient(t.client).ListTopics(ctx)
 	if err != nil {
-		return nil, t.wrap("list the topics", err)
+		return nil, t.wrapError("list the topics", err)
 	}
 
 	var unknown []string
@@ -33,11 +33,11 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 			continue
 		}
 
-		used, err := t.used(ctx, topic)
+		written, err := t.wasWritten(ctx, topic)
 		if err != nil {
-			return nil, t.wrap("list the offsets of "+topic, err)
+			return nil, t.wrapError("list the offsets of "+topic, err)
 		}
-		if used {
+		if written {
 			unknown = append(unknown, name)
 		}
 	}

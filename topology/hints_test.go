@@ -56,7 +56,7 @@ func TestAdvice(t *testing.T) {
 		"nobody":      {&net.OpError{Op: "dial", Err: errors.New("connection refused")}, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			settings, final := advice(fmt.Errorf("unable to dial: %w", c.err))
+			settings, final := connectionHint(fmt.Errorf("unable to dial: %w", c.err))
 			if !strings.Contains(settings, c.says) || c.says == "" && settings != "" || final != c.final {
 				t.Errorf("%q, %v", settings, final)
 			}
@@ -67,6 +67,6 @@ func TestAdvice(t *testing.T) {
 // A refused token is worth waiting for, since the file may soon contain another one. The error names its setting.
 func TestRefusedToken(t *testing.T) {
 	top := New(start(t), single, []string{"order"})
-	err := top.wrap("reach Kafka", fmt.Errorf(`%w: {"status":"invalid_token"}`, kerr.SaslAuthenticationFailed))
+	err := top.wrapError("reach Kafka", fmt.Errorf(`%w: {"status":"invalid_token"}`, kerr.SaslAuthenticationFailed))
 	contains(t, err, event.ErrUnavailable, "Kafka refuses", "invalid_token", "kafka.sasl.token_file")
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// advice returns a hint at the settings that may cause a connection error; empty if there is none. final reports
-// whether only other settings, or other brokers, can help, so waiting is pointless.
-func advice(err error) (settings string, final bool) {
+// connectionHint names the settings that may have caused a connection error. It returns "" if it has no hint. permanent
+// is true if retrying is pointless, because only other settings or other brokers can fix the error.
+func connectionHint(err error) (hint string, permanent bool) {
 	var unverified *tls.CertificateVerificationError
 	var authority x509.UnknownAuthorityError
 	var host x509.HostnameError
@@ -26,13 +26,13 @@ func advice(err error) (settings string, final bool) {
 			"that it has the names in kafka.brokers", true
 	case errors.As(err, &header):
 		return "the brokers do not use TLS on this port: check kafka.tls.enabled (CQRSFLOW_KAFKA_TLS_ENABLED)", true
-	// A refused token is answered with the reason in JSON (RFC 7628, section 3.2.2). The file may soon contain another
-	// token.
+	// Brokers respond to a rejected token with the reason in JSON (RFC 7628, section 3.2.2). The file may soon contain
+	// another token.
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && strings.Contains(err.Error(), `{"status":`):
-		return "the brokers refuse this token: check kafka.sasl.token_file (CQRSFLOW_KAFKA_SASL_TOKEN_FILE) or " +
+		return "the brokers reject this token: check kafka.sasl.token_file (CQRSFLOW_KAFKA_SASL_TOKEN_FILE) or " +
 			"kafka.sasl.token_url, and which issuer, audience and scopes they expect", false
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return "the brokers refuse this user: check kafka.sasl.username, kafka.sasl.password and " +
+		return "the brokers reject this user: check kafka.sasl.username, kafka.sasl.password and " +
 			"kafka.sasl.mechanism (CQRSFLOW_KAFKA_SASL_USERNAME, …)", true
 	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
 		return "the brokers require another login mechanism: check kafka.sasl.mechanism " +
@@ -41,7 +41,7 @@ func advice(err error) (settings string, final bool) {
 	case errors.As(err, &op) && op.Op == "remote error":
 		return "the brokers require another client certificate: check kafka.tls.cert_file and kafka.tls.key_file " +
 			"(CQRSFLOW_KAFKA_TLS_CERT_FILE, …)", true
-	// The client reads the beginning of a TLS alert as the length of an answer. It has no error value for this, only
+	// The client reads the beginning of a TLS alert as the length of a response. It has no error value for this, only
 	// text.
 	case err != nil && strings.Contains(err.Error(), "tls alert record"):
 		return "the brokers require TLS: check kafka.tls.enabled and kafka.tls.ca_file " +

@@ -1,0 +1,259 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Usage describes how a process uses Kafka, besides reading.
+type Usage struct {
+	// Decides is true if the process decides commands.
+	Decides bool
+	// Reacts is true if the process runs reactors.
+	Reacts bool
+	// Projects is true if the process runs projections.
+	Projects bool
+	// Publishes is true if the process publishes the commands of its callers.
+	Publishes bool
+}
+
+// writes reports whether the process writes to topics of a kind.
+func (u Usage) writes(kind topicKind) bool {
+	switch kind {
+	case commandsKind:
+		return u.Reacts || u.Publishes
+	case deadLettersKind:
+		return u.Decides || u.Reacts || u.Publishes
+	default:
+		return u.Decides
+	}
+}
+
+// MissingACLs returns a finding for each ACL that the client's Kafka user lacks, with the command that adds the ACL.
+// user is the principal's name in these commands. MissingACLs changes nothing: it queries the allowed operations
+// (KIP-430), and sends requests that always fail. It returns the same errors as Check.
+func (t *Topology) MissingACLs(ctx context.Context, user string, usage Usage) (found []Finding, err error) {
+	if t.err != nil {
+		return nil, t.err
+	}
+
+	if err := t.ping(ctx); err != nil {
+		return nil, err
+	}
+
+	addMissing := func(problem, acl string) {
+		found = append(found, Finding{
+			Level:   Problem,
+			Setting: "ACL",
+			Want:    acl,
+			Message: problem + "; ask for:\n" + t.grantCommand(user, acl),
+		})
+	}
+	pattern := t.prefixPatternArgs()
+	var all, written []string
+	for _, aggregate := range t.aggregates {
+		for kind, name := range TopicsOf(t.cfg.Prefix, aggregate).All() {
+			all = append(all, name)
+			if usage.writes(topicKind(kind)) {
+				written = append(written, name)
+			}
+		}
+	}
+
+	if usage.Decides { // the role "command" records the application's schemas
+		all = append(all, SchemasTopic(t.cfg.Prefix))
+		written = append(written, SchemasTopic(t.cfg.Prefix))
+	}
+
+	allowed, broker, err := t.allowedOperations(ctx, all)
+	if err != nil {
+		return nil, t.wrapError("query the allowed operations", err)
+	}
+
+	read := append(all, RecoveriesTopic(t.cfg.Prefix), SchemasTopic(t.cfg.Prefix))
+	if len(allowed.denied(kmsg.ACLOperationRead, read)) > 0 {
+		addMissing("this user may not read the topics", "--operation Read --topic"+pattern)
+	}
+
+	if topics := allowed.denied(kmsg.ACLOperationWrite, written); len(topics) == len(all) {
+		addMissing("this user may not write the topics", "--operation Write --topic"+pattern)
+	} else if len(topics) > 0 {
+		addMissing("this user may not write some topics",
+			"--operation Write --topic "+strings.Join(topics, " --topic "))
+	}
+
+	if len(allowed.denied(kmsg.ACLOperationDescribeConfigs, all)) > 0 {
+		addMissing("this user may not see the settings of the topics, so events could expire unnoticed",
+			"--operation DescribeConfigs --topic"+pattern)
+	}
+
+	groupOperation, transactionsDenied, err := t.probeGroupAndTransactions(ctx, broker, usage)
+	if err != nil {
+		return nil, t.wrapError("try a group and a transactional ID", err)
+	}
+	if groupOperation != "" {
+		addMissing("this user may not use the consumer groups", "--operation "+groupOperation+" --group"+pattern)
+	}
+	if transactionsDenied {
+		addMissing("this user may not use transactions", "--operation Write --transactional-id"+pattern)
+	}
+	if (usage.Decides || usage.Reacts) && !t.CanEndHangingTransactions(ctx) {
+		found = append(found, Finding{Level: Note, Setting: "hanging transactions", Message: HangingTransactionsNote})
+	}
+
+	return found, nil
+}
+
+// grantCommand returns the command that adds an ACL.
+func (t *Topology) grantCommand(user, acl string) string {
+	seeds, _ := t.client.OptValue(kgo.SeedBrokers).([]string)
+	return fmt.Sprintf("kafka-acls.sh --bootstrap-server %s --add --allow-principal 'User:%s' %s", seeds[0], user, acl)
+}
+
+// prefixPatternArgs returns the last arguments of a kafka-acls.sh command for all names under the prefix.
+func (t *Topology) prefixPatternArgs() string {
+	return " " + t.cfg.Prefix + ". --resource-pattern-type prefixed"
+}
+
+// HangingTransactionsNote is the message for operators if CanEndHangingTransactions returns false.
+const HangingTransactionsNote = "ending hanging transactions is off, so an administrator has to end them in the " +
+	"rare case that they occur; to turn it on, grant Read on the topics __transaction_state and __consumer_offsets, " +
+	"and Alter on the cluster (docs/platforms.md)"
+
+// coordinatorTopics returns Kafka's internal topics for transactions and consumer groups.
+func coordinatorTopics() []string { return []string{"__transaction_state", "__consumer_offsets"} }
+
+// operationsUnknown is the value of a field with authorized operations if the brokers did not report them.
+const operationsUnknown = math.MinInt32
+
+// CanEndHangingTransactions reports whether the Kafka user may end hanging transactions. It returns true if the
+// permissions cannot be determined.
+func (t *Topology) CanEndHangingTransactions(ctx context.Context) bool {
+	allowed, _, err := t.allowedOperations(ctx, coordinatorTopics())
+	if err != nil {
+		return true
+	}
+	if len(allowed.denied(kmsg.ACLOperationRead, coordinatorTopics())) > 0 {
+		return false
+	}
+
+	const brokerEndpoints = 1
+	req := &kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true, EndpointType: brokerEndpoints}
+	cluster, err := req.RequestWith(ctx, t.client)
+	if err != nil || cluster.ErrorCode != 0 || cluster.ClusterAuthorizedOperations == operationsUnknown {
+		return true
+	}
+
+	const sufficient = 1<<kmsg.ACLOperationAlter | 1<<kmsg.ACLOperationClusterAction
+	return cluster.ClusterAuthorizedOperations&sufficient != 0
+}
+
+// CheckCreatable returns the error that Apply would return if the topics of a plan cannot be created. It changes
+// nothing on Kafka, but it may remove rejected settings from the plan.
+func (t *Topology) CheckCreatable(ctx context.Context, user string, p Plan) error {
+	switch _, _, err := t.createTopics(ctx, p.Changes, true); {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return fmt.Errorf(
+			"%w: this user may not create them; ask for the topics that `cqrsflow topology plan` lists, or for:\n%s",
+			event.ErrConfig,
+			t.grantCommand(user, "--operation Create --operation AlterConfigs --topic"+t.prefixPatternArgs()))
+	case err != nil:
+		return t.wrapError("create topics", err)
+	}
+
+	return nil
+}
+
+// operations has a bit for each allowed operation, by topic. A topic is missing if the brokers did not report its
+// operations.
+type operations map[string]int32
+
+// denied returns the topics for which an operation is known to be denied.
+func (o operations) denied(op kmsg.ACLOperation, topics []string) []string {
+	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
+		bits, known := o[topic]
+		return !known || bits&(1<<op) != 0
+	})
+}
+
+// allowedOperations returns the allowed operations on topics, which need not exist. It also returns an arbitrary
+// broker.
+func (t *Topology) allowedOperations(ctx context.Context, topics []string) (operations, *kgo.Broker, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = false
+	req.IncludeTopicAuthorizedOperations = true
+	for _, name := range append(topics, RecoveriesTopic(t.cfg.Prefix)) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+
+	resp, err := req.RequestWith(ctx, t.client)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(resp.Brokers) == 0 {
+		return nil, nil, kerr.BrokerNotAvailable
+	}
+
+	allowed := operations{}
+	for _, topic := range resp.Topics {
+		if topic.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			allowed[*topic.Topic] = 0
+		} else if topic.AuthorizedOperations != operationsUnknown {
+			allowed[*topic.Topic] = topic.AuthorizedOperations
+		}
+	}
+
+	return allowed, t.client.Broker(int(resp.Brokers[0].NodeID)), nil
+}
+
+// probeGroupAndTransactions returns the operation on groups that is denied to the user, if any, and whether
+// transactions are denied. Any broker can be used. A broker checks the permission first, and only then rejects the
+// request because it is not the coordinator or because the member or producer is unknown.
+func (t *Topology) probeGroupAndTransactions(
+	ctx context.Context,
+	broker *kgo.Broker,
+	usage Usage,
+) (groupOperation string, transactionsDenied bool, err error) {
+	name := t.cfg.Prefix + ".processor"
+	if usage.Decides || usage.Reacts || usage.Projects {
+		req := &kmsg.HeartbeatRequest{Group: name, MemberID: "doctor", Generation: -1}
+		resp, err := req.RequestWith(ctx, broker)
+		if err != nil {
+			return "", false, err
+		}
+		if resp.ErrorCode == kerr.GroupAuthorizationFailed.Code {
+			groupOperation = "Read"
+		}
+	} else {
+		req := &kmsg.DescribeGroupsRequest{Groups: []string{name}}
+		resp, err := req.RequestWith(ctx, broker)
+		if err != nil {
+			return "", false, err
+		}
+		if len(resp.Groups) > 0 && resp.Groups[0].ErrorCode == kerr.GroupAuthorizationFailed.Code {
+			groupOperation = "Describe"
+		}
+	}
+
+	if usage.Decides || usage.Reacts {
+		req := &kmsg.EndTxnRequest{TransactionalID: name + "-doctor", ProducerID: -1, ProducerEpoch: -1}
+		resp, err := req.RequestWith(ctx, broker)
+		if err != nil {
+			return "", false, err
+		}
+
+		transactionsDenied = errors.Is(kerr.ErrorForCode(resp.ErrorCode), kerr.TransactionalIDAuthorizationFailed)
+	}
+
+	return groupOperation, transactionsDenied, nil
+}
