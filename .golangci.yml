@@ -1,4 +1,4 @@
-# Configuration of golangci-lint. `make lint` builds and runs the version that tools/lint pins.
+# Configuration of golangci-lint. `make lint` runs the version that the Makefile pins.
 version: "2"
 
 run:

@@ -1,9 +1,15 @@
-.PHONY: generate schemas-check third-party lint
+.PHONY: generate schemas-check third-party lint format tool-versions
 
-BUF = go tool -modfile=tools/go.mod buf
+# By default, the tools are compiled from source on first use, which takes minutes. To use installed ones, set these
+# variables to their paths.
+BUF_VERSION = 1.66.0
+GOLANGCI_LINT_VERSION = 2.12.2
+ACTIONLINT_VERSION = 1.7.12
+BUF ?= go run github.com/bufbuild/buf/cmd/buf@v$(BUF_VERSION)
+GOLANGCI_LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_LINT_VERSION)
+ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VERSION)
 
-# Generates the Go code for the protobuf files of schemas/ and the examples. Needs only Go. The first run builds buf, which takes
-# minutes.
+# Generates the Go code for the protobuf files of schemas/ and the examples.
 generate: third-party
 	$(BUF) generate schemas --output schemas
 	$(BUF) generate examples/shop --output examples/shop
@@ -20,21 +26,33 @@ third-party:
 	@mkdir -p dist/third_party/buf/validate
 	@go run -C tools ./schemas > dist/third_party/buf/validate/validate.proto
 
-# Fails if the source violates a rule of .golangci.yml. tools/lint pins the version of the linter. The first run builds
-# it, which takes minutes. PACKAGES sets what to check.
+# Fails if the source is not formatted, or violates a rule of .golangci.yml or of internal/codecheck. PACKAGES selects
+# the packages for golangci-lint.
 PACKAGES ?= ./...
 lint:
-	go tool -modfile=tools/lint/go.mod golangci-lint run $(PACKAGES)
+	$(GOLANGCI_LINT) run $(PACKAGES)
+	$(ACTIONLINT)
+	go test ./internal/codecheck
 
-.PHONY: test race-packages
+tool-versions:
+	@echo buf=$(BUF_VERSION) golangci-lint=$(GOLANGCI_LINT_VERSION) actionlint=$(ACTIONLINT_VERSION)
 
-# All tests. Those that need Docker are skipped without it.
+format:
+	$(GOLANGCI_LINT) fmt
+
+.PHONY: test race
+
+# Runs the tests. Those that need Docker are skipped without it.
 test:
 	go test ./...
 
-# Prints the packages that start goroutines, for the race detector.
-race-packages:
-	@echo ./producer/... ./consumers/... ./topology ./internal/readside/readstore ./compare/... ./accounts/... ./gateway/... ./internal/http/... ./internal/security/policy ./internal/security/token ./internal/base/lifecycle ./embedded/...
+# The packages that start goroutines.
+RACE_PACKAGES = . ./producer/... ./consumers/... ./topology ./compare/... ./accounts/... ./gateway/... ./embedded/... \
+	./internal/app/... ./internal/base/lifecycle ./internal/cli/backup ./internal/http/... ./internal/readside/... \
+	./internal/security/... ./internal/telemetry/...
+
+race:
+	go test -race $(RACE_PACKAGES)
 
 .PHONY: chart binary image release
 

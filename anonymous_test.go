@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 const publicPolicy = `@id("public") permit (
@@ -31,9 +32,7 @@ const openRoutes = `routes:
 // A request without credentials needs an open route and a policy.
 func TestAnonymousCallersThroughTheGateway(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("it starts servers")
-	}
+	testmode.RequireServers(t)
 
 	app := runWithOpenRoutes(t)
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -33,6 +34,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -113,9 +115,7 @@ func ask(h http.Handler, path, as string, headers ...string) (status int, body s
 // that was installed.
 func TestApps(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("it starts servers")
-	}
+	testmode.RequireServers(t)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -318,7 +318,16 @@ func TestDatabaseOfAnotherKafkaIsRefused(t *testing.T) {
 	}
 }
 
-func TestMain(m *testing.M) { pgtest.Main(m) }
+func TestMain(m *testing.M) {
+	flag.Parse()
+
+	// ExampleNew starts servers, and an example cannot skip itself.
+	if skip := flag.Lookup("test.skip").Value; testing.Short() && skip.String() == "" {
+		_ = skip.Set("^ExampleNew$") // any text is valid
+	}
+
+	pgtest.Main(m)
+}
 
 // Accounts, the gateway and the console work inside another program, beside its own login.
 func TestFeaturesUnderNew(t *testing.T) {

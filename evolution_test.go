@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -48,9 +49,7 @@ func commandRole(t *testing.T, data string, part cqrsflow.Part) *cqrsflow.App {
 
 func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("it starts servers")
-	}
+	testmode.RequireServers(t)
 
 	data := t.TempDir()
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)

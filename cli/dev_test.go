@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -27,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // asProgram is the variable that makes the test binary run as cqrsflow, for tests that kill it.
@@ -37,11 +37,7 @@ func TestMain(m *testing.M) {
 		Main(allParts()...)
 	}
 
-	flag.Parse()
-	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		_ = f.Value.Set("4") // half of the time, a program waits for its servers
-	}
-
+	testmode.SetParallelism(4) // half of the time, a program waits for its servers
 	os.Exit(m.Run())
 }
 
@@ -93,6 +89,7 @@ func devArgs(dir string, more ...string) []string {
 // startDev runs dev within the test.
 func startDev(t *testing.T, dir string, more ...string) *running {
 	t.Helper()
+	testmode.RequireServers(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &running{
 		t:      t,
@@ -131,6 +128,7 @@ func spawn(t *testing.T, program, dir string, more ...string) *running {
 // spawnCommand runs a program, whose data directory is dir, as a separate process.
 func spawnCommand(t *testing.T, program, dir string, args ...string) *running {
 	t.Helper()
+	testmode.RequireServers(t)
 	r := &running{t: t, dir: dir, stdout: newOutput(), stderr: newOutput(), ended: make(chan int, 1)}
 	cmd := exec.Command(program, args...)
 	cmd.Env = append(os.Environ(), asProgram+"=1")

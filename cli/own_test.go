@@ -12,15 +12,14 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/exampletest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The parts of another module work like the built-in ones: an aggregate with its list, a read model with a query, and a
 // reactor.
 func TestOwnAggregate(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("it links another program")
-	}
+	testmode.RequireServers(t)
 
 	shop, err := exampletest.Build(t.TempDir(), false)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
@@ -169,6 +170,7 @@ func mirror(t *testing.T, cl *kgo.Client, from, to string) (events int) {
 // After recover --copied on logs that a mirror has copied with other offsets, every stream continues where it was, no
 // command is decided twice, and the read models are rebuilt. While anything is running, recover refuses.
 func TestRecover(t *testing.T) {
+	testmode.RequireServers(t)
 	t.Parallel()
 	sql, err := postgres.Start(t.Context(), postgres.Config{
 		DataDir: t.TempDir(),

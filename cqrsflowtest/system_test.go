@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -36,6 +37,7 @@ func TestMain(m *testing.M) {
 
 // A query that waits for the position of a command sees its effect.
 func TestSystem(t *testing.T) {
+	testmode.RequireServers(t)
 	orders := Client(t, order.Aggregate)
 	if _, err := orders.Do(t.Context(), "o-1", &orderv1.PayOrder{}); !errors.As(err, new(*event.Rejection)) {
 		t.Errorf("paid an order that does not exist: %v", err)
@@ -80,6 +82,7 @@ func TestSystem(t *testing.T) {
 
 // A system that is stopped leaves no data behind.
 func TestStop(t *testing.T) {
+	testmode.RequireServers(t)
 	s, err := start(current.config, current.parts)
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/experiments"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) {
@@ -23,6 +24,7 @@ func TestMain(m *testing.M) {
 
 // Experiments go from their definition to their end over HTTP, with rejections on the way.
 func TestOverHTTP(t *testing.T) {
+	testmode.RequireServers(t)
 	system := cqrsflowtest.Start(t)
 	role := "admin"
 	after := ""

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // A thousand live queries are open, through a gateway of its own, while a hundred orders change, each once a second.
@@ -27,7 +27,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	const orders = 100
 	queries := 200
 	seconds := 2
-	full := os.Getenv("CQRSFLOW_FULL") != "" // seconds of each half
+	full := testmode.Full() // seconds of each half
 	if full {
 		queries, seconds = 1000, 60
 	}

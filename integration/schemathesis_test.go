@@ -10,15 +10,14 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // Schemathesis generates valid and invalid requests from the OpenAPI document. Through the gateway, every answer must
 // have a status, content type and headers that the document describes, and none may be a server error. This needs
 // Python and the package index. Without Python, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func TestSchemathesis(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes minutes")
-	}
+	testmode.RequireFull(t)
 
 	if _, err := exec.LookPath("python3"); err != nil {
 		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {

@@ -20,6 +20,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
@@ -132,6 +134,7 @@ func testContext(t testing.TB) context.Context {
 // downloaded, unless CQRSFLOW_INTEGRATION=require is set, as in CI.
 func needServer(t testing.TB) string {
 	t.Helper()
+	testmode.RequireServers(t)
 	acc, err := chooseAccount(filepath.Join(t.TempDir(), "none"))
 	require.NoError(t, err)
 	bin, err := findBinaries(testContext(t), Config{}, &cluster{account: acc}, quiet)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // varying is what differs between any two responses.
@@ -20,6 +22,7 @@ var varying = regexp.MustCompile(
 // The admin of another tenant knows the victim's IDs, keys, cursors and correlation IDs. Whatever he reads must be as
 // it was before the victim had any data, and whatever he sends must leave the victim's reads as they were.
 func TestAttackFromAnotherTenant(t *testing.T) {
+	testmode.RequireServers(t)
 	const victim, attacker = "admin@victim", "admin@attacker"
 	var api struct {
 		Paths map[string]map[string]json.RawMessage

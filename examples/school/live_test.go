@@ -9,12 +9,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // Every kind of live query shows an enrolment, but not that of another student whom the caller may not see, or of
 // another organisation.
 func TestLiveQueries(t *testing.T) {
+	testmode.RequireServers(t)
 	watch := func(who, path string) *livetest.Stream {
 		return livetest.Open(t, 200, cqrsflowtest.Start(t).URL+path,
 			"Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(who+":")))

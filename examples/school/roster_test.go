@@ -6,10 +6,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // No statement of the roster mentions the tenant, and both have the same IDs.
 func TestRoster(t *testing.T) {
+	testmode.RequireServers(t)
 	m := postgrestest.GivenTenants(t, school.Roster)
 	for _, tenant := range []string{"one", "two"} {
 		m.In(tenant).When("go", &schoolv1.CourseOpened{Title: "Go at " + tenant}).

@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -139,6 +140,7 @@ func (r response) field(name string) string {
 }
 
 func TestEnrolment(t *testing.T) {
+	testmode.RequireServers(t)
 	const admin, ada, bob = "admin@one", "ada@one", "bob@one"
 	ask(t, admin, `POST /v1/courses/go/open {"title": "Go", "capacity": 1, "price": 500}`).is(t, 200)
 	ask(t, ada, `POST /v1/students/ada/register {"name": "Ada", "email": "ada@example.org"}`).is(t, 200)
@@ -212,6 +214,7 @@ const placeOrder = `{"customer": "%s", "lines": [{"sku": "cd", "quantity": 1, "p
 // Both tenants have the same IDs, so the commands of their reactions would be each other's repeats if their IDs did not
 // differ.
 func TestConsequencesStayInTheTenant(t *testing.T) {
+	testmode.RequireServers(t)
 	for _, tenant := range []string{"two", "three"} {
 		admin := "admin@" + tenant
 		ask(t, admin, `POST /v1/courses/intro/open {"title": "Introduction", "capacity": 1}`).is(t, 200)
@@ -231,6 +234,7 @@ func TestConsequencesStayInTheTenant(t *testing.T) {
 }
 
 func TestACallerWithoutATenantGetsNothing(t *testing.T) {
+	testmode.RequireServers(t)
 	const open = `POST /v1/courses/c/open {"title": "C", "capacity": 1}`
 	for _, request := range []string{
 		open, "GET /v1/courses", "GET /v1/courses/c", "GET /v1/courses/c/events",

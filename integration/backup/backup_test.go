@@ -25,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -129,10 +130,13 @@ func (b *bank) settled() (ids map[string]bool, err error) {
 	return ids, err
 }
 
-func TestBackupsUnderLoad(t *testing.T) { backupsUnderLoad(t, 2) }
+func TestBackupsUnderLoad(t *testing.T) {
+	testmode.RequireFull(t)
+	backupsUnderLoad(t, 2)
+}
 
 func TestTwentyBackupsUnderLoad(t *testing.T) {
-	harness.Long(t)
+	testmode.RequireFull(t)
 	backupsUnderLoad(t, 20)
 }
 

@@ -20,11 +20,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The log goes into files and back, into other partitions. Its lines also come in as those of another store. All
 // commands are in the deduplication window, which is the most work: each has an outcome to read and to write.
 func TestBackup(t *testing.T) {
+	testmode.RequireFull(t)
 	l, dir := newLong(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
 	bare := filepath.Join(dir, "bare")
@@ -53,6 +55,7 @@ func TestBackup(t *testing.T) {
 // A backup is killed in the middle of a file. A restore is killed in its first transaction, and again after one was
 // committed.
 func TestKilledBackupAndRestore(t *testing.T) {
+	testmode.RequireFull(t)
 	t.Setenv(eventsEnv, "")
 	l, dir := newLong(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
@@ -91,6 +94,7 @@ func TestKilledBackupAndRestore(t *testing.T) {
 
 // If only Kafka is lost, the read models and the search index forget what came after the backup.
 func TestOnlyKafkaIsLost(t *testing.T) {
+	testmode.RequireFull(t)
 	l := &long{System: harness.OnContainers(t)}
 	dir := t.TempDir()
 	all := l.Serve(t, "command,project,api")

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // eventsEnv is the variable with the number of events for the long version of the test.
@@ -238,6 +239,7 @@ func (l *long) snapshots(t *testing.T, p *harness.Limited) {
 }
 
 func TestLongLog(t *testing.T) {
+	testmode.RequireFull(t)
 	l := newLong(t)
 	began := time.Now()
 	l.Fill(t, partitions, l.events/2)

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // steady places 20 orders a second, whether or not earlier ones have been answered.
@@ -146,7 +147,7 @@ func deciding(t *testing.T, brokers []string) (stop func() time.Duration) {
 // decided again while the broker is still away, no process stops being ready, and nothing is lost or repeated. The test
 // logs the table in docs/operations.md.
 func TestBrokersFail(t *testing.T) {
-	harness.Long(t)
+	testmode.RequireFull(t)
 	kafka := containers.Kafka(t, containers.ThreeBrokers())
 	s := harness.NewSystem(t, harness.Servers{
 		Brokers:  strings.Join(kafka.Brokers, ","),

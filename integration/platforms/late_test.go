@@ -2,7 +2,6 @@ package platforms_test
 
 import (
 	"context"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,15 +13,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // With transactions of version 1, a request of a processor or a reactor gets no response, and arrives later, in its own
-// transaction or the next (KAFKA-17754). Nothing is lost or repeated. Without CQRSFLOW_FULL, only the worst case is
-// tried: an abort between the records and the offsets.
+// transaction or the next (KAFKA-17754). Nothing is lost or repeated.
 func TestLateRequests(t *testing.T) {
+	testmode.RequireFull(t)
 	t.Run("3.9", func(t *testing.T) { lateRequests(t, containers.Kafka3()) })
 	t.Run("4 after an upgrade", func(t *testing.T) {
-		harness.Long(t)
 		lateRequests(t, containers.Upgraded())
 	})
 }
@@ -38,21 +37,18 @@ func lateRequests(t *testing.T, version containers.Option) {
 	all := s.Serve(t, strings.Join(harness.AllRoles, ","))
 	all.AwaitReady(t)
 
-	late := []faults.Late{{Key: kmsg.EndTxn, Aborts: true, At: faults.NextOffsets}}
-	if os.Getenv("CQRSFLOW_FULL") != "" {
-		late = nil
-		for _, l := range []faults.Late{
-			{Key: kmsg.AddPartitionsToTxn},
-			{Key: kmsg.Produce},
-			{Key: kmsg.AddOffsetsToTxn},
-			{Key: kmsg.TxnOffsetCommit},
-			{Key: kmsg.EndTxn},
-			{Key: kmsg.EndTxn, Aborts: true},
-		} {
-			for _, l.Doubled = range []bool{false, true} {
-				for l.At = range faults.NextEnd + 1 {
-					late = append(late, l)
-				}
+	var late []faults.Late
+	for _, l := range []faults.Late{
+		{Key: kmsg.AddPartitionsToTxn},
+		{Key: kmsg.Produce},
+		{Key: kmsg.AddOffsetsToTxn},
+		{Key: kmsg.TxnOffsetCommit},
+		{Key: kmsg.EndTxn},
+		{Key: kmsg.EndTxn, Aborts: true},
+	} {
+		for _, l.Doubled = range []bool{false, true} {
+			for l.At = range faults.NextEnd + 1 {
+				late = append(late, l)
 			}
 		}
 	}

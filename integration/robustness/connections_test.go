@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // PostgreSQL accepts only one connection, and answers others with too_many_connections, as can happen while pods are
 // replaced. The role waits, and starts once more connections are allowed.
 func TestNoConnectionLeft(t *testing.T) {
-	harness.Long(t)
+	testmode.RequireFull(t)
 	s := harness.OnContainers(t)
 	c, err := s.SQL(t.Context())
 	if err != nil {

@@ -11,12 +11,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The database is replaced by an empty one, and all search indexes are deleted, while there is work to do. The roles
 // rebuild everything from the log without a restart. Then the same happens again when no events arrive, so the roles
 // must notice the loss without one.
 func TestStoresDeletedUnderRoles(t *testing.T) {
+	testmode.RequireFull(t)
 	b := newBusy(t, 3000, 100)
 	pids := map[string]int{}
 	for name, p := range b.roles {

@@ -11,11 +11,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // dev is killed several times during its import. Between two kills, it also starts without an import and stops
 // normally. In the end, everything is as after one undisturbed import.
 func TestDevKilledWhileImporting(t *testing.T) {
+	testmode.RequireFull(t)
 	file, want := model.CDNOW(t, cdnow, 10_000)
 	r := faults.Random(t)
 	// fewer than in shortly, because without a network, dev is faster

@@ -8,12 +8,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // Clients read their own writes in the rows, by searching and in the history, while each process and each store is
 // killed and the read models are rebuilt. They may have to ask again, but never get an old answer.
 func TestOwnWritesAreRead(t *testing.T) {
-	harness.Long(t)
+	testmode.RequireFull(t)
 	b := newBusy(t, 100, math.MaxInt32)
 	stopped := make(chan struct{})
 	stop := sync.OnceFunc(func() { close(stopped) })

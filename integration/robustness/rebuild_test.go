@@ -10,12 +10,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // All read models are rebuilt while commands and queries arrive. A projecting process and the command that waits
 // for the rebuild are killed in the middle. Running the command again continues the same rebuild. Readers never see
 // fewer rows than before, and everything is counted once.
 func TestRebuildUnderLoad(t *testing.T) {
+	testmode.RequireFull(t)
 	b := newBusy(t, 15_000, 100)
 	ctx := t.Context()
 	// With a second projecting process, partitions move when the first is killed.

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // busy is a system on real servers under load, from an import and from traffic over HTTP.
@@ -160,6 +161,7 @@ var shortly = []string{"--processor-batch-records", "500"}
 
 // Each role is killed and restarted at random moments of its work.
 func TestRolesKilled(t *testing.T) {
+	testmode.RequireFull(t)
 	b := newBusy(t, 10_000, 100, shortly...)
 	b.begin()
 	r := faults.Random(t)

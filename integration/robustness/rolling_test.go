@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // second starts a second command processor.
@@ -51,7 +52,7 @@ func (b *busy) begun() {
 // A rolling update under load: on SIGTERM, every process finishes what it has begun and exits with code 0, and another
 // one replaces it.
 func TestRollingUpdate(t *testing.T) {
-	harness.Long(t)
+	testmode.RequireFull(t)
 	b := newBusy(t, 10_000, 100, "--processor-instance", "first")
 	first, second := b.roles["command"], b.second()
 	b.begun()
@@ -79,7 +80,7 @@ func TestRollingUpdate(t *testing.T) {
 
 // A processor is killed and does not come back. The other one takes over its partitions, with all unanswered commands.
 func TestTakeover(t *testing.T) {
-	harness.Long(t)
+	testmode.RequireFull(t)
 	b := newBusy(t, 10_000, 100, "--processor-instance", "first")
 	second := b.second()
 	harness.Eventually(t, harness.Patience, "the second has partitions", func() error {

@@ -9,12 +9,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // Servers fail under load. Elasticsearch is paused the whole time. The broker is restarted during the import.
 // PostgreSQL is killed while rows are written, and restarted after all commands have been answered without it. No
 // process of cqrsflow ends, nothing is lost, and everything catches up.
 func TestServersFail(t *testing.T) {
+	testmode.RequireFull(t)
 	b := newBusy(t, 10_000, 100, shortly...)
 	b.spares = true
 	r := faults.Random(t)

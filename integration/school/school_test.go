@@ -25,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -102,6 +103,7 @@ func (r *run) credit(tenant string) (wallets, sum int) {
 }
 
 func TestRulesHoldUnderFaults(t *testing.T) {
+	testmode.RequireFull(t)
 	containers.Require(t)
 	r := &run{
 		t:     t,

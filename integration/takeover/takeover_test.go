@@ -30,6 +30,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -235,7 +236,7 @@ func open(t *testing.T, events int) *shop {
 
 // The processors are killed, frozen and restarted at random, for minutes. Nothing is lost, repeated or reordered.
 func TestFaultsAtRandom(t *testing.T) {
-	harness.Long(t)
+	testmode.RequireFull(t)
 	s := open(t, 0)
 	r, f := faults.Random(t), s.begin()
 	for ended := time.After(10 * time.Minute); ; {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -21,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
@@ -35,11 +35,7 @@ import (
 // TestMain runs more tests at a time than there are cores, because they mostly wait: for brokers, groups and retries.
 // Under the race detector, which -short is for, they mostly compute.
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue && !testing.Short() {
-		_ = f.Value.Set("8") // a number is always valid
-	}
-
+	testmode.SetParallelism(8)
 	m.Run()
 }
 

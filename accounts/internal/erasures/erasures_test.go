@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
@@ -26,6 +27,7 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // A user whom a backup has brought back is erased again, and all sessions end. Usually there is nothing to do.
 func TestErasuresAreRepeated(t *testing.T) {
+	testmode.RequireServers(t)
 	m := postgrestest.Given(t, erasures.Spec(pgschema.Names{}))
 	if err := accountdb.Migrate(t.Context(), pgschema.Database{URL: m.Pool().Config().ConnString()}, ""); err != nil {
 		t.Fatal(err)

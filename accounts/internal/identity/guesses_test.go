@@ -15,12 +15,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // guesses is the number of parallel guesses. It is smaller in short tests, because the race detector makes them five
 // times as slow.
 func guesses(n int) int {
-	if testing.Short() {
+	if testmode.Race {
 		return n * 6 / 25
 	}
 

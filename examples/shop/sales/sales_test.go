@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -21,6 +22,7 @@ func paid(amount, currency string, units int32) *orderv1.OrderPaid {
 }
 
 func TestDailySales(t *testing.T) {
+	testmode.RequireServers(t)
 	model := postgrestest.Given(t, sales.Daily).
 		When("o-1", &orderv1.OrderPlaced{}, paid("7", "USD", 7), &orderv1.OrderShipped{}).
 		When("o-2", paid("0.5", "EUR", 1)).

@@ -15,6 +15,8 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 	tclog "github.com/testcontainers/testcontainers-go/log"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // Labels of every container.
@@ -35,6 +37,7 @@ var docker struct {
 // the test instead.
 func Require(t testing.TB) {
 	t.Helper()
+	testmode.RequireServers(t)
 	_, err := connect()
 	demand(t, err, os.Getenv("CQRSFLOW_INTEGRATION"))
 }

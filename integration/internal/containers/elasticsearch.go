@@ -29,7 +29,7 @@ func elasticsearchSpec() *spec {
 		env: map[string]string{
 			"discovery.type":         "single-node",
 			"xpack.security.enabled": "false",
-			"ES_JAVA_OPTS":           "-Xms512m -Xmx512m",
+			"ES_JAVA_OPTS":           "-Xms512m -Xmx512m" + jitOptions(),
 			// Above 85%, a node accepts no shards, and developers' disks are often fuller than that.
 			"cluster.routing.allocation.disk.threshold_enabled": "false",
 		},

@@ -1,12 +1,13 @@
 package harness
 
 import (
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
 
 // BinaryEnv is the variable with the path of a binary to test, instead of one built from this source.
@@ -32,6 +33,7 @@ var built struct {
 // Binary returns the path of the binary, which is built once per test process. TestMain must call Clean.
 func Binary(t testing.TB) string {
 	t.Helper()
+	testmode.RequireServers(t)
 	built.once.Do(func() {
 		built.path = os.Getenv(BinaryEnv)
 		if built.path != "" {
@@ -44,9 +46,7 @@ func Binary(t testing.TB) string {
 		}
 
 		built.path = filepath.Join(built.dir, "cqrsflow")
-		if out, err := exec.Command("go", "build", "-o", built.path, Program).CombinedOutput(); err != nil {
-			built.err = fmt.Errorf("go build: %w\n%s", err, out)
-		}
+		built.err = testprogram.Build(Program, built.path)
 	})
 	if built.err != nil {
 		t.Fatal(built.err)

@@ -25,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func written(t *testing.T, lines ...string) string {
@@ -132,6 +133,7 @@ func (m *mails) expect(amounts ...int32) {
 }
 
 func TestWithPostgres(t *testing.T) {
+	testmode.RequireServers(t)
 	t.Parallel()
 	server, err := postgres.Start(t.Context(), postgres.Config{
 		DataDir: t.TempDir(),

@@ -1,0 +1,24 @@
+name: full
+on:
+  schedule:
+    - cron: "43 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  full:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
+        part: [release, robustness, takeover, acl, kafka3, three-brokers, broker-faults, clients, browser, long-log]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          check-latest: true
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends python3-venv prometheus nginx-light pgbouncer
+      - run: .ci/full ${{ matrix.part }}

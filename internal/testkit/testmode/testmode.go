@@ -1,0 +1,49 @@
+// Package testmode selects the tests of a run. There are three levels:
+//
+//   - `go test -short ./...` runs the tests that need no server process.
+//   - `go test ./...` adds the tests with embedded servers and, if Docker is available, with containers.
+//   - CQRSFLOW_FULL=1, which .ci/full sets, adds the slow fault suites and enlarges some workloads.
+package testmode
+
+import (
+	"flag"
+	"os"
+	"strconv"
+	"testing"
+)
+
+// RequireServers skips the test under -short. Call it before a test starts PostgreSQL, a container or another process.
+func RequireServers(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("this test needs a server: run it without -short")
+	}
+}
+
+// Full reports whether the slow tests are enabled.
+func Full() bool {
+	return os.Getenv("CQRSFLOW_FULL") != ""
+}
+
+// RequireFull skips the test unless the slow tests are enabled. A part of .ci/full must run the test.
+func RequireFull(t testing.TB) {
+	t.Helper()
+	RequireServers(t)
+	if !Full() {
+		t.Skip("this test is slow: set CQRSFLOW_FULL=1 to run it")
+	}
+}
+
+// SetParallelism runs up to n parallel tests at a time, instead of one for each core. Call it from the TestMain of a
+// package whose tests mostly wait. It has no effect if -parallel is given, or under the race detector, where the same
+// tests are limited by the CPU.
+func SetParallelism(n int) {
+	flag.Parse()
+
+	parallel := flag.Lookup("test.parallel")
+	if Race || parallel.Value.String() != parallel.DefValue {
+		return
+	}
+
+	_ = parallel.Value.Set(strconv.Itoa(n)) // a number is always valid
+}
