@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: gomod
-    directories: ["/", "/helm", "/tools", "/tools/lint"]
+    directories: ["/", "/helm", "/tools"]
     schedule: {interval: weekly}
     groups:
       go: {patterns: ["*"]}

@@ -28,7 +28,11 @@ var (
 )
 
 // externalNames look like references to this repository, but belong to other software or to made-up examples.
-var externalNames = []string{}
+var externalNames = []string{
+	"allowVolumeExpansion", "requestedAccessTokenVersion", "arXiv", "config.LoadDefaultConfig", "awsConfig",
+	"kafkaOptions", "api.GET", "app.Run", "Shop.Clerk", "ticketv1.Viewed", "openedAt", "openedFrom", "openedTo",
+	"minAddress", "TestPay", "TestOpenOrders",
+}
 
 // Comments and documents refer only to files and names that exist.
 func TestReferences(t *testing.T) {
