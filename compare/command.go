@@ -20,9 +20,9 @@ import (
 type compareCmd struct {
 	subcommand.OutputFlags
 	Aggregate   string              `arg:"" help:"The aggregate type, such as order."`
-	Control     string              `help:"Variant to compare with. The default is that of --served."`
-	Candidate   string              `help:"Variant to judge. The default is the first other one."`
-	Served      string              `help:"Variant that was the default when the commands were decided. The default is the current one."`
+	Control     string              `help:"Baseline variant. The default is the variant of --served."`
+	Candidate   string              `help:"Variant to evaluate. The default is the first variant other than the baseline."`
+	Served      string              `help:"Variant that was the default when the commands were decided. The default is the current default variant."`
 	From        time.Time           `help:"Only commands decided at this time or later (RFC 3339)."`
 	To          time.Time           `help:"Only commands decided before this time."`
 	Streams     int                 `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
@@ -58,7 +58,7 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	bar := progress.New(e.Stderr).Bar("replaying", 0)
 	defer bar.Abandon()
 	cfg.Progress = bar.Set
-	r, err := replay.Run(e.Ctx, cfg)
+	report, err := replay.Run(e.Ctx, cfg)
 	if errors.Is(err, event.ErrConfig) {
 		return subcommand.UsageError{Err: err}
 	}
@@ -67,17 +67,17 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	}
 
 	bar.Done()
-	r.Judge(thresholds)
+	report.Judge(thresholds)
 	if c.JSON {
-		err = c.Print(e, r, nil)
+		err = c.Print(e, report, nil)
 	} else {
-		err = r.Table(e.Stdout)
+		err = report.Table(e.Stdout)
 	}
 
 	if c.HTML != "" { // afterwards, so that a path that is not writable does not lose the result
-		err = errors.Join(err, writeWhole(c.HTML, r.HTML))
+		err = errors.Join(err, writeAtomically(c.HTML, report.HTML))
 	}
-	if err == nil && r.Verdict != nil && !r.Verdict.Passed {
+	if err == nil && report.Verdict != nil && !report.Verdict.Passed {
 		return subcommand.Failed{}
 	}
 
@@ -104,33 +104,45 @@ func (c *compareCmd) config(e *subcommand.Env) (cfg replay.Config, thresholds re
 		Budget:    c.Budget,
 		Examples:  c.Examples,
 	}
-	own, err := c.metricsOf(e, t)
+	custom, err := c.metricsOf(e, t)
 	if err != nil {
 		return cfg, thresholds, err
 	}
 
-	if cfg.Metrics, err = chosenMetrics(t, own, c.Metric); err != nil {
+	if cfg.Metrics, err = selectMetrics(t, custom, c.Metric); err != nil {
 		return cfg, thresholds, err
 	}
 
-	if thresholds.Diff, err = threshold("--max-diff", c.MaxDiff, 0, 1, "a share such as 0.01 or 1%"); err != nil {
+	if thresholds.Diff, err = parseThreshold("--max-diff", c.MaxDiff, 0, 1, "a share such as 0.01 or 1%"); err != nil {
 		return cfg, thresholds, err
 	}
 
-	if strings.HasSuffix(c.MaxSlowdown, "%") {
-		thresholds.Slowdown, err = threshold("--max-slowdown", c.MaxSlowdown, -1, 1e6, "a ratio such as 1.1, or 10%")
-		if err == nil {
-			*thresholds.Slowdown++
-		}
-	} else {
-		thresholds.Slowdown, err = threshold("--max-slowdown", c.MaxSlowdown, 0, 1e6, "a ratio such as 1.1, or 10%")
-	}
-
+	thresholds.Slowdown, err = parseSlowdown(c.MaxSlowdown)
 	return cfg, thresholds, err
 }
 
-// threshold parses a number or a percentage. It returns nil if text is empty.
-func threshold(flag, text string, low, high float64, want string) (*float64, error) {
+// parseSlowdown parses --max-slowdown as a ratio, so that "10%" and "1.1" are equal. It returns nil if text is empty.
+func parseSlowdown(text string) (*float64, error) {
+	const (
+		flag     = "--max-slowdown"
+		want     = "a ratio such as 1.1, or 10%"
+		maxRatio = 1e6
+	)
+	if !strings.HasSuffix(text, "%") {
+		return parseThreshold(flag, text, 0, maxRatio, want)
+	}
+
+	increase, err := parseThreshold(flag, text, -1, maxRatio, want)
+	if err != nil {
+		return nil, err
+	}
+
+	ratio := 1 + *increase
+	return &ratio, nil
+}
+
+// parseThreshold parses a number or a percentage. It returns nil if text is empty.
+func parseThreshold(flag, text string, low, high float64, want string) (*float64, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -143,9 +155,10 @@ func threshold(flag, text string, low, high float64, want string) (*float64, err
 	return (*float64)(&v), nil
 }
 
-// chosenMetrics returns the metrics with these names, or all. own are those of the program.
-func chosenMetrics(t *aggregates.Type, own []replay.Metric, names []string) ([]replay.Metric, error) {
-	all := append(slices.Clone(own), replay.RejectionRate)
+// selectMetrics returns the metrics with these names, or all metrics if names is empty. custom contains the
+// application's metrics.
+func selectMetrics(t *aggregates.Type, custom []replay.Metric, names []string) ([]replay.Metric, error) {
+	all := append(slices.Clone(custom), replay.RejectionRate)
 	if len(names) == 0 {
 		return all, nil
 	}
@@ -170,11 +183,11 @@ func chosenMetrics(t *aggregates.Type, own []replay.Metric, names []string) ([]r
 	return out, nil
 }
 
-// writeWhole writes a file atomically.
-func writeWhole(path string, write func(io.Writer) error) error {
+// writeAtomically writes a file atomically.
+func writeAtomically(path string, write func(io.Writer) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".page-*.html")
 	if err != nil {
-		return fmt.Errorf("write the page: %w", err)
+		return fmt.Errorf("cannot write the HTML report: %w", err)
 	}
 
 	err = errors.Join(write(f), f.Chmod(0o644), f.Close())
@@ -184,7 +197,7 @@ func writeWhole(path string, write func(io.Writer) error) error {
 
 	if err != nil {
 		_ = os.Remove(f.Name())
-		return fmt.Errorf("write the page: %w", err)
+		return fmt.Errorf("cannot write the HTML report: %w", err)
 	}
 
 	return nil

@@ -1,7 +1,7 @@
 // Package compare adds the subcommand `compare`, which compares two variants of an aggregate's decisions
-// (decider.Variant) on recorded history: it replays the commands in the log against both, and reports where they decide
-// differently, what that does to business metrics, and which is faster. Nothing is written. docs/compare.md describes
-// it. To compare them on live traffic, see package experiments.
+// (decider.Variant) on recorded history. It replays the commands in the log against both variants, and reports where
+// their decisions differ, how that affects business metrics, and which variant is faster. It writes nothing to the log.
+// See docs/compare.md. To compare variants on live traffic, use package experiments.
 package compare
 
 import (
@@ -21,13 +21,16 @@ import (
 type Metric struct {
 	// Aggregate is the aggregate type, such as "order".
 	Aggregate string
-	// Name is lower case, for the flag --metric. Title is shown in reports.
-	Name, Title string
-	// Of returns what the events of one decision add to it. It must be pure and safe for concurrent use.
+	// Name selects the metric in the flag --metric. It must be lower case.
+	Name string
+	// Title is shown in reports.
+	Title string
+	// Of returns the amount that the events of one decision add to the metric. It must be pure and safe for concurrent
+	// use.
 	Of func(events []proto.Message) float64
 }
 
-// Part adds the subcommand, for programs with package cli.
+// Part adds the subcommand, for applications that use package cli.
 func Part(metrics ...Metric) cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
 		return []app.Command{
@@ -41,7 +44,7 @@ func Part(metrics ...Metric) cqrsflow.Part {
 	}})
 }
 
-// metricsOf returns the program's metrics of an aggregate type.
+// metricsOf returns the application's metrics of an aggregate type.
 func (c *compareCmd) metricsOf(e *subcommand.Env, t *aggregates.Type) (out []replay.Metric, err error) {
 	for _, m := range c.metrics {
 		if _, known := e.Program.Lookup(m.Aggregate); !known || m.Of == nil {

@@ -1,10 +1,10 @@
 // Package console is the web console, at /console: streams with their events and past states, lists and full-text
-// search, forms for commands, consumer lag, the dead-letter queue, users and experiments. It has no permissions of its
-// own: every page shows what the HTTP API returns to the user. docs/console.md describes it.
+// search, forms for commands, consumer lag, the dead-letter queue, users and experiments. The console has no separate
+// permissions: every page shows the data that the HTTP API returns to the user. See docs/console.md.
 //
-// Users log in with an account (package accounts), with a provider (package oidc), or are whoever
-// cqrsflow.Config.Authenticate says. A program with a router of its own passes "/console/" to the App, and with
-// accounts also "/account/".
+// Users log in with an account (package accounts) or with a provider (package oidc), or cqrsflow.Config.Authenticate
+// identifies them. An application with its own router passes "/console/" to the App, and also "/account/" if it has the
+// feature accounts.
 package console
 
 import (
@@ -24,9 +24,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// Config configures the console. A field that is zero is read from its variable or the file: see docs/configuration.md.
+// Config configures the console. A field with the zero value is read from its environment variable or from
+// the configuration file. See docs/configuration.md.
 type Config struct {
-	Keys string `key:"console.keys" secret:"true" format:"keys" help:"Keys that encrypt the console's cookies, the same in all processes: <id>:<base64 of 32 bytes>, … The first one encrypts; the others only decrypt. Without them, there is no console, unless the program has a login of its own. 'cqrsflow dev' creates one."`
+	// Keys encrypt the cookies of the console. The format is "<id>:<base64 of 32 bytes>". Separate several keys with
+	// commas, and put the current key first. All processes need the same keys.
+	Keys string `key:"console.keys" secret:"true" format:"keys" help:"Keys that encrypt the console's cookies, the same in all processes: <id>:<base64 of 32 bytes>, … The first one encrypts; the others only decrypt. Without them, there is no console, unless the application has its own login. 'cqrsflow dev' creates one."`
 }
 
 //go:embed routes.yaml
@@ -37,16 +40,14 @@ const keysFile = "console-keys"
 // Part adds the console, with the default configuration.
 func Part() cqrsflow.Part { return Config{}.Part() }
 
-// Part is the function [Part] with this configuration.
+// Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:   "console",
 		Routes: routes,
 		Keys:   func(dir, id string) ([]string, error) { return app.MakeKey(dir, keysFile, id) },
 		Start: func(p *app.Process) error {
-			// Pages call the API through the public port, so they are served where the gateway is, if the program has
-			// one.
-			if p.Has("gateway") || p.Program.Feature("gateway") == nil && p.Has(config.RoleAPI) {
+			if servesConsole(p) {
 				p.At(app.Serve, func(context.Context) error { return mount(p) })
 			}
 
@@ -55,10 +56,20 @@ func (c Config) Part() cqrsflow.Part {
 		Settings: config.Section{
 			Title:  "Console",
 			Struct: c,
-			About: "The web console at /console (console.Part), in the role 'gateway' or, in a program without " +
+			About: "The web console at /console (console.Part), in the role 'gateway' or, in an application without " +
 				"one, 'api': docs/console.md.",
 		},
 	})
+}
+
+// servesConsole reports whether this process serves the console. The pages call the API through the public port, so the
+// gateway serves them if the application has one.
+func servesConsole(p *app.Process) bool {
+	if p.Program.Feature("gateway") != nil {
+		return p.Has("gateway")
+	}
+
+	return p.Has(config.RoleAPI)
 }
 
 func mount(p *app.Process) error {
@@ -75,8 +86,8 @@ func mount(p *app.Process) error {
 	}
 	for _, v := range p.Verifiers {
 		if oidc, ok := v.(interface{ Providers() []*token.Provider }); ok {
-			c.Providers = slices.DeleteFunc(slices.Clone(oidc.Providers()), func(p *token.Provider) bool {
-				return p.Console == nil
+			c.Providers = slices.DeleteFunc(slices.Clone(oidc.Providers()), func(provider *token.Provider) bool {
+				return provider.Console == nil
 			})
 		}
 	}
@@ -86,7 +97,7 @@ func mount(p *app.Process) error {
 		return err
 	}
 
-	// no cookie has to outlive the process
+	// If Config.Authenticate is the only login, no cookie has to outlive the process, so a temporary key is enough.
 	if *keys == "" && c.Login != nil && c.WithoutAccounts && len(c.Providers) == 0 {
 		*keys = "own:" + base64.StdEncoding.EncodeToString([]byte(rand.Text()+rand.Text()))
 	}

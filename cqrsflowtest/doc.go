@@ -1,4 +1,4 @@
-// Package cqrsflowtest runs the whole system inside a program's own tests, with Kafka and PostgreSQL embedded. To test
+// Package cqrsflowtest runs the whole system inside an application's tests, with Kafka and PostgreSQL embedded. To test
 // only decisions, use package decider/decidertest, which needs no server.
 //
 //	var parts = []cqrsflow.Part{cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("closed"))}
@@ -6,15 +6,17 @@
 //	func TestMain(m *testing.M) { cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: login}, parts...) }
 //
 //	func TestOpen(t *testing.T) {
-//		opened, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
+//		tickets := cqrsflowtest.Client(t, ticket.Aggregate)
+//		opened, err := tickets.Do(t.Context(), "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
 //		if err != nil {
 //			t.Fatal(err)
 //		}
-//		got, err := cqrsflowtest.Read(t, ticket.Aggregate).State(cqrsflowtest.As(t, "ada"), "t-1", query.After(opened.Position))
+//		reader := cqrsflowtest.Read(t, ticket.Aggregate)
+//		got, err := reader.State(cqrsflowtest.As(t, "ada"), "t-1", query.After(opened.Position))
 //		…
 //	}
 //
-// All tests of a package share one system. It starts, without data, with the first test that needs it, which takes a
-// few seconds. Each test should use its own streams, and expect nothing of other tests' rows: a position covers the
-// commands of one partition, so the rows of other streams may be older.
+// All tests of a package share one system. The first test that needs the system starts it without data, which takes a
+// few seconds. Each test should use its own streams, and should not depend on the rows of other tests. A position
+// covers only the commands of one partition, so the rows of other streams may be out of date.
 package cqrsflowtest

@@ -26,16 +26,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// startWithin is how long a system may take to become ready on a busy machine.
-const startWithin = 3 * time.Minute
+// startTimeout is how long a system may take to become ready on a busy machine.
+const startTimeout = 3 * time.Minute
 
 // System is the system that a package's tests share.
 type System struct {
 	// App has all parts, and is running.
 	App *cqrsflow.App
-	// URL is the base URL of the App's handler. The program's own login and policies apply to requests.
+	// URL is the base URL of the App's handler. The application's login and policies apply to requests.
 	URL string
-	// PostgresURL is that of the database, for the program's own tables and for looking at read models.
+	// PostgresURL is the URL of the database. Use it for the application's tables, and to inspect read models.
 	PostgresURL string
 
 	server *httptest.Server
@@ -46,23 +46,23 @@ type System struct {
 
 // current is the system of this test binary.
 var current struct {
-	// able is true if Main runs the tests.
-	able   bool
-	config cqrsflow.Config
-	parts  []cqrsflow.Part
-	once   sync.Once
-	system *System
-	err    error
+	// hasMain is true if Main runs the tests.
+	hasMain bool
+	config  cqrsflow.Config
+	parts   []cqrsflow.Part
+	once    sync.Once
+	system  *System
+	err     error
 }
 
 // Main runs the tests of a package and then stops the system that they have started. Call it from TestMain, with the
-// Config and the parts that the program passes to cqrsflow.New, or with the zero Config and the parts for cli.Main.
+// Config and the parts that the application passes to cqrsflow.New, or with the zero Config and the parts for cli.Main.
 //
-// The login, the policies and all other fields apply, but the servers never do: Kafka, Postgres, Data and OpsAddr are
-// replaced, and the variables CQRSFLOW_… are removed from the environment. There are two partitions unless the Config
-// has a number.
+// The login, the policies and the other fields apply, but the tests never use the configured servers. Kafka, Postgres,
+// PostgresDirectURL, SchemaRegistry, Replication, Data and OpsAddr are replaced, and the variables CQRSFLOW_… are
+// removed from the environment. Partitions defaults to 2.
 func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
-	current.able = true
+	current.hasMain = true
 	current.config = c
 	current.parts = parts
 	m.Run() // m keeps the exit code
@@ -78,7 +78,7 @@ func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
 // Start returns the system. The first call starts it. If it does not become ready, the test fails immediately.
 func Start(t testing.TB) *System {
 	t.Helper()
-	if !current.able {
+	if !current.hasMain {
 		t.Fatal(
 			"cqrsflowtest: the package needs func TestMain(m *testing.M) { cqrsflowtest.Main(m, config, parts...) }")
 	}
@@ -92,7 +92,7 @@ func Start(t testing.TB) *System {
 }
 
 func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
-	for _, variable := range os.Environ() { // tests use the default settings, and never somebody's servers
+	for _, variable := range os.Environ() { // tests use the default settings, and never real servers
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "CQRSFLOW_") {
 			if err := os.Unsetenv(name); err != nil {
 				return nil, err
@@ -105,41 +105,45 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 		return nil, err
 	}
 
-	const free = "127.0.0.1:0"
+	const freePort = "127.0.0.1:0"
 	c.Kafka = nil
 	c.Postgres = nil
+	c.PostgresDirectURL = ""
+	c.SchemaRegistry = cqrsflow.SchemaRegistryConfig{}
+	c.Replication = 0
 	c.Data = dir
-	c.OpsAddr = free
+	c.OpsAddr = freePort
 	c.Partitions = cmp.Or(c.Partitions, 2)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
-	parts = append(slices.DeleteFunc(slices.Clone(parts), func(p cqrsflow.Part) bool {
-		return app.FeatureOf(p) == "embedded"
-	}), embedded.Config{Kafka: free}.Part())
-	made, err := cqrsflow.New(c, parts...)
+
+	isEmbedded := func(p cqrsflow.Part) bool { return app.FeatureOf(p) == "embedded" }
+	parts = slices.DeleteFunc(slices.Clone(parts), isEmbedded)
+	parts = append(parts, embedded.Config{Kafka: freePort}.Part())
+	application, err := cqrsflow.New(c, parts...)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := &System{App: made, dir: dir, stop: stop, ended: make(chan error, 1)}
-	s.server = httptest.NewServer(made)
+	s := &System{App: application, dir: dir, stop: stop, ended: make(chan error, 1)}
+	s.server = httptest.NewServer(application)
 	s.URL = s.server.URL
-	ready, cancel := context.WithTimeout(ctx, startWithin)
+	readyCtx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	go func() {
-		s.ended <- made.Run(ctx)
+		s.ended <- application.Run(ctx)
 		cancel()
 	}()
-	if err := made.Ready(ready); err != nil {
+	if err := application.Ready(readyCtx); err != nil {
 		return nil, errors.Join(fmt.Errorf("the system did not become ready: %w", err), s.close())
 	}
 
-	f, err := devfile.Find(dir)
-	if f == nil {
-		return nil, errors.Join(errors.New("the system has not announced its servers"), err, s.close())
+	servers, err := devfile.Find(dir)
+	if servers == nil {
+		return nil, errors.Join(errors.New("cannot find the addresses of the embedded servers"), err, s.close())
 	}
 
-	s.PostgresURL = f.Postgres
+	s.PostgresURL = servers.Postgres
 	return s, nil
 }
 
@@ -168,10 +172,11 @@ func Read[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) cqrsfl
 	return cqrsflow.Read(Start(t).App, aggregate)
 }
 
-// As returns the test's context with a user, whose policies then apply to commands and reads. Without it, they are
-// those of the program itself, which may do everything. A user of a tenant is written "acme/ada".
+// As returns the test's context with a user as the principal, so that the policies for this user apply to commands and
+// reads. Without As, commands and reads run as the application itself, which may do everything. Write a user of a
+// tenant as "acme/ada".
 func As(t testing.TB, user string, roles ...string) context.Context {
-	tenant, id := split(event.StreamID(user))
+	tenant, id := splitTenant(event.StreamID(user))
 	if err := (event.Address{Tenant: tenant, Stream: id}).Check(); err != nil {
 		t.Fatalf("the ID of a user must be valid as that of a stream: %v", err)
 	}
@@ -184,8 +189,8 @@ func As(t testing.TB, user string, roles ...string) context.Context {
 	})
 }
 
-// split returns the parts of "acme/ada", or an empty tenant and "ada".
-func split(name event.StreamID) (tenant string, id event.StreamID) {
+// splitTenant returns the parts of "acme/ada", or an empty tenant and "ada".
+func splitTenant(name event.StreamID) (tenant string, id event.StreamID) {
 	if tenant, id, found := strings.Cut(string(name), "/"); found {
 		return tenant, event.StreamID(id)
 	}
@@ -194,9 +199,9 @@ func split(name event.StreamID) (tenant string, id event.StreamID) {
 }
 
 const (
-	// awaitWithin is how long Await waits, and lookEvery how often it looks.
-	awaitWithin = time.Minute
-	lookEvery   = 50 * time.Millisecond
+	// awaitTimeout is how long Await waits. pollInterval is the time between two reads.
+	awaitTimeout = time.Minute
+	pollInterval = 50 * time.Millisecond
 )
 
 // Await reads a stream's state until done returns true for it, and returns that state. Use it for the effects of
@@ -205,10 +210,10 @@ const (
 func Await[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S], id event.StreamID, done func(S) bool) S {
 	t.Helper()
 	streams := Read(t, aggregate)
-	tenant, id := split(id)
-	late := time.After(awaitWithin)
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
+	tenant, id := splitTenant(id)
+	timeout := time.After(awaitTimeout)
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
 	for {
 		row, err := streams.State(principal.WithTenant(t.Context(), tenant), id)
 		if err == nil && done(row.State) {
@@ -219,9 +224,9 @@ func Await[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S], id ev
 		}
 
 		select {
-		case <-late:
-			t.Fatalf("%s does not have the expected state after %v: %v, %v", id, awaitWithin, row.State, err)
-		case <-look.C:
+		case <-timeout:
+			t.Fatalf("%s does not have the expected state after %v: %v, %v", id, awaitTimeout, row.State, err)
+		case <-ticker.C:
 		}
 	}
 }

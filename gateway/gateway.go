@@ -1,5 +1,5 @@
 // Package gateway is the API gateway: the role gateway, the only public entry point. It authenticates callers, limits
-// their rates, routes requests to cqrsflow's roles and to other backends, aggregates responses, and answers errors as
+// their rates, routes requests to cqrsflow's roles and to other backends, aggregates responses, and returns errors as
 // RFC 9457 problems. docs/gateway.md explains its file of routes.
 package gateway
 
@@ -22,17 +22,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Config configures the gateway. A field that is zero is read from its variable or the file: see docs/configuration.md.
+// Config configures the gateway. A field with the zero value is read from its environment variable or from
+// the configuration file. See docs/configuration.md.
 type Config struct {
-	Routes   string `key:"gateway.routes" format:"path" help:"YAML file of routes, which override the built-in ones."`
-	API      string `key:"gateway.api" format:"http" help:"Base URL of the role api, such as http://api:8080, if this process does not have it."`
-	Identity string `key:"gateway.identity" format:"http" help:"Base URL of the role identity, if this process does not have it."`
+	// Routes is the path of a YAML file of routes, which override the built-in routes.
+	Routes string `key:"gateway.routes" format:"path" help:"YAML file of routes, which override the built-in routes."`
+	// API is the base URL of the role api, if that role runs in another process.
+	API string `key:"gateway.api" format:"http" help:"Base URL of the role api, such as http://api:8080, if that role runs in another process."`
+	// Identity is the base URL of the role identity, if that role runs in another process.
+	Identity string `key:"gateway.identity" format:"http" help:"Base URL of the role identity, if that role runs in another process."`
 }
 
 // Part adds the gateway, with the default configuration.
 func Part() cqrsflow.Part { return Config{}.Part() }
 
-// Part is the function [Part] with this configuration.
+// Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name: role,
@@ -63,7 +67,7 @@ func serve(p *app.Process) error {
 		Help:    "Duration of requests at the gateway, by route, method and status.",
 		Buckets: app.Seconds,
 	}, []string{"route", "method", "status"})
-	made := proxy.Config{
+	proxyConfig := proxy.Config{
 		Table:    routes(p.Program).WithBodies(int64(p.Settings.Roles.MaxBody)),
 		Backends: backends(p, c),
 		Origins:  p.Settings.Roles.Origins,
@@ -82,19 +86,19 @@ func serve(p *app.Process) error {
 			return err
 		}
 
-		made.Table = t.Over(made.Table)
+		proxyConfig.Table = t.Over(proxyConfig.Table)
 	}
 
 	var err error
-	if made.Authenticator, err = p.Authenticator(); err != nil {
+	if proxyConfig.Authenticator, err = p.Authenticator(); err != nil {
 		return err
 	}
 
-	if err := separate(p.Keys, made.Table.Backends); err != nil {
+	if err := checkBackendKeys(p.Keys, proxyConfig.Table.Backends); err != nil {
 		return fmt.Errorf("%s: %w", c.Routes, err)
 	}
 
-	g, err := proxy.New(made)
+	g, err := proxy.New(proxyConfig)
 	if err != nil {
 		return err
 	}
@@ -105,7 +109,7 @@ func serve(p *app.Process) error {
 	return p.Register(requests)
 }
 
-// routes returns those of the core, the features and the program.
+// routes returns the routes of the core, the features and the application.
 func routes(p *app.Program) proxy.Table {
 	var features []string
 	for _, f := range p.Features {
@@ -115,7 +119,7 @@ func routes(p *app.Program) proxy.Table {
 	return proxy.Defaults(features...).WithQueries(p.Paths()...).WithComposites(p.Composites...)
 }
 
-// backends returns those in this process, and the addresses in the settings for roles that it does not have.
+// backends returns the backends in this process, and the configured addresses of the roles that run elsewhere.
 func backends(p *app.Process, c *Config) (out []proxy.Backend) {
 	for name, h := range p.Backends {
 		out = append(out, proxy.Backend{Name: name, Handler: h})
@@ -130,18 +134,20 @@ func backends(p *app.Process, c *Config) (out []proxy.Backend) {
 	return out
 }
 
-// separate returns an error if a foreign backend has a key of own, which may be nil. It could send commands as anybody.
-func separate(own *principal.Keyring, foreign []proxy.Backend) error {
-	now, from := time.Now(), netip.IPv4Unspecified()
-	for _, b := range foreign {
-		if own == nil || b.Keys == nil {
+// checkBackendKeys returns an error if an external backend has one of the principal keys, because the backend could
+// then send commands as any principal. principalKeys may be nil.
+func checkBackendKeys(principalKeys *principal.Keyring, external []proxy.Backend) error {
+	now := time.Now()
+	from := netip.IPv4Unspecified()
+	for _, b := range external {
+		if principalKeys == nil || b.Keys == nil {
 			continue
 		}
 
 		signed := b.Keys.SignSource(from, http.MethodGet, "/", now.Add(time.Minute))
-		if _, err := own.VerifySource(signed, http.MethodGet, "/", now); err == nil {
+		if _, err := principalKeys.VerifySource(signed, http.MethodGet, "/", now); err == nil {
 			return fmt.Errorf("%w: keys_file of the backend %s has a key of principal.keys, with which it could "+
-				"send commands as anybody; make another one with cqrsflow keys",
+				"send commands as any principal; create a separate key with cqrsflow keys",
 				event.ErrConfig, b.Name)
 		}
 	}

@@ -23,7 +23,7 @@ func TestForeignBackendsHaveTheirOwnKeys(t *testing.T) {
 	}
 	own := ring(current + "," + old)
 	for keys, ok := range map[string]bool{current: false, old: false, other: true} {
-		err := separate(own, []proxy.Backend{{Name: "none"}, {Name: "billing", Keys: ring(keys)}})
+		err := checkBackendKeys(own, []proxy.Backend{{Name: "none"}, {Name: "billing", Keys: ring(keys)}})
 		if (err == nil) != ok ||
 			err != nil && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "billing")) {
 			t.Errorf("%s: %v", keys[:3], err)

@@ -1,5 +1,5 @@
 // Package oidc accepts the access tokens (JWTs) of OpenID Connect providers such as Keycloak and Entra ID, and maps
-// their claims to roles. With the console, it is also its single sign-on. docs/oidc.md explains the file of providers.
+// their claims to roles. It also provides single sign-on for the console. docs/oidc.md explains the file of providers.
 package oidc
 
 import (
@@ -13,15 +13,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// Config names the providers. A field that is zero is read from its variable or the file: see docs/configuration.md.
+// Config names the providers. A field with the zero value is read from its environment variable or from
+// the configuration file. See docs/configuration.md.
 type Config struct {
+	// Providers is the path of the YAML file that lists the providers.
 	Providers string `key:"oidc.providers" format:"path" help:"YAML file of the providers whose access tokens are accepted. The roles gateway, api and identity need it."`
 }
 
 // Part adds the providers, with the default configuration.
 func Part() cqrsflow.Part { return Config{}.Part() }
 
-// Part is the function [Part] with this configuration.
+// Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:  "oidc",
@@ -55,8 +57,8 @@ func start(p *app.Process) error {
 	return nil
 }
 
-// verifier is the auth.Verifier of the providers. Their users' sessions and roles are with them, so it only checks the
-// token.
+// verifier implements auth.Verifier. It checks only the token, because the providers manage the sessions and roles of
+// their users.
 type verifier struct {
 	tokens    *token.Verifier
 	providers []*token.Provider
@@ -66,5 +68,5 @@ func (v verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error
 	return v.tokens.Caller(ctx, t)
 }
 
-// Providers is how the console finds them.
+// Providers returns the providers. The console calls it to offer single sign-on.
 func (v verifier) Providers() []*token.Provider { return v.providers }

@@ -30,13 +30,13 @@ type settings struct {
 	Metrics prometheus.Gatherer
 }
 
-// logErrors logs what goes wrong when traces and metrics are sent. It applies to the whole process, so it is for
-// programs that have no handler of their own.
+// logErrors logs the errors that occur when traces and metrics are sent. It sets the error handler of the whole
+// process, so call it only if the application has no handler.
 func logErrors(log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("telemetry error", "error", err) }))
 }
 
-// exporter sends spans and metrics in the background. It never blocks: if the collector cannot keep up, they are
+// exporter sends spans and metrics in the background. It never blocks: if the collector cannot keep up, data is
 // dropped.
 type exporter struct {
 	traces  *sdk.TracerProvider
@@ -47,14 +47,17 @@ type exporter struct {
 // OTEL_EXPORTER_OTLP_ENDPOINT, or the variable for traces or metrics alone, is set. Errors wrap event.ErrConfig.
 func newExporter(ctx context.Context, cfg settings) (*exporter, error) {
 	e := &exporter{}
-	traces, terr := wanted("TRACES")
-	metrics, merr := wanted("METRICS")
-	if err := errors.Join(terr, merr); err != nil || !traces && !metrics {
+	traces, tracesErr := isEnabled("TRACES")
+	metrics, metricsErr := isEnabled("METRICS")
+	if err := errors.Join(tracesErr, metricsErr); err != nil {
 		return e, err
 	}
+	if !traces && !metrics {
+		return e, nil
+	}
 
-	// What the variables say replaces what is known here.
-	about, err := resource.New(ctx, resource.WithTelemetrySDK(),
+	// The environment variables come last, so that they override these attributes.
+	processInfo, err := resource.New(ctx, resource.WithTelemetrySDK(),
 		resource.WithAttributes(attribute.String("service.name", "cqrsflow"),
 			attribute.String("service.instance.id", cfg.Instance), attribute.StringSlice("cqrsflow.roles", cfg.Roles)),
 		resource.WithFromEnv())
@@ -63,43 +66,43 @@ func newExporter(ctx context.Context, cfg settings) (*exporter, error) {
 	}
 
 	if traces {
-		to, err := otlptracehttp.New(ctx)
+		traceExporter, err := otlptracehttp.New(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("%w: traces: %w", event.ErrConfig, err)
 		}
 
-		e.traces = sdk.NewTracerProvider(sdk.WithBatcher(to), sdk.WithResource(about))
+		e.traces = sdk.NewTracerProvider(sdk.WithBatcher(traceExporter), sdk.WithResource(processInfo))
 	}
 
 	if metrics {
-		to, err := otlpmetrichttp.New(ctx)
+		metricExporter, err := otlpmetrichttp.New(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("%w: metrics: %w", event.ErrConfig, err)
 		}
 
-		from := bridge.NewMetricProducer(bridge.WithGatherer(cfg.Metrics))
-		e.metrics = metric.NewMeterProvider(
-			metric.WithReader(metric.NewPeriodicReader(to, metric.WithProducer(from))), metric.WithResource(about))
+		producer := bridge.NewMetricProducer(bridge.WithGatherer(cfg.Metrics))
+		reader := metric.NewPeriodicReader(metricExporter, metric.WithProducer(producer))
+		e.metrics = metric.NewMeterProvider(metric.WithReader(reader), metric.WithResource(processInfo))
 	}
 
 	return e, nil
 }
 
-// wanted reports whether a signal, TRACES or METRICS, is sent. The libraries read all other variables.
-func wanted(signal string) (bool, error) {
-	of := func(name string) string {
+// isEnabled reports whether a signal, TRACES or METRICS, is sent. The libraries read all other variables.
+func isEnabled(signal string) (bool, error) {
+	otlpVariable := func(name string) string {
 		if v := os.Getenv("OTEL_EXPORTER_OTLP_" + signal + "_" + name); v != "" {
 			return v
 		}
 
 		return os.Getenv("OTEL_EXPORTER_OTLP_" + name)
 	}
-	if of("ENDPOINT") == "" || os.Getenv("OTEL_SDK_DISABLED") == "true" ||
+	if otlpVariable("ENDPOINT") == "" || os.Getenv("OTEL_SDK_DISABLED") == "true" ||
 		os.Getenv("OTEL_"+signal+"_EXPORTER") == "none" {
 		return false, nil
 	}
 
-	if p := of("PROTOCOL"); p != "" && p != "http/protobuf" {
+	if p := otlpVariable("PROTOCOL"); p != "" && p != "http/protobuf" {
 		return false, fmt.Errorf("%w: OTEL_EXPORTER_OTLP_PROTOCOL is %s, but only http/protobuf is supported; "+
 			"collectors accept it on port 4318", event.ErrConfig, p)
 	}
@@ -116,7 +119,7 @@ func wanted(signal string) (bool, error) {
 	return true, nil
 }
 
-// Tracer returns the tracer that creates the spans; nil if none are sent. It is safe for concurrent use.
+// Tracer returns the tracer that creates the spans, or nil if no spans are sent. It is safe for concurrent use.
 func (e *exporter) Tracer() trace.Tracer {
 	if e.traces == nil {
 		return nil
@@ -127,13 +130,13 @@ func (e *exporter) Tracer() trace.Tracer {
 
 // Close sends the remaining spans and metrics until ctx ends.
 func (e *exporter) Close(ctx context.Context) error {
-	var terr, merr error
+	var tracesErr, metricsErr error
 	if e.traces != nil {
-		terr = e.traces.Shutdown(ctx)
+		tracesErr = e.traces.Shutdown(ctx)
 	}
 	if e.metrics != nil {
-		merr = e.metrics.Shutdown(ctx)
+		metricsErr = e.metrics.Shutdown(ctx)
 	}
 
-	return errors.Join(terr, merr)
+	return errors.Join(tracesErr, metricsErr)
 }

@@ -1,6 +1,6 @@
 // Package elasticsearch projects lists into Elasticsearch 8 or 9, or OpenSearch, for full-text search
-// (cqrsflow.Search). Without it, or while an index is away or behind, PostgreSQL finds the same streams.
-// docs/format/search.md describes the indexes.
+// (cqrsflow.Search). Without this feature, or while an index is unavailable or lags behind, PostgreSQL runs the search
+// and finds the same streams. docs/format/search.md describes the indexes.
 package elasticsearch
 
 import (
@@ -23,18 +23,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// Config is how to reach Elasticsearch. A field that is zero is read from its variable or the file: see
-// docs/configuration.md.
+// Config configures the connection to Elasticsearch. A field with the zero value is read from its environment variable
+// or from the configuration file. See docs/configuration.md.
 type Config struct {
-	URL    []string `key:"elasticsearch.url" format:"http" help:"Base URLs of the nodes that find words. All processes with the role project or api need the same. Without any, PostgreSQL does it."`
-	APIKey string   `key:"elasticsearch.api_key" secret:"true" help:"API key, in the encoded form that Elasticsearch returns."`
-	CA     string   `key:"elasticsearch.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
+	// URL contains the URLs of the nodes. If it is empty, full-text search uses PostgreSQL.
+	URL []string `key:"elasticsearch.url" format:"http" help:"Elasticsearch node URLs. All processes with the role project or api need the same URLs. If unset, full-text search uses PostgreSQL."`
+	// APIKey is the API key, in the encoded form that Elasticsearch returns.
+	APIKey string `key:"elasticsearch.api_key" secret:"true" help:"API key, in the encoded form that Elasticsearch returns."`
+	// CA is the path of a PEM file with the certificate authorities to trust.
+	CA string `key:"elasticsearch.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
 }
 
 // Part adds the indexes, with the default configuration. They are used if a URL is set.
 func Part() cqrsflow.Part { return Config{}.Part() }
 
-// Part is the function [Part] with this configuration.
+// Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:      "elasticsearch",
@@ -49,7 +52,7 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-// connect returns a client. It does not need the server yet.
+// connect returns a client. It does not contact the server.
 func (c Config) connect(prefix string) (*elastic.Client, error) {
 	cfg := elastic.Config{URLs: c.URL, APIKey: c.APIKey, Prefix: prefix}
 	if c.CA != "" {
@@ -74,12 +77,16 @@ func start(p *app.Process) error {
 	}
 
 	client, err := c.connect(p.Settings.General.Prefix)
-	if err == nil {
-		p.Group.OnClose("Elasticsearch connections", func() error { client.Close(); return nil })
-		p.Searcher = searcher{client}
+	if err != nil {
+		return err
 	}
 
-	return err
+	p.Group.OnClose("Elasticsearch connections", func() error {
+		client.Close()
+		return nil
+	})
+	p.Searcher = searcher{client}
+	return nil
 }
 
 func doctor(ctx context.Context, p *app.Process) (string, error) {
@@ -89,12 +96,12 @@ func doctor(ctx context.Context, p *app.Process) (string, error) {
 	}
 
 	client, err := c.connect(p.Settings.General.Prefix)
-	if err == nil {
-		defer client.Close()
-		err = client.Usable(ctx, p.Has(config.RoleProject))
+	if err != nil {
+		return "search", err
 	}
+	defer client.Close()
 
-	return "search", err
+	return "search", client.Usable(ctx, p.Has(config.RoleProject))
 }
 
 // indexes returns the consumers that mirror the lists that can be searched.

@@ -1,6 +1,8 @@
 package postgres_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/fstest"
 
@@ -12,8 +14,8 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// A read model has migrations, usually in an embed.FS, and statements for events. cqrsflow.Projection adds it to a
-// program. Package postgrestest runs it on a PostgreSQL of its own.
+// A projection has migrations, usually in an embed.FS, and statements for events. cqrsflow.Projection adds it to
+// an application. Package postgrestest tests it on a temporary PostgreSQL server.
 func ExampleOn() {
 	open := postgres.Spec{
 		Name: "open_orders", SchemaVersion: 1,
@@ -38,5 +40,37 @@ func ExampleOn() {
 			When("o-2", &orderv1.OrderPlaced{Customer: "bea"}).
 			When("o-2", &orderv1.OrderShipped{}).
 			Then("SELECT id, customer FROM open_orders", "o-1, ada")
+	}
+}
+
+// Apply replaces On if the projection needs Go code between its statements.
+func ExampleSpec_apply() {
+	_ = postgres.Spec{
+		Name:          "order_customers",
+		SchemaVersion: 1,
+		Migrations: fstest.MapFS{
+			"00001_tables.sql": {Data: []byte("-- +goose Up\nCREATE TABLE order_customers (id text, customer text);")},
+		},
+		Aggregates: []string{"order"},
+		Apply: func(ctx context.Context, tx pgx.Tx, b *postgres.Batch) error {
+			for i := range b.Events {
+				e := &b.Events[i]
+				placed, ok := e.Body.(*orderv1.OrderPlaced)
+				if !ok {
+					continue
+				}
+				if placed.GetCustomer() == "" {
+					return postgres.DeadLetter(e, errors.New("the order has no customer"))
+				}
+
+				customer := postgres.Text(placed.GetCustomer())
+				_, err := tx.Exec(ctx, `INSERT INTO order_customers VALUES ($1, $2)`, string(e.Stream), customer)
+				if err != nil {
+					return err
+				}
+			}
+
+			return nil
+		},
 	}
 }

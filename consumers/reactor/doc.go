@@ -1,7 +1,8 @@
 // Package reactor defines reactors, also known as process managers or sagas: pure functions that turn events into
-// commands. A [Spec] has one for each type of event ([On]); pass it to cqrsflow.Reactor.
+// commands. A [Spec] has one function for each event type ([On]). Pass the Spec to cqrsflow.Reactor.
 //
-// The commands are produced in the Kafka transaction that commits the reactor's offset, with IDs that are derived from
-// the event, so each is carried out exactly once. An event on which the function panics goes to the dead-letter queue
-// (`cqrsflow dead-letters`), and so does a command that fails for another reason than its aggregate's rejection.
+// The commands are produced in the Kafka transaction that commits the reactor's offset, and their IDs are derived from
+// the event, so each command is executed exactly once. If the function panics, the event goes to the dead-letter queue
+// (`cqrsflow dead-letters`). The same applies to a command that fails for any reason other than a rejection by its
+// aggregate.
 package reactor

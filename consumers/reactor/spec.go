@@ -11,35 +11,37 @@ import (
 
 // Spec specifies a reactor.
 type Spec struct {
-	// Name is Config.Name.
+	// Name identifies the reactor. A reactor with a new name is a new reactor, and starts at First.
 	Name string
 	// First is where the reactor starts in a system in which it has never run, unless the setting react.from is set.
-	// Start reacts to everything that has ever happened, End only to what happens from then on. If it is empty, the
-	// reactor refuses to start until the setting is set.
+	// With [Start], it reacts to all past events. With [End], it reacts only to new events. If First is empty, the
+	// reactor fails to start until react.from is set.
 	First From
-	// MaxReactions limits how many reactions may follow each other from one command, which ends a loop. 0 is the
-	// default.
+	// MaxReactions limits the length of a chain of reactions that starts with one command, which stops endless loops.
+	// 0 selects the default.
 	MaxReactions int
-	// On are the reactions. If several are for the same event, it causes the commands of all of them, in this order.
-	// The commands' IDs depend on the order, so add new reactions at the end.
+	// On contains the handlers. If several handlers have the same event type, an event causes the commands of all of
+	// them, in this order. The IDs of the commands depend on the order, so add new handlers at the end.
 	On []Handler
 }
 
-// Handler determines which commands events of one type cause. Create it with On or OnEach.
+// Handler determines which commands events of one type cause. Create it with [On] or [OnEach].
 type Handler struct {
 	// Event and Command are the types of the event and of the command, such as "ticket.v1.Opened".
 	Event, Command string
 	react          func(*event.Recorded) iter.Seq2[event.StreamID, proto.Message]
 }
 
-// On returns a Handler that sends a command C for every event with the body E. react returns the command and its
-// stream; if the stream ID is empty, nothing is sent. The aggregate type follows from the command's type. E must be
-// the current type of the event, because old ones are upcast. react must be a pure function of the event, as it may
-// be called again for the same one. If it panics, the event and the later events of its stream are parked.
+// On returns a Handler that sends a command of type C for every event with a body of type E. E must be the current type
+// of the event, because old types are upcast.
 //
-// The command may be a transaction. It stays in the event's tenant, and its Time is that of the event. Nobody waits for
-// its outcome. If the sender needs to know about a refusal, the command's aggregate should not reject the command, but
-// record the refusal as an event.
+// react returns the command and its stream. If the stream ID is empty, nothing is sent. The command's type determines
+// the aggregate type. react must be a pure function of the event, because it may be called more than once for the same
+// event. If react panics, the event and the later events of its stream are dead-lettered.
+//
+// The command may be a transaction. It is sent in the event's tenant, and has the event's Time. The reactor does not
+// wait for the outcome. If the sender must learn that a command was declined, the receiving aggregate should record
+// that as an event instead of rejecting the command.
 func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamID, C)) Handler {
 	if react == nil {
 		return OnEach[E, C](nil)
@@ -54,11 +56,11 @@ func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamI
 	})
 }
 
-// OnEach is like On, but for an event that causes several commands, such as one for each line of an order. The
-// commands' IDs depend on their order, too.
+// OnEach is like [On], but for an event that causes several commands, such as one for each line of an order. The
+// IDs of the commands depend on their order.
 func OnEach[E, C proto.Message](react func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C]) Handler {
 	if react == nil {
-		return Handler{Event: schemas.NameOf[E](), Command: schemas.NameOf[C]()} // reported when the program starts
+		return Handler{Event: schemas.NameOf[E](), Command: schemas.NameOf[C]()} // reported when the application starts
 	}
 
 	return Handler{
@@ -81,7 +83,7 @@ type Caused struct {
 	Body   proto.Message
 }
 
-// Causes returns the commands, in order, that an event of a stream with this body causes. It is meant for tests.
+// Causes returns the commands, in order, that an event with this stream and body causes. It is meant for tests.
 func (s Spec) Causes(stream event.StreamID, body proto.Message) []Caused {
 	return s.React(&event.Recorded{Envelope: event.Envelope{Stream: stream, Type: schemas.Name(body)}, Body: body})
 }
@@ -107,16 +109,16 @@ func (s Spec) React(e *event.Recorded) (out []Caused) {
 	return out
 }
 
-// From is where a reactor starts that has never run.
+// From is the starting point of a reactor that has never run.
 type From string
 
 // The values of From.
 const (
-	Unspecified From = ""      // the default: the reactor does not start
-	Start       From = "start" // it reacts to everything that has ever happened
-	End         From = "end"   // it reacts only to what happens from now on
+	Unspecified From = ""      // the default: the reactor fails to start
+	Start       From = "start" // the reactor reacts to all past events
+	End         From = "end"   // the reactor reacts only to new events
 )
 
-// HasFunc reports whether the handler was made by [On] or [OnEach] with a function. A program with any other does not
-// start.
+// HasFunc reports whether the handler was created by [On] or [OnEach] with a function. Otherwise, the application fails
+// to start.
 func (h Handler) HasFunc() bool { return h.react != nil }

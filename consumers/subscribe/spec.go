@@ -1,8 +1,9 @@
-// Package subscribe calls a program's functions for events: to send mails, to call webhooks and foreign APIs.
+// Package subscribe defines subscribers: functions that are called for events, for example to send mail or to call
+// webhooks and external APIs. Pass a [Spec] to cqrsflow.Subscriber.
 //
-// A subscriber gets every event at least once, in the order of its stream; different streams at the same time. It uses
-// what read models use, so its progress, parked events and metrics are theirs. If events
-// should cause commands, use a reactor, which is exactly once.
+// A subscriber receives every event at least once. The events of one stream arrive in order, and different streams are
+// handled concurrently. Subscribers run on the same engine as projections, so their progress, dead letters and metrics
+// appear in the same places. If events should cause commands, use a reactor, which sends each command exactly once.
 package subscribe
 
 import (
@@ -17,19 +18,21 @@ import (
 
 // Spec specifies a subscriber.
 type Spec struct {
-	// Name is that of the subscriber: lower case letters, digits and underscores. If it changes, it is another one.
+	// Name identifies the subscriber: lower case letters, digits and underscores. A subscriber with a new name is a new
+	// subscriber.
 	Name string
-	// FromStart makes a subscriber that has never run start with the first event of the log. By default, it gets what
-	// happens from then on.
+	// FromStart makes a subscriber that has never run start with the first event of the log. By default, it receives
+	// only new events.
 	FromStart bool
-	// Timeout limits each call of a function; default 30 s. Then its context ends, and the call counts as failed. If
-	// the function does not return within a few more seconds, it is left behind, and its stream is parked.
+	// Timeout limits each call of a handler. The default is 30 s. After the timeout, the call's context ends and the
+	// call counts as failed. If the handler does not return within a few more seconds, the call is abandoned and its
+	// stream is dead-lettered.
 	Timeout time.Duration
-	// On are the functions for event types. Events of other types are ignored.
+	// On contains the handlers for event types. Events of other types are ignored.
 	On []Handler
 }
 
-// Handler is the function for events of one type. Create it with On.
+// Handler is the function for events of one type. Create it with [On].
 type Handler struct {
 	// Event is the event's type, such as "ticket.v1.Opened".
 	Event string
@@ -37,17 +40,20 @@ type Handler struct {
 	Call func(context.Context, *event.Recorded) error
 }
 
-// On returns a Handler that calls f for every event with the body E. E must be the current type of the event, because
-// old ones are upcast.
+// On returns a Handler that calls f for every event with a body of type E. E must be the current type of the event,
+// because old types are upcast.
 //
-// If f fails, it is called again after a pause, until it succeeds; meanwhile, the other events of the partition wait.
-// An event that can never be handled must go to the dead-letter queue (DeadLetter). f can be called more than once for
-// an event, for example when the process is killed, so pass on something by which the receiver recognises a repetition,
-// such as e.ID(). ctx ends after Spec.Timeout, and when the process must stop. To read states, lists and queries, f
-// gets the App from cqrsflow.FromContext; with ctx, it acts in the event's tenant.
+// If f fails, it is called again after a pause, until it succeeds. Meanwhile, the other events of the partition wait.
+// For an event that it can never handle, f must return the error of [DeadLetter].
+//
+// f can be called more than once for an event, for example after the process was killed. Give the receiving system an
+// idempotency key, such as e.ID().
+//
+// ctx ends after [Spec].Timeout, and when the process stops. To read states and lists or to run queries, get the App
+// from cqrsflow.FromContext. Calls with ctx run in the event's tenant.
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
 	if f == nil {
-		return Handler{Event: schemas.NameOf[E]()} // reported when the program starts
+		return Handler{Event: schemas.NameOf[E]()} // reported when the application starts
 	}
 
 	return Handler{
@@ -56,15 +62,15 @@ func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) 
 	}
 }
 
-// DeadLetter returns an error that parks the event and the later events of its stream in the dead-letter queue,
-// so that others need not wait for them.
-// `cqrsflow dead-letters` lists them, and retries or drops them.
+// DeadLetter returns an error that sends the event and the later events of its stream to the dead-letter queue, so that
+// other streams need not wait for them. `cqrsflow dead-letters` lists, retries and drops dead letters.
 func DeadLetter(err error) error { return &DeadLetterError{err} }
 
-// DeadLetterError is the error of DeadLetter.
+// DeadLetterError is the error that [DeadLetter] returns. Err is the reason.
 type DeadLetterError struct{ Err error }
 
-func (r *DeadLetterError) Error() string { return r.Err.Error() }
+// Error returns the text of the reason.
+func (e *DeadLetterError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the reason.
-func (r *DeadLetterError) Unwrap() error { return r.Err }
+func (e *DeadLetterError) Unwrap() error { return e.Err }

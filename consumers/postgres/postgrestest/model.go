@@ -1,4 +1,4 @@
-// Package postgrestest tests read models. Each test has its own PostgreSQL server, and needs no Kafka.
+// Package postgrestest tests custom projections. Each test has its own PostgreSQL server, and needs no Kafka.
 //
 //	postgrestest.Given(t, desk.OpenTickets).
 //		When("t-1", &ticketv1.Opened{Customer: "ada"}).
@@ -29,18 +29,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Epoch is when the first event happens and is recorded. Each further event comes a second later.
+// Epoch is the time of the first event, and also its recorded time. Each further event is one second later.
 var Epoch = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// Model is a read model under test.
+// Model is a projection under test, with its read model. It is not safe for concurrent use.
 type Model struct {
-	t        testing.TB
-	readers  *pgxpool.Pool
-	session  runner.Session
-	at       runner.Checkpoint
-	versions map[event.StreamKey]event.Version
-	tenant   string
+	t          testing.TB
+	readers    *pgxpool.Pool
+	session    runner.Session
+	checkpoint runner.Checkpoint
+	versions   map[event.StreamKey]event.Version
+	tenant     string
 }
+
+// setupTimeout is long because the PostgreSQL binaries may have to be downloaded.
+const setupTimeout = 5 * time.Minute
 
 var partition = runner.Partition{Aggregate: "test", Source: runner.Events, TopicID: [16]byte{1}}
 
@@ -48,17 +51,26 @@ var partition = runner.Partition{Aggregate: "test", Source: runner.Events, Topic
 // the end of the test.
 func Given(t testing.TB, spec postgres.Spec) *Model {
 	t.Helper()
-	return start(t, pgmodel.FromSpec(spec))
+	return start(t, modelOf(t, spec))
+}
+
+func modelOf(t testing.TB, spec postgres.Spec) pgmodel.ReadModel {
+	t.Helper()
+	if err := pgmodel.CheckSpec(spec); err != nil {
+		t.Fatal(err)
+	}
+
+	return pgmodel.FromSpec(spec)
 }
 
 func start(t testing.TB, m pgmodel.ReadModel) *Model {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // binaries may have to be fetched
+	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
 	quiet := slog.New(slog.DiscardHandler)
 	server, err := embedded.Start(ctx, embedded.Config{DataDir: t.TempDir(), Logger: quiet})
 	if err != nil {
-		t.Fatalf("PostgreSQL for a test: %v", err)
+		t.Fatalf("cannot start PostgreSQL for the test: %v", err)
 	}
 	t.Cleanup(func() { _ = server.Close() })
 	if err := pgstore.Migrate(ctx, pgstore.Config{URL: server.URL()}, m); err != nil {
@@ -90,28 +102,30 @@ func start(t testing.TB, m pgmodel.ReadModel) *Model {
 	return &Model{t: t, readers: readers, session: session, versions: map[event.StreamKey]event.Version{}}
 }
 
-// GivenTenants is Given for a program with cqrsflow.Tenants. It starts in the tenant "test"; [Model.In] changes that.
+// GivenTenants is like [Given], but for an application with cqrsflow.Tenants. It starts in the tenant "test". Use
+// [Model.In] to change the tenant.
 func GivenTenants(t testing.TB, spec postgres.Spec) *Model {
 	t.Helper()
-	return start(t, tenancy.Model(pgmodel.FromSpec(spec))).In("test")
+	return start(t, tenancy.Model(modelOf(t, spec))).In("test")
 }
 
-// In sets the tenant of the events of later calls of When, and the one whose rows Then sees. It needs GivenTenants.
+// In sets the tenant for later calls of [Model.When] and [Model.Then]. It requires [GivenTenants].
 func (m *Model) In(tenant string) *Model {
 	m.tenant = tenant
 	return m
 }
 
-// When applies events of a stream in one batch, as the role project would. If the read model refuses one, the
+// When applies events of a stream in one batch, as the role project would. If the projection rejects an event, the
 // test fails immediately.
 func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 	m.t.Helper()
-	b := &runner.Batch{Partition: partition, From: m.at}
+	batch := &runner.Batch{Partition: partition, From: m.checkpoint}
 	key := event.Address{Tenant: m.tenant, Stream: stream}.Key()
 	for i, body := range events {
 		m.versions[key]++
-		now := Epoch.Add(time.Duration(m.at.Next+int64(i)) * time.Second)
-		b.Events = append(b.Events, event.Recorded{
+		offset := m.checkpoint.Next + int64(i)
+		now := Epoch.Add(time.Duration(offset) * time.Second)
+		batch.Events = append(batch.Events, event.Recorded{
 			Body: body,
 			Envelope: event.Envelope{
 				Tenant:       m.tenant,
@@ -119,19 +133,23 @@ func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 				Stream:       stream,
 				Version:      m.versions[key],
 				Type:         schemas.Name(body),
-				Offset:       m.at.Next + int64(i),
+				Offset:       offset,
 				Time:         now,
 				RecordedTime: now,
 			},
 		})
 	}
 
-	b.To = runner.Checkpoint{TopicID: partition.TopicID, Next: m.at.Next + int64(len(events)), CommandOffset: m.at.Next}
-	if err := m.session.Apply(m.t.Context(), b); err != nil {
+	batch.To = runner.Checkpoint{
+		TopicID:       partition.TopicID,
+		Next:          m.checkpoint.Next + int64(len(events)),
+		CommandOffset: m.checkpoint.Next,
+	}
+	if err := m.session.Apply(m.t.Context(), batch); err != nil {
 		m.t.Fatal(err)
 	}
 
-	m.at = b.To
+	m.checkpoint = batch.To
 	return m
 }
 
@@ -144,7 +162,7 @@ func (m *Model) Then(sql string, want ...string) *Model {
 		m.t.Fatal(err)
 	}
 	defer func() { _ = tx.Rollback(m.t.Context()) }()
-	_, _ = tx.Exec(m.t.Context(), tenancy.Enter, m.tenant) // errors come back from CollectRows
+	_, _ = tx.Exec(m.t.Context(), tenancy.Enter, m.tenant) // CollectRows returns the errors of both calls
 	rows, _ := tx.Query(m.t.Context(), sql)
 	got, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (string, error) {
 		values, err := row.Values()
@@ -165,12 +183,12 @@ func (m *Model) Then(sql string, want ...string) *Model {
 	}
 
 	if !slices.Equal(got, want) {
-		m.t.Errorf("%s\ngives %q,\nwant  %q", sql, got, want)
+		m.t.Errorf("%s\ngot  %q\nwant %q", sql, got, want)
 	}
 
 	return m
 }
 
-// Pool returns a pool of connections to the database, for further checks. They find the views without a schema, as Then
-// does.
+// Pool returns a pool of connections to the database, for further checks. As in [Model.Then], queries can name
+// the views without a schema.
 func (m *Model) Pool() *pgxpool.Pool { return m.readers }
