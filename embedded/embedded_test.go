@@ -32,7 +32,7 @@ func TestDataWithAnotherPrefix(t *testing.T) {
 		defer cluster.Close()
 		cfg := &config.Settings{General: config.General{Prefix: "team.shop", Data: "/data"}}
 		cfg.Kafka.Brokers = cluster.ListenAddrs()
-		switch err := samePrefix(t.Context(), cfg); {
+		switch err := checkPrefix(t.Context(), cfg); {
 		case tc.want == "" && err != nil, tc.want != "" &&
 			(!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want)):
 			t.Errorf("%s: %v", name, err)

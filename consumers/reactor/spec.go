@@ -11,14 +11,15 @@ import (
 
 // Spec specifies a reactor.
 type Spec struct {
-	// Name identifies the reactor. A reactor with a new name is a new reactor, and starts at First.
+	// Name identifies the reactor, such as "purchases". It must never change, because the IDs of its commands and the
+	// name of its consumer group depend on it.
 	Name string
 	// First is where the reactor starts in a system in which it has never run, unless the setting react.from is set.
 	// With [Start], it reacts to all past events. With [End], it reacts only to new events. If First is empty, the
 	// reactor fails to start until react.from is set.
 	First From
 	// MaxReactions limits the length of a chain of reactions that starts with one command, which stops endless loops.
-	// 0 selects the default.
+	// The default is 1,000. An event beyond the limit is dead-lettered.
 	MaxReactions int
 	// On contains the handlers. If several handlers have the same event type, an event causes the commands of all of
 	// them, in this order. The IDs of the commands depend on the order, so add new handlers at the end.

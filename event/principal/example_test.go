@@ -11,7 +11,7 @@ import (
 func ExampleNewContext() {
 	ctx := principal.NewContext(context.Background(), principal.Principal{Kind: principal.User, ID: "ada"})
 
-	caller, _ := principal.FromContext(ctx)
+	caller := principal.FromContext(ctx)
 	fmt.Println(caller.ID)
 	// Output: ada
 }
