@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -19,28 +20,33 @@ func (r *Runner) onAssigned(_ context.Context, _ *kgo.Client, partitions map[str
 	defer r.mu.Unlock()
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
-			if p, ok := r.partitionByTopic[topic]; ok && r.mu.workers[partitionKey{topic, n}] == nil {
-				p.Number = n
-				w := newWorker(r, p)
-				r.mu.workers[p.key()] = w
-				go w.run() // end waits for it
+			partition, isKnown := r.partitionByTopic[topic]
+			partition.Number = n
+			if !isKnown || r.mu.workers[partition.key()] != nil {
+				continue
 			}
+
+			w := newWorker(r, partition)
+			r.mu.workers[partition.key()] = w
+			go w.run() // stopWorkers waits for it
 		}
 	}
 
 	r.assigned.Store(int64(len(r.mu.workers)))
-	r.mu.joined, r.mu.trouble = true, ""
+	r.mu.joined = true
+	r.mu.groupError = ""
 }
 
-// onRemoved returns the callback for partitions that are revoked, in order, or else lost. Revoked ones may finish their
-// current batches, and their offsets are committed before other members take over. Lost ones may have another owner
-// already.
-func (r *Runner) onRemoved(inOrder bool) func(context.Context, *kgo.Client, map[string][]int32) {
+// onRemoved returns the callback for revoked partitions if graceful is true, and otherwise for lost partitions. Revoked
+// partitions may finish their current batches, and their offsets are committed before other members take over. Lost
+// partitions may already have another owner.
+func (r *Runner) onRemoved(graceful bool) func(context.Context, *kgo.Client, map[string][]int32) {
 	return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 		<-r.initialized
-		r.stopWorkers(slices.DeleteFunc(r.ownedWorkers(), func(w *worker) bool {
+		removed := slices.DeleteFunc(r.ownedWorkers(), func(w *worker) bool {
 			return !slices.Contains(partitions[w.partition.Topic], w.partition.Number)
-		}), inOrder)
+		})
+		r.stopWorkers(removed, graceful)
 	}
 }
 
@@ -52,10 +58,10 @@ func (r *Runner) ownedWorkers() []*worker {
 }
 
 // stopWorkers stops workers and waits for them. After it has returned, nothing is committed for their partitions.
-func (r *Runner) stopWorkers(workers []*worker, inOrder bool) {
+func (r *Runner) stopWorkers(workers []*worker, graceful bool) {
 	for _, w := range workers {
 		w.release()
-		if !inOrder {
+		if !graceful {
 			w.cancel()
 			r.commits.forget(w.partition)
 		}
@@ -77,7 +83,7 @@ func (r *Runner) stopWorkers(workers []*worker, inOrder bool) {
 		<-w.done // sinks stop when their context ends
 	}
 
-	if inOrder {
+	if graceful {
 		r.commits.flush(context.Background())
 	}
 
@@ -91,36 +97,19 @@ func (r *Runner) stopWorkers(workers []*worker, inOrder bool) {
 	r.assigned.Store(int64(len(r.mu.workers)))
 }
 
-// watchEnds fetches the log's ends: once at the start, for Ready, and then regularly, for lag. While all partitions
-// keep up, they learn it with their records, so it asks less often, in case a hanging transaction holds these back.
+// watchEnds fetches the log's ends, once at the start for Ready, and then regularly for the lag. Partitions that keep
+// up receive the end with their records. While all partitions keep up, the ends are fetched less often, only in case a
+// hanging transaction holds the records back.
 func (r *Runner) watchEnds(ctx context.Context) {
-	for attempt := 0; ; attempt++ {
-		ends, err := r.kafka.ends(ctx, true, r.topics...)
-		if err == nil {
-			targets := map[partitionKey]int64{}
-			for topic, partitions := range ends {
-				for n, o := range partitions {
-					targets[partitionKey{topic, n}] = o.Offset
-				}
-			}
-
-			r.mu.Lock()
-			r.mu.targets = targets
-			r.mu.Unlock()
-			break
-		}
-
-		if attempt == 0 && !errors.Is(err, context.Canceled) {
-			r.cfg.Logger.Warn("the log's end is not known yet", "projection", r.cfg.Name, "error", err)
-		}
-		if r.waitBeforeRetry(ctx, attempt) != nil {
-			return
-		}
+	if !r.fetchTargets(ctx) {
+		return
 	}
 
+	const intervalsWhileKeepingUp = 6
 	for n := 1; backoff.Sleep(ctx, r.cfg.EndsInterval) == nil; n++ {
 		workers := r.ownedWorkers()
-		if n%6 != 0 && !slices.ContainsFunc(workers, func(w *worker) bool { return !w.usesSharedFeed() }) {
+		anyBehind := slices.ContainsFunc(workers, func(w *worker) bool { return !w.usesSharedFeed() })
+		if !anyBehind && n%intervalsWhileKeepingUp != 0 {
 			continue
 		}
 
@@ -135,4 +124,36 @@ func (r *Runner) watchEnds(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// fetchTargets fetches the ends that the partitions must reach before the runner is ready. It retries until it
+// succeeds, and returns false if ctx ends first.
+func (r *Runner) fetchTargets(ctx context.Context) bool {
+	for attempt := 0; ; attempt++ {
+		ends, err := r.kafka.ends(ctx, true, r.topics...)
+		if err == nil {
+			r.setTargets(ends)
+			return true
+		}
+
+		if attempt == 0 && !errors.Is(err, context.Canceled) {
+			r.cfg.Logger.Warn("the log's end is not known yet", "projection", r.cfg.Name, "error", err)
+		}
+		if r.waitBeforeRetry(ctx, attempt) != nil {
+			return false
+		}
+	}
+}
+
+func (r *Runner) setTargets(ends kadm.ListedOffsets) {
+	targets := map[partitionKey]int64{}
+	for topic, partitions := range ends {
+		for number, end := range partitions {
+			targets[partitionKey{topic, number}] = end.Offset
+		}
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.targets = targets
 }

@@ -16,8 +16,8 @@ func (c Config) balancer() kgo.GroupBalancer {
 	return kgo.CooperativeStickyBalancer()
 }
 
-// singleMemberBalancer gives all partitions to one member, and the others stand by. It speaks the protocol of the balancer that it
-// embeds, so that a rolling update can change between them.
+// singleMemberBalancer assigns all partitions to one member, and the other members stand by. It uses the protocol of
+// the embedded balancer, so that a rolling update can change from one balancer to the other.
 type singleMemberBalancer struct{ kgo.GroupBalancer }
 
 // MemberBalancer implements kgo.GroupBalancer.
@@ -32,24 +32,26 @@ func (s singleMemberBalancer) MemberBalancer(
 	return b, b.MemberTopics(), nil
 }
 
-// Balance implements kgo.ConsumerBalancerBalance. The member that has the most partitions keeps them. Among equals a
-// hash decides, so that different read models go to different processes.
+// Balance implements kgo.ConsumerBalancerBalance. The member with the most partitions keeps them. A hash of the member
+// ID breaks ties, so that different projections run in different processes.
 func (singleMemberBalancer) Balance(b *kgo.ConsumerBalancer, partitions map[string]int32) kgo.IntoSyncAssignment {
 	var chosen *kmsg.JoinGroupResponseMember
 	var topics []string
-	var best uint64
+	var bestRank uint64
 	b.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		h := fnv.New32a()
 		_, _ = h.Write([]byte(m.MemberID)) // it cannot fail
+
+		// The number of partitions is in the upper half of the rank, and the hash is in the lower half.
 		rank := uint64(h.Sum32())
 		for _, owned := range meta.OwnedPartitions {
 			rank += uint64(len(owned.Partitions)) << 32
 		}
 
-		if chosen == nil || rank > best {
+		if chosen == nil || rank > bestRank {
 			chosen = m
 			topics = meta.Topics
-			best = rank
+			bestRank = rank
 		}
 	})
 	plan := b.NewPlan()

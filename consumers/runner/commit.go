@@ -14,8 +14,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// commits commits the sinks' progress to the consumer group. Only lag tools read it, since a runner continues from
-// the sinks' checkpoints. So commits are batched, and failures are only logged.
+// commitTimeout limits one commit to the consumer group.
+const commitTimeout = 3 * time.Second
+
+// commits commits the sinks' progress to the consumer group. These offsets are mainly for lag tools, because a runner
+// continues from the sinks' checkpoints. Commits are therefore batched, and failures are only logged.
 type commits struct {
 	client *kgo.Client
 	log    *slog.Logger
@@ -26,8 +29,9 @@ type commits struct {
 	mu struct {
 		sync.Mutex
 		dirty map[string]map[int32]kgo.EpochOffset
-		// gone are partitions that were forgotten since the last commit began, which may include them.
-		gone map[partitionKey]bool
+		// forgotten contains the partitions that were forgotten since the last commit began. That commit may include
+		// them.
+		forgotten map[partitionKey]bool
 	}
 }
 
@@ -50,8 +54,8 @@ func (c *commits) forget(p Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.mu.dirty[p.Topic], p.Number)
-	if c.mu.gone != nil {
-		c.mu.gone[partitionKey{p.Topic, p.Number}] = true
+	if c.mu.forgotten != nil {
+		c.mu.forgotten[partitionKey{p.Topic, p.Number}] = true
 	}
 }
 
@@ -61,7 +65,8 @@ func (c *commits) flush(ctx context.Context) {
 	defer c.sending.Unlock()
 	c.mu.Lock()
 	dirty := c.mu.dirty
-	c.mu.dirty, c.mu.gone = nil, map[partitionKey]bool{}
+	c.mu.dirty = nil
+	c.mu.forgotten = map[partitionKey]bool{}
 	c.mu.Unlock()
 	for topic, partitions := range dirty {
 		if len(partitions) == 0 {
@@ -73,24 +78,36 @@ func (c *commits) flush(ctx context.Context) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	var failed error
-	c.client.CommitOffsetsSync(ctx, dirty,
-		func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
-			failed = err
-			for i := 0; failed == nil && i < len(resp.Topics); i++ {
-				for _, p := range resp.Topics[i].Partitions {
-					if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-						failed = err
-					}
-				}
-			}
-		})
-	if failed != nil {
-		c.log.Debug("committing offsets to the group failed; the next commit includes them", "error", failed)
+
+	var commitErr error
+	onDone := func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
+		if err != nil {
+			commitErr = err
+			return
+		}
+
+		commitErr = firstCommitError(resp)
+	}
+	c.client.CommitOffsetsSync(ctx, dirty, onDone)
+	if commitErr != nil {
+		c.log.Debug("committing offsets to the group failed; the next commit includes them", "error", commitErr)
 		c.restore(dirty)
 	}
+}
+
+// firstCommitError returns the error of the first partition whose offset was not committed, or nil.
+func firstCommitError(resp *kmsg.OffsetCommitResponse) error {
+	for _, topic := range resp.Topics {
+		for _, partition := range topic.Partitions {
+			if err := kerr.ErrorForCode(partition.ErrorCode); err != nil {
+				return err
+			}
+		}
+	}
+
+	return nil
 }
 
 // restore marks the offsets of a failed commit again, unless a newer one is marked or the partition is no longer
@@ -98,7 +115,7 @@ func (c *commits) flush(ctx context.Context) {
 func (c *commits) restore(dirty map[string]map[int32]kgo.EpochOffset) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for p := range c.mu.gone {
+	for p := range c.mu.forgotten {
 		delete(dirty[p.topic], p.number)
 	}
 
@@ -114,8 +131,8 @@ func (c *commits) restore(dirty map[string]map[int32]kgo.EpochOffset) {
 	c.mu.dirty = dirty
 }
 
-func (c *commits) run(ctx context.Context, every time.Duration) {
-	for backoff.Sleep(ctx, every) == nil {
+func (c *commits) run(ctx context.Context, interval time.Duration) {
+	for backoff.Sleep(ctx, interval) == nil {
 		c.flush(ctx)
 	}
 }

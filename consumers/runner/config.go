@@ -28,17 +28,17 @@ type Config struct {
 	// Client are options of the Kafka client: seed brokers, TLS, SASL, hooks. The runner's own options, such as group,
 	// isolation level and offsets, override them.
 	Client []kgo.Opt
-	// SharedFeed fetches for all partitions that keep up with the log, so that the runners of a process need one fetch
-	// for each record, not one each. If it is nil, the runner shares with nobody.
+	// SharedFeed fetches all partitions that keep up with the log, so that a process fetches each record once for all
+	// its runners. If it is nil, the runner creates a feed that it does not share.
 	SharedFeed *Feed
 	// Aggregates are the aggregate types and boundaries to read, by name (see aggregates.Logs).
 	Aggregates map[string]*aggregates.Type
-	// Wants are the event types to apply, by aggregate; none means all of them.
+	// Wants are the event types to apply, by aggregate. If an aggregate has no entries, all its types are applied.
 	Wants map[string][]string
-	// Filter, if set, selects among them by an event's metadata. Those that it refuses are not decoded, and only move
-	// the checkpoint.
+	// Filter, if set, selects among the wanted events by their metadata. Events for which it returns false are not
+	// decoded, and only move the checkpoint.
 	Filter func(*event.Envelope) bool
-	// Sources are the topics to read; none means Events.
+	// Sources are the topics to read. The default is Events.
 	Sources []Source
 	// Raw leaves bodies undecoded (event.Recorded.Body is nil), for a store that keeps the bytes. Event types that are
 	// not registered are then accepted, too.
@@ -46,23 +46,26 @@ type Config struct {
 	// Sink is the store to write to.
 	Sink Sink
 	// Ordered gives all partitions to one member of the group, which applies their events in the order of their
-	// recorded times. The sink must be Joint. While one partition cannot be read or applied, all others wait.
+	// recorded times. The sink must be a JointSink. While one partition cannot be read or applied, all others wait.
 	Ordered bool
 	// Once is for sinks that must not get events again, even if their checkpoints are lost. A partition without a
-	// checkpoint then continues at the offset that the consumer group has committed. If there is none, it has never
-	// been processed, and starts at the log's end if FromEnd is true.
-	Once, FromEnd bool
+	// checkpoint then continues at the offset that the consumer group has committed.
+	Once bool
+	// FromEnd applies with Once to a partition that has neither a checkpoint nor a committed offset, and so has never
+	// been processed. The partition then starts at the log's end instead of its start.
+	FromEnd bool
 
 	// BatchRecords (default 5,000) limits a partition's batch, which also takes at most 8 MiB of memory.
 	BatchRecords int
-	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. It is at most
-	// half of the runner's share of 64 MiB, which all runners of this process have together.
+	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. All runners of
+	// a process share 64 MiB equally, and a queue is also limited to half of its runner's share.
 	QueueBytes int
 	// RetryMin (default 100 ms) and RetryMax (default 10 s) limit the pause before a failed batch is retried.
 	RetryMin, RetryMax time.Duration
 	// UnreadyAfter (default 30 s) is how long a sink may fail before the runner reports that it is not ready.
 	UnreadyAfter time.Duration
-	// DeadLetterPollInterval (default 1 s) is how often a partition with parked streams looks for an operator's marks.
+	// DeadLetterPollInterval (default 1 s) is how often a partition with dead letters checks whether an operator has
+	// marked them to be retried or dropped.
 	DeadLetterPollInterval time.Duration
 	// CommitInterval (default 1 s) is how often applied offsets are committed to the group, for lag tools.
 	CommitInterval time.Duration
@@ -88,10 +91,11 @@ type Progress struct {
 	Projection string
 	Version    int
 	Partition  Partition
-	// Events, Outcomes and Parked count what the batch applied and parked. Took is how long that took.
+	// Events and Outcomes count the applied events and outcomes. DeadLetters counts the stored dead letters.
 	Events, Outcomes, DeadLetters int
-	Took                          time.Duration
-	// RecordedTime is the recorded time of the last event or outcome; zero if there is none.
+	// Took is how long the sink took to store the batch.
+	Took time.Duration
+	// RecordedTime is the recorded time of the last event or outcome, or zero if there is none.
 	RecordedTime time.Time
 	Checkpoint   Checkpoint
 }
@@ -126,51 +130,54 @@ func (c Config) withDefaults() Config {
 var projectionName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 
 func (c Config) validate() error {
-	bad := func(field string, value any, bound string) error {
-		return fmt.Errorf("%w: projection %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, bound)
+	invalid := func(field string, value any, requirement string) error {
+		return fmt.Errorf("%w: projection %q: %s is %v; it must be %s",
+			event.ErrConfig, c.Name, field, value, requirement)
 	}
-	switch _, joint := c.Sink.(JointSink); {
+
+	_, isJoint := c.Sink.(JointSink)
+	switch {
 	case !projectionName.MatchString(c.Name):
-		return bad("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
+		return invalid("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.Version < 1:
-		return bad("Version", c.Version, "1 or more")
+		return invalid("Version", c.Version, "1 or more")
 	case len(c.Aggregates) == 0:
-		return bad("Aggregates", "empty", "the aggregate types to read")
+		return invalid("Aggregates", "empty", "the aggregate types to read")
 	case c.Sink == nil:
-		return bad("Sink", "nil", "set")
-	case c.Ordered && !joint:
-		return bad("Ordered", true, "false, because the sink is not Joint")
+		return invalid("Sink", "nil", "set")
+	case c.Ordered && !isJoint:
+		return invalid("Ordered", true, "false, because the sink is not a JointSink")
 	case c.BatchRecords < 1:
-		return bad("BatchRecords", c.BatchRecords, "1 or more")
+		return invalid("BatchRecords", c.BatchRecords, "1 or more")
 	case c.QueueBytes < 1:
-		return bad("QueueBytes", c.QueueBytes, "1 or more")
+		return invalid("QueueBytes", c.QueueBytes, "1 or more")
 	case c.RetryMin < 0 || c.RetryMax < c.RetryMin:
-		return bad("RetryMax", c.RetryMax, "at least RetryMin, "+c.RetryMin.String())
+		return invalid("RetryMax", c.RetryMax, "at least RetryMin, "+c.RetryMin.String())
 	case c.RebalanceTimeout <= c.RevokeTimeout:
-		return bad("RebalanceTimeout", c.RebalanceTimeout, "longer than RevokeTimeout, "+c.RevokeTimeout.String())
+		return invalid("RebalanceTimeout", c.RebalanceTimeout, "longer than RevokeTimeout, "+c.RevokeTimeout.String())
 	}
 
 	for _, s := range c.Sources {
 		if s != Events && s != Outcomes {
-			return bad("Sources", s, "events or outcomes")
+			return invalid("Sources", s, "events or outcomes")
 		}
 	}
 
 	for name, t := range c.Aggregates {
 		if t == nil || t.Name != name {
-			return bad("Aggregates", name, "the registration of that name")
+			return invalid("Aggregates", name, "the registration of that name")
 		}
 	}
 
 	for name, types := range c.Wants {
 		t, ok := c.Aggregates[name]
 		if !ok {
-			return bad("Wants", name, "one of its Aggregates")
+			return invalid("Wants", name, "one of its Aggregates")
 		}
 
 		for _, typ := range types {
 			if !slices.Contains(t.Events, typ) {
-				return bad("Wants", typ, "an event type that "+name+" registers")
+				return invalid("Wants", typ, "an event type that "+name+" registers")
 			}
 		}
 	}

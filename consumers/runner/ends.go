@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// End has the first offset of a partition, and the offset after the last one that a reader of committed records sees.
-// The Partition's TopicID is not set.
+// End contains the first offset of a partition, and the offset after its last committed record. The Partition's TopicID
+// is not set.
 type End struct {
 	Partition  Partition
 	Start, End int64
@@ -43,10 +43,11 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 
 func endsOf(ctx context.Context, adm *kadm.Client, p Partition) ([]End, error) {
 	starts, err := adm.ListStartOffsets(ctx, p.Topic)
-	if err == nil {
-		err = starts.Error()
-	}
 	if err != nil {
+		return nil, unavailable("get the start offsets of "+p.Topic, err)
+	}
+
+	if err := starts.Error(); err != nil {
 		return nil, unavailable("get the start offsets of "+p.Topic, err)
 	}
 

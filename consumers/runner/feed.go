@@ -17,51 +17,57 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Feed fetches partitions with one Kafka client, and passes each record to every worker that waits for it. It has a
-// client and a goroutine only while somebody reads. It is safe for concurrent use.
+// Feed fetches partitions with one Kafka client, and passes each record to every worker that has subscribed to its
+// partition. It has a client and a goroutine only while it has subscriptions. It is safe for concurrent use.
 type Feed struct {
 	connection, options []kgo.Opt
 	log                 *slog.Logger
 	shared              bool
-	// awaitMemory waits until there is memory for more records, and returns how many to poll at most; 0 for all.
+	// awaitMemory waits until there is memory for more records. It returns the maximum number of records to poll, or 0
+	// for no limit.
 	awaitMemory func(context.Context) int
 
 	mu struct {
 		sync.Mutex
-		// paused has all subscriptions, and whether they are paused. changed is set until the goroutine has looked at
-		// them.
-		paused  map[*subscription]bool
+		// isPaused contains all subscriptions, and whether each is paused.
+		isPaused map[*subscription]bool
+		// changed reports whether isPaused has changed since the goroutine last read it.
 		changed bool
 		wake    context.CancelFunc // ends the current poll
 		ended   chan struct{}      // closed when the goroutine has ended; nil if there is none
 	}
 }
 
-// NewFeed returns a feed that the runners of a process can share: see Config.Shared. connection is as Config.Client.
+// NewFeed returns a feed that the runners of a process can share (see Config.SharedFeed). connection contains the
+// options of the Kafka client, like Config.Client.
 func NewFeed(connection []kgo.Opt, log *slog.Logger) *Feed {
-	// A partition is never resumed here: whoever cannot keep up leaves. Only one that has moved to another broker waits
-	// for the fetch in flight.
-	f := newFeed(connection, log, func(context.Context) int { return 0 }, kgo.FetchMaxWait(time.Second))
+	noLimit := func(context.Context) int { return 0 }
+
+	// Fetches may wait long, because this feed never resumes a partition: a partition that cannot keep up leaves the
+	// feed. Only a partition that has moved to another broker waits for the fetch in flight.
+	f := newFeed(connection, log, noLimit, kgo.FetchMaxWait(time.Second))
 	f.shared = true
 	return f
 }
 
-func newFeed(connection []kgo.Opt, log *slog.Logger, room func(context.Context) int, options ...kgo.Opt) *Feed {
-	f := &Feed{connection: connection, log: log, awaitMemory: room, options: append(options,
-		// reading starts at the sinks' checkpoints; anything else is an error
+func newFeed(connection []kgo.Opt, log *slog.Logger, awaitMemory func(context.Context) int, options ...kgo.Opt) *Feed {
+	options = append(options,
+		// Reading starts at the sinks' checkpoints. Any other offset is an error.
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		// so that a checkpoint passes a transaction's marker and lag becomes 0
+		// With the markers of transactions, a checkpoint can pass them, and the lag becomes 0.
 		kgo.KeepControlRecords(),
-	)}
-	f.mu.paused = map[*subscription]bool{}
+	)
+
+	f := &Feed{connection: connection, options: options, log: log, awaitMemory: awaitMemory}
+	f.mu.isPaused = map[*subscription]bool{}
 	return f
 }
 
-// subscription is a worker's request for the records of its partition from an offset on. A worker has one at a time,
-// and ignores what an earlier one still delivers.
+// subscription is a worker's request for the records of its partition, starting at an offset. A worker has one
+// subscription at a time, and ignores records that an earlier subscription still delivers.
 type subscription struct {
-	feed *Feed
-	worker    *worker
+	feed   *Feed
+	worker *worker
 	// next is after the last record that was delivered. It belongs to the feed's goroutine.
 	next kgo.EpochOffset
 }
@@ -71,12 +77,12 @@ func (s *subscription) start(paused bool) {
 	f := s.feed
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if was, there := f.mu.paused[s]; there && was == paused {
+	if wasPaused, exists := f.mu.isPaused[s]; exists && wasPaused == paused {
 		return
 	}
 
-	f.mu.paused[s] = paused
-	f.changeLocked()
+	f.mu.isPaused[s] = paused
+	f.notifyChangeLocked()
 	if f.mu.ended == nil {
 		f.mu.ended = make(chan struct{})
 		go f.run(f.mu.ended)
@@ -86,24 +92,25 @@ func (s *subscription) start(paused bool) {
 func (s *subscription) cancel() {
 	s.feed.mu.Lock()
 	defer s.feed.mu.Unlock()
-	delete(s.feed.mu.paused, s)
-	s.feed.changeLocked()
+	delete(s.feed.mu.isPaused, s)
+	s.feed.notifyChangeLocked()
 }
 
-func (f *Feed) changeLocked() {
+func (f *Feed) notifyChangeLocked() {
 	f.mu.changed = true
 	if f.mu.wake != nil {
 		f.mu.wake()
 	}
 }
 
-// awaitClose waits until the feed has closed its client, unless somebody still reads.
+// awaitClose waits until the feed has closed its client, unless the feed still has subscriptions.
 func (f *Feed) awaitClose() {
 	for {
 		f.mu.Lock()
-		ended, used := f.mu.ended, len(f.mu.paused) > 0
+		ended := f.mu.ended
+		inUse := len(f.mu.isPaused) > 0
 		f.mu.Unlock()
-		if ended == nil || used {
+		if ended == nil || inUse {
 			return
 		}
 
@@ -114,7 +121,7 @@ func (f *Feed) awaitClose() {
 	}
 }
 
-// cursor is a partition that the client reads, from next on.
+// cursor is a partition that the client reads, starting at the offset next.
 type cursor struct {
 	next    int64
 	readers []*subscription
@@ -129,32 +136,38 @@ type fetcher struct {
 	cursors map[partitionKey]*cursor
 }
 
-// minRestartInterval is the least time between two clients, so that partitions that are assigned together need only one or
-// two.
+// minRestartInterval is the minimum time between the creation of two clients, so that partitions that are assigned
+// together cause only one or two restarts.
 const minRestartInterval = 25 * time.Millisecond
 
+// run is the feed's goroutine. It ends when there are no subscriptions and the client has been closed.
 func (f *Feed) run(ended chan struct{}) {
 	defer close(ended)
-	x := fetcher{Feed: f}
+
+	fetch := fetcher{Feed: f}
 	for {
-		waiting, cancel := context.WithCancel(context.Background())
+		pollCtx, cancel := context.WithCancel(context.Background())
 		f.mu.Lock()
-		if len(f.mu.paused) == 0 && x.client == nil {
-			f.mu.ended, f.mu.wake = nil, nil
+		if len(f.mu.isPaused) == 0 && fetch.client == nil {
+			f.mu.ended = nil
+			f.mu.wake = nil
 			f.mu.Unlock()
 			cancel()
 			return
 		}
 
-		var wanted map[partitionKey]*cursor
-		if f.mu.changed || x.client == nil {
-			wanted = cursorsOf(f.mu.paused)
+		var wanted map[partitionKey]*cursor // nil if the subscriptions are unchanged
+		if f.mu.changed || fetch.client == nil {
+			wanted = cursorsOf(f.mu.isPaused)
 		}
 
-		f.mu.changed, f.mu.wake = false, cancel
+		f.mu.changed = false
+		f.mu.wake = cancel
 		f.mu.Unlock()
-		if wanted == nil || x.adjust(wanted) {
-			x.deliver(x.client.PollRecords(waiting, f.awaitMemory(waiting)))
+
+		if wanted == nil || fetch.adjust(wanted) {
+			maxRecords := f.awaitMemory(pollCtx)
+			fetch.deliver(fetch.client.PollRecords(pollCtx, maxRecords))
 		}
 
 		cancel()
@@ -162,49 +175,51 @@ func (f *Feed) run(ended chan struct{}) {
 }
 
 // cursorsOf returns where each partition must be read to serve all subscriptions.
-func cursorsOf(paused map[*subscription]bool) map[partitionKey]*cursor {
-	out := map[partitionKey]*cursor{}
-	for s, paused := range paused {
-		c := out[s.worker.partition.key()]
+func cursorsOf(isPaused map[*subscription]bool) map[partitionKey]*cursor {
+	cursors := map[partitionKey]*cursor{}
+	for sub, paused := range isPaused {
+		key := sub.worker.partition.key()
+		c := cursors[key]
 		if c == nil {
-			c = &cursor{next: s.next.Offset, paused: true}
-			out[s.worker.partition.key()] = c
+			c = &cursor{next: sub.next.Offset, paused: true}
+			cursors[key] = c
 		}
 
-		c.next = min(c.next, s.next.Offset)
+		c.next = min(c.next, sub.next.Offset)
 		c.paused = c.paused && paused
-		c.readers = append(c.readers, s)
+		c.readers = append(c.readers, sub)
 	}
 
-	return out
+	return cursors
 }
 
-// adjust makes the client read what is wanted, and reports whether there is a client. To add a partition, or to go back
-// in one, it replaces the client. That is rare, and unlike a seek it leaves nothing behind: no fetch in flight, and no
-// ID of a former topic.
-func (x *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
-	fits := len(wanted) > 0
+// adjust makes the client read the wanted cursors, and reports whether there is a client. To add a partition, or to go
+// back in a partition, it replaces the client. That is rare, and unlike a seek it leaves no fetch in flight and no ID
+// of a former topic.
+func (f *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
+	canKeepClient := len(wanted) > 0
 	for k, c := range wanted {
-		fits = fits && x.cursors[k] != nil && x.cursors[k].next <= c.next
+		canKeepClient = canKeepClient && f.cursors[k] != nil && f.cursors[k].next <= c.next
 	}
 
-	if !fits && x.client != nil {
-		x.client.Close()
-		x.client, x.cursors = nil, nil
+	if !canKeepClient && f.client != nil {
+		f.client.Close()
+		f.client = nil
+		f.cursors = nil
 		if len(wanted) > 0 {
-			_ = backoff.Sleep(context.Background(), time.Until(x.started.Add(minRestartInterval)))
+			_ = backoff.Sleep(context.Background(), time.Until(f.started.Add(minRestartInterval)))
 		}
 
 		return false
 	}
 
-	if !fits && !x.connect(wanted) {
+	if !canKeepClient && !f.connect(wanted) {
 		return false
 	}
 
 	pause := map[string][]int32{}
 	resume := map[string][]int32{}
-	for k, old := range x.cursors {
+	for k, old := range f.cursors {
 		c := wanted[k]
 		if c != nil {
 			c.next = old.next
@@ -217,79 +232,73 @@ func (x *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 		}
 	}
 
-	x.cursors = wanted
-	x.client.PauseFetchPartitions(pause)
-	x.client.ResumeFetchPartitions(resume)
+	f.cursors = wanted
+	f.client.PauseFetchPartitions(pause)
+	f.client.ResumeFetchPartitions(resume)
 	return true
 }
 
-// connect creates the client.
-func (x *fetcher) connect(wanted map[partitionKey]*cursor) bool {
+// connect creates the client, and reports whether that succeeded.
+func (f *fetcher) connect(wanted map[partitionKey]*cursor) bool {
 	from := map[string]map[int32]kgo.Offset{}
 	for k, c := range wanted {
 		if from[k.topic] == nil {
 			from[k.topic] = map[int32]kgo.Offset{}
 		}
 
-		// With the leader epoch of the last record, the client notices if the log has lost it during a pause (KIP-320).
-		// In a shared feed, the partitions that are checked like that would wait for the first fetch of the others,
-		// which are the quiet ones.
+		// With the leader epoch of the last record, the client detects if the log has lost that record during a pause
+		// (KIP-320). A shared feed omits the epoch, because the partitions that are checked would wait for the first
+		// fetch of the other partitions, which are the quiet ones.
 		epoch := int32(-1)
-		if !x.shared {
+		if !f.shared {
 			epoch = c.readers[0].next.Epoch
 		}
 
 		from[k.topic][k.number] = kgo.NewOffset().At(c.next).WithEpoch(epoch)
 	}
 
-	client, err := kafkaclient.NewReader(x.connection, append(slices.Clip(x.options), kgo.ConsumePartitions(from))...)
-	if err != nil { // the runner's own client was created from the same options
-		x.log.Error("cannot create a Kafka client", "error", err)
+	options := append(slices.Clip(f.options), kgo.ConsumePartitions(from))
+	client, err := kafkaclient.NewReader(f.connection, options...)
+	if err != nil { // unlikely, because the group's client was created from the same options
+		f.log.Error("cannot create a Kafka client", "error", err)
 		_ = backoff.Sleep(context.Background(), time.Second)
 		return false
 	}
 
-	x.client = client
-	x.cursors = wanted
-	x.started = time.Now()
+	f.client = client
+	f.cursors = wanted
+	f.started = time.Now()
 	return true
 }
 
 // deliver passes on the results of a poll.
-func (x *fetcher) deliver(fetches kgo.Fetches) {
+func (f *fetcher) deliver(fetches kgo.Fetches) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if errors.Is(p.Err, context.Canceled) {
+			return
+		}
+
 		k := partitionKey{p.Topic, p.Partition}
-		c := x.cursors[k]
+		c := f.cursors[k]
 		switch {
-		case errors.Is(p.Err, context.Canceled):
 		case c == nil && p.Err != nil:
-			x.log.Log(context.Background(), topology.GroupErrorLevel(p.Err), "reading failed",
+			f.log.Log(context.Background(), topology.GroupErrorLevel(p.Err), "reading failed",
 				"topic", p.Topic, "partition", p.Partition, "error", p.Err)
 		case c != nil && !c.deliver(p):
-			delete(x.cursors, k)
-			x.client.PauseFetchPartitions(map[string][]int32{k.topic: {k.number}})
+			delete(f.cursors, k)
+			f.client.PauseFetchPartitions(map[string][]int32{k.topic: {k.number}})
 		}
 	})
 }
 
 // deliver passes on records and errors. It reports false if the client cannot continue in this partition.
 func (c *cursor) deliver(p kgo.FetchTopicPartition) bool {
-	if n := len(p.Records); n > 0 && p.Records[0].Offset < c.next {
-		// The client never goes back on its own, so the topic was recreated or truncated.
-		p.Err = rewindError{p.Records[0].Offset, c.next - 1}
-	} else if n > 0 {
-		c.next = p.Records[n-1].Offset + 1
-		for _, r := range p.Records {
-			record.Unframe(r)
-		}
-
-		for _, s := range c.readers {
-			if first := slices.IndexFunc(p.Records, func(r *kgo.Record) bool {
-				return r.Offset >= s.next.Offset
-			}); first >= 0 {
-				s.next = kgo.EpochOffset{Epoch: p.Records[n-1].LeaderEpoch, Offset: c.next}
-				s.worker.enqueue(s, p.Records[first:], p.HighWatermark)
-			}
+	if len(p.Records) > 0 {
+		if first := p.Records[0].Offset; first < c.next {
+			// The client never goes back by itself, so the topic was recreated or truncated.
+			p.Err = rewindError{offset: first, after: c.next - 1}
+		} else {
+			c.deliverRecords(p.Records, p.HighWatermark)
 		}
 	}
 
@@ -304,8 +313,27 @@ func (c *cursor) deliver(p kgo.FetchTopicPartition) bool {
 	return !isDataLoss(p.Err) && !isUnknownTopicOrOffset(p.Err) && !errors.Is(p.Err, kgo.ErrMaxDecompress)
 }
 
-// isUnknownTopicOrOffset reports whether the brokers do not know the topic or the offset. That may pass, or mean that the log lost
-// data.
+// deliverRecords passes to each subscription the records that it has not received yet.
+func (c *cursor) deliverRecords(records []*kgo.Record, highWatermark int64) {
+	last := records[len(records)-1]
+	c.next = last.Offset + 1
+	for _, rec := range records {
+		record.Unframe(rec)
+	}
+
+	for _, sub := range c.readers {
+		first := slices.IndexFunc(records, func(rec *kgo.Record) bool { return rec.Offset >= sub.next.Offset })
+		if first < 0 {
+			continue
+		}
+
+		sub.next = kgo.EpochOffset{Epoch: last.LeaderEpoch, Offset: c.next}
+		sub.worker.enqueue(sub, records[first:], highWatermark)
+	}
+}
+
+// isUnknownTopicOrOffset reports whether the topic or the offset does not exist on the brokers. The error may be
+// temporary, or may mean that the log lost data.
 func isUnknownTopicOrOffset(err error) bool {
 	return errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.UnknownTopicID) ||
 		errors.Is(err, kerr.UnknownTopicOrPartition)

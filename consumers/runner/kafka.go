@@ -12,17 +12,18 @@ import (
 // kafka queries the brokers for topics and offsets.
 type kafka struct{ adm *kadm.Client }
 
-func unavailable(what string, err error) error {
-	return fmt.Errorf("%w: %s: %w", event.ErrUnavailable, what, err)
+func unavailable(operation string, err error) error {
+	return fmt.Errorf("%w: %s: %w", event.ErrUnavailable, operation, err)
 }
 
 // topicID returns the ID of the partition's topic.
 func (k kafka) topicID(ctx context.Context, p Partition) ([16]byte, error) {
 	topics, err := k.adm.ListTopics(ctx, p.Topic)
-	if err == nil {
-		err = topics.Error()
-	}
 	if err != nil {
+		return [16]byte{}, unavailable("get the topic ID of "+p.Topic, err)
+	}
+
+	if err := topics.Error(); err != nil {
 		return [16]byte{}, unavailable("get the topic ID of "+p.Topic, err)
 	}
 
@@ -37,18 +38,20 @@ func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm
 		list = k.adm.ListCommittedOffsets
 	}
 
+	const operation = "get the end offsets of the topics"
 	ends, err := list(ctx, topics...)
-	if err == nil {
-		err = ends.Error()
-	}
 	if err != nil {
-		return nil, unavailable("get the end offsets of the topics", err)
+		return nil, unavailable(operation, err)
+	}
+
+	if err := ends.Error(); err != nil {
+		return nil, unavailable(operation, err)
 	}
 
 	return ends, nil
 }
 
-// committed returns the offset that a group has committed for a partition; -1 if it has none.
+// committed returns the offset that a group has committed for a partition, or -1 if there is none.
 func (k kafka) committed(ctx context.Context, group string, p Partition) (int64, error) {
 	all, err := k.adm.FetchOffsets(ctx, group)
 	if err != nil {
@@ -60,8 +63,8 @@ func (k kafka) committed(ctx context.Context, group string, p Partition) (int64,
 	case !ok:
 		return -1, nil
 	case o.Err != nil:
-		return 0, unavailable(fmt.Sprintf("get the offset of %s/%d in the consumer group %s",
-			p.Topic, p.Number, group), o.Err)
+		operation := fmt.Sprintf("get the offset of %s/%d in the consumer group %s", p.Topic, p.Number, group)
+		return 0, unavailable(operation, o.Err)
 	}
 
 	return o.At, nil

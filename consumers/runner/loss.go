@@ -10,26 +10,26 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// errLost reports that the log no longer has records that the projection has processed. Its rows then contradict the
-// log, and only an operator can decide what to do about them.
+// errLost reports that the log no longer contains records that the projection has processed. The projection's rows then
+// contradict the log, and only an operator can decide what to do about them.
 var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
 
 // dataLossError returns the error for a partition whose log lost records that the projection has processed.
-func (r *Runner) dataLossError(p Partition, why string) error {
-	return fmt.Errorf("%w of %s: %s; check the brokers first: if the data comes back, restart this role; to "+
-		"continue without it, "+
-		"stop every role and run `cqrsflow recover --lost %s/%d`; until then, queries return the old rows",
-		errLost, p, why, p.Topic, p.Number)
+func (r *Runner) dataLossError(p Partition, reason string) error {
+	return fmt.Errorf("%w of %s: %s; check the brokers first: if the data comes back, restart this role; "+
+		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`; "+
+		"until then, queries return the old rows",
+		errLost, p, reason, p.Topic, p.Number)
 }
 
 // outdatedRowsError returns the error for a partition whose rows are from an earlier generation of the log.
 func (r *Runner) outdatedRowsError(p Partition, generation int64) error {
-	return fmt.Errorf("%w of %s: it was recovered at %s, but the rows are older; to rebuild them, run `cqrsflow "+
-		"projection rebuild %s`; until then, queries return the old rows",
+	return fmt.Errorf("%w of %s: it was recovered at %s, but the rows are older; "+
+		"to rebuild them, run `cqrsflow projection rebuild %s`; until then, queries return the old rows",
 		errLost, p, time.UnixMilli(generation).UTC().Format(time.RFC3339), r.cfg.Name)
 }
 
-// rewindError is the error for a record with a lower offset than the one before it.
+// rewindError is the error for a record with a lower offset than the previous record.
 type rewindError struct{ offset, after int64 }
 
 func (e rewindError) Error() string {
@@ -41,9 +41,8 @@ func isDataLoss(err error) bool {
 	return errors.As(err, new(*kgo.ErrDataLoss)) || errors.As(err, new(rewindError))
 }
 
-// errReopen makes the worker compare its checkpoint with the log again, because the brokers do not know the topic or
-// the offset. errAbandoned is the result of a round of which a partition had to be given up immediately.
-var (
-	errReopen    = errors.New("the brokers do not know what is to be read")
-	errAbandoned = errors.New("the batch was abandoned")
-)
+// errReopen makes the worker compare its checkpoint with the log again.
+var errReopen = errors.New("the topic or the offset does not exist on the brokers")
+
+// errAbandoned is the result of an iteration in which a partition had to be given up immediately.
+var errAbandoned = errors.New("the batch was abandoned")

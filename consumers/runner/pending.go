@@ -2,17 +2,17 @@ package runner
 
 import "github.com/cqrsflow/cqrsflow/event"
 
-// Pending is what a consumer has not done yet, as a backup records it. Its positions are those of events.
+// Pending is the unfinished work of a consumer, as a backup records it. Its positions are positions of events.
 type Pending struct {
-	// Offsets has the first event of each partition that it has not read. It is empty if the consumer has never run.
+	// Offsets contains the first unread event of each partition. It is empty if the consumer has never run.
 	Offsets []event.Position `json:"offsets"`
-	// Events are earlier ones that are not done.
+	// Events are earlier events that the consumer has not finished.
 	Events []PendingEvent `json:"events,omitempty"`
 }
 
-// PendingEvent is an event that a consumer has read, but not finished. For a reactor, Commands has the IDs of the
-// commands that are missing; nil means all.
+// PendingEvent is an event that a consumer has read, but not finished.
 type PendingEvent struct {
-	Event    event.Position `json:"event"`
-	Commands []string       `json:"commands,omitempty"`
+	Event event.Position `json:"event"`
+	// Commands contains the IDs of a reactor's commands that are still missing. Nil means all of them.
+	Commands []string `json:"commands,omitempty"`
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// maxSharedFeedLag is how many offsets a partition may be behind the log's end and still use the shared feed, which goes back for
-// it.
+// maxSharedFeedLag is how many offsets a partition may be behind the log's end and still use the shared feed. The
+// shared feed then goes back to the partition's offset.
 const maxSharedFeedLag = 200
 
 // subscribe starts to fill the queue from an offset.
@@ -39,25 +39,33 @@ func (w *worker) unsubscribe() {
 	w.setQueuedBytesLocked(0)
 }
 
-// chooseFeedLocked chooses the feed. A partition that keeps up with the log uses the shared one. One that is behind, whose
-// queue is full, or whose sink fails, uses its runner's own, where it can be paused without holding anybody up. fresh
-// says that the log's end has just been learned.
-func (w *worker) chooseFeedLocked(fresh bool) {
+// chooseFeedLocked chooses the partition's feed. A partition that keeps up with the log uses the shared feed. A
+// partition that is behind, whose queue is full, or whose sink fails uses its runner's private feed, where it can be
+// paused without delaying other runners. endIsCurrent reports whether the log's end has just been observed.
+func (w *worker) chooseFeedLocked(endIsCurrent bool) {
 	if w.mu.sub == nil {
 		return
 	}
 
-	limit, feed := w.runner.queueLimit(), w.mu.sub.feed
-	if w.mu.bytes <= limit/2 {
+	limit := w.runner.queueLimit()
+	isHalfEmpty := w.mu.bytes <= limit/2
+	if isHalfEmpty {
 		w.mu.full = false
 	}
+	if w.mu.bytes > limit {
+		w.mu.full = true
+	}
 
-	w.mu.full = w.mu.full || w.mu.bytes > limit
-	paused := w.mu.full || w.mu.bytes > 0 && w.mu.status.State == Retrying
-	switch crowded := w.runner.queued.Load() > int64(memoryShare()); {
-	case paused, crowded && w.mu.bytes > 0:
+	hasRecords := w.mu.bytes > 0
+	mustPause := w.mu.full || (hasRecords && w.mu.status.State == Retrying)
+	exceedsMemory := w.runner.queued.Load() > int64(memoryShare())
+	lag := w.mu.status.End - w.mu.next.Offset
+
+	feed := w.mu.sub.feed
+	switch {
+	case mustPause, exceedsMemory && hasRecords:
 		feed = w.runner.ownFeed
-	case fresh && w.mu.bytes <= limit/2 && w.mu.status.End-w.mu.next.Offset <= maxSharedFeedLag:
+	case endIsCurrent && isHalfEmpty && lag <= maxSharedFeedLag:
 		feed = w.runner.cfg.SharedFeed
 	}
 
@@ -66,27 +74,28 @@ func (w *worker) chooseFeedLocked(fresh bool) {
 		w.mu.sub = &subscription{feed: feed, worker: w, next: w.mu.next}
 	}
 
-	// A fetch at the log's end would wait, and with it the partitions that are resumed meanwhile.
-	w.mu.sub.start(paused || feed == w.runner.ownFeed && w.mu.bytes > 0 && w.mu.next.Offset >= w.mu.status.End)
+	// A fetch at the log's end would wait, and would delay the partitions that are resumed meanwhile.
+	isAtEndOfOwnFeed := feed == w.runner.ownFeed && hasRecords && lag <= 0
+	w.mu.sub.start(mustPause || isAtEndOfOwnFeed)
 }
 
 // enqueue adds records to the queue. end is the partition's high watermark. It never blocks.
-func (w *worker) enqueue(from *subscription, recs []*kgo.Record, end int64) {
+func (w *worker) enqueue(from *subscription, records []*kgo.Record, end int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if from != w.mu.sub {
 		return
 	}
 	if w.isBoundary {
-		recs = w.completeTransactionsLocked(recs)
+		records = w.completeTransactionsLocked(records)
 	}
 
 	size := w.mu.bytes
-	for _, rec := range recs {
+	for _, rec := range records {
 		size += recordSize(rec)
 	}
 
-	w.mu.queue = append(w.mu.queue, recs...)
+	w.mu.queue = append(w.mu.queue, records...)
 	w.mu.next = from.next
 	w.mu.status.End = max(w.mu.status.End, end)
 	w.setQueuedBytesLocked(size)
@@ -94,21 +103,21 @@ func (w *worker) enqueue(from *subscription, recs []*kgo.Record, end int64) {
 	w.lane.signal()
 }
 
-// completeTransactionsLocked returns the records that can be queued, and keeps the beginning of a transaction back until its end
-// arrives. So the queue has only whole ones. What is kept back does not count towards any limit, because a paused
-// partition would never get the rest.
-func (w *worker) completeTransactionsLocked(recs []*kgo.Record) []*kgo.Record {
+// completeTransactionsLocked returns the records that can be queued. It holds back the beginning of a transaction until
+// its end arrives, so the queue contains only complete transactions. The held records do not count towards any limit,
+// because a paused partition would never receive the rest.
+func (w *worker) completeTransactionsLocked(records []*kgo.Record) []*kgo.Record {
 	if len(w.mu.partial) > 0 {
-		recs = append(w.mu.partial, recs...)
+		records = append(w.mu.partial, records...)
 	}
 
-	n := len(recs)
-	for n > 0 && record.Continues(recs[n-1]) {
+	n := len(records)
+	for n > 0 && record.Continues(records[n-1]) {
 		n--
 	}
 
-	w.mu.partial = slices.Clone(recs[n:])
-	return recs[:n]
+	w.mu.partial = slices.Clone(records[n:])
+	return records[:n]
 }
 
 // usesSharedFeed reports whether the partition uses the shared feed.
@@ -127,7 +136,7 @@ func (w *worker) observeEnd(end int64) {
 }
 
 // fetchFailed handles an error of the feed, which was reading at an offset.
-func (w *worker) fetchFailed(from *subscription, err error, at int64) {
+func (w *worker) fetchFailed(from *subscription, err error, offset int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if from != w.mu.sub || w.mu.interrupt != nil {
@@ -141,7 +150,7 @@ func (w *worker) fetchFailed(from *subscription, err error, at int64) {
 	case isUnknownTopicOrOffset(err):
 		w.mu.interrupt = errReopen
 		if errors.Is(err, kerr.OffsetOutOfRange) {
-			w.mu.outOfRange = at
+			w.mu.outOfRange = offset
 		}
 	case errors.Is(err, kgo.ErrMaxDecompress): // the client reads no further
 		w.mu.interrupt = fmt.Errorf("%w: %w", event.ErrCorrupt, err)
@@ -155,10 +164,10 @@ func (w *worker) fetchFailed(from *subscription, err error, at int64) {
 // maxBatchBytes limits the memory of a partition's batch.
 const maxBatchBytes = 8 << 20
 
-// window is the beginning of a queue, as much as a batch may have.
+// window is the beginning of a queue, limited to the size of a batch.
 type window struct {
 	records []*kgo.Record
-	// through is the offset before which the partition has no others.
+	// through is the offset up to which the window is complete. The partition has no other unread records before it.
 	through int64
 }
 
@@ -169,19 +178,22 @@ func (w *worker) peek() window {
 	size := 0
 	for n, rec := range w.mu.queue {
 		size += recordSize(rec)
-		if n > 0 && (n >= w.runner.cfg.BatchRecords || size > maxBatchBytes) && !record.Continues(w.mu.queue[n-1]) {
-			return window{w.mu.queue[:n], rec.Offset}
+		if n == 0 {
+			continue
 		}
-		if n > 0 && w.isThrottledAt(n, w.mu.queue[n-1]) {
-			return window{w.mu.queue[:n], rec.Offset}
+
+		previous := w.mu.queue[n-1]
+		isFull := n >= w.runner.cfg.BatchRecords || size > maxBatchBytes
+		if (isFull && !record.Continues(previous)) || w.isThrottledAt(n, previous) {
+			return window{records: w.mu.queue[:n], through: rec.Offset}
 		}
 	}
 
 	if len(w.mu.partial) > 0 {
-		return window{w.mu.queue, w.mu.partial[0].Offset}
+		return window{records: w.mu.queue, through: w.mu.partial[0].Offset}
 	}
 
-	return window{w.mu.queue, w.mu.next.Offset}
+	return window{records: w.mu.queue, through: w.mu.next.Offset}
 }
 
 // consume removes the first n records from the queue. A record keeps its whole fetch in memory, so no reference to it

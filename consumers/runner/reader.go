@@ -16,34 +16,34 @@ import (
 type verdict int
 
 const (
-	// verdictApply: the record goes to the sink.
+	// verdictApply means that the record goes to the sink.
 	verdictApply verdict = iota
-	// verdictSkip: the record only moves the checkpoint, because it is not wanted.
+	// verdictSkip means that the record only moves the checkpoint, because it is not wanted.
 	verdictSkip
-	// verdictForeign: cqrsflow did not write the record.
+	// verdictForeign means that cqrsflow did not write the record.
 	verdictForeign
-	// verdictDeadLetter: the record cannot be decoded, so its stream is parked.
+	// verdictDeadLetter means that the record cannot be decoded, or that its stream has dead letters.
 	verdictDeadLetter
-	// verdictHalt: the event's type is not registered, and the projection wants every event.
+	// verdictHalt means that the event's type is not registered, and the projection wants every event.
 	verdictHalt
 )
 
 // reader turns the records of one partition into events or outcomes. It is not safe for concurrent use.
 type reader struct {
-	partition     Partition
-	aggregate   *aggregates.Type
-	raw   bool
-	wants map[string]bool            // nil wants everything
-	filter  func(*event.Envelope) bool // nil wants everything
-	known map[string]bool
-	names record.Names
+	partition  Partition
+	aggregate  *aggregates.Type
+	raw        bool
+	wants      map[string]bool            // nil wants everything
+	filter     func(*event.Envelope) bool // nil wants everything
+	registered map[string]bool
+	names      record.Names
 }
 
 func newReader(c *Config, p Partition) *reader {
-	t := c.Aggregates[p.Aggregate]
-	r := &reader{partition: p, aggregate: t, raw: c.Raw, filter: c.Filter, known: map[string]bool{}}
-	for _, typ := range t.Events {
-		r.known[typ] = true
+	aggregate := c.Aggregates[p.Aggregate]
+	r := &reader{partition: p, aggregate: aggregate, raw: c.Raw, filter: c.Filter, registered: map[string]bool{}}
+	for _, typ := range aggregate.Events {
+		r.registered[typ] = true
 	}
 
 	if wants := c.Wants[p.Aggregate]; len(wants) > 0 {
@@ -62,20 +62,21 @@ func (r *reader) parseEnvelope(rec *kgo.Record, e *event.Envelope) (verdict, err
 		return verdictForeign, err
 	}
 
-	switch v := r.verdictForType(e.Type); {
+	v := r.verdictForType(e.Type)
+	switch {
 	case v == verdictSkip, r.filter != nil && !r.filter(e):
 		return verdictSkip, nil
 	case v == verdictHalt:
 		return verdictHalt, fmt.Errorf("%w: event %s of %s at offset %d has type %s, which is not registered; "+
-			"this projection needs every event, so it waits for a program that has the type",
+			"this projection needs every event, so it waits for a release that registers the type",
 			event.ErrUnknownType, e.ID(), r.partition.Aggregate, e.Offset, e.Type)
 	}
 
 	return verdictApply, nil
 }
 
-// peek returns the time by which a record is merged, which is zero for anything but an event, and the verdict that its
-// type alone gives.
+// peek returns the time by which a record is merged, and the verdict for its type alone. The time is zero if the record
+// is not an event.
 func (r *reader) peek(rec *kgo.Record) (time.Time, verdict) {
 	typ, recorded, ok := record.PeekEvent(rec, &r.names)
 	if !ok || r.partition.Source != Events {
@@ -90,7 +91,7 @@ func (r *reader) verdictForType(typ string) verdict {
 	switch {
 	case r.wants != nil && !r.wants[typ]:
 		return verdictSkip
-	case !r.raw && !r.known[typ]:
+	case !r.raw && !r.registered[typ]:
 		return verdictHalt
 	}
 
@@ -117,7 +118,7 @@ func (r *reader) parseOutcome(rec *kgo.Record) (event.Outcome, verdict, error) {
 	o, err := record.ParseOutcome(rec, r.partition.Aggregate, &r.names)
 	switch {
 	case err == nil && len(o.Events) > 0 && !o.Replayed:
-		return o, verdictSkip, nil // its events tell the same
+		return o, verdictSkip, nil // the outcome can be derived from its events
 	case err == nil:
 		return o, verdictApply, nil
 	case errors.Is(err, event.ErrForeign):

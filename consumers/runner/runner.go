@@ -19,35 +19,49 @@ import (
 // Runner runs one projection. It is a member of the projection's consumer group, with a worker for each partition
 // that it is assigned. Create it with New.
 type Runner struct {
-	cfg     Config
-	exactCheckpoints   atomic.Bool
-	topics  []string
-	partitionByTopic  map[string]Partition // by topic; Number is not set
-	client  *kgo.Client
-	kafka   kafka
-	commits commits
-	// ownFeed is the feed of partitions that are behind. lane is that of all partitions; nil if each has its own.
-	ownFeed   *Feed
-	lane  *lane
+	cfg              Config
+	exactCheckpoints atomic.Bool
+	topics           []string
+	partitionByTopic map[string]Partition // by topic; Number is not set
+	client           *kgo.Client
+	kafka            kafka
+	commits          commits
+
+	// ownFeed is the private feed for partitions that are behind.
+	ownFeed *Feed
+	// lane is the lane of all partitions. It is nil if each partition has a separate lane.
+	lane *lane
+	// lanes waits for the goroutines of all lanes.
 	lanes sync.WaitGroup
 	// assigned counts the workers.
 	assigned atomic.Int64
-	// queued is how many bytes the workers hold. freed is signalled when that changes.
+	// queued is how many bytes the workers hold. freed is signalled when that number changes.
 	queued atomic.Int64
 	freed  chan struct{}
-	// closed once Run has set client, kafka and commits: the client joins the group before NewClient returns
+	// initialized is closed once Run has set client, kafka and commits. The group's callbacks wait for it, because the
+	// client joins the group before its constructor returns.
 	initialized chan struct{}
 
 	mu struct {
 		sync.Mutex
-		workers map[partitionKey]*worker
-		running bool
-		joined  bool
-		targets map[partitionKey]int64 // the log's ends at the start; nil until they are known
-		passed  map[partitionKey]bool  // partitions that have reached their target
-		trouble string        // the last error of the group's client
+		workers       map[partitionKey]*worker
+		running       bool
+		joined        bool
+		targets       map[partitionKey]int64 // the log's ends at the start; nil until they are known
+		reachedTarget map[partitionKey]bool  // partitions that have reached their target
+		groupError    string                 // the last error of the group's client
 	}
 }
+
+const (
+	// ownFeedMaxWait is short, because a resumed partition waits for the fetch in flight.
+	ownFeedMaxWait = 250 * time.Millisecond
+	// orderedFetchBytes limits a fetch for each partition. An ordered runner needs some records of every partition, not
+	// many records of one.
+	orderedFetchBytes = 32 << 10
+	// maxHeartbeatInterval is the longest time between two heartbeats to the consumer group.
+	maxHeartbeatInterval = 1500 * time.Millisecond
+)
 
 type partitionKey struct {
 	topic  string
@@ -63,77 +77,65 @@ func New(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 
-	r := &Runner{cfg: cfg, partitionByTopic: map[string]Partition{}, initialized: make(chan struct{}), freed: make(chan struct{}, 1)}
+	r := &Runner{
+		cfg:              cfg,
+		partitionByTopic: map[string]Partition{},
+		initialized:      make(chan struct{}),
+		freed:            make(chan struct{}, 1),
+	}
 	for name := range cfg.Aggregates {
 		topics := topology.TopicsOf(cfg.Prefix, name)
-		for _, s := range cfg.Sources {
+		for _, source := range cfg.Sources {
 			topic := topics.Events
-			if s == Outcomes {
+			if source == Outcomes {
 				topic = topics.Outcomes
 			}
 
 			r.topics = append(r.topics, topic)
-			r.partitionByTopic[topic] = Partition{Aggregate: name, Source: s, Topic: topic}
+			r.partitionByTopic[topic] = Partition{Aggregate: name, Source: source, Topic: topic}
 		}
 	}
 
-	if _, joint := cfg.Sink.(JointSink); joint {
+	if _, isJoint := cfg.Sink.(JointSink); isJoint {
 		r.lane = newLane(r)
 	}
 
-	fetch := []kgo.Opt{kgo.FetchMaxWait(250 * time.Millisecond)} // a resumed partition waits for the fetch in flight
+	fetchOptions := []kgo.Opt{kgo.FetchMaxWait(ownFeedMaxWait)}
 	if cfg.Ordered {
-		fetch = append(fetch, kgo.FetchMaxPartitionBytes(32<<10)) // a little of every partition, not much of one
+		fetchOptions = append(fetchOptions, kgo.FetchMaxPartitionBytes(orderedFetchBytes))
 	}
 
-	r.ownFeed = newFeed(cfg.Client, cfg.Logger.With("projection", cfg.Name), r.awaitMemory, fetch...)
+	r.ownFeed = newFeed(cfg.Client, cfg.Logger.With("projection", cfg.Name), r.awaitMemory, fetchOptions...)
 	r.mu.workers = map[partitionKey]*worker{}
-	r.mu.passed = map[partitionKey]bool{}
+	r.mu.reachedTarget = map[partitionKey]bool{}
 	return r, nil
 }
 
 // Run reads and applies events until ctx ends. It then finishes the current batches, commits, leaves the group and
-// returns nil. Otherwise it returns the error that kept it from starting. It must be called only once.
+// returns nil. Run returns an error only if it fails to start. It must be called only once.
 func (r *Runner) Run(ctx context.Context) error {
 	r.mu.Lock()
-	again := r.mu.running
+	alreadyRunning := r.mu.running
 	r.mu.running = true
 	r.mu.Unlock()
-	if again {
+	if alreadyRunning {
 		return fmt.Errorf("projection %s: Run was called twice", r.cfg.Name)
 	}
 
 	runnerCount.Add(1)
 	defer runnerCount.Add(-1)
-	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
-	defer kill()
-	client, err := kafkaclient.New(append(append([]kgo.Opt{}, r.cfg.Client...),
-		kgo.WithContext(alive),
-		kgo.ConsumerGroup(r.cfg.group()),
-		kgo.ConsumeTopics(r.topics...),
-		kgo.Balancers(r.cfg.balancer()),
-		kgo.SessionTimeout(r.cfg.SessionTimeout),
-		kgo.HeartbeatInterval(min(1500*time.Millisecond, r.cfg.SessionTimeout/3)),
-		kgo.RebalanceTimeout(r.cfg.RebalanceTimeout),
-		kgo.DisableAutoCommit(),
-		// This client only takes part in the group. Feeds read, from the sinks' checkpoints.
-		kgo.AdjustFetchOffsetsFn(func(
-			context.Context,
-			map[string]map[int32]kgo.Offset,
-		) (map[string]map[int32]kgo.Offset, error) {
-			return nil, nil
-		}),
-		kgo.OnPartitionsAssigned(r.onAssigned),
-		kgo.OnPartitionsRevoked(r.onRemoved(true)),
-		kgo.OnPartitionsLost(r.onRemoved(false)),
-	)...)
+	clientCtx, cancelClient := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelClient()
+
+	client, err := kafkaclient.New(r.groupOptions(clientCtx)...)
 	if err != nil {
 		return fmt.Errorf("%w: projection %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
 
 	r.client = client
 	r.kafka = kafka{adm: kadm.NewClient(client)}
-	r.commits.client, r.commits.log = client, r.cfg.Logger.With("projection", r.cfg.Name)
+	r.commits.client = client
+	r.commits.log = r.cfg.Logger.With("projection", r.cfg.Name)
 	close(r.initialized)
 
 	background, cancel := context.WithCancel(ctx)
@@ -143,11 +145,35 @@ func (r *Runner) Run(ctx context.Context) error {
 	r.recordGroupErrors(ctx)
 	cancel()
 	wg.Wait()
-	r.leaveGroup(kill)
+	r.leaveGroup(cancelClient)
 	return nil
 }
 
-// recordGroupErrors records the errors of the group's client until ctx ends. It gets no records.
+// groupOptions returns the options of the client that is the member of the consumer group.
+func (r *Runner) groupOptions(ctx context.Context) []kgo.Opt {
+	options := append([]kgo.Opt{}, r.cfg.Client...)
+	return append(options,
+		kgo.WithContext(ctx),
+		kgo.ConsumerGroup(r.cfg.group()),
+		kgo.ConsumeTopics(r.topics...),
+		kgo.Balancers(r.cfg.balancer()),
+		kgo.SessionTimeout(r.cfg.SessionTimeout),
+		kgo.HeartbeatInterval(min(maxHeartbeatInterval, r.cfg.SessionTimeout/3)),
+		kgo.RebalanceTimeout(r.cfg.RebalanceTimeout),
+		kgo.DisableAutoCommit(),
+		kgo.AdjustFetchOffsetsFn(fetchNothing),
+		kgo.OnPartitionsAssigned(r.onAssigned),
+		kgo.OnPartitionsRevoked(r.onRemoved(true)),
+		kgo.OnPartitionsLost(r.onRemoved(false)),
+	)
+}
+
+// fetchNothing keeps the group's client from fetching records. Feeds read the records, from the sinks' checkpoints.
+func fetchNothing(context.Context, map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	return nil, nil
+}
+
+// recordGroupErrors records the errors of the group's client until ctx ends. The client receives no records.
 func (r *Runner) recordGroupErrors(ctx context.Context) {
 	for ctx.Err() == nil {
 		r.client.PollFetches(ctx).EachError(func(topic string, _ int32, err error) {
@@ -157,7 +183,7 @@ func (r *Runner) recordGroupErrors(ctx context.Context) {
 
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.mu.trouble = err.Error()
+			r.mu.groupError = err.Error()
 			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "reading failed",
 				"projection", r.cfg.Name, "topic", topic, "error", err)
 		})
@@ -165,25 +191,26 @@ func (r *Runner) recordGroupErrors(ctx context.Context) {
 }
 
 // leaveGroup leaves the group. This revokes all partitions, so the current batches are finished and committed.
-func (r *Runner) leaveGroup(kill context.CancelFunc) {
+func (r *Runner) leaveGroup(cancelClient context.CancelFunc) {
 	for _, w := range r.ownedWorkers() { // during a rebalance, the callback would release them late
 		w.release()
 	}
 
-	m := txn.Member{
+	member := txn.Member{
 		Client: r.client,
-		Kill:   kill,
+		Kill:   cancelClient,
 		Kafka:  r.cfg.Client,
 		Group:  r.cfg.group(),
 		Within: r.cfg.RevokeTimeout,
 	}
-	if err := m.Leave(); err != nil {
+	if err := member.Leave(); err != nil {
 		r.cfg.Logger.Info(
 			"leaving the consumer group failed; its other members wait until this one's session times out",
 			"projection", r.cfg.Name, "error", err)
 	}
 
-	r.stopWorkers(r.ownedWorkers(), false) // partitions without a callback, because the group was still being joined
+	// There is no callback for partitions that were assigned while the group was still being joined.
+	r.stopWorkers(r.ownedWorkers(), false)
 	r.lanes.Wait()
 	r.ownFeed.awaitClose()
 	r.cfg.SharedFeed.awaitClose()

@@ -14,7 +14,7 @@ import (
 // Source is a kind of topic of an aggregate type.
 type Source string
 
-// The sources that a projection can read. Of the outcomes, it gets those of commands that led to no event of their own.
+// The sources that a projection can read. Outcomes delivers only the outcomes of commands that appended no events.
 const (
 	Events   Source = "events"
 	Outcomes Source = "outcomes"
@@ -22,12 +22,12 @@ const (
 
 // Partition is a partition of a topic that a projection reads.
 type Partition struct {
-	// Aggregate is the aggregate type, or the boundary, whose topic it is.
+	// Aggregate is the aggregate type or boundary to which the topic belongs.
 	Aggregate string
 	Source    Source
 	Topic     string
-	// TopicID distinguishes a topic from a later one with the same name, and from itself before it lost records
-	// (topology.Recovery.LogID).
+	// TopicID distinguishes a topic from a later topic with the same name. It also changes when the topic is recovered
+	// after a loss of records (topology.Recovery.LogID).
 	TopicID [16]byte
 	Number  int32
 }
@@ -46,65 +46,70 @@ type Checkpoint struct {
 	TopicID [16]byte
 	// Next is the offset to read next.
 	Next int64
-	// CommandOffset is the offset of the last command whose last event has been applied; -1 before the first.
+	// CommandOffset is the offset of the last command whose last event has been applied, or -1 if there is none.
 	CommandOffset int64
 }
 
-// Batch is what a sink applies in one step: changes, parked events, and the checkpoint. A sink must not keep
-// references to a batch or anything in it after Apply returns.
+// Batch contains the changes, dead letters and checkpoint that a sink stores in one step. A sink must not keep
+// references to a batch or its contents after Apply returns.
 type Batch struct {
 	Partition Partition
-	// From is the checkpoint that the store must still have. To is the one after the batch. They are equal if the batch
-	// retries parked events, and if it is empty, so that the store only compares.
+	// From is the checkpoint that the store must still contain. To is the checkpoint after the batch. They are equal if
+	// the batch retries dead letters, and in an empty batch, for which the store only compares the checkpoint.
 	From, To Checkpoint
-	// CompareOnly is set in an empty batch that need not make earlier ones durable.
+	// CompareOnly is set in an empty batch that does not need to make earlier batches durable.
 	CompareOnly bool
-	// Events are the decoded events of the types that the projection wants, in offset order. Outcomes are in offset
-	// order, too. Those of a transaction over several streams are in one batch, unless some of them are parked.
-	Events   []event.Recorded
+	// Events are the decoded events of the types that the projection wants, in offset order. The events of a
+	// transaction over several streams are in one batch, unless some of them are dead-lettered.
+	Events []event.Recorded
+	// Outcomes are in offset order.
 	Outcomes []event.Outcome
-	// AddDeadLetters are pointers to add; each replaces an existing one with the same offset. Unpark are the offsets of
-	// pointers to remove. If one of them does not exist any more, somebody else has applied or dropped the event, and
-	// the whole batch fails with event.ErrFenced.
-	AddDeadLetters    []DeadLetter
+	// AddDeadLetters are the dead letters to add. Each replaces an existing dead letter with the same offset.
+	AddDeadLetters []DeadLetter
+	// RemoveDeadLetters are the offsets of the dead letters to remove. If one of them no longer exists, another process
+	// has applied or dropped the event, and the whole batch fails with event.ErrFenced.
 	RemoveDeadLetters []int64
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
 	Gaps map[event.StreamKey]bool
 
-	// correctedTimes has, by offset, the times by which to merge events whose recorded time is wrong.
+	// correctedTimes contains, by offset, the merge times of events whose recorded time is wrong.
 	correctedTimes map[int64]time.Time
 }
 
-// contains reports whether the batch has what was refused.
-func (b *Batch) contains(p *RejectionError) bool {
-	switch {
-	case p.Aggregate != "" && p.Aggregate != b.Partition.Aggregate:
+// contains reports whether the batch contains the rejected event or outcome.
+func (b *Batch) contains(r *RejectionError) bool {
+	if r.Aggregate != "" && r.Aggregate != b.Partition.Aggregate {
 		return false
-	case p.Outcome:
-		at := sort.Search(len(b.Outcomes), func(i int) bool { return b.Outcomes[i].Offset >= p.Offset })
-		return at < len(b.Outcomes) && b.Outcomes[at].Offset == p.Offset && b.Outcomes[at].Address().Key() == p.Stream
 	}
 
-	at := sort.Search(len(b.Events), func(i int) bool { return b.Events[i].Offset >= p.Offset })
-	return at < len(b.Events) && b.Events[at].Offset == p.Offset && b.Events[at].Key() == p.Stream
+	if r.Outcome {
+		i := sort.Search(len(b.Outcomes), func(i int) bool { return b.Outcomes[i].Offset >= r.Offset })
+		return i < len(b.Outcomes) && b.Outcomes[i].Offset == r.Offset && b.Outcomes[i].Address().Key() == r.Stream
+	}
+
+	i := sort.Search(len(b.Events), func(i int) bool { return b.Events[i].Offset >= r.Offset })
+	return i < len(b.Events) && b.Events[i].Offset == r.Offset && b.Events[i].Key() == r.Stream
 }
 
-// DeadLetter is an entry of the dead-letter queue, a parked event: its place in the log, and why it was parked.
+// DeadLetter is an entry of the dead-letter queue. It contains an event's place in the log, and the reason why the
+// event was not applied.
 type DeadLetter struct {
-	Stream         event.StreamKey
-	Offset         int64
-	Reason         string
+	Stream event.StreamKey
+	Offset int64
+	Reason string
+	// Attempts counts the failed attempts. It is 0 for an event that has only waited behind another dead letter.
 	Attempts       int
 	DeadLetteredAt time.Time
-	// Retry is set by an operator. The partition's worker then retries all parked events of the stream.
+	// Retry is set by an operator. The partition's worker then retries all dead letters of the stream.
 	Retry bool
-	// Dropped is set by an operator to skip the event for good. The pointer no longer parks its stream, but remains
-	// until the stream's next event has been applied across the gap (Batch.Gaps).
+	// Dropped is set by an operator to skip the event permanently. The dead letter no longer blocks its stream, but
+	// remains until the stream's next event has been applied across the gap (Batch.Gaps).
 	Dropped bool
 }
 
-// RejectionError is a sink's error for an event that it refuses. The event's stream is parked from there on.
+// RejectionError is a sink's error for an event that it rejects. The runner dead-letters the event and all later events
+// of its stream.
 type RejectionError struct {
 	// Aggregate, Stream and Offset identify the event or, if Outcome is true, the outcome.
 	Aggregate string
@@ -115,15 +120,15 @@ type RejectionError struct {
 }
 
 // Error implements error.
-func (p *RejectionError) Error() string {
-	return fmt.Sprintf("event at offset %d of stream %s: %v", p.Offset, p.Stream, p.Err)
+func (e *RejectionError) Error() string {
+	return fmt.Sprintf("event at offset %d of stream %s: %v", e.Offset, e.Stream, e.Err)
 }
 
 // Unwrap returns the reason.
-func (p *RejectionError) Unwrap() error { return p.Err }
+func (e *RejectionError) Unwrap() error { return e.Err }
 
-// ErrHeld is a sink's error for a batch that it can only apply a little later, although nothing is wrong: the version
-// is being compared for a switch, or what it is made of is not there yet.
+// ErrHeld is a sink's error for a batch that it can only apply a little later, although nothing has failed. Either the
+// version is being compared for a switch, or the data from which the sink derives its rows is not ready.
 var ErrHeld = errors.New("the batch must wait")
 
 // Reject returns the error that Apply must return for an event that the read model cannot apply.
@@ -131,8 +136,8 @@ func Reject(e *event.Recorded, err error) error {
 	return &RejectionError{Aggregate: e.Address().Log(), Stream: e.Key(), Offset: e.Offset, Err: err}
 }
 
-// Follows reports whether an event is the next one after the stored version; false means that it has been applied
-// already. A gap is event.ErrCorrupt, unless it is in b.Gaps.
+// Follows reports whether an event is the next one after the stored version. It returns false if the event has already
+// been applied. A gap causes event.ErrCorrupt, unless the stream is in b.Gaps.
 func (b *Batch) Follows(e *event.Recorded, stored event.Version) (bool, error) {
 	switch {
 	case e.Version <= stored:
@@ -147,14 +152,15 @@ func (b *Batch) Follows(e *event.Recorded, stored event.Version) (bool, error) {
 
 // Sink is a store that a projection writes to. It is safe for concurrent use.
 type Sink interface {
-	// Open takes over a partition. Unless the error is event.ErrCorrupt, Open is called again.
+	// Open takes over a partition. After any error except event.ErrCorrupt, the runner calls Open again.
 	Open(ctx context.Context, p Partition) (Session, error)
 }
 
 // JointSink is a Sink that can store the batches of several partitions in one step.
 type JointSink interface {
 	Sink
-	// ApplyAll is Session.Apply for all steps, or none. It applies their events in the order of Merge.
+	// ApplyAll is like Session.Apply, but stores either all steps or none. It applies their events in the order of
+	// Merge.
 	ApplyAll(ctx context.Context, steps []Step) error
 }
 
@@ -168,15 +174,18 @@ type Step struct {
 type Session interface {
 	// Checkpoint returns where to continue, and false if the partition has never been processed.
 	Checkpoint() (Checkpoint, bool)
-	// DeadLetters returns the pointers of the partition, in offset order.
+	// DeadLetters returns the partition's dead letters, in offset order.
 	DeadLetters(ctx context.Context) ([]DeadLetter, error)
-	// Apply stores the batch. If the store crashes, it may undo that, with the checkpoint, until a batch whose From
-	// equals its To, and which is no Witness, has been applied.
+	// Apply stores the batch. A crash of the store may undo the batch together with its checkpoint, until Apply has
+	// stored a later batch whose From equals its To and whose CompareOnly is false.
 	//
-	// After an error, either nothing has been stored, or only what a repetition corrects. The error is a *Poison (the
-	// runner parks that stream and retries the rest), event.ErrFenced (somebody else owns the partition, so it is
-	// reopened), ErrHeld, or event.ErrUnavailable (the runner retries the batch, and never skips it). A sink that knows
-	// of several refused events should return all of them with errors.Join, which saves an attempt for each.
+	// After an error, either nothing has been stored, or a repetition corrects the partial result. The error is one of
+	// the following:
+	//
+	//   - A *RejectionError. The runner dead-letters that stream and retries the rest of the batch. Several rejections
+	//     should be combined with errors.Join, which saves an attempt for each.
+	//   - event.ErrFenced. Another process owns the partition, so the runner opens it again.
+	//   - ErrHeld or event.ErrUnavailable. The runner retries the batch, and never skips it.
 	Apply(ctx context.Context, b *Batch) error
 	// Close gives up the partition. No batch is applied after it.
 	Close() error

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// State is what a partition's worker is doing.
+// State is the life cycle state of a partition's worker. The package documentation lists the transitions.
 type State string
 
 // The states of a partition.
@@ -17,8 +17,8 @@ const (
 	Live State = "live"
 	// Retrying means that the sink fails, and the current batch is retried.
 	Retrying State = "retrying"
-	// Stopped means that the partition needs an operator or another version of the program. Other partitions continue,
-	// unless the runner is Ordered.
+	// Stopped means that the partition needs an operator or another release of the application. Other partitions
+	// continue, unless the runner is Ordered.
 	Stopped State = "stopped"
 )
 
@@ -29,7 +29,7 @@ type Status struct {
 	// Ordered is Config.Ordered.
 	Ordered bool
 	Ready   bool
-	// Reason is why it is not ready.
+	// Reason explains why the runner is not ready.
 	Reason string
 	// Partitions are the partitions that this member owns, ordered by topic and number.
 	Partitions []PartitionStatus
@@ -44,88 +44,103 @@ type PartitionStatus struct {
 	// End is the last known end of the log. Lag is how many offsets the checkpoint is behind it. They are -1 if
 	// unknown.
 	End, Lag int64
-	// DeadLetteredStreams counts parked streams. Foreign counts records that cqrsflow did not write.
+	// DeadLetteredStreams counts the streams with dead letters.
 	DeadLetteredStreams int
-	Foreign             int64
+	// Foreign counts the records that cqrsflow did not write.
+	Foreign int64
 	// Applied counts the events and outcomes applied since the partition was assigned.
 	Applied int64
-	// AppliedThrough is the recorded time of the last event or outcome that was applied, or is not wanted; zero before
-	// the first.
+	// AppliedThrough is the recorded time of the last event or outcome that was applied or skipped. It is zero before
+	// the first one.
 	AppliedThrough time.Time
-	// FailingSince is the time since which the sink has been failing; zero if it is not. Unavailable is set if the last
-	// failure was its server's.
+	// FailingSince is the time since which the sink has been failing, or zero if it works.
 	FailingSince time.Time
-	Unavailable  bool
+	// Unavailable reports whether the sink's last failure was caused by an unavailable server.
+	Unavailable bool
 }
 
 // Status returns the projection's status. It does no I/O and is safe for concurrent use.
 func (r *Runner) Status() Status {
-	s := Status{Projection: r.cfg.Name, Version: r.cfg.Version, Ordered: r.cfg.Ordered}
 	workers := r.ownedWorkers()
+
 	r.mu.Lock()
 	joined := r.mu.joined
 	targets := r.mu.targets
-	trouble := r.mu.trouble
+	groupError := r.mu.groupError
 	r.mu.Unlock()
-	s.Ready = true
-	not := func(format string, args ...any) {
-		if s.Ready {
-			s.Ready = false
-			s.Reason = fmt.Sprintf(format, args...)
-		}
-	}
+
+	status := Status{Projection: r.cfg.Name, Version: r.cfg.Version, Ordered: r.cfg.Ordered, Ready: true}
 	for _, w := range workers {
-		w.mu.Lock()
-		st := w.mu.status
-		w.mu.Unlock()
-		st.Lag = -1
-		if st.End >= 0 {
-			st.Lag = max(0, st.End-st.Checkpoint.Next)
-		}
-
-		s.Partitions = append(s.Partitions, st)
+		status.Partitions = append(status.Partitions, w.status())
 	}
 
-	slices.SortFunc(s.Partitions, func(a, b PartitionStatus) int { return a.Partition.compare(b.Partition) })
-	for _, st := range s.Partitions {
-		if st.State == Stopped { // first, because the other reasons resolve themselves
-			not("%s stopped: %s", st.Partition, st.Reason)
+	slices.SortFunc(status.Partitions, func(a, b PartitionStatus) int { return a.Partition.compare(b.Partition) })
+
+	// Stopped partitions are reported first, because the other reasons resolve themselves.
+	for _, p := range status.Partitions {
+		if p.State == Stopped {
+			status.setNotReady("%s stopped: %s", p.Partition, p.Reason)
 		}
 	}
 
 	switch {
-	case !joined && trouble != "":
-		not("the consumer group is not joined: %s", trouble)
+	case !joined && groupError != "":
+		status.setNotReady("the consumer group is not joined: %s", groupError)
 	case !joined:
-		not("the consumer group is not joined yet")
+		status.setNotReady("the consumer group is not joined yet")
 	case targets == nil:
-		not("the log's end is not known yet")
+		status.setNotReady("the log's end is not known yet")
 	}
 
-	for _, st := range s.Partitions {
+	for _, p := range status.Partitions {
 		switch {
-		case !st.FailingSince.IsZero() && time.Since(st.FailingSince) > r.cfg.UnreadyAfter:
-			not("%s has been failing since %s: %s", st.Partition, st.FailingSince.UTC().Format(time.RFC3339), st.Reason)
-		case st.State == Opening:
-			not("%s is being opened", st.Partition)
-		case targets != nil && !r.hasReachedTarget(st, targets):
-			not("%s has %d records left to process", st.Partition, targets[st.Partition.key()]-st.Checkpoint.Next)
+		case !p.FailingSince.IsZero() && time.Since(p.FailingSince) > r.cfg.UnreadyAfter:
+			since := p.FailingSince.UTC().Format(time.RFC3339)
+			status.setNotReady("%s has been failing since %s: %s", p.Partition, since, p.Reason)
+		case p.State == Opening:
+			status.setNotReady("%s is being opened", p.Partition)
+		case targets != nil && !r.hasReachedTarget(p, targets):
+			remaining := targets[p.Partition.key()] - p.Checkpoint.Next
+			status.setNotReady("%s has %d records left to process", p.Partition, remaining)
 		}
 	}
 
-	return s
+	return status
 }
 
-// hasReachedTarget reports whether a partition has ever reached the end that the log had at the start.
-func (r *Runner) hasReachedTarget(st PartitionStatus, targets map[partitionKey]int64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	k := st.Partition.key()
-	if !r.mu.passed[k] && st.Checkpoint.Next >= targets[k] {
-		r.mu.passed[k] = true
+// setNotReady clears Ready. Only the first reason is kept.
+func (s *Status) setNotReady(format string, args ...any) {
+	if s.Ready {
+		s.Ready = false
+		s.Reason = fmt.Sprintf(format, args...)
+	}
+}
+
+// status returns the status of the worker's partition.
+func (w *worker) status() PartitionStatus {
+	w.mu.Lock()
+	status := w.mu.status
+	w.mu.Unlock()
+
+	status.Lag = -1
+	if status.End >= 0 {
+		status.Lag = max(0, status.End-status.Checkpoint.Next)
 	}
 
-	return r.mu.passed[k]
+	return status
+}
+
+// hasReachedTarget reports whether a partition has ever reached the end that the log had when the runner started.
+func (r *Runner) hasReachedTarget(p PartitionStatus, targets map[partitionKey]int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	key := p.Partition.key()
+	if p.Checkpoint.Next >= targets[key] {
+		r.mu.reachedTarget[key] = true
+	}
+
+	return r.mu.reachedTarget[key]
 }
 
 // Ready reports whether every owned partition has reached the end that the log had at the start, and none has stopped
@@ -135,10 +150,12 @@ func (r *Runner) Ready() (bool, string) {
 	return s.Ready, s.Reason
 }
 
-// Waiting reports whether all that can keep the runner from being ready is a server, or a backlog.
+// Waiting reports whether the runner needs only time to become ready, because it waits at most for an unavailable
+// server or for a backlog.
 func (r *Runner) Waiting() bool {
 	return !slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool {
-		return p.State == Stopped || !p.FailingSince.IsZero() && !p.Unavailable
+		isFailing := !p.FailingSince.IsZero()
+		return p.State == Stopped || (isFailing && !p.Unavailable)
 	})
 }
 
@@ -154,11 +171,12 @@ func (r *Runner) Degraded() bool {
 	})
 }
 
-// Opened reports whether the runner has joined its group and knows the checkpoints of all its partitions.
+// Opened reports whether the runner has joined its group and has read the checkpoints of all its partitions.
 func (r *Runner) Opened() bool {
 	r.mu.Lock()
 	joined := r.mu.joined
 	r.mu.Unlock()
-	opening := func(p PartitionStatus) bool { return p.State == Opening }
-	return joined && !slices.ContainsFunc(r.Status().Partitions, opening)
+
+	isOpening := func(p PartitionStatus) bool { return p.State == Opening }
+	return joined && !slices.ContainsFunc(r.Status().Partitions, isOpening)
 }
