@@ -16,19 +16,20 @@ import (
 // neither locks nor a two-phase commit: it is one more command of the partition's single writer, whose events are in
 // several streams (docs/adr/0040).
 
-// target returns the aggregate type that a command is for. If the command cannot be decided here, code and why say so.
-func (p *partition) target(c *event.Command) (t *aggregates.Type, code, why string) {
-	key := c.Address().RecordKey()
-	t = p.typ.Member(c.Aggregate)
+// target returns the aggregate type that a command is for. If the command cannot be decided on this partition, the type
+// is nil, and code and message give the reason.
+func (p *partition) target(cmd *event.Command) (typ *aggregates.Type, code, message string) {
+	key := cmd.Address().RecordKey()
+	typ = p.typ.Member(cmd.Aggregate)
 	switch {
-	case t == nil:
+	case typ == nil:
 		return nil, producer.CodeUnknownCommand, fmt.Sprintf("the boundary %s has no aggregate type %q",
-			p.typ.Name, c.Aggregate)
-	case t.Tenanted && c.Tenant == "":
-		return nil, producer.CodeTenantRequired, t.Plural + " belong to tenants, but the command names none"
-	case !t.Tenanted && c.Tenant != "":
+			p.typ.Name, cmd.Aggregate)
+	case typ.Tenanted && cmd.Tenant == "":
+		return nil, producer.CodeTenantRequired, typ.Plural + " belong to tenants, but the command names none"
+	case !typ.Tenanted && cmd.Tenant != "":
 		return nil, producer.CodeMalformed, fmt.Sprintf("the key %s names a tenant, but %s have none; it must be %s",
-			key, t.Plural, t.At("", c.Stream).RecordKey())
+			key, typ.Plural, typ.At("", cmd.Stream).RecordKey())
 	}
 
 	if want := topology.PartitionOf(key, p.count); want != p.number {
@@ -36,13 +37,13 @@ func (p *partition) target(c *event.Command) (t *aggregates.Type, code, why stri
 			"the key %s belongs on partition %d of %d (murmur2), not on %d", key, want, p.count, p.number)
 	}
 
-	return t, "", ""
+	return typ, "", ""
 }
 
 // txLoader loads the streams of a transaction.
 type txLoader struct {
-	// mu is only for a trial, which runs in a goroutine of its own. Once that is abandoned, it must not touch the
-	// partition.
+	// mu is needed only for a trial, which runs in a separate goroutine. After the trial has timed out, that goroutine
+	// must not touch the partition.
 	mu sync.Mutex
 	p  *partition
 	// streams are in the order of aggregates.Tx.Streams. err is a failure of the store.
@@ -80,52 +81,56 @@ func (x *txLoader) close() {
 }
 
 // decideTransaction decides a transaction.
-func (s *step) decideTransaction(p *partition, a *attempt) (err error) {
-	x := &txLoader{p: p, tenant: a.c.Tenant}
+func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
+	loader := &txLoader{p: part, tenant: att.cmd.Tenant}
 	defer func() {
-		x.close()
-		if x.err != nil { // even if the handler has panicked, perhaps on the empty state that it got instead
-			_, err = recover(), x.err
+		loader.close()
+		// A failure of the store takes precedence over a panic, which the empty state may have caused.
+		if loader.err != nil {
+			_ = recover()
+			err = loader.err
 		}
 	}()
-	tx := &aggregates.Tx{Command: *a.c, Member: p.typ.Member, Load: x.load}
-	if body := a.body; a.trial == "" {
+	tx := &aggregates.Tx{Command: *att.cmd, Member: part.typ.Member, Load: loader.load}
+	body := att.body
+	if att.trial == "" {
 		err = tx.Run(body)
 	} else {
-		tx.Variants = map[string]string{a.c.Aggregate: a.trial}
-		_, err = s.trials.decide(a.c, a.trial, func() ([]any, error) { return nil, tx.Run(body) })
+		tx.Variants = map[string]string{att.cmd.Aggregate: att.trial}
+		_, err = s.trials.decide(att.cmd, att.trial, func() ([]any, error) { return nil, tx.Run(body) })
 	}
 
-	x.close()
-	if x.err != nil {
-		return x.err
+	loader.close()
+	if loader.err != nil {
+		return loader.err
 	}
 
-	d := &s.scratch.decision
+	result := &s.scratch.decision
 	if !errors.Is(err, errStuck) { // otherwise tx is still in use
 		for i, stream := range tx.Streams {
 			if i > 0 && stream.Commanded {
-				d.others = append(d.others, x.streams[i].id)
+				result.others = append(result.others, loader.streams[i].id)
 			}
 		}
 	}
 
 	if err != nil {
-		return s.toRejection(p, a, err)
+		return s.toRejection(part, att, err)
 	}
 
 	var changed []*aggregates.TxStream
 	for i, stream := range tx.Streams {
 		if stream.Changed() {
 			changed = append(changed, stream)
-			d.changes[d.change(x.streams[i])].after.State = stream.State
-			// all events have one time, which goes back in no stream
-			a.c.RecordedTime = latest(a.c.RecordedTime, stream.RecordedTime)
+			index := result.change(loader.streams[i])
+			result.changes[index].after.State = stream.State
+			// All events get the same recorded time, which must not be before the last event of any stream.
+			att.cmd.RecordedTime = latest(att.cmd.RecordedTime, stream.RecordedTime)
 		}
 	}
 
 	for _, e := range tx.Events {
-		if err := s.addEvent(p, a, slices.Index(changed, e.Stream), e.Stream.ID, e.Body); err != nil {
+		if err := s.addEvent(part, att, slices.Index(changed, e.Stream), e.Stream.ID, e.Body); err != nil {
 			return err
 		}
 	}
@@ -133,31 +138,32 @@ func (s *step) decideTransaction(p *partition, a *attempt) (err error) {
 	return nil
 }
 
-// attachStreams adds the current states of a transaction's other streams to its outcome, if the command asks for
+// attachStreams adds the current states of a transaction's other streams to its outcome, if the command requests
 // states.
-func (s *step) attachStreams(p *partition, c *event.Command, keys []event.StreamKey, o *event.Outcome) error {
+func (s *step) attachStreams(p *partition, c *event.Command, keys []event.StreamKey, outcome *event.Outcome) error {
 	if !c.ReturnState {
 		return nil
 	}
 
 	room := p.limits.eventBytes
 	for _, key := range keys {
-		l, err := p.load(key)
+		stream, err := p.load(key)
 		if err != nil && !isUnreadable(err) {
 			return err
 		}
-		if err != nil || l.Version == 0 {
+		if err != nil || stream.Version == 0 {
 			continue
 		}
 
-		a := key.In(p.typ.Name)
-		state := event.StreamState{Aggregate: a.Aggregate, Stream: a.Stream, Version: l.Version}
-		if room > 0 { // fit drops them all if they are too large
-			state.State, _ = p.encoded(l) // the outcome stands without it
+		address := key.In(p.typ.Name)
+		state := event.StreamState{Aggregate: address.Aggregate, Stream: address.Stream, Version: stream.Version}
+		// trimOutcome drops all of these states if they are too large together.
+		if room > 0 {
+			state.State, _ = p.encoded(stream) // the outcome is valid without the state
 			room -= len(state.State)
 		}
 
-		o.Streams = append(o.Streams, state)
+		outcome.Streams = append(outcome.Streams, state)
 	}
 
 	return nil
@@ -166,10 +172,13 @@ func (s *step) attachStreams(p *partition, c *event.Command, keys []event.Stream
 // otherStreams returns the streams of a repeated transaction's events, without its subject.
 func otherStreams(o *event.Outcome) (keys []event.StreamKey) {
 	for _, r := range o.Events {
-		if a := o.AddressOf(r); a != o.Address() {
-			if key := a.Key(); !slices.Contains(keys, key) {
-				keys = append(keys, key)
-			}
+		address := o.AddressOf(r)
+		if address == o.Address() {
+			continue
+		}
+
+		if key := address.Key(); !slices.Contains(keys, key) {
+			keys = append(keys, key)
 		}
 	}
 

@@ -15,7 +15,7 @@ type loadedStream struct {
 	typ  *aggregates.Type
 	head store.Head
 	aggregates.Snapshot
-	// stored is the version in the store. inlined means that the state is in the head.
+	// stored is the stream's version in the store. inlined reports whether the state is stored in the head.
 	stored  event.Version
 	inlined bool
 	// bytes estimates the memory: the encoded size of the state and of the events folded onto it.

@@ -27,29 +27,30 @@ type Config struct {
 	Prefix string
 	// Types are the aggregate types and boundaries to decide (see aggregates.Logs). Required.
 	Types []*aggregates.Type
-	// Dir is the folder of the local stores, which has a subfolder for each partition. Processors of the same group on
-	// one host should share it, so that a partition that moves between them brings its store along. Required.
+	// Dir is the directory of the local stores. It has a subdirectory for each partition. Processors of the same group
+	// on one host should share it, so that a partition keeps its store when it moves between them. Required.
 	Dir string
-	// Instance distinguishes this process from the others of the group. Two with the same one fence each other.
-	// Transactional IDs are "<prefix>.processor-<instance>-<worker>". Required.
+	// Instance distinguishes this process from the other processes of the group. Two processes with the same Instance
+	// fence each other. Transactional IDs are "<prefix>.processor-<instance>-<worker>". Required.
 	Instance string
 	// Workers is the number of workers, 1 to 64. They decide concurrently, each with its own transactions. Default 2.
 	Workers int
 	// BatchRecords is the maximum number of commands per transaction, 1 to 100,000. Default 5,000.
 	BatchRecords int
-	// BatchBytes limits the commands that are fetched for a transaction, in the size that the broker stores, 64 KiB to
-	// 512 MiB. Twice as much may wait to be written. A larger command is taken on its own. Default 16 MiB.
+	// BatchBytes limits the size of the commands that are fetched for a transaction, as the broker stores them, 64 KiB
+	// to 512 MiB. Up to twice this size is buffered for writing. A command that exceeds the limit is fetched alone.
+	// Default 16 MiB.
 	BatchBytes int
 	// CacheBytes limits the decoded states in memory, at least 1 MiB. All partitions share it equally. Default 64 MiB.
 	CacheBytes int
-	// StoreCacheBytes is the memory for what is read from the local stores of all partitions, at least 1 MiB. What is
-	// not on disk yet takes 16 MiB for each one that has been busy, and up to 32 MiB while it is behind. Default 64
-	// MiB.
+	// StoreCacheBytes is the size of the read cache that the local stores of all partitions share, at least 1 MiB. In
+	// addition, each store that has been busy uses 16 MiB for data that is not on disk yet, and up to 32 MiB while its
+	// background writes are behind. Default 64 MiB.
 	StoreCacheBytes int64
 	// SnapshotEvents is the number of events after which a stream gets a local snapshot, at least 1. Default 100.
 	SnapshotEvents int
-	// InlineBytes is the largest encoded state that is stored in its stream's head and written with every change,
-	// instead of its events and occasional snapshots. Default 1 KiB; negative disables this.
+	// InlineBytes is the size of the largest encoded state that is stored in its stream's head. Such a state is written
+	// with every change, instead of events and occasional snapshots. Default 1 KiB. A negative value disables this.
 	InlineBytes int
 	// EventBytes is the maximum size of an event's body, 1 KiB to 100 MiB. The broker's message.max.bytes must allow
 	// for it. Default 900 KiB.
@@ -64,17 +65,17 @@ type Config struct {
 	RoundAge    time.Duration
 	// RoundStep is how many snapshots of a round each transaction writes, 1 to 10,000. Default 500.
 	RoundStep int
-	// TopicIDs are the recorded topic IDs by name (see topology.Recorded). A topic with another ID has lost its log.
-	// For topics without an entry, the first ID that the Processor sees is taken as the recorded one.
+	// TopicIDs are the recorded topic IDs by name (see topology.Recorded). A topic with a different ID has lost its
+	// log. For a topic without an entry, the first ID that the Processor reads counts as the recorded ID.
 	TopicIDs map[string][16]byte
-	// CheckInterval is how often a worker checks whether the topics are still the same, 10 ms to 1 min. Default 5 s.
+	// CheckInterval is how often a worker checks whether the topics were recreated, 10 ms to 1 min. Default 5 s.
 	CheckInterval time.Duration
 	// SessionTimeout is how long the group waits for a member that has disappeared, 1 s to 30 min. Default 10 s.
 	SessionTimeout time.Duration
 	// TransactionTimeout is how long the broker lets a transaction stay open, 1 s to 15 min. Default 10 s.
 	TransactionTimeout time.Duration
-	// Authorize decides who may do what, just before a command is decided and on the same state. If nil, everything is
-	// allowed.
+	// Authorize checks the permission for each command, just before the command is decided and on the same state. If
+	// nil, every command is allowed.
 	Authorize Authorizer
 	// Principals verify the signatures of commands. If nil, every command is anonymous.
 	Principals *principal.Keyring
@@ -82,7 +83,7 @@ type Config struct {
 	// position ("order/3@17", with the offset in the commands topic), by stream ("order/o-1", with a tenant
 	// "acme/order/o-1") or by type ("order.v1.PayOrder").
 	Reject []string
-	// Format is what events and outcomes have in addition to the default. Optional.
+	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
 	// Tracer creates a span for every command whose trace is sampled. Optional.
 	Tracer trace.Tracer
@@ -90,13 +91,13 @@ type Config struct {
 	Logger *slog.Logger
 	// Clock defaults to time.Now.
 	Clock func() time.Time
-	// Hooks report what happens. Optional.
+	// Hooks are callbacks for metrics and auditing. Optional.
 	Hooks Hooks
 
 	group string // the consumer group, <prefix>.processor
 }
 
-// Hooks are called from the workers, concurrently, and must return soon. Nil hooks are skipped.
+// Hooks are callbacks that the workers call concurrently. They must return quickly. Nil hooks are skipped.
 type Hooks struct {
 	// Outcome is called for every committed outcome.
 	Outcome func(aggregate string, kind event.Kind, replayed bool)
@@ -104,12 +105,12 @@ type Hooks struct {
 	// committed.
 	Transaction func(commands int, took time.Duration, committed bool)
 	// Loaded is called after each transaction, for each of its partitions, with the number of streams that were in the
-	// cache and the number that had to be read from the local store. New streams are neither.
+	// cache and the number that had to be read from the local store. New streams are not counted.
 	Loaded func(aggregate string, cached, read int)
 	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
 	Restored func(aggregate string, partition int32, events int64, took time.Duration)
-	// ReactionRejected is called when a command with a causation ID was not accepted. Usually a reactor sent it because
-	// of an event, so nobody waits for its outcome. It is also logged.
+	// ReactionRejected is called when a command with a causation ID was not accepted. Such a command usually comes from
+	// a reactor, so no caller waits for its outcome. The command is also logged.
 	ReactionRejected func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)
@@ -149,55 +150,55 @@ func (c Config) withDefaults() (Config, error) {
 		c.Clock = time.Now
 	}
 
-	bad := func(field string, value any, bound string) (Config, error) {
+	invalid := func(field string, value any, bound string) (Config, error) {
 		return c, fmt.Errorf("%w: processor: %s is %v; it must be %s", event.ErrConfig, field, value, bound)
 	}
 	switch {
 	case len(c.Kafka) == 0:
-		return bad("Kafka", "empty", "options that name the brokers")
+		return invalid("Kafka", "empty", "options that name the brokers")
 	case len(c.Types) == 0:
-		return bad("Types", "empty", "at least one aggregate type")
+		return invalid("Types", "empty", "at least one aggregate type")
 	case c.Dir == "":
-		return bad("Dir", `""`, "a folder")
+		return invalid("Dir", `""`, "a folder")
 	case !instanceName.MatchString(c.Instance):
-		return bad("Instance", c.Instance, "1 to 200 characters of A-Z a-z 0-9 . _ -")
+		return invalid("Instance", c.Instance, "1 to 200 characters of A-Z a-z 0-9 . _ -")
 	case c.Workers < 1 || c.Workers > 64:
-		return bad("Workers", c.Workers, "1 to 64")
+		return invalid("Workers", c.Workers, "1 to 64")
 	case c.BatchRecords < 1 || c.BatchRecords > 100_000:
-		return bad("BatchRecords", c.BatchRecords, "1 to 100000")
+		return invalid("BatchRecords", c.BatchRecords, "1 to 100000")
 	case c.BatchBytes < 64<<10 || c.BatchBytes > 512<<20:
-		return bad("BatchBytes", c.BatchBytes, "64 KiB to 512 MiB")
+		return invalid("BatchBytes", c.BatchBytes, "64 KiB to 512 MiB")
 	case c.CacheBytes < 1<<20:
-		return bad("CacheBytes", c.CacheBytes, "at least 1 MiB")
+		return invalid("CacheBytes", c.CacheBytes, "at least 1 MiB")
 	case c.StoreCacheBytes < 1<<20:
-		return bad("StoreCacheBytes", c.StoreCacheBytes, "at least 1 MiB")
+		return invalid("StoreCacheBytes", c.StoreCacheBytes, "at least 1 MiB")
 	case c.SnapshotEvents < 1:
-		return bad("SnapshotEvents", c.SnapshotEvents, "at least 1")
+		return invalid("SnapshotEvents", c.SnapshotEvents, "at least 1")
 	case c.EventBytes < 1<<10 || c.EventBytes > 100<<20:
-		return bad("EventBytes", c.EventBytes, "1 KiB to 100 MiB")
+		return invalid("EventBytes", c.EventBytes, "1 KiB to 100 MiB")
 	case c.WindowCount < 1:
-		return bad("WindowCount", c.WindowCount, "at least 1")
+		return invalid("WindowCount", c.WindowCount, "at least 1")
 	case c.WindowAge < time.Minute:
-		return bad("WindowAge", c.WindowAge, "at least 1m")
+		return invalid("WindowAge", c.WindowAge, "at least 1m")
 	case c.RoundEvents < 1:
-		return bad("RoundEvents", c.RoundEvents, "at least 1")
+		return invalid("RoundEvents", c.RoundEvents, "at least 1")
 	case c.RoundAge < time.Second:
-		return bad("RoundAge", c.RoundAge, "at least 1s")
+		return invalid("RoundAge", c.RoundAge, "at least 1s")
 	case c.RoundStep < 1 || c.RoundStep > 10_000:
-		return bad("RoundStep", c.RoundStep, "1 to 10000")
+		return invalid("RoundStep", c.RoundStep, "1 to 10000")
 	case c.CheckInterval < 10*time.Millisecond || c.CheckInterval > time.Minute:
-		return bad("CheckInterval", c.CheckInterval, "10ms to 1m")
+		return invalid("CheckInterval", c.CheckInterval, "10ms to 1m")
 	case c.SessionTimeout < time.Second || c.SessionTimeout > 30*time.Minute:
-		return bad("SessionTimeout", c.SessionTimeout, "1s to 30m")
+		return invalid("SessionTimeout", c.SessionTimeout, "1s to 30m")
 	case c.TransactionTimeout < time.Second || c.TransactionTimeout > 15*time.Minute:
-		return bad("TransactionTimeout", c.TransactionTimeout, "1s to 15m")
+		return invalid("TransactionTimeout", c.TransactionTimeout, "1s to 15m")
 	}
 
 	for _, name := range c.Reject {
 		if !isValidRejectEntry(c.Types, name) {
-			return bad("Reject (processor.reject)", strconv.Quote(name),
+			return invalid("Reject (processor.reject)", strconv.Quote(name),
 				"a position (order/3@17), a stream (order/o-1) or the type of a command (order.v1.PayOrder) of this "+
-					"program's aggregates")
+					"application's aggregates")
 		}
 	}
 
@@ -205,14 +206,18 @@ func (c Config) withDefaults() (Config, error) {
 }
 
 func (c *Config) limits() limits {
-	var least time.Duration
+	var minAge time.Duration
 	if c.Principals != nil {
-		least = principal.DefaultValid
+		minAge = principal.DefaultValid
 	}
 
 	return limits{
-		snapshotEvents: event.Version(c.SnapshotEvents), inline: c.InlineBytes, eventBytes: c.EventBytes,
-		window:      store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, least), MinAge: least},
-		roundEvents: int64(c.RoundEvents), roundAge: c.RoundAge, roundStep: c.RoundStep,
+		snapshotEvents: event.Version(c.SnapshotEvents),
+		inline:         c.InlineBytes,
+		eventBytes:     c.EventBytes,
+		window:         store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, minAge), MinAge: minAge},
+		roundEvents:    int64(c.RoundEvents),
+		roundAge:       c.RoundAge,
+		roundStep:      c.RoundStep,
 	}
 }

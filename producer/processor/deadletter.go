@@ -9,15 +9,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// rejectedReaction is a command with a cause, usually an event that a reactor handled, that was not accepted. Its
-// outcome is in the log, but usually nobody waits for it. So it is logged and counted once it is committed.
+// rejectedReaction is a command that has a cause, usually an event that a reactor handled, and that was not accepted.
+// Its outcome is in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
 type rejectedReaction struct {
 	aggregate, code string
 	attrs           []any
 }
 
-// rejectedReactionOf returns what to log about a command. It returns false if the command was accepted, or if a caller
-// waits for it.
+// rejectedReactionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
+// caller waits for it.
 func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, bool) {
 	if o.Kind == event.Accepted || c.CausationID == "" {
 		return rejectedReaction{}, false
@@ -27,13 +27,18 @@ func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, b
 	}
 
 	return rejectedReaction{
-		o.Address().Log(),
-		o.Code,
-		[]any{
-			"aggregate", o.Aggregate, "stream", string(o.Address().Key()), "command", c.Type, "commandId",
-			o.CommandID,
-			"causationId", c.CausationID, "outcome", o.Kind.String(), "code", o.Code, "message", o.Message, "parked",
-			o.DeadLettered,
+		aggregate: o.Address().Log(),
+		code:      o.Code,
+		attrs: []any{
+			"aggregate", o.Aggregate,
+			"stream", string(o.Address().Key()),
+			"command", c.Type,
+			"commandId", o.CommandID,
+			"causationId", c.CausationID,
+			"outcome", o.Kind.String(),
+			"code", o.Code,
+			"message", o.Message,
+			"parked", o.DeadLettered,
 		},
 	}, true
 }
@@ -47,8 +52,8 @@ func (w *worker) reportRejectedReactions(all []rejectedReaction) {
 	}
 }
 
-// shouldDeadLetter reports whether a command has failed for another reason than the aggregate's own rejection: this
-// program does not know it, does not permit it, or cannot decide it.
+// shouldDeadLetter reports whether a command has failed for a reason other than a rejection by the aggregate: the
+// command is unknown to this application, is not permitted, or cannot be decided.
 func shouldDeadLetter(o *event.Outcome) bool {
 	if o.Kind == event.Rejected {
 		return slices.Contains([]string{
@@ -61,35 +66,35 @@ func shouldDeadLetter(o *event.Outcome) bool {
 	return o.Kind != event.Accepted
 }
 
-// deadLetter writes a reactor's command that has failed to the dead-letter queue, the parked topic, in the same
-// transaction as its outcome. Nobody else would ever send it again. When a retry is decided, park removes it.
+// deadLetter writes a reactor's failed command to the dead-letter queue, in the same transaction as its outcome.
+// Otherwise the command would never be sent again. When a retry is decided, deadLetter removes the dead letter.
 //
-// The record only points to the event, from which the reactor derives the command again. So whoever forges one cannot
-// have a command of their own signed. They could have a real one repeated after the window has forgotten it, so without
-// a valid signature, only an operator can retry it.
-func (s *step) deadLetter(p *partition, c *event.Command, o *event.Outcome) {
+// The record only points to the event, from which the reactor derives the command again. So an attacker who forges a
+// record cannot get an arbitrary command signed. The attacker could get a real command repeated after it has left the
+// deduplication window. Therefore, only an operator can retry a command without a valid signature.
+func (s *step) deadLetter(p *partition, cmd *event.Command, outcome *event.Outcome) {
 	from := &s.scratch.sender
-	if c.Cause.Reactor == "" || errors.Is(from.verifyErr, errCopiedRecord) {
+	if cmd.Cause.Reactor == "" || errors.Is(from.verifyErr, errCopiedRecord) {
 		return
 	}
 
-	parked := record.DeadLetter{Cause: c.Cause, CommandID: c.ID, Aggregate: p.typ.Name, Partition: p.number}
+	letter := record.DeadLetter{Cause: cmd.Cause, CommandID: cmd.ID, Aggregate: p.typ.Name, Partition: p.number}
 	switch {
-	case shouldDeadLetter(o):
-		parked.Cause.Failures++
-		parked.Stream = c.Address().Key()
-		parked.Command = o.Command
-		parked.Offset = o.CommandOffset
-		parked.DeadLetteredAt = o.RecordedTime
-		parked.Reason = truncateText(o.Code + ": " + o.Explanation())
-		parked.Automatic = from.reactor && o.Code != producer.CodeRejectedByOperator
+	case shouldDeadLetter(outcome):
+		letter.Cause.Failures++
+		letter.Stream = cmd.Address().Key()
+		letter.Command = outcome.Command
+		letter.Offset = outcome.CommandOffset
+		letter.DeadLetteredAt = outcome.RecordedTime
+		letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
+		letter.Automatic = from.reactor && outcome.Code != producer.CodeRejectedByOperator
 		if !from.reactor {
-			parked.Reason = "no valid signature of a reactor, so it may be forged; " + parked.Reason
+			letter.Reason = "no valid signature of a reactor, so it may be forged; " + letter.Reason
 		}
 
-		o.DeadLettered = true
-		s.emit(parked.Record(p.topics.DeadLetters))
-	case c.Cause.Failures > 0 && from.reactor:
-		s.emit(parked.Tombstone(p.topics.DeadLetters))
+		outcome.DeadLettered = true
+		s.emit(letter.Record(p.topics.DeadLetters))
+	case cmd.Cause.Failures > 0 && from.reactor:
+		s.emit(letter.Tombstone(p.topics.DeadLetters))
 	}
 }

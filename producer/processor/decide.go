@@ -23,16 +23,16 @@ type step struct {
 	enc   *encoder
 	names record.Names
 	emit  emit
-	// panicked reports a decider that panicked. variant is the one that decided; empty for the default.
+	// panicked reports a decider that panicked. variant is the variant that decided, or empty for the default.
 	panicked func(p *partition, c *event.Command, variant string, reason any, stack []byte)
 	// failed reports a decision that failed because of a bug in the aggregate, not because of the caller. variant is as
 	// for panicked.
 	failed func(p *partition, c *event.Command, variant string, err error)
 	// auth verifies principals and their permissions.
 	auth authChecker
-	// reject are the commands that an operator has rejected.
+	// reject lists the commands that an operator has rejected.
 	reject rejectList
-	// signed reports whether a signature covers the command's variant. If nil, none does.
+	// signed reports whether a signature covers the command's variant. If nil, no variant counts as signed.
 	signed func(c *event.Command) bool
 	// assigned reports the result for each command that names a variant: one of the variant constants.
 	assigned func(p *partition, result string)
@@ -49,13 +49,13 @@ type scratch struct {
 	refs     []event.Ref
 	attempt  attempt
 	decision decision
-	// digestInput is what the digest is made of.
+	// digestInput holds the bytes that the digest is computed from.
 	digestInput []byte
-	// sender is what is known about who sent the command.
+	// sender is the result of verifying the command's signature.
 	sender sender
 	// denial is why the command was denied, if it was.
 	denial Denial
-	// singleTypeLists has the type lists of commands that append one event, by type.
+	// singleTypeLists caches the type lists of commands that append one event, by event type.
 	singleTypeLists map[string][]string
 }
 
@@ -85,114 +85,124 @@ func (s *scratch) types(events []event.Envelope) []string {
 // processCommand decides one record of the partition's commands topic. It emits the events and the outcome, and adds
 // them to the overlay. The returned outcome refers to memory that is reused for the next command. An error means that
 // the store has failed, not the command.
-func (s *step) processCommand(p *partition, r *kgo.Record, now time.Time) (event.Outcome, error) {
-	c, o := &s.scratch.command, &s.scratch.outcome
-	var content string
-	var perr error
-	*c, content, perr = record.ParseCommand(r, p.typ.Name, p.typ.Members != nil, &s.names)
-	span := s.traces.begin(c, p, r)
-	*o = event.Outcome{
-		Tenant:        c.Tenant,
-		Boundary:      c.Boundary,
-		Aggregate:     c.Aggregate,
-		Stream:        c.Stream,
-		CommandID:     c.ID,
+func (s *step) processCommand(part *partition, r *kgo.Record, now time.Time) (event.Outcome, error) {
+	cmd := &s.scratch.command
+	outcome := &s.scratch.outcome
+	var contentType string
+	var parseErr error
+	*cmd, contentType, parseErr = record.ParseCommand(r, part.typ.Name, part.typ.Members != nil, &s.names)
+	span := s.traces.begin(cmd, part, r)
+	*outcome = event.Outcome{
+		Tenant:        cmd.Tenant,
+		Boundary:      cmd.Boundary,
+		Aggregate:     cmd.Aggregate,
+		Stream:        cmd.Stream,
+		CommandID:     cmd.ID,
 		Partition:     r.Partition,
 		CommandOffset: r.Offset,
-		CorrelationID: c.CorrelationID,
-		TraceParent:   c.TraceParent,
+		CorrelationID: cmd.CorrelationID,
+		TraceParent:   cmd.TraceParent,
 	}
-	if err := s.verifySender(p, r, c, content, now); err != nil {
-		return *o, err
-	}
-
-	o.Principal = c.Principal
-	o.Origin = c.Origin
-	o.RecordedTime = p.recordedTime(now, r.Timestamp, c.After)
-	if err := s.decide(p, r, c, content, perr, now, o); err != nil {
-		return *o, err
+	if err := s.verifySender(part, r, cmd, contentType, now); err != nil {
+		return *outcome, err
 	}
 
-	s.rememberSignature(p, r, o)
-	if p.overlay.lastAppend >= 0 {
-		o.Position = event.Position{Aggregate: p.typ.Name, Partition: p.number, Offset: p.overlay.lastAppend}
+	outcome.Principal = cmd.Principal
+	outcome.Origin = cmd.Origin
+	outcome.RecordedTime = part.recordedTime(now, r.Timestamp, cmd.After)
+	if err := s.decide(part, r, cmd, contentType, parseErr, now, outcome); err != nil {
+		return *outcome, err
 	}
 
-	trimOutcome(o, p.limits.eventBytes)
-	o.Message = truncateText(o.Message)
-	if len(o.Events) == 0 {
-		o.Command = truncateText(c.Type)
+	s.rememberSignature(part, r, outcome)
+	if part.overlay.lastAppend >= 0 {
+		outcome.Position = event.Position{
+			Aggregate: part.typ.Name,
+			Partition: part.number,
+			Offset:    part.overlay.lastAppend,
+		}
 	}
 
-	for i := range o.Fields {
-		o.Fields[i].Field, o.Fields[i].Message = truncateText(o.Fields[i].Field), truncateText(o.Fields[i].Message)
+	trimOutcome(outcome, part.limits.eventBytes)
+	outcome.Message = truncateText(outcome.Message)
+	if len(outcome.Events) == 0 {
+		outcome.Command = truncateText(cmd.Type)
+	}
+
+	for i := range outcome.Fields {
+		field := &outcome.Fields[i]
+		field.Field = truncateText(field.Field)
+		field.Message = truncateText(field.Message)
 	}
 
 	if s.traces.tracer != nil {
-		span.Set(attribute.String("cqrsflow.outcome", o.Kind.String()), attribute.String("cqrsflow.code", o.Code))
+		span.Set(attribute.String("cqrsflow.outcome", outcome.Kind.String()),
+			attribute.String("cqrsflow.code", outcome.Code))
 	}
 
-	s.deadLetter(p, c, o)
-	rec := s.enc.Outcome(o, p.topics.Outcomes)
-	s.emit(rec)
-	p.overlay.outcomes = append(p.overlay.outcomes, rec)
-	p.overlay.nextCommand = r.Offset + 1
-	return *o, nil
+	s.deadLetter(part, cmd, outcome)
+	outcomeRecord := s.enc.Outcome(outcome, part.topics.Outcomes)
+	s.emit(outcomeRecord)
+	part.overlay.outcomes = append(part.overlay.outcomes, outcomeRecord)
+	part.overlay.nextCommand = r.Offset + 1
+	return *outcome, nil
 }
 
+// decide takes a command through the seven steps below, and sets its outcome. An error means that the store has failed.
 func (s *step) decide(
-	p *partition,
-	r *kgo.Record,
-	c *event.Command,
-	content string,
-	perr error,
+	part *partition,
+	rec *kgo.Record,
+	cmd *event.Command,
+	contentType string,
+	parseErr error,
 	now time.Time,
-	o *event.Outcome,
+	outcome *event.Outcome,
 ) error {
 	invalid := func(code, message string, fields []event.FieldError) error {
-		o.Kind = event.Invalid
-		o.Code = code
-		o.Message = strings.ToValidUTF8(message, "\uFFFD")
-		o.Fields = fields
+		outcome.Kind = event.Invalid
+		outcome.Code = code
+		outcome.Message = strings.ToValidUTF8(message, "\uFFFD")
+		outcome.Fields = fields
 		return nil
 	}
+
 	// 1. Decode and validate.
-	if perr != nil {
-		return invalid(producer.CodeMalformed, perr.Error(), nil)
+	if parseErr != nil {
+		return invalid(producer.CodeMalformed, parseErr.Error(), nil)
 	}
 
-	t, code, why := p.target(c)
-	if t == nil {
-		return invalid(code, why, nil)
+	typ, code, reason := part.target(cmd)
+	if typ == nil {
+		return invalid(code, reason, nil)
 	}
 
-	if s.reject.matches(p, c, r.Offset) { // before any function of the aggregate is called
-		o.Kind = event.Rejected
-		o.Code = producer.CodeRejectedByOperator
-		o.Message = "an operator has rejected the command"
+	if s.reject.matches(part, cmd, rec.Offset) { // before any function of the aggregate is called
+		outcome.Kind = event.Rejected
+		outcome.Code = producer.CodeRejectedByOperator
+		outcome.Message = "an operator has rejected the command"
 		return nil
 	}
 
-	body, fields, err := s.decodeBody(p, t, c, content, r.Value)
-	kind, _ := t.CommandOf(c.Type)
+	body, fields, err := s.decodeBody(part, typ, cmd, contentType, rec.Value)
+	kind, _ := typ.CommandOf(cmd.Type)
 	switch {
 	case errors.Is(err, event.ErrUnknownType):
-		return invalid(producer.CodeUnknownCommand, fmt.Sprintf("%s has no command %q", t.Name, c.Type), nil)
+		return invalid(producer.CodeUnknownCommand, fmt.Sprintf("%s has no command %q", typ.Name, cmd.Type), nil)
 	case err != nil:
 		return invalid(producer.CodeMalformed, err.Error(), nil)
 	case kind.Step:
-		return invalid(producer.CodeStepOnly, c.Type+" is only a step of transactions, and cannot be sent alone", nil)
+		return invalid(producer.CodeStepOnly, cmd.Type+" is only a step of transactions, and cannot be sent alone", nil)
 	case len(fields) > 0:
 		return invalid(producer.CodeInvalid, "the command breaks the rules of its schema", fields)
 	}
 
 	// 2. Load and replay.
-	stream := c.Address().Key()
-	l, err := p.load(stream)
+	streamKey := cmd.Address().Key()
+	subject, err := part.load(streamKey)
 	if err != nil && isUnreadable(err) {
-		o.Kind = event.Rejected
-		o.Code = producer.CodeStreamUndecodable
-		o.Message = "the stream contains an event that cannot be read"
+		outcome.Kind = event.Rejected
+		outcome.Code = producer.CodeStreamUndecodable
+		outcome.Message = "the stream contains an event that cannot be read"
 		return nil
 	}
 
@@ -200,263 +210,273 @@ func (s *step) decide(
 		return err
 	}
 
-	o.Version = l.Version
-	o.RecordedTime = latest(o.RecordedTime, l.RecordedTime) // temporal queries rely on it, whatever a clock has said
-	s.scratch.digest = s.scratch.digestOf(c.Type, body, r.Value)
-	o.Digest = s.scratch.digest[:]
+	outcome.Version = subject.Version
+	// Temporal queries require that recorded times never decrease within a stream, even after a clock was wrong.
+	outcome.RecordedTime = latest(outcome.RecordedTime, subject.RecordedTime)
+	s.scratch.digest = s.scratch.digestOf(cmd.Type, body, rec.Value)
+	outcome.Digest = s.scratch.digest[:]
 
-	// 3. Check permission. This comes before the lookup, because a repeated command must not be answered to a caller
-	// who has lost the permission.
-	if !s.permitted(p, r, c, body, l) {
-		d := &s.scratch.denial
-		o.Kind = event.Denied
-		o.Code = d.Code
-		o.Message = d.message()
+	// 3. Check permission. This comes before the lookup, because a caller who has lost the permission must not get the
+	// outcome of a repeated command.
+	if !s.permitted(part, rec, cmd, body, subject) {
+		denial := &s.scratch.denial
+		outcome.Kind = event.Denied
+		outcome.Code = denial.Code
+		outcome.Message = denial.message()
 		return nil
 	}
 
 	// 4. Look for a repeated command.
-	key := commandKeyOf(stream, c.Principal, c.ID)
-	k, err := p.lookup(key)
+	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
+	previous, err := part.lookup(key)
 	if err != nil {
 		return err
 	}
 
-	if k != nil {
-		if k.HasDigest && k.Digest != s.scratch.digest {
+	if previous != nil {
+		if previous.HasDigest && previous.Digest != s.scratch.digest {
 			return invalid(producer.CodeCommandIDReused,
-				fmt.Sprintf("the command ID %s was used for another command of %s", c.ID, c.Stream), nil)
+				fmt.Sprintf("the command ID %s was used for another command of %s", cmd.ID, cmd.Stream), nil)
 		}
 
-		o.Kind = event.Accepted
-		o.Replayed = k.Offset != r.Offset
-		o.Events = k.Refs()
-		s.attachState(p, c, l, o)
-		return s.attachStreams(p, c, otherStreams(o), o)
+		outcome.Kind = event.Accepted
+		outcome.Replayed = previous.Offset != rec.Offset
+		outcome.Events = previous.Refs()
+		s.attachState(part, cmd, subject, outcome)
+		return s.attachStreams(part, cmd, otherStreams(outcome), outcome)
 	}
 
 	// 5. Check the preconditions: the expected version, and the time of a deadline.
-	if c.ExpectedVersion != nil && *c.ExpectedVersion != l.Version {
-		o.Kind = event.Conflict
-		o.Code = producer.CodeVersionConflict
-		o.Message = fmt.Sprintf("expected version %d of %s, but it is %d", *c.ExpectedVersion, c.Stream, l.Version)
-		s.attachState(p, c, l, o)
+	if cmd.ExpectedVersion != nil && *cmd.ExpectedVersion != subject.Version {
+		outcome.Kind = event.Conflict
+		outcome.Code = producer.CodeVersionConflict
+		outcome.Message = fmt.Sprintf("expected version %d of %s, but it is %d",
+			*cmd.ExpectedVersion, cmd.Stream, subject.Version)
+		s.attachState(part, cmd, subject, outcome)
 		return nil
 	}
 
-	if c.Deadline != "" {
-		due, err := t.Due(l.State, c.Deadline, o.RecordedTime)
+	if cmd.Deadline != "" {
+		due, err := typ.Due(subject.State, cmd.Deadline, outcome.RecordedTime)
 		if err != nil {
 			if s.failed != nil {
-				s.failed(p, c, "", err)
+				s.failed(part, cmd, "", err)
 			}
 
-			o.Kind = event.Rejected
-			o.Code = producer.CodeInternal
-			o.Message = "the deadline cannot be read"
+			outcome.Kind = event.Rejected
+			outcome.Code = producer.CodeInternal
+			outcome.Message = "the deadline cannot be read"
 			return nil
 		}
 
 		if !due {
-			o.Kind = event.Conflict
-			o.Code = producer.CodeNotDue
-			o.Message = fmt.Sprintf("the deadline %s of %s is not due", c.Deadline, c.Stream)
+			outcome.Kind = event.Conflict
+			outcome.Code = producer.CodeNotDue
+			outcome.Message = fmt.Sprintf("the deadline %s of %s is not due", cmd.Deadline, cmd.Stream)
 			return nil
 		}
 	}
 
 	// 6. Decide.
-	c.RecordedTime = o.RecordedTime
-	c.Version = l.Version
-	if c.Time.IsZero() {
-		c.Time = o.RecordedTime
+	cmd.RecordedTime = outcome.RecordedTime
+	cmd.Version = subject.Version
+	if cmd.Time.IsZero() {
+		cmd.Time = outcome.RecordedTime
 	}
 
-	c.Time = c.Time.Truncate(time.Microsecond)
-	a, d := &s.scratch.attempt, &s.scratch.decision
-	*a = attempt{c: c, body: body, subject: l, transaction: kind.Transaction}
+	cmd.Time = cmd.Time.Truncate(time.Microsecond)
+	att := &s.scratch.attempt
+	result := &s.scratch.decision
+	*att = attempt{cmd: cmd, body: body, subject: subject, transaction: kind.Transaction}
+
 	var claims []claim
-	if err = s.decideWithVariant(p, a); err == nil && c.Boundary != "" {
-		claims, err = p.checkUnique(d.changes)
+	err = s.decideWithVariant(part, att)
+	if err == nil && cmd.Boundary != "" {
+		claims, err = part.checkUnique(result.changes)
 	}
 
-	o.Variant = a.used
+	outcome.Variant = att.used
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {
-	// a step or an ID that was made of the command
-	case rejected && rejection.Code == producer.CodeInvalid && a.transaction:
+	// The transaction derived an invalid step or stream ID from the command.
+	case rejected && rejection.Code == producer.CodeInvalid && att.transaction:
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
 	case rejected:
-		o.Kind = event.Rejected
-		o.Code = rejection.Code
-		o.Message = strings.ToValidUTF8(rejection.Message, "\uFFFD")
-		o.Fields = fieldsOf(rejection)
+		outcome.Kind = event.Rejected
+		outcome.Code = rejection.Code
+		outcome.Message = strings.ToValidUTF8(rejection.Message, "\uFFFD")
+		outcome.Fields = fieldsOf(rejection)
 	case err != nil:
 		return err
 	default:
 		// 7. Append.
-		l = s.append(p, r, key, claims, now, o)
+		subject = s.append(part, rec, key, claims, now, outcome)
 	}
 
-	s.attachState(p, c, l, o)
-	return s.attachStreams(p, c, d.others, o)
+	s.attachState(part, cmd, subject, outcome)
+	return s.attachStreams(part, cmd, result.others, outcome)
 }
 
-// append emits the events of the decision, and adds it to the overlay. It returns the command's own stream afterwards.
+// append emits the events of the decision, and adds the decision to the overlay. It returns the command's stream in its
+// new state.
 func (s *step) append(
-	p *partition,
+	part *partition,
 	r *kgo.Record,
 	key store.CommandKey,
 	claims []claim,
 	now time.Time,
-	o *event.Outcome,
+	outcome *event.Outcome,
 ) (subject *loadedStream) {
-	c := s.scratch.attempt.c
-	d := &s.scratch.decision
+	cmd := s.scratch.attempt.cmd
+	result := &s.scratch.decision
 	subject = s.scratch.attempt.subject
-	o.Kind = event.Accepted
-	o.RecordedTime = c.RecordedTime
-	o.Events = s.scratch.refs[:0]
-	for i := range d.events {
-		env := &d.events[i]
+	outcome.Kind = event.Accepted
+	outcome.RecordedTime = cmd.RecordedTime
+	outcome.Events = s.scratch.refs[:0]
+	for i := range result.events {
+		env := &result.events[i]
 		env.CommandOffset = r.Offset
-		env.Partition = p.number
-		env.LastOfCommand = i == len(d.events)-1
-		rec := s.enc.Event(env, p.topics.Events)
-		s.emit(rec)
-		p.overlay.events = append(p.overlay.events, appended{
-			stream: d.changes[d.streams[i]].after.id,
+		env.Partition = part.number
+		env.LastOfCommand = i == len(result.events)-1
+		eventRecord := s.enc.Event(env, part.topics.Events)
+		s.emit(eventRecord)
+		part.overlay.events = append(part.overlay.events, appended{
+			stream: result.changes[result.streams[i]].after.id,
 			env:    *env,
-			record: rec,
+			record: eventRecord,
 		})
-		o.Events = append(o.Events, env.Ref())
-		if c.Awaited {
-			o.Bodies = append(o.Bodies, event.Body{ContentType: env.ContentType, Data: env.Data})
+		outcome.Events = append(outcome.Events, env.Ref())
+		if cmd.Awaited {
+			outcome.Bodies = append(outcome.Bodies, event.Body{ContentType: env.ContentType, Data: env.Data})
 		}
 	}
 
-	s.scratch.refs = o.Events
-	for _, ch := range d.changes {
-		p.overlay.streams[ch.after.id] = ch.after
+	s.scratch.refs = outcome.Events
+	for _, ch := range result.changes {
+		part.overlay.streams[ch.after.id] = ch.after
 		if ch.after.id == subject.id {
 			subject = ch.after
 		}
 	}
 
 	for _, cl := range claims {
-		p.overlay.claims = append(p.overlay.claims, cl)
+		part.overlay.claims = append(part.overlay.claims, cl)
 		if !cl.released {
-			p.overlay.claimants[cl.value] = cl.stream
+			part.overlay.claimants[cl.value] = cl.stream
 		}
 	}
 
-	if len(d.events) > 0 {
-		p.overlay.lastAppend = r.Offset
-		if isPlausible(o.RecordedTime, now, r.Timestamp) { // a stream may have it from a wrong clock
-			p.overlay.recorded = o.RecordedTime
+	if len(result.events) > 0 {
+		part.overlay.lastAppend = r.Offset
+		// The time may come from a stream that was written with a wrong clock. It must not spread to the partition.
+		if isPlausible(outcome.RecordedTime, now, r.Timestamp) {
+			part.overlay.recorded = outcome.RecordedTime
 		}
 	}
 
-	k := store.Accepted{
+	accepted := store.Accepted{
 		Offset:    r.Offset,
-		Recorded:  o.RecordedTime.UnixNano(),
+		Recorded:  outcome.RecordedTime.UnixNano(),
 		Version:   subject.Version,
 		Digest:    s.scratch.digest,
 		HasDigest: true,
 	}
 	if s.scratch.attempt.transaction {
-		k.Steps = slices.Clone(o.Events)
+		accepted.Steps = slices.Clone(outcome.Events)
 	} else {
-		k.Types = s.scratch.types(d.events)
+		accepted.Types = s.scratch.types(result.events)
 	}
 
-	p.remember(key, k)
+	part.remember(key, accepted)
 	return subject
 }
 
 // fieldsOf returns as many of a rejection's fields as an outcome has room for.
 func fieldsOf(r *event.Rejection) []event.FieldError {
-	const most = 20
-	return slices.Clone(r.Fields[:min(len(r.Fields), most)])
+	const maxFields = 20
+	return slices.Clone(r.Fields[:min(len(r.Fields), maxFields)])
 }
 
-// trimOutcome drops what makes an outcome larger than limit: first the bodies of events, then the states of other
-// streams, then its own state.
-func trimOutcome(o *event.Outcome, limit int) {
+// trimOutcome drops optional parts of an outcome until it fits into limit bytes: first the bodies of events, then the
+// states of other streams, then the state of the command's stream.
+func trimOutcome(outcome *event.Outcome, limit int) {
 	size := 0
-	for _, r := range o.Events {
+	for _, r := range outcome.Events {
 		size += len(r.Type) + len(r.Aggregate) + len(r.Stream) + refSize
 	}
 
-	names, states := 0, 0
-	for _, s := range o.Streams {
-		names = names + len(s.Aggregate) + len(s.Stream) + refSize
-		states = states + len(s.State)
+	nameBytes, stateBytes := 0, 0
+	for _, s := range outcome.Streams {
+		nameBytes += len(s.Aggregate) + len(s.Stream) + refSize
+		stateBytes += len(s.State)
 	}
 
-	if size+names > limit {
-		o.Streams = nil
-		names = 0
-		states = 0
+	if size+nameBytes > limit {
+		outcome.Streams = nil
+		nameBytes = 0
+		stateBytes = 0
 	}
 
-	size += names
-	if size+len(o.State) > limit {
-		o.State = nil
+	size += nameBytes
+	if size+len(outcome.State) > limit {
+		outcome.State = nil
 	}
 
-	size += len(o.State)
-	if size+states > limit {
-		for i := range o.Streams {
-			o.Streams[i].State = nil
+	size += len(outcome.State)
+	if size+stateBytes > limit {
+		for i := range outcome.Streams {
+			outcome.Streams[i].State = nil
 		}
 
-		states = 0
+		stateBytes = 0
 	}
 
-	size += states
-	for _, b := range o.Bodies {
+	size += stateBytes
+	for _, b := range outcome.Bodies {
 		size += len(b.ContentType) + len(b.Data) + refSize
 	}
 
 	if size > limit {
-		o.Bodies = nil
+		outcome.Bodies = nil
 	}
 }
 
 // decodeBody decodes and validates a body. If the codec panics, the body counts as malformed.
 func (s *step) decodeBody(
-	p *partition,
-	t *aggregates.Type,
-	c *event.Command,
-	content string,
+	part *partition,
+	typ *aggregates.Type,
+	cmd *event.Command,
+	contentType string,
 	data []byte,
 ) (body any, fields []event.FieldError, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if s.panicked != nil {
-				s.panicked(p, c, "", reason, debug.Stack())
+				s.panicked(part, cmd, "", reason, debug.Stack())
 			}
 
 			body, fields, err = nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 		}
 	}()
-	if body, err = t.Codec.DecodeCommand(c.Type, content, data); err != nil {
+
+	body, err = typ.Codec.DecodeCommand(cmd.Type, contentType, data)
+	if err != nil {
 		return nil, nil, err
 	}
 
-	return body, t.Codec.ValidateCommand(body), nil
+	return body, typ.Codec.ValidateCommand(body), nil
 }
 
-func (s *step) attachState(p *partition, c *event.Command, l *loadedStream, o *event.Outcome) {
-	o.Version = l.Version
-	if c.ReturnState && l.Version > 0 {
-		o.State, _ = p.encoded(l) // the outcome stands without it
+// attachState sets the outcome's version, and its state if the command requests the state.
+func (s *step) attachState(part *partition, cmd *event.Command, stream *loadedStream, outcome *event.Outcome) {
+	outcome.Version = stream.Version
+	if cmd.ReturnState && stream.Version > 0 {
+		outcome.State, _ = part.encoded(stream) // the outcome is valid without the state
 	}
 }
 
-// truncateText limits the length of a text in an outcome. If the broker refused the outcome, the command would be
-// decided again and again.
+// truncateText limits the length of a text in an outcome. If the broker rejected the outcome as too large, the command
+// would be decided again and again.
 func truncateText(s string) string {
 	const limit = 2 << 10
 	if len(s) <= limit {

@@ -10,28 +10,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// attempt is a command with the variant that is to decide it.
+// attempt is a command together with the variant that decides it.
 type attempt struct {
-	c       *event.Command
+	cmd     *event.Command
 	body    any
 	subject *loadedStream
-	// transaction reports whether the command is one over several streams. It has nothing to do with Kafka's.
+	// transaction reports whether the command spans several streams. This is unrelated to Kafka transactions.
 	transaction bool
 	variant     aggregates.Variant
-	// used is the assignment to record in the events. trial is the name of the variant, unless it is the default.
+	// used is the variant assignment to record in the events. trial is the name of the variant, or empty for the
+	// default.
 	used, trial string
 }
 
-// decision is what a command would append. Nothing of it is in the overlay yet, so a rejection leaves no trace. Its
-// memory is reused.
+// decision holds the events that a command would append. They are not in the overlay yet, so a rejection changes
+// nothing. The memory of a decision is reused.
 type decision struct {
-	// changes are the streams that get events. streams has the index of each event's stream among them.
+	// changes are the streams that get events. streams[i] is the index in changes of the stream of events[i].
 	changes []change
 	events  []event.Envelope
 	streams []int
-	// others are the streams that a transaction has commanded besides its subject. They are set after a rejection, too.
+	// others are the streams, besides the subject, to which a transaction has sent a step. They are also set after a
+	// rejection.
 	others []event.StreamKey
-	// bytes is the size of the events' bodies, refs that of their list in the outcome.
+	// bytes is the total size of the event bodies. refs is the size of the event list in the outcome.
 	bytes, refs int
 }
 
@@ -56,12 +58,12 @@ const (
 	refSize = 16
 )
 
-// bodySize is enough for most bodies. Larger ones get their own memory.
+// bodySize is the buffer size that is reserved for an event's body. A larger body gets a separate allocation.
 const bodySize = 256
 
-// run calls the program's functions, and leaves the decision in scratch. The error is a rejection, also if they panic
-// or fail. Any other error means that the store has failed.
-func (s *step) run(p *partition, a *attempt) (err error) {
+// run calls the application's functions, and leaves the decision in scratch. It returns a rejection if they reject the
+// command, panic or fail. Any other error means that the store has failed.
+func (s *step) run(part *partition, att *attempt) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			stack := debug.Stack()
@@ -69,55 +71,59 @@ func (s *step) run(p *partition, a *attempt) (err error) {
 				reason, stack = inner.reason, inner.stack
 			}
 			if s.panicked != nil {
-				s.panicked(p, a.c, a.trial, reason, stack)
+				s.panicked(part, att.cmd, att.trial, reason, stack)
 			}
 
 			err = event.Reject(producer.CodeInternal, "the command could not be decided")
 		}
 	}()
-	d := &s.scratch.decision
-	d.reset()
-	if a.transaction {
-		err = s.decideTransaction(p, a)
+	result := &s.scratch.decision
+	result.reset()
+	if att.transaction {
+		err = s.decideTransaction(part, att)
 	} else {
-		err = s.decideSingleStream(p, a)
+		err = s.decideSingleStream(part, att)
 	}
 
 	if err != nil {
 		return err
 	}
 
-	for _, ch := range d.changes {
-		if err := p.checkState(ch.after, a.c.ReturnState); err != nil {
-			return s.reportBug(p, a, fmt.Errorf("the state after its events: %w", err),
+	for _, ch := range result.changes {
+		if err := part.checkState(ch.after, att.cmd.ReturnState); err != nil {
+			return s.reportBug(part, att, fmt.Errorf("the state after its events: %w", err),
 				"the resulting state could not be encoded")
 		}
 
-		ch.after.RecordedTime = a.c.RecordedTime
-		h := &ch.after.head
-		h.Version = ch.after.Version
-		h.RecordedTime = a.c.RecordedTime.UnixNano()
-		h.EffectiveMax = max(h.EffectiveMax, a.c.Time.UnixNano())
+		ch.after.RecordedTime = att.cmd.RecordedTime
+		head := &ch.after.head
+		head.Version = ch.after.Version
+		head.RecordedTime = att.cmd.RecordedTime.UnixNano()
+		head.EffectiveMax = max(head.EffectiveMax, att.cmd.Time.UnixNano())
 	}
 
 	return nil
 }
 
 // decideSingleStream decides a command of one stream.
-func (s *step) decideSingleStream(p *partition, a *attempt) (err error) {
+func (s *step) decideSingleStream(part *partition, att *attempt) (err error) {
 	var bodies []any
-	if state := a.subject.State; a.trial == "" {
-		bodies, err = a.variant.Decide(*a.c, a.body, state)
+	state := att.subject.State
+	if att.trial == "" {
+		bodies, err = att.variant.Decide(*att.cmd, att.body, state)
 	} else {
-		v := a.variant
-		c := *a.c
-		body := a.body // an abandoned trial keeps them
-		bodies, err = s.trials.decide(a.c, v.Name, func() ([]any, error) { return v.Decide(c, body, state) })
+		variant := att.variant
+		// Copy the arguments: a trial that times out keeps running, while the attempt is reused.
+		c := *att.cmd
+		body := att.body
+		bodies, err = s.trials.decide(att.cmd, variant.Name, func() ([]any, error) {
+			return variant.Decide(c, body, state)
+		})
 	}
 
 	switch {
 	case err != nil:
-		return s.toRejection(p, a, err)
+		return s.toRejection(part, att, err)
 	case len(bodies) == 0:
 		return nil
 	case len(bodies) > maxEvents:
@@ -125,75 +131,78 @@ func (s *step) decideSingleStream(p *partition, a *attempt) (err error) {
 			len(bodies), maxEvents)
 	}
 
-	d := &s.scratch.decision
-	stream := d.change(a.subject)
+	result := &s.scratch.decision
+	stream := result.change(att.subject)
 	for _, body := range bodies {
-		if err := s.addEvent(p, a, stream, a.c.Stream, body); err != nil {
+		if err := s.addEvent(part, att, stream, att.cmd.Stream, body); err != nil {
 			return err
 		}
 	}
 
-	d.changes[stream].after.State = a.subject.typ.Evolve(a.subject.State, bodies...)
+	result.changes[stream].after.State = att.subject.typ.Evolve(att.subject.State, bodies...)
 	return nil
 }
 
 // addEvent encodes the next event of one of the decision's streams.
-func (s *step) addEvent(p *partition, a *attempt, stream int, id event.StreamID, body any) (err error) {
-	c, d := a.c, &s.scratch.decision
-	l := d.changes[stream].after
+func (s *step) addEvent(part *partition, att *attempt, stream int, id event.StreamID, body any) (err error) {
+	cmd := att.cmd
+	result := &s.scratch.decision
+	target := result.changes[stream].after
 	env := event.Envelope{
-		Tenant:        c.Tenant,
-		Boundary:      c.Boundary,
-		Aggregate:     l.typ.Name,
+		Tenant:        cmd.Tenant,
+		Boundary:      cmd.Boundary,
+		Aggregate:     target.typ.Name,
 		Stream:        id,
-		Version:       l.Version + 1,
-		Time:          c.Time,
-		RecordedTime:  c.RecordedTime,
-		CausationID:   c.ID,
-		CorrelationID: c.CorrelationID,
-		Reactions:     c.Reactions,
-		Origin:        c.Origin,
-		Awaited:       c.Awaited,
-		TraceParent:   c.TraceParent,
-		Principal:     c.Principal,
-		Variant:       a.used,
+		Version:       target.Version + 1,
+		Time:          cmd.Time,
+		RecordedTime:  cmd.RecordedTime,
+		CausationID:   cmd.ID,
+		CorrelationID: cmd.CorrelationID,
+		Reactions:     cmd.Reactions,
+		Origin:        cmd.Origin,
+		Awaited:       cmd.Awaited,
+		TraceParent:   cmd.TraceParent,
+		Principal:     cmd.Principal,
+		Variant:       att.used,
 	}
 	env.Data, err = s.enc.Body(bodySize, func(buf []byte) (data []byte, err error) {
-		env.Type, env.ContentType, data, err = l.typ.Codec.EncodeEvent(buf, body)
+		env.Type, env.ContentType, data, err = target.typ.Codec.EncodeEvent(buf, body)
 		return data, err
 	})
 	if err != nil {
-		return s.reportBug(p, a, fmt.Errorf("encode an event: %w", err),
+		return s.reportBug(part, att, fmt.Errorf("encode an event: %w", err),
 			"an event could not be recorded; the server's log has the reason")
 	}
 
-	d.bytes = d.bytes + len(env.Data)
-	d.refs = d.refs + len(env.Type) + refSize
-	if a.transaction {
-		env.Transaction = event.Transaction{Type: c.Type, Aggregate: c.Aggregate, Stream: c.Stream}
-		d.refs += len(env.Aggregate) + len(id)
+	result.bytes += len(env.Data)
+	result.refs += len(env.Type) + refSize
+	if att.transaction {
+		env.Transaction = event.Transaction{Type: cmd.Type, Aggregate: cmd.Aggregate, Stream: cmd.Stream}
+		result.refs += len(env.Aggregate) + len(id)
 	}
 
-	switch most := p.limits.eventBytes; {
-	case len(env.Data) > most:
+	limit := part.limits.eventBytes
+	switch {
+	case len(env.Data) > limit:
 		return event.Reject(producer.CodeEventTooLarge, "the event %s would have %d bytes; at most %d are allowed",
-			env.Type, len(env.Data), most)
-	case d.refs > most:
+			env.Type, len(env.Data), limit)
+	case result.refs > limit:
 		return event.Reject(producer.CodeEventTooLarge,
 			"the command would append too many events for its outcome to list them")
-	case d.bytes > most && a.transaction:
+	case result.bytes > limit && att.transaction:
 		return event.Reject(producer.CodeTransactionTooLarge,
-			"the events of the transaction would have more than %d bytes together", most)
+			"the events of the transaction would have more than %d bytes together", limit)
 	}
 
-	l.Version = env.Version
-	l.bytes = l.bytes + len(env.Data)
-	d.events = append(d.events, env)
-	d.streams = append(d.streams, stream)
+	target.Version = env.Version
+	target.bytes += len(env.Data)
+	result.events = append(result.events, env)
+	result.streams = append(result.streams, stream)
 	return nil
 }
 
-// toRejection returns an error of the program's functions as a rejection. If it is none, that is a bug.
+// toRejection converts an error of the application's functions to a rejection. An error that is not already a rejection
+// is a bug in the application.
 func (s *step) toRejection(p *partition, a *attempt, err error) error {
 	const failed = "the command could not be decided"
 	r, rejected := errors.AsType[*event.Rejection](err)
@@ -203,16 +212,17 @@ func (s *step) toRejection(p *partition, a *attempt, err error) error {
 	case !rejected:
 		return s.reportBug(p, a, fmt.Errorf("the error of Decide is not a rejection: %w", err), failed)
 	case r.Code == producer.CodeOutsideBoundary && s.failed != nil:
-		s.failed(p, a.c, a.trial, err)
+		s.failed(p, a.cmd, a.trial, err)
 	}
 
 	return err
 }
 
-// reportBug reports a fault of the program, and returns the rejection for the caller, who learns no more than message.
+// reportBug reports a bug in the application, and returns the rejection for the caller. The caller sees only message,
+// not err.
 func (s *step) reportBug(p *partition, a *attempt, err error, message string) error {
 	if s.failed != nil {
-		s.failed(p, a.c, a.trial, err)
+		s.failed(p, a.cmd, a.trial, err)
 	}
 
 	return &event.Rejection{Code: producer.CodeInternal, Message: message}

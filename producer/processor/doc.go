@@ -1,25 +1,25 @@
 // Package processor is the command processor: the single writer of each partition's events. It reads commands, decides
 // them, and appends their events to the topics that are the event store, exactly once.
 //
-// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+// The package is an engine of cqrsflow: applications do not import it, and its API is not supported.
 //
 // # Steps
 //
-// A Processor has workers. Each is a member of the consumer group, with a Kafka client and a transactional ID of its
-// own (worker.go, session.go). When a worker is assigned a partition (ownership.go), it
+// A Processor has workers. Each worker is a member of the consumer group and has its own Kafka client and transactional
+// ID (worker.go, session.go). When a worker is assigned a partition (ownership.go), it
 //
 //  1. locks and opens the partition's local store (handover.go, internal/store), and
-//  2. restores it (restore.go): it waits until the former owner's transaction has ended, and reads what the log has
-//     beyond the store's checkpoint. Without a usable store, it begins with the snapshots topic (snapshots.go).
+//  2. restores it (restore.go): it waits until the former owner's transaction has ended, and reads the log from the
+//     store's checkpoint on. Without a usable store, it begins with the snapshots topic (snapshots.go).
 //
-// Then it repeats one Kafka transaction for each poll (transaction.go):
+// Then the worker repeats one Kafka transaction for each poll (transaction.go):
 //
 //  3. For each command (decide.go): validate it, verify its sender, look for it in the deduplication window
 //     (window.go), load its stream (partition.go), check the permission (permission.go), decide (decision.go; over
 //     several streams, boundary.go), check unique values (unique.go), and produce the events and the outcome. The new
 //     states go into the partition's overlay, where the next command of the same stream finds them.
 //  4. Wait until the brokers have all records, and commit them with the commands' offsets.
-//  5. Move the overlay into the store and the cache. After an abort, drop it: the same commands are polled again.
+//  5. Move the overlay into the store and the cache. After an abort, drop the overlay: the commands are polled again.
 //
 // Some transactions also carry a step of a snapshot round (round.go), an incremental snapshot that keeps step 2 short.
 //
@@ -29,15 +29,15 @@
 //     offset, so the group fences a worker that has lost the partition (KIP-447).
 //   - A partition decides nothing until its store has every event that a former owner could commit. So versions have
 //     neither gaps nor duplicates, although Kafka has no conditional append.
-//   - The store has only what was committed, and its checkpoint says exactly how much. It is a cache: whenever it is in
-//     doubt, it is restored or rebuilt from the log.
-//   - If the result of a commit is unknown, the session ends. The next one learns the result from the log.
-//   - If the log has less than the store has seen, the log has lost data. The partition stops, and waits for an
+//   - The store contains only committed data, and its checkpoint records exactly how much. The store is a cache:
+//     whenever its contents are in doubt, it is restored or rebuilt from the log.
+//   - If the result of a commit is unknown, the session ends. The next session reads the result from the log.
+//   - If the log contains less than the store has read, the log has lost data. The partition stops and waits for an
 //     operator (loss.go).
 //   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that
-//     command, not its batch. One that ends the process is found at the next start (poison.go).
+//     command, not its batch. A command that crashes the process is reported at the next start (poison.go).
 //
-// A partition is used by one goroutine at a time: the one that restores it, and then its worker.
+// A partition is used by one goroutine at a time: first by the restoring goroutine, and then by its worker.
 //
 // docs/adr/0001 explains why this is sound, and docs/format/records.md describes the records.
 package processor

@@ -16,18 +16,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 )
 
-// A partition that moves between workers, or between processes that share the folder, brings its store along: the first
-// one of the partition. An owner that is slow to close it cannot be told from one that hangs. So the next owner
-// restores a spare store meanwhile, and serves with whichever it gets first.
+// Each partition has a main store, called its first store. When the partition moves between workers, or between
+// processes that share the directory, the next owner takes over this store. The next owner cannot distinguish a former
+// owner that is slow to close the store from one that hangs. So it restores a spare store while it waits, and serves
+// with the store that is ready sooner.
 
 const (
 	// firstStoreTimeout is how long the next owner waits for the first store before it begins with a spare one.
 	firstStoreTimeout = 250 * time.Millisecond
-	// lockPollInterval is how often it then looks whether the first one is free.
+	// lockPollInterval is how often the next owner then checks whether the first store is free.
 	lockPollInterval = 20 * time.Millisecond
 )
 
-// firstStore returns the folder of a partition's first store. Spare ones have a number after it.
+// firstStore returns the directory of a partition's first store. Spare stores add a number to this name.
 func (p *Processor) firstStore(t *aggregates.Type, number int32) string {
 	return filepath.Join(p.cfg.Dir, t.Name, strconv.Itoa(int(number)))
 }
@@ -43,9 +44,11 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 		return "", nil, err
 	}
 
-	until := time.Now().Add(firstStoreTimeout)
-	for dir, spare := first, 1; ; {
-		lock, err := dirlock.Acquire(lockOf(dir)) // it waits a moment
+	deadline := time.Now().Add(firstStoreTimeout)
+	dir = first
+	spare := 1
+	for {
+		lock, err := dirlock.Acquire(lockOf(dir)) // Acquire waits briefly, so this loop does not spin
 		if !errors.Is(err, dirlock.ErrLocked) {
 			return dir, lock, err
 		}
@@ -53,16 +56,16 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 			return "", nil, ctx.Err()
 		}
 
-		if time.Now().After(until) {
+		if time.Now().After(deadline) {
 			dir = fmt.Sprintf("%s.%d", first, spare)
 			spare++
 		}
 	}
 }
 
-// restoreUntilFirstIsFree calls restore. For a spare store that has not served yet, it ends the context when the first
-// one is free, and reports whether to go on with that one. A contradiction is not passed over: it may be the only trace
-// of lost data.
+// restoreUntilFirstIsFree calls restore. For a spare store that has not served yet, it cancels the restore as soon as
+// the first store is free, and reports whether the caller should switch to the first store. It never switches after the
+// spare store has contradicted the log, because that may be the only evidence of lost data.
 func (p *Processor) restoreUntilFirstIsFree(
 	ctx context.Context,
 	part *partition,
@@ -75,22 +78,23 @@ func (p *Processor) restoreUntilFirstIsFree(
 
 	p.cfg.Logger.Info("the last owner still has the local store: restoring a spare one meanwhile", "dir", part.dir)
 	ctx, stop := context.WithCancel(ctx)
-	var looking sync.WaitGroup
-	looking.Go(func() {
+	var polling sync.WaitGroup
+	polling.Go(func() {
 		defer stop()
-		for freed = dirlock.Free(lockOf(first)); !freed && backoff.Sleep(ctx, lockPollInterval) == nil; {
+		freed = dirlock.Free(lockOf(first))
+		for !freed && backoff.Sleep(ctx, lockPollInterval) == nil {
 			freed = dirlock.Free(lockOf(first))
 		}
 	})
 	err = restore(ctx)
 	stop()
-	looking.Wait()
+	polling.Wait()
 	part.supersedes = err == nil
 	return freed && err != nil && !errors.Is(err, event.ErrCorrupt), err
 }
 
-// promote makes the closed spare store in dir the first one of its partition, unless the first one is in use. They are
-// swapped, because the other may have the only trace of lost data.
+// promote makes the closed spare store in dir the first store of its partition, unless the first store is in use. The
+// two stores are swapped, because the old first store may hold the only evidence of lost data.
 func promote(first, dir string) error {
 	lock, err := dirlock.Acquire(lockOf(first))
 	if errors.Is(err, dirlock.ErrLocked) {

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// newHangingResolver returns what finds and ends the hanging transactions of processors.
+// newHangingResolver returns a txn.Hanging that finds and ends the hanging transactions of processors.
 func newHangingResolver(admin *kgo.Client, kafka []kgo.Opt, group string, log *slog.Logger) txn.Hanging {
 	return txn.Hanging{Admin: admin, Kafka: kafka, Prefix: group + "-", Log: log}
 }
@@ -19,20 +19,20 @@ func (w *worker) hangingResolver() txn.Hanging {
 	return newHangingResolver(w.p.admin, w.p.cfg.Kafka, w.p.cfg.group, w.log)
 }
 
-// writtenPartitions returns the partitions that the worker's last transaction may include: that of the group's offsets,
-// and its own.
+// writtenPartitions returns the partitions that the worker's last transaction may include: the partition of the group's
+// offsets, and the output partitions of all partitions that the worker owns.
 func (w *worker) writtenPartitions(offsets kadm.TopicsSet) kadm.TopicsSet {
-	in := kadm.TopicsSet{}
-	in.Merge(offsets)
+	written := kadm.TopicsSet{}
+	written.Merge(offsets)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for tp := range w.mu.owned {
 		topics := topology.TopicsOf(w.p.cfg.Prefix, w.p.types[tp.topic].Name)
-		in.Add(topics.Events, tp.number)
-		in.Add(topics.Outcomes, tp.number)
-		in.Add(topics.Snapshots, tp.number)
-		in.Add(topics.DeadLetters, tp.number)
+		written.Add(topics.Events, tp.number)
+		written.Add(topics.Outcomes, tp.number)
+		written.Add(topics.Snapshots, tp.number)
+		written.Add(topics.DeadLetters, tp.number)
 	}
 
-	return in
+	return written
 }

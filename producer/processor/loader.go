@@ -14,68 +14,69 @@ type loader struct {
 	p *partition
 	// command has the event types of the current command.
 	command []string
-	// steps has the events of the current transaction instead.
+	// steps has the events of the current command if it is a transaction. The field command is empty then.
 	steps []event.Ref
 }
 
-// newLoader returns a loader that must be closed. fresh is for a store that is rebuilt.
+// newLoader returns a loader that must be closed. Set fresh to rebuild the store from scratch.
 func newLoader(p *partition, cp store.Checkpoint, fresh bool) (*loader, error) {
 	l, err := p.store.NewLoader(cp, fresh)
 	return &loader{Loader: l, p: p}, err
 }
 
-// event adds an event. If it is the last one of its command, o is the command's outcome, if there is one.
-func (l *loader) event(e *event.Envelope, o *event.Outcome) error {
-	if err := l.Add(e); err != nil {
+// event adds an event. For the last event of a command, outcome is the command's outcome, or nil if it is missing.
+func (l *loader) event(env *event.Envelope, outcome *event.Outcome) error {
+	if err := l.Add(env); err != nil {
 		return err
 	}
 
 	l.Checkpoint.Events++
-	l.Checkpoint.Recorded = e.RecordedTime.UnixNano()
+	l.Checkpoint.Recorded = env.RecordedTime.UnixNano()
 	// A command with events was accepted, even if its outcome is missing.
-	ofLost := e.Offset < l.p.commandsLoss().Events
-	if !ofLost {
-		l.Checkpoint.LastAppend = max(l.Checkpoint.LastAppend, e.CommandOffset)
-		l.Checkpoint.NextCommand = max(l.Checkpoint.NextCommand, e.CommandOffset+1)
+	commandLost := env.Offset < l.p.commandsLoss().Events
+	if !commandLost {
+		l.Checkpoint.LastAppend = max(l.Checkpoint.LastAppend, env.CommandOffset)
+		l.Checkpoint.NextCommand = max(l.Checkpoint.NextCommand, env.CommandOffset+1)
 	}
 
-	if e.Transaction.Type == "" {
-		l.command = append(l.command, e.Type)
+	if env.Transaction.Type == "" {
+		l.command = append(l.command, env.Type)
 	} else {
-		l.steps = append(l.steps, e.Ref())
+		l.steps = append(l.steps, env.Ref())
 	}
 
-	if !e.LastOfCommand {
+	if !env.LastOfCommand {
 		return nil
 	}
 
-	k := store.Accepted{
-		Offset:   e.CommandOffset,
-		Recorded: e.RecordedTime.UnixNano(),
-		Version:  e.Version,
+	accepted := store.Accepted{
+		Offset:   env.CommandOffset,
+		Recorded: env.RecordedTime.UnixNano(),
+		Version:  env.Version,
 		Types:    l.command,
 		Steps:    l.steps,
 	}
-	if o != nil && o.CommandID == e.CausationID {
-		k.SetDigest(o.Digest)
+	if outcome != nil && outcome.CommandID == env.CausationID {
+		accepted.SetDigest(outcome.Digest)
 	}
 
-	l.command, l.steps = l.command[:0], l.steps[:0]
-	l.Checkpoint.NextEvent = max(l.Checkpoint.NextEvent, e.Offset+1)
-	if ofLost && l.p.isOffsetDerivedID(e.CausationID, e.CommandOffset) {
+	l.command = l.command[:0]
+	l.steps = l.steps[:0]
+	l.Checkpoint.NextEvent = max(l.Checkpoint.NextEvent, env.Offset+1)
+	if commandLost && l.p.isOffsetDerivedID(env.CausationID, env.CommandOffset) {
 		return nil
 	}
 
-	return l.Remember(commandKeyOf(e.Subject().Key(), e.Principal, e.CausationID), &k)
+	return l.Remember(commandKeyOf(env.Subject().Key(), env.Principal, env.CausationID), &accepted)
 }
 
-// outcome adds the outcome of a command without events in the log. If it claims to have some, it is ignored. Either the
-// events are older than what is read, or the transaction was torn because a broker stopped while committing partition
-// by partition, as kfake does.
+// outcome adds the outcome of a command that has no events in the log. An outcome that lists events is ignored. In that
+// case, either the events are older than the part of the log that is read, or the transaction is incomplete because a
+// broker stopped while it committed partition by partition, as kfake does.
 func (l *loader) outcome(o *event.Outcome) error {
 	l.Checkpoint.NextOutcome = max(l.Checkpoint.NextOutcome, o.Offset+1)
-	ofLost := o.Offset < l.p.commandsLoss().Outcomes
-	if !ofLost {
+	commandLost := o.Offset < l.p.commandsLoss().Outcomes
+	if !commandLost {
 		l.Checkpoint.NextCommand = max(l.Checkpoint.NextCommand, o.CommandOffset+1)
 	}
 
@@ -86,8 +87,11 @@ func (l *loader) outcome(o *event.Outcome) error {
 		})
 	}
 
-	if ofLost && l.p.isOffsetDerivedID(o.CommandID, o.CommandOffset) || o.Kind != event.Accepted || o.Replayed ||
-		len(o.Events) > 0 {
+	if commandLost && l.p.isOffsetDerivedID(o.CommandID, o.CommandOffset) {
+		return nil
+	}
+
+	if o.Kind != event.Accepted || o.Replayed || len(o.Events) > 0 {
 		return nil
 	}
 

@@ -19,17 +19,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// The log is the source of truth, so a store that contradicts it is rebuilt. But if the log has less than was read from
-// it before, the log itself has lost data. Continuing would mean deciding on states that were never reported to anyone,
-// and reusing versions that have been assigned before. So the partition stops. An operator brings the data back, or
-// stops everything and recovers what is left (topology.Recover), which begins a new generation.
+// The log is the source of truth, so a store that contradicts it is rebuilt. But if the log contains less than was read
+// from it before, the log itself has lost data. Continuing would mean deciding on states that no client has ever seen,
+// and reusing versions that have been assigned before. So the partition stops. An operator then either brings the data
+// back, or stops everything and recovers the remaining data (topology.Recover), which begins a new generation.
 //
-// Whatever was built in an earlier generation is then ignored. The local store is set aside, and snapshots and markers
-// are skipped. If commands were lost, so are the command offsets in events and outcomes.
+// All data that was derived in an earlier generation is then ignored. The local store is moved aside, and snapshots and
+// markers are skipped. If commands were lost, the command offsets in events and outcomes are ignored as well.
 
 // errLost reports that the log has lost data that the store, the group or a snapshot has seen.
 var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
 
+// newLossError returns an errLost with a description of the loss and instructions for the operator.
 func newLossError(p *partition, topic, format string, args ...any) error {
 	return fmt.Errorf("%w: partition %s: %s; check the brokers first: if the data comes back, restart the processor; "+
 		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`",
@@ -49,7 +50,7 @@ func (d topicInfo) replaced(topics topology.Topics) (topic string, ok bool) {
 
 // checkAgainstLog returns an error if the store has seen data that the log does not have.
 func (p *partition) checkAgainstLog(cp *store.Checkpoint, log bounds) error {
-	why, noted, err := p.notedLoss()
+	loss, noted, err := p.notedLoss()
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", p, err)
 	}
@@ -58,7 +59,7 @@ func (p *partition) checkAgainstLog(cp *store.Checkpoint, log bounds) error {
 	outcomes := p.topics.Outcomes
 	switch {
 	case noted:
-		return newLossError(p, why.topic, "%s", why.description)
+		return newLossError(p, loss.topic, "%s", loss.description)
 	case cp.EventsID != log.eventsID:
 		return newLossError(p, events, "topic %s was deleted and recreated", events)
 	case cp.NextEvent > log.end[events]:
@@ -72,10 +73,12 @@ func (p *partition) checkAgainstLog(cp *store.Checkpoint, log bounds) error {
 	return nil
 }
 
-// checkTruncation returns an error if the commands were truncated below what has been decided. They may have grown
-// beyond that since, and the commands that reused the offsets of lost ones would be skipped.
+// checkTruncation returns an error if the commands topic was truncated below the offset that has been decided. The
+// topic may have grown beyond that offset again, and the commands that reused the offsets of lost commands would be
+// skipped.
 func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Offset) error {
-	topic, read := p.topics.Commands, kadm.Offsets{}
+	topic := p.topics.Commands
+	read := kadm.Offsets{}
 	read.Add(decided)
 	cut, err := topology.TruncatedOffsets(ctx, adm, read)
 	if err != nil {
@@ -94,24 +97,26 @@ func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decide
 // at offsets which the store has seen before, which means that the log was truncated in the meantime.
 func (p *partition) findOffsetRegression() (dataLoss, bool) {
 	for i := range p.overlay.events {
-		if at := p.overlay.events[i].record.Offset; at < p.cp.NextEvent {
-			return dataLoss{
-				p.topics.Events,
-				fmt.Sprintf("an event was given offset %d, but events up to %d were processed", at, p.cp.NextEvent),
-			}, true
-		} else if at < unwritten {
-			break // offsets are ascending
+		offset := p.overlay.events[i].record.Offset
+		if offset < p.cp.NextEvent {
+			description := fmt.Sprintf("an event was given offset %d, but events up to %d were processed",
+				offset, p.cp.NextEvent)
+			return dataLoss{topic: p.topics.Events, description: description}, true
+		}
+
+		if offset < unwritten {
+			break // offsets ascend, so checking the first written record is enough
 		}
 	}
 
-	for _, o := range p.overlay.outcomes {
-		if o.Offset < p.cp.NextOutcome {
-			return dataLoss{
-				p.topics.Outcomes,
-				fmt.Sprintf("an outcome was given offset %d, but outcomes up to %d were written",
-					o.Offset, p.cp.NextOutcome),
-			}, true
-		} else if o.Offset < unwritten {
+	for _, outcome := range p.overlay.outcomes {
+		if outcome.Offset < p.cp.NextOutcome {
+			description := fmt.Sprintf("an outcome was given offset %d, but outcomes up to %d were written",
+				outcome.Offset, p.cp.NextOutcome)
+			return dataLoss{topic: p.topics.Outcomes, description: description}, true
+		}
+
+		if outcome.Offset < unwritten {
 			break
 		}
 	}
@@ -120,7 +125,8 @@ func (p *partition) findOffsetRegression() (dataLoss, bool) {
 }
 
 // noteInDoubt is called after a transaction that could not be written. It records the last committed event in the
-// store, because the log may have been truncated, and have grown again by the records that could be written since.
+// store, so that the next restore can verify that the log still contains the event. The end offset is not enough for
+// that check: the log may have been truncated, and then have grown again by the records that were written successfully.
 func (p *partition) noteInDoubt() error {
 	if p.last.stream == "" {
 		return nil
@@ -133,22 +139,23 @@ func (p *partition) noteInDoubt() error {
 
 // resolveInDoubt checks whether the log, which begins at start, still has the event that noteInDoubt recorded.
 func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int64) error {
-	b, inDoubt, err := p.store.Note(store.InDoubt)
+	note, inDoubt, err := p.store.Note(store.InDoubt)
 	if err != nil || !inDoubt {
 		return err
 	}
-	if len(b) <= 16 {
-		return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(b))
+	if len(note) <= 16 {
+		return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(note))
 	}
 
 	last := committedEvent{
-		int64(binary.BigEndian.Uint64(b)),
-		event.StreamKey(b[16:]),
-		event.Version(binary.BigEndian.Uint64(b[8:])),
+		offset:  int64(binary.BigEndian.Uint64(note)),
+		version: event.Version(binary.BigEndian.Uint64(note[8:])),
+		stream:  event.StreamKey(note[16:]),
 	}
-	there := last.offset < start // it was there, and was deleted by retention
+	there := last.offset < start // deleted by retention, which is not a loss
 	if !there {
-		if there, err = rs.logContains(ctx, p, &last); err != nil {
+		there, err = rs.logContains(ctx, p, &last)
+		if err != nil {
 			return err
 		}
 	}
@@ -162,21 +169,24 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int6
 }
 
 // logContains reports whether the log still has the event at its offset.
-func (rs *restorer) logContains(ctx context.Context, p *partition, w *committedEvent) (bool, error) {
-	once, cancel := context.WithTimeout(ctx, rereadTimeout)
+func (rs *restorer) logContains(ctx context.Context, p *partition, want *committedEvent) (bool, error) {
+	readCtx, cancel := context.WithTimeout(ctx, rereadTimeout)
 	defer cancel()
-	found, err := partitionlog.At(once, rs.opts, p.topics.Events, p.number, []int64{w.offset})
+	found, err := partitionlog.At(readCtx, rs.opts, p.topics.Events, p.number, []int64{want.offset})
 	if errors.Is(err, event.ErrCorrupt) {
 		return false, nil
 	}
 
 	if err != nil { // an abandoned transaction may be in the way
+		unblock := rs.unblocker(p, p.topics.Events)
+		unblockErr := unblock(ctx)
 		return false, errors.Join(fmt.Errorf("%w: restore %s: read its last event again: %w",
-			event.ErrUnavailable, p, err), rs.unblocker(p, p.topics.Events)(ctx))
+			event.ErrUnavailable, p, err), unblockErr)
 	}
 
-	var e event.Envelope
-	return record.ParseEvent(found[0], p.typ.Name, nil, &e) == nil && e.Key() == w.stream && e.Version == w.version, nil
+	var env event.Envelope
+	parsed := record.ParseEvent(found[0], p.typ.Name, nil, &env) == nil
+	return parsed && env.Key() == want.stream && env.Version == want.version, nil
 }
 
 // rereadTimeout is the time limit for reading the last event again.
@@ -196,7 +206,7 @@ func (p *partition) notedLoss() (l dataLoss, ok bool, err error) {
 	return l, ok, err
 }
 
-// replaceStore renames the store's folder and opens an empty store. The old one is kept, because it may be the only
+// replaceStore renames the store's folder and opens an empty store. The old store is kept, because it may be the only
 // remaining trace of the lost data.
 func (p *Processor) replaceStore(part *partition) error {
 	if part.store != nil {
@@ -207,10 +217,10 @@ func (p *Processor) replaceStore(part *partition) error {
 		part.store = nil
 		aside := part.dir + ".lost-" + strconv.FormatInt(time.Now().Unix(), 10)
 		if err := os.Rename(part.dir, aside); err != nil {
-			return fmt.Errorf("set the local store of %s aside: %w", part, err)
+			return fmt.Errorf("move the local store of %s aside: %w", part, err)
 		}
 
-		p.cfg.Logger.Warn("the log was recovered after a loss: the local store is set aside and rebuilt from the log",
+		p.cfg.Logger.Warn("the log was recovered after a loss: the local store is moved aside and rebuilt from the log",
 			"partition", part.String(), "aside", aside,
 			"recovered", time.UnixMilli(part.recovery.CurrentGeneration()).UTC())
 	}
@@ -220,7 +230,7 @@ func (p *Processor) replaceStore(part *partition) error {
 	return err
 }
 
-// commandsLoss returns the last loss of commands; the zero value if there was none.
+// commandsLoss returns the last loss of commands, or the zero value if there was none.
 func (p *partition) commandsLoss() topology.CommandsLoss {
 	if p.recovery == nil || p.recovery.Commands == nil {
 		return topology.CommandsLoss{}
@@ -229,8 +239,8 @@ func (p *partition) commandsLoss() topology.CommandsLoss {
 	return *p.recovery.Commands
 }
 
-// isOffsetDerivedID reports whether a command ID was derived from the offset of a lost command. Another command has
-// that offset and ID, or will have it.
+// isOffsetDerivedID reports whether a command ID was derived from the command's offset. If that command was lost,
+// another command has the same offset and ID, or will have them.
 func (p *partition) isOffsetDerivedID(id string, offset int64) bool {
 	return id == strconv.Itoa(int(p.number))+"-"+strconv.FormatInt(offset, 10)
 }

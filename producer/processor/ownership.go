@@ -28,8 +28,8 @@ type ownedPartition struct {
 	// The following fields belong to the restoring goroutine until it ends, and then to the worker's goroutine.
 	part    *partition
 	release func() error
-	// next is the first command to decide; all earlier ones have been decided. reached is the next offset after what
-	// has been decided since the restore.
+	// next is the offset of the first command to decide after the restore. All earlier commands have been decided.
+	// reached is the offset after the last command that was decided since the restore.
 	next, reached int64
 	// state and err are guarded by worker.mu.
 	state string
@@ -42,32 +42,33 @@ const (
 	stopped   = "stopped"
 )
 
-// assigned begins to restore partitions. They are not fetched until that is done. The worker's other partitions
-// continue.
-func (w *worker) assigned(life context.Context, cl *kgo.Client, m map[string][]int32) {
-	cl.PauseFetchPartitions(m)
-	w.revoked(m, false) // give up partitions whose loss was not reported
+// assigned begins to restore newly assigned partitions. A partition is not fetched until it is restored. The worker's
+// other partitions keep serving.
+func (w *worker) assigned(life context.Context, cl *kgo.Client, partitions map[string][]int32) {
+	cl.PauseFetchPartitions(partitions)
+	w.revoked(partitions, false) // give up partitions whose loss was not reported
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.joined, w.mu.out = true, nil
-	known := w.p.startLookup(life, slices.Collect(maps.Keys(m))...)
-	for topic, numbers := range m {
+	w.mu.joined = true
+	w.mu.out = nil
+	lookup := w.p.startLookup(life, slices.Collect(maps.Keys(partitions))...)
+	for topic, numbers := range partitions {
 		for _, n := range numbers {
 			o := &ownedPartition{tp: topicPartition{topic, n}}
 			w.mu.owned[o.tp] = o
 			o.state = restoring
-			w.restoreLocked(life, cl, o, known)
+			w.restoreLocked(life, cl, o, lookup)
 		}
 	}
 }
 
-// revoked gives partitions up, at the end of the current transaction if there is one. It must not end a transaction
-// itself, because the session's lock is held. disarmed means that the session will report no other revocation until it
-// is re-armed.
-func (w *worker) revoked(m map[string][]int32, disarmed bool) {
+// revoked releases partitions. During a transaction, they are released when the transaction ends. revoked must not end
+// a transaction itself, because the session's lock is held. disarmed means that the session reports no further
+// revocation until it is re-armed (see rearm).
+func (w *worker) revoked(partitions map[string][]int32, disarmed bool) {
 	w.mu.Lock()
 	w.mu.revoked = w.mu.revoked || disarmed
-	for topic, numbers := range m {
+	for topic, numbers := range partitions {
 		for _, n := range numbers {
 			tp := topicPartition{topic, n}
 			if o := w.mu.owned[tp]; o != nil {
@@ -81,8 +82,10 @@ func (w *worker) revoked(m map[string][]int32, disarmed bool) {
 
 	var leaving []*ownedPartition
 	if !w.mu.busy {
-		leaving, w.mu.leaving = w.mu.leaving, nil
+		leaving = w.mu.leaving
+		w.mu.leaving = nil
 	}
+
 	if w.mu.revoked && w.mu.wake != nil {
 		w.mu.wake()
 	}
@@ -90,7 +93,7 @@ func (w *worker) revoked(m map[string][]int32, disarmed bool) {
 	w.releasePartitions(leaving)
 }
 
-// setAssignment records what the group has assigned to the worker.
+// setAssignment records the partitions that the group has assigned to the worker.
 func (w *worker) setAssignment(m map[string][]int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -126,7 +129,7 @@ func (w *worker) revokeAll() {
 	w.releasePartitions(leaving)
 }
 
-// releasePartitions closes the partitions' stores at the same time, because their next owner waits for that.
+// releasePartitions closes the partitions' stores concurrently, because their next owners are waiting for them.
 func (w *worker) releasePartitions(leaving []*ownedPartition) {
 	var closing sync.WaitGroup
 	defer closing.Wait()
@@ -149,7 +152,7 @@ func (w *worker) close(o *ownedPartition) {
 	}
 }
 
-// beginBusy and leave surround a transaction.
+// beginBusy and endBusy surround a transaction. Partitions that are revoked in between are released by endBusy.
 func (w *worker) beginBusy() {
 	w.mu.Lock()
 	w.mu.busy = true
@@ -159,7 +162,8 @@ func (w *worker) beginBusy() {
 func (w *worker) endBusy() {
 	w.mu.Lock()
 	leaving := w.mu.leaving
-	w.mu.busy, w.mu.leaving = false, nil
+	w.mu.busy = false
+	w.mu.leaving = nil
 	w.mu.Unlock()
 	w.releasePartitions(leaving)
 }
@@ -180,7 +184,8 @@ func (w *worker) stop(tp topicPartition, why error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if o := w.mu.owned[tp]; o != nil {
-		o.state, o.err = stopped, why
+		o.state = stopped
+		o.err = why
 	}
 }
 
@@ -188,88 +193,96 @@ func (w *worker) stop(tp topicPartition, why error) {
 func (w *worker) restoreAgain(life context.Context, cl *kgo.Client, o *ownedPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.owned[o.tp] == o { // it may have been lost, and be back by now: nothing would resume it then
-		cl.PauseFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
-		o.state, o.err = restoring, nil
-		w.restoreLocked(life, cl, o, w.p.startLookup(life, o.tp.topic))
+	// The partition may have been lost and assigned again by now. If it were paused then, nothing would resume it.
+	if w.mu.owned[o.tp] != o {
+		return
 	}
+
+	cl.PauseFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
+	o.state = restoring
+	o.err = nil
+	w.restoreLocked(life, cl, o, w.p.startLookup(life, o.tp.topic))
 }
 
 // restoreLocked begins to restore a partition. A stopped partition remains stopped until that succeeds.
-func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *ownedPartition, known *clusterLookup) {
+func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *ownedPartition, lookup *clusterLookup) {
 	ctx, cancel := context.WithCancel(life)
-	before, done := o.restored, make(chan struct{})
-	o.cancel, o.restored = cancel, done
+	previous := o.restored
+	done := make(chan struct{})
+	o.cancel = cancel
+	o.restored = done
 	go func() {
 		defer cancel()
 		defer close(done)
-		if before != nil {
-			<-before // it has finished restoring, and is about to end
+		if previous != nil {
+			<-previous // the previous goroutine has finished restoring and is about to end
 		}
 
-		w.restore(ctx, cl, o, known)
+		w.restore(ctx, cl, o, lookup)
 	}()
 }
 
 // restore brings the partition up to date with the log, retrying until it succeeds, and resumes fetching it. If the log
 // contradicts itself or the store, the partition stops, and the others continue.
-func (w *worker) restore(ctx context.Context, cl *kgo.Client, o *ownedPartition, known *clusterLookup) {
+func (w *worker) restore(ctx context.Context, cl *kgo.Client, owned *ownedPartition, lookup *clusterLookup) {
 	began := time.Now()
 	for attempt := 0; ; attempt++ {
 		if attempt > 0 {
-			known = w.p.startLookup(ctx, o.tp.topic)
+			lookup = w.p.startLookup(ctx, owned.tp.topic)
 		}
 
-		err := w.tryRestore(ctx, o, known)
+		err := w.tryRestore(ctx, owned, lookup)
 		if ctx.Err() != nil {
 			return
 		}
 
 		var events int64
 		w.mu.Lock()
-		news := o.err == nil || err == nil || o.err.Error() != err.Error()
-		o.err = err
+		errChanged := owned.err == nil || err == nil || owned.err.Error() != err.Error()
+		owned.err = err
 		switch {
 		case err == nil:
-			o.state, events = serving, o.part.cp.NextEvent // the partition now belongs to the worker's goroutine
+			// Read the checkpoint now, because from here on the partition belongs to the worker's goroutine.
+			events = owned.part.cp.NextEvent
+			owned.state = serving
 		case errors.Is(err, event.ErrCorrupt):
-			o.state = stopped
+			owned.state = stopped
 		default:
-			o.state = restoring
+			owned.state = restoring
 		}
 
-		state := o.state
+		state := owned.state
 		if state == serving && w.mu.wake != nil {
 			w.mu.wake() // a snapshot round may be due
 		}
 		w.mu.Unlock()
 		switch state {
 		case serving:
-			cl.ResumeFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
-			if h := w.p.cfg.Hooks.Restored; h != nil {
-				h(o.part.typ.Name, o.tp.number, events, time.Since(began))
+			cl.ResumeFetchPartitions(map[string][]int32{owned.tp.topic: {owned.tp.number}})
+			if hook := w.p.cfg.Hooks.Restored; hook != nil {
+				hook(owned.part.typ.Name, owned.tp.number, events, time.Since(began))
 			}
 
 			return
 		case stopped:
-			if news {
-				w.log.Error("partition stopped", "topic", o.tp.topic, "partition", o.tp.number, "error", err)
+			if errChanged {
+				w.log.Error("partition stopped", "topic", owned.tp.topic, "partition", owned.tp.number, "error", err)
 			}
 
 			return
 		}
 
 		w.log.Warn("cannot restore a partition; trying again",
-			"topic", o.tp.topic, "partition", o.tp.number, "error", err)
+			"topic", owned.tp.topic, "partition", owned.tp.number, "error", err)
 		if backoff.Wait(ctx, 20*time.Millisecond, 5*time.Second, attempt) != nil {
 			return
 		}
 	}
 }
 
-func (w *worker) tryRestore(ctx context.Context, o *ownedPartition, known *clusterLookup) error {
-	t := w.p.types[o.tp.topic]
-	recoveries, d, err := known.wait(ctx, o.tp.topic)
+func (w *worker) tryRestore(ctx context.Context, owned *ownedPartition, lookup *clusterLookup) error {
+	typ := w.p.types[owned.tp.topic]
+	recoveries, info, err := lookup.wait(ctx, owned.tp.topic)
 	if err != nil {
 		return err
 	}
@@ -279,30 +292,31 @@ func (w *worker) tryRestore(ctx context.Context, o *ownedPartition, known *clust
 		admin:        w.p.admin,
 		group:        w.p.cfg.group,
 		log:          w.log,
-		topicInfo:    d,
+		topicInfo:    info,
 		replaceStore: w.p.replaceStore,
 		rebuilding:   w.p.rebuilding,
 	}
 	for {
-		if o.part == nil {
-			if o.part, o.release, err = w.p.acquire(ctx, t, o.tp.number); err != nil {
+		if owned.part == nil {
+			owned.part, owned.release, err = w.p.acquire(ctx, typ, owned.tp.number)
+			if err != nil {
 				return err
 			}
 		}
 
-		o.part.count = d.count
-		o.part.recovery = recoveries.Of(t.Name, o.tp.number)
-		o.reached = 0
-		freed, err := w.p.restoreUntilFirstIsFree(ctx, o.part, func(ctx context.Context) (err error) {
-			o.next, err = rs.restore(ctx, o.part)
+		owned.part.count = info.count
+		owned.part.recovery = recoveries.Of(typ.Name, owned.tp.number)
+		owned.reached = 0
+		freed, err := w.p.restoreUntilFirstIsFree(ctx, owned.part, func(ctx context.Context) (err error) {
+			owned.next, err = rs.restore(ctx, owned.part)
 			return err
 		})
 		if !freed {
 			return err
 		}
 
-		w.close(o)
-		o.part, o.release = nil, nil
+		w.close(owned)
+		owned.part, owned.release = nil, nil
 	}
 }
 

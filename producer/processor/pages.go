@@ -13,17 +13,18 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// The window's commands are in the snapshots topic, too. Otherwise a new owner would have to read all commands of the
-// last day. They are written in pages, many to a record. A page whose epoch has left the window is overwritten by a
-// later one, so compaction keeps about as many pages as the window needs.
+// The commands of the deduplication window are also written to the snapshots topic. Otherwise a new owner would have to
+// read all commands of the last day. They are written in pages, with many commands in one record. A page whose epoch
+// has left the window is overwritten by a later page, so compaction keeps about as many pages as the window needs.
 
-// pageKey begins the keys of pages, which end with their number.
+// pageKey is the prefix of a page's record key. The page number follows it.
 const pageKey = "!known/"
 
-// writePage writes the next page of commands that were accepted since the last round, including those since this one
-// began.
+// writePage writes the next page of commands that were accepted since the last snapshot round, including commands that
+// were accepted after the current round began.
 func (p *partition) writePage(emit emit) error {
-	r, step := &p.round, &p.overlay.round
+	r := &p.round
+	step := &p.overlay.round
 	page, next, err := p.store.Page(r.window, r.done.GetCommandOffset())
 	step.window = next
 	if err != nil || len(page.Commands) == 0 {
@@ -39,34 +40,34 @@ func (p *partition) writePage(emit emit) error {
 		return err
 	}
 
-	w := proto.CloneOf(r.marker.Window)
-	n := slices.IndexFunc(w.Pages, func(e int64) bool { return store.Expired(e, w.Epoch) })
-	if n < 0 {
-		n = len(w.Pages)
-		w.Pages = append(w.Pages, 0)
-		w.Checksums = append(w.Checksums, 0)
+	window := proto.CloneOf(r.marker.Window)
+	slot := slices.IndexFunc(window.Pages, func(e int64) bool { return store.Expired(e, window.Epoch) })
+	if slot < 0 {
+		slot = len(window.Pages)
+		window.Pages = append(window.Pages, 0)
+		window.Checksums = append(window.Checksums, 0)
 	}
 
-	w.Pages[n] = page.Epoch
-	w.Checksums[n] = crc32.ChecksumIEEE(value)
-	step.pages = w
+	window.Pages[slot] = page.Epoch
+	window.Checksums[slot] = crc32.ChecksumIEEE(value)
+	step.pages = window
 	emit(&kgo.Record{
 		Topic:     p.topics.Snapshots,
 		Partition: p.number,
-		Key:       []byte(pageKey + strconv.Itoa(n)),
+		Key:       []byte(pageKey + strconv.Itoa(slot)),
 		Value:     value,
 	})
 	return nil
 }
 
-// loadPage adds the commands of a page, and its checksum to those that were read. Those of a round that was not
-// completed are read again from the log, which does no harm.
+// loadPage adds the commands of a page to the loader, and the page's checksum to read. If the page belongs to an
+// incomplete snapshot round, its commands are later read again from the log, which is harmless.
 func loadPage(
 	to *store.SnapshotLoader,
 	r *kgo.Record,
 	generation int64,
 	read map[uint32]bool,
-) (is recordStatus, err error) {
+) (status recordStatus, err error) {
 	var page cqrsflowv1.KnownCommands
 	if err := proto.Unmarshal(r.Value, &page); err != nil {
 		return damaged, nil //nolint:nilerr // the log has the commands
@@ -76,15 +77,16 @@ func loadPage(
 	}
 
 	read[crc32.ChecksumIEEE(r.Value)] = true
-	if intact, err := to.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands}); err != nil || !intact {
+	intact, err := to.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands})
+	if err != nil || !intact {
 		return damaged, err
 	}
 
 	return usable, nil
 }
 
-// lacksPages reports whether a page that the marker's window needs was lost, or overwritten: owners with stores of
-// their own each continue their own last round.
+// lacksPages reports whether a page that the marker's window needs was lost or overwritten. A page can be overwritten
+// when owners have separate stores, because each owner continues from the last snapshot round in its store.
 func lacksPages(window *cqrsflowv1.KnownWindow, read map[uint32]bool) bool {
 	for n, epoch := range window.GetPages() {
 		if !store.Expired(epoch, window.Epoch) && !read[window.Checksums[n]] {

@@ -32,8 +32,8 @@ type limits struct {
 }
 
 // partition is an owned partition of an aggregate type or a boundary, with its local store, its cache, and the overlay
-// of the current transaction. Between transactions the overlay is empty. An aborted transaction drops it and leaves no
-// other trace; a committed one moves it into the store. It must be used by one goroutine at a time.
+// of the current transaction. Between transactions, the overlay is empty. An abort drops the overlay and changes
+// nothing else. A commit moves the overlay into the store. A partition must be used by one goroutine at a time.
 type partition struct {
 	typ    *aggregates.Type
 	topics topology.Topics
@@ -47,14 +47,14 @@ type partition struct {
 	dir        string
 	supersedes bool
 	cache      *cache
-	// cp is the store's checkpoint, round the current snapshot round.
+	// cp is the store's checkpoint, and round is the current snapshot round.
 	cp    store.Checkpoint
 	round round
 	// last is the last event that this process committed.
 	last committedEvent
 	// damaged means that the store contradicts itself and must be rebuilt by the next restore.
 	damaged bool
-	// recovery tells how the log counts if it has lost data; nil if it has not.
+	// recovery describes how the log was recovered after a loss of data. It is nil if the log never lost data.
 	recovery *topology.Recovery
 
 	overlay overlay
@@ -66,13 +66,14 @@ type partition struct {
 type overlay struct {
 	streams map[event.StreamKey]*loadedStream
 	events  []appended
-	// claims are the changes of the unique index in order, claimants the last stream that has claimed each value.
+	// claims are the changes of the unique index, in order. claimants maps each value to the last stream that claimed
+	// it.
 	claims    []claim
 	claimants map[store.ValueKey]event.StreamKey
-	// accepted are the accepted commands in order, index their positions by key.
+	// accepted lists the accepted commands in order. index maps a command's key to its position in accepted.
 	accepted []acceptedEntry
 	index    map[store.CommandKey]int
-	// outcomes are the commands' records. The offset of the last one determines where the next one goes.
+	// outcomes are the outcome records. The offset of the last record determines the checkpoint's NextOutcome.
 	outcomes []*kgo.Record
 	// nextCommand is the offset after the last decided command.
 	nextCommand int64
@@ -90,7 +91,7 @@ type committedEvent struct {
 	version event.Version
 }
 
-// appended is an event in the transaction, with its record. The record has the offset after it was written.
+// appended is an event in the transaction, with its record. The record's offset is set once it has been written.
 type appended struct {
 	stream event.StreamKey
 	env    event.Envelope
@@ -133,10 +134,10 @@ func (p *partition) abort() {
 //
 // If an event or a state cannot be decoded, or the aggregate panics on it, the error is event.ErrUndecodable or
 // event.ErrUnknownType. Any other error means that the store is damaged.
-func (p *partition) load(id event.StreamKey) (l *loadedStream, err error) {
+func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			l = nil
+			stream = nil
 			err = fmt.Errorf("%w: load %s/%s: panic: %v", event.ErrUndecodable, p.typ.Name, id, reason)
 		}
 
@@ -144,78 +145,83 @@ func (p *partition) load(id event.StreamKey) (l *loadedStream, err error) {
 			p.damaged = true
 		}
 	}()
-	if l, ok := p.overlay.streams[id]; ok {
-		return l, nil
+	if stream, ok := p.overlay.streams[id]; ok {
+		return stream, nil
 	}
 
-	if l, ok := p.cache.get(id); ok {
+	if stream, ok := p.cache.get(id); ok {
 		p.cached++
-		return l, nil
+		return stream, nil
 	}
 
-	t := p.typ
-	if t.Members != nil {
-		if t, err = t.RequireMember(id.In(t.Name).Aggregate); err != nil {
+	typ := p.typ
+	if typ.Members != nil {
+		typ, err = typ.RequireMember(id.In(typ.Name).Aggregate)
+		if err != nil {
 			return nil, err
 		}
 	}
 
-	l = &loadedStream{id: id, typ: t, Snapshot: t.EmptySnapshot()}
-	h, ok, err := p.store.Head(id)
+	stream = &loadedStream{id: id, typ: typ, Snapshot: typ.EmptySnapshot()}
+	head, ok, err := p.store.Head(id)
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 	}
 
 	if !ok {
-		l.inlined = true
-		return l, nil
+		stream.inlined = true
+		return stream, nil
 	}
 
 	p.read++
-	l.head, l.stored = h, h.Version
-	l.RecordedTime = time.Unix(0, h.RecordedTime).UTC()
-	if h.Inline != nil {
-		l.bytes = len(h.Inline)
-		l.Version = h.Version
-		l.inlined = true
-		l.head.Inline = nil
-		if l.State, err = t.Codec.DecodeState(h.Inline); err != nil {
+	stream.head = head
+	stream.stored = head.Version
+	stream.RecordedTime = time.Unix(0, head.RecordedTime).UTC()
+	if head.Inline != nil {
+		stream.bytes = len(head.Inline)
+		stream.Version = head.Version
+		stream.inlined = true
+		stream.head.Inline = nil
+		stream.State, err = typ.Codec.DecodeState(head.Inline)
+		if err != nil {
 			return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 		}
 
-		return l, nil
+		return stream, nil
 	}
 
-	if h.Snapshot > 0 {
+	if head.Snapshot > 0 {
 		found, err := p.store.Snapshot(id, func(b []byte) error {
-			l.bytes = len(b)
-			l.State, err = t.Codec.DecodeState(b)
+			stream.bytes = len(b)
+			stream.State, err = typ.Codec.DecodeState(b)
 			return err
 		})
 		if err == nil && !found {
-			err = fmt.Errorf("%w: no snapshot at version %d", event.ErrCorrupt, h.Snapshot)
+			err = fmt.Errorf("%w: no snapshot at version %d", event.ErrCorrupt, head.Snapshot)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 		}
 
-		l.Version = h.Snapshot
+		stream.Version = head.Snapshot
 	}
 
-	err = p.store.Events(id, h.Snapshot, func(e *event.Envelope) error {
-		l.bytes += len(e.Data)
-		l.Snapshot, err = t.Extend(l.Snapshot, e)
+	err = p.store.Events(id, head.Snapshot, func(e *event.Envelope) error {
+		stream.bytes += len(e.Data)
+		stream.Snapshot, err = typ.Extend(stream.Snapshot, e)
 		return err
 	})
-	if err == nil && l.Version != h.Version {
-		err = fmt.Errorf("%w: the store has events up to version %d of %d", event.ErrCorrupt, l.Version, h.Version)
+	if err == nil && stream.Version != head.Version {
+		err = fmt.Errorf("%w: the store has events up to version %d of %d",
+			event.ErrCorrupt, stream.Version, head.Version)
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
 	}
 
-	l.RecordedTime = time.Unix(0, h.RecordedTime).UTC()
-	return l, nil
+	stream.RecordedTime = time.Unix(0, head.RecordedTime).UTC()
+	return stream, nil
 }
 
 // isUnreadable reports whether err is caused by the stream's data and not by the store.
@@ -254,9 +260,9 @@ func (p *partition) encoded(l *loadedStream) ([]byte, error) {
 // mayFitInline reports whether a state may be small enough to be stored in its head.
 func (p *partition) mayFitInline(l *loadedStream) bool { return l.bytes <= 8*p.limits.inline }
 
-// checkState returns an error if a new state could not be stored or shown, such as one with a text that is not UTF-8.
-// It looks only if the state must be encoded anyway, for its head or because it is wanted in the outcome. To encode a
-// large state for every command would take longer than to decide it.
+// checkState returns an error if a new state could not be stored or returned, for example because it contains text that
+// is not UTF-8. It checks only a state that must be encoded anyway, for its head or because the outcome includes it
+// (wanted). Encoding a large state for every command would take longer than deciding the command.
 func (p *partition) checkState(l *loadedStream, wanted bool) (err error) {
 	l.encoded = nil
 	if !wanted && !p.mayFitInline(l) {
@@ -279,13 +285,17 @@ func (p *partition) lookup(key store.CommandKey) (*store.Accepted, error) {
 		return &p.overlay.accepted[i].Accepted, nil
 	}
 
-	k, ok, err := p.store.Accepted(p.cp.Epoch, key)
-	p.damaged = p.damaged || err != nil
-	if err != nil || !ok {
+	accepted, ok, err := p.store.Accepted(p.cp.Epoch, key)
+	if err != nil {
+		p.damaged = true
 		return nil, err
 	}
 
-	return new(k), nil
+	if !ok {
+		return nil, nil
+	}
+
+	return new(accepted), nil
 }
 
 // remember adds an accepted command to the overlay.
@@ -298,64 +308,70 @@ func (p *partition) remember(key store.CommandKey, k store.Accepted) {
 // transaction was committed. If it fails, the store has to be restored from the log.
 func (p *partition) commit() (err error) {
 	defer p.abort()
-	b := p.store.NewBatch(p.cp)
+	batch := p.store.NewBatch(p.cp)
 	defer func() {
-		err = errors.Join(err, b.Close())
-		p.damaged = p.damaged || err != nil
+		err = errors.Join(err, batch.Close())
+		if err != nil {
+			p.damaged = true
+		}
 	}()
-	cp := &b.Checkpoint
+	cp := &batch.Checkpoint
 	cp.Events += int64(len(p.overlay.events))
-	if err := p.recordRound(b); err != nil {
+	if err := p.recordRound(batch); err != nil {
 		return err
 	}
 
 	ids := slices.Sorted(maps.Keys(p.overlay.streams)) // sorted keys are less work for Pebble
 	for _, id := range ids {
-		l := p.overlay.streams[id]
-		if l.stored == 0 || l.head.Offset < cp.Round {
-			b.Mark(id)
+		stream := p.overlay.streams[id]
+		if stream.stored == 0 || stream.head.Offset < cp.Round {
+			batch.Mark(id)
 		}
 
-		p.inline(b, id, l)
+		p.inline(batch, id, stream)
 	}
 
 	for i := range p.overlay.events {
 		e := &p.overlay.events[i]
-		h := &p.overlay.streams[e.stream].head
-		if h.Inline == nil {
-			b.PutEvent(e.stream, &e.env)
+		head := &p.overlay.streams[e.stream].head
+		if head.Inline == nil {
+			batch.PutEvent(e.stream, &e.env)
 		}
 
 		cp.NextEvent = max(cp.NextEvent, e.record.Offset+1)
-		h.Offset = e.record.Offset
+		head.Offset = e.record.Offset
 	}
 
 	for _, c := range p.overlay.claims {
 		if c.released {
-			b.Release(c.value, c.stream)
+			batch.Release(c.value, c.stream)
 		} else {
-			b.Claim(c.value, c.stream)
+			batch.Claim(c.value, c.stream)
 		}
 	}
 
 	// Within a transaction, the order in the window does not matter.
-	slices.SortFunc(p.overlay.accepted, func(a, b acceptedEntry) int { return bytes.Compare(a.key[:], b.key[:]) })
+	slices.SortFunc(p.overlay.accepted, func(x, y acceptedEntry) int { return bytes.Compare(x.key[:], y.key[:]) })
 	for i := range p.overlay.accepted {
-		b.Remember(p.overlay.accepted[i].key, &p.overlay.accepted[i].Accepted)
+		batch.Remember(p.overlay.accepted[i].key, &p.overlay.accepted[i].Accepted)
 	}
 
 	for _, id := range ids {
-		l := p.overlay.streams[id]
-		if l.head.Inline == nil && (l.inlined || l.head.Version-l.head.Snapshot >= p.limits.snapshotEvents) {
-			if err := p.putSnapshot(b, l); err != nil {
+		stream := p.overlay.streams[id]
+		snapshotDue := stream.inlined || stream.head.Version-stream.head.Snapshot >= p.limits.snapshotEvents
+		if stream.head.Inline == nil && snapshotDue {
+			if err := p.putSnapshot(batch, stream); err != nil {
 				return err
 			}
 		}
 
-		l.stored = l.head.Version
-		l.inlined = l.head.Inline != nil
-		b.PutHead(id, &l.head)
-		l.head.Inline, l.encoded = nil, nil // the cache has the decoded state
+		stream.stored = stream.head.Version
+		stream.inlined = stream.head.Inline != nil
+		batch.PutHead(id, &stream.head)
+
+		// The cache needs only the decoded state.
+		stream.head.Inline = nil
+		stream.encoded = nil
 	}
 
 	cp.NextCommand = p.overlay.nextCommand
@@ -365,14 +381,18 @@ func (p *partition) commit() (err error) {
 		cp.NextOutcome = p.overlay.outcomes[n-1].Offset + 1
 	}
 
-	if err := b.Commit(); err != nil {
+	if err := batch.Commit(); err != nil {
 		return err
 	}
 
 	p.cp = *cp
 	if n := len(p.overlay.events); n > 0 {
 		e := &p.overlay.events[n-1]
-		p.last = committedEvent{e.record.Offset, event.StreamKey(strings.Clone(string(e.stream))), e.env.Version}
+		p.last = committedEvent{
+			offset:  e.record.Offset,
+			stream:  event.StreamKey(strings.Clone(string(e.stream))),
+			version: e.env.Version,
+		}
 	}
 
 	for _, l := range p.overlay.streams {
@@ -383,40 +403,40 @@ func (p *partition) commit() (err error) {
 }
 
 // inline moves a small state into its head, and deletes the snapshot and the events that it replaces.
-func (p *partition) inline(b *store.Batch, id event.StreamKey, l *loadedStream) {
-	if !p.mayFitInline(l) {
+func (p *partition) inline(batch *store.Batch, id event.StreamKey, stream *loadedStream) {
+	if !p.mayFitInline(stream) {
 		return
 	}
 
-	data, err := p.encoded(l)
+	data, err := p.encoded(stream)
 	if err != nil || len(data) > p.limits.inline {
 		return // without an encoded state, its events are kept
 	}
 
-	if !l.inlined {
-		b.DeleteSnapshot(id)
-		b.DeleteEvents(id, l.head.Snapshot, l.stored)
+	if !stream.inlined {
+		batch.DeleteSnapshot(id)
+		batch.DeleteEvents(id, stream.head.Snapshot, stream.stored)
 	}
 
-	l.head.Inline = data
-	l.head.Snapshot = l.head.Version
-	l.bytes = len(data)
+	stream.head.Inline = data
+	stream.head.Snapshot = stream.head.Version
+	stream.bytes = len(data)
 }
 
 // putSnapshot replaces the stream's stored events with its state.
-func (p *partition) putSnapshot(b *store.Batch, l *loadedStream) error {
-	data, err := p.encodeState(l)
-	if err != nil && (!l.inlined || l.stored == 0) {
+func (p *partition) putSnapshot(batch *store.Batch, stream *loadedStream) error {
+	data, err := p.encodeState(stream)
+	if err != nil && (!stream.inlined || stream.stored == 0) {
 		return nil //nolint:nilerr // the store has its events
 	}
 	if err != nil {
-		return fmt.Errorf("snapshot of %s/%s: %w", p.typ.Name, l.id, err)
+		return fmt.Errorf("snapshot of %s/%s: %w", p.typ.Name, stream.id, err)
 	}
 
-	b.PutSnapshot(l.id, data)
-	b.DeleteEvents(l.id, l.head.Snapshot, l.head.Version)
-	l.head.Snapshot = l.head.Version
-	l.bytes = len(data)
+	batch.PutSnapshot(stream.id, data)
+	batch.DeleteEvents(stream.id, stream.head.Snapshot, stream.head.Version)
+	stream.head.Snapshot = stream.head.Version
+	stream.bytes = len(data)
 	return nil
 }
 
@@ -425,7 +445,7 @@ func (p *partition) close() error {
 	p.abort()
 	p.cache.close()
 	if p.store == nil {
-		return nil // it was set aside, and a new one could not be opened
+		return nil // the store was moved aside, and a new store could not be opened
 	}
 
 	return p.store.Close()

@@ -14,26 +14,26 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
-// Authorizer decides who may do what. It is called concurrently from the workers, for every command, so it must not
-// block. Its argument is only valid during the call. If it panics, the command is denied.
+// Authorizer decides whether a principal may send a command. The workers call it concurrently, for every command, so it
+// must not block. Its argument is valid only during the call. If it panics, the command is denied.
 type Authorizer interface {
 	Authorize(*AuthorizationRequest) Decision
 }
 
-// AuthorizationRequest is what an Authorizer decides on.
+// AuthorizationRequest is the input of an Authorizer.
 type AuthorizationRequest struct {
-	// Principal is the verified sender, as it counts for the stream's type; the zero value if the command was not
-	// signed.
+	// Principal is the verified sender, as it applies to the stream's aggregate type. It is the zero value if the
+	// command was not signed.
 	Principal principal.Principal
 	// Command is the command's type, such as "order.v1.PayOrder".
 	Command   string
 	Aggregate string
 	Stream    event.StreamID
-	// Exists reports whether the stream has events. Attributes are those of its state (see decider.Spec), which is the
-	// one that the command is decided on.
+	// Exists reports whether the stream has events. Attributes are the attributes (see decider.Spec) of the state that
+	// the command is decided on.
 	Exists     bool
 	Attributes map[string]any
-	// Owner is the user that the command makes the owner; empty for none.
+	// Owner is the user that the command makes the owner, or empty if there is none.
 	Owner string
 	// Backdated reports whether the command specifies its own time.
 	Backdated bool
@@ -50,7 +50,7 @@ type Decision struct {
 type Denial struct {
 	// Principal is "anonymous" if the command was not signed, or not with a valid signature.
 	Principal string
-	// Tenant is that of the stream.
+	// Tenant is the stream's tenant.
 	Tenant    string
 	Aggregate string
 	Stream    event.StreamID
@@ -78,7 +78,8 @@ func (d *Denial) message() string {
 	return fmt.Sprintf("%s may not do %s on %s/%s", d.Principal, d.Command, d.Aggregate, d.Stream)
 }
 
-// authChecker verifies who sent a command, and whether it is allowed. The zero value allows everything, as anonymous.
+// authChecker verifies the sender of a command and the sender's permission. The zero value treats every sender as
+// anonymous, and allows everything.
 type authChecker struct {
 	keys      *principal.Keyring
 	authorize Authorizer
@@ -87,84 +88,98 @@ type authChecker struct {
 // sender is the result of verifying a command's signature.
 type sender struct {
 	principal principal.Principal
-	// verifyErr is why the signature proves nothing; who is anonymous then.
+	// verifyErr is the reason why the signature is not valid. If it is set, principal is anonymous.
 	verifyErr error
 	// signature identifies a valid signature in the window, if signed is true.
 	signature store.CommandKey
 	signed    bool
-	// reactor reports whether a reactor has sent the command, or anybody may claim so because there are no keys.
+	// reactor reports whether a reactor has sent the command. Without keys it is true, because any sender may then
+	// claim to be a reactor.
 	reactor bool
 }
 
-// errCopiedRecord is why a record proves nothing that is a copy of a refused command. The state may have changed since,
-// but whoever signed it was told that it has no effect. If they repeat the command, it has a new signature.
+// errCopiedRecord denies a record that is a copy of a command that was not accepted. The state may have changed since,
+// but the signer has already received an outcome that reports no effect. A signer who repeats the command signs it
+// again, so the signature differs.
 var errCopiedRecord = errors.New(
 	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
 
-// errOtherTenant is why a signature proves nothing for a stream outside its principal's tenant.
+// errOtherTenant denies a command for a stream outside its principal's tenant.
 var errOtherTenant = errors.New("the principal does not belong to the tenant that the command names")
 
-// verifySender verifies who sent a command, and sets its principal. An error means that the store has failed.
-func (s *step) verifySender(p *partition, r *kgo.Record, c *event.Command, content string, now time.Time) error {
+// verifySender verifies the signature of a command, and sets the command's principal. An error means that the store has
+// failed.
+func (s *step) verifySender(
+	part *partition,
+	r *kgo.Record,
+	cmd *event.Command,
+	contentType string,
+	now time.Time,
+) error {
 	from := &s.scratch.sender
 	*from = sender{reactor: s.auth.keys == nil}
-	if s.auth.keys != nil && c.Auth != "" {
-		m := principal.MessageOf(c, content, r.Value)
-		from.principal, from.verifyErr = s.auth.keys.Verify([]byte(c.Auth), &m, receivedAt(r, now))
+	if s.auth.keys != nil && cmd.Auth != "" {
+		message := principal.MessageOf(cmd, contentType, r.Value)
+		from.principal, from.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(r, now))
 	}
 
 	if from.principal.Kind != principal.Anonymous {
-		from.signature = signatureKey(c.Auth)
+		from.signature = signatureKey(cmd.Auth)
 		from.signed = true
-		spent, err := p.lookup(from.signature)
+		previous, err := part.lookup(from.signature)
 		if err != nil {
 			return err
 		}
-		if spent != nil && spent.Offset != r.Offset {
+		if previous != nil && previous.Offset != r.Offset {
 			*from = sender{verifyErr: errCopiedRecord}
 		}
 	}
 
-	if who := &from.principal; from.signed && c.Tenant == "" {
+	who := &from.principal
+	if from.signed && cmd.Tenant == "" {
 		*who = who.OutsideTenant()
-	} else if from.signed && who.Tenant != c.Tenant && !who.MayChooseTenant() {
+	} else if from.signed && who.Tenant != cmd.Tenant && !who.MayChooseTenant() {
 		*from = sender{verifyErr: errOtherTenant}
 	}
 
-	c.Auth, c.Principal = "", ""
+	cmd.Auth = ""
+	cmd.Principal = ""
 	if from.signed {
-		c.Principal = from.principal.String()
+		cmd.Principal = from.principal.String()
 		from.reactor = from.principal.Kind == principal.Service && from.principal.ID == event.Reactors
 	}
 
 	if !from.reactor {
-		c.Origin, c.After = "", time.Time{}
+		cmd.Origin = ""
+		cmd.After = time.Time{}
 	}
 
 	return nil
 }
 
-// rememberSignature remembers the signature of a command that was not accepted. An accepted one is remembered by its
-// ID.
+// rememberSignature adds the signature of a command that was not accepted to the deduplication window. An accepted
+// command is remembered by its ID instead.
 func (s *step) rememberSignature(p *partition, r *kgo.Record, o *event.Outcome) {
-	if from := &s.scratch.sender; from.signed && o.Kind != event.Accepted {
+	from := &s.scratch.sender
+	if from.signed && o.Kind != event.Accepted {
 		o.Signature = from.signature[:]
 		p.remember(from.signature, store.Accepted{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano()})
 	}
 }
 
-// permitted reports whether the command's sender is proven and allowed to send it. If not, scratch has the denial.
-func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any, l *loadedStream) bool {
+// permitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
+// scratch.
+func (s *step) permitted(part *partition, r *kgo.Record, cmd *event.Command, body any, stream *loadedStream) bool {
 	who := s.scratch.sender.principal
-	unproven := s.scratch.sender.verifyErr
-	denied := func(code, policy, reason string) bool {
+	verifyErr := s.scratch.sender.verifyErr
+	deny := func(code, policy, reason string) bool {
 		s.scratch.denial = Denial{
 			Principal: who.String(),
-			Tenant:    c.Tenant,
-			Aggregate: c.Aggregate,
-			Stream:    c.Stream,
-			Command:   c.Type,
-			CommandID: c.ID,
+			Tenant:    cmd.Tenant,
+			Aggregate: cmd.Aggregate,
+			Stream:    cmd.Stream,
+			Command:   cmd.Type,
+			CommandID: cmd.ID,
 			Code:      code,
 			Policy:    policy,
 			Reason:    reason,
@@ -174,55 +189,54 @@ func (s *step) permitted(p *partition, r *kgo.Record, c *event.Command, body any
 		return false
 	}
 	switch {
-	case unproven == nil:
-	case errors.Is(unproven, principal.ErrExpired):
-		return denied(producer.CodePrincipalExpired, "", unproven.Error())
-	default:
-		return denied(producer.CodePrincipalInvalid, "", unproven.Error())
+	case errors.Is(verifyErr, principal.ErrExpired):
+		return deny(producer.CodePrincipalExpired, "", verifyErr.Error())
+	case verifyErr != nil:
+		return deny(producer.CodePrincipalInvalid, "", verifyErr.Error())
 	}
 
 	if s.auth.authorize == nil {
 		return true
 	}
 
-	if a := s.callAuthorizer(p, c, who, body, l); !a.Allowed {
-		return denied(producer.CodePermissionDenied, a.Policy, "")
+	if decision := s.callAuthorizer(part, cmd, who, body, stream); !decision.Allowed {
+		return deny(producer.CodePermissionDenied, decision.Policy, "")
 	}
 
 	return true
 }
 
-// callAuthorizer calls the Authorizer. If it panics, or the aggregate does, the command is denied.
+// callAuthorizer calls the Authorizer. If the Authorizer or the aggregate panics, the command is denied.
 func (s *step) callAuthorizer(
 	p *partition,
-	c *event.Command,
+	cmd *event.Command,
 	who principal.Principal,
 	body any,
-	l *loadedStream,
-) (a Decision) {
+	stream *loadedStream,
+) (decision Decision) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if s.panicked != nil {
-				s.panicked(p, c, "", reason, debug.Stack())
+				s.panicked(p, cmd, "", reason, debug.Stack())
 			}
 
-			a = Decision{}
+			decision = Decision{}
 		}
 	}()
 	return s.auth.authorize.Authorize(&AuthorizationRequest{
 		Principal:  who,
-		Command:    c.Type,
-		Aggregate:  c.Aggregate,
-		Stream:     c.Stream,
-		Exists:     l.Version > 0,
-		Attributes: l.typ.Attributes(l.State),
-		Owner:      l.typ.Owner(body),
-		Backdated:  !c.Time.IsZero(),
+		Command:    cmd.Type,
+		Aggregate:  cmd.Aggregate,
+		Stream:     cmd.Stream,
+		Exists:     stream.Version > 0,
+		Attributes: stream.typ.Attributes(stream.State),
+		Owner:      stream.typ.Owner(body),
+		Backdated:  !cmd.Time.IsZero(),
 	})
 }
 
-// receivedAt returns when the broker received a record. A timestamp from the producer proves nothing, so if the topic
-// has such timestamps, it returns now.
+// receivedAt returns the time at which the broker received a record. A timestamp that the producer has set cannot be
+// trusted, so if the topic has such timestamps, receivedAt returns now.
 func receivedAt(r *kgo.Record, now time.Time) time.Time {
 	const logAppendTime = 1
 	if r.Attrs.TimestampType() == logAppendTime {
@@ -235,22 +249,28 @@ func receivedAt(r *kgo.Record, now time.Time) time.Time {
 // reportDenials reports denials that have been committed.
 func (w *worker) reportDenials(denials []Denial) {
 	for i := range denials {
-		d := &denials[i]
+		denial := &denials[i]
 		attrs := []any{
-			"principal", d.Principal, "command", d.Command, "aggregate", d.Aggregate, "stream",
-			string(d.Stream), "commandId", d.CommandID,
-			"code", d.Code, "policy", d.Policy, "partition", d.Partition, "offset", d.Offset,
+			"principal", denial.Principal,
+			"command", denial.Command,
+			"aggregate", denial.Aggregate,
+			"stream", string(denial.Stream),
+			"commandId", denial.CommandID,
+			"code", denial.Code,
+			"policy", denial.Policy,
+			"partition", denial.Partition,
+			"offset", denial.Offset,
 		}
-		if d.Tenant != "" {
-			attrs = append(attrs, "tenant", d.Tenant)
+		if denial.Tenant != "" {
+			attrs = append(attrs, "tenant", denial.Tenant)
 		}
-		if d.Reason != "" {
-			attrs = append(attrs, "reason", d.Reason)
+		if denial.Reason != "" {
+			attrs = append(attrs, "reason", denial.Reason)
 		}
 
 		w.log.Warn("denied", attrs...)
-		if h := w.p.cfg.Hooks.Denied; h != nil {
-			h(*d)
+		if hook := w.p.cfg.Hooks.Denied; hook != nil {
+			hook(*denial)
 		}
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// A poison command makes its aggregate loop, or kills the process: Go can neither stop a goroutine nor recover from a
-// stack overflow. It is decided again after every restart. So the processor names it (watch for a loop, trail for a
-// crash), and an operator rejects it with Config.Reject.
+// A poison command makes its aggregate loop forever, or crashes the process: Go can neither stop a goroutine nor
+// recover from a stack overflow. The command is decided again after every restart. So the processor logs the command
+// (watch detects a loop, and crashMarker detects a crash), and an operator rejects it with Config.Reject.
 
-// rejectList are the entries of Config.Reject.
+// rejectList holds the entries of Config.Reject.
 type rejectList []string
 
 // matches reports whether an operator has rejected the command at an offset.
@@ -34,17 +34,34 @@ func (r rejectList) matches(p *partition, c *event.Command, offset int64) bool {
 
 // isValidRejectEntry reports whether an entry of Config.Reject can match a command.
 func isValidRejectEntry(logs []*aggregates.Type, name string) bool {
-	at, notPosition := event.ParsePosition(name)
+	position, positionErr := event.ParsePosition(name)
 	parts := strings.Split(name, "/")
 	return slices.ContainsFunc(logs, func(log *aggregates.Type) bool {
-		_, command := log.CommandOf(name)
-		stream := len(parts) == 2 && !log.Tenanted || len(parts) == 3 && log.Tenanted
-		return command || notPosition == nil && at.Aggregate == log.Name ||
-			stream && log.Member(parts[len(parts)-2]) != nil && event.CheckStreamID(parts[len(parts)-1]) == nil
+		if _, isCommand := log.CommandOf(name); isCommand {
+			return true
+		}
+
+		if positionErr == nil && position.Aggregate == log.Name {
+			return true
+		}
+
+		// A stream is "aggregate/id" or "tenant/aggregate/id".
+		wantParts := 2
+		if log.Tenanted {
+			wantParts = 3
+		}
+
+		if len(parts) != wantParts {
+			return false
+		}
+
+		aggregate := parts[len(parts)-2]
+		streamID := parts[len(parts)-1]
+		return log.Member(aggregate) != nil && event.CheckStreamID(streamID) == nil
 	})
 }
 
-// rejectHint tells an operator how to reject a command.
+// rejectHint returns instructions for an operator on how to reject a command.
 func (w *worker) rejectHint(r *kgo.Record) string {
 	at := event.Position{Aggregate: r.Topic, Partition: r.Partition, Offset: r.Offset}
 	if t := w.p.types[r.Topic]; t != nil {
@@ -59,9 +76,11 @@ func (w *worker) rejectHint(r *kgo.Record) string {
 // typeOf returns the type of a command.
 func typeOf(r *kgo.Record) string { return string(record.CommandType(r)) }
 
-// crashMarker is a file in shared memory that has the command while it is decided. Writing it takes no system call, and
-// the kernel keeps it however the process ends. A nil trail records nothing. The layout is: 1 while a command is
-// decided, the partition, the offset, and then topic, key and type, each with a zero byte after it.
+// crashMarker is a memory-mapped file that identifies the command that is being decided. Writing it needs no system
+// call, and the kernel keeps its contents however the process ends. A nil crashMarker records nothing.
+//
+// The layout is: a byte that is 1 while a command is being decided, the partition, the offset, and then the topic, the
+// key and the command type, each followed by a zero byte.
 type crashMarker []byte
 
 const (
@@ -75,10 +94,13 @@ func (t crashMarker) set(r *kgo.Record) {
 		return
 	}
 
-	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(t[:1], uint32(r.Partition)), uint64(r.Offset))
-	b = append(append(b, r.Topic...), 0)
+	b := binary.BigEndian.AppendUint32(t[:1], uint32(r.Partition))
+	b = binary.BigEndian.AppendUint64(b, uint64(r.Offset))
+	b = append(b, r.Topic...)
+	b = append(b, 0)
 	for _, text := range [...][]byte{r.Key, record.CommandType(r)} {
-		b = append(append(b, text[:min(len(text), crashMarkerTextBytes)]...), 0)
+		b = append(b, text[:min(len(text), crashMarkerTextBytes)]...)
+		b = append(b, 0)
 	}
 
 	t[0] = 1
@@ -90,7 +112,7 @@ func (t crashMarker) clear() {
 	}
 }
 
-// read returns the command that was entered and not left, and its type.
+// read returns the command that was set and not cleared, and its type. The record is nil if there is none.
 func (t crashMarker) read() (r *kgo.Record, typ string) {
 	texts := bytes.SplitN(t[crashMarkerHeaderBytes:], []byte{0}, 4)
 	if t[0] != 1 || len(texts) < 4 {
@@ -105,9 +127,9 @@ func (t crashMarker) read() (r *kgo.Record, typ string) {
 	}, string(texts[2])
 }
 
-// openCrashMarker opens the worker's trail, and reports the command at which the last process ended. It returns what
-// closes it.
-func (w *worker) openCrashMarker() (closeTrail func()) {
+// openCrashMarker opens the worker's crash marker, and logs the command that the last process was deciding when it
+// ended. It returns a function that closes the marker.
+func (w *worker) openCrashMarker() (closeMarker func()) {
 	mapped, unmap, err := mapFile(filepath.Join(w.p.cfg.Dir, w.id+".deciding"), crashMarkerBytes)
 	if err != nil {
 		w.log.Warn("if a command crashes this process, the next start cannot name it", "error", err)

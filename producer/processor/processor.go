@@ -1,7 +1,6 @@
 package processor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +38,7 @@ type Processor struct {
 
 	mu struct {
 		sync.Mutex
-		// ids are the recorded topic IDs, or the first ones that were seen.
+		// ids are the recorded topic IDs. For a topic without a record, the ID is the first one that was read.
 		ids map[string][16]byte
 	}
 }
@@ -85,7 +84,7 @@ func NewProcessor(cfg Config) (*Processor, error) {
 }
 
 // Run decides commands until the context ends. Then it finishes the current transactions, leaves the group and returns
-// nil. A worker that fails begins a new session, and reads from the log whatever it did not commit or cannot know.
+// nil. A worker that fails begins a new session, and reads from the log which of its transactions were committed.
 func (p *Processor) Run(ctx context.Context) error {
 	defer p.stores.Close()
 	defer p.admin.Close()
@@ -102,51 +101,50 @@ func (p *Processor) Run(ctx context.Context) error {
 type Partition struct {
 	Aggregate string
 	Number    int32
-	// State is "restoring", "serving" or "stopped". Err is why it stopped, or why restoring has to be retried. A
-	// partition with a command that the aggregate does not finish deciding is listed a second time, as "stuck".
+	// State is "restoring", "serving" or "stopped". Err is the reason why the partition stopped, or why the restore has
+	// to be retried. If the aggregate does not finish deciding a command, the partition is listed a second time, with
+	// the state "stuck".
 	State string
 	Err   error
 }
 
-// Status returns the partitions that this process owns. joined is false until the group has assigned each worker its
-// share, which may be empty. why is the reason that keeps a worker out of the group, if it is known.
-func (p *Processor) Status() (parts []Partition, joined bool, why error) {
+// Status returns the partitions that this process owns. joined is false until the group has given each worker its
+// assignment, which may be empty. joinErr is the error that keeps a worker out of the group, if it is known.
+func (p *Processor) Status() (parts []Partition, joined bool, joinErr error) {
 	joined = true
 	for _, w := range p.workers {
-		ps, ok, out := w.status()
-		parts, joined = append(parts, ps...), joined && ok
-		if out != nil {
-			why = out
+		workerParts, workerJoined, workerErr := w.status()
+		parts = append(parts, workerParts...)
+		joined = joined && workerJoined
+		if workerErr != nil {
+			joinErr = workerErr
 		}
 
 		if r := w.stuck.Load(); r != nil && r == w.deciding.Load() {
 			parts = append(parts, Partition{
-				Aggregate: p.types[r.Topic].Name, Number: r.Partition, State: "stuck",
-				Err: fmt.Errorf("deciding %s for the stream %s does not end; %s", typeOf(r), r.Key, w.rejectHint(r)),
+				Aggregate: p.types[r.Topic].Name,
+				Number:    r.Partition,
+				State:     "stuck",
+				Err: fmt.Errorf("deciding %s for the stream %s does not end; %s",
+					typeOf(r), r.Key, w.rejectHint(r)),
 			})
 		}
 	}
 
-	return parts, joined, why
+	return parts, joined, joinErr
 }
 
-// acquire opens the local store of a partition.
-func (p *Processor) acquire(ctx context.Context, t *aggregates.Type, number int32) (*partition, func() error, error) {
-	first := p.firstStore(t, number)
+// acquire locks and opens the local store of a partition. The returned function closes and unlocks the store.
+func (p *Processor) acquire(ctx context.Context, typ *aggregates.Type, number int32) (*partition, func() error, error) {
+	first := p.firstStore(typ, number)
 	dir, lock, err := lockStore(ctx, first)
 	if err != nil {
-		return nil, nil, fmt.Errorf("the local store of %s/%d: %w", t.Name, number, err)
+		return nil, nil, fmt.Errorf("the local store of %s/%d: %w", typ.Name, number, err)
 	}
 
-	s, err := p.stores.Open(dir)
-	if err != nil && !slices.ContainsFunc(resourceErrors, func(why error) bool { return errors.Is(err, why) }) {
-		// Whatever is wrong with the store, the log has everything. Keep the store for an investigation.
-		aside := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
-		p.cfg.Logger.Error("the local store cannot be opened: setting it aside and rebuilding it from the log",
-			"dir", dir, "aside", aside, "error", err)
-		if err = os.Rename(dir, aside); err == nil {
-			s, err = p.stores.Open(dir)
-		}
+	localStore, err := p.stores.Open(dir)
+	if err != nil && !isResourceError(err) {
+		localStore, err = p.replaceDamagedStore(dir, err)
 	}
 
 	if err != nil {
@@ -155,22 +153,42 @@ func (p *Processor) acquire(ctx context.Context, t *aggregates.Type, number int3
 	}
 
 	part := &partition{
-		typ:    t,
-		topics: topology.TopicsOf(p.cfg.Prefix, t.Name),
+		typ:    typ,
+		topics: topology.TopicsOf(p.cfg.Prefix, typ.Name),
 		number: number,
 		limits: p.cfg.limits(),
-		store:  s,
+		store:  localStore,
 		dir:    dir,
 		cache:  newCache(&p.budget),
 	}
-	return part, func() error {
+	release := func() error {
 		err := part.close()
-		if part.supersedes { // a spare store that is half built would replace a whole one
+		// Only a spare store that has caught up is promoted. A half-built store must not replace a complete one.
+		if part.supersedes {
 			err = errors.Join(err, promote(first, dir))
 		}
 
 		return errors.Join(err, lock.Release())
-	}, nil
+	}
+	return part, release, nil
+}
+
+// replaceDamagedStore renames a store that cannot be opened, and opens an empty store in its place. No data is lost,
+// because the log contains everything. The damaged store is kept for an investigation.
+func (p *Processor) replaceDamagedStore(dir string, openErr error) (*store.Store, error) {
+	movedTo := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
+	p.cfg.Logger.Error("the local store cannot be opened: moving it aside and rebuilding it from the log",
+		"dir", dir, "aside", movedTo, "error", openErr)
+	if err := os.Rename(dir, movedTo); err != nil {
+		return nil, err
+	}
+
+	return p.stores.Open(dir)
+}
+
+// isResourceError reports whether err is one of resourceErrors.
+func isResourceError(err error) bool {
+	return slices.ContainsFunc(resourceErrors, func(target error) bool { return errors.Is(err, target) })
 }
 
 // resourceErrors are errors that do not mean that a store is damaged: permissions are missing, the disk is full, or too
@@ -181,13 +199,14 @@ var resourceErrors = []error{fs.ErrPermission, syscall.ENOSPC, syscall.EMFILE, s
 type topicInfo struct {
 	// count is the number of partitions of each topic.
 	count int32
-	// ids are the current topic IDs, recorded those that they should be.
+	// ids are the current topic IDs, and recorded are the expected IDs.
 	ids, recorded map[string][16]byte
 }
 
-// clusterLookup are what the restores of an assignment ask the brokers once, and not for each partition.
+// clusterLookup holds the cluster metadata that the restores of one assignment share, so that the metadata is not
+// requested once for each partition.
 type clusterLookup struct {
-	done       chan struct{} // closed when the rest is set
+	done       chan struct{} // closed when the other fields are set
 	recoveries topology.Recoveries
 	err        error
 	topics     map[string]topicLookup // by commands topic
@@ -198,21 +217,21 @@ type topicLookup struct {
 	err error
 }
 
-// startLookup begins to ask about the aggregate types with these commands topics.
+// startLookup requests, in the background, the metadata of the aggregate types with these commands topics.
 func (p *Processor) startLookup(ctx context.Context, topics ...string) *clusterLookup {
-	a := &clusterLookup{done: make(chan struct{}), topics: map[string]topicLookup{}}
+	lookup := &clusterLookup{done: make(chan struct{}), topics: map[string]topicLookup{}}
 	go func() {
-		defer close(a.done)
-		a.recoveries, a.err = topology.ReadRecoveries(ctx, p.admin, p.cfg.Kafka, p.cfg.Prefix)
+		defer close(lookup.done)
+		lookup.recoveries, lookup.err = topology.ReadRecoveries(ctx, p.admin, p.cfg.Kafka, p.cfg.Prefix)
 		for _, topic := range topics {
-			d, err := p.describe(ctx, p.types[topic])
-			a.topics[topic] = topicLookup{d, err}
+			info, err := p.describe(ctx, p.types[topic])
+			lookup.topics[topic] = topicLookup{info, err}
 		}
 	}()
-	return a
+	return lookup
 }
 
-// wait returns what a partition's restore needs to know. It waits until ctx ends.
+// wait blocks until the lookup is done or ctx ends, and returns the metadata for the partitions of a commands topic.
 func (a *clusterLookup) wait(ctx context.Context, topic string) (topology.Recoveries, topicInfo, error) {
 	select {
 	case <-a.done:
@@ -220,59 +239,63 @@ func (a *clusterLookup) wait(ctx context.Context, topic string) (topology.Recove
 		return nil, topicInfo{}, ctx.Err()
 	}
 
-	t := a.topics[topic]
-	return a.recoveries, t.topicInfo, cmp.Or(a.err, t.err)
+	result := a.topics[topic]
+	if a.err != nil {
+		return a.recoveries, result.topicInfo, a.err
+	}
+
+	return a.recoveries, result.topicInfo, result.err
 }
 
-// describe queries the brokers, not the client's metadata cache.
-func (p *Processor) describe(ctx context.Context, t *aggregates.Type) (topicInfo, error) {
-	topics := topology.TopicsOf(p.cfg.Prefix, t.Name)
-	d := topicInfo{ids: map[string][16]byte{}}
+// describe returns the topicInfo of an aggregate type. It queries the brokers, not the client's metadata cache.
+func (p *Processor) describe(ctx context.Context, typ *aggregates.Type) (topicInfo, error) {
+	topics := topology.TopicsOf(p.cfg.Prefix, typ.Name)
+	info := topicInfo{ids: map[string][16]byte{}}
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	for _, name := range topics.All() {
-		rt := kmsg.NewMetadataRequestTopic()
-		rt.Topic = kmsg.StringPtr(name)
-		req.Topics = append(req.Topics, rt)
+		topic := kmsg.NewMetadataRequestTopic()
+		topic.Topic = kmsg.StringPtr(name)
+		req.Topics = append(req.Topics, topic)
 	}
 
 	resp, err := req.RequestWith(ctx, p.admin)
 	if err != nil {
-		return d, fmt.Errorf("%w: topics of %s: %w", event.ErrUnavailable, t.Name, err)
+		return info, fmt.Errorf("%w: topics of %s: %w", event.ErrUnavailable, typ.Name, err)
 	}
 
 	for i := range resp.Topics {
-		rt := &resp.Topics[i]
-		name := *rt.Topic
-		err := kerr.ErrorForCode(rt.ErrorCode)
-		if err == nil && len(rt.Partitions) == 0 {
+		topic := &resp.Topics[i]
+		name := *topic.Topic
+		err := kerr.ErrorForCode(topic.ErrorCode)
+		if err == nil && len(topic.Partitions) == 0 {
 			err = kerr.UnknownTopicOrPartition
 		}
 
 		if err != nil {
-			return d, fmt.Errorf("%w: topic %s: %w; `cqrsflow topology apply` creates missing topics",
+			return info, fmt.Errorf("%w: topic %s: %w; `cqrsflow topology apply` creates missing topics",
 				event.ErrUnavailable, name, err)
 		}
 
-		if n := int32(len(rt.Partitions)); d.count == 0 {
-			d.count = n
-		} else if n != d.count {
-			return d, fmt.Errorf("%w: topic %s has %d partitions, another of %s has %d: all topics of an aggregate "+
+		if n := int32(len(topic.Partitions)); info.count == 0 {
+			info.count = n
+		} else if n != info.count {
+			return info, fmt.Errorf("%w: topic %s has %d partitions, another of %s has %d: all topics of an aggregate "+
 				"type must have the same number",
-				event.ErrCorrupt, name, n, t.Name, d.count)
+				event.ErrCorrupt, name, n, typ.Name, info.count)
 		}
 
-		d.ids[name] = rt.TopicID
+		info.ids[name] = topic.TopicID
 	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, name := range topics.All() {
 		if _, known := p.mu.ids[name]; !known {
-			p.mu.ids[name] = d.ids[name]
+			p.mu.ids[name] = info.ids[name]
 		}
 	}
 
-	d.recorded = maps.Clone(p.mu.ids)
-	return d, nil
+	info.recorded = maps.Clone(p.mu.ids)
+	return info, nil
 }

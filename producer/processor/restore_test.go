@@ -95,7 +95,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := rs.rebuild(ctx, part, log, true); err != nil {
+	if err := rs.rebuildOnce(ctx, part, log, true); err != nil {
 		t.Fatalf("from the snapshots: %v", err)
 	}
 

@@ -13,17 +13,17 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// A snapshot round is an incremental snapshot of a partition. It writes what has changed since the last round to the
-// compacted snapshots topic: the commands that the window knows (see pages.go), the state of every changed stream, and
-// then a marker. An owner without a local store reads this and continues from the marker, instead of reading the whole
-// log.
+// A snapshot round is an incremental snapshot of a partition. It writes the changes since the last round to the
+// compacted snapshots topic: the commands in the deduplication window (see pages.go), the state of every changed
+// stream, and then a marker. An owner without a local store reads this topic and continues from the marker, instead of
+// reading the whole log.
 //
-// A round advances with the partition's transactions, a few snapshots with each. Without commands it has transactions
-// of its own. These commit the partition's offset again, because a transaction without offsets would not be fenced
-// after the partition has moved (KIP-447).
+// A round advances with the partition's transactions, each of which writes a few snapshots. If there are no commands,
+// the round runs separate transactions. These transactions commit the partition's offset again, because a transaction
+// without offsets would not be fenced after the partition has moved (KIP-447).
 //
-// A stream's mark is deleted once its snapshot is written. So a round that is interrupted leaves only the rest to the
-// next.
+// A stream's mark is deleted once its snapshot is written. So after an interruption, the next round writes only the
+// remaining streams.
 
 const (
 	// roundBytes is the approximate limit for the snapshots in one transaction, because states can be large.
@@ -31,7 +31,8 @@ const (
 	// idleStep is how many snapshots a transaction without commands writes. A command that arrives meanwhile waits for
 	// a few milliseconds.
 	idleStep = 2000
-	// roundWaitTimeout is how long a round waits for commands of its partition while others have some.
+	// roundWaitTimeout is how long a round waits for commands on its partition while other partitions have commands.
+	// After that, it runs a separate transaction.
 	roundWaitTimeout = time.Second
 )
 
@@ -40,16 +41,17 @@ const markerKey = "!checkpoint"
 
 // round is the state of a partition's snapshot rounds.
 type round struct {
-	// last is when the last round began, stepped when it last advanced. After a step has failed, the round waits until
-	// retry.
+	// last is when the last round began, and stepped is when it last advanced. After a step has failed, the round waits
+	// until retry.
 	last, stepped, retry time.Time
-	// from is the offset from which events count towards the next round: where the last one began, unless it was
-	// interrupted.
+	// from is the offset from which events count towards the next round. It is the offset at which the last round
+	// began, unless that round was interrupted.
 	from int64
-	// done is the marker of the last complete round; nil for none. marker is that of the round in progress, if any.
+	// done is the marker of the last complete round, and marker is the marker of the round in progress. Each is nil if
+	// there is no such round.
 	done, marker *cqrsflowv1.CheckpointMarker
-	// window is the position in the window at which the round continues; nil once it is done with the window. mark is
-	// the position among the marks at which it continues.
+	// window is the position in the deduplication window at which the round continues, or nil once the window is
+	// written. mark is the position among the marks at which the round continues.
 	window, mark store.Cursor
 	// begun means that a transaction of this round was committed.
 	begun bool
@@ -58,7 +60,7 @@ type round struct {
 	incomplete bool
 }
 
-// roundStep is what a transaction contributes to a round.
+// roundStep is one transaction's contribution to a snapshot round.
 type roundStep struct {
 	window, mark store.Cursor
 	// unwritten are the marks of streams that got no snapshot.
@@ -69,10 +71,14 @@ type roundStep struct {
 	done bool
 }
 
-// isRoundDue reports whether there is something to do for a round.
+// isRoundDue reports whether a snapshot round is in progress or should begin.
 func (p *partition) isRoundDue(now time.Time) bool {
-	return p.round.marker != nil || p.eventsSinceRound() >= p.limits.roundEvents ||
-		p.eventsSinceRound() > 0 && now.Sub(p.round.last) >= p.limits.roundAge
+	if p.round.marker != nil {
+		return true
+	}
+
+	events := p.eventsSinceRound()
+	return events >= p.limits.roundEvents || (events > 0 && now.Sub(p.round.last) >= p.limits.roundAge)
 }
 
 // nextRound returns the partition whose snapshot round has waited longest, if there is one, and how long the worker may
@@ -86,8 +92,11 @@ func (w *worker) nextRound(now time.Time) (next *ownedPartition, within time.Dur
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, o := range w.mu.owned {
+		if o.state != serving {
+			continue
+		}
+
 		switch {
-		case o.state != serving:
 		case o.part.isRoundDue(now) && now.Before(o.part.round.retry):
 			within = min(within, o.part.round.retry.Sub(now))
 		case o.part.isRoundDue(now):
@@ -109,9 +118,9 @@ func (w *worker) nextRound(now time.Time) (next *ownedPartition, within time.Dur
 // eventsSinceRound is the approximate number of events since the last round began.
 func (p *partition) eventsSinceRound() int64 { return p.cp.NextEvent - p.round.from }
 
-// advanceRound adds the next step of a round to the transaction, with up to most snapshots, and begins a round if one
-// is due. The transaction must still be empty, so that the states are those in the log.
-func (p *partition) advanceRound(now time.Time, most int, emit emit) (err error) {
+// advanceRound adds the next step of a snapshot round to the transaction, with at most limit snapshots. It begins a
+// round if one is due. The transaction must still be empty, so that the states match the log.
+func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error) {
 	if !p.isRoundDue(now) {
 		return nil
 	}
@@ -120,51 +129,33 @@ func (p *partition) advanceRound(now time.Time, most int, emit emit) (err error)
 			err = fmt.Errorf("snapshot round of %s: %w", p, err)
 		}
 	}()
-	r, step := &p.round, &p.overlay.round
-	r.stepped = now
-	if r.marker == nil {
-		r.last = now
-		r.from = p.cp.NextEvent
-		r.begun = false
-		r.incomplete = false
-		r.mark = store.FirstMark()
-		r.marker = &cqrsflowv1.CheckpointMarker{
-			EventOffset:          p.cp.NextEvent,
-			Events:               p.cp.Events,
-			AppendOffset:         p.cp.LastAppend + 1,
-			CommandOffset:        p.cp.NextCommand,
-			OutcomeOffset:        p.cp.NextOutcome,
-			TopicId:              fmt.Sprintf("%x", p.cp.EventsID),
-			RecordedTimeUnixNano: p.cp.Recorded,
-			StateVersion:         p.cp.StateVersion,
-			Generation:           p.cp.Generation,
-			Window: &cqrsflowv1.KnownWindow{
-				Epoch: p.cp.Epoch, Count: p.cp.EpochCount, BeganUnixNano: p.cp.EpochBegan,
-				Pages: r.done.GetWindow().GetPages(), Checksums: r.done.GetWindow().GetChecksums(),
-			},
-		}
-		r.window = store.EpochStart(r.done.GetWindow().GetEpoch())
+	current := &p.round
+	step := &p.overlay.round
+	current.stepped = now
+	if current.marker == nil {
+		p.beginRound(now)
 	}
 
-	if !r.begun {
-		// From now on, pages are overwritten that another owner's later round may need. So the topic goes back to the
-		// round that this one continues.
-		if err := p.writeMarker(r.done, emit); err != nil {
+	if !current.begun {
+		// This round may overwrite pages that a later round of another owner needs. So the topic's marker is first
+		// reset to the round that this round continues.
+		if err := p.writeMarker(current.done, emit); err != nil {
 			return err
 		}
 	}
 
-	step.window, step.mark = r.window, r.mark
-	if r.window != nil {
+	step.window = current.window
+	step.mark = current.mark
+	if current.window != nil {
 		return p.writePage(emit)
 	}
 
-	marks, err := p.store.Changed(r.mark, r.marker.EventOffset, most)
+	marks, err := p.store.Changed(current.mark, current.marker.EventOffset, limit)
 	if err != nil {
 		return err
 	}
 
-	step.done = len(marks) < most
+	step.done = len(marks) < limit
 	err = p.store.WithOrderedReads(func() error {
 		size := 0
 		for _, mark := range marks {
@@ -180,7 +171,7 @@ func (p *partition) advanceRound(now time.Time, most int, emit emit) (err error)
 
 			step.mark = mark.Next()
 			if rec == nil {
-				r.incomplete = true
+				current.incomplete = true
 				step.unwritten = append(step.unwritten, mark)
 				continue
 			}
@@ -194,19 +185,49 @@ func (p *partition) advanceRound(now time.Time, most int, emit emit) (err error)
 	if err != nil {
 		return err
 	}
-	if step.done && !r.incomplete {
-		return p.writeMarker(r.marker, emit)
+	if step.done && !current.incomplete {
+		return p.writeMarker(current.marker, emit)
 	}
 
 	return nil
 }
 
-// writeMarker writes a marker to the snapshots topic. A nil one says that there is no complete round.
+// beginRound begins a snapshot round at the partition's checkpoint.
+func (p *partition) beginRound(now time.Time) {
+	r := &p.round
+	r.last = now
+	r.from = p.cp.NextEvent
+	r.begun = false
+	r.incomplete = false
+	r.mark = store.FirstMark()
+	r.marker = &cqrsflowv1.CheckpointMarker{
+		EventOffset:          p.cp.NextEvent,
+		Events:               p.cp.Events,
+		AppendOffset:         p.cp.LastAppend + 1,
+		CommandOffset:        p.cp.NextCommand,
+		OutcomeOffset:        p.cp.NextOutcome,
+		TopicId:              fmt.Sprintf("%x", p.cp.EventsID),
+		RecordedTimeUnixNano: p.cp.Recorded,
+		StateVersion:         p.cp.StateVersion,
+		Generation:           p.cp.Generation,
+		Window: &cqrsflowv1.KnownWindow{
+			Epoch:         p.cp.Epoch,
+			Count:         p.cp.EpochCount,
+			BeganUnixNano: p.cp.EpochBegan,
+			Pages:         r.done.GetWindow().GetPages(),
+			Checksums:     r.done.GetWindow().GetChecksums(),
+		},
+	}
+	r.window = store.EpochStart(r.done.GetWindow().GetEpoch())
+}
+
+// writeMarker writes a marker to the snapshots topic. A nil marker means that there is no complete round.
 func (p *partition) writeMarker(m *cqrsflowv1.CheckpointMarker, emit emit) error {
 	rec := &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(markerKey)}
 	if m != nil {
 		var err error
-		if rec.Value, err = proto.Marshal(m); err != nil {
+		rec.Value, err = proto.Marshal(m)
+		if err != nil {
 			return err
 		}
 	}
@@ -215,10 +236,10 @@ func (p *partition) writeMarker(m *cqrsflowv1.CheckpointMarker, emit emit) error
 	return nil
 }
 
-// snapshotRecord returns the record of a stream's state. It returns nil if the state cannot be read or is too large;
-// the events then have to suffice.
+// snapshotRecord returns the snapshot record of a stream's state. It returns nil if the state cannot be read or is too
+// large. A restore must then read the stream's events.
 func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
-	l, err := p.load(id)
+	stream, err := p.load(id)
 	if err != nil && !isUnreadable(err) {
 		return nil, err
 	}
@@ -226,51 +247,52 @@ func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
 		return nil, nil //nolint:nilerr // a stream that cannot be replayed gets no snapshot, and its commands are rejected
 	}
 
-	state, err := p.encodeState(l)
+	state, err := p.encodeState(stream)
 	if err != nil || len(state) > p.limits.eventBytes {
 		return nil, nil //nolint:nilerr // likewise
 	}
 
 	value, err := proto.Marshal(&cqrsflowv1.Snapshot{
-		Version:                  int64(l.Version),
-		EventOffset:              l.head.Offset,
+		Version:                  int64(stream.Version),
+		EventOffset:              stream.head.Offset,
 		StateVersion:             p.typ.Version,
 		State:                    state,
-		RecordedTimeUnixNano:     l.head.RecordedTime,
-		EffectiveTimeMaxUnixNano: l.head.EffectiveMax,
+		RecordedTimeUnixNano:     stream.head.RecordedTime,
+		EffectiveTimeMaxUnixNano: stream.head.EffectiveMax,
 		Generation:               p.cp.Generation,
 	})
 	return &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(id), Value: value}, err
 }
 
 // recordRound adds the round's progress in a committed transaction to the batch and its checkpoint.
-func (p *partition) recordRound(b *store.Batch) error {
-	r, step := &p.round, &p.overlay.round
-	if r.marker == nil {
+func (p *partition) recordRound(batch *store.Batch) error {
+	current := &p.round
+	step := &p.overlay.round
+	if current.marker == nil {
 		return nil
 	}
 
-	b.Checkpoint.Round = r.marker.EventOffset
-	b.Unmark(r.mark, step.mark, step.unwritten) // the next round tries those again
-	r.begun = true
-	r.window = step.window
-	r.mark = step.mark
+	batch.Checkpoint.Round = current.marker.EventOffset
+	batch.Unmark(current.mark, step.mark, step.unwritten) // the next round retries the unwritten streams
+	current.begun = true
+	current.window = step.window
+	current.mark = step.mark
 	if step.pages != nil {
-		r.marker.Window = step.pages
+		current.marker.Window = step.pages
 	}
 	if !step.done {
 		return nil
 	}
 
-	marker := r.marker
-	r.marker = nil
-	if r.incomplete {
+	marker := current.marker
+	current.marker = nil
+	if current.incomplete {
 		return nil
 	}
 
-	r.done = marker
+	current.done = marker
 	encoded, err := proto.Marshal(marker)
-	b.SetNote(store.LastRound, encoded)
+	batch.SetNote(store.LastRound, encoded)
 	return err
 }
 

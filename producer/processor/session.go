@@ -23,22 +23,22 @@ import (
 
 const (
 	// rejoinTimeout is how long the group waits for members to rejoin during a rebalance, in addition to the longest
-	// transaction. It is short because nobody can commit in that time, and the group waits for all of it if a member
-	// has disappeared. A member that is late simply rejoins.
+	// transaction. It is short because no member can commit during that time, and the group waits for the whole timeout
+	// if a member has disappeared. A member that is late simply rejoins.
 	rejoinTimeout = 5 * time.Second
-	// heartbeatInterval is how soon a member notices a rebalance. Partitions that move have no owner until all members
-	// have.
+	// heartbeatInterval determines how soon a member notices a rebalance. Partitions that move have no owner until all
+	// members have noticed it.
 	heartbeatInterval = 125 * time.Millisecond
 	// fetchWait is how long the broker waits for commands. A partition that has been restored is not fetched until the
-	// current fetch returns. With the heartbeat, it also makes the requests of an idle worker: 16 a second.
+	// current fetch returns. Together with the heartbeats, an idle worker sends 16 requests per second.
 	fetchWait = 125 * time.Millisecond
 	// leaveTimeout is how long a session may take to leave the group.
 	leaveTimeout = 2 * time.Second
-	// bufferedPollThreshold is the longest time in which a poll returns what had been fetched before.
+	// bufferedPollThreshold is the longest duration of a poll that returns records which were already buffered.
 	bufferedPollThreshold = 500 * time.Microsecond
-	// transactionPause is the pause between two transactions of a busy worker. The brokers write the markers of the
-	// last one in it. If the next one began earlier, its first records would wait for 20 ms
-	// (add.partitions.to.txn.retry.backoff.ms).
+	// transactionPause is the pause between two transactions of a busy worker. During the pause, the brokers write the
+	// markers of the previous transaction. If the next transaction began earlier, its first records would wait for 20
+	// ms (add.partitions.to.txn.retry.backoff.ms).
 	transactionPause = 15 * time.Millisecond
 	// recordOverhead is space for key, headers and batch around the largest body.
 	recordOverhead = 64 << 10
@@ -104,13 +104,19 @@ func (w *worker) session(ctx context.Context) error {
 	return w.serve(ctx, life, sess)
 }
 
-// removeFormerMember removes the member of an earlier session from the group. If its coordinator was away when that
-// ended, it could not leave, and the next coordinator would wait for it for a whole session timeout.
+// removeFormerMember removes the member of an earlier session from the group. If the coordinator was unavailable when
+// that session ended, the member could not leave, and the next coordinator would wait a whole session timeout for it.
 func (w *worker) removeFormerMember(life context.Context, member string) {
 	ctx, cancel := context.WithTimeout(life, 3*w.p.cfg.SessionTimeout)
 	defer cancel()
-	for txn.Remove(ctx, w.p.admin, w.p.cfg.group, "it has a new session", member) != nil &&
-		backoff.Sleep(ctx, time.Second) == nil {
+	for {
+		if err := txn.Remove(ctx, w.p.admin, w.p.cfg.group, "it has a new session", member); err == nil {
+			return
+		}
+
+		if backoff.Sleep(ctx, time.Second) != nil {
+			return
+		}
 	}
 }
 
@@ -118,7 +124,7 @@ func (w *worker) removeFormerMember(life context.Context, member string) {
 func (w *worker) options(alive, life context.Context) []kgo.Opt {
 	cfg := &w.p.cfg
 	topics := slices.Collect(maps.Keys(w.p.types))
-	opts := append(cfg.Kafka[:len(cfg.Kafka):len(cfg.Kafka)],
+	opts := append(slices.Clip(cfg.Kafka),
 		kgo.WithContext(alive),
 		kgo.TransactionalID(w.id),
 		kgo.WithHooks(w.gate),
@@ -133,11 +139,12 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 		kgo.SessionTimeout(cfg.SessionTimeout),
 		kgo.HeartbeatInterval(min(heartbeatInterval, cfg.SessionTimeout/3)),
 		kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinTimeout),
-		// Flushing ends it, so a small transaction takes one request, and a large one is written while it is decided.
+		// A flush ends the linger. So a small transaction takes one request, and a large transaction is written while
+		// it is being decided.
 		kgo.ProducerLinger(5*time.Millisecond),
 		kgo.ProducerBatchMaxBytes(int32(max(1<<20, cfg.EventBytes+recordOverhead))),
 		kgo.MaxBufferedRecords(1<<20),
-		// Deciding waits while this much has not been written. A single larger record would never be.
+		// Deciding blocks while this many bytes are unwritten. A single record above the limit would never be written.
 		kgo.MaxBufferedBytes(max(2*cfg.BatchBytes, 2*(cfg.EventBytes+recordOverhead))),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
@@ -157,19 +164,19 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession) error {
 	aborts := 0
 	for {
-		if err := w.gate.Check(); err != nil { // now, not when the next commands wait
+		if err := w.gate.Check(); err != nil { // fail now, before commands are waiting
 			return err
 		}
 
-		flush := w.flushStores(time.Now())
-		o, within := w.nextRound(time.Now())
-		if o != nil && time.Since(o.part.round.stepped) > roundWaitTimeout {
-			if err := w.runSnapshotTransaction(ctx, life, sess, o); err != nil {
+		untilFlush := w.flushStores(time.Now())
+		roundPartition, untilRound := w.nextRound(time.Now())
+		if roundPartition != nil && time.Since(roundPartition.part.round.stepped) > roundWaitTimeout {
+			if err := w.runSnapshotTransaction(ctx, life, sess, roundPartition); err != nil {
 				return err
 			}
 		}
 
-		fetches := w.poll(ctx, sess, min(within, flush))
+		fetches := w.poll(ctx, sess, min(untilRound, untilFlush))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -181,16 +188,19 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		}
 
 		w.handleFetchErrors(life, sess.Client(), fetches)
-		if again, err := w.rearm(ctx, sess); err != nil {
+		rearmed, err := w.rearm(ctx, sess)
+		if err != nil {
 			return err
-		} else if again {
+		}
+
+		if rearmed {
 			continue // the same records will be polled again
 		}
 
 		if fetches.NumRecords() == 0 {
 			w.stopAtOversizedBatches(fetches)
-			if o != nil {
-				if err := w.runSnapshotTransaction(ctx, life, sess, o); err != nil {
+			if roundPartition != nil {
+				if err := w.runSnapshotTransaction(ctx, life, sess, roundPartition); err != nil {
 					return err
 				}
 			}
@@ -212,12 +222,13 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 
 		aborts++
 		// The cause of repeated aborts needs time to go away.
-		_ = backoff.Sleep(ctx, min(time.Duration(aborts*aborts)*10*time.Millisecond, time.Second))
+		delay := time.Duration(aborts*aborts) * 10 * time.Millisecond
+		_ = backoff.Sleep(ctx, min(delay, time.Second))
 	}
 }
 
-// flushStores writes local stores to disk whose changes have been in memory for long enough. It returns when to call it
-// again.
+// flushStores writes to disk the local stores whose changes have been in memory for long enough. It returns the time
+// until the next call is due.
 func (w *worker) flushStores(now time.Time) (within time.Duration) {
 	within = store.FlushAfter
 	var due []*ownedPartition
@@ -234,7 +245,7 @@ func (w *worker) flushStores(now time.Time) (within time.Duration) {
 		}
 	}
 
-	w.mu.busy = len(due) > 0 // as in enter: the stores must not be closed meanwhile
+	w.mu.busy = len(due) > 0 // as in beginBusy: the stores must not be closed meanwhile
 	w.mu.Unlock()
 	if len(due) == 0 {
 		return within
@@ -256,14 +267,15 @@ func (w *worker) handleFetchErrors(life context.Context, cl *kgo.Client, fetches
 			return
 		}
 
-		if session := new(kgo.ErrGroupSession); errors.As(err, &session) {
+		if session, ok := errors.AsType[*kgo.ErrGroupSession](err); ok {
 			w.setJoinError(session)
 		}
 
 		w.log.Log(life, topology.GroupErrorLevel(err), "fetching commands",
 			"topic", topic, "partition", n, "error", err)
 		// The topic was deleted, recreated or truncated. Restoring the partition detects that and stops it.
-		if cut := new(kgo.ErrDataLoss); errors.Is(err, kerr.UnknownTopicID) || errors.As(err, &cut) {
+		_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
+		if truncated || errors.Is(err, kerr.UnknownTopicID) {
 			if o := w.serving(topicPartition{topic, n}); o != nil {
 				w.restoreAgain(life, cl, o)
 			}
@@ -271,12 +283,12 @@ func (w *worker) handleFetchErrors(life context.Context, cl *kgo.Client, fetches
 	})
 }
 
-// stopAtOversizedBatches stops partitions at a batch that would take too much memory, because the client reads no
-// further. The records before it must have been decided. If their transaction was aborted, the client reports the batch
-// again.
+// stopAtOversizedBatches stops each partition that has reached a batch too large to decompress, because the client
+// cannot read past such a batch. The records before the batch must have been decided. If their transaction was aborted,
+// the client reports the batch again.
 func (w *worker) stopAtOversizedBatches(fetches kgo.Fetches) {
 	fetches.EachError(func(topic string, n int32, err error) {
-		if large := new(kgo.ErrDecompressTooLarge); errors.As(err, &large) {
+		if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](err); ok {
 			w.stop(topicPartition{topic, n},
 				fmt.Errorf("%w: %w; if it is no mistake of yours, delete the records before offset %d with "+
 					"kafka-delete-records, and restart the processor",
@@ -286,8 +298,8 @@ func (w *worker) stopAtOversizedBatches(fetches kgo.Fetches) {
 }
 
 // poll waits for commands, at most for the given time, or until partitions are revoked.
-func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, within time.Duration) kgo.Fetches {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, timeout time.Duration) kgo.Fetches {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	w.mu.Lock()
 	w.mu.wake = cancel
@@ -303,7 +315,8 @@ func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, withi
 		return fetches
 	}
 
-	// These were waiting, so there are more to come. Each transaction costs the brokers the same, however small it is.
+	// These records were already buffered, so more are likely to come. Collect them, because each transaction costs the
+	// brokers the same, however small it is.
 	ctx, cancel = context.WithDeadline(ctx, w.ended.Add(transactionPause))
 	defer cancel()
 	for n := fetches.NumRecords(); n > 0 && n < w.batch && ctx.Err() == nil; n = fetches.NumRecords() {

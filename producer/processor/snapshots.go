@@ -17,91 +17,95 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// fromSnapshots replaces the store by one as of the last complete round of snapshots. It returns false if there is
-// none, or if a record is damaged or missing. Then nothing of the topic is used, because the log has everything.
+// fromSnapshots replaces the store's contents with the state of the last complete snapshot round. It returns false if
+// there is no such round, or if a record is damaged or missing. The topic is then not used at all, because the log
+// contains everything.
 func (rs *restorer) fromSnapshots(
 	ctx context.Context,
-	p *partition,
+	part *partition,
 	begin store.Checkpoint,
 	log bounds,
 ) (ok bool, err error) {
-	b, err := p.store.NewSnapshotLoader()
+	load, err := part.store.NewSnapshotLoader()
 	if err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, b.Close()) }()
+	defer func() { err = errors.Join(err, load.Close()) }()
 	var marker *cqrsflowv1.CheckpointMarker // of the last complete round
-	pages := map[uint32]bool{}              // the checksums of those that were read
-	broken, last := false, log.end[p.topics.Events]
-	s := partitionlog.Span{Topic: p.topics.Snapshots, Partition: p.number, To: log.end[p.topics.Snapshots]}
-	err = partitionlog.Read(ctx, rs.opts, s, rs.unblocker(p, s.Topic), func(r *kgo.Record) (err error) {
+	pages := map[uint32]bool{}              // the checksums of the pages that were read
+	broken := false
+	eventsEnd := log.end[part.topics.Events]
+	span := partitionlog.Span{Topic: part.topics.Snapshots, Partition: part.number, To: log.end[part.topics.Snapshots]}
+	err = partitionlog.Read(ctx, rs.opts, span, rs.unblocker(part, span.Topic), func(r *kgo.Record) (err error) {
 		if broken || !r.Attrs.IsTransactional() {
 			return nil
 		}
 
 		if r.Value == nil {
 			if string(r.Key) == markerKey {
-				marker = nil // a round has begun that continues no other
+				marker = nil // a round has begun that does not continue an earlier round
 			}
 
 			return nil
 		}
 
-		is := usable
+		status := usable
 		switch key := string(r.Key); {
 		case key == markerKey:
 			var m *cqrsflowv1.CheckpointMarker
-			m, is = parseMarker(r.Value, &begin)
-			if is == usable {
+			m, status = parseMarker(r.Value, &begin)
+			if status == usable {
 				marker = m
 			}
 
-			if m.GetEventOffset() > last {
-				return newLossError(p, p.topics.Events,
+			if m.GetEventOffset() > eventsEnd {
+				return newLossError(part, part.topics.Events,
 					"%s ends at offset %d, but there are snapshots of events up to %d",
-					p.topics.Events, last, m.EventOffset)
+					part.topics.Events, eventsEnd, m.EventOffset)
 			}
 		case strings.HasPrefix(key, pageKey):
-			is, err = loadPage(b, r, begin.Generation, pages)
+			status, err = loadPage(load, r, begin.Generation, pages)
 		case strings.HasPrefix(key, "!"):
+			// Ignore reserved keys that this version does not use.
 		default:
-			var h store.Head
+			var head store.Head
 			var state []byte
-			h, state, is = parseSnapshot(r, &begin)
-			if is == usable {
-				err = b.Add(event.StreamKey(key), h, state, len(state) <= max(0, p.limits.inline))
+			head, state, status = parseSnapshot(r, &begin)
+			if status == usable {
+				err = load.Add(event.StreamKey(key), head, state, len(state) <= max(0, part.limits.inline))
 			}
 
-			if h.Offset >= last && is == usable {
-				return newLossError(p, p.topics.Events,
+			if head.Offset >= eventsEnd && status == usable {
+				return newLossError(part, part.topics.Events,
 					"%s ends at offset %d, but there is a snapshot of %s as of the event at %d",
-					p.topics.Events, last, key, h.Offset)
+					part.topics.Events, eventsEnd, key, head.Offset)
 			}
 		}
 
-		if is == foreign {
+		if status == foreign {
 			marker = nil
 		}
 
-		broken = is == damaged
+		broken = status == damaged
 		return err
 	})
 	if err != nil {
-		return false, fmt.Errorf("restore %s: %w", p, err)
+		return false, fmt.Errorf("restore %s: %w", part, err)
 	}
 
 	broken = broken || lacksPages(marker.GetWindow(), pages)
 	if broken || marker == nil {
-		if last > 0 { // a new system has nothing to read
-			rs.log.Info("no usable snapshots: reading all events", "partition", p.String(), "damaged", broken)
+		if eventsEnd > 0 { // a new system has nothing to read
+			rs.log.Info("no usable snapshots: reading all events", "partition", part.String(), "damaged", broken)
 		}
 
 		return false, nil
 	}
 
-	m, cp := marker, begin
-	if first := log.start[p.topics.Events]; first > max(m.EventOffset, p.recovery.FirstEvent()) {
-		return false, newMissingStartError(p, first)
+	m := marker
+	cp := begin
+	if first := log.start[part.topics.Events]; first > max(m.EventOffset, part.recovery.FirstEvent()) {
+		return false, newMissingStartError(part, first)
 	}
 
 	cp.NextEvent = m.EventOffset
@@ -115,22 +119,23 @@ func (rs *restorer) fromSnapshots(
 	cp.EpochCount = m.Window.Count
 	cp.EpochBegan = m.Window.BeganUnixNano
 	encoded, err := proto.Marshal(m)
-	if err == nil {
-		err = b.Load(ctx, cp, encoded)
-	}
 	if err != nil {
-		return false, fmt.Errorf("restore %s from snapshots: %w", p, err)
+		return false, fmt.Errorf("restore %s from snapshots: %w", part, err)
 	}
 
-	p.cp = cp
+	if err := load.Load(ctx, cp, encoded); err != nil {
+		return false, fmt.Errorf("restore %s from snapshots: %w", part, err)
+	}
+
+	part.cp = cp
 	return true, nil
 }
 
-// verifySnapshots returns store.ErrGap if the store was built from snapshots that lacked something. The store must have
-// caught up with the log, because snapshots can be newer than their marker.
+// verifySnapshots returns store.ErrGap if the store was built from incomplete snapshots. The store must have caught up
+// with the log, because snapshots can be newer than their marker.
 //
-// A round has only what has changed, and its owner does not notice if the topic loses earlier ones. But versions have
-// no gaps, so their sum is the number of events.
+// A round contains only the changed streams, and its owner does not notice if the topic loses earlier rounds. But
+// versions have no gaps, so the sum of all streams' versions must equal the number of events.
 func (p *partition) verifySnapshots(ctx context.Context) error {
 	_, unchecked, err := p.store.Note(store.Unverified)
 	if err != nil || !unchecked {
@@ -150,7 +155,7 @@ func (p *partition) verifySnapshots(ctx context.Context) error {
 	return p.store.DeleteNote(store.Unverified)
 }
 
-// recordStatus tells what a record of the snapshots topic is good for.
+// recordStatus classifies a record of the snapshots topic.
 type recordStatus int
 
 const (
@@ -158,23 +163,35 @@ const (
 	usable recordStatus = iota
 	// older records were written in an earlier generation of the log, so they may include lost events.
 	older
-	// foreign records have another version of the aggregate type, or belong to another topic. Only a later marker can
-	// make up for them, because then its round has written all streams anew.
+	// foreign records have another version of the aggregate type, or belong to another topic. Only a later marker makes
+	// the snapshots usable again, because its round has then written all streams again.
 	foreign
 	// damaged records make the snapshots useless.
 	damaged
 )
 
-// parseSnapshot parses the snapshot of a stream. cp has what it is compared with. The state aliases the record.
+// The field numbers of cqrsflow.v1.Snapshot.
+const (
+	fieldVersion      = 1
+	fieldEventOffset  = 2
+	fieldStateVersion = 3
+	fieldState        = 5
+	fieldRecordedTime = 6
+	fieldEffectiveMax = 7
+	fieldGeneration   = 9
+)
+
+// parseSnapshot parses the snapshot of a stream, and checks it against the generation and state version in cp. The
+// returned state aliases the record.
 //
 // It reads cqrsflow.v1.Snapshot by hand, because a restore reads millions of them. A test compares it with the
 // generated code.
-func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (h store.Head, state []byte, is recordStatus) {
+func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (head store.Head, state []byte, status recordStatus) {
 	var numbers [10]int64 // by field
 	for b := r.Value; len(b) > 0; {
 		field, kind, size := protowire.ConsumeTag(b)
 		if size < 0 {
-			return h, nil, damaged
+			return head, nil, damaged
 		}
 
 		b = b[size:]
@@ -183,45 +200,47 @@ func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (h store.Head, state []b
 			var n uint64
 			n, size = protowire.ConsumeVarint(b)
 			numbers[field] = int64(n)
-		case field == 5 && kind == protowire.BytesType:
+		case field == fieldState && kind == protowire.BytesType:
 			state, size = protowire.ConsumeBytes(b)
 		default:
 			size = protowire.ConsumeFieldValue(field, kind, b)
 		}
 
 		if size < 0 {
-			return h, nil, damaged
+			return head, nil, damaged
 		}
 
 		b = b[size:]
 	}
 
-	version := event.Version(numbers[1])
-	generation := numbers[9]
+	version := event.Version(numbers[fieldVersion])
+	generation := numbers[fieldGeneration]
 	switch {
 	case generation > cp.Generation || version < 1:
-		return h, nil, damaged
+		return head, nil, damaged
 	case generation < cp.Generation:
-		return h, nil, older
-	case uint32(numbers[3]) != cp.StateVersion:
-		return h, nil, foreign
+		return head, nil, older
+	case uint32(numbers[fieldStateVersion]) != cp.StateVersion:
+		return head, nil, foreign
 	}
 
 	return store.Head{
 		Version:      version,
 		Snapshot:     version,
-		Offset:       numbers[2],
-		RecordedTime: numbers[6],
-		EffectiveMax: numbers[7],
+		Offset:       numbers[fieldEventOffset],
+		RecordedTime: numbers[fieldRecordedTime],
+		EffectiveMax: numbers[fieldEffectiveMax],
 	}, state, usable
 }
 
-// parseMarker parses a marker. cp has what it is compared with.
+// parseMarker parses a marker, and checks it against the generation, topic ID and state version in cp.
 func parseMarker(b []byte, cp *store.Checkpoint) (*cqrsflowv1.CheckpointMarker, recordStatus) {
 	m := &cqrsflowv1.CheckpointMarker{}
-	switch err := proto.Unmarshal(b, m); {
-	case err != nil:
+	if err := proto.Unmarshal(b, m); err != nil {
 		return nil, damaged
+	}
+
+	switch {
 	case m.Generation < cp.Generation:
 		return nil, older
 	case m.Generation > cp.Generation || m.Window == nil || len(m.Window.Checksums) != len(m.Window.Pages) ||

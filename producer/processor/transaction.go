@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// endGrace is how long a transaction may take to end after the processor was asked to stop.
+	// endGrace is how long a transaction may take to end after the processor's context has ended.
 	endGrace = 6 * time.Second
 	// unwritten is the offset of records that were not written.
 	unwritten = math.MaxInt64
@@ -27,7 +27,7 @@ const (
 // errOutputTooLarge aborts a transaction that would take too long to write.
 var errOutputTooLarge = errors.New("the commands write too much for one transaction; the next one takes fewer")
 
-// transaction decides one batch of commands, and keeps what to report once it is committed.
+// transaction decides one batch of commands, and collects the results to report after the commit.
 type transaction struct {
 	w    *worker
 	sess *kgo.GroupTransactSession
@@ -46,8 +46,8 @@ type decided struct {
 	replayed  bool
 }
 
-// transaction decides a batch and commits it. It returns whether the batch was committed. An error means that this is
-// unknown.
+// transaction decides a batch and commits it. It reports whether the batch was committed. An error means that the
+// result is unknown.
 func (w *worker) transaction(
 	ctx, life context.Context,
 	sess *kgo.GroupTransactSession,
@@ -62,30 +62,31 @@ func (w *worker) transaction(
 	}
 
 	// If End is cancelled, the client can no longer be used. So when ctx ends, the transaction may still end, within a
-	// limit in case the brokers do not answer.
-	end, cancel := txn.Grace(ctx, endGrace)
+	// limit in case the brokers do not respond.
+	graceCtx, cancel := txn.Grace(ctx, endGrace)
 	defer cancel()
 	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
-	written := t.write(end, func() {
+	written := t.write(graceCtx, func() {
 		fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 			if len(f.Records) > 0 && t.failure.Load() == nil {
 				t.fail(t.decide(f))
 			}
 		})
 	})
-	patience := w.p.cfg.TransactionTimeout // the client would retry forever
+	// Without a timeout, the client would retry forever.
+	timeout := w.p.cfg.TransactionTimeout
 	if written {
 		defer w.enc.Reset()
 	} else {
 		defer w.enc.Forget() // the client may still use the records
-		// An abort waits for them. A healthy broker holds them for 30 s if it has asked a frozen one; a new session has
-		// other connections.
-		patience = patience * 2 / 5
+		// An abort waits for the unwritten records. A healthy broker holds them for 30 s if it is waiting for a frozen
+		// broker. So give up sooner, because a new session uses new connections.
+		timeout = timeout * 2 / 5
 	}
 
-	ending, late := context.WithTimeout(end, patience)
-	defer late()
-	committed, err = sess.End(ending, kgo.TransactionEndTry(t.failure.Load() == nil))
+	endCtx, cancelEnding := context.WithTimeout(graceCtx, timeout)
+	defer cancelEnding()
+	committed, err = sess.End(endCtx, kgo.TransactionEndTry(t.failure.Load() == nil))
 	w.ended = time.Now()
 	t.measure(time.Since(began), committed && err == nil)
 	switch {
@@ -100,23 +101,25 @@ func (w *worker) transaction(
 	return true, nil
 }
 
-// write calls produce and waits until the brokers have all records that it emits. It reports whether they do.
+// write calls produce and waits until the brokers have all records that produce emits. It reports whether the wait
+// completed.
 func (t *transaction) write(ctx context.Context, produce func()) (written bool) {
 	w := t.w
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// The brokers abort a transaction that takes longer, counted from its first record. Without the limit, a partition
 	// without a leader would block the others forever.
-	var limit *time.Timer
+	var deadline *time.Timer
 	defer func() {
-		if limit != nil {
-			limit.Stop()
+		if deadline != nil {
+			deadline.Stop()
 		}
 	}()
-	w.output.commands, w.output.bytes = 0, 0
+	w.output.commands = 0
+	w.output.bytes = 0
 	w.step.emit = func(r *kgo.Record) {
-		if limit == nil {
-			limit = time.AfterFunc(w.p.cfg.TransactionTimeout, func() {
+		if deadline == nil {
+			deadline = time.AfterFunc(w.p.cfg.TransactionTimeout, func() {
 				t.fail(fmt.Errorf("%w: the brokers did not take all records within %v",
 					event.ErrUnavailable, w.p.cfg.TransactionTimeout))
 				cancel()
@@ -140,8 +143,8 @@ func (t *transaction) write(ctx context.Context, produce func()) (written bool) 
 		// Check this even if something else has failed, because the records that were written can hide the loss from
 		// the restore.
 		if err == nil { // otherwise the client may still be setting the records' offsets
-			if what, ok := o.part.findOffsetRegression(); ok {
-				t.fail(o.recordLoss(what))
+			if loss, ok := o.part.findOffsetRegression(); ok {
+				t.fail(o.recordLoss(loss))
 			}
 		}
 
@@ -161,53 +164,55 @@ func (t *transaction) fail(err error) {
 }
 
 // decide decides the commands of one partition, in order.
-func (t *transaction) decide(f kgo.FetchTopicPartition) error {
+func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 	w := t.w
-	o := w.serving(topicPartition{f.Topic, f.Partition})
-	if o == nil {
-		return fmt.Errorf("%w: records of %s/%d, which is not served here", event.ErrFenced, f.Topic, f.Partition)
+	owned := w.serving(topicPartition{fetched.Topic, fetched.Partition})
+	if owned == nil {
+		return fmt.Errorf("%w: records of %s/%d, which is not served here",
+			event.ErrFenced, fetched.Topic, fetched.Partition)
 	}
 
-	if !slices.Contains(t.touched, o) { // a poll can return a partition twice
-		t.touched = append(t.touched, o)
-		o.part.begin()
-		wrote := w.output.bytes
-		if err := o.part.advanceRound(t.now, w.p.cfg.RoundStep, w.step.emit); err != nil {
+	if !slices.Contains(t.touched, owned) { // a poll can return a partition twice
+		t.touched = append(t.touched, owned)
+		owned.part.begin()
+		bytesBefore := w.output.bytes
+		if err := owned.part.advanceRound(t.now, w.p.cfg.RoundStep, w.step.emit); err != nil {
 			return err
 		}
 
-		w.output.bytes = wrote // do not count snapshots, which do not grow with the batch
+		w.output.bytes = bytesBefore // do not count snapshots, which do not grow with the batch
 	}
 
-	return o.part.store.WithRandomReads(func() error { return t.decideRecords(o, f) })
+	return owned.part.store.WithRandomReads(func() error { return t.decideRecords(owned, fetched) })
 }
 
-// decideRecords decides those of the records that have not been decided before.
-func (t *transaction) decideRecords(o *ownedPartition, f kgo.FetchTopicPartition) error {
+// decideRecords decides the records that have not been decided before.
+func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopicPartition) error {
 	w := t.w
-	for _, r := range f.Records {
-		if r.Offset < o.next {
+	for _, r := range fetched.Records {
+		if r.Offset < owned.next {
 			continue
 		}
 
-		if r.Offset < o.reached {
+		if r.Offset < owned.reached {
 			// Restoring will find out whether commands were lost. Until then, nothing is decided twice.
-			return fmt.Errorf("command %s/%d@%d was read again after %d", f.Topic, f.Partition, r.Offset, o.reached-1)
+			return fmt.Errorf("command %s/%d@%d was read again after %d",
+				fetched.Topic, fetched.Partition, r.Offset, owned.reached-1)
 		}
 
 		w.deciding.Store(r)
 		w.crashMarker.set(r)
-		out, err := w.step.processCommand(o.part, r, t.now)
+		outcome, err := w.step.processCommand(owned.part, r, t.now)
 		w.crashMarker.clear()
 		if err != nil {
-			return fmt.Errorf("decide %s/%d@%d: %w", f.Topic, f.Partition, r.Offset, err)
+			return fmt.Errorf("decide %s/%d@%d: %w", fetched.Topic, fetched.Partition, r.Offset, err)
 		}
 
-		t.outcomes = append(t.outcomes, decided{o.part.typ.Name, out.Kind, out.Replayed})
-		if u, ok := rejectedReactionOf(&w.step.scratch.command, &out); ok {
-			t.rejectedReactions = append(t.rejectedReactions, u)
+		t.outcomes = append(t.outcomes, decided{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
+		if reaction, ok := rejectedReactionOf(&w.step.scratch.command, &outcome); ok {
+			t.rejectedReactions = append(t.rejectedReactions, reaction)
 		}
-		if out.Kind == event.Denied {
+		if outcome.Kind == event.Denied {
 			t.denials = append(t.denials, w.step.scratch.denial)
 		}
 
@@ -220,7 +225,7 @@ func (t *transaction) decideRecords(o *ownedPartition, f kgo.FetchTopicPartition
 	return nil
 }
 
-// afterCommit updates the local stores and reports what was decided.
+// afterCommit updates the local stores and reports the outcomes.
 func (t *transaction) afterCommit(life context.Context) {
 	w := t.w
 	w.unexplainedAborts = 0
@@ -248,12 +253,14 @@ func (t *transaction) afterCommit(life context.Context) {
 // afterAbort logs the reason and restores the partitions. It returns an error if the transaction may have been
 // committed after all and a new session is needed to find out.
 func (t *transaction) afterAbort(life context.Context) error {
-	w, why := t.w, "the group rebalanced"
+	w := t.w
+	why := "the group rebalanced"
 	if f := t.failure.Load(); f != nil {
 		why = (*f).Error()
 	} else if !w.sawRevocation() {
 		// The session turned the commit into an abort without reporting why, usually because of a rebalance that
-		// revoked nothing. Restoring finds out whether the broker committed. If it happens again, a new session does.
+		// revoked nothing. The restore finds out whether the broker committed. If this happens twice in a row, a new
+		// session finds out instead.
 		why = "the session could not commit"
 		w.unexplainedAborts++
 		if w.unexplainedAborts > 1 {
@@ -289,20 +296,21 @@ func (t *transaction) measure(took time.Duration, committed bool) {
 			hooks.Loaded(o.part.typ.Name, o.part.cached, o.part.read)
 		}
 
-		o.part.cached, o.part.read = 0, 0
+		o.part.cached = 0
+		o.part.read = 0
 	}
 }
 
-// runSnapshotTransaction advances the partition's snapshot round in a transaction of its own. An error means that the
+// runSnapshotTransaction advances the partition's snapshot round in a separate transaction. An error means that the
 // session can no longer be used.
 func (w *worker) runSnapshotTransaction(
 	ctx, life context.Context,
 	sess *kgo.GroupTransactSession,
-	o *ownedPartition,
+	owned *ownedPartition,
 ) error {
 	w.beginBusy()
 	defer w.endBusy()
-	if w.serving(o.tp) != o {
+	if w.serving(owned.tp) != owned {
 		return nil
 	}
 
@@ -310,61 +318,63 @@ func (w *worker) runSnapshotTransaction(
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
 
-	end, cancel := txn.Grace(ctx, endGrace)
+	graceCtx, cancel := txn.Grace(ctx, endGrace)
 	defer cancel()
 	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
-	o.part.begin()
+	owned.part.begin()
 	written := false
-	t.write(end, func() {
-		t.fail(o.part.advanceRound(t.now, idleStep, func(r *kgo.Record) {
+	t.write(graceCtx, func() {
+		t.fail(owned.part.advanceRound(t.now, idleStep, func(r *kgo.Record) {
 			written = true
 			w.step.emit(r)
 		}))
 	})
-	ending, late := context.WithTimeout(end, w.p.cfg.TransactionTimeout)
-	defer late()
+	endCtx, cancelEnding := context.WithTimeout(graceCtx, w.p.cfg.TransactionTimeout)
+	defer cancelEnding()
 	if written && t.failure.Load() == nil { // otherwise there is no transaction to be fenced
-		f := txn.Fence{
+		fence := txn.Fence{
 			Session:         sess.Client(),
 			Admin:           w.p.admin,
 			Group:           w.p.cfg.group,
 			TransactionalID: w.id,
 			Late:            &w.gate.Late,
 		}
-		t.fail(f.Commit(ending, o.tp.topic, o.tp.number, max(o.next, o.reached)))
+		t.fail(fence.Commit(endCtx, owned.tp.topic, owned.tp.number, max(owned.next, owned.reached)))
 	}
 
-	committed, err := sess.End(ending, kgo.TransactionEndTry(t.failure.Load() == nil))
+	committed, err := sess.End(endCtx, kgo.TransactionEndTry(t.failure.Load() == nil))
 	w.ended = time.Now()
 	if err != nil || !committed {
-		o.part.abort() // whether or not the snapshots were written, they are written again
-		o.part.round.retry = time.Now().Add(roundWaitTimeout)
-		if o.part.damaged {
-			w.restoreAgain(life, sess.Client(), o)
+		owned.part.abort() // whether or not the snapshots were written, they are written again
+		owned.part.round.retry = time.Now().Add(roundWaitTimeout)
+		if owned.part.damaged {
+			w.restoreAgain(life, sess.Client(), owned)
 		}
 
 		if why := t.failure.Load(); why != nil && err == nil {
-			w.log.Warn("a snapshot round was interrupted; it goes on later",
-				"partition", o.part.String(), "error", *why)
+			w.log.Warn("a snapshot round was interrupted; it continues later",
+				"partition", owned.part.String(), "error", *why)
 		}
 
 		return err
 	}
 
-	if err := o.part.commit(); err != nil {
-		w.log.Error("the local store failed and is restored from the log", "partition", o.part.String(), "error", err)
-		w.restoreAgain(life, sess.Client(), o)
+	if err := owned.part.commit(); err != nil {
+		w.log.Error("the local store failed and is restored from the log",
+			"partition", owned.part.String(), "error", err)
+		w.restoreAgain(life, sess.Client(), owned)
 	}
 
 	return nil
 }
 
-// resizeBatch halves the batch size after a transaction that was not committed, and doubles it after one that was.
-// Outcomes can include large states. If the commands wrote more than BatchBytes, resize therefore limits the next batch
-// to as many commands as would have fit.
+// resizeBatch halves the batch size after a transaction that was not committed, and doubles it after a commit. Outcomes
+// can include large states. So if the commands wrote more than BatchBytes, the next batch is limited to the number of
+// commands that would have fit.
 func (w *worker) resizeBatch(committed bool) {
 	fit := w.p.cfg.BatchRecords
-	if out := w.output; out.bytes > w.p.cfg.BatchBytes {
+	out := w.output
+	if out.bytes > w.p.cfg.BatchBytes {
 		fit = int(int64(out.commands) * int64(w.p.cfg.BatchBytes) / int64(out.bytes))
 	}
 
@@ -376,8 +386,8 @@ func (w *worker) resizeBatch(committed bool) {
 }
 
 // recordLoss records in the partition's store that the log has lost data, so that the partition stops.
-func (o *ownedPartition) recordLoss(what dataLoss) error {
-	return errors.Join(newLossError(o.part, what.topic, "%s", what.description), o.part.noteLoss(what))
+func (o *ownedPartition) recordLoss(loss dataLoss) error {
+	return errors.Join(newLossError(o.part, loss.topic, "%s", loss.description), o.part.noteLoss(loss))
 }
 
 // sawRevocation reports whether partitions were revoked since the session was last armed.

@@ -12,10 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
-// Unique constraints are checked against an index over the states in the local store. Nothing of it is in the log. The
-// index only names candidates, in the store and in the overlay; whether one still has the value is decided by its
-// current state. So nothing has to be undone after a rejection or an abort, and a swap within a transaction needs no
-// special case.
+// Unique constraints are checked against an index over the states in the local store. The index is not in the log. It
+// only lists candidate streams, in the store and in the overlay. The current state of a candidate determines whether it
+// still has the value. So nothing has to be undone after a rejection or an abort, and a swap within a transaction needs
+// no special case.
 
 // claim is a change of the unique index.
 type claim struct {
@@ -28,7 +28,8 @@ type claim struct {
 func valueKey(a event.Address, c aggregates.Claim) store.ValueKey {
 	var buf [256]byte
 	b := buf[:0]
-	for _, part := range [...]string{a.Tenant, a.Aggregate, c.Field, c.Value} { // only the last can have a zero byte
+	// only the last part can have a zero byte
+	for _, part := range [...]string{a.Tenant, a.Aggregate, c.Field, c.Value} {
 		b = append(append(b, part...), 0)
 	}
 
@@ -42,29 +43,30 @@ func valueKey(a event.Address, c aggregates.Claim) store.ValueKey {
 func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 	var added map[store.ValueKey]bool
 	for _, ch := range changes {
-		t, key := ch.after.typ, ch.after.id
-		if len(t.Unique) == 0 {
+		typ := ch.after.typ
+		key := ch.after.id
+		if len(typ.Unique) == 0 {
 			continue
 		}
 
-		a := key.In(p.typ.Name)
-		before := t.Claims(ch.before.State)
-		after := t.Claims(ch.after.State)
-		var taken *aggregates.Claim
+		address := key.In(p.typ.Name)
+		before := typ.Claims(ch.before.State)
+		after := typ.Claims(ch.after.State)
+		var conflict *aggregates.Claim
 		for c := range after {
 			if before[c] {
 				continue
 			}
 
-			value := valueKey(a, c)
-			held, err := p.isValueTaken(value, c, key, changes)
+			value := valueKey(address, c)
+			isTaken, err := p.isValueTaken(value, c, key, changes)
 			if err != nil {
 				return nil, err
 			}
 
-			// the same response whatever the order of the map
-			if (held || added[value]) && (taken == nil || c.Field < taken.Field) {
-				taken = &c
+			// Report the first field by name, so that the response does not depend on the order of the map.
+			if (isTaken || added[value]) && (conflict == nil || c.Field < conflict.Field) {
+				conflict = &c
 			}
 
 			if len(changes) > 1 {
@@ -78,13 +80,13 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 			claims = append(claims, claim{value: value, stream: key})
 		}
 
-		if taken != nil {
-			return nil, t.Duplicate(*taken)
+		if conflict != nil {
+			return nil, typ.Duplicate(*conflict)
 		}
 
 		for c := range before {
 			if !after[c] {
-				claims = append(claims, claim{value: valueKey(a, c), stream: key, released: true})
+				claims = append(claims, claim{value: valueKey(address, c), stream: key, released: true})
 			}
 		}
 	}
@@ -92,8 +94,8 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 	return claims, nil
 }
 
-// isValueTaken reports whether another stream than own had a value before a decision, and still has it afterwards. One
-// that cannot be read counts.
+// isValueTaken reports whether a stream other than own had a value before a decision, and still has it afterwards. A
+// candidate stream that cannot be read counts as having the value.
 func (p *partition) isValueTaken(
 	value store.ValueKey,
 	c aggregates.Claim,
@@ -106,7 +108,7 @@ func (p *partition) isValueTaken(
 		return false, fmt.Errorf("read the unique index of %s: %w", p, err)
 	}
 
-	// earlier ones of this transaction have released it, or it could not have claimed it
+	// Only the last claimant in this transaction matters. Earlier claimants must have released the value.
 	if last, ok := p.overlay.claimants[value]; ok {
 		candidates = append(candidates, last)
 	}
@@ -116,16 +118,20 @@ func (p *partition) isValueTaken(
 			continue
 		}
 
-		var l *loadedStream
+		var stream *loadedStream
 		if i := slices.IndexFunc(changes, func(ch change) bool { return ch.after.id == key }); i >= 0 {
-			l = changes[i].after
-		} else if l, err = p.load(key); isUnreadable(err) {
-			return true, nil
-		} else if err != nil {
-			return false, err
+			stream = changes[i].after
+		} else {
+			stream, err = p.load(key)
+			if isUnreadable(err) {
+				return true, nil
+			}
+			if err != nil {
+				return false, err
+			}
 		}
 
-		if l.typ.Claims(l.State)[c] {
+		if stream.typ.Claims(stream.State)[c] {
 			return true, nil
 		}
 	}
@@ -139,14 +145,14 @@ func hasUniqueFields(log *aggregates.Type, key event.StreamKey) bool {
 	return t != nil && len(t.Unique) > 0
 }
 
-// maxReportedDuplicates is how many duplicates a restore names.
+// maxReportedDuplicates is how many duplicates a restore lists in its log message.
 const maxReportedDuplicates = 10
 
 // reindex brings the unique index up to date after a restore, which has stored events without folding them.
 func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 	var examples []string
 	duplicates := 0
-	err := p.store.Reindex(ctx, func(key event.StreamKey) (claims []store.Claim, ok bool, err error) {
+	claimsOf := func(key event.StreamKey) (claims []store.Claim, ok bool, err error) {
 		l, err := p.load(key)
 		if isUnreadable(err) {
 			log.Error("a stream cannot be read, so other streams can take its unique values",
@@ -163,13 +169,14 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 		}
 
 		return claims, true, nil
-	}, func(field string, a, b event.StreamKey) {
+	}
+	onDuplicate := func(field string, a, b event.StreamKey) {
 		duplicates++
 		if duplicates <= maxReportedDuplicates {
 			examples = append(examples, fmt.Sprintf("%s of %s and %s", field, a.In(p.typ.Name), b.In(p.typ.Name)))
 		}
-	})
-	if err != nil {
+	}
+	if err := p.store.Reindex(ctx, claimsOf, onDuplicate); err != nil {
 		return fmt.Errorf("restore %s: index its unique values: %w", p, err)
 	}
 

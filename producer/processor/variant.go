@@ -19,38 +19,39 @@ const (
 	variantFailed   = "failed"   // it panicked, returned an error that is not a rejection, or did not return
 )
 
-// decideWithVariant decides the command with the variant in its header, like run. The header counts if the command is
-// signed, or if there are no keys. Otherwise, and if the variant fails, the default decides, so an experiment never
-// makes a command fail. It sets a.used, the assignment to record in the events and the outcome; empty for the default.
-func (s *step) decideWithVariant(p *partition, a *attempt) (err error) {
-	def, _ := a.subject.typ.Variant("")
-	a.variant = def
-	if a.c.Variant == "" {
-		return s.run(p, a)
+// decideWithVariant calls run with the variant that the command's header names. The header counts if the command is
+// signed, or if no keys are configured. Otherwise, or if the variant fails, the default decides, so an experiment never
+// makes a command fail. The method sets the attempt's field used, which stays empty for the default.
+func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
+	defaultVariant, _ := att.subject.typ.Variant("")
+	att.variant = defaultVariant
+	if att.cmd.Variant == "" {
+		return s.run(part, att)
 	}
 
-	v, result := s.selectVariant(a.subject.typ, a.c)
+	selected, result := s.selectVariant(att.subject.typ, att.cmd)
 	if result == variantUsed {
-		a.used = a.c.Variant
+		att.used = att.cmd.Variant
 	}
 
-	if v.Name != def.Name {
-		a.variant, a.trial = v, v.Name
-		err = s.run(p, a)
-		if r, ok := errors.AsType[*event.Rejection](err); ok &&
-			(r.Code == producer.CodeInternal || r.Code == producer.CodeOutsideBoundary) {
-			a.variant = def
-			a.trial = ""
-			a.used = ""
+	if selected.Name != defaultVariant.Name {
+		att.variant = selected
+		att.trial = selected.Name
+		err = s.run(part, att)
+		rejection, rejected := errors.AsType[*event.Rejection](err)
+		if rejected && (rejection.Code == producer.CodeInternal || rejection.Code == producer.CodeOutsideBoundary) {
+			att.variant = defaultVariant
+			att.trial = ""
+			att.used = ""
 			result = variantFailed
 		}
 	}
 
-	if a.trial == "" {
-		err = s.run(p, a)
+	if att.trial == "" {
+		err = s.run(part, att)
 	}
 	if s.assigned != nil {
-		s.assigned(p, result)
+		s.assigned(part, result)
 	}
 
 	return err
@@ -59,18 +60,18 @@ func (s *step) decideWithVariant(p *partition, a *attempt) (err error) {
 // selectVariant returns the variant that a command names. If its header is not signed, or the variant is unknown, it
 // returns the default.
 func (s *step) selectVariant(t *aggregates.Type, c *event.Command) (v aggregates.Variant, result string) {
-	def, _ := t.Variant("")
+	defaultVariant, _ := t.Variant("")
 	if s.signed == nil || !s.signed(c) {
-		return def, variantUnsigned
+		return defaultVariant, variantUnsigned
 	}
 
-	if a, ok := event.ParseAssignment(c.Variant); ok {
-		if named, ok := t.Variant(a.Variant); ok {
+	if assignment, ok := event.ParseAssignment(c.Variant); ok {
+		if named, ok := t.Variant(assignment.Variant); ok {
 			return named, variantUsed
 		}
 	}
 
-	return def, variantUnknown
+	return defaultVariant, variantUnknown
 }
 
 // trials runs variants other than the default, which may have unknown bugs. A variant that never returned would keep
@@ -78,9 +79,10 @@ func (s *step) selectVariant(t *aggregates.Type, c *event.Command) (v aggregates
 type trials struct {
 	// timeout is the time limit for one decision.
 	timeout time.Duration
-	// stuck is called when a decision exceeds it.
+	// stuck is called when a decision exceeds the timeout.
 	stuck func(aggregate, variant string, c *event.Command)
-	// running are the variants that have not returned, by aggregate type and name. They are not used until they do.
+	// running holds the variants that timed out and have not returned, by aggregate type and name. Such a variant is
+	// not used until it returns.
 	running map[[2]string]<-chan trialResult
 }
 
@@ -100,13 +102,13 @@ type trialPanic struct {
 // errStuck reports that a variant did not return in time.
 var errStuck = errors.New("the variant does not return")
 
-// decide calls f, in which a variant decides a command, and passes its panics on. It returns errStuck if that takes too
-// long.
-func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error)) ([]any, error) {
-	key := [2]string{c.Aggregate, variant}
-	if left, ok := t.running[key]; ok {
+// decide calls f, in which a variant decides a command, and passes on a panic of f. It returns errStuck if f exceeds
+// the timeout.
+func (t *trials) decide(cmd *event.Command, variant string, f func() ([]any, error)) ([]any, error) {
+	key := [2]string{cmd.Aggregate, variant}
+	if finished, ok := t.running[key]; ok {
 		select {
-		case <-left: // it was only slow
+		case <-finished: // it was only slow
 			delete(t.running, key)
 		default:
 			return nil, errStuck
@@ -115,25 +117,25 @@ func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error
 
 	done := make(chan trialResult, 1)
 	go func() {
-		a := trialResult{err: fmt.Errorf("the variant %s ended its goroutine", variant)}
+		result := trialResult{err: fmt.Errorf("the variant %s ended its goroutine", variant)}
 		defer func() {
 			if reason := recover(); reason != nil {
-				a.panic = &trialPanic{reason, debug.Stack()}
+				result.panic = &trialPanic{reason, debug.Stack()}
 			}
 
-			done <- a
+			done <- result
 		}()
-		a.events, a.err = f()
+		result.events, result.err = f()
 	}()
 	timer := time.NewTimer(t.timeout)
 	defer timer.Stop()
 	select {
-	case a := <-done:
-		if a.panic != nil {
-			panic(*a.panic)
+	case result := <-done:
+		if result.panic != nil {
+			panic(*result.panic)
 		}
 
-		return a.events, a.err
+		return result.events, result.err
 	case <-timer.C:
 		if t.running == nil {
 			t.running = map[[2]string]<-chan trialResult{}
@@ -141,7 +143,7 @@ func (t *trials) decide(c *event.Command, variant string, f func() ([]any, error
 
 		t.running[key] = done
 		if t.stuck != nil {
-			t.stuck(c.Aggregate, variant, c)
+			t.stuck(cmd.Aggregate, variant, cmd)
 		}
 
 		return nil, errStuck

@@ -14,17 +14,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// errRecreated ends a session: its client would go on writing to the topics that it knows by name.
+// errRecreated ends a session, because its client identifies topics by name and would keep writing to the recreated
+// topics.
 var errRecreated = errors.New("topics were recreated since the session began")
 
-// watch checks, every LookEvery, whether the topics of serving partitions are still the same, which a client is slow to
-// notice, and reports a command that takes too long to decide.
+// watch runs once per CheckInterval. It checks whether the topics of serving partitions were recreated, which a client
+// is slow to notice, and it reports a command that takes too long to decide.
 //
-// It also ends transactions of departed owners that hang in the group's offsets. Until that is done, the client neither
-// fetches nor restores their partitions.
+// watch also ends transactions of former owners that hang in the group's offsets. Until they are ended, the client
+// neither fetches nor restores the affected partitions.
 func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.TopicsSet) {
 	var slow slowCommandDetector
-	var told string
+	var lastWarning string
 	for backoff.Sleep(life, w.p.cfg.CheckInterval) == nil {
 		if r := w.deciding.Load(); slow.observe(r, time.Now(), w.p.cfg.TransactionTimeout) {
 			w.stuck.Store(r)
@@ -36,24 +37,27 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 
 		if err := w.hangingResolver().End(life, offsets); err != nil && life.Err() == nil {
 			level := slog.LevelDebug
-			if text := err.Error(); txn.NeedsAdministrator(err) && text != told { // once, not at every look
-				level, told = slog.LevelWarn, text
+			text := err.Error()
+			if txn.NeedsAdministrator(err) && text != lastWarning { // warn once, not at every check
+				level = slog.LevelWarn
+				lastWarning = text
 			}
 
 			w.log.Log(life, level, "cannot look for hanging transactions, or end one", "error", err)
 		}
 
-		there := map[string]topicInfo{}
+		current := map[string]topicInfo{}
 		for topic, t := range w.p.types {
-			if d, err := w.p.describe(life, t); err == nil { // a missing topic is reported elsewhere
-				there[topic] = d
+			if info, err := w.p.describe(life, t); err == nil { // a missing topic is reported elsewhere
+				current[topic] = info
 			}
 		}
 
 		w.mu.Lock()
 		for tp, o := range w.mu.owned {
-			if _, replaced := there[tp.topic].replaced(
-				topology.TopicsOf(w.p.cfg.Prefix, w.p.types[tp.topic].Name)); replaced && o.state == serving {
+			topics := topology.TopicsOf(w.p.cfg.Prefix, w.p.types[tp.topic].Name)
+			_, replaced := current[tp.topic].replaced(topics)
+			if replaced && o.state == serving {
 				w.renewLocked()
 			}
 		}
@@ -61,21 +65,22 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 	}
 }
 
-// slowCommandDetector is the command that was being decided at the last check.
+// slowCommandDetector remembers the command that was being decided at the last check.
 type slowCommandDetector struct {
 	record   *kgo.Record
 	since    time.Time
 	reported bool
 }
 
-// observe reports, once per command, that it has been decided for at least most.
-func (s *slowCommandDetector) observe(r *kgo.Record, now time.Time, most time.Duration) bool {
+// observe reports whether the command r has been in progress for at least timeout. It returns true only once per
+// command.
+func (s *slowCommandDetector) observe(r *kgo.Record, now time.Time, timeout time.Duration) bool {
 	if r == nil || r != s.record {
 		*s = slowCommandDetector{record: r, since: now}
 		return false
 	}
 
-	if s.reported || now.Sub(s.since) < most {
+	if s.reported || now.Sub(s.since) < timeout {
 		return false
 	}
 

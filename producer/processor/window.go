@@ -11,10 +11,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// The deduplication window remembers accepted commands, so that a repeated command gets the first answer again. It
-// covers the commands of the last 24 hours, up to 1,000,000 per partition. As long as a signature is valid, its command
-// is remembered, however many follow: nobody can repeat it with a copy of the record. For the same reason, the window
-// also has the signatures of commands that were not accepted.
+// The deduplication window remembers accepted commands, so that a repeated command gets its first outcome again. By
+// default, it covers the commands of the last 24 hours, up to 1,000,000 per partition. As long as a signature is valid,
+// its command is remembered, however many commands follow, so an attacker cannot repeat the command with a copy of its
+// record. For the same reason, the window also contains the signatures of commands that were not accepted.
 
 // commandKeyOf returns the key of a command in the window. The stream of a transaction is its subject.
 func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey {
@@ -26,8 +26,8 @@ func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey
 	return store.CommandKey(sum[:16])
 }
 
-// signatureKey returns the key of a refused command's signature. It differs from all keys of commands, whose texts
-// contain zero bytes.
+// signatureKey returns the key for the signature of a command that was not accepted. It differs from all command keys,
+// because their hashed texts contain zero bytes.
 func signatureKey(auth string) store.CommandKey {
 	var buf [principal.MaxHeader]byte
 	sum := sha256.Sum256(append(buf[:0], auth...))
@@ -40,19 +40,19 @@ type acceptedEntry struct {
 	store.Accepted
 }
 
-// digestOf returns the digest of a command's type and body. If the body is a message, it is what the message says that
-// counts, not how it was written: as JSON or protobuf, with or without defaults, in whatever order. Other bodies are
+// digestOf returns the digest of a command's type and body. If the body is a protobuf message, the digest depends on
+// its content and not on its encoding: JSON or protobuf, with or without defaults, in any field order. Other bodies are
 // compared byte by byte.
 func (s *scratch) digestOf(typ string, body any, data []byte) store.Digest {
 	b := append(append(s.digestInput[:0], typ...), 0)
-	said := false
+	marshalled := false
 	if m, ok := body.(proto.Message); ok {
 		var err error
 		b, err = schemas.AppendMarshal(b, m)
-		said = err == nil
+		marshalled = err == nil
 	}
 
-	if !said {
+	if !marshalled {
 		b = append(b, data...)
 	}
 

@@ -17,8 +17,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
-// worker is a member of the group. It gathers a batch, decides it, and ends the transaction before it polls
-// again, because ending a transaction commits everything that was polled. Several workers provide overlap.
+// worker is a member of the group. It collects a batch, decides it, and ends the transaction before it polls again,
+// because ending a transaction commits everything that was polled. With several workers, one can decide while another
+// waits for the brokers.
 type worker struct {
 	p    *Processor
 	id   string
@@ -30,7 +31,7 @@ type worker struct {
 	batch int
 	// ended is when the last transaction ended.
 	ended time.Time
-	// output is how many commands the last transaction had, and how many bytes they wrote (see resize).
+	// output is how many commands the last transaction had, and how many bytes they wrote (see resizeBatch).
 	output struct{ commands, bytes int }
 	// gate is a hook of the current session's client.
 	gate *txn.Gate
@@ -40,7 +41,8 @@ type worker struct {
 	unexplainedAborts int
 	// deciding is the command that is being decided, for watch.
 	deciding atomic.Pointer[kgo.Record]
-	// stuck is the last command that watch has found to take too long. trail has the command for the next start.
+	// stuck is the last command that watch has found to take too long. crashMarker records the current command for the
+	// next start.
 	stuck       atomic.Pointer[kgo.Record]
 	crashMarker crashMarker
 
@@ -58,7 +60,7 @@ type worker struct {
 		// wake ends the current poll. revoked means that the session must be re-armed (see rearm).
 		wake    context.CancelFunc
 		revoked bool
-		// renew asks for the session to end and a new one to begin.
+		// renew is set to end the session and begin a new one.
 		renew bool
 	}
 }
@@ -66,23 +68,27 @@ type worker struct {
 func newWorker(p *Processor, n int) *worker {
 	w := &worker{p: p, id: p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(n), batch: p.cfg.BatchRecords}
 	w.log = p.cfg.Logger.With("worker", n)
-	w.enc.Format, w.step.enc = p.cfg.Format, &w.enc
-	blame := func(part *partition, c *event.Command, variant, what string, more ...any) {
-		said := "the aggregate " + what + "; the command is rejected"
+	w.enc.Format = p.cfg.Format
+	w.step.enc = &w.enc
+	logFailure := func(part *partition, c *event.Command, variant, verb string, more ...any) {
+		message := "the aggregate " + verb + "; the command is rejected"
 		if variant != "" {
-			said = "a variant " + what + "; the default decides the command"
+			message = "a variant " + verb + "; the default decides the command"
 		}
 
-		w.log.Error(
-			said, append([]any{
-				"aggregate", part.typ.Name, "variant", variant, "stream", c.Address().Key(), "command",
-				c.Type, "commandId", c.ID,
-			}, more...)...)
+		attrs := []any{
+			"aggregate", part.typ.Name,
+			"variant", variant,
+			"stream", c.Address().Key(),
+			"command", c.Type,
+			"commandId", c.ID,
+		}
+		w.log.Error(message, append(attrs, more...)...)
 	}
 	w.step.panicked = func(part *partition, c *event.Command, variant string, reason any, stack []byte) {
-		blame(part, c, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
-		if h := p.cfg.Hooks.Panicked; h != nil {
-			h(part.typ.Name)
+		logFailure(part, c, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
+		if hook := p.cfg.Hooks.Panicked; hook != nil {
+			hook(part.typ.Name)
 		}
 	}
 	w.step.trials = trials{
@@ -94,7 +100,7 @@ func newWorker(p *Processor, n int) *worker {
 		},
 	}
 	w.step.failed = func(part *partition, c *event.Command, variant string, err error) {
-		blame(part, c, variant, "failed", "error", err)
+		logFailure(part, c, variant, "failed", "error", err)
 	}
 	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
 	w.step.reject = p.cfg.Reject
@@ -103,16 +109,24 @@ func newWorker(p *Processor, n int) *worker {
 	// variant.
 	w.step.signed = func(c *event.Command) bool { return p.cfg.Principals == nil || c.Principal != "" }
 	w.step.assigned = func(part *partition, result string) {
-		if h := p.cfg.Hooks.Variant; h != nil {
-			h(part.typ.Name, result)
+		if hook := p.cfg.Hooks.Variant; hook != nil {
+			hook(part.typ.Name, result)
 		}
 	}
 	return w
 }
 
 func (w *worker) run(ctx context.Context) {
-	defer w.openCrashMarker()()
-	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
+	closeMarker := w.openCrashMarker()
+	defer closeMarker()
+
+	const (
+		minWait = 50 * time.Millisecond
+		maxWait = 5 * time.Second
+		// stableSession is how long a session must last to reset the wait.
+		stableSession = 30 * time.Second
+	)
+	for wait := minWait; ; wait = min(2*wait, maxWait) {
 		began := time.Now()
 		err := w.session(ctx)
 		if ctx.Err() != nil {
@@ -126,8 +140,8 @@ func (w *worker) run(ctx context.Context) {
 
 		w.log.Warn("starting a new session", "error", err)
 		w.setJoinError(err)
-		if time.Since(began) > 30*time.Second {
-			wait = 50 * time.Millisecond
+		if time.Since(began) > stableSession {
+			wait = minWait
 		}
 		if backoff.Sleep(ctx, wait) != nil {
 			return
@@ -139,5 +153,6 @@ func (w *worker) run(ctx context.Context) {
 func (w *worker) setJoinError(why error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.joined, w.mu.out = false, why
+	w.mu.joined = false
+	w.mu.out = why
 }

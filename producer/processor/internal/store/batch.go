@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -26,10 +25,22 @@ func (s *Store) NewBatch(cp Checkpoint) *Batch {
 	return &Batch{Checkpoint: cp, store: s, batch: s.db.NewBatch(), epoch: cp.Epoch}
 }
 
-func (b *Batch) set(key, value []byte) {
-	b.key, b.err = key, cmp.Or(b.err, b.batch.Set(key, value, nil))
+// keepFirstError records err for Commit, unless an earlier operation has failed.
+func (b *Batch) keepFirstError(err error) {
+	if b.err == nil {
+		b.err = err
+	}
 }
-func (b *Batch) delete(key []byte) { b.key, b.err = key, cmp.Or(b.err, b.batch.Delete(key, nil)) }
+
+func (b *Batch) set(key, value []byte) {
+	b.key = key // reuse the buffer for the next key
+	b.keepFirstError(b.batch.Set(key, value, nil))
+}
+
+func (b *Batch) delete(key []byte) {
+	b.key = key // reuse the buffer for the next key
+	b.keepFirstError(b.batch.Delete(key, nil))
+}
 
 // PutHead sets a stream's head.
 func (b *Batch) PutHead(id event.StreamKey, h *Head) {
@@ -43,7 +54,7 @@ func (b *Batch) PutEvent(id event.StreamKey, e *event.Envelope) {
 	b.set(appendEventKey(b.key[:0], id, e.Version), b.value)
 }
 
-// DeleteEvents deletes a stream's events after one version and up to another.
+// DeleteEvents deletes a stream's events with versions in (after, through].
 func (b *Batch) DeleteEvents(id event.StreamKey, after, through event.Version) {
 	for v := after + 1; v <= through; v++ {
 		b.delete(appendEventKey(b.key[:0], id, v))
@@ -61,10 +72,10 @@ func (b *Batch) DeleteSnapshot(id event.StreamKey) { b.delete(appendKey(b.key[:0
 // Mark marks a stream as changed since the checkpoint's round began.
 func (b *Batch) Mark(id event.StreamKey) { b.set(appendMark(b.key[:0], b.Checkpoint.Round, id), nil) }
 
-// Unmark deletes the marks in [from, to), except for some.
+// Unmark deletes the marks in [from, to), but keeps the marks in except.
 func (b *Batch) Unmark(from, to Cursor, except []Mark) {
 	if !bytes.Equal(from, to) {
-		b.err = cmp.Or(b.err, b.batch.DeleteRange(from, to, nil))
+		b.keepFirstError(b.batch.DeleteRange(from, to, nil))
 	}
 
 	for _, mark := range except {
@@ -86,7 +97,7 @@ func (b *Batch) SetNote(n Note, value []byte) { b.set(append(b.key[:0], byte(n))
 // Commit applies the changes. They reach the disk later, see Store.FlushDue.
 func (b *Batch) Commit() error {
 	if b.Checkpoint.Epoch != b.epoch {
-		b.err = cmp.Or(b.err, expire(b.batch, b.Checkpoint.Epoch))
+		b.keepFirstError(expire(b.batch, b.Checkpoint.Epoch))
 	}
 
 	b.set(append(b.key[:0], kCheckpoint), b.Checkpoint.append(b.value[:0]))

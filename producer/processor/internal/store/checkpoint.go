@@ -9,7 +9,8 @@ import (
 
 // Checkpoint records how much of the log the store reflects.
 type Checkpoint struct {
-	// StateVersion is the version of the aggregate type that made the states. If it changes, the store is useless.
+	// StateVersion is the version of the aggregate type that computed the states. If the version changes, the store
+	// must be rebuilt.
 	StateVersion uint32
 	// EventsID is the events topic's ID.
 	EventsID [16]byte
@@ -19,19 +20,21 @@ type Checkpoint struct {
 	LastAppend int64
 	// Recorded is the recorded time of the last event, in nanoseconds since 1970.
 	Recorded int64
-	// Epoch is the window's current epoch. EpochCount is the number of its entries, EpochBegan the time of the first.
+	// Epoch is the deduplication window's current epoch. EpochCount is the number of its entries, and EpochBegan is the
+	// recorded time of its first entry, in nanoseconds since 1970.
 	Epoch, EpochCount, EpochBegan int64
-	// Generation is that of the log when the store was built (topology.Recovery); 0 if it had never lost data.
+	// Generation is the log's generation when the store was built (topology.Recovery). It is 0 if the log had never
+	// lost data.
 	Generation int64
 	// Events is the number of events before NextEvent.
 	Events int64
-	// Round is the offset of the first event after the last snapshot round began. A stream is marked with it, for the
-	// next round, when it first changes after that.
+	// Round is the offset of the first event after the last snapshot round began. When a stream first changes after
+	// that, it gets a mark with this offset, so that the next round writes its snapshot.
 	Round int64
 }
 
 const (
-	// storeFormat is the version of the store's format. A store with another one is rebuilt.
+	// storeFormat is the version of the store's format. A store with another version is rebuilt.
 	storeFormat   = 7
 	checkpointLen = 1 + 4 + 16 + 11*8
 )
@@ -69,7 +72,7 @@ func parseCheckpoint(b []byte) (Checkpoint, error) {
 	return c, nil
 }
 
-// Checkpoint returns the store's checkpoint. A store without one is empty, or was not written to its end.
+// Checkpoint returns the store's checkpoint. ok is false if the store is empty, or was not written completely.
 func (s *Store) Checkpoint() (c Checkpoint, ok bool, err error) {
 	ok, err = s.get([]byte{kCheckpoint}, func(b []byte) error {
 		c, err = parseCheckpoint(b)

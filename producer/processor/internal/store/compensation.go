@@ -6,18 +6,18 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// cacheCompensation gives the block cache back what Pebble takes out of it for what a store has not written to disk
-// yet. A few busy stores would leave nothing of the cache, and finding out that a stream is new would read a filter
-// from disk each time.
+// cacheCompensation enlarges the block cache by the memory that Pebble reserves in it for a store's memtables.
+// Otherwise a few busy stores would leave no room in the cache, and every check whether a stream is new would read a
+// Bloom filter from disk.
 type cacheCompensation struct {
-	cache *pebble.Cache // nil if the store has one of its own
+	cache *pebble.Cache // nil if the store has a private cache
 
 	mu      sync.Mutex
 	bytes   int
 	release func()
 }
 
-// set changes the size of the loan.
+// set changes the number of bytes that are added to the cache.
 func (l *cacheCompensation) set(bytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -26,7 +26,8 @@ func (l *cacheCompensation) set(bytes int) {
 	}
 
 	old := l.release
-	l.bytes, l.release = bytes, l.cache.Reserve(-bytes)
+	l.bytes = bytes
+	l.release = l.cache.Reserve(-bytes)
 	if old != nil {
 		old()
 	}

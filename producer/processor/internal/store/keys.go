@@ -6,10 +6,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Keys begin with a letter. A stream is its event.StreamKey. These end with a zero byte, which they cannot contain.
+// Keys begin with a letter. <stream> is an event.StreamKey. In an event's key, a zero byte ends the stream, because a
+// StreamKey cannot contain that byte.
 //
 //	c                      the checkpoint
-//	h <stream>             the head: what load needs to know, in one read
+//	h <stream>             the head: the stream's metadata, and its state if that is small
 //	s <stream>             the snapshot: the encoded state
 //	e <stream> 0 <version> an event after the snapshot
 //	d <offset> <stream>    marks a stream that has changed since the snapshot round that began at an event's offset

@@ -15,16 +15,17 @@ import (
 // ErrGap reports that an event does not follow the last one of its stream.
 var ErrGap = fmt.Errorf("%w: version gap", event.ErrCorrupt)
 
-// Loader collects what a restore reads from the log, sorts it by stream, and writes it into the store in that order,
-// together with the checkpoint. Looking each event's stream up in the store instead would take most of the time.
+// Loader collects the events that a restore reads from the log, sorts them by stream, and writes them into the store in
+// that order, together with the checkpoint. Without sorting, looking up each event's stream in the store would take
+// most of the time.
 type Loader struct {
 	// Checkpoint is written last.
 	Checkpoint Checkpoint
 
 	store *Store
-	// fresh means that the store is rebuilt: nothing that it has counts, and it is replaced as a whole.
+	// fresh means that the store is rebuilt: its contents are ignored, and replaced as a whole.
 	fresh bool
-	// streams has the events by stream and version, known the accepted commands by epoch and key.
+	// streams sorts the events by stream and version. accepted sorts the accepted commands by epoch and key.
 	streams, accepted *sorter
 	key, value        []byte
 	remove            func()
@@ -38,8 +39,8 @@ const (
 	loadBatch = 2 << 20
 )
 
-// NewLoader returns a loader for the events after the checkpoint cp. It must be closed. fresh is for a store that is
-// rebuilt.
+// NewLoader returns a loader for the events after the checkpoint cp. It must be closed. Set fresh to rebuild the store
+// from scratch.
 func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
 	dir, remove, err := s.workspace()
 	if err != nil {
@@ -68,8 +69,12 @@ func (l *Loader) Close() {
 
 // Add adds an event.
 func (l *Loader) Add(e *event.Envelope) error {
-	l.key = binary.BigEndian.AppendUint64(append(append(l.key[:0], e.Key()...), 0), uint64(e.Version))
-	l.value = appendStored(binary.AppendVarint(l.value[:0], e.Offset), e)
+	l.key = append(l.key[:0], e.Key()...)
+	l.key = append(l.key, 0)
+	l.key = binary.BigEndian.AppendUint64(l.key, uint64(e.Version))
+
+	l.value = binary.AppendVarint(l.value[:0], e.Offset)
+	l.value = appendStored(l.value, e)
 	return l.streams.add(l.key, l.value)
 }
 
@@ -82,14 +87,15 @@ func (l *Loader) Remember(key CommandKey, k *Accepted) error {
 	return l.accepted.add(l.key, l.value)
 }
 
-// entryWriter is where a loader writes.
+// entryWriter is the destination of a loader's entries: a batchWriter or a tableWriter.
 type entryWriter interface {
 	Set(key, value []byte, _ *pebble.WriteOptions) error
 }
 
 // Load writes everything into the store. If it fails, the store must be rebuilt.
 func (l *Loader) Load(ctx context.Context) error {
-	err := l.store.write(ctx, l.streams.dir, l.fresh || len(l.streams.runs) > 0, l.fresh, func(to entryWriter) error {
+	large := l.fresh || len(l.streams.runs) > 0
+	err := l.store.write(ctx, l.streams.dir, large, l.fresh, func(to entryWriter) error {
 		return l.store.WithOrderedReads(func() error { return l.write(ctx, to) })
 	})
 	if err != nil {
@@ -100,8 +106,8 @@ func (l *Loader) Load(ctx context.Context) error {
 	return expire(l.store.db, l.Checkpoint.Epoch)
 }
 
-// write adds the sorted entries that f sets. Large amounts go into sorted tables in dir, which may replace all that the
-// store has. Small ones go into batches, because that needs no files.
+// write adds the sorted entries that f sets. If large is true, they are written as sorted tables in dir, and replace
+// the store's contents if replace is true. Otherwise they are written in batches, which need no files.
 func (s *Store) write(ctx context.Context, dir string, large, replace bool, f func(entryWriter) error) error {
 	if !large {
 		b := &batchWriter{db: s.db}
@@ -121,20 +127,24 @@ func (s *Store) write(ctx context.Context, dir string, large, replace bool, f fu
 }
 
 func (l *Loader) write(ctx context.Context, to entryWriter) error {
-	s := streamWriter{l: l, to: to}
-	n := 0
+	// cancelCheckEntries is the number of entries between two checks of the context.
+	const cancelCheckEntries = 4096
+
+	writer := streamWriter{l: l, to: to}
+	count := 0
 	err := l.streams.each(func(key, value []byte) error {
-		n++
-		if n%4096 == 0 && ctx.Err() != nil {
+		count++
+		if count%cancelCheckEntries == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
 
-		return s.add(key, value)
+		return writer.add(key, value)
 	})
-	if err == nil {
-		err = s.end()
-	}
 	if err != nil {
+		return err
+	}
+
+	if err := writer.end(); err != nil {
 		return err
 	}
 
@@ -145,18 +155,18 @@ func (l *Loader) write(ctx context.Context, to entryWriter) error {
 
 		return to.Set(key, value, nil)
 	})
-	if err == nil {
-		err = to.Set([]byte{kCheckpoint}, l.Checkpoint.append(nil), nil)
+	if err != nil {
+		return err
 	}
 
-	return err
+	return to.Set([]byte{kCheckpoint}, l.Checkpoint.append(nil), nil)
 }
 
 // streamWriter writes one stream after the other.
 type streamWriter struct {
 	l  *Loader
 	to entryWriter
-	// id is the current stream, head what is known of it. changed means that the head has to be written.
+	// id and head are the key and the head of the current stream. changed means that the head has to be written.
 	id      []byte
 	head    Head
 	changed bool
@@ -166,7 +176,7 @@ type streamWriter struct {
 
 // add adds the next event of a stream, with the key that it was sorted by.
 func (s *streamWriter) add(key, value []byte) error {
-	id := key[:len(key)-1-8]
+	id := key[:len(key)-1-8] // without the zero byte and the version
 	if !bytes.Equal(id, s.id) {
 		if err := s.end(); err != nil {
 			return err
@@ -177,7 +187,8 @@ func (s *streamWriter) add(key, value []byte) error {
 		s.changed = false
 		if !s.l.fresh {
 			var err error
-			if s.head, _, err = s.l.store.Head(event.StreamKey(id)); err != nil {
+			s.head, _, err = s.l.store.Head(event.StreamKey(id))
+			if err != nil {
 				return err
 			}
 		}
@@ -186,36 +197,36 @@ func (s *streamWriter) add(key, value []byte) error {
 	return s.event(event.Version(binary.BigEndian.Uint64(key[len(key)-8:])), value)
 }
 
-func (s *streamWriter) event(v event.Version, value []byte) error {
+func (s *streamWriter) event(version event.Version, value []byte) error {
 	offset, n := binary.Varint(value)
 	stored := value[n:]
-	h := &s.head
-	if v <= h.Version && offset <= h.Offset {
-		return nil // the store includes it
+	head := &s.head
+	if version <= head.Version && offset <= head.Offset {
+		return nil // the store already contains the event
 	}
 
-	if v != h.Version+1 {
+	if version != head.Version+1 {
 		return fmt.Errorf("%w: stream %s has version %d at offset %d after version %d at offset %d",
-			ErrGap, s.id, v, offset, h.Version, h.Offset)
+			ErrGap, s.id, version, offset, head.Version, head.Offset)
 	}
 
-	if h.Inline != nil { // from now on, the stream has a snapshot and events
+	if head.Inline != nil { // from now on, the stream has a snapshot and events
 		if err := s.snapshot(); err != nil {
 			return err
 		}
 	}
 
-	s.scratch = appendEventKey(s.scratch[:0], s.id, v)
+	s.scratch = appendEventKey(s.scratch[:0], s.id, version)
 	if err := s.to.Set(s.scratch, stored, nil); err != nil {
 		return err
 	}
 
 	recorded, n := binary.Varint(stored)
 	effective, _ := binary.Varint(stored[n:])
-	h.Version = v
-	h.Offset = offset
-	h.RecordedTime = recorded
-	h.EffectiveMax = max(h.EffectiveMax, effective)
+	head.Version = version
+	head.Offset = offset
+	head.RecordedTime = recorded
+	head.EffectiveMax = max(head.EffectiveMax, effective)
 	s.changed = true
 	return nil
 }
@@ -228,8 +239,8 @@ func (s *streamWriter) snapshot() error {
 	return s.to.Set(appendKey(s.scratch[:0], kSnapshot, s.id), state, nil)
 }
 
-// end marks the current stream as changed, and writes its head. The store can include its events already if it was
-// built from snapshots: then it has some that are newer than the marker.
+// end marks the current stream as changed, and writes its head. The head may be unchanged if the store was built from
+// snapshots, because a snapshot can already include events that are newer than the marker.
 func (s *streamWriter) end() error {
 	if len(s.id) == 0 {
 		return nil
@@ -240,7 +251,7 @@ func (s *streamWriter) end() error {
 		return err
 	}
 
-	// before the head, which a repeated load would skip
+	// Write this mark before the head, because a repeated load skips a stream whose head is up to date.
 	if indexes := s.l.store.Indexes; indexes != nil && indexes(event.StreamKey(s.id)) {
 		s.scratch = appendKey(s.scratch[:0], kUnindexed, s.id)
 		if err := s.to.Set(s.scratch, nil, nil); err != nil {
@@ -253,8 +264,8 @@ func (s *streamWriter) end() error {
 	return s.to.Set(s.scratch, s.value, nil)
 }
 
-// batchWriter writes entries in batches of about loadBatch. A restore that is interrupted between two of them finds
-// what it has written, and skips it.
+// batchWriter writes entries in batches of about loadBatch bytes. If a restore is interrupted between two batches, the
+// next restore finds the written events and skips them.
 type batchWriter struct {
 	db    *pebble.DB
 	batch *pebble.Batch

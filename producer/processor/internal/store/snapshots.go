@@ -12,11 +12,12 @@ import (
 // SnapshotLoader builds a store from the records of the snapshots topic. The store then continues like any other that
 // is behind the log.
 //
-// Entries are sorted in memory, and each run becomes tables of its own. Pebble looks for an entry in the latest tables
-// first, so nothing has to be merged here. The first round after a long log is in order anyway.
+// Entries are sorted in memory, and each run is written to separate tables. Pebble looks for an entry in the latest
+// tables first, so the runs do not have to be merged here. The first snapshot round after a long log is already sorted
+// anyway.
 type SnapshotLoader struct {
 	store *Store
-	// streams has heads and snapshots, known the accepted commands.
+	// streams sorts heads and snapshots. accepted sorts the accepted commands.
 	streams, accepted *sorter
 	tables            *tableWriter
 	key, value        []byte
@@ -49,7 +50,8 @@ func (l *SnapshotLoader) Close() error {
 	return err
 }
 
-// Add adds a stream's state, within its head if inline is set. Later ones replace earlier ones.
+// Add adds a stream's state, within its head if inline is set. A later state of the same stream replaces an earlier
+// state.
 func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bool) error {
 	if l.store.Indexes != nil && l.store.Indexes(id) {
 		l.key = appendKey(l.key[:0], kUnindexed, id)
@@ -64,8 +66,11 @@ func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bo
 		if err := l.add(l.streams, streamSortBytes, state); err != nil {
 			return err
 		}
-	} else if h.Inline = state; state == nil {
-		h.Inline = []byte{}
+	} else {
+		h.Inline = state
+		if state == nil {
+			h.Inline = []byte{} // nil would mean that the state is not inline
+		}
 	}
 
 	l.key = appendKey(l.key[:0], kHead, id)
@@ -99,7 +104,7 @@ func (l *SnapshotLoader) AddPage(page Page) (intact bool, err error) {
 	return true, nil
 }
 
-// add adds an entry with the current key. Once the sorter has limit bytes, they become tables.
+// add adds an entry with the current key. Once the sorter holds limit bytes, its entries are written to tables.
 func (l *SnapshotLoader) add(s *sorter, limit int, value []byte) error {
 	if len(s.buf) >= limit {
 		if err := l.flush(s); err != nil {
@@ -116,17 +121,24 @@ func (l *SnapshotLoader) flush(s *sorter) error {
 	return errors.Join(err, l.tables.cut())
 }
 
-// Load replaces the contents of the store. It gets the notes Unverified and LastRound, which is marker.
+// Load replaces the contents of the store. It also sets the note Unverified, and stores marker as the note LastRound.
 func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte) error {
-	err := errors.Join(l.flush(l.streams), l.flush(l.accepted), l.tables.Set([]byte{byte(LastRound)}, marker, nil),
-		l.tables.Set([]byte{byte(Unverified)}, nil, nil))
-	if err == nil { // last, because the store counts once it has a checkpoint
-		err = l.tables.Set([]byte{kCheckpoint}, cp.append(nil), nil)
-	}
-	if err == nil {
-		err = l.tables.ingest(ctx, true)
-	}
+	err := errors.Join(
+		l.flush(l.streams),
+		l.flush(l.accepted),
+		l.tables.Set([]byte{byte(LastRound)}, marker, nil),
+		l.tables.Set([]byte{byte(Unverified)}, nil, nil),
+	)
 	if err != nil {
+		return err
+	}
+
+	// The checkpoint comes last, because a store with a checkpoint counts as complete.
+	if err := l.tables.Set([]byte{kCheckpoint}, cp.append(nil), nil); err != nil {
+		return err
+	}
+
+	if err := l.tables.ingest(ctx, true); err != nil {
 		return err
 	}
 

@@ -20,7 +20,7 @@ type sorter struct {
 	dir string
 	// limit is the size of a run, in bytes.
 	limit int
-	// buf has the entries of the current run, and at where each begins.
+	// buf holds the entries of the current run, and at holds the position of each entry in buf.
 	buf []byte
 	at  []sortedEntry
 	// common is the length of the prefix that all keys of the run share.
@@ -35,12 +35,13 @@ var sorters = sync.Pool{New: func() any { return new(sorter) }}
 // newSorter returns a sorter with temporary files in dir and runs of about limit bytes.
 func newSorter(dir string, limit int) *sorter {
 	s := sorters.Get().(*sorter)
-	s.dir, s.limit = dir, limit
+	s.dir = dir
+	s.limit = limit
 	return s
 }
 
-// sortedEntry is the place of an entry in the buffer. prefix has the first bytes in which keys differ, because most
-// comparisons need no more, and the rest is rarely in the processor's cache.
+// sortedEntry is the position of an entry in the buffer. prefix holds the first 8 bytes after the keys' common prefix.
+// Most comparisons need only these bytes, and the rest of the key is rarely in the CPU cache.
 type sortedEntry struct {
 	prefix uint64
 	at     uint32
@@ -51,15 +52,16 @@ const entryHeader = 2 + 4
 
 // entryAt returns the entry at the beginning of b, and its size.
 func entryAt(b []byte) (key, value []byte, size int) {
-	k := int(binary.LittleEndian.Uint16(b))
-	v := int(binary.LittleEndian.Uint32(b[2:]))
-	size = entryHeader + k + v
-	return b[entryHeader : entryHeader+k], b[entryHeader+k : size], size
+	keyLen := int(binary.LittleEndian.Uint16(b))
+	valueLen := int(binary.LittleEndian.Uint32(b[2:]))
+	size = entryHeader + keyLen + valueLen
+	return b[entryHeader : entryHeader+keyLen], b[entryHeader+keyLen : size], size
 }
 
 // add copies an entry. The key has at most 65,535 bytes.
 func (s *sorter) add(key, value []byte) error {
-	if size := entryHeader + len(key) + len(value); len(s.at) > 0 && len(s.buf)+size > s.limit {
+	size := entryHeader + len(key) + len(value)
+	if len(s.at) > 0 && len(s.buf)+size > s.limit {
 		if err := s.spill(); err != nil {
 			return err
 		}
@@ -130,7 +132,8 @@ func (s *sorter) spill() error {
 
 		return nil
 	})
-	s.buf, s.at = s.buf[:0], s.at[:0]
+	s.buf = s.buf[:0]
+	s.at = s.at[:0]
 	if err != nil || len(s.runs) < maxRuns {
 		return err
 	}
@@ -143,8 +146,8 @@ func (s *sorter) spill() error {
 	})
 }
 
-// writeRun adds a run with the entries that are written by f. Its file has no name any more, so that nothing is left
-// after a crash.
+// writeRun adds a run with the entries that f writes. The run's file is unlinked at once, so that a crash leaves no
+// file behind.
 func (s *sorter) writeRun(f func(write func(entry []byte) error) error) error {
 	file, err := os.CreateTemp(s.dir, "run-")
 	if err != nil {
@@ -152,26 +155,34 @@ func (s *sorter) writeRun(f func(write func(entry []byte) error) error) error {
 	}
 
 	s.runs = append(s.runs, file)
-	w := bufio.NewWriterSize(file, runBlock)
-	err = os.Remove(file.Name())
-	if err == nil {
-		err = f(func(entry []byte) error {
-			_, err := w.Write(entry)
-			return err
-		})
-	}
-
-	if err == nil {
-		err = w.Flush()
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err != nil {
+	if err := fillRun(file, f); err != nil {
 		return fmt.Errorf("sort: %w", err)
 	}
 
 	return nil
+}
+
+// fillRun unlinks the file, writes the entries of f to it, and rewinds it for reading.
+func fillRun(file *os.File, f func(write func(entry []byte) error) error) error {
+	if err := os.Remove(file.Name()); err != nil {
+		return err
+	}
+
+	w := bufio.NewWriterSize(file, runBlock)
+	err := f(func(entry []byte) error {
+		_, err := w.Write(entry)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	if err := w.Flush(); err != nil {
+		return err
+	}
+
+	_, err = file.Seek(0, io.SeekStart)
+	return err
 }
 
 // each calls f with all entries in the order of their keys. f must not retain them. Nothing can be added afterwards.
@@ -203,11 +214,11 @@ func (s *sorter) eachLatest(f func(key, value []byte) error) error {
 		value = append(value[:0], v...)
 		return nil
 	})
-	if err == nil && len(key) > 0 {
-		err = f(key, value)
+	if err != nil || len(key) == 0 {
+		return err
 	}
 
-	return err
+	return f(key, value)
 }
 
 func sourcesOf(runs []*os.File) []*source {
@@ -227,9 +238,12 @@ func sourcesOf(runs []*os.File) []*source {
 func merge(sources []*source, f func(*source) error) error {
 	var heap []*source
 	for _, src := range sources {
-		if more, err := src.advance(); err != nil {
+		more, err := src.advance()
+		if err != nil {
 			return err
-		} else if more {
+		}
+
+		if more {
 			heap = append(heap, src)
 		}
 	}
@@ -333,7 +347,7 @@ func (s *sorter) reset() {
 	s.runs = nil
 }
 
-// close is reset for a sorter that is not used any more.
+// close resets the sorter and returns it to the pool. It must not be used afterwards.
 func (s *sorter) close() {
 	s.reset()
 	sorters.Put(s)
@@ -341,6 +355,6 @@ func (s *sorter) close() {
 
 func closeAll(runs []*os.File) {
 	for _, f := range runs {
-		_ = f.Close() // what matters has been read
+		_ = f.Close() // the file is temporary, and is not read again
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Pool has what the stores of a process share: the block cache, and the throttle of their background work. It is safe
-// for concurrent use.
+// Pool holds the resources that the stores of a process share: the block cache, and the throttle for their background
+// work. It is safe for concurrent use.
 type Pool struct {
 	cache    *pebble.Cache
 	throttle throttle
@@ -25,7 +25,7 @@ type Pool struct {
 	log      pebbleLog
 }
 
-// NewPool returns a pool with a block cache of that many bytes. Close it after its stores.
+// NewPool returns a pool with a block cache of cacheBytes bytes. Close the pool after its stores.
 func NewPool(cacheBytes int64, window Window, log *slog.Logger) *Pool {
 	return &Pool{cache: pebble.NewCache(cacheBytes), window: window, log: pebbleLog{log}}
 }
@@ -55,13 +55,13 @@ type Store struct {
 	dirtySince time.Time
 	// flushed is closed when the last flush has ended.
 	flushed <-chan struct{}
-	// filling are the goroutines of Resume, and refill ends the last one.
+	// filling waits for the goroutines of Resume, and cancelFill cancels the latest goroutine.
 	filling    sync.WaitGroup
 	cancelFill context.CancelFunc
 }
 
-// FlushAfter is how long changes are in memory only, until Pebble begins to write them. If the process is killed, the
-// next owner on this host reads them from the log again.
+// FlushAfter is how long changes stay only in memory before Pebble begins to write them. If the process is killed, the
+// next owner on this host reads these changes from the log again.
 const FlushAfter = 10 * time.Second
 
 func (s *Store) markDirty() {
@@ -79,8 +79,8 @@ func (s *Store) FlushDue(now time.Time) time.Duration {
 	return max(0, s.dirtySince.Add(FlushAfter).Sub(now))
 }
 
-// Flush begins to write the changes to disk. While the last attempt has not ended, because the disk is full for
-// example, it does nothing, because Pebble would block once its memory is full.
+// Flush begins to write the changes to disk. It does nothing while the previous flush is still running, for example
+// because the disk is full, since Pebble would block once its memory is full.
 func (s *Store) Flush() error {
 	if s.flushed != nil {
 		select {
@@ -96,11 +96,12 @@ func (s *Store) Flush() error {
 	return err
 }
 
-// compactionThreshold is Pebble's L0CompactionThreshold. It rewrites a store once half as many flushes overlap.
+// compactionThreshold is Pebble's L0CompactionThreshold. Pebble compacts a store once half this number of flushes
+// overlap.
 const compactionThreshold = 4
 
-// memtableBytes is Pebble's MemTableSize, the largest size of its buffers for what is not on disk yet. A busy store has
-// two, and up to four while it is behind.
+// memtableBytes is Pebble's MemTableSize: the maximum size of a buffer for data that is not on disk yet. A busy store
+// has two such buffers, and up to four while its background writes are behind.
 const memtableBytes = 8 << 20
 
 // Open opens or creates the store in dir. Before it is used, call Resume, or replace its contents with a loader.
@@ -110,7 +111,7 @@ func (p *Pool) Open(dir string) (*Store, error) {
 	opts := &pebble.Options{
 		FS:                          fs,
 		Cache:                       p.cache,
-		FormatMajorVersion:          pebble.FormatNewest, // an older program rebuilds the store
+		FormatMajorVersion:          pebble.FormatNewest, // an older version of cqrsflow rebuilds the store
 		DisableWAL:                  true,
 		MemTableSize:                memtableBytes,
 		MemTableStopWritesThreshold: 4,

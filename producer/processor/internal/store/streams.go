@@ -14,13 +14,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Head has what is known about a stream without folding its events.
+// Head is the metadata of a stream, which is available without folding its events.
 type Head struct {
-	// Version is the stream's version, Snapshot that of its snapshot; 0 for none.
+	// Version is the stream's version. Snapshot is the version of its snapshot, or 0 if it has no snapshot.
 	Version, Snapshot event.Version
 	// Offset is the last event's offset in its topic.
 	Offset int64
-	// RecordedTime is that of the last event, EffectiveMax the latest time of any event, in nanoseconds since 1970.
+	// RecordedTime is the recorded time of the last event, and EffectiveMax is the latest effective time of any event.
+	// Both are in nanoseconds since 1970.
 	RecordedTime, EffectiveMax int64
 	// Inline is the encoded state at Version, if it is small. The stream then takes one read to load, and has neither a
 	// snapshot nor events in the store.
@@ -42,18 +43,18 @@ func (h *Head) append(b []byte) []byte {
 // parseHead returns a head whose state aliases b.
 func parseHead(b []byte) (Head, error) {
 	var h Head
-	for _, n := range [...]*int64{
-		(*int64)(&h.Version), (*int64)(&h.Snapshot), &h.Offset, &h.RecordedTime,
-		&h.EffectiveMax,
-	} {
+	fields := [...]*int64{(*int64)(&h.Version), (*int64)(&h.Snapshot), &h.Offset, &h.RecordedTime, &h.EffectiveMax}
+	for _, n := range fields {
 		v, size := binary.Varint(b)
 		if size <= 0 {
 			return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
 		}
 
-		*n, b = v, b[size:]
+		*n = v
+		b = b[size:]
 	}
 
+	// The next byte is 1 if an inline state follows, and 0 if nothing follows.
 	if len(b) < 1 || b[0] > 1 || b[0] == 0 && len(b) > 1 {
 		return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
 	}
@@ -64,11 +65,12 @@ func parseHead(b []byte) (Head, error) {
 	return h, nil
 }
 
-// orderedIterators reads streams in the order of their IDs with iterators that stay open. Separate look-ups would find
-// their way through the index again for each stream. It does not see what is written meanwhile.
+// orderedIterators reads streams in the order of their IDs, with iterators that stay open. Separate lookups would
+// search the index again for each stream. The iterators do not see later writes.
 type orderedIterators struct{ heads, events *pebble.Iterator }
 
-// seek moves to a key and reports whether it exists. Mostly it is the next one.
+// seek moves to a key and reports whether it exists. It tries the current and the next entry first, which usually
+// match.
 func seek(it *pebble.Iterator, key []byte) bool {
 	if it.Valid() && (bytes.Equal(it.Key(), key) || it.Next() && bytes.Equal(it.Key(), key)) {
 		return true
@@ -79,38 +81,36 @@ func seek(it *pebble.Iterator, key []byte) bool {
 
 // WithOrderedReads calls f, which should read streams in the order of their IDs.
 func (s *Store) WithOrderedReads(f func() error) (err error) {
-	var o orderedIterators
+	var iterators orderedIterators
 	defer func() {
 		s.ordered = nil
-		for _, it := range []*pebble.Iterator{o.heads, o.events} {
+		for _, it := range []*pebble.Iterator{iterators.heads, iterators.events} {
 			if it != nil {
 				err = errors.Join(err, it.Close())
 			}
 		}
 	}()
-	if o.heads, err = s.db.NewIter(&pebble.IterOptions{
-		LowerBound: []byte{kHead},
-		UpperBound: []byte{kHead + 1},
-	}); err != nil {
+	iterators.heads, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kHead}, UpperBound: []byte{kHead + 1}})
+	if err != nil {
 		return err
 	}
 
-	if o.events, err = s.db.NewIter(&pebble.IterOptions{
-		LowerBound: []byte{kEvent},
-		UpperBound: []byte{kEvent + 1},
-	}); err != nil {
+	iterators.events, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kEvent}, UpperBound: []byte{kEvent + 1}})
+	if err != nil {
 		return err
 	}
 
-	s.ordered = &o
+	s.ordered = &iterators
 	return f()
 }
 
-// WithRandomReads calls f, which reads streams in any order, and does not see what is written meanwhile. They share an
-// iterator, because most of a separate look-up is opening the tables. It does not use the Bloom filters of the last
-// level: they have megabytes, and would be read for each stream once the cache is too small for them.
+// WithRandomReads calls f, which may read streams in any order and does not see later writes. The reads share an
+// iterator, because a separate lookup spends most of its time opening the tables. The iterator does not use the Bloom
+// filters of the last level: they take megabytes, and would be read for each stream once the cache is too small for
+// them.
 func (s *Store) WithRandomReads(f func() error) (err error) {
-	if s.heads, err = s.db.NewIter(nil); err != nil {
+	s.heads, err = s.db.NewIter(nil)
+	if err != nil {
 		return err
 	}
 	defer func() {
@@ -123,7 +123,8 @@ func (s *Store) WithRandomReads(f func() error) (err error) {
 // Head returns the head of a stream. Call it within InOrder or AtRandom.
 func (s *Store) Head(id event.StreamKey) (h Head, ok bool, err error) {
 	it := s.heads
-	if key := s.key(kHead, id); s.ordered != nil {
+	key := s.key(kHead, id)
+	if s.ordered != nil {
 		it = s.ordered.heads
 		ok = seek(it, key)
 	} else {
@@ -135,12 +136,17 @@ func (s *Store) Head(id event.StreamKey) (h Head, ok bool, err error) {
 	}
 
 	value, err := it.ValueAndErr()
-	if err == nil {
-		h, err = parseHead(value)
+	if err != nil {
+		return h, false, err
+	}
+
+	h, err = parseHead(value)
+	if err != nil {
+		return h, false, err
 	}
 
 	h.Inline = bytes.Clone(h.Inline)
-	return h, err == nil, err
+	return h, true, nil
 }
 
 // appendStored encodes the parts of an event that replaying needs.
@@ -153,20 +159,21 @@ func appendStored(b []byte, e *event.Envelope) []byte {
 }
 
 func parseStored(b []byte, e *event.Envelope) error {
-	bad := fmt.Errorf("%w: a local event of stream %s", event.ErrUndecodable, e.Stream)
+	errUndecodable := fmt.Errorf("%w: a local event of stream %s", event.ErrUndecodable, e.Stream)
 	for _, t := range [...]*time.Time{&e.RecordedTime, &e.Time} {
 		n, size := binary.Varint(b)
 		if size <= 0 {
-			return bad
+			return errUndecodable
 		}
 
-		*t, b = time.Unix(0, n).UTC(), b[size:]
+		*t = time.Unix(0, n).UTC()
+		b = b[size:]
 	}
 
 	for _, s := range [...]*string{&e.Type, &e.ContentType} {
 		n, size := binary.Uvarint(b)
 		if size <= 0 || n > uint64(len(b)-size) {
-			return bad
+			return errUndecodable
 		}
 
 		*s = string(b[size : size+int(n)])
@@ -177,7 +184,7 @@ func parseStored(b []byte, e *event.Envelope) error {
 	return nil
 }
 
-// Events calls f with the stream's stored events after version v, oldest first. The envelope is reused.
+// Events calls f with the stream's stored events after the given version, oldest first. The envelope is reused.
 func (s *Store) Events(id event.StreamKey, after event.Version, f func(*event.Envelope) error) (err error) {
 	lower := appendEventKey(nil, id, after+1)
 	var it *pebble.Iterator
@@ -185,7 +192,8 @@ func (s *Store) Events(id event.StreamKey, after event.Version, f func(*event.En
 		it = s.ordered.events
 	} else {
 		upper := appendEventKey(nil, id, -1) // all bits set, so after every version
-		if it, err = s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}); err != nil {
+		it, err = s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, it.Close()) }()
@@ -233,7 +241,7 @@ func (s *Store) CountEvents(ctx context.Context) (sum int64, err error) {
 	return sum, errors.Join(err, ctx.Err())
 }
 
-// Mark says that a stream has changed since a snapshot round began.
+// Mark records that a stream has changed since a snapshot round began.
 type Mark []byte
 
 // FirstMark is the position before all marks.
@@ -245,7 +253,8 @@ func (m Mark) Stream() event.StreamKey { return event.StreamKey(m[numberedPrefix
 // Next returns the position after the mark.
 func (m Mark) Next() Cursor { return append(Cursor(slices.Clip(m)), 0) }
 
-// Changed returns up to limit marks from a position on, of rounds before the one that began at the event offset round.
+// Changed returns up to limit marks, starting at from. It returns only marks of snapshot rounds that began before the
+// event offset round.
 func (s *Store) Changed(from Cursor, round int64, limit int) (marks []Mark, err error) {
 	err = s.scan(from, appendMark(nil, round, ""), func(mark, _ []byte) bool {
 		marks = append(marks, bytes.Clone(mark))

@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// tableWriter writes sorted tables (SSTs), which Pebble takes over as they are. That costs a fraction of writing the
-// same entries through its memtables and compactions. Between two cuts, entries of the same kind, the first byte of the
-// key, must come in the order of their keys; kinds may alternate.
+// tableWriter writes sorted tables (SSTs), which Pebble ingests unchanged. That costs a fraction of writing the same
+// entries through memtables and compactions. The first byte of a key is its kind. Between two calls of cut, the entries
+// of each kind must arrive in key order, but kinds may alternate.
 type tableWriter struct {
 	store *Store
 	dir   string
@@ -25,7 +25,7 @@ type tableWriter struct {
 	written [256]int
 	// runs are the paths of the tables, by cut. Entries of later runs replace those of earlier ones.
 	runs [][]string
-	// paths are those since the last cut, count is the number of all.
+	// paths are the paths of the tables since the last cut. count is the total number of tables.
 	paths []string
 	count int
 }
@@ -72,28 +72,29 @@ func (t *tableWriter) cut() error {
 		return fmt.Errorf("write a table: %w", err)
 	}
 	if len(t.paths) > 0 {
-		t.runs, t.paths = append(t.runs, t.paths), nil
+		t.runs = append(t.runs, t.paths)
+		t.paths = nil
 	}
 
 	return nil
 }
 
-// ingest moves all entries into the store, one run after the other. If replace is true, they replace everything that it
-// had.
+// ingest moves all entries into the store, one run after the other. If replace is true, they replace the store's
+// contents.
 func (t *tableWriter) ingest(ctx context.Context, replace bool) error {
 	if err := t.cut(); err != nil {
 		return err
 	}
 
 	for i, paths := range t.runs {
-		var err error
-		if i > 0 && i == len(t.runs)-1 { // it has the checkpoint, so everything else must be on disk
-			err = t.store.db.Flush()
-		}
-		if err != nil {
-			return fmt.Errorf("add tables to the store: %w", err)
+		// The last run contains the checkpoint, so everything else must be on disk first.
+		if i > 0 && i == len(t.runs)-1 {
+			if err := t.store.db.Flush(); err != nil {
+				return fmt.Errorf("add tables to the store: %w", err)
+			}
 		}
 
+		var err error
 		if replace {
 			_, err = t.store.db.IngestAndExcise(ctx, paths, nil, nil, pebble.KeyRange{
 				Start: []byte{0},
@@ -113,7 +114,7 @@ func (t *tableWriter) ingest(ctx context.Context, replace bool) error {
 	return nil
 }
 
-// close ends the tables. Those that were not ingested remain in the folder.
+// close finishes the open tables. Tables that were not ingested remain in the directory.
 func (t *tableWriter) close() (err error) {
 	for kind, w := range t.open {
 		if w != nil {

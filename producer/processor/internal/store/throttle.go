@@ -12,19 +12,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// throttle limits what the background work of all local stores takes together: about a fifth of a core. Pebble rewrites
-// a store whenever it has grown a little. Without a limit, that takes a core for a second or two, and commands wait.
+// throttle limits the background work of all local stores together to about a fifth of a CPU core. Pebble compacts a
+// store whenever it has grown a little. Without a limit, a compaction takes a whole core for a second or two, and
+// delays commands.
 type throttle struct {
 	mu       sync.Mutex
-	resumeAt time.Time // when the next of the work may go on
+	resumeAt time.Time // when background work may continue
 }
 
 const (
-	// pauseFactor is how long the work rests, as a multiple of how long it took.
+	// pauseFactor is the length of a pause, as a multiple of the duration of the work before it.
 	pauseFactor = 4
-	// maxWorkDuration is the longest time that one write counts. The process may have been stopped meanwhile.
+	// maxWorkDuration is the longest duration that is counted for one write. A longer duration may mean that the
+	// process was suspended.
 	maxWorkDuration = 20 * time.Millisecond
-	// minPause is the shortest rest. Less is added to the next one, because timers are not exact.
+	// minPause is the shortest pause. A shorter pause is added to the next pause, because timers are not exact.
 	minPause = 5 * time.Millisecond
 )
 
@@ -44,14 +46,14 @@ func (p *throttle) pauseAfter(took time.Duration, now time.Time) time.Duration {
 	return 0
 }
 
-// throttledFS is the file system of a store. What Pebble writes in the background waits for the throttle, unless the
-// store is behind when the file is created, or is being closed. Closing also abandons a rewrite, after the table that
-// is being written, because all of it can take seconds, and the partition's next owner waits for the store.
+// throttledFS is the file system of a store. Pebble's background writes wait for the throttle, unless the store is
+// behind when the file is created, or is being closed. Closing also cancels a compaction after the current table,
+// because a whole compaction can take seconds, and the partition's next owner is waiting for the store.
 type throttledFS struct {
 	vfs.FS
 	throttle     *throttle
 	compensation cacheCompensation
-	db           atomic.Pointer[pebble.DB] // nil while it is opened
+	db           atomic.Pointer[pebble.DB] // nil while the store is being opened
 	open         context.Context           // ends when the store is being closed
 	close        context.CancelFunc
 	// flushed means that a store that is being closed has everything on disk.
@@ -67,15 +69,26 @@ func newThrottledFS(base vfs.FS, throttle *throttle) *throttledFS {
 // Create implements vfs.FS.
 func (fs *throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
-	rewrites := category == "pebble-compaction"
-	if err != nil || !rewrites && category != "pebble-memtable-flush" {
+	if err != nil {
 		return f, err
 	}
 
-	return &throttledFile{File: f, fs: fs, isCompaction: rewrites, unthrottled: fs.isBehind(), since: time.Now()}, nil
+	isCompaction := category == "pebble-compaction"
+	if !isCompaction && category != "pebble-memtable-flush" {
+		return f, nil
+	}
+
+	return &throttledFile{
+		File:         f,
+		fs:           fs,
+		isCompaction: isCompaction,
+		unthrottled:  fs.isBehind(),
+		since:        time.Now(),
+	}, nil
 }
 
-// isBehind reports whether writers may soon have to wait for the background work. It also corrects the loan.
+// isBehind reports whether writers may soon have to wait for the background work. It also updates the cache
+// compensation.
 func (fs *throttledFS) isBehind() bool {
 	db := fs.db.Load()
 	if db == nil {
@@ -83,7 +96,7 @@ func (fs *throttledFS) isBehind() bool {
 	}
 
 	m := db.Metrics()
-	// what it still keeps when it has caught up
+	// Compensate at most for the two memtables that the store keeps after it has caught up.
 	fs.compensation.set(min(2*memtableBytes, int(m.MemTable.Size+m.MemTable.ZombieSize)))
 	return m.MemTable.Count > 2 || m.Levels[0].Sublevels > 2*compactionThreshold
 }
@@ -108,12 +121,12 @@ func (f *throttledFile) Write(b []byte) (int, error) {
 }
 
 func (f *throttledFile) wait() {
-	if f.unthrottled || f.fs.open.Err() != nil { // the other stores do not rest for this one's work
+	if f.unthrottled || f.fs.open.Err() != nil { // this work does not make other stores pause
 		return
 	}
 
 	now := time.Now()
 	if wait := f.fs.throttle.pauseAfter(now.Sub(f.since), now); wait > 0 {
-		_ = backoff.Sleep(f.fs.open, wait) // its error only says that the store is being closed
+		_ = backoff.Sleep(f.fs.open, wait) // an error only means that the store is being closed
 	}
 }

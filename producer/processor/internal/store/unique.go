@@ -10,9 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// The unique index tells which streams may have a value. An entry is only a hint, which the processor checks against
-// the stream's state. So a restore only has to add entries: it need not know which values a stream had before the
-// events that it has read.
+// The unique index lists the streams that may have a value. An entry is only a hint, which the processor checks against
+// the stream's state. So a restore only has to add entries, and does not need the values that a stream had before the
+// restored events.
 
 // ValueKey identifies a value of a unique field within its tenant and aggregate type. It is 128 bits of SHA-256.
 type ValueKey [16]byte
@@ -44,15 +44,15 @@ func (s *Store) Claimants(v ValueKey) (ids []event.StreamKey, err error) {
 	return ids, it.Error()
 }
 
-// Reindex adds the entries of the streams that loaders have written since the last call. claims returns those of a
-// stream, or false if it cannot be read at present; it is then asked again next time. duplicate is called for a stream
-// that has the same value as the one before.
+// Reindex adds the entries of the streams that loaders have written since the last call. claims returns the entries of
+// a stream, or false if the stream cannot be read at present. Such a stream is tried again in the next call. duplicate
+// is called for each stream that has the same value as the previous stream in the index.
 //
-// The entries are sorted first, because they come in the order of the streams, which for Pebble is at random.
+// The entries are sorted first, because they arrive in the order of the streams, which is a random order of index keys.
 func (s *Store) Reindex(
 	ctx context.Context,
 	claims func(event.StreamKey) ([]Claim, bool, error),
-	duplicate func(field string, a, b event.StreamKey),
+	duplicate func(field string, a, batch event.StreamKey),
 ) error {
 	dir, remove, err := s.workspace()
 	if err != nil {
@@ -83,16 +83,17 @@ func (s *Store) Reindex(
 			return failed == nil
 		})
 	})
-	if err = errors.Join(err, failed); err != nil || !found {
+	err = errors.Join(err, failed)
+	if err != nil || !found {
 		return err
 	}
 
-	const stream = 1 + len(ValueKey{})
+	const prefixLen = 1 + len(ValueKey{})
 	key = key[:0]
 	err = s.write(ctx, dir, len(sorted.runs) > 0, false, func(to entryWriter) error {
 		return sorted.each(func(next, field []byte) error {
-			if len(key) > 0 && bytes.Equal(key[:stream], next[:stream]) {
-				duplicate(string(field), event.StreamKey(key[stream:]), event.StreamKey(next[stream:]))
+			if len(key) > 0 && bytes.Equal(key[:prefixLen], next[:prefixLen]) {
+				duplicate(string(field), event.StreamKey(key[prefixLen:]), event.StreamKey(next[prefixLen:]))
 			}
 
 			key = append(key[:0], next...)
@@ -103,16 +104,17 @@ func (s *Store) Reindex(
 		return err
 	}
 
-	b := s.db.NewBatch()
-	err = b.DeleteRange([]byte{kUnindexed}, []byte{kUnindexed + 1}, nil)
+	batch := s.db.NewBatch()
+	err = batch.DeleteRange([]byte{kUnindexed}, []byte{kUnindexed + 1}, nil)
 	for _, id := range unread {
-		err = errors.Join(err, b.Set(appendKey(nil, kUnindexed, id), nil, nil))
+		err = errors.Join(err, batch.Set(appendKey(nil, kUnindexed, id), nil, nil))
 	}
 
 	s.markDirty()
-	if err == nil {
-		err = b.Commit(pebble.NoSync)
+	if err != nil {
+		return errors.Join(err, batch.Close())
 	}
 
-	return errors.Join(err, b.Close())
+	err = batch.Commit(pebble.NoSync)
+	return errors.Join(err, batch.Close())
 }

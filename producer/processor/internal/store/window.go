@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Window is the size of the deduplication window. It has at least the last Count commands that are younger than Age,
-// and all that are younger than Least.
+// Window is the size of the deduplication window. The window contains at least the last Count commands that are younger
+// than Age, and all commands that are younger than MinAge.
 type Window struct {
 	Count       int64
 	Age, MinAge time.Duration
@@ -23,13 +23,14 @@ type Window struct {
 type Accepted struct {
 	// Offset is the command's offset. Recorded is when it was decided, in nanoseconds since 1970.
 	Offset, Recorded int64
-	// Version is the stream's version after the command. Types are those of the events that it appended, up to that
-	// version.
+	// Version is the stream's version after the command. Types are the types of the events that the command appended,
+	// up to that version.
 	Version event.Version
 	Types   []string
 	// Steps are the events of a transaction, instead of Types.
 	Steps []event.Ref
-	// Digest is that of the type and body. It is not set (see Digested) if only the events of the command are left.
+	// Digest is the digest of the command's type and body. HasDigest is false if the command's outcome was missing, and
+	// the entry was restored from its events.
 	Digest    Digest
 	HasDigest bool
 }
@@ -79,7 +80,9 @@ func (k *Accepted) append(b []byte) []byte {
 	}
 
 	for _, r := range k.Steps {
-		b = appendText(appendText(appendText(b, r.Type), r.Aggregate), string(r.Stream))
+		b = appendText(b, r.Type)
+		b = appendText(b, r.Aggregate)
+		b = appendText(b, string(r.Stream))
 		b = appendText(b, strconv.FormatInt(int64(r.Version), 10))
 	}
 
@@ -87,45 +90,48 @@ func (k *Accepted) append(b []byte) []byte {
 }
 
 func parseAccepted(b []byte) (Accepted, error) {
-	var k Accepted
-	bad := fmt.Errorf("%w: a local window entry", event.ErrUndecodable)
-	for _, n := range [...]*int64{&k.Offset, &k.Recorded, (*int64)(&k.Version)} {
+	var accepted Accepted
+	errUndecodable := fmt.Errorf("%w: a local window entry", event.ErrUndecodable)
+	for _, n := range [...]*int64{&accepted.Offset, &accepted.Recorded, (*int64)(&accepted.Version)} {
 		v, size := binary.Varint(b)
 		if size <= 0 {
-			return k, bad
+			return accepted, errUndecodable
 		}
 
-		*n, b = v, b[size:]
+		*n = v
+		b = b[size:]
 	}
 
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
-		return k, bad
+		return accepted, errUndecodable
 	}
 
-	k.SetDigest(b[1 : 1+int(b[0])])
+	accepted.SetDigest(b[1 : 1+int(b[0])])
 	b = b[1+int(b[0]):]
 	for len(b) > 0 {
 		n, size := binary.Uvarint(b)
 		if size <= 0 || n > uint64(len(b)-size) {
-			return k, bad
+			return accepted, errUndecodable
 		}
 
-		k.Types = append(k.Types, string(b[size:size+int(n)]))
+		accepted.Types = append(accepted.Types, string(b[size:size+int(n)]))
 		b = b[size+int(n):]
 	}
 
-	if len(k.Types) == 0 || k.Types[0] != "" {
-		return k, nil
+	if len(accepted.Types) == 0 || accepted.Types[0] != "" {
+		return accepted, nil
 	}
 
-	texts := k.Types[1:]
-	for k.Types = nil; len(texts) >= 4; texts = texts[4:] {
+	// An empty first type marks a transaction. Each of its events is encoded as four texts.
+	texts := accepted.Types[1:]
+	accepted.Types = nil
+	for ; len(texts) >= 4; texts = texts[4:] {
 		version, err := strconv.ParseInt(texts[3], 10, 64)
 		if err != nil {
-			return k, bad
+			return accepted, errUndecodable
 		}
 
-		k.Steps = append(k.Steps, event.Ref{
+		accepted.Steps = append(accepted.Steps, event.Ref{
 			Type:      texts[0],
 			Aggregate: texts[1],
 			Stream:    event.StreamID(texts[2]),
@@ -133,7 +139,7 @@ func parseAccepted(b []byte) (Accepted, error) {
 		})
 	}
 
-	return k, nil
+	return accepted, nil
 }
 
 func appendText(b []byte, s string) []byte {
@@ -144,10 +150,10 @@ func appendText(b []byte, s string) []byte {
 // ones.
 type CommandKey [16]byte
 
-// The window consists of epochs. An epoch ends when it has a quarter of Window.Count commands (but not before a quarter
-// of Window.Least) or is a quarter of Window.Age old, and the oldest epoch is deleted as a whole. Of any seven epochs
-// that have ended, at least four ended for the same reason, so with these and the current one, nothing is deleted too
-// early.
+// The window consists of epochs, and the oldest epoch is deleted as a whole. An epoch ends when it has a quarter of
+// Window.Count commands (but not before a quarter of Window.MinAge has passed), or when it is a quarter of Window.Age
+// old. Of any seven epochs that have ended, at least four ended for the same reason. So keeping these seven and the
+// current epoch ensures that no command is deleted too early.
 const (
 	windowEpochs   = 8
 	epochsPerLimit = 4
@@ -176,18 +182,20 @@ func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err 
 	return k, ok, err
 }
 
-// assignEpoch returns the epoch for the next command of the window, which was decided at recorded, and counts the
-// command. If the current epoch is full, it begins a new one; expire deletes those that are too old then.
-func (c *Checkpoint) assignEpoch(l Window, recorded int64) int64 {
+// assignEpoch returns the epoch for the next command of the window, which was decided at the time recorded, and counts
+// the command. If the current epoch has ended, it begins a new epoch. The caller must then call expire.
+func (c *Checkpoint) assignEpoch(window Window, recorded int64) int64 {
 	if c.EpochCount == 0 {
 		c.EpochBegan = recorded
 	}
 
 	age := recorded - c.EpochBegan
-	if c.EpochCount >= max(1, l.Count/epochsPerLimit) && age >= int64(l.MinAge)/epochsPerLimit ||
-		age >= int64(l.Age)/epochsPerLimit {
+	full := c.EpochCount >= max(1, window.Count/epochsPerLimit) && age >= int64(window.MinAge)/epochsPerLimit
+	old := age >= int64(window.Age)/epochsPerLimit
+	if full || old {
 		c.Epoch++
-		c.EpochCount, c.EpochBegan = 0, recorded
+		c.EpochCount = 0
+		c.EpochBegan = recorded
 	}
 
 	c.EpochCount++
@@ -220,24 +228,24 @@ const (
 // EpochStart is the position in the window at which an epoch begins.
 func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
 
-// Page returns the next page of the commands from the offset since on, which may be empty, and where to continue; nil
-// at the end.
+// Page returns the next page of the commands whose offset is at least since. The page may be empty. next is the
+// position at which to continue, or nil at the end of the window.
 func (s *Store) Page(from Cursor, since int64) (page Page, next Cursor, err error) {
 	seen := 0
 	err = s.scan(from, []byte{kAccepted + 1}, func(key, value []byte) bool {
 		epoch := epochIn(key)
 		seen++
-		if seen > pageScan ||
-			len(page.Commands) > 0 && (len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch) {
+		full := len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch
+		if seen > pageScan || (len(page.Commands) > 0 && full) {
 			next = bytes.Clone(key)
 			return false
 		}
 
 		if offset, _ := binary.Varint(value); offset >= since {
 			page.Epoch = epoch
-			page.Commands = append(binary.AppendUvarint(append(page.Commands, key[numberedPrefixLen:]...),
-				uint64(len(value))),
-				value...)
+			page.Commands = append(page.Commands, key[numberedPrefixLen:]...)
+			page.Commands = binary.AppendUvarint(page.Commands, uint64(len(value)))
+			page.Commands = append(page.Commands, value...)
 		}
 
 		return true
