@@ -39,12 +39,12 @@ func (x Index) Name() string { return x.Collection.Name() + pgmodel.Mirror }
 
 // SchemaVersion returns that of the rows, raised when the documents change.
 func (x Index) SchemaVersion() int {
-	return elastic.Definition + states.Model{Collection: x.Collection}.SchemaVersion()
+	return elastic.Definition + states.Model{List: x.Collection}.SchemaVersion()
 }
 
 // Declares returns the fields that documents have.
 func (x Index) Declares() string {
-	names := []string{states.Model{Collection: x.Collection}.Declares(), "by"}
+	names := []string{states.Model{List: x.Collection}.Declares(), "by"}
 	for _, f := range x.Collection.Fields {
 		names = append(names, f.Name)
 	}

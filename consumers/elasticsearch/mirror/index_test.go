@@ -262,7 +262,7 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 	s, _ := open(t)
 	e := s.Event("a", 1, blue("ada"))
 	s.Apply(e)
-	rows, err := s.Store.Versions(states.Model{Collection: s.Collection})
+	rows, err := s.Store.Versions(states.Model{List: s.Collection})
 	if err != nil {
 		t.Fatal(err)
 	}

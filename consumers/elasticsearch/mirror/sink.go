@@ -166,7 +166,7 @@ func (s session) current(ctx context.Context) error {
 // of an earlier schema version than this program's would leave old documents in a new index, and so would rows that are
 // being replaced. It reports whether searches use the index.
 func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err error) {
-	rows := states.Model{Collection: s.index.Collection}
+	rows := states.Model{List: s.index.Collection}
 	var there, parked bool
 	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
 			JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version

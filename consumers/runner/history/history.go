@@ -51,8 +51,8 @@ func (Model) Migrations() fs.FS {
 	return sub
 }
 
-// Views returns the views history_events and history_outcomes, which show one tenant, and those with all_ before their
-// names.
+// Views returns the views history_events and history_outcomes, which contain the rows of one tenant, and the views
+// all_history_events and all_history_outcomes, which contain the rows of all tenants.
 func (Model) Views() map[string]string {
 	return map[string]string{
 		"history_events":       "tenant_events",
@@ -62,9 +62,9 @@ func (Model) Views() map[string]string {
 	}
 }
 
-// Indexes returns those that find the events of a command, those with a correlation ID, and the other outcomes by
-// command and, if it was refused, by its ID alone and by correlation ID. Both are found by origin, too, and the events
-// of transactions by their subject.
+// Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
+// transactions also by subject. Outcomes without events are indexed by stream and command. Unsuccessful outcomes (kind
+// > 1) are also indexed by command ID alone, correlation ID and origin.
 func (Model) Indexes() map[string]string {
 	return map[string]string{
 		"events_causation":   "events (causation_id)",
@@ -81,11 +81,12 @@ func (Model) Indexes() map[string]string {
 // Lasts implements pgmodel.Lasting.
 func (Model) Lasts() []string { return []string{"eventless"} }
 
-// Inherit implements pgmodel.Lasting. It copies the outcomes before the first one that the log still has.
+// Inherit implements pgmodel.Lasting. It copies the outcomes that have expired from the log.
 func (Model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 	old := pgx.Identifier{from, "eventless"}.Sanitize()
 	_, err := tx.Exec(ctx, `INSERT INTO eventless SELECT o.* FROM `+old+` o WHERE NOT EXISTS (
-		SELECT FROM eventless n WHERE n.aggregate = o.aggregate AND n.partition = o.partition AND n.outcome_offset <= o.outcome_offset)`)
+		SELECT FROM eventless n
+		WHERE n.aggregate = o.aggregate AND n.partition = o.partition AND n.outcome_offset <= o.outcome_offset)`)
 	if err != nil {
 		return fmt.Errorf("copy old outcomes: %w", err)
 	}
@@ -95,69 +96,73 @@ func (Model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 
 // Apply appends the batch.
 func (Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	if err := contiguous(b); err != nil {
+	if err := checkContiguous(b); err != nil {
 		return err
 	}
 
 	if len(b.Events) > 0 {
-		if err := appendRows(ctx, tx, "events", eventColumns, len(b.Events), func(i int, row []any) error {
-			eventRow(&b.Events[i].Envelope, row)
+		fill := func(i int, row []any) error {
+			fillEventRow(&b.Events[i].Envelope, row)
 			return nil
-		}); err != nil {
+		}
+		if err := appendRows(ctx, tx, "events", eventColumns, len(b.Events), fill); err != nil {
 			return err
 		}
 	}
 
-	if len(b.Outcomes) > 0 {
-		return appendRows(ctx, tx, "eventless", outcomeColumns, len(b.Outcomes), func(i int, row []any) error {
-			return outcomeRow(&b.Outcomes[i], row)
-		})
+	if len(b.Outcomes) == 0 {
+		return nil
 	}
 
-	return nil
+	fill := func(i int, row []any) error { return fillOutcomeRow(&b.Outcomes[i], row) }
+	return appendRows(ctx, tx, "eventless", outcomeColumns, len(b.Outcomes), fill)
 }
 
 // Queue implements pgmodel.Queued.
 func (Model) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ pgmodel.Tables) error {
 	for i := range b.Events {
 		row := make([]any, len(eventColumns))
-		eventRow(&b.Events[i].Envelope, row)
+		fillEventRow(&b.Events[i].Envelope, row)
 		q.Queue(insertEvent, row...)
 	}
 
 	for i := range b.Outcomes {
 		row := make([]any, len(outcomeColumns))
-		if err := outcomeRow(&b.Outcomes[i], row); err != nil {
+		if err := fillOutcomeRow(&b.Outcomes[i], row); err != nil {
 			return err
 		}
 
 		q.Queue(insertOutcome, row...)
 	}
 
-	return contiguous(b)
+	return checkContiguous(b)
 }
 
-var insertEvent, insertOutcome = insert("events", eventColumns), insert("eventless", outcomeColumns)
+var (
+	insertEvent   = insertStatement("events", eventColumns)
+	insertOutcome = insertStatement("eventless", outcomeColumns)
+)
 
-// insert returns the statement that adds one row.
-func insert(table string, columns []string) string {
+// insertStatement returns the statement that adds one row.
+func insertStatement(table string, columns []string) string {
 	values := make([]string, len(columns))
 	for i := range values {
 		values[i] = "$" + strconv.Itoa(i+1)
 	}
 
-	return "INSERT INTO " + table + " (" + strings.Join(columns, ", ") + ") VALUES (" + strings.Join(values, ", ") + ")"
+	return fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s)", table, strings.Join(columns, ", "),
+		strings.Join(values, ", "))
 }
 
-// contiguous checks that the versions within a batch have no gaps. Across batches, the log's order and the primary
+// checkContiguous checks that the versions within a batch have no gaps. Across batches, the log's order and the primary
 // key ensure this.
-func contiguous(b *runner.Batch) error {
+func checkContiguous(b *runner.Batch) error {
 	last := make(map[event.Address]event.Version, len(b.Events))
 	for i := range b.Events {
 		e := &b.Events[i]
-		if v, ok := last[e.Address()]; ok && e.Version != v+1 && !b.Gaps[e.Key()] {
+		if previous, ok := last[e.Address()]; ok && e.Version != previous+1 && !b.Gaps[e.Key()] {
 			return fmt.Errorf("%w: %s has version %d at offset %d, after %d",
-				event.ErrCorrupt, e.Address(), e.Version, e.Offset, v)
+				event.ErrCorrupt, e.Address(), e.Version, e.Offset, previous)
 		}
 
 		last[e.Address()] = e.Version
@@ -166,26 +171,30 @@ func contiguous(b *runner.Batch) error {
 	return nil
 }
 
+// appendRows appends count rows with COPY. fill writes the values of row i.
 func appendRows(
 	ctx context.Context,
 	tx pgx.Tx,
 	table string,
 	columns []string,
-	n int,
-	fill func(int, []any) error,
+	count int,
+	fill func(i int, row []any) error,
 ) error {
 	row := make([]any, len(columns))
-	at := 0
-	_, err := tx.CopyFrom(ctx, pgx.Identifier{table}, columns,
-		pgx.CopyFromFunc(func() ([]any, error) {
-			if at == n {
-				return nil, nil
-			}
+	next := 0
+	source := pgx.CopyFromFunc(func() ([]any, error) {
+		if next == count {
+			return nil, nil
+		}
 
-			at++
-			return row, fill(at-1, row)
-		}))
-	if pgerror.Code(err) == "23505" { // unique_violation
+		err := fill(next, row)
+		next++
+		return row, err
+	})
+
+	const uniqueViolation = "23505"
+	_, err := tx.CopyFrom(ctx, pgx.Identifier{table}, columns, source)
+	if pgerror.Code(err) == uniqueViolation {
 		return fmt.Errorf("%w: append to history %s: the log repeats rows that are already there: %w",
 			event.ErrCorrupt, table, err)
 	}
@@ -198,39 +207,94 @@ func appendRows(
 }
 
 var eventColumns = []string{
-	"aggregate", "stream", "version", "type", "time", "recorded_time", "content_type", "data",
+	"aggregate",
+	"stream",
+	"version",
+	"type",
+	"time",
+	"recorded_time",
+	"content_type",
+	"data",
 	"causation_id",
-	"correlation_id", "traceparent", "principal", "command_offset", "last_of_command", "partition", "event_offset",
-	"variant", "origin",
-	"tenant", "boundary", "transaction", "subject_aggregate", "subject_stream",
+	"correlation_id",
+	"traceparent",
+	"principal",
+	"command_offset",
+	"last_of_command",
+	"partition",
+	"event_offset",
+	"variant",
+	"origin",
+	"tenant",
+	"boundary",
+	"transaction",
+	"subject_aggregate",
+	"subject_stream",
 }
 
-func eventRow(e *event.Envelope, row []any) {
+// fillEventRow writes the values of eventColumns to row.
+func fillEventRow(e *event.Envelope, row []any) {
 	data := e.Data
 	if data == nil {
 		data = []byte{}
 	}
 
-	row[0], row[1], row[2], row[3] = e.Aggregate, string(e.Stream), int64(e.Version), postgres.Text(e.Type)
-	row[4], row[5], row[6], row[7] = e.Time, e.RecordedTime, postgres.Text(e.ContentType), data
-	row[8], row[9], row[10], row[11] = text(
-		e.CausationID), text(e.CorrelationID), text(e.TraceParent), text(e.Principal)
-	row[12], row[13], row[14], row[15] = e.CommandOffset, e.LastOfCommand, e.Partition, e.Offset
-	row[16], row[17], row[18], row[19] = text(e.Variant), text(e.Origin), e.Tenant, e.Boundary
-	row[20], row[21], row[22] = text(
-		e.Transaction.Type), text(e.Transaction.Aggregate), text(string(e.Transaction.Stream))
+	copy(row, []any{
+		e.Aggregate,
+		string(e.Stream),
+		int64(e.Version),
+		postgres.Text(e.Type),
+		e.Time,
+		e.RecordedTime,
+		postgres.Text(e.ContentType),
+		data,
+		nullableText(e.CausationID),
+		nullableText(e.CorrelationID),
+		nullableText(e.TraceParent),
+		nullableText(e.Principal),
+		e.CommandOffset,
+		e.LastOfCommand,
+		e.Partition,
+		e.Offset,
+		nullableText(e.Variant),
+		nullableText(e.Origin),
+		e.Tenant,
+		e.Boundary,
+		nullableText(e.Transaction.Type),
+		nullableText(e.Transaction.Aggregate),
+		nullableText(string(e.Transaction.Stream)),
+	})
 }
 
 var outcomeColumns = []string{
-	"aggregate", "stream", "command_id", "kind", "code", "message", "fields", "version",
-	"events", "position",
-	"replayed", "correlation_id", "principal", "recorded_time", "partition", "command_offset", "outcome_offset",
-	"variant", "command", "origin", "parked",
-	"tenant", "boundary",
+	"aggregate",
+	"stream",
+	"command_id",
+	"kind",
+	"code",
+	"message",
+	"fields",
+	"version",
+	"events",
+	"position",
+	"replayed",
+	"correlation_id",
+	"principal",
+	"recorded_time",
+	"partition",
+	"command_offset",
+	"outcome_offset",
+	"variant",
+	"command",
+	"origin",
+	"parked",
+	"tenant",
+	"boundary",
 }
 
-func outcomeRow(o *event.Outcome, row []any) error {
-	type ref struct {
+// fillOutcomeRow writes the values of outcomeColumns to row.
+func fillOutcomeRow(o *event.Outcome, row []any) error {
+	type eventRef struct {
 		Type      string         `json:"type"`
 		Sequence  event.Version  `json:"sequence"`
 		Aggregate string         `json:"aggregate,omitempty"`
@@ -243,40 +307,63 @@ func outcomeRow(o *event.Outcome, row []any) error {
 			clean[i] = event.FieldError{Field: postgres.Text(f.Field), Message: postgres.Text(f.Message)}
 		}
 
-		text, err := json.Marshal(clean)
+		encoded, err := json.Marshal(clean)
 		if err != nil {
 			return fmt.Errorf("field errors of command %s: %w", o.CommandID, err)
 		}
 
-		fields = text
+		fields = encoded
 	}
 
 	if len(o.Events) > 0 {
-		refs := make([]ref, len(o.Events))
+		refs := make([]eventRef, len(o.Events))
 		for i, r := range o.Events {
-			refs[i] = ref{Type: postgres.Text(r.Type), Sequence: r.Version, Aggregate: r.Aggregate, Stream: r.Stream}
+			refs[i] = eventRef{
+				Type:      postgres.Text(r.Type),
+				Sequence:  r.Version,
+				Aggregate: r.Aggregate,
+				Stream:    r.Stream,
+			}
 		}
 
-		text, err := json.Marshal(refs)
+		encoded, err := json.Marshal(refs)
 		if err != nil {
 			return fmt.Errorf("events of command %s: %w", o.CommandID, err)
 		}
 
-		events = text
+		events = encoded
 	}
 
-	row[0], row[1], row[2], row[3] = o.Aggregate, postgres.Text(
-		string(o.Stream)), postgres.Text(o.CommandID), int16(o.Kind)
-	row[4], row[5], row[6], row[7], row[8] = text(o.Code), text(o.Message), fields, int64(o.Version), events
-	row[9], row[10], row[11], row[12] = text(o.Position.String()), o.Replayed, text(o.CorrelationID), text(o.Principal)
-	row[13], row[14], row[15], row[16] = o.RecordedTime, o.Partition, o.CommandOffset, o.Offset
-	row[17], row[18], row[19], row[20] = text(o.Variant), text(o.Command), text(o.Origin), o.DeadLettered
-	row[21], row[22] = o.Tenant, o.Boundary
+	copy(row, []any{
+		o.Aggregate,
+		postgres.Text(string(o.Stream)),
+		postgres.Text(o.CommandID),
+		int16(o.Kind),
+		nullableText(o.Code),
+		nullableText(o.Message),
+		fields,
+		int64(o.Version),
+		events,
+		nullableText(o.Position.String()),
+		o.Replayed,
+		nullableText(o.CorrelationID),
+		nullableText(o.Principal),
+		o.RecordedTime,
+		o.Partition,
+		o.CommandOffset,
+		o.Offset,
+		nullableText(o.Variant),
+		nullableText(o.Command),
+		nullableText(o.Origin),
+		o.DeadLettered,
+		o.Tenant,
+		o.Boundary,
+	})
 	return nil
 }
 
-// text returns nil for the empty string.
-func text(s string) any {
+// nullableText returns the value for a text column in which NULL represents the empty string.
+func nullableText(s string) any {
 	if s == "" {
 		return nil
 	}
@@ -284,5 +371,5 @@ func text(s string) any {
 	return postgres.Text(s)
 }
 
-// Parallel implements pgmodel.Parallel: it only appends.
+// Parallel implements pgmodel.Parallel. Partitions are independent, because the model only appends rows.
 func (Model) Parallel() {}

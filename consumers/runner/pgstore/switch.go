@@ -20,7 +20,7 @@ import (
 var errBehind = errors.New("not caught up")
 
 // Switch implements rebuild.Store. The old version's writers wait during the comparison, for at most
-// rebuild.Patience. Readers wait while the views are replaced.
+// rebuild.SwitchTimeout. Readers wait while the views are replaced.
 func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (switched bool, err error) {
 	near, active, err := v.near(ctx, version, ends)
 	if err != nil || active || !near {
@@ -42,7 +42,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			return errBehind
 		}
 
-		if err := lockTimeout(ctx, tx, rebuild.Patience); err != nil {
+		if err := lockTimeout(ctx, tx, rebuild.SwitchTimeout); err != nil {
 			return err
 		}
 
@@ -107,7 +107,7 @@ func (v *Versions) near(ctx context.Context, version int, ends rebuild.Ends) (ne
 	}
 
 	now, err := v.Checkpoints(ctx, version)
-	return err == nil && rebuild.CaughtUp(log, before, now, rebuild.Near), false, err
+	return err == nil && rebuild.CaughtUp(log, before, now, rebuild.MaxSwitchLag), false, err
 }
 
 func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Lasting, old, version int) error {

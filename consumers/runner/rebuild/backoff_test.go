@@ -9,14 +9,14 @@ func TestSwitchBackoff(t *testing.T) {
 	var r switchBackoff
 	now := time.Unix(0, 0)
 	failures := func(version int, held time.Duration) (pause time.Duration) {
-		if !r.may(version, now) {
+		if !r.allows(version, now) {
 			t.Fatal("too early")
 		}
 
 		began := now
 		now = now.Add(held)
-		r.tried(began, now)
-		for ended := now; !r.may(version, now); pause = now.Sub(ended) {
+		r.recordFailure(began, now)
+		for ended := now; !r.allows(version, now); pause = now.Sub(ended) {
 			now = now.Add(time.Second)
 		}
 

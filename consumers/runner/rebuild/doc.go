@@ -1,18 +1,18 @@
-// Package rebuild builds a new version of a projection's read model beside the one that readers see, and switches
-// readers to it when it has caught up.
+// Package rebuild builds a new version of a projection's read model next to the version that readers use, and switches
+// readers to the new version when it has caught up.
 //
-// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+// The package is part of the engine of cqrsflow. Applications do not import it, and its API is not supported.
 //
-// The store assigns each version a unique number. A version also has a schema version, which the code defines: the
-// layout of its tables or documents. So the same code can build another version of its schema version, after damage or
-// an accepted data loss, and code with a new schema version builds its own version. A version is first building, then
-// active, then retired.
+// The store assigns each version a unique number. A version also has a schema version, which the code defines and which
+// identifies the layout of its tables or documents. The same code can therefore build another version with the same
+// schema version, for example after damage or an accepted data loss. Code with a new schema version builds a new
+// version. A version is first building, then active, and then retired.
 //
-// The request for a new version is recorded in the store (Store.Begin), and repeating it has no effect. Every process
-// that runs projections has a Driver per projection. It checks the store, runs a member of a consumer group for each
-// version that its code can fill, and tries to switch. The process that made the request, like any other, may end at
-// any time.
+// The request for a new version is recorded in the store (Store.Begin), and repeating the request has no effect. Every
+// process that runs projections has a Driver for each projection. The driver polls the store, runs a member of a
+// consumer group for each version that its code can update, and tries to switch. Any process may end at any time,
+// including the process that requested the version.
 //
-// During a switch, the old version is held still while the two are compared. So readers never see less than they have
-// seen before.
+// During a switch, writes to the old version are blocked while the two versions are compared. Readers therefore never
+// see older data than they have seen before.
 package rebuild

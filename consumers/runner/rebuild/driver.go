@@ -17,11 +17,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Config configures a Driver. All fields except Every are required.
+// Config configures a Driver. All fields except PollInterval are required.
 type Config struct {
 	// Runner configures the projection's runners. Version and Sink are set by the driver, which also uses the Logger.
 	Runner runner.Config
-	// SchemaVersion is the schema version that this program's code builds.
+	// SchemaVersion is the schema version that the application's code builds.
 	SchemaVersion int
 	Store         Store
 	// Admin is used to find the log's ends.
@@ -30,34 +30,37 @@ type Config struct {
 	PollInterval time.Duration
 }
 
-// Driver runs a projection in one process, with a runner for each version to be fed. Create it with New. Its methods
-// are safe for concurrent use.
+// Driver runs a projection in one process, with a runner for each version that the process updates. Create it with New.
+// Its methods are safe for concurrent use.
 type Driver struct {
 	cfg  Config
 	log  *slog.Logger
 	wake chan struct{}
 	// failed receives the error of a runner that ended unexpectedly.
 	failed chan error
-	ended  sync.WaitGroup
-	// switching is only used by the goroutine of Run.
-	switching switchBackoff
+	// goroutines waits for the goroutines of the runners.
+	goroutines sync.WaitGroup
+	// switchBackoff is used only by the goroutine of Run.
+	switchBackoff switchBackoff
 
 	mu struct {
 		sync.Mutex
-		known    bool
-		versions []Version
-		running  map[int]*running
-		trouble  string // the last error of the store, or of a version
+		// hasVersions reports whether versions has been read from the store.
+		hasVersions bool
+		versions    []Version
+		runners     map[int]*versionRunner
+		lastError   string // of the store, or of a version
 	}
 }
 
-type running struct {
+// versionRunner is the runner that updates one version.
+type versionRunner struct {
 	*runner.Runner
 	stop context.CancelFunc
-	// made is the version's Made; empty until it is known.
-	made string
-	// indexed is set when the version has its indexes.
-	indexed bool
+	// storageID is the version's StorageID. It is empty until the storage exists.
+	storageID string
+	// isIndexed reports whether the version has its indexes.
+	isIndexed bool
 }
 
 // New returns a Driver for cfg. Errors wrap event.ErrConfig.
@@ -83,21 +86,21 @@ func New(cfg Config) (*Driver, error) {
 		wake:   make(chan struct{}, 1),
 		failed: make(chan error, 1),
 	}
-	d.mu.running = map[int]*running{}
+	d.mu.runners = map[int]*versionRunner{}
 	return d, nil
 }
 
 // Run runs the projection until ctx ends. The runners then finish their batches, and Run returns nil. If a runner
 // fails, Run returns its error.
 func (d *Driver) Run(ctx context.Context) error {
-	defer d.ended.Wait()
-	running, stop := context.WithCancel(ctx)
+	defer d.goroutines.Wait()
+	runnersCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	tick := time.NewTicker(d.cfg.PollInterval)
 	defer tick.Stop()
+
 	for {
-		again := d.look(running)
-		if again {
+		if switched := d.reconcile(runnersCtx); switched {
 			continue
 		}
 
@@ -120,149 +123,163 @@ func (d *Driver) Wake() {
 	}
 }
 
-// look starts and stops runners according to the store's versions, and switches readers if possible. It reports
-// whether the versions have changed, so that it must be called again.
-func (d *Driver) look(ctx context.Context) (again bool) {
-	versions, err := d.versions(ctx)
+// reconcile starts and stops runners according to the store's versions, and switches readers if possible. After a
+// switch it returns true, and must be called again, because the versions have changed.
+func (d *Driver) reconcile(ctx context.Context) (switched bool) {
+	versions, err := d.readVersions(ctx)
 	if err != nil {
 		return false
 	}
 
-	d.settle(versions)
-	fine := true
-	defer func() {
-		if fine {
-			d.note(ctx, "", nil)
-		}
-	}()
+	d.stopOutdatedRunners(versions)
+
+	anyFailed := false
 	for _, v := range versions {
-		if !d.feeds(v) {
+		if !d.updates(v) {
 			continue
 		}
 
-		r, err := d.runs(ctx, v)
-		if err != nil {
-			fine = false
-			d.note(ctx, fmt.Sprintf("version %d cannot be fed", v.Number), err)
-			continue
+		var ok bool
+		switched, ok = d.advanceVersion(ctx, v)
+		if !ok {
+			anyFailed = true
 		}
 
-		r.SetExactCheckpoints(v.State == Building)
-		if ready, _ := r.Ready(); ready && !r.indexed {
-			if err := d.cfg.Store.Index(ctx, v.Number); err != nil {
-				fine = false
-				d.note(ctx, fmt.Sprintf("version %d cannot be indexed", v.Number), err)
-				continue
-			}
-
-			r.indexed = true
+		if switched {
+			d.log.Info("readers see another version now", "version", v.Number)
+			break
 		}
-
-		if v.State != Building || !r.indexed || !d.switching.may(v.Number, time.Now()) {
-			continue
-		}
-
-		began := time.Now()
-		switched, err := d.cfg.Store.Switch(ctx, v.Number, d.ends)
-		if !switched {
-			d.switching.tried(began, time.Now())
-		}
-
-		if err != nil {
-			fine = false
-			d.note(ctx, fmt.Sprintf("version %d cannot be switched to", v.Number), err)
-			continue
-		}
-
-		if !switched {
-			continue
-		}
-
-		d.log.Info("readers see another version now", "version", v.Number)
-		return true
 	}
 
-	return false
+	if !anyFailed {
+		d.recordError(ctx, "", nil)
+	}
+
+	return switched
 }
 
-// versions returns the store's versions. If the active one was deleted, it is first recreated, to be filled from the
-// log.
-func (d *Driver) versions(ctx context.Context) ([]Version, error) {
+// advanceVersion starts a version's runner, creates its indexes, and switches readers to it, as far as each step is
+// due. If a step fails, it records the error and ok is false.
+func (d *Driver) advanceVersion(ctx context.Context, v Version) (switched, ok bool) {
+	r, err := d.ensureRunner(ctx, v)
+	if err != nil {
+		d.recordError(ctx, fmt.Sprintf("cannot update version %d", v.Number), err)
+		return false, false
+	}
+
+	r.SetExactCheckpoints(v.State == Building)
+	if ready, _ := r.Ready(); ready && !r.isIndexed {
+		if err := d.cfg.Store.Index(ctx, v.Number); err != nil {
+			d.recordError(ctx, fmt.Sprintf("cannot index version %d", v.Number), err)
+			return false, false
+		}
+
+		r.isIndexed = true
+	}
+
+	if v.State != Building || !r.isIndexed || !d.switchBackoff.allows(v.Number, time.Now()) {
+		return false, true
+	}
+
+	began := time.Now()
+	switched, err = d.cfg.Store.Switch(ctx, v.Number, d.ends)
+	if !switched {
+		d.switchBackoff.recordFailure(began, time.Now())
+	}
+
+	if err != nil {
+		d.recordError(ctx, fmt.Sprintf("cannot switch to version %d", v.Number), err)
+		return false, false
+	}
+
+	return switched, true
+}
+
+// readVersions returns the store's versions. If the active version was deleted, readVersions first recreates it, so
+// that it is filled from the log.
+func (d *Driver) readVersions(ctx context.Context) ([]Version, error) {
 	versions, err := d.cfg.Store.Versions(ctx)
-	if gone := d.gone(versions, err); gone != "" {
-		d.halt(gone)
-		if err = d.cfg.Store.Restore(ctx); err != nil {
-			d.note(ctx, gone+", and cannot be recreated", err)
+	if deletion := d.describeDeletion(versions, err); deletion != "" {
+		d.stopAllRunners(deletion)
+		if err := d.cfg.Store.Restore(ctx); err != nil {
+			d.recordError(ctx, deletion+", and cannot be recreated", err)
 			return nil, err
 		}
 
 		versions, err = d.cfg.Store.Versions(ctx)
-		if still := d.gone(versions, err); still != "" && err == nil {
+		if err == nil && d.describeDeletion(versions, nil) != "" {
 			err = ErrGone
 		}
 	}
 
 	if err != nil {
-		d.note(ctx, "the versions cannot be read", err)
+		d.recordError(ctx, "the versions cannot be read", err)
 	}
 
 	return versions, err
 }
 
-// gone describes what was deleted from the store. It is empty if nothing is missing, or if the store cannot be read.
-func (d *Driver) gone(versions []Version, err error) string {
+// describeDeletion describes what was deleted from the store, given the results of Store.Versions. The description is
+// empty if nothing is missing, or if the store cannot be read.
+func (d *Driver) describeDeletion(versions []Version, err error) string {
 	active, ok := Of(versions, Active)
 	switch {
 	case errors.Is(err, ErrGone), err == nil && !ok:
 		return "the record of versions was deleted"
-	case err == nil && active.StorageID == "" && d.feeds(active):
-		return fmt.Sprintf("what readers see, version %d, was deleted", active.Number)
+	case err == nil && active.StorageID == "" && d.updates(active):
+		return fmt.Sprintf("the active version, %d, was deleted", active.Number)
 	}
 
 	return ""
 }
 
-// halt stops all runners, and records why for Ready. It logs the reason only once, even if restoring fails repeatedly.
-func (d *Driver) halt(why string) {
+// stopAllRunners stops all runners, and records the reason for Ready. It logs the reason only once, even if restoring
+// fails repeatedly.
+func (d *Driver) stopAllRunners(reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if strings.HasPrefix(d.mu.trouble, why) {
+
+	if strings.HasPrefix(d.mu.lastError, reason) {
 		return
 	}
 
-	d.log.Warn(why + "; it is recreated, and filled from the start of the log")
-	for _, r := range d.mu.running {
+	d.log.Warn(reason + "; it is recreated, and filled from the start of the log")
+	for _, r := range d.mu.runners {
 		r.stop()
 	}
 
-	clear(d.mu.running)
-	d.mu.trouble = why
+	clear(d.mu.runners)
+	d.mu.lastError = reason
 }
 
-// settle stops the runners of versions that are no longer to be fed, and of versions that have been recreated since
-// they started. For the latter, new runners start, and this process is not ready until they have caught up.
-func (d *Driver) settle(versions []Version) {
+// stopOutdatedRunners records the versions, and stops the runners of versions that this process no longer updates. It
+// also stops the runners of versions that have been recreated. New runners then start for these versions, and the
+// process is not ready until they have caught up.
+func (d *Driver) stopOutdatedRunners(versions []Version) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if active, _ := Of(versions, Active); !d.mu.known && active.SchemaVersion > d.cfg.SchemaVersion {
-		d.log.Error("this program is older than the rows: " + d.older(active))
+
+	active, _ := Of(versions, Active)
+	if !d.mu.hasVersions && active.SchemaVersion > d.cfg.SchemaVersion {
+		d.log.Error("this release is older than the read model: " + d.describeNewerVersion(active))
 	}
 
-	d.mu.known, d.mu.versions = true, versions
-	for number, r := range d.mu.running {
-		i := slices.IndexFunc(versions, func(v Version) bool { return v.Number == number && d.feeds(v) })
+	d.mu.hasVersions = true
+	d.mu.versions = versions
+	for number, r := range d.mu.runners {
+		i := slices.IndexFunc(versions, func(v Version) bool { return v.Number == number && d.updates(v) })
 		switch {
 		case i < 0:
-			d.log.Info("a version is no longer fed", "version", number)
-		case r.made == "" || r.made == versions[i].StorageID:
-			r.made = versions[i].StorageID
+			d.log.Info("a version is no longer updated", "version", number)
+		case r.storageID == "" || r.storageID == versions[i].StorageID:
+			r.storageID = versions[i].StorageID
 			continue
 		default:
 			d.log.Warn("a version was recreated; it is filled from its checkpoints", "version", number)
 		}
 
 		r.stop()
-		delete(d.mu.running, number)
+		delete(d.mu.runners, number)
 	}
 }
 
@@ -270,18 +287,18 @@ func (d *Driver) ends(ctx context.Context) ([]runner.End, error) {
 	return d.cfg.Runner.Ends(ctx, d.cfg.Admin)
 }
 
-// feeds reports whether this program feeds a version.
-func (d *Driver) feeds(v Version) bool {
+// updates reports whether this process applies events to a version.
+func (d *Driver) updates(v Version) bool {
 	return (v.State == Building || v.State == Active) && v.SchemaVersion == d.cfg.SchemaVersion
 }
 
-// runs returns the runner of a version, and starts it if there is none yet.
-func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
+// ensureRunner returns the runner of a version, and starts it if there is none yet.
+func (d *Driver) ensureRunner(ctx context.Context, v Version) (*versionRunner, error) {
 	d.mu.Lock()
-	have := d.mu.running[v.Number]
+	existing := d.mu.runners[v.Number]
 	d.mu.Unlock()
-	if have != nil {
-		return have, nil
+	if existing != nil {
+		return existing, nil
 	}
 
 	sink, err := d.cfg.Store.Prepare(ctx, v.Number)
@@ -290,7 +307,8 @@ func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
 	}
 
 	cfg := d.cfg.Runner
-	cfg.Version, cfg.Sink = v.Number, sink
+	cfg.Version = v.Number
+	cfg.Sink = sink
 	r, err := runner.New(cfg)
 	if err != nil {
 		d.fail(err)
@@ -303,7 +321,7 @@ func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
 
 	serving, stop := context.WithCancel(ctx)
 	r.SetExactCheckpoints(v.State == Building) // before its first batch
-	d.ended.Go(func() {
+	d.goroutines.Go(func() {
 		defer stop()
 		err := r.Run(serving)
 		if err == nil && serving.Err() == nil {
@@ -315,8 +333,8 @@ func (d *Driver) runs(ctx context.Context, v Version) (*running, error) {
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	started := &running{Runner: r, stop: stop, made: v.StorageID}
-	d.mu.running[v.Number] = started
+	started := &versionRunner{Runner: r, stop: stop, storageID: v.StorageID}
+	d.mu.runners[v.Number] = started
 	return started, nil
 }
 
@@ -327,23 +345,23 @@ func (d *Driver) fail(err error) {
 	}
 }
 
-// note records an error for Ready, and logs it if it is new. A nil error clears the last one.
-func (d *Driver) note(ctx context.Context, what string, err error) {
+// recordError records an error for Ready, and logs it if it is new. A nil error clears the last one.
+func (d *Driver) recordError(ctx context.Context, problem string, err error) {
 	if ctx.Err() != nil || errors.Is(err, event.ErrNotFound) { // the version was dropped meanwhile
 		return
 	}
 
-	trouble := ""
+	lastError := ""
 	if err != nil {
-		trouble = fmt.Sprintf("%s: %v", what, err)
+		lastError = fmt.Sprintf("%s: %v", problem, err)
 	}
 
 	d.mu.Lock()
-	before := d.mu.trouble
-	d.mu.trouble = trouble
+	previous := d.mu.lastError
+	d.mu.lastError = lastError
 	d.mu.Unlock()
-	if trouble != "" && trouble != before {
-		d.log.Warn(what+"; trying again", "error", err)
+	if lastError != "" && lastError != previous {
+		d.log.Warn(problem+"; trying again", "error", err)
 	}
 }
 
@@ -354,76 +372,85 @@ func (d *Driver) Name() string { return d.cfg.Runner.Name }
 func (d *Driver) Runners() map[int]*runner.Runner {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	out := make(map[int]*runner.Runner, len(d.mu.running))
-	for n, r := range d.mu.running {
+	out := make(map[int]*runner.Runner, len(d.mu.runners))
+	for n, r := range d.mu.runners {
 		out[n] = r.Runner
 	}
 
 	return out
 }
 
-// older explains why this program cannot feed the active version.
-func (d *Driver) older(active Version) string {
-	// The schema versions are omitted, because that of a list is not the decider.Version that its author knows.
-	return fmt.Sprintf("a later program, with a higher decider.Version or SchemaVersion, has built version %d, "+
-		"which this program cannot update; that is expected during a rolling update; "+
-		"after a rollback, run `cqrsflow projection rebuild %s` with this program",
+// describeNewerVersion explains why this release of the application cannot update the active version.
+func (d *Driver) describeNewerVersion(active Version) string {
+	// The schema versions are omitted, because a list's schema version differs from the decider.Version in the code.
+	return fmt.Sprintf("a later release, with a higher decider.Version or SchemaVersion, has built version %d, "+
+		"which this release cannot update; that is expected during a rolling update; "+
+		"after a rollback, run `cqrsflow projection rebuild %s` with this release",
 		active.Number, d.cfg.Runner.Name)
 }
 
-// Ready reports whether this process feeds the version that readers see and has caught up; if not, it also returns
-// the reason. It is not ready until a version of this program's schema version is active. During a rolling update, the
+// Ready reports whether this process updates the active version and has caught up. If not, it also returns the reason.
+// The driver is not ready until a version with this release's schema version is active. During a rolling update, the
 // processes of the previous release continue until then.
 func (d *Driver) Ready() (bool, string) {
 	d.mu.Lock()
-	known, trouble := d.mu.known, d.mu.trouble
+	hasVersions := d.mu.hasVersions
+	lastError := d.mu.lastError
 	active, _ := Of(d.mu.versions, Active)
-	r := d.mu.running[active.Number]
+	r := d.mu.runners[active.Number]
 	d.mu.Unlock()
 	switch {
-	case !known && trouble != "":
-		return false, trouble
-	case !known:
+	case !hasVersions && lastError != "":
+		return false, lastError
+	case !hasVersions:
 		return false, "the versions are not known yet"
 	case active.SchemaVersion < d.cfg.SchemaVersion:
 		return false, fmt.Sprintf(
-			"readers see version %d, of schema version %d; one of this program's schema version, %d, is being built",
+			"readers see version %d, of schema version %d; a version with schema version %d is being built",
 			active.Number, active.SchemaVersion, d.cfg.SchemaVersion)
 	case active.SchemaVersion > d.cfg.SchemaVersion:
-		return false, d.older(active)
+		return false, d.describeNewerVersion(active)
 	case r == nil:
-		return false, cmp.Or(trouble, "the projection is being started")
+		return false, cmp.Or(lastError, "the projection is being started")
 	}
 
 	return r.Ready()
 }
 
-// Waiting is runner.Runner.Waiting for the active version, if this program can fill it.
+// Waiting is runner.Runner.Waiting for the active version, if this release can update that version.
 func (d *Driver) Waiting() bool {
 	d.mu.Lock()
 	active, _ := Of(d.mu.versions, Active)
-	known := d.mu.known
-	r := d.mu.running[active.Number]
+	hasVersions := d.mu.hasVersions
+	r := d.mu.runners[active.Number]
 	d.mu.Unlock()
-	return !known || active.SchemaVersion == d.cfg.SchemaVersion && (r == nil || r.Waiting())
+
+	if !hasVersions {
+		return true
+	}
+	if active.SchemaVersion != d.cfg.SchemaVersion {
+		return false
+	}
+
+	return r == nil || r.Waiting()
 }
 
-// Degraded is runner.Runner.Degraded for the active version. It is false if this process does not feed that version.
+// Degraded is runner.Runner.Degraded for the active version. It is false if this process does not update that version.
 func (d *Driver) Degraded() bool {
 	r := d.activeRunner()
 	return r != nil && r.Degraded()
 }
 
-// Opened is runner.Runner.Opened for the active version. It is false if this process does not feed that version.
+// Opened is runner.Runner.Opened for the active version. It is false if this process does not update that version.
 func (d *Driver) Opened() bool {
 	r := d.activeRunner()
 	return r != nil && r.Opened()
 }
 
 // activeRunner returns the runner of the active version, or nil.
-func (d *Driver) activeRunner() *running {
+func (d *Driver) activeRunner() *versionRunner {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	active, _ := Of(d.mu.versions, Active)
-	return d.mu.running[active.Number]
+	return d.mu.runners[active.Number]
 }

@@ -8,27 +8,29 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// Near is how many records of each partition may be missing when a switch begins to hold the old version still, and
-// Patience is how long it may do so.
 const (
-	Near     = 1000
-	Patience = 2 * time.Second
+	// MaxSwitchLag is how many records of each partition the new version may still lack when a switch begins to block
+	// the old version.
+	MaxSwitchLag = 1000
+	// SwitchTimeout is how long a switch may block the old version.
+	SwitchTimeout = 2 * time.Second
 )
 
-// CaughtUp reports whether the version that is being built has reached the old one, or the log's end, in every
-// partition, except for at most missing records. If the old version has read another log, or is beyond the log's end,
-// as after an accepted data loss, only the log's end counts.
-func CaughtUp(ends []runner.End, old, building []Checkpoint, missing int64) bool {
-	for _, e := range ends {
-		need, have := e.End, e.Start
-		if now, ok := at(building, e.Partition); ok {
-			have = max(have, now.Next)
-			if before, ok := at(old, e.Partition); ok && before.TopicID == now.TopicID {
-				need = min(need, before.Next)
+// CaughtUp reports whether the version that is being built has reached the old version, or the log's end, in every
+// partition. It may be up to maxLag records behind. If the old version has read another log, or is beyond the log's end
+// (as after an accepted data loss), only the log's end counts.
+func CaughtUp(ends []runner.End, old, building []Checkpoint, maxLag int64) bool {
+	for _, end := range ends {
+		target := end.End
+		reached := end.Start
+		if current, ok := findCheckpoint(building, end.Partition); ok {
+			reached = max(reached, current.Next)
+			if previous, ok := findCheckpoint(old, end.Partition); ok && previous.TopicID == current.TopicID {
+				target = min(target, previous.Next)
 			}
 		}
 
-		if have+missing < need {
+		if reached+maxLag < target {
 			return false
 		}
 	}
@@ -36,11 +38,11 @@ func CaughtUp(ends []runner.End, old, building []Checkpoint, missing int64) bool
 	return len(ends) > 0
 }
 
-// within reports whether the log still has everything that a version has processed. ends must be newer than
-// checkpoints.
-func within(ends []runner.End, checkpoints []Checkpoint) bool {
-	for _, e := range ends {
-		if p, ok := at(checkpoints, e.Partition); ok && p.Next > e.End {
+// isWithinLog reports whether the log still contains all records that a version has processed. ends must have been read
+// after checkpoints.
+func isWithinLog(ends []runner.End, checkpoints []Checkpoint) bool {
+	for _, end := range ends {
+		if checkpoint, ok := findCheckpoint(checkpoints, end.Partition); ok && checkpoint.Next > end.End {
 			return false
 		}
 	}
@@ -52,64 +54,67 @@ func within(ends []runner.End, checkpoints []Checkpoint) bool {
 func Progress(ends []runner.End, checkpoints []Checkpoint) (done, total int64) {
 	for _, e := range ends {
 		total += e.End - e.Start
-		if p, ok := at(checkpoints, e.Partition); ok {
-			done += min(max(p.Next, e.Start), e.End) - e.Start
+		if checkpoint, ok := findCheckpoint(checkpoints, e.Partition); ok {
+			next := min(max(checkpoint.Next, e.Start), e.End)
+			done += next - e.Start
 		}
 	}
 
 	return done, total
 }
 
-func at(checkpoints []Checkpoint, p runner.Partition) (Checkpoint, bool) {
-	for _, x := range checkpoints {
-		if x.Aggregate == p.Aggregate && x.Source == p.Source && x.Partition == p.Number {
-			return x, true
+func findCheckpoint(checkpoints []Checkpoint, p runner.Partition) (Checkpoint, bool) {
+	for _, checkpoint := range checkpoints {
+		if checkpoint.Aggregate == p.Aggregate && checkpoint.Source == p.Source && checkpoint.Partition == p.Number {
+			return checkpoint, true
 		}
 	}
 
 	return Checkpoint{}, false
 }
 
-// Await waits, for at most Patience, until a version has caught up with the old one, which is held still, and reports
-// whether it has.
+// Await waits until a version has caught up with the old version, whose writers the caller has blocked. It returns
+// false and no error if that takes longer than SwitchTimeout.
 func Await(
 	ctx context.Context,
 	ends Ends,
 	old []Checkpoint,
 	building func(context.Context) ([]Checkpoint, error),
 ) (bool, error) {
-	const lookEvery = 10 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	const pollInterval = 10 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, SwitchTimeout)
 	defer cancel()
-	// Records written after this are only for the new version.
-	log, err := ends(ctx)
+
+	// Only the new version will process the records that are written after this point.
+	logEnds, err := ends(ctx)
 	if err != nil {
-		return false, late(ctx, err)
+		return false, ignoreTimeout(ctx, err)
 	}
 
 	for {
 		checkpoints, err := building(ctx)
 		if err != nil {
-			return false, late(ctx, err)
+			return false, ignoreTimeout(ctx, err)
 		}
 
-		if CaughtUp(log, old, checkpoints, 0) {
+		if CaughtUp(logEnds, old, checkpoints, 0) {
 			// Meanwhile, the log may have lost records that the new version has read.
-			if log, err = ends(ctx); err != nil {
-				return false, late(ctx, err)
+			logEnds, err = ends(ctx)
+			if err != nil {
+				return false, ignoreTimeout(ctx, err)
 			}
 
-			return within(log, checkpoints), nil
+			return isWithinLog(logEnds, checkpoints), nil
 		}
 
-		if err := backoff.Sleep(ctx, lookEvery); err != nil {
-			return false, late(ctx, err)
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
+			return false, ignoreTimeout(ctx, err)
 		}
 	}
 }
 
-// late returns nil if ctx has ended, because a timeout is not an error.
-func late(ctx context.Context, err error) error {
+// ignoreTimeout returns nil if ctx has ended, because a timeout is not an error.
+func ignoreTimeout(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}

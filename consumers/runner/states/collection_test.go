@@ -52,7 +52,7 @@ func TestTypedColumns(t *testing.T) {
 	b.Put("a", searchtest.Sale("ada", "9.50", "USD", "", ""))
 	l, err := listing.New(typ, listing.Options{List: []string{"total", "paid_at", "status"}})
 	must(t, err)
-	must(t, pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, states.Model{Collection: l}))
+	must(t, pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, states.Model{List: l}))
 	var amount float64
 	var currency, status string
 	var paid time.Time

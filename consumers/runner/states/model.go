@@ -1,7 +1,7 @@
-// Package states has the read model that every aggregate type can have without code. It has one row per stream with
-// the current state, which is folded by the type's own decider.
+// Package states implements lists. A list is the built-in projection that any aggregate type can have without custom
+// code. It has one row for each stream, with the current state as computed by the type's decider.
 //
-// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+// The package is part of the engine of cqrsflow. Applications do not import it, and its API is not supported.
 package states
 
 import (
@@ -28,8 +28,8 @@ import (
 //go:embed migrations
 var migrations embed.FS
 
-// Model is the read model of a collection.
-type Model struct{ Collection *listing.Collection }
+// Model is the read model of a list.
+type Model struct{ List *listing.Collection }
 
 var (
 	_ pgmodel.Indexed  = Model{}
@@ -38,17 +38,17 @@ var (
 	_ pgmodel.Declared = Model{}
 )
 
-// Projection returns the projection for the collection's Model.
+// Projection returns the projection for the list's Model.
 func Projection(c *listing.Collection) pgmodel.Projection {
 	return pgmodel.Projection{Model: Model{c}, Aggregates: []string{c.Type.Name}}
 }
 
-// Name returns the type's plural.
-func (m Model) Name() string { return m.Collection.Name() }
+// Name returns the plural name of the aggregate type.
+func (m Model) Name() string { return m.List.Name() }
 
-// SchemaVersion returns a number that grows with the type's version, so that raising it rebuilds the rows.
+// SchemaVersion returns a number that grows with the type's version, so that a higher version rebuilds the rows.
 func (m Model) SchemaVersion() int {
-	return m.Collection.SchemaVersion()
+	return m.List.SchemaVersion()
 }
 
 // Migrations returns the migrations that create the table.
@@ -61,61 +61,62 @@ func (m Model) Migrations() fs.FS {
 	return sub
 }
 
-// Views returns the view for readers. It has all columns except snapshot, which only this package uses. With tenants,
-// it has the rows of one, and another view those of all.
+// Views returns the views for readers. They contain all columns except snapshot, which only this package uses. With
+// tenants, the first view contains the rows of one tenant, and the second contains the rows of all tenants.
 func (m Model) Views() map[string]string {
 	views := map[string]string{m.Name(): "tenant_rows"}
-	views[m.Collection.AllRows()] = "rows"
+	views[m.List.AllRows()] = "rows"
 	return views
 }
 
-// Columns implements pgmodel.Typed: the view has a column for each field of the collection.
-func (m Model) Columns() []string { return m.Collection.Columns() }
+// Columns implements pgmodel.Typed. The view has a column for each field of the list.
+func (m Model) Columns() []string { return m.List.Columns() }
 
-// Declares implements pgmodel.Declared: the texts whose words are in the rows.
+// Declares implements pgmodel.Declared. It returns the names of the texts that are indexed for search.
 func (m Model) Declares() string {
 	names := []string{"search"}
-	for _, t := range m.Collection.Texts {
+	for _, t := range m.List.Texts {
 		names = append(names, t.Name)
 	}
 
 	return strings.Join(names, " ")
 }
 
-// Indexes returns an index for each column or field by which rows can be filtered or sorted, and those for owners and
-// words.
+// Indexes returns an index for each column or field by which rows can be filtered or sorted, and the indexes for owners
+// and full-text search.
 func (m Model) Indexes() map[string]string {
-	out := map[string]string{}
-	if len(m.Collection.Texts) > 0 {
-		// With fastupdate, a transaction would now and then write the words of thousands of others, for half a second.
-		out["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
+	indexes := map[string]string{}
+	if len(m.List.Texts) > 0 {
+		// With fastupdate, a transaction would occasionally spend half a second on writing the pending words of
+		// thousands of other transactions.
+		indexes["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
 	}
 
-	define := func(definition string) { out[listing.IndexName(definition)] = definition }
-	tenanted := m.Collection.Type.Tenanted
+	addIndex := func(definition string) { indexes[listing.IndexName(definition)] = definition }
+	tenanted := m.List.Type.Tenanted
 	if tenanted {
-		define("states (tenant, id)")
+		addIndex("states (tenant, id)")
 	}
 
-	define(m.Collection.SortIndex("created_at"))
-	define(m.Collection.SortIndex("updated_at"))
-	if m.Collection.Owned {
-		define(m.Collection.SortIndex("owner"))
+	addIndex(m.List.SortIndex("created_at"))
+	addIndex(m.List.SortIndex("updated_at"))
+	if m.List.Owned {
+		addIndex(m.List.SortIndex("owner"))
 	}
 
-	for _, f := range m.Collection.Fields {
-		define(m.Collection.FieldIndex(f))
+	for _, f := range m.List.Fields {
+		addIndex(m.List.FieldIndex(f))
 		if f.IgnoreCase && !f.Repeated { // a hash index, so that values of any length fit
-			define("states USING hash ((" + listing.Caseless(f.Whole()) + "))")
+			addIndex("states USING hash ((" + listing.Caseless(f.Whole()) + "))")
 		}
 
-		if tenanted && f.Kind == listing.Time { // for deadlines, which look at all tenants
-			by, _ := f.SQL()
-			define("states ((" + by + "))")
+		if tenanted && f.Kind == listing.Time { // for deadlines, which are queried across all tenants
+			expression, _ := f.SQL()
+			addIndex("states ((" + expression + "))")
 		}
 	}
 
-	return out
+	return indexes
 }
 
 // streamID is the primary key of a row.
@@ -128,7 +129,7 @@ func (s streamID) compare(other streamID) int {
 	return cmp.Or(cmp.Compare(s.id, other.id), cmp.Compare(s.tenant, other.tenant))
 }
 
-func idOf(e *event.Recorded) streamID { return streamID{e.Stream, e.Tenant} }
+func streamIDOf(e *event.Recorded) streamID { return streamID{e.Stream, e.Tenant} }
 
 // row is a row to which the events of a batch are applied.
 type row struct {
@@ -139,12 +140,13 @@ type row struct {
 	last    *event.Recorded // the last event applied to it
 }
 
-// atOnce is how many streams are in memory at a time. Their states may be large, and each is in memory three times.
-const atOnce = 500
+// maxStreamsInMemory is how many streams are processed at a time. Their states may be large, and each state is in
+// memory three times.
+const maxStreamsInMemory = 500
 
 // Apply implements pgmodel.ReadModel.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	for _, events := range byStreams(b.Events, atOnce) {
+	for _, events := range groupByStream(b.Events, maxStreamsInMemory) {
 		var q pgx.Batch
 		if err := m.fold(ctx, &q, b, events, pgmodel.Tables{DB: tx}); err != nil {
 			return err
@@ -160,18 +162,20 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 
 // Queue implements pgmodel.Queued.
 func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
-	return m.fold(ctx, q, b, byStreams(b.Events, len(b.Events))[0], current)
+	groups := groupByStream(b.Events, len(b.Events)) // one group with all events
+	return m.fold(ctx, q, b, groups[0], current)
 }
 
-// byStreams divides events into groups with all events of at most n streams, so that each row is written once.
-func byStreams(events []event.Recorded, n int) (groups [][]*event.Recorded) {
-	of := make(map[streamID]int, len(events))
+// groupByStream divides events into groups of at most n streams. All events of a stream are in the same group, so that
+// each row is written once.
+func groupByStream(events []event.Recorded, n int) (groups [][]*event.Recorded) {
+	groupOf := make(map[streamID]int, len(events))
 	for i := range events {
 		e := &events[i]
-		group, seen := of[idOf(e)]
+		group, seen := groupOf[streamIDOf(e)]
 		if !seen {
-			group = len(of) / n
-			of[idOf(e)] = group
+			group = len(groupOf) / n
+			groupOf[streamIDOf(e)] = group
 		}
 
 		if group == len(groups) {
@@ -184,7 +188,7 @@ func byStreams(events []event.Recorded, n int) (groups [][]*event.Recorded) {
 	return groups
 }
 
-// fold queues the statement that stores the rows after the events.
+// fold applies the events to their rows, and queues the statement that stores the rows.
 func (m Model) fold(
 	ctx context.Context,
 	q *pgx.Batch,
@@ -198,12 +202,12 @@ func (m Model) fold(
 	}
 
 	for _, e := range events {
-		r := rows[idOf(e)]
-		next, err := b.Follows(e, r.Version)
+		r := rows[streamIDOf(e)]
+		isNew, err := b.Follows(e, r.Version)
 		if err != nil {
 			return err
 		}
-		if !next {
+		if !isNew {
 			continue
 		}
 		if r.created.IsZero() {
@@ -212,7 +216,7 @@ func (m Model) fold(
 
 		r.last = e
 		r.Snapshot = aggregates.Snapshot{
-			State:        m.Collection.Type.Update(r.State, e.Body),
+			State:        m.List.Type.Update(r.State, e.Body),
 			Version:      e.Version,
 			RecordedTime: e.RecordedTime,
 		}
@@ -221,14 +225,14 @@ func (m Model) fold(
 	return m.store(q, rows)
 }
 
-// load returns the rows before the events. A stream that begins among them needs no query.
+// load returns the rows as they are before the events. A stream whose first event is among the events needs no query.
 func (m Model) load(ctx context.Context, from pgmodel.Tables, events []*event.Recorded) (map[streamID]*row, error) {
-	rows := make(map[streamID]*row, min(len(events), atOnce))
+	rows := make(map[streamID]*row, min(len(events), maxStreamsInMemory))
 	var stored []streamID
 	for _, e := range events {
-		id := idOf(e)
+		id := streamIDOf(e)
 		if rows[id] == nil {
-			rows[id] = &row{streamID: id, Snapshot: m.Collection.Type.EmptySnapshot()}
+			rows[id] = &row{streamID: id, Snapshot: m.List.Type.EmptySnapshot()}
 			if e.Version > 1 {
 				stored = append(stored, id)
 			}
@@ -243,11 +247,13 @@ func (m Model) load(ctx context.Context, from pgmodel.Tables, events []*event.Re
 	ids := make([]string, len(stored))
 	tenants := make([]string, len(stored))
 	for i, s := range stored {
-		ids[i], tenants[i] = string(s.id), s.tenant
+		ids[i] = string(s.id)
+		tenants[i] = s.tenant
 	}
 
-	where, args := `id = ANY($1)`, []any{ids}
-	if m.Collection.Type.Tenanted {
+	where := `id = ANY($1)`
+	args := []any{ids}
+	if m.List.Type.Tenanted {
 		where = `(id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`
 		args = append(args, tenants)
 	}
@@ -256,7 +262,7 @@ func (m Model) load(ctx context.Context, from pgmodel.Tables, events []*event.Re
 	table := "states"
 	if from.Schema != "" {
 		table = pgx.Identifier{from.Schema, table}.Sanitize()
-		// a plan made for a nearly empty table would stay for a while
+		// PostgreSQL would keep using a plan that it created while the table was nearly empty.
 		q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	}
 
@@ -276,8 +282,9 @@ func (m Model) scan(stored pgx.Rows, rows map[streamID]*row) error {
 	var version event.Version
 	var snapshot []byte
 	var created time.Time
-	_, err := pgx.ForEachRow(stored, []any{(*string)(&id.id), &id.tenant, &version, &snapshot, &created}, func() error {
-		state, err := m.Collection.Type.Codec.DecodeState(snapshot)
+	columns := []any{(*string)(&id.id), &id.tenant, &version, &snapshot, &created}
+	_, err := pgx.ForEachRow(stored, columns, func() error {
+		state, err := m.List.Type.Codec.DecodeState(snapshot)
 		if err != nil {
 			return fmt.Errorf("state of %s: %w", id.id, err)
 		}
@@ -292,6 +299,7 @@ func (m Model) scan(stored pgx.Rows, rows map[streamID]*row) error {
 	return err
 }
 
+// store queues the statement that writes the changed rows.
 func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 	changed := make([]*row, 0, len(rows))
 	for _, r := range rows {
@@ -316,40 +324,65 @@ func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 	words := make([]string, n)
 	tenants := make([]string, n)
 	for i, r := range changed {
-		t := m.Collection.Type
-		var err error
-		if snapshots[i], err = t.Codec.EncodeState(nil, r.State); err == nil {
-			if view := t.View(r.State); view != nil {
-				var json []byte
-				json, err = t.Codec.JSON(view)
-				text := string(postgres.JSON(json))
-				states[i] = &text
-				words[i] = m.Collection.Vector(r.id, view.(proto.Message)) // see listing.New
-			}
-		}
-
+		encoded, err := m.encode(r)
 		if err != nil { // such as a time after the year 9999
 			return runner.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
 		}
 
+		snapshots[i] = encoded.snapshot
+		states[i] = encoded.view
+		words[i] = encoded.words
 		ids[i] = string(r.id)
 		versions[i] = int64(r.Version)
-		owners[i] = postgres.Text(t.OwnerOf(r.id, r.State))
+		owners[i] = postgres.Text(m.List.Type.OwnerOf(r.id, r.State))
 		created[i] = r.created
 		updated[i] = r.RecordedTime
 		tenants[i] = r.tenant
 	}
 
 	q.Queue(`INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes, tenant)
-		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector, coalesce(octet_length(state), 0), tenant
-		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[], $7::bytea[], $8::text[], $9::text[])
+		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector,
+			coalesce(octet_length(state), 0), tenant
+		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[],
+			$7::bytea[], $8::text[], $9::text[])
 			AS u (id, version, owner, state, created_at, updated_at, snapshot, words, tenant)
-		ON CONFLICT (id, tenant) DO UPDATE SET version = excluded.version, owner = excluded.owner, state = excluded.state,
-			updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes
+		ON CONFLICT (id, tenant) DO UPDATE
+		SET version = excluded.version, owner = excluded.owner, state = excluded.state,
+			updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words,
+			bytes = excluded.bytes
 		WHERE states.version < excluded.version`,
 		ids, versions, owners, states, created, updated, snapshots, words, tenants)
 	return nil
 }
 
-// Parallel implements pgmodel.Parallel: each row is that of one stream.
+// encodedState contains the values of the columns that are derived from a stream's state.
+type encodedState struct {
+	snapshot []byte
+	view     *string // JSON, or nil if the state has no view
+	words    string
+}
+
+func (m Model) encode(r *row) (encodedState, error) {
+	aggregate := m.List.Type
+	snapshot, err := aggregate.Codec.EncodeState(nil, r.State)
+	if err != nil {
+		return encodedState{}, err
+	}
+
+	view := aggregate.View(r.State)
+	if view == nil {
+		return encodedState{snapshot: snapshot}, nil
+	}
+
+	viewJSON, err := aggregate.Codec.JSON(view)
+	if err != nil {
+		return encodedState{}, err
+	}
+
+	text := string(postgres.JSON(viewJSON))
+	words := m.List.Vector(r.id, view.(proto.Message)) // listing.New checks this type
+	return encodedState{snapshot: snapshot, view: &text, words: words}, nil
+}
+
+// Parallel implements pgmodel.Parallel. Partitions are independent, because each row belongs to one stream.
 func (Model) Parallel() {}

@@ -123,7 +123,7 @@ func asPoison(err error, into **runner.RejectionError) bool {
 // Each field of a list has an index that the planner can use.
 func TestIndexesAreUsed(t *testing.T) {
 	b := open(t, "number", "owner", "value", "flag", "measuredAt", "parts.tags")
-	versions, err := b.Store.Versions(states.Model{Collection: b.Collection})
+	versions, err := b.Store.Versions(states.Model{List: b.Collection})
 	must(t, err)
 	must(t, versions.Index(t.Context(), 1)) // they exist already
 	for _, f := range b.Collection.Fields {
@@ -194,7 +194,7 @@ func TestShape(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		return states.Model{Collection: l}.SchemaVersion()
+		return states.Model{List: l}.SchemaVersion()
 	}
 	before := schemaVersion()
 	typ.Version++

@@ -20,21 +20,21 @@ import (
 )
 
 const (
-	// atOnce is how many streams of a partition are handled at the same time.
-	atOnce = 16
 	// BatchRecords is how many events are handled before the progress is stored.
 	BatchRecords = 100
-	// defaultTimeout is that of a call.
+	// maxConcurrentStreams is how many streams of a partition are handled at the same time.
+	maxConcurrentStreams = 16
+	// defaultTimeout limits a call of a handler if the subscriber sets deadLetter timeout.
 	defaultTimeout = 30 * time.Second
-	// grace is the longest time that a function has to return once its context has ended.
-	grace = 3 * time.Second
+	// gracePeriod is the longest time that a handler may take to return once its context has ended.
+	gracePeriod = 3 * time.Second
 )
 
-// sink calls the functions, and then stores the progress in another sink.
+// sink calls the subscriber's handlers, and then stores the progress in the embedded sink.
 type sink struct {
 	runner.Sink
-	spec   subscribe.Spec
-	within func(context.Context) context.Context
+	spec           subscribe.Spec
+	handlerContext func(context.Context) context.Context
 }
 
 // Open implements runner.Sink.
@@ -44,17 +44,18 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 		return nil, err
 	}
 
-	return &session{Session: stored, spec: s.spec, within: s.within, done: map[int64]bool{}}, nil
+	return &session{Session: stored, spec: s.spec, handlerContext: s.handlerContext, handled: map[int64]bool{}}, nil
 }
 
 type session struct {
 	runner.Session
-	spec   subscribe.Spec
-	within func(context.Context) context.Context
+	spec           subscribe.Spec
+	handlerContext func(context.Context) context.Context
 
 	mu sync.Mutex
-	// done are the offsets of events that were handled, but not stored as such, because others of their batch failed.
-	done map[int64]bool
+	// handled contains the offsets of events that were handled, but whose progress is not stored yet, because other
+	// events of their batch failed.
+	handled map[int64]bool
 }
 
 // Apply implements runner.Session.
@@ -66,8 +67,8 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 	}
 
 	var calls errgroup.Group // without a context: one failure does not end the calls for other streams
-	calls.SetLimit(atOnce)
-	var refusals []error // guarded by s.mu
+	calls.SetLimit(maxConcurrentStreams)
+	var rejections []error // guarded by s.mu
 	for _, events := range streams {
 		calls.Go(func() error {
 			err := s.handleAll(ctx, events)
@@ -77,14 +78,15 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			refusals = append(refusals, err)
+			rejections = append(rejections, err)
 			return nil
 		})
 	}
 
 	err := calls.Wait()
-	if len(refusals) > 0 { // all of them, and before other failures, so that no refused event is handled again
-		return errors.Join(refusals...)
+	// All rejections are returned, and take priority over other errors, so that no rejected event is handled again.
+	if len(rejections) > 0 {
+		return errors.Join(rejections...)
 	}
 	if err != nil {
 		return err
@@ -94,9 +96,9 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 		return err
 	}
 
-	// The batch may be smaller than an earlier attempt, whose other events must stay done.
+	// The batch may be smaller than an earlier attempt, whose other events must remain marked as handled.
 	for i := range b.Events {
-		delete(s.done, b.Events[i].Offset)
+		delete(s.handled, b.Events[i].Offset)
 	}
 
 	return nil
@@ -116,25 +118,27 @@ func (s *session) handleAll(ctx context.Context, events []*event.Recorded) error
 func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 	body, ok := e.Body.(proto.Message)
 	s.mu.Lock()
-	done := s.done[e.Offset]
+	isHandled := s.handled[e.Offset]
 	s.mu.Unlock()
-	if !ok || done {
+	if !ok || isHandled {
 		return nil
 	}
 
-	for _, h := range s.spec.On {
-		if h.Event != schemas.Name(body) {
+	for _, handler := range s.spec.On {
+		if handler.Event != schemas.Name(body) {
 			continue
 		}
 		if ctx.Err() != nil { // the partition is being given up
 			return ctx.Err()
 		}
 
-		err := callWithin(principal.WithTenant(s.within(ctx), e.Tenant), cmp.Or(s.spec.Timeout, defaultTimeout), h, e)
-		var no *subscribe.DeadLetterError
+		handlerCtx := principal.WithTenant(s.handlerContext(ctx), e.Tenant)
+		timeout := cmp.Or(s.spec.Timeout, defaultTimeout)
+		err := callWithTimeout(handlerCtx, timeout, handler, e)
+		var deadLetter *subscribe.DeadLetterError
 		switch {
-		case errors.As(err, &no):
-			return runner.Reject(e, no.Err)
+		case errors.As(err, &deadLetter):
+			return runner.Reject(e, deadLetter.Err)
 		case err != nil:
 			return fmt.Errorf("%w: the subscriber %s, for event %s of %s: %w",
 				event.ErrUnavailable, s.spec.Name, e.ID(), e.Aggregate, err)
@@ -143,27 +147,28 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.done[e.Offset] = true
+	s.handled[e.Offset] = true
 	return nil
 }
 
-// callWithin calls a function with a timeout. If it ignores that, the event is refused: to call it again would leave
-// one more goroutine behind each time, and the other streams of the partition would wait for good.
-func callWithin(ctx context.Context, timeout time.Duration, h subscribe.Handler, e *event.Recorded) error {
-	limited, cancel := context.WithTimeout(ctx, timeout)
+// callWithTimeout calls a handler with a timeout. If the handler ignores the timeout, the event is dead-lettered.
+// Calling the handler again would leak one more goroutine each time, and the partition's other streams would wait
+// forever.
+func callWithTimeout(ctx context.Context, timeout time.Duration, handler subscribe.Handler, e *event.Recorded) error {
+	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	own := *e // the batch's memory is reused, and the function may outlive it
-	own.Data = bytes.Clone(e.Data)
+	copied := *e // the batch's memory is reused, and the handler may outlive it
+	copied.Data = bytes.Clone(e.Data)
 	done := make(chan error, 1)
-	go func() { done <- call(limited, h, &own) }()
+	go func() { done <- call(callCtx, handler, &copied) }()
 	select {
 	case err := <-done:
 		return err
-	case <-limited.Done():
+	case <-callCtx.Done():
 	}
 
-	late := time.NewTimer(min(grace, timeout))
-	defer late.Stop()
+	grace := time.NewTimer(min(gracePeriod, timeout))
+	defer grace.Stop()
 	select {
 	case err := <-done:
 		if err != nil && ctx.Err() == nil {
@@ -171,7 +176,7 @@ func callWithin(ctx context.Context, timeout time.Duration, h subscribe.Handler,
 		}
 
 		return err
-	case <-late.C:
+	case <-grace.C:
 	}
 
 	if ctx.Err() != nil {
@@ -182,12 +187,12 @@ func callWithin(ctx context.Context, timeout time.Duration, h subscribe.Handler,
 		fmt.Errorf("the function did not return after its timeout of %v; it must end when its context does", timeout))
 }
 
-// call calls a function. A panic refuses the event.
-func call(ctx context.Context, h subscribe.Handler, e *event.Recorded) (err error) {
+// call calls a handler. A panic dead-letters the event.
+func call(ctx context.Context, handler subscribe.Handler, e *event.Recorded) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = subscribe.DeadLetter(fmt.Errorf("the function panicked: %v", v))
 		}
 	}()
-	return h.Call(ctx, e)
+	return handler.Call(ctx, e)
 }

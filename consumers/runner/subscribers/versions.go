@@ -1,4 +1,4 @@
-// Package subscribers is the engine that calls subscribers; programs use package subscribe.
+// Package subscribers is the engine that calls subscribers. Applications use package subscribe.
 package subscribers
 
 import (
@@ -20,7 +20,7 @@ import (
 //go:embed migrations
 var migrations embed.FS
 
-// Model returns the read model, without tables, under whose name the subscriber's progress is stored.
+// Model returns a read model without tables. The subscriber's progress is stored under its name.
 func Model(s subscribe.Spec) pgmodel.ReadModel { return progress{s.Name} }
 
 type progress struct{ name string }
@@ -44,39 +44,38 @@ func (progress) Views() map[string]string { return nil }
 
 func (progress) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
-// Durable implements pgmodel.Durable: after a crash of the server, the functions would be called again.
+// Durable implements pgmodel.Durable. Otherwise the handlers would be called again after a crash of PostgreSQL.
 func (progress) Durable() {}
 
-// Versions makes a driver of package rebuild run a subscriber.
+// Versions is the rebuild.Store with which a rebuild.Driver runs a subscriber.
 type Versions struct {
-	*recorded
-	spec   subscribe.Spec
-	within func(context.Context) context.Context
+	*storedVersions
+	spec           subscribe.Spec
+	handlerContext func(context.Context) context.Context
 }
 
-// recorded are the versions as PostgreSQL has them.
-type recorded = pgstore.Versions
+// storedVersions is an alias, so that the embedded field does not hide the method Versions.
+type storedVersions = pgstore.Versions
 
-// NewVersions returns the Versions of a subscriber, whose Model must also be passed to pgstore.Migrate. within returns
-// the context of a call.
-func NewVersions(v *pgstore.Versions, s subscribe.Spec, within func(context.Context) context.Context) Versions {
-	return Versions{v, s, within}
+// NewVersions returns the Versions of a subscriber, whose Model must also be passed to pgstore.Migrate. handlerContext
+// derives the context for each call of a handler.
+func NewVersions(v *pgstore.Versions, s subscribe.Spec, handlerContext func(context.Context) context.Context) Versions {
+	return Versions{storedVersions: v, spec: s, handlerContext: handlerContext}
 }
 
 var _ rebuild.Store = Versions{}
 
 // Prepare implements rebuild.Store.
 func (v Versions) Prepare(ctx context.Context, version int) (runner.Sink, error) {
-	stored, err := v.recorded.Prepare(ctx, version)
-	return sink{stored, v.spec, v.within}, err
+	stored, err := v.storedVersions.Prepare(ctx, version)
+	return sink{Sink: stored, spec: v.spec, handlerContext: v.handlerContext}, err
 }
 
-// Begin implements rebuild.Store. It refuses, because a rebuild would call the functions again for everything that has
-// ever happened.
+// Begin implements rebuild.Store. It always fails, because a rebuild would call the handlers again for all past events.
 func (v Versions) Begin(context.Context) (rebuild.Version, bool, error) {
 	return rebuild.Version{}, false, fmt.Errorf("%w: %s is a subscriber, not a read model: it has nothing to rebuild",
 		event.ErrInvalid, v.spec.Name)
 }
 
-// Parallel implements pgmodel.Parallel: it has no rows.
+// Parallel implements pgmodel.Parallel. Partitions are independent, because the model has no rows.
 func (progress) Parallel() {}

@@ -144,7 +144,7 @@ func (r *resolver) list(p Part) error {
 		}
 	}
 
-	return r.take("this program", states.Model{Collection: l})
+	return r.take("this program", states.Model{List: l})
 }
 
 func resolveDeadline(l *listing.Collection, d Deadline) (deadline.Deadline, error) {

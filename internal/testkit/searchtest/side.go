@@ -49,7 +49,7 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 	}
 
 	s := &Side{t: t, Collection: c, Index: mirror.Index{Collection: c, Client: client}}
-	models := []pgmodel.ReadModel{states.Model{Collection: c}}
+	models := []pgmodel.ReadModel{states.Model{List: c}}
 	if client != nil {
 		models = append(models, s.Index)
 	}

@@ -50,7 +50,7 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 		}
 	}
 
-	model := states.Model{Collection: d.List}
+	model := states.Model{List: d.List}
 	sink, err := d.Store.Sink(model, 1)
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 	d.name = database
 	u.Path = "/" + database
 	d.URL = u.String()
-	if err := pgstore.Migrate(ctx, pgstore.Config{URL: d.URL}, states.Model{Collection: d.List}); err != nil {
+	if err := pgstore.Migrate(ctx, pgstore.Config{URL: d.URL}, states.Model{List: d.List}); err != nil {
 		d.Close()
 		return nil, err
 	}

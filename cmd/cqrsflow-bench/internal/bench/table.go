@@ -25,7 +25,7 @@ func newTable(ctx context.Context, d *Database) (http.Handler, error) {
 	sql := bareTable +
 		`; CREATE TABLE bare.events (position bigserial, stream text, version bigint, type text NOT NULL, data bytea NOT NULL,
 		command_id text, recorded_at timestamptz NOT NULL, PRIMARY KEY (stream, version), UNIQUE (stream, command_id))`
-	for _, index := range (states.Model{Collection: d.List}).Indexes() {
+	for _, index := range (states.Model{List: d.List}).Indexes() {
 		sql += "; CREATE INDEX ON bare." + index
 	}
 

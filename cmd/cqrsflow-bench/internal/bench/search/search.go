@@ -65,7 +65,7 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 		return nil, err
 	}
 	defer d.Close()
-	filled, err := d.Store.Sink(states.Model{Collection: d.List}, 1)
+	filled, err := d.Store.Sink(states.Model{List: d.List}, 1)
 	if err != nil {
 		return nil, err
 	}
