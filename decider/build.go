@@ -25,22 +25,25 @@ type definition struct {
 	owners   map[protoreflect.FullName]func(command any) string
 	unique   map[string]aggregates.Unique
 	variants []variant
-	// base is the name of the variant that consists of commands, serves that of the default.
-	base, serves string
-	// claimed has the messages of the current call of New or With.
-	claimed  map[string]bool
-	mistakes []error
+	// baseVariant is the name of the variant that consists of commands. defaultVariant is the name of the variant that
+	// decides by default. If it is empty, the base variant is the default.
+	baseVariant, defaultVariant string
+	// registered contains the messages that the current call of New or With has defined, to detect duplicates.
+	registered map[string]bool
+	mistakes   []error
 }
 
+// handler is the definition of one command.
 type handler struct {
 	aggregates.Command
 	message proto.Message
-	// One of decide and transact is set.
+	// Exactly one of decide and transact is set.
 	decide   func(c Command, state, command any) (Events, error)
 	transact func(tx *aggregates.Tx, command any) error
 }
 
-// eventHandler has apply for a current type of events, and next for one that is upcast.
+// eventHandler is the definition of one event type. A current type has apply. An old type has next, the name of the
+// type that it is upcast to.
 type eventHandler struct {
 	aggregates.Entry
 	apply func(state, e any)
@@ -63,91 +66,95 @@ func newDefinition(name string, state proto.Message) *definition {
 		Funcs:    aggregates.Funcs{Viewed: state},
 	}
 	return &definition{
-		typ:    typ,
-		state:  state,
-		base:   "v1",
-		events: map[protoreflect.FullName]eventHandler{},
-		owners: map[protoreflect.FullName]func(any) string{},
-		unique: map[string]aggregates.Unique{},
+		typ:         typ,
+		state:       state,
+		baseVariant: "v1",
+		events:      map[protoreflect.FullName]eventHandler{},
+		owners:      map[protoreflect.FullName]func(any) string{},
+		unique:      map[string]aggregates.Unique{},
 	}
 }
 
-func (d *definition) add(options []Option) {
-	d.claimed = map[string]bool{}
-	for i, o := range options {
-		if o == nil {
-			d.mistake("option %d is nil", i+1)
+func (d *definition) applyOptions(options []Option) {
+	d.registered = map[string]bool{}
+	for i, option := range options {
+		if option == nil {
+			d.addMistake("option %d is nil", i+1)
 			continue
 		}
 
-		o.applyToAggregate(d)
+		option.applyToAggregate(d)
 	}
 }
 
-// given reports whether an option has received a function, and records a mistake if the function is nil.
-func (d *definition) given(option string, isNil bool) bool {
+// requireFunc reports whether an option has received a function. If not, it records a mistake.
+func (d *definition) requireFunc(option string, isNil bool) bool {
 	if isNil {
-		d.mistake("the function of %s is nil", option)
+		d.addMistake("the function of %s is nil", option)
 	}
 
 	return !isNil
 }
 
-func (d *definition) mistake(format string, args ...any) {
-	d.mistakes = append(d.mistakes,
-		fmt.Errorf("%w: aggregate %q: %s", event.ErrConfig, d.typ.Name, fmt.Sprintf(format, args...)))
+func (d *definition) addMistake(format string, args ...any) {
+	message := fmt.Sprintf(format, args...)
+	d.mistakes = append(d.mistakes, fmt.Errorf("%w: aggregate %q: %s", event.ErrConfig, d.typ.Name, message))
 }
 
-// concrete reports whether m, the zero value of a type parameter, is of a generated type.
-func (d *definition) concrete(option string, m proto.Message) bool {
+// requireGeneratedType reports whether m, the zero value of a type parameter, has a generated type rather than an
+// interface type. If not, it records a mistake.
+func (d *definition) requireGeneratedType(option string, m proto.Message) bool {
 	if m == nil {
-		d.mistake("%s needs a generated type, such as *ticketv1.Opened, not proto.Message", option)
+		d.addMistake("%s needs a generated type, such as *ticketv1.Opened, not proto.Message", option)
 	}
 
 	return m != nil
 }
 
-// claim reports whether this is the first option of its kind for a message.
-func (d *definition) claim(option, kind string, m proto.Message) bool {
-	if !d.concrete(option, m) {
+// register adds a message type to the aggregate, and reports whether it succeeded. It records a mistake if the message
+// already has an option of the same kind.
+func (d *definition) register(option, kind string, m proto.Message) bool {
+	if !d.requireGeneratedType(option, m) {
 		return false
 	}
 
 	key := kind + " " + string(nameOf(m))
-	if d.claimed[key] {
-		d.mistake("the %s is defined twice", key)
+	if d.registered[key] {
+		d.addMistake("the %s is defined twice", key)
 		return false
 	}
 
-	d.claimed[key] = true
+	d.registered[key] = true
 	d.typ.Messages[string(nameOf(m))] = m.ProtoReflect().Type()
 	return true
 }
 
-// fits reports whether a function takes the aggregate's state. The compiler cannot check that, because most options
-// have none.
-func (d *definition) fits(what string, state proto.Message) bool {
+// requireStateType reports whether an option's function takes the aggregate's state. If not, it records a mistake. The
+// compiler cannot check this: Option has no type parameter, because most options do not involve the state.
+func (d *definition) requireStateType(what string, state proto.Message) bool {
 	fits := reflect.TypeOf(state) == reflect.TypeOf(d.state)
 	if !fits {
-		d.mistake("%s takes the state %T, but that of the aggregate is %T", what, state, d.state)
+		d.addMistake("%s takes the state %T, but the aggregate's state is %T", what, state, d.state)
 	}
 
 	return fits
 }
 
-func (d *definition) index(command string) int {
+// commandIndex returns the index in d.commands of the command with the given wire name, or -1.
+func (d *definition) commandIndex(command string) int {
 	return slices.IndexFunc(d.commands, func(h handler) bool { return h.Type == command })
 }
 
-func (d *definition) handle(h handler, options []CommandOption) {
+// addCommand adds a command, or replaces an earlier handler of the same command.
+func (d *definition) addCommand(h handler, options []CommandOption) {
 	h.Type = string(nameOf(h.message))
 	h.Name = commandName(d.typ.Name, h.message)
 	h.Public = true
-	for _, o := range options {
-		o.applyToCommand(&h)
+	for _, option := range options {
+		option.applyToCommand(&h)
 	}
 
-	if i := d.index(h.Type); i >= 0 {
+	if i := d.commandIndex(h.Type); i >= 0 {
 		d.commands[i] = h
 	} else {
 		d.commands = append(d.commands, h)
@@ -157,50 +164,62 @@ func (d *definition) handle(h handler, options []CommandOption) {
 // build checks the options, and erases the aggregate's Go types. Its error joins all mistakes.
 func build(name string, state proto.Message, layers [][]Option) (*aggregates.Type, error) {
 	d := newDefinition(name, state)
-	if !d.concrete("New", state) {
+	if !d.requireGeneratedType("New", state) {
 		return nil, d.mistakes[0]
 	}
 
 	for _, options := range layers {
-		d.add(options)
+		d.applyOptions(options)
 	}
 
 	d.check()
-	t := &d.typ
-	t.Funcs.Variants = d.allVariants()
+	d.typ.Funcs.Variants = d.buildVariants()
 	if d.mistakes != nil {
 		return nil, errors.Join(d.mistakes...)
 	}
 
+	d.setMessages()
+	d.setFuncs()
+	return &d.typ, nil
+}
+
+// setMessages copies the commands, events and unique constraints into d.typ, and creates its codec.
+func (d *definition) setMessages() {
+	typ := &d.typ
 	var commands, events []aggregates.Entry
 	for _, h := range d.commands {
-		t.Commands = append(t.Commands, h.Command)
+		typ.Commands = append(typ.Commands, h.Command)
 		commands = append(commands, aggregates.Current(h.message))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(d.events)) {
-		t.Events = append(t.Events, string(name))
+		typ.Events = append(typ.Events, string(name))
 		events = append(events, d.events[name].Entry)
 		if d.events[name].apply != nil {
-			t.Appended = append(t.Appended, string(name))
+			typ.Appended = append(typ.Appended, string(name))
 		}
 		if d.events[name].retired {
-			t.Retired = append(t.Retired, string(name))
+			typ.Retired = append(typ.Retired, string(name))
 		}
 	}
 
 	for _, field := range slices.Sorted(maps.Keys(d.unique)) {
-		t.Unique = append(t.Unique, d.unique[field])
+		typ.Unique = append(typ.Unique, d.unique[field])
 	}
 
-	t.Codec = aggregates.Protobuf{
+	typ.Codec = aggregates.Protobuf{
 		Commands: aggregates.NewRegistry(commands...),
 		Events:   aggregates.NewRegistry(events...),
-		State:    state,
+		State:    d.state,
 	}
-	t.Funcs.Initial = func() any { return state.ProtoReflect().New().Interface() }
-	t.Funcs.Copy = func(m any) any { return proto.Clone(m.(proto.Message)) }
-	t.Funcs.Apply = func(state, e any) any {
+}
+
+// setFuncs sets the functions of d.typ that do not depend on the variant.
+func (d *definition) setFuncs() {
+	typ := &d.typ
+	typ.Funcs.Initial = func() any { return d.state.ProtoReflect().New().Interface() }
+	typ.Funcs.Copy = func(m any) any { return proto.Clone(m.(proto.Message)) }
+	typ.Funcs.Apply = func(state, e any) any {
 		apply := d.events[nameOf(e)].apply
 		if apply == nil {
 			panic(aggregates.Unhandled(e))
@@ -209,14 +228,13 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 		apply(state, e)
 		return state
 	}
-	t.Funcs.Owner = func(command any) string {
-		if of := d.owners[nameOf(command)]; of != nil {
-			return of(command)
+	typ.Funcs.Owner = func(command any) string {
+		if ownerOf := d.owners[nameOf(command)]; ownerOf != nil {
+			return ownerOf(command)
 		}
 
 		return ""
 	}
-	return t, nil
 }
 
 // check finds the mistakes that concern more than one option.
@@ -226,21 +244,21 @@ func (d *definition) check() {
 		d.checkName("the plural", d.typ.Plural)
 	}
 	if d.typ.Version == 0 {
-		d.mistake("its Version must be at least 1")
+		d.addMistake("its Version must be at least 1")
 	}
 	if len(d.commands) == 0 && d.mistakes == nil {
-		d.mistake("it has no commands: add decider.Handle")
+		d.addMistake("it has no commands: add decider.Handle")
 	}
 
 	d.checkBoundary()
-	named := map[string]string{}
+	typeByName := map[string]string{}
 	for _, h := range d.commands {
 		d.checkName("the name of the command "+h.Type, h.Name)
-		if other, taken := named[h.Name]; taken {
-			d.mistake("the commands %s and %s are both named %q: add decider.Named to one", other, h.Type, h.Name)
+		if other, taken := typeByName[h.Name]; taken {
+			d.addMistake("the commands %s and %s are both named %q: add decider.Named to one", other, h.Type, h.Name)
 		}
 
-		named[h.Name] = h.Type
+		typeByName[h.Name] = h.Type
 	}
 
 	for _, old := range slices.Sorted(maps.Keys(d.events)) {
@@ -252,8 +270,8 @@ func (d *definition) check() {
 	}
 
 	for _, command := range slices.Sorted(maps.Keys(d.owners)) {
-		if d.index(string(command)) < 0 {
-			d.mistake("Owner takes %s, which is not one of its commands", command)
+		if d.commandIndex(string(command)) < 0 {
+			d.addMistake("Owner takes %s, which is not one of its commands", command)
 		}
 	}
 }
@@ -266,7 +284,7 @@ func (d *definition) checkUpcast(old protoreflect.FullName) {
 	}
 
 	if _, known := d.events[next]; !known {
-		d.mistake("%s is upcast to %s, which has no handler: add decider.Apply", old, next)
+		d.addMistake("%s is upcast to %s, which has no handler: add decider.Apply", old, next)
 		return
 	}
 
@@ -274,7 +292,7 @@ func (d *definition) checkUpcast(old protoreflect.FullName) {
 	for range len(d.events) {
 		chain += " → " + string(next)
 		if next == old {
-			d.mistake("the upcasters form a cycle (%s), so these events could never be read: "+
+			d.addMistake("the upcasters form a cycle (%s), so these events could never be read: "+
 				"upcast to a new message type that has decider.Apply", chain)
 			return
 		}
@@ -294,84 +312,99 @@ func (d *definition) checkExample(h handler) {
 
 	empty := h.message.ProtoReflect().New().Interface()
 	if err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(h.Example), empty); err != nil {
-		d.mistake("the Example of %s is not valid: %v", h.Type, err)
+		d.addMistake("the Example of %s is not valid: %v", h.Type, err)
 	}
 }
 
-// checkBoundary finds what needs a consistency boundary, and has none.
+// checkBoundary verifies the boundary's name, and that the aggregate has a boundary if its options require one.
 func (d *definition) checkBoundary() {
 	if d.typ.Boundary != "" {
 		d.checkName("the name of its boundary", d.typ.Boundary)
 	} else if len(d.unique) > 0 {
-		d.mistake("Unique needs all streams of a tenant on one partition: add decider.Boundary")
+		d.addMistake("Unique needs all streams of a tenant on one partition: add decider.Boundary")
 	}
 
 	for _, h := range d.commands {
 		switch {
 		case h.Step && h.Transaction:
-			d.mistake("the transaction %s cannot be a Step; another transaction can call its function", h.Type)
+			d.addMistake("the transaction %s cannot be a Step; another transaction can call its function", h.Type)
 		case d.typ.Boundary == "" && (h.Step || h.Transaction):
-			d.mistake("%s is a transaction or a step, which need a consistency boundary: add decider.Boundary", h.Type)
+			d.addMistake("%s is a transaction or a step, which need a consistency boundary: add decider.Boundary",
+				h.Type)
 		}
 	}
 }
 
 func (d *definition) checkName(what, name string) {
 	if !validName.MatchString(name) {
-		d.mistake("%s is %q; it must be up to 41 lower-case letters, digits and dashes, beginning with a letter",
+		d.addMistake("%s is %q; it must be up to 41 lower-case letters, digits and dashes, beginning with a letter",
 			what, name)
 	}
 }
 
-// allVariants returns the variants, the default first.
-func (d *definition) allVariants() (all []aggregates.Variant) {
-	for _, v := range append([]variant{{name: d.base}}, d.variants...) {
-		d.checkName("the name of a variant", v.name)
-		if slices.ContainsFunc(all, func(other aggregates.Variant) bool { return other.Name == v.name }) {
-			d.mistake("the variant %q is defined twice; the aggregate's own handlers are %q (decider.BaseVariant)",
-				v.name, d.base)
-		}
-
-		own := newDefinition(d.typ.Name, d.state)
-		own.add(v.handlers)
-		d.mistakes = append(d.mistakes, own.mistakes...)
-		if own.mistakes == nil && len(own.commands) != len(v.handlers) {
-			d.mistake("the variant %q can only have decider.Handle and decider.Transaction, because all variants "+
-				"share events and state", v.name)
-		}
-
-		for _, h := range own.commands {
-			if i := d.index(h.Type); i < 0 {
-				d.mistake("the variant %q handles %s, which is not one of its commands", v.name, h.Type)
-			} else if d.commands[i].Transaction != h.Transaction {
-				d.mistake("%s must be a Transaction in all variants or in none, also in %q", h.Type, v.name)
-			}
-		}
-
-		all = append(all, dispatch(v.name, slices.Concat(d.commands, own.commands)))
+// buildVariants returns all variants, with the default variant first.
+func (d *definition) buildVariants() []aggregates.Variant {
+	var all []aggregates.Variant
+	indexOf := func(name string) int {
+		return slices.IndexFunc(all, func(v aggregates.Variant) bool { return v.Name == name })
 	}
 
-	i := slices.IndexFunc(all, func(v aggregates.Variant) bool { return v.Name == cmp.Or(d.serves, d.base) })
+	base := variant{name: d.baseVariant}
+	for _, v := range append([]variant{base}, d.variants...) {
+		d.checkName("the name of a variant", v.name)
+		if indexOf(v.name) >= 0 {
+			d.addMistake("the variant %q is defined twice; the aggregate's own handlers are %q (decider.BaseVariant)",
+				v.name, d.baseVariant)
+		}
+
+		overrides := d.variantHandlers(v)
+		all = append(all, newDispatcher(v.name, slices.Concat(d.commands, overrides)))
+	}
+
+	i := indexOf(cmp.Or(d.defaultVariant, d.baseVariant))
 	if i < 0 {
-		d.mistake("the DefaultVariant %q is not one of its variants", d.serves)
+		d.addMistake("the DefaultVariant %q is not one of its variants", d.defaultVariant)
 		return nil
 	}
 
 	return slices.Concat(all[i:i+1], all[:i], all[i+1:])
 }
 
-// dispatch returns the variant that calls the handler of a command; the last, if there are several.
-func dispatch(name string, handlers []handler) aggregates.Variant {
+// variantHandlers returns the handlers of a variant, and verifies that each replaces a handler of the aggregate.
+func (d *definition) variantHandlers(v variant) []handler {
+	overrides := newDefinition(d.typ.Name, d.state)
+	overrides.applyOptions(v.handlers)
+	d.mistakes = append(d.mistakes, overrides.mistakes...)
+	if overrides.mistakes == nil && len(overrides.commands) != len(v.handlers) {
+		d.addMistake("the variant %q can only have decider.Handle and decider.Transaction, because all variants "+
+			"share events and state", v.name)
+	}
+
+	for _, h := range overrides.commands {
+		i := d.commandIndex(h.Type)
+		if i < 0 {
+			d.addMistake("the variant %q handles %s, which is not one of its commands", v.name, h.Type)
+		} else if d.commands[i].Transaction != h.Transaction {
+			d.addMistake("%s must be a Transaction in all variants or in none, also in %q", h.Type, v.name)
+		}
+	}
+
+	return overrides.commands
+}
+
+// newDispatcher returns a variant that passes each command to its handler. If a command has several handlers, the last
+// handler is used.
+func newDispatcher(name string, handlers []handler) aggregates.Variant {
 	byName := map[protoreflect.FullName]*handler{}
 	for _, h := range handlers {
 		byName[nameOf(h.message)] = &h
 	}
 
-	v := aggregates.Variant{
+	dispatcher := aggregates.Variant{
 		Name:     name,
 		Transact: func(tx *aggregates.Tx, body any) error { return byName[nameOf(body)].transact(tx, body) },
 	}
-	v.Decide = func(c event.Command, body, state any) ([]any, error) {
+	dispatcher.Decide = func(c event.Command, body, state any) ([]any, error) {
 		h := byName[nameOf(body)]
 		if h == nil {
 			return nil, fmt.Errorf("%w: the command %s has no handler: add decider.Handle",
@@ -385,12 +418,12 @@ func dispatch(name string, handlers []handler) aggregates.Variant {
 		}
 
 		events, err := h.decide(Command(aggregates.MetadataOf(&c)), state, body)
-		out := make([]any, len(events))
+		erased := make([]any, len(events))
 		for i, e := range events {
-			out[i] = e
+			erased[i] = e
 		}
 
-		return out, err
+		return erased, err
 	}
-	return v
+	return dispatcher
 }

@@ -1,24 +1,3 @@
-// Package decider defines aggregates: a state, a handler for each command, which decides, and a handler for each event,
-// which changes the state. Commands, events and the state are protobuf messages, and each is named once, by the type of
-// its handler:
-//
-//	var Aggregate = decider.New[*ticketv1.State]("ticket",
-//		decider.Handle(open), decider.Handle(close),
-//		decider.Apply(opened), decider.Apply(closed))
-//
-//	func open(c decider.Command, s *ticketv1.State, cmd *ticketv1.Open) (decider.Events, error) {
-//		if c.Version > 0 {
-//			return nil, event.Reject("ticket_exists", "ticket %s already exists", c.Stream)
-//		}
-//		return decider.Events{&ticketv1.Opened{Subject: cmd.Subject}}, nil
-//	}
-//
-//	func opened(s *ticketv1.State, e *ticketv1.Opened) { s.Subject = e.Subject }
-//
-// Handlers are pure: no clock, no randomness, no I/O. Time and identifiers come with the [Command]. Package decidertest
-// tests them without a server, and checks that. The pattern is Jérémie Chassaing's "Functional Event Sourcing Decider".
-//
-// A rule over several streams is a [Transaction], or a [Unique] field, in a consistency [Boundary].
 package decider
 
 import (
@@ -55,13 +34,15 @@ type Command struct {
 	Principal string
 }
 
-// Events are the events that a command causes, in order. None means that there is nothing to do, which is a success.
+// Events are the events that a command causes, in order. A handler returns no events if there is nothing to do. The
+// command is then accepted.
 type Events = []proto.Message
 
-// Aggregate is an aggregate type whose state is the message S. It is immutable and safe for concurrent use.
+// Aggregate is an aggregate type whose state is the message S. Create it with [New]. It is immutable and safe for
+// concurrent use.
 type Aggregate[S proto.Message] struct {
 	name string
-	// layers are the options of New and of each With.
+	// layers contains the options of New, followed by the options of each call of With.
 	layers [][]Option
 	typeHolder
 }
@@ -69,22 +50,25 @@ type Aggregate[S proto.Message] struct {
 // typeHolder gives the engines access to the aggregate's type. The alias keeps the embedded field unexported.
 type typeHolder = aggregates.Holder
 
-// New returns an aggregate type. name is in the singular, such as "ticket": up to 41 lower-case letters, digits and
-// dashes. Its topics are named after it, so it never changes. A stream without events has the empty message as its
-// state.
+// New returns an aggregate type whose state is the message S. The state of a stream without events is the empty
+// message.
 //
-// New does not fail, so that it can initialize a package variable. A mistake in the options is reported by whatever
-// gets the aggregate: cqrsflow.New, cli.Main or decidertest.
+// The name is a singular noun, such as "ticket". It consists of up to 41 lower-case letters, digits and dashes, and
+// begins with a letter. The aggregate's Kafka topics are named after it, so the name must never change.
+//
+// New returns no error, so that it can initialize a package variable. Invalid options are reported by [Aggregate.Err],
+// and by the function that receives the aggregate, such as cqrsflow.New, cli.Main or decidertest.Given.
 func New[S proto.Message](name string, options ...Option) *Aggregate[S] {
 	return (&Aggregate[S]{name: name}).With(options...)
 }
 
-// With returns a copy of the aggregate with more options. A handler replaces an earlier one of the same message.
+// With returns a copy of the aggregate with additional options. A new handler replaces an earlier handler of the same
+// message.
 func (a *Aggregate[S]) With(options ...Option) *Aggregate[S] {
-	b := &Aggregate[S]{name: a.name, layers: append(slices.Clip(a.layers), options)}
+	extended := &Aggregate[S]{name: a.name, layers: append(slices.Clip(a.layers), options)}
 	var state S
-	b.typeHolder = aggregates.NewHolder(build(a.name, state, b.layers))
-	return b
+	extended.typeHolder = aggregates.NewHolder(build(a.name, state, extended.layers))
+	return extended
 }
 
 // Name returns the name that was passed to [New].
@@ -97,9 +81,10 @@ func (a *Aggregate[S]) Err() error {
 	return err
 }
 
-// Decide calls the handler of a command, that of the default variant. It does not check the rules of the command's
-// schema. The error is the handler's, or wraps event.ErrUnknownType if the command or one of the resulting events has
-// no handler.
+// Decide calls the default variant's handler for a command, and returns the handler's result. Unlike the command
+// processor, Decide does not check the validation rules of the command's schema.
+//
+// If the command or one of the resulting events has no handler, the error wraps [event.ErrUnknownType].
 func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events, error) {
 	typ, err := aggregates.TypeOf(a)
 	if err != nil {
@@ -120,18 +105,20 @@ func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events
 	return events, err
 }
 
-// Fold returns the state after events, oldest first; without any, the empty state. It panics like [Aggregate.Evolve].
+// Fold applies events, oldest first, to the empty state and returns the result. It panics if the aggregate is invalid
+// or an event has no handler.
 func (a *Aggregate[S]) Fold(events ...proto.Message) S {
-	return a.Evolve(aggregates.MustTypeOf(a).Initial().(S), events...)
+	initial := aggregates.MustTypeOf(a).Initial().(S)
+	return a.Evolve(initial, events...)
 }
 
-// Evolve returns the state after further events, and does not modify its arguments. It panics if the aggregate is
-// invalid or an event has no handler.
+// Evolve applies events, oldest first, to a copy of state and returns the copy. It does not modify its arguments. It
+// panics if the aggregate is invalid or an event has no handler.
 func (a *Aggregate[S]) Evolve(state S, events ...proto.Message) S {
-	t := aggregates.MustTypeOf(a)
-	next := t.Funcs.Copy(state)
+	typ := aggregates.MustTypeOf(a)
+	next := typ.Funcs.Copy(state)
 	for _, e := range events {
-		next = t.Update(next, e)
+		next = typ.Update(next, e)
 	}
 
 	return next.(S)

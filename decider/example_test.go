@@ -9,7 +9,7 @@ import (
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 )
 
-// A customer's purchases are counted. Each message is named once, by its handler.
+// This aggregate records a customer's purchases, and rejects an order that it has already recorded.
 func ExampleNew() {
 	record := func(
 		c decider.Command,

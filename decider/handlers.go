@@ -17,13 +17,17 @@ type optionFunc func(*definition)
 
 func (f optionFunc) applyToAggregate(d *definition) { f(d) }
 
-// Handle adds the handler of the command C. It returns the events to append, or an error from event.Reject; any other
-// error, and a panic, rejects the command as an internal error. It gets only commands that satisfy the rules of their
-// schema (protovalidate), and must modify neither the state nor the command.
+// Handle adds the handler for commands of type C.
 //
-// The command's endpoint is POST /v1/{plural}/{id}/{name}. The name is that of the message in lower case with dashes,
-// without the aggregate's name at its end: in the aggregate "order", PlaceOrder is "place", and AddLine "add-line". The
-// first sentence of the message's comment is its summary in OpenAPI (see cqrsflow.Schema).
+// To accept the command, the handler returns the events to append. To reject the command, it returns an error from
+// [event.Reject]. Any other error, or a panic, rejects the command as an internal error. The handler receives only
+// commands that satisfy the validation rules of their schema (protovalidate). It must be pure, and must not modify the
+// state or the command.
+//
+// The command's endpoint is POST /v1/{plural}/{id}/{name}. By default, {name} is the message's name in lower case with
+// dashes, without a trailing aggregate name. In the aggregate "order", PlaceOrder becomes "place" and AddLine becomes
+// "add-line". The first sentence of the message's comment becomes the endpoint's summary in OpenAPI (see
+// cqrsflow.Schema).
 func Handle[S, C proto.Message](
 	f func(c Command, state S, command C) (Events, error),
 	options ...CommandOption,
@@ -31,14 +35,19 @@ func Handle[S, C proto.Message](
 	return optionFunc(func(d *definition) {
 		var state S
 		var command C
-		if !d.claim("Handle", "command", command) || !d.fits("the handler of "+string(nameOf(command)), state) {
-			return
-		}
-		if !d.given("Handle for "+string(nameOf(command)), f == nil) {
+		if !d.register("Handle", "command", command) {
 			return
 		}
 
-		d.handle(handler{
+		name := string(nameOf(command))
+		if !d.requireStateType("the handler of "+name, state) {
+			return
+		}
+		if !d.requireFunc("Handle for "+name, f == nil) {
+			return
+		}
+
+		d.addCommand(handler{
 			message: command,
 			decide:  func(c Command, state, command any) (Events, error) { return f(c, state.(S), command.(C)) },
 		}, options)
@@ -58,56 +67,72 @@ func (f commandOptionFunc) applyToCommand(h *handler) { f(h) }
 // Internal marks a command that has no HTTP endpoint. Reactors, deadlines and Go code can still send the command.
 var Internal CommandOption = commandOptionFunc(func(h *handler) { h.Public = false })
 
-// Named sets the name of a command in HTTP paths and on the command line: lower-case letters, digits and dashes.
+// Named overrides the name of a command in HTTP paths and on the command line. The name consists of up to 41 lower-case
+// letters, digits and dashes, and begins with a letter.
 func Named(name string) CommandOption {
 	return commandOptionFunc(func(h *handler) { h.Name = name })
 }
 
-// Example sets a command's example in JSON, for the API's documentation and the console. The default is made from the
-// schema.
+// Example sets the JSON example of a command, which the API documentation and the console display. By default, the
+// example is generated from the schema.
 func Example(json string) CommandOption {
 	return commandOptionFunc(func(h *handler) { h.Example = json })
 }
 
-// Apply adds the handler of the event E, which modifies the state. It gets copies of both, and may keep parts of the
-// event. It cannot fail, because the event has happened. Raise the [Version] when it changes.
+// Apply adds the handler for events of type E. The handler modifies the state in place. It receives copies of the state
+// and the event, so it may store parts of the event in the state. It cannot fail, because the event has already
+// happened. Raise the [Version] when you change the handler's behavior.
 //
-// A command that results in an event without a handler is rejected as an internal error, and the log names the event.
+// Every event type needs Apply or [Ignore]. If a command handler returns an event of another type, the command is
+// rejected as an internal error, and the application logs the type.
 func Apply[S, E proto.Message](f func(state S, e E)) Option {
 	return optionFunc(func(d *definition) {
 		var state S
 		var e E
-		if d.claim("Apply", "event", e) && d.fits("the handler of "+string(nameOf(e)), state) &&
-			d.given("Apply for "+string(nameOf(e)), f == nil) {
-			d.events[nameOf(e)] = eventHandler{
-				Entry: aggregates.Current(e),
-				apply: func(state, e any) { f(state.(S), e.(E)) },
-			}
+		if !d.register("Apply", "event", e) {
+			return
+		}
+
+		name := nameOf(e)
+		if !d.requireStateType("the handler of "+string(name), state) {
+			return
+		}
+		if !d.requireFunc("Apply for "+string(name), f == nil) {
+			return
+		}
+
+		d.events[name] = eventHandler{
+			Entry: aggregates.Current(e),
+			apply: func(state, e any) { f(state.(S), e.(E)) },
 		}
 	})
 }
 
-// Ignore adds an event that does not change the state. Read models, reactors and subscribers get it like any other.
+// Ignore adds an event type that does not change the state. Projections, reactors and subscribers receive these events
+// as usual.
 func Ignore[E proto.Message]() Option {
 	return optionFunc(func(d *definition) {
 		var e E
-		if d.claim("Ignore", "event", e) {
+		if d.register("Ignore", "event", e) {
 			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Current(e), apply: func(any, any) {}}
 		}
 	})
 }
 
-// Upcast is for schema evolution: it converts events of the type Old, which are still in the log, whenever they are
-// read. Handlers, read models, reactors and subscribers get only the result. New needs an [Apply], or another Upcast.
-// Old and New must be different types, and upcasters must not form a cycle.
+// Upcast converts stored events of type Old to type New whenever they are read. Use it to change the schema of an event
+// without rewriting the log. Event handlers, projections, reactors and subscribers receive only the converted event.
 //
-// at is when the event happened. f must be pure, and may modify old. If it returns nil, the event is skipped as by
-// [Retire]. An error or a panic makes the event undecodable, and its stream with it.
+// The type New needs an [Apply] or another Upcast. Old and New must be different types, and upcasters must not form a
+// cycle.
+//
+// The function f receives the old event and the time at which the event happened. It must be pure, but it may modify
+// the old event. If f returns nil, the event is skipped, as with [Retire]. If f returns an error or panics, the event
+// and its whole stream cannot be decoded.
 func Upcast[Old, New proto.Message](f func(old Old, at time.Time) (New, error)) Option {
 	return optionFunc(func(d *definition) {
 		var old Old
 		var next New
-		if d.claim("Upcast", "event", old) && d.given("Upcast for "+string(nameOf(old)), f == nil) {
+		if d.register("Upcast", "event", old) && d.requireFunc("Upcast for "+string(nameOf(old)), f == nil) {
 			d.events[nameOf(old)] = eventHandler{
 				next: nameOf(next),
 				Entry: aggregates.Old(old, func(m proto.Message, at time.Time) (proto.Message, error) {
@@ -118,32 +143,34 @@ func Upcast[Old, New proto.Message](f func(old Old, at time.Time) (New, error)) 
 	})
 }
 
-// Retire adds an event type that means nothing any more. Its events stay in the log and keep their versions, but no
-// function gets them. Raise the [Version] when you retire a type.
+// Retire declares that events of type E are obsolete. The events stay in the log and keep their versions, but they are
+// not passed to handlers, projections, reactors or subscribers. Raise the [Version] when you retire a type.
 func Retire[E proto.Message]() Option {
 	return optionFunc(func(d *definition) {
 		var e E
-		if d.claim("Retire", "event", e) {
+		if d.register("Retire", "event", e) {
 			d.events[nameOf(e)] = eventHandler{Entry: aggregates.Retired(e), retired: true}
 		}
 	})
 }
 
-// Variant adds another version of the aggregate's decisions, for `cqrsflow compare` and for A/B tests. handlers are
-// results of [Handle] or [Transaction] that replace those of the same commands; all other commands are decided as
-// before. Variants share their events and their state, so a stream can change between them. The name is like an
-// aggregate's.
+// Variant adds an alternative set of command handlers, for `cqrsflow compare` and for A/B tests. The name follows the
+// same rules as the name of an aggregate.
+//
+// Each of the handlers is a [Handle] or [Transaction] option, and replaces the aggregate's handler for the same
+// command. All other commands keep their handlers. All variants share the event handlers and the state, so a stream can
+// switch between variants.
 func Variant(name string, handlers ...Option) Option {
-	return optionFunc(func(d *definition) { d.variants = append(d.variants, variant{name, handlers}) })
+	return optionFunc(func(d *definition) { d.variants = append(d.variants, variant{name: name, handlers: handlers}) })
 }
 
-// BaseVariant sets the name under which the aggregate's own handlers are a variant; "v1" by default.
+// BaseVariant sets the variant name of the handlers that are passed directly to [New] or [Aggregate.With]. The default
+// is "v1".
 func BaseVariant(name string) Option {
-	return optionFunc(func(d *definition) { d.base = name })
+	return optionFunc(func(d *definition) { d.baseVariant = name })
 }
 
-// DefaultVariant promotes a variant: it decides every command that names none. By default, the aggregate's own handlers
-// do.
+// DefaultVariant selects the variant that decides commands which specify no variant. The default is the [BaseVariant].
 func DefaultVariant(name string) Option {
-	return optionFunc(func(d *definition) { d.serves = name })
+	return optionFunc(func(d *definition) { d.defaultVariant = name })
 }

@@ -16,7 +16,7 @@ var (
 	consonantY = regexp.MustCompile(`[^aeiou]y$`)
 )
 
-// nameOf returns the wire name of a message, or "" for anything else.
+// nameOf returns the wire name of v, or "" if v is not a protobuf message.
 func nameOf(v any) protoreflect.FullName {
 	if m, ok := v.(proto.Message); ok {
 		return m.ProtoReflect().Descriptor().FullName()
@@ -31,6 +31,7 @@ func commandName(aggregate string, command proto.Message) string {
 	return strings.TrimSuffix(strings.ToLower(strings.ReplaceAll(words, "_", "-")), "-"+aggregate)
 }
 
+// plural returns the regular English plural of name.
 func plural(name string) string {
 	switch {
 	case sibilant.MatchString(name):

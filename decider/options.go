@@ -4,70 +4,86 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Version sets the aggregate's version; 1 by default. Raise it when the same events lead to another state, or when the
-// state's message, its [View] or the fields of cqrsflow.Search change. Snapshots are then discarded, and the
-// aggregate's list is rebuilt beside the old one. decidertest.GoldenFolds fails if you forget it for the state.
+// Version sets the version of the aggregate's definition. The default is 1. Raise the version when:
+//
+//   - the same events produce a different state,
+//   - the state's message or its [View] changes, or
+//   - the fields of cqrsflow.Search change.
+//
+// A new version discards existing snapshots and rebuilds the aggregate's list next to the old list.
+// decidertest.GoldenFolds fails if the state changes without a new version.
 func Version(n uint32) Option {
 	return optionFunc(func(d *definition) { d.typ.Version = n })
 }
 
-// Plural sets the aggregate's name in HTTP paths and in SQL. The default follows the regular rules of English: tickets,
-// boxes, companies.
+// Plural sets the aggregate's name in HTTP paths and in SQL. The default is the regular English plural of the
+// aggregate's name, such as tickets, boxes or companies.
 func Plural(name string) Option {
 	return optionFunc(func(d *definition) { d.typ.Plural = name })
 }
 
-// Attributes sets what authorization policies may know about a state, apart from whether it exists. f must be pure.
-// Values are strings (for an enum, schemas.Word), booleans and int64. Every state, including the empty one, has the
-// same names with the same types. The attribute "owner" is the ID of the user that owns the stream; empty for none.
+// Attributes exposes facts about a state to authorization policies. Without it, a policy can check only whether the
+// stream exists.
+//
+// The function f must be pure. Each value must be a string, a bool or an int64. Convert enums with schemas.Word. For
+// every state, including the empty state, f must return the same keys with the same types.
+//
+// The attribute "owner" has a fixed meaning: it is the ID of the user who owns the stream, or "" if the stream has no
+// owner.
 func Attributes[S proto.Message](f func(state S) map[string]any) Option {
 	return optionFunc(func(d *definition) {
 		var state S
-		if d.fits("Attributes", state) && d.given("Attributes", f == nil) {
+		if d.requireStateType("Attributes", state) && d.requireFunc("Attributes", f == nil) {
 			d.typ.Funcs.Attributes = func(state any) map[string]any { return f(state.(S)) }
 		}
 	})
 }
 
-// Owner tells which user the command C makes the owner of its stream, so that policies can check that before the stream
-// exists (context.owner). f must be pure, and returns "" for nobody. Pass one Owner for each such command.
+// Owner declares that commands of type C assign an owner to their stream. The function f returns the new owner's user
+// ID, or "" for no owner, and must be pure. Policies read the result as context.owner, so they can check the owner
+// before the stream exists. Add one Owner option for each such command.
 func Owner[C proto.Message](f func(command C) string) Option {
 	return optionFunc(func(d *definition) {
 		var command C
-		if d.claim("Owner", "owner", command) && d.given("Owner", f == nil) {
+		if d.register("Owner", "owner", command) && d.requireFunc("Owner", f == nil) {
 			d.owners[nameOf(command)] = func(command any) string { return f(command.(C)) }
 		}
 	})
 }
 
-// OwnedByID declares that a stream belongs to the user whose ID it has, also before it exists. Its states need no
-// attribute "owner" then.
+// OwnedByID declares that each stream belongs to the user whose ID equals the stream ID, even before the stream exists.
+// The aggregate then needs no "owner" in its [Attributes].
 func OwnedByID() Option {
 	return optionFunc(func(d *definition) { d.typ.OwnedByID = true })
 }
 
-// AnyFirst declares that no event creates a stream: each can be the earliest, like a customer's purchases, which may be
-// recorded in another order than they happened in. Without it, a temporal query finds no state at times before the
-// first event happened, whatever later events say.
+// AnyFirst declares that the aggregate has no creation event, so any event can be the earliest in its stream. An
+// example is a customer's purchases, which may be recorded in a different order than they happened.
+//
+// The option affects temporal queries. Without it, a stream has no state before the time of its first recorded event,
+// even if events that were recorded later happened earlier.
 func AnyFirst() Option {
 	return optionFunc(func(d *definition) { d.typ.AnyFirst = true })
 }
 
-// View sets the data transfer object (DTO) that the outside sees instead of the state, in lists, search results,
-// responses and the console: a message without the prices that customers may not see, for example. A stream for which f
-// returns nil is not shown at all. f must be pure.
+// View sets the message that clients receive instead of the state, also known as a data transfer object (DTO). The view
+// appears in lists, search results, responses and the console. Use it, for example, to omit purchase prices that
+// customers must not see.
+//
+// The function f must be pure. If it returns nil, the stream is hidden from clients.
 func View[S, V proto.Message](f func(state S) V) Option {
 	return optionFunc(func(d *definition) {
 		var state S
-		var none V
-		if !d.fits("View", state) || !d.concrete("View", none) || !d.given("View", f == nil) {
+		var emptyView V
+		if !d.requireStateType("View", state) || !d.requireGeneratedType("View", emptyView) ||
+			!d.requireFunc("View", f == nil) {
 			return
 		}
 
-		d.typ.Funcs.Viewed = none
+		d.typ.Funcs.Viewed = emptyView
 		d.typ.Funcs.View = func(state any) any {
-			if v := f(state.(S)); v.ProtoReflect().IsValid() {
-				return v
+			if view := f(state.(S)); view.ProtoReflect().IsValid() {
+				return view
 			}
 
 			return nil

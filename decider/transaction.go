@@ -7,34 +7,43 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// Boundary puts the aggregate into a consistency boundary: all aggregate types with the same name here, which is like
-// an aggregate's. Within it, a [Transaction] can change several streams atomically, and [Unique] holds.
+// Boundary puts the aggregate into the consistency boundary with the given name. Within a boundary, a [Transaction] can
+// change several streams atomically, and [Unique] constraints are enforced. The name follows the same rules as the name
+// of an aggregate.
 //
-// The types of a boundary share one set of topics, and all their streams of one tenant are on one partition. So that
-// tenant has one writer, and a program without tenants has one for the whole boundary; docs/limits.md has the rates. An
-// aggregate type that has topics cannot enter or leave a boundary without a migration, but new types can be added.
+// A boundary limits throughput. Its aggregate types share one set of topics, and all streams of a tenant are on one
+// partition. Each tenant therefore has a single writer. An application without tenants has a single writer for the
+// whole boundary. See docs/limits.md for measured rates.
+//
+// You can add new aggregate types to a boundary at any time. Moving a type that already has topics into or out of a
+// boundary requires a migration.
 func Boundary(name string) Option {
 	return optionFunc(func(d *definition) { d.typ.Boundary = name })
 }
 
-// Shared declares that the aggregate's streams belong to no tenant, in a program with cqrsflow.Tenants: a price list,
-// for example. For them, a tenant's user counts as principal.Principal.Outside says. All types of a boundary must be
-// shared, or none.
+// Shared declares that the aggregate's streams belong to no tenant, in an application that uses cqrsflow.Tenants. An
+// example is a price list for all tenants. On a shared stream, a tenant's user has the ID and roles that
+// principal.Principal.OutsideTenant returns.
+//
+// Within a [Boundary], either all aggregate types are shared or none is.
 func Shared() Option {
 	return optionFunc(func(d *definition) { d.typ.Shared = true })
 }
 
-// Transaction adds the command C, whose handler reads and commands any streams of the aggregate's [Boundary], with
-// [Aggregate.Read] and [Aggregate.Do]. If f returns nil, the events of all steps are appended together; otherwise none.
-// Transactions are serializable: nothing else happens in the tenant's boundary meanwhile.
+// Transaction adds the handler for commands of type C that involve several streams. The handler f can use any stream in
+// the aggregate's [Boundary], through [Aggregate.Read] and [Aggregate.Do]. If f returns nil, the events of all steps
+// are appended atomically. Otherwise no events are appended. Transactions are serializable, because the boundary runs
+// one command of a tenant at a time.
 //
-// To callers it is a command like those of [Handle], with one endpoint, one outcome and one idempotency key. The stream
-// that it is sent to is its subject, tx.Stream, which need neither exist nor change. Only the transaction's own policy
-// is checked, on the subject's state. f must be pure like any handler. It may use 1,000 streams, and append 1,000
-// events that have the size of one event (ProcessorConfig.EventBytes) together.
+// For clients, a transaction is an ordinary command with one endpoint, one outcome and one idempotency key. The stream
+// that the command is sent to, tx.Stream, is called the subject. The subject does not have to exist or to change. Only
+// the transaction's policy is checked, against the subject's state. The policies of the steps are not checked.
 //
-// f usually names the aggregate itself, which Go does not allow in that variable's own initializer. So add it with
-// [Aggregate.With], and give the result to the program:
+// Like every handler, f must be pure. It can use up to 1,000 streams and append up to 1,000 events. The size limit for
+// one event (ProcessorConfig.EventBytes) applies to all of these events together.
+//
+// The handler usually refers to its own aggregate, and Go does not allow that in the initializer of the aggregate's
+// variable. Therefore, add the transaction with [Aggregate.With], and pass the result to the application:
 //
 //	var Students = student.Aggregate.With(decider.Transaction(enrol))
 //
@@ -48,8 +57,9 @@ func Shared() Option {
 func Transaction[C proto.Message](f func(tx *Tx, command C) error, options ...CommandOption) Option {
 	return optionFunc(func(d *definition) {
 		var command C
-		if d.claim("Transaction", "command", command) && d.given("Transaction for "+string(nameOf(command)), f == nil) {
-			d.handle(handler{
+		if d.register("Transaction", "command", command) &&
+			d.requireFunc("Transaction for "+string(nameOf(command)), f == nil) {
+			d.addCommand(handler{
 				message: command,
 				Command: aggregates.Command{Transaction: true},
 				transact: func(tx *aggregates.Tx, command any) error {
@@ -69,61 +79,65 @@ var Step CommandOption = commandOptionFunc(func(h *handler) {
 	h.Step = true
 })
 
-// Tx is a transaction while its handler runs. It is valid only during that call, and not safe for concurrent use.
+// Tx gives the handler of a [Transaction] access to streams. Pass it to [Aggregate.Read] and [Aggregate.Do]. A Tx is
+// valid only until the handler returns, and is not safe for concurrent use.
 type Tx struct {
-	// Command is the transaction's metadata. Stream is the ID of its subject, Version the subject's version before the
-	// transaction.
+	// Command is the transaction's metadata. Its Stream is the ID of the subject, and its Version is the subject's
+	// version before the transaction.
 	Command
 	engine *aggregates.Tx
 }
 
-// Read returns the state and the version of a stream, including the effects of earlier steps; the empty state and 0 if
-// it does not exist. The state must not be modified.
+// Read returns the state and the version of a stream within a transaction, including the effects of earlier steps. If
+// the stream does not exist, Read returns the empty state and version 0. The caller must not modify the state.
 //
-// If the stream cannot be used, because its ID is invalid or its type is outside the boundary, for example, Read
-// returns the same as for one that does not exist, and the transaction is rejected with that reason whatever its
-// handler returns.
+// Read also returns the empty state and version 0 if the stream cannot be used, for example because its ID is invalid
+// or its type is outside the boundary. The transaction is then rejected for that reason, regardless of what its handler
+// returns.
 func (a *Aggregate[S]) Read(tx *Tx, id event.StreamID) (S, event.Version) {
-	s, _ := tx.engine.Read(a.name, id) // the transaction keeps the error
-	return a.stateOf(s)
+	stream, _ := tx.engine.Read(a.name, id) // tx.engine records the error and fails the transaction
+	return a.stateOf(stream)
 }
 
-// Do is a step of a transaction. It decides one of the aggregate's commands on a stream, with the handler that the
-// program has registered, and returns the state after it, which must not be modified. Later steps see its effect.
+// Do runs one step of a transaction. It decides a command on a stream, using the handler that the application has
+// registered, and returns the new state. Later steps see the effect. The caller must not modify the state.
 //
-// If the aggregate rejects the command, the error is that *event.Rejection, the step has no effect, and the state is
-// the one that caused it. Return the error to reject the whole transaction, or try something else. Any other error,
-// such as a command that breaks the rules of its schema, rejects the transaction whatever its handler returns.
+// If the handler rejects the command, the step has no effect, and Do returns the unchanged state and the
+// [*event.Rejection]. Return that error to reject the whole transaction, or continue with a different step.
+//
+// Any other failure, such as a command that violates the validation rules of its schema, rejects the transaction
+// regardless of what its handler returns.
 func (a *Aggregate[S]) Do(tx *Tx, id event.StreamID, command proto.Message) (S, error) {
-	s, err := tx.engine.Do(a.name, id, command)
-	state, _ := a.stateOf(s)
+	stream, err := tx.engine.Do(a.name, id, command)
+	state, _ := a.stateOf(stream)
 	return state, err
 }
 
-func (a *Aggregate[S]) stateOf(s *aggregates.TxStream) (state S, v event.Version) {
-	if s == nil {
+func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version event.Version) {
+	if stream == nil {
 		return state.ProtoReflect().New().Interface().(S), 0
 	}
 
-	return s.State.(S), s.Version
+	return stream.State.(S), stream.Version
 }
 
-// Unique is a unique constraint: no two streams of this type in one tenant may have the same value in a field of their
-// state. A command or transaction that would end with a duplicate is rejected with the code "not_unique" and the
-// field's name, and appends nothing. It needs a [Boundary], if only of this type.
+// Unique adds a unique constraint: within a tenant, no two streams of this type may have the same value in a field of
+// their state. A command or transaction that would create a duplicate appends no events. It is rejected with the code
+// "not_unique" and the field's name. The aggregate needs a [Boundary], which may contain only this aggregate.
 //
-// The field is a string or an integer, named as in the schema or in JSON, with dots for nested ones: "email",
-// "contact.email". If it is repeated, each element is unique. An empty string and 0 claim nothing, so clearing the
-// field releases the value. Only the end of a transaction counts, so two streams can swap their values.
+// The field must be a string or an integer. Use its name in the schema or in JSON, with dots for nested fields: "email"
+// or "contact.email". In a repeated field, the constraint applies to each element. The empty string and 0 are exempt,
+// so clearing the field releases its value. Constraints are checked at the end of a transaction, so two streams can
+// swap their values.
 //
-// The index is in the processor's local store, which is rebuilt when a constraint is added or changed. Duplicates from
-// before stay usable, and are logged then. Each restore of the store has to fold the streams that it reads;
-// docs/limits.md has the price.
+// The index is kept in the processor's local store, which is rebuilt when a constraint is added or changed. The rebuild
+// logs existing duplicates, and their streams remain usable. With a constraint, each restore of the store must fold the
+// streams that it reads. See docs/limits.md for the cost.
 func Unique(field string, options ...UniqueOption) Option {
 	return optionFunc(func(d *definition) {
 		u, err := aggregates.NewUnique(d.state.ProtoReflect().Descriptor(), field)
 		if err != nil {
-			d.mistake("Unique: %v", err)
+			d.addMistake("Unique: %v", err)
 			return
 		}
 

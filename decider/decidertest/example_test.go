@@ -8,7 +8,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// Tests describe what has happened, the command, and what follows from it.
+// A scenario consists of past events, a command, and the expected result.
 func ExampleGiven() {
 	_ = func(t *testing.T) { // func TestCancel(t *testing.T)
 		placed := &orderv1.OrderPlaced{Customer: "ada"}

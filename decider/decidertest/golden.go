@@ -19,116 +19,123 @@ import (
 
 // golden is the content of a golden file.
 type golden struct {
-	// Version is that of the aggregate when the folds were made.
+	// Version is the aggregate's version at the time the file was written.
 	Version uint32 `json:"version"`
 	// Folds maps the name of each history to a hash of all its states.
 	Folds map[string]string `json:"folds"`
 }
 
-// GoldenFolds folds histories and compares the results with a golden file. It fails if the handlers no longer produce
-// the same states and the version was not raised, because existing snapshots would then be wrong. The same applies if a
-// field of a state's message was renamed, because lists and queries still use the old name.
+// GoldenFolds detects changes to an aggregate that require a new [decider.Version]. It applies each named history of
+// events to the empty state, and compares the resulting states with the golden file at path.
 //
-// If the version was raised, or histories were added or removed, run the test with update set to write the file.
-// The test usually defines a flag for it:
+// The test fails if the states have changed but the version has not, because existing snapshots would be wrong.
+// Renaming a field of the state also counts as a change, because lists and queries still use the old name.
+//
+// After you raise the version, or add or remove a history, run the test with update set to true to write the file.
+// Tests usually define a flag for this:
 //
 //	var update = flag.Bool("update", false, "write golden files")
 //
-// Update never writes states that changed without a new version.
+// Even with update, GoldenFolds does not write changed states unless the version was raised.
 func GoldenFolds[S proto.Message](
 	t TB,
 	path string,
 	update bool,
-	a *decider.Aggregate[S],
+	aggregate *decider.Aggregate[S],
 	histories map[string][]proto.Message,
 ) {
 	t.Helper()
-	Given(t, a) // it checks the aggregate
-	version := aggregates.MustTypeOf(a).Version
-	now := golden{Version: version, Folds: map[string]string{}}
+	Given(t, aggregate) // fails the test if the aggregate is invalid
+	version := aggregates.MustTypeOf(aggregate).Version
+	current := golden{Version: version, Folds: map[string]string{}}
 	for name, events := range histories {
-		now.Folds[name] = foldHash(t, a, events)
+		current.Folds[name] = foldHash(t, aggregate, events)
 	}
 
-	was, err := readGolden(path)
+	stored, err := readGolden(path)
 	if err != nil {
 		t.Fatalf("golden folds: %v", err)
 	}
 
-	var changed, others []string
-	for name, hash := range now.Folds {
+	var changed, addedOrRemoved []string
+	for name, hash := range current.Folds {
 		switch {
-		case was.Folds[name] == "":
-			others = append(others, name)
-		case was.Folds[name] != hash:
+		case stored.Folds[name] == "":
+			addedOrRemoved = append(addedOrRemoved, name)
+		case stored.Folds[name] != hash:
 			changed = append(changed, name)
 		}
 	}
 
-	for name := range was.Folds {
-		if _, ok := now.Folds[name]; !ok {
-			others = append(others, name)
+	for name := range stored.Folds {
+		if _, ok := current.Folds[name]; !ok {
+			addedOrRemoved = append(addedOrRemoved, name)
 		}
 	}
 
 	slices.Sort(changed)
-	slices.Sort(others)
+	slices.Sort(addedOrRemoved)
 	switch {
-	case was.Version > version:
-		t.Fatalf("the version is %d, but %s was written with %d; it must never decrease", version, path, was.Version)
-	case was.Version == version && len(changed) > 0:
+	case stored.Version > version:
+		t.Fatalf("the version is %d, but %s was written with %d; it must never decrease", version, path, stored.Version)
+	case stored.Version == version && len(changed) > 0:
 		t.Fatalf("the handlers fold these histories into other states than before, or fields were renamed: %s. "+
 			"Raise the aggregate's decider.Version from %d to %d, which discards old snapshots and rebuilds lists, "+
 			"then %s",
-			strings.Join(changed, ", "), version, version+1, rerun)
+			strings.Join(changed, ", "), version, version+1, updateHint)
 	case update:
-		if err := writeGolden(path, now); err != nil {
+		if err := writeGolden(path, current); err != nil {
 			t.Fatalf("golden folds: %v", err)
 		}
-	case was.Version != version || len(others) > 0:
+	case stored.Version != version || len(addedOrRemoved) > 0:
 		t.Fatalf("%s has version %d, the aggregate has %d, and these histories were added or removed: [%s]. To "+
 			"write the file, %s",
-			path, was.Version, version, strings.Join(others, ", "), rerun)
+			path, stored.Version, version, strings.Join(addedOrRemoved, ", "), updateHint)
 	}
 }
 
-// rerun explains how to write the file. This package defines no flag, because the test's package may have its own.
-const rerun = "run this test with its argument update set to true (usually by a flag that the test defines, such as " +
+// updateHint explains how to write the golden file. This package defines no -update flag, because that would conflict
+// with a flag of the same name in the test's package.
+const updateHint = "run this test with its argument update set to true (usually by a flag that the test defines, " +
+	"such as " +
 	"-update)"
 
 // foldHash returns a hash of every state of a history.
-func foldHash[S proto.Message](t TB, d *decider.Aggregate[S], events []proto.Message) string {
+func foldHash[S proto.Message](t TB, aggregate *decider.Aggregate[S], events []proto.Message) string {
 	t.Helper()
-	h := sha256.New()
-	state := d.Fold()
-	h.Write(bytesOf(t, state))
+	hash := sha256.New()
+	state := aggregate.Fold()
+	hash.Write(encodeState(t, state))
 	for _, e := range events {
-		state = d.Evolve(state, e)
-		sum := sha256.Sum256(bytesOf(t, state))
-		h.Write(sum[:])
+		state = aggregate.Evolve(state, e)
+		sum := sha256.Sum256(encodeState(t, state))
+		hash.Write(sum[:])
 	}
 
-	return hex.EncodeToString(h.Sum(nil))
+	return hex.EncodeToString(hash.Sum(nil))
 }
 
-// bytesOf returns a message as in a snapshot, followed by its JSON.
-func bytesOf(t TB, m proto.Message) []byte {
+// encodeState returns the protobuf encoding of m, as in a snapshot, followed by its JSON, which contains the field
+// names.
+func encodeState(t TB, m proto.Message) []byte {
 	t.Helper()
-	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
 		t.Fatalf("encode the state: %v", err)
 	}
 
-	var named bytes.Buffer
+	var compact bytes.Buffer
 	text, err := protojson.Marshal(m)
-	if err == nil {
-		err = json.Compact(&named, text) // protojson randomizes spaces
-	}
 	if err != nil {
 		t.Fatalf("encode the state as JSON: %v", err)
 	}
 
-	return append(b, named.Bytes()...)
+	// protojson adds random spaces.
+	if err := json.Compact(&compact, text); err != nil {
+		t.Fatalf("encode the state as JSON: %v", err)
+	}
+
+	return append(encoded, compact.Bytes()...)
 }
 
 func readGolden(path string) (g golden, err error) {
@@ -136,10 +143,11 @@ func readGolden(path string) (g golden, err error) {
 	if os.IsNotExist(err) {
 		return g, nil
 	}
-	if err == nil {
-		err = json.Unmarshal(b, &g)
+	if err != nil {
+		return g, err
 	}
 
+	err = json.Unmarshal(b, &g)
 	return g, err
 }
 

@@ -10,30 +10,32 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Laws runs a history of commands, such as a property-based test generates, and checks what holds for every aggregate:
+// Laws runs a sequence of commands on a new stream and returns the resulting events. The commands typically come from a
+// property-based test. Laws checks the properties that every aggregate must have:
 //
 //   - The handlers are pure.
-//   - Replaying the events, from the start or from any state in between, gives the state that deciding them led to. It
-//     does not if a handler makes two fields point to the same message, and another one modifies it.
+//   - Replaying the events, from the start or from any intermediate state, produces the same final state. This fails,
+//     for example, if one handler makes two fields point to the same message and another handler modifies that message.
 //   - Every command is either accepted or rejected. Any other error fails the test.
 //
-// Like WhenCommand, it sets the commands' Version. It returns the events.
-func Laws[S proto.Message](t TB, d *decider.Aggregate[S], commands ...Command) []proto.Message {
+// Like [Scenario.WhenCommand], Laws sets the Version of each command.
+func Laws[S proto.Message](t TB, aggregate *decider.Aggregate[S], commands ...Command) []proto.Message {
 	t.Helper()
-	s := Given(t, d)
-	for _, c := range commands {
-		events, err := s.decide(c)
+	scenario := Given(t, aggregate)
+	for _, command := range commands {
+		events, err := scenario.decide(command)
 		if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
 			t.Fatalf("a command was neither accepted nor rejected: %v", err)
 		}
 
-		s.extend(events)
+		scenario.extend(events)
 	}
 
-	for i, from := range s.states {
-		same(t, fmt.Sprintf("replaying from version %d gives a different state (-decided +replayed)", i), s.State(),
-			d.Evolve(from, s.events[i:]...))
+	for i, from := range scenario.states {
+		requireEqual(t, fmt.Sprintf("replaying from version %d gives a different state (-decided +replayed)", i),
+			scenario.State(),
+			aggregate.Evolve(from, scenario.events[i:]...))
 	}
 
-	return s.events
+	return scenario.events
 }

@@ -14,25 +14,25 @@ import (
 )
 
 // decide calls the handler of a command twice and checks that it is pure.
-func decide[S proto.Message](t TB, a *decider.Aggregate[S], c Command, state S) (decider.Events, error) {
+func decide[S proto.Message](t TB, aggregate *decider.Aggregate[S], command Command, state S) (decider.Events, error) {
 	t.Helper()
-	handler := "the handler of " + schemas.Name(c.Body)
-	commandBefore := proto.Clone(c.Body)
+	handler := "the handler of " + schemas.Name(command.Body)
+	commandBefore := proto.Clone(command.Body)
 	stateBefore := proto.Clone(state)
-	events, err := Decide(a, c, state)
-	handled := slices.ContainsFunc(aggregates.MustTypeOf(a).Commands, func(k aggregates.Command) bool {
-		return k.Type == schemas.Name(c.Body)
-	})
-	if handled && errors.Is(err, event.ErrUnknownType) { // whatever the test expects
+	events, err := Decide(aggregate, command, state)
+	_, hasHandler := aggregates.MustTypeOf(aggregate).CommandOf(schemas.Name(command.Body))
+	if hasHandler && errors.Is(err, event.ErrUnknownType) {
+		// An event without a handler is a bug, even if the test expects an error.
 		t.Fatalf("%v", err)
 	}
 
-	same(t, handler+" changed the command (-before +after)", commandBefore, c.Body)
-	same(t, handler+" changed the state (-before +after)", stateBefore, state)
-	again, errAgain := Decide(a, c, state)
-	same(t, handler+" is not pure: the second call returned other events (-first +second)", events, again)
-	if fmt.Sprint(err) != fmt.Sprint(errAgain) {
-		t.Fatalf("%s is not pure: it returned first %v, then %v", handler, err, errAgain)
+	requireEqual(t, handler+" changed the command (-before +after)", commandBefore, command.Body)
+	requireEqual(t, handler+" changed the state (-before +after)", stateBefore, state)
+	secondEvents, secondErr := Decide(aggregate, command, state)
+	requireEqual(t, handler+" is not pure: the second call returned other events (-first +second)",
+		events, secondEvents)
+	if fmt.Sprint(err) != fmt.Sprint(secondErr) {
+		t.Fatalf("%s is not pure: it returned first %v, then %v", handler, err, secondErr)
 	}
 	if err != nil && len(events) > 0 {
 		t.Fatalf("%s returned both %d events and the error %v", handler, len(events), err)
@@ -49,13 +49,15 @@ func evolve[S proto.Message](t TB, a *decider.Aggregate[S], state S, e proto.Mes
 	}
 
 	next := a.Evolve(state, e)
-	same(t, "the handler of "+schemas.Name(e)+" is not pure (-first +second)", proto.Clone(next), a.Evolve(state, e))
+	requireEqual(t, "the handler of "+schemas.Name(e)+" is not pure (-first +second)",
+		proto.Clone(next), a.Evolve(state, e))
 	return next
 }
 
-func same(t TB, otherwise string, a, b any) {
+// requireEqual fails the test with message and a diff if a and b differ.
+func requireEqual(t TB, message string, a, b any) {
 	t.Helper()
 	if diff := diff(a, b); diff != "" {
-		t.Fatalf("%s:\n%s", otherwise, diff)
+		t.Fatalf("%s:\n%s", message, diff)
 	}
 }

@@ -1,7 +1,20 @@
-// Package decidertest tests aggregates with scenarios (given, when, then), laws that hold for every history, and golden
-// folds. All of them also check purity: the handler of a command must not modify its arguments, and every handler must
-// have the same result when it is called again. An event without a handler fails the test. [NewStreams] tests
-// transactions and unique fields.
+// Package decidertest tests aggregates in memory, without Kafka or a database.
+//
+// A scenario starts with past events, sends a command, and checks the result:
+//
+//	decidertest.Given(t, ticket.Aggregate, &ticketv1.Opened{}).
+//		When(&ticketv1.Close{}).
+//		Then(&ticketv1.Closed{})
+//
+// The package offers four kinds of tests:
+//
+//   - [Given] starts a scenario with one stream.
+//   - [NewStreams] starts a scenario with several streams, to test transactions and unique constraints.
+//   - [Laws] checks the properties that every aggregate must have, for any sequence of commands.
+//   - [GoldenFolds] detects changes to the state that require a new decider.Version.
+//
+// Scenarios and Laws also verify that handlers are pure. A command handler must not modify its arguments, and every
+// handler must return the same result when it is called again. An event without a handler fails the test.
 package decidertest
 
 import (
@@ -18,7 +31,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// TB is the part of testing.TB that this package needs. rapid.T implements it as well.
+// TB is the subset of testing.TB that this package uses. The type rapid.T also implements it.
 type TB interface {
 	Helper()
 	Errorf(format string, args ...any)
@@ -31,30 +44,32 @@ type Command struct {
 	Body proto.Message
 }
 
-// Decide is Aggregate.Decide for a Command, for tests that check the result themselves.
+// Decide calls [decider.Aggregate.Decide] with the metadata and the body of c. Use it in tests that inspect the result
+// directly.
 func Decide[S proto.Message](a *decider.Aggregate[S], c Command, state S) (decider.Events, error) {
 	return a.Decide(c.Command, state, c.Body)
 }
 
-// Scenario is an aggregate with a history. Create it with Given. When can be called several times.
+// Scenario is one stream with a history of events. Create it with [Given]. A Scenario is immutable, so a test can try
+// several commands on the same history.
 type Scenario[S proto.Message] struct {
-	t       TB
-	decider *decider.Aggregate[S]
-	events  []proto.Message
-	// states has the state after each event, beginning with the initial one.
+	t         TB
+	aggregate *decider.Aggregate[S]
+	events    []proto.Message
+	// states contains the initial state, followed by the state after each event.
 	states []S
 }
 
-// Given starts a scenario with the events that have happened, oldest first. Pass none for an aggregate that does not
-// exist. It fails the test if the aggregate is invalid or an event has no handler.
-func Given[S proto.Message](t TB, d *decider.Aggregate[S], events ...proto.Message) *Scenario[S] {
+// Given starts a scenario with past events, oldest first. Pass no events for a stream that does not exist yet. Given
+// fails the test if the aggregate is invalid or an event has no handler.
+func Given[S proto.Message](t TB, aggregate *decider.Aggregate[S], events ...proto.Message) *Scenario[S] {
 	t.Helper()
-	s := &Scenario[S]{t: t, decider: d}
-	if err := d.Err(); err != nil {
+	s := &Scenario[S]{t: t, aggregate: aggregate}
+	if err := aggregate.Err(); err != nil {
 		t.Fatalf("%v", err)
 	}
 
-	s.states = append(s.states, d.Fold())
+	s.states = append(s.states, aggregate.Fold())
 	s.extend(events)
 	return s
 }
@@ -62,42 +77,44 @@ func Given[S proto.Message](t TB, d *decider.Aggregate[S], events ...proto.Messa
 func (s *Scenario[S]) extend(events []proto.Message) {
 	s.t.Helper()
 	for _, e := range events {
-		s.states = append(s.states, evolve(s.t, s.decider, s.State(), e))
+		s.states = append(s.states, evolve(s.t, s.aggregate, s.State(), e))
 		s.events = append(s.events, e)
 	}
 }
 
-// When decides a command on the current state. The command's ID, stream and times are arbitrary but fixed; if they
-// matter, use WhenCommand. As in production, a command that violates the rules of its schema does not reach its
-// handler: it is rejected with the code "invalid_command".
+// When decides a command on the current state. The command's ID, stream and times have fixed, arbitrary values. Use
+// [Scenario.WhenCommand] to set them.
+//
+// As in production, a command that violates the validation rules of its schema does not reach its handler. It is
+// rejected with the code "invalid_command".
 func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 	s.t.Helper()
-	return s.WhenCommand(Command{Command: metadata, Body: body})
+	return s.WhenCommand(Command{Command: defaultMetadata, Body: body})
 }
 
-// WhenCommand is like When, but the test sets the command's metadata, except Version, which is always the number of
-// events so far.
+// WhenCommand is like [Scenario.When], but uses the metadata in command. It overwrites Aggregate with the aggregate's
+// name, and Version with the number of events in the history.
 func (s *Scenario[S]) WhenCommand(command Command) *Decision[S] {
 	s.t.Helper()
 	events, err := s.decide(command)
 	return &Decision[S]{scenario: s, events: events, err: err}
 }
 
-// metadata is that of commands for which the test gives none.
-var metadata = decider.Command{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
+// defaultMetadata is used for commands whose metadata the test does not set.
+var defaultMetadata = decider.Command{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
 
 var noon = time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)
 
 func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	s.t.Helper()
-	t := aggregates.MustTypeOf(s.decider)
-	command.Aggregate = t.Name
+	typ := aggregates.MustTypeOf(s.aggregate)
+	command.Aggregate = typ.Name
 	command.Version = event.Version(len(s.events))
-	if broken := schemas.Validate(command.Body); len(broken) > 0 {
-		return nil, event.Reject("invalid_command", "it violates the rules of its schema: %+v", broken)
+	if violations := schemas.Validate(command.Body); len(violations) > 0 {
+		return nil, event.Reject("invalid_command", "it violates the rules of its schema: %+v", violations)
 	}
 
-	return decide(s.t, s.decider, command, s.State())
+	return decide(s.t, s.aggregate, command, s.State())
 }
 
 // State returns the state after the history.
@@ -111,14 +128,15 @@ func (s *Scenario[S]) ThenState(want S) {
 	}
 }
 
-// Decision is the result of a command.
+// Decision is the result of a command in a [Scenario]. Check it with one of the Then methods.
 type Decision[S proto.Message] struct {
 	scenario *Scenario[S]
 	events   []proto.Message
 	err      error
 }
 
-// Then checks that the command caused exactly these events, and returns the scenario after them.
+// Then checks that the command caused exactly the given events. It returns a new scenario whose history includes the
+// events.
 func (d *Decision[S]) Then(want ...proto.Message) *Scenario[S] {
 	t := d.scenario.t
 	t.Helper()
@@ -130,7 +148,7 @@ func (d *Decision[S]) Then(want ...proto.Message) *Scenario[S] {
 		t.Errorf("unexpected events (-want +got):\n%s", diff)
 	}
 
-	next := &Scenario[S]{t: t, decider: d.scenario.decider}
+	next := &Scenario[S]{t: t, aggregate: d.scenario.aggregate}
 	next.events = append(next.events, d.scenario.events...)
 	next.states = append(next.states, d.scenario.states...)
 	next.extend(d.events)
@@ -143,18 +161,18 @@ func (d *Decision[S]) ThenNothing() {
 	d.Then()
 }
 
-// ThenRejected checks that the domain rejected the command with this code and a message.
+// ThenRejected checks that the command was rejected with the given code and a non-empty message.
 func (d *Decision[S]) ThenRejected(code string) {
 	d.scenario.t.Helper()
-	rejected(d.scenario.t, d.err, len(d.events), code)
+	checkRejected(d.scenario.t, d.err, len(d.events), code)
 }
 
-func rejected(t TB, err error, events int, code string) {
+func checkRejected(t TB, err error, eventCount int, code string) {
 	t.Helper()
 	var rejection *event.Rejection
 	switch {
 	case err == nil:
-		t.Errorf("the command was accepted, with %d events; it should have been rejected with %s", events, code)
+		t.Errorf("the command was accepted, with %d events; it should have been rejected with %s", eventCount, code)
 	case !errors.As(err, &rejection):
 		t.Errorf("the command failed with %v; it should have been rejected with %s", err, code)
 	case rejection.Code != code:
@@ -173,9 +191,9 @@ func (d *Decision[S]) ThenFails(want error) {
 	}
 }
 
-// diff describes how a and b differ; it is empty if they are equal. It compares protobuf messages as such.
+// diff describes the differences between a and b, or returns "" if they are equal. It supports protobuf messages.
 func diff(a, b any) string {
-	if m, ok := a.(proto.Message); ok && proto.Equal(m, b.(proto.Message)) { // far quicker
+	if m, ok := a.(proto.Message); ok && proto.Equal(m, b.(proto.Message)) { // much faster than cmp.Diff
 		return ""
 	}
 

@@ -35,8 +35,8 @@ func erasedType(t TB, aggregate Aggregate) *aggregates.Type {
 	return typ
 }
 
-// Streams is a scenario with the streams of a consistency boundary, in one tenant, for transactions and unique fields.
-// It is immutable: its methods return another one.
+// Streams is a scenario with several streams of one tenant in a consistency boundary. Use it to test transactions and
+// unique constraints. It is immutable: its methods return a new scenario.
 //
 //	decidertest.NewStreams(t, school.Students, school.Courses).
 //		Given(school.Courses, "go", &schoolv1.CourseOpened{Capacity: 1}).
@@ -49,8 +49,8 @@ type Streams struct {
 	states map[event.Address]aggregates.Snapshot
 }
 
-// NewStreams starts a scenario without events. Pass the aggregates as the program gets them, that is, with their
-// transactions. It fails the test if one is invalid.
+// NewStreams starts a scenario without events. Pass the same aggregates that the application uses, including their
+// transactions. NewStreams fails the test if an aggregate is invalid.
 func NewStreams(t TB, all ...Aggregate) *Streams {
 	t.Helper()
 	s := &Streams{t: t}
@@ -61,7 +61,7 @@ func NewStreams(t TB, all ...Aggregate) *Streams {
 	return s
 }
 
-func (s *Streams) named(name string) *aggregates.Type {
+func (s *Streams) typeByName(name string) *aggregates.Type {
 	if i := slices.IndexFunc(s.types, func(t *aggregates.Type) bool { return t.Name == name }); i >= 0 {
 		return s.types[i]
 	}
@@ -69,15 +69,15 @@ func (s *Streams) named(name string) *aggregates.Type {
 	return nil
 }
 
-// typeOf returns the scenario's own version of an aggregate.
+// typeOf returns the type with the same name that was passed to NewStreams. That type may have more options than a.
 func (s *Streams) typeOf(a Aggregate) *aggregates.Type {
 	s.t.Helper()
 	t := erasedType(s.t, a)
-	if s.named(t.Name) == nil {
+	if s.typeByName(t.Name) == nil {
 		s.t.Fatalf("the aggregate %s was not passed to NewStreams", t.Name)
 	}
 
-	return s.named(t.Name)
+	return s.typeByName(t.Name)
 }
 
 func (s *Streams) load(t *aggregates.Type, id event.StreamID) aggregates.Snapshot {
@@ -88,13 +88,13 @@ func (s *Streams) load(t *aggregates.Type, id event.StreamID) aggregates.Snapsho
 	return t.EmptySnapshot()
 }
 
-// Given adds events that have happened in a stream, oldest first.
+// Given returns a scenario with additional past events in one stream, oldest first.
 func (s *Streams) Given(a Aggregate, id event.StreamID, events ...proto.Message) *Streams {
 	s.t.Helper()
-	return s.after([]Events{In(a, id, events...)})
+	return s.withEvents([]Events{In(a, id, events...)})
 }
 
-func (s *Streams) after(all []Events) *Streams {
+func (s *Streams) withEvents(all []Events) *Streams {
 	s.t.Helper()
 	next := &Streams{t: s.t, types: s.types, states: map[event.Address]aggregates.Snapshot{}}
 	maps.Copy(next.states, s.states)
@@ -107,7 +107,7 @@ func (s *Streams) after(all []Events) *Streams {
 			}
 
 			state.State = t.Evolve(state.State, e)
-			state.Version = state.Version + 1
+			state.Version++
 		}
 
 		next.states[t.At("", in.id)] = state
@@ -122,27 +122,30 @@ func StateOf[S proto.Message](s *Streams, a *decider.Aggregate[S], id event.Stre
 	return s.load(s.typeOf(a), id).State.(S)
 }
 
-// Events are adjacent events of one stream. Create them with In.
+// Events are consecutive events of one stream. Create them with [In].
 type Events struct {
 	aggregate Aggregate
 	id        event.StreamID
 	events    []proto.Message
 }
 
-// In returns events of a stream, for [Outcome.Then].
-func In(a Aggregate, id event.StreamID, events ...proto.Message) Events { return Events{a, id, events} }
+// In describes the events that a test expects in one stream. Pass the result to [Outcome.Then].
+func In(a Aggregate, id event.StreamID, events ...proto.Message) Events {
+	return Events{aggregate: a, id: id, events: events}
+}
 
-// When decides a command or a transaction as the processor would: it checks the rules of its schema, refuses a
-// decider.Step, and checks unique fields at the end. It also checks that the handlers are pure. The metadata is as in
-// [Scenario.When].
+// When decides a command or a transaction as the processor would. It checks the validation rules of the schema, rejects
+// a [decider.Step] that is sent by itself, and checks unique constraints at the end. It also verifies that the handlers
+// are pure. Apart from the stream, the metadata is the same as in [Scenario.When].
 func (s *Streams) When(a Aggregate, id event.StreamID, body proto.Message) *Outcome {
 	s.t.Helper()
-	c := metadata
+	c := defaultMetadata
 	c.Stream = id
 	return s.WhenCommand(a, Command{Command: c, Body: body})
 }
 
-// WhenCommand is like When, but the test sets the command's metadata, including its Stream.
+// WhenCommand is like [Streams.When], but uses the metadata in c, including its Stream. It overwrites Aggregate and
+// Version.
 func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	s.t.Helper()
 	t := s.typeOf(a)
@@ -150,12 +153,13 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	c.Version = s.load(t, c.Stream).Version
 	handler := "the handler of " + schemas.Name(c.Body)
 	before := proto.Clone(c.Body)
-	states := s.clone()
-	first, again := s.decide(t, c), s.decide(t, c)
-	same(s.t, handler+" changed the command (-before +after)", before, c.Body)
-	same(s.t, handler+" changed a state (-before +after)", states, s.clone())
-	same(s.t, handler+" is not pure: the second call had other events (-first +second)",
-		s.flat(first.events), s.flat(again.events))
+	states := s.cloneStates()
+	first := s.decide(t, c)
+	again := s.decide(t, c)
+	requireEqual(s.t, handler+" changed the command (-before +after)", before, c.Body)
+	requireEqual(s.t, handler+" changed a state (-before +after)", states, s.cloneStates())
+	requireEqual(s.t, handler+" is not pure: the second call had other events (-first +second)",
+		s.flatten(first.events), s.flatten(again.events))
 	if fmt.Sprint(first.err) != fmt.Sprint(again.err) {
 		s.t.Fatalf("%s is not pure: it returned first %v, then %v", handler, first.err, again.err)
 	}
@@ -163,13 +167,14 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	return first
 }
 
-// Do is When for a command that must be accepted. It returns the scenario after it.
+// Do is like [Streams.When], but fails the test unless the command is accepted. It returns the scenario after the
+// command.
 func (s *Streams) Do(a Aggregate, id event.StreamID, body proto.Message) *Streams {
 	s.t.Helper()
-	return s.When(a, id, body).accepted()
+	return s.When(a, id, body).requireAccepted()
 }
 
-func (s *Streams) clone() map[string]proto.Message {
+func (s *Streams) cloneStates() map[string]proto.Message {
 	out := map[string]proto.Message{}
 	for at, state := range s.states {
 		out[at.String()] = proto.Clone(state.State.(proto.Message))
@@ -178,53 +183,56 @@ func (s *Streams) clone() map[string]proto.Message {
 	return out
 }
 
-func (s *Streams) decide(t *aggregates.Type, c Command) *Outcome {
+func (s *Streams) decide(typ *aggregates.Type, c Command) *Outcome {
 	s.t.Helper()
-	o := &Outcome{streams: s}
+	outcome := &Outcome{streams: s}
 	command := aggregates.Metadata(c.Command).Command()
 	command.Type = schemas.Name(c.Body)
-	command.Boundary = t.Boundary
+	command.Boundary = typ.Boundary
 	tx := &aggregates.Tx{
 		Command: command,
 		Member: func(name string) *aggregates.Type {
-			if m := s.named(name); m != nil && m.Log() == t.Log() {
-				return m
+			if member := s.typeByName(name); member != nil && member.Log() == typ.Log() {
+				return member
 			}
 
 			return nil
 		},
-		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) { return s.load(t, id), nil },
+		Load: func(typ *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
+			return s.load(typ, id), nil
+		},
 	}
-	switch kind, known := t.CommandOf(command.Type); {
+	switch kind, known := typ.CommandOf(command.Type); {
 	case !known:
 		s.t.Fatalf(
 			"%s has no command %s; a transaction is a command of the result of With, which NewStreams must get",
-			t.Name, command.Type)
+			typ.Name, command.Type)
 	case kind.Step:
-		o.err = event.Reject("step_only", "%s is only a step of transactions", command.Type)
+		outcome.err = event.Reject("step_only", "%s is only a step of transactions", command.Type)
 	case len(schemas.Validate(c.Body)) > 0:
-		o.err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v",
+		outcome.err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v",
 			schemas.Validate(c.Body))
 	case kind.Transaction:
-		o.err = tx.Run(c.Body)
+		outcome.err = tx.Run(c.Body)
 	default:
-		_, o.err = tx.Do(t.Name, c.Stream, c.Body)
+		_, outcome.err = tx.Do(typ.Name, c.Stream, c.Body)
 	}
 
-	if o.err != nil {
-		return o
+	if outcome.err != nil {
+		return outcome
 	}
 
 	for _, e := range tx.Events {
-		o.events = append(o.events, In(newBuiltAggregate(e.Stream.Type), e.Stream.ID, e.Body.(proto.Message)))
+		outcome.events = append(outcome.events,
+			In(newBuiltAggregate(e.Stream.Type), e.Stream.ID, e.Body.(proto.Message)))
 	}
 
-	o.err = s.after(o.events).duplicate(tx.Streams)
-	if o.err != nil {
-		o.events = nil
+	outcome.err = s.withEvents(outcome.events).checkUnique(tx.Streams)
+	if outcome.err != nil {
+		outcome.events = nil
 	}
 
-	return o
+	return outcome
 }
 
 // builtAggregate is an Aggregate for a type whose Go types have already been erased.
@@ -240,17 +248,14 @@ func newBuiltAggregate(typ *aggregates.Type) builtAggregate {
 func (b builtAggregate) Name() string { return b.name }
 func (b builtAggregate) Err() error   { return nil }
 
-// duplicate returns a rejection if one of the streams has a new value that another stream has, too.
-func (s *Streams) duplicate(changed []*aggregates.TxStream) error {
-	for _, own := range changed {
-		had := own.Type.Claims(own.Before.State)
-		for claim := range own.Type.Claims(own.State) {
-			for at, other := range s.states {
-				if !had[claim] && at.Aggregate == own.Type.Name && at.Stream != own.ID &&
-					own.Type.Claims(other.State)[claim] {
-					return event.Reject(aggregates.CodeNotUnique,
-						"a unique field of %s/%s has the value of another stream", own.Type.Name, own.ID)
-				}
+// checkUnique returns a rejection if a changed stream has gained a unique value that another stream also has.
+func (s *Streams) checkUnique(changed []*aggregates.TxStream) error {
+	for _, stream := range changed {
+		claimedBefore := stream.Type.Claims(stream.Before.State)
+		for claim := range stream.Type.Claims(stream.State) {
+			if !claimedBefore[claim] && s.isClaimedByOther(stream, claim) {
+				return event.Reject(aggregates.CodeNotUnique,
+					"a unique field of %s/%s has the value of another stream", stream.Type.Name, stream.ID)
 			}
 		}
 	}
@@ -258,13 +263,24 @@ func (s *Streams) duplicate(changed []*aggregates.TxStream) error {
 	return nil
 }
 
-// flatEvent is an event with its stream, as a difference shows it.
+func (s *Streams) isClaimedByOther(stream *aggregates.TxStream, claim aggregates.Claim) bool {
+	for address, other := range s.states {
+		isOtherOfSameType := address.Aggregate == stream.Type.Name && address.Stream != stream.ID
+		if isOtherOfSameType && stream.Type.Claims(other.State)[claim] {
+			return true
+		}
+	}
+
+	return false
+}
+
+// flatEvent is an event with the name of its stream, for use in diffs.
 type flatEvent struct {
 	Stream string
 	Event  proto.Message
 }
 
-func (s *Streams) flat(all []Events) (out []flatEvent) {
+func (s *Streams) flatten(all []Events) (out []flatEvent) {
 	for _, in := range all {
 		for _, e := range in.events {
 			out = append(out, flatEvent{s.typeOf(in.aggregate).Name + "/" + string(in.id), e})
@@ -281,31 +297,32 @@ type Outcome struct {
 	err     error
 }
 
-func (o *Outcome) accepted() *Streams {
+func (o *Outcome) requireAccepted() *Streams {
 	o.streams.t.Helper()
 	if o.err != nil {
 		o.streams.t.Fatalf("the command was not accepted: %v", o.err)
 	}
 
-	return o.streams.after(o.events)
+	return o.streams.withEvents(o.events)
 }
 
-// Then checks that the command caused exactly these events, in this order, and returns the scenario after them. Without
-// arguments, it must have been accepted without events.
+// Then checks that the command caused exactly the given events, in this order. It returns a new scenario that includes
+// the events. Without arguments, Then checks that the command was accepted and caused no events.
 func (o *Outcome) Then(want ...Events) *Streams {
 	s := o.streams
 	s.t.Helper()
-	next := o.accepted()
-	if diff := diff(s.flat(want), s.flat(o.events)); diff != "" {
+	next := o.requireAccepted()
+	if diff := diff(s.flatten(want), s.flatten(o.events)); diff != "" {
 		s.t.Errorf("unexpected events (-want +got):\n%s", diff)
 	}
 
 	return next
 }
 
-// ThenRejected checks that the command was rejected with this code and a message, and returns the unchanged scenario.
+// ThenRejected checks that the command was rejected with the given code and a non-empty message. It returns the
+// unchanged scenario.
 func (o *Outcome) ThenRejected(code string) *Streams {
 	o.streams.t.Helper()
-	rejected(o.streams.t, o.err, len(o.events), code)
+	checkRejected(o.streams.t, o.err, len(o.events), code)
 	return o.streams
 }
