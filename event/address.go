@@ -6,13 +6,15 @@ import (
 	"strings"
 )
 
-// MaxTenant is the longest ID of a tenant, in bytes.
+// MaxTenant is the maximum length of a tenant ID, in bytes.
 const MaxTenant = 64
 
-// ErrNoTenant means that streams belong to tenants, but the caller has none and has named none. It wraps ErrInvalid.
+// ErrNoTenant means that an operation requires a tenant, but the caller neither belongs to a tenant nor has selected
+// one. It wraps [ErrInvalid].
 var ErrNoTenant = fmt.Errorf("%w: no tenant", ErrInvalid)
 
-// CheckTenant returns an error that wraps ErrInvalid unless s is valid as a stream ID and has at most MaxTenant bytes.
+// CheckTenant returns an error that wraps [ErrInvalid] if s is not a valid tenant ID. A tenant ID follows the rules for
+// a [StreamID], but has at most [MaxTenant] bytes.
 func CheckTenant(s string) error {
 	if len(s) > MaxTenant || CheckStreamID(s) != nil {
 		return fmt.Errorf("%w: the tenant %.80q must be 1 to %d characters of A-Z a-z 0-9 . _ : -",
@@ -22,17 +24,19 @@ func CheckTenant(s string) error {
 	return nil
 }
 
-// Address is the identity of a stream, and tells where its records are.
+// Address identifies a stream within the whole system. It determines the topics and the partition of the stream's
+// records.
 type Address struct {
-	// Tenant is empty in a program without tenants, and for aggregate types that all tenants share.
+	// Tenant is empty in an application without tenants, and for aggregate types that all tenants share.
 	Tenant string
-	// Boundary is the consistency boundary of the aggregate type; empty if it is in none.
-	Boundary  string
+	// Boundary is the consistency boundary of the aggregate type, or empty if the type has no boundary.
+	Boundary string
+	// Aggregate is the name of the aggregate type, such as "order".
 	Aggregate string
 	Stream    StreamID
 }
 
-// NoTenant is the record key in a boundary without tenants. All its streams are on one partition.
+// NoTenant is the record key in a boundary without tenants. All streams of such a boundary are on one partition.
 const NoTenant = "*"
 
 // String returns "student/s-1" or, with a tenant, "acme/student/s-1".
@@ -44,12 +48,14 @@ func (a Address) String() string {
 	return a.Tenant + "/" + a.Aggregate + "/" + string(a.Stream)
 }
 
-// Log returns the name after which the stream's topics are named: that of its boundary, or else of its aggregate type.
+// Log returns the name from which the stream's topic names are derived. It is the boundary if there is one, and
+// otherwise the aggregate type.
 func (a Address) Log() string { return cmp.Or(a.Boundary, a.Aggregate) }
 
-// RecordKey returns the key of the stream's records, which determines their partition. In a boundary it is the tenant,
-// so that one processor owns all streams that a transaction can use. Elsewhere it is the ID, after "<tenant>/" if there
-// is a tenant.
+// RecordKey returns the Kafka key of the stream's records, which determines their partition.
+//
+// In a boundary, the key is the tenant or [NoTenant], so that one processor owns all streams that a transaction can
+// use. Outside a boundary, the key is "<stream>" or "<tenant>/<stream>".
 func (a Address) RecordKey() string {
 	switch {
 	case a.Boundary != "":
@@ -61,11 +67,12 @@ func (a Address) RecordKey() string {
 	return string(a.Stream)
 }
 
-// StreamKey identifies a stream among all that share its topics. It is the key of its records and, in a boundary, their
-// header ce_subject: "o-1", "acme/o-1", "acme/student/s-1" or "*/student/s-1".
+// StreamKey identifies a stream among all streams that share its topics. Outside a boundary it is the record key, such
+// as "o-1" or "acme/o-1". In a boundary it is the header ce_subject, such as "acme/student/s-1" or "*/student/s-1".
 type StreamKey string
 
-// MaxStreamKey is the longest StreamKey, in bytes. The name of an aggregate type has at most 41.
+// MaxStreamKey is the maximum length of a [StreamKey], in bytes: a tenant, an aggregate name of up to 41 bytes, and a
+// stream ID, separated by slashes.
 const MaxStreamKey = MaxTenant + 1 + 41 + 1 + MaxStreamID
 
 // Key returns the stream's key. It allocates only with a tenant or a boundary.
@@ -77,7 +84,8 @@ func (a Address) Key() StreamKey {
 	return StreamKey(a.RecordKey() + "/" + a.Aggregate + "/" + string(a.Stream))
 }
 
-// In returns the address of the stream that has this key in a log. It does not check its parts.
+// In returns the address of the stream that has the key k in the named log (see [Address.Log]). It does not validate
+// the address.
 func (k StreamKey) In(log string) Address {
 	tenant, rest, found := strings.Cut(string(k), "/")
 	if !found {
@@ -95,7 +103,7 @@ func (k StreamKey) In(log string) Address {
 	return Address{Tenant: tenant, Boundary: log, Aggregate: aggregate, Stream: StreamID(id)}
 }
 
-// Check returns an error that wraps ErrInvalid if the ID is not valid, or there is a tenant that is not.
+// Check returns an error that wraps [ErrInvalid] if the stream ID or the tenant is invalid. An empty tenant is valid.
 func (a Address) Check() error {
 	if a.Tenant != "" {
 		if err := CheckTenant(a.Tenant); err != nil {
@@ -106,6 +114,6 @@ func (a Address) Check() error {
 	return CheckStreamID(a.Stream)
 }
 
-// Origin returns the Command.Origin of what follows from the stream's event with a version, if a caller's command has
-// appended it.
+// Origin returns the system-wide ID of the stream's event at version v. If a client's command appended that event, the
+// ID is the [Command.Origin] of every command that reactors send as a result.
 func (a Address) Origin(v Version) string { return EventID(StreamID(a.String()), v) }

@@ -2,20 +2,22 @@ package event
 
 import "strings"
 
-// MaxAssignment is the longest text form of an Assignment, in bytes.
+// MaxAssignment is the maximum length of the text form of an [Assignment], in bytes.
 const MaxAssignment = 320
 
-// Assignment identifies the variant of an experiment that a command, event or outcome belongs to, and the unit that
-// it was assigned to. Its text form, "checkout=v2@ada", is the value of their header cqrs-variant.
+// Assignment records which variant of an experiment applies to a command, an event or an outcome. Its text form, such
+// as "checkout=v2@ada", is the value of the record header cqrs-variant.
 type Assignment struct {
 	// Experiment is the experiment's ID.
 	Experiment string
-	Variant    string
-	// Unit is the customer, or whatever else was assigned; empty where it is not recorded.
+	// Variant is the name of the assigned variant.
+	Variant string
+	// Unit identifies the customer or other entity that was assigned to the variant. It is empty if it was not
+	// recorded.
 	Unit string
 }
 
-// String returns the text form.
+// String returns the text form, "<experiment>=<variant>[@<unit>]".
 func (a Assignment) String() string {
 	s := a.Experiment + "=" + a.Variant
 	if a.Unit != "" {

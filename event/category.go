@@ -10,9 +10,12 @@ var categories = []error{
 	ErrUnavailable, ErrOutcomeUnknown, ErrFenced, ErrCorrupt, ErrConfig,
 }
 
-// OneCategory returns an error that matches only the first, outermost category in err. Its text and its other causes
-// stay the same for errors.Is and errors.As, except that errors.Is no longer finds sentinels of other categories, such
-// as ErrNoTenant. An error with at most one category, or nil, is returned unchanged.
+// OneCategory returns an error that matches only the outermost category in err, such as [ErrUnavailable]. Use it when
+// an error wraps a cause of a different category, so that callers do not react to the wrong category.
+//
+// The result has the same text as err, and errors.Is and errors.As still find its causes. The only exceptions are the
+// other categories and their sentinels, such as [ErrNoTenant]. If err is nil or has at most one category, OneCategory
+// returns it unchanged.
 func OneCategory(err error) error {
 	first := firstCategory(err)
 	for _, other := range categories {
@@ -24,6 +27,7 @@ func OneCategory(err error) error {
 	return err
 }
 
+// firstCategory returns the first category in a depth-first walk of err, or nil.
 func firstCategory(err error) error {
 	if slices.Contains(categories, err) {
 		return err
@@ -45,7 +49,8 @@ func firstCategory(err error) error {
 	return nil
 }
 
-// categorized has no Unwrap, through which errors.Is would find the other categories.
+// categorized is an error that is restricted to one category. It deliberately has no Unwrap method, because errors.Is
+// would use it to find the other categories.
 type categorized struct{ err, category error }
 
 func (c *categorized) Error() string      { return c.err.Error() }

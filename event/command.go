@@ -5,68 +5,74 @@ import (
 	"time"
 )
 
-// MaxCommandID is the longest command ID in characters.
+// MaxCommandID is the maximum length of a command ID, in characters.
 const MaxCommandID = 64
 
-// Command is an intent that may be rejected: everything about it except its body. The same struct travels through
-// HTTP, the publisher and the processor, and reaches Decide as data.
+// Command is the metadata of a command: everything except its body. A command is a request to change a stream, and may
+// be rejected. The HTTP API, the publisher and the processor all use this struct. Command handlers receive a subset of
+// it, decider.Command.
 type Command struct {
 	// ID is the idempotency key: 1 to 64 printable ASCII characters. If an accepted command is repeated with the same
-	// stream, principal and ID, it appends nothing, and its outcome has the first one's events with the current state.
-	// A command that was not accepted is decided anew.
+	// stream, principal and ID, the repetition appends no events. Its outcome contains the original events and the
+	// current state. A command that was not accepted is decided again.
 	ID string
 	// Type is the wire name of the body, such as "order.v1.PlaceOrder".
 	Type string
-	// Tenant, Boundary, Aggregate and Stream are the Address of its stream; for a transaction, of its subject.
+	// Tenant, Boundary, Aggregate and Stream form the Address of the command's stream. For a transaction, this stream
+	// is the subject.
 	Tenant, Boundary, Aggregate string
 	Stream                      StreamID
-	// Time is when it happened. Zero in a published command means "when it is decided"; in Decide it is always set. A
-	// command that a reactor derives from an event has the event's time. That may be long ago, whereas RecordedTime
-	// is now.
+	// Time is when the action happened in the real world. If it is zero in a published command, the processor uses
+	// RecordedTime, so handlers always receive a time. A reactor's command has the time of the event that caused it,
+	// which may be long before RecordedTime.
 	Time time.Time
-	// RecordedTime is when it is decided, and zero before that. It never decreases within a stream, and within a
-	// partition only after a wrong clock (MaxClockSkew).
+	// RecordedTime is when the command is decided. It is zero until then. It never decreases within a stream. Within a
+	// partition, it decreases only after a clock was wrong (see MaxClockSkew).
 	RecordedTime time.Time
-	// ExpectedVersion is the version that the stream must have: nil for any, 0 if the aggregate must not exist.
+	// ExpectedVersion is the version that the stream must have. Nil allows any version, and 0 requires that the stream
+	// does not exist.
 	ExpectedVersion *Version
-	// Deadline is set in the commands of deadlines. It is the JSON path of a timestamp in the stream's view, such as
-	// "payUntil". The command is decided only if that timestamp is set and not later than RecordedTime.
+	// Deadline is set only in commands that a deadline sends. It is the JSON path of a timestamp in the stream's view,
+	// such as "payUntil". The command is decided only if that timestamp is set and is not later than RecordedTime.
 	Deadline string
-	// CausationID is the ID of what caused it, CorrelationID that of the whole conversation. Both are optional. The
-	// default correlation ID is the ID of the command that began the conversation.
-	CausationID   string
+	// CausationID is the ID of the message that caused the command. Optional.
+	CausationID string
+	// CorrelationID is shared by all commands and events of one conversation. The default is the ID of the command that
+	// began the conversation.
 	CorrelationID string
-	// Reactions is how many reactors in a row led to the command: 0 for a request, 1 for a reaction to its events.
+	// Reactions is the length of the chain of reactors that led to the command. It is 0 for a client's command, 1 for a
+	// reaction to the events of that command, and so on.
 	Reactions int
-	// Origin is set in the commands of reactors. It is the event with which the chain of reactions began, as
-	// "[<tenant>/]<aggregate>/<stream>/<version>". Unlike the correlation ID, no caller can choose it: the signature
-	// covers it, and the processor ignores it unless a reactor has signed.
+	// Origin is set only in commands of reactors. It identifies the event that began the chain of reactions, as
+	// "[<tenant>/]<aggregate>/<stream>/<version>". Unlike the correlation ID, a client cannot choose it: the signature
+	// covers Origin, and the processor ignores it unless a reactor signed the command.
 	Origin string
-	// Cause is set in the commands of reactors, so that they can be parked and sent again.
+	// Cause is set only in commands of reactors. It allows a failed command to be dead-lettered and sent again.
 	Cause Cause
-	// After is set in the commands of reactors. It is the recorded time of their cause, and their events get a later
-	// one.
+	// After is set only in commands of reactors. It is the recorded time of the event that caused the command. The
+	// command's events get a later recorded time.
 	After time.Time
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
-	// Principal is the user or service that sent the command; empty if anonymous. The processor takes it from Auth.
+	// Principal is the user or service that sent the command, or empty for an anonymous sender. The processor derives
+	// it from Auth.
 	Principal string
-	// Auth proves who sent the command. It is the header cqrs-auth, signed by package principal; empty for an
-	// unsigned command, and in Decide.
+	// Auth proves who sent the command. It is the header cqrs-auth, which package principal signs. It is empty if the
+	// command is unsigned, and is cleared before the command is decided.
 	Auth string
-	// Variant is the variant of an experiment that was assigned to the command, in the text form of Assignment; empty
-	// for none. It is only a claim until its signature has been verified.
+	// Variant is the text form of the command's Assignment, or empty if the command is not part of an experiment. Do
+	// not trust it before the signature has been verified.
 	Variant string
-	// ReturnState asks for the aggregate's state in the outcome.
+	// ReturnState requests that the outcome includes the stream's state.
 	ReturnState bool
-	// Awaited says that somebody waits for what follows from the command. The commands that reactors send for its
-	// events are awaited, too, and return the state.
+	// Awaited is true if the sender waits for the reactions to the command. The commands that reactors send for its
+	// events are also awaited, and their outcomes include the state.
 	Awaited bool
-	// Version is the stream's version before this command; set when it is decided.
+	// Version is the stream's version before this command. The processor sets it.
 	Version Version
 }
 
-// Address returns that of the command's stream.
+// Address returns the address of the command's stream.
 func (c *Command) Address() Address { return Address{c.Tenant, c.Boundary, c.Aggregate, c.Stream} }
 
 // SendTo sets the address of the command's stream.
@@ -77,15 +83,17 @@ func (c *Command) SendTo(a Address) {
 	c.Stream = a.Stream
 }
 
-// Reactors is the service that signs the commands of reactors: "service:react".
+// Reactors is the name of the service that signs the commands of reactors. Its principal is "service:react".
 const Reactors = "react"
 
-// Cause tells which reactor has sent a command, and for which event. The zero value means that none has.
+// Cause identifies the reactor that sent a command, and the event that triggered the reactor. The zero value means that
+// the command did not come from a reactor.
 type Cause struct {
+	// Reactor is the reactor's name.
 	Reactor string
-	// Event is the event's place in the events topic of its aggregate type.
+	// Event is the event's partition and offset in its events topic.
 	Event Position
-	// Failures is how often the command was parked before.
+	// Failures is the number of times that the command has been dead-lettered.
 	Failures int
 }
 
@@ -96,7 +104,7 @@ func CheckCommandID(id string) error {
 	}
 
 	for i := 0; i < len(id); i++ {
-		if id[i] < 0x20 || id[i] > 0x7e {
+		if id[i] < ' ' || id[i] > '~' {
 			return fmt.Errorf("%w: the command ID has a character at byte %d that is not printable ASCII",
 				ErrInvalid, i)
 		}
@@ -105,7 +113,7 @@ func CheckCommandID(id string) error {
 	return nil
 }
 
-// MaxClockSkew is how far the clocks of processors and brokers may differ. A recorded time that is further ahead comes
-// from a wrong clock: it does not delay the times of other streams, and read models get its event in the order of the
-// broker's time.
+// MaxClockSkew is the maximum tolerated difference between the clocks of processors and brokers. A recorded time that
+// is further ahead is attributed to a wrong clock. Such a time does not affect the recorded times of other streams, and
+// projections order its event by the broker's time instead.
 const MaxClockSkew = time.Minute

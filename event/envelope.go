@@ -5,59 +5,65 @@ import (
 	"time"
 )
 
-// Envelope is an event as recorded in the log: an immutable fact with its metadata and its body, still encoded.
+// Envelope is an event as it is recorded in the log. It contains the metadata and the encoded body. Recorded events
+// never change.
 type Envelope struct {
-	// Tenant, Boundary, Aggregate and Stream are the Address of its stream. Aggregate is the aggregate type, such as
-	// "order".
+	// Tenant, Boundary, Aggregate and Stream form the Address of the event's stream. Aggregate is the aggregate type,
+	// such as "order".
 	Tenant, Boundary, Aggregate string
 	Stream                      StreamID
 	// Version is the event's version in the stream. Versions begin at 1 and have no gaps.
 	Version Version
 	// Type is the wire name of the body, such as "order.v1.OrderPlaced".
 	Type string
-	// Time is when it happened, RecordedTime when it was appended.
-	Time         time.Time
+	// Time is when the event happened in the real world.
+	Time time.Time
+	// RecordedTime is when the event was appended to the log.
 	RecordedTime time.Time
-	// CausationID is the ID of the command that caused it.
-	CausationID   string
+	// CausationID is the ID of the command that caused the event.
+	CausationID string
+	// CorrelationID is shared by all commands and events of one conversation.
 	CorrelationID string
-	// Reactions, Origin and Awaited are those of the command.
+	// Origin, Reactions, Awaited, TraceParent and Principal come from the Command that caused the event.
 	Origin      string
 	Reactions   int
 	Awaited     bool
 	TraceParent string
 	Principal   string
-	// Variant is the Assignment by which the command was decided, in its text form; empty if there was none and the
-	// default variant decided.
+	// Variant is the text form of the Assignment under which the command was decided. It is empty if the command had no
+	// assignment and the default variant decided it.
 	Variant string
-	// CommandOffset is the offset of its command, in the partition of the commands topic with the same number.
+	// CommandOffset is the command's offset in the commands topic. The command has the same partition number as the
+	// event.
 	CommandOffset int64
-	// LastOfCommand marks the last event of its command.
+	// LastOfCommand is true for the last event that a command appended.
 	LastOfCommand bool
-	// Transaction is the command, if that is a transaction. Its events are adjacent in the log, and have the same times
-	// and Position.
+	// Transaction is set if the command was a transaction. The events of a transaction are consecutive in the log, and
+	// have the same times and the same Position.
 	Transaction Transaction
-	// Partition and Offset are the event's place in the events topic.
+	// Partition and Offset locate the event in the events topic.
 	Partition int32
 	Offset    int64
 	// ContentType is the encoding of Data: application/protobuf or application/json.
 	ContentType string
-	// Data is the encoded body. It may alias a fetch buffer: copy it to keep it.
+	// Data is the encoded body. It may point into a Kafka fetch buffer, so copy it if you need to retain it.
 	Data []byte
 }
 
-// Transaction identifies a command that may have changed several streams. The zero value stands for any other command.
+// Transaction identifies a command that may have changed several streams. The zero value means that the command was not
+// a transaction.
 type Transaction struct {
-	// Type is its wire name. Aggregate and Stream are its subject, the stream that it was sent to.
+	// Type is the command's wire name. Aggregate and Stream identify the subject, which is the stream that the command
+	// was sent to.
 	Type, Aggregate string
 	Stream          StreamID
 }
 
-// Address returns that of the event's stream.
+// Address returns the address of the event's stream.
 func (e *Envelope) Address() Address { return Address{e.Tenant, e.Boundary, e.Aggregate, e.Stream} }
 
-// Subject returns the address of the stream that the event's command was sent to. Only in a transaction can it be
-// another one.
+// Subject returns the address of the stream that the event's command was sent to. It can differ from [Envelope.Address]
+// only in a transaction.
 func (e *Envelope) Subject() Address {
 	if t := &e.Transaction; t.Type != "" {
 		return Address{e.Tenant, e.Boundary, t.Aggregate, t.Stream}
@@ -69,8 +75,8 @@ func (e *Envelope) Subject() Address {
 // Key returns the key of the event's stream.
 func (e *Envelope) Key() StreamKey { return e.Address().Key() }
 
-// ID returns the event's ID, "<stream>/<version>". It is unique within an aggregate type and a tenant;
-// Address().Origin(Version) is unique in the whole system.
+// ID returns the event's ID, "<stream>/<version>", which is unique within an aggregate type and a tenant. For an ID
+// that is unique in the whole system, use [Address.Origin].
 func (e *Envelope) ID() string { return EventID(e.Stream, e.Version) }
 
 // Position returns the consistency token of the command that appended the event.
@@ -78,8 +84,8 @@ func (e *Envelope) Position() Position {
 	return Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.CommandOffset}
 }
 
-// ChainOrigin returns the event with which the chain of reactions that led to this one began: Origin, or else the event
-// itself.
+// ChainOrigin identifies the event that began the chain of reactions which led to e. It returns e.Origin if that is
+// set. Otherwise e itself begins a chain, and ChainOrigin returns the [Address.Origin] of e.
 func (e *Envelope) ChainOrigin() string {
 	if e.Origin != "" {
 		return e.Origin
@@ -106,7 +112,7 @@ type Recorded struct {
 	Body any
 }
 
-// Ref returns the event as an outcome lists it.
+// Ref returns the reference to the event that appears in [Outcome.Events].
 func (e *Envelope) Ref() Ref {
 	if e.Transaction.Type == "" {
 		return Ref{Type: e.Type, Version: e.Version}

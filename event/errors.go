@@ -6,30 +6,32 @@ import (
 	"fmt"
 )
 
-// The categories of errors. Errors wrap one of them, which errors.Is finds. The exceptions are *Rejection,
-// query.ErrBehind and query.ErrNotYet.
+// The error categories. Every error of cqrsflow wraps one category, which you can test with errors.Is. The exceptions
+// are [*Rejection], query.ErrBehind and query.ErrNotYet.
 var (
-	// ErrInvalid: the caller's input breaks a rule; the same input will fail again.
+	// ErrInvalid means that the caller's input violates a rule. The same input will fail again.
 	ErrInvalid = errors.New("invalid")
-	// ErrMalformed: the caller's input cannot be parsed.
+	// ErrMalformed means that the caller's input cannot be parsed.
 	ErrMalformed = errors.New("malformed")
-	// ErrUnknownType: the command or event type is not registered.
+	// ErrUnknownType means that a command or event type is not registered.
 	ErrUnknownType = errors.New("unknown type")
-	// ErrUndecodable: bytes in the log do not decode as the event, outcome or state that they should be.
+	// ErrUndecodable means that an event, an outcome or a state in the log cannot be decoded.
 	ErrUndecodable = errors.New("undecodable")
-	// ErrForeign: a record was not written by cqrsflow; such records are skipped and counted.
+	// ErrForeign means that a record was not written by cqrsflow. Such records are skipped and counted.
 	ErrForeign = errors.New("foreign record")
-	// ErrNotFound: nothing has this name.
+	// ErrNotFound means that the requested item does not exist.
 	ErrNotFound = errors.New("not found")
-	// ErrUnavailable: a server cannot be reached or is not ready; nothing was accepted, so try again.
+	// ErrUnavailable means that a server is unreachable or not ready. Nothing was accepted, so it is safe to retry.
 	ErrUnavailable = errors.New("unavailable")
-	// ErrOutcomeUnknown: the command may or may not have become durable; retry with the same command ID to find out.
+	// ErrOutcomeUnknown means that a command may or may not have been stored. Retry with the same command ID to get its
+	// outcome.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrFenced: another owner has taken over; nothing was acknowledged.
+	// ErrFenced means that another process has taken over the work. Nothing was acknowledged.
 	ErrFenced = errors.New("fenced")
-	// ErrCorrupt: the log contradicts itself, or what was read from it before; an operator has to investigate.
+	// ErrCorrupt means that the log is inconsistent, or differs from data that was read from it earlier. An operator
+	// must investigate.
 	ErrCorrupt = errors.New("corrupt")
-	// ErrConfig: a setting is missing or out of bounds.
+	// ErrConfig means that a setting or an option is missing or invalid.
 	ErrConfig = errors.New("configuration")
 )
 
@@ -39,12 +41,14 @@ type FieldError struct {
 	Message string `json:"message"`
 }
 
-// Rejection is the domain's "no": Decide returns it, and the outcome carries it.
+// Rejection is the error that a command handler returns when a business rule forbids a command. The outcome passes it
+// on to the client. Create it with [Reject].
 type Rejection struct {
-	// Code is stable, snake_case, such as "order_already_shipped".
-	Code    string
+	// Code is a stable identifier in snake_case for programs, such as "order_already_shipped".
+	Code string
+	// Message explains the rejection to people.
 	Message string
-	// Fields are those at fault, if the rejection is about some. Optional.
+	// Fields lists the fields of the command that caused the rejection. Optional.
 	Fields []FieldError
 }
 
@@ -56,11 +60,10 @@ func Reject(code, format string, args ...any) error {
 	return &Rejection{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// SafeToRetry reports whether the operation that returned err can be repeated unchanged with a chance of success.
-// That is not so if its context has ended, or if an operator or the caller has to change something first.
+// SafeToRetry reports whether the operation that returned err might succeed if it is repeated unchanged. This is true
+// for [ErrUnavailable], unless the error was caused by a canceled or expired context.
 func SafeToRetry(err error) bool {
-	switch {
-	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
 

@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A domain refuses a command with a code for programs and a text for people. Whoever sent the command gets both.
+// A handler rejects a command with a code for programs and a message for people. The sender receives both.
 func ExampleReject() {
 	err := event.Reject("order_already_shipped", "order %s has been shipped", "o-1")
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
@@ -19,7 +19,7 @@ func ExampleReject() {
 	// order o-1 has been shipped
 }
 
-// The position of a command tells a later query how far its read model must be.
+// A client passes the position of a command to a query, which then waits until it can see the command's events.
 func ExampleParsePosition() {
 	p, err := event.ParsePosition("order/3@1024")
 	fmt.Println(p.Aggregate, p.Partition, p.Offset, err)

@@ -5,15 +5,20 @@ import (
 	"time"
 )
 
-// Kind is the result of a command.
+// Kind classifies the outcome of a command.
 type Kind uint8
 
-// The kinds of outcomes. The zero Kind is unknown.
+// The kinds of outcomes. The zero Kind means that the outcome is unknown.
 const (
+	// Accepted means that the command succeeded. It may have appended no events.
 	Accepted Kind = 1 + iota
+	// Rejected means that the handler or the processor rejected the command.
 	Rejected
+	// Conflict means that the command conflicts with the stream, for example with its version.
 	Conflict
+	// Denied means that the sender is not authorized to send the command.
 	Denied
+	// Invalid means that the command itself is unusable, for example because it violates the rules of its schema.
 	Invalid
 )
 
@@ -28,17 +33,17 @@ func (k Kind) String() string {
 	return kinds[k]
 }
 
-// Ref names an event of a stream by type and version.
+// Ref identifies an event by its type and version.
 type Ref struct {
 	Type    string
 	Version Version
-	// Aggregate and Stream are set for the events of a transaction. Otherwise the stream is that of the outcome.
+	// Aggregate and Stream are set only for the events of a transaction. Other events belong to the outcome's stream.
 	Aggregate string
 	Stream    StreamID
 }
 
-// StreamState is a stream that a transaction has commanded besides its subject. Version and State are like those of the
-// Outcome.
+// StreamState describes a stream, other than the subject, on which a transaction ran a step. Version and State have the
+// same meaning as in [Outcome].
 type StreamState struct {
 	Aggregate string
 	Stream    StreamID
@@ -52,70 +57,74 @@ type Body struct {
 	Data        []byte
 }
 
-// Outcome is the durable answer to a command.
+// Outcome is the result of a command, as it is recorded in the log.
 type Outcome struct {
-	// Tenant, Boundary, Aggregate and Stream are the Address of the command's stream; for a transaction, of its
-	// subject.
+	// Tenant, Boundary, Aggregate and Stream form the Address of the command's stream. For a transaction, this stream
+	// is the subject.
 	Tenant, Boundary, Aggregate string
 	Stream                      StreamID
 
 	CommandID string
 	Kind      Kind
-	// Code is stable and machine-readable, Message is for people. Both are empty for accepted commands.
+	// Code is a stable identifier for programs, and Message is an explanation for people. Both are empty if the command
+	// was accepted.
 	Code    string
 	Message string
-	Fields  []FieldError
+	// Fields lists the fields of the command that caused a rejection.
+	Fields []FieldError
 	// Version is the stream's version after the command. If Replayed, it is the current version, which may be later.
 	Version Version
-	// Events are the events that the command appended; empty if there was nothing to do.
+	// Events are the events that the command appended. It is empty if there was nothing to do.
 	Events []Ref
-	// Bodies are those of Events, if the command was awaited (Command.Awaited). They are nil for a repeated command,
-	// and if they are too large for the outcome.
+	// Bodies contains the body of each of the Events if the command was awaited (see Command.Awaited). It is nil for a
+	// repeated command, and if the bodies are too large for the outcome.
 	Bodies []Body
-	// Position is that of the partition's last command, up to and including this one, that appended events. A query
-	// that waits for it sees this command's effect.
+	// Position identifies the latest command in the partition that appended events, up to and including this command. A
+	// query that waits for the position sees this command's effect.
 	Position Position
-	// Replayed marks a repeated command that had been accepted before.
+	// Replayed is true if the command is a repetition of a command that was already accepted.
 	Replayed bool
-	// State is the aggregate's encoded state after the command, if the command asked for it. It is nil if the aggregate
-	// does not exist, and if the state is too large for the outcome: the limit is the processor's EventBytes. An empty
-	// State that is not nil is a state that is encoded in zero bytes.
+	// State is the stream's encoded state after the command, if Command.ReturnState was set. It is nil if the stream
+	// does not exist, or if the state exceeds the processor's EventBytes limit. An empty, non-nil State is a state
+	// whose encoding has zero bytes.
 	State []byte
-	// Streams are the other streams that a transaction has commanded, if they exist and it asked for the state. After a
-	// rejection, they are unchanged. For a repeat, they are those of Events, as they are now.
+	// Streams describes the other existing streams on which a transaction ran a step, if Command.ReturnState was set.
+	// After a rejection, it contains their unchanged states. For a repeated command, it contains the current states of
+	// the streams in Events.
 	Streams []StreamState
-	// Digest is a hash of the command's type and body. It distinguishes a repeated command from another one with the
-	// same ID.
+	// Digest is a hash of the command's type and body. It distinguishes a repeated command from a different command
+	// with the same ID.
 	Digest []byte
-	// Command is the command's type if it appended no events. Otherwise the events identify it.
+	// Command is the command's type. It is set only if the command appended no events, because otherwise the events
+	// identify the command.
 	Command string
-	// Signature is a hash of the signature of a command that was not accepted, by which the processor recognises copies
-	// of its record.
+	// Signature is a hash of the command's signature, and is set if the command was not accepted. The processor uses it
+	// to recognize copies of the command's record.
 	Signature []byte
-	// DeadLettered marks a reactor's command that has failed for another reason than the aggregate's own rejection. It
-	// will be sent again, so this is not its last outcome.
+	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
+	// command will be sent again, so this outcome is not final.
 	DeadLettered bool
-	// Origin is that of the command.
+	// Origin is copied from Command.Origin.
 	Origin string
 
 	CorrelationID string
 	TraceParent   string
 	Principal     string
 	RecordedTime  time.Time
-	// Variant is the Assignment by which the command was decided, in its text form; empty if there was none and the
-	// default variant decided.
+	// Variant is the text form of the Assignment under which the command was decided. It is empty if the command had no
+	// assignment and the default variant decided it.
 	Variant string
-	// CommandOffset is the command's offset in partition Partition of the commands topic.
+	// Partition and CommandOffset locate the command in the commands topic.
 	Partition     int32
 	CommandOffset int64
-	// Offset is the outcome's own offset in its topic.
+	// Offset is the outcome's offset in the outcomes topic.
 	Offset int64
 }
 
-// Address returns that of the command's stream.
+// Address returns the address of the command's stream.
 func (o *Outcome) Address() Address { return Address{o.Tenant, o.Boundary, o.Aggregate, o.Stream} }
 
-// AddressOf returns the address of the stream of one of its Events.
+// AddressOf returns the address of the stream that contains r, which is an element of o.Events.
 func (o *Outcome) AddressOf(r Ref) Address {
 	if r.Aggregate == "" {
 		return o.Address()
@@ -124,8 +133,9 @@ func (o *Outcome) AddressOf(r Ref) Address {
 	return Address{o.Tenant, o.Boundary, r.Aggregate, r.Stream}
 }
 
-// ForStream returns the outcome as one of the streams of a transaction has it: with that stream's address, version and
-// state. If it does not have that stream's state, the version is that of the stream's last event in it.
+// ForStream returns a copy of a transaction's outcome with the address, version and state of the stream a. If the
+// outcome does not contain the state of that stream, State is nil, and Version is the version of the stream's last
+// event in the outcome.
 func (o *Outcome) ForStream(a Address) Outcome {
 	out := *o
 	if a == o.Address() {
@@ -144,14 +154,16 @@ func (o *Outcome) ForStream(a Address) Outcome {
 
 	for _, s := range o.Streams {
 		if s.Aggregate == a.Aggregate && s.Stream == a.Stream {
-			out.Version, out.State = s.Version, s.State
+			out.Version = s.Version
+			out.State = s.State
 		}
 	}
 
 	return out
 }
 
-// Origins returns the values of Origin that the outcomes have which follow from this one's events.
+// Origins returns the [Address.Origin] of each event in the outcome. Every outcome that results from a reaction to
+// these events has one of these values as its Origin.
 func (o *Outcome) Origins() []string {
 	out := make([]string, len(o.Events))
 	for i, e := range o.Events {
@@ -161,8 +173,8 @@ func (o *Outcome) Origins() []string {
 	return out
 }
 
-// Envelope returns what the outcome knows about its i-th event, which is enough to decode it. It panics unless i is an
-// index of Bodies.
+// Envelope returns a partial envelope for the i-th event, with enough fields to decode the event. It panics if i is not
+// an index of Bodies.
 func (o *Outcome) Envelope(i int) *Envelope {
 	a := o.AddressOf(o.Events[i])
 	return &Envelope{
@@ -184,7 +196,12 @@ func (o *Outcome) Explanation() string {
 	var b strings.Builder
 	b.WriteString(o.Message)
 	for i, f := range o.Fields {
-		b.WriteString([]string{": ", "; "}[min(i, 1)] + f.Field + " " + f.Message)
+		separator := "; "
+		if i == 0 {
+			separator = ": "
+		}
+
+		b.WriteString(separator + f.Field + " " + f.Message)
 	}
 
 	return b.String()

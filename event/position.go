@@ -6,17 +6,20 @@ import (
 	"strings"
 )
 
-// Position records how far a partition of an aggregate type has been decided: the offset of the partition's last
-// command that appended events. Its text form, "order/3@1024", is the consistency token that callers pass from a
-// command's answer to a query. The zero Position means "nothing yet".
+// Position is a consistency token. A client receives it in the response to a command, and passes it to a query. The
+// query then waits until its read model includes the command's events.
+//
+// A position is the offset of the latest command in a partition that appended events. Its text form is
+// "<aggregate>/<partition>@<offset>", such as "order/3@1024". The zero Position means that no events have been appended
+// yet.
 type Position struct {
-	// Aggregate is the aggregate type or, if that is in a consistency boundary, the boundary.
+	// Aggregate is the name of the aggregate type, or of its consistency boundary if it has one.
 	Aggregate string
 	Partition int32
 	Offset    int64
 }
 
-// IsZero reports whether p names no partition.
+// IsZero reports whether p refers to no partition.
 func (p Position) IsZero() bool { return p.Aggregate == "" }
 
 // String returns the text form, which is empty for the zero Position.
@@ -39,34 +42,35 @@ func (p Position) Append(b []byte) []byte {
 
 // ParsePosition parses the text form. Its error wraps ErrMalformed.
 func ParsePosition(s string) (Position, error) {
-	bad := func() (Position, error) {
+	malformed := func() (Position, error) {
 		return Position{}, fmt.Errorf(
 			"%w: position %q is not of the form aggregate/partition@offset, such as order/3@1024", ErrMalformed, s)
 	}
 	aggregate, rest, ok := strings.Cut(s, "/")
 	if !ok || aggregate == "" {
-		return bad()
+		return malformed()
 	}
 
-	partition, offset, ok := strings.Cut(rest, "@")
+	partitionText, offsetText, ok := strings.Cut(rest, "@")
 	if !ok {
-		return bad()
+		return malformed()
 	}
 
-	p, err := strconv.ParseInt(partition, 10, 32)
-	if err != nil || p < 0 {
-		return bad()
+	partition, err := strconv.ParseInt(partitionText, 10, 32)
+	if err != nil || partition < 0 {
+		return malformed()
 	}
 
-	o, err := strconv.ParseInt(offset, 10, 64)
-	if err != nil || o < 0 {
-		return bad()
+	offset, err := strconv.ParseInt(offsetText, 10, 64)
+	if err != nil || offset < 0 {
+		return malformed()
 	}
 
-	return Position{Aggregate: aggregate, Partition: int32(p), Offset: o}, nil
+	return Position{Aggregate: aggregate, Partition: int32(partition), Offset: offset}, nil
 }
 
-// ParsePositions parses a comma-separated list, as in the header Cqrs-After. Empty text gives no positions.
+// ParsePositions parses a comma-separated list of positions, as in the HTTP header Cqrs-After. It returns nil for an
+// empty string.
 func ParsePositions(s string) ([]Position, error) {
 	var out []Position
 	for part := range strings.SplitSeq(s, ",") {
@@ -86,10 +90,10 @@ func ParsePositions(s string) ([]Position, error) {
 	return out, nil
 }
 
-// FormatPositions joins the text forms with ", ", leaving out zero positions.
-func FormatPositions(ps []Position) string {
-	parts := make([]string, 0, len(ps))
-	for _, p := range ps {
+// FormatPositions joins the text forms of the positions with ", ". It omits zero positions.
+func FormatPositions(positions []Position) string {
+	parts := make([]string, 0, len(positions))
+	for _, p := range positions {
 		if !p.IsZero() {
 			parts = append(parts, p.String())
 		}
@@ -103,7 +107,7 @@ func (p Position) MarshalText() ([]byte, error) { return p.Append(nil), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler. An empty text is the zero Position.
 func (p *Position) UnmarshalText(text []byte) (err error) {
-	*p = (Position{})
+	*p = Position{}
 	if len(text) > 0 {
 		*p, err = ParsePosition(string(text))
 	}

@@ -2,12 +2,14 @@ package event
 
 import "fmt"
 
-// MaxStreamID is the longest stream ID in bytes.
+// MaxStreamID is the maximum length of a stream ID, in bytes.
 const MaxStreamID = 128
 
-// StreamID identifies the stream of one aggregate instance: 1 to 128 bytes of [A-Za-z0-9._:-], not all of them dots,
-// because "." and ".." mean something else in a URL's path. It is unique within its aggregate type and tenant (see
-// Address).
+// StreamID identifies the stream of one aggregate instance. It is unique within its aggregate type and tenant (see
+// [Address]).
+//
+// An ID consists of 1 to 128 bytes of [A-Za-z0-9._:-]. It must not consist only of dots, because "." and ".." have a
+// special meaning in URL paths.
 type StreamID string
 
 // ParseStreamID returns s as a StreamID if it is valid. Its error wraps ErrInvalid and reports the offending byte.
@@ -58,5 +60,5 @@ func isStreamByte(b byte) bool {
 	return b == '.' || b == '_' || b == ':' || b == '-'
 }
 
-// Version counts the events of a stream; 0 means that the aggregate does not exist.
+// Version is the number of events in a stream. Version 0 means that the stream does not exist.
 type Version int64

@@ -9,13 +9,14 @@ func NewContext(ctx context.Context, p Principal) context.Context {
 	return context.WithValue(ctx, contextKey{}, p)
 }
 
-// FromContext returns the principal that ctx carries, or the anonymous one.
+// FromContext returns the principal that ctx carries. If ctx carries none, it returns the anonymous principal.
 func FromContext(ctx context.Context) Principal {
 	p, _ := Lookup(ctx)
 	return p
 }
 
-// Lookup returns the principal that ctx carries, which may be the anonymous one, and whether it carries any.
+// Lookup returns the principal that ctx carries, and reports whether there is one. Unlike [FromContext], it
+// distinguishes a context with the anonymous principal from a context without a principal.
 func Lookup(ctx context.Context) (Principal, bool) {
 	p, ok := ctx.Value(contextKey{}).(Principal)
 	return p, ok

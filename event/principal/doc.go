@@ -1,5 +1,15 @@
-// Package principal identifies the sender of a command, and proves it. The header cqrs-auth of a command's record names
-// the principal and carries an HMAC over everything in the record that the decision depends on. Without a key, a client
-// that can write to a commands topic cannot claim to be a principal, nor change, move, or repeat under another ID what
-// a principal has signed.
+// Package principal identifies and authenticates the sender of a command.
+//
+// A [Principal] is a user or a service. Within a process, a context carries the principal: see [NewContext] and
+// [FromContext]. A service that works for several tenants selects a tenant with [WithTenant].
+//
+// # Signatures
+//
+// In Kafka, the record header cqrs-auth names the principal of a command. The header includes an HMAC of every part of
+// the record that affects the decision. A client that can write to a commands topic but has no key therefore cannot
+// impersonate a principal. It also cannot modify a signed command, move it to another stream, or repeat it under
+// another ID.
+//
+// To send signed commands, create a [Keyring] with [ParseKeyring], and use [Signer.Sign] as the Sign function of a
+// producer.PublisherConfig. See docs/format/principal.md for the format of the header.
 package principal

@@ -2,6 +2,7 @@ package principal
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"slices"
@@ -15,52 +16,71 @@ import (
 //
 //	v1;key=2026a;user=u-1;roles=auditor,clerk;session=s-1;tenant=acme;expires=1790000000123456;mac=<base64url>
 //
-// The tenant is left out if there is none. It is readable in kcat. No value can contain a separator.
+// The tenant is omitted if it is empty. The header is text so that it can be read with tools such as kcat. No value can
+// contain a separator.
 type header struct {
 	keyID     string
 	principal Principal
-	expires   int64 // microseconds since 1970, so that a repeat has another signature than the first attempt
-	mac       []byte
+	// expires is in microseconds since 1970. The fine resolution gives each attempt to send a command its own
+	// signature.
+	expires int64
+	mac     []byte
 }
 
-const version = "v1"
+const (
+	version = "v1"
+	// headerParts is the number of semicolon-separated parts in a header without a tenant.
+	headerParts = 7
+)
 
+// append appends the text form of the header to b.
 func (h *header) append(b []byte) []byte {
 	b = append(b, version...)
-	b = append(append(b, ";key="...), h.keyID...)
-	b = append(append(append(append(b, ';'), h.principal.Kind...), '='), h.principal.ID...)
-	b = append(append(b, ";roles="...), strings.Join(h.principal.Roles, ",")...)
-	b = append(append(b, ";session="...), h.principal.Session...)
+	b = appendField(b, "key", h.keyID)
+	b = appendField(b, string(h.principal.Kind), h.principal.ID)
+	b = appendField(b, "roles", strings.Join(h.principal.Roles, ","))
+	b = appendField(b, "session", h.principal.Session)
 	if h.principal.Tenant != "" {
-		b = append(append(b, ";tenant="...), h.principal.Tenant...)
+		b = appendField(b, "tenant", h.principal.Tenant)
 	}
 
-	b = strconv.AppendInt(append(b, ";expires="...), h.expires, 10)
-	return base64.RawURLEncoding.AppendEncode(append(b, ";mac="...), h.mac)
+	b = append(b, ";expires="...)
+	b = strconv.AppendInt(b, h.expires, 10)
+	b = append(b, ";mac="...)
+	return base64.RawURLEncoding.AppendEncode(b, h.mac)
 }
 
-// parse accepts exactly what append writes, and no other spelling of the same values.
+// appendField appends ";name=value" to b.
+func appendField(b []byte, name, value string) []byte {
+	b = append(b, ';')
+	b = append(b, name...)
+	b = append(b, '=')
+	return append(b, value...)
+}
+
+// parse parses a header. It accepts only the exact text that append writes, and rejects other spellings of the same
+// values.
 func parse(value []byte) (header, error) {
-	bad := func(why string) (header, error) {
-		return header{}, fmt.Errorf("%w: the header cqrs-auth: %s", event.ErrMalformed, why)
+	malformed := func(reason string) (header, error) {
+		return header{}, fmt.Errorf("%w: the header cqrs-auth: %s", event.ErrMalformed, reason)
 	}
 	if len(value) > MaxHeader {
-		return bad(fmt.Sprintf("it has %d bytes; at most %d are allowed", len(value), MaxHeader))
+		return malformed(fmt.Sprintf("it has %d bytes; at most %d are allowed", len(value), MaxHeader))
 	}
 
 	parts := strings.Split(string(value), ";")
 	if parts[0] != version {
-		return bad(fmt.Sprintf("it begins with %q; this version reads %s", clip(parts[0]), version))
+		return malformed(fmt.Sprintf("it begins with %q; this version reads %s", clip(parts[0]), version))
 	}
 
 	var tenant string
-	if len(parts) == 8 { // if it is no tenant, the header is not in canonical form
+	if len(parts) == headerParts+1 { // if the extra part is not a tenant, the check for canonical form below fails
 		tenant = strings.TrimPrefix(parts[5], "tenant=")
 		parts = slices.Delete(parts, 5, 6)
 	}
 
-	if len(parts) != 7 {
-		return bad(fmt.Sprintf("it has %d parts; it needs 7", len(parts)))
+	if len(parts) != headerParts {
+		return malformed(fmt.Sprintf("it has %d parts; it needs %d", len(parts), headerParts))
 	}
 
 	var h header
@@ -71,7 +91,7 @@ func parse(value []byte) (header, error) {
 
 		rest, ok := strings.CutPrefix(parts[i], name+"=")
 		if !ok {
-			return bad(fmt.Sprintf("part %d is not %s=…", i+1, name))
+			return malformed(fmt.Sprintf("part %d is not %s=…", i+1, name))
 		}
 
 		parts[i] = rest
@@ -85,19 +105,21 @@ func parse(value []byte) (header, error) {
 	}
 
 	if err := h.principal.check(); err != nil {
-		return bad(err.Error())
+		return malformed(err.Error())
 	}
 
 	var err error
-	if h.expires, err = strconv.ParseInt(parts[5], 10, 64); err != nil || h.expires <= 0 {
-		return bad("expires is not a number of microseconds")
+	h.expires, err = strconv.ParseInt(parts[5], 10, 64)
+	if err != nil || h.expires <= 0 {
+		return malformed("expires is not a number of microseconds")
 	}
 
-	if h.mac, err = base64.RawURLEncoding.DecodeString(parts[6]); err != nil || len(h.mac) != 32 {
-		return bad("mac is not 32 bytes in base64url")
+	h.mac, err = base64.RawURLEncoding.DecodeString(parts[6])
+	if err != nil || len(h.mac) != sha256.Size {
+		return malformed("mac is not 32 bytes in base64url")
 	}
-	if !bytes.Equal(h.append(nil), value) { // 007, +7, stray bits of the last base64 digit
-		return bad("it is not in canonical form")
+	if !bytes.Equal(h.append(nil), value) { // rejects "007", "+7", and unused bits in the last base64 digit
+		return malformed("it is not in canonical form")
 	}
 
 	return h, nil

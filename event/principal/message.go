@@ -8,23 +8,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Message is what a decision depends on apart from the principal, and what the signature therefore covers. Its fields
-// are those of the published record; a verifier takes them from the record.
+// Message contains the parts of a command that its signature covers, in addition to the principal. These are the parts
+// that affect the decision. The values must match the published record, because the verifier reads them from the
+// record.
 type Message struct {
 	CommandID string
-	// Type is the wire name of the body, such as "order.v1.PlaceOrder". It names the aggregate type, too.
+	// Type is the wire name of the body, such as "order.v1.PlaceOrder". It also determines the aggregate type.
 	Type string
-	// Stream includes the tenant, so a command cannot be moved to another one.
+	// Stream includes the tenant, so a command cannot be moved to another tenant.
 	Stream event.StreamKey
 	// ContentType is the encoding of the body.
 	ContentType string
-	// Time is when it happened, to the nanosecond, in any time zone; zero if the record does not specify it.
+	// Time is the command's time, or zero if the record has none. It is signed with nanosecond precision, and its time
+	// zone is ignored.
 	Time time.Time
 	// ExpectedVersion is nil if any version is accepted.
 	ExpectedVersion *event.Version
-	// Variant is the variant of an experiment; empty for none.
+	// Variant is the assignment to a variant of an experiment, or empty.
 	Variant string
-	// Origin is that of a reactor's command; empty for others.
+	// Origin is event.Command.Origin. It is empty unless a reactor sends the command.
 	Origin string
 	// Deadline is the field that must be due; empty unless a deadline sends the command.
 	Deadline string
@@ -32,8 +34,8 @@ type Message struct {
 	Body []byte
 }
 
-// MessageOf returns what is signed for a command, whether it is about to be published or has been read. The default
-// content type is application/json.
+// MessageOf returns the signed parts of a command, for signing or for verification. An empty content type means
+// application/json.
 func MessageOf(c *event.Command, contentType string, body []byte) Message {
 	if contentType == "" {
 		contentType = "application/json"
@@ -45,12 +47,13 @@ func MessageOf(c *event.Command, contentType string, body []byte) Message {
 	}
 }
 
-// signedFor is the prefix of what is signed. It keeps other uses of the same key from signing the same bytes.
+// signedFor is the prefix of the signed bytes of a command. It ensures that a signature that was made for another
+// purpose with the same key is never valid for a command.
 const signedFor = "cqrsflow principal v1\n"
 
-// appendSigned appends the input of the HMAC. Texts are preceded by their length, lists by their count, and numbers
-// have a fixed width, so two different sets of values never give the same bytes. docs/format/principal.md has the
-// layout.
+// appendSigned appends the input of the HMAC to b. Each string is preceded by its length, each list is preceded by its
+// count, and numbers have a fixed width. Different values therefore never produce the same bytes. See
+// docs/format/principal.md for the layout.
 func appendSigned(b []byte, m *Message, p *Principal, keyID string, expires int64) []byte {
 	body := sha256.Sum256(m.Body)
 	b = append(b, signedFor...)
@@ -82,7 +85,7 @@ func appendPrincipal(b []byte, p *Principal) []byte {
 	if p.Tenant == "" {
 		b = appendText(b, p.ID)
 	} else {
-		b = appendText(b, p.Tenant+"/"+p.ID) // neither can have a slash
+		b = appendText(b, p.Tenant+"/"+p.ID) // unambiguous, because neither part can contain a slash
 	}
 
 	b = appendText(b, p.Session)

@@ -17,9 +17,11 @@ const (
 	Service   Kind = "service"
 )
 
-// Limits, in bytes and in number, that keep the header below MaxHeader.
+// These limits keep the header cqrs-auth within MaxHeader bytes.
 const (
-	MaxRole  = 32
+	// MaxRole is the maximum length of a role, in bytes.
+	MaxRole = 32
+	// MaxRoles is the maximum number of roles of a principal.
 	MaxRoles = 16
 	// MaxHeader is the longest header, in bytes, that Sign produces and Verify accepts.
 	MaxHeader = 1152
@@ -28,15 +30,17 @@ const (
 // Principal is the user or service that sends a command. The zero value is the anonymous principal.
 type Principal struct {
 	Kind Kind
-	// ID is a user's ID or a service's name, valid as a stream ID: 1 to 128 bytes.
+	// ID is a user's ID or a service's name. It follows the rules for a stream ID.
 	ID string
 	// Roles are sorted and unique: at most 16, each 1 to 32 bytes of [a-z0-9_-].
 	Roles []string
-	// Session is the ID of the user's session, valid as a stream ID; empty for a service, or a user without a session.
+	// Session is the ID of the user's session, and follows the rules for a stream ID. It is empty for a service, and
+	// for a user without a session.
 	Session string
-	// Tenant is the organisation that the principal belongs to, in a program with cqrsflow.Tenants: 1 to 64 bytes, like
-	// a stream ID. Its ID and roles count only there. It is empty for a service that works for all tenants, and names
-	// one each time (see [WithTenant]).
+	// Tenant is the organization that the principal belongs to, in an application that uses cqrsflow.Tenants. It
+	// follows the rules for a stream ID, but has at most 64 bytes. The principal's ID and roles apply only within this
+	// tenant. Tenant is empty for a service that works for all tenants and selects one for each call (see
+	// [WithTenant]).
 	Tenant string
 }
 
@@ -96,7 +100,9 @@ func (p Principal) check() error {
 
 func isRole(r string) bool {
 	for i := range len(r) {
-		if c := r[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' && c != '-' {
+		c := r[i]
+		allowed := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '-'
+		if !allowed {
 			return false
 		}
 	}
@@ -104,6 +110,7 @@ func isRole(r string) bool {
 	return r != "" && len(r) <= MaxRole
 }
 
+// clip shortens untrusted text for an error message.
 func clip(s string) string {
 	if len(s) > 64 {
 		return s[:64] + "…"

@@ -11,15 +11,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// RequestHeader is the HTTP header in which a gateway names the caller to the servers behind it.
+// RequestHeader is the HTTP header in which a gateway passes the authenticated principal to the servers behind it.
 const RequestHeader = "Cqrs-Principal"
 
-// signedRequest is the prefix of what is signed for a request, because the same key also signs commands.
+// signedRequest is the prefix of the signed bytes of a request. It separates requests from commands, which are signed
+// with the same key.
 const signedRequest = "cqrsflow request v1\n"
 
-// SignRequest returns the value of RequestHeader for a request by p for method and target. The target is a path with
-// its query as in the request line. The signature is valid until expires, to the microsecond. Roles are sorted and
-// deduplicated. Errors wrap event.ErrInvalid.
+// SignRequest returns the value of [RequestHeader] for an HTTP request by p. The target is the path with its query, as
+// in the request line. The signature is valid until expires, with microsecond precision. The roles are sorted and
+// deduplicated. Errors wrap [event.ErrInvalid].
 func (k *Keyring) SignRequest(p Principal, method, target string, expires time.Time) (string, error) {
 	p.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))
 	if err := p.check(); err != nil {
@@ -35,8 +36,8 @@ func (k *Keyring) SignRequest(p Principal, method, target string, expires time.T
 	return string(h.append(nil)), nil
 }
 
-// VerifyRequest parses the value of RequestHeader and returns the principal that was signed for method and target. Its
-// errors are those of Verify. An empty value is the anonymous principal.
+// VerifyRequest verifies the value of [RequestHeader] for the given method and target, and returns the principal. An
+// empty value yields the anonymous principal. The errors are the same as for [Keyring.Verify].
 func (k *Keyring) VerifyRequest(value, method, target string, now time.Time) (Principal, error) {
 	if value == "" {
 		return Principal{}, nil

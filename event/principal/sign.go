@@ -13,24 +13,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// The reasons why a header is refused. All of them wrap event.ErrInvalid. A header that cannot be parsed is
-// event.ErrMalformed.
+// The reasons why verification fails. Each wraps [event.ErrInvalid]. A header that cannot be parsed causes
+// [event.ErrMalformed] instead.
 var (
-	// ErrSignature: the header was not signed for this command, or not with the key that it names.
+	// ErrSignature means that the header was not signed for this command, or not with the key that it names.
 	ErrSignature = fmt.Errorf("%w: the signature in cqrs-auth does not match this command", event.ErrInvalid)
-	// ErrUnknownKey: the header names a key that is not, or no longer, configured.
+	// ErrUnknownKey means that the header names a key that is not configured.
 	ErrUnknownKey = fmt.Errorf("%w: the key named in cqrs-auth is not configured", event.ErrInvalid)
-	// ErrExpired: the command was received after the header had expired.
+	// ErrExpired means that the command was received after its signature had expired.
 	ErrExpired = fmt.Errorf("%w: cqrs-auth has expired", event.ErrInvalid)
 )
 
-// Keyring signs and verifies principals. It is immutable and safe for concurrent use.
+// Keyring signs and verifies principals. It signs with its first key and verifies with all of its keys, so keys can be
+// rotated without downtime. Create it with [ParseKeyring]. It is immutable and safe for concurrent use.
 type Keyring struct {
 	keys secret.Keys
 }
 
-// newKeyring returns a Keyring that signs with the current key and verifies with all of them. It derives its own keys
-// from them, so the same configured keys can serve other purposes. Without any key it returns event.ErrConfig.
+// newKeyring returns a Keyring with keys that are derived from the given keys, so that the configured keys can also
+// serve other purposes. If there are no keys, the error wraps event.ErrConfig.
 func newKeyring(keys secret.Keys) (*Keyring, error) {
 	if keys.Empty() {
 		return nil, fmt.Errorf("%w: no key to sign principals with", event.ErrConfig)
@@ -39,8 +40,8 @@ func newKeyring(keys secret.Keys) (*Keyring, error) {
 	return &Keyring{keys: keys.Derive("principal")}, nil
 }
 
-// Unkeyed returns a Keyring whose key is no secret, for systems that enforce no policies and have no keys. It records
-// who has sent a command, but proves nothing.
+// Unkeyed returns a Keyring with a publicly known key, for systems that have no keys and enforce no policies. Its
+// signatures record the sender of a command, but anyone can forge them.
 func Unkeyed() *Keyring {
 	k, err := ParseKeyring("none:" + base64.StdEncoding.EncodeToString([]byte("this key is public and proves nothing")))
 	if err != nil {
@@ -50,8 +51,9 @@ func Unkeyed() *Keyring {
 	return k
 }
 
-// ParseKeyring returns the Keyring for the setting principal.keys, such as "2026-12:BASE64,2026-06:BASE64". The command
-// `cqrsflow keys` generates a key. Errors wrap event.ErrConfig and never contain a key.
+// ParseKeyring returns the Keyring for a value of the setting principal.keys, such as "2026-12:BASE64,2026-06:BASE64".
+// The current key comes first. The command `cqrsflow keys` generates a key. Errors wrap [event.ErrConfig] and never
+// contain a key.
 func ParseKeyring(text string) (*Keyring, error) {
 	keys, err := secret.ParseKeys(text)
 	if err != nil {
@@ -61,8 +63,8 @@ func ParseKeyring(text string) (*Keyring, error) {
 	return newKeyring(keys)
 }
 
-// Sign returns the value of cqrs-auth for a command m by p. The signature is valid until expires, to the microsecond.
-// Roles are sorted and deduplicated. Errors wrap event.ErrInvalid.
+// Sign returns the value of the header cqrs-auth for the command m, sent by p. The signature is valid until expires,
+// with microsecond precision. The roles are sorted and deduplicated. Errors wrap [event.ErrInvalid].
 func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, error) {
 	p.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))
 	if err := p.check(); err != nil {
@@ -78,13 +80,14 @@ func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, erro
 	return h.append(nil), nil
 }
 
-// Verify parses the value of cqrs-auth and returns the principal that signed m. An empty header is the anonymous
-// principal.
+// Verify verifies the value of the header cqrs-auth for the command m, and returns the principal. An empty value yields
+// the anonymous principal.
 //
-// The time now is when the command was received. Pass the time at which the broker appended the record, and commands
-// stay valid however long they wait in a backlog; with the current time they would expire there.
+// For now, pass the time at which the broker appended the record. With the current time, commands would expire while
+// they wait in a backlog.
 //
-// Errors wrap event.ErrMalformed, or are ErrSignature, ErrUnknownKey or ErrExpired. The principal is then anonymous.
+// The error is [ErrSignature], [ErrUnknownKey] or [ErrExpired], or wraps [event.ErrMalformed]. After an error, the
+// returned principal is anonymous.
 func (k *Keyring) Verify(value []byte, m *Message, now time.Time) (Principal, error) {
 	if len(value) == 0 {
 		return Principal{}, nil
@@ -108,7 +111,7 @@ func (k *Keyring) Verify(value []byte, m *Message, now time.Time) (Principal, er
 	return h.principal, nil
 }
 
-// buffers has memory for signed messages. The hash would move it to the heap each time.
+// buffers is a pool of buffers for the input of the HMAC. A local buffer would escape to the heap on every call.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func mac(key []byte, m *Message, h *header) []byte {

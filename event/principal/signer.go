@@ -8,18 +8,20 @@ import (
 
 // Signer signs commands as one principal, usually a service. It is immutable and safe for concurrent use.
 type Signer struct {
-	// Keys sign. Required.
+	// Keys provides the signing key. Required.
 	Keys *Keyring
 	// As is the principal that commands are signed as.
 	As Principal
-	// Valid is how long a signature is valid; DefaultValid if zero.
+	// Valid is how long a signature remains valid. The default is DefaultValid.
 	Valid time.Duration
-	// Clock returns the current time; time.Now if nil. It must not be behind the brokers' clocks by more than Valid.
+	// Clock returns the current time. The default is time.Now. The clock must not be behind the brokers' clocks by more
+	// than Valid.
 	Clock func() time.Time
 }
 
-// DefaultValid is how long a signature is valid by default. A command can wait for a minute before it is sent, and the
-// client tries to deliver it for half a minute. After that, a copy of the record proves nothing.
+// DefaultValid is the default lifetime of a signature. It covers the minute that a command can wait before it is sent,
+// and the 30 seconds in which the Kafka client tries to deliver it. After the signature expires, a copy of the record
+// is useless to an attacker.
 const DefaultValid = 5 * time.Minute
 
 // Sign sets c.Auth to the signature of the command. The command, including its ID, and its body must be exactly as they

@@ -17,22 +17,22 @@ import (
 // SourceHeader is the HTTP header in which a gateway passes the client's address to the servers behind it.
 const SourceHeader = "Cqrs-Source"
 
-// signedSource is the prefix of what is signed for an address.
+// signedSource is the prefix of the signed bytes of a client address.
 const signedSource = "cqrsflow source v1\n"
 
-// SignSource returns the value of SourceHeader for a request for method and target that came from the address from. The
-// target is a path with its query as in the request line. The signature is valid until expires, in whole seconds.
+// SignSource returns the value of [SourceHeader] for an HTTP request that came from the address from. The target is the
+// path with its query, as in the request line. The signature is valid until expires, in whole seconds.
 func (k *Keyring) SignSource(from netip.Addr, method, target string, expires time.Time) string {
 	id, key := k.keys.Current()
-	said := version + ";key=" + id + ";from=" + from.String() + ";expires=" + strconv.FormatInt(expires.Unix(), 10)
-	return said + ";mac=" + base64.RawURLEncoding.EncodeToString(sourceMAC(key, said, method, target))
+	fields := version + ";key=" + id + ";from=" + from.String() + ";expires=" + strconv.FormatInt(expires.Unix(), 10)
+	return fields + ";mac=" + base64.RawURLEncoding.EncodeToString(sourceMAC(key, fields, method, target))
 }
 
-// VerifySource parses the value of SourceHeader and returns the address that was signed for method and target. Its
-// errors are those of Verify.
+// VerifySource verifies the value of [SourceHeader] for the given method and target, and returns the client's address.
+// The errors are the same as for [Keyring.Verify].
 func (k *Keyring) VerifySource(value, method, target string, now time.Time) (netip.Addr, error) {
-	said, mac, signed := strings.Cut(value, ";mac=")
-	parts := strings.Split(said, ";")
+	fields, mac, signed := strings.Cut(value, ";mac=")
+	parts := strings.Split(fields, ";")
 	if !signed || len(value) > MaxHeader || len(parts) != 4 || parts[0] != version {
 		return malformedSource()
 	}
@@ -40,10 +40,10 @@ func (k *Keyring) VerifySource(value, method, target string, now time.Time) (net
 	id, hasKey := strings.CutPrefix(parts[1], "key=")
 	from, hasFrom := strings.CutPrefix(parts[2], "from=")
 	until, hasUntil := strings.CutPrefix(parts[3], "expires=")
-	addr, err := netip.ParseAddr(from)
-	expires, uerr := strconv.ParseInt(until, 10, 64)
-	given, merr := base64.RawURLEncoding.Strict().DecodeString(mac)
-	if !hasKey || !hasFrom || !hasUntil || err != nil || uerr != nil || merr != nil {
+	addr, addrErr := netip.ParseAddr(from)
+	expires, expiresErr := strconv.ParseInt(until, 10, 64)
+	givenMAC, macErr := base64.RawURLEncoding.Strict().DecodeString(mac)
+	if !hasKey || !hasFrom || !hasUntil || addrErr != nil || expiresErr != nil || macErr != nil {
 		return malformedSource()
 	}
 
@@ -51,7 +51,7 @@ func (k *Keyring) VerifySource(value, method, target string, now time.Time) (net
 	switch {
 	case !ok:
 		return netip.Addr{}, ErrUnknownKey
-	case !hmac.Equal(given, sourceMAC(key, said, method, target)): // in constant time
+	case !hmac.Equal(givenMAC, sourceMAC(key, fields, method, target)): // in constant time
 		return netip.Addr{}, ErrSignature
 	case now.Unix() > expires:
 		return netip.Addr{}, ErrExpired
@@ -66,10 +66,10 @@ func malformedSource() (netip.Addr, error) {
 }
 
 // sourceMAC returns the HMAC of everything before ";mac=", the method and the target, each preceded by its length.
-func sourceMAC(key []byte, said, method, target string) []byte {
+func sourceMAC(key []byte, fields, method, target string) []byte {
 	sum := hmac.New(sha256.New, key)
 	sum.Write([]byte(signedSource))
-	for _, s := range []string{said, method, target} {
+	for _, s := range []string{fields, method, target} {
 		sum.Write(binary.BigEndian.AppendUint32(nil, uint32(len(s))))
 		sum.Write([]byte(s))
 	}

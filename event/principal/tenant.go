@@ -4,15 +4,15 @@ import "context"
 
 type tenantKey struct{}
 
-// WithTenant returns a copy of ctx in which a service acts for a tenant: the program itself, or a principal of the kind
-// Service that has no tenant of its own. For anybody else it has no effect. Over HTTP, the header Cqrs-Tenant does the
-// same.
+// WithTenant returns a copy of ctx that selects the tenant to act for. The selection applies if ctx has no principal,
+// which means that the application itself is acting, or if the principal is a service without a tenant. It has no
+// effect for other principals. Over HTTP, the header Cqrs-Tenant has the same purpose.
 func WithTenant(ctx context.Context, tenant string) context.Context {
 	return context.WithValue(ctx, tenantKey{}, tenant)
 }
 
-// Tenant returns the tenant in which the work of ctx is done: that of its principal, or the one that [WithTenant] has
-// named. It is empty if there is none.
+// Tenant returns the tenant that ctx acts for. This is the principal's tenant, or the tenant that [WithTenant] has
+// selected. It is empty if there is no tenant.
 func Tenant(ctx context.Context) string {
 	if p, known := Lookup(ctx); known && !p.MayChooseTenant() {
 		return p.Tenant
@@ -22,14 +22,16 @@ func Tenant(ctx context.Context) string {
 	return named
 }
 
-// MayChooseTenant reports whether the principal may choose the tenant in which it acts. Only services without a tenant
-// may.
+// MayChooseTenant reports whether the principal may select the tenant that it acts for. Only a service without a tenant
+// may do so.
 func (p Principal) MayChooseTenant() bool { return p.Kind == Service && p.Tenant == "" }
 
-// OutsideTenant returns the principal as it counts outside its tenant, for whatever all tenants share. IDs are unique
-// only within a tenant, and a tenant's admin is not that of the system. So the user "ada" of "acme" with the role
-// "admin" becomes the user "acme/ada" with the role "tenant:admin". A principal without a tenant stays as it is. The
-// result cannot be signed.
+// OutsideTenant returns the form of the principal that applies to resources which all tenants share. User IDs are
+// unique only within a tenant, and a tenant's admin is not an admin of the whole system. The user "ada" of the tenant
+// "acme" with the role "admin" therefore becomes the user "acme/ada" with the role "tenant:admin". This form cannot be
+// signed.
+//
+// A principal without a tenant is returned unchanged.
 func (p Principal) OutsideTenant() Principal {
 	if p.Tenant == "" {
 		return p
