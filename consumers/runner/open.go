@@ -90,6 +90,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	case r.cfg.Once && checkpoint.TopicID != partition.TopicID && log.recoveredAt > 0:
 		checkpoint, err = w.skipLostRecords(ctx, partition, checkpoint, log.recoveredAt)
 	}
+
 	if err != nil {
 		return 0, err
 	}
@@ -177,7 +178,7 @@ func (w *worker) storeInitialCheckpoint(ctx context.Context, p Partition, log lo
 	return checkpoint, nil
 }
 
-// initialOffset returns where a partition without a checkpoint begins: see Config.Once.
+// initialOffset returns the offset at which a partition without a checkpoint begins. See Config.Once.
 func (r *Runner) initialOffset(ctx context.Context, p Partition, start, end int64) (int64, error) {
 	committed, err := r.kafka.committed(ctx, r.cfg.group(), p)
 	switch {
@@ -192,8 +193,8 @@ func (r *Runner) initialOffset(ctx context.Context, p Partition, start, end int6
 	return start, nil
 }
 
-// skipLostRecords handles a loss of the log's last records for a sink that cannot be rebuilt. It moves the checkpoint to
-// the first record after the recovery with the given generation, unless earlier records have not been read yet.
+// skipLostRecords handles a loss of the log's last records for a sink that cannot be rebuilt. It moves the checkpoint
+// to the first record after the recovery with the given generation, unless earlier records have not been read yet.
 func (w *worker) skipLostRecords(
 	ctx context.Context,
 	p Partition,
@@ -222,6 +223,7 @@ func (w *worker) skipLostRecords(
 		return from, fmt.Errorf("continue %s after its loss: %w", p, err)
 	}
 
-	w.log.Warn("the log was recovered after a loss; continuing with the later records", "from", from.Next, "to", to.Next)
+	w.log.Warn("the log was recovered after a loss; continuing with the later records",
+		"from", from.Next, "to", to.Next)
 	return to, nil
 }

@@ -142,7 +142,7 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 				p := harness.Start(t, "serve", c.settings, serve...)
 				harness.Eventually(t, harness.Patience, "the role starts without search", func() error {
 					said = p.Stderr.String()
-					if !strings.Contains(said, "cannot be fed") {
+					if !strings.Contains(said, "cannot update version") {
 						return errors.New(said)
 					}
 

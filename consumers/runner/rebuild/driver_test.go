@@ -681,14 +681,14 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 
 	logtest.Until(t, "the old program has noticed", func() bool {
 		ok, why := before.drivers["orders"].Ready()
-		return !ok && contains(why, "later program") && contains(why, "rebuild orders") &&
+		return !ok && contains(why, "later release") && contains(why, "rebuild orders") &&
 			len(before.drivers["orders"].Runners()) == 0
 	})
 	b.sell(5)
 	b.exact("fed by the new program")
 	outdated := b.process()
 	logtest.Until(t, "an old program says at its start what to do", func() bool {
-		return contains(outdated.log.String(), "this program is older than the rows") &&
+		return contains(outdated.log.String(), "this release is older than the read model") &&
 			contains(outdated.log.String(), "rebuild orders")
 	})
 	outdated.stop()

@@ -24,7 +24,7 @@ const (
 	BatchRecords = 100
 	// maxConcurrentStreams is how many streams of a partition are handled at the same time.
 	maxConcurrentStreams = 16
-	// defaultTimeout limits a call of a handler if the subscriber sets deadLetter timeout.
+	// defaultTimeout limits a call of a handler if the subscriber sets no timeout.
 	defaultTimeout = 30 * time.Second
 	// gracePeriod is the longest time that a handler may take to return once its context has ended.
 	gracePeriod = 3 * time.Second
