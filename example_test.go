@@ -18,8 +18,8 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// A program that has a router and a login of its own. With embedded.Servers, the App runs the Kafka and the PostgreSQL
-// that the Config does not name.
+// An application with its own router and login. With embedded.Servers, the App starts Kafka and PostgreSQL unless the
+// Config has their addresses.
 func ExampleNew() {
 	data, err := os.MkdirTemp("", "shop")
 	if err != nil {

@@ -159,7 +159,7 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 		}
 
 		for _, name := range c.Projections {
-			if rows, mirror := strings.CutSuffix(name, pgmodel.Mirror); mirror && slices.Contains(names, rows) {
+			if rows, mirror := strings.CutSuffix(name, pgmodel.MirrorSuffix); mirror && slices.Contains(names, rows) {
 				return subcommand.UsageError{
 					Err: fmt.Errorf(
 						"%s has no data of its own, but mirrors %s: verify that, or `cqrsflow projection rebuild %s`",

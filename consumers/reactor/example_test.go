@@ -10,7 +10,7 @@ import (
 )
 
 // Each paid order is recorded with its customer. Causes tests that without a server; cqrsflow.Reactor adds the reactor
-// to a program.
+// to an application.
 func ExampleOn() {
 	purchases := reactor.Spec{Name: "purchases", First: reactor.Start, On: []reactor.Handler{
 		reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {

@@ -10,7 +10,7 @@ import (
 )
 
 // A mail is sent for each shipped order. The function can be called twice for an event, so it passes on the event's ID.
-// cqrsflow.Subscriber adds the subscriber to a program.
+// cqrsflow.Subscriber adds the subscriber to an application.
 func ExampleOn() {
 	send := func(_ context.Context, id, text string) error { fmt.Println(id, text); return nil }
 

@@ -38,7 +38,7 @@ type indexAt struct {
 func (s *States) current(ctx context.Context) (indexAt, error) {
 	var suffix string
 	var through []event.Position
-	name := s.of.Name() + pgmodel.Mirror
+	name := s.of.Name() + pgmodel.MirrorSuffix
 	err := s.pool.QueryRow(ctx, fmt.Sprintf(usable, pgx.Identifier{s.pool.Views(), name}.Sanitize()), s.of.Name(),
 		name, elastic.Definition, tolerated).Scan(&suffix, &through)
 	if errors.Is(err, pgx.ErrNoRows) {

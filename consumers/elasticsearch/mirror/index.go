@@ -35,7 +35,7 @@ func (x Index) Projection() pgmodel.Projection {
 }
 
 // Name returns the name of the collection, with "_search" at its end.
-func (x Index) Name() string { return x.Collection.Name() + pgmodel.Mirror }
+func (x Index) Name() string { return x.Collection.Name() + pgmodel.MirrorSuffix }
 
 // SchemaVersion returns that of the rows, raised when the documents change.
 func (x Index) SchemaVersion() int {

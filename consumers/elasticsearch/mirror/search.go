@@ -43,7 +43,7 @@ func NewStates(rows *readstore.States, index *elastic.Client) *States {
 func (s *States) Model(search bool) readstore.Model {
 	m := s.States.Model(false)
 	if search {
-		m.Name, m.Mirrors = m.Name+pgmodel.Mirror, m.Name
+		m.Name, m.Mirrors = m.Name+pgmodel.MirrorSuffix, m.Name
 	}
 
 	return m

@@ -25,9 +25,9 @@ var migrations embed.FS
 type Model struct{}
 
 var (
-	_ pgmodel.Indexed = Model{}
-	_ pgmodel.Lasting = Model{}
-	_ pgmodel.Queued  = Model{}
+	_ pgmodel.Indexed  = Model{}
+	_ pgmodel.Retained = Model{}
+	_ pgmodel.Queued   = Model{}
 )
 
 // Projection returns the projection for Model. It reads all events and outcomes.
@@ -78,10 +78,10 @@ func (Model) Indexes() map[string]string {
 	}
 }
 
-// Lasts implements pgmodel.Lasting.
-func (Model) Lasts() []string { return []string{"eventless"} }
+// RetainedTables implements pgmodel.Retained.
+func (Model) RetainedTables() []string { return []string{"eventless"} }
 
-// Inherit implements pgmodel.Lasting. It copies the outcomes that have expired from the log.
+// Inherit implements pgmodel.Retained. It copies the outcomes that have expired from the log.
 func (Model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 	old := pgx.Identifier{from, "eventless"}.Sanitize()
 	_, err := tx.Exec(ctx, `INSERT INTO eventless SELECT o.* FROM `+old+` o WHERE NOT EXISTS (

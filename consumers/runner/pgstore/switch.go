@@ -65,7 +65,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			return errBehind
 		}
 
-		if m, ok := v.model.(pgmodel.Lasting); ok && old.SchemaVersion == building.SchemaVersion {
+		if m, ok := v.model.(pgmodel.Retained); ok && old.SchemaVersion == building.SchemaVersion {
 			if err := v.inherit(ctx, tx, m, old.Number, version); err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func (v *Versions) near(ctx context.Context, version int, ends rebuild.Ends) (ne
 	return err == nil && rebuild.CaughtUp(log, before, now, rebuild.MaxSwitchLag), false, err
 }
 
-func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Lasting, old, version int) error {
+func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Retained, old, version int) error {
 	if _, err := tx.Exec(ctx, inside, v.store.Version(m.Name(), version)); err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 // renewMirror requests a new version of the read model that mirrors this one, if there is one. One that is being built
 // will do if it was requested after this version, because it has waited for it.
 func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int) error {
-	mirror := v.model.Name() + pgmodel.Mirror
+	mirror := v.model.Name() + pgmodel.MirrorSuffix
 	var schemaVersion int // changes with that of the rows
 	err := tx.QueryRow(ctx,
 		v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.projections p

@@ -206,8 +206,8 @@ func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, sto
 // compare compares the tables of two versions. The active one is read as now sees it.
 func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m pgmodel.ReadModel, active, built int) error {
 	without := []string{"migrations"}
-	if l, ok := m.(pgmodel.Lasting); ok {
-		without = append(without, l.Lasts()...)
+	if l, ok := m.(pgmodel.Retained); ok {
+		without = append(without, l.RetainedTables()...)
 	}
 
 	one := s.Version(c.Projection, active)

@@ -43,7 +43,7 @@ var _ pgmodel.ReadModel = Model{}
 func Projection(experiment *aggregates.Type, others ...string) pgmodel.Projection {
 	return pgmodel.Projection{
 		Model: Model{Type: experiment}, Aggregates: append([]string{Aggregate}, others...),
-		Only: func(e *event.Envelope) bool { return e.Aggregate == Aggregate || e.Variant != "" },
+		Filter: func(e *event.Envelope) bool { return e.Aggregate == Aggregate || e.Variant != "" },
 	}
 }
 

@@ -139,7 +139,7 @@ func (r *resolver) list(p Part) error {
 
 	r.set.Lists = append(r.set.Lists, l)
 	if len(l.Texts) > 0 {
-		if err := r.name("this program", "read model", l.Name()+pgmodel.Mirror); err != nil {
+		if err := r.name("this program", "read model", l.Name()+pgmodel.MirrorSuffix); err != nil {
 			return err
 		}
 	}

@@ -22,17 +22,17 @@ import (
 type ReadModel interface {
 	// Name returns the projection's name, such as "orders".
 	Name() string
-	// SchemaVersion returns the number, from 1, of the tables' layout and of how events change them. Raise it when
-	// either changes. A new version is then built with the new schema version before readers see it.
+	// SchemaVersion numbers the layout of the tables and the way in which events change them, starting at 1. When it is
+	// raised, a new version is built before readers see it.
 	SchemaVersion() int
 	// Migrations returns numbered SQL files in goose's format, which create the tables.
 	Migrations() fs.FS
-	// Views returns the views through which readers see the active version in the schema <prefix>_views, by name, and
-	// the table or view of the model that each one shows.
+	// Views maps the name of each view in the schema <prefix>_views to the table or view of the active version that it
+	// shows.
 	Views() map[string]string
 	// Apply applies a batch to the tables, which it names without a schema. The batch may have events of several
-	// partitions and aggregate types, so only Events, Outcomes and Gaps are of use. It must use tx, and neither commit
-	// it nor roll it back. Events up to the stored version have been applied before, and must change nothing.
+	// partitions and aggregate types, so only Events, Outcomes and Gaps are meaningful. It must use tx, and neither
+	// commit it nor roll it back. Events up to the stored version have been applied before, and must change nothing.
 	//
 	// For an event that it can never apply, Apply returns the error of postgres.DeadLetter. It may return the server's
 	// errors as they are. If such an error is caused by an event's data, or Apply panics, the caller finds the event by
@@ -43,78 +43,79 @@ type ReadModel interface {
 	Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 }
 
-// Parallel is a ReadModel whose partitions may be applied by several processes, concurrently and in any order: each of
-// its rows is changed by one stream or partition only, and it reads no others.
+// Parallel is a ReadModel whose partitions may be applied by several processes, concurrently and in any order. Each row
+// is changed by only one stream or partition, which reads no other rows.
 type Parallel interface {
 	ReadModel
 	Parallel()
 }
 
-// Queued is a ReadModel that can say in advance which statements a batch needs. Its small batches can then share a
-// transaction with those of other read models. If that fails, Apply gets the batch.
+// Queued is a ReadModel that can list the statements for a batch in advance. Its small batches can then share a
+// transaction with the batches of other read models. If the shared transaction fails, Apply receives the batch.
 type Queued interface {
 	ReadModel
 	// Queue adds the statements to q that Apply would execute. They name tables without a schema.
 	Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current Tables) error
 }
 
-// Tables are those of a version, outside any transaction. Only the rows that nothing but the batch's streams can change
-// are reliable.
+// Tables gives access to the tables of a version, outside any transaction. A row is reliable only if no streams other
+// than those in the batch can change it.
 type Tables struct {
 	DB interface {
 		SendBatch(context.Context, *pgx.Batch) pgx.BatchResults
 	}
-	// Schema must be part of the tables' names.
+	// Schema must qualify the names of the tables.
 	Schema string
 }
 
-// Indexed is a ReadModel with indexes beside its primary keys. They are created once a version has caught up with the
-// log, because filling a table is several times faster without them. Adding one requires no new version. An index that
-// is no longer needed remains until its version is dropped.
+// Indexed is a ReadModel with indexes in addition to its primary keys. They are created when a version has caught up
+// with the log, because filling a table is several times faster without them. Adding an index requires no new version.
+// An index that is no longer needed remains until its version is dropped.
 type Indexed interface {
 	ReadModel
-	// Indexes returns what to index, such as "orders (customer, id)", by the name of the index. The definition of a
-	// name must never change.
+	// Indexes maps the names of indexes to their definitions, such as "orders (customer, id)". The definition of a name
+	// must never change.
 	Indexes() map[string]string
 }
 
-// Typed is a ReadModel whose views have computed columns besides those of the tables. They can change without a new
-// version.
+// Typed is a ReadModel whose views have computed columns in addition to the columns of the tables. The computed columns
+// can change without a new version.
 type Typed interface {
 	ReadModel
-	// Columns returns them as in a SELECT, such as "(state->>'dueAt')::timestamptz AS due_at".
+	// Columns returns the computed columns as in a SELECT, such as "(state->>'dueAt')::timestamptz AS due_at".
 	Columns() []string
 }
 
-// Declared is a ReadModel whose data also depends on something that the program declares, such as the fields to search.
+// Declared is a ReadModel whose data also depends on a declaration in the application, such as the fields to search.
 type Declared interface {
 	ReadModel
-	// Declares returns it as text. It must not change without the SchemaVersion, or the program does not start. If it
-	// is empty, that holds for the migrations.
+	// Declares returns the declaration as text. If the text changes while the SchemaVersion stays the same, the
+	// application fails to start. If the text is empty, this rule applies to the migrations instead.
 	Declares() string
 }
 
-// Durable is a ReadModel whose batches must not be applied again if the server crashes. Otherwise, transactions do not
-// wait until they are on disk, which can take a tenth of a second: a batch is undone with its checkpoint, and applied
-// again.
+// Durable is a ReadModel whose batches must not be applied again after PostgreSQL crashes. The transactions of other
+// read models do not wait until they are on disk, which can take a tenth of a second. A crash can undo their batches
+// together with the checkpoints, and the batches are then applied again.
 type Durable interface {
 	ReadModel
 	Durable()
 }
 
-// Lasting is a ReadModel with tables of what the log keeps only for a while: the outcomes of commands.
-type Lasting interface {
+// Retained is a ReadModel with tables that outlive Kafka's retention, because they are filled from the outcomes of
+// commands. A rebuild copies them.
+type Retained interface {
 	ReadModel
-	// Lasts returns the names of these tables. They are not compared with the log.
-	Lasts() []string
-	// Inherit copies from the former version, whose schema is given, what the log no longer has. It is called when
-	// readers are switched to a version of the same schema version.
+	// RetainedTables returns the names of these tables. They are not compared with the log.
+	RetainedTables() []string
+	// Inherit copies the rows that can no longer be rebuilt from the log out of the previous version, whose schema is
+	// from. It is called when readers switch to a version with the same schema version.
 	Inherit(ctx context.Context, tx pgx.Tx, from string) error
 }
 
-// Mirror is the end of the name of a read model that mirrors the rows of another one: orders_search mirrors orders.
-// When another version of the rows becomes active, a new one of the mirror is requested.
-const Mirror = "_search"
+// MirrorSuffix ends the name of a read model that mirrors the rows of another read model: orders_search mirrors orders.
+// When a new version of the source becomes active, a new version of the mirror is requested.
+const MirrorSuffix = "_search"
 
 var identifier = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 
@@ -131,9 +132,13 @@ func CheckModel(m ReadModel) error {
 			event.ErrConfig, m.Name(), m.SchemaVersion())
 	}
 
-	if files := m.Migrations(); files == nil {
+	files := m.Migrations()
+	if files == nil {
 		return fmt.Errorf("%w: read model %s: it has no migrations to create its tables", event.ErrConfig, m.Name())
-	} else if names, err := fs.Glob(files, "*.sql"); err != nil || len(names) == 0 {
+	}
+
+	names, err := fs.Glob(files, "*.sql")
+	if err != nil || len(names) == 0 {
 		return fmt.Errorf("%w: read model %s: its migrations have no file such as 00001_tables.sql in the top "+
 			"directory; use fs.Sub to select a subdirectory", event.ErrConfig, m.Name())
 	}

@@ -29,7 +29,7 @@ func CheckSpec(spec postgres.Spec) error {
 
 // ProjectionOf returns the projection of a spec. If the spec has handlers, the caller must set Wants and Aggregates.
 func ProjectionOf(spec postgres.Spec) Projection {
-	p := Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Only: spec.Filter, Raw: spec.Raw}
+	p := Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
 	if spec.Outcomes {
 		p.Sources = []runner.Source{runner.Events, runner.Outcomes}
 	}
@@ -75,7 +75,7 @@ var (
 	_ Indexed  = specModel{}
 	_ Typed    = specModel{}
 	_ Declared = specModel{}
-	_ Lasting  = specModel{}
+	_ Retained = specModel{}
 	_ Queued   = queuedSpec{}
 	_ Durable  = durableSpec{}
 	_ Parallel = parallelSpec{}
@@ -92,7 +92,7 @@ func (m specModel) Migrations() fs.FS          { return m.spec.Migrations }
 func (m specModel) Views() map[string]string   { return m.spec.Views }
 func (m specModel) Indexes() map[string]string { return m.spec.Indexes }
 func (m specModel) Columns() []string          { return m.spec.ViewColumns }
-func (m specModel) Lasts() []string            { return m.spec.RetainedTables }
+func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
 
 // Declares returns the empty string, which stands for the migrations.
 func (specModel) Declares() string { return "" }

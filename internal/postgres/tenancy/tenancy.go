@@ -201,9 +201,9 @@ func (m model) Columns() []string {
 	return nil
 }
 
-func (m model) Lasts() (tables []string) {
-	if l, ok := m.ReadModel.(pgmodel.Lasting); ok {
-		for _, name := range l.Lasts() {
+func (m model) RetainedTables() (tables []string) {
+	if l, ok := m.ReadModel.(pgmodel.Retained); ok {
+		for _, name := range l.RetainedTables() {
 			tables = append(tables, "all_"+name)
 		}
 	}
@@ -213,7 +213,7 @@ func (m model) Lasts() (tables []string) {
 
 // Inherit runs without a tenant, so it must use the tables all_<name>.
 func (m model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
-	if l, ok := m.ReadModel.(pgmodel.Lasting); ok {
+	if l, ok := m.ReadModel.(pgmodel.Retained); ok {
 		return l.Inherit(ctx, tx, from)
 	}
 
