@@ -68,5 +68,5 @@ func TestAdvice(t *testing.T) {
 func TestRefusedToken(t *testing.T) {
 	top := New(start(t), single, []string{"order"})
 	err := top.wrapError("reach Kafka", fmt.Errorf(`%w: {"status":"invalid_token"}`, kerr.SaslAuthenticationFailed))
-	contains(t, err, event.ErrUnavailable, "Kafka refuses", "invalid_token", "kafka.sasl.token_file")
+	contains(t, err, event.ErrUnavailable, "Kafka rejects the request", "invalid_token", "kafka.sasl.token_file")
 }

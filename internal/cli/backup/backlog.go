@@ -10,14 +10,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A new partition can have events of several former ones, in which a subscriber was differently far. A checkpoint at
-// its first unread event would repeat all handled events after that. So the checkpoint is set behind the last handled
-// event, and the unread events before it become dead letters that are due (docs/adr/0044).
+// A new partition can contain events from several former partitions, and a subscriber's progress differs between those.
+// A checkpoint at the first unread event would repeat all handled events that follow it. The checkpoint is therefore
+// set after the last handled event, and earlier unread events become dead letters that are due for a retry
+// (docs/adr/0044).
 
 // backlog is the work that a subscriber has left in the new log.
 type backlog struct {
-	*debt
-	// lastHandled is the last event of each new partition that the subscriber had handled or parked.
+	*consumerProgress
+	// lastHandled is the last event of each new partition that the subscriber had handled or dead-lettered.
 	lastHandled map[event.Position]eventIndex
 	// markers are the events whose new offsets the subscriber needs. They are found when the topics are read back.
 	markers map[eventKey]*marker
@@ -38,7 +39,7 @@ type eventIndex struct {
 }
 
 func (a eventIndex) before(b eventIndex) bool {
-	return a.command < b.command || a.command == b.command && a.event < b.event
+	return a.command < b.command || (a.command == b.command && a.event < b.event)
 }
 
 type markerKind int
@@ -48,8 +49,8 @@ const (
 	resumeHere markerKind = iota
 	// unreadEarlier is an unread event before the checkpoint.
 	unreadEarlier
-	// parkedEarlier is an event that was in the subscriber's dead-letter queue.
-	parkedEarlier
+	// deadLetteredEarlier is an event that was in the subscriber's dead-letter queue.
+	deadLetteredEarlier
 )
 
 type marker struct {
@@ -57,23 +58,23 @@ type marker struct {
 	at   event.Position
 }
 
-func newBacklog(d *debt) *backlog {
+func newBacklog(progress *consumerProgress) *backlog {
 	return &backlog{
-		debt:        d,
-		lastHandled: map[event.Position]eventIndex{},
-		markers:     map[eventKey]*marker{},
-		resumed:     map[event.Position]bool{},
+		consumerProgress: progress,
+		lastHandled:      map[event.Position]eventIndex{},
+		markers:          map[eventKey]*marker{},
+		resumed:          map[event.Position]bool{},
 	}
 }
 
-// survey notes the handled events of a command during the first pass, and returns the number of its unread ones.
+// survey notes the handled events of a command during the first pass, and returns the number of unread events.
 func (b *backlog) survey(c *command, placed []event.Envelope) (unreadEvents int64) {
 	for i := range placed {
 		if !b.wantsEvent(&placed[i]) {
 			continue
 		}
 
-		if unread, _, _ := b.has(c.log, &c.events[i], &placed[i]); unread {
+		if unread, _, _ := b.statusOf(c.log, &c.events[i], &placed[i]); unread {
 			unreadEvents++
 		} else {
 			b.lastHandled[partitionOf(&placed[i])] = eventIndex{placed[i].CommandOffset, i}
@@ -87,16 +88,16 @@ func (b *backlog) survey(c *command, placed []event.Envelope) (unreadEvents int6
 func (b *backlog) mark(c *command, placed []event.Envelope) {
 	for i := range placed {
 		e := &placed[i]
-		unread, parked, _ := b.has(c.log, &c.events[i], e)
-		if !unread && !parked {
+		unread, deadLettered, _ := b.statusOf(c.log, &c.events[i], e)
+		if !unread && !deadLettered {
 			continue
 		}
 
 		key := eventKey{e.Address(), e.Version}
 		partition := partitionOf(e)
 		switch {
-		case parked:
-			b.markers[key] = &marker{kind: parkedEarlier}
+		case deadLettered:
+			b.markers[key] = &marker{kind: deadLetteredEarlier}
 		case (eventIndex{e.CommandOffset, i}).before(b.lastHandled[partition]):
 			b.markers[key] = &marker{kind: unreadEarlier}
 		case !b.resumed[partition]:
@@ -127,9 +128,9 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 		case resumeHere:
 			batch.To.Next = m.at.Offset
 			continue
-		case unreadEarlier: // without attempts it is due, unless it is behind a parked event of its stream
+		case unreadEarlier: // with no attempts, it is due unless an earlier event of its stream is dead-lettered
 			letter.Reason = "it had not been handled at the time of the backup"
-		case parkedEarlier:
+		case deadLetteredEarlier:
 			letter.Reason = "it was parked at the time of the backup"
 			letter.Attempts = 1
 		}
@@ -142,29 +143,31 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 type forecast struct {
 	backlogs []*backlog
 	// newcomers have no progress in the backup, and begin at the start of the log.
-	newcomers          []*debt
+	newcomers          []*consumerProgress
 	pending, fromStart map[string]int64
 }
 
 func (r *Restorer) newForecast() *forecast {
 	f := &forecast{pending: map[string]int64{}, fromStart: map[string]int64{}}
-	ofReactors, ofSubscribers := r.debts()
-	for _, d := range ofSubscribers {
-		f.backlogs = append(f.backlogs, newBacklog(d))
+	ofReactors, ofSubscribers := r.consumerProgresses()
+	for _, progress := range ofSubscribers {
+		f.backlogs = append(f.backlogs, newBacklog(progress))
 	}
 
 	recorded := slices.Concat(ofReactors, ofSubscribers)
 	add := func(name string, fromStart bool, wants map[string][]string) {
-		if fromStart && !slices.ContainsFunc(recorded, func(d *debt) bool { return d.name == name }) {
-			f.newcomers = append(f.newcomers, &debt{name: name, wants: wants})
+		if fromStart && !slices.ContainsFunc(recorded, func(progress *consumerProgress) bool {
+			return progress.name == name
+		}) {
+			f.newcomers = append(f.newcomers, &consumerProgress{name: name, wants: wants})
 		}
 	}
-	for _, x := range r.Program.Reactors {
-		add(x.Name, x.First == reactor.Start, x.Wants)
+	for _, consumer := range r.Program.Reactors {
+		add(consumer.Name, consumer.First == reactor.Start, consumer.Wants)
 	}
 
-	for _, x := range r.Program.Subscribers {
-		add(x.Name, x.FromStart, x.Projection.Wants)
+	for _, consumer := range r.Program.Subscribers {
+		add(consumer.Name, consumer.FromStart, consumer.Projection.Wants)
 	}
 
 	return f
@@ -177,32 +180,32 @@ func (f *forecast) add(c *command, placed []event.Envelope) {
 		}
 	}
 
-	for _, d := range f.newcomers {
+	for _, newcomer := range f.newcomers {
 		for i := range placed {
-			if d.wantsEvent(&placed[i]) {
-				f.fromStart[d.name]++
+			if newcomer.wantsEvent(&placed[i]) {
+				f.fromStart[newcomer.name]++
 			}
 		}
 	}
 }
 
-// missingConsumers returns the reactors and subscribers that had run in the system of the backup, but that the program
+// missingConsumers returns the reactors and subscribers that had run in the source system, but that the application
 // does not have.
 func (r *Restorer) missingConsumers() []string {
-	if r.last == nil {
+	if r.lastManifest == nil {
 		return nil
 	}
 
 	recorded := map[string]runner.Pending{}
-	maps.Copy(recorded, r.last.Reactors)
-	maps.Copy(recorded, r.last.Subscribers)
-	maps.DeleteFunc(recorded, func(_ string, d runner.Pending) bool { return len(d.Offsets)+len(d.Events) == 0 })
-	for _, x := range r.Program.Reactors {
-		delete(recorded, x.Name)
+	maps.Copy(recorded, r.lastManifest.Reactors)
+	maps.Copy(recorded, r.lastManifest.Subscribers)
+	maps.DeleteFunc(recorded, func(_ string, d runner.Pending) bool { return hasNeverRun(d) })
+	for _, consumer := range r.Program.Reactors {
+		delete(recorded, consumer.Name)
 	}
 
-	for _, x := range r.Program.Subscribers {
-		delete(recorded, x.Name)
+	for _, consumer := range r.Program.Subscribers {
+		delete(recorded, consumer.Name)
 	}
 
 	return slices.Sorted(maps.Keys(recorded))

@@ -182,11 +182,11 @@ func TestACutHasTheCausesOfItsEffects(t *testing.T) {
 		t.Fatal("the purses must be on different partitions")
 	}
 
-	before, err := live.list(t.Context(), live.admin.ListEndOffsets)
+	before, err := live.listOffsets(t.Context(), live.admin.ListEndOffsets)
 	live.must(err)
 	live.do("", "purse/a", &schoolv1.Transfer{To: "d", Amount: 1})
 	live.await(1, &schoolv1.Credited{})
-	now, err := live.list(t.Context(), live.admin.ListEndOffsets)
+	now, err := live.listOffsets(t.Context(), live.admin.ListEndOffsets)
 	live.must(err)
 	topic := live.topics("purse").Events
 	now.ListedOffsets[topic][payer.Partition] = before.ListedOffsets[topic][payer.Partition]
@@ -230,13 +230,13 @@ func TestInterruptionsAreContinued(t *testing.T) {
 	live.process(t.TempDir())
 	enrol(live, 0, 4)
 	// The third file cannot be written.
-	third := filepath.Join(dir, unfinished, "school-0-3.jsonl.zst")
+	third := filepath.Join(dir, unfinishedDir, "school-0-3.jsonl.zst")
 	live.must(os.MkdirAll(filepath.Join(third, "obstacle"), 0o700))
 	_, err := Take(t.Context(), live.System, dir)
 	live.fails(err, syscall.ENOTEMPTY, third)
 	_, err = Verify(t.Context(), live.System, dir)
 	live.fails(err, event.ErrNotFound, "no complete backup")
-	kept, err := os.Stat(filepath.Join(dir, unfinished, "school-0-2.jsonl.zst"))
+	kept, err := os.Stat(filepath.Join(dir, unfinishedDir, "school-0-2.jsonl.zst"))
 	live.must(errors.Join(err, os.RemoveAll(third)))
 	live.take(dir)
 	if now, err := os.Stat(filepath.Join(dir, "000001", kept.Name())); err != nil || now.ModTime() != kept.ModTime() {

@@ -15,8 +15,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// recordConsumers records the progress of all reactors and subscribers: step 4 of the package's description.
-func (t *taker) recordConsumers(ctx context.Context) error {
+// consumerVersion is the version of every reactor and subscriber. Only projections have other versions.
+const consumerVersion = 1
+
+// recordConsumers records the progress of all reactors and subscribers: step 4 in the package documentation.
+func (t *incrementWriter) recordConsumers(ctx context.Context) error {
 	t.Reactors = map[string]runner.Pending{}
 	for _, r := range t.Program.Reactors {
 		progress, err := t.reactorProgress(ctx, r.Name)
@@ -42,9 +45,9 @@ func (t *taker) recordConsumers(ctx context.Context) error {
 }
 
 // recordUnknownConsumers records the progress of the consumers that only another release has. Without it, a restore
-// with that release would repeat or skip their work. A group's name does not tell the kind of its consumer, so both
-// kinds of dead letters are read.
-func (t *taker) recordUnknownConsumers(ctx context.Context) error {
+// with that release would repeat or skip their work. A group's name does not show whether its consumer is a reactor or
+// a subscriber, so both kinds of dead letters are read.
+func (t *incrementWriter) recordUnknownConsumers(ctx context.Context) error {
 	names, err := t.unknownConsumers(ctx)
 	if err != nil {
 		return err
@@ -52,7 +55,7 @@ func (t *taker) recordUnknownConsumers(ctx context.Context) error {
 
 	t.Others = map[string]runner.Pending{}
 	for _, name := range names {
-		// The offsets are read first and the dead letters after them, so no event is missed while it is being parked.
+		// Read the offsets before the dead letters, so that an event that is being dead-lettered is not missed.
 		progress, err := t.subscriberProgress(ctx, name)
 		if err != nil {
 			return err
@@ -72,8 +75,9 @@ func (t *taker) recordUnknownConsumers(ctx context.Context) error {
 	return nil
 }
 
-// unknownConsumers returns the names of the consumers that have a group under the prefix, but are not in the program.
-func (t *taker) unknownConsumers(ctx context.Context) ([]string, error) {
+// unknownConsumers returns the names of the consumers that have a group under the prefix, but are not in the
+// application.
+func (t *incrementWriter) unknownConsumers(ctx context.Context) ([]string, error) {
 	groups, err := t.admin.ListGroups(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the consumer groups: %w", event.ErrUnavailable, err)
@@ -101,8 +105,9 @@ func (t *taker) unknownConsumers(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// reactorProgress looks in all logs, because the release that runs may read and command more of them than this one.
-func (t *taker) reactorProgress(ctx context.Context, name string) (runner.Pending, error) {
+// reactorProgress returns a reactor's pending work. It checks all logs, because the running release may read events
+// from more logs, and send commands to more logs, than this release does.
+func (t *incrementWriter) reactorProgress(ctx context.Context, name string) (runner.Pending, error) {
 	decided := map[event.Position]int64{}
 	wants := map[string][]string{}
 	for _, c := range t.copiers {
@@ -128,8 +133,8 @@ func (t *taker) reactorProgress(ctx context.Context, name string) (runner.Pendin
 }
 
 // subscriberProgress reads a subscriber's offsets, and then its dead letters. The checkpoints in PostgreSQL are exact.
-// The offsets in Kafka follow them with a delay and can expire, so alone they lead to repeats.
-func (t *taker) subscriberProgress(ctx context.Context, name string) (runner.Pending, error) {
+// The offsets in Kafka follow them with a delay and can expire, so using only these offsets would repeat events.
+func (t *incrementWriter) subscriberProgress(ctx context.Context, name string) (runner.Pending, error) {
 	next, err := t.committedOffsets(ctx, name)
 	if err != nil {
 		return runner.Pending{}, err
@@ -149,7 +154,7 @@ func (t *taker) subscriberProgress(ctx context.Context, name string) (runner.Pen
 			"unless the backup has the setting postgres.url", name))
 	}
 
-	for _, p := range t.Parts {
+	for _, p := range t.Partitions {
 		if offset, found := next[p.at(0)]; found {
 			progress.Offsets = append(progress.Offsets, p.at(offset))
 		}
@@ -159,17 +164,14 @@ func (t *taker) subscriberProgress(ctx context.Context, name string) (runner.Pen
 }
 
 // committedOffsets returns the offsets of a consumer's group by partition.
-func (t *taker) committedOffsets(ctx context.Context, name string) (map[event.Position]int64, error) {
-	committed, err := t.admin.FetchOffsets(ctx, runner.GroupID(t.prefix, name, 1))
-	if err == nil {
-		err = committed.Error()
-	}
+func (t *incrementWriter) committedOffsets(ctx context.Context, name string) (map[event.Position]int64, error) {
+	committed, err := requireAll(t.admin.FetchOffsets(ctx, runner.GroupID(t.prefix, name, consumerVersion)))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("%w: read the offsets of %s: %w", event.ErrUnavailable, name, err)
 	}
 
 	next := map[event.Position]int64{}
-	for _, p := range t.Parts {
+	for _, p := range t.Partitions {
 		if o, ok := committed.Lookup(t.topics(p.Log).Events, p.Partition); ok && o.At >= 0 {
 			next[p.at(0)] = o.At
 		}
@@ -179,10 +181,10 @@ func (t *taker) committedOffsets(ctx context.Context, name string) (map[event.Po
 }
 
 // readSubscriberStore raises the offsets in next to the subscriber's checkpoints, and returns its dead letters.
-func (t *taker) readSubscriberStore(
+func (t *incrementWriter) readSubscriberStore(
 	ctx context.Context, store *pgstore.Store, name string, next map[event.Position]int64,
 ) ([]runner.PendingEvent, error) {
-	checkpoints, err := store.EventCheckpoints(ctx, name, 1)
+	checkpoints, err := store.EventCheckpoints(ctx, name, consumerVersion)
 	if err != nil || len(checkpoints) == 0 {
 		return nil, err
 	}
@@ -194,13 +196,13 @@ func (t *taker) readSubscriberStore(
 		}
 	}
 
-	parked, err := store.DeadLetters(ctx, pgstore.Selection{Projection: name})
+	stored, err := store.DeadLetters(ctx, pgstore.Selection{Projection: name})
 	if err != nil {
 		return nil, err
 	}
 
 	var letters []runner.PendingEvent
-	for _, e := range parked {
+	for _, e := range stored {
 		at := event.Position{Aggregate: e.Aggregate, Partition: e.Partition, Offset: e.Offset}
 		letters = append(letters, runner.PendingEvent{Event: at})
 	}

@@ -12,7 +12,7 @@ import (
 
 // checkCoverage fails if Kafka has events under the prefix that the backup would omit, unless the operator has named
 // their logs.
-func (t *taker) checkCoverage(ctx context.Context) error {
+func (t *incrementWriter) checkCoverage(ctx context.Context) error {
 	for _, log := range t.withoutLogs {
 		if t.backsUp(log) {
 			return fmt.Errorf("%w: --without-aggregate %s: this program has it, so its events cannot be left out",
@@ -46,22 +46,22 @@ func (t *taker) checkCoverage(ctx context.Context) error {
 		event.ErrConfig, strings.Join(topics, ", "), strings.Join(flags, " "))
 }
 
-// backsUp reports whether the program has a log or an aggregate type with the name.
-func (t *taker) backsUp(name string) bool {
+// backsUp reports whether the application has a log or an aggregate type with the name.
+func (t *incrementWriter) backsUp(name string) bool {
 	_, isType := t.Program.Lookup(name)
 	return isType || slices.Contains(t.Program.Names(), name)
 }
 
 // noteOmission adds a sentence to the manifest about data that the increment does not have.
-func (t *taker) noteOmission(what string) {
-	if !slices.Contains(t.Elsewhere, what) {
-		t.Elsewhere = append(t.Elsewhere, what)
+func (t *incrementWriter) noteOmission(description string) {
+	if !slices.Contains(t.Omissions, description) {
+		t.Omissions = append(t.Omissions, description)
 	}
 }
 
 // noteUnknownTypes reports the copied event types that are missing from the increment's schemas. The events themselves
-// are complete, and a program that has the types restores them.
-func (t *taker) noteUnknownTypes() {
+// are complete, and an application that has the types restores them.
+func (t *incrementWriter) noteUnknownTypes() {
 	types := map[string]bool{}
 	for _, c := range t.copiers {
 		maps.Copy(types, c.eventTypes)

@@ -160,17 +160,17 @@ func TestTheFolderOfABackup(t *testing.T) {
 
 	t.Run("a link as the unfinished increment is refused", func(t *testing.T) {
 		dir := t.TempDir()
-		require.NoError(t, os.Symlink(filepath.Dir(newVictim(t)), filepath.Join(dir, unfinished)))
+		require.NoError(t, os.Symlink(filepath.Dir(newVictim(t)), filepath.Join(dir, unfinishedDir)))
 		_, err := Take(t.Context(), live.System, dir)
 		require.ErrorIs(t, err, event.ErrInvalid)
 	})
 
 	t.Run("other links are not written through", func(t *testing.T) {
 		dir := t.TempDir()
-		require.NoError(t, os.Mkdir(filepath.Join(dir, unfinished), 0o700))
+		require.NoError(t, os.Mkdir(filepath.Join(dir, unfinishedDir), 0o700))
 		require.NoError(t, os.Link(newVictim(t), filepath.Join(dir, lockFile)))
 		for _, name := range []string{"school-0-1.jsonl.zst", progressFile + ".new", manifestFile + ".new", sumFile} {
-			require.NoError(t, os.Symlink(newVictim(t), filepath.Join(dir, unfinished, name)))
+			require.NoError(t, os.Symlink(newVictim(t), filepath.Join(dir, unfinishedDir, name)))
 		}
 
 		_, err := Take(t.Context(), live.System, dir)

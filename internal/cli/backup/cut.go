@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
@@ -21,23 +20,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// atOnce is how many partitions are read at the same time.
-const atOnce = 4
+// maxParallelPartitions is the number of partitions that are read at the same time.
+const maxParallelPartitions = 4
 
-// fileEvents is the number of events after which a file is closed. An interruption loses no more than that of each
-// partition.
-var fileEvents int64 = 250_000
+// maxEventsPerFile is the number of events after which a file is closed. After an interruption, at most this many
+// events of each partition have to be copied again.
+var maxEventsPerFile int64 = 250_000
 
-// cut copies the events: steps 1 to 3 of the package's description.
-func (t *taker) cut(ctx context.Context) error {
-	if err := t.each(ctx, (*copier).locate); err != nil {
+// copyCut copies the events: steps 1 to 3 in the package documentation.
+func (t *incrementWriter) copyCut(ctx context.Context) error {
+	if err := t.eachCopier(ctx, (*copier).findStart); err != nil {
 		return err
 	}
 
 	var until time.Time
 	var done atomic.Int64
-	for round := 0; ; round++ {
-		ends, err := t.list(ctx, t.admin.ListEndOffsets)
+	for isFirst := true; ; isFirst = false {
+		ends, err := t.listOffsets(ctx, t.admin.ListEndOffsets)
 		if err != nil {
 			return err
 		}
@@ -47,20 +46,24 @@ func (t *taker) cut(ctx context.Context) error {
 			total += ends.of(t.topics(c.Log).Events, c.Partition) - c.NextEvent
 		}
 
-		var gained atomic.Bool
-		err = t.each(ctx, func(c *copier, ctx context.Context) error {
-			return c.copy(ctx, ends, round > 0, until, func(offsets int64) {
-				gained.Store(true)
-				if round == 0 {
-					t.Progress("copying", done.Add(offsets), total)
-				}
-			})
+		var copiedAny atomic.Bool
+		onCopied := func(offsets int64) {
+			copiedAny.Store(true)
+			if isFirst {
+				t.Progress("copying", done.Add(offsets), total)
+			}
+		}
+		err = t.eachCopier(ctx, func(c *copier, ctx context.Context) error {
+			return c.copy(ctx, ends, !isFirst, until, onCopied)
 		})
-		if err != nil || round > 0 && !gained.Load() {
+		if err != nil {
 			return err
 		}
-		if round == 0 {
+
+		if isFirst {
 			t.Progress("copying", total, total)
+		} else if !copiedAny.Load() {
+			return nil
 		}
 
 		for _, c := range t.copiers {
@@ -71,22 +74,22 @@ func (t *taker) cut(ctx context.Context) error {
 	}
 }
 
-func (t *taker) each(ctx context.Context, f func(*copier, context.Context) error) error {
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(atOnce)
+func (t *incrementWriter) eachCopier(ctx context.Context, f func(*copier, context.Context) error) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxParallelPartitions)
 	for _, c := range t.copiers {
-		all.Go(func() error { return f(c, ctx) })
+		group.Go(func() error { return f(c, ctx) })
 	}
 
-	return all.Wait()
+	return group.Wait()
 }
 
 // copier copies a partition.
 type copier struct {
-	*taker
-	// part is how far it is, saved how far its closed files are.
-	part
-	saved *part
+	*incrementWriter
+	// partitionState is the copier's current progress. saved is the progress up to the last closed file.
+	partitionState
+	saved *partitionState
 	loss  topology.CommandsLoss
 	// nextCommand is the offset of the first command that is not decided within the cut.
 	nextCommand int64
@@ -98,8 +101,8 @@ type copier struct {
 	eventTypes map[string]bool
 }
 
-// locate finds out what has been decided, and whether the log still has what is to be copied.
-func (c *copier) locate(ctx context.Context) error {
+// findStart determines which commands have been decided, and verifies that the log still contains the events to copy.
+func (c *copier) findStart(ctx context.Context) error {
 	topics := c.topics(c.Log)
 	starts, err := partitionlog.Starts(ctx, c.admin, c.Partition, topics.Events)
 	if err != nil {
@@ -112,27 +115,27 @@ func (c *copier) locate(ctx context.Context) error {
 	}
 
 	if start, end := starts[topics.Events], ends[topics.Events]; start > c.NextEvent || end < c.NextEvent {
-		return fmt.Errorf("%w: %s/%d has the offsets %d to %d, but the backup goes on at %d: the log has lost "+
+		return fmt.Errorf("%w: %s/%d has the offsets %d to %d, but the backup continues at %d: the log has lost "+
 			"events (docs/runbook/log-lost.md)",
 			event.ErrCorrupt, topics.Events, c.Partition, start, end, c.NextEvent)
 	}
 
-	recent, err := partitionlog.Since(ctx, c.admin, c.Partition, c.windowBegins().UnixMilli(), topics.Outcomes)
+	recent, err := partitionlog.Since(ctx, c.admin, c.Partition, c.dedupWindowStart().UnixMilli(), topics.Outcomes)
 	if err != nil {
 		return err
 	}
 
 	c.NextOutcome = max(c.NextOutcome, recent[topics.Outcomes], c.loss.Outcomes)
-	var decided kadm.Offset
-	if decided, err = partitionlog.StableOffset(ctx, c.admin, c.processors(), topics.Commands, c.Partition,
-		func(context.Context) error {
-			return nil
-		}); err != nil {
+	keepWaiting := func(context.Context) error { return nil } // a backup never ends a processor's transaction
+	decided, err := partitionlog.StableOffset(ctx, c.admin, c.processorGroup(), topics.Commands, c.Partition,
+		keepWaiting)
+	if err != nil {
 		return err
 	}
 
 	c.nextCommand = max(decided.At, c.loss.Next)
-	if decided.At < 0 { // the group's offsets have expired, so the last outcome tells, as it does a processor
+	if decided.At < 0 {
+		// The group's offsets have expired. Use the last outcome instead, as a processor does.
 		for o, err := range c.outcomes(ctx, c.loss.Outcomes, ends[topics.Outcomes]) {
 			c.nextCommand = max(c.nextCommand, o.CommandOffset+1)
 			if err != nil {
@@ -144,17 +147,17 @@ func (c *copier) locate(ctx context.Context) error {
 	return nil
 }
 
-// errEnough ends a read early.
-var errEnough = errors.New("enough")
+// errStopReading ends a read early.
+var errStopReading = errors.New("stop reading")
 
-// copy copies whole commands up to the ends. If it is limited, it stops before the first one that was recorded after
-// until. It calls gained with the number of offsets of each command that has events.
+// copy copies whole commands up to the given end offsets. If limited is true, it stops before the first command that
+// was recorded after until. For each command with events, it calls onCopied with the number of offsets it advanced.
 func (c *copier) copy(
 	ctx context.Context,
 	ends offsets,
 	limited bool,
 	until time.Time,
-	gained func(offsets int64),
+	onCopied func(offsets int64),
 ) (err error) {
 	topics := c.topics(c.Log)
 	span := partitionlog.Span{
@@ -173,7 +176,7 @@ func (c *copier) copy(
 	}()
 	pull, stop := iter.Pull2(c.outcomes(ctx, c.NextOutcome, ends.of(topics.Outcomes, c.Partition)))
 	defer stop()
-	join := &outcomeJoin{to: c, pull: pull}
+	join := &outcomeJoin{copier: c, pull: pull}
 	var names record.Names
 	var current command
 	err = partitionlog.Read(ctx, c.kafka, span, nil, func(r *kgo.Record) error {
@@ -185,7 +188,7 @@ func (c *copier) copy(
 
 		c.complete = limited && e.RecordedTime.After(until)
 		if c.complete {
-			return errEnough
+			return errStopReading
 		}
 
 		c.eventTypes[e.Type] = true
@@ -195,29 +198,33 @@ func (c *copier) copy(
 			return nil
 		}
 
-		gained(e.Offset + 1 - c.NextEvent)
+		onCopied(e.Offset + 1 - c.NextEvent)
 		err := c.add(&current, join)
 		current = command{events: current.events[:0]}
 		return err
 	})
-	if err == nil || errors.Is(err, errEnough) {
-		_, err = join.through(c.nextCommand - 1)
+	fail := func(err error) error { return fmt.Errorf("copy %s/%d: %w", topics.Events, c.Partition, err) }
+	if err != nil && !errors.Is(err, errStopReading) {
+		return fail(err)
 	}
-	if err == nil {
-		err = c.closeFile()
+
+	// Copy the commands without events that follow the last event.
+	if _, err := join.advanceTo(c.nextCommand - 1); err != nil {
+		return fail(err)
 	}
-	if err != nil {
-		return fmt.Errorf("copy %s/%d: %w", topics.Events, c.Partition, err)
+
+	if err := c.closeFile(); err != nil {
+		return fail(err)
 	}
 
 	return nil
 }
 
-// add copies a command with events, after the eventless ones before it.
+// add copies a command with events, and any earlier commands without events.
 func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
 	last := &cmd.events[len(cmd.events)-1]
 	if last.Offset >= c.loss.Events { // otherwise its command offset is from before a loss
-		if cmd.digest, err = join.through(last.CommandOffset); err != nil {
+		if cmd.digest, err = join.advanceTo(last.CommandOffset); err != nil {
 			return err
 		}
 
@@ -238,7 +245,7 @@ func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
 		c.Latest = last.RecordedTime
 	}
 
-	if c.out.Events >= fileEvents {
+	if c.out.Events >= maxEventsPerFile {
 		return c.closeFile()
 	}
 
@@ -247,9 +254,8 @@ func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
 
 func (c *copier) write(cmd *command) (err error) {
 	if c.out == nil {
-		if c.out, err = createFile(
-			filepath.Join(c.dir, fmt.Sprintf("%s-%d-%d.jsonl.zst", c.Log, c.Partition, len(c.Files)+1)),
-			c.prefix); err != nil {
+		name := fmt.Sprintf("%s-%d-%d.jsonl.zst", c.Log, c.Partition, len(c.Files)+1)
+		if c.out, err = createFile(filepath.Join(c.dir, name), c.prefix); err != nil {
 			return err
 		}
 	}
@@ -269,5 +275,5 @@ func (c *copier) closeFile() error {
 	}
 
 	c.Files = append(c.Files, out.file)
-	return c.save(c)
+	return c.saveProgress(c)
 }

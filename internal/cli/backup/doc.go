@@ -1,29 +1,31 @@
-// Package backup puts the events of a running system into files, and brings them back into another (docs/backup.md,
-// docs/adr/0041).
+// Package backup copies the events of a running system to files, and restores them into another system
+// (docs/backup.md, docs/adr/0041).
 //
 // # Backup
 //
-// [Take] adds an increment to a folder. Each is a consistent cut: it has no effect without its cause, and lists the
-// reactions that were still owed. The order of its steps makes it so, without a pause and without a common clock:
+// [Take] adds an increment to a folder. Each increment is a consistent cut: if it contains an effect, it also contains
+// the cause, and it lists the reactions that were still pending. The order of the steps guarantees this, without
+// pausing the system and without a common clock:
 //
-//  1. Note which commands the processors have decided.
-//  2. Copy the events up to the ends of all partitions. T is the latest recorded time among them.
-//  3. Copy further events up to T, in rounds, until a round finds none. A cause is recorded before its effect and
-//     committed before it, so the causes of all that is copied are copied now (cut.go).
-//  4. Ask what each reactor has not done for these events: those that it has not read or has parked, and its commands
-//     that were not decided within the cut (reactors.Reactor.Owed). Note how far the subscribers are (consumers.go).
+//  1. Record which commands the processors have decided.
+//  2. Copy the events up to the ends of all partitions. T is the latest recorded time among these events.
+//  3. Copy further events up to T, and repeat until an iteration finds no more. A cause is recorded and committed
+//     before its effect, so the causes of all copied events have now been copied too (cut.go).
+//  4. Record the pending work of each reactor for these events: its unread events, its dead letters, and its commands
+//     that were not decided within the cut (reactors.Reactor.Pending). Record the subscribers' progress (consumers.go).
 //
 // # Restore
 //
-// A backup is first checked as by [Verify]: its manifests (validate.go), its checksums and its lines (verify.go,
-// sequence.go).
+// A restore first checks the backup as [Verify] does: its manifests (validate.go), its checksums and its lines
+// (verify.go, sequence.go).
 //
 // A [Restorer] then reads its source twice, as one sequence of commands in the order of their recorded times
-// (merge.go). The first time it only checks them, and adds up a checksum for each new partition (place.go). The second
-// time it writes them, in Kafka transactions that also have its progress (write.go). What was owed becomes dead letters
-// that are due, so the reactors derive and sign the commands themselves. Then it reads the topics back, compares the
-// checksums, and sets the consumers' offsets (finish.go). Until then, no role starts.
+// (merge.go). The first pass only checks the commands and computes a checksum for each new partition (place.go). The
+// second pass writes them, in Kafka transactions that also contain the progress of the restore (write.go). Pending
+// reactions become dead letters that are due for a retry, so the reactors derive and sign the commands themselves.
+// Finally, the Restorer reads the topics back, compares the checksums, and sets the consumers' offsets (finish.go). No
+// role starts before that is done.
 //
-// The events of another store take the same way, once they are checked and sorted (foreign.go). Their recorded times
-// are raised where these would not keep the order of the source (foreign_order.go).
+// Events that are imported from another store ("foreign" events) take the same path after they are checked and sorted
+// (foreign.go). Their recorded times are raised where that is needed to keep the source's order (foreign_order.go).
 package backup

@@ -9,14 +9,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Exclusions counts the effects of Options.Without and Options.WithoutAggregates.
+// Exclusions counts the effects of Options.WithoutTenants and Options.WithoutAggregates.
 type Exclusions struct {
 	// LeftOut is the number of events that are not restored.
 	LeftOut int64 `json:"leftOut"`
 	// Anonymized is the number of events in shared streams whose metadata about an excluded tenant was removed.
 	Anonymized int64 `json:"anonymized,omitempty"`
 	// Mentions is the number of events in shared streams whose data or stream ID contains the name of an excluded
-	// tenant. A restore never changes these. MentionedIn has the first few of their streams.
+	// tenant. A restore never changes these events. MentionedIn lists the first ten of their streams.
 	Mentions    int64    `json:"mentions,omitempty"`
 	MentionedIn []string `json:"mentionedIn,omitempty"`
 }
@@ -27,9 +27,10 @@ const maxMentionedIn = 10
 type excluder struct {
 	Exclusions
 	tenants, aggregates []string
-	// The tenants and aggregate types that the source has.
+	// foundTenants and foundAggregates contain the excluded names that occur in the source.
 	foundTenants, foundAggregates map[string]bool
-	// origins are the shared events of excluded principals. Reactions have inherited their correlation ID and trace.
+	// origins are the shared events of excluded principals. Reactions to these events have inherited their correlation
+	// ID and trace.
 	origins map[string]bool
 }
 
@@ -51,14 +52,14 @@ func (x *excluder) apply(c *command) bool {
 			x.excludesAggregate(c.events[i].Aggregate)
 		}
 
-		if !c.eventless() {
+		if !c.isEventless() {
 			x.LeftOut += int64(len(c.events))
 		}
 
 		return false
 	}
 
-	x.noteOrigins(c) // first, because reactions to an excluded aggregate type can stay
+	x.noteOrigins(c) // before events are dropped, because reactions to a dropped event may be kept
 	if len(x.aggregates) > 0 && !x.dropAggregates(c) {
 		return false
 	}
@@ -69,7 +70,7 @@ func (x *excluder) apply(c *command) bool {
 	return true
 }
 
-// checkUsed refuses names that have matched nothing, because they are probably misspelled.
+// checkUsed rejects names that have matched nothing, because they are probably misspelled.
 func (x *excluder) checkUsed() error {
 	for _, tenant := range x.tenants {
 		if tenant == "" || !x.foundTenants[tenant] {
@@ -97,7 +98,7 @@ func (x *excluder) excludesAggregate(name string) bool {
 
 // dropAggregates removes the events of excluded aggregate types, and reports whether the command has others.
 func (x *excluder) dropAggregates(c *command) bool {
-	if c.eventless() {
+	if c.isEventless() {
 		return !x.excludesAggregate(c.events[0].Aggregate)
 	}
 
@@ -123,7 +124,7 @@ func repairTransaction(c *command, subjectExcluded bool) {
 		c.digest = nil // the command cannot be repeated without its subject
 	}
 
-	// With one stream left, the program may have no boundary any more.
+	// With one stream left, the application may no longer have a boundary.
 	subject := event.Address{Tenant: first.Tenant, Aggregate: transaction.Aggregate, Stream: transaction.Stream}
 	if !slices.ContainsFunc(c.events, func(e event.Envelope) bool { return e.Address() != subject }) {
 		transaction = event.Transaction{}
@@ -139,7 +140,7 @@ func repairTransaction(c *command, subjectExcluded bool) {
 // command is still needed. Its events must stay, because the stream's state depends on them.
 func (x *excluder) anonymize(c *command) bool {
 	caused := x.causedByTenant(&c.events[0])
-	if c.eventless() {
+	if c.isEventless() {
 		return !caused
 	}
 
@@ -168,7 +169,7 @@ func (x *excluder) causedByTenant(e *event.Envelope) bool {
 // noteOrigins remembers the shared events with which a principal of an excluded tenant has begun a chain of reactions.
 func (x *excluder) noteOrigins(c *command) {
 	first := &c.events[0]
-	if c.eventless() || first.Tenant != "" || first.Origin != "" || !x.principalOfTenant(first.Principal) {
+	if c.isEventless() || first.Tenant != "" || first.Origin != "" || !x.principalOfTenant(first.Principal) {
 		return
 	}
 
@@ -190,10 +191,10 @@ func (x *excluder) removeCause(e *event.Envelope) {
 	e.TraceParent = ""
 }
 
-// removeUnit removes the unit of an experiment if it is one of an excluded tenant, and reports whether it did.
+// removeUnit removes the unit of an experiment if the unit belongs to an excluded tenant, and reports whether it did.
 func (x *excluder) removeUnit(e *event.Envelope, causedByTenant bool) bool {
 	assignment, unit, found := strings.Cut(e.Variant, "@")
-	if !found || !causedByTenant && !x.qualifiedByTenant(unit) {
+	if !found || (!causedByTenant && !x.qualifiedByTenant(unit)) {
 		return false
 	}
 

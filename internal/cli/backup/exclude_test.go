@@ -63,7 +63,7 @@ func TestRemainsOfATenant(t *testing.T) {
 
 	t.Run("reactions to its events are dropped if they have no events", func(t *testing.T) {
 		outcome := event.Outcome{Aggregate: "ticket", Stream: "t", Origin: "gone/student/ada/3"}
-		l := eventless(&outcome).line(0, "cqrsflow")
+		l := eventlessCommand(&outcome).line(0, "cqrsflow")
 		read := &command{events: []event.Envelope{l.envelope()}}
 		require.False(t, newExcluder(Options{WithoutTenants: []string{"gone"}}).apply(read))
 	})
@@ -112,7 +112,7 @@ func TestARestoreKeepsTheOriginsOfOutcomes(t *testing.T) {
 	const origin = "acme/course/go/1"
 	f := newForgery(t)
 	f.edit(1, 1, func(lines []string) []string {
-		outcome, err := parseOwnLine([]byte(lines[0]))
+		outcome, err := parseBackupLine([]byte(lines[0]))
 		require.NoError(t, err)
 		outcome.Origin = origin
 		outcome.RecordedTime = time.Now() // within the deduplication window
@@ -126,7 +126,7 @@ func TestARestoreKeepsTheOriginsOfOutcomes(t *testing.T) {
 
 	dir := t.TempDir()
 	l.take(dir)
-	manifests, err := open(dir, 0)
+	manifests, err := readManifests(dir, 0)
 	require.NoError(t, err)
 	var origins []string
 	require.NoError(t, merge(runsOf(manifests), byRecordedTime, func(c *command) error {

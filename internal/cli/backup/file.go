@@ -16,7 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// file is a file of an increment.
+// file describes a file of an increment in the manifest.
 type file struct {
 	Name   string `json:"name"`
 	SHA256 string `json:"sha256"`
@@ -26,8 +26,8 @@ type file struct {
 	Lines int64 `json:"lines,omitempty"`
 }
 
-// window is that of the compression. It is small, because a restore has a file of every partition open.
-const window = 256 << 10
+// compressionWindow is the zstd window in bytes. It is small, because a restore keeps one file of every partition open.
+const compressionWindow = 256 << 10
 
 // fileWriter writes commands as compressed JSON lines.
 type fileWriter struct {
@@ -39,8 +39,9 @@ type fileWriter struct {
 	json   *json.Encoder
 }
 
-// createAnew replaces whatever has the name, so that a link that was planted there is never followed.
-func createAnew(path string) (*os.File, error) {
+// createExclusive removes any existing entry and creates a new file, so it never follows a link that an attacker has
+// placed at path.
+func createExclusive(path string) (*os.File, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -49,7 +50,7 @@ func createAnew(path string) (*os.File, error) {
 }
 
 func createFile(path, prefix string) (*fileWriter, error) {
-	out, err := createAnew(path)
+	out, err := createExclusive(path)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +60,8 @@ func createFile(path, prefix string) (*fileWriter, error) {
 
 func newFileWriter(out *os.File, prefix string) *fileWriter {
 	w := &fileWriter{file: file{Name: filepath.Base(out.Name())}, prefix: prefix, out: out, sum: sha256.New()}
-	// the options are valid
-	w.zip, _ = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithWindowSize(window),
+	// NewWriter cannot fail, because the options are valid.
+	w.zip, _ = zstd.NewWriter(io.MultiWriter(out, w.sum), zstd.WithWindowSize(compressionWindow),
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	w.json = json.NewEncoder(w.zip)
 	return w
@@ -68,13 +69,14 @@ func newFileWriter(out *os.File, prefix string) *fileWriter {
 
 func (w *fileWriter) write(c *command) error {
 	for i := range c.events {
-		if err := w.json.Encode(new(c.line(i, w.prefix))); err != nil {
+		l := c.line(i, w.prefix)
+		if err := w.json.Encode(&l); err != nil {
 			return err
 		}
 	}
 
 	w.Lines += int64(len(c.events))
-	if !c.eventless() {
+	if !c.isEventless() {
 		w.Events += int64(len(c.events))
 	}
 
@@ -82,38 +84,51 @@ func (w *fileWriter) write(c *command) error {
 }
 
 // close makes the file durable, and completes its description.
-func (w *fileWriter) close() (err error) {
-	if err = w.zip.Close(); err == nil {
-		w.Bytes, err = w.out.Seek(0, io.SeekCurrent)
-	}
-	if err == nil {
-		err = w.out.Sync()
-	}
-
+func (w *fileWriter) close() error {
+	flushErr := w.flush()
 	w.SHA256 = hex.EncodeToString(w.sum.Sum(nil))
-	return errors.Join(err, w.out.Close())
+	return errors.Join(flushErr, w.out.Close())
 }
 
-// writeFile replaces a small file, atomically and durably.
-func writeFile(path string, data []byte) error {
-	f, err := createAnew(path + ".new")
+// flush ends the compressed stream, records the file's size, and syncs the file to disk.
+func (w *fileWriter) flush() error {
+	if err := w.zip.Close(); err != nil {
+		return err
+	}
+
+	size, err := w.out.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return err
 	}
 
-	if _, err = f.Write(data); err == nil {
-		err = f.Sync()
-	}
+	w.Bytes = size
+	return w.out.Sync()
+}
 
-	if err = errors.Join(err, f.Close()); err != nil {
+// writeFile replaces a small file, atomically and durably.
+func writeFile(path string, data []byte) error {
+	f, err := createExclusive(path + ".new")
+	if err != nil {
 		return err
 	}
 
-	return rename(f.Name(), path)
+	if _, err := f.Write(data); err != nil {
+		return errors.Join(err, f.Close())
+	}
+
+	if err := f.Sync(); err != nil {
+		return errors.Join(err, f.Close())
+	}
+
+	if err := f.Close(); err != nil {
+		return err
+	}
+
+	return renameDurably(f.Name(), path)
 }
 
-// rename is durable.
-func rename(from, to string) error {
+// renameDurably renames a file or folder, and syncs the parent folder so that the new name survives a crash.
+func renameDurably(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
@@ -128,11 +143,11 @@ func rename(from, to string) error {
 
 func checksum(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
 
-// maxLine is more than the largest event (ProcessorConfig.EventBytes) takes in base64.
+// maxLine is the maximum length of a line in bytes. The largest event (ProcessorConfig.EventBytes) fits in base64.
 const maxLine = 150 << 20
 
-// eachLine calls f with the lines of a file, which is compressed if its name ends in .zst. Errors of f get the file's
-// name and the line's number.
+// eachLine calls f with the lines of a file, which is compressed if its name ends in .zst. It adds the file name and
+// the line number to errors from f.
 func eachLine(path string, f func([]byte) error) error {
 	in, err := os.Open(path)
 	if err != nil {
@@ -149,15 +164,17 @@ func eachLineOf(text io.Reader, path string, f func([]byte) error) error {
 		text = zip
 	}
 
-	lines, n := bufio.NewScanner(text), 1
-	for lines.Buffer(nil, maxLine); lines.Scan(); n++ {
+	lines := bufio.NewScanner(text)
+	lines.Buffer(nil, maxLine)
+	number := 1
+	for ; lines.Scan(); number++ {
 		if err := f(lines.Bytes()); err != nil {
-			return fmt.Errorf("%s, line %d: %w", path, n, err)
+			return fmt.Errorf("%s, line %d: %w", path, number, err)
 		}
 	}
 
 	if err := lines.Err(); err != nil {
-		return fmt.Errorf("%s, line %d: %w", path, n, err)
+		return fmt.Errorf("%s, line %d: %w", path, number, err)
 	}
 
 	return nil

@@ -21,31 +21,32 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// finish follows the last event. Each of its steps can be repeated.
+// finish completes a restore after the last event has been written. Each of its steps can be repeated safely.
 func (w *writer) finish(ctx context.Context) error {
 	if err := w.skipCommands(ctx); err != nil {
 		return err
 	}
 
-	ends, err := w.compare(ctx)
+	ends, err := w.verifyWritten(ctx)
 	if err != nil {
 		return err
 	}
 
-	for _, d := range w.reactors {
+	for _, reactor := range w.reactors {
 		next := kadm.Offsets{}
-		for log := range d.wants {
-			next[w.topics(log).Events] = ends.Offsets()[w.topics(log).Events]
+		for log := range reactor.wants {
+			topic := w.topics(log).Events
+			next[topic] = ends.Offsets()[topic]
 		}
 
-		if err := w.commitOffsets(ctx, runner.GroupID(w.prefix, d.name, 1), next); err != nil {
+		if err := w.commitOffsets(ctx, runner.GroupID(w.prefix, reactor.name, consumerVersion), next); err != nil {
 			return err
 		}
 	}
 
-	for _, s := range w.Program.Subscribers {
-		if err := w.resume(ctx, s, ends); err != nil {
-			return fmt.Errorf("resume the subscriber %s: %w", s.Name, err)
+	for _, subscriber := range w.Program.Subscribers {
+		if err := w.resumeSubscriber(ctx, subscriber, ends); err != nil {
+			return fmt.Errorf("resume the subscriber %s: %w", subscriber.Name, err)
 		}
 	}
 
@@ -66,122 +67,160 @@ func (w *writer) commitOffsets(ctx context.Context, group string, next kadm.Offs
 	return nil
 }
 
-// skipCommands moves each commands topic past the numbers that the restored commands have got, because read-your-writes
-// needs positions that only grow. Kafka has no other way to do that than empty records, which take a few bytes each.
+// fillerBatchSize is the number of empty records that skipCommands writes at a time.
+const fillerBatchSize = 50_000
+
+// skipCommands advances each commands topic past the offsets that were assigned to the restored commands, because
+// read-your-writes needs positions that only grow. In Kafka, the only way to do that is to write empty records, which
+// take a few bytes each.
 func (w *writer) skipCommands(ctx context.Context) error {
-	ends, err := w.list(ctx, w.admin.ListEndOffsets)
+	if err := w.writeFillers(ctx); err != nil {
+		return err
+	}
+
+	ends, err := w.listOffsets(ctx, w.admin.ListEndOffsets)
 	if err != nil {
 		return err
 	}
 
-	client, err := kafkaclient.New(w.producing()...)
+	published, err := w.countPublishedCommands(ctx, ends)
+	if err != nil {
+		return err
+	}
+
+	if published > 0 {
+		w.Logger.Warn(
+			"commands that were published during the restore are never decided; their senders must repeat them",
+			"commands", published)
+	}
+
+	next := kadm.Offsets{}
+	for _, log := range w.Program.Names() {
+		topic := w.topics(log).Commands
+		next[topic] = ends.Offsets()[topic]
+	}
+
+	// Keep the last record, because the embedded Kafka loses the offsets of an empty partition when it stops.
+	var deleteBefore kadm.Offsets
+	next.Each(func(o kadm.Offset) { deleteBefore.AddOffset(o.Topic, o.Partition, max(0, o.At-1), -1) })
+	_, _ = w.admin.DeleteRecords(ctx, deleteBefore) // without the permission to delete them, the records expire later
+	return w.commitOffsets(ctx, w.processorGroup(), next)
+}
+
+// writeFillers writes empty records until each commands partition is as long as its number of restored commands.
+func (w *writer) writeFillers(ctx context.Context) error {
+	ends, err := w.listOffsets(ctx, w.admin.ListEndOffsets)
+	if err != nil {
+		return err
+	}
+
+	client, err := kafkaclient.New(w.producerOptions()...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	for at, n := range w.numbers {
+
+	for at, count := range w.commandCounts {
 		topic := w.topics(at.Aggregate).Commands
-		for missing := n - ends.of(topic, at.Partition); missing > 0; {
-			empty := make([]*kgo.Record, min(missing, 50_000))
-			for i := range empty {
-				empty[i] = &kgo.Record{Topic: topic, Partition: at.Partition}
+		missing := count - ends.of(topic, at.Partition)
+		for missing > 0 {
+			fillers := make([]*kgo.Record, min(missing, fillerBatchSize))
+			for i := range fillers {
+				fillers[i] = &kgo.Record{Topic: topic, Partition: at.Partition}
 			}
 
-			if err := client.ProduceSync(ctx, empty...).FirstErr(); err != nil {
+			if err := client.ProduceSync(ctx, fillers...).FirstErr(); err != nil {
 				return fmt.Errorf("write to %s: %w", topic, err)
 			}
 
-			missing -= int64(len(empty))
+			missing -= int64(len(fillers))
 		}
 	}
 
-	if ends, err = w.list(ctx, w.admin.ListEndOffsets); err != nil {
-		return err
-	}
-
-	next := kadm.Offsets{}
-	foreign := 0
-	for _, log := range w.Program.Names() {
-		topic := w.topics(log).Commands
-		next[topic] = ends.Offsets()[topic]
-		for n := int32(0); n < w.partitions && err == nil; n++ {
-			err = partitionlog.Read(ctx, w.kafka, partitionlog.Span{
-				Topic:     topic,
-				Partition: n,
-				To:        ends.of(topic, n),
-			}, nil, func(r *kgo.Record) error {
-				foreign += min(1, len(r.Headers))
-				return nil
-			})
-		}
-	}
-
-	if err != nil {
-		return err
-	}
-
-	if foreign > 0 {
-		w.Logger.Warn(
-			"commands that were published during the restore are never decided; their senders must repeat them",
-			"commands", foreign)
-	}
-
-	// The last one stays, because the embedded Kafka forgets the offsets of an empty partition when it stops.
-	var unneeded kadm.Offsets
-	next.Each(func(o kadm.Offset) { unneeded.AddOffset(o.Topic, o.Partition, max(0, o.At-1), -1) })
-	_, _ = w.admin.DeleteRecords(ctx, unneeded) // without the right to, they expire
-	return w.commitOffsets(ctx, w.processors(), next)
+	return nil
 }
 
-// compare reads all events back, and returns the ends up to which it has.
-func (w *writer) compare(ctx context.Context) (offsets, error) {
-	ends, err := w.list(ctx, w.admin.ListEndOffsets)
+// countPublishedCommands counts the real commands in the commands topics. Unlike the empty records, they have headers.
+func (w *writer) countPublishedCommands(ctx context.Context, ends offsets) (int, error) {
+	published := 0
+	count := func(r *kgo.Record) error {
+		if len(r.Headers) > 0 {
+			published++
+		}
+
+		return nil
+	}
+	for _, log := range w.Program.Names() {
+		topic := w.topics(log).Commands
+		for partition := range w.partitions {
+			span := partitionlog.Span{Topic: topic, Partition: partition, To: ends.of(topic, partition)}
+			if err := partitionlog.Read(ctx, w.kafka, span, nil, count); err != nil {
+				return 0, err
+			}
+		}
+	}
+
+	return published, nil
+}
+
+// verifyWritten reads all events back and compares them with the plan. It returns the end offsets up to which it read.
+func (w *writer) verifyWritten(ctx context.Context) (offsets, error) {
+	ends, err := w.listOffsets(ctx, w.admin.ListEndOffsets)
 	if err != nil {
 		return ends, err
 	}
 
 	var done atomic.Int64
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(atOnce)
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxParallelPartitions)
 	for _, log := range w.Program.Names() {
-		for n := range w.partitions {
-			all.Go(func() error {
-				var got tally
-				var names record.Names
-				var e event.Envelope
-				var buf []byte
-				span := partitionlog.Span{
-					Topic:     w.topics(log).Events,
-					Partition: n,
-					To:        ends.of(w.topics(log).Events, n),
-				}
-				err := partitionlog.Read(ctx, w.kafka, span, nil, func(r *kgo.Record) error {
-					err := record.ParseEvent(r, log, &names, &e)
-					for _, b := range w.backlogs {
-						b.locate(&e)
-					}
-
-					buf = got.add(&e, buf)
-					return err
-				})
-				if want := w.want[event.Position{Aggregate: log, Partition: n}]; err == nil && got != want {
-					err = fmt.Errorf("%w: %s/%d has %d events, the backup %d, and they differ: something else has "+
-						"written to it; delete the topics %s.*",
-						event.ErrCorrupt, span.Topic, n, got.events, want.events, w.prefix)
-				}
-
-				w.Progress("comparing", done.Add(got.events), w.Events)
+		for partition := range w.partitions {
+			group.Go(func() error {
+				events, err := w.verifyPartition(ctx, log, partition, ends)
+				w.Progress("comparing", done.Add(events), w.Events)
 				return err
 			})
 		}
 	}
 
-	return ends, all.Wait()
+	return ends, group.Wait()
 }
 
-// resume gives a subscriber its checkpoints and its dead letters, or removes old ones if it had never run.
-func (w *writer) resume(ctx context.Context, s program.Subscriber, ends offsets) error {
-	model := s.Projection.Model
+// verifyPartition compares one partition with the plan. It returns the number of events read, also with an error.
+func (w *writer) verifyPartition(ctx context.Context, log string, partition int32, ends offsets) (int64, error) {
+	var got tally
+	var names record.Names
+	var e event.Envelope
+	var buf []byte
+	topic := w.topics(log).Events
+	span := partitionlog.Span{Topic: topic, Partition: partition, To: ends.of(topic, partition)}
+	err := partitionlog.Read(ctx, w.kafka, span, nil, func(r *kgo.Record) error {
+		err := record.ParseEvent(r, log, &names, &e)
+		for _, b := range w.backlogs {
+			b.locate(&e)
+		}
+
+		buf = got.add(&e, buf)
+		return err
+	})
+	if err != nil {
+		return got.events, err
+	}
+
+	want := w.want[event.Position{Aggregate: log, Partition: partition}]
+	if got != want {
+		return got.events, fmt.Errorf("%w: %s/%d has %d events, the backup %d, and they differ: something else has "+
+			"written to it; delete the topics %s.*",
+			event.ErrCorrupt, topic, partition, got.events, want.events, w.prefix)
+	}
+
+	return got.events, nil
+}
+
+// resumeSubscriber stores a subscriber's checkpoints and dead letters. If the subscriber had never run in the source
+// system, resumeSubscriber only removes its old checkpoints and dead letters.
+func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscriber, ends offsets) error {
+	model := subscriber.Projection.Model
 	if err := pgstore.Migrate(ctx, app.StoreConfig(w.Settings, w.Logger), model); err != nil {
 		return err
 	}
@@ -192,29 +231,33 @@ func (w *writer) resume(ctx context.Context, s program.Subscriber, ends offsets)
 	}
 
 	return w.withStore(ctx, func(store *pgstore.Store) error {
-		i := slices.IndexFunc(w.backlogs, func(b *backlog) bool { return b.name == s.Name })
-		if err := store.Reset(ctx, model, 1); err != nil || i < 0 {
+		if err := store.Reset(ctx, model, consumerVersion); err != nil {
 			return err
 		}
 
-		sink, err := store.Sink(model, 1)
+		i := slices.IndexFunc(w.backlogs, func(b *backlog) bool { return b.name == subscriber.Name })
+		if i < 0 {
+			return nil
+		}
+
+		sink, err := store.Sink(model, consumerVersion)
 		if err != nil {
 			return err
 		}
 
 		next := kadm.Offsets{}
-		for log := range s.Projection.Wants {
-			for n := range w.partitions {
+		for log := range subscriber.Projection.Wants {
+			for partition := range w.partitions {
 				topic := w.topics(log).Events
 				b := &runner.Batch{
 					Partition: runner.Partition{
 						Aggregate: log,
 						Source:    runner.Events,
 						Topic:     topic,
-						Number:    n,
+						Number:    partition,
 						TopicID:   ids[topic],
 					},
-					To: runner.Checkpoint{TopicID: ids[topic], Next: ends.of(topic, n), CommandOffset: -1},
+					To: runner.Checkpoint{TopicID: ids[topic], Next: ends.of(topic, partition), CommandOffset: -1},
 				}
 				w.backlogs[i].fillBatch(b)
 				session, err := sink.Open(ctx, b.Partition)
@@ -226,10 +269,11 @@ func (w *writer) resume(ctx context.Context, s program.Subscriber, ends offsets)
 					return err
 				}
 
-				next.AddOffset(topic, n, b.To.Next, -1)
+				next.AddOffset(topic, partition, b.To.Next, -1)
 			}
 		}
 
-		return w.commitOffsets(ctx, runner.GroupID(w.prefix, s.Name, 1), next) // for a backup before it has run
+		// A backup that is taken before the subscriber runs again needs these offsets.
+		return w.commitOffsets(ctx, runner.GroupID(w.prefix, subscriber.Name, consumerVersion), next)
 	})
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -20,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// format is the version of docs/format/backup.md. Readers refuse later ones.
+// format is the version of docs/format/backup.md. Readers reject later versions.
 const format = 1
 
 // The files of an increment besides its events.
@@ -33,31 +32,33 @@ const (
 // manifest describes an increment.
 type manifest struct {
 	Format int `json:"format"`
-	// Previous is the checksum of the manifest before it.
-	Previous string    `json:"previous,omitempty"`
-	Prefix   string    `json:"prefix"`
-	Taken    time.Time `json:"taken"`
-	Parts    []*part   `json:"partitions"`
-	Schemas  file      `json:"schemas"`
-	// Reactors and Subscribers are what these had not done yet, by name.
+	// Previous is the checksum of the previous increment's manifest.
+	Previous   string            `json:"previous,omitempty"`
+	Prefix     string            `json:"prefix"`
+	Taken      time.Time         `json:"taken"`
+	Partitions []*partitionState `json:"partitions"`
+	Schemas    file              `json:"schemas"`
+	// Reactors and Subscribers contain the pending work of each consumer, by name.
 	Reactors    map[string]runner.Pending `json:"reactors"`
 	Subscribers map[string]runner.Pending `json:"subscribers"`
-	// Others is the same for consumers that the program did not have. They can be of any kind.
+	// Others contains the pending work of consumers that the application did not have. They can be of any kind.
 	Others map[string]runner.Pending `json:"others,omitempty"`
-	// Elsewhere is what the system had that is not in the log.
-	Elsewhere []string `json:"elsewhere,omitempty"`
+	// Omissions describes the system's data that the increment does not contain.
+	Omissions []string `json:"elsewhere,omitempty"`
 
+	// dir is the increment's folder, and sum is the checksum of its manifest file.
 	dir, sum string
 }
 
-// part is a partition of a log.
-type part struct {
+// partitionState describes a partition of a log in an increment.
+type partitionState struct {
 	Log       string `json:"log"`
 	Partition int32  `json:"partition"`
-	// TopicID and Generation tell whether offsets still mean the same.
+	// TopicID and Generation identify the log that the offsets refer to.
 	TopicID    string `json:"topicId"`
 	Generation int64  `json:"generation,omitempty"`
-	// NextEvent and NextOutcome are where the next increment goes on. Latest is the latest recorded time before that.
+	// NextEvent and NextOutcome are the offsets at which the next increment continues. Latest is the latest recorded
+	// time of the events before NextEvent.
 	NextEvent   int64     `json:"nextEvent"`
 	NextOutcome int64     `json:"nextOutcome"`
 	Latest      time.Time `json:"latest,omitzero"`
@@ -65,87 +66,117 @@ type part struct {
 }
 
 // at returns a position in the partition.
-func (p *part) at(offset int64) event.Position {
+func (p *partitionState) at(offset int64) event.Position {
 	return event.Position{Aggregate: p.Log, Partition: p.Partition, Offset: offset}
 }
 
 func (m *manifest) files() (all []file) {
-	for _, p := range m.Parts {
+	for _, p := range m.Partitions {
 		all = append(all, p.Files...)
 	}
 
 	return append(all, m.Schemas)
 }
 
-// Increment is a point that can be restored. Events and Bytes are what it has added.
+// Increment describes a point in time that can be restored. Events and Bytes count only the data that this increment
+// added.
 type Increment struct {
 	Number int       `json:"number"`
 	Taken  time.Time `json:"taken"`
 	Events int64     `json:"events"`
 	Bytes  int64     `json:"bytes"`
-	// Elsewhere says what has to be saved beside it.
+	// Elsewhere describes the data that the increment does not contain, and that has to be saved separately.
 	Elsewhere []string `json:"elsewhere,omitempty"`
 }
 
 func (m *manifest) describe(number int) Increment {
-	i := Increment{Number: number, Taken: m.Taken, Elsewhere: m.Elsewhere}
+	increment := Increment{Number: number, Taken: m.Taken, Elsewhere: m.Omissions}
 	for _, f := range m.files() {
-		i.Events = i.Events + f.Events
-		i.Bytes = i.Bytes + f.Bytes
+		increment.Events += f.Events
+		increment.Bytes += f.Bytes
 	}
 
-	return i
+	return increment
 }
 
 func incrementName(number int) string { return fmt.Sprintf("%06d", number) }
 
 var isIncrement = regexp.MustCompile(`^[0-9]{6}$`).MatchString
 
-// open returns the manifests of a folder up to a number, or all of them if that is 0. There may be none.
-func open(dir string, upTo int) (all []*manifest, err error) {
+// readManifests returns the manifests of the first upTo increments in a folder, or of all increments if upTo is 0. The
+// result may be empty.
+func readManifests(dir string, upTo int) ([]*manifest, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
 
-	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !isIncrement(e.Name()) })
-	previous := ""
-	for i := 0; i < len(entries) && (upTo == 0 || i < upTo); i++ {
-		m := &manifest{dir: filepath.Join(dir, incrementName(i+1))}
-		text, err := readSmallFile(filepath.Join(m.dir, manifestFile))
-		sum, sumErr := readSmallFile(filepath.Join(m.dir, sumFile))
-		m.sum = checksum(text)
-		if errors.Join(err, sumErr) != nil {
-			return nil, damaged(i+1, errors.Join(err, sumErr))
-		}
-
-		switch err := json.Unmarshal(text, m); {
-		case !strings.HasPrefix(string(sum), m.sum):
-			return nil, damaged(i+1, fmt.Errorf("%s does not have its checksum", filepath.Join(m.dir, manifestFile)))
-		case m.Format > format:
-			return nil, fmt.Errorf("%w: %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
-				event.ErrConfig, m.dir, m.Format, format)
-		case err != nil:
-			return nil, damaged(i+1, err)
-		case m.Previous != previous:
-			return nil, damaged(i+1, fmt.Errorf("%s is from another backup than the increment before it", m.dir))
-		}
-
-		if err := m.validate(all); err != nil {
-			return nil, damaged(i+1, fmt.Errorf("%s: %w", filepath.Join(m.dir, manifestFile), err))
-		}
-
-		all, previous = append(all, m), m.sum
+	increments := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !isIncrement(e.Name()) })
+	count := len(increments)
+	if upTo != 0 {
+		count = min(count, upTo)
 	}
 
-	if upTo > len(all) {
-		return nil, fmt.Errorf("%w: %s has no increment %d; it has %d", event.ErrInvalid, dir, upTo, len(all))
+	var manifests []*manifest
+	for range count {
+		m, err := readNextManifest(dir, manifests)
+		if err != nil {
+			return nil, err
+		}
+
+		manifests = append(manifests, m)
 	}
 
-	return all, nil
+	if upTo > len(manifests) {
+		return nil, fmt.Errorf("%w: %s has no increment %d; it has %d", event.ErrInvalid, dir, upTo, len(manifests))
+	}
+
+	return manifests, nil
 }
 
-func damaged(number int, err error) error {
+// readNextManifest reads and validates the manifest that follows the earlier ones.
+func readNextManifest(dir string, earlier []*manifest) (*manifest, error) {
+	number := len(earlier) + 1
+	m := &manifest{dir: filepath.Join(dir, incrementName(number))}
+	path := filepath.Join(m.dir, manifestFile)
+	text, textErr := readSmallFile(path)
+	sum, sumErr := readSmallFile(filepath.Join(m.dir, sumFile))
+	if err := errors.Join(textErr, sumErr); err != nil {
+		return nil, damagedError(number, err)
+	}
+
+	m.sum = checksum(text)
+	if !strings.HasPrefix(string(sum), m.sum) {
+		return nil, damagedError(number, fmt.Errorf("%s does not have its checksum", path))
+	}
+
+	// The format is checked before the decoding error, because a later format may be the cause of that error.
+	decodeErr := json.Unmarshal(text, m)
+	if m.Format > format {
+		return nil, fmt.Errorf("%w: %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
+			event.ErrConfig, m.dir, m.Format, format)
+	}
+
+	if decodeErr != nil {
+		return nil, damagedError(number, decodeErr)
+	}
+
+	previousSum := ""
+	if len(earlier) > 0 {
+		previousSum = earlier[len(earlier)-1].sum
+	}
+	if m.Previous != previousSum {
+		return nil, damagedError(number, fmt.Errorf("%s is from another backup than the increment before it", m.dir))
+	}
+
+	if err := m.validate(earlier); err != nil {
+		return nil, damagedError(number, fmt.Errorf("%s: %w", path, err))
+	}
+
+	return m, nil
+}
+
+func damagedError(number int, err error) error {
 	if number > 1 {
 		err = fmt.Errorf("%w; a restore with --increment %d does not need it", err, number-1)
 	}
@@ -153,18 +184,18 @@ func damaged(number int, err error) error {
 	return fmt.Errorf("%w: increment %d of the backup is damaged or incomplete: %w", event.ErrCorrupt, number, err)
 }
 
-// whole returns an error if a file is missing or has another size, because no further increment could be restored. It
-// reads none of them.
-func whole(manifests []*manifest) error {
+// checkFileSizes returns an error if a file is missing or has the wrong size, because a further increment could then
+// not be restored. It does not read the files.
+func checkFileSizes(manifests []*manifest) error {
 	for i, m := range manifests {
 		for _, f := range m.files() {
 			path := filepath.Join(m.dir, filepath.Base(f.Name))
 			info, err := os.Stat(path)
-			if err == nil && info.Size() != f.Bytes {
-				err = fmt.Errorf("%s has %d bytes instead of %d", path, info.Size(), f.Bytes)
-			}
 			if err != nil {
-				return damaged(i+1, err)
+				return damagedError(i+1, err)
+			}
+			if info.Size() != f.Bytes {
+				return damagedError(i+1, fmt.Errorf("%s has %d bytes instead of %d", path, info.Size(), f.Bytes))
 			}
 		}
 	}
@@ -175,14 +206,18 @@ func whole(manifests []*manifest) error {
 // Verify checks that a backup has all its files, unchanged, and that their lines form a complete log. It returns the
 // increments, and needs no server. The error wraps event.ErrCorrupt, or event.ErrNotFound if there is no increment.
 func Verify(ctx context.Context, s System, dir string) (all []Increment, err error) {
-	manifests, err := open(dir, 0)
-	if err == nil && len(manifests) == 0 {
-		_, err = foreignFiles(dir) // it knows a single increment
-		err = cmp.Or(err, fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir))
-	}
-
+	manifests, err := readManifests(dir, 0)
 	if err != nil {
 		return nil, err
+	}
+
+	if len(manifests) == 0 {
+		// foreignFiles returns a more helpful error if dir is the folder of a single increment.
+		if _, err := foreignFiles(dir); err != nil {
+			return nil, err
+		}
+
+		return nil, fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir)
 	}
 
 	for i, m := range manifests {
@@ -192,6 +227,7 @@ func Verify(ctx context.Context, s System, dir string) (all []Increment, err err
 	return all, verify(ctx, s, manifests)
 }
 
+// check verifies the size and the checksum of the file in dir.
 func (f file) check(dir string) error {
 	in, size, err := openRegular(filepath.Join(dir, filepath.Base(f.Name)))
 	if err != nil {
@@ -203,10 +239,12 @@ func (f file) check(dir string) error {
 	}
 
 	sum := sha256.New()
-	_, err = io.Copy(sum, in)
-	if err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
-		err = fmt.Errorf("%s does not have its checksum", in.Name())
+	if _, err := io.Copy(sum, in); err != nil {
+		return err
+	}
+	if hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
+		return fmt.Errorf("%s does not have its checksum", in.Name())
 	}
 
-	return err
+	return nil
 }

@@ -17,10 +17,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// runBytes is how much of another store's events is sorted in memory at a time.
+// runBytes is the approximate number of bytes of imported events that are sorted in memory at a time.
 var runBytes = 32 << 20
 
-// maxProblems is how many wrong lines an error lists. Further ones are logged, so that they need no memory.
+// sortOverhead is the approximate memory, in bytes, that an event needs in the sorter besides its line.
+const sortOverhead = 400
+
+// maxProblems is the number of invalid lines that an error lists. Further lines are logged, so they need no memory.
 const maxProblems = 1000
 
 // sorter checks another store's events, and sorts them into runs by sort key (foreign_order.go).
@@ -28,10 +31,11 @@ type sorter struct {
 	*layout
 	logger *slog.Logger
 	report *ImportReport
-	// without and withoutAggregates are the tenants and aggregate types that the restore leaves out.
-	without, withoutAggregates []string
-	// streams has the last event of each. They are known by a hash, so that ten million fit into memory. A collision
-	// would be reported as a wrong version; there is about one in 400,000 imports of that size, and none the next time.
+	// withoutTenants and withoutAggregates are the tenants and aggregate types that the restore leaves out.
+	withoutTenants, withoutAggregates []string
+	// streams contains the last event of each stream. The keys are hashes, so that ten million streams fit into memory.
+	// A collision is reported as a wrong version. It happens in about one of 400,000 imports of that size, and the next
+	// attempt uses another seed.
 	streams map[uint64]lastEvent
 	seed    maphash.Seed
 	// positioned is whether the first event has a source position; nil before that event.
@@ -53,7 +57,7 @@ type lastEvent struct {
 	sortKey int64
 }
 
-// sortForeign checks all lines of the files, and sets the runs and the report. An error names each wrong line.
+// sortForeign checks all lines of the files, and sets the runs and the report. An error names each invalid line.
 func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 	r.Import = &ImportReport{}
 	s := &sorter{
@@ -63,7 +67,7 @@ func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 		streams: map[uint64]lastEvent{},
 		seed:    maphash.MakeSeed(),
 
-		without:           r.WithoutTenants,
+		withoutTenants:    r.WithoutTenants,
 		withoutAggregates: r.WithoutAggregates,
 	}
 	defer func() { r.runs = s.runs }() // also after an error, because their files must be closed
@@ -89,7 +93,7 @@ func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 		event.ErrInvalid, s.problemCount, strings.Join(s.problems, "\n"))
 }
 
-// readFile notes the problems of a file. It returns only errors that end the import immediately.
+// readFile adds the events of a file, and records its problems. It returns only errors that end the import immediately.
 func (s *sorter) readFile(ctx context.Context, path string) error {
 	file := ImportedFile{Path: path}
 	s.highestKey = math.MinInt64
@@ -103,7 +107,11 @@ func (s *sorter) readFile(ctx context.Context, path string) error {
 		}
 
 		fatal = ctx.Err()
-		if fatal == nil && s.bytes >= runBytes {
+		if fatal != nil {
+			return false
+		}
+
+		if s.bytes >= runBytes {
 			fatal = s.flush()
 		}
 
@@ -136,20 +144,20 @@ func (s *sorter) addProblem(text string) {
 
 // add checks a line, and adds its event to the current command.
 func (s *sorter) add(text []byte) error {
-	var l foreignLine
-	err := l.parse(text)
-	if l.Type == record.OutcomeType { // from a backup's files; it is no event
+	var line foreignLine
+	err := line.parse(text)
+	if line.Type == record.OutcomeType { // a line from a backup's files that is not an event
 		s.report.OutcomeLines++
 		return err
 	}
 
-	// Even a wrong line advances its stream, so that the stream's later lines are not reported, too.
-	previous := s.advance(new(l.envelope()))
+	// Even an invalid line advances its stream, so that the stream's later lines are not reported, too.
+	previous := s.advance(new(line.envelope()))
 	if err != nil {
 		return err
 	}
 
-	e, err := s.eventOf(&l)
+	e, err := s.eventOf(&line)
 	if err != nil {
 		return err
 	}
@@ -168,13 +176,13 @@ func (s *sorter) add(text []byte) error {
 		}
 	}
 
-	if e.Offset, err = s.sortKey(&l, previous); err != nil {
+	if e.Offset, err = s.sortKey(&line, previous); err != nil {
 		return err
 	}
 
 	s.truncateTimes(&e)
 	s.current.events = append(s.current.events, e)
-	s.bytes += len(text) + 400
+	s.bytes += len(text) + sortOverhead
 	if e.LastOfCommand {
 		s.endCommand()
 	}
@@ -182,10 +190,11 @@ func (s *sorter) add(text []byte) error {
 	return nil
 }
 
-// eventOf returns the event of a line, and checks that the program can have it, unless it will be left out.
+// eventOf returns the event of a line, and checks that the application supports the event, unless the restore leaves it
+// out.
 func (s *sorter) eventOf(l *foreignLine) (event.Envelope, error) {
 	e := l.envelope()
-	if slices.Contains(s.without, e.Tenant) || slices.Contains(s.withoutAggregates, e.Aggregate) {
+	if slices.Contains(s.withoutTenants, e.Tenant) || slices.Contains(s.withoutAggregates, e.Aggregate) {
 		return e, nil
 	}
 
@@ -281,7 +290,8 @@ func (s *sorter) endCommand() {
 // flush writes the complete commands as a run. After a problem, it only drops them.
 func (s *sorter) flush() error {
 	commands := s.sorted
-	s.sorted, s.bytes = nil, 0
+	s.sorted = nil
+	s.bytes = 0
 	if s.problemCount > 0 {
 		return nil
 	}
@@ -293,7 +303,7 @@ func (s *sorter) flush() error {
 	}
 
 	s.runs = append(s.runs, &run{sorted: out})
-	_ = os.Remove(out.Name()) // where an open file cannot be removed, Close does it
+	_ = os.Remove(out.Name()) // on systems that cannot remove an open file, Restorer.Close removes it
 
 	w := newFileWriter(out, "")
 	for _, c := range commands {

@@ -24,7 +24,8 @@ const eventFileNames = "*.jsonl, *.ndjson or *.json, optionally with .gz or .zst
 var isEventFile = regexp.MustCompile(`(?i)\.(jsonl|ndjson|json)(\.gz|\.zst)?$`).MatchString
 
 // foreignFiles returns the files of another store's events at a path: the file itself, or all files below a folder,
-// sorted by name. A backup has none. Any other entry of the folder is an error, because it may contain events.
+// sorted by name. For the folder of a backup, it returns no files. Any other entry of the folder is an error, because
+// it may contain events.
 func foreignFiles(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -61,7 +62,7 @@ func foreignFiles(path string) ([]string, error) {
 func isBackup(dir string, entries []os.DirEntry) bool {
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
 		name := e.Name()
-		if name == lockFile || name == unfinished || name == incrementName(1) {
+		if name == lockFile || name == unfinishedDir || name == incrementName(1) {
 			return true
 		}
 
@@ -173,8 +174,8 @@ func eachForeignLine(path string, f func(number int, text []byte) bool) error {
 	return nil
 }
 
-// decompress returns the text of a file, with all members of gzip or frames of zstd. The first bytes count as well as
-// the name, because a pipe has no extension.
+// decompress returns the text of a file, with all members of gzip or frames of zstd. It detects the compression by the
+// first bytes as well as by the name, because a pipe has no extension.
 func decompress(in *bufio.Reader, path string) (io.ReadCloser, error) {
 	start, _ := in.Peek(len(zstdMagic)) // a later read returns the error
 	extension := strings.ToLower(filepath.Ext(path))

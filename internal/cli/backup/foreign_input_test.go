@@ -114,7 +114,7 @@ func TestImportReadsAllItsInput(t *testing.T) {
 	}
 
 	t.Run("refuses an unfinished backup", func(t *testing.T) {
-		_, err := l.checkInput(inputFolder(t, map[string]string{unfinished + "/a.jsonl": line("a")}))
+		_, err := l.checkInput(inputFolder(t, map[string]string{unfinishedDir + "/a.jsonl": line("a")}))
 		require.ErrorContains(t, err, "neither a complete backup")
 	})
 

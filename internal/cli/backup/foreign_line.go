@@ -153,11 +153,12 @@ func (l *foreignLine) check() error {
 	return nil
 }
 
-// event returns the event of a checked line. A body in JSON becomes protobuf, which outlives the renaming of fields.
+// event returns the event of a checked line. A body in JSON becomes protobuf, which stays readable when fields are
+// renamed.
 func (l *foreignLine) event(types map[string]*aggregates.Type) (event.Envelope, error) {
 	e := l.envelope()
-	t := types[e.Aggregate]
-	if t == nil || !slices.Contains(t.Events, e.Type) { // layout.place reports it
+	aggregate := types[e.Aggregate]
+	if aggregate == nil || !slices.Contains(aggregate.Events, e.Type) { // layout.place reports it
 		return e, nil
 	}
 
@@ -166,7 +167,7 @@ func (l *foreignLine) event(types map[string]*aggregates.Type) (event.Envelope, 
 		e.ContentType, e.Data = record.JSON, l.Data
 	}
 
-	messageType := t.Messages[e.Type]
+	messageType := aggregate.Messages[e.Type]
 	if messageType == nil { // the event type is retired
 		return e, nil
 	}

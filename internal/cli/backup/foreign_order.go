@@ -30,7 +30,7 @@ func (r *Restorer) eachCommand(f func(*command) error) error {
 }
 
 // importClock expresses the order of another store's commands in their recorded times. Projections and later restores
-// merge partitions by nothing else, so commands of different streams must not have equal or decreasing times.
+// merge partitions only by these times, so commands of different streams must not have equal or decreasing times.
 type importClock struct {
 	last        time.Time
 	lastSubject event.Address
@@ -39,24 +39,24 @@ type importClock struct {
 
 // stamp gives all events of the next command one recorded time, which is raised as little as possible.
 func (k *importClock) stamp(c *command) {
-	at := k.last
+	recorded := k.last
 	subject := c.events[0].Subject()
 	if subject != k.lastSubject { // within a stream, the log keeps the order
-		at = at.Add(time.Microsecond)
+		recorded = recorded.Add(time.Microsecond)
 	}
 
 	for i := range c.events {
-		if c.events[i].RecordedTime.After(at) {
-			at = c.events[i].RecordedTime
+		if c.events[i].RecordedTime.After(recorded) {
+			recorded = c.events[i].RecordedTime
 		}
 	}
 
 	for i := range c.events {
 		e := &c.events[i]
-		k.raised.add(e, at.Sub(e.RecordedTime))
-		e.RecordedTime = at
+		k.raised.add(e, recorded.Sub(e.RecordedTime))
+		e.RecordedTime = recorded
 		e.Offset = 0
 	}
 
-	k.last, k.lastSubject = at, subject
+	k.last, k.lastSubject = recorded, subject
 }

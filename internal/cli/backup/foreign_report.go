@@ -40,7 +40,8 @@ type ImportedFile struct {
 // RaisedTimes describes the events whose recorded times were raised to keep their order.
 type RaisedTimes struct {
 	Events int64 `json:"events"`
-	// Largest is the largest increase, in JSON in nanoseconds. LargestAt is its event, as stream/version.
+	// Largest is the largest increase (nanoseconds in JSON). LargestAt is the event with that increase, as
+	// stream/version.
 	Largest   time.Duration `json:"largestNanoseconds,omitempty"`
 	LargestAt string        `json:"largestAt,omitempty"`
 }
@@ -91,7 +92,8 @@ func (s *importSurvey) add(placed []event.Envelope) {
 			s.streams[e.Aggregate]++
 		}
 
-		t, stream := s.types[e.Aggregate], e.Address()
+		t := s.types[e.Aggregate]
+		stream := e.Address()
 		if len(t.Unique) == 0 || s.failed[stream] != "" {
 			continue
 		}
@@ -104,7 +106,7 @@ func (s *importSurvey) add(placed []event.Envelope) {
 }
 
 func (s *importSurvey) fold(t *aggregates.Type, e *event.Envelope) (err error) {
-	defer func() { // the program's handlers may not expect another store's data
+	defer func() { // the application's handlers may not expect another store's data
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("the handler of %s panicked: %v", e.Type, reason)
 		}

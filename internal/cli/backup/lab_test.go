@@ -32,7 +32,7 @@ import (
 
 // TestMain makes files, runs and transactions so small that tests have several.
 func TestMain(m *testing.M) {
-	fileEvents = 4
+	maxEventsPerFile = 4
 	runBytes = 2000
 	batchBytes = 10_000
 	m.Run()

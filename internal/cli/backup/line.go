@@ -38,62 +38,63 @@ type line struct {
 	Binary        []byte          `json:"data_base64,omitempty"`
 }
 
-// command is the events of one command, which stay together. If it was accepted without any, it has one of the type
-// record.OutcomeType instead, because a repeat must not do anything either.
+// command contains the events of one command, which stay together. A command that was accepted without events has one
+// placeholder of the type record.OutcomeType instead, because a repeat of that command must have no effect either.
 type command struct {
 	events []event.Envelope
-	// digest tells a repeat from another command with the same ID; nil if its outcome was not seen.
+	// digest distinguishes a repeat from another command with the same ID. It is nil if the outcome was not found.
 	digest []byte
-	// log is where it was; empty if in another store. Its events have their former partitions and offsets.
+	// log is the command's former log, or "" for a command from another store. The events have their former partitions
+	// and offsets.
 	log string
 }
 
-func (c *command) eventless() bool { return c.events[0].Type == record.OutcomeType }
+func (c *command) isEventless() bool { return c.events[0].Type == record.OutcomeType }
 
 func (c *command) recorded() time.Time { return c.events[0].RecordedTime }
 
-// line returns the i-th line of a command. prefix begins its source.
+// line returns the i-th line of a command. prefix is the first segment of the line's source.
 func (c *command) line(i int, prefix string) line {
-	e := &c.events[i]
-	l := line{
+	envelope := &c.events[i]
+	result := line{
 		SpecVersion:   "1.0",
-		ID:            e.ID(),
-		Source:        "/" + prefix + "/" + e.Aggregate,
-		Type:          e.Type,
-		Tenant:        e.Tenant,
-		Subject:       e.Aggregate + "/" + string(e.Stream),
-		Version:       e.Version,
-		Time:          e.Time,
-		RecordedTime:  e.RecordedTime,
-		CausationID:   e.CausationID,
-		CorrelationID: e.CorrelationID,
-		TraceParent:   e.TraceParent,
-		Principal:     e.Principal,
-		Variant:       e.Variant,
-		Origin:        e.Origin,
-		Reactions:     e.Reactions,
+		ID:            envelope.ID(),
+		Source:        "/" + prefix + "/" + envelope.Aggregate,
+		Type:          envelope.Type,
+		Tenant:        envelope.Tenant,
+		Subject:       envelope.Aggregate + "/" + string(envelope.Stream),
+		Version:       envelope.Version,
+		Time:          envelope.Time,
+		RecordedTime:  envelope.RecordedTime,
+		CausationID:   envelope.CausationID,
+		CorrelationID: envelope.CorrelationID,
+		TraceParent:   envelope.TraceParent,
+		Principal:     envelope.Principal,
+		Variant:       envelope.Variant,
+		Origin:        envelope.Origin,
+		Reactions:     envelope.Reactions,
 		Continued:     i < len(c.events)-1,
-		Offset:        e.Offset,
-		ContentType:   e.ContentType,
-		Binary:        e.Data,
+		Offset:        envelope.Offset,
+		ContentType:   envelope.ContentType,
+		Binary:        envelope.Data,
 	}
-	if e.Tenant != "" {
-		l.Source = "/" + prefix + "/tenants/" + e.Tenant + "/" + e.Aggregate
-	}
-
-	if t := e.Transaction; t.Type != "" {
-		l.Transaction = t.Type + ";" + t.Aggregate + "/" + string(t.Stream)
-	}
-	if !l.Continued {
-		l.Digest = c.digest
+	if envelope.Tenant != "" {
+		result.Source = "/" + prefix + "/tenants/" + envelope.Tenant + "/" + envelope.Aggregate
 	}
 
-	if c.eventless() {
-		l.Source = l.Source + "/outcomes"
-		l.ID = fmt.Sprintf("%d-%d", e.Partition, e.CommandOffset)
+	if t := envelope.Transaction; t.Type != "" {
+		result.Transaction = t.Type + ";" + t.Aggregate + "/" + string(t.Stream)
+	}
+	if !result.Continued {
+		result.Digest = c.digest
 	}
 
-	return l
+	if c.isEventless() {
+		result.Source += "/outcomes"
+		result.ID = fmt.Sprintf("%d-%d", envelope.Partition, envelope.CommandOffset)
+	}
+
+	return result
 }
 
 // envelope returns the event of a line, unchecked and without a boundary.

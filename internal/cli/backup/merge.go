@@ -13,13 +13,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// run is files whose commands are in order: those of a former partition, or a sorted part of another store's events.
+// run is a sequence of files whose commands are in order: the files of a former partition, or a sorted portion of
+// another store's events.
 type run struct {
 	log       string
 	partition int32
 	paths     []string
-	// sorted replaces paths for another store's events. It has no name, so it is gone with the process, however that
-	// ends.
+	// sorted replaces paths for another store's events. The file is already unlinked, so it disappears when the process
+	// ends, even after a crash.
 	sorted *os.File
 }
 
@@ -41,11 +42,12 @@ func (r *run) eachLine(f func([]byte) error) error {
 func runsOf(manifests []*manifest) (runs []*run) {
 	known := map[event.Position]*run{}
 	for _, m := range manifests {
-		for _, p := range m.Parts {
+		for _, p := range m.Partitions {
 			r := known[p.at(0)]
 			if r == nil {
 				r = &run{log: p.Log, partition: p.Partition}
-				known[p.at(0)], runs = r, append(runs, r)
+				known[p.at(0)] = r
+				runs = append(runs, r)
 			}
 
 			for _, f := range p.Files {
@@ -72,44 +74,49 @@ func (r *run) commands(yield func(*command, error) bool) {
 			return nil
 		}
 		if !yield(c, nil) {
-			return errEnough
+			return errStopReading
 		}
 
 		c = &command{log: r.log}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errEnough) {
+	if err != nil && !errors.Is(err, errStopReading) {
 		yield(nil, err)
 	}
 }
 
-// merge calls f with the commands of all runs, in the order of compare. Each run keeps its order, and so each stream
-// does. Of equal commands, that of the earlier run comes first, so the order is the same every time.
+// merge calls f with the commands of all runs, in the order of compare. The order within each run, and therefore within
+// each stream, is kept. If two commands compare equal, the command of the earlier run comes first, so the order is
+// deterministic.
 func merge(runs []*run, compare func(a, b *command) int, f func(*command) error) error {
-	var h heads
+	var queue heads
 	for i, r := range runs {
 		next, stop := iter.Pull2(r.commands)
 		defer stop()
-		if c, err, more := next(); err != nil {
+		first, err, more := next()
+		if err != nil {
 			return err
-		} else if more {
-			heap.Push(&h, &head{c, i, next, compare})
+		}
+		if more {
+			heap.Push(&queue, &head{command: first, run: i, next: next, compare: compare})
 		}
 	}
 
-	for len(h) > 0 {
-		if err := f(h[0].command); err != nil {
+	for len(queue) > 0 {
+		if err := f(queue[0].command); err != nil {
 			return err
 		}
 
-		c, err, more := h[0].next()
-		h[0].command = c
+		c, err, more := queue[0].next()
 		if err != nil {
 			return err
-		} else if more {
-			heap.Fix(&h, 0)
+		}
+
+		queue[0].command = c
+		if more {
+			heap.Fix(&queue, 0)
 		} else {
-			heap.Pop(&h)
+			heap.Pop(&queue)
 		}
 	}
 
@@ -133,7 +140,7 @@ func (h *heads) Push(x any)   { *h = append(*h, x.(*head)) }
 
 func (h heads) Less(i, j int) bool {
 	order := h[i].compare(h[i].command, h[j].command)
-	return order < 0 || order == 0 && h[i].run < h[j].run
+	return order < 0 || (order == 0 && h[i].run < h[j].run)
 }
 
 func (h *heads) Pop() any {

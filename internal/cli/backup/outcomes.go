@@ -16,68 +16,66 @@ import (
 func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[event.Outcome, error] {
 	return func(yield func(event.Outcome, error) bool) {
 		var names record.Names
-		err := partitionlog.Read(ctx, c.kafka, partitionlog.Span{
-			Topic:     c.topics(c.Log).Outcomes,
-			Partition: c.Partition,
-			From:      from,
-			To:        to,
-		}, nil, func(r *kgo.Record) error {
-			// others are not the processor's
-			if o, err := record.ParseOutcome(r, c.Log, &names); err == nil && !yield(o, nil) {
-				return errEnough
+		span := partitionlog.Span{Topic: c.topics(c.Log).Outcomes, Partition: c.Partition, From: from, To: to}
+		err := partitionlog.Read(ctx, c.kafka, span, nil, func(r *kgo.Record) error {
+			// A record that cannot be parsed was not written by a processor, so it is skipped.
+			outcome, err := record.ParseOutcome(r, c.Log, &names)
+			if err == nil && !yield(outcome, nil) {
+				return errStopReading
 			}
 
 			return nil
 		})
-		if err != nil && !errors.Is(err, errEnough) {
+		if err != nil && !errors.Is(err, errStopReading) {
 			yield(event.Outcome{}, err)
 		}
 	}
 }
 
 // outcomeJoin reads a partition's outcomes in step with its events: both are in the order of their commands. The
-// outcomes have what the deduplication window needs besides events: the digests of commands, and the commands that were
-// accepted without events.
+// outcomes contain the data that the deduplication window needs besides events: the digests of commands, and the
+// commands that were accepted without events.
 type outcomeJoin struct {
-	to   *copier
-	pull func() (event.Outcome, error, bool)
-	// ahead has been read, but is of a later command than was asked for.
+	copier *copier
+	pull   func() (event.Outcome, error, bool)
+	// ahead is an outcome that has been read, but belongs to a later command than the last call of advanceTo requested.
 	ahead *event.Outcome
 }
 
-// through copies the commands without events up to a command's offset, and returns the digest of that command; nil if
-// it has no outcome any more.
-func (j *outcomeJoin) through(offset int64) (digest []byte, err error) {
-	for ; ; j.ahead = nil {
+// advanceTo copies the commands without events up to a command's offset, and returns the digest of that command. The
+// digest is nil if the command's outcome no longer exists.
+func (j *outcomeJoin) advanceTo(offset int64) (digest []byte, err error) {
+	for {
 		if j.ahead == nil {
-			o, err, more := j.pull()
+			outcome, err, more := j.pull()
 			if !more || err != nil {
 				return digest, err
 			}
 
-			j.ahead = &o
+			j.ahead = &outcome
 		}
 
-		o := j.ahead
-		if o.CommandOffset > offset {
+		outcome := j.ahead
+		if outcome.CommandOffset > offset {
 			return digest, nil
 		}
 
-		j.to.NextOutcome = o.Offset + 1
-		if o.CommandOffset == offset {
-			digest = o.Digest
+		j.ahead = nil
+		j.copier.NextOutcome = outcome.Offset + 1
+		if outcome.CommandOffset == offset {
+			digest = outcome.Digest
 		}
 
-		if o.Kind == event.Accepted && !o.Replayed && len(o.Events) == 0 {
-			if err := j.to.write(eventless(o)); err != nil {
+		if outcome.Kind == event.Accepted && !outcome.Replayed && len(outcome.Events) == 0 {
+			if err := j.copier.write(eventlessCommand(outcome)); err != nil {
 				return nil, err
 			}
 		}
 	}
 }
 
-// eventless returns the command of an outcome without events.
-func eventless(o *event.Outcome) *command {
+// eventlessCommand returns the command of an outcome without events.
+func eventlessCommand(o *event.Outcome) *command {
 	return &command{
 		digest: o.Digest,
 		events: []event.Envelope{

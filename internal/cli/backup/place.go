@@ -13,16 +13,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// layout decides where events go. It does no I/O.
+// layout maps the source's events to their new streams and partitions. It does no I/O.
 type layout struct {
 	types      map[string]*aggregates.Type
 	partitions int32
 	eventBytes int
-	// tenant is that of streams that need one and have none.
+	// tenant is assigned to the streams that need a tenant but have none in the source.
 	tenant string
 }
 
-// address returns where a stream of the source is in the program.
+// address returns the address that a stream of the source has in the application.
 func (l *layout) address(a event.Address) (event.Address, error) {
 	t := l.types[a.Aggregate]
 	switch {
@@ -43,23 +43,23 @@ func (l *layout) address(a event.Address) (event.Address, error) {
 	return a, a.Check()
 }
 
-// place returns an event as it will be, with its partition, but without a command offset.
+// place returns an event in its restored form, with its partition, but without a command offset.
 func (l *layout) place(e event.Envelope) (event.Envelope, error) {
-	a, err := l.address(e.Address())
+	stream, err := l.address(e.Address())
 	if err != nil {
 		return e, err
 	}
 
-	if e.Type != record.OutcomeType && !slices.Contains(l.types[a.Aggregate].Events, e.Type) {
+	if e.Type != record.OutcomeType && !slices.Contains(l.types[stream.Aggregate].Events, e.Type) {
 		return e, fmt.Errorf(
 			"%w: %s has an event of the type %.100q, which this program does not know for its %s; they have %s",
-			event.ErrUnknownType, a, e.Type, l.types[a.Aggregate].Plural,
-			strings.Join(l.types[a.Aggregate].Events, ", "))
+			event.ErrUnknownType, stream, e.Type, l.types[stream.Aggregate].Plural,
+			strings.Join(l.types[stream.Aggregate].Events, ", "))
 	}
 
 	if len(e.Data) > l.eventBytes {
 		return e, fmt.Errorf("%w: version %d of %s has %d bytes; processor.event_bytes allows %d",
-			event.ErrInvalid, e.Version, a, len(e.Data), l.eventBytes)
+			event.ErrInvalid, e.Version, stream, len(e.Data), l.eventBytes)
 	}
 
 	if e.Transaction.Type != "" {
@@ -68,16 +68,16 @@ func (l *layout) place(e event.Envelope) (event.Envelope, error) {
 			return e, err
 		}
 
-		if a.Boundary == "" || subject.Boundary != a.Boundary {
+		if stream.Boundary == "" || subject.Boundary != stream.Boundary {
 			return e, fmt.Errorf(
 				"%w: the transaction %s of %s has changed %s, so the program must have them in one decider.Boundary",
-				event.ErrConfig, e.Transaction.Type, subject, a)
+				event.ErrConfig, e.Transaction.Type, subject, stream)
 		}
 	}
 
-	e.Tenant = a.Tenant
-	e.Boundary = a.Boundary
-	e.Partition = topology.PartitionOf(a.RecordKey(), l.partitions)
+	e.Tenant = stream.Tenant
+	e.Boundary = stream.Boundary
+	e.Partition = topology.PartitionOf(stream.RecordKey(), l.partitions)
 	return e, nil
 }
 
@@ -86,7 +86,7 @@ func partitionOf(e *event.Envelope) event.Position {
 	return event.Position{Aggregate: e.Address().Log(), Partition: e.Partition}
 }
 
-// tally is what a partition has. If two are equal, so are all their streams.
+// tally is the number and the checksum of a partition's events. Partitions with equal tallies contain the same streams.
 type tally struct {
 	events int64
 	sum    uint64
@@ -94,7 +94,7 @@ type tally struct {
 
 var crcTable = crc64.MakeTable(crc64.ECMA)
 
-// add adds everything of an event that a restore keeps. buf is scratch memory.
+// add adds all fields of an event that a restore keeps. buf is scratch memory, which add returns for reuse.
 func (t *tally) add(e *event.Envelope, buf []byte) []byte {
 	buf = buf[:0]
 	for _, text := range [...]string{
@@ -102,7 +102,8 @@ func (t *tally) add(e *event.Envelope, buf []byte) []byte {
 		e.TraceParent, e.Principal, e.Variant, e.Origin,
 		e.Transaction.Type, e.Transaction.Aggregate, string(e.Transaction.Stream), e.ContentType,
 	} {
-		buf = append(append(buf, text...), 0)
+		buf = append(buf, text...)
+		buf = append(buf, 0)
 	}
 
 	for _, n := range [...]int64{
@@ -112,7 +113,8 @@ func (t *tally) add(e *event.Envelope, buf []byte) []byte {
 		buf = binary.AppendVarint(buf, n)
 	}
 
-	t.events = t.events + 1
-	t.sum = crc64.Update(crc64.Update(t.sum, crcTable, buf), crcTable, e.Data)
+	t.events++
+	t.sum = crc64.Update(t.sum, crcTable, buf)
+	t.sum = crc64.Update(t.sum, crcTable, e.Data)
 	return buf
 }

@@ -15,16 +15,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
-// Options say what to restore.
+// Options configures a restore.
 type Options struct {
 	// Path is the folder of a backup, or a file with another store's events, or a folder of such files.
 	Path string
-	// Increment is the last one to restore; 0 for the latest.
+	// Increment is the number of the last increment to restore. 0 means the latest.
 	Increment int
-	// Tenant is that of the streams that have none, but need one in this program. Without are tenants to leave out.
-	Tenant         string
+	// Tenant is assigned to the streams that have no tenant in the source, but need one in this application.
+	Tenant string
+	// WithoutTenants are tenants to leave out.
 	WithoutTenants []string
-	// WithoutAggregates are aggregate types to leave out, such as those that the program has dropped.
+	// WithoutAggregates are aggregate types to leave out, such as types that the application has dropped.
 	WithoutAggregates []string
 	// EmptyReadModels permits emptying the read models that PostgreSQL has from another log.
 	EmptyReadModels bool
@@ -36,7 +37,7 @@ type Restored struct {
 	Increment  *Increment `json:"increment,omitempty"`
 	Events     int64      `json:"events"`
 	Partitions int32      `json:"partitions"`
-	// FormerPartitions is the number that the system of the backup had; 0 for another store's events.
+	// FormerPartitions is the partition count of the source system. It is 0 for another store's events.
 	FormerPartitions int32 `json:"formerPartitions,omitempty"`
 	// PendingReactions is the number of events that each reactor still has to react to.
 	PendingReactions map[string]int64 `json:"owed"`
@@ -45,7 +46,7 @@ type Restored struct {
 	// FromStart is the number of events for each reactor or subscriber that has no progress in the backup, and begins
 	// with the first event.
 	FromStart map[string]int64 `json:"fromStart,omitempty"`
-	// MissingConsumers are the reactors and subscribers of the backup that the program does not have.
+	// MissingConsumers are the reactors and subscribers of the backup that the application does not have.
 	MissingConsumers []string `json:"missingConsumers,omitempty"`
 	Exclusions
 	// AlreadyDone means that the restore had been completed earlier, and nothing was done now.
@@ -54,35 +55,36 @@ type Restored struct {
 	Import *ImportReport `json:"import,omitempty"`
 }
 
-// state is the record of a restore in Kafka (topology.Topology.Restore).
-type state struct {
+// restoreState is the progress of a restore, as stored in Kafka (topology.Topology.RestoreProgress).
+type restoreState struct {
 	Done bool `json:"done"`
-	// Plan is a checksum of what is to be written, by which only the same restore can continue. Commands is how many
-	// are written.
-	Plan     string           `json:"plan"`
-	Commands int64            `json:"commands"`
-	Owed     map[string]int64 `json:"owed"`
+	// Plan is a checksum of the data to write. It ensures that only the same restore can continue after an
+	// interruption. Commands is the number of commands that have been written.
+	Plan             string           `json:"plan"`
+	Commands         int64            `json:"commands"`
+	PendingReactions map[string]int64 `json:"owed"`
 }
 
-// Restorer is one restore. It is not safe for concurrent use, nor of any use after an error.
+// Restorer performs one restore. It is not safe for concurrent use, and it cannot be reused after an error.
 type Restorer struct {
 	*system
 	Options
 	layout
 	Restored
 	runs []*run
-	// last is the manifest of the last increment; nil for another store's events.
-	last *manifest
+	// lastManifest is the manifest of the last increment; nil for another store's events.
+	lastManifest *manifest
 	// misread has an error for each event type whose schema is incompatible with the one in the backup.
 	misread map[string]error
-	// want is what each new partition gets, and numbers how many commands. total is the sum of these.
-	want    map[event.Position]tally
-	numbers map[event.Position]int64
-	total   int64
-	// planned is the checksum of the plan; empty before Check.
-	planned string
-	state   state
-	// backlogs are those of the subscribers that get checkpoints.
+	// want is the expected tally of each new partition.
+	want map[event.Position]tally
+	// commandCounts is the number of commands in each new partition, and total is their sum.
+	commandCounts map[event.Position]int64
+	total         int64
+	// planChecksum is the checksum of the plan; empty before Check.
+	planChecksum string
+	state        restoreState
+	// backlogs has an entry for each subscriber that gets checkpoints.
 	backlogs []*backlog
 }
 
@@ -92,86 +94,112 @@ func NewRestorer(s System, o Options) *Restorer {
 		system:  &system{System: s},
 		Options: o,
 		layout: layout{
-			types: program.ByName(s.Program.Types), partitions: int32(s.Settings.Topology.Partitions),
-			eventBytes: int(s.Settings.Processor.EventBytes), tenant: o.Tenant,
+			types:      program.ByName(s.Program.Types),
+			partitions: int32(s.Settings.Topology.Partitions),
+			eventBytes: int(s.Settings.Processor.EventBytes),
+			tenant:     o.Tenant,
 		},
 	}
 }
 
-// Close removes its temporary files. It may be repeated.
+// Close removes the Restorer's temporary files. It may be called more than once.
 func (r *Restorer) Close() {
 	for _, run := range r.runs {
-		if run.sorted != nil { // nothing in it is needed, so errors do not matter
-			_, _ = run.sorted.Close(), os.Remove(run.sorted.Name())
+		if run.sorted != nil {
+			// The file's content is no longer needed, so errors do not matter.
+			_ = run.sorted.Close()
+			_ = os.Remove(run.sorted.Name())
 		}
 	}
 
 	r.runs = nil
 }
 
-// Check returns the errors that Run would have because of the files, the options or the program. It needs no server,
-// and Run does not repeat it.
-func (r *Restorer) Check(ctx context.Context) (err error) {
-	if err = r.open(ctx); err == nil {
-		r.planned, err = r.plan(ctx)
+// Check returns the errors that Run would return because of the files, the options or the application. It needs no
+// server. After a successful Check, Run does not repeat the checks.
+func (r *Restorer) Check(ctx context.Context) error {
+	if err := r.openSource(ctx); err != nil {
+		return err
 	}
 
+	var err error
+	r.planChecksum, err = r.plan(ctx)
 	return err
 }
 
-// Run fills a system that has no events, and creates its topics. Everything is checked before anything is written. No
-// role starts until it has returned nil; after an interruption, another Restorer with the same arguments continues, and
-// after a success, it does nothing.
+// Run creates the topics of a system that has no events, and writes the source's events to them. It checks everything
+// before it writes anything. No role starts until Run has succeeded. After an interruption, a new Restorer with the
+// same arguments continues the restore. After a success, such a Restorer does nothing.
 func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 	if r.system, err = r.connect(); err != nil {
 		return nil, err
 	}
 	defer r.client.Close()
 	if len(r.Program.Subscribers) > 0 || r.EmptyReadModels {
-		if err := r.Settings.RequireKeys("a restore of subscribers, or with --empty-read-models,",
-			"postgres.url"); err != nil {
+		const purpose = "a restore of subscribers, or with --empty-read-models,"
+		if err := r.Settings.RequireKeys(purpose, "postgres.url"); err != nil {
 			return nil, err
 		}
 	}
 
-	begun, err := r.load(ctx)
-	if err == nil && !begun { // first, because it is quick
-		err = r.vacant(ctx)
-	}
-	if err == nil && r.planned == "" {
-		err = r.Check(ctx)
+	if err := r.prepare(ctx); err != nil {
+		return nil, err
 	}
 
 	r.Partitions = r.partitions
 	r.AlreadyDone = r.state.Done
-	switch {
-	case err != nil:
-	case begun && r.state.Plan != r.planned && r.state.Done:
-		err = fmt.Errorf("%w: the system has the events of another restore: choose another prefix, or an empty "+
-			"Kafka; for dev, add --reset", event.ErrConfig)
-	case begun && r.state.Plan != r.planned:
-		err = fmt.Errorf("%w: a restore with other files or flags was interrupted: repeat that one, choose another "+
-			"prefix, or delete the topics %s.*", event.ErrConfig, r.prefix)
-	case !begun:
-		err = r.begin(ctx)
-	case r.state.Done: // its topics may have been lost since
-		_, err = r.topology.Check(ctx)
+	if !r.state.Done {
+		if err := r.writeAll(ctx); err != nil {
+			return nil, err
+		}
 	}
 
-	if err == nil && !r.state.Done {
-		err = r.fill(ctx)
-	}
-
-	r.PendingReactions = r.state.Owed
-	if err != nil {
-		return nil, err
-	}
-
+	r.PendingReactions = r.state.PendingReactions
 	return &r.Restored, nil
 }
 
-// load reads the state of a restore that has begun.
-func (r *Restorer) load(ctx context.Context) (begun bool, err error) {
+// prepare checks the source and the target. It then begins a new restore, or verifies that the restore recorded in
+// Kafka is the same as this one.
+func (r *Restorer) prepare(ctx context.Context) error {
+	begun, err := r.loadState(ctx)
+	if err != nil {
+		return err
+	}
+
+	// Check the target before the source, because that is much quicker.
+	if !begun {
+		if err := r.checkEmpty(ctx); err != nil {
+			return err
+		}
+	}
+
+	if r.planChecksum == "" {
+		if err := r.Check(ctx); err != nil {
+			return err
+		}
+	}
+
+	samePlan := r.state.Plan == r.planChecksum
+	switch {
+	case !begun:
+		return r.begin(ctx)
+	case !samePlan && r.state.Done:
+		return fmt.Errorf("%w: the system has the events of another restore: choose another prefix, or an empty "+
+			"Kafka; for dev, add --reset", event.ErrConfig)
+	case !samePlan:
+		return fmt.Errorf("%w: a restore with other files or flags was interrupted: repeat that one, choose another "+
+			"prefix, or delete the topics %s.*", event.ErrConfig, r.prefix)
+	case r.state.Done:
+		// The topics may have been lost since the restore was completed.
+		_, err := r.topology.Check(ctx)
+		return err
+	}
+
+	return nil
+}
+
+// loadState reads the state of a restore that has begun.
+func (r *Restorer) loadState(ctx context.Context) (begun bool, err error) {
 	text, err := r.topology.RestoreProgress(ctx)
 	if text == nil || err != nil {
 		return false, err
@@ -180,10 +208,13 @@ func (r *Restorer) load(ctx context.Context) (begun bool, err error) {
 	return true, json.Unmarshal(text, &r.state)
 }
 
-// vacant returns an error if the restore would overwrite or contradict anything.
-func (r *Restorer) vacant(ctx context.Context) error {
-	if err := r.topology.CheckEmpty(ctx); err != nil || !r.Settings.Has("postgres.url") || r.EmptyReadModels {
+// checkEmpty returns an error if the restore would overwrite or contradict anything.
+func (r *Restorer) checkEmpty(ctx context.Context) error {
+	if err := r.topology.CheckEmpty(ctx); err != nil {
 		return err
+	}
+	if !r.Settings.Has("postgres.url") || r.EmptyReadModels {
+		return nil
 	}
 
 	if err := pgstore.Migrate(ctx, app.StoreConfig(r.Settings, r.Logger)); err != nil {
@@ -201,8 +232,8 @@ func (r *Restorer) vacant(ctx context.Context) error {
 	})
 }
 
-// open finds the runs, and checks the files.
-func (r *Restorer) open(ctx context.Context) error {
+// openSource finds the runs, and checks the files.
+func (r *Restorer) openSource(ctx context.Context) error {
 	files, err := foreignFiles(r.Path)
 	if err != nil {
 		return err
@@ -210,26 +241,14 @@ func (r *Restorer) open(ctx context.Context) error {
 
 	var manifests []*manifest
 	if len(files) == 0 {
-		if manifests, err = open(r.Path, r.Options.Increment); err != nil {
+		if manifests, err = readManifests(r.Path, r.Options.Increment); err != nil {
 			return err
 		}
 	}
 
 	switch {
 	case len(manifests) > 0:
-		r.last = manifests[len(manifests)-1]
-		r.runs = runsOf(manifests)
-		r.Restored.Increment = new(r.last.describe(len(manifests)))
-		for _, p := range r.last.Parts {
-			r.FormerPartitions = max(r.FormerPartitions, p.Partition+1)
-		}
-
-		if err := verify(ctx, r.System, manifests); err != nil {
-			return err
-		}
-
-		r.misread, err = misreadTypes(r.last, r.Program.Types)
-		return err
+		return r.openBackup(ctx, manifests)
 	case r.Options.Increment != 0:
 		return fmt.Errorf("%w: %s is no backup, so it has no increments", event.ErrInvalid, r.Path)
 	case len(files) == 0:
@@ -239,12 +258,33 @@ func (r *Restorer) open(ctx context.Context) error {
 	return r.sortForeign(ctx, files)
 }
 
-// each calls f with every command that is restored: as it was, and its events as they will be. The commands of each
-// partition are numbered from 0.
-func (r *Restorer) each(ctx context.Context, x *excluder, f func(c *command, placed []event.Envelope) error) error {
-	r.numbers = map[event.Position]int64{}
+// openBackup sets the runs of a backup, verifies its files, and compares its schemas with the application's.
+func (r *Restorer) openBackup(ctx context.Context, manifests []*manifest) (err error) {
+	r.lastManifest = manifests[len(manifests)-1]
+	r.runs = runsOf(manifests)
+	r.Restored.Increment = new(r.lastManifest.describe(len(manifests)))
+	for _, p := range r.lastManifest.Partitions {
+		r.FormerPartitions = max(r.FormerPartitions, p.Partition+1)
+	}
+
+	if err := verify(ctx, r.System, manifests); err != nil {
+		return err
+	}
+
+	r.misread, err = misreadTypes(r.lastManifest, r.Program.Types)
+	return err
+}
+
+// eachRestoredCommand calls f with every command that is restored. f gets the original command, and its events in their
+// restored form. The commands of each partition are numbered from 0.
+func (r *Restorer) eachRestoredCommand(
+	ctx context.Context,
+	exclusions *excluder,
+	f func(c *command, placed []event.Envelope) error,
+) error {
+	r.commandCounts = map[event.Position]int64{}
 	return r.eachCommand(func(c *command) (err error) {
-		if !x.apply(c) {
+		if !exclusions.apply(c) {
 			return ctx.Err()
 		}
 
@@ -258,10 +298,10 @@ func (r *Restorer) each(ctx context.Context, x *excluder, f func(c *command, pla
 				return r.withExclusionHint(err, &c.events[i])
 			}
 
-			placed[i].CommandOffset = r.numbers[partitionOf(&placed[i])]
+			placed[i].CommandOffset = r.commandCounts[partitionOf(&placed[i])]
 		}
 
-		r.numbers[partitionOf(&placed[0])]++
+		r.commandCounts[partitionOf(&placed[0])]++
 		return errors.Join(ctx.Err(), f(c, placed))
 	})
 }
@@ -277,29 +317,38 @@ func (l *layout) withExclusionHint(err error, e *event.Envelope) error {
 	return err
 }
 
-// plan checks all events without writing any, and returns a checksum of what would be written.
+// progressInterval is the number of commands between two progress reports while the plan is computed.
+const progressInterval = 1000
+
+// plan checks all events without writing any, and returns a checksum of the data that would be written.
 func (r *Restorer) plan(ctx context.Context) (string, error) {
 	r.want = map[event.Position]tally{}
 	var buf []byte
 	survey := newImportSurvey(r.types)
-	assigned := r.tenant == ""
+	tenantAssigned := false
 	excluded := newExcluder(r.Options)
 	effects := r.newForecast()
-	err := r.each(ctx, excluded, func(c *command, placed []event.Envelope) error {
+	err := r.eachRestoredCommand(ctx, excluded, func(c *command, placed []event.Envelope) error {
 		effects.add(c, placed)
 		r.total++
-		if r.total%1000 == 0 {
+		if r.total%progressInterval == 0 {
 			r.Progress("checking", r.total, 0)
 		}
 
-		assigned = assigned || placed[0].Tenant != c.events[0].Tenant
-		t := r.want[partitionOf(&placed[0])]
-		for i := 0; i < len(placed) && !c.eventless(); i++ {
-			buf = t.add(&placed[i], buf)
-			r.Events++
+		if placed[0].Tenant != c.events[0].Tenant {
+			tenantAssigned = true
 		}
 
-		r.want[partitionOf(&placed[0])] = t
+		partition := partitionOf(&placed[0])
+		want := r.want[partition]
+		if !c.isEventless() {
+			for i := range placed {
+				buf = want.add(&placed[i], buf)
+				r.Events++
+			}
+		}
+
+		r.want[partition] = want
 		if r.Import != nil {
 			survey.add(placed)
 		}
@@ -307,16 +356,18 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 		return nil
 	})
 	r.Progress("checking", r.total, r.total)
-	if err == nil {
-		err = excluded.checkUsed()
+	if err != nil {
+		return "", err
+	}
+
+	if err := excluded.checkUsed(); err != nil {
+		return "", err
 	}
 
 	switch {
-	case err != nil:
-		return "", err
-	case r.last == nil && r.total == 0: // as after an export that has failed
+	case r.lastManifest == nil && r.total == 0: // for example after a failed export
 		return "", fmt.Errorf("%w: %s has no events", event.ErrInvalid, r.Path)
-	case !assigned:
+	case r.tenant != "" && !tenantAssigned:
 		return "", fmt.Errorf(
 			"%w: --tenant %s has no effect: it is for streams that had no tenant, and need one in this program",
 			event.ErrInvalid, r.tenant)
@@ -331,21 +382,27 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 		survey.complete(r.Import)
 	}
 
+	return r.computePlanChecksum(), nil
+}
+
+// computePlanChecksum returns the value for restoreState.Plan. The value is stored, so its input must not change.
+func (r *Restorer) computePlanChecksum() string {
 	lines := []string{fmt.Sprint(r.total, r.partitions)}
 	for at, t := range r.want {
 		lines = append(lines, fmt.Sprint(at, t))
 	}
 
-	if r.last != nil {
-		lines = append(lines, r.last.sum)
+	if r.lastManifest != nil {
+		lines = append(lines, r.lastManifest.sum)
 	}
 
-	return checksum([]byte(strings.Join(slices.Sorted(slices.Values(lines)), "\n"))), nil
+	slices.Sort(lines)
+	return checksum([]byte(strings.Join(lines, "\n")))
 }
 
 // begin records that a restore is under way, before there are topics that a role could start on.
 func (r *Restorer) begin(ctx context.Context) error {
-	if err := r.vacant(ctx); err != nil { // again, because the plan may have taken long
+	if err := r.checkEmpty(ctx); err != nil { // again, because the plan may have taken long
 		return err
 	}
 
@@ -355,11 +412,11 @@ func (r *Restorer) begin(ctx context.Context) error {
 		}
 	}
 
-	r.state = state{Plan: r.planned, Owed: map[string]int64{}}
-	return r.topology.BeginRestore(ctx, r.state.text())
+	r.state = restoreState{Plan: r.planChecksum, PendingReactions: map[string]int64{}}
+	return r.topology.BeginRestore(ctx, r.state.marshal())
 }
 
-func (s *state) text() []byte {
-	text, _ := json.Marshal(s) // it has nothing that could fail
+func (s *restoreState) marshal() []byte {
+	text, _ := json.Marshal(s) // none of the field types can fail to marshal
 	return text
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
 )
 
-// misreadTypes compares the program's event schemas with those in a backup's increment. It returns an error for each
-// event type that the program would misread. The caller reports such an error only if the backup has an event of that
-// type.
+// misreadTypes compares the application's event schemas with those in a backup's increment. It returns an error for
+// each event type that the application would misread. The caller reports such an error only if the backup has an event
+// of that type.
 func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, error) {
 	path := filepath.Join(m.dir, m.Schemas.Name)
 	encoded, err := os.ReadFile(path)
@@ -38,22 +38,22 @@ func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, erro
 	misread := map[string]error{}
 	for _, t := range types {
 		for _, name := range t.Events {
-			// nil if the type is newer than the backup
+			// found is nil if the type is newer than the backup.
 			found, _ := files.FindDescriptorByName(protoreflect.FullName(name))
 			recorded, ok := found.(protoreflect.MessageDescriptor)
 			if !ok {
 				continue
 			}
 
-			list := ""
+			differences := ""
 			current := evolution.Describe(t.Messages[name].Descriptor())
 			for _, difference := range evolution.CompareEvent(evolution.Describe(recorded), current) {
-				list += "\n  " + difference.Message
+				differences += "\n  " + difference.Message
 			}
 
-			if list != "" {
+			if differences != "" {
 				misread[name] = fmt.Errorf("%w: this program would misread the backup's events of the type %s:%s",
-					event.ErrConfig, name, list)
+					event.ErrConfig, name, differences)
 			}
 		}
 	}

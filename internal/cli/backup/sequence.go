@@ -15,7 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// maxMetadataBytes is far more than the headers of any event have, and fits into a Kafka record beside its data.
+// maxMetadataBytes limits the metadata of an event. It is far more than the headers of any event need, and it still
+// fits into a Kafka record together with the event's data.
 const maxMetadataBytes = 16 << 10
 
 // sequence checks that the lines of a partition are complete and in order.
@@ -28,7 +29,7 @@ type sequence struct {
 	// nextOffset is the lowest offset that the next event may have, and nextEventless the lowest command offset of the
 	// next command without events.
 	nextOffset, nextEventless int64
-	// continued is the event before, if its command has more events.
+	// continued is the previous event if its command has more events, and nil otherwise.
 	continued *event.Envelope
 	// The sizes, in bytes, from which the memory for a restore is estimated.
 	commandBytes, largestCommand, largestLine, largestWindow int64
@@ -38,8 +39,8 @@ func newSequence(v *verifier, at event.Position) *sequence {
 	return &sequence{verifier: v, at: at, versions: map[[2]uint64]event.Version{}}
 }
 
-// mergeNeed returns the most memory that the partition takes while a restore merges it with the others.
-func (s *sequence) mergeNeed() int64 { return s.largestWindow + s.largestLine + s.largestCommand }
+// mergeMemory returns the maximum memory, in bytes, that the partition needs while a restore merges it with the others.
+func (s *sequence) mergeMemory() int64 { return s.largestWindow + s.largestLine + s.largestCommand }
 
 // add checks the next line.
 func (s *sequence) add(text []byte) error {
@@ -47,7 +48,7 @@ func (s *sequence) add(text []byte) error {
 		return err
 	}
 
-	l, err := parseOwnLine(text)
+	l, err := parseBackupLine(text)
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func (s *sequence) checkSize(lineBytes int64) error {
 	s.commandBytes += lineBytes + eventOverhead
 	s.largestCommand = max(s.largestCommand, s.commandBytes)
 	s.largestLine = max(s.largestLine, lineBytes)
-	if s.mergeBytes+s.mergeNeed() > s.mergeLimit {
+	if s.mergeBytes+s.mergeMemory() > s.mergeLimit {
 		return fmt.Errorf("a restore would need more than %d bytes for one command of each partition%s",
 			s.mergeLimit, largeEventsHint)
 	}
@@ -88,8 +89,8 @@ func (s *sequence) checkSize(lineBytes int64) error {
 	return nil
 }
 
-// parseOwnLine parses a line as a backup writes it.
-func parseOwnLine(text []byte) (*line, error) {
+// parseBackupLine parses a line as a backup writes it.
+func parseBackupLine(text []byte) (*line, error) {
 	var l line
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
@@ -121,8 +122,8 @@ func parseOwnLine(text []byte) (*line, error) {
 	return &l, nil
 }
 
-// checkAddress checks that the stream belongs to this partition. So no stream is in two partitions, and the versions
-// of one partition can be forgotten before the next.
+// checkAddress checks that the stream belongs to this partition. This ensures that no stream is in two partitions, so
+// the versions of one partition can be discarded before the next partition is checked.
 func (s *sequence) checkAddress(e *event.Envelope) error {
 	stream := e.Address()
 	if err := errors.Join(stream.Check(), e.Subject().Check()); err != nil {
@@ -149,22 +150,22 @@ func (s *sequence) checkAddress(e *event.Envelope) error {
 
 // checkCommand checks that the events of one command agree.
 func (s *sequence) checkCommand(e *event.Envelope) error {
-	before := s.continued
+	previous := s.continued
 	s.continued = nil
 	if !e.LastOfCommand {
 		s.continued = e
 	}
 
-	if e.Type == record.OutcomeType && (before != nil || !e.LastOfCommand) {
+	if e.Type == record.OutcomeType && (previous != nil || !e.LastOfCommand) {
 		return errors.New("a command without events is part of another command")
 	}
-	if before == nil {
+	if previous == nil {
 		return nil
 	}
 
-	if before.Subject() != e.Subject() || before.Transaction != e.Transaction ||
-		!before.RecordedTime.Equal(e.RecordedTime) {
-		return errors.New(`the line before is "continued", but this one is of another command`)
+	if previous.Subject() != e.Subject() || previous.Transaction != e.Transaction ||
+		!previous.RecordedTime.Equal(e.RecordedTime) {
+		return errors.New(`the line previous is "continued", but this one is of another command`)
 	}
 
 	return nil
@@ -199,7 +200,7 @@ func (s *sequence) addEvent(e *event.Envelope) error {
 	return s.checkData(e)
 }
 
-// checkData decodes the data of an event. It leaves out those that a restore refuses for their type or size.
+// checkData decodes the data of an event. It skips the events that a restore rejects because of their type or size.
 func (s *sequence) checkData(e *event.Envelope) error {
 	t := s.types[e.Aggregate]
 	if t == nil || t.Messages[e.Type] == nil || len(e.Data) > s.eventBytes {

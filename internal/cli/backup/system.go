@@ -17,10 +17,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Progress is told how far a step is. It may be called concurrently.
+// Progress is a callback that reports how much of a step is done. total is 0 while it is unknown. It may be called
+// concurrently.
 type Progress func(step string, done, total int64)
 
-// System is a program with its servers. All fields are required.
+// System is an application and the settings for its servers. All fields are required.
 type System struct {
 	Program  *app.Program
 	Settings *config.Settings
@@ -38,7 +39,7 @@ type system struct {
 	prefix   string
 }
 
-// connect returns a system whose client must be closed.
+// connect creates the Kafka clients. The caller must close the result's client.
 func (s System) connect() (*system, error) {
 	opts, err := s.Settings.Kafka.Options()
 	if err != nil {
@@ -62,7 +63,7 @@ func (s System) connect() (*system, error) {
 
 func (s *system) topics(log string) topology.Topics { return topology.TopicsOf(s.prefix, log) }
 
-func (s *system) processors() string { return s.prefix + ".processor" }
+func (s *system) processorGroup() string { return s.prefix + ".processor" }
 
 // offsets has an offset for each partition of some topics.
 type offsets struct{ kadm.ListedOffsets }
@@ -71,21 +72,19 @@ func (o offsets) of(topic string, partition int32) int64 {
 	return o.ListedOffsets[topic][partition].Offset
 }
 
-// list lists offsets of the commands, events and outcomes of all logs. With ListEndOffsets, they include open
-// transactions.
-func (s *system) list(
+// listOffsets calls list for the commands, events and outcomes topics of all logs. With ListEndOffsets, the offsets
+// include open transactions.
+func (s *system) listOffsets(
 	ctx context.Context,
-	which func(context.Context, ...string) (kadm.ListedOffsets, error),
+	list func(context.Context, ...string) (kadm.ListedOffsets, error),
 ) (offsets, error) {
 	var topics []string
 	for _, log := range s.Program.Names() {
-		topics = append(topics, s.topics(log).Commands, s.topics(log).Events, s.topics(log).Outcomes)
+		names := s.topics(log)
+		topics = append(topics, names.Commands, names.Events, names.Outcomes)
 	}
 
-	listed, err := which(ctx, topics...)
-	if err == nil {
-		err = listed.Error()
-	}
+	listed, err := requireAll(list(ctx, topics...))
 	if err != nil {
 		return offsets{}, fmt.Errorf("%w: list the offsets of the topics: %w", event.ErrUnavailable, err)
 	}
@@ -93,10 +92,20 @@ func (s *system) list(
 	return offsets{listed}, nil
 }
 
-// windowBegins returns the time before which processors have forgotten commands.
-func (s *system) windowBegins() time.Time { return time.Now().Add(-s.Settings.Processor.WindowAge) }
+// requireAll wraps a call of the admin client, and turns the error of any partition into an error of the call.
+func requireAll[T interface{ Error() error }](responses T, err error) (T, error) {
+	if err != nil {
+		return responses, err
+	}
 
-// withStore calls f with PostgreSQL.
+	return responses, responses.Error()
+}
+
+// dedupWindowStart returns the start of the deduplication window. Processors do not recognize repeats of earlier
+// commands.
+func (s *system) dedupWindowStart() time.Time { return time.Now().Add(-s.Settings.Processor.WindowAge) }
+
+// withStore opens the PostgreSQL store, calls f, and closes the store.
 func (s *system) withStore(ctx context.Context, f func(*pgstore.Store) error) error {
 	store, err := pgstore.Open(ctx, app.StoreConfig(s.Settings, s.Logger))
 	if err != nil {

@@ -22,33 +22,33 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// An increment is written in the folder unfinished, which gets its number at the end. There, progressFile lists the
-// files that are complete.
+// An increment is written to unfinishedDir, which is renamed to the increment's number at the end. In that folder,
+// progressFile lists the files that are complete.
 const (
-	unfinished   = "unfinished"
-	progressFile = "progress.json"
-	lockFile     = "backup.lock"
+	unfinishedDir = "unfinished"
+	progressFile  = "progress.json"
+	lockFile      = "backup.lock"
 )
 
-// taker takes an increment.
-type taker struct {
+// incrementWriter writes one increment of a backup.
+type incrementWriter struct {
 	*system
 	copiers []*copier
-	// withoutLogs are the logs that may be left out, because the program has dropped them.
+	// withoutLogs are the logs that may be left out, because the application has dropped them.
 	withoutLogs []string
 	// logIDs has, for each partition, the ID by which checkpoints refer to its events.
 	logIDs map[event.Position][16]byte
-	// mu guards the parts of the manifest while they are copied.
+	// mu guards the partitions of the manifest while they are copied.
 	mu sync.Mutex
 	manifest
 }
 
-// Take adds an increment to the backup in a folder, which it creates if necessary. It has everything that was committed
-// when Take began. The system may be running, and is only read. After an error, the earlier increments are unchanged,
-// and the next call keeps what has been copied.
+// Take adds an increment to the backup in a folder, which it creates if necessary. The increment contains everything
+// that was committed when Take began. The system may be running, and Take only reads from it. After an error, the
+// earlier increments are unchanged, and the next call reuses the files that were completed.
 //
-// Take fails with event.ErrConfig if the prefix has events of aggregate types or boundaries that the program does not
-// have, unless withoutLogs names them.
+// Take fails with event.ErrConfig if the prefix has events of aggregate types or boundaries that the application does
+// not have, unless withoutLogs names them.
 func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Increment, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Increment{}, err
@@ -62,12 +62,13 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 	if err != nil {
 		return Increment{}, fmt.Errorf("%s: %w", dir, err)
 	}
-	defer func() { _ = lock.Release() }() // it also ends with the process
-	earlier, err := open(dir, 0)
-	if err == nil {
-		err = whole(earlier)
-	}
+	defer func() { _ = lock.Release() }() // the lock is also released when the process ends
+	earlier, err := readManifests(dir, 0)
 	if err != nil {
+		return Increment{}, err
+	}
+
+	if err := checkFileSizes(earlier); err != nil {
 		return Increment{}, err
 	}
 
@@ -76,21 +77,21 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 		return Increment{}, err
 	}
 	defer sys.client.Close()
-	t := &taker{
-		system: sys,
+	t := &incrementWriter{
+		system:      sys,
+		withoutLogs: withoutLogs,
+		logIDs:      map[event.Position][16]byte{},
 		manifest: manifest{
 			Format: format,
 			Prefix: sys.prefix,
 			Taken:  time.Now().UTC().Truncate(time.Second),
-			dir:    filepath.Join(dir, unfinished),
+			dir:    filepath.Join(dir, unfinishedDir),
 		},
 	}
-	t.withoutLogs = withoutLogs
-	t.logIDs = map[event.Position][16]byte{}
 	steps := []func(context.Context) error{
 		t.checkCoverage,
 		func(ctx context.Context) error { return t.begin(ctx, earlier) },
-		t.cut,
+		t.copyCut,
 		t.checkCoverage, // again, because a release may have added a log during the cut
 		t.recordConsumers,
 	}
@@ -111,9 +112,9 @@ var volumeEntries = []string{"lost+found", ".snapshot", ".snapshots", ".zfs", ".
 // checkFolder returns an error unless a folder is empty or has a backup.
 func checkFolder(dir string) error {
 	// Through a link, files would be written and removed in another folder.
-	if info, err := os.Lstat(filepath.Join(dir, unfinished)); err == nil && !info.IsDir() {
+	if info, err := os.Lstat(filepath.Join(dir, unfinishedDir)); err == nil && !info.IsDir() {
 		return fmt.Errorf("%w: %s is a link or a file, not a folder: remove it",
-			event.ErrInvalid, filepath.Join(dir, unfinished))
+			event.ErrInvalid, filepath.Join(dir, unfinishedDir))
 	}
 
 	entries, err := os.ReadDir(dir)
@@ -123,7 +124,7 @@ func checkFolder(dir string) error {
 
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return slices.Contains(volumeEntries, e.Name()) })
 	hasBackup := slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return isIncrement(e.Name()) || e.Name() == unfinished || e.Name() == lockFile
+		return isIncrement(e.Name()) || e.Name() == unfinishedDir || e.Name() == lockFile
 	})
 	if len(entries) > 0 && !hasBackup {
 		return fmt.Errorf("%w: %s has other files, and no backup: name a folder that is empty, or a new one",
@@ -133,8 +134,9 @@ func checkFolder(dir string) error {
 	return nil
 }
 
-// resumable returns the partitions of an interrupted increment whose files are intact. Others are copied again.
-func (t *taker) resumable() []*part {
+// resumablePartitions returns the partitions of an interrupted increment whose files are intact. Others are copied
+// again.
+func (t *incrementWriter) resumablePartitions() []*partitionState {
 	text, err := readSmallFile(filepath.Join(t.dir, progressFile))
 	if err != nil {
 		return nil
@@ -145,17 +147,17 @@ func (t *taker) resumable() []*part {
 		return nil
 	}
 
-	if _, err := begun.partsByPosition(); err != nil {
+	if _, err := begun.partitionsByPosition(); err != nil {
 		return nil
 	}
 
-	return slices.DeleteFunc(begun.Parts, func(p *part) bool {
+	return slices.DeleteFunc(begun.Partitions, func(p *partitionState) bool {
 		return slices.ContainsFunc(p.Files, func(f file) bool { return f.check(t.dir) != nil })
 	})
 }
 
-// begin finds where each partition goes on.
-func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
+// begin creates a copier for each partition, starting where the earlier increments or an interrupted attempt ended.
+func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error {
 	actual, err := t.topology.Check(ctx)
 	if err != nil {
 		return fmt.Errorf("back up this program's topics with the prefix %s: %w", t.prefix, err)
@@ -166,50 +168,57 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 		return err
 	}
 
-	known := map[event.Position]*part{}
+	known := map[event.Position]*partitionState{}
 	for _, m := range earlier {
-		for _, p := range m.Parts {
-			known[p.at(0)] = p
-			p.Files = nil
+		for _, partition := range m.Partitions {
+			known[partition.at(0)] = partition
+			partition.Files = nil
 			t.Previous = m.sum
 		}
 	}
 
-	for _, p := range t.resumable() {
-		known[p.at(0)] = p
+	for _, partition := range t.resumablePartitions() {
+		known[partition.at(0)] = partition
 	}
 
 	for _, log := range t.Program.Names() {
 		id := actual[log].TopicIDs[t.topics(log).Events]
-		for n := range actual[log].Partitions {
-			recovery := recoveries.Of(log, n)
-			p := &part{
+		for number := range actual[log].Partitions {
+			recovery := recoveries.Of(log, number)
+			partition := &partitionState{
 				Log:        log,
-				Partition:  n,
+				Partition:  number,
 				TopicID:    hex.EncodeToString(id[:]),
 				Generation: recovery.CurrentGeneration(),
 			}
-			if before := known[p.at(0)]; before != nil &&
-				(before.TopicID != p.TopicID || before.Generation != p.Generation) {
-				return fmt.Errorf("%w: %s has a backup of other topics than the present %s, as after a restore or a "+
-					"recovery: keep it, and choose an empty folder",
-					event.ErrConfig, filepath.Dir(t.dir), t.topics(log).Events)
-			} else if before != nil {
-				p = before
+			if previous := known[partition.at(0)]; previous != nil {
+				if previous.TopicID != partition.TopicID || previous.Generation != partition.Generation {
+					return fmt.Errorf("%w: %s has a backup of other topics than the present %s, as after a restore "+
+						"or a recovery: keep it, and choose an empty folder",
+						event.ErrConfig, filepath.Dir(t.dir), t.topics(log).Events)
+				}
+
+				partition = previous
 			}
 
-			delete(known, p.at(0))
-			t.logIDs[p.at(0)] = recovery.LogID(t.topics(log).Events, id)
-			c := &copier{taker: t, saved: p, part: *p, eventTypes: map[string]bool{}}
+			delete(known, partition.at(0))
+			t.logIDs[partition.at(0)] = recovery.LogID(t.topics(log).Events, id)
+			c := &copier{
+				incrementWriter: t,
+				saved:           partition,
+				partitionState:  *partition,
+				eventTypes:      map[string]bool{},
+			}
 			if recovery != nil && recovery.Commands != nil {
 				c.loss = *recovery.Commands
 			}
 
-			t.Parts = append(t.Parts, p)
+			t.Partitions = append(t.Partitions, partition)
 			t.copiers = append(t.copiers, c)
 		}
 	}
 
+	// Any remaining entry is a partition that the application does not have.
 	for at := range known {
 		return fmt.Errorf(
 			"%w: the backup has %s, but this program does not: use the one that runs, or choose an empty folder",
@@ -219,11 +228,11 @@ func (t *taker) begin(ctx context.Context, earlier []*manifest) error {
 	return os.MkdirAll(t.dir, 0o700)
 }
 
-// save notes how far a partition has been copied.
-func (t *taker) save(c *copier) error {
+// saveProgress records in progressFile how far a partition has been copied.
+func (t *incrementWriter) saveProgress(c *copier) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	*c.saved = c.part
+	*c.saved = c.partitionState
 	text, err := json.Marshal(&t.manifest)
 	if err != nil {
 		return err
@@ -232,15 +241,15 @@ func (t *taker) save(c *copier) error {
 	return writeFile(filepath.Join(t.dir, progressFile), text)
 }
 
-// finish writes the rest, and gives the increment its name.
-func (t *taker) finish(name string) error {
+// finish writes the schemas and the manifest, and renames the increment's folder to its final name.
+func (t *incrementWriter) finish(name string) error {
 	t.noteUnknownTypes()
 	if t.Program.Feature("accounts") != nil {
-		t.Elsewhere = append(t.Elsewhere,
+		t.Omissions = append(t.Omissions,
 			"users' accounts in PostgreSQL, and the keys of the configuration (docs/operations.md#users-accounts)")
 	}
 
-	schemas, err := proto.Marshal(t.schemas())
+	schemas, err := proto.Marshal(t.schemaFiles())
 	if err != nil {
 		return err
 	}
@@ -262,7 +271,7 @@ func (t *taker) finish(name string) error {
 		}
 	}
 
-	if err := rename(t.dir, name); err != nil {
+	if err := renameDurably(t.dir, name); err != nil {
 		return err
 	}
 
@@ -270,8 +279,9 @@ func (t *taker) finish(name string) error {
 		keep[f.Name] = nil
 	}
 
-	all, _ := os.ReadDir(name) // what an interruption has left does no harm
-	for _, e := range all {
+	// Remove the leftovers of interrupted attempts. They do no harm, so errors are ignored.
+	entries, _ := os.ReadDir(name)
+	for _, e := range entries {
 		if _, kept := keep[e.Name()]; !kept {
 			_ = os.Remove(filepath.Join(name, e.Name()))
 		}
@@ -280,9 +290,9 @@ func (t *taker) finish(name string) error {
 	return nil
 }
 
-// schemas returns the files of all events, each after those that it imports, so that the backup can be read without the
-// program.
-func (t *taker) schemas() *descriptorpb.FileDescriptorSet {
+// schemaFiles returns the proto files of all events, so that the backup can be read without the application. Each file
+// follows the files that it imports.
+func (t *incrementWriter) schemaFiles() *descriptorpb.FileDescriptorSet {
 	set := &descriptorpb.FileDescriptorSet{}
 	seen := map[string]bool{}
 	var add func(protoreflect.FileDescriptor)

@@ -18,7 +18,7 @@ const maxManifestBytes = 256 << 20
 // eventsFileName matches the names of files with events. Its groups are the log and the partition.
 var eventsFileName = regexp.MustCompile(`^([A-Za-z0-9_-]+)-([0-9]+)-[0-9]+\.jsonl\.zst$`)
 
-// openRegular opens a file of a backup for reading. A pipe or a device in its place would never end.
+// openRegular opens a file of a backup for reading. It rejects pipes and devices, because reading them might never end.
 func openRegular(path string) (f *os.File, size int64, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -48,7 +48,7 @@ func readSmallFile(path string) ([]byte, error) {
 	return text, err
 }
 
-// validate checks a manifest by itself and against those before it. A checksum only shows that a manifest is
+// validate checks a manifest by itself and against the earlier manifests. A checksum only shows that a manifest is
 // unchanged since the checksum was computed.
 func (m *manifest) validate(earlier []*manifest) error {
 	switch {
@@ -56,20 +56,20 @@ func (m *manifest) validate(earlier []*manifest) error {
 		return errors.New("it has no format")
 	case m.Schemas.Name != schemasFile:
 		return fmt.Errorf("it names the schemas %.100q instead of %s", m.Schemas.Name, schemasFile)
-	case len(m.Parts) == 0:
+	case len(m.Partitions) == 0:
 		return errors.New("it has no partitions")
 	}
 
-	parts, err := m.partsByPosition()
+	partitions, err := m.partitionsByPosition()
 	if err != nil {
 		return err
 	}
 
-	if err := m.checkUnlistedPartitions(parts); err != nil {
+	if err := m.checkUnlistedPartitions(partitions); err != nil {
 		return err
 	}
 
-	if err := m.checkProgress(parts); err != nil {
+	if err := m.checkProgress(partitions); err != nil {
 		return err
 	}
 	if len(earlier) == 0 {
@@ -77,8 +77,8 @@ func (m *manifest) validate(earlier []*manifest) error {
 	}
 
 	previous := earlier[len(earlier)-1]
-	for _, before := range previous.Parts {
-		p := parts[before.at(0)]
+	for _, before := range previous.Partitions {
+		p := partitions[before.at(0)]
 		if p == nil {
 			return fmt.Errorf("it lacks %s, which the increment before it has", before)
 		}
@@ -97,12 +97,12 @@ func (m *manifest) validate(earlier []*manifest) error {
 	return nil
 }
 
-// partsByPosition checks the partitions and the names of their files.
-func (m *manifest) partsByPosition() (map[event.Position]*part, error) {
-	parts := map[event.Position]*part{}
+// partitionsByPosition checks the partitions and the names of their files.
+func (m *manifest) partitionsByPosition() (map[event.Position]*partitionState, error) {
+	partitions := map[event.Position]*partitionState{}
 	next := map[string]int32{}
 	names := map[string]bool{}
-	for _, p := range m.Parts {
+	for _, p := range m.Partitions {
 		if p == nil {
 			return nil, errors.New("one of its partitions is null")
 		}
@@ -111,7 +111,7 @@ func (m *manifest) partsByPosition() (map[event.Position]*part, error) {
 		}
 
 		next[p.Log]++
-		parts[p.at(0)] = p
+		partitions[p.at(0)] = p
 
 		for _, f := range p.Files {
 			if at, ok := partitionOfFile(f.Name); !ok || at != p.at(0) {
@@ -125,18 +125,18 @@ func (m *manifest) partsByPosition() (map[event.Position]*part, error) {
 		}
 	}
 
-	return parts, nil
+	return partitions, nil
 }
 
 // checkUnlistedPartitions finds a partition that was removed from the manifest, but not from the folder.
-func (m *manifest) checkUnlistedPartitions(parts map[event.Position]*part) error {
+func (m *manifest) checkUnlistedPartitions(partitions map[event.Position]*partitionState) error {
 	entries, err := os.ReadDir(m.dir)
 	if err != nil {
 		return err
 	}
 
 	for _, e := range entries {
-		if at, ok := partitionOfFile(e.Name()); ok && parts[at] == nil {
+		if at, ok := partitionOfFile(e.Name()); ok && partitions[at] == nil {
 			return fmt.Errorf("it lacks the partition of %s", filepath.Join(m.dir, e.Name()))
 		}
 	}
@@ -144,14 +144,15 @@ func (m *manifest) checkUnlistedPartitions(parts map[event.Position]*part) error
 	return nil
 }
 
-// checkProgress checks the offsets of the consumers. With a misplaced one, a restore would repeat or skip their work.
-// An offset may be beyond the partition's last event in the backup, because consumers go on while it is taken.
-func (m *manifest) checkProgress(parts map[event.Position]*part) error {
+// checkProgress checks the offsets of the consumers. With a misplaced offset, a restore would repeat or skip their
+// work. An offset may be beyond the partition's last event in the backup, because consumers keep running during a
+// backup.
+func (m *manifest) checkProgress(partitions map[event.Position]*partitionState) error {
 	for _, consumers := range []map[string]runner.Pending{m.Reactors, m.Subscribers, m.Others} {
 		for name, progress := range consumers {
-			seen := map[*part]bool{}
+			seen := map[*partitionState]bool{}
 			for _, at := range progress.Offsets {
-				p := parts[event.Position{Aggregate: at.Aggregate, Partition: at.Partition}]
+				p := partitions[event.Position{Aggregate: at.Aggregate, Partition: at.Partition}]
 				if p == nil {
 					return fmt.Errorf("%.100s has an offset in %.100s/%d, which is not in the backup",
 						name, at.Aggregate, at.Partition)
@@ -182,7 +183,7 @@ func partitionOfFile(name string) (at event.Position, ok bool) {
 // partitionCounts returns the number of partitions of each log.
 func (m *manifest) partitionCounts() map[string]int32 {
 	counts := map[string]int32{}
-	for _, p := range m.Parts {
+	for _, p := range m.Partitions {
 		counts[p.Log]++
 	}
 
@@ -190,4 +191,4 @@ func (m *manifest) partitionCounts() map[string]int32 {
 }
 
 // String returns, for example, "order/3".
-func (p *part) String() string { return fmt.Sprintf("%.100s/%d", p.Log, p.Partition) }
+func (p *partitionState) String() string { return fmt.Sprintf("%.100s/%d", p.Log, p.Partition) }

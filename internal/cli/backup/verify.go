@@ -21,7 +21,7 @@ import (
 const (
 	// minLineLimit lets --verify read the events of almost any system without that system's settings.
 	minLineLimit = 16 << 20
-	// maxWindow is the largest zstd window. It is what the zstd tool uses at most, unless it is asked for more.
+	// maxWindow is the largest zstd window. The zstd tool does not exceed it with its default options.
 	maxWindow = 8 << 20
 	// minWindow stands for the fixed memory of a decoder.
 	minWindow = 64 << 10
@@ -29,6 +29,8 @@ const (
 	// mergeBytesPerFileByte for each byte of the backup.
 	minMergeLimit         = 256 << 20
 	mergeBytesPerFileByte = 8
+	// The limit is also at least mergeLimitInEvents times processor.event_bytes.
+	mergeLimitInEvents = 32
 	// eventOverhead is the approximate memory that an event takes besides its line.
 	eventOverhead = 1 << 10
 )
@@ -38,10 +40,11 @@ const (
 type verifier struct {
 	types      map[string]*aggregates.Type
 	eventBytes int
-	// partitions has the number of partitions of each log, and logs the log in which each aggregate type was found.
+	// partitions has the number of partitions of each log, and logs has the log in which each aggregate type was found.
 	partitions map[string]int32
 	logs       map[string]string
-	// mergeLimit is the memory that a restore may need for all partitions, and mergeBytes the need of those checked.
+	// mergeLimit is the memory that a restore may need for all partitions, and mergeBytes is the memory that the
+	// partitions checked so far need.
 	mergeLimit, mergeBytes int64
 	seeds                  [2]maphash.Seed
 }
@@ -49,17 +52,17 @@ type verifier struct {
 func newSeeds() [2]maphash.Seed { return [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()} }
 
 // verify checks the checksums of all files, and then that their lines form a log that a processor could have written.
-// An event of a type that the program does not have is checked except for its data.
+// An event of a type that the application does not have is checked except for its data.
 func verify(ctx context.Context, s System, manifests []*manifest) error {
 	v := &verifier{
 		types:      program.ByName(s.Program.Types),
 		eventBytes: int(s.Settings.Processor.EventBytes),
 		logs:       map[string]string{},
-		mergeLimit: max(minMergeLimit, 32*int64(s.Settings.Processor.EventBytes)),
+		mergeLimit: max(minMergeLimit, mergeLimitInEvents*int64(s.Settings.Processor.EventBytes)),
 		seeds:      newSeeds(),
 	}
 
-	history := map[event.Position][]partInIncrement{}
+	history := map[event.Position][]partitionInIncrement{}
 	for i, m := range manifests {
 		for _, f := range m.files() {
 			if err := ctx.Err(); err != nil {
@@ -67,14 +70,18 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 			}
 
 			if err := f.check(m.dir); err != nil {
-				return damaged(i+1, err)
+				return damagedError(i+1, err)
 			}
 
 			v.mergeLimit += mergeBytesPerFileByte * f.Bytes
 		}
 
-		for _, p := range m.Parts {
-			history[p.at(0)] = append(history[p.at(0)], partInIncrement{part: p, dir: m.dir, number: i + 1})
+		for _, p := range m.Partitions {
+			history[p.at(0)] = append(history[p.at(0)], partitionInIncrement{
+				partitionState: p,
+				dir:            m.dir,
+				number:         i + 1,
+			})
 		}
 
 		s.Progress("verifying increments", int64(i+1), int64(len(manifests)))
@@ -82,26 +89,26 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 
 	last := manifests[len(manifests)-1]
 	v.partitions = last.partitionCounts()
-	for i, p := range last.Parts {
+	for i, p := range last.Partitions {
 		if err := v.checkPartition(ctx, history[p.at(0)]); err != nil {
 			return err
 		}
 
-		s.Progress("verifying partitions", int64(i+1), int64(len(last.Parts)))
+		s.Progress("verifying partitions", int64(i+1), int64(len(last.Partitions)))
 	}
 
 	return nil
 }
 
-// partInIncrement is a partition as one increment has it.
-type partInIncrement struct {
-	*part
+// partitionInIncrement is the state of a partition in one increment.
+type partitionInIncrement struct {
+	*partitionState
 	dir    string
 	number int
 }
 
 // checkPartition checks the lines of one partition through all increments.
-func (v *verifier) checkPartition(ctx context.Context, increments []partInIncrement) error {
+func (v *verifier) checkPartition(ctx context.Context, increments []partitionInIncrement) error {
 	seq := newSequence(v, increments[0].at(0))
 	for _, p := range increments {
 		for _, f := range p.Files {
@@ -110,17 +117,17 @@ func (v *verifier) checkPartition(ctx context.Context, increments []partInIncrem
 				return ctx.Err()
 			}
 			if err != nil {
-				return damaged(p.number, err)
+				return damagedError(p.number, err)
 			}
 		}
 
 		if seq.nextOffset != p.NextEvent {
-			return damaged(p.number, fmt.Errorf("the events of %s end before offset %d, but the manifest says %d",
-				p.part, seq.nextOffset, p.NextEvent))
+			return damagedError(p.number, fmt.Errorf("the events of %s end before offset %d, but the manifest says %d",
+				p.partitionState, seq.nextOffset, p.NextEvent))
 		}
 	}
 
-	v.mergeBytes += seq.mergeNeed()
+	v.mergeBytes += seq.mergeMemory()
 	return nil
 }
 
@@ -143,7 +150,8 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 	}
 	defer text.Close()
 
-	lineLimit := max(minLineLimit, s.eventBytes/3*4+2*maxMetadataBytes)
+	base64Bytes := s.eventBytes / 3 * 4
+	lineLimit := max(minLineLimit, base64Bytes+2*maxMetadataBytes)
 	scanner := bufio.NewScanner(text)
 	scanner.Buffer(nil, lineLimit)
 	var lines int64
@@ -174,7 +182,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 
 const largeEventsHint = " (if the system has such large events, raise processor.event_bytes)"
 
-// windowOf returns the memory that the first zstd frame of a file asks for. No later frame may ask for more.
+// windowOf returns the memory that the first zstd frame of a file requires. No later frame may require more.
 func windowOf(in io.ReaderAt) (uint64, error) {
 	start := make([]byte, zstd.HeaderMaxSize)
 	n, err := in.ReadAt(start, 0)

@@ -30,7 +30,7 @@ func newForgery(t *testing.T) *forgery {
 	f := &forgery{t: t, dir: filepath.Join(t.TempDir(), "backup")}
 	require.NoError(t, os.CopyFS(f.dir, os.DirFS("testdata/format-1")))
 	var err error
-	f.manifests, err = open(f.dir, 0)
+	f.manifests, err = readManifests(f.dir, 0)
 	require.NoError(t, err)
 	return f
 }
@@ -38,7 +38,7 @@ func newForgery(t *testing.T) *forgery {
 // file returns the n-th file of partition 0 in an increment, and its path.
 func (f *forgery) file(increment, n int) (*file, string) {
 	m := f.manifests[increment-1]
-	listed := &m.Parts[0].Files[n]
+	listed := &m.Partitions[0].Files[n]
 	return listed, filepath.Join(m.dir, listed.Name)
 }
 
@@ -73,7 +73,7 @@ func (f *forgery) seal() {
 
 func compress(t *testing.T, text string, options ...zstd.EOption) []byte {
 	var out bytes.Buffer
-	w, err := zstd.NewWriter(&out, append([]zstd.EOption{zstd.WithWindowSize(window)}, options...)...)
+	w, err := zstd.NewWriter(&out, append([]zstd.EOption{zstd.WithWindowSize(compressionWindow)}, options...)...)
 	require.NoError(t, err)
 	_, err = w.Write([]byte(text))
 	require.NoError(t, err)
@@ -127,26 +127,34 @@ func TestForgedBackupsAreRefused(t *testing.T) {
 		{"repeated command without events", func(f *forgery) {
 			f.edit(1, 1, func(l []string) []string { return append(l, l[0]) })
 		}, "repeated or out of order"},
-		{"missing end of a partition", func(f *forgery) { f.manifests[1].Parts[0].Files = nil }, "end before offset"},
-		{"wrong number of lines", first(func(m *manifest) { m.Parts[0].Files[1].Lines = 2 }), "has 1 lines"},
-		{"wrong size", first(func(m *manifest) { m.Parts[0].Files[0].Bytes++ }), "bytes instead of"},
+		{
+			"missing end of a partition",
+			func(f *forgery) { f.manifests[1].Partitions[0].Files = nil },
+			"end before offset",
+		},
+		{"wrong number of lines", first(func(m *manifest) { m.Partitions[0].Files[1].Lines = 2 }), "has 1 lines"},
+		{"wrong size", first(func(m *manifest) { m.Partitions[0].Files[0].Bytes++ }), "bytes instead of"},
 		{"path in a name", first(func(m *manifest) {
-			m.Parts[0].Files[0].Name = "../000001/school-0-1.jsonl.zst"
+			m.Partitions[0].Files[0].Name = "../000001/school-0-1.jsonl.zst"
 		}), "is not the name of a file"},
 		{"path of the schemas", first(func(m *manifest) { m.Schemas.Name = "../" + schemasFile }), "names the schemas"},
 		{"file listed twice", first(func(m *manifest) {
-			m.Parts[0].Files = append(m.Parts[0].Files, m.Parts[0].Files[1])
+			m.Partitions[0].Files = append(m.Partitions[0].Files, m.Partitions[0].Files[1])
 		}), "twice"},
-		{"null partition", first(func(m *manifest) { m.Parts[0] = nil }), "is null"},
-		{"repeated partition", first(func(m *manifest) { m.Parts[1] = m.Parts[0] }), "where partition 1 must be"},
-		{"unlisted partition", first(func(m *manifest) { m.Parts = m.Parts[:1] }), "lacks the partition"},
-		{"other topic", first(func(m *manifest) { m.Parts[0].TopicID = "00" }), "from another topic"},
+		{"null partition", first(func(m *manifest) { m.Partitions[0] = nil }), "is null"},
+		{
+			"repeated partition",
+			first(func(m *manifest) { m.Partitions[1] = m.Partitions[0] }),
+			"where partition 1 must be",
+		},
+		{"unlisted partition", first(func(m *manifest) { m.Partitions = m.Partitions[:1] }), "lacks the partition"},
+		{"other topic", first(func(m *manifest) { m.Partitions[0].TopicID = "00" }), "from another topic"},
 		{"impossible recorded time", replace(0, `"recordedtime":"2026`, `"recordedtime":"2999`), "before 2262"},
 		{"progress in an unknown partition", first(func(m *manifest) {
 			m.Subscribers["mail"] = runner.Pending{Offsets: []event.Position{{Aggregate: "school", Partition: 77}}}
 		}), "mail has an offset in school/77"},
 		{"two offsets in one partition", first(func(m *manifest) {
-			m.Reactors["pay"] = runner.Pending{Offsets: []event.Position{m.Parts[0].at(9), m.Parts[0].at(0)}}
+			m.Reactors["pay"] = runner.Pending{Offsets: []event.Position{m.Partitions[0].at(9), m.Partitions[0].at(0)}}
 		}), "pay has two offsets in school/0"},
 		{"huge window", func(f *forgery) {
 			f.replace(1, 0, compress(f.t, strings.Repeat(" ", 1<<20), zstd.WithWindowSize(2*maxWindow)))

@@ -21,85 +21,126 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// batchBytes is the approximate size of a transaction, in memory.
+// batchBytes is the approximate size of a transaction in memory, in bytes.
 var batchBytes = 24 << 20
 
-// debt is what a consumer had not done, for looking events up.
-type debt struct {
+const (
+	// eventRecordBytes and outcomeRecordBytes estimate the memory of a record, without the event's data.
+	eventRecordBytes   = 2000
+	outcomeRecordBytes = 1000
+
+	// writeTimeout limits a transaction, the delivery of a record, and the request that ends a transaction.
+	writeTimeout   = 30 * time.Second
+	producerLinger = 5 * time.Millisecond
+	// A Kafka batch may be as large as the largest event plus kafkaBatchHeadroom, and at least minKafkaBatchBytes.
+	minKafkaBatchBytes = 1 << 20
+	kafkaBatchHeadroom = 64 << 10
+)
+
+// consumerProgress is a consumer's progress in the source system, indexed for looking up events.
+type consumerProgress struct {
 	name string
-	// offsets are by partition. otherwise is the offset in the partitions that it had never read.
-	offsets   map[event.Position]int64
-	otherwise int64
-	events    map[event.Position][]string
-	// wants are the event types that it needs, by log.
+	// offsets contains the next offset to read, by partition.
+	offsets map[event.Position]int64
+	// defaultOffset applies to the partitions that the consumer had never read.
+	defaultOffset int64
+	// deadLetters contains the events that were read but not completely handled, with their pending commands.
+	deadLetters map[event.Position][]string
+	// wants contains the event types that the consumer needs, by log.
 	wants map[string][]string
 }
 
-func debtOf(name string, d runner.Pending, fromStart bool, wants map[string][]string) *debt {
-	out := &debt{name: name, offsets: map[event.Position]int64{}, events: map[event.Position][]string{}, wants: wants}
+// hasNeverRun reports whether a backup has no progress for a consumer.
+func hasNeverRun(pending runner.Pending) bool {
+	return len(pending.Offsets) == 0 && len(pending.Events) == 0
+}
+
+func newConsumerProgress(
+	name string,
+	pending runner.Pending,
+	fromStart bool,
+	wants map[string][]string,
+) *consumerProgress {
+	progress := &consumerProgress{
+		name:        name,
+		offsets:     map[event.Position]int64{},
+		deadLetters: map[event.Position][]string{},
+		wants:       wants,
+	}
 	if !fromStart {
-		out.otherwise = math.MaxInt64
+		progress.defaultOffset = math.MaxInt64
 	}
 
-	for _, at := range d.Offsets {
-		out.offsets[event.Position{Aggregate: at.Aggregate, Partition: at.Partition}] = at.Offset
+	for _, at := range pending.Offsets {
+		progress.offsets[event.Position{Aggregate: at.Aggregate, Partition: at.Partition}] = at.Offset
 	}
 
-	for _, e := range d.Events {
-		out.events[e.Event] = e.Commands
+	for _, e := range pending.Events {
+		progress.deadLetters[e.Event] = e.Commands
 	}
 
-	return out
+	return progress
 }
 
 // wantsEvent reports whether the consumer needs events of this type.
-func (d *debt) wantsEvent(placed *event.Envelope) bool {
-	return slices.Contains(d.wants[placed.Address().Log()], placed.Type)
+func (p *consumerProgress) wantsEvent(placed *event.Envelope) bool {
+	return slices.Contains(p.wants[placed.Address().Log()], placed.Type)
 }
 
-// has reports whether the consumer had not read an event of a former log yet, or else had set it aside, with these
-// commands.
-func (d *debt) has(log string, was, placed *event.Envelope) (unread, aside bool, commands []string) {
-	if !d.wantsEvent(placed) {
+// statusOf reports whether the consumer had not read an event of a former log yet, or had dead-lettered it. For a
+// dead-lettered event, it also returns the pending commands.
+func (p *consumerProgress) statusOf(
+	log string,
+	original, placed *event.Envelope,
+) (unread, deadLettered bool, commands []string) {
+	if !p.wantsEvent(placed) {
 		return false, false, nil
 	}
 
-	at := event.Position{Aggregate: log, Partition: was.Partition}
-	next, known := d.offsets[at]
-	at.Offset = was.Offset
+	at := event.Position{Aggregate: log, Partition: original.Partition}
+	next, known := p.offsets[at]
 	if !known {
-		next = d.otherwise
+		next = p.defaultOffset
 	}
-	if was.Offset >= next {
+	if original.Offset >= next {
 		return true, false, nil
 	}
 
-	commands, aside = d.events[at]
-	return false, aside, commands
+	at.Offset = original.Offset
+	commands, deadLettered = p.deadLetters[at]
+	return false, deadLettered, commands
 }
 
-// debts returns those of the program's reactors and subscribers that get offsets. For another store's events, all do,
-// and owe nothing.
-func (r *Restorer) debts() (ofReactors, ofSubscribers []*debt) {
-	recorded := cmp.Or(r.last, &manifest{})
-	add := func(to []*debt, name string, d runner.Pending, fromStart bool, wants map[string][]string) []*debt {
-		if len(d.Offsets)+len(d.Events) == 0 { // the program that took the backup may not have had it
-			d = recorded.Others[name]
+// consumerProgresses returns the progress of the application's reactors and subscribers that get offsets. In an import
+// from another store, all of them get offsets, and none has pending work.
+func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerProgress) {
+	recorded := cmp.Or(r.lastManifest, &manifest{})
+	add := func(
+		list []*consumerProgress,
+		name string,
+		pending runner.Pending,
+		fromStart bool,
+		wants map[string][]string,
+	) []*consumerProgress {
+		if hasNeverRun(pending) { // the release that took the backup may not have had it
+			pending = recorded.Others[name]
 		}
 
-		// it had never run, so it starts as it does in any system
-		if r.last != nil && len(d.Offsets)+len(d.Events) == 0 {
-			return to
+		// A consumer that had never run gets no offsets, so it starts as it does in a new system.
+		if r.lastManifest != nil && hasNeverRun(pending) {
+			return list
 		}
 
-		return append(to, debtOf(name, d, fromStart && r.last != nil, wants))
+		return append(list, newConsumerProgress(name, pending, fromStart && r.lastManifest != nil, wants))
 	}
-	for _, x := range r.Program.Reactors {
-		ofReactors = add(ofReactors, x.Name, recorded.Reactors[x.Name], x.First == reactor.Start, x.Wants)
+	for _, consumer := range r.Program.Reactors {
+		ofReactors = add(ofReactors, consumer.Name, recorded.Reactors[consumer.Name], consumer.First == reactor.Start,
+			consumer.Wants)
 	}
 
-	for _, x := range r.Program.Subscribers {
-		ofSubscribers = add(ofSubscribers, x.Name, recorded.Subscribers[x.Name], x.FromStart, x.Projection.Wants)
+	for _, consumer := range r.Program.Subscribers {
+		ofSubscribers = add(ofSubscribers, consumer.Name, recorded.Subscribers[consumer.Name], consumer.FromStart,
+			consumer.Projection.Wants)
 	}
 
 	return ofReactors, ofSubscribers
@@ -110,21 +151,22 @@ type writer struct {
 	*Restorer
 	producer *kgo.Client
 	enc      record.Encoder
-	reactors []*debt
-	// records are those of the next transaction, and pending those among them that a consumer may not have handled.
-	records []*kgo.Record
-	pending []pendingEvent
-	bytes   int
+	reactors []*consumerProgress
+	// records contains the records of the next transaction, and batchEvents contains its events.
+	records     []*kgo.Record
+	batchEvents []batchEvent
+	bytes       int
 }
 
-type pendingEvent struct {
-	log         string
-	was, placed *event.Envelope
-	record      *kgo.Record
+// batchEvent is an event of the next transaction, in its original and restored forms. log is its former log.
+type batchEvent struct {
+	log              string
+	original, placed *event.Envelope
+	record           *kgo.Record
 }
 
-// fill does all that changes the system.
-func (r *Restorer) fill(ctx context.Context) error {
+// writeAll creates the topics, writes the commands that have not been written yet, and finishes the restore.
+func (r *Restorer) writeAll(ctx context.Context) error {
 	if _, err := app.ApplyTopology(ctx, r.Settings, r.topology, r.Program.Logs); err != nil {
 		return err
 	}
@@ -138,70 +180,88 @@ func (r *Restorer) fill(ctx context.Context) error {
 	}
 
 	w := &writer{Restorer: r}
-	w.reactors, _ = r.debts()
+	w.reactors, _ = r.consumerProgresses()
 	var err error
 	if w.enc.Format, err = app.RecordFormat(ctx, r.Settings, r.Program.Logs); err != nil {
 		return err
 	}
 
-	if w.producer, err = kafkaclient.New(append(r.producing(), kgo.TransactionalID(r.prefix+".restore"),
-		kgo.TransactionTimeout(30*time.Second))...); err != nil {
+	opts := append(r.producerOptions(), kgo.TransactionalID(r.prefix+".restore"), kgo.TransactionTimeout(writeTimeout))
+	if w.producer, err = kafkaclient.New(opts...); err != nil {
 		return err
 	}
 	defer w.producer.Close()
-	// This ends an earlier restore, whether it is dead or not. Only then is its progress final.
+	// Taking over the transactional ID fences an earlier restore, even if it is still running. Its progress is final
+	// only after that.
 	if _, _, err := w.producer.ProducerID(ctx); err != nil {
 		return fmt.Errorf("%w: take over the transactional ID %s.restore: %w", event.ErrUnavailable, r.prefix, err)
 	}
 
-	if _, err := r.load(ctx); err != nil || r.state.Done {
+	if _, err := r.loadState(ctx); err != nil {
 		return err
 	}
-
-	var n int64
-	remembered := r.windowBegins()
-	err = r.each(ctx, newExcluder(r.Options), func(c *command, placed []event.Envelope) error {
-		for _, b := range r.backlogs {
-			b.mark(c, placed)
-		}
-
-		n++
-		if n <= r.state.Commands {
-			return nil
-		}
-
-		w.add(c, placed, remembered)
-		if w.bytes < batchBytes && n < r.total {
-			return nil
-		}
-
-		r.state.Commands = n
-		defer r.Progress("writing", n, r.total)
-		return w.commit(ctx)
-	})
-	if err == nil {
-		err = w.finish(ctx)
+	if r.state.Done {
+		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("%w\nThe restore is incomplete, and no role starts. Repeat the command to continue", err)
+
+	if err := w.writeCommands(ctx); err != nil {
+		return incompleteError(err)
+	}
+
+	if err := w.finish(ctx); err != nil {
+		return incompleteError(err)
 	}
 
 	return nil
 }
 
-// producing returns the options of a client that writes.
-func (r *Restorer) producing() []kgo.Opt {
-	return append(slices.Clip(r.kafka), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerLinger(5*time.Millisecond), kgo.RecordDeliveryTimeout(30*time.Second),
-		kgo.ProducerBatchMaxBytes(int32(max(1<<20, r.eventBytes+64<<10))))
+func incompleteError(cause error) error {
+	return fmt.Errorf("%w\nThe restore is incomplete, and no role starts. Repeat the command to continue", cause)
 }
 
-// add adds the records of a command. It gets an outcome if processors are to remember it with its digest.
-func (w *writer) add(c *command, placed []event.Envelope, remembered time.Time) {
+// writeCommands is the second pass over the source. It skips the commands that an earlier attempt has written.
+func (w *writer) writeCommands(ctx context.Context) error {
+	var count int64
+	windowStart := w.dedupWindowStart()
+	return w.eachRestoredCommand(ctx, newExcluder(w.Options), func(c *command, placed []event.Envelope) error {
+		for _, b := range w.backlogs {
+			b.mark(c, placed)
+		}
+
+		count++
+		if count <= w.state.Commands {
+			return nil
+		}
+
+		w.add(c, placed, windowStart)
+		if w.bytes < batchBytes && count < w.total {
+			return nil
+		}
+
+		w.state.Commands = count
+		defer w.Progress("writing", count, w.total)
+		return w.commit(ctx)
+	})
+}
+
+// producerOptions returns the options of a client that writes.
+func (r *Restorer) producerOptions() []kgo.Opt {
+	maxBatchBytes := max(minKafkaBatchBytes, r.eventBytes+kafkaBatchHeadroom)
+	return append(slices.Clip(r.kafka),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerLinger(producerLinger),
+		kgo.RecordDeliveryTimeout(writeTimeout),
+		kgo.ProducerBatchMaxBytes(int32(maxBatchBytes)),
+	)
+}
+
+// add adds the records of a command. A command within the deduplication window also gets an outcome with its digest, so
+// that processors recognize a repeat.
+func (w *writer) add(c *command, placed []event.Envelope, windowStart time.Time) {
 	last := &placed[len(placed)-1]
 	topics := w.topics(last.Address().Log())
 	subject := last.Subject()
-	o := event.Outcome{
+	outcome := event.Outcome{
 		Tenant:        subject.Tenant,
 		Boundary:      subject.Boundary,
 		Aggregate:     subject.Aggregate,
@@ -215,61 +275,79 @@ func (w *writer) add(c *command, placed []event.Envelope, remembered time.Time) 
 		RecordedTime:  last.RecordedTime,
 		Partition:     last.Partition,
 		CommandOffset: last.CommandOffset,
+		Origin:        last.Origin,
 	}
-	o.Origin = last.Origin
-	for i := 0; i < len(placed) && !c.eventless(); i++ {
-		e := &placed[i]
+	events := placed
+	if c.isEventless() {
+		events = nil
+	}
+
+	for i := range events {
+		e := &events[i]
 		if e.Data == nil {
 			e.Data = []byte{}
 		}
 
 		rec := w.enc.Event(e, topics.Events)
 		w.records = append(w.records, rec)
-		w.pending = append(w.pending, pendingEvent{c.log, &c.events[i], e, rec})
-		w.bytes = w.bytes + len(e.Data) + 2000
-		o.Events = append(o.Events, e.Ref())
-		o.Position = event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.CommandOffset}
+		w.batchEvents = append(w.batchEvents, batchEvent{log: c.log, original: &c.events[i], placed: e, record: rec})
+		w.bytes += len(e.Data) + eventRecordBytes
+		outcome.Events = append(outcome.Events, e.Ref())
+		outcome.Position = event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.CommandOffset}
 	}
 
-	if c.digest != nil && c.recorded().After(remembered) {
-		w.records = append(w.records, w.enc.Outcome(&o, topics.Outcomes))
-		w.bytes = w.bytes + 1000
+	if c.digest != nil && c.recorded().After(windowStart) {
+		w.records = append(w.records, w.enc.Outcome(&outcome, topics.Outcomes))
+		w.bytes += outcomeRecordBytes
 	}
 }
 
-// commit writes a transaction. The offsets of events are known once they are written, so what refers to them follows.
+// commit writes the collected records and the progress of the restore in one transaction.
 func (w *writer) commit(ctx context.Context) error {
-	err := w.producer.BeginTransaction()
-	if err == nil {
-		err = w.producer.ProduceSync(ctx, w.records...).FirstErr()
-	}
+	produceErr := w.produce(ctx)
+	commitOrAbort := kgo.TransactionEndTry(produceErr == nil)
 
-	if err == nil {
-		more := w.owed()
-		err = w.producer.ProduceSync(ctx, append(more, topology.RestoreRecord(w.prefix, w.state.text()))...).FirstErr()
-	}
-
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	// End the transaction even if ctx is canceled.
+	endCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 	defer cancel()
-	if err = errors.Join(err, w.producer.EndTransaction(ending, kgo.TransactionEndTry(err == nil))); err != nil {
+	endErr := w.producer.EndTransaction(endCtx, commitOrAbort)
+	if err := errors.Join(produceErr, endErr); err != nil {
 		return fmt.Errorf("write events: %w", err)
 	}
 
 	w.enc.Reset()
 	w.records = w.records[:0]
-	w.pending = w.pending[:0]
+	w.batchEvents = w.batchEvents[:0]
 	w.bytes = 0
 	return nil
 }
 
-// owed returns the dead letters for the written events that reactors had not handled.
-func (w *writer) owed() (records []*kgo.Record) {
-	for _, p := range w.pending {
-		p.placed.Offset = p.record.Offset
-		for _, d := range w.reactors {
-			if unread, aside, commands := d.has(p.log, p.was, p.placed); unread || aside {
-				records = append(records, reactors.PendingRecord(w.prefix, d.name, p.was, p.placed, commands))
-				w.state.Owed[d.name]++
+// produce begins a transaction and writes its records. The dead letters are written after the events, because they
+// refer to the events' offsets, which are known only then.
+func (w *writer) produce(ctx context.Context) error {
+	if err := w.producer.BeginTransaction(); err != nil {
+		return err
+	}
+
+	if err := w.producer.ProduceSync(ctx, w.records...).FirstErr(); err != nil {
+		return err
+	}
+
+	records := w.pendingReactionRecords() // this also updates w.state
+	records = append(records, topology.RestoreRecord(w.prefix, w.state.marshal()))
+	return w.producer.ProduceSync(ctx, records...).FirstErr()
+}
+
+// pendingReactionRecords returns the dead letters for the written events that reactors had not handled.
+func (w *writer) pendingReactionRecords() (records []*kgo.Record) {
+	for _, e := range w.batchEvents {
+		e.placed.Offset = e.record.Offset
+		for _, progress := range w.reactors {
+			if unread, deadLettered, commands := progress.statusOf(e.log, e.original, e.placed); unread ||
+				deadLettered {
+				records = append(records,
+					reactors.PendingRecord(w.prefix, progress.name, e.original, e.placed, commands))
+				w.state.PendingReactions[progress.name]++
 			}
 		}
 	}
