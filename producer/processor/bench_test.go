@@ -45,7 +45,7 @@ func BenchmarkTransaction(b *testing.B) {
 		typ: typ, topics: topics, count: 1, limits: cfg.limits(), store: s,
 		cache: newCache(&budget{bytes: 8 << 20}), cp: store.Checkpoint{LastAppend: -1},
 	}
-	p.round.last = time.Now()
+	p.round.beganAt = time.Now()
 	defer func() { _ = p.close() }()
 	w := step{enc: &encoder{}}
 	offset := int64(0)

@@ -23,22 +23,22 @@ type step struct {
 	enc   *encoder
 	names record.Names
 	emit  emit
-	// panicked reports a decider that panicked. variant is the variant that decided, or empty for the default.
-	panicked func(p *partition, c *event.Command, variant string, reason any, stack []byte)
-	// failed reports a decision that failed because of a bug in the aggregate, not because of the caller. variant is as
-	// for panicked.
-	failed func(p *partition, c *event.Command, variant string, err error)
+	// reportPanic reports a decider that panicked. variant is the variant that decided, or empty for the default.
+	reportPanic func(p *partition, c *event.Command, variant string, reason any, stack []byte)
+	// reportFailure reports a decision that failed because of a bug in the aggregate, not because of the caller.
+	// variant is as for reportPanic.
+	reportFailure func(p *partition, c *event.Command, variant string, err error)
 	// auth verifies principals and their permissions.
 	auth authChecker
 	// reject lists the commands that an operator has rejected.
 	reject rejectList
-	// signed reports whether a signature covers the command's variant. If nil, no variant counts as signed.
-	signed func(c *event.Command) bool
-	// assigned reports the result for each command that names a variant: one of the variant constants.
-	assigned func(p *partition, result string)
-	trials   trials
-	scratch  scratch
-	traces   traces
+	// isSigned reports whether a signature covers the command's variant. If nil, no variant counts as signed.
+	isSigned func(c *event.Command) bool
+	// reportVariant reports the result for each command that names a variant: one of the variant constants.
+	reportVariant func(p *partition, result string)
+	trials        trials
+	scratch       scratch
+	traces        traces
 }
 
 // scratch has buffers for deciding one command, which are reused for the next.
@@ -218,7 +218,7 @@ func (s *step) decide(
 
 	// 3. Check permission. This comes before the lookup, because a caller who has lost the permission must not get the
 	// outcome of a repeated command.
-	if !s.permitted(part, rec, cmd, body, subject) {
+	if !s.isPermitted(part, rec, cmd, body, subject) {
 		denial := &s.scratch.denial
 		outcome.Kind = event.Denied
 		outcome.Code = denial.Code
@@ -259,8 +259,8 @@ func (s *step) decide(
 	if cmd.Deadline != "" {
 		due, err := typ.Due(subject.State, cmd.Deadline, outcome.RecordedTime)
 		if err != nil {
-			if s.failed != nil {
-				s.failed(part, cmd, "", err)
+			if s.reportFailure != nil {
+				s.reportFailure(part, cmd, "", err)
 			}
 
 			outcome.Kind = event.Rejected
@@ -340,7 +340,7 @@ func (s *step) append(
 		env.LastOfCommand = i == len(result.events)-1
 		eventRecord := s.enc.Event(env, part.topics.Events)
 		s.emit(eventRecord)
-		part.overlay.events = append(part.overlay.events, appended{
+		part.overlay.events = append(part.overlay.events, appendedEvent{
 			stream: result.changes[result.streams[i]].after.id,
 			env:    *env,
 			record: eventRecord,
@@ -451,8 +451,8 @@ func (s *step) decodeBody(
 ) (body any, fields []event.FieldError, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			if s.panicked != nil {
-				s.panicked(part, cmd, "", reason, debug.Stack())
+			if s.reportPanic != nil {
+				s.reportPanic(part, cmd, "", reason, debug.Stack())
 			}
 
 			body, fields, err = nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)

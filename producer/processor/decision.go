@@ -68,10 +68,12 @@ func (s *step) run(part *partition, att *attempt) (err error) {
 		if reason := recover(); reason != nil {
 			stack := debug.Stack()
 			if inner, ok := reason.(trialPanic); ok {
-				reason, stack = inner.reason, inner.stack
+				reason = inner.reason
+				stack = inner.stack
 			}
-			if s.panicked != nil {
-				s.panicked(part, att.cmd, att.trial, reason, stack)
+
+			if s.reportPanic != nil {
+				s.reportPanic(part, att.cmd, att.trial, reason, stack)
 			}
 
 			err = event.Reject(producer.CodeInternal, "the command could not be decided")
@@ -203,16 +205,16 @@ func (s *step) addEvent(part *partition, att *attempt, stream int, id event.Stre
 
 // toRejection converts an error of the application's functions to a rejection. An error that is not already a rejection
 // is a bug in the application.
-func (s *step) toRejection(p *partition, a *attempt, err error) error {
+func (s *step) toRejection(part *partition, att *attempt, err error) error {
 	const failed = "the command could not be decided"
-	r, rejected := errors.AsType[*event.Rejection](err)
+	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {
 	case errors.Is(err, errStuck): // trials has already reported it
 		return event.Reject(producer.CodeInternal, failed)
 	case !rejected:
-		return s.reportBug(p, a, fmt.Errorf("the error of Decide is not a rejection: %w", err), failed)
-	case r.Code == producer.CodeOutsideBoundary && s.failed != nil:
-		s.failed(p, a.cmd, a.trial, err)
+		return s.reportBug(part, att, fmt.Errorf("the error of Decide is not a rejection: %w", err), failed)
+	case rejection.Code == producer.CodeOutsideBoundary && s.reportFailure != nil:
+		s.reportFailure(part, att.cmd, att.trial, err)
 	}
 
 	return err
@@ -221,8 +223,8 @@ func (s *step) toRejection(p *partition, a *attempt, err error) error {
 // reportBug reports a bug in the application, and returns the rejection for the caller. The caller sees only message,
 // not err.
 func (s *step) reportBug(p *partition, a *attempt, err error, message string) error {
-	if s.failed != nil {
-		s.failed(p, a.cmd, a.trial, err)
+	if s.reportFailure != nil {
+		s.reportFailure(p, a.cmd, a.trial, err)
 	}
 
 	return &event.Rejection{Code: producer.CodeInternal, Message: message}

@@ -33,12 +33,12 @@ func (p *Processor) firstStore(t *aggregates.Type, number int32) string {
 	return filepath.Join(p.cfg.Dir, t.Name, strconv.Itoa(int(number)))
 }
 
-// lockOf returns the folder and the name of a store's lock.
+// lockOf returns the directory and the name of a store's lock.
 func lockOf(dir string) (parent, name string) {
 	return filepath.Dir(dir), filepath.Base(dir) + ".lock"
 }
 
-// lockStore locks the first store of a partition or, if that is in use, a spare one, and returns its folder.
+// lockStore locks the first store of a partition or, if that is in use, a spare one, and returns its directory.
 func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Lock, err error) {
 	if err := os.MkdirAll(filepath.Dir(first), 0o700); err != nil {
 		return "", nil, err
@@ -72,7 +72,7 @@ func (p *Processor) restoreUntilFirstIsFree(
 	restore func(context.Context) error,
 ) (freed bool, err error) {
 	first := p.firstStore(part.typ, part.number)
-	if part.dir == first || part.supersedes {
+	if part.dir == first || part.spareCaughtUp {
 		return false, restore(ctx)
 	}
 
@@ -89,7 +89,7 @@ func (p *Processor) restoreUntilFirstIsFree(
 	err = restore(ctx)
 	stop()
 	polling.Wait()
-	part.supersedes = err == nil
+	part.spareCaughtUp = err == nil
 	return freed && err != nil && !errors.Is(err, event.ErrCorrupt), err
 }
 

@@ -37,8 +37,8 @@ func newLossError(p *partition, topic, format string, args ...any) error {
 		errLost, p, fmt.Sprintf(format, args...), topic, p.number)
 }
 
-// replaced returns a topic whose ID is not the recorded one.
-func (d topicInfo) replaced(topics topology.Topics) (topic string, ok bool) {
+// findRecreatedTopic returns a topic whose ID is not the recorded one.
+func (d topicInfo) findRecreatedTopic(topics topology.Topics) (topic string, ok bool) {
 	for _, topic := range []string{topics.Events, topics.Commands, topics.Outcomes} {
 		if id, ok := d.recorded[topic]; ok && id != d.ids[topic] {
 			return topic, true
@@ -124,17 +124,20 @@ func (p *partition) findOffsetRegression() (dataLoss, bool) {
 	return dataLoss{}, false
 }
 
+// inDoubtHeaderBytes is the size of the offset and the version, which precede the stream in the note store.InDoubt.
+const inDoubtHeaderBytes = 8 + 8
+
 // noteInDoubt is called after a transaction that could not be written. It records the last committed event in the
 // store, so that the next restore can verify that the log still contains the event. The end offset is not enough for
 // that check: the log may have been truncated, and then have grown again by the records that were written successfully.
 func (p *partition) noteInDoubt() error {
-	if p.last.stream == "" {
+	if p.lastEvent.stream == "" {
 		return nil
 	}
 
-	b := binary.BigEndian.AppendUint64(nil, uint64(p.last.offset))
-	b = binary.BigEndian.AppendUint64(b, uint64(p.last.version))
-	return p.store.SetNote(store.InDoubt, append(b, p.last.stream...))
+	b := binary.BigEndian.AppendUint64(nil, uint64(p.lastEvent.offset))
+	b = binary.BigEndian.AppendUint64(b, uint64(p.lastEvent.version))
+	return p.store.SetNote(store.InDoubt, append(b, p.lastEvent.stream...))
 }
 
 // resolveInDoubt checks whether the log, which begins at start, still has the event that noteInDoubt recorded.
@@ -143,24 +146,24 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int6
 	if err != nil || !inDoubt {
 		return err
 	}
-	if len(note) <= 16 {
+	if len(note) <= inDoubtHeaderBytes {
 		return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(note))
 	}
 
 	last := committedEvent{
 		offset:  int64(binary.BigEndian.Uint64(note)),
 		version: event.Version(binary.BigEndian.Uint64(note[8:])),
-		stream:  event.StreamKey(note[16:]),
+		stream:  event.StreamKey(note[inDoubtHeaderBytes:]),
 	}
-	there := last.offset < start // deleted by retention, which is not a loss
-	if !there {
-		there, err = rs.logContains(ctx, p, &last)
+	intact := last.offset < start // deleted by retention, which is not a loss
+	if !intact {
+		intact, err = rs.logContains(ctx, p, &last)
 		if err != nil {
 			return err
 		}
 	}
 
-	if there {
+	if intact {
 		return p.store.DeleteNote(store.InDoubt)
 	}
 
@@ -206,8 +209,8 @@ func (p *partition) notedLoss() (l dataLoss, ok bool, err error) {
 	return l, ok, err
 }
 
-// replaceStore renames the store's folder and opens an empty store. The old store is kept, because it may be the only
-// remaining trace of the lost data.
+// replaceStore renames the store's directory and opens an empty store. The old store is kept, because it may be the
+// only remaining trace of the lost data.
 func (p *Processor) replaceStore(part *partition) error {
 	if part.store != nil {
 		if err := part.store.Close(); err != nil {

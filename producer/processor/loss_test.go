@@ -513,7 +513,7 @@ func TestRegressedAfterFailedRecords(t *testing.T) {
 	} {
 		p.begin()
 		for _, offset := range c.events {
-			p.overlay.events = append(p.overlay.events, appended{record: at(offset)})
+			p.overlay.events = append(p.overlay.events, appendedEvent{record: at(offset)})
 		}
 
 		for _, offset := range c.outcomes {

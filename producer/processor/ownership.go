@@ -42,15 +42,15 @@ const (
 	stopped   = "stopped"
 )
 
-// assigned begins to restore newly assigned partitions. A partition is not fetched until it is restored. The worker's
+// onAssigned begins to restore newly assigned partitions. A partition is not fetched until it is restored. The worker's
 // other partitions keep serving.
-func (w *worker) assigned(life context.Context, cl *kgo.Client, partitions map[string][]int32) {
+func (w *worker) onAssigned(life context.Context, cl *kgo.Client, partitions map[string][]int32) {
 	cl.PauseFetchPartitions(partitions)
-	w.revoked(partitions, false) // give up partitions whose loss was not reported
+	w.onRevoked(partitions, false) // give up partitions whose loss was not reported
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.joined = true
-	w.mu.out = nil
+	w.mu.joinErr = nil
 	lookup := w.p.startLookup(life, slices.Collect(maps.Keys(partitions))...)
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
@@ -62,10 +62,10 @@ func (w *worker) assigned(life context.Context, cl *kgo.Client, partitions map[s
 	}
 }
 
-// revoked releases partitions. During a transaction, they are released when the transaction ends. revoked must not end
-// a transaction itself, because the session's lock is held. disarmed means that the session reports no further
+// onRevoked releases partitions. During a transaction, they are released when the transaction ends. onRevoked must not
+// end a transaction itself, because the session's lock is held. disarmed means that the session reports no further
 // revocation until it is re-armed (see rearm).
-func (w *worker) revoked(partitions map[string][]int32, disarmed bool) {
+func (w *worker) onRevoked(partitions map[string][]int32, disarmed bool) {
 	w.mu.Lock()
 	w.mu.revoked = w.mu.revoked || disarmed
 	for topic, numbers := range partitions {
@@ -97,7 +97,7 @@ func (w *worker) revoked(partitions map[string][]int32, disarmed bool) {
 func (w *worker) setAssignment(m map[string][]int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.share = m
+	w.mu.assignment = m
 }
 
 // reconcile gives up the partitions that the group has revoked without the session reporting it.
@@ -105,14 +105,14 @@ func (w *worker) reconcile() {
 	gone := map[string][]int32{}
 	w.mu.Lock()
 	for tp := range w.mu.owned {
-		if !slices.Contains(w.mu.share[tp.topic], tp.number) {
+		if !slices.Contains(w.mu.assignment[tp.topic], tp.number) {
 			gone[tp.topic] = append(gone[tp.topic], tp.number)
 		}
 	}
 	w.mu.Unlock()
 	if len(gone) > 0 {
 		w.log.Info("giving up partitions that were revoked during a transaction", "partitions", gone)
-		w.revoked(gone, false)
+		w.onRevoked(gone, false)
 	}
 }
 
@@ -168,8 +168,8 @@ func (w *worker) endBusy() {
 	w.releasePartitions(leaving)
 }
 
-// serving returns the partition if it is owned and restored.
-func (w *worker) serving(tp topicPartition) *ownedPartition {
+// servingPartition returns the partition if it is owned and restored.
+func (w *worker) servingPartition(tp topicPartition) *ownedPartition {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if o := w.mu.owned[tp]; o != nil && o.state == serving {
@@ -316,11 +316,12 @@ func (w *worker) tryRestore(ctx context.Context, owned *ownedPartition, lookup *
 		}
 
 		w.close(owned)
-		owned.part, owned.release = nil, nil
+		owned.part = nil
+		owned.release = nil
 	}
 }
 
-func (w *worker) status() (parts []Partition, joined bool, out error) {
+func (w *worker) status() (parts []Partition, joined bool, joinErr error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for tp, o := range w.mu.owned {
@@ -332,5 +333,5 @@ func (w *worker) status() (parts []Partition, joined bool, out error) {
 		})
 	}
 
-	return parts, w.mu.joined, w.mu.out
+	return parts, w.mu.joined, w.mu.joinErr
 }

@@ -17,15 +17,15 @@ import (
 // read all commands of the last day. They are written in pages, with many commands in one record. A page whose epoch
 // has left the window is overwritten by a later page, so compaction keeps about as many pages as the window needs.
 
-// pageKey is the prefix of a page's record key. The page number follows it.
-const pageKey = "!known/"
+// pageKeyPrefix is the prefix of a page's record key. The page number follows it.
+const pageKeyPrefix = "!known/"
 
 // writePage writes the next page of commands that were accepted since the last snapshot round, including commands that
 // were accepted after the current round began.
 func (p *partition) writePage(emit emit) error {
 	r := &p.round
 	step := &p.overlay.round
-	page, next, err := p.store.Page(r.window, r.done.GetCommandOffset())
+	page, next, err := p.store.Page(r.window, r.lastMarker.GetCommandOffset())
 	step.window = next
 	if err != nil || len(page.Commands) == 0 {
 		return err
@@ -54,7 +54,7 @@ func (p *partition) writePage(emit emit) error {
 	emit(&kgo.Record{
 		Topic:     p.topics.Snapshots,
 		Partition: p.number,
-		Key:       []byte(pageKey + strconv.Itoa(slot)),
+		Key:       []byte(pageKeyPrefix + strconv.Itoa(slot)),
 		Value:     value,
 	})
 	return nil
@@ -70,19 +70,19 @@ func loadPage(
 ) (status recordStatus, err error) {
 	var page cqrsflowv1.KnownCommands
 	if err := proto.Unmarshal(r.Value, &page); err != nil {
-		return damaged, nil //nolint:nilerr // the log has the commands
+		return recordDamaged, nil //nolint:nilerr // the log has the commands
 	}
 	if page.Generation != generation {
-		return older, nil
+		return recordOutdated, nil
 	}
 
 	read[crc32.ChecksumIEEE(r.Value)] = true
 	intact, err := to.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands})
 	if err != nil || !intact {
-		return damaged, err
+		return recordDamaged, err
 	}
 
-	return usable, nil
+	return recordUsable, nil
 }
 
 // lacksPages reports whether a page that the marker's window needs was lost or overwritten. A page can be overwritten

@@ -42,30 +42,31 @@ type partition struct {
 	count  int32
 	limits limits
 	store  *store.Store
-	// dir is the store's folder. supersedes means that it is a spare store that has caught up with the log (see
-	// handover.go).
-	dir        string
-	supersedes bool
-	cache      *cache
+	// dir is the store's directory. spareCaughtUp means that the store is a spare store that has caught up with the log
+	// (see handover.go).
+	dir           string
+	spareCaughtUp bool
+	cache         *cache
 	// cp is the store's checkpoint, and round is the current snapshot round.
 	cp    store.Checkpoint
 	round round
-	// last is the last event that this process committed.
-	last committedEvent
+	// lastEvent is the last event that this process committed.
+	lastEvent committedEvent
 	// damaged means that the store contradicts itself and must be rebuilt by the next restore.
 	damaged bool
 	// recovery describes how the log was recovered after a loss of data. It is nil if the log never lost data.
 	recovery *topology.Recovery
 
 	overlay overlay
-	// cached and read are how many streams a transaction found in the cache, or had to read from the store.
-	cached, read int
+	// cacheHits and storeReads count the streams that a transaction found in the cache, and that it read from the
+	// store.
+	cacheHits, storeReads int
 }
 
 // overlay has the changes of the current transaction.
 type overlay struct {
 	streams map[event.StreamKey]*loadedStream
-	events  []appended
+	events  []appendedEvent
 	// claims are the changes of the unique index, in order. claimants maps each value to the last stream that claimed
 	// it.
 	claims    []claim
@@ -91,8 +92,8 @@ type committedEvent struct {
 	version event.Version
 }
 
-// appended is an event in the transaction, with its record. The record's offset is set once it has been written.
-type appended struct {
+// appendedEvent is an event in the transaction, with its record. The record's offset is set once it has been written.
+type appendedEvent struct {
 	stream event.StreamKey
 	env    event.Envelope
 	record *kgo.Record
@@ -150,7 +151,7 @@ func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 	}
 
 	if stream, ok := p.cache.get(id); ok {
-		p.cached++
+		p.cacheHits++
 		return stream, nil
 	}
 
@@ -173,7 +174,7 @@ func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 		return stream, nil
 	}
 
-	p.read++
+	p.storeReads++
 	stream.head = head
 	stream.stored = head.Version
 	stream.RecordedTime = time.Unix(0, head.RecordedTime).UTC()
@@ -388,7 +389,7 @@ func (p *partition) commit() (err error) {
 	p.cp = *cp
 	if n := len(p.overlay.events); n > 0 {
 		e := &p.overlay.events[n-1]
-		p.last = committedEvent{
+		p.lastEvent = committedEvent{
 			offset:  e.record.Offset,
 			stream:  event.StreamKey(strings.Clone(string(e.stream))),
 			version: e.env.Version,

@@ -58,7 +58,7 @@ type Denial struct {
 	CommandID string
 	// Code is CodePermissionDenied, CodePrincipalInvalid or CodePrincipalExpired.
 	Code string
-	// Policy is the policy that decided. For the other codes it is empty, and Reason explains what is wrong with the
+	// Policy is the policy that decided. For the other codes it is empty, and Reason explains the problem with the
 	// principal.
 	Policy, Reason string
 	// Partition and Offset are the command's position in its topic.
@@ -167,9 +167,9 @@ func (s *step) rememberSignature(p *partition, r *kgo.Record, o *event.Outcome) 
 	}
 }
 
-// permitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
+// isPermitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
 // scratch.
-func (s *step) permitted(part *partition, r *kgo.Record, cmd *event.Command, body any, stream *loadedStream) bool {
+func (s *step) isPermitted(part *partition, r *kgo.Record, cmd *event.Command, body any, stream *loadedStream) bool {
 	who := s.scratch.sender.principal
 	verifyErr := s.scratch.sender.verifyErr
 	deny := func(code, policy, reason string) bool {
@@ -216,8 +216,8 @@ func (s *step) callAuthorizer(
 ) (decision Decision) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			if s.panicked != nil {
-				s.panicked(p, cmd, "", reason, debug.Stack())
+			if s.reportPanic != nil {
+				s.reportPanic(p, cmd, "", reason, debug.Stack())
 			}
 
 			decision = Decision{}

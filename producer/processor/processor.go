@@ -164,7 +164,7 @@ func (p *Processor) acquire(ctx context.Context, typ *aggregates.Type, number in
 	release := func() error {
 		err := part.close()
 		// Only a spare store that has caught up is promoted. A half-built store must not replace a complete one.
-		if part.supersedes {
+		if part.spareCaughtUp {
 			err = errors.Join(err, promote(first, dir))
 		}
 

@@ -19,12 +19,12 @@ func TestBatchesFitWhatTheyWrite(t *testing.T) {
 		{20, 20, 15 << 20, true, 40},
 		{1, 1, 100 << 20, true, 1},
 	} {
-		w := &worker{p: &Processor{cfg: Config{BatchRecords: most, BatchBytes: bytes}}, batch: tc.batch}
+		w := &worker{p: &Processor{cfg: Config{BatchRecords: most, BatchBytes: bytes}}, batchLimit: tc.batch}
 		w.output.commands = tc.commands
 		w.output.bytes = tc.written
 		w.resizeBatch(tc.committed)
-		if w.batch != tc.want {
-			t.Errorf("%+v: the next has %d", tc, w.batch)
+		if w.batchLimit != tc.want {
+			t.Errorf("%+v: the next has %d", tc, w.batchLimit)
 		}
 	}
 }

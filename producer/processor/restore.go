@@ -39,7 +39,7 @@ type restorer struct {
 // restore returns the offset of the next command. If the error wraps event.ErrUnavailable, the caller should retry. If
 // it wraps event.ErrCorrupt, the log and the store contradict each other, and an operator has to investigate.
 func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, err error) {
-	if topic, ok := rs.replaced(part.topics); ok {
+	if topic, ok := rs.findRecreatedTopic(part.topics); ok {
 		return 0, newLossError(part, topic, "topic %s was deleted and recreated", topic)
 	}
 
@@ -75,7 +75,7 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 		}
 
 		reusable = false
-		part.last = committedEvent{}
+		part.lastEvent = committedEvent{}
 	case reusable && err == nil:
 		if err := part.checkAgainstLog(&cp, log); err != nil {
 			return 0, err

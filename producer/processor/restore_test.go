@@ -398,7 +398,7 @@ func TestWindowAfterRestore(t *testing.T) {
 // A round ends although no command comes, however many streams have changed. A new owner then reads no event before the
 // marker, and still knows the commands.
 func TestRoundsEndWithoutCommands(t *testing.T) {
-	const streams = 3 * idleStep / 2
+	const streams = 3 * idleStepSnapshots / 2
 	l := newLab(t, 1)
 	_, stop := l.process(func(c *Config) { c.RoundEvents = 1 })
 	p := l.publisher()
@@ -433,7 +433,7 @@ func TestRoundsEndWithoutCommands(t *testing.T) {
 	}
 
 	stop()
-	if !snapshots[pageKey+"0"] || len(snapshots) < streams+1 {
+	if !snapshots[pageKeyPrefix+"0"] || len(snapshots) < streams+1 {
 		t.Fatalf("%d snapshots of %d streams", len(snapshots), streams)
 	}
 
@@ -520,7 +520,7 @@ func TestParseSnapshot(t *testing.T) {
 		Offset:       2,
 		RecordedTime: 6,
 		EffectiveMax: -7,
-	}); !reflect.DeepEqual(h, want) || state != "state" || is != usable {
+	}); !reflect.DeepEqual(h, want) || state != "state" || is != recordUsable {
 		t.Errorf("%+v, %q, %v", h, state, is)
 	}
 
@@ -528,17 +528,17 @@ func TestParseSnapshot(t *testing.T) {
 		want   recordStatus
 		change func(*cqrsflowv1.Snapshot)
 	}{
-		{older, func(s *cqrsflowv1.Snapshot) { s.Generation-- }},
-		{damaged, func(s *cqrsflowv1.Snapshot) { s.Generation++ }},
-		{damaged, func(s *cqrsflowv1.Snapshot) { s.Version = 0 }},
-		{foreign, func(s *cqrsflowv1.Snapshot) { s.StateVersion++ }},
+		{recordOutdated, func(s *cqrsflowv1.Snapshot) { s.Generation-- }},
+		{recordDamaged, func(s *cqrsflowv1.Snapshot) { s.Generation++ }},
+		{recordDamaged, func(s *cqrsflowv1.Snapshot) { s.Version = 0 }},
+		{recordForeign, func(s *cqrsflowv1.Snapshot) { s.StateVersion++ }},
 	} {
 		if _, _, is := parse(c.change); is != c.want {
 			t.Errorf("%v, want %v", is, c.want)
 		}
 	}
 
-	if _, _, is := parseSnapshot(&kgo.Record{Value: []byte{0x0a, 0xff}}, cp); is != damaged {
+	if _, _, is := parseSnapshot(&kgo.Record{Value: []byte{0x0a, 0xff}}, cp); is != recordDamaged {
 		t.Errorf("what is no snapshot: %v", is)
 	}
 }
@@ -629,7 +629,7 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if old.round, err = old.lastRound(time.Now()); err != nil || old.round.done == nil {
+	if old.round, err = old.lastRound(time.Now()); err != nil || old.round.lastMarker == nil {
 		t.Fatalf("the first owner has no complete round: %v", err)
 	}
 
@@ -654,9 +654,9 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 
 	var marker cqrsflowv1.CheckpointMarker
 	if err := proto.Unmarshal(last[markerKey].Value, &marker); err != nil ||
-		marker.CommandOffset != old.round.done.CommandOffset {
+		marker.CommandOffset != old.round.lastMarker.CommandOffset {
 		t.Errorf("the last marker covers %d commands, want %d: %v",
-			marker.CommandOffset, old.round.done.CommandOffset, err)
+			marker.CommandOffset, old.round.lastMarker.CommandOffset, err)
 	}
 
 	process(t.TempDir(), 1_000_000)

@@ -28,9 +28,9 @@ import (
 const (
 	// roundBytes is the approximate limit for the snapshots in one transaction, because states can be large.
 	roundBytes = 4 << 20
-	// idleStep is how many snapshots a transaction without commands writes. A command that arrives meanwhile waits for
-	// a few milliseconds.
-	idleStep = 2000
+	// idleStepSnapshots is how many snapshots a transaction without commands writes. A command that arrives meanwhile
+	// waits for a few milliseconds.
+	idleStepSnapshots = 2000
 	// roundWaitTimeout is how long a round waits for commands on its partition while other partitions have commands.
 	// After that, it runs a separate transaction.
 	roundWaitTimeout = time.Second
@@ -41,15 +41,15 @@ const markerKey = "!checkpoint"
 
 // round is the state of a partition's snapshot rounds.
 type round struct {
-	// last is when the last round began, and stepped is when it last advanced. After a step has failed, the round waits
-	// until retry.
-	last, stepped, retry time.Time
+	// beganAt is when the last round began, and advancedAt is when it last advanced. After a step has failed, the round
+	// waits until retryAt.
+	beganAt, advancedAt, retryAt time.Time
 	// from is the offset from which events count towards the next round. It is the offset at which the last round
 	// began, unless that round was interrupted.
 	from int64
-	// done is the marker of the last complete round, and marker is the marker of the round in progress. Each is nil if
-	// there is no such round.
-	done, marker *cqrsflowv1.CheckpointMarker
+	// lastMarker is the marker of the last complete round, and marker is the marker of the round in progress. Each is
+	// nil if there is no such round.
+	lastMarker, marker *cqrsflowv1.CheckpointMarker
 	// window is the position in the deduplication window at which the round continues, or nil once the window is
 	// written. mark is the position among the marks at which the round continues.
 	window, mark store.Cursor
@@ -78,7 +78,7 @@ func (p *partition) isRoundDue(now time.Time) bool {
 	}
 
 	events := p.eventsSinceRound()
-	return events >= p.limits.roundEvents || (events > 0 && now.Sub(p.round.last) >= p.limits.roundAge)
+	return events >= p.limits.roundEvents || (events > 0 && now.Sub(p.round.beganAt) >= p.limits.roundAge)
 }
 
 // nextRound returns the partition whose snapshot round has waited longest, if there is one, and how long the worker may
@@ -91,20 +91,20 @@ func (w *worker) nextRound(now time.Time) (next *ownedPartition, within time.Dur
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, o := range w.mu.owned {
-		if o.state != serving {
+	for _, owned := range w.mu.owned {
+		if owned.state != serving {
 			continue
 		}
 
 		switch {
-		case o.part.isRoundDue(now) && now.Before(o.part.round.retry):
-			within = min(within, o.part.round.retry.Sub(now))
-		case o.part.isRoundDue(now):
-			if next == nil || o.part.round.stepped.Before(next.part.round.stepped) {
-				next = o
+		case owned.part.isRoundDue(now) && now.Before(owned.part.round.retryAt):
+			within = min(within, owned.part.round.retryAt.Sub(now))
+		case owned.part.isRoundDue(now):
+			if next == nil || owned.part.round.advancedAt.Before(next.part.round.advancedAt) {
+				next = owned
 			}
-		case o.part.eventsSinceRound() > 0:
-			within = min(within, o.part.round.last.Add(o.part.limits.roundAge).Sub(now))
+		case owned.part.eventsSinceRound() > 0:
+			within = min(within, owned.part.round.beganAt.Add(owned.part.limits.roundAge).Sub(now))
 		}
 	}
 
@@ -131,7 +131,7 @@ func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error
 	}()
 	current := &p.round
 	step := &p.overlay.round
-	current.stepped = now
+	current.advancedAt = now
 	if current.marker == nil {
 		p.beginRound(now)
 	}
@@ -139,7 +139,7 @@ func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error
 	if !current.begun {
 		// This round may overwrite pages that a later round of another owner needs. So the topic's marker is first
 		// reset to the round that this round continues.
-		if err := p.writeMarker(current.done, emit); err != nil {
+		if err := p.writeMarker(current.lastMarker, emit); err != nil {
 			return err
 		}
 	}
@@ -195,7 +195,7 @@ func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error
 // beginRound begins a snapshot round at the partition's checkpoint.
 func (p *partition) beginRound(now time.Time) {
 	r := &p.round
-	r.last = now
+	r.beganAt = now
 	r.from = p.cp.NextEvent
 	r.begun = false
 	r.incomplete = false
@@ -214,11 +214,11 @@ func (p *partition) beginRound(now time.Time) {
 			Epoch:         p.cp.Epoch,
 			Count:         p.cp.EpochCount,
 			BeganUnixNano: p.cp.EpochBegan,
-			Pages:         r.done.GetWindow().GetPages(),
-			Checksums:     r.done.GetWindow().GetChecksums(),
+			Pages:         r.lastMarker.GetWindow().GetPages(),
+			Checksums:     r.lastMarker.GetWindow().GetChecksums(),
 		},
 	}
-	r.window = store.EpochStart(r.done.GetWindow().GetEpoch())
+	r.window = store.EpochStart(r.lastMarker.GetWindow().GetEpoch())
 }
 
 // writeMarker writes a marker to the snapshots topic. A nil marker means that there is no complete round.
@@ -243,13 +243,15 @@ func (p *partition) snapshotRecord(id event.StreamKey) (*kgo.Record, error) {
 	if err != nil && !isUnreadable(err) {
 		return nil, err
 	}
+
 	if err != nil {
-		return nil, nil //nolint:nilerr // a stream that cannot be replayed gets no snapshot, and its commands are rejected
+		// A stream that cannot be replayed gets no snapshot, and its commands are rejected.
+		return nil, nil //nolint:nilerr // see above
 	}
 
 	state, err := p.encodeState(stream)
 	if err != nil || len(state) > p.limits.eventBytes {
-		return nil, nil //nolint:nilerr // likewise
+		return nil, nil //nolint:nilerr // such a state gets no snapshot
 	}
 
 	value, err := proto.Marshal(&cqrsflowv1.Snapshot{
@@ -290,7 +292,7 @@ func (p *partition) recordRound(batch *store.Batch) error {
 		return nil
 	}
 
-	current.done = marker
+	current.lastMarker = marker
 	encoded, err := proto.Marshal(marker)
 	batch.SetNote(store.LastRound, encoded)
 	return err
@@ -298,13 +300,13 @@ func (p *partition) recordRound(batch *store.Batch) error {
 
 // lastRound returns the state of the rounds of a store that has been restored.
 func (p *partition) lastRound(now time.Time) (round, error) {
-	r := round{last: now}
+	r := round{beganAt: now}
 	encoded, ok, err := p.store.Note(store.LastRound)
 	if ok {
-		r.done = &cqrsflowv1.CheckpointMarker{}
-		err = proto.Unmarshal(encoded, r.done)
+		r.lastMarker = &cqrsflowv1.CheckpointMarker{}
+		err = proto.Unmarshal(encoded, r.lastMarker)
 	}
 
-	r.from = r.done.GetEventOffset()
+	r.from = r.lastMarker.GetEventOffset()
 	return r, err
 }

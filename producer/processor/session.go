@@ -45,6 +45,9 @@ const (
 )
 
 // session runs one Kafka client until the context ends or the result of a transaction is unknown.
+//
+// Two more contexts are passed around: life ends with the session and cancels the restores, and alive outlasts ctx
+// so that the client can still end its transaction and leave the group.
 func (w *worker) session(ctx context.Context) error {
 	cfg := &w.p.cfg
 	life, stop := context.WithCancel(ctx) // for the restoring goroutines
@@ -149,13 +152,13 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
 		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, m map[string][]int32) {
-			w.assigned(life, cl, m)
+			w.onAssigned(life, cl, m)
 		}),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) {
-			w.revoked(m, len(m) > 0)
+			w.onRevoked(m, len(m) > 0)
 		}),
 		// Even an empty loss disarms the session.
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { w.revoked(m, true) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { w.onRevoked(m, true) }),
 	)
 	return opts
 }
@@ -170,7 +173,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 
 		untilFlush := w.flushStores(time.Now())
 		roundPartition, untilRound := w.nextRound(time.Now())
-		if roundPartition != nil && time.Since(roundPartition.part.round.stepped) > roundWaitTimeout {
+		if roundPartition != nil && time.Since(roundPartition.part.round.advancedAt) > roundWaitTimeout {
 			if err := w.runSnapshotTransaction(ctx, life, sess, roundPartition); err != nil {
 				return err
 			}
@@ -276,7 +279,7 @@ func (w *worker) handleFetchErrors(life context.Context, cl *kgo.Client, fetches
 		// The topic was deleted, recreated or truncated. Restoring the partition detects that and stops it.
 		_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
 		if truncated || errors.Is(err, kerr.UnknownTopicID) {
-			if o := w.serving(topicPartition{topic, n}); o != nil {
+			if o := w.servingPartition(topicPartition{topic, n}); o != nil {
 				w.restoreAgain(life, cl, o)
 			}
 		}
@@ -290,7 +293,7 @@ func (w *worker) stopAtOversizedBatches(fetches kgo.Fetches) {
 	fetches.EachError(func(topic string, n int32, err error) {
 		if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](err); ok {
 			w.stop(topicPartition{topic, n},
-				fmt.Errorf("%w: %w; if it is no mistake of yours, delete the records before offset %d with "+
+				fmt.Errorf("%w: %w; if these records are not needed, delete the records before offset %d with "+
 					"kafka-delete-records, and restart the processor",
 					event.ErrCorrupt, err, large.NextOffset))
 		}
@@ -310,17 +313,17 @@ func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, timeo
 	}
 
 	began := time.Now()
-	fetches := sess.PollRecords(ctx, w.batch)
+	fetches := sess.PollRecords(ctx, w.batchLimit)
 	if time.Since(began) > bufferedPollThreshold {
 		return fetches
 	}
 
 	// These records were already buffered, so more are likely to come. Collect them, because each transaction costs the
 	// brokers the same, however small it is.
-	ctx, cancel = context.WithDeadline(ctx, w.ended.Add(transactionPause))
+	ctx, cancel = context.WithDeadline(ctx, w.lastTransactionEnd.Add(transactionPause))
 	defer cancel()
-	for n := fetches.NumRecords(); n > 0 && n < w.batch && ctx.Err() == nil; n = fetches.NumRecords() {
-		fetches = append(fetches, sess.PollRecords(ctx, w.batch-n)...)
+	for n := fetches.NumRecords(); n > 0 && n < w.batchLimit && ctx.Err() == nil; n = fetches.NumRecords() {
+		fetches = append(fetches, sess.PollRecords(ctx, w.batchLimit-n)...)
 	}
 
 	return fetches

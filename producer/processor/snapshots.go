@@ -49,12 +49,13 @@ func (rs *restorer) fromSnapshots(
 			return nil
 		}
 
-		status := usable
-		switch key := string(r.Key); {
+		status := recordUsable
+		key := string(r.Key)
+		switch {
 		case key == markerKey:
 			var m *cqrsflowv1.CheckpointMarker
 			m, status = parseMarker(r.Value, &begin)
-			if status == usable {
+			if status == recordUsable {
 				marker = m
 			}
 
@@ -63,7 +64,7 @@ func (rs *restorer) fromSnapshots(
 					"%s ends at offset %d, but there are snapshots of events up to %d",
 					part.topics.Events, eventsEnd, m.EventOffset)
 			}
-		case strings.HasPrefix(key, pageKey):
+		case strings.HasPrefix(key, pageKeyPrefix):
 			status, err = loadPage(load, r, begin.Generation, pages)
 		case strings.HasPrefix(key, "!"):
 			// Ignore reserved keys that this version does not use.
@@ -71,22 +72,22 @@ func (rs *restorer) fromSnapshots(
 			var head store.Head
 			var state []byte
 			head, state, status = parseSnapshot(r, &begin)
-			if status == usable {
+			if status == recordUsable {
 				err = load.Add(event.StreamKey(key), head, state, len(state) <= max(0, part.limits.inline))
 			}
 
-			if head.Offset >= eventsEnd && status == usable {
+			if head.Offset >= eventsEnd && status == recordUsable {
 				return newLossError(part, part.topics.Events,
 					"%s ends at offset %d, but there is a snapshot of %s as of the event at %d",
 					part.topics.Events, eventsEnd, key, head.Offset)
 			}
 		}
 
-		if status == foreign {
+		if status == recordForeign {
 			marker = nil
 		}
 
-		broken = status == damaged
+		broken = status == recordDamaged
 		return err
 	})
 	if err != nil {
@@ -159,15 +160,16 @@ func (p *partition) verifySnapshots(ctx context.Context) error {
 type recordStatus int
 
 const (
-	// usable records can be loaded.
-	usable recordStatus = iota
-	// older records were written in an earlier generation of the log, so they may include lost events.
-	older
-	// foreign records have another version of the aggregate type, or belong to another topic. Only a later marker makes
-	// the snapshots usable again, because its round has then written all streams again.
-	foreign
-	// damaged records make the snapshots useless.
-	damaged
+	// recordUsable means that the record can be loaded.
+	recordUsable recordStatus = iota
+	// recordOutdated means that the record was written in an earlier generation of the log, so it may include lost
+	// events.
+	recordOutdated
+	// recordForeign means that the record has another version of the aggregate type, or belongs to another topic. Only
+	// a later marker makes the snapshots usable again, because its round has then written all streams again.
+	recordForeign
+	// recordDamaged means that the record is invalid, which makes the snapshots useless.
+	recordDamaged
 )
 
 // The field numbers of cqrsflow.v1.Snapshot.
@@ -191,7 +193,7 @@ func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (head store.Head, state 
 	for b := r.Value; len(b) > 0; {
 		field, kind, size := protowire.ConsumeTag(b)
 		if size < 0 {
-			return head, nil, damaged
+			return head, nil, recordDamaged
 		}
 
 		b = b[size:]
@@ -207,7 +209,7 @@ func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (head store.Head, state 
 		}
 
 		if size < 0 {
-			return head, nil, damaged
+			return head, nil, recordDamaged
 		}
 
 		b = b[size:]
@@ -217,11 +219,11 @@ func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (head store.Head, state 
 	generation := numbers[fieldGeneration]
 	switch {
 	case generation > cp.Generation || version < 1:
-		return head, nil, damaged
+		return head, nil, recordDamaged
 	case generation < cp.Generation:
-		return head, nil, older
+		return head, nil, recordOutdated
 	case uint32(numbers[fieldStateVersion]) != cp.StateVersion:
-		return head, nil, foreign
+		return head, nil, recordForeign
 	}
 
 	return store.Head{
@@ -230,23 +232,23 @@ func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (head store.Head, state 
 		Offset:       numbers[fieldEventOffset],
 		RecordedTime: numbers[fieldRecordedTime],
 		EffectiveMax: numbers[fieldEffectiveMax],
-	}, state, usable
+	}, state, recordUsable
 }
 
 // parseMarker parses a marker, and checks it against the generation, topic ID and state version in cp.
 func parseMarker(b []byte, cp *store.Checkpoint) (*cqrsflowv1.CheckpointMarker, recordStatus) {
 	m := &cqrsflowv1.CheckpointMarker{}
 	if err := proto.Unmarshal(b, m); err != nil {
-		return nil, damaged
+		return nil, recordDamaged
 	}
 
 	switch {
 	case m.Generation < cp.Generation:
-		return nil, older
+		return nil, recordOutdated
 	case m.Generation > cp.Generation || m.Window == nil || len(m.Window.Checksums) != len(m.Window.Pages) ||
 		m.TopicId != fmt.Sprintf("%x", cp.EventsID) || m.StateVersion != cp.StateVersion:
-		return nil, foreign
+		return nil, recordForeign
 	}
 
-	return m, usable
+	return m, recordUsable
 }

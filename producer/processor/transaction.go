@@ -20,8 +20,8 @@ const (
 	endGrace = 6 * time.Second
 	// unwritten is the offset of records that were not written.
 	unwritten = math.MaxInt64
-	// maxOutput limits what a transaction may write, as a multiple of BatchBytes.
-	maxOutput = 4
+	// maxOutputFactor limits the bytes that a transaction may write, as a multiple of BatchBytes.
+	maxOutputFactor = 4
 )
 
 // errOutputTooLarge aborts a transaction that would take too long to write.
@@ -35,12 +35,12 @@ type transaction struct {
 	// failure is the first reason not to commit. The client's goroutines set it as well.
 	failure           atomic.Pointer[error]
 	touched           []*ownedPartition
-	outcomes          []decided
+	outcomes          []outcomeSummary
 	rejectedReactions []rejectedReaction
 	denials           []Denial
 }
 
-type decided struct {
+type outcomeSummary struct {
 	aggregate string
 	kind      event.Kind
 	replayed  bool
@@ -87,7 +87,7 @@ func (w *worker) transaction(
 	endCtx, cancelEnding := context.WithTimeout(graceCtx, timeout)
 	defer cancelEnding()
 	committed, err = sess.End(endCtx, kgo.TransactionEndTry(t.failure.Load() == nil))
-	w.ended = time.Now()
+	w.lastTransactionEnd = time.Now()
 	t.measure(time.Since(began), committed && err == nil)
 	switch {
 	case err != nil:
@@ -166,7 +166,7 @@ func (t *transaction) fail(err error) {
 // decide decides the commands of one partition, in order.
 func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 	w := t.w
-	owned := w.serving(topicPartition{fetched.Topic, fetched.Partition})
+	owned := w.servingPartition(topicPartition{fetched.Topic, fetched.Partition})
 	if owned == nil {
 		return fmt.Errorf("%w: records of %s/%d, which is not served here",
 			event.ErrFenced, fetched.Topic, fetched.Partition)
@@ -208,7 +208,7 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 			return fmt.Errorf("decide %s/%d@%d: %w", fetched.Topic, fetched.Partition, r.Offset, err)
 		}
 
-		t.outcomes = append(t.outcomes, decided{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
+		t.outcomes = append(t.outcomes, outcomeSummary{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
 		if reaction, ok := rejectedReactionOf(&w.step.scratch.command, &outcome); ok {
 			t.rejectedReactions = append(t.rejectedReactions, reaction)
 		}
@@ -217,7 +217,7 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		}
 
 		w.output.commands++
-		if w.output.commands > 1 && w.output.bytes > maxOutput*w.p.cfg.BatchBytes {
+		if w.output.commands > 1 && w.output.bytes > maxOutputFactor*w.p.cfg.BatchBytes {
 			return errOutputTooLarge
 		}
 	}
@@ -229,20 +229,20 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 func (t *transaction) afterCommit(life context.Context) {
 	w := t.w
 	w.unexplainedAborts = 0
-	for _, o := range t.touched {
-		if err := o.part.commit(); err != nil {
+	for _, owned := range t.touched {
+		if err := owned.part.commit(); err != nil {
 			w.log.Error("the local store failed and is restored from the log",
-				"partition", o.part.String(), "error", err)
-			w.restoreAgain(life, t.sess.Client(), o)
+				"partition", owned.part.String(), "error", err)
+			w.restoreAgain(life, t.sess.Client(), owned)
 			continue
 		}
 
-		o.reached = o.part.cp.NextCommand
+		owned.reached = owned.part.cp.NextCommand
 	}
 
-	if h := w.p.cfg.Hooks.Outcome; h != nil {
+	if hook := w.p.cfg.Hooks.Outcome; hook != nil {
 		for _, d := range t.outcomes {
-			h(d.aggregate, d.kind, d.replayed)
+			hook(d.aggregate, d.kind, d.replayed)
 		}
 	}
 
@@ -254,22 +254,22 @@ func (t *transaction) afterCommit(life context.Context) {
 // committed after all and a new session is needed to find out.
 func (t *transaction) afterAbort(life context.Context) error {
 	w := t.w
-	why := "the group rebalanced"
-	if f := t.failure.Load(); f != nil {
-		why = (*f).Error()
+	reason := "the group rebalanced"
+	if failure := t.failure.Load(); failure != nil {
+		reason = (*failure).Error()
 	} else if !w.sawRevocation() {
 		// The session turned the commit into an abort without reporting why, usually because of a rebalance that
 		// revoked nothing. The restore finds out whether the broker committed. If this happens twice in a row, a new
 		// session finds out instead.
-		why = "the session could not commit"
+		reason = "the session could not commit"
 		w.unexplainedAborts++
 		if w.unexplainedAborts > 1 {
 			t.abort()
-			return fmt.Errorf("%w: %s, again", event.ErrOutcomeUnknown, why)
+			return fmt.Errorf("%w: %s, again", event.ErrOutcomeUnknown, reason)
 		}
 	}
 
-	w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", why)
+	w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", reason)
 	t.abort()
 	for _, o := range t.touched {
 		w.restoreAgain(life, t.sess.Client(), o)
@@ -293,11 +293,11 @@ func (t *transaction) measure(took time.Duration, committed bool) {
 
 	for _, o := range t.touched {
 		if hooks.Loaded != nil {
-			hooks.Loaded(o.part.typ.Name, o.part.cached, o.part.read)
+			hooks.Loaded(o.part.typ.Name, o.part.cacheHits, o.part.storeReads)
 		}
 
-		o.part.cached = 0
-		o.part.read = 0
+		o.part.cacheHits = 0
+		o.part.storeReads = 0
 	}
 }
 
@@ -310,7 +310,7 @@ func (w *worker) runSnapshotTransaction(
 ) error {
 	w.beginBusy()
 	defer w.endBusy()
-	if w.serving(owned.tp) != owned {
+	if w.servingPartition(owned.tp) != owned {
 		return nil
 	}
 
@@ -324,7 +324,7 @@ func (w *worker) runSnapshotTransaction(
 	owned.part.begin()
 	written := false
 	t.write(graceCtx, func() {
-		t.fail(owned.part.advanceRound(t.now, idleStep, func(r *kgo.Record) {
+		t.fail(owned.part.advanceRound(t.now, idleStepSnapshots, func(r *kgo.Record) {
 			written = true
 			w.step.emit(r)
 		}))
@@ -343,10 +343,10 @@ func (w *worker) runSnapshotTransaction(
 	}
 
 	committed, err := sess.End(endCtx, kgo.TransactionEndTry(t.failure.Load() == nil))
-	w.ended = time.Now()
+	w.lastTransactionEnd = time.Now()
 	if err != nil || !committed {
 		owned.part.abort() // whether or not the snapshots were written, they are written again
-		owned.part.round.retry = time.Now().Add(roundWaitTimeout)
+		owned.part.round.retryAt = time.Now().Add(roundWaitTimeout)
 		if owned.part.damaged {
 			w.restoreAgain(life, sess.Client(), owned)
 		}
@@ -379,9 +379,9 @@ func (w *worker) resizeBatch(committed bool) {
 	}
 
 	if committed {
-		w.batch = max(1, min(2*w.batch, fit))
+		w.batchLimit = max(1, min(2*w.batchLimit, fit))
 	} else {
-		w.batch = max(1, min(w.batch/2, fit))
+		w.batchLimit = max(1, min(w.batchLimit/2, fit))
 	}
 }
 

@@ -180,7 +180,7 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 		return fmt.Errorf("restore %s: index its unique values: %w", p, err)
 	}
 
-	p.read = 0
+	p.storeReads = 0
 	if duplicates > 0 {
 		log.Warn("streams have the same value in a unique field, from before the constraint; they stay usable, and "+
 			"no other stream gets the value",

@@ -50,8 +50,8 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 	if att.trial == "" {
 		err = s.run(part, att)
 	}
-	if s.assigned != nil {
-		s.assigned(part, result)
+	if s.reportVariant != nil {
+		s.reportVariant(part, result)
 	}
 
 	return err
@@ -61,7 +61,7 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 // returns the default.
 func (s *step) selectVariant(t *aggregates.Type, c *event.Command) (v aggregates.Variant, result string) {
 	defaultVariant, _ := t.Variant("")
-	if s.signed == nil || !s.signed(c) {
+	if s.isSigned == nil || !s.isSigned(c) {
 		return defaultVariant, variantUnsigned
 	}
 

@@ -45,7 +45,7 @@ func TestTheAssignedVariantDecides(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.workers[0].step.signed = func(c *event.Command) bool { return c.Principal == "" && c.CorrelationID != "forged" }
+	p.workers[0].step.isSigned = func(c *event.Command) bool { return c.Principal == "" && c.CorrelationID != "forged" }
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	done := make(chan struct{})
 	go func() {

@@ -56,7 +56,7 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 		w.mu.Lock()
 		for tp, o := range w.mu.owned {
 			topics := topology.TopicsOf(w.p.cfg.Prefix, w.p.types[tp.topic].Name)
-			_, replaced := current[tp.topic].replaced(topics)
+			_, replaced := current[tp.topic].findRecreatedTopic(topics)
 			if replaced && o.state == serving {
 				w.renewLocked()
 			}

@@ -26,11 +26,11 @@ type worker struct {
 	log  *slog.Logger
 	step step
 	enc  encoder
-	// batch is the maximum number of commands in the next transaction. It is reduced after a failed transaction, which
-	// may have been too large for the timeout or the broker, and grows again with each committed one.
-	batch int
-	// ended is when the last transaction ended.
-	ended time.Time
+	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
+	// which may have been too large for the timeout or the broker, and grows again with each committed one.
+	batchLimit int
+	// lastTransactionEnd is when the last transaction ended.
+	lastTransactionEnd time.Time
 	// output is how many commands the last transaction had, and how many bytes they wrote (see resizeBatch).
 	output struct{ commands, bytes int }
 	// gate is a hook of the current session's client.
@@ -49,14 +49,15 @@ type worker struct {
 	mu struct {
 		sync.Mutex
 		owned map[topicPartition]*ownedPartition
-		// busy is set during a transaction. Partitions that are revoked then wait in leaving until it ends.
+		// busy is set during a transaction. Partitions that are revoked during that time wait in leaving until the
+		// transaction ends.
 		busy    bool
 		leaving []*ownedPartition
 		joined  bool
-		// out is why the worker is not in the group, if its last session ended with an error.
-		out error
-		// share is the group's current assignment, even if the session has not reported it yet.
-		share map[string][]int32
+		// joinErr is why the worker is not in the group, if its last session ended with an error.
+		joinErr error
+		// assignment is the group's current assignment, even if the session has not reported it yet.
+		assignment map[string][]int32
 		// wake ends the current poll. revoked means that the session must be re-armed (see rearm).
 		wake    context.CancelFunc
 		revoked bool
@@ -66,7 +67,7 @@ type worker struct {
 }
 
 func newWorker(p *Processor, n int) *worker {
-	w := &worker{p: p, id: p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(n), batch: p.cfg.BatchRecords}
+	w := &worker{p: p, id: p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(n), batchLimit: p.cfg.BatchRecords}
 	w.log = p.cfg.Logger.With("worker", n)
 	w.enc.Format = p.cfg.Format
 	w.step.enc = &w.enc
@@ -85,7 +86,7 @@ func newWorker(p *Processor, n int) *worker {
 		}
 		w.log.Error(message, append(attrs, more...)...)
 	}
-	w.step.panicked = func(part *partition, c *event.Command, variant string, reason any, stack []byte) {
+	w.step.reportPanic = func(part *partition, c *event.Command, variant string, reason any, stack []byte) {
 		logFailure(part, c, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
 		if hook := p.cfg.Hooks.Panicked; hook != nil {
 			hook(part.typ.Name)
@@ -99,7 +100,7 @@ func newWorker(p *Processor, n int) *worker {
 				"aggregate", aggregate, "variant", variant, "stream", c.Stream, "command", c.Type, "commandId", c.ID)
 		},
 	}
-	w.step.failed = func(part *partition, c *event.Command, variant string, err error) {
+	w.step.reportFailure = func(part *partition, c *event.Command, variant string, err error) {
 		logFailure(part, c, variant, "failed", "error", err)
 	}
 	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
@@ -107,8 +108,8 @@ func newWorker(p *Processor, n int) *worker {
 	w.step.auth = authChecker{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
-	w.step.signed = func(c *event.Command) bool { return p.cfg.Principals == nil || c.Principal != "" }
-	w.step.assigned = func(part *partition, result string) {
+	w.step.isSigned = func(c *event.Command) bool { return p.cfg.Principals == nil || c.Principal != "" }
+	w.step.reportVariant = func(part *partition, result string) {
 		if hook := p.cfg.Hooks.Variant; hook != nil {
 			hook(part.typ.Name, result)
 		}
@@ -154,5 +155,5 @@ func (w *worker) setJoinError(why error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.joined = false
-	w.mu.out = why
+	w.mu.joinErr = why
 }

@@ -16,7 +16,7 @@ import (
 // the end (external merge sort; Knuth, The Art of Computer Programming, volume 3, section 5.4). Entries with the same
 // key keep their order. It must be used by one goroutine at a time, and closed.
 type sorter struct {
-	// dir is the folder of the temporary files.
+	// dir is the directory of the temporary files.
 	dir string
 	// limit is the size of a run, in bytes.
 	limit int

@@ -90,18 +90,23 @@ func (s *Store) WithOrderedReads(f func() error) (err error) {
 			}
 		}
 	}()
-	iterators.heads, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kHead}, UpperBound: []byte{kHead + 1}})
+	iterators.heads, err = s.newKindIterator(kHead)
 	if err != nil {
 		return err
 	}
 
-	iterators.events, err = s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kEvent}, UpperBound: []byte{kEvent + 1}})
+	iterators.events, err = s.newKindIterator(kEvent)
 	if err != nil {
 		return err
 	}
 
 	s.ordered = &iterators
 	return f()
+}
+
+// newKindIterator returns an iterator over the keys that begin with the letter kind.
+func (s *Store) newKindIterator(kind byte) (*pebble.Iterator, error) {
+	return s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
 }
 
 // WithRandomReads calls f, which may read streams in any order and does not see later writes. The reads share an
@@ -120,7 +125,7 @@ func (s *Store) WithRandomReads(f func() error) (err error) {
 	return f()
 }
 
-// Head returns the head of a stream. Call it within InOrder or AtRandom.
+// Head returns the head of a stream. Call it within WithOrderedReads or WithRandomReads.
 func (s *Store) Head(id event.StreamKey) (h Head, ok bool, err error) {
 	it := s.heads
 	key := s.key(kHead, id)

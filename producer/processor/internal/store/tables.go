@@ -71,6 +71,7 @@ func (t *tableWriter) cut() error {
 	if err := t.close(); err != nil {
 		return fmt.Errorf("write a table: %w", err)
 	}
+
 	if len(t.paths) > 0 {
 		t.runs = append(t.runs, t.paths)
 		t.paths = nil
@@ -126,7 +127,7 @@ func (t *tableWriter) close() (err error) {
 	return err
 }
 
-// workspace creates an empty folder beside the store, on the same disk. remove deletes it.
+// workspace creates an empty directory beside the store, on the same disk. remove deletes it.
 func (s *Store) workspace() (dir string, remove func(), err error) {
 	dir = s.dir + ".restore"
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {

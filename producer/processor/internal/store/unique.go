@@ -33,7 +33,7 @@ func (b *Batch) Claim(v ValueKey, id event.StreamKey) { b.set(appendClaim(b.key[
 // Release deletes an entry.
 func (b *Batch) Release(v ValueKey, id event.StreamKey) { b.delete(appendClaim(b.key[:0], v, id)) }
 
-// Claimants returns the streams that may have a value. Call it within AtRandom.
+// Claimants returns the streams that may have a value. Call it within WithRandomReads.
 func (s *Store) Claimants(v ValueKey) (ids []event.StreamKey, err error) {
 	s.buf = appendClaim(s.buf[:0], v, "")
 	it := s.heads
