@@ -29,6 +29,6 @@ func TestEventsThatWouldExpire(t *testing.T) {
 			t.Errorf("with %s=%s: %v, %v", setting, value, found, err)
 		}
 
-		refuses(t, top, event.ErrConfig, setting, events)
+		checkFails(t, top, event.ErrConfig, setting, events)
 	}
 }

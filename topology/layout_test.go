@@ -37,7 +37,7 @@ func TestALayoutThatDiffersIsRefused(t *testing.T) {
 		"the topics of school are those of course, student, b": {"school": {}},
 	} {
 		top := program(layouts)
-		refuses(t, top, event.ErrConfig, want, "migrate")
+		checkFails(t, top, event.ErrConfig, want, "migrate")
 		p, err := top.Plan(ctxOf(t))
 		if err == nil {
 			err = top.Apply(ctxOf(t), &p)

@@ -246,12 +246,12 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
 			findings: []string{"problem: topics of order that are new in this version have never been recorded"},
 		},
-		"parked pointers are deleted by age": {
+		"dead letters are deleted by age": {
 			break_:   func(o *observed) { o.change(topic+"parked", set("cleanup.policy", "delete")) },
 			changes:  []string{"change topic cqrsflow.order.parked: cleanup.policy=compact (now delete)"},
 			findings: []string{"problem: cleanup.policy of topic cqrsflow.order.parked is delete; it must be compact"},
 		},
-		"parked pointers were made again": {
+		"the dead-letter topic was recreated": {
 			break_: func(o *observed) { o.change(topic+"parked", func(f *observedTopic) { f.id = [16]byte{9} }) },
 			problems: []string{
 				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and " +

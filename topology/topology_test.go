@@ -72,7 +72,7 @@ func apply(t *testing.T, top *Topology) Plan {
 	return p
 }
 
-func refuses(t *testing.T, top *Topology, category error, want ...string) {
+func checkFails(t *testing.T, top *Topology, category error, want ...string) {
 	t.Helper()
 	_, err := top.Check(ctxOf(t))
 	contains(t, err, category, want...)
@@ -94,7 +94,7 @@ func contains(t *testing.T, err, category error, want ...string) {
 func TestApplyThenCheck(t *testing.T) {
 	client := start(t)
 	top := New(client, single, []string{"order", "customer"})
-	refuses(t, top, event.ErrConfig, "missing topics", "cqrsflow.order.events", "cqrsflow.customer.snapshots",
+	checkFails(t, top, event.ErrConfig, "missing topics", "cqrsflow.order.events", "cqrsflow.customer.snapshots",
 		"cqrsflow topology apply")
 
 	p := apply(t, top)
@@ -185,20 +185,20 @@ func TestGrownInPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	refuses(t, top, event.ErrConfig, "different partition counts", "cqrsflow.order.events has 6",
+	checkFails(t, top, event.ErrConfig, "different partition counts", "cqrsflow.order.events has 6",
 		"cqrsflow.order.commands has 4")
 	if _, err := adm.UpdatePartitions(ctxOf(t), 6, "cqrsflow.order.commands", "cqrsflow.order.outcomes",
 		"cqrsflow.order.snapshots", "cqrsflow.order.parked"); err != nil {
 		t.Fatal(err)
 	}
 
-	refuses(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded", "migration")
+	checkFails(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded", "migration")
 	apply(t, top)
 	if losses, err := top.Recover(ctxOf(t)); err != nil || len(losses) > 0 {
 		t.Errorf("recover where nothing was lost: %v, %v", losses, err)
 	}
 
-	refuses(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded")
+	checkFails(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded")
 }
 
 func TestTopicMadeAgain(t *testing.T) {
@@ -216,7 +216,7 @@ func TestTopicMadeAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			refuses(t, top, event.ErrCorrupt, topic+" was deleted", "topology apply", "cqrsflow recover")
+			checkFails(t, top, event.ErrCorrupt, topic+" was deleted", "topology apply", "cqrsflow recover")
 			_, err = top.Recover(ctxOf(t))
 			contains(t, err, event.ErrConfig, "missing topics", topic)
 
@@ -227,7 +227,7 @@ func TestTopicMadeAgain(t *testing.T) {
 			}
 
 			// Recreating the topic does not recover the log.
-			refuses(t, top, event.ErrCorrupt, topic+" was deleted and recreated", "cqrsflow recover")
+			checkFails(t, top, event.ErrCorrupt, topic+" was deleted and recreated", "cqrsflow recover")
 
 			losses, err := top.Recover(ctxOf(t))
 			if err != nil {
@@ -268,7 +268,7 @@ func TestSnapshotsMadeAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	refuses(t, top, event.ErrConfig, "missing topics: cqrsflow.order.snapshots")
+	checkFails(t, top, event.ErrConfig, "missing topics: cqrsflow.order.snapshots")
 	p := apply(t, top)
 	if len(p.Changes) != 2 || p.Changes[1].Action != RecordTopology {
 		t.Errorf("plan: %+v", p)
@@ -298,7 +298,7 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 	}
 
 	deleteTopic(t, client, topics.DeadLetters)
-	refuses(t, top, event.ErrConfig, "missing topics: cqrsflow.order.parked", "topology apply")
+	checkFails(t, top, event.ErrConfig, "missing topics: cqrsflow.order.parked", "topology apply")
 	if p := apply(t, top); len(p.Changes) != 2 {
 		t.Errorf("plan: %+v", p)
 	}
@@ -312,7 +312,7 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 	}
 
 	deleteTopic(t, client, topics.DeadLetters)
-	refuses(t, top, event.ErrCorrupt, "topic cqrsflow.order.parked was deleted")
+	checkFails(t, top, event.ErrCorrupt, "topic cqrsflow.order.parked was deleted")
 }
 
 func deleteTopic(t *testing.T, client *kgo.Client, name string) {
@@ -331,14 +331,14 @@ func TestTopicsMadeByHand(t *testing.T) {
 	}
 
 	top := New(client, single, []string{"order"})
-	refuses(t, top, event.ErrConfig, "never been recorded", "topology apply")
+	checkFails(t, top, event.ErrConfig, "never been recorded", "topology apply")
 	apply(t, top)
 	actual, err := top.Check(ctxOf(t))
 	if err != nil || actual["order"].Partitions != 3 {
 		t.Errorf("check: %v, %v", actual, err)
 	}
 
-	// kfake does not have this setting, and omits it from its answer.
+	// kfake does not have this setting, and omits it from its response.
 	found, err := top.Verify(ctxOf(t))
 	if err != nil || len(found) != len(topics.All()) {
 		t.Errorf("verify: %v, %v", found, err)
@@ -413,7 +413,7 @@ func TestRecordAmongOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	refuses(t, top, event.ErrCorrupt, "cqrsflow.order.events was deleted")
+	checkFails(t, top, event.ErrCorrupt, "cqrsflow.order.events was deleted")
 }
 
 func TestRecordThatCannotBeRead(t *testing.T) {
@@ -438,18 +438,18 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 	}
 
 	put([]byte("no JSON"))
-	refuses(t, top, event.ErrCorrupt, "!topology", "not JSON")
+	checkFails(t, top, event.ErrCorrupt, "!topology", "not JSON")
 	put([]byte(`{"format":1}`))
-	refuses(t, top, event.ErrCorrupt, "lacks")
+	checkFails(t, top, event.ErrCorrupt, "lacks")
 	put([]byte(`{"format":2}`))
-	refuses(t, top, event.ErrConfig, "format 2", "later cqrsflow")
+	checkFails(t, top, event.ErrConfig, "format 2", "later cqrsflow")
 	put(nil)
-	refuses(t, top, event.ErrConfig, "never been recorded")
+	checkFails(t, top, event.ErrConfig, "never been recorded")
 }
 
 func TestOldBrokers(t *testing.T) {
 	client := start(t, kfake.MaxVersions(kversion.V3_7_0()))
-	refuses(t, New(client, single, []string{"order"}), event.ErrConfig, "too old", "Kafka 3.9")
+	checkFails(t, New(client, single, []string{"order"}), event.ErrConfig, "too old", "Kafka 3.9")
 }
 
 // kfake advertises the features of the broker version that it emulates, so this exercises the real check.
@@ -484,7 +484,7 @@ func TestUnreachable(t *testing.T) {
 	defer client.Close()
 	top := New(client, single, []string{"order"})
 	began := time.Now()
-	refuses(t, top, event.ErrUnavailable, addr, "CQRSFLOW_KAFKA_BROKERS")
+	checkFails(t, top, event.ErrUnavailable, addr, "CQRSFLOW_KAFKA_BROKERS")
 	if took := time.Since(began); took > pingTimeout+time.Second {
 		t.Errorf("it took %v", took)
 	}
@@ -519,7 +519,7 @@ func TestUnfit(t *testing.T) {
 	contains(t, top.Apply(ctxOf(t), &Plan{Changes: []Change{{}}}), event.ErrConfig)
 }
 
-// Kafka may refuse to create a topic. The error names the topic and is not to be retried.
+// Kafka may reject the creation of a topic. The error names the topic and is not to be retried.
 func TestCreateRefused(t *testing.T) {
 	client := start(t)
 	top := New(client, Config{Partitions: 2, Replication: 3}, []string{"order"})
@@ -563,7 +563,7 @@ func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {
 	return n
 }
 
-// The wait for a broker that does not answer is limited by the client's own timeouts.
+// The wait for a broker that does not respond is limited by the client's own timeouts.
 func TestErrorsOfRequests(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {

@@ -137,10 +137,11 @@ func (c *copier) findStart(ctx context.Context) error {
 	if decided.At < 0 {
 		// The group's offsets have expired. Use the last outcome instead, as a processor does.
 		for o, err := range c.outcomes(ctx, c.loss.Outcomes, ends[topics.Outcomes]) {
-			c.nextCommand = max(c.nextCommand, o.CommandOffset+1)
 			if err != nil {
 				return err
 			}
+
+			c.nextCommand = max(c.nextCommand, o.CommandOffset+1)
 		}
 	}
 

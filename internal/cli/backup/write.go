@@ -134,13 +134,13 @@ func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerPr
 		return append(list, newConsumerProgress(name, pending, fromStart && r.lastManifest != nil, wants))
 	}
 	for _, consumer := range r.Program.Reactors {
-		ofReactors = add(ofReactors, consumer.Name, recorded.Reactors[consumer.Name], consumer.First == reactor.Start,
-			consumer.Wants)
+		pending := recorded.Reactors[consumer.Name]
+		ofReactors = add(ofReactors, consumer.Name, pending, consumer.First == reactor.Start, consumer.Wants)
 	}
 
 	for _, consumer := range r.Program.Subscribers {
-		ofSubscribers = add(ofSubscribers, consumer.Name, recorded.Subscribers[consumer.Name], consumer.FromStart,
-			consumer.Projection.Wants)
+		pending := recorded.Subscribers[consumer.Name]
+		ofSubscribers = add(ofSubscribers, consumer.Name, pending, consumer.FromStart, consumer.Projection.Wants)
 	}
 
 	return ofReactors, ofSubscribers
@@ -343,12 +343,13 @@ func (w *writer) pendingReactionRecords() (records []*kgo.Record) {
 	for _, e := range w.batchEvents {
 		e.placed.Offset = e.record.Offset
 		for _, progress := range w.reactors {
-			if unread, deadLettered, commands := progress.statusOf(e.log, e.original, e.placed); unread ||
-				deadLettered {
-				records = append(records,
-					reactors.PendingRecord(w.prefix, progress.name, e.original, e.placed, commands))
-				w.state.PendingReactions[progress.name]++
+			unread, deadLettered, commands := progress.statusOf(e.log, e.original, e.placed)
+			if !unread && !deadLettered {
+				continue
 			}
+
+			records = append(records, reactors.PendingRecord(w.prefix, progress.name, e.original, e.placed, commands))
+			w.state.PendingReactions[progress.name]++
 		}
 	}
 
