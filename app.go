@@ -20,7 +20,7 @@ import (
 // App runs cqrsflow inside an application that has its own main function, router and login. Create it with [New].
 //
 // App is an [http.Handler]. It serves the HTTP API below /v1/, the API documentation at /docs and /openapi.json, and
-// the paths of its features, such as /console/. In Go, [Client] sends commands, and [Read] and [Ask] run queries.
+// the paths of its features, such as /console/. In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
 // Several processes can run the same App on the same servers, and then share the work.
 type App struct{ app *app.App }
@@ -88,8 +88,8 @@ func loadSettings(c Config, schema *config.Schema, hasEmbeddedServers bool) (*co
 	return settings, nil
 }
 
-// FromContext returns the App that has called a subscriber with ctx, so that the subscriber can use [Read], [Ask] and
-// [Client]. It returns nil for any other context.
+// FromContext returns the App that has called a subscriber with ctx, so that the subscriber can use [Read], [RunQuery]
+// and [Client]. It returns nil for any other context.
 func FromContext(ctx context.Context) *App {
 	if a := app.FromContext(ctx); a != nil {
 		return &App{a}

@@ -21,7 +21,7 @@
 //   - [Reactor] turns events into commands. Reactors are also known as process managers or sagas.
 //   - [Subscriber] calls other systems.
 //
-// In Go, [Client] sends commands, and [Read] and [Ask] run queries.
+// In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
 // Each feature is a package that provides a [Part], and is linked only into applications that import it: accounts,
 // oidc, gateway, console, experiments, compare, consumers/elasticsearch, otlp and embedded. docs/compatibility.md lists

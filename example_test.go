@@ -50,7 +50,7 @@ func ExampleNew() {
 		{Sku: "cd-1", Name: "Kind of Blue", Quantity: 2, Price: &typev1.Money{Amount: "11.77", Currency: "USD"}},
 	}})
 	fmt.Println(placed.State.GetTotal().GetAmount(), err)
-	for row, err := range cqrsflow.Read(app, order.Aggregate).List(ctx, query.Where("customer", "ada"),
+	for row, err := range cqrsflow.Read(app, order.Aggregate).List(ctx, query.Equal("customer", "ada"),
 		query.After(placed.Position)) {
 		fmt.Println(row.ID, row.State.GetStatus(), err)
 	}

@@ -1,222 +1,348 @@
 package cqrsflow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
-	"maps"
-	"net/url"
-	"strings"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // Reader reads the streams of an aggregate type whose state is an S. It is safe for concurrent use.
 //
-// Every read is that of the principal in its context (principal.NewContext), or, without one, of the service "app", and
-// policies apply as over HTTP. With query.After, it includes everything up to a position. If the App has not started
-// yet, it waits. Errors wrap event.ErrNotFound, event.ErrInvalid, event.ErrUnavailable, or one of package query. The
-// process needs the role api or project.
+// A read runs as the principal in its context (principal.NewContext) or, if there is none, as the service "app".
+// Policies apply as they do over HTTP. With query.After, a read includes everything up to a position. If the App has
+// not started yet, a read waits for it. The process needs the role api or project.
+//
+// Errors wrap event.ErrNotFound, event.ErrInvalid, event.ErrUnavailable, or an error of package query.
 type Reader[S proto.Message] struct {
 	app       *App
 	aggregate *decider.Aggregate[S]
 }
 
-// Read returns the Reader of an aggregate type of the App.
+// Read returns the Reader of one of the App's aggregate types.
 func Read[S proto.Message](a *App, aggregate *decider.Aggregate[S]) Reader[S] {
-	return Reader[S]{a, aggregate}
+	return Reader[S]{app: a, aggregate: aggregate}
 }
 
-// State returns a stream's current state or, with query.AtVersion, query.RecordedAt or query.EffectiveAt, an earlier
-// one, which needs the permission for its history. It is the state itself, also if the aggregate has a decider.View.
+// State returns the current state of a stream. It returns the full state, even if the aggregate has a decider.View.
+//
+// With query.AtVersion, query.RecordedAt or query.EffectiveAt, State returns an earlier state. That needs the
+// permission to read the stream's history.
 func (r Reader[S]) State(ctx context.Context, id event.StreamID, options ...query.Option) (query.Row[S], error) {
-	q, err := r.begin(ctx, id, options)
+	ctx, read, err := r.prepare(ctx, "State", options)
 	if err != nil {
 		return query.Row[S]{}, err
 	}
 
-	s, err := q.api.State(q.ctx, q.Direct)
+	snapshot, err := read.state(ctx, id)
 	if err != nil {
-		return query.Row[S]{}, fmt.Errorf("read %s/%s: %w", q.Aggregate, id, err)
+		return query.Row[S]{}, fmt.Errorf("read %s/%s: %w", read.typ.Name, id, event.OneCategory(err))
 	}
 
-	return query.Row[S]{ID: id, Version: s.Version, State: s.State.(S), Updated: s.RecordedTime.UTC()}, nil
+	return query.Row[S]{
+		ID:      id,
+		Version: snapshot.Version,
+		State:   snapshot.State.(S),
+		Updated: snapshot.RecordedTime.UTC(),
+	}, nil
 }
 
-// Events iterates over a stream's events, oldest first. Their Body is a message of the event's current type, or nil if
-// that is retired. An error ends the iteration.
+// Events iterates over the events of a stream, oldest first. With query.AfterVersion, it starts after that version.
+// The Body of an event is a message of the event's current type, or nil if the type is retired. An error ends the
+// iteration.
 func (r Reader[S]) Events(
 	ctx context.Context,
 	id event.StreamID,
 	options ...query.Option,
 ) iter.Seq2[event.Recorded, error] {
-	q, err := r.begin(ctx, id, options)
-	return pages(q, err, "after", func(q asked) (page []event.Recorded, next string, err error) {
-		events, more, err := q.api.Events(q.ctx, q.Direct)
-		for _, e := range events {
-			body, err := q.typ.Codec.DecodeEvent(&e.Envelope)
-			if err != nil {
-				return page, "", fmt.Errorf("event %s: %w", e.ID(), err)
-			}
+	ctx, read, err := r.prepare(ctx, "Events", options)
+	if err != nil {
+		return failedIteration[event.Recorded](err)
+	}
 
-			page = append(page, event.Recorded{Envelope: e.Envelope, Body: body})
-			if more {
-				next = fmt.Sprint(e.Version)
-			}
-		}
-
-		return page, next, err
-	})
+	subject := read.typ.Name + "/" + string(id)
+	return paginate(subject, read.options.AfterVersion,
+		func(after event.Version) ([]event.Recorded, event.Version, error) {
+			return read.eventPage(ctx, id, after)
+		})
 }
 
-// List iterates over the streams in the aggregate's [List] that match query.Where and query.Search, in the order of
-// query.Sort. It reads a page at a time, by cursor, so stop whenever you have enough. An error ends the iteration. For
-// an aggregate with a decider.View, use [ListViews].
+// List iterates over the streams in the aggregate's [List] that match all filters (query.Filter) and query.Search, in
+// the order of query.Sort. It fetches one page at a time, so you can stop whenever you have enough. An error ends the
+// iteration. For an aggregate with a decider.View, use [ListViews].
 func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[query.Row[S], error] {
 	return ListViews[S](ctx, r, options...)
 }
 
-// Count counts the streams that [Reader.List] finds with the same options and, with query.Facets, their values (faceted
-// search).
+// Count counts the streams that [Reader.List] finds with the same options. With query.Facets, it also counts the values
+// of fields (faceted search).
 func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Counts, error) {
-	q, err := r.begin(ctx, "", options)
+	ctx, read, err := r.prepare(ctx, "Count", options)
 	if err != nil {
 		return query.Counts{}, err
 	}
 
-	q.Params.Set("limit", "1")
-	found, err := q.api.List(q.ctx, q.Direct, true)
+	found, err := read.rows(ctx, queryservice.ListQuery{Limit: 1, Count: true, Facets: read.options.Facets})
 	if err != nil {
-		return query.Counts{}, fmt.Errorf("count %s: %w", q.typ.Plural, err)
+		return query.Counts{}, fmt.Errorf("count %s: %w", read.typ.Plural, event.OneCategory(err))
 	}
 
 	return query.Counts{Total: found.Total, More: found.More, Facets: found.Facets}, nil
 }
 
-// ListViews is [Reader.List] for an aggregate whose decider.View returns a V, which is all that its list has.
+// ListViews is like [Reader.List], for an aggregate whose decider.View returns a V. The list of such an aggregate
+// contains only the views, not the states.
 func ListViews[V, S proto.Message](
 	ctx context.Context,
 	r Reader[S],
 	options ...query.Option,
 ) iter.Seq2[query.Row[V], error] {
-	q, err := r.begin(ctx, "", options)
-	if err == nil {
-		if _, ok := q.typ.Viewed().(V); !ok {
-			err = fmt.Errorf("%w: the list of %s has the message %T: use cqrsflow.ListViews with that type",
-				event.ErrConfig, q.typ.Plural, q.typ.Viewed())
-		} else if q.Params.Has("facets") {
-			err = fmt.Errorf("%w: query.Facets is an option of Count", event.ErrInvalid)
-		}
+	ctx, read, err := r.prepare(ctx, "List", options)
+	if err != nil {
+		return failedIteration[query.Row[V]](err)
 	}
 
-	return pages(q, err, "cursor", func(q asked) (page []query.Row[V], next string, err error) {
-		found, err := q.api.List(q.ctx, q.Direct, false)
-		for _, s := range found.Items {
-			view := q.typ.Viewed().(V).ProtoReflect().New().Interface().(V)
-			if err := schemas.Unmarshal(schemas.ContentTypeJSON, s.JSON, view); err != nil {
-				return page, "", fmt.Errorf("%w: the row of %s may be of another release: %w",
-					event.ErrUnavailable, s.ID, err)
-			}
+	prototype, ok := read.typ.Viewed().(V)
+	if !ok {
+		err := fmt.Errorf("%w: the list of %s has the message %T: use cqrsflow.ListViews with that type",
+			event.ErrConfig, read.typ.Plural, read.typ.Viewed())
+		return failedIteration[query.Row[V]](err)
+	}
 
-			page = append(page, query.Row[V]{
-				ID:         event.StreamID(s.ID),
-				Version:    s.Version,
-				State:      view,
-				Updated:    s.Updated,
-				Highlights: s.Highlights,
-			})
+	return paginate(read.typ.Name, "", func(cursor string) ([]query.Row[V], string, error) {
+		found, err := read.rows(ctx, queryservice.ListQuery{Limit: read.pageSize(), Cursor: cursor})
+		if err != nil {
+			return nil, "", err
 		}
 
-		return page, found.Cursor, err
+		rows, err := decodeRows(found.Items, prototype)
+		return rows, found.Cursor, err
 	})
 }
 
-// Ask answers a [Query] of the App, like a read of a [Reader]. query.Where sets its parameters, and the variables of
-// its path.
-func Ask[T any](ctx context.Context, a *App, s query.Spec[T], options ...query.Option) (answer T, err error) {
-	q, err := a.begin(ctx, options)
+// RunQuery runs a custom query that was added to the App with [Query]. query.Param sets the query's parameters and the
+// variables in its path. The principal, policies, query.After and errors are the same as for a [Reader].
+func RunQuery[T any](ctx context.Context, a *App, spec query.Spec[T], options ...query.Option) (T, error) {
+	var zero T
+	ctx, read, err := a.prepareRead(ctx, "RunQuery", options)
 	if err != nil {
-		return answer, err
+		return zero, err
 	}
 
-	got, err := q.api.Ask(q.ctx, s.Path, q.Direct)
+	result, err := read.customQuery(ctx, spec.Path)
 	if err != nil {
-		return answer, fmt.Errorf("ask %s: %w", s.Path, err)
+		return zero, fmt.Errorf("run query %s: %w", spec.Path, event.OneCategory(err))
 	}
 
-	answer, _ = got.(T)
-	return answer, nil
+	typed, _ := result.(T) // fails for a nil interface, which is the zero value
+	return typed, nil
 }
 
-// asked is a read that has begun.
-type asked struct {
-	api.Direct
-	ctx context.Context // with the principal
-	api *api.API
+// defaultPageSize is the number of rows or events that an iterator fetches at a time.
+const defaultPageSize = 100
+
+// supportedOptions lists the options that apply to each kind of read, by their names in query.Options.Names.
+var supportedOptions = map[string][]string{
+	"State":    {"After", "AtVersion", "RecordedAt", "EffectiveAt"},
+	"Events":   {"After", "AfterVersion", "PageSize"},
+	"List":     {"After", "Filter", "Search", "Sort", "PageSize"},
+	"Count":    {"After", "Filter", "Search", "Sort", "PageSize", "Facets"},
+	"RunQuery": {"After", "Param"},
+}
+
+// preparedRead is a read whose options are valid and whose App has started.
+type preparedRead struct {
+	service *queryservice.Service
+	options query.Options
+	// typ is nil for a custom query.
 	typ *aggregates.Type
 }
 
-func (a *App) begin(ctx context.Context, options []query.Option) (q asked, err error) {
-	o := query.Options{Params: url.Values{}}
-	for _, set := range options {
-		set(&o)
+// prepareRead validates the options for a kind of read, and waits until the App has started. The returned context
+// contains the principal of the read.
+func (a *App) prepareRead(
+	ctx context.Context, kind string, options []query.Option,
+) (context.Context, *preparedRead, error) {
+	combined, err := query.Combine(options...)
+	if err != nil {
+		return nil, nil, err
 	}
 
-	if o.Err != nil {
-		return q, o.Err
+	for _, name := range combined.Names {
+		if !slices.Contains(supportedOptions[kind], name) {
+			return nil, nil, fmt.Errorf("%w: query.%s is not an option of %s", event.ErrInvalid, name, kind)
+		}
 	}
 
-	q.Params, q.After = o.Params, o.After
-	q.api, q.ctx, err = a.app.Reads(ctx)
-	return q, event.OneCategory(err)
+	service, ctx, err := a.app.Reads(ctx)
+	if err != nil {
+		return nil, nil, event.OneCategory(err)
+	}
+
+	return ctx, &preparedRead{service: service, options: combined}, nil
 }
 
-func (r Reader[S]) begin(ctx context.Context, id event.StreamID, options []query.Option) (asked, error) {
+// prepare is prepareRead for the Reader's aggregate type.
+func (r Reader[S]) prepare(
+	ctx context.Context, kind string, options []query.Option,
+) (context.Context, *preparedRead, error) {
 	typ, err := aggregates.TypeOf(r.aggregate)
 	if err != nil {
-		return asked{}, event.OneCategory(err)
+		return nil, nil, event.OneCategory(err)
 	}
 
-	q, err := r.app.begin(ctx, options)
-	q.Aggregate = typ.Name
-	q.Stream = id
-	q.typ = typ
-	return q, err
+	ctx, read, err := r.app.prepareRead(ctx, kind, options)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	read.typ = typ
+	return ctx, read, nil
 }
 
-// pageSize is how many rows or events are read at a time.
-const pageSize = "100"
+// request returns the arguments that all queries have in common. resource names the data for the audit log.
+func (r *preparedRead) request(ctx context.Context, resource string) queryservice.Request {
+	request := queryservice.Request{
+		Origin: queryservice.Origin{Method: "Go", Path: resource},
+		After:  r.options.After,
+	}
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		request.Timeout = queryservice.MaxWait // the context ends the wait earlier
+	}
 
-// pages iterates over all pages of a read, unless it has failed to begin. read returns one, and the value that the
-// parameter cursor needs for the next; empty after the last.
-func pages[T any](
-	first asked,
-	failed error,
-	cursor string,
-	read func(asked) (page []T, next string, err error),
+	return request
+}
+
+func (r *preparedRead) pageSize() int { return cmp.Or(r.options.PageSize, defaultPageSize) }
+
+func (r *preparedRead) state(ctx context.Context, id event.StreamID) (aggregates.Snapshot, error) {
+	stream, err := r.service.FindStream(r.typ.Name, id)
+	if err != nil {
+		return aggregates.Snapshot{}, err
+	}
+
+	request := r.request(ctx, r.typ.Name+"/"+string(id))
+	at := readstore.At{
+		Version:     r.options.AtVersion,
+		RecordedAt:  r.options.RecordedAt,
+		EffectiveAt: r.options.EffectiveAt,
+	}
+	if at == (readstore.At{}) {
+		return r.service.CurrentState(ctx, request, stream)
+	}
+
+	return r.service.StateAt(ctx, request, stream, at)
+}
+
+// eventPage returns the events that follow a version. next is the version of the last event, or 0 on the last page.
+func (r *preparedRead) eventPage(
+	ctx context.Context, id event.StreamID, after event.Version,
+) (page []event.Recorded, next event.Version, err error) {
+	stream, err := r.service.FindStream(r.typ.Name, id)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	request := r.request(ctx, r.typ.Name+"/"+string(id))
+	eventsQuery := queryservice.EventsQuery{Stream: stream, After: after, Limit: r.pageSize()}
+	events, more, err := r.service.Events(ctx, request, eventsQuery)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	for _, stored := range events {
+		body, err := r.typ.Codec.DecodeEvent(&stored.Envelope)
+		if err != nil {
+			return page, 0, fmt.Errorf("event %s: %w", stored.ID(), err)
+		}
+
+		page = append(page, event.Recorded{Envelope: stored.Envelope, Body: body})
+		if more {
+			next = stored.Version
+		}
+	}
+
+	return page, next, nil
+}
+
+// rows adds the read's filters, search and order to a query, and runs the query.
+func (r *preparedRead) rows(ctx context.Context, listQuery queryservice.ListQuery) (readstore.Found, error) {
+	list, err := r.service.FindList(r.typ.Name)
+	if err != nil {
+		return readstore.Found{}, err
+	}
+
+	listQuery.Where, err = list.Conditions(r.options.Filters)
+	if err != nil {
+		return readstore.Found{}, err
+	}
+
+	listQuery.Search = r.options.Search
+	listQuery.Sort = r.options.Sort
+	return r.service.Rows(ctx, r.request(ctx, r.typ.Plural), list, listQuery)
+}
+
+func (r *preparedRead) customQuery(ctx context.Context, path string) (any, error) {
+	custom, err := r.service.FindCustomQuery(path)
+	if err != nil {
+		return nil, err
+	}
+
+	args, err := custom.SplitArguments(r.options.Params)
+	if err != nil {
+		return nil, err
+	}
+
+	return r.service.RunCustomQuery(ctx, r.request(ctx, path), custom, args)
+}
+
+// decodeRows decodes rows into new messages of the prototype's type. After an error, it returns the preceding rows.
+func decodeRows[V proto.Message](stored []readstore.State, prototype V) ([]query.Row[V], error) {
+	var rows []query.Row[V]
+	for _, row := range stored {
+		view := prototype.ProtoReflect().New().Interface().(V)
+		if err := schemas.Unmarshal(schemas.ContentTypeJSON, row.JSON, view); err != nil {
+			return rows, fmt.Errorf("%w: the row of %s may be of another release: %w",
+				event.ErrUnavailable, row.ID, err)
+		}
+
+		rows = append(rows, query.Row[V]{
+			ID:         event.StreamID(row.ID),
+			Version:    row.Version,
+			State:      view,
+			Updated:    row.Updated,
+			Highlights: row.Highlights,
+		})
+	}
+
+	return rows, nil
+}
+
+// paginate iterates over the items of all pages, starting at the cursor first. fetch returns a page and the cursor of
+// the next page, which is the zero value after the last page. If fetch returns items together with an error, the items
+// are yielded before the error. subject names the data in errors.
+func paginate[T any, Cursor comparable](
+	subject string,
+	first Cursor,
+	fetch func(Cursor) (page []T, next Cursor, err error),
 ) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		var none T
-		if failed != nil {
-			yield(none, event.OneCategory(failed))
-			return
-		}
-
-		q := first
-		q.Params = maps.Clone(first.Params)
-		if !q.Params.Has("limit") {
-			q.Params.Set("limit", pageSize)
-		}
-
+		var noItem T
+		var noCursor Cursor
+		cursor := first
 		for {
-			page, next, err := read(q)
+			page, next, err := fetch(cursor)
 			for _, item := range page {
 				if !yield(item, nil) {
 					return
@@ -224,15 +350,23 @@ func pages[T any](
 			}
 
 			if err != nil {
-				yield(none, fmt.Errorf("read %s: %w", strings.TrimSuffix(q.Aggregate+"/"+string(q.Stream), "/"),
-					event.OneCategory(err)))
-			}
-
-			if err != nil || next == "" {
+				yield(noItem, fmt.Errorf("read %s: %w", subject, event.OneCategory(err)))
 				return
 			}
 
-			q.Params.Set(cursor, next)
+			if next == noCursor {
+				return
+			}
+
+			cursor = next
 		}
+	}
+}
+
+// failedIteration returns an iterator that yields only an error.
+func failedIteration[T any](err error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		var noItem T
+		yield(noItem, err)
 	}
 }

@@ -126,29 +126,55 @@ func TestTypedReads(t *testing.T) {
 	}
 
 	byID := query.Sort("id")
-	single := query.Where("limit", 1)
+	single := query.PageSize(1)
 	for want, list := range map[string]iter.Seq2[query.Row[*orderv1.OrderState], error]{
 		"a-1 a-2 b-1": orders.List(service, after, byID, single),
 		"a-2 a-1":     orders.List(ada, after, query.Sort("-id")),
 		"a-1": orders.List(service, after,
-			query.Where("status", orderv1.OrderStatus_ORDER_STATUS_PAID), query.Where("paidFrom", unpaid)),
+			query.Equal("status", orderv1.OrderStatus_ORDER_STATUS_PAID), query.AtLeast("paidAt", unpaid)),
 		"b-1":                           orders.List(as("bea", "customer"), after, query.Search("blu")),
 		"":                              orders.List(eve, after),
 		"read order: permission denied": orders.List(as("eve", "nobody")),
-		"invalid: query.Where":          orders.List(service, query.Where("customer", []string{})),
+		`invalid: the filter on "customer" has no values`: orders.List(service,
+			query.In("customer", []string{})),
 		"b-1 a-2 a-1": orders.List(service, after, query.Sort("-id"), single,
-			query.Where("customer", []string{"ada", "bea"})),
+			query.In("customer", []string{"ada", "bea"})),
 		"a-2 b-1": orders.List(service, after, byID,
-			query.Where("status", orderv1.OrderStatus_ORDER_STATUS_PLACED, "shipped")),
-		"read order: invalid: The query has 10001 parameters": orders.List(service,
-			query.Where("customer", slices.Repeat([]string{"ada"}, 10_000))),
+			query.In("status", orderv1.OrderStatus_ORDER_STATUS_PLACED, "shipped")),
+		"read order: invalid: customer: it has 10000 values": orders.List(service,
+			query.In("customer", slices.Repeat([]string{"ada"}, 10_000))),
 		"invalid: query.Facets":                                  orders.List(service, query.Facets("status")),
-		"read order: invalid: color: there is no such parameter": orders.List(service, query.Where("color", "red")),
+		"read order: invalid: color: the list has no such field": orders.List(service, query.Equal("color", "red")),
 	} {
 		if got := rows(t, list); got != want &&
 			(!strings.Contains(want, "invalid") && !strings.HasPrefix(want, "read") || !strings.HasPrefix(got, want)) {
 			t.Errorf("the list is %q, want %q", got, want)
 		}
+	}
+
+	paid := query.Equal("status", orderv1.OrderStatus_ORDER_STATUS_PAID)
+	for name, tc := range map[string]struct {
+		filter query.Filter
+		want   string
+	}{
+		"not":                   {query.Not(paid), "a-2 b-1"},
+		"not twice":             {query.Not(query.Not(paid)), "a-1"},
+		"not in":                {query.Not(query.In("customer", "ada", "eve")), "b-1"},
+		"at most an amount":     {query.AtMost("total", "0.99"), ""},
+		"before a time":         {query.Before("paidAt", unpaid.Add(time.Hour)), "a-1"},
+		"not, with unset times": {query.Not(query.AtLeast("paidAt", unpaid)), "a-2 b-1"},
+		"all of a single field": {
+			query.AllOf("customer", "ada"),
+			"read order: invalid: customer: query.AllOf needs a repeated field",
+		},
+	} {
+		if got := rows(t, orders.List(service, after, byID, tc.filter)); got != tc.want {
+			t.Errorf("filter %q selects %q, want %q", name, got, tc.want)
+		}
+	}
+
+	if got := rows(t, orders.List(ada, after, query.Not(query.Equal("customer", "ada")))); got != "" {
+		t.Errorf("a negated filter shows the orders %q of other customers", got)
 	}
 
 	var history []string
@@ -164,11 +190,11 @@ func TestTypedReads(t *testing.T) {
 		t.Error(got)
 	}
 
-	if days, err := cqrsflow.Ask(service, app, sales.ByDay, after); err != nil || len(days.Items) != 1 {
+	if days, err := cqrsflow.RunQuery(service, app, sales.ByDay, after); err != nil || len(days.Items) != 1 {
 		t.Errorf("the program's own query: %+v, %v", days, err)
 	}
 
-	if _, err := cqrsflow.Ask(ada, app, sales.ByDay); !errors.Is(err, query.ErrDenied) {
+	if _, err := cqrsflow.RunQuery(ada, app, sales.ByDay); !errors.Is(err, query.ErrDenied) {
 		t.Errorf("the same, as a customer: %v", err)
 	}
 
@@ -183,7 +209,7 @@ func TestTypedReads(t *testing.T) {
 
 	// a reactor sends it
 	for got := ""; got != "ada"; got = rows(t,
-		cqrsflow.ListViews[*customerv1.Customer](service, customers, query.Where("minOrders", 1))) {
+		cqrsflow.ListViews[*customerv1.Customer](service, customers, query.AtLeast("orders", 1))) {
 		if got != "" {
 			t.Fatal(got)
 		}

@@ -90,7 +90,7 @@ func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
 		}
 	})
 	for name, option := range map[string]query.Option{
-		"filter": query.Where("text", "hello"),
+		"filter": query.Equal("text", "hello"),
 		"sort":   query.Sort("-text"),
 		"facet":  query.Facets("text"),
 	} {

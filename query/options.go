@@ -1,142 +1,210 @@
 package query
 
 import (
-	"errors"
 	"fmt"
-	"net/url"
-	"reflect"
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Errors of typed reads, besides event.ErrNotFound, event.ErrInvalid for a wrong option, and event.ErrUnavailable.
-var (
-	// ErrDenied means that no policy permits the query to its principal. A stream of somebody else is event.ErrNotFound
-	// instead, if the principal may read their own.
-	ErrDenied = errors.New("permission denied")
-	// ErrBehind means that the read model has not reached the position of [After] in time: within 10 s, or by the
-	// context's deadline, but within 60 s. Try again later.
-	ErrBehind = errors.New("projection behind")
-	// ErrNotYet means that the stream exists, but not at the requested version or time.
-	ErrNotYet = errors.New("the stream had not reached that version or time")
-)
+// Option configures a typed read. If an option does not apply to the read, the read returns event.ErrInvalid.
+type Option interface {
+	apply(*Options) error
+}
 
-// Option is an option of a typed read. One that does not apply to the read is event.ErrInvalid.
-type Option func(*Options)
-
-// Options is what options set. Params are those of the same query over HTTP.
+// Options is the combined result of several options. Package cqrsflow uses it, and applications rarely need it. Each
+// field belongs to the function with the same name, and has its zero value if that option was not given.
 type Options struct {
-	Params url.Values
-	After  []event.Position
-	// Err is set by an option that is invalid.
-	Err error
+	// Names lists the options that were given, such as "Sort". Every filter has the name "Filter".
+	Names []string
+
+	After        []event.Position
+	AtVersion    event.Version
+	RecordedAt   time.Time
+	EffectiveAt  time.Time
+	AfterVersion event.Version
+	Filters      []Filter
+	Search       string
+	Sort         string
+	Facets       []string
+	PageSize     int
+	Params       map[string]string
 }
 
-// After waits until the read model includes these positions: that of a command's result, or that of the event that a
-// subscriber handles (e.Position()). The zero position is ignored.
+// Combine applies options in order. If an option is invalid, the error wraps event.ErrInvalid.
+func Combine(options ...Option) (Options, error) {
+	var combined Options
+	for _, option := range options {
+		if err := option.apply(&combined); err != nil {
+			return Options{}, err
+		}
+	}
+
+	return combined, nil
+}
+
+// After makes a read wait until the read model includes the positions. Pass the position from a command's result, or
+// the position of the event that a subscriber is handling (e.Position()). Zero positions are ignored.
 func After(positions ...event.Position) Option {
-	return func(o *Options) {
-		o.After = append(o.After, slices.DeleteFunc(slices.Clone(positions), event.Position.IsZero)...)
-	}
-}
-
-// AtVersion is a temporal query: the state as of a version, from 1.
-func AtVersion(v event.Version) Option { return Where("version", int64(v)) }
-
-// RecordedAt is a temporal query: the state as it was recorded at a time.
-func RecordedAt(t time.Time) Option { return Where("recordedAt", t) }
-
-// EffectiveAt is a bitemporal query: the state that was effective at a time, by the times at which events happened, as
-// known now.
-func EffectiveAt(t time.Time) Option { return Where("effectiveAt", t) }
-
-// Where filters a list, or sets a parameter of a program's own query, also a variable of its path. The name is that of
-// the parameter over HTTP, as /docs shows it: a field of cqrsflow.List in JSON ("serialNumber"), or a bound of one. The
-// value is a string, a number, a bool, a time.Time, a Timestamp or an enum.
-//
-// A field of a list takes up to 100 values, also as a slice, and a stream needs any one of them: Where("status", paid,
-// shipped). So does a repeated field, such as tags. Another Where with the same name adds values. None at all is an
-// error, so that an empty slice cannot select everything.
-func Where(name string, values ...any) Option {
-	return func(o *Options) {
-		if len(values) == 0 {
-			o.Err = fmt.Errorf("%w: query.Where(%q) has no values", event.ErrInvalid, name)
-		}
-
-		for _, v := range values {
-			o.add(name, v)
-		}
-	}
-}
-
-func (o *Options) add(name string, value any) {
-	switch v := value.(type) {
-	case time.Time:
-		o.Params.Add(name, v.UTC().Format(time.RFC3339Nano))
-	case protoreflect.Enum:
-		o.Params.Add(name, schemas.Word(v))
-	case *timestamppb.Timestamp:
-		o.add(name, v.AsTime())
-	default:
-		switch r := reflect.ValueOf(v); {
-		case r.Kind() == reflect.Slice && r.Type().Elem().Kind() != reflect.Uint8:
-			elements := make([]any, r.Len())
-			for i := range elements {
-				elements[i] = r.Index(i).Interface()
+	return repeatable("After", func(o *Options) error {
+		for _, position := range positions {
+			if !position.IsZero() {
+				o.After = append(o.After, position)
 			}
-
-			Where(name, elements...)(o)
-		case r.Kind() == reflect.String || r.Kind() >= reflect.Bool && r.Kind() <= reflect.Float64:
-			o.Params.Add(name, fmt.Sprint(v))
-		default:
-			o.Err = fmt.Errorf("%w: query.Where(%q) takes strings, numbers, bools, times or enums, not %T",
-				event.ErrInvalid, name, v)
 		}
-	}
+
+		return nil
+	})
 }
 
-// Facets makes cqrsflow.Reader.Count count the values of these fields of cqrsflow.List, named as for [Where]: texts,
+// AtVersion makes Reader.State return the state at a version. The first version is 1.
+func AtVersion(version event.Version) Option {
+	return single("AtVersion", func(o *Options) error {
+		if version < 1 {
+			return invalidOption("query.AtVersion needs a version of at least 1, not %d", version)
+		}
+
+		o.AtVersion = version
+		return nil
+	})
+}
+
+// RecordedAt makes Reader.State return the state from the events that had been recorded by a time (a temporal query).
+func RecordedAt(t time.Time) Option {
+	return single("RecordedAt", func(o *Options) (err error) {
+		o.RecordedAt, err = normalizeTime("RecordedAt", t)
+		return err
+	})
+}
+
+// EffectiveAt makes Reader.State return the state from the events that had happened by a time, including events that
+// were recorded later (a bitemporal query).
+func EffectiveAt(t time.Time) Option {
+	return single("EffectiveAt", func(o *Options) (err error) {
+		o.EffectiveAt, err = normalizeTime("EffectiveAt", t)
+		return err
+	})
+}
+
+// AfterVersion makes Reader.Events skip the events up to and including a version.
+func AfterVersion(version event.Version) Option {
+	return single("AfterVersion", func(o *Options) error {
+		if version < 0 {
+			return invalidOption("query.AfterVersion needs a version of at least 0, not %d", version)
+		}
+
+		o.AfterVersion = version
+		return nil
+	})
+}
+
+// Search selects the rows of a list by full-text search. All words must occur, and the last word may be a prefix. Words
+// in double quotes are a phrase. The best matches come first, unless the read also has a [Sort].
+func Search(words string) Option {
+	return single("Search", func(o *Options) error {
+		o.Search = words
+		return nil
+	})
+}
+
+// Sort orders a list by id, createdAt, updatedAt, or a field of cqrsflow.List that is not repeated. A leading "-" sorts
+// in descending order. The default is "-createdAt".
+func Sort(field string) Option {
+	return single("Sort", func(o *Options) error {
+		if field == "" {
+			return invalidOption("query.Sort needs the name of a field")
+		}
+
+		o.Sort = field
+		return nil
+	})
+}
+
+// Facets makes Reader.Count count the values of fields. The fields are named as in a [Filter], and must be texts,
 // enums, bools or integers.
-func Facets(fields ...string) Option { return Where("facets", fields) }
+func Facets(fields ...string) Option {
+	return repeatable("Facets", func(o *Options) error {
+		if len(fields) == 0 {
+			return invalidOption("query.Facets needs at least one field")
+		}
 
-// Search is a full-text search in a list: all words must occur, the last also as a prefix; quotes make a phrase. The
-// best matches come first, unless there is a [Sort].
-func Search(words string) Option { return Where("q", words) }
-
-// Sort orders a list by id, createdAt, updatedAt or a field of cqrsflow.List that is not repeated; descending with a
-// leading "-". The default is "-createdAt".
-func Sort(by string) Option { return Where("sort", by) }
-
-// Row is a stream with its state S, or with the view of its state.
-type Row[S any] struct {
-	ID      event.StreamID
-	Version event.Version
-	State   S
-	// Updated is when the last event in State was recorded, in UTC.
-	Updated time.Time
-	// Highlights are the passages in which a [Search] has found its words, by field, as HTML.
-	Highlights map[string][]string
+		o.Facets = append(o.Facets, fields...)
+		return nil
+	})
 }
 
-// Counts describes the streams that match a filter.
-type Counts struct {
-	// Total is their number, up to 1,000. More reports that there are more.
-	Total int
-	More  bool
-	// Facets has up to ten values of each field in [Facets], by its name, the most frequent first. PostgreSQL counts at
-	// most 100,000 streams.
-	Facets map[string][]Facet
+// PageSize sets how many rows or events an iterator fetches at a time, from 1 to 200. The default is 100. It does not
+// limit the total number: stop the iteration when you have enough.
+func PageSize(size int) Option {
+	return single("PageSize", func(o *Options) error {
+		if size < 1 {
+			return invalidOption("query.PageSize needs a size of at least 1, not %d", size)
+		}
+
+		o.PageSize = size
+		return nil
+	})
 }
 
-// Facet is a value of a field, as text, and the number of streams that have it. Texts are not counted if they are empty
-// or have more than 100 characters.
-type Facet struct {
-	Value string
-	Count int64
+// Param sets a parameter of a custom query, or a variable in its path, for cqrsflow.RunQuery. The value is a string, a
+// number, a bool, a time.Time, a Timestamp or an enum. The query's handler receives the value as text.
+func Param(name string, value any) Option {
+	return repeatable("Param", func(o *Options) error {
+		if _, exists := o.Params[name]; exists {
+			return invalidOption("query.Param(%q) may be given only once", name)
+		}
+
+		text, err := formatValue(value)
+		if err != nil {
+			return invalidOption("query.Param(%q) %v", name, err)
+		}
+
+		if o.Params == nil {
+			o.Params = map[string]string{}
+		}
+
+		o.Params[name] = text
+		return nil
+	})
+}
+
+// namedOption is every Option other than a Filter.
+type namedOption struct {
+	name       string
+	repeatable bool
+	set        func(*Options) error
+}
+
+// single returns an option that may be given only once.
+func single(name string, set func(*Options) error) Option {
+	return namedOption{name: name, set: set}
+}
+
+// repeatable returns an option that may be given several times.
+func repeatable(name string, set func(*Options) error) Option {
+	return namedOption{name: name, repeatable: true, set: set}
+}
+
+func (n namedOption) apply(o *Options) error {
+	if !n.repeatable && slices.Contains(o.Names, n.name) {
+		return invalidOption("query.%s may be given only once", n.name)
+	}
+
+	o.Names = append(o.Names, n.name)
+	return n.set(o)
+}
+
+// normalizeTime truncates a time to the precision of the read models. It rejects the zero time, which means "not set".
+func normalizeTime(option string, t time.Time) (time.Time, error) {
+	t = t.UTC().Truncate(time.Microsecond)
+	if t.IsZero() || t.Year() < 1 || t.Year() > 9999 {
+		return time.Time{}, invalidOption("query.%s needs a non-zero time in the years 1 to 9999", option)
+	}
+
+	return t, nil
+}
+
+func invalidOption(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", event.ErrInvalid, fmt.Sprintf(format, args...))
 }

@@ -9,38 +9,47 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// Spec is a query over HTTP: a GET on a path of its own, answered from a read model with a T as JSON.
+// Spec defines a custom query, which reads a read model and returns a T. The HTTP API serves the query as a GET
+// request, and encodes the T as JSON. Add a Spec to an application with cqrsflow.Query.
 type Spec[T any] struct {
 	// Path is the path of the request, such as "/v1/open-tickets" or "/v1/open-tickets/{customer}".
 	Path string
-	// Model is the name of the read model that is queried. A request with Cqrs-After waits for it, and policies permit
-	// the query by the action "<model>.read".
+	// Model is the name of the read model that the query reads. A request with Cqrs-After waits for this read model.
+	// Policies permit the query with the action "<model>.read".
 	Model string
-	// Owned declares that Handle returns only the rows of Request.Owner unless that is empty. Without it, callers who
-	// may see only their own rows are refused.
+	// Owned declares that Handle returns only the rows of Request.Owner whenever that field is set. If Owned is false,
+	// the query is denied to callers who may see only their own rows.
 	Owned bool
-	// Summary is one sentence for the API's documentation; Params has one for each parameter that a request may have,
-	// by name.
+	// Summary describes the query in one sentence, for the API documentation.
 	Summary string
-	Params  map[string]string
-	// Handle reads the response. For a live query, it is called again when Model has changed. Errors that wrap
-	// event.ErrMalformed or event.ErrInvalid are answered with 400 and their text, so callers see it. Those that wrap
-	// event.ErrNotFound are answered with 404, event.ErrUnavailable with 503, and others with 500.
+	// Params maps the name of each permitted query parameter to a sentence that describes the parameter.
+	Params map[string]string
+	// Handle runs the query. It may be called concurrently. For a live query, it is called again when the read model
+	// has changed.
+	//
+	// The category of an error determines the HTTP status:
+	//
+	//   - event.ErrMalformed and event.ErrInvalid: 400. The caller sees the text of the error.
+	//   - event.ErrNotFound: 404.
+	//   - event.ErrUnavailable: 503.
+	//   - Other errors: 500.
 	Handle func(ctx context.Context, r *Request) (T, error)
 }
 
-// Request is a request to a Spec.
+// Request is the input of a custom query.
 type Request struct {
-	// Tx is a read-only transaction. All its statements see the read models as they were at one moment. Their views
-	// come first in its search path, so they need no schema.
+	// Tx is a read-only transaction. All of its statements see the same snapshot of the read models. The views of the
+	// read models come first in the search path, so their names need no schema.
 	Tx pgx.Tx
-	// Tenant is that of the caller, in a program with tenants. In Tx, the views have only its rows.
+	// Tenant is the caller's tenant, if the application has tenants. In Tx, the views contain only this tenant's rows.
 	Tenant string
 	// Principal is the caller.
 	Principal principal.Principal
-	// Owner, unless it is empty, is the ID of the user whose rows are the only ones that the caller may see.
+	// Owner is the caller's user ID if the caller may see only their own rows. It is empty if the caller may see all
+	// rows.
 	Owner string
-	// Path has the variables of the path, Params the query parameters, by name.
-	Path   map[string]string
+	// Path contains the variables of the path, by name.
+	Path map[string]string
+	// Params contains the query parameters, by name.
 	Params url.Values
 }

@@ -63,7 +63,7 @@ func TestLiveQueries(t *testing.T) {
 	ask(t, "admin@live", "GET /v1/students?courses=go&courses=sql&facets=courses", enrolled.after()).is(t, 200,
 		`"facets":{"courses":[{"value":"go","count":2}]}`)
 	counts, err := cqrsflowtest.Read(t, school.Students).Count(cqrsflowtest.As(t, "live/ada"),
-		query.Where("courses", "go", "sql"), query.Facets("courses"))
+		query.In("courses", "go", "sql"), query.Facets("courses"))
 	if got := fmt.Sprint(counts, err); got != "{1 false map[courses:[{go 1}]]} <nil>" {
 		t.Errorf("a student counts %s", got)
 	}

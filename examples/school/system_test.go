@@ -250,8 +250,8 @@ func TestACallerWithoutATenantGetsNothing(t *testing.T) {
 		t.Error(err)
 	}
 
-	if _, err := cqrsflow.Ask(t.Context(), cqrsflowtest.Start(t).App, school.RosterOfCourse,
-		query.Where("id", "c")); !errors.Is(err, event.ErrNoTenant) {
+	if _, err := cqrsflow.RunQuery(t.Context(), cqrsflowtest.Start(t).App, school.RosterOfCourse,
+		query.Param("id", "c")); !errors.Is(err, event.ErrNoTenant) {
 		t.Error(err)
 	}
 

@@ -190,25 +190,8 @@ func (s *States) request(tenant string, f readstore.StateFilter, after []json.Ra
 		filters = append(filters, object{"term": object{elastic.Owner: f.Owner}})
 	}
 
-	for _, c := range f.Where {
-		values := make([]json.RawMessage, len(c.Values))
-		for i, v := range c.Values {
-			values[i] = elastic.Value(c.Field, v)
-		}
-
-		if c.Field.Kind == listing.Time { // unset times sort before all others
-			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"gt": ""}}})
-		}
-		if c.Field.Kind == listing.Float {
-			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{"lt": elastic.NaN}}})
-		}
-
-		if c.Compare == "=" {
-			filters = append(filters, object{"terms": object{elastic.Field(c.Field): values}})
-		} else {
-			name := map[string]string{">=": "gte", "<=": "lte", "<": "lt"}[c.Compare]
-			filters = append(filters, object{"range": object{elastic.Field(c.Field): object{name: values[0]}}})
-		}
+	for _, condition := range f.Where {
+		filters = append(filters, conditionFilter(condition))
 	}
 
 	musts := []object{}
@@ -340,3 +323,41 @@ func (s *States) facets(f readstore.StateFilter, a answer) map[string][]readstor
 
 	return out
 }
+
+// conditionFilter translates a condition to a query that selects the same documents as the condition does in SQL.
+func conditionFilter(condition readstore.Condition) object {
+	field := elastic.Field(condition.Field)
+	values := make([]json.RawMessage, len(condition.Values))
+	for i, value := range condition.Values {
+		values[i] = elastic.Value(condition.Field, value)
+	}
+
+	var clauses []object
+	switch condition.Field.Kind {
+	case listing.Time: // unset times sort before all others
+		clauses = append(clauses, object{"range": object{field: object{"gt": ""}}})
+	case listing.Float:
+		clauses = append(clauses, object{"range": object{field: object{"lt": elastic.NaN}}})
+	}
+
+	switch {
+	case condition.All:
+		for _, value := range values {
+			clauses = append(clauses, object{"term": object{field: value}})
+		}
+	case condition.Compare == "=":
+		clauses = append(clauses, object{"terms": object{field: values}})
+	default:
+		clauses = append(clauses, object{"range": object{field: object{rangeOperators[condition.Compare]: values[0]}}})
+	}
+
+	matches := object{"bool": object{"filter": clauses}}
+	if condition.Negated {
+		return object{"bool": object{"must_not": matches}}
+	}
+
+	return matches
+}
+
+// rangeOperators maps the comparisons of conditions to the parameters of a range query.
+var rangeOperators = map[string]string{">=": "gte", "<=": "lte", "<": "lt"}

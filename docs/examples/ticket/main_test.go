@@ -57,7 +57,7 @@ func TestBusiest(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	got, err := cqrsflow.Ask(t.Context(), system.App, desk.Busiest, query.After(opened.Position))
+	got, err := cqrsflow.RunQuery(t.Context(), system.App, desk.Busiest, query.After(opened.Position))
 	// The position says nothing about the tickets of other tests.
 	if err != nil || !slices.Contains(got.Items, desk.Customer{Customer: "ada", Tickets: 1}) {
 		t.Errorf("customers with open tickets: %+v, %v", got, err)

@@ -12,7 +12,7 @@ import (
 // The operation then checks the policies as for any caller. Invalid credentials are never treated as missing ones, and
 // without policies nothing would restrict the request.
 func (a *API) admitsAnonymous(rt *route, err error) bool {
-	if !errors.Is(err, auth.ErrNoCredentials) || a.cfg.Access == nil || !a.cfg.Access.PermitsAnonymous() {
+	if !errors.Is(err, auth.ErrNoCredentials) || !a.service.PermitsAnonymous() {
 		return false
 	}
 
@@ -26,7 +26,7 @@ func noAnonymous() bool { return false }
 func (a *API) anonymousMayCommand() bool {
 	for _, t := range a.cfg.Aggregates {
 		for _, ct := range t.Commands {
-			if ct.Public && a.cfg.Access.Possible(principal.Principal{}, ct.Type).Allowed {
+			if ct.Public && a.service.CanSend(principal.Principal{}, ct.Type) {
 				return true
 			}
 		}

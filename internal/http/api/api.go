@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
 // API is the http.Handler of commands and queries. It is safe for concurrent use.
@@ -17,17 +19,12 @@ type API struct {
 	openapi     []byte
 	asyncapi    []byte
 	docs        []byte
-	// tenanted has the actions that happen within a tenant.
-	tenanted map[string]bool
+	// service checks permissions and runs queries.
+	service *queryservice.Service
 	// bodyMemory bounds the memory of large request bodies, in bytes.
 	bodyMemory *semaphore.Weighted
 	// turns are those of live queries.
-	turns *turns
-	// callerReads and tenantReads keep one caller or tenant from taking all connections to PostgreSQL.
-	callerReads *quota
-	tenantReads *tenantQuota
-	// waits counts the queries that wait for Cqrs-After.
-	waits tenantWaits
+	turns *queryservice.Turns
 }
 
 // New returns an API. Its errors wrap event.ErrConfig.
@@ -40,6 +37,9 @@ func New(cfg Config) (*API, error) {
 	return a, a.document()
 }
 
+// Queries returns the service that runs the queries of this API.
+func (a *API) Queries() *queryservice.Service { return a.service }
+
 func undocumented(cfg Config) (*API, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -50,9 +50,8 @@ func undocumented(cfg Config) (*API, error) {
 		collections: map[string]bool{},
 		bodyMemory:  semaphore.NewWeighted(largeBodies * cfg.MaxBatchBody),
 	}
-	a.turns = newTurns(cfg.Live.Runs)
-	a.limitReads()
-	a.findTenanted()
+	a.turns = queryservice.NewTurns(cfg.Live.Runs)
+	a.service = cfg.newQueryService()
 	a.route()
 	for i := range a.routes {
 		rt := &a.routes[i]

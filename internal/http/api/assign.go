@@ -16,7 +16,7 @@ const unitHeader = "Cqrs-Unit"
 // onlyOwn reports whether a principal is a customer, not someone who serves customers. Customers are always their own
 // unit; otherwise they could choose the variant that suits them best.
 func (a *API) onlyOwn(p principal.Principal, t *aggregates.Type) bool {
-	return a.cfg.Access != nil && p.Kind == principal.User && a.cfg.Access.Scope(p, t.Plural+".read") == policy.Own
+	return p.Kind == principal.User && a.service.Scope(p, t.Plural+".read") == policy.Own
 }
 
 // assign sets the variant of a command to the one that its unit sees. The signature covers the variant, so the command

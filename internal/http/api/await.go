@@ -6,10 +6,9 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -24,14 +23,7 @@ func (a *API) until(c *call) (*producer.Until, error) {
 		return nil, nil
 	}
 
-	readable := a.cfg.Aggregates
-	if a.cfg.Access != nil {
-		who := principal.FromContext(c.r.Context())
-		readable = slices.DeleteFunc(slices.Clone(readable), func(t *aggregates.Type) bool {
-			return a.cfg.Access.Scope(t.Caller(who), t.Plural+".read") == policy.None
-		})
-	}
-
+	readable := a.service.ReadableAggregates(c.r.Context())
 	for _, name := range events {
 		if _, err := aggregates.FindAppender(readable, name); err != nil {
 			return nil, malformed("Cqrs-Await", strings.TrimPrefix(err.Error(), event.ErrUnknownType.Error()+": "))
@@ -40,32 +32,13 @@ func (a *API) until(c *call) (*producer.Until, error) {
 
 	u := &producer.Until{Events: events}
 	u.Visible = func(ctx context.Context, o event.Outcome) bool {
-		return o.Kind != event.Accepted || a.mayKnow(ctx, o, "read")
+		return o.Kind != event.Accepted || a.service.CanSeeStreamOf(ctx, o, queryservice.Read)
 	}
 	if a.cfg.History != nil {
 		u.History = a.cfg.History.Followed
 	}
 
 	return u, nil
-}
-
-// mayKnow reports whether the caller may see the stream of an outcome, in the sense of sees.
-func (a *API) mayKnow(ctx context.Context, o event.Outcome, what string) bool {
-	t := a.named(o.Aggregate)
-	who := principal.FromContext(ctx)
-	if t == nil {
-		return false
-	}
-
-	may, _ := unpanicked(func() (bool, error) {
-		if a.sees(who, t, what, o.Stream, t.Initial()) { // whoever owns it
-			return true, nil
-		}
-
-		state, err := a.stateIn(ctx, t, o)
-		return err == nil && state != nil && a.sees(who, t, what, o.Stream, state), nil
-	})
-	return may
 }
 
 // followed adds what the caller has waited for to the answer of their command. If a command that followed was refused,
@@ -78,9 +51,9 @@ func (a *API) followed(
 	events []string,
 ) error {
 	state := null
-	knows := a.mayKnow(ctx, last, "read")
+	knows := a.service.CanSeeStreamOf(ctx, last, queryservice.Read)
 	if knows && s.command.ReturnState {
-		state = a.stateOf(ctx, a.named(last.Aggregate), last)
+		state = a.stateOf(ctx, a.service.Aggregate(last.Aggregate), last)
 	}
 
 	if last.Kind == event.Accepted {
@@ -112,8 +85,8 @@ func (a *API) followed(
 // needs the permission for the history. If the outcome does not have it, because it is large or the command a repeat,
 // it is read from there.
 func (a *API) dataOf(ctx context.Context, o event.Outcome, i int) []byte {
-	t := a.named(o.Aggregate)
-	if !a.mayKnow(ctx, o, "history") {
+	t := a.service.Aggregate(o.Aggregate)
+	if !a.service.CanSeeStreamOf(ctx, o, queryservice.ReadHistory) {
 		return null
 	}
 
@@ -127,7 +100,7 @@ func (a *API) dataOf(ctx context.Context, o event.Outcome, i int) []byte {
 		return null
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, readWithin)
+	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
 	if _, err := a.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{o.Position}); err != nil {
 		return null

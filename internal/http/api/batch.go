@@ -15,7 +15,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 )
 
@@ -203,7 +202,7 @@ func (a *API) readLine(c *call, line []byte, prefer preferences) (submission, er
 		return submission{}, problem(codeMalformed, "The line cannot be read: "+jsonMessage(err)+".")
 	}
 
-	t := a.named(in.Aggregate)
+	t := a.service.Aggregate(in.Aggregate)
 	if t == nil {
 		return submission{}, problem(codeUnknownAggregate,
 			"There is no aggregate type "+clip(in.Aggregate)+"; there are "+strings.Join(a.names(), ", ")+".")
@@ -214,7 +213,7 @@ func (a *API) readLine(c *call, line []byte, prefer preferences) (submission, er
 		return submission{}, unknownCommand(t, in.Command)
 	}
 
-	if err := a.may(c, ct.Type); err != nil {
+	if err := a.service.CheckCommand(c.r.Context(), c.origin(), ct.Type); err != nil {
 		return submission{}, err
 	}
 
@@ -268,16 +267,6 @@ func jsonMessage(err error) string {
 	}
 
 	return strings.TrimPrefix(err.Error(), "json: ")
-}
-
-func (a *API) named(name string) *aggregates.Type {
-	for _, t := range a.cfg.Aggregates {
-		if t.Name == name {
-			return t
-		}
-	}
-
-	return nil
 }
 
 func (a *API) names() []string {

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -109,7 +110,7 @@ func (a *API) post(c *call) error {
 
 // publishOnly answers as soon as the command is durable.
 func (a *API) publishOnly(c *call, s submission) error {
-	ctx, cancel := context.WithTimeout(c.r.Context(), DefaultWait)
+	ctx, cancel := context.WithTimeout(c.r.Context(), queryservice.DefaultWait)
 	defer cancel()
 	if _, err := a.cfg.Commands.Publish(ctx, s.command, s.aggregate.Name, s.contentType, s.body); err != nil {
 		return commandProblem(s.command.ID, err)
@@ -205,7 +206,7 @@ func (a *API) readCommand(c *call, prefer preferences) (submission, error) {
 		return submission{}, unknownCommand(t, c.vars["command"])
 	}
 
-	if err := a.may(c, ct.Type); err != nil {
+	if err := a.service.CheckCommand(c.r.Context(), c.origin(), ct.Type); err != nil {
 		return submission{}, err
 	}
 

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
@@ -51,61 +52,6 @@ type Commands interface {
 
 // Progress reports how far a read model is.
 type Progress = readstore.Progress
-
-// History reads streams; *query.History implements it.
-type History interface {
-	Events(
-		ctx context.Context,
-		aggregate string,
-		stream event.StreamID,
-		after event.Version,
-		limit int,
-	) ([]readstore.Event, bool, error)
-	LastPage(
-		ctx context.Context,
-		aggregate string,
-		stream event.StreamID,
-		before event.Version,
-		limit int,
-	) (event.Version, error)
-	Outcome(
-		ctx context.Context,
-		aggregate string,
-		stream event.StreamID,
-		commandID, asker string,
-	) (event.Outcome, error)
-	NewestRelated(
-		ctx context.Context,
-		correlation string,
-		aggregates []string,
-		cursor string,
-		limit int,
-	) (readstore.Page[readstore.Event], error)
-	Outcomes(
-		ctx context.Context,
-		aggregate string,
-		stream event.StreamID,
-		kinds []event.Kind,
-		before int64,
-		limit int,
-		sender string,
-	) ([]event.Outcome, bool, error)
-	Related(
-		ctx context.Context,
-		correlation string,
-		aggregates []string,
-		cursor string,
-		limit int,
-	) (readstore.Page[readstore.Event], error)
-	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
-	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
-	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
-}
-
-// Parked reports which streams a projection has parked; *query.History implements it.
-type Parked interface {
-	ParkedStream(ctx context.Context, projection, aggregate string, stream event.StreamID) (bool, error)
-}
 
 // Topics names the topics of an aggregate type or a boundary.
 type Topics struct {
@@ -260,4 +206,40 @@ func (c *Config) validate() error {
 
 func (a *API) waitNames() []string {
 	return slices.Sorted(maps.Keys(a.cfg.WaitFor))
+}
+
+// Types of the query service that a Config contains.
+type (
+	Access  = queryservice.Access
+	History = queryservice.History
+	Parked  = queryservice.DeadLetters
+	States  = queryservice.States
+	Listed  = queryservice.List
+	Own     = queryservice.CustomQuery
+)
+
+// NewQueryService returns the query service of a configuration, for a process that serves no HTTP API. Its errors wrap
+// event.ErrConfig.
+func NewQueryService(cfg Config) (*queryservice.Service, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, err
+	}
+
+	return cfg.newQueryService(), nil
+}
+
+func (c *Config) newQueryService() *queryservice.Service {
+	return queryservice.New(queryservice.Config{
+		Aggregates:    c.Aggregates,
+		Access:        c.Access,
+		Partitions:    c.Partitions,
+		History:       c.History,
+		DeadLetters:   c.Parked,
+		Lists:         c.Lists,
+		CustomQueries: c.Own,
+		Progress:      c.Progress,
+		Connections:   c.Connections,
+		HasLogin:      c.Authenticate != nil,
+		Logger:        c.Logger,
+	})
 }

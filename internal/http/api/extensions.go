@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -131,7 +132,7 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 		case !c.params.has(p.Name):
 			c.params.fail(p.Name, "it is missing")
 		// "acme/ada"
-		case p.Name == e.Self && len(a.tenanted) > 0 && strings.Count(c.params.values.Get(p.Name), "/") == 1:
+		case p.Name == e.Self && a.service.HasTenants() && strings.Count(c.params.values.Get(p.Name), "/") == 1:
 			r.Params[p.Name] = c.params.text(p.Name)
 		default:
 			r.Params[p.Name] = c.params.stream(p.Name)
@@ -145,13 +146,20 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 	ctx := c.r.Context()
 	if p := principal.FromContext(ctx).OutsideTenant(); e.Self == "" || p.Kind != principal.User ||
 		p.ID != r.Params[e.Self] {
-		if err := a.all(c, e.Action); err != nil {
+		if err := a.service.CheckAllRows(ctx, c.origin(), e.Action); err != nil {
 			return err
 		}
 	}
 
+	var req queryservice.Request
 	if e.Reads.Name != "" {
-		reading, cancel, err := a.caughtUp(c, readstore.Model{Name: e.Reads.Name})
+		var err error
+		req, err = queryRequest(c)
+		if err != nil {
+			return err
+		}
+
+		reading, cancel, err := a.service.BeginRead(ctx, req, readstore.Model{Name: e.Reads.Name})
 		if err != nil {
 			return err
 		}
@@ -161,7 +169,7 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 
 	answer, err := e.Handle(ctx, r)
 	if err != nil && e.Reads.Name != "" {
-		return a.absent(ctx, c, e.Reads.Name, e.Of.Name, err)
+		return a.service.ReportMissing(ctx, req, e.Reads.Name, queryservice.Stream{Type: e.Of, ID: c.stream}, err)
 	}
 	if err != nil {
 		return err
@@ -170,7 +178,9 @@ func (a *API) endpoint(c *call, e Endpoint) error {
 	page := StatePage{Items: []json.RawMessage{}, Cursor: answer.Cursor}
 	for _, s := range answer.States {
 		page.Items = append(page.Items, withIdentity(event.StreamID(s.ID), s.Version, s.JSON))
-		c.stale(s.Parked)
+		if s.Parked {
+			freshnessHeaders(c.w.Header()).Stale()
+		}
 	}
 
 	switch {

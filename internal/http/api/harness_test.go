@@ -303,7 +303,7 @@ func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) List
 
 	r.model = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}
 	r.one = map[event.StreamID]readstore.State{}
-	return Listed{c, r}
+	return Listed{Collection: c, States: r}
 }
 
 // salesOf returns the query of the shop's sales. Without a pool, there are none.

@@ -4,24 +4,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
-
-// How long a request waits for an outcome or for a read model.
-const (
-	DefaultWait = 10 * time.Second
-	MaxWait     = 60 * time.Second
-	// minWait lets "wait=0" still find what is already there.
-	minWait = 100 * time.Millisecond
-)
-
-const maxPositions = 1024
 
 // one returns the value of a header that may be given only once.
 func one(h http.Header, name string) (string, bool, error) {
@@ -47,7 +36,8 @@ type preferences struct {
 }
 
 func preferred(h http.Header) (preferences, error) {
-	p, returns := preferences{wait: DefaultWait}, ""
+	p := preferences{wait: queryservice.DefaultWait}
+	returns := ""
 	for _, part := range list(h.Values("Prefer")) {
 		part, _, _ = strings.Cut(part, ";")
 		name, value, _ := strings.Cut(part, "=")
@@ -69,19 +59,19 @@ func preferred(h http.Header) (preferences, error) {
 			if err != nil {
 				return p, malformed("Prefer",
 					fmt.Sprintf("wait is %s; it must be a whole number of seconds, 0 to %d",
-						clip(value), MaxWait/time.Second))
+						clip(value), queryservice.MaxWait/time.Second))
 			}
 
 			p.waitSet = true
-			p.wait = min(time.Duration(seconds)*time.Second, MaxWait)
+			p.wait = min(time.Duration(seconds)*time.Second, queryservice.MaxWait)
 		}
 	}
 
 	return p, nil
 }
 
-// patience returns how long to wait, which is at least minWait.
-func (p preferences) patience() time.Duration { return max(p.wait, minWait) }
+// patience returns how long to wait, which is at least queryservice.MinWait.
+func (p preferences) patience() time.Duration { return max(p.wait, queryservice.MinWait) }
 
 // expectedVersion reads If-Match and If-None-Match of a command. It is nil without them.
 func expectedVersion(h http.Header) (*event.Version, error) {
@@ -111,35 +101,6 @@ func expectedVersion(h http.Header) (*event.Version, error) {
 	}
 
 	return nil, malformed("If-Match", `it must be a version in quotes, such as "7"`)
-}
-
-// positions reads Cqrs-After. It refuses positions that can never be reached, since waiting for them would only time
-// out.
-func (a *API) positions(h http.Header) ([]event.Position, error) {
-	ps, err := event.ParsePositions(strings.Join(h.Values("Cqrs-After"), ","))
-	switch {
-	case err != nil:
-		return nil, malformed("Cqrs-After", "it must be a comma-separated list of positions such as order/3@1024")
-	case len(ps) > maxPositions:
-		return nil, malformed("Cqrs-After",
-			fmt.Sprintf("it has %d positions; at most %d are allowed", len(ps), maxPositions))
-	}
-
-	for _, p := range ps {
-		if !slices.ContainsFunc(a.cfg.Aggregates, func(t *aggregates.Type) bool { return t.Log() == p.Aggregate }) {
-			return nil, malformed("Cqrs-After", "there is no aggregate type "+clip(p.Aggregate))
-		}
-		if a.cfg.Partitions == nil {
-			continue
-		}
-
-		if n := a.cfg.Partitions(p.Aggregate); p.Partition >= n {
-			return nil, malformed("Cqrs-After",
-				fmt.Sprintf("%s has no partition %d; there are %d, numbered from 0", p.Aggregate, p.Partition, n))
-		}
-	}
-
-	return ps, nil
 }
 
 // natural parses a whole number without a sign.
@@ -186,11 +147,4 @@ func commandPath(plural string, stream event.StreamID, commandID string) string 
 }
 
 // clip shortens and quotes a caller's text for an error message.
-func clip(s string) string {
-	const most = 64
-	if len(s) > most {
-		return strconv.Quote(strings.ToValidUTF8(s[:most], "") + "…")
-	}
-
-	return strconv.Quote(s)
-}
+func clip(s string) string { return queryservice.Quote(s) }

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
@@ -154,7 +155,7 @@ func TestLists(t *testing.T) {
 		"status=asleep", "number=1.5", "number=--1", "measuredFrom=soon", "colour=red",
 		"note=", "status=", "sort=", "facets=", "limit=", "note=%00", "limit=0", "q=%ff", "facets=measuredAt",
 		"status=running&status=", "status=running&status=asleep", "status=running,running", "minNumber=1&minNumber=2",
-		"note=x" + strings.Repeat("&note=x", MaxValues), "q=" + strings.Repeat("w+", 33),
+		"note=x" + strings.Repeat("&note=x", queryservice.MaxValues), "q=" + strings.Repeat("w+", 33),
 	} {
 		if p := f.as("root/admin", http.MethodGet, "/v1/trials?"+bad, "").want(400).problem(); len(p.Errors) != 1 ||
 			p.Errors[0].Field != strings.Split(bad, "=")[0] {
@@ -172,7 +173,7 @@ func TestFiltersWithSeveralValues(t *testing.T) {
 		t.Error(got)
 	}
 
-	for _, n := range []int{MaxValues + 1, 10_000, 10_001} {
+	for _, n := range []int{queryservice.MaxValues + 1, 10_000, 10_001} {
 		if p := f.as("root/admin", http.MethodGet, "/v1/trials?note=x"+strings.Repeat("&note=x", n-1), "").want(400).
 			problem(); !strings.Contains(p.Detail, fmt.Sprint("has ", n)) || !strings.Contains(p.Detail, "100") {
 			t.Errorf("%d values: %s", n, p.Detail)

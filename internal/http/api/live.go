@@ -52,7 +52,7 @@ type liveQuery struct {
 	route    *route
 	segments []string
 	w        http.ResponseWriter
-	// model is what the query reads; caughtUp sets it. endTurn is nil unless the current run has a turn.
+	// model is what the query reads; WaitForTurn sets it. endTurn is nil unless the current run has a turn.
 	model   readstore.Model
 	endTurn func()
 	// sent is the hash of the last message, nil before the first. wrote is when that or a heartbeat was written.
@@ -159,22 +159,22 @@ func (q *liveQuery) run(ctx context.Context, after ...string) (*buffered, error)
 	return out, q.route.handle(&c)
 }
 
-// takeTurn is called when a run is about to read a model. Runs after the first wait for their turn, with heartbeats.
-func (q *liveQuery) takeTurn(ctx context.Context, m readstore.Model) (err error) {
+// WaitForTurn is called when a run is about to read a model. Runs after the first wait for their turn, with heartbeats.
+func (q *liveQuery) WaitForTurn(ctx context.Context, m readstore.Model) (holdsTurn bool, err error) {
 	q.model = m
 	if q.sent == nil {
-		return nil
+		return false, nil
 	}
 
 	taken := make(chan struct{})
 	go func() {
 		defer close(taken)
-		q.endTurn, err = q.api.turns.take(ctx)
+		q.endTurn, err = q.api.turns.Take(ctx)
 	}()
 	for {
 		select {
 		case <-taken:
-			return err
+			return err == nil, err
 		case <-q.heartbeatDue():
 			q.heartbeat()
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -33,7 +34,7 @@ type counter struct {
 	moved                         chan struct{}
 }
 
-func newCounter(t *testing.T, takes time.Duration) *counter {
+func newCounter(t *testing.T, takes time.Duration, changes ...func(*Config)) *counter {
 	m := &counter{takes: takes, moved: make(chan struct{})}
 	o := readstore.OperationOf(query.Spec[int]{Path: "/v1/counter", Model: "counter"})
 	m.api = newFixture(t, func(c *Config) {
@@ -43,6 +44,9 @@ func newCounter(t *testing.T, takes time.Duration) *counter {
 		c.Progress["counter"] = m
 		c.Live = Live{Runs: 2, Watch: m.watch}
 		c.Own = []Own{{Operation: o, Action: "counter.read", Reads: readstore.Model{Name: "counter"}, Handle: m.read}}
+		for _, change := range changes {
+			change(c)
+		}
 	}).api
 	t.Cleanup(func() { <-time.After(time.Minute) }) // the bubble's clock must let everything end
 	return m
@@ -244,9 +248,7 @@ func TestWhatCannotBeLive(t *testing.T) {
 
 func TestACallerGetsAQuarterOfTheConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newCounter(t, time.Second)
-		m.api.cfg.Connections = 16
-		m.api.limitReads()
+		m := newCounter(t, time.Second, withSixteenConnections)
 		for range 32 {
 			m.open(t, "greedy")
 		}
@@ -259,4 +261,17 @@ func TestACallerGetsAQuarterOfTheConnections(t *testing.T) {
 			}
 		})
 	})
+}
+
+func withSixteenConnections(c *Config) { c.Connections = 16 }
+
+// query runs the counter's query without HTTP.
+func (m *counter) query(ctx context.Context, after ...event.Position) error {
+	custom, err := m.api.Queries().FindCustomQuery("/v1/counter")
+	if err != nil {
+		return err
+	}
+
+	_, err = m.api.Queries().RunCustomQuery(ctx, queryservice.Request{After: after}, custom, queryservice.Arguments{})
+	return err
 }

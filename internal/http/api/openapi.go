@@ -16,6 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
 // document is the OpenAPI document while it is built from the routes.
@@ -131,7 +132,7 @@ func (p param) repeated() param {
 	return param{
 		p.name,
 		p.text,
-		huma.Schema{Type: huma.TypeArray, Items: p.schemaOf(), MinItems: new(1), MaxItems: new(MaxValues)},
+		huma.Schema{Type: huma.TypeArray, Items: p.schemaOf(), MinItems: new(1), MaxItems: new(queryservice.MaxValues)},
 	}
 }
 
@@ -169,7 +170,7 @@ func number(name, about string, least, most, preset int) param {
 }
 
 var (
-	limitParam  = number("limit", "Maximum number of items to return.", 1, MaxLimit, DefaultLimit)
+	limitParam  = number("limit", "Maximum number of items to return.", 1, queryservice.MaxLimit, DefaultLimit)
 	cursorParam = text("cursor", "The cursor of the previous page. All other parameters must be the same.")
 	orderParam  = choice("order", "Which events come first; oldest by default.", "oldest", "newest")
 
@@ -266,7 +267,7 @@ func (d *document) operation(op *huma.Operation, problems ...string) {
 	always := []string{codeMalformed, codeInternal, codeUnavailable}
 	if op.Security == nil { // an empty list means that no token is needed
 		always = append(always, codeUnauthenticated, codeDenied)
-		if len(d.api.tenanted) > 0 {
+		if d.api.service.HasTenants() {
 			always = append(always, codeNoTenant)
 			op.Parameters = append(slices.Clip(op.Parameters), tenantParam)
 		}

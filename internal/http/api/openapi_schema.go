@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -135,16 +135,7 @@ func (d *document) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 }
 
 // enum has the words of an enum's values, which commands accept, too.
-func enum(e protoreflect.EnumDescriptor) *huma.Schema {
-	s := &huma.Schema{Type: huma.TypeString}
-	for i := range e.Values().Len() {
-		if word := schemas.WordOf(e, e.Values().Get(i).Number()); word != listing.Unspecified {
-			s.Enum = append(s.Enum, word)
-		}
-	}
-
-	return s
-}
+func enum(e protoreflect.EnumDescriptor) *huma.Schema { return literal(queryservice.EnumWords(e)...) }
 
 func rulesOf(f protoreflect.FieldDescriptor) *validate.FieldRules {
 	rules, _ := proto.GetExtension(f.Options(), validate.E_Field).(*validate.FieldRules)

@@ -3,16 +3,13 @@ package api
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -96,7 +93,7 @@ func problemOfOutcome(o event.Outcome) *Problem {
 // stateOf renders the state after a command, or the one that refused it. It is null for callers who may send commands
 // to the stream but not read it.
 func (a *API) stateOf(ctx context.Context, t *aggregates.Type, o event.Outcome) []byte {
-	return a.shown(ctx, t, o, func() (any, error) { return a.stateIn(ctx, t, o) })
+	return a.shown(ctx, t, o, func() (any, error) { return a.service.StateOfOutcome(ctx, t, o) })
 }
 
 // streamsOf renders the other streams of a transaction. It leaves out those that the caller may not read.
@@ -105,10 +102,10 @@ func (a *API) streamsOf(ctx context.Context, o event.Outcome) (out []StreamState
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, readWithin) // for all that have to be read from the history
+	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout) // for all that have to be read from the history
 	defer cancel()
 	for _, s := range o.Streams {
-		t := a.named(s.Aggregate)
+		t := a.service.Aggregate(s.Aggregate)
 		if t == nil {
 			continue
 		}
@@ -129,10 +126,13 @@ func (a *API) streamsOf(ctx context.Context, o event.Outcome) (out []StreamState
 // shown is stateOf for the state that load returns. It is null if that fails or cannot be rendered: the command has its
 // outcome, and a caller who got an error instead would send it again.
 func (a *API) shown(ctx context.Context, t *aggregates.Type, o event.Outcome, load func() (any, error)) []byte {
-	text, err := unpanicked(func() ([]byte, error) {
+	text, err := queryservice.CatchPanic(func() ([]byte, error) {
 		state, err := load()
-		if err != nil || state == nil || !a.sees(principal.FromContext(ctx), t, "read", o.Stream, state) {
+		if err != nil || state == nil {
 			return null, err
+		}
+		if !a.service.CanSee(ctx, queryservice.Stream{Type: t, ID: o.Stream}, queryservice.Read, state) {
+			return null, nil
 		}
 
 		return StateJSON(t, o.Stream, o.Version, state)
@@ -144,52 +144,6 @@ func (a *API) shown(ctx context.Context, t *aggregates.Type, o event.Outcome, lo
 	}
 
 	return text
-}
-
-// unpanicked calls f, which calls functions of an aggregate, and turns a panic into an error.
-func unpanicked[T any](f func() (T, error)) (result T, err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the aggregate panicked: %v", reason)
-		}
-	}()
-	return f()
-}
-
-// readWithin is how long an answer is held up by a state that did not come with the outcome.
-const readWithin = time.Second
-
-// stateIn returns the state that came with an outcome. If it was too large for that, it is read from the history. It is
-// nil if there is none, or if the history does not have it in time.
-func (a *API) stateIn(ctx context.Context, t *aggregates.Type, o event.Outcome) (any, error) {
-	switch {
-	case o.Version == 0, o.Kind == event.Invalid, o.Kind == event.Denied:
-		return nil, nil
-	case o.State != nil:
-		state, err := t.Codec.DecodeState(o.State)
-		if err != nil {
-			err = fmt.Errorf("state in the outcome of %s/%s: %w", t.Name, o.Stream, err)
-		}
-
-		return state, err
-	case a.cfg.History == nil:
-		return nil, nil
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, readWithin)
-	defer cancel()
-	var snapshot aggregates.Snapshot
-	_, err := a.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{o.Position})
-	if err == nil {
-		snapshot, err = a.cfg.History.State(ctx, t.Name, o.Stream, readstore.At{Version: o.Version})
-	}
-
-	if err != nil { // the command has its outcome all the same
-		a.cfg.Logger.Warn("a state that did not come with its outcome could not be read from the history",
-			"aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
-	}
-
-	return snapshot.State, nil
 }
 
 // refused stands for all outcomes but the first.
@@ -228,27 +182,25 @@ func (a *API) listCommands(c *call) error {
 		return err
 	}
 
-	ctx, cancel, err := a.mayLookBack(c)
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	sender := a.senderFilter(ctx, c.aggregate)
-	found, more, err := a.cfg.History.Outcomes(ctx, c.aggregate.Name, c.stream, kinds, before, limit, sender)
+	req, err := queryRequest(c)
 	if err != nil {
 		return err
 	}
 
-	list := CommandList{Items: make([]Attempt, 0, len(found))}
-	for _, o := range found {
-		list.Items = append(list.Items, attemptOf(o, a.disclosedRefs(ctx, o)))
-	}
+	respond := func(ctx context.Context, outcomes []event.Outcome, more bool) error {
+		list := CommandList{Items: make([]Attempt, 0, len(outcomes))}
+		for _, o := range outcomes {
+			list.Items = append(list.Items, attemptOf(o, a.disclosedRefs(ctx, o)))
+		}
 
-	if more {
-		list.Cursor = strconv.FormatInt(found[len(found)-1].CommandOffset, 10)
-	}
+		if more {
+			list.Cursor = strconv.FormatInt(outcomes[len(outcomes)-1].CommandOffset, 10)
+		}
 
-	return c.writeTagged("", list)
+		return c.writeTagged("", list)
+	}
+	q := queryservice.OutcomesQuery{Stream: c.pathStream(), Kinds: kinds, Before: before, Limit: limit}
+	return a.service.ReadOutcomes(c.r.Context(), req, q, respond)
 }
 
 func attemptOf(o event.Outcome, events []EventRef) Attempt {

@@ -12,20 +12,13 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// Sizes of pages.
 const (
+	// DefaultLimit is the default number of items on a page.
 	DefaultLimit = 50
-	MaxLimit     = 200
-)
-
-// MaxValues limits the values of one filter.
-const MaxValues = 100
-
-// Limits of a text, in bytes, and of all values in a query string.
-const (
-	maxText   = 1000
+	// maxParams limits the number of values in a query string.
 	maxParams = 1000
 )
 
@@ -42,7 +35,7 @@ func parseParams(raw string, known []param) (*params, error) {
 	if n := strings.Count(raw, "&") + 1; n > maxParams { // first, because url.ParseQuery has a limit, too
 		return nil, problem(codeMalformed,
 			fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.",
-				n, maxParams, MaxValues))
+				n, maxParams, queryservice.MaxValues))
 	}
 
 	values, err := url.ParseQuery(raw)
@@ -57,9 +50,10 @@ func parseParams(raw string, known []param) (*params, error) {
 			return nil, unknownParam(name, known)
 		case n > 1 && known[i].schema.Type != huma.TypeArray:
 			return nil, malformed(name, "it may be given only once")
-		case n > MaxValues:
-			return nil, malformed(name, fmt.Sprintf("it has %d values; at most %d are allowed", n, MaxValues))
-		case slices.Contains(values[name], "") && name != "q" && name != "cursor":
+		case n > queryservice.MaxValues:
+			return nil, malformed(name,
+				fmt.Sprintf("it has %d values; at most %d are allowed", n, queryservice.MaxValues))
+		case slices.Contains(values[name], "") && !queryservice.MayBeEmpty(name):
 			return nil, malformed(name, "it is empty; give it a value, or leave it out")
 		}
 	}
@@ -77,16 +71,6 @@ func unknownParam(name string, known []param) *Problem {
 	return malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
 }
 
-// each calls read for each value of a parameter, with params that have only this one. They are sorted, so that a cursor
-// fits any order.
-func (p *params) each(name string, read func(one *params)) {
-	for _, value := range slices.Sorted(slices.Values(p.values[name])) {
-		one := &params{values: url.Values{name: {value}}, bad: p.bad}
-		read(one)
-		p.bad = one.bad
-	}
-}
-
 func (p *params) fail(name, message string) {
 	if p.bad == nil {
 		p.bad = malformed(name, message)
@@ -97,28 +81,15 @@ func (p *params) err() error { return p.bad }
 
 func (p *params) has(name string) bool { return p.values.Get(name) != "" }
 
-// text returns any valid text of at most maxText bytes.
+// text returns a text that queryservice.CheckText accepts.
 func (p *params) text(name string) string {
 	s := p.values.Get(name)
-	if msg := badText(s); msg != "" {
-		p.fail(name, msg)
+	if err := queryservice.CheckText(s); err != nil {
+		p.fail(name, err.Error())
 		return ""
 	}
 
 	return s
-}
-
-func badText(s string) string {
-	switch {
-	case strings.ToValidUTF8(s, "") != s:
-		return "it is not valid UTF-8"
-	case strings.ContainsRune(s, 0):
-		return "it contains a NUL character"
-	case len(s) > maxText:
-		return fmt.Sprintf("it has %d bytes; at most %d are allowed", len(s), maxText)
-	}
-
-	return ""
 }
 
 // stream returns a stream ID, or "" if the parameter is absent.
@@ -173,8 +144,9 @@ func (p *params) limit() int {
 	}
 
 	n, err := strconv.Atoi(p.values.Get("limit"))
-	if err != nil || n < 1 || n > MaxLimit {
-		p.fail("limit", fmt.Sprintf("%s is not a number from 1 to %d", clip(p.values.Get("limit")), MaxLimit))
+	if err != nil || n < 1 || n > queryservice.MaxLimit {
+		p.fail("limit",
+			fmt.Sprintf("%s is not a number from 1 to %d", clip(p.values.Get("limit")), queryservice.MaxLimit))
 		return DefaultLimit
 	}
 
@@ -203,7 +175,7 @@ func (p *params) instant(name string) time.Time {
 		return time.Time{}
 	}
 
-	t, ok := parseInstant(s)
+	t, ok := queryservice.ParseTime(s)
 	if !ok {
 		p.fail(name, fmt.Sprintf("%s is not a time such as 1997-01-31T12:00:00Z%s", clip(s), plusHint(s)))
 	}
@@ -218,57 +190,4 @@ func plusHint(s string) string {
 	}
 
 	return ""
-}
-
-func parseDate(s string) (time.Time, bool) {
-	t, err := time.Parse(time.DateOnly, s)
-	return t, err == nil && t.Year() >= 1
-}
-
-// parseInstant parses an RFC 3339 time, and truncates it to the precision of the read models. It refuses the zero time,
-// because in Go that means that there is none.
-func parseInstant(s string) (time.Time, bool) {
-	t, err := time.Parse(time.RFC3339Nano, s)
-	t = t.UTC().Truncate(time.Microsecond)
-	return t, err == nil && !t.IsZero() && t.Year() >= 1 && t.Year() <= 9999
-}
-
-// span returns the start, inclusive, and the end, exclusive, of a date or a time. A time lasts one microsecond, the
-// precision of the read models.
-func (p *params) span(name string) (from, before time.Time) {
-	s := p.values.Get(name)
-	if s == "" {
-		return
-	}
-
-	if t, ok := parseDate(s); ok {
-		return t, t.AddDate(0, 0, 1)
-	}
-
-	if t, ok := parseInstant(s); ok {
-		return t, t.Add(time.Microsecond)
-	}
-
-	p.fail(name, fmt.Sprintf("%s is neither a date such as 1997-01-31 nor a time such as 1997-01-31T12:00:00Z%s",
-		clip(s), plusHint(s)))
-	return
-}
-
-// cents returns a decimal amount in cents.
-func (p *params) cents(name string) int64 {
-	s := p.values.Get(name)
-	if s == "" {
-		return 0
-	}
-
-	whole, frac, point := strings.Cut(s, ".")
-	if len(whole) == 0 || len(whole) > 12 || len(frac) > 2 || point && frac == "" ||
-		strings.Trim(whole+frac, "0123456789") != "" {
-		p.fail(name, fmt.Sprintf(
-			"%s is not an amount such as 11.77, at most 12 digits before the point and 2 after it", clip(s)))
-		return 0
-	}
-
-	n, _ := strconv.ParseInt(whole+(frac + "00")[:2], 10, 64) // cannot fail: at most 14 digits
-	return n
 }

@@ -128,7 +128,7 @@ var retryParams = []param{
 }
 
 func (a *API) getPipeline(c *call) error {
-	if err := a.operator(c, "pipeline.read"); err != nil {
+	if err := a.service.CheckOperator(c.r.Context(), c.origin(), "pipeline.read"); err != nil {
 		return err
 	}
 
@@ -145,7 +145,7 @@ func (a *API) getPipeline(c *call) error {
 func (a *API) visible(c *call, s *PipelineStatus) *PipelineStatus {
 	p := principal.FromContext(c.r.Context())
 	seen := map[string]bool{}
-	may := func(action string) bool { return a.cfg.Access == nil || a.cfg.Access.Scope(p, action) == policy.All }
+	may := func(action string) bool { return a.service.Scope(p, action) == policy.All }
 	repairs := may("pipeline.repair")
 	for _, f := range s.Aggregates {
 		seen[f.Aggregate] = repairs
@@ -210,7 +210,7 @@ func (a *API) rebuild(c *call) error {
 }
 
 func (a *API) repair(c *call, do func(context.Context, string) (Repair, error)) error {
-	if err := a.operator(c, "pipeline.repair"); err != nil {
+	if err := a.service.CheckOperator(c.r.Context(), c.origin(), "pipeline.repair"); err != nil {
 		return err
 	}
 

@@ -17,15 +17,13 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -108,7 +106,7 @@ func (l *live) get(path string, headers ...string) reply {
 func (l *live) sameShape(path string, o event.Outcome) {
 	l.t.Helper()
 	typ, _ := shoptest.Lookup(o.Aggregate)
-	text := (&API{}).stateOf(l.t.Context(), typ, o)
+	text := (&API{service: queryservice.New(queryservice.Config{})}).stateOf(l.t.Context(), typ, o)
 	state := decode[map[string]any](l.t, string(text))
 	r := l.get(path, "Cqrs-After", o.Position.String()).want(200)
 	row := decode[map[string]any](l.t, r.body)

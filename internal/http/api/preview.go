@@ -28,7 +28,12 @@ type PreviewList struct {
 
 // preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
 func (a *API) preview(c *call) error {
-	s, err := a.current(c)
+	req, err := queryRequest(c)
+	if err != nil {
+		return err
+	}
+
+	s, err := a.service.CurrentState(c.r.Context(), req, c.pathStream())
 	if err != nil {
 		return err
 	}
@@ -37,7 +42,7 @@ func (a *API) preview(c *call) error {
 	tenant, _ := c.aggregate.Tenant(c.r.Context()) // reading the state has needed it
 	list := PreviewList{Items: []Preview{}}
 	for _, ct := range c.aggregate.Commands {
-		if !ct.Public || a.cfg.Access != nil && !a.cfg.Access.Possible(who, ct.Type).Allowed {
+		if !ct.Public || !a.service.CanSend(who, ct.Type) {
 			continue
 		}
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -262,10 +263,21 @@ func problemOf(err error) *Problem {
 	var unread *readstore.EventError
 	var large *http.MaxBytesError
 	var rebuilding *readstore.RebuildingError
+	var denied *queryservice.DeniedError
+	var argument *queryservice.ArgumentError
+	var search *queryservice.SearchError
 	err = event.OneCategory(err)
 	switch {
 	case errors.As(err, &p):
 		return p
+	case errors.As(err, &denied):
+		return problem(codeDenied, denied.Detail)
+	case errors.As(err, &argument):
+		return malformed(argument.Name, argument.Message)
+	case errors.As(err, &search):
+		return problem(codeMalformed, search.Message, event.FieldError{Field: "q", Message: search.Message})
+	case errors.Is(err, queryservice.ErrNoOutcome):
+		return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
 	case errors.As(err, &large):
 		return tooLarge(large.Limit)
 	case errors.As(err, &sort):

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -14,22 +13,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
-
-// Own is a query that a program adds. Its path has variables in braces; {id} is a stream ID.
-type Own struct {
-	readstore.Operation
-	// Reads is the read model behind it.
-	Reads readstore.Model
-	// Action is its name in policies, such as "open_tickets.read".
-	Action string
-	// Handle sets the request's Tx and calls the Operation.
-	Handle func(ctx context.Context, r *query.Request) (any, error)
-}
 
 func (a *API) routeOwn() {
 	for _, o := range a.cfg.Own {
@@ -37,8 +22,8 @@ func (a *API) routeOwn() {
 			method:   http.MethodGet,
 			path:     o.Path,
 			live:     true,
-			describe: o.describe,
-			handle:   func(c *call) error { return a.ask(c, o) },
+			describe: describeCustomQuery(o),
+			handle:   func(c *call) error { return a.runCustomQuery(c, o) },
 		}
 		for _, name := range slices.Sorted(maps.Keys(o.Params)) {
 			rt.query = append(rt.query, text(name, o.Params[name]))
@@ -48,61 +33,47 @@ func (a *API) routeOwn() {
 	}
 }
 
-// ask answers with a program's own query.
-func (a *API) ask(c *call, o Own) error {
-	answer, err := a.answerOwn(c, o)
-	err = event.OneCategory(err)
-	// the query's author wrote the text for callers
-	if (errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid)) && !errors.Is(err, event.ErrNoTenant) {
-		return problem(codeMalformed, err.Error())
-	}
+// runCustomQuery responds with the result of a custom query.
+func (a *API) runCustomQuery(c *call, custom queryservice.CustomQuery) error {
+	req, err := queryRequest(c)
 	if err != nil {
 		return err
 	}
 
-	return c.writeTagged("", answer)
+	args := queryservice.Arguments{Path: c.vars, Params: map[string]string{}}
+	for name := range c.params.values {
+		args.Params[name] = c.params.values.Get(name)
+	}
+
+	result, err := a.service.RunCustomQuery(c.r.Context(), req, custom, args)
+	if err != nil {
+		return customQueryError(event.OneCategory(err))
+	}
+
+	return c.writeTagged("", result)
 }
 
-// answerOwn runs a program's own query. Access and waiting for positions are those of every other query.
-func (a *API) answerOwn(c *call, o Own) (any, error) {
-	r := &query.Request{
-		Path:      c.vars,
-		Params:    c.params.values,
-		Principal: a.caller(c.r.Context(), o.Action),
-		Tenant:    principal.Tenant(c.r.Context()),
+// customQueryError turns a custom query's error about its input into a 400 with the error's text, which the query's
+// author has written for callers.
+func customQueryError(err error) error {
+	_, isFromService := errors.AsType[*queryservice.ArgumentError](err)
+	if isFromService || errors.Is(err, event.ErrNoTenant) {
+		return err
 	}
-	for name := range o.Params {
-		c.params.text(name)
-	}
-
-	err := c.params.err()
-	if err == nil && o.Reads.Tenanted {
-		_, err = aggregates.TenantOf(c.r.Context(), "the rows of "+o.Reads.Name)
+	if errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid) {
+		return problem(codeMalformed, err.Error())
 	}
 
-	switch {
-	case err != nil:
-	case o.Owned:
-		r.Owner, err = a.owner(c, o.Action)
-	default:
-		err = a.all(c, o.Action)
-	}
-
-	if err != nil {
-		return nil, err
-	}
-
-	ctx, cancel, err := a.caughtUp(c, o.Reads)
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
-	return o.Handle(ctx, r)
+	return err
 }
 
-func (o Own) describe(d *document, rt *route) {
-	d.queryOp(rt, rt.path, "own_"+operationID(o.Path), strings.Split(o.Path, "/")[2],
-		strings.TrimSuffix(o.Summary, "."), "", d.dto(o.Type), pathParams(o.Path), codeNotFound)
+func describeCustomQuery(custom queryservice.CustomQuery) func(*document, *route) {
+	return func(d *document, rt *route) {
+		tag := strings.Split(custom.Path, "/")[2]
+		summary := strings.TrimSuffix(custom.Summary, ".")
+		d.queryOp(rt, rt.path, "own_"+operationID(custom.Path), tag, summary, "", d.dto(custom.Type),
+			pathParams(custom.Path), codeNotFound)
+	}
 }
 
 // pathParams describes the variables of a path that a program adds.

@@ -4,159 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
+	"net/http"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
-
-// caughtUp waits until a read model has applied the positions in the request's Cqrs-After, and sets Cqrs-Position to
-// how far it is. What is read afterwards is at least as new. The returned context has the deadline for reading.
-func (a *API) caughtUp(c *call, m readstore.Model) (context.Context, context.CancelFunc, error) {
-	after, err := a.positions(c.r.Header)
-	if err != nil {
-		return nil, nil, err
-	}
-
-	prefer, err := preferred(c.r.Header)
-	if err != nil {
-		return nil, nil, err
-	}
-
-	progress := a.cfg.Progress[m.Name]
-	if progress == nil {
-		return nil, nil, fmt.Errorf("no progress of read model %s is configured", m.Name)
-	}
-
-	through, err := a.waitForPositions(c, progress, after, prefer.patience())
-	if err == nil && c.live != nil {
-		err = c.live.takeTurn(c.r.Context(), m)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-
-	through = slices.DeleteFunc(slices.Clone(through), func(p event.Position) bool {
-		return len(m.Aggregates) > 0 && !slices.Contains(m.Aggregates, p.Aggregate)
-	})
-	if len(through) > 0 {
-		c.w.Header().Set("Cqrs-Position", event.FormatPositions(through))
-	}
-
-	ctx, cancel := context.WithTimeout(c.r.Context(), queryTimeout)
-	if a.cfg.Connections == 0 || c.live != nil && c.live.endTurn != nil || ctx.Value(admitted{}) != nil {
-		return ctx, cancel, nil
-	}
-
-	release, err := a.admit(ctx)
-	if err != nil {
-		cancel()
-		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w",
-			event.ErrUnavailable, err)
-	}
-
-	context.AfterFunc(ctx, release)
-	return WithoutQuota(ctx), cancel, nil
-}
-
-// admitted marks the context of a read that has its slots, so that a nested read does not wait for the outer one.
-type admitted struct{}
-
-// WithoutQuota returns a context whose reads may use all connections. It is for the program's own reads, which are
-// often made for many users.
-func WithoutQuota(ctx context.Context) context.Context {
-	return context.WithValue(ctx, admitted{}, true)
-}
-
-// admit waits until the caller and the tenant are within their quotas. Anonymous callers share one, unless the
-// program has no login, so that all callers are anonymous.
-func (a *API) admit(ctx context.Context) (release func(), err error) {
-	tenant := principal.Tenant(ctx)
-	who := principal.FromContext(ctx)
-	caller := tenant + "/" + who.String()
-	if who.Kind == principal.Anonymous && a.cfg.Authenticate == nil {
-		caller = ""
-	}
-
-	releaseCaller, err := a.callerReads.acquire(ctx, caller)
-	if err != nil {
-		return nil, err
-	}
-
-	releaseTenant, err := a.tenantReads.acquire(ctx, tenant)
-	if err != nil {
-		releaseCaller()
-		return nil, err
-	}
-
-	return func() {
-		releaseTenant()
-		releaseCaller()
-	}, nil
-}
-
-// stale marks an answer that includes a parked stream.
-func (c *call) stale(parked bool) {
-	if parked {
-		c.w.Header().Set("Cqrs-Stale", "parked")
-	}
-}
-
-// staleStream is stale for read models whose rows do not record whether they are parked.
-func (a *API) staleStream(ctx context.Context, c *call, model, aggregate string) error {
-	parked, err := a.cfg.Parked.ParkedStream(ctx, model, aggregate, c.stream)
-	c.stale(parked)
-	return err
-}
-
-// absent returns err, and marks the answer as stale if nothing was found because the stream is parked.
-func (a *API) absent(ctx context.Context, c *call, model, aggregate string, err error) error {
-	if problemOf(err).Code == codeNotFound {
-		if perr := a.staleStream(ctx, c, model, aggregate); perr != nil {
-			return perr
-		}
-	}
-
-	return err
-}
-
-// historyOf returns the history read model, limited to the aggregate types that a request reads.
-func (a *API) historyOf(aggregates ...string) readstore.Model {
-	m := readstore.Model{Name: readstore.HistoryModel.Name}
-	for _, name := range aggregates {
-		m.Aggregates = append(m.Aggregates, a.named(name).Log())
-	}
-
-	return m
-}
-
-// mayLookBack is caughtUp for the history. It fails if the caller may not see that of the request's stream.
-func (a *API) mayLookBack(c *call) (context.Context, context.CancelFunc, error) {
-	owner, err := a.owner(c, c.aggregate.Plural+".history")
-	if err != nil {
-		return nil, nil, err
-	}
-
-	ctx, cancel, err := a.caughtUp(c, a.historyOf(c.aggregate.Name))
-	if err != nil {
-		return nil, nil, err
-	}
-
-	owns, err := a.ownsStream(ctx, c, owner)
-	if err == nil && !owns {
-		err = event.ErrNotFound
-	}
-
-	if err != nil {
-		cancel()
-		return nil, nil, err
-	}
-
-	return ctx, cancel, nil
-}
 
 func (a *API) listEvents(c *call) error {
 	p := c.params
@@ -177,32 +31,23 @@ func (a *API) listEvents(c *call) error {
 		return err
 	}
 
-	ctx, cancel, err := a.mayLookBack(c)
+	req, err := queryRequest(c)
 	if err != nil {
 		return err
 	}
-	defer cancel()
-	lowest := after
-	if newest || c.live != nil && p.text("cursor") == "" {
-		after, err = a.latestPage(ctx, c, after, before, limit)
-		if err != nil {
-			return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
-		}
-	}
 
-	events, more, err := a.cfg.History.Events(ctx, c.aggregate.Name, c.stream, after, limit)
+	ctx := c.r.Context()
+	events, more, err := a.service.Events(ctx, req, queryservice.EventsQuery{
+		Stream:      c.pathStream(),
+		After:       after,
+		Before:      before,
+		Limit:       limit,
+		NewestFirst: newest,
+		// A live query shows the last page, because a full first page never changes.
+		LastPage: c.live != nil && p.text("cursor") == "",
+	})
 	if err != nil {
-		return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
-	}
-
-	if err := a.staleStream(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name); err != nil {
 		return err
-	}
-
-	if newest {
-		events = slices.DeleteFunc(events, func(e readstore.Event) bool { return before > 0 && e.Version >= before })
-		slices.Reverse(events)
-		more = after > lowest && len(events) > 0
 	}
 
 	list := EventList{Items: make([]Event, 0, len(events))}
@@ -219,30 +64,23 @@ func (a *API) listEvents(c *call) error {
 	return c.writeTagged("", list)
 }
 
-// latestPage returns the version after which the stream's last page begins. A live query shows that page, because a
-// full first page never changes.
-func (a *API) latestPage(ctx context.Context, c *call, after, before event.Version, limit int) (event.Version, error) {
-	begins, err := a.cfg.History.LastPage(ctx, c.aggregate.Name, c.stream, before, limit)
-	return max(after, begins), err
-}
-
 func (a *API) getState(c *call) error {
-	at, err := pointInTime(c.params)
+	at := readstore.At{
+		Version:     c.params.version("version", 1),
+		RecordedAt:  c.params.instant("recordedAt"),
+		EffectiveAt: c.params.instant("effectiveAt"),
+	}
+	if err := c.params.err(); err != nil {
+		return err
+	}
+
+	req, err := queryRequest(c)
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel, err := a.mayLookBack(c)
+	snapshot, err := a.service.StateAt(c.r.Context(), req, c.pathStream(), at)
 	if err != nil {
-		return err
-	}
-	defer cancel()
-	snapshot, err := a.cfg.History.State(ctx, c.aggregate.Name, c.stream, at)
-	if err != nil {
-		return a.absent(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name, err)
-	}
-
-	if err := a.staleStream(ctx, c, readstore.HistoryModel.Name, c.aggregate.Name); err != nil {
 		return err
 	}
 
@@ -258,29 +96,6 @@ func (a *API) getState(c *call) error {
 	})
 }
 
-func pointInTime(p *params) (readstore.At, error) {
-	at := readstore.At{
-		Version:     p.version("version", 1),
-		RecordedAt:  p.instant("recordedAt"),
-		EffectiveAt: p.instant("effectiveAt"),
-	}
-	if err := p.err(); err != nil {
-		return at, err
-	}
-
-	n := 0
-	for _, name := range []string{"version", "recordedAt", "effectiveAt"} {
-		if p.has(name) {
-			n++
-			if n > 1 {
-				return at, malformed(name, "only one of version, recordedAt and effectiveAt can be given")
-			}
-		}
-	}
-
-	return at, nil
-}
-
 // getCommand is GET /v1/{aggregates}/{id}/commands/{commandId}: the answer that the command got, or would have got if
 // its sender had waited for it.
 func (a *API) getCommand(c *call) error {
@@ -294,35 +109,24 @@ func (a *API) getCommand(c *call) error {
 		return err
 	}
 
-	owner, err := a.owner(c, c.aggregate.Plural+".read")
+	req, err := queryRequest(c)
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel, err := a.caughtUp(c, a.historyOf(c.aggregate.Name))
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	o, err := a.cfg.History.Outcome(ctx, c.aggregate.Name, c.stream, id,
-		c.aggregate.Caller(principal.FromContext(ctx)).String())
-	if err != nil {
-		if problemOf(err).Code == codeNotFound {
-			return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
-		}
+	respond := func(ctx context.Context, o event.Outcome) error { return a.writeOutcome(ctx, c, req, o, content) }
+	return a.service.ReadOutcome(c.r.Context(), req, c.pathStream(), id, respond)
+}
 
-		return err
-	}
-
-	visible, err := a.maySeeOutcome(ctx, c, o, owner)
-	if err != nil {
-		return err
-	}
-	if !visible {
-		return problem(codeCommandNotFound, "There is no outcome for that command, or not yet.")
-	}
-
-	state, err := a.disclosedState(ctx, c, o)
+// writeOutcome responds with a recorded outcome. With content, the response includes the command itself.
+func (a *API) writeOutcome(
+	ctx context.Context,
+	c *call,
+	req queryservice.Request,
+	o event.Outcome,
+	content bool,
+) error {
+	state, err := a.disclosedState(ctx, c, req, o)
 	if err != nil {
 		return err
 	}
@@ -356,11 +160,11 @@ func (a *API) sent(ctx context.Context, c *call, o event.Outcome) *Sent {
 		return nil // a transaction is shown where it was sent to
 	}
 
-	if permitted, err := a.maySeeHistory(ctx, c); err != nil || !permitted {
+	if permitted, err := a.service.CanSeeHistory(ctx, c.pathStream()); err != nil || !permitted {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, readWithin)
+	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
 	s, err := a.cfg.Commands.Sent(ctx, o)
 	if err != nil {
@@ -386,67 +190,35 @@ func (a *API) sent(ctx context.Context, c *call, o event.Outcome) *Sent {
 	return out
 }
 
-// stateAfter folds the state after an accepted command, or the one that refused it. Outcomes and events are projected
-// separately, so it may have to wait for the events. The state of a parked stream is not known, and is null.
-func (a *API) stateAfter(ctx context.Context, c *call, o event.Outcome) ([]byte, error) {
-	if o.Version == 0 || o.Kind != event.Accepted && o.Kind != event.Rejected && o.Kind != event.Conflict {
-		return null, nil
-	}
-
-	parked, err := a.cfg.Parked.ParkedStream(ctx, readstore.HistoryModel.Name, o.Aggregate, o.Stream)
+// queryRequest reads the headers that all queries have in common.
+func queryRequest(c *call) (queryservice.Request, error) {
+	after, err := event.ParsePositions(strings.Join(c.r.Header.Values("Cqrs-After"), ","))
 	if err != nil {
-		return nil, err
-	}
-
-	if parked {
-		c.stale(true)
-		return null, nil
+		return queryservice.Request{}, malformed("Cqrs-After",
+			"it must be a comma-separated list of positions such as order/3@1024")
 	}
 
 	prefer, err := preferred(c.r.Header)
 	if err != nil {
-		return nil, err
+		return queryservice.Request{}, err
 	}
 
-	wait, stop := context.WithTimeout(ctx, prefer.patience())
-	defer stop()
-	if _, err := a.cfg.Progress[readstore.HistoryModel.Name].Wait(wait, []event.Position{o.Position}); err != nil {
-		return nil, err
-	}
-
-	snapshot, err := a.cfg.History.State(ctx, o.Aggregate, o.Stream, readstore.At{Version: o.Version})
-	if _, unreadable := errors.AsType[*readstore.EventError](err); unreadable { // the outcome is known all the same
-		return null, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	return a.shown(ctx, c.aggregate, o, func() (any, error) { return snapshot.State, nil }), nil
+	return queryservice.Request{
+		Origin:   c.origin(),
+		After:    after,
+		Timeout:  prefer.patience(),
+		Live:     c.live,
+		Observer: freshnessHeaders(c.w.Header()),
+	}, nil
 }
 
-// queryTimeout limits how long a query reads, after it has waited for positions.
-const queryTimeout = 15 * time.Second
+// freshnessHeaders is a queryservice.Observer that sets the headers Cqrs-Position and Cqrs-Stale of a response.
+type freshnessHeaders http.Header
 
-// current returns the current state of the request's stream, if the caller may read it.
-func (a *API) current(c *call) (s aggregates.Snapshot, err error) {
-	owner, err := a.owner(c, c.aggregate.Plural+".read")
-	if err != nil {
-		return s, err
+func (h freshnessHeaders) Reached(positions []event.Position) {
+	if len(positions) > 0 {
+		http.Header(h).Set("Cqrs-Position", event.FormatPositions(positions))
 	}
-
-	ctx, cancel, err := a.caughtUp(c, a.historyOf(c.aggregate.Name))
-	if err != nil {
-		return s, err
-	}
-	defer cancel()
-	s, err = a.cfg.History.State(ctx, c.aggregate.Name, c.stream, readstore.At{})
-	if err != nil {
-		return s, err
-	}
-	if owner != "" && c.aggregate.OwnerOf(c.stream, s.State) != owner {
-		return aggregates.Snapshot{}, event.ErrNotFound
-	}
-
-	return s, nil
 }
+
+func (h freshnessHeaders) Stale() { http.Header(h).Set("Cqrs-Stale", "parked") }

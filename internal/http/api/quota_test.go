@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -31,25 +32,23 @@ func TestSharesOfTheConnections(t *testing.T) {
 			return user(ctx, n, "")
 		}},
 		"the program itself": {want: 20, caller: func(ctx context.Context, _ int) context.Context {
-			return WithoutQuota(user(ctx, 0, ""))
+			return queryservice.WithoutQuota(user(ctx, 0, ""))
 		}},
 		"anonymous": {want: 4, caller: func(ctx context.Context, _ int) context.Context { return ctx }},
 		"no login":  {want: 20, noLogin: true, caller: func(ctx context.Context, _ int) context.Context { return ctx }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newCounter(t, time.Second)
-				m.api.cfg.Connections = 16
-				m.api.limitReads()
-				if tc.noLogin {
-					m.api.cfg.Authenticate = nil
-				}
+				m := newCounter(t, time.Second, withSixteenConnections, func(c *Config) {
+					if tc.noLogin {
+						c.Authenticate = nil
+					}
+				})
 
 				errs := make(chan error)
 				for n := range 20 {
 					go func() {
-						_, err := m.api.Ask(tc.caller(t.Context(), n), "/v1/counter", Direct{})
-						errs <- err
+						errs <- m.query(tc.caller(t.Context(), n))
 					}()
 				}
 
@@ -73,14 +72,12 @@ func userOf(ctx context.Context, tenant, id string) context.Context {
 
 func TestBusyTenantsLeaveConnectionsToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newCounter(t, time.Second)
-		m.api.cfg.Connections = 16
-		m.api.limitReads()
+		m := newCounter(t, time.Second, withSixteenConnections)
 
 		for i, want := range []int{8, 12, 14, 15} {
 			for n := range 16 {
 				ctx := userOf(t.Context(), fmt.Sprint("tenant-", i), fmt.Sprint(n))
-				go func() { _, _ = m.api.Ask(ctx, "/v1/counter", Direct{}) }()
+				go func() { _ = m.query(ctx) }()
 			}
 
 			synctest.Wait()
@@ -91,7 +88,7 @@ func TestBusyTenantsLeaveConnectionsToOthers(t *testing.T) {
 			})
 		}
 
-		<-time.After(queryTimeout - time.Second)
+		<-time.After(queryservice.ReadTimeout - time.Second)
 		m.change(func() {
 			if m.runs != 64 {
 				t.Errorf("%d queries have run, want all 64", m.runs)
@@ -110,13 +107,14 @@ func TestSlowLiveQueriesDoNotDelayOthers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newCounter(t, 10*time.Second)
-				m.api.turns = newTurns(4)
-				m.api.tenanted = map[string]bool{"counter.read": true}
-				m.api.cfg.Authenticate = func(r *http.Request) (context.Context, error) {
-					id, tenant, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), "@")
-					return userOf(r.Context(), tenant, id), nil
-				}
+				m := newCounter(t, 10*time.Second, func(c *Config) {
+					c.Live.Runs = 4
+					c.Own[0].Reads.Tenanted = true
+					c.Authenticate = func(r *http.Request) (context.Context, error) {
+						id, tenant, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), "@")
+						return userOf(r.Context(), tenant, id), nil
+					}
+				})
 				for n := range 32 {
 					m.open(t, tc.greedy(n))
 				}
@@ -152,7 +150,7 @@ func TestWaitsOfATenantAreLimited(t *testing.T) {
 		wait := func(tenant string) time.Duration {
 			began := time.Now()
 			after := []event.Position{{Aggregate: "order", Offset: 99}}
-			_, err := m.api.Ask(userOf(t.Context(), tenant, "ada"), "/v1/counter", Direct{After: after})
+			err := m.query(userOf(t.Context(), tenant, "ada"), after...)
 			if !errors.Is(err, query.ErrBehind) {
 				t.Errorf("the error is %v, want ErrBehind", err)
 			}
@@ -165,16 +163,16 @@ func TestWaitsOfATenantAreLimited(t *testing.T) {
 
 		synctest.Wait()
 
-		if got := wait("greedy"); got != minWait {
-			t.Errorf("above its limit, the tenant waits for %v, want %v", got, minWait)
+		if got := wait("greedy"); got != queryservice.MinWait {
+			t.Errorf("above its limit, the tenant waits for %v, want %v", got, queryservice.MinWait)
 		}
 
-		if got := wait("acme"); got != DefaultWait {
-			t.Errorf("another tenant waits for %v, want %v", got, DefaultWait)
+		if got := wait("acme"); got != queryservice.DefaultWait {
+			t.Errorf("another tenant waits for %v, want %v", got, queryservice.DefaultWait)
 		}
 
-		if got := wait("greedy"); got != DefaultWait {
-			t.Errorf("after its waits have ended, the tenant waits for %v, want %v", got, DefaultWait)
+		if got := wait("greedy"); got != queryservice.DefaultWait {
+			t.Errorf("after its waits have ended, the tenant waits for %v, want %v", got, queryservice.DefaultWait)
 		}
 	})
 }

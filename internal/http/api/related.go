@@ -1,8 +1,7 @@
 package api
 
 import (
-	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
 // Related is an event of one of several streams.
@@ -31,10 +30,7 @@ func (a *API) listRelated(c *call) error {
 	id := c.params.text("correlation")
 	limit := c.params.limit()
 	cursor := c.params.text("cursor")
-	related := a.cfg.History.Related
-	if c.params.oneOf("order", "oldest", "newest") == "newest" {
-		related = a.cfg.History.NewestRelated
-	}
+	newest := c.params.oneOf("order", "oldest", "newest") == "newest"
 	if id == "" {
 		c.params.fail("correlation", "it is missing; it must be a correlation ID, or the ID of a command")
 	}
@@ -43,37 +39,28 @@ func (a *API) listRelated(c *call) error {
 		return err
 	}
 
-	aggregates, err := a.historiesOf(c)
+	req, err := queryRequest(c)
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel, err := a.caughtUp(c, a.historyOf(aggregates...))
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	events, err := related(ctx, id, aggregates, cursor, limit)
+	ctx := c.r.Context()
+	q := queryservice.RelatedQuery{Correlation: id, Cursor: cursor, Limit: limit, NewestFirst: newest}
+	events, err := a.service.RelatedEvents(ctx, req, q)
 	if err != nil {
 		return err
 	}
 
 	list := RelatedList{Items: make([]Related, 0, len(events.Items)), Cursor: events.Cursor}
 	causes := map[string]string{}
-	if cursor == "" {
-		refused, err := a.cfg.History.RefusedCommands(ctx, id, aggregates)
-		if err != nil {
-			return err
-		}
-
-		for i := range refused {
-			list.Refused = append(list.Refused, RefusedCommand{refused[i].Aggregate, RefusalOf(&refused[i])})
-		}
+	for i := range events.Unsuccessful {
+		o := &events.Unsuccessful[i]
+		list.Refused = append(list.Refused, RefusedCommand{Aggregate: o.Aggregate, Refusal: RefusalOf(o)})
 	}
 
 	for i := range events.Items {
 		e := &events.Items[i]
-		item := eventOf(a.named(e.Aggregate), e)
+		item := eventOf(a.service.Aggregate(e.Aggregate), e)
 		a.hideSubject(ctx, &item, &e.Envelope)
 		if a.cfg.Reactions != nil {
 			for _, command := range a.cfg.Reactions(&e.Envelope) {
@@ -89,31 +76,6 @@ func (a *API) listRelated(c *call) error {
 	}
 
 	return c.writeTagged("", list)
-}
-
-// historiesOf returns the aggregate types whose whole history the caller may see. Events are not filtered by owner
-// here, so callers who may see only their own get an error, like those who may see nothing.
-func (a *API) historiesOf(c *call) (names []string, err error) {
-	p := principal.FromContext(c.r.Context())
-	for _, t := range a.cfg.Aggregates {
-		if a.cfg.Access != nil && a.cfg.Access.Scope(t.Caller(p), t.Plural+".history") != policy.All {
-			continue
-		}
-
-		if _, missing := t.Tenant(c.r.Context()); missing != nil {
-			return nil, missing
-		}
-
-		names = append(names, t.Name)
-	}
-
-	if len(names) == 0 {
-		q := a.cfg.Aggregates[0].Plural + ".history"
-		a.denied(c, q, codeDenied, a.cfg.Access.Refusal(a.caller(c.r.Context(), q), q, false))
-		return nil, problem(codeDenied, "You may not see this.")
-	}
-
-	return names, nil
 }
 
 func describeRelated(d *document, rt *route) {

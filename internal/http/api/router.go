@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
@@ -26,7 +27,7 @@ type route struct {
 	// anonymous reports whether a request without credentials may reach the handler. If nil, it may, and the handler
 	// must check the policies.
 	anonymous func() bool
-	// live operations can be live queries. They read one model, after one call of caughtUp.
+	// live operations can be live queries. They read one model, after one call of queryservice.Service.BeginRead.
 	live   bool
 	handle func(*call) error
 	// describe adds the operation to the OpenAPI document; nil leaves it out.
@@ -57,7 +58,7 @@ type call struct {
 	aggregate *aggregates.Type
 	stream    event.StreamID
 	// live is nil unless this is a run of a live query.
-	live *liveQuery
+	live queryservice.LiveRun
 	// releaseMemory releases the memory that the body took; nil if it took none.
 	releaseMemory func()
 }
@@ -171,4 +172,14 @@ func (a *API) plurals() []string {
 	}
 
 	return names
+}
+
+// origin identifies the request in the audit log.
+func (c *call) origin() queryservice.Origin {
+	return queryservice.Origin{Method: c.r.Method, Path: c.r.URL.Path, TraceID: c.trace.TraceID}
+}
+
+// pathStream returns the stream that the request's path names.
+func (c *call) pathStream() queryservice.Stream {
+	return queryservice.Stream{Type: c.aggregate, ID: c.stream}
 }

@@ -16,10 +16,32 @@ type Condition struct {
 	// Values are strings for texts, enums, integers and money, or else of the type float64, bool or time.Time. There is
 	// one, or with "=" at least one, of which the field must have any.
 	Values []any
+	// All requires a repeated field to contain all of the Values. Compare must be "=".
+	All bool
+	// Negated selects exactly the rows that the condition would not select otherwise.
+	Negated bool
 }
 
-// add adds the condition. It uses the same expression as the field's index.
+// add adds the condition to a WHERE clause.
 func (c Condition) add(w *where) {
+	first := len(w.conditions)
+	if c.All {
+		for _, value := range c.Values {
+			Condition{Field: c.Field, Compare: c.Compare, Values: []any{value}}.addComparison(w)
+		}
+	} else {
+		c.addComparison(w)
+	}
+
+	if c.Negated {
+		// NOT would also exclude the rows for which the comparison is NULL.
+		negation := "(" + strings.Join(w.conditions[first:], " AND ") + ") IS NOT TRUE"
+		w.conditions = append(w.conditions[:first], negation)
+	}
+}
+
+// addComparison adds the condition, but ignores All and Negated. It uses the same expression as the field's index.
+func (c Condition) addComparison(w *where) {
 	f, texts := c.Field, make([]string, len(c.Values))
 	for i, v := range c.Values {
 		switch t, isTime := v.(time.Time); {

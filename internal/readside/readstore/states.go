@@ -282,6 +282,10 @@ func (s *States) conditions(tenant string, f StateFilter) (*where, []any) {
 
 	for _, c := range f.Where {
 		parts = append(append(parts, c.Field.Name, c.Compare, len(c.Values)), c.Values...)
+		if c.All || c.Negated { // only then, so that the cursors of other queries stay the same
+			parts = append(parts, c.All, c.Negated)
+		}
+
 		c.add(w)
 	}
 

@@ -50,6 +50,16 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 	is := func(name string, values ...any) readstore.Condition {
 		return readstore.Condition{Field: s.field(name), Compare: "=", Values: values}
 	}
+	allOf := func(name string, values ...any) readstore.Condition {
+		condition := is(name, values...)
+		condition.All = true
+		return condition
+	}
+	not := func(condition readstore.Condition) readstore.Condition {
+		condition.Negated = true
+		return condition
+	}
+	numberAtLeastTwo := readstore.Condition{Field: s.field("number"), Compare: ">=", Values: []any{"2"}}
 	for _, q := range []string{"", "found"} {
 		for _, tc := range []struct {
 			where []readstore.Condition
@@ -72,6 +82,19 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 			{[]readstore.Condition{is("parts.number", "0")}, ""},
 			{[]readstore.Condition{is("parts.tags", "z")}, "d"},
 			{[]readstore.Condition{is("tags", "blue", "7"), is("number", "2", "3", "9")}, "c d"},
+			{[]readstore.Condition{allOf("tags", "red", "blue")}, "b"},
+			{[]readstore.Condition{allOf("tags", "blue", "blue")}, "b c"},
+			{[]readstore.Condition{allOf("tags", "blue", "7")}, ""},
+			{[]readstore.Condition{allOf("counts", "7", "0")}, "c"},
+			{[]readstore.Condition{allOf("parts.tags", "x", "z")}, "d"},
+			{[]readstore.Condition{not(is("owner", "bea", long+"d"))}, "a c"},
+			{[]readstore.Condition{not(is("status", "running"))}, "a b d"},
+			{[]readstore.Condition{not(is("value", 0.5))}, "a c d"},
+			{[]readstore.Condition{not(is("flag", false))}, "d"},
+			{[]readstore.Condition{not(numberAtLeastTwo)}, "a b"},
+			{[]readstore.Condition{not(is("tags", "red", "7"))}, "a c"},
+			{[]readstore.Condition{not(allOf("tags", "red", "blue"))}, "a c d"},
+			{[]readstore.Condition{is("tags", "blue"), not(is("tags", "red")), not(is("number", "1"))}, "c"},
 		} {
 			f := readstore.StateFilter{Sort: "id", Where: tc.where, Limit: 1, Count: true}
 			if page, _ := s.find(f, q); strings.Join(s.pages(f, q), " ") != tc.want ||

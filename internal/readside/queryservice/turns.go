@@ -1,4 +1,4 @@
-package api
+package queryservice
 
 import (
 	"context"
@@ -9,31 +9,32 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// turns limits the live queries that are run again at the same time. Callers and tenants take turns, so that one with
-// many slow queries does not hold up the others. It is safe for concurrent use.
-type turns struct {
+// Turns limits the live queries that are run again at the same time. Callers and tenants take turns, so that a caller
+// with many slow queries does not hold up the others. It is safe for concurrent use.
+type Turns struct {
 	all     *semaphore.Weighted
 	tenants *tenantQuota
 	// callers limits each caller without a tenant. members limits each caller within a tenant, to half of the tenant's
 	// largest share.
-	callers, members *quota
+	callers, members *callerQuota
 }
 
 // maxRest limits the pause after a turn.
 const maxRest = time.Second
 
-func newTurns(n int) *turns {
-	return &turns{
+// NewTurns returns Turns for n concurrent runs, but at least one.
+func NewTurns(n int) *Turns {
+	return &Turns{
 		all:     semaphore.NewWeighted(int64(max(1, n))),
 		tenants: newTenantQuota(n),
-		callers: newQuota(n - 1),
-		members: newQuota(n / 4),
+		callers: newCallerQuota(n - 1),
+		members: newCallerQuota(n / 4),
 	}
 }
 
-// take waits for a turn of the principal in ctx. end passes it on after as long again as it was used, so that live
-// queries leave time to the rest of the system, however many are due.
-func (t *turns) take(ctx context.Context) (end func(), err error) {
+// Take waits for a turn of the principal in ctx. After end is called, the turn stays unused for as long as it was in
+// use, up to maxRest. That leaves time for the rest of the system, no matter how many live queries are due.
+func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 	tenant := principal.Tenant(ctx)
 	callers := t.callers
 	if tenant != "" {

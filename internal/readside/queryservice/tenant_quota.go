@@ -1,4 +1,4 @@
-package api
+package queryservice
 
 import (
 	"context"
@@ -6,18 +6,18 @@ import (
 	"sync"
 )
 
-// tenantQuota divides a number of slots among tenants. A tenant gets a slot only while it has fewer than are free, so
-// it can use half of the slots that the other tenants leave. With a fixed half, two tenants could take all slots.
-// It is safe for concurrent use.
+// tenantQuota divides a number of slots among tenants. A tenant gets a slot only while it holds fewer slots than are
+// free, so it can use half of the slots that the other tenants leave. With a fixed half, two tenants could take all
+// slots. It is safe for concurrent use.
 type tenantQuota struct {
 	mu   sync.Mutex
 	free int
 	used map[string]int
-	// waiting has the requests in the order of their arrival.
+	// waiting contains the requests in the order of their arrival.
 	waiting []*slotRequest
 }
 
-// slotRequest is a tenant's request for one slot. granted is closed when it has the slot.
+// slotRequest is a tenant's request for one slot. granted is closed when the tenant gets the slot.
 type slotRequest struct {
 	tenant  string
 	granted chan struct{}
@@ -54,7 +54,7 @@ func (q *tenantQuota) request(tenant string) *slotRequest {
 	return r
 }
 
-// release withdraws a request that still waits, or else passes its slot on.
+// release withdraws a request that is still waiting, or else passes its slot to the next request.
 func (q *tenantQuota) release(r *slotRequest) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -1,0 +1,130 @@
+package queryservice
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// CustomQuery is a query that the application defines. Its path has variables in braces.
+type CustomQuery struct {
+	readstore.Operation
+	// Reads is the read model that the query reads.
+	Reads readstore.Model
+	// Action is the name of the query in policies, such as "open_tickets.read".
+	Action string
+	// Handle sets the request's Tx and runs the Operation.
+	Handle func(ctx context.Context, r *query.Request) (any, error)
+}
+
+// Arguments are the arguments of a custom query, by name.
+type Arguments struct {
+	// Path contains the variables of the path.
+	Path map[string]string
+	// Params contains the query parameters.
+	Params map[string]string
+}
+
+// FindCustomQuery returns the custom query with a path, or event.ErrConfig if there is none.
+func (s *Service) FindCustomQuery(path string) (CustomQuery, error) {
+	for _, custom := range s.cfg.CustomQueries {
+		if custom.Path == path {
+			return custom, nil
+		}
+	}
+
+	return CustomQuery{}, fmt.Errorf("%w: the application has no query %s; add it with cqrsflow.Query",
+		event.ErrConfig, path)
+}
+
+var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
+
+// SplitArguments divides named values into the variables of the query's path and its parameters.
+func (q CustomQuery) SplitArguments(values map[string]string) (Arguments, error) {
+	args := Arguments{Path: map[string]string{}, Params: maps.Clone(values)}
+	for _, match := range pathVariable.FindAllStringSubmatch(q.Path, -1) {
+		name := match[1]
+		if values[name] == "" {
+			return Arguments{}, fmt.Errorf("%w: %s needs the parameter %s", event.ErrInvalid, q.Path, name)
+		}
+
+		args.Path[name] = values[name]
+		delete(args.Params, name)
+	}
+
+	return args, nil
+}
+
+// RunCustomQuery runs a custom query. Permissions, positions and quotas apply as for every other query.
+func (s *Service) RunCustomQuery(ctx context.Context, req Request, q CustomQuery, args Arguments) (any, error) {
+	input := &query.Request{
+		Path:      args.Path,
+		Params:    url.Values{},
+		Principal: s.callerFor(ctx, q.Action),
+		Tenant:    principal.Tenant(ctx),
+	}
+	for _, name := range slices.Sorted(maps.Keys(args.Params)) {
+		if err := q.checkParam(name, args.Params[name]); err != nil {
+			return nil, invalidArgument(name, "%v", err)
+		}
+
+		input.Params.Set(name, args.Params[name])
+	}
+
+	owner, err := s.authorizeCustomQuery(ctx, req.Origin, q)
+	if err != nil {
+		return nil, err
+	}
+
+	input.Owner = owner
+	ctx, cancel, err := s.BeginRead(ctx, req, q.Reads)
+	if err != nil {
+		return nil, err
+	}
+	defer cancel()
+
+	return q.Handle(ctx, input)
+}
+
+func (q CustomQuery) checkParam(name, value string) error {
+	if _, isDeclared := q.Params[name]; !isDeclared {
+		declared := slices.Sorted(maps.Keys(q.Params))
+		return fmt.Errorf("there is no such parameter; the query declares [%s]", strings.Join(declared, ", "))
+	}
+
+	if value == "" && !MayBeEmpty(name) {
+		return errEmpty
+	}
+
+	return CheckText(value)
+}
+
+// MayBeEmpty reports whether a parameter may have an empty value. Most may not, because a filter that is empty by
+// mistake would select everything. A search form sends an empty q, and the first page has an empty cursor.
+func MayBeEmpty(param string) bool { return param == "q" || param == "cursor" }
+
+// authorizeCustomQuery checks the caller's tenant and permission. It returns the owner whose rows the caller may see,
+// or "" for all rows.
+func (s *Service) authorizeCustomQuery(ctx context.Context, origin Origin, q CustomQuery) (string, error) {
+	if q.Reads.Tenanted {
+		if _, err := aggregates.TenantOf(ctx, "the rows of "+q.Reads.Name); err != nil {
+			return "", err
+		}
+	}
+
+	if q.Owned {
+		return s.visibleOwner(ctx, origin, q.Action)
+	}
+
+	return "", s.CheckAllRows(ctx, origin, q.Action)
+}

@@ -1,0 +1,334 @@
+package queryservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// History reads events, outcomes and states. *readstore.History implements it.
+type History interface {
+	Events(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		after event.Version,
+		limit int,
+	) ([]readstore.Event, bool, error)
+	LastPage(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		before event.Version,
+		limit int,
+	) (event.Version, error)
+	Outcome(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		commandID, asker string,
+	) (event.Outcome, error)
+	NewestRelated(
+		ctx context.Context,
+		correlation string,
+		aggregates []string,
+		cursor string,
+		limit int,
+	) (readstore.Page[readstore.Event], error)
+	Outcomes(
+		ctx context.Context,
+		aggregate string,
+		stream event.StreamID,
+		kinds []event.Kind,
+		before int64,
+		limit int,
+		sender string,
+	) ([]event.Outcome, bool, error)
+	Related(
+		ctx context.Context,
+		correlation string,
+		aggregates []string,
+		cursor string,
+		limit int,
+	) (readstore.Page[readstore.Event], error)
+	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
+	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
+	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
+}
+
+// Stream identifies a stream within the caller's tenant.
+type Stream struct {
+	Type *aggregates.Type
+	ID   event.StreamID
+}
+
+// FindStream returns the Stream with an ID. It returns event.ErrConfig if the aggregate type cannot be queried, and
+// event.ErrInvalid if the ID is invalid.
+func (s *Service) FindStream(aggregate string, id event.StreamID) (Stream, error) {
+	typ := s.Aggregate(aggregate)
+	if typ == nil {
+		return Stream{}, fmt.Errorf("%w: the application has no aggregate %s; add it with cqrsflow.Aggregate",
+			event.ErrConfig, aggregate)
+	}
+
+	if err := event.CheckStreamID(id); err != nil {
+		return Stream{}, err
+	}
+
+	return Stream{Type: typ, ID: id}, nil
+}
+
+// CurrentState returns the current state of a stream. It needs the permission Read.
+func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) (aggregates.Snapshot, error) {
+	owner, err := s.visibleOwner(ctx, req.Origin, Read.action(stream.Type))
+	if err != nil {
+		return aggregates.Snapshot{}, err
+	}
+
+	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	if err != nil {
+		return aggregates.Snapshot{}, err
+	}
+	defer cancel()
+
+	snapshot, err := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
+	if err != nil {
+		return aggregates.Snapshot{}, err
+	}
+	if owner != "" && stream.Type.OwnerOf(stream.ID, snapshot.State) != owner {
+		return aggregates.Snapshot{}, event.ErrNotFound
+	}
+
+	return snapshot, nil
+}
+
+// StateAt returns the state of a stream at a version or time. At most one field of at may be set, and the zero value
+// selects the current state. StateAt always needs the permission ReadHistory.
+func (s *Service) StateAt(
+	ctx context.Context, req Request, stream Stream, at readstore.At,
+) (aggregates.Snapshot, error) {
+	if err := checkPointInTime(at); err != nil {
+		return aggregates.Snapshot{}, err
+	}
+
+	ctx, cancel, err := s.beginHistoryRead(ctx, req, stream)
+	if err != nil {
+		return aggregates.Snapshot{}, err
+	}
+	defer cancel()
+
+	snapshot, err := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, at)
+	if err != nil {
+		return aggregates.Snapshot{}, s.ReportMissing(ctx, req, readstore.HistoryModel.Name, stream, err)
+	}
+
+	if err := s.reportStale(ctx, req, readstore.HistoryModel.Name, stream); err != nil {
+		return aggregates.Snapshot{}, err
+	}
+
+	return snapshot, nil
+}
+
+func checkPointInTime(at readstore.At) error {
+	const message = "only one of version, recordedAt and effectiveAt can be given"
+	hasVersion := at.Version != 0
+	hasRecordedAt := !at.RecordedAt.IsZero()
+	if hasVersion && hasRecordedAt {
+		return invalidArgument("recordedAt", message)
+	}
+	if !at.EffectiveAt.IsZero() && (hasVersion || hasRecordedAt) {
+		return invalidArgument("effectiveAt", message)
+	}
+
+	return nil
+}
+
+// EventsQuery selects a page of a stream's events.
+type EventsQuery struct {
+	Stream Stream
+	// After selects the events with a greater version.
+	After event.Version
+	// Limit is the maximum number of events, from 1 to MaxLimit.
+	Limit int
+	// LastPage selects the last page instead of the first.
+	LastPage bool
+	// NewestFirst reverses the order of the events, and implies LastPage.
+	NewestFirst bool
+	// Before selects the events with a smaller version, unless it is zero. It applies only with NewestFirst.
+	Before event.Version
+}
+
+// Events returns a page of a stream's events, and whether more follow. It needs the permission ReadHistory.
+func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) ([]readstore.Event, bool, error) {
+	if err := checkLimit(q.Limit); err != nil {
+		return nil, false, err
+	}
+
+	ctx, cancel, err := s.beginHistoryRead(ctx, req, q.Stream)
+	if err != nil {
+		return nil, false, err
+	}
+	defer cancel()
+
+	events, more, err := s.readEvents(ctx, q)
+	if err != nil {
+		return nil, false, s.ReportMissing(ctx, req, readstore.HistoryModel.Name, q.Stream, err)
+	}
+
+	if err := s.reportStale(ctx, req, readstore.HistoryModel.Name, q.Stream); err != nil {
+		return nil, false, err
+	}
+
+	return events, more, nil
+}
+
+func (s *Service) readEvents(ctx context.Context, q EventsQuery) (events []readstore.Event, more bool, err error) {
+	after := q.After
+	if q.LastPage || q.NewestFirst {
+		beforeLastPage, err := s.cfg.History.LastPage(ctx, q.Stream.Type.Name, q.Stream.ID, q.Before, q.Limit)
+		if err != nil {
+			return nil, false, err
+		}
+
+		after = max(after, beforeLastPage)
+	}
+
+	events, more, err = s.cfg.History.Events(ctx, q.Stream.Type.Name, q.Stream.ID, after, q.Limit)
+	if err != nil || !q.NewestFirst {
+		return events, more, err
+	}
+
+	events = slices.DeleteFunc(events, func(e readstore.Event) bool { return q.Before > 0 && e.Version >= q.Before })
+	slices.Reverse(events)
+	return events, after > q.After && len(events) > 0, nil
+}
+
+// RelatedQuery selects a page of the events that have one correlation ID, from all streams.
+type RelatedQuery struct {
+	// Correlation is a correlation ID, or the ID of a command.
+	Correlation string
+	// Cursor comes from the previous page. It is empty for the first page.
+	Cursor      string
+	Limit       int
+	NewestFirst bool
+}
+
+// RelatedPage is the result of a RelatedQuery.
+type RelatedPage struct {
+	readstore.Page[readstore.Event]
+	// Unsuccessful contains the outcomes of the commands that were not accepted. Only the first page has them.
+	Unsuccessful []event.Outcome
+}
+
+// RelatedEvents returns related events of the aggregate types whose whole history the caller may see.
+func (s *Service) RelatedEvents(ctx context.Context, req Request, q RelatedQuery) (RelatedPage, error) {
+	visible, err := s.visibleHistories(ctx, req.Origin)
+	if err != nil {
+		return RelatedPage{}, err
+	}
+
+	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(visible...))
+	if err != nil {
+		return RelatedPage{}, err
+	}
+	defer cancel()
+
+	readPage := s.cfg.History.Related
+	if q.NewestFirst {
+		readPage = s.cfg.History.NewestRelated
+	}
+
+	page, err := readPage(ctx, q.Correlation, visible, q.Cursor, q.Limit)
+	if err != nil {
+		return RelatedPage{}, err
+	}
+	if q.Cursor != "" {
+		return RelatedPage{Page: page}, nil
+	}
+
+	unsuccessful, err := s.cfg.History.RefusedCommands(ctx, q.Correlation, visible)
+	if err != nil {
+		return RelatedPage{}, err
+	}
+
+	return RelatedPage{Page: page, Unsuccessful: unsuccessful}, nil
+}
+
+// historyModel returns the read model of the history, limited to the aggregate types that a query reads.
+func (s *Service) historyModel(aggregateNames ...string) readstore.Model {
+	model := readstore.Model{Name: readstore.HistoryModel.Name}
+	for _, name := range aggregateNames {
+		model.Aggregates = append(model.Aggregates, s.Aggregate(name).Log())
+	}
+
+	return model
+}
+
+// beginHistoryRead is BeginRead for the history of a stream. It also checks the permission ReadHistory.
+func (s *Service) beginHistoryRead(
+	ctx context.Context, req Request, stream Stream,
+) (context.Context, context.CancelFunc, error) {
+	owner, err := s.visibleOwner(ctx, req.Origin, ReadHistory.action(stream.Type))
+	if err != nil {
+		return nil, nil, err
+	}
+
+	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	if err != nil {
+		return nil, nil, err
+	}
+
+	isOwner, err := s.ownsStream(ctx, stream, owner)
+	if err != nil {
+		cancel()
+		return nil, nil, err
+	}
+
+	if !isOwner {
+		cancel()
+		return nil, nil, event.ErrNotFound
+	}
+
+	return ctx, cancel, nil
+}
+
+// reportStale notifies the request's Observer if a projection has dead-lettered the stream.
+func (s *Service) reportStale(ctx context.Context, req Request, projection string, stream Stream) error {
+	if req.Observer == nil {
+		return nil
+	}
+
+	isDeadLettered, err := s.cfg.DeadLetters.ParkedStream(ctx, projection, stream.Type.Name, stream.ID)
+	if isDeadLettered {
+		req.Observer.Stale()
+	}
+
+	return err
+}
+
+// ReportMissing returns readErr, the error of a read. If the stream was not found because the projection has
+// dead-lettered it, ReportMissing also notifies the request's Observer.
+func (s *Service) ReportMissing(
+	ctx context.Context, req Request, projection string, stream Stream, readErr error,
+) error {
+	if !isNotFound(readErr) {
+		return readErr
+	}
+
+	if err := s.reportStale(ctx, req, projection, stream); err != nil {
+		return err
+	}
+
+	return readErr
+}
+
+// isNotFound reports whether err means that something does not exist at all.
+func isNotFound(err error) bool {
+	return errors.Is(event.OneCategory(err), event.ErrNotFound) && !errors.Is(err, query.ErrNotYet)
+}

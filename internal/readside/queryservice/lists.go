@@ -1,0 +1,293 @@
+package queryservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// States reads the read model of a list. *readstore.States implements it.
+type States interface {
+	// Model returns the read model that a query must wait for. A full-text search may use a different one.
+	Model(search bool) readstore.Model
+	// Searched returns the progress of Model(true).
+	Searched(w *readstore.Waiter) readstore.Progress
+	// Get returns the row of a stream. If owner is not empty, Get finds only that owner's streams.
+	Get(ctx context.Context, id event.StreamID, owner string) (readstore.State, error)
+	// List returns a page of rows.
+	List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error)
+	// Sorts returns the names by which List can sort.
+	Sorts() []string
+}
+
+// List is the definition of an aggregate type's list, together with its read model.
+type List struct {
+	*listing.Collection
+	States States
+}
+
+// FindList returns the list of an aggregate type, or event.ErrConfig if the type has none.
+func (s *Service) FindList(aggregate string) (List, error) {
+	for _, list := range s.cfg.Lists {
+		if list.Type.Name == aggregate {
+			return list, nil
+		}
+	}
+
+	return List{}, fmt.Errorf("%w: the aggregate %s has no list; add cqrsflow.List to it", event.ErrConfig, aggregate)
+}
+
+// Row returns the row of one stream in a list. It needs the permission Read.
+func (s *Service) Row(ctx context.Context, req Request, list List, id event.StreamID) (readstore.State, error) {
+	owner, err := s.visibleOwner(ctx, req.Origin, Read.action(list.Type))
+	if err != nil {
+		return readstore.State{}, err
+	}
+
+	ctx, cancel, err := s.BeginRead(ctx, req, list.States.Model(false))
+	if err != nil {
+		return readstore.State{}, err
+	}
+	defer cancel()
+
+	row, err := list.States.Get(ctx, id, owner)
+	if err != nil && owner != "" {
+		// Do not reveal that the stream belongs to another owner, or that it is dead-lettered.
+		return readstore.State{}, err
+	}
+
+	if err != nil {
+		return readstore.State{}, s.ReportMissing(ctx, req, list.Name(), Stream{Type: list.Type, ID: id}, err)
+	}
+
+	isVisible, err := s.refold(ctx, list, &row)
+	if err != nil {
+		return readstore.State{}, err
+	}
+	if !isVisible {
+		return readstore.State{}, event.ErrNotFound
+	}
+
+	if row.Parked {
+		req.markStale()
+	}
+
+	return row, nil
+}
+
+// ListQuery selects a page of a list.
+type ListQuery struct {
+	// Where contains conditions that must all hold. Create them with NewCondition or List.Conditions.
+	Where []readstore.Condition
+	// Search contains the words of a full-text search, as the caller wrote them.
+	Search string
+	// Sort is the name of a field, with a leading "-" for descending order. By default, the best matches of Search
+	// come first or, without Search, the newest streams.
+	Sort string
+	// Count requests the total number of matches with the first page.
+	Count bool
+	// Facets are the names of the fields whose values are counted for the first page.
+	Facets []string
+	// Limit is the maximum number of rows, from 1 to MaxLimit.
+	Limit int
+	// Cursor comes from the previous page. It is empty for the first page.
+	Cursor string
+}
+
+// Rows returns a page of a list. It needs the permission Read, and returns only the rows that the caller may see.
+func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery) (readstore.Found, error) {
+	filter, err := list.stateFilter(q)
+	if err != nil {
+		return readstore.Found{}, err
+	}
+
+	filter.After = req.After
+	filter.Owner, err = s.visibleOwner(ctx, req.Origin, Read.action(list.Type))
+	if err != nil {
+		return readstore.Found{}, err
+	}
+
+	isSearch := len(filter.Words) > 0
+	ctx, cancel, err := s.BeginRead(ctx, req, list.States.Model(isSearch))
+	if err != nil {
+		return readstore.Found{}, err
+	}
+	defer cancel()
+
+	found, err := list.States.List(ctx, filter)
+	if err != nil {
+		return readstore.Found{}, err
+	}
+
+	found.Items, err = s.refoldAll(ctx, list, found.Items)
+	if err != nil {
+		return readstore.Found{}, err
+	}
+
+	if slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.Parked }) {
+		req.markStale()
+	}
+
+	return found, nil
+}
+
+// SearchError means that the words of a full-text search cannot be parsed. It wraps event.ErrInvalid.
+type SearchError struct {
+	// Message is written for the caller.
+	Message string
+}
+
+// Error returns the category and the message.
+func (e *SearchError) Error() string {
+	return fmt.Sprintf("%v: search: %s", event.ErrInvalid, e.Message)
+}
+
+// Unwrap returns event.ErrInvalid.
+func (e *SearchError) Unwrap() error { return event.ErrInvalid }
+
+// stateFilter validates a query and converts it for package readstore.
+func (l List) stateFilter(q ListQuery) (readstore.StateFilter, error) {
+	filter := readstore.StateFilter{Where: q.Where, Sort: q.Sort, Count: q.Count, Limit: q.Limit, Cursor: q.Cursor}
+	if err := checkLimit(q.Limit); err != nil {
+		return filter, err
+	}
+
+	if err := CheckText(q.Sort); err != nil {
+		return filter, invalidArgument("sort", "%v", err)
+	}
+
+	if err := CheckText(q.Search); err != nil {
+		return filter, &SearchError{Message: err.Error()}
+	}
+	if q.Search != "" && len(l.Texts) == 0 {
+		return filter, &SearchError{Message: "the list has no texts to search; add cqrsflow.Search to the aggregate"}
+	}
+
+	words, err := fulltext.Parse(q.Search)
+	if err != nil {
+		return filter, &SearchError{Message: strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()+": ")}
+	}
+
+	filter.Words = words
+	if filter.Sort == "" && len(words) == 0 {
+		filter.Sort = "-" + listing.CreatedAt
+	}
+
+	for i, name := range q.Facets {
+		if err := checkOneOf(name, l.FacetNames()); err != nil {
+			return filter, invalidArgument("facets", "%v", err)
+		}
+
+		if !slices.Contains(q.Facets[:i], name) {
+			field, _ := l.field(name) // every facet is a field
+			filter.Facets = append(filter.Facets, field)
+		}
+	}
+
+	return filter, nil
+}
+
+// FacetNames returns the fields whose values can be counted. Times and fractions are excluded, because their values
+// rarely repeat.
+func (l List) FacetNames() []string {
+	var names []string
+	for _, field := range l.Fields {
+		if field.Kind != listing.Time && field.Kind != listing.Float && field.Kind != listing.Money {
+			names = append(names, field.Name)
+		}
+	}
+
+	return names
+}
+
+// field returns the field with a JSON name.
+func (l List) field(name string) (listing.Field, error) {
+	var names []string
+	for _, field := range l.Fields {
+		if field.Name == name {
+			return field, nil
+		}
+
+		names = append(names, field.Name)
+	}
+
+	return listing.Field{}, invalidArgument(name, "the list has no such field; cqrsflow.List declares [%s]",
+		strings.Join(names, ", "))
+}
+
+// historyRetryInterval is the pause before the history is read again, if the history is behind a list.
+const historyRetryInterval = 50 * time.Millisecond
+
+// refold replaces the state of a row that does not match the current schema, as during the rebuild after a rename. It
+// folds the stream's events, because a client would read the renamed fields as unset. isVisible is false if the
+// aggregate's view now hides the stream.
+func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (isVisible bool, err error) {
+	if !row.OtherSchema {
+		return true, nil
+	}
+
+	empty := list.Type.Viewed().ProtoReflect().New().Interface()
+	if schemas.Unmarshal(schemas.ContentTypeJSON, row.JSON, empty) == nil {
+		return true, nil
+	}
+
+	snapshot, err := s.stateOfRow(ctx, list, row)
+	if err != nil {
+		return false, err
+	}
+
+	view, isVisible := list.Type.View(snapshot.State).(proto.Message)
+	if !isVisible {
+		return false, nil
+	}
+
+	row.JSON, err = list.Type.Codec.JSON(view)
+	return true, err
+}
+
+// stateOfRow folds a stream up to the row's version, because the query has checked the owner and the fields of that
+// version. It waits for the history, which is projected independently of the list.
+func (s *Service) stateOfRow(ctx context.Context, list List, row *readstore.State) (aggregates.Snapshot, error) {
+	at := readstore.At{Version: row.Version}
+	for {
+		snapshot, err := s.cfg.History.State(ctx, list.Type.Name, event.StreamID(row.ID), at)
+		if !errors.Is(err, event.ErrNotFound) && !errors.Is(err, query.ErrNotYet) {
+			return snapshot, err
+		}
+
+		if err := backoff.Sleep(ctx, historyRetryInterval); err != nil {
+			return snapshot, fmt.Errorf("%w: the history of %s/%s is behind its list: %w",
+				event.ErrUnavailable, list.Type.Name, row.ID, err)
+		}
+	}
+}
+
+// refoldAll calls refold for each row of a page, and returns the visible rows.
+func (s *Service) refoldAll(ctx context.Context, list List, rows []readstore.State) ([]readstore.State, error) {
+	visible := make([]readstore.State, 0, len(rows))
+	for _, row := range rows {
+		isVisible, err := s.refold(ctx, list, &row)
+		if err != nil {
+			return nil, err
+		}
+		if isVisible {
+			visible = append(visible, row)
+		}
+	}
+
+	return visible, nil
+}

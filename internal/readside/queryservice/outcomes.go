@@ -1,0 +1,265 @@
+package queryservice
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+)
+
+// This file decides which outcomes a caller sees. The permission to read a stream is not enough, because any caller can
+// send a command to any stream, and because the outcome of a transaction also describes other streams.
+
+// LookupTimeout limits how long a response is delayed by data that did not arrive with an outcome.
+const LookupTimeout = time.Second
+
+// ErrNoOutcome means that a command has no outcome yet, or none that the caller may see.
+var ErrNoOutcome = fmt.Errorf("%w: the command has no outcome", event.ErrNotFound)
+
+// OutcomesQuery selects a page of the outcomes of a stream's commands, latest first.
+type OutcomesQuery struct {
+	Stream Stream
+	// Kinds selects outcomes by their kind. Nil selects all outcomes.
+	Kinds []event.Kind
+	// Before selects the commands with a smaller offset.
+	Before int64
+	Limit  int
+}
+
+// ReadOutcomes calls use with a page of the outcomes that the caller may see, and with whether more follow. The context
+// passed to use holds the query's quota, so use can read further data. ReadOutcomes needs the permission ReadHistory.
+func (s *Service) ReadOutcomes(
+	ctx context.Context,
+	req Request,
+	q OutcomesQuery,
+	use func(ctx context.Context, outcomes []event.Outcome, more bool) error,
+) error {
+	ctx, cancel, err := s.beginHistoryRead(ctx, req, q.Stream)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+
+	sender := s.senderFilter(ctx, q.Stream.Type)
+	outcomes, more, err := s.cfg.History.Outcomes(ctx, q.Stream.Type.Name, q.Stream.ID, q.Kinds, q.Before, q.Limit,
+		sender)
+	if err != nil {
+		return err
+	}
+
+	return use(ctx, outcomes, more)
+}
+
+// ReadOutcome calls use with the outcome of one command, or returns ErrNoOutcome. The context passed to use holds the
+// query's quota, so use can read further data. ReadOutcome needs the permission Read.
+func (s *Service) ReadOutcome(
+	ctx context.Context,
+	req Request,
+	stream Stream,
+	commandID string,
+	use func(ctx context.Context, outcome event.Outcome) error,
+) error {
+	owner, err := s.visibleOwner(ctx, req.Origin, Read.action(stream.Type))
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	if err != nil {
+		return err
+	}
+	defer cancel()
+
+	caller := stream.Type.Caller(principal.FromContext(ctx))
+	outcome, err := s.cfg.History.Outcome(ctx, stream.Type.Name, stream.ID, commandID, caller.String())
+	if isNotFound(err) {
+		return ErrNoOutcome
+	}
+	if err != nil {
+		return err
+	}
+
+	isVisible, err := s.canSeeOutcome(ctx, stream, outcome, owner)
+	if err != nil {
+		return err
+	}
+	if !isVisible {
+		return ErrNoOutcome
+	}
+
+	return use(ctx, outcome)
+}
+
+// senderFilter returns the caller's name as outcomes record it. The caller sees a command without events only if the
+// command has that sender. The result is "" for a caller who may see the history of all streams, and so every command.
+//
+// Anonymous callers cannot be distinguished. Their commands are recorded without a sender, so their name matches none.
+func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string {
+	caller := typ.Caller(principal.FromContext(ctx))
+	if s.Scope(caller, ReadHistory.action(typ)) == policy.All {
+		return ""
+	}
+
+	return caller.String()
+}
+
+// canSeeOutcome reports whether the caller may know of a command to a stream. owner is the result of visibleOwner for
+// reading the stream.
+func (s *Service) canSeeOutcome(ctx context.Context, stream Stream, outcome event.Outcome, owner string) (bool, error) {
+	sender := s.senderFilter(ctx, stream.Type)
+
+	// A transaction is recorded for each stream that it has changed, including streams that its sender may not read.
+	if sender != "" && outcome.Principal == sender && !hasTransactionEvents(outcome) {
+		return true, nil
+	}
+	if sender != "" && len(outcome.Events) == 0 {
+		return false, nil
+	}
+
+	return s.ownsStream(ctx, stream, owner)
+}
+
+// hasTransactionEvents reports whether an outcome from the history belongs to a transaction that appended events. In
+// the subject's outcome, the events name their streams. In the other outcomes, only Command marks the transaction.
+func hasTransactionEvents(outcome event.Outcome) bool {
+	if len(outcome.Events) == 0 {
+		return false
+	}
+
+	return outcome.Events[0].Aggregate != "" || (outcome.Command != "" && !outcome.Replayed)
+}
+
+// CanSeeStreamOf reports whether the caller has a permission for the stream of an outcome.
+func (s *Service) CanSeeStreamOf(ctx context.Context, outcome event.Outcome, permission Permission) bool {
+	stream := Stream{Type: s.Aggregate(outcome.Aggregate), ID: outcome.Stream}
+	if stream.Type == nil {
+		return false
+	}
+
+	// An error counts as a denial.
+	isVisible, _ := CatchPanic(func() (bool, error) {
+		// The state need not be loaded if the permission does not depend on it.
+		if s.CanSee(ctx, stream, permission, stream.Type.Initial()) {
+			return true, nil
+		}
+
+		state, err := s.StateOfOutcome(ctx, stream.Type, outcome)
+		if err != nil || state == nil {
+			return false, err
+		}
+
+		return s.CanSee(ctx, stream, permission, state), nil
+	})
+	return isVisible
+}
+
+// StateOfOutcome returns the state that arrived with an outcome. If the state was too large for that, it is read from
+// the history. The result is nil if there is no state, or if the history does not have it in time.
+//
+// StateOfOutcome checks no permissions. Call CanSee before you show the state.
+func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outcome event.Outcome) (any, error) {
+	if outcome.Version == 0 || outcome.Kind == event.Invalid || outcome.Kind == event.Denied {
+		return nil, nil
+	}
+
+	if outcome.State != nil {
+		state, err := typ.Codec.DecodeState(outcome.State)
+		if err != nil {
+			return nil, fmt.Errorf("state in the outcome of %s/%s: %w", typ.Name, outcome.Stream, err)
+		}
+
+		return state, nil
+	}
+
+	if s.cfg.History == nil {
+		return nil, nil
+	}
+
+	snapshot, err := s.lookUpState(ctx, typ, outcome)
+	if err != nil {
+		// The command has its outcome regardless, so this is not an error for the caller.
+		s.cfg.Logger.Warn("a state that did not come with its outcome could not be read from the history",
+			"aggregate", typ.Name, "stream", outcome.Stream, "version", int64(outcome.Version), "error", err)
+	}
+
+	return snapshot.State, nil
+}
+
+func (s *Service) lookUpState(
+	ctx context.Context, typ *aggregates.Type, outcome event.Outcome,
+) (aggregates.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+	defer cancel()
+	if err := s.waitForHistory(ctx, outcome.Position); err != nil {
+		return aggregates.Snapshot{}, err
+	}
+
+	return s.cfg.History.State(ctx, typ.Name, outcome.Stream, readstore.At{Version: outcome.Version})
+}
+
+// RecordedState returns the state after a recorded command, or the state in which the command was not accepted. That is
+// an earlier state of the stream, so callers other than the sender need the permission ReadHistory. The result is nil
+// without that permission, and if the state is unknown. Call CanSee before you show the state.
+func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream, outcome event.Outcome) (any, error) {
+	if outcome.Principal != s.senderFilter(ctx, stream.Type) {
+		isPermitted, err := s.CanSeeHistory(ctx, stream)
+		if err != nil || !isPermitted {
+			return nil, err
+		}
+	}
+
+	wasDecided := outcome.Kind == event.Accepted || outcome.Kind == event.Rejected || outcome.Kind == event.Conflict
+	if outcome.Version == 0 || !wasDecided {
+		return nil, nil
+	}
+
+	isDeadLettered, err := s.cfg.DeadLetters.ParkedStream(ctx, readstore.HistoryModel.Name, outcome.Aggregate,
+		outcome.Stream)
+	if err != nil {
+		return nil, err
+	}
+
+	if isDeadLettered {
+		req.markStale()
+		return nil, nil
+	}
+
+	// Outcomes and events are projected separately, so the events may not be in the history yet.
+	waitCtx, cancel := context.WithTimeout(ctx, cmp.Or(req.Timeout, DefaultWait))
+	defer cancel()
+	if err := s.waitForHistory(waitCtx, outcome.Position); err != nil {
+		return nil, err
+	}
+
+	snapshot, err := s.cfg.History.State(ctx, outcome.Aggregate, outcome.Stream, readstore.At{Version: outcome.Version})
+	if _, isUnreadable := errors.AsType[*readstore.EventError](err); isUnreadable {
+		return nil, nil // the outcome is known regardless
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	return snapshot.State, nil
+}
+
+func (s *Service) waitForHistory(ctx context.Context, position event.Position) error {
+	_, err := s.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{position})
+	return err
+}
+
+// CatchPanic calls f, which calls functions of an aggregate, and turns a panic into an error.
+func CatchPanic[T any](f func() (T, error)) (result T, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("the aggregate panicked: %v", reason)
+		}
+	}()
+	return f()
+}

@@ -1,0 +1,309 @@
+package queryservice
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+)
+
+// Access evaluates the policies. *policy.Engine implements it.
+type Access interface {
+	// Possible reports whether a principal may send a command in at least one state. If not, the command need not be
+	// published.
+	Possible(p principal.Principal, command string) policy.Decision
+	// Scope returns which rows of a read model a principal may see. An example of a query is "orders.read", or
+	// "orders.history" for events and earlier states.
+	Scope(p principal.Principal, query string) policy.Scope
+	// Refusal returns, for the audit log, the ID of the policy that denies a principal their own rows or those of
+	// other owners.
+	Refusal(p principal.Principal, query string, own bool) string
+	// PermitsAnonymous reports whether the anonymous principal may do anything at all.
+	PermitsAnonymous() bool
+}
+
+// Permission is a kind of access to the streams of an aggregate type.
+type Permission string
+
+const (
+	// Read permits reading the current state.
+	Read Permission = "read"
+	// ReadHistory permits reading events, outcomes and earlier states.
+	ReadHistory Permission = "history"
+)
+
+// action returns the name that policies use for the permission, such as "orders.read".
+func (p Permission) action(typ *aggregates.Type) string { return typ.Plural + "." + string(p) }
+
+// codeDenied is the code of a denial in the audit log.
+const codeDenied = "permission_denied"
+
+// findTenantActions returns the actions of policies that take place within a tenant.
+func findTenantActions(cfg Config) map[string]bool {
+	actions := map[string]bool{}
+	for _, typ := range cfg.Aggregates {
+		if !typ.Tenanted {
+			continue
+		}
+
+		actions[Read.action(typ)] = true
+		actions[ReadHistory.action(typ)] = true
+		for _, command := range typ.Commands {
+			actions[command.Type] = true
+		}
+	}
+
+	for _, custom := range cfg.CustomQueries {
+		if custom.Reads.Tenanted {
+			actions[custom.Action] = true
+		}
+	}
+
+	return actions
+}
+
+// HasTenants reports whether any aggregate type or custom query belongs to tenants.
+func (s *Service) HasTenants() bool { return len(s.tenantActions) > 0 }
+
+// HasPolicies reports whether policies restrict callers. If not, everything is permitted.
+func (s *Service) HasPolicies() bool { return s.cfg.Access != nil }
+
+// PermitsAnonymous reports whether a policy permits anything to the anonymous principal. It is false without policies,
+// because nothing would restrict an anonymous request then.
+func (s *Service) PermitsAnonymous() bool { return s.HasPolicies() && s.cfg.Access.PermitsAnonymous() }
+
+// Scope returns which rows a principal may see with an action.
+func (s *Service) Scope(caller principal.Principal, action string) policy.Scope {
+	if !s.HasPolicies() {
+		return policy.All
+	}
+
+	return s.cfg.Access.Scope(caller, action)
+}
+
+// CanSend reports whether a principal may send a command in at least one state.
+func (s *Service) CanSend(caller principal.Principal, command string) bool {
+	return !s.HasPolicies() || s.cfg.Access.Possible(caller, command).Allowed
+}
+
+// callerFor returns the principal in ctx as policies see it for an action.
+func (s *Service) callerFor(ctx context.Context, action string) principal.Principal {
+	caller := principal.FromContext(ctx)
+	if caller.Tenant == "" || s.tenantActions[action] {
+		return caller
+	}
+
+	return caller.OutsideTenant()
+}
+
+// EnterTenant checks the tenant of a request. named is the tenant that the request names, and hasName reports whether
+// it names one. Only a service may name a tenant other than its own. The returned context then contains that tenant.
+func (s *Service) EnterTenant(ctx context.Context, origin Origin, named string, hasName bool) (context.Context, error) {
+	caller := principal.FromContext(ctx)
+	if !s.HasTenants() && (hasName || caller.Tenant != "") {
+		// Otherwise, all tenants would share all data.
+		s.LogDenial(ctx, origin, "", codeDenied,
+			"the caller has a tenant, but the program lacks the part cqrsflow.Tenants")
+		return nil, &DeniedError{Detail: "This system has no tenants."}
+	}
+
+	if !hasName || named == caller.Tenant {
+		return ctx, nil
+	}
+
+	if !caller.MayChooseTenant() {
+		s.LogDenial(ctx, origin, "", codeDenied, "only a service without a tenant may name one")
+		return nil, &DeniedError{
+			Detail: "Your tenant is that of your login; leave the header " + argumentTenant + " out.",
+		}
+	}
+
+	if err := event.CheckTenant(named); err != nil {
+		return nil, invalidArgument(argumentTenant, "%s",
+			strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": "))
+	}
+
+	return principal.WithTenant(ctx, named), nil
+}
+
+// CheckCommand denies a command that the caller may not send in any state. The processor checks the permission for the
+// current state.
+func (s *Service) CheckCommand(ctx context.Context, origin Origin, command string) error {
+	if !s.HasPolicies() {
+		return nil
+	}
+
+	decision := s.cfg.Access.Possible(s.callerFor(ctx, command), command)
+	if !decision.Allowed {
+		s.LogDenial(ctx, origin, command, codeDenied, decision.Policy)
+		return &DeniedError{Detail: "You may not do this."}
+	}
+
+	return nil
+}
+
+// visibleOwner returns the owner whose rows the caller may see with an action: "" for all rows, or the caller's ID. It
+// returns a *DeniedError if the caller may see no rows.
+func (s *Service) visibleOwner(ctx context.Context, origin Origin, action string) (string, error) {
+	caller := s.callerFor(ctx, action)
+	scope := s.Scope(caller, action)
+	if scope == policy.All {
+		return "", nil
+	}
+	if scope == policy.Own && caller.ID != "" {
+		return caller.ID, nil
+	}
+
+	policyID := s.cfg.Access.Refusal(caller, action, caller.Kind == principal.User)
+	return "", s.denyRead(ctx, origin, action, policyID)
+}
+
+// CheckAllRows denies an action unless the caller may see all rows. It is for read models whose rows have no owner.
+func (s *Service) CheckAllRows(ctx context.Context, origin Origin, action string) error {
+	owner, err := s.visibleOwner(ctx, origin, action)
+	if err != nil {
+		return err
+	}
+	if owner != "" {
+		return s.denyAllRows(ctx, origin, action)
+	}
+
+	return nil
+}
+
+// CheckOperator denies an action unless the caller may perform it on the whole system. A caller who belongs to a tenant
+// is always denied, regardless of the policies.
+func (s *Service) CheckOperator(ctx context.Context, origin Origin, action string) error {
+	if principal.FromContext(ctx).Tenant != "" {
+		return s.denyRead(ctx, origin, action, "the caller belongs to a tenant")
+	}
+
+	return s.CheckAllRows(ctx, origin, action)
+}
+
+// ownsStream reports whether the current state of a stream belongs to owner. An empty owner matches every stream.
+func (s *Service) ownsStream(ctx context.Context, stream Stream, owner string) (bool, error) {
+	if owner == "" {
+		return true, nil
+	}
+
+	snapshot, err := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
+	if errors.Is(err, event.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+
+	return stream.Type.OwnerOf(stream.ID, snapshot.State) == owner, nil
+}
+
+// CanSee reports whether the caller has a permission for a stream that is in the given state.
+func (s *Service) CanSee(ctx context.Context, stream Stream, permission Permission, state any) bool {
+	if !s.HasPolicies() {
+		return true
+	}
+
+	caller := stream.Type.Caller(principal.FromContext(ctx))
+	switch s.Scope(caller, permission.action(stream.Type)) {
+	case policy.All:
+		return true
+	case policy.Own:
+		return caller.ID != "" && stream.Type.OwnerOf(stream.ID, state) == caller.ID
+	}
+
+	return false
+}
+
+// CanSeeHistory reports whether the caller may see the events and earlier states of a stream.
+func (s *Service) CanSeeHistory(ctx context.Context, stream Stream) (bool, error) {
+	caller := stream.Type.Caller(principal.FromContext(ctx))
+	scope := s.Scope(caller, ReadHistory.action(stream.Type))
+	if scope == policy.Own && caller.ID != "" {
+		return s.ownsStream(ctx, stream, caller.ID)
+	}
+
+	return scope == policy.All, nil
+}
+
+// CanSeeSubject reports whether the caller may know the subject of the transaction that appended an event. That is the
+// case if the event is in the subject's stream, if the caller sent the transaction, or if the caller may read the
+// subject. CanSeeSubject loads no state, so it ignores an owner that only the state names.
+func (s *Service) CanSeeSubject(ctx context.Context, e *event.Envelope) bool {
+	subject := e.Transaction
+	isInSubject := subject.Aggregate == e.Aggregate && subject.Stream == e.Stream
+	if !s.HasPolicies() || isInSubject {
+		return true
+	}
+
+	typ := s.Aggregate(subject.Aggregate)
+	if typ == nil {
+		return false
+	}
+
+	isSender := e.Principal == typ.Caller(principal.FromContext(ctx)).String()
+	return isSender || s.CanSee(ctx, Stream{Type: typ, ID: subject.Stream}, Read, typ.Initial())
+}
+
+// ReadableAggregates returns the aggregate types of which the caller may read at least their own streams.
+func (s *Service) ReadableAggregates(ctx context.Context) []*aggregates.Type {
+	caller := principal.FromContext(ctx)
+	return slices.DeleteFunc(slices.Clone(s.cfg.Aggregates), func(typ *aggregates.Type) bool {
+		return s.Scope(typ.Caller(caller), Read.action(typ)) == policy.None
+	})
+}
+
+// visibleHistories returns the names of the aggregate types whose whole history the caller may see. It returns a
+// *DeniedError if there is none, even if the caller may see the history of their own streams.
+func (s *Service) visibleHistories(ctx context.Context, origin Origin) ([]string, error) {
+	caller := principal.FromContext(ctx)
+	var names []string
+	for _, typ := range s.cfg.Aggregates {
+		if s.Scope(typ.Caller(caller), ReadHistory.action(typ)) != policy.All {
+			continue
+		}
+
+		if _, err := typ.Tenant(ctx); err != nil {
+			return nil, err
+		}
+
+		names = append(names, typ.Name)
+	}
+
+	if len(names) == 0 {
+		return nil, s.denyAllRows(ctx, origin, ReadHistory.action(s.cfg.Aggregates[0]))
+	}
+
+	return names, nil
+}
+
+// denyAllRows logs and returns the denial of an action that needs the rows of all owners.
+func (s *Service) denyAllRows(ctx context.Context, origin Origin, action string) error {
+	policyID := s.cfg.Access.Refusal(s.callerFor(ctx, action), action, false)
+	return s.denyRead(ctx, origin, action, policyID)
+}
+
+// denyRead logs and returns the denial of a query.
+func (s *Service) denyRead(ctx context.Context, origin Origin, action, reason string) error {
+	s.LogDenial(ctx, origin, action, codeDenied, reason)
+	return &DeniedError{Detail: "You may not see this."}
+}
+
+// LogDenial writes a denial to the audit log. Only the log contains the reason, such as the ID of a policy.
+func (s *Service) LogDenial(ctx context.Context, origin Origin, action, code, reason string) {
+	s.cfg.Logger.LogAttrs(ctx, slog.LevelWarn, "denied",
+		slog.String("principal", principal.FromContext(ctx).OutsideTenant().String()),
+		slog.String("action", action),
+		slog.String("code", code),
+		slog.String("policy", reason),
+		slog.String("method", origin.Method),
+		slog.String("path", origin.Path),
+		slog.String("traceId", origin.TraceID))
+}

@@ -1,0 +1,165 @@
+package queryservice
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+)
+
+const (
+	// DefaultWait is how long a query waits for positions if its Request has no Timeout.
+	DefaultWait = 10 * time.Second
+	// MaxWait is the longest time that a query waits for positions.
+	MaxWait = 60 * time.Second
+	// MinWait is long enough to find out that a read model has already reached the positions.
+	MinWait = 100 * time.Millisecond
+	// ReadTimeout limits how long a query reads after it has waited for positions.
+	ReadTimeout = 15 * time.Second
+
+	// maxPositions limits the positions of one query.
+	maxPositions = 1024
+	// maxTenantWaits limits the queries of one tenant that are waiting for positions. Each of these queries is woken
+	// whenever a checkpoint is read, and a position that is never reached keeps a query waiting for up to MaxWait.
+	maxTenantWaits = 1000
+)
+
+// BeginRead waits until a read model has reached the request's positions, and until the caller is within the quotas.
+// Read with the returned context, and call the returned function afterwards to release the quota.
+//
+// BeginRead checks no permissions. Outside of this package, call CheckAllRows first.
+func (s *Service) BeginRead(
+	ctx context.Context, req Request, model readstore.Model,
+) (context.Context, context.CancelFunc, error) {
+	reached, err := s.waitForPositions(ctx, req, model)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	holdsTurn := false
+	if req.Live != nil {
+		holdsTurn, err = req.Live.WaitForTurn(ctx, model)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+
+	if req.Observer != nil {
+		req.Observer.Reached(positionsOf(model, reached))
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+	if s.cfg.Connections == 0 || holdsTurn || isExemptFromQuota(ctx) {
+		return ctx, cancel, nil
+	}
+
+	release, err := s.acquireQuota(ctx)
+	if err != nil {
+		cancel()
+		return nil, nil, fmt.Errorf("%w: too many concurrent queries of the caller or tenant: %w",
+			event.ErrUnavailable, err)
+	}
+
+	context.AfterFunc(ctx, release)
+
+	// A nested read must not wait for the slots that this read holds.
+	return WithoutQuota(ctx), cancel, nil
+}
+
+// positionsOf returns the positions in the logs that a read model reads.
+func positionsOf(model readstore.Model, positions []event.Position) []event.Position {
+	return slices.DeleteFunc(slices.Clone(positions), func(position event.Position) bool {
+		return len(model.Aggregates) > 0 && !slices.Contains(model.Aggregates, position.Aggregate)
+	})
+}
+
+// waitForPositions waits until a read model has reached the request's positions, and returns its current positions.
+//
+// If the tenant has too many waiting queries, the query waits only for MinWait. It is not rejected, because one user
+// could then make the reads of a whole tenant fail. Live queries have separate limits, and the application's reads have
+// no limits.
+func (s *Service) waitForPositions(ctx context.Context, req Request, model readstore.Model) ([]event.Position, error) {
+	if err := s.checkPositions(req.After); err != nil {
+		return nil, err
+	}
+
+	progress := s.cfg.Progress[model.Name]
+	if progress == nil {
+		return nil, fmt.Errorf("no progress of read model %s is configured", model.Name)
+	}
+
+	timeout := min(cmp.Or(req.Timeout, DefaultWait), MaxWait)
+	tenant := principal.Tenant(ctx)
+	isCounted := tenant != "" && len(req.After) > 0 && req.Live == nil && !isExemptFromQuota(ctx)
+	if isCounted {
+		waiting := s.waits.add(tenant, 1)
+		defer s.waits.add(tenant, -1)
+		if waiting > maxTenantWaits {
+			timeout = MinWait
+		}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return progress.Wait(ctx, req.After)
+}
+
+// checkPositions rejects positions that can never be reached, because waiting for them would only time out.
+func (s *Service) checkPositions(positions []event.Position) error {
+	if len(positions) > maxPositions {
+		return invalidArgument(argumentAfter, "it has %d positions; at most %d are allowed",
+			len(positions), maxPositions)
+	}
+
+	for _, position := range positions {
+		isKnownLog := slices.ContainsFunc(s.cfg.Aggregates, func(typ *aggregates.Type) bool {
+			return typ.Log() == position.Aggregate
+		})
+		if !isKnownLog {
+			return invalidArgument(argumentAfter, "there is no aggregate type %s", Quote(position.Aggregate))
+		}
+		if position.Partition < 0 || position.Offset < 0 {
+			return invalidArgument(argumentAfter, "a position has a negative partition or offset")
+		}
+		if s.cfg.Partitions == nil {
+			continue
+		}
+
+		if count := s.cfg.Partitions(position.Aggregate); position.Partition >= count {
+			return invalidArgument(argumentAfter, "%s has no partition %d; there are %d, numbered from 0",
+				position.Aggregate, position.Partition, count)
+		}
+	}
+
+	return nil
+}
+
+// tenantWaits counts the waiting queries of each tenant. The zero value is valid. It is safe for concurrent use.
+type tenantWaits struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+// add changes a tenant's count, and returns the new count.
+func (w *tenantWaits) add(tenant string, n int) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.counts == nil {
+		w.counts = map[string]int{}
+	}
+
+	count := w.counts[tenant] + n
+	w.counts[tenant] = count
+	if count == 0 {
+		delete(w.counts, tenant)
+	}
+
+	return count
+}

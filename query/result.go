@@ -1,0 +1,50 @@
+package query
+
+import (
+	"errors"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Errors of typed reads. A read can also return event.ErrNotFound, event.ErrUnavailable, or event.ErrInvalid for an
+// invalid option.
+var (
+	// ErrDenied means that no policy permits the principal to run the query. A principal who may read only their own
+	// streams gets event.ErrNotFound for the streams of other owners.
+	ErrDenied = errors.New("permission denied")
+	// ErrBehind means that the read model did not reach the positions of [After] in time. A read waits until the
+	// context's deadline, but for at most 60 seconds. Without a deadline, it waits for 10 seconds. Try again later.
+	ErrBehind = errors.New("projection behind")
+	// ErrNotYet means that the stream exists, but not at the requested version or time.
+	ErrNotYet = errors.New("the stream had not reached that version or time")
+)
+
+// Row is a stream with its state, or with the view of its state.
+type Row[S any] struct {
+	ID      event.StreamID
+	Version event.Version
+	State   S
+	// Updated is the time, in UTC, at which the last event that State includes was recorded.
+	Updated time.Time
+	// Highlights contains the passages that match a [Search], as HTML, by field name.
+	Highlights map[string][]string
+}
+
+// Counts describes the streams that match the filters of a read.
+type Counts struct {
+	// Total is the number of matching streams, up to 1,000.
+	Total int
+	// More reports whether more streams match than Total counts.
+	More bool
+	// Facets contains up to ten values of each field passed to [Facets], by field name. The most frequent value comes
+	// first. PostgreSQL counts the values of at most 100,000 streams.
+	Facets map[string][]Facet
+}
+
+// Facet is a value of a field, as text, and the number of streams that have the value. Empty texts and texts of more
+// than 100 characters are not counted.
+type Facet struct {
+	Value string
+	Count int64
+}
