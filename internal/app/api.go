@@ -12,15 +12,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// startAPI is the role api: the HTTP API, for commands and queries. Without it, queries from Go get an API of their own
+// startAPI is the role api: the HTTP API, for commands and queries. Without it, queries from Go get a query service
 // when they first need it.
 func (p *Process) startAPI(context.Context) error {
-	p.reads = sync.OnceValues(func() (*api.API, error) {
+	p.reads = sync.OnceValues(func() (*queryservice.Service, error) {
 		if p.Store == nil {
 			return nil, fmt.Errorf("%w: queries need the role api or project in this process: see %s",
 				event.ErrConfig, p.Settings.Name("roles"))
@@ -31,7 +32,7 @@ func (p *Process) startAPI(context.Context) error {
 			return nil, err
 		}
 
-		return api.New(c)
+		return api.NewQueryService(c)
 	})
 	if !p.Has(config.RoleAPI) {
 		return nil
@@ -73,7 +74,7 @@ func (p *Process) startAPI(context.Context) error {
 	}
 
 	p.Backends[config.RoleAPI] = made
-	p.reads = func() (*api.API, error) { return made, nil }
+	p.reads = func() (*queryservice.Service, error) { return made.Queries(), nil }
 	p.keepDeadlines(p.Store.Pool())
 	return nil
 }

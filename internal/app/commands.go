@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -177,7 +177,7 @@ func (a *App) Partitions(aggregate string) int32 {
 
 // Reads returns what answers queries from Go, and ctx with the principal that asks: its own, or the service app. It
 // waits for the start.
-func (a *App) Reads(ctx context.Context) (*api.API, context.Context, error) {
+func (a *App) Reads(ctx context.Context) (*queryservice.Service, context.Context, error) {
 	if err := a.begun(ctx); err != nil {
 		return nil, ctx, err
 	}
@@ -187,7 +187,7 @@ func (a *App) Reads(ctx context.Context) (*api.API, context.Context, error) {
 
 	if _, known := principal.Lookup(ctx); !known {
 		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: ownService})
-		ctx = api.WithoutQuota(ctx)
+		ctx = queryservice.WithoutQuota(ctx)
 	}
 
 	reads, err := a.process.reads()

@@ -29,6 +29,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
@@ -97,7 +98,7 @@ type Process struct {
 	// topicIDs are the recorded IDs of the topics.
 	topicIDs map[string][16]byte
 	// reads returns the API for queries from Go.
-	reads func() (*api.API, error)
+	reads func() (*queryservice.Service, error)
 }
 
 // Has reports whether the process has one of these roles.

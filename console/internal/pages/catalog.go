@@ -274,6 +274,8 @@ func (d *document) catalog() *catalog {
 			for _, f := range op.Parameters {
 				switch {
 				case f.In != "query" || f.Name == "limit" || f.Name == "cursor":
+				case strings.HasSuffix(f.Name, ".not") || strings.HasSuffix(f.Name, ".all"):
+					// The form has one control for each field.
 				case f.Name == "facets":
 					a.Facets = f.Choices()
 				default:
